@@ -17,7 +17,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ZERO_BYTES (256u << 10)
+/* The kernel caches a file in pieces as large as they were written, and each sync goes through all of a piece. */
+#define ZERO_BYTES (16u << 10)
 /* Files of the chain that are open at once: a long log must not take all of the process' descriptors. */
 #define SEGMENTS_OPEN_MAX 32
 /* A segment that was not prepared is no larger, unless its record is: everything waits while it is zeroed. */
