@@ -5,10 +5,8 @@
  */
 #include "postgres.h"
 
-#include "common/hashfn.h"
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
-#include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -17,11 +15,40 @@
 #include "apply/apply.h"
 #include "apply/changes.h"
 #include "apply/events.h"
+#include "shared/places.h"
 #include "store/row.h"
+
+/* The hash table's entry; the row itself does not move. */
+typedef struct RowSlot
+{
+	ApplyRow *row;
+	uint32 hash;
+	char status;
+} RowSlot;
+
+static bool is_same_key(const ApplyRow *left, const ApplyRow *right)
+{
+	return left->partition_length == right->partition_length && left->key_length == right->key_length &&
+		   memcmp(left->partition, right->partition, left->partition_length) == 0 &&
+		   memcmp(left->key, right->key, left->key_length) == 0;
+}
+
+#define SH_PREFIX row_table
+#define SH_ELEMENT_TYPE RowSlot
+#define SH_KEY_TYPE ApplyRow *
+#define SH_KEY row
+#define SH_HASH_KEY(table, row) ((row)->key_hash)
+#define SH_EQUAL(table, left, right) is_same_key(left, right)
+#define SH_STORE_HASH
+#define SH_GET_HASH(table, slot) ((slot)->hash)
+#define SH_SCOPE static inline
+#define SH_DECLARE
+#define SH_DEFINE
+#include "lib/simplehash.h"
 
 typedef struct Fold
 {
-	HTAB *table; /* of ApplyRow* by key */
+	row_table_hash *table;
 	ApplyRow **rows;
 	int n_rows;
 	int room;
@@ -33,49 +60,11 @@ typedef struct Fold
 	TableChanges changes;
 } Fold;
 
-/* The hash table's entry; the row itself does not move. */
-typedef struct RowSlot
-{
-	const ApplyRow *key;
-	ApplyRow *row;
-} RowSlot;
-
 /* ---------------------------------------------------------------- the table of rows */
 
-static uint32 hash_key(const ApplyRow *row)
+static void fold_init(Fold *fold, ApplyState *state, int n_entries)
 {
-	uint32 partition = hash_bytes((const unsigned char *) row->partition, (int) row->partition_length);
-
-	return hash_combine(partition, hash_bytes((const unsigned char *) row->key, (int) row->key_length));
-}
-
-static uint32 hash_of_key(const void *key, Size size)
-{
-	return (*(const ApplyRow *const *) key)->key_hash;
-}
-
-static int row_compare(const void *a, const void *b, Size size)
-{
-	const ApplyRow *left = *(const ApplyRow *const *) a;
-	const ApplyRow *right = *(const ApplyRow *const *) b;
-
-	if (left->partition_length != right->partition_length || left->key_length != right->key_length)
-		return 1;
-	return memcmp(left->partition, right->partition, left->partition_length) != 0 ||
-		   memcmp(left->key, right->key, left->key_length) != 0;
-}
-
-static void fold_init(Fold *fold, ApplyState *state)
-{
-	HASHCTL control = {0};
-
-	control.keysize = sizeof(const ApplyRow *);
-	control.entrysize = sizeof(RowSlot);
-	control.hash = hash_of_key;
-	control.match = row_compare;
-	control.hcxt = CurrentMemoryContext;
-	fold->table =
-		hash_create("paxoskv batch", 256, &control, HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
+	fold->table = row_table_create(CurrentMemoryContext, 2 * (uint32) n_entries, NULL);
 	fold->room = 256;
 	fold->rows = palloc(fold->room * sizeof(ApplyRow *));
 	fold->n_rows = 0;
@@ -91,17 +80,15 @@ static ApplyRow *find_row(Fold *fold, const struct operation *operation)
 					  .partition_length = operation->partition_length,
 					  .key = operation->key,
 					  .key_length = operation->key_length};
-	const ApplyRow *key = &probe;
 	RowSlot *slot;
 	bool found;
 
-	probe.key_hash = hash_key(&probe);
-	slot = hash_search(fold->table, &key, HASH_ENTER, &found);
+	probe.key_hash = places_hash(probe.partition, probe.partition_length, probe.key, probe.key_length);
+	slot = row_table_insert(fold->table, &probe, &found);
 	if (found)
 		return slot->row;
 	slot->row = palloc(sizeof(ApplyRow));
 	*slot->row = probe;
-	slot->key = slot->row;
 	if (fold->n_rows == fold->room)
 	{
 		fold->room *= 2;
@@ -783,7 +770,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	int n_results = 0;
 	int i;
 
-	fold_init(&fold, state);
+	fold_init(&fold, state, n);
 	fold.own_session = own_session;
 	fold.details_context = details_context;
 	load_rows(&fold, entries, n);

@@ -26,8 +26,9 @@ static Request *numbered_request(uint64 session, uint64 number)
 	return request->session == session && request->number == number ? request : NULL;
 }
 
-/* Gives the outcome to its client; returns whom to wake.  map_lock is held. */
-static int finish_request(Request *request, RequestOutcome outcome, const ApplyResult *result)
+/* Gives the outcome to its client.  map_lock is held. */
+static void finish_request(Request *request, RequestOutcome outcome, const ApplyResult *result,
+						   Answered *answered)
 {
 	int procno = request->procno;
 	bool moved;
@@ -39,7 +40,8 @@ static int finish_request(Request *request, RequestOutcome outcome, const ApplyR
 	*shmem_map_entry(request->number) = 0;
 	moved = shmem_request_move(request, REQUEST_NUMBERED, REQUEST_DONE);
 	shmem_request_drop(request, HOLD_APPLY);
-	return moved ? procno : NO_PROC;
+	if (moved)
+		answers_add(answered, procno);
 }
 
 /* A pinned segment with the result's details; DSM_HANDLE_INVALID: there is no room. */
@@ -117,8 +119,7 @@ static RequestOutcome hand_over(Request *request, ApplyResult *result)
 
 void apply_publish_results(ApplyWorker *apply, ApplyResult *results, int n)
 {
-	static int procs[APPLY_BATCH_ENTRIES];
-	int n_procs = 0;
+	Answered answered = {0};
 
 	apply_publish_points(apply);
 	pg_atomic_write_u64(&paxos_shared->applied_slot, apply->state.applied);
@@ -131,18 +132,19 @@ void apply_publish_results(ApplyWorker *apply, ApplyResult *results, int n)
 			Request *request = numbered_request(results[i].session, results[i].number);
 
 			if (request != NULL)
-				procs[n_procs++] = finish_request(request, hand_over(request, &results[i]), &results[i]);
+				finish_request(request, hand_over(request, &results[i]), &results[i], &answered);
 		}
 		LWLockRelease(paxos_shared->map_lock);
 		drop_segments(results, n);
 	}
-	for (int i = 0; i < n_procs; i++)
-		shmem_wake_proc(procs[i]);
+	answers_wake(&answered);
 	ConditionVariableBroadcast(&paxos_shared->applied_cv);
 }
 
 void results_refuse_outdated(void)
 {
+	Answered answered = {0};
+
 	LWLockAcquire(paxos_shared->map_lock, LW_EXCLUSIVE);
 	for (uint32 i = 0; i < paxos_shared->map_size; i++)
 	{
@@ -150,9 +152,10 @@ void results_refuse_outdated(void)
 		Request *request = index == 0 ? NULL : shmem_request(index - 1);
 
 		if (request != NULL && request->of_tables)
-			shmem_wake_proc(finish_request(request, OUTCOME_OK, &(ApplyResult){.succeeded = false}));
+			finish_request(request, OUTCOME_OK, &(ApplyResult){.succeeded = false}, &answered);
 	}
 	LWLockRelease(paxos_shared->map_lock);
+	answers_wake(&answered);
 }
 
 /* O: whether a command that is next in its session may have had no effect all the same. */
@@ -166,6 +169,7 @@ static bool may_be_void(ApplyWorker *apply, const Request *request)
 void apply_publish_lost_results(ApplyWorker *apply)
 {
 	PaxosShared *shared = paxos_shared;
+	Answered answered = {0};
 
 	LWLockAcquire(shared->map_lock, LW_EXCLUSIVE);
 	for (uint32 i = 0; i < shared->map_size; i++)
@@ -175,10 +179,10 @@ void apply_publish_lost_results(ApplyWorker *apply)
 		uint64 slot = request == NULL ? 0 : pg_atomic_read_u64(&request->chosen_slot);
 
 		if (slot != 0 && slot <= apply->state.applied)
-			shmem_wake_proc(
-				finish_request(request, may_be_void(apply, request) ? OUTCOME_UNKNOWN : OUTCOME_RESULT_LOST,
-							   &(ApplyResult){.slot = slot}));
+			finish_request(request, may_be_void(apply, request) ? OUTCOME_UNKNOWN : OUTCOME_RESULT_LOST,
+						   &(ApplyResult){.slot = slot}, &answered);
 	}
 	LWLockRelease(shared->map_lock);
+	answers_wake(&answered);
 	ConditionVariableBroadcast(&shared->applied_cv);
 }

@@ -1,5 +1,5 @@
 /*
- * table.c - the store's tables by the table's own functions: rows are found by one index scan, and written
+ * table.c - the store's tables by the table's own functions: rows are found once, and written
  * at the place where they were found.
  *
  * No statement could do that: each would look the row up again, lock it, and copy its columns through arrays.
@@ -12,7 +12,6 @@
 #include "access/heapam.h"
 #include "access/heaptoast.h"
 #include "access/htup_details.h"
-#include "access/stratnum.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -22,7 +21,6 @@
 #include "executor/spi.h"
 #include "storage/bufmgr.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -30,6 +28,8 @@
 #include "pg_compat.h"
 #include "apply/apply.h"
 #include "paxos/formation.h"
+#include "shared/places.h"
+#include "tables/lookup.h"
 #include "tables/tables.h"
 
 /* One table, open in the transaction that runs. */
@@ -45,11 +45,7 @@ typedef struct OpenTable
 struct StoreRows
 {
 	OpenTable table;
-	BlockNumber n_blocks; /* when it was opened; it does not shrink while it is open */
-	TupleTableSlot *found;
-	Relation index; /* NULL: no row had to be searched yet */
-	IndexScanDesc scan;
-	ScanKeyData keys[2];
+	Lookup lookup;
 };
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -85,30 +81,13 @@ StoreRows *store_open_rows(void)
 	StoreRows *rows = palloc(sizeof(StoreRows));
 
 	rows->table = open_table("kv", KV_COLUMNS);
-	rows->n_blocks = RelationGetNumberOfBlocks(rows->table.relation);
-	rows->found = table_slot_create(rows->table.relation, NULL);
-	rows->index = NULL;
+	rows->lookup = lookup_begin(rows->table.relation);
 	return rows;
-}
-
-static void open_index(StoreRows *rows)
-{
-	rows->index = index_open(store_relation_id("kv_key"), RowExclusiveLock);
-	for (int i = 0; i < 2; i++)
-		ScanKeyEntryInitialize(&rows->keys[i], 0, (AttrNumber) (i + 1), BTEqualStrategyNumber, InvalidOid,
-							   rows->index->rd_indcollation[i], F_TEXTEQ, (Datum) 0);
-	rows->scan =
-		compat_index_beginscan(rows->table.relation, rows->index, GetActiveSnapshot(), lengthof(rows->keys));
 }
 
 void store_close_rows(StoreRows *rows)
 {
-	ExecDropSingleTupleTableSlot(rows->found);
-	if (rows->index != NULL)
-	{
-		index_endscan(rows->scan);
-		index_close(rows->index, NoLock);
-	}
+	lookup_end(&rows->lookup);
 	close_table(&rows->table);
 	pfree(rows);
 }
@@ -219,63 +198,21 @@ static void read_row(TupleTableSlot *slot, ApplyRow *row)
 	row->counted_hash = store_hash_of(column(slot, KV_HASH));
 }
 
-static bool column_is(TupleTableSlot *slot, int number, const char *bytes, uint32 length)
-{
-	text *value = DatumGetTextPP(column(slot, number));
-
-	return VARSIZE_ANY_EXHDR(value) == length && memcmp(VARDATA_ANY(value), bytes, length) == 0;
-}
-
-/*
- * Where rows were written last, by the hash of their keys.  What is there says whether the place is right: the row may have
- * been deleted, its transaction may have failed, VACUUM FULL may have moved it, or another key has the same hash.
- *
- * It spares the search through the index; and where somebody's old snapshot keeps all versions of a row that is written
- * again and again, the index leads to all of them.  It takes six megabytes at most, when so many keys are written.
- */
-#define LAST_PLACES (1u << 20)
-static ItemPointerData last_places[LAST_PLACES];
-
-static ItemPointer last_place(const ApplyRow *row)
-{
-	return &last_places[row->key_hash % LAST_PLACES];
-}
-
-static bool find_at_last_place(StoreRows *rows, const ApplyRow *row)
-{
-	ItemPointerData place = *last_place(row);
-
-	return ItemPointerIsValid(&place) && ItemPointerGetBlockNumber(&place) < rows->n_blocks &&
-		   table_tuple_fetch_row_version(rows->table.relation, &place, GetActiveSnapshot(), rows->found) &&
-		   column_is(rows->found, KV_KEY, row->key, row->key_length) &&
-		   column_is(rows->found, KV_PARTITION, row->partition, row->partition_length);
-}
-
-static bool find_by_index(StoreRows *rows, const ApplyRow *row)
-{
-	bool found;
-
-	if (rows->index == NULL)
-		open_index(rows);
-	rows->keys[0].sk_argument = text_datum(row->partition, row->partition_length);
-	rows->keys[1].sk_argument = text_datum(row->key, row->key_length);
-	index_rescan(rows->scan, rows->keys, lengthof(rows->keys), NULL, 0);
-	found = index_getnext_slot(rows->scan, ForwardScanDirection, rows->found);
-	pfree(DatumGetPointer(rows->keys[0].sk_argument));
-	pfree(DatumGetPointer(rows->keys[1].sk_argument));
-	return found;
-}
-
 static void find_row(StoreRows *rows, ApplyRow *row)
 {
-	row->stored = find_at_last_place(rows, row) || find_by_index(rows, row);
+	LookupKey key = {row->partition, row->partition_length, row->key, row->key_length, row->place};
+
+	row->stored = lookup_row(&rows->lookup, &key);
 	row->exists = row->counted = row->stored;
 	if (row->stored)
-		read_row(rows->found, row);
+		read_row(rows->lookup.found, row);
 }
 
 void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
 {
+	/* All places first: the processor waits for many cache misses at once then. */
+	for (int i = 0; i < n; i++)
+		rows[i]->place = places_find(rows[i]->key_hash);
 	for (int i = 0; i < n; i++)
 		find_row(open, rows[i]);
 }
@@ -289,10 +226,10 @@ const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *lengt
 	ItemPointerData place = row->place;
 	text *value;
 
-	if (!table_tuple_fetch_row_version(open->table.relation, &place, GetActiveSnapshot(), open->found))
+	if (!table_tuple_fetch_row_version(open->table.relation, &place, GetActiveSnapshot(), open->lookup.found))
 		elog(ERROR, "a row of the store is not where it was found");
-	value = DatumGetTextPCopy(column(open->found, KV_VALUE));
-	ExecClearTuple(open->found);
+	value = DatumGetTextPCopy(column(open->lookup.found, KV_VALUE));
+	ExecClearTuple(open->lookup.found);
 	*length = VARSIZE(value) - VARHDRSZ;
 	return VARDATA(value);
 }
@@ -333,13 +270,15 @@ static void write_row(OpenTable *table, ApplyRow *row)
 		update_tuple(table, &row->place);
 	else
 		insert_tuple(table, &row->place);
-	*last_place(row) = row->place;
 }
 
 void store_write_rows(StoreRows *open, ApplyRow **rows, int n)
 {
 	for (int i = 0; i < n; i++)
 		write_row(&open->table, rows[i]);
+	for (int i = 0; i < n; i++)
+		if (rows[i]->exists)
+			places_note(rows[i]->key_hash, &rows[i]->place);
 	/* what comes behind in this transaction sees them, a clear above all */
 	CommandCounterIncrement();
 }

@@ -211,6 +211,8 @@ static bool give_up(Request *request)
 
 static void wait_until_done(Request *request, uint64 deadline)
 {
+	long at_first = request_time_left(deadline);
+
 	for (;;)
 	{
 		long left;
@@ -225,8 +227,7 @@ static void wait_until_done(Request *request, uint64 deadline)
 		left = request_time_left(deadline);
 		if (left <= 0 && give_up(request))
 			return;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, left,
-						 compat_wait_event("PaxoskvRequest"));
+		answers_await((uint64) (at_first - left), left);
 	}
 }
 

@@ -56,15 +56,23 @@ static uint32 queue_length(const RequestQueue *queue)
 /* ---------------------------------------------------------------- answers */
 
 /* Ends a request that is not numbered, unless its client withdrew it; the worker's hold goes either way. */
-static void answer(Request *request, RequestOutcome outcome, Admission admission)
+static void answer_among(Answered *answered, Request *request, RequestOutcome outcome, Admission admission)
 {
 	int procno = request->procno;
 
 	request->outcome = outcome;
 	request->admission = admission;
 	if (shmem_request_move(request, REQUEST_SUBMITTED, REQUEST_DONE))
-		shmem_wake_proc(procno);
+		answers_add(answered, procno);
 	shmem_request_drop(request, HOLD_CONSENSUS);
+}
+
+static void answer(Request *request, RequestOutcome outcome, Admission admission)
+{
+	Answered answered = {0};
+
+	answer_among(&answered, request, outcome, admission);
+	answers_wake(&answered);
 }
 
 /* Whether a request of that kind is refused in that state of affairs. */
@@ -169,7 +177,7 @@ static void give_up(Request *request)
 	{
 		request->outcome = OUTCOME_UNKNOWN;
 		(void) shmem_request_move(request, REQUEST_NUMBERED, REQUEST_DONE);
-		shmem_wake_proc(procno);
+		answers_wake_one(procno);
 	}
 	/* Both at once: after the last one it may be another client's. */
 	shmem_request_drop(request, HOLD_APPLY | HOLD_CONSENSUS);
@@ -204,7 +212,7 @@ static void refuse_numbered(Request *request, Admission admission)
 	request->outcome = OUTCOME_REFUSED;
 	request->admission = admission;
 	(void) shmem_request_move(request, REQUEST_NUMBERED, REQUEST_DONE);
-	shmem_wake_proc(procno);
+	answers_wake_one(procno);
 	shmem_request_drop(request, HOLD_APPLY | HOLD_CONSENSUS);
 }
 
@@ -398,25 +406,28 @@ static void advance_reads(ConsensusWorker *consensus)
 
 void requests_read_answered(ConsensusWorker *consensus, uint64 token, bool ok, uint64 slot)
 {
+	Answered answered = {0};
+
 	while (!queue_empty(&consensus->asked_reads))
 	{
 		uint32 index = queue_first(&consensus->asked_reads);
 		Request *request = shmem_request(index);
 
 		if (consensus->read_tokens[index] > token)
-			return;
+			break;
 		queue_pop(consensus, &consensus->asked_reads);
 		if (ok)
 		{
 			request->slot = slot;
 			consensus->awaited_slot = Max(consensus->awaited_slot, slot);
-			answer(request, OUTCOME_OK, ADMIT);
+			answer_among(&answered, request, OUTCOME_OK, ADMIT);
 			continue;
 		}
 		/* Not confirmed: there is no leader now, or another one; ask again after a heartbeat. */
 		queue_push(consensus, &consensus->reads, index);
 		consensus->ask_reads_again_ms = consensus->now_ms + (uint64) paxoskv_heartbeat_interval;
 	}
+	answers_wake(&answered);
 }
 
 /* ---------------------------------------------------------------- all */

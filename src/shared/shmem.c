@@ -10,6 +10,7 @@
 
 #include "pg_compat.h"
 #include "shared/arena.h"
+#include "shared/places.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/watch.h"
@@ -25,6 +26,7 @@ static Request *requests;
 static uint32 *number_map;
 static uint8 *feed_bytes;
 static void *arena_memory;
+static void *places_memory;
 
 static shmem_request_hook_type previous_request_hook = NULL;
 static shmem_startup_hook_type previous_startup_hook = NULL;
@@ -49,6 +51,7 @@ static Size shared_size(void)
 	size = add_size(size, MAXALIGN(mul_size(paxoskv_queue_size, sizeof(Request))));
 	size = add_size(size, MAXALIGN(mul_size(map_size(), sizeof(uint32))));
 	size = add_size(size, arena_shmem_size());
+	size = add_size(size, places_shmem_size());
 	size = add_size(size, FEED_BYTES);
 	return add_size(size, watch_shmem_size());
 }
@@ -72,6 +75,8 @@ static void locate_parts(void)
 	p += MAXALIGN(map_size() * sizeof(uint32));
 	arena_memory = p;
 	p += arena_shmem_size();
+	places_memory = p;
+	p += places_shmem_size();
 	feed_bytes = (uint8 *) p;
 }
 
@@ -151,6 +156,8 @@ static void startup_shmem(void)
 	if (!found)
 		init_shared(paxos_shared);
 	arena_attach(arena_memory, &GetNamedLWLockTranche(TRANCHE_NAME)[2].lock, !found);
+	answers_attach(&paxos_shared->answers, !found);
+	places_attach(places_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);

@@ -31,6 +31,7 @@
 #include "storage/lwlock.h"
 #include "storage/spin.h"
 
+#include "shared/answers.h"
 #include "shared/members_board.h"
 #include "shared/metrics.h"
 #include "shared/node_status.h"
@@ -292,7 +293,8 @@ typedef struct PaxosShared
 	StateBoard state;
 	MembersBoard members;
 	SnapshotShared snapshot;
-	Metrics metrics; /* shared/metrics.c */
+	AnswerWords answers; /* shared/answers.c */
+	Metrics metrics;     /* shared/metrics.c */
 
 	Feed feed;
 } PaxosShared;

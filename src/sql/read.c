@@ -7,21 +7,19 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/stratnum.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/datum.h"
-#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "shared/places.h"
 #include "sql/arguments.h"
 #include "sql/key_value.h"
 #include "sql/partition_notice.h"
+#include "tables/lookup.h"
 #include "tables/tables.h"
 
 PG_FUNCTION_INFO_V1(paxos_get);
@@ -38,23 +36,24 @@ static bool find_row(TextArgument partition, TextArgument key, const AttrNumber 
 {
 	Relation table = store_open_table("kv");
 	TupleDesc descriptor = RelationGetDescr(table);
-	ScanKeyData scan_keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
+	uint32 hash = places_hash(partition.data, partition.length, key.data, key.length);
+	LookupKey wanted = {partition.data, partition.length, key.data, key.length, places_find(hash)};
+	Lookup lookup;
+	bool found;
 
-	store_text_condition(&scan_keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, partition.data,
-						 partition.length);
-	store_text_condition(&scan_keys[1], KV_KEY, BTEqualStrategyNumber, F_TEXTEQ, key.data, key.length);
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan = systable_beginscan(table, RelationGetReplicaIndex(table), true, GetActiveSnapshot(), 2, scan_keys);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple))
+	lookup = lookup_begin(table);
+	found = lookup_row(&lookup, &wanted);
+	/* A guess that was wrong may be the place of a newer version, which apply will ask for. */
+	if (found && !ItemPointerIsValid(&wanted.guess))
+		places_note(hash, &lookup.found->tts_tid);
+	if (found)
 	{
 		for (int i = 0; i < n_columns; i++)
 		{
 			Form_pg_attribute attribute = TupleDescAttr(descriptor, columns[i] - 1);
 
-			values[i] = heap_getattr(tuple, columns[i], descriptor, &nulls[i]);
+			values[i] = slot_getattr(lookup.found, columns[i], &nulls[i]);
 			if (nulls[i])
 				continue;
 			if (attribute->attlen == -1)
@@ -63,10 +62,10 @@ static bool find_row(TextArgument partition, TextArgument key, const AttrNumber 
 				values[i] = datumCopy(values[i], attribute->attbyval, attribute->attlen);
 		}
 	}
-	systable_endscan(scan);
+	lookup_end(&lookup);
 	PopActiveSnapshot();
 	table_close(table, AccessShareLock);
-	return HeapTupleIsValid(tuple);
+	return found;
 }
 
 Datum paxos_get(PG_FUNCTION_ARGS)

@@ -1,0 +1,36 @@
+/*
+ * lookup.h - rows of paxoskv.kv by their keys, as the active snapshot sees them.
+ */
+#ifndef PAXOSKV_TABLES_LOOKUP_H
+#define PAXOSKV_TABLES_LOOKUP_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "executor/tuptable.h"
+
+typedef struct LookupKey
+{
+	const char *partition;
+	uint32 partition_length;
+	const char *key;
+	uint32 key_length;
+	ItemPointerData guess; /* of its place (shared/places.h); invalid: none */
+} LookupKey;
+
+typedef struct Lookup
+{
+	Relation table;
+	BlockNumber n_blocks; /* at the beginning; it does not shrink while it is open */
+	TupleTableSlot *found;
+	Relation index; /* NULL: no row had to be searched yet */
+	IndexScanDesc scan;
+} Lookup;
+
+/* The caller keeps the table open, and the snapshot active, until the end. */
+extern Lookup lookup_begin(Relation table);
+/* True: the row is in "found" until the next call. */
+extern bool lookup_row(Lookup *lookup, const LookupKey *key);
+extern void lookup_end(Lookup *lookup);
+
+#endif /* PAXOSKV_TABLES_LOOKUP_H */
