@@ -47,6 +47,7 @@
 #include "paxos/formation.h"
 #include "paxos/paxos.h"
 #include "base/log_limit.h"
+#include "transport/thrift.h"
 #include "transport/transport.h"
 #include "shared/feed.h"
 #include "shared/shmem.h"
@@ -81,6 +82,7 @@ typedef struct ConsensusWorker
 	uint64 chosen;              /* last PAXOS_EVENT_CHOSEN */
 	uint64 applied;             /* last told to the core */
 	FeedWriter feed;
+	struct thrift thrift;
 
 	/* requests */
 	RequestQueue commands;

@@ -115,13 +115,28 @@ void host_give_up_restore(ConsensusWorker *consensus)
 
 /* ---------------------------------------------------------------- messages */
 
+static void send_held(ConsensusWorker *consensus, uint64 due_ms)
+{
+	const struct paxos_message *message;
+
+	while ((message = thrift_next(&consensus->thrift, due_ms)) != NULL)
+		transport_send(consensus->transport, message);
+}
+
 void host_pump_messages(ConsensusWorker *consensus)
 {
 	struct paxos_message message;
 
+	if (consensus->thrift.epoch != consensus->config.epoch)
+	{
+		send_held(consensus,
+				  UINT64_MAX); /* C6: that the stop sign is chosen, before anything of the next epoch */
+		thrift_begin(&consensus->thrift, &consensus->config);
+	}
 	while (paxos_next_message(consensus->core, &message))
-		if (consensus->transport != NULL)
+		if (consensus->transport != NULL && !thrift_holds(&consensus->thrift, &message, consensus->now_ms))
 			transport_send(consensus->transport, &message);
+	send_held(consensus, consensus->now_ms);
 	if (consensus->transport != NULL)
 		transport_flush(consensus->transport);
 }

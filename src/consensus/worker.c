@@ -221,6 +221,7 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	{
 		deadline = Min(deadline, paxos_next_deadline(consensus->core));
 		deadline = Min(deadline, requests_next_deadline(consensus));
+		deadline = Min(deadline, thrift_deadline(&consensus->thrift));
 		deadline = Min(deadline, sync_next_deadline(consensus));
 		if (consensus->wake_apply_ms != 0)
 			deadline = Min(deadline, consensus->wake_apply_ms);
