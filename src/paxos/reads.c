@@ -164,6 +164,13 @@ static struct paxos_ballot reader_target(const struct paxos *p)
 	return p->proposer.usable ? p->proposer.ballot : no_ballot;
 }
 
+/* R4: this node is what a round would ask, and the leader needs nobody else. */
+static bool confirms_alone(const struct paxos *p, struct paxos_ballot leader)
+{
+	return p->role != PAXOS_LEADER && !p->peers[p->self].member.learner &&
+		   quorum_phase2_size(p->n_voters) <= 2 && ballot_equal(p->promise, leader);
+}
+
 /* Asks for every read that waits, when none is under way. */
 void reader_ask(struct paxos *p)
 {
@@ -177,6 +184,7 @@ void reader_ask(struct paxos *p)
 	r->sequence++;
 	r->token = r->last_token;
 	r->leader_only = r->linearizable_token <= r->answered_token;
+	r->leader_only |= confirms_alone(p, target);
 	r->owe_request = p->role != PAXOS_LEADER;
 	patience_begin(p, &r->patience, find_peer(p, target.node_id), 2 * p->options.heartbeat_interval_ms);
 	if (p->role == PAXOS_LEADER)

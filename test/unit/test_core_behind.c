@@ -141,6 +141,27 @@ static void test_later_epoch_cuts(void)
 	ok(status().epoch == 2 && status().end == 2, "and nothing of the old one stays behind its slot");
 }
 
+/* C3: the table is of this epoch, so something else was chosen in that slot. */
+static void test_stop_sign_that_was_not_chosen(void)
+{
+	static uint8_t bytes[STOP_SIGN_BYTES_MAX];
+	struct paxos_config config;
+	struct paxos_entry stop;
+	struct paxos_message m;
+
+	follow_leader();
+	config = *paxos_configuration(core);
+	config.epoch = config.start = config.first_leader = 2;
+	stop = (struct paxos_entry){bytes, stop_sign_encode(bytes, 2, &config)};
+	m = accept_of(1, &stop, 1);
+	ok(receive(&m) && status().end == 2, "a stop sign is accepted");
+	sync_all();
+	restore(5, 0, 0);
+	tick(now_ms() + 1);
+	sync_all();
+	is_u64(status().epoch, 1, "a table of the same epoch from behind it ends nothing");
+}
+
 /* A write that was under way while the table came may not bring the durable end down again. */
 static void test_late_sync(void)
 {
@@ -527,6 +548,7 @@ int main(void)
 	test_late_copy_of_a_sync();
 	test_later_entries_stay();
 	test_later_epoch_cuts();
+	test_stop_sign_that_was_not_chosen();
 	test_late_sync();
 	test_unfounded_staging();
 	test_accepted_behind_the_end();

@@ -48,6 +48,29 @@ static void test_read_is_asked_again(void)
 	ok(is_answer(first.read_request.sequence), "so that the answer to the first counts (R2)");
 }
 
+/* The node has promised a ballot of node 2, and that one says that it leads at round 3. */
+static bool asks_for_a_round(void (*make)(const struct paxos_durable_state *), uint64_t promised)
+{
+	struct paxos_message m = message(PAXOS_PREPARE, 2, promised);
+
+	make(&fresh);
+	receive(&m);
+	sync_all();
+	m = message(PAXOS_HEARTBEAT, 2, 3);
+	m.heartbeat.ready = true;
+	receive(&m);
+	paxos_read(core, false);
+	ok(next(PAXOS_READ_REQUEST, &m), "a linearizable read is asked of the leader");
+	return !m.read_request.leader_only;
+}
+
+static void test_who_confirms_alone(void)
+{
+	ok(!asks_for_a_round(make_node, 3), "one of three voters needs no round (R4)");
+	ok(asks_for_a_round(make_node, 2), "unless it has promised another ballot");
+	ok(asks_for_a_round(make_learner, 3), "a learner needs one");
+}
+
 static void test_later_read_is_another(void)
 {
 	struct paxos_message first = ask_two();
@@ -208,6 +231,7 @@ int main(void)
 {
 	test_read_is_asked_again();
 	test_later_read_is_another();
+	test_who_confirms_alone();
 	test_connection_takes_the_question_along();
 	test_request_keeps_its_round();
 	test_request_over_a_new_connection();
