@@ -208,19 +208,16 @@ void watch_wake(const char *events, uint64 length)
 
 /* ---------------------------------------------------------------- readers */
 
-bool watch_find(uint64 revision, uint64 *position)
+bool watch_find(WatchCursor *cursor, uint64 revision)
 {
-	/* Where this session's last walk ended: the next one mostly begins there. */
-	static uint64 last_revision = 0;
-	static uint64 last_position = 0;
 	uint64 end = pg_atomic_read_u64(&ring->end);
 	uint64 at = pg_atomic_read_u64(&ring->begin);
 
 	pg_read_barrier();
 	if (pg_atomic_read_u64(&ring->base) > revision)
 		return false;
-	if (last_revision <= revision && last_position >= at && last_position <= end)
-		at = last_position;
+	if (cursor->revision <= revision && cursor->position >= at && cursor->position <= end)
+		at = cursor->position;
 	while (at < end)
 	{
 		WatchHead head;
@@ -231,7 +228,6 @@ bool watch_find(uint64 revision, uint64 *position)
 			break;
 		at += head.length;
 	}
-	last_revision = revision;
-	last_position = *position = at;
+	*cursor = (WatchCursor){revision, at};
 	return true;
 }

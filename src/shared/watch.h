@@ -68,8 +68,15 @@ extern void watch_wake(const char *events, uint64 length);
 
 /* ---- watchers */
 
-/* Where a walk over the events behind a revision begins; false: not all of them are there any more. */
-extern bool watch_find(uint64 revision, uint64 *position);
+/* No event before that position is of a later revision.  A reader keeps one, so that it need not walk from the begin. */
+typedef struct WatchCursor
+{
+	uint64 revision;
+	uint64 position;
+} WatchCursor;
+
+/* Moves it to the first event behind that revision; false: not all of them are there any more. */
+extern bool watch_find(WatchCursor *cursor, uint64 revision);
 /* Copies n bytes from there; false: they have gone meanwhile. */
 extern bool watch_copy(uint64 position, void *to, uint64 n);
 

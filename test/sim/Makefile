@@ -3,16 +3,23 @@ TOP := ../..
 SOURCE ?= $(TOP)/src
 BUILD ?= $(TOP)/build/sim
 CFLAGS ?= -O2 -g
-FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror -I$(SOURCE) -I. -MMD -MP
+FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror \
+	-I../unit/server -I$(SOURCE) -I. -MMD -MP
 
 SOURCES := $(foreach folder,base paxos store log,$(wildcard $(SOURCE)/$(folder)/*.c))
 OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(SOURCES)) \
+	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/sim: $(OBJECTS)
 	@$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $(OBJECTS)
 
 $(BUILD)/src/%.o: $(SOURCE)/%.c
+	@mkdir -p $(@D)
+	@$(CC) $(FLAGS) $(CFLAGS) -c -o $@ $<
+
+# These include PostgreSQL's headers, for which ../unit/server stands in.
+$(BUILD)/shared/%.o: $(SOURCE)/shared/%.c
 	@mkdir -p $(@D)
 	@$(CC) $(FLAGS) $(CFLAGS) -c -o $@ $<
 

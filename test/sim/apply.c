@@ -137,6 +137,7 @@ static void apply_operation(struct world *w, struct table *table, const struct o
 	uint32_t first = 0;
 	uint32_t last = SIM_ROWS;
 
+	watchers_operation(w, table, operation, header->origin_time_us);
 	switch (operation->kind)
 	{
 		case OPERATION_PUT:
@@ -281,6 +282,7 @@ void apply_run(struct world *w, struct node *n)
 	n->apply_scheduled = false;
 	if (waits(n))
 		return;
+	watchers_batch_begins(w);
 	while (table.applied < n->chosen && n_results < batch && n_results < RESULTS_MAX)
 	{
 		struct apply_result *result = &results[n_results++];
@@ -301,6 +303,7 @@ void apply_run(struct world *w, struct node *n)
 	plog_release_reads(n->log);
 	model_check_table(w, n, &table);
 	commit(w, n, &table);
+	watchers_committed(w, n);
 	TRACE(&w->trace, "n%u applied through %u", n->id, table.applied);
 	paxos_applied(n->core, table.applied);
 	ring_applied(w, n, results, n_results);

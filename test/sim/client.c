@@ -362,6 +362,7 @@ static void read_table(struct world *w, struct node *n, struct request *request)
 	c->local_life = n->life;
 	c->last_local_applied = table->applied;
 	model_check_read(w, request, table);
+	watchers_ask(w, n, request);
 	if (request->target != NULL)
 		answer_question(w, request, table);
 	request_answer(w, request, REQUEST_DONE);

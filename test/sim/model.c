@@ -460,6 +460,7 @@ void model_fold(struct world *w, struct model *m, uint64_t slot, const uint8_t *
 		world_fail(w, "S13", "slot %u holds an entry of kind %u, which nobody sent", (unsigned) slot,
 				   bytes[1]);
 	remember(m, slot);
+	watchers_folded(w, &m->table);
 }
 
 struct model *model_new(void)

@@ -661,6 +661,7 @@ void node_start(struct world *w, struct node *n)
 	}
 	n->life++;
 	new_life(w, n);
+	watchers_node_starts(w, n);
 	n->state = NODE_FORMING;
 	TRACE(&w->trace, "n%u starts, life %u", n->id, n->life);
 	if (w->phase == PHASE_CHAOS && w->now > 0 && rng_chance(&w->rng, w->config.crash_in_call / 4))

@@ -9,6 +9,7 @@
  *	 apply.c	 one node's database: applies chosen entries, loses a suffix in a crash
  *	 client.c	 clients, and the request ring's states
  *	 leases.c	 holders and keepers of leases (S17, L8)
+ *	 watchers.c	 every client keeps a copy of some keys by watching them (S18)
  *	 faults.c	 what goes wrong, and when
  *	 copies.c	 disks that are wiped, restored from an old copy, or run twice (F1, X1)
  *	 trim.c		 logs are trimmed behind what their database holds durably (T2)
@@ -642,6 +643,7 @@ enum phase
 
 struct oracle;
 struct leases;
+struct watchers;
 
 /* ---------------------------------------------------------------- configurations */
 
@@ -698,8 +700,9 @@ struct world
 	struct rng change_rng; /* changes of the members */
 	struct backup *backup;
 	struct client clients[SIM_CLIENTS + SIM_MACHINES + 1]; /* the last ones, by node, are keepers of leases */
-	struct leases *leases;                                 /* NULL: there are none */
-	struct request **requests;                             /* by id - 1 */
+	struct watchers *watchers;
+	struct leases *leases;     /* NULL: there are none */
+	struct request **requests; /* by id - 1 */
 	uint64_t n_requests;
 	uint64_t requests_capacity;
 	uint64_t large_bytes; /* of values of more than 80 kB so far, at most */
@@ -981,6 +984,21 @@ void ring_restored(struct world *w, struct node *n, uint64_t last_number);
 void ring_reads_confirmed(struct world *w, struct node *n, const struct paxos_event *event);
 void ring_node_died(struct world *w, struct node *n);
 struct request *request_of_command(struct world *w, const struct entry_header *header);
+
+/* watchers.c */
+void watchers_init(struct world *w);
+void watchers_free(struct world *w);
+/* The model's table, after each slot. */
+void watchers_folded(struct world *w, const struct table *table);
+void watchers_node_starts(struct world *w, const struct node *n);
+void watchers_apply_begins(struct world *w, const struct node *n);
+void watchers_batch_begins(struct world *w);
+/* Before it is done to the table. */
+void watchers_operation(struct world *w, const struct table *table, const struct operation *operation,
+						int64_t written_at_us);
+void watchers_committed(struct world *w, const struct node *n);
+/* The client of a read that is served now asks what has changed. */
+void watchers_ask(struct world *w, const struct node *n, const struct request *read);
 
 /* leases.c */
 void leases_init(struct world *w);

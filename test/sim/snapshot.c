@@ -338,6 +338,7 @@ static void commit(struct world *w, struct node *n)
 	n->database.diverged = false;
 	database_flush(&n->database);
 	TRACE(&w->trace, "n%u has committed a table as of slot %u", n->id, table->applied);
+	watchers_apply_begins(w, n);
 	next_step(w, n, STEP_TRIM, 5 * SIM_MS);
 }
 

@@ -140,6 +140,7 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 	w->n_machines = w->config.n_nodes;
 	w->voters = (2u << (w->config.n_nodes - w->config.n_empty - w->config.n_learners)) - 2;
 	net_init(w);
+	watchers_init(w);
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 		node_init(w, i);
 	for (uint32_t i = 0; i < w->config.n_clients; i++)
@@ -170,6 +171,7 @@ void world_free(struct world *w)
 		free(w->requests[i]);
 	}
 	oracle_free(w->oracle);
+	watchers_free(w);
 	free(w->leases);
 	free(w->requests);
 	free(w->intents);

@@ -10,7 +10,7 @@ use Time::HiRes qw(time);
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "paxoskv.watch_buffer = '64kB'\n");
 
-# The loop of docs/sql.md: one turn.  $copy: { after, keys }.
+# The loop of docs/leases.md: one turn.  $copy: { after, keys }.
 sub turn
 {
 	my ($id, $copy, $prefix, $wait) = @_;
@@ -23,7 +23,7 @@ sub turn
 		$copy->{keys} = {} if $kind eq 'clear';
 		$copy->{keys}{$key} = $value if $kind eq 'put';
 		delete $copy->{keys}{$key} if $kind eq 'delete';
-		$copy->{after} = $seen if $seen ne '';
+		$copy->{after} = $seen eq '' ? undef : $seen;
 	}
 	return 1;
 }
@@ -41,7 +41,7 @@ $cluster->put(3, 'flags/c', 2);
 $cluster->query(3, q{SELECT paxos_delete('flags/a')});
 $cluster->query(3, q{SELECT paxos_txn('[]', '[{"op": "put", "key": "flags/d", "value": "1"}, {"op": "put", "key": "flags/e", "value": "1"}, {"op": "delete", "key": "flags/b"}]', '[]')});
 $cluster->wait_until_equal;
-is($cluster->query(2, "SELECT kind, key, value, seen IS NULL FROM paxos_watch($copy{after}, 'flags/')"),
+is($cluster->query(2, "SELECT kind, key, value, seen < revision FROM paxos_watch($copy{after}, 'flags/')"),
 	"put|flags/c|2|f\ndelete|flags/a|1|f\nput|flags/d|1|t\nput|flags/e|1|t\ndelete|flags/b|1|f", 'events in the order of the log; a revision is seen with its last one');
 is($cluster->query(1, "SELECT string_agg(kind || key, ' ') FROM paxos_watch($copy{after}, 'flags/')"),
 	$cluster->query(3, "SELECT string_agg(kind || key, ' ') FROM paxos_watch($copy{after}, 'flags/')"), '... the same on all nodes');

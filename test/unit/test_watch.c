@@ -172,14 +172,14 @@ static void list_all(void)
 
 static void read_some(void)
 {
+	static WatchCursor cursor;
 	uint64 through;
-	uint64 position;
 
 	if (reads || applied < seen) /* it would wait */
 		return;
 	reads = true;
 	through = pg_atomic_read_u64(&watch_ring()->through);
-	if (!watch_find(seen, &position) || !read_events(position, through))
+	if (!watch_find(&cursor, seen) || !read_events(cursor.position, through))
 		list_all();
 	wrong += memcmp(copy, fold(seen), sizeof(copy)) != 0;
 	reads = false;

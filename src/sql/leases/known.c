@@ -182,8 +182,9 @@ static bool read_ring(KnownLeases *known)
 		return false;
 	through = pg_atomic_read_u64(unconstify(pg_atomic_uint64 *, &ring->through));
 	pg_read_barrier();
-	if (!watch_find(known->seen, &position))
+	if (!watch_find(&known->cursor, known->seen))
 		return false;
+	position = known->cursor.position;
 	end = pg_atomic_read_u64(unconstify(pg_atomic_uint64 *, &ring->end));
 	while (position < end)
 	{

@@ -8,6 +8,7 @@
 
 #include "utils/hsearch.h"
 
+#include "shared/watch.h"
 #include "store/leases.h"
 
 typedef struct KnownLease
@@ -32,6 +33,7 @@ typedef struct KnownLeases
 {
 	HTAB *leases;
 	HTAB *nodes;
+	WatchCursor cursor;
 	uint64 seen;     /* they are as of that revision; 0: not known */
 	uint32 reading;  /* how often the table was read */
 	uint64 read_ms;  /* when it was (clock_ms()) */

@@ -1,5 +1,5 @@
 /*
- * postgres.h - as much of PostgreSQL's headers as src/shared/watch.c needs, for a test that runs it alone.
+ * postgres.h - as much of PostgreSQL's headers as src/shared/watch*.c need, for their unit test and the simulator.
  *
  * Before and after each access to shared memory unit_interleave() may run what other processes do meanwhile.
  */
@@ -15,12 +15,18 @@ typedef uint8_t uint8;
 typedef uint16_t uint16;
 typedef uint32_t uint32;
 typedef uint64_t uint64;
+typedef int64_t int64;
 typedef size_t Size;
 
 #define Min(a, b) ((a) < (b) ? (a) : (b))
+#define Max(a, b) ((a) > (b) ? (a) : (b))
+#define CHECK_FOR_INTERRUPTS()
 #define MAXALIGN(length) (((uintptr_t) (length) + 7) & ~(uintptr_t) 7)
 
+/* The program has these. */
 extern void unit_interleave(void);
+extern void *palloc(Size size);
+extern void pfree(void *pointer);
 
 typedef struct pg_atomic_uint32
 {

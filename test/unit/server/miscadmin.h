@@ -1,0 +1,1 @@
+/* See postgres.h in this folder. */
