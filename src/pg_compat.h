@@ -126,13 +126,6 @@ static inline const char *compat_end_of_connection(void)
 #define compat_lock_is_held(tag, mode) LockHeldByMe(tag, mode)
 #endif
 
-/* Whether it was woken before, and nobody else was in its place; up to 15 PostgreSQL wakes another one by itself. */
-#if PG_VERSION_NUM >= 160000
-#define compat_cancel_sleep() ConditionVariableCancelSleep()
-#else
-#define compat_cancel_sleep() (ConditionVariableCancelSleep(), false)
-#endif
-
 /* The index of a table's primary key, unless that is deferrable. */
 #if PG_VERSION_NUM >= 180000
 #define compat_primary_key(relation) RelationGetPrimaryKeyIndex(relation, false)

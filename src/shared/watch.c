@@ -28,10 +28,15 @@ void watch_attach(void *memory, bool is_new)
 	pg_atomic_init_u64(&ring->end, 0);
 	pg_atomic_init_u64(&ring->base, 0);
 	pg_atomic_init_u64(&ring->through, 0);
+	pg_atomic_init_u64(&ring->woken_end, 0);
+	pg_atomic_init_u64(&ring->woken_through, 0);
 	for (int i = 0; i <= WATCH_HASHED_MAX; i++)
 		pg_atomic_init_u32(&ring->watchers[i], 0);
 	for (int i = 0; i < WATCH_SLEEPERS; i++)
-		ConditionVariableInit(&ring->sleepers[i]);
+	{
+		ConditionVariableInit(&ring->sleepers[i].queue);
+		pg_atomic_init_u64(&ring->sleepers[i].calls, 0);
+	}
 }
 
 WatchRing *watch_ring(void)
@@ -81,7 +86,11 @@ static void begin_anew(uint64 revision)
 void watch_begin(uint64 applied)
 {
 	if (watch_ring() != NULL && pg_atomic_read_u64(&ring->through) != applied)
+	{
+		pg_atomic_write_u64(&ring->woken_through, 0);
 		begin_anew(applied);
+		watch_wake_all();
+	}
 }
 
 /* What is forgotten is said before it is overwritten. */
@@ -139,16 +148,39 @@ static uint32 sleepers_place(const char *partition, uint32 partition_length, con
 	return hash_combine(hash, hashed_length) % WATCH_SLEEPERS;
 }
 
-ConditionVariable *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
-								  uint32 hashed_length)
+WatchSleepers *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
+							  uint32 hashed_length)
 {
 	return &ring->sleepers[sleepers_place(partition, partition_length, prefix, hashed_length)];
 }
 
-void watch_pass_on(ConditionVariable *sleepers)
+void watch_call(WatchSleepers *sleepers)
 {
-	ConditionVariableSignal(sleepers);
-	ConditionVariableSignal(sleepers);
+	pg_atomic_fetch_add_u64(&sleepers->calls, 1);
+	ConditionVariableSignal(&sleepers->queue);
+}
+
+/* Once for each call: a watcher that wakes is at the end of the queue again, so they would wake each other for ever. */
+void watch_pass_on(WatchSleepers *sleepers, uint64 *calls)
+{
+	uint64 now = pg_atomic_read_u64(&sleepers->calls);
+
+	if (now == *calls)
+		return;
+	*calls = now;
+	ConditionVariableSignal(&sleepers->queue);
+	ConditionVariableSignal(&sleepers->queue);
+}
+
+WatchCursor watch_quiet_through(WatchSleepers *sleepers, uint64 calls)
+{
+	WatchCursor quiet;
+
+	quiet.position = pg_atomic_read_u64(&ring->woken_end);
+	pg_read_barrier();
+	quiet.revision = pg_atomic_read_u64(&ring->woken_through);
+	pg_read_barrier();
+	return pg_atomic_read_u64(&sleepers->calls) == calls ? quiet : (WatchCursor){0};
 }
 
 void watch_wake_all(void)
@@ -156,7 +188,7 @@ void watch_wake_all(void)
 	if (watch_ring() == NULL)
 		return;
 	for (int i = 0; i < WATCH_SLEEPERS; i++)
-		ConditionVariableSignal(&ring->sleepers[i]);
+		watch_call(&ring->sleepers[i]);
 }
 
 static void wake_for_key(const WatchHead *head, const char *partition, bool woken[WATCH_SLEEPERS])
@@ -171,7 +203,7 @@ static void wake_for_key(const WatchHead *head, const char *partition, bool woke
 			continue;
 		place = sleepers_place(partition, head->partition_length, key, length);
 		if (!woken[place])
-			ConditionVariableSignal(&ring->sleepers[place]);
+			watch_call(&ring->sleepers[place]);
 		woken[place] = true;
 	}
 }
@@ -184,12 +216,10 @@ static bool are_there_watchers(void)
 	return false;
 }
 
-void watch_wake(const char *events, uint64 length)
+static void wake_for_events(const char *events, uint64 length)
 {
 	bool woken[WATCH_SLEEPERS] = {false};
 
-	if (watch_ring() == NULL || length == 0 || !are_there_watchers())
-		return;
 	for (uint64 at = 0; at < length;)
 	{
 		WatchHead head;
@@ -204,6 +234,19 @@ void watch_wake(const char *events, uint64 length)
 			wake_for_key(&head, events + at + sizeof(head), woken);
 		at += head.length;
 	}
+}
+
+void watch_wake(const char *events, uint64 length)
+{
+	if (watch_ring() == NULL)
+		return;
+	pg_memory_barrier(); /* a watcher that is not counted yet will find the events */
+	if (length > 0 && are_there_watchers())
+		wake_for_events(events, length);
+	pg_write_barrier();
+	pg_atomic_write_u64(&ring->woken_through, pg_atomic_read_u64(&ring->through));
+	pg_write_barrier();
+	pg_atomic_write_u64(&ring->woken_end, pg_atomic_read_u64(&ring->end));
 }
 
 /* ---------------------------------------------------------------- readers */

@@ -37,6 +37,12 @@ typedef struct WatchHead
 #define WATCH_SLEEPERS 1024
 #define WATCH_HASHED_MAX 32
 
+typedef struct WatchSleepers
+{
+	ConditionVariable queue;
+	pg_atomic_uint64 calls; /* how often all of them were to be woken */
+} WatchSleepers;
+
 typedef struct WatchRing
 {
 	uint64 size; /* constant; 0: there is none */
@@ -45,9 +51,12 @@ typedef struct WatchRing
 	pg_atomic_uint64 end;
 	pg_atomic_uint64 base;    /* all events of later revisions are there, ... */
 	pg_atomic_uint64 through; /* ... up to this one's */
+	pg_atomic_uint64
+		woken_end; /* end and through, when sleepers were last called; 0: not since apply began */
+	pg_atomic_uint64 woken_through;
 	/* watchers, by how many bytes of their prefix are hashed */
 	pg_atomic_uint32 watchers[WATCH_HASHED_MAX + 1];
-	ConditionVariable sleepers[WATCH_SLEEPERS];
+	WatchSleepers sleepers[WATCH_SLEEPERS];
 } WatchRing;
 
 extern Size watch_shmem_size(void);
@@ -81,9 +90,13 @@ extern bool watch_find(WatchCursor *cursor, uint64 revision);
 extern bool watch_copy(uint64 position, void *to, uint64 n);
 
 extern uint32 watch_hashed_length(uint32 prefix_length);
-extern ConditionVariable *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
-										 uint32 hashed_length);
-/* Called by who has been woken, before anything else. */
-extern void watch_pass_on(ConditionVariable *sleepers);
+extern WatchSleepers *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
+									 uint32 hashed_length);
+/* Wakes the first of them, which passes it on. */
+extern void watch_call(WatchSleepers *sleepers);
+/* H5: for a watcher that wakes or leaves, before anything else.  *calls: those that it has passed on, or that came before it. */
+extern void watch_pass_on(WatchSleepers *sleepers, uint64 *calls);
+/* H8: how far nothing has happened for a watcher that has looked at the ring since that call; all zero: not known. */
+extern WatchCursor watch_quiet_through(WatchSleepers *sleepers, uint64 calls);
 
 #endif /* PAXOSKV_SHARED_WATCH_H */

@@ -32,7 +32,7 @@ typedef struct WatchHost
 	void (*forget)(WatchAnswer *answer);
 	/* Calls watch_answer_list() for each watched key, and returns the slot of the same snapshot (H3). */
 	uint64 (*list)(WatchAnswer *answer);
-	/* Waits until something may have changed.  False: the time is over. */
+	/* Waits until something may have changed.  False: the time is over; it may move "seen" and the cursor on then (H8). */
 	bool (*wait)(WatchAnswer *answer);
 } WatchHost;
 

@@ -149,8 +149,17 @@ static uint64 list_keys(WatchAnswer *answer)
 static bool wait_for_change(WatchAnswer *answer)
 {
 	Watch *watch = answer->context;
+	WatchCursor quiet;
 
-	return watch_wait(&watch->wait, watch->deadline);
+	if (watch_wait(&watch->wait, watch->deadline))
+		return true;
+	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
+	if (quiet.revision > answer->seen)
+	{
+		answer->seen = quiet.revision;
+		*answer->cursor = quiet;
+	}
+	return false;
 }
 
 /* Not inlined: gcc warns of variables that live across the jump. */
@@ -218,7 +227,7 @@ static void wait_for_read(ReadLevel level, int64 after)
 
 	if (after <= (int64) applied)
 		return;
-	if (level != READ_LOCAL)
+	if (level == READ_LINEARIZABLE)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("revision %lld is not one of this cluster yet", (long long) after),
 						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),

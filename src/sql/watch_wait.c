@@ -82,7 +82,8 @@ void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument pref
 	wait->hidden = can_hide(context);
 	wait->ended = false;
 	pg_atomic_fetch_add_u32(&watch_ring()->watchers[wait->hashed_length], 1);
-	ConditionVariablePrepareToSleep(wait->sleepers);
+	wait->calls = pg_atomic_read_u64(&wait->sleepers->calls);
+	ConditionVariablePrepareToSleep(&wait->sleepers->queue);
 }
 
 void watch_wait_end(WatchWait *wait)
@@ -92,8 +93,8 @@ void watch_wait_end(WatchWait *wait)
 	wait->ended = true;
 	if ((MyProc->statusFlags & PROC_IN_VACUUM) != 0) /* a caught error does not end the transaction */
 		set_hidden(false);
-	if (compat_cancel_sleep()) /* woken, and on the way out: others wait for the same */
-		watch_pass_on(wait->sleepers);
+	(void) ConditionVariableCancelSleep();
+	watch_pass_on(wait->sleepers, &wait->calls); /* it may have been woken on its way out */
 	pg_atomic_fetch_sub_u32(&watch_ring()->watchers[wait->hashed_length], 1);
 }
 
@@ -132,11 +133,11 @@ bool watch_wait(WatchWait *wait, uint64 deadline)
 		set_hidden(true);
 	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(wait));
 	{
-		woken = !ConditionVariableTimedSleep(wait->sleepers, left, compat_wait_event("PaxoskvWatch"));
+		woken = !ConditionVariableTimedSleep(&wait->sleepers->queue, left, compat_wait_event("PaxoskvWatch"));
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(wait));
 	if (woken)
-		watch_pass_on(wait->sleepers);
+		watch_pass_on(wait->sleepers, &wait->calls);
 	if (wait->hidden)
 		set_hidden(false);
 	return woken;

@@ -7,13 +7,14 @@
 #include "postgres.h"
 
 #include "nodes/execnodes.h"
-#include "storage/condition_variable.h"
 
+#include "shared/watch.h"
 #include "sql/arguments.h"
 
 typedef struct WatchWait
 {
-	ConditionVariable *sleepers;
+	WatchSleepers *sleepers;
+	uint64 calls; /* of those, as it has passed them on */
 	uint32 hashed_length;
 	bool hidden; /* its snapshot holds nothing back */
 	bool ended;

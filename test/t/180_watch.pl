@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -81,6 +82,50 @@ is($late->await($cluster->patience)->{rows}[0], 'idle', '... goes on there when 
 my $begun = time;
 $cluster->query(1, "SET statement_timeout = '1s'; SELECT kind FROM paxos_watch((SELECT applied_slot FROM paxos_status()), 'nothing')");
 cmp_ok(time - $begun, '<', 30, 'it answers before statement_timeout');
+
+is($cluster->try(1, "SET paxoskv.commit_timeout = '200ms'; SELECT paxos_watch($ahead + 1000000, consistency => 'leader')")->{state},
+	'53000', 'a leader that is not confirmed may be behind: a later revision is a reason to try another node');
+
+# ---- watchers that a change is not for
+
+sub wait_for_sleepers
+{
+	my ($mark, $n) = @_;
+	my @pids;
+	$cluster->wait_for("$n to wait", sub {
+			@pids = split /\n/, $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE query LIKE '%AS $mark %' AND wait_event_type = 'Extension'");
+			return @pids == $n && !grep { slurp_file("/proc/$_/stat") !~ /\) S / } (@pids) x 20;
+		});
+	return 1;
+}
+
+my $idle = $cluster->client(1);
+my ($last, $seen);
+$cluster->wait_for('a wait that outlasts the puts', sub {
+		my $from = $cluster->put(1, 'other', 4);
+		$idle->send("SELECT seen AS quiet FROM paxos_watch($from, 'quiet/', '2 s')");
+		my $waits = sub { $cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS quiet %' AND wait_event_type = 'Extension'}) };
+		my $answer = $idle->await(0.3);
+		$last = $cluster->query(1, q{SELECT max(paxos_put('large', repeat('x', 20000))) FROM generate_series(1, 5)});
+		$cluster->put(1, 'other', 5);
+		my $outlasts = $waits->();
+		$seen = ($answer // $idle->await($cluster->patience))->{rows}[0];
+		return $outlasts;
+	});
+cmp_ok($seen, '>=', $last, 'an idle watcher has seen what others wrote while it waited');
+is($cluster->query(1, "SELECT kind FROM paxos_watch($seen, 'quiet/', '0 s')"), 'idle', '... and needs no listing, though that was more than the ring holds');
+
+# Prefixes that begin alike for so long share their place to sleep.
+my $long = 'a/long/way/down/to/the/keys/of/one/service';
+my @neighbours = map { $cluster->client(1) } 0 .. 5;
+$neighbours[$_]->send("SELECT value AS neighbour FROM paxos_watch($seen, '$long/$_', '1 h')") for 0 .. 5;
+wait_for_sleepers('neighbour', 6);
+for my $i (reverse 0 .. 5)
+{
+	$cluster->put(1, "$long/$i", $i);
+	is($neighbours[$i]->await($cluster->patience)->{rows}[0], $i, "a change wakes its watcher among $i others");
+	ok(wait_for_sleepers('neighbour', $i), '... which go back to sleep') if $i > 0;
+}
 
 # ---- a history that is gone, a clear, a restart, another node
 

@@ -57,7 +57,7 @@ void lease_wake(void)
 {
 	if (watch_ring() == NULL)
 		return;
-	ConditionVariableSignal(watch_sleepers(partition.data, partition.length, "", 0));
-	ConditionVariableSignal(watch_sleepers(partition.data, partition.length, LEASES_LET_GO,
-										   watch_hashed_length(strlen(LEASES_LET_GO))));
+	watch_call(watch_sleepers(partition.data, partition.length, "", 0));
+	watch_call(watch_sleepers(partition.data, partition.length, LEASES_LET_GO,
+							  watch_hashed_length(strlen(LEASES_LET_GO))));
 }
