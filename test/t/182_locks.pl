@@ -54,6 +54,25 @@ ok($tokens[0] < $tokens[1] && $tokens[1] < $tokens[2], "tokens rise: @tokens");
 is($cluster->query(1, qq{SELECT paxos_txn('[{"lock": "report", "token": $tokens[1]}]', '[]', '[]') -> 'succeeded'}), 'false', 'the old token is no longer good');
 is($cluster->query(1, qq{SELECT paxos_txn('[{"lock": "report", "token": $tokens[2]}]', '[]', '[]') -> 'succeeded'}), 'true', '... the new one is');
 
+# ---------------------------------------------------------------- kept alive through a node that is behind
+
+# That node knows the lease as a place in the queue, which lives with its connection.
+lock_of($clients[2], 'by ttl');
+$clients[0]->send(q{SELECT paxos_lock('by ttl', '1 h')});
+wait_for_queue('by ttl', 2);
+$cluster->wait_until_equal;
+my $apply = $cluster->worker_pid(2, 'apply');
+kill 'STOP', $apply;
+$cluster->ask($clients[2], q{SELECT paxos_unlock('by ttl')});
+my $by_ttl = ($cluster->answers_of($clients[0]))[0]->{value};
+$waiting->send("SELECT paxos_keep_alive($by_ttl) > '30 min' AS behind");
+$cluster->wait_for('the call to wait',
+	sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS behind%' AND wait_event_type = 'Extension'}) == 1 });
+kill 'CONT', $apply;
+is(($cluster->answers_of($waiting))[0]->{value}, 't', 'a lock is kept alive through a node that has not heard of its ttl');
+is($cluster->query(2, q{SELECT ttl FROM paxoskv.locks WHERE name = 'by ttl'}), '01:00:00', '... and keeps that');
+$cluster->query(1, "SELECT paxos_end_lease($by_ttl)");
+
 # ---------------------------------------------------------------- two at once, again and again
 
 # Whoever has it counts under the check of his token: a count that is lost would be one that two had at once.
