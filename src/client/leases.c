@@ -116,6 +116,18 @@ bool lease_find_named(const char *name, Lease *lease)
 	return found;
 }
 
+uint64 lease_count(void)
+{
+	LeaseWalk walk;
+	uint64 n = 0;
+
+	lease_walk_begin(&walk, "lease/", "lease0", ForwardScanDirection);
+	while (HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
+		n++;
+	lease_walk_end(&walk);
+	return n;
+}
+
 /* ---------------------------------------------------------------- commands */
 
 static struct operation *add_operation(LeaseChange *change, uint8 kind)

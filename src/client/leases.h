@@ -49,6 +49,7 @@ typedef struct Lease
 /* False: there is none, any more or yet. */
 extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
+extern uint64 lease_count(void);
 
 /* A command in the making; palloc'd. */
 typedef struct LeaseChange

@@ -43,6 +43,7 @@ int paxoskv_priority = 0;
 int paxoskv_commit_timeout = 5000;
 int paxoskv_verify_interval = 24 * 60 * 60;
 int paxoskv_log_retention = 1024;
+int paxoskv_max_leases = 100000;
 int paxoskv_watch_buffer = 32 * 1024;
 int paxoskv_read_consistency = READ_LINEARIZABLE;
 int paxoskv_in_transaction = IN_TRANSACTION_ALLOW;
@@ -512,6 +513,8 @@ static void define_size_and_time_settings(void)
 	define_int("paxoskv.verify_interval",
 			   "Time between two recounts of this node's rows, and two readings of its old log; 0: none.",
 			   &paxoskv_verify_interval, 24 * 60 * 60, 0, 365 * 24 * 60 * 60, PGC_SIGHUP, GUC_UNIT_S);
+	define_int("paxoskv.max_leases", "This node begins no lease while the cluster has so many.",
+			   &paxoskv_max_leases, 100000, 1, 1000000, PGC_SIGHUP, 0);
 	define_int("paxoskv.watch_buffer", "Memory for the latest changes of keys, for paxos_watch(); 0: none.",
 			   &paxoskv_watch_buffer, 32 * 1024, 0, 512 * 1024, PGC_POSTMASTER, GUC_UNIT_KB);
 	define_int("paxoskv.commit_timeout", "How long a command or read waits for its outcome.",

@@ -40,6 +40,7 @@ extern int paxoskv_max_command_size;   /* bytes */
 extern int paxoskv_queue_size;         /* requests */
 extern int paxoskv_segment_size;       /* bytes */
 extern int paxoskv_priority;
+extern int paxoskv_max_leases;
 extern int paxoskv_watch_buffer; /* kB */
 
 /* A session's own. */

@@ -121,6 +121,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u32(&shared->yield_queue, 0);
 	pg_atomic_init_u32(&shared->yield_table, 0);
 	pg_atomic_init_u32(&shared->log_origin, LOG_OWN);
+	pg_atomic_init_u64(&shared->slots_without_lease, 0);
 	pg_atomic_init_u64(&shared->applied_slot, 0);
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);

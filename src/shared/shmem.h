@@ -260,6 +260,9 @@ typedef struct PaxosShared
 	/* the consensus worker; paxos_adopt_log() makes LOG_ADOPTED of LOG_COPIED */
 	pg_atomic_uint32 log_origin;
 
+	/* the lease keeper; K9: at least so many of the applied slots have begun no lease that is still there */
+	pg_atomic_uint64 slots_without_lease;
+
 	/* the apply worker; read without lock */
 	pg_atomic_uint64 applied_slot;
 	/* T2: applied in transactions whose WAL is flushed; 0: not known */

@@ -30,6 +30,11 @@ uint32_t lease_node_key(char key[LEASE_KEY_MAX], uint32_t node_id)
 	return (uint32_t) snprintf(key, LEASE_KEY_MAX, "node/%" PRIu32, node_id);
 }
 
+uint32_t lease_mark_key(char key[LEASE_KEY_MAX], uint64_t through)
+{
+	return (uint32_t) snprintf(key, LEASE_KEY_MAX, "mark/%019" PRIu64, through);
+}
+
 uint32_t lease_value(char value[LEASE_VALUE_MAX], const struct lease_terms *terms)
 {
 	return (uint32_t) snprintf(value, LEASE_VALUE_MAX, "%" PRIu64 " %" PRIu32 "%s%.*s", terms->ttl_ms,
@@ -74,8 +79,10 @@ void lease_turn(struct lease_clock *clock, uint64_t now_ms, bool able)
 	if (step <= LEASE_STEP_MAX_MS)
 		clock->time_ms += step;
 	clock->turn_ms = now_ms;
-	if (!able)
-		clock->begun_ms = clock->time_ms;
+	if (able)
+		return;
+	clock->begun_ms = clock->time_ms;
+	clock->tick_revision = 0;
 }
 
 void lease_see(const struct lease_clock *clock, struct lease_life *life, uint64_t revision)
@@ -84,12 +91,67 @@ void lease_see(const struct lease_clock *clock, struct lease_life *life, uint64_
 		return;
 	life->revision = revision;
 	life->seen_ms = clock->time_ms;
+	life->credit_ms = 0;
+}
+
+static uint64_t age_ms(const struct lease_clock *clock, const struct lease_life *life)
+{
+	uint64_t since = life->seen_ms > clock->begun_ms ? life->seen_ms : clock->begun_ms;
+
+	return life->credit_ms + clock->time_ms - since;
 }
 
 /* A thousandth more, as clocks do not run alike. */
 bool lease_has_run_out(const struct lease_clock *clock, const struct lease_life *life, uint64_t ttl_ms)
 {
-	uint64_t since = life->seen_ms > clock->begun_ms ? life->seen_ms : clock->begun_ms;
+	return age_ms(clock, life) > ttl_ms + ttl_ms / 1000;
+}
 
-	return clock->time_ms - since > ttl_ms + ttl_ms / 1000;
+/* ---------------------------------------------------------------- the cluster's clock */
+
+static bool is_own(const struct lease_clock *clock, struct lease_tick tick)
+{
+	return tick.revision != 0 && tick.revision == clock->tick_revision;
+}
+
+bool lease_tick_is_due(const struct lease_clock *clock, struct lease_tick last, uint64_t every_ms)
+{
+	return !is_own(clock, last) || clock->time_ms - clock->ticked_ms >= every_ms;
+}
+
+/* Nobody knows how long ago another one's tick was. */
+uint64_t lease_cluster_time(const struct lease_clock *clock, struct lease_tick last)
+{
+	return last.time_ms + (is_own(clock, last) ? clock->time_ms - clock->ticked_ms : 0);
+}
+
+void lease_ticked(struct lease_clock *clock, uint64_t revision)
+{
+	clock->tick_revision = revision;
+	clock->ticked_ms = clock->time_ms;
+}
+
+uint32_t lease_find_mark(const struct lease_mark *marks, uint32_t n, uint64_t revision)
+{
+	uint32_t low = 0;
+
+	while (low < n)
+	{
+		uint32_t middle = low + (n - low) / 2;
+
+		if (marks[middle].through < revision)
+			low = middle + 1;
+		else
+			n = middle;
+	}
+	return low;
+}
+
+void lease_credit(const struct lease_clock *clock, struct lease_life *life, const struct lease_mark *marks,
+				  uint32_t n, uint64_t time_ms)
+{
+	uint32_t i = lease_find_mark(marks, n, life->revision);
+
+	if (i < n && marks[i].time_ms + age_ms(clock, life) < time_ms)
+		*life = (struct lease_life){life->revision, clock->time_ms, time_ms - marks[i].time_ms};
 }

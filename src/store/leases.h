@@ -8,6 +8,8 @@
  *   lock/<length>/<name>/<lease>   a place in the queue for that lock, written with the lease
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
+ *   clock                          <ms>: the cluster's clock, while there are long leases
+ *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
  *   begun                          written with the first lease, when all nodes had said that they know leases
  *
  * A lease's number is the create_revision of its row; to keep it alive is to write the row again.  A key goes with its lease
@@ -16,6 +18,9 @@
  * The leader's node ends what has run out.  Its command takes effect only if no sign of life has come since the one that it
  * counts from.  So it is never wrong about one that was acknowledged, however late it is.  That it begins anew with each leader,
  * and does not count pauses, is for those whose signs of life had to wait.
+ *
+ * A long lease must not begin anew (K6).  So the leader ticks: it adds the time that it has counted to the cluster's clock, which
+ * therefore never runs faster than time does.  A sign of life is at least as old as the first mark behind it.
  */
 #ifndef PAXOSKV_STORE_LEASES_H
 #define PAXOSKV_STORE_LEASES_H
@@ -29,6 +34,7 @@
 
 #define LEASES_PARTITION "paxoskv:leases"
 #define LEASES_BEGUN "begun"
+#define LEASES_CLOCK "clock"
 #define LEASE_NAME_LENGTH 33
 #define LEASE_LOCK_MAX 512
 #define LEASE_KEY_MAX (LEASE_LOCK_MAX + LEASE_NAME_LENGTH + 32)
@@ -55,6 +61,7 @@ uint32_t lease_key(char key[LEASE_KEY_MAX], const char *lease);
 /* lease "": what the keys of that lock begin with. */
 uint32_t lease_lock_key(char key[LEASE_KEY_MAX], const char *lock, uint32_t lock_length, const char *lease);
 uint32_t lease_node_key(char key[LEASE_KEY_MAX], uint32_t node_id);
+uint32_t lease_mark_key(char key[LEASE_KEY_MAX], uint64_t through);
 uint32_t lease_value(char value[LEASE_VALUE_MAX], const struct lease_terms *terms);
 
 /* False: it is none. */
@@ -70,16 +77,19 @@ uint32_t lease_read_number(const char *text, uint32_t length, uint64_t *number);
 /* The time of who ends leases; all zero: it has none yet. */
 struct lease_clock
 {
-	uint64_t turn_ms;  /* when its last turn began */
-	uint64_t time_ms;  /* what has counted since its first one */
-	uint64_t begun_ms; /* of that: since then every sign of life could come */
+	uint64_t turn_ms;       /* when its last turn began */
+	uint64_t time_ms;       /* what has counted since its first one */
+	uint64_t begun_ms;      /* of that: since then every sign of life could come */
+	uint64_t tick_revision; /* of its own last tick since then; 0: none */
+	uint64_t ticked_ms;     /* time_ms of that tick */
 };
 
 /* What it knows of a lease; all zero: nothing yet. */
 struct lease_life
 {
-	uint64_t revision; /* of the last sign of life */
-	uint64_t seen_ms;  /* the clock's time when that was seen, or later */
+	uint64_t revision;  /* of the last sign of life */
+	uint64_t seen_ms;   /* the clock's time when that was seen, or later */
+	uint64_t credit_ms; /* how old it was then at least, by the cluster's clock */
 };
 
 /* A turn begins; able: this node leads, with a majority. */
@@ -90,5 +100,36 @@ void lease_see(const struct lease_clock *clock, struct lease_life *life, uint64_
 
 /* Whether it has run out, if no sign of life has come since that revision. */
 bool lease_has_run_out(const struct lease_clock *clock, const struct lease_life *life, uint64_t ttl_ms);
+
+/* ---------------------------------------------------------------- the cluster's clock */
+
+/* Its row, as it was read before this turn began; all zero: there is none. */
+struct lease_tick
+{
+	uint64_t revision;
+	uint64_t time_ms;
+};
+
+struct lease_mark
+{
+	uint64_t through;
+	uint64_t time_ms;
+};
+
+/* A leader ticks at once where the last tick is not its own. */
+bool lease_tick_is_due(const struct lease_clock *clock, struct lease_tick last, uint64_t every_ms);
+
+/* What a tick of this turn writes.  It must take effect only if that one is the last still. */
+uint64_t lease_cluster_time(const struct lease_clock *clock, struct lease_tick last);
+
+/* The tick of this turn has taken effect. */
+void lease_ticked(struct lease_clock *clock, uint64_t revision);
+
+/* The first of these marks, which rise, that covers the revision; n: none does. */
+uint32_t lease_find_mark(const struct lease_mark *marks, uint32_t n, uint64_t revision);
+
+/* After a tick that wrote time_ms: what earlier leaders have counted counts here, too. */
+void lease_credit(const struct lease_clock *clock, struct lease_life *life, const struct lease_mark *marks,
+				  uint32_t n, uint64_t time_ms);
 
 #endif /* PAXOSKV_STORE_LEASES_H */

@@ -1002,6 +1002,7 @@ void watchers_ask(struct world *w, const struct node *n, const struct request *r
 
 /* leases.c */
 void leases_init(struct world *w);
+void leases_free(struct world *w);
 bool leases_is_holder(const struct world *w, uint32_t client);
 bool leases_is_away(const struct world *w, uint32_t client);
 /* A holder's next request, and what became of it. */

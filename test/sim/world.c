@@ -172,7 +172,7 @@ void world_free(struct world *w)
 	}
 	oracle_free(w->oracle);
 	watchers_free(w);
-	free(w->leases);
+	leases_free(w);
 	free(w->requests);
 	free(w->intents);
 	free(w->heap);

@@ -118,6 +118,7 @@ is($cluster->query(1, "SELECT kind FROM paxos_watch($seen, 'quiet/', '0 s')"), '
 # Prefixes that begin alike for so long share their place to sleep.
 my $long = 'a/long/way/down/to/the/keys/of/one/service';
 my @neighbours = map { $cluster->client(1) } 0 .. 5;
+$seen = $cluster->put(1, 'other', 6);
 $neighbours[$_]->send("SELECT value AS neighbour FROM paxos_watch($seen, '$long/$_', '1 h')") for 0 .. 5;
 wait_for_sleepers('neighbour', 6);
 for my $i (reverse 0 .. 5)

@@ -103,7 +103,7 @@ static void take_turn(struct world *w)
 	lease_turn(&w->clock, w->now, rand() % 200 != 0);
 	if (w->bug == SEES_TOO_EARLY &&
 		revision > w->life.revision) /* as if it had been paused between the two */
-		w->life = (struct lease_life){revision, w->clock.time_ms > TTL ? w->clock.time_ms - TTL / 2 : 0};
+		w->life = (struct lease_life){revision, w->clock.time_ms > TTL ? w->clock.time_ms - TTL / 2 : 0, 0};
 	if (w->bug == FORGETS_SIGNS && w->life.revision != 0)
 		w->life.revision = revision;
 	lease_see(&w->clock, &w->life, revision);
@@ -184,10 +184,54 @@ static void test_pauses(void)
 	   "... and then its time begins anew");
 }
 
+/* ---------------------------------------------------------------- long leases */
+
+#define DAY_MS UINT64_C(86400000)
+#define TICK_MS 10000
+#define TURN_MS 700
+
+/* How long a lease lasts whose leaders each stay so long, and know only what the rows say; 0: over twice its ttl. */
+static uint64_t lasts(uint64_t ttl_ms, uint64_t reign_ms)
+{
+	const struct lease_mark mark = {.through = 7};
+	struct lease_tick tick = {.revision = 8};
+
+	for (uint64_t now = 0; now < 2 * ttl_ms;)
+	{
+		struct lease_clock clock = {0};
+		struct lease_life life = {0};
+
+		for (uint64_t up = 1; up < reign_ms; up += TURN_MS, now += TURN_MS)
+		{
+			lease_turn(&clock, up, true);
+			lease_see(&clock, &life, 7);
+			if (lease_has_run_out(&clock, &life, ttl_ms))
+				return now;
+			if (!lease_tick_is_due(&clock, tick, TICK_MS))
+				continue;
+			tick = (struct lease_tick){tick.revision + 1, lease_cluster_time(&clock, tick)};
+			lease_ticked(&clock, tick.revision);
+			lease_credit(&clock, &life, &mark, 1, tick.time_ms);
+		}
+	}
+	return 0;
+}
+
+static void test_long(void)
+{
+	uint64_t alone = lasts(30 * DAY_MS, 40 * DAY_MS);
+	uint64_t weekly = lasts(30 * DAY_MS, 7 * DAY_MS);
+
+	ok(alone >= 30 * DAY_MS, "a lease of 30 days lasts as long");
+	ok(weekly >= alone, "... and ends, no sooner, where the leader changes each week");
+	ok(weekly <= alone + 4 * (TICK_MS + TURN_MS), "... later by a tick at most for each change");
+}
+
 int main(void)
 {
 	test_rows();
 	test_pauses();
 	test_time();
+	test_long();
 	return done();
 }

@@ -98,6 +98,35 @@ static void begin_leases(LeaseChange *change)
 	lease_change_set_value(lease_change_add(change, OPERATION_PUT, LEASES_BEGUN), "", 0);
 }
 
+/* ---------------------------------------------------------------- how many */
+
+/* A slot begins one lease at most.  So the keeper's last count gives a bound, and the table is read only near the limit. */
+static bool may_be_full(void)
+{
+	uint64 without = pg_atomic_read_u64(&paxos_shared->slots_without_lease);
+
+	return pg_atomic_read_u64(&paxos_shared->applied_slot) >= without + (uint64) paxoskv_max_leases;
+}
+
+/* K9 */
+static void check_room(void)
+{
+	uint64 n;
+
+	if (paxos_shared == NULL || !may_be_full())
+		return;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	PushActiveSnapshot(GetLatestSnapshot());
+	n = lease_count();
+	PopActiveSnapshot();
+	if (n >= (uint64) paxoskv_max_leases)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("there are too many leases"),
+						errdetail("The cluster has %llu, and paxoskv.max_leases is %d. Nothing was written.",
+								  (unsigned long long) n, paxoskv_max_leases),
+						errhint("End those that are not needed (view paxoskv.leases), let keys share one, or "
+								"raise the limit.")));
+}
+
 /* ---------------------------------------------------------------- its life */
 
 static void make_name(char name[LEASE_NAME_LENGTH + 1])
@@ -141,6 +170,7 @@ void lease_begin(Lease *lease, struct lease_terms terms)
 
 	client_require_database();
 	begin_leases(&change);
+	check_room();
 	make_name(lease->name);
 	lease->terms = terms;
 	(void) lease_change_renew(&change, lease);

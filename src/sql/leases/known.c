@@ -8,6 +8,7 @@
 
 #include "client/leases.h"
 #include "shared/clock.h"
+#include "shared/shmem.h"
 #include "shared/watch.h"
 #include "sql/leases/known.h"
 #include "tables/table_state.h"
@@ -39,6 +40,11 @@ KnownNode known_node(const KnownLeases *known, uint32 node_id)
 static bool begins_with(const char *key, uint32 length, const char *prefix)
 {
 	return length > strlen(prefix) && memcmp(key, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_clock(const char *key, uint32 length)
+{
+	return length == strlen(LEASES_CLOCK) && memcmp(key, LEASES_CLOCK, length) == 0;
 }
 
 /* Copies the name of the lease whose own row that is. */
@@ -74,6 +80,11 @@ static void take_row(KnownLeases *known, const LeaseRow *row)
 
 	if (begins_with(row->key, row->key_length, "node/"))
 		take_node(known, row);
+	if (is_clock(row->key, row->key_length))
+	{
+		known->tick.revision = row->revision;
+		(void) lease_read_number(row->value, row->value_length, &known->tick.time_ms);
+	}
 	if (!read_name(row->key, row->key_length, name) ||
 		!lease_read_value(row->value, row->value_length, &terms))
 		return;
@@ -90,6 +101,8 @@ static void forget_row(KnownLeases *known, const char *key, uint32 length)
 {
 	char name[LEASE_NAME_LENGTH + 1];
 
+	if (is_clock(key, length))
+		known->tick = (struct lease_tick){0};
 	if (read_name(key, length, name))
 		(void) hash_search(known->leases, name, HASH_REMOVE, NULL);
 }
@@ -103,6 +116,7 @@ static void forget_all(KnownLeases *known)
 	hash_seq_init(&all, known->leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 		(void) hash_search(known->leases, lease->name, HASH_REMOVE, NULL);
+	known->tick = (struct lease_tick){0};
 	hash_seq_init(&all, known->nodes);
 	while ((node = hash_seq_search(&all)) != NULL)
 		(void) hash_search(known->nodes, &node->node_id, HASH_REMOVE, NULL);
@@ -139,10 +153,13 @@ static void read_table(KnownLeases *known)
 
 	known->reading++;
 	PushActiveSnapshot(GetLatestSnapshot());
-	known->seen = table_state_slot();
+	known->seen = 0; /* should this fail halfway */
+	known->tick = (struct lease_tick){0};
+	take_rows(known, LEASES_CLOCK, LEASES_CLOCK "0");
 	take_rows(known, "lease/", "lease0");
 	take_rows(known, "node/", "node0");
 	forget_ended(known);
+	known->seen = table_state_slot();
 	PopActiveSnapshot();
 	known->read_ms = clock_ms();
 	known->pause_ms = Min(READ_SHARE * (known->read_ms - begun), READ_MAX_MS);
@@ -213,6 +230,8 @@ void known_follow(KnownLeases *known)
 		return;
 	if (!read_ring(known))
 		read_table(known);
+	pg_atomic_write_u64(&paxos_shared->slots_without_lease,
+						known->seen - (uint64) hash_get_num_entries(known->leases));
 }
 
 void known_distrust(KnownLeases *known)

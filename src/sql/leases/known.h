@@ -33,6 +33,7 @@ typedef struct KnownLeases
 {
 	HTAB *leases;
 	HTAB *nodes;
+	struct lease_tick tick;
 	WatchCursor cursor;
 	uint64 seen;     /* they are as of that revision; 0: not known */
 	uint32 reading;  /* how often the table was read */

@@ -27,6 +27,7 @@
 #include "shared/workers.h"
 #include "sql/leases/hold.h"
 #include "sql/leases/known.h"
+#include "sql/leases/tick.h"
 #include "sql/leases/wait.h"
 
 #define DATABASE_POLL_MS 250
@@ -49,6 +50,7 @@ typedef struct LeaseWorker
 	uint64 asked_ms;   /* when it asked to keep this node's connections alive; 0: it has its answer */
 	uint64 chosen_ms;  /* the last such time whose command was chosen */
 	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
+	bool leads;        /* in this turn, with a majority */
 	bool has_holders;
 	bool has_more; /* to end than one command does */
 	struct log_limit errors;
@@ -154,19 +156,19 @@ static bool has_run_out(LeaseWorker *worker, KnownLease *lease)
 /* Those that have ended by now, up to BATCH; notes whether connections here have any that live. */
 static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 {
-	bool able = leads();
 	HASH_SEQ_STATUS all;
 	KnownLease *lease;
 	int n = 0;
 
-	lease_turn(&worker->clock, clock_ms(), able);
+	worker->leads = leads();
+	lease_turn(&worker->clock, clock_ms(), worker->leads);
 	worker->has_holders = false;
 	hash_seq_init(&all, worker->known.leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 	{
 		bool is_here = lease->node_id == (uint32) paxoskv_node_id;
 		bool is_held = is_here && lease_is_held(lease->name, HOLD_LIFE);
-		bool is_over = able && has_run_out(worker, lease);
+		bool is_over = worker->leads && has_run_out(worker, lease);
 
 		worker->has_holders |= is_held;
 		if (n == BATCH || !(is_over || (is_here && !is_held)))
@@ -205,6 +207,8 @@ static void do_turn(LeaseWorker *worker)
 	known_follow(&worker->known);
 	renew_node(worker);
 	end_those(worker);
+	if (worker->leads)
+		lease_tick(&worker->known, &worker->clock);
 	worker_end_transaction();
 }
 
