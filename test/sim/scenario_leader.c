@@ -128,6 +128,33 @@ static void play_frozen(struct world *w, uint64_t which, struct measured *m)
 	expect_recovery(w);
 }
 
+static struct world *start_five(const struct play *play, uint32_t start)
+{
+	struct sim_config config = quiet_config(5, start);
+
+	return led_world(play, start, &config);
+}
+
+/* R4: two of five are no quorum, though neither has heard of another leader. */
+static void play_minority_read(struct world *w, uint64_t which, struct measured *m)
+{
+	uint32_t old = leader_of(w);
+	uint32_t follower = other_than(w, old, 0);
+	uint64_t read;
+
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		if (i != old && i != follower)
+		{
+			cut(w, i, old);
+			cut(w, i, follower);
+		}
+	put_done(w, other_than(w, old, follower), 4);
+	read = get(w, follower);
+	pass(w, 2);
+	expect(w, !is_done(w, read), "S11", "n%u and n%u serve a linearizable read", old, follower);
+	expect_recovery(w);
+}
+
 /* E7: the kernel says at once that the process is gone, and another node leads before a round is over. */
 static void play_killed(struct world *w, uint64_t which, struct measured *m)
 {
@@ -194,6 +221,15 @@ const struct scenario scenario_stalled_disk = {
 	.start = start,
 	.play = play_stalled_disk,
 	.report = report,
+};
+
+const struct scenario scenario_minority_read = {
+	.name = "minority-read",
+	.shows = "5 nodes; the leader is cut off with one follower, which is asked for a read when the others "
+			 "have written",
+	.n_starts = VARIATIONS,
+	.start = start_five,
+	.play = play_minority_read,
 };
 
 const struct scenario scenario_frozen_leader = {

@@ -227,8 +227,30 @@ static void test_slow_node_is_not_far(void)
 	}
 }
 
+/* B3: the promise is durable, and a Sync that came meanwhile is being installed. */
+static void test_promise_waits_for_an_install(void)
+{
+	struct paxos_message prepare = message(PAXOS_PREPARE, 2, 3);
+	struct paxos_message m = message(PAXOS_SYNC, 2, 3);
+	struct paxos_entry e = noop();
+
+	make_node(&fresh);
+	receive(&prepare);
+	sync_disk();
+	drop_messages();
+	m.sync.end = m.n_entries = 1;
+	m.entries = &e;
+	receive(&m);
+	receive(&prepare);
+	sync_disk();
+	ok(disk.last.type == PAXOS_WRITE_INSTALL && !next(PAXOS_PROMISE, &m), "no Promise tells of half a log");
+	sync_all();
+	ok(next(PAXOS_PROMISE, &m) && m.promise.end == 1, "it tells of the new one");
+}
+
 int main(void)
 {
+	test_promise_waits_for_an_install();
 	test_read_is_asked_again();
 	test_later_read_is_another();
 	test_who_confirms_alone();
