@@ -140,6 +140,7 @@ static void play_minority_read(struct world *w, uint64_t which, struct measured 
 {
 	uint32_t old = leader_of(w);
 	uint32_t follower = other_than(w, old, 0);
+	uint64_t before = elections(w);
 	uint64_t read;
 
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
@@ -152,6 +153,8 @@ static void play_minority_read(struct world *w, uint64_t which, struct measured 
 	read = get(w, follower);
 	pass(w, 2);
 	expect(w, !is_done(w, read), "S11", "n%u and n%u serve a linearizable read", old, follower);
+	m->values[ELECTIONS] = elections(w) - before;
+	everything_well(w);
 	expect_recovery(w);
 }
 
@@ -230,6 +233,7 @@ const struct scenario scenario_minority_read = {
 	.n_starts = VARIATIONS,
 	.start = start_five,
 	.play = play_minority_read,
+	.report = report,
 };
 
 const struct scenario scenario_frozen_leader = {
