@@ -239,8 +239,12 @@ extern void host_give_up_restore(ConsensusWorker *consensus);
 
 /* ---- consensus/sync.c */
 
-/* Makes what was written durable, and tells the core what is.  False: nothing new is; the disk may take its time. */
-extern bool sync_step(ConsensusWorker *consensus);
+/* Begins one if something waits for it and none is under way.  True: it has ended already. */
+extern bool sync_begin(ConsensusWorker *consensus);
+/* Tells the core when the one under way has ended, or is overdue. */
+extern void sync_poll(ConsensusWorker *consensus);
+/* Whether new commands wait for the one under way; sync_next_deadline() says until when. */
+extern bool sync_gathers(const ConsensusWorker *consensus);
 /* Waits until all that was written is durable. */
 extern void sync_all(ConsensusWorker *consensus);
 /* D5: where no other sync follows. */

@@ -456,7 +456,8 @@ void requests_advance(ConsensusWorker *consensus)
 		advance_unformed(consensus);
 		return;
 	}
-	advance_commands(consensus);
+	if (!sync_gathers(consensus))
+		advance_commands(consensus);
 	advance_reads(consensus);
 }
 

@@ -1,12 +1,10 @@
 /*
  * sync.c - the log's syncs.
  *
- * The worker waits for a moment, in which what arrives gathers for the next one.  A disk that takes longer is left to a thread,
- * and the worker goes on: a slot is chosen by whichever quorum is durable first, this node in it or not (A4, B3).
+ * A thread waits for the disk, and the worker goes on: it answers reads, and a slot is chosen by whichever quorum is durable
+ * first, this node in it or not (A4, B3).  Only this node's new commands wait, for a moment, so that the next sync has them all.
  */
 #include "postgres.h"
-
-#include <poll.h>
 
 #include "consensus/consensus.h"
 #include "shared/clock.h"
@@ -16,8 +14,8 @@
 #define COMPLETION_DELAY_MS 40
 /* How long to wait with a full disk before the next try. */
 #define FULL_DISK_RETRY_MS 500
-/* How long the worker waits for a sync.  Sound disks take a fraction of it. */
-#define WAIT_MS 5
+/* How long new commands wait for a sync.  Sound disks take a fraction of it. */
+#define GATHER_MS 5
 
 /* E2: a sync under way for longer than that is overdue. */
 static uint64 overdue_after_ms(void)
@@ -112,32 +110,28 @@ static bool take_end(ConsensusWorker *consensus, bool wait)
 	return true;
 }
 
-/* False: it takes long, and is left to its thread. */
-static bool wait_a_moment(ConsensusWorker *consensus)
+bool sync_begin(ConsensusWorker *consensus)
 {
-	struct pollfd ended = {.fd = consensus->sync_fd, .events = POLLIN};
-
-	if (take_end(consensus, false)) /* there was nothing that the disk had to be asked for */
-		return true;
-	(void) poll(&ended, 1, WAIT_MS);
-	return take_end(consensus, false);
+	if (consensus->sync_begun_ms != 0)
+		return false;
+	begin_sync(consensus);
+	return consensus->sync_begun_ms != 0 && take_end(consensus, false);
 }
 
-bool sync_step(ConsensusWorker *consensus)
+void sync_poll(ConsensusWorker *consensus)
 {
-	bool ended = consensus->sync_begun_ms != 0 && take_end(consensus, false);
-
-	if (consensus->sync_begun_ms == 0)
-	{
-		begin_sync(consensus);
-		return (consensus->sync_begun_ms != 0 && wait_a_moment(consensus)) || ended;
-	}
+	if (consensus->sync_begun_ms == 0 || take_end(consensus, false))
+		return;
 	if (!consensus->sync_overdue && consensus->now_ms >= consensus->sync_begun_ms + overdue_after_ms())
 	{
 		consensus->sync_overdue = true;
 		tell_accepting(consensus);
 	}
-	return false;
+}
+
+bool sync_gathers(const ConsensusWorker *consensus)
+{
+	return consensus->sync_begun_ms != 0 && consensus->now_ms < consensus->sync_begun_ms + GATHER_MS;
 }
 
 void sync_all(ConsensusWorker *consensus)
@@ -166,8 +160,11 @@ void sync_complete_when_idle(ConsensusWorker *consensus)
 
 uint64 sync_next_deadline(ConsensusWorker *consensus)
 {
-	if (consensus->sync_begun_ms != 0 && consensus->sync_fd < 0)
+	/* Nothing will tell of its end: there is no thread, or the log has waited for it by itself. */
+	if (consensus->sync_begun_ms != 0 && (consensus->sync_fd < 0 || !plog_syncing(consensus->log)))
 		return 0;
+	if (sync_gathers(consensus))
+		return consensus->sync_begun_ms + GATHER_MS;
 	if (consensus->sync_begun_ms != 0)
 		return consensus->sync_overdue ? UINT64_MAX : consensus->sync_begun_ms + overdue_after_ms();
 	if (consensus->log_full)

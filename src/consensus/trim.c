@@ -300,12 +300,9 @@ void trim_step(ConsensusWorker *consensus)
 	if (consensus->now_ms < consensus->trim->due_ms &&
 		(consensus->trim->answering != 0 || requests_trims_waiting(consensus) == 0))
 		return;
-	/* It writes, and would stand still with a disk that does. */
+	/* It writes, and would stand still with a disk that does: its turn comes before the next sync. */
 	if (consensus->sync_begun_ms != 0)
-	{
-		consensus->trim->due_ms = consensus->now_ms + DROP_MS;
 		return;
-	}
 	if (misses_for_good(consensus) && pg_atomic_read_u32(&paxos_shared->state.diverged) == 0 &&
 		plog_restoring(consensus->log) == 0)
 		trim_past_missing(consensus);
@@ -321,7 +318,7 @@ void trim_step(ConsensusWorker *consensus)
 
 uint64 trim_next_deadline(ConsensusWorker *consensus)
 {
-	if (consensus->core == NULL)
+	if (consensus->core == NULL || consensus->sync_begun_ms != 0)
 		return UINT64_MAX;
 	if (requests_trims_waiting(consensus) == 0 && !misses_for_good(consensus) &&
 		plog_bytes(consensus->log) <= bytes_to_keep(consensus))

@@ -2,8 +2,8 @@
  * worker.c - the consensus worker: owns sockets, log files and the Paxos state.
  *
  * It is bound to no database and takes no heavyweight lock, so nothing that a user does in SQL can stop its
- * heartbeats.  One turn of the loop: take what came (sockets, requests, time), send what vouches for
- * nothing, sync the log once for all of it, send what the sync allows, tell apply and clients.
+ * heartbeats.  One turn of the loop: take what came (sockets, requests, time, the end of a sync), tell the other nodes,
+ * apply and clients what follows from it, and begin one sync for all that was written.
  */
 #include "postgres.h"
 
@@ -183,8 +183,10 @@ static void give_outputs(ConsensusWorker *consensus)
 {
 	if (consensus->core != NULL)
 	{
+		sync_poll(consensus);
 		pump(consensus);
-		if (sync_step(consensus))
+		trim_step(consensus);
+		if (sync_begin(consensus))
 			pump(consensus);
 		plog_release_reads(consensus->log);
 		sync_complete_when_idle(consensus);
@@ -192,6 +194,7 @@ static void give_outputs(ConsensusWorker *consensus)
 	else
 	{
 		requests_advance(consensus);
+		trim_step(consensus);
 		if (consensus->transport != NULL)
 			transport_flush(consensus->transport);
 	}
@@ -202,7 +205,6 @@ static void give_outputs(ConsensusWorker *consensus)
 		requests_refuse_waiting(consensus);
 		requests_advance(consensus);
 	}
-	trim_step(consensus);
 	scrub_step(consensus);
 	vouched_step(consensus);
 	credentials_step(consensus);
@@ -269,6 +271,8 @@ static void wait_for_something(ConsensusWorker *consensus)
 
 	if (deadline != UINT64_MAX)
 		timeout = deadline <= now ? 0 : (long) Min(deadline - now, 60000);
+	if (sync_gathers(consensus))
+		shmem_queue_gather();
 	prepare_wait_set(consensus);
 	if (WaitEventSetWait(consensus->wait_set, timeout, &event, 1, compat_wait_event("PaxoskvConsensus")) >
 			0 &&

@@ -261,6 +261,7 @@ void shmem_request_submit(Request *request)
 {
 	PaxosShared *shared = paxos_shared;
 	uint32 index = shmem_request_index(request);
+	bool gathers;
 
 	pg_atomic_fetch_or_u32(&request->holds, HOLD_CONSENSUS);
 	request->next = NO_REQUEST;
@@ -271,8 +272,10 @@ void shmem_request_submit(Request *request)
 	else
 		requests[shared->queue_tail].next = index;
 	shared->queue_tail = index;
+	gathers = shared->queue_gathers && request->kind == REQUEST_COMMAND;
 	SpinLockRelease(&shared->queue_lock);
-	shmem_wake_consensus();
+	if (!gathers)
+		shmem_wake_consensus();
 }
 
 void shmem_request_drop(Request *request, uint32 hold)
@@ -296,12 +299,20 @@ void shmem_request_drop(Request *request, uint32 hold)
 	ConditionVariableSignal(&shared->request_cv);
 }
 
+void shmem_queue_gather(void)
+{
+	SpinLockAcquire(&paxos_shared->queue_lock);
+	paxos_shared->queue_gathers = true;
+	SpinLockRelease(&paxos_shared->queue_lock);
+}
+
 uint32 shmem_queue_take(void)
 {
 	PaxosShared *shared = paxos_shared;
 	uint32 head;
 
 	SpinLockAcquire(&shared->queue_lock);
+	shared->queue_gathers = false;
 	head = shared->queue_head;
 	shared->queue_head = shared->queue_tail = NO_REQUEST;
 	SpinLockRelease(&shared->queue_lock);

@@ -30,4 +30,15 @@ is($cluster->get($leader, 'own'), 'by the leader', 'with its disk back it has al
 is($cluster->status($leader, 'elections') + $cluster->status($near, 'elections') + $cluster->status($far, 'elections'), 1,
 	'... after one election, the first');
 
+# A slow disk under load: when one sync ends, writes wait for the next one already.
+$cluster->fault($far, 'sync 200 pgsql_tmp_log/segment');
+my $writer = $cluster->patient_client($near);
+$writer->send(q{DO $$ BEGIN WHILE paxos_get('enough') IS NULL LOOP PERFORM paxos_put('load', 'x'), pg_sleep(0.002); END LOOP; END $$});
+1 until $cluster->query($far, "SELECT paxos_get('load') IS NOT NULL") eq 't';
+is($cluster->try($far, "SET paxoskv.commit_timeout = '20s'; SELECT paxos_trim()")->{state}, '00000',
+	'a log that syncs without a pause is trimmed all the same');
+$cluster->put($leader, 'enough', 'yes');
+is(($cluster->answers_of($writer))[0]{state}, '00000', '... while a client wrote');
+$cluster->fault($far);
+
 done_testing();
