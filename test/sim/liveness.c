@@ -222,6 +222,15 @@ static void check_resolved(struct world *w, const struct node *n)
 			world_fail(w, "L1", "n%u never resolves s%u-%u", n->id, (unsigned) n->session, i + 1);
 }
 
+/* F3: it has not heard that the cluster was formed, and all whom it would ask have left. */
+static bool knows_nobody(const struct world *w, const struct node *n)
+{
+	for (uint32_t i = 1; i <= w->config.n_nodes - w->config.n_empty; i++)
+		if (!world_lost(w, i))
+			return false;
+	return n->state == NODE_FORMING;
+}
+
 /* L7: the last change has come to its end everywhere, and who left knows it. */
 static void check_epochs(struct world *w)
 {
@@ -236,7 +245,7 @@ static void check_epochs(struct world *w)
 
 		if (member == NULL || n->state == NODE_BROKEN)
 			continue;
-		if (member->leaving && !n->released)
+		if (member->leaving && !n->released && !knows_nobody(w, n))
 			world_fail(w, "L7", "n%u is never told that it has left", i);
 		if (!member->leaving && n->config.epoch != config->epoch)
 			world_fail(w, "L7", "n%u is in epoch %u for ever, and a member of epoch %u", i,
