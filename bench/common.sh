@@ -64,7 +64,7 @@ await_load()
 # stop_load NAME: the times of all writes, each client's too, are in $work/NAME.times then
 stop_load()
 {
-	kill "${load[@]}" 2>/dev/null || die "the clients have ended: $(tail -qn 3 "$work/$1".*.out)"
+	kill "${load[@]}" 2>/dev/null || die "the clients have ended: $(head -qn 4 "$work/$1".*.out)"
 	wait "${load[@]}" 2>/dev/null
 	load=()
 	awk '{ printf "%s.%06d\n", $5, $6 }' "$work/$1".*.[0-9]* | sort -n >"$work/$1.times"
