@@ -385,6 +385,8 @@ bool paxos_recv(struct paxos *p, const struct paxos_message *m)
 		p->refused++;
 		return true; /* C1: another configuration's, or X1: an earlier run's */
 	}
+	if (m->epoch > 1 && peer->epoch < m->epoch) /* C6: it may have been asked before it had entered */
+		peer->owe_heartbeat = true;
 	peer->epoch = m->epoch;
 	if (!writes_have_room(p, 1))
 		return true; /* the host drains after each input; as if lost */

@@ -248,8 +248,29 @@ static void test_promise_waits_for_an_install(void)
 	ok(next(PAXOS_PROMISE, &m) && m.promise.end == 1, "it tells of the new one");
 }
 
+/* E1, C1: the first heartbeats of an epoch find the others still in the one before. */
+static void test_who_enters_later_is_asked_again(void)
+{
+	struct paxos_config config;
+	struct paxos_message m = message(PAXOS_HEARTBEAT, 3, 1);
+	struct paxos_message asked;
+
+	follow_leader();
+	config = *paxos_configuration(core);
+	config.epoch = config.start = config.first_leader = 2;
+	paxos_restored(core, &(struct paxos_restored){.slot = 2}, &config);
+	drain();
+	sync_all();
+	drop_messages();
+	m.epoch = 2;
+	m.ballot = (struct paxos_ballot){0};
+	ok(receive(&m) && next_to(PAXOS_HEARTBEAT, 3, &asked), "who is first heard in an epoch is asked at once");
+	ok(receive(&m) && !next_to(PAXOS_HEARTBEAT, 3, &asked), "and not each time");
+}
+
 int main(void)
 {
+	test_who_enters_later_is_asked_again();
 	test_promise_waits_for_an_install();
 	test_read_is_asked_again();
 	test_later_read_is_another();
