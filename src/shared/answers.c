@@ -22,7 +22,7 @@
 #include "pg_compat.h"
 #include "shared/answers.h"
 
-#define FUTEX_MS 50
+#define FUTEX_MS 250
 
 static AnswerWords *answers;
 
