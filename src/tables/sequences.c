@@ -7,6 +7,7 @@
 #include "catalog/dependency.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
+#include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
@@ -25,17 +26,19 @@
 
 /* ---------------------------------------------------------------- which ones */
 
-/* The column that owns it; false: none does. */
+/* The column that owns it; false: none does, or its values are not the numbers, as in 'B-17'. */
 static bool find_column(Oid sequence, SequenceColumn *column)
 {
 	int32 number;
+	Oid type;
 
 	if (!sequenceIsOwned(sequence, DEPENDENCY_AUTO, &column->table, &number) &&
 		!sequenceIsOwned(sequence, DEPENDENCY_INTERNAL, &column->table, &number))
 		return false;
 	column->sequence = sequence;
 	column->column = (AttrNumber) number;
-	return true;
+	type = getBaseType(get_atttype(column->table, column->column));
+	return type == INT2OID || type == INT4OID || type == INT8OID;
 }
 
 List *sequences_of_table(Oid table)
@@ -77,9 +80,9 @@ static int64 next_number(const char *sequence)
 {
 	bool is_null;
 
-	SPI_execute(psprintf("SELECT CASE WHEN is_called THEN last_value OPERATOR(pg_catalog.+) %d ELSE "
-						 "last_value END FROM %s",
-						 SEQUENCE_STEP, sequence),
+	SPI_execute(psprintf("SELECT CASE WHEN is_called THEN LEAST(last_value, " INT64_FORMAT ") "
+						 "OPERATOR(pg_catalog.+) %d ELSE last_value END FROM %s",
+						 PG_INT64_MAX - SEQUENCE_STEP, SEQUENCE_STEP, sequence),
 				true, 1);
 	return DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null));
 }
@@ -100,7 +103,7 @@ static void divide_again(Oid sequence, int64 start)
 	int64 next = next_number(quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)));
 	int64 beside = (next - start) % SEQUENCE_STEP;
 
-	if (beside != 0)
+	if (beside != 0 && next <= PG_INT64_MAX - SEQUENCE_STEP)
 		set_numbers(sequence, start, next + (beside > 0 ? SEQUENCE_STEP - beside : -beside));
 }
 
