@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "snapshot/replicated.h"
+#include "tables/definition.h"
 #include "tables/replicated.h"
 #include "tables/table_state.h"
 
@@ -103,10 +104,16 @@ static void send_rows(const ReplicatedTable *table)
 void replicated_send(void)
 {
 	int settings = replicated_pin_settings();
+	List *tables;
 	ListCell *cell;
 
+	if (!definition_lock_tables(&tables))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("replicated tables are being defined anew"),
+						errdetail("The rows that were being sent are of an earlier definition."),
+						errhint("The other node asks again by itself.")));
 	send_definitions();
-	foreach (cell, replicated_tables())
+	foreach (cell, tables)
 	{
 		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), AccessShareLock);
 

@@ -7,9 +7,11 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/pg_namespace.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -24,13 +26,42 @@
 #include "tables/table_state.h"
 
 static bool running = false;
+/* The last other schema in which a name was looked up, and what that was when the last definition's own text had run. */
+static Oid looked_into = InvalidOid;
+static Oid other_schema = InvalidOid;
 
 bool definition_is_running(void)
 {
 	return running;
 }
 
+void definition_note_schema(Oid schema)
+{
+	if (running && schema != PG_CATALOG_NAMESPACE && schema != replicated_schema())
+		looked_into = schema;
+}
+
+Oid definition_other_schema(void)
+{
+	return other_schema;
+}
+
 /* ---------------------------------------------------------------- counting */
+
+bool definition_lock_tables(List **tables)
+{
+	uint64 newest;
+	ListCell *cell;
+
+	InvalidateCatalogSnapshot();
+	*tables = replicated_tables();
+	foreach (cell, *tables)
+		LockRelationOid(lfirst_oid(cell), AccessShareLock);
+	PushActiveSnapshot(GetLatestSnapshot());
+	newest = definition_newest();
+	PopActiveSnapshot();
+	return newest == definition_newest();
+}
 
 void definition_count_rows(ReplicatedTable *table, int64 *rows, struct state_hash *hash)
 {
@@ -190,7 +221,7 @@ static void capture_new_tables(void)
 }
 
 /* What a definition does must not depend on who runs it, or where. */
-static void pin_settings(void)
+int definition_pin_settings(void)
 {
 	static const char *const settings[][2] = {
 		{"search_path", REPLICATED_SCHEMA},
@@ -198,7 +229,10 @@ static void pin_settings(void)
 		{"default_table_access_method", "heap"},
 		{"default_toast_compression", "pglz"},
 		{"check_function_bodies", "off"},
+		{"session_replication_role", "replica"}, /* no event triggers of this node */
 		/* what its text means */
+		{"backslash_quote", "on"},
+		{"timezone_abbreviations", "Default"},
 		{"array_nulls", "on"},
 		{"standard_conforming_strings", "on"},
 		{"transform_null_equals", "off"},
@@ -211,26 +245,29 @@ static void pin_settings(void)
 		{"xmlbinary", "base64"},
 		{"xmloption", "content"},
 	};
+	int level = NewGUCNestLevel();
 
 	for (int i = 0; i < (int) lengthof(settings); i++)
 		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE,
 								 true, 0, false);
+	return level;
 }
 
 void definition_run(const char *sql, uint64 slot, struct state_hash *hash)
 {
-	int settings = NewGUCNestLevel();
+	int settings = definition_pin_settings();
 	List *sequences;
 	List *before;
 
-	pin_settings();
 	running = true;
 	PG_TRY();
 	{
 		SPI_connect();
 		before = shapes_of_all();
 		sequences = replicated_relations(RELKIND_SEQUENCE);
+		looked_into = InvalidOid;
 		run(sql);
+		other_schema = looked_into;
 		capture_new_tables();
 		sequences_divide(sequences);
 		CommandCounterIncrement();

@@ -11,6 +11,7 @@
 #include "executor/tuptable.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -206,16 +207,38 @@ static bool read_kept(struct state_point *kept)
 	return found;
 }
 
+static void unlock_tables(const List *tables)
+{
+	ListCell *cell;
+
+	foreach (cell, tables)
+		UnlockRelationOid(lfirst_oid(cell), AccessShareLock);
+}
+
+static List *lock_tables_and_push_snapshot(void)
+{
+	for (;;)
+	{
+		List *tables;
+
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (definition_lock_tables(&tables))
+			return tables;
+		PopActiveSnapshot();
+		unlock_tables(tables);
+	}
+}
+
 /* One whose rows are others than its own hash says is named. */
-static void recount_replicated(Recount *recount)
+static void recount_replicated(Recount *recount, const List *tables)
 {
 	struct state_hash *sum = &recount->result.found.hash;
 	ListCell *cell;
 
 	*sum = state_hash_add(*sum, definitions_hash());
-	foreach (cell, replicated_tables())
+	foreach (cell, tables)
 	{
-		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), AccessShareLock);
+		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), NoLock);
 		const char *name = RelationGetRelationName(table->relation);
 		struct state_hash hash;
 		TableState kept;
@@ -239,15 +262,18 @@ void recount_tables(Recount *recount)
 {
 	struct state_point *kept = &recount->result.kept;
 	struct state_point *found = &recount->result.found;
+	List *tables = lock_tables_and_push_snapshot();
 
 	memset(recount, 0, sizeof(*recount));
+	recount_replicated(recount, tables);
+	unlock_tables(tables);
 	found->rows = recount_table(recount, "kv", KV_COLUMNS, 2, read_kv);
 	recount_table(recount, "requests", REQUEST_COLUMNS, 1, read_request);
 	recount_table(recount, "void_numbers", VOID_COLUMNS, 0, read_void);
 	recount_table(recount, "closed_sessions", CLOSED_COLUMNS, 0, read_closed);
-	recount_replicated(recount);
 	if (!read_kept(kept))
 		*kept = *found;
+	PopActiveSnapshot();
 	found->slot = kept->slot;
 	if (!state_same(found, kept))
 		recount->result.differs = true;

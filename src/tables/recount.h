@@ -8,7 +8,7 @@
 
 #include "shared/state_board.h"
 
-/* Reads all of the replicated tables with the active snapshot, in constant memory. */
+/* Reads all of the replicated tables as they are now, in constant memory. */
 extern void recount_tables(Recount *recount);
 
 #endif /* PAXOSKV_TABLES_RECOUNT_H */

@@ -89,7 +89,11 @@ bool replicated_is_table(Oid relation)
 
 static int compare_names(const ListCell *a, const ListCell *b)
 {
-	return strcmp(get_rel_name(lfirst_oid(a)), get_rel_name(lfirst_oid(b)));
+	const char *first = get_rel_name(lfirst_oid(a));
+	const char *second = get_rel_name(lfirst_oid(b));
+
+	/* They are not locked: one may have been dropped just now. */
+	return strcmp(first != NULL ? first : "", second != NULL ? second : "");
 }
 
 List *replicated_relations(char kind)
@@ -370,6 +374,19 @@ void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleT
 		}
 	}
 	ExecStoreVirtualTuple(slot);
+}
+
+void replicated_check_row(const ReplicatedTable *table, const char *bytes)
+{
+	struct row_reader reader = row_open(bytes);
+
+	for (int i = 0; table->needs_settings && i < table->n_columns; i++)
+	{
+		struct row_column from = row_next(&reader);
+
+		if (from.format == ROW_TEXT && !table->columns[i].is_text)
+			(void) value_of(&table->columns[i], from);
+	}
 }
 
 void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values)

@@ -68,6 +68,8 @@ extern void replicated_append_key(StringInfo to, const ReplicatedTable *table, T
 /* Puts a row's bytes into a virtual slot; what is unchanged comes from the old row.  In the current context. */
 extern void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleTableSlot *old,
 								TupleTableSlot *slot);
+/* Fails as replicated_read_row() would: some types have values whose text they do not read, such as the least interval. */
+extern void replicated_check_row(const ReplicatedTable *table, const char *bytes);
 /* The values of a key's columns, by place in the primary key. */
 extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values);
 
