@@ -24,6 +24,7 @@
 #include "store/row.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"
+#include "tables/rewrite.h"
 #include "tables/table_state.h"
 
 #define TABLE_HEAD_BYTES 32
@@ -114,25 +115,34 @@ static void empty_tables(void)
 	UpdateActiveSnapshotCommandId();
 }
 
-static void run_missing(const List *coming, int known)
+static void run_definition(const Definition *definition)
 {
 	struct state_hash hash = {0, 0};
+	Oid table = rewrite_table_of(definition->sql);
 
+	/* A new index would get the rows that this transaction has deleted. */
+	if (OidIsValid(table))
+		rewrite_table(table, false);
+	definition_run(definition->sql, definition->slot, &hash);
+	/*
+	 * PostgreSQL lets nobody use a new value of an enum until it is committed, as an index would have it after a rollback.
+	 * Later definitions and the rows need it now; and who fails here makes all tables anew.
+	 */
+	AtEOXact_Enum();
+}
+
+static void run_missing(const List *coming, int known)
+{
 	for (int i = known; i < list_length(coming); i++)
 	{
 		const Definition *definition = list_nth(coming, i);
 
 		if (definition->sql[0] != '\0')
-			definition_run(definition->sql, definition->slot, &hash);
+			run_definition(definition);
 		definition_remember(definition->slot, definition->sql, (uint32) strlen(definition->sql));
 		CommandCounterIncrement();
 		UpdateActiveSnapshotCommandId();
 	}
-	/*
-	 * PostgreSQL keeps new values of an enum from rows until they are committed, as an index would have them after a rollback.
-	 * The rows come now; and who fails here makes all tables anew.
-	 */
-	AtEOXact_Enum();
 }
 
 static void make_definitions(bool anew)
@@ -248,7 +258,8 @@ void replicated_load(bool anew)
 	}
 	PushCopiedSnapshot(GetActiveSnapshot());
 	make_definitions(anew);
-	settings = replicated_pin_settings();
+	/* those of rows, and the search_path that the function of an index was defined with */
+	settings = definition_pin_settings();
 	while (snapshot_chunk(&payload)->kind == CHUNK_TABLE)
 	{
 		TableState state = take_head();

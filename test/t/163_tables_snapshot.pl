@@ -41,6 +41,8 @@ define(q{CREATE TYPE shade AS ENUM ('light', 'dark')});
 define('CREATE TABLE items (id bigserial PRIMARY KEY, owner int REFERENCES owners, text text, shade shade, made timestamptz DEFAULT now())');
 $cluster->query(1, q{INSERT INTO replicated.owners SELECT i, 'owner ' || i FROM generate_series(1, 100) AS i});
 $cluster->query(2, q{INSERT INTO replicated.items (owner, text) SELECT 1 + i % 100, repeat(i::text, i % 700) FROM generate_series(1, 3000) AS i});
+define('CREATE TABLE codes (code text PRIMARY KEY)');
+$cluster->query(1, q{INSERT INTO replicated.codes VALUES ('1'), ('one')});
 $cluster->wait_until_equal;
 $cluster->query(3, $_)
   for 'CREATE ROLE reader', 'GRANT USAGE ON SCHEMA replicated TO reader', 'GRANT SELECT ON replicated.items TO reader',
@@ -53,8 +55,14 @@ $cluster->stop(3);
 define('CREATE TABLE tags (item bigint REFERENCES items, tag text, PRIMARY KEY (item, tag))');
 define('ALTER TABLE items ADD COLUMN price numeric(10, 2) DEFAULT 1');
 define(q{ALTER TYPE shade ADD VALUE 'grey' BEFORE 'dark'});
+define(q{ALTER TABLE items ALTER shade SET DEFAULT 'grey'});
+# Node 3 still has a row that this index could not have, and the next one's function names a type without its schema.
+$cluster->query(1, q{DELETE FROM replicated.codes WHERE code = 'one'});
+$cluster->wait_for('the index', sub { $cluster->answer(1, q{SELECT paxos_define('CREATE INDEX ON codes ((code::int))')})->{ok} });
+define(q{CREATE FUNCTION darkest(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN 'dark'::shade; END$$});
+define('CREATE INDEX ON tags (darkest(tag))');
 $cluster->query(1, q{UPDATE replicated.items SET price = id, shade = 'grey' WHERE id % 3 = 0});
-$cluster->query(1, q{INSERT INTO replicated.tags SELECT id, 'new' FROM replicated.items WHERE id % 5 = 0});
+$cluster->query(1, q{SET search_path = replicated; INSERT INTO tags SELECT id, 'new' FROM replicated.items WHERE id % 5 = 0});
 $cluster->query(1, q{DELETE FROM replicated.owners AS o WHERE NOT EXISTS (SELECT FROM replicated.items WHERE owner = o.id)});
 for my $id (1, 2)
 {
@@ -62,7 +70,15 @@ for my $id (1, 2)
 	$cluster->wait_for("the log of node $id to begin behind what node 3 has",
 		sub { $cluster->query($id, 'SELECT paxos_trim()') > $left_at + 1 });
 }
+# A definition comes while the rows are sent: node 3 must not take its own tables for damaged, and make them anew.
+my @releases = map { $cluster->hold_table($_, 'paxoskv.void_numbers') } 1, 2;
 $cluster->start(3);
+$cluster->wait_for('the sender to wait', sub {
+		grep { $cluster->query($_, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE 'sending the rows%'}) } 1, 2;
+	});
+define('ALTER TABLE owners ADD COLUMN town text');
+$cluster->wait_until_equal(1, 2);
+$_->() for @releases;
 $cluster->wait_until_formed;
 all_agree('a node that was away');
 is($cluster->query(3, 'SET ROLE reader; SELECT count(*) FROM replicated.items'), 3000, 'the rights that it gave are there');
