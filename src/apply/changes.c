@@ -31,6 +31,7 @@
 #include "tables/replicated.h"
 #include "tables/sequences.h"
 #include "tables/table_state.h"
+#include "tables/verdict.h"
 
 /* A table that the batch changes. */
 typedef struct ChangedTable
@@ -58,6 +59,9 @@ typedef struct KeyCheck
 	TupleTableSlot *old; /* NULL: it was not there */
 	ItemPointerData new; /* invalid: it is gone */
 } KeyCheck;
+
+/* Indexes get a row just now, or did when an error came. */
+static bool in_index = false;
 
 /* ---------------------------------------------------------------- tables */
 
@@ -224,7 +228,9 @@ static void insert_row(ChangedTable *t, const struct operation *operation)
 {
 	replicated_read_row(t->table, operation->value, NULL, t->new);
 	simple_table_tuple_insert(t->table->relation, t->new);
+	in_index = true;
 	list_free(compat_insert_index_tuples(t->result, t->new, t->executor, false));
+	in_index = false;
 	count(t, (struct state_hash){0, 0}, replicated_row_hash(t->table, t->new), 1);
 	note_numbers(t);
 }
@@ -236,7 +242,9 @@ static void update_row(ChangedTable *t, const struct operation *operation, struc
 	replicated_read_row(t->table, operation->value, t->old, t->new);
 	simple_table_tuple_update(t->table->relation, &t->old->tts_tid, t->new, GetActiveSnapshot(),
 							  &update_indexes);
+	in_index = true;
 	list_free(compat_update_index_tuples(t->result, t->new, t->executor, update_indexes));
+	in_index = false;
 	count(t, old, replicated_row_hash(t->table, t->new), 0);
 }
 
@@ -337,13 +345,13 @@ static void define(TableChanges *changes, ApplyState *state, const ApplyEntry *e
 	int settings;
 
 	changes->defined = true;
+	changes->definition = *operation;
 	results_refuse_outdated();
 	settings = NewGUCNestLevel();
 	wait_for_autovacuum_to_go();
 	yield_expect_sequences(replicated_relations(RELKIND_SEQUENCE));
 	definition_run(sql, entry->slot, &state->hash);
 	AtEOXact_GUC(true, settings);
-	changes->definition = *operation;
 	pfree(sql);
 }
 
@@ -382,17 +390,20 @@ static bool apply_operations(TableChanges *changes, ApplyState *state, const App
 	return true;
 }
 
-/*
- * What of an error is a verdict: others' rows are in the way, or a value is too long for an index, which its origin had
- * compressed in another way.  A definition meets rows that its node did not have: values that cannot be converted, or that a
- * function does not like.
- */
-static bool is_verdict(const TableChanges *changes, int sqlstate)
+/* W7.  The command is rolled back by now. */
+static bool is_verdict(const TableChanges *changes, const ErrorData *error)
 {
-	int category = ERRCODE_TO_CATEGORY(sqlstate);
+	int settings;
+	bool verdict;
 
-	return category == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION || sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED ||
-		   (changes->defined && (category == ERRCODE_DATA_EXCEPTION || category == ERRCODE_PLPGSQL_ERROR));
+	if (!changes->defined)
+		return verdict_of_rows(error, in_index);
+	settings = NewGUCNestLevel();
+	wait_for_autovacuum_to_go();
+	verdict =
+		verdict_of_definition(error, pnstrdup(changes->definition.value, changes->definition.value_length));
+	AtEOXact_GUC(true, settings);
+	return verdict;
 }
 
 /* What is kept of each table before the command, to go back to. */
@@ -473,6 +484,7 @@ bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *e
 	PushCopiedSnapshot(GetActiveSnapshot());
 	UpdateActiveSnapshotCommandId();
 	yield_begin();
+	in_index = false;
 	done = try_operations(changes, state, entry, &error);
 	if (done)
 	{
@@ -482,8 +494,11 @@ bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *e
 	else
 	{
 		RollbackAndReleaseCurrentSubTransaction();
-		if (error != NULL && !is_verdict(changes, error->sqlerrcode))
+		MemoryContextSwitchTo(context);
+		CurrentResourceOwner = owner;
+		if (error != NULL && !is_verdict(changes, error))
 			ReThrowError(error);
+		changes->definition = (struct operation){.value = ""};
 		state->hash = hash;
 	}
 	settle_states(changes, state, done);

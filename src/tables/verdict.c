@@ -1,0 +1,98 @@
+/*
+ * verdict.c - tells errors that come of the replicated rows from those that come of what one node has beside them.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "utils/lsyscache.h"
+#include "utils/resowner.h"
+
+#include "tables/definition.h"
+#include "tables/errors.h"
+#include "tables/replicated.h"
+#include "tables/rewrite.h"
+#include "tables/verdict.h"
+
+static bool is_of_constraint(int sqlstate)
+{
+	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION;
+}
+
+/* A value is too long for an index, cannot be converted, or a function does not like it. */
+static bool is_of_value(int sqlstate)
+{
+	int category = ERRCODE_TO_CATEGORY(sqlstate);
+
+	return sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED || category == ERRCODE_DATA_EXCEPTION ||
+		   category == ERRCODE_PLPGSQL_ERROR;
+}
+
+/* A text that cannot be read is no verdict: a node of another major version may be able to. */
+bool verdict_of_rows(const ErrorData *error, bool in_index)
+{
+	return is_of_constraint(error->sqlerrcode) || error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED ||
+		   (in_index && is_of_value(error->sqlerrcode));
+}
+
+/* ---------------------------------------------------------------- definitions */
+
+static pg_noinline void run_on_copies(const char *sql, const List *tables, bool with_rows)
+{
+	struct state_hash hash = {0, 0};
+	ListCell *cell;
+
+	foreach (cell, tables)
+		rewrite_table(lfirst_oid(cell), with_rows);
+	definition_run(sql, 1, &hash);
+}
+
+/* Whether the definition fails where these tables have only their live rows, or none: its SQLSTATE, or 0. */
+static pg_noinline int try_on_copies(const char *sql, const List *tables, bool with_rows)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData *volatile error = NULL;
+
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		run_on_copies(sql, tables, with_rows);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (error != NULL && table_error_judge(error->sqlerrcode) != TABLE_ERROR_STAYS)
+		ReThrowError(error);
+	return error != NULL ? error->sqlerrcode : 0;
+}
+
+bool verdict_of_definition(const ErrorData *error, const char *sql)
+{
+	int sqlstate = error->sqlerrcode;
+	Oid table;
+
+	/* A table of this node may have a column of a replicated domain. */
+	if (is_of_constraint(sqlstate))
+		return error->schema_name == NULL || strcmp(error->schema_name, REPLICATED_SCHEMA) == 0;
+	if (!is_of_value(sqlstate) && sqlstate != ERRCODE_FEATURE_NOT_SUPPORTED)
+		return false;
+	table = rewrite_table_of(sql);
+	/* 0A000, for one, is said of NaN as an integer, but also of a column that a view of this node uses. */
+	if (try_on_copies(sql, OidIsValid(table) ? list_make1_oid(table) : replicated_tables(), false) ==
+		sqlstate)
+		return false;
+	if (OidIsValid(table) && try_on_copies(sql, list_make1_oid(table), true) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("deleted rows of replicated.%s are in the way of a new index", get_rel_name(table)),
+				 errdetail("An old snapshot of this server can still see them: %s.", error->message),
+				 errhint("End the transaction with the oldest backend_xmin in pg_stat_activity.")));
+	return true;
+}
