@@ -6,6 +6,8 @@
  */
 #include "postgres.h"
 
+#include <ctype.h>
+
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "fmgr.h"
@@ -23,6 +25,7 @@
 #include "sql/tables/locks.h"
 #include "sql/tables/same_everywhere.h"
 #include "tables/definition.h"
+#include "tables/errors.h"
 #include "tables/replicated.h"
 #include "tables/table_state.h"
 
@@ -68,52 +71,99 @@ static void check_caller(void)
 
 /* ---------------------------------------------------------------- trying it */
 
-/* Runs it in a subtransaction and takes it back.  False: it changes nothing. */
-static bool try_here(const char *sql)
+static pg_noinline void run_and_check(const char *sql)
+{
+	struct state_hash hash = {0, 0};
+	int settings = definition_pin_settings();
+	const Node *statement = same_everywhere_parse(sql);
+
+	replicated_unpin_settings(settings);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	definition_run(sql, 1, &hash);
+	CommandCounterIncrement();
+	PopActiveSnapshot();
+	/* one that sees what the definition has made, and those before it */
+	PushActiveSnapshot(GetLatestSnapshot());
+	same_everywhere_check(statement);
+	PopActiveSnapshot();
+}
+
+/* Runs it in a subtransaction and takes it back, with its locks.  Returns its error; NULL: none. */
+static ErrorData *try_here(const char *sql, bool *changes)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
-	bool changes;
+	ErrorData *volatile error = NULL;
 
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
 	PG_TRY();
 	{
-		struct state_hash hash = {0, 0};
-		/* in here, too: apply will want the tables that it locks */
-		const Node *statement = same_everywhere_parse(sql);
-
-		PushActiveSnapshot(GetTransactionSnapshot());
-		definition_run(sql, 1, &hash);
-		CommandCounterIncrement();
-		PopActiveSnapshot();
-		/* one that sees what the definition has made */
-		PushActiveSnapshot(GetTransactionSnapshot());
-		same_everywhere_check(statement);
-		PopActiveSnapshot();
+		run_and_check(sql);
 	}
 	PG_CATCH();
 	{
-		ErrorData *error;
-
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
 		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
-		MemoryContextSwitchTo(context);
-		CurrentResourceOwner = owner;
-		ReThrowError(error);
 	}
 	PG_END_TRY();
 	/* A row of a catalog that is written takes one. */
-	changes = TransactionIdIsValid(GetCurrentTransactionIdIfAny());
+	*changes = TransactionIdIsValid(GetCurrentTransactionIdIfAny());
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	/* PostgreSQL keeps a sequence that was looked at locked until the transaction ends, and apply needs it. */
 	locks_release(replicated_relations(RELKIND_SEQUENCE), RowExclusiveLock);
-	return changes;
+	return error;
 }
+
+/* Whether a word begins there, behind another character, that PostgreSQL reads as a time by its clock. */
+static bool is_clock_word(const char *at)
+{
+	static const char *const words[] = {"now", "today", "tomorrow", "yesterday"};
+	size_t length = 0;
+
+	if (isalpha((unsigned char) at[-1]))
+		return false;
+	while (isalpha((unsigned char) at[length]))
+		length++;
+	for (int i = 0; i < (int) lengthof(words); i++)
+		if (strlen(words[i]) == length && pg_strncasecmp(at, words[i], length) == 0)
+			return at[length] != '(';
+	return false;
+}
+
+/*
+ * The parser makes a constant of 'now', on each node another one, and leaves no trace of the word.  Whether such a word is read as
+ * a time shows when it is misspelled.
+ */
+static void check_clock_words(const char *sql)
+{
+	for (const char *at = strpbrk(sql, "'$"); at != NULL && *++at != '\0';)
+	{
+		ErrorData *error;
+		char *misspelled;
+		bool changes;
+
+		if (!is_clock_word(at))
+			continue;
+		misspelled = pstrdup(sql);
+		misspelled[at - sql] = 'q';
+		error = try_here(misspelled, &changes);
+		if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+			ReThrowError(error);
+		if (error != NULL && error->sqlerrcode == ERRCODE_INVALID_DATETIME_FORMAT)
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+							errmsg("a definition cannot have 'now' or 'today' as a time"),
+							errdetail("Each node would read it by its own clock; the same holds for "
+									  "'tomorrow' and 'yesterday'."),
+							errhint("Write the time, or use now() or current_date.")));
+		pfree(misspelled);
+	}
+}
+
+/* ---------------------------------------------------------------- on all nodes */
 
 /* W14: what a repeated call is known by. */
 static struct operation statement_of(TextArgument sql, char digest[STATEMENT_DIGEST_BYTES])
@@ -132,18 +182,18 @@ static bool find_revision(TextArgument sql, TextArgument request_id, uint64 *rev
 	struct operation statement = statement_of(sql, digest);
 	ClientResult result = {0};
 
-	if (!client_is_remembered(&statement, 1, request_id.data, request_id.length, &result))
+	if (request_id.length == 0 ||
+		!client_is_remembered(&statement, 1, request_id.data, request_id.length, &result))
 		return false;
 	*revision = result.revision;
 	return true;
 }
 
-static uint64 submit(TextArgument sql, TextArgument request_id)
+static uint64 submit(struct operation check, TextArgument sql, TextArgument request_id)
 {
-	char bytes[PRECONDITION_SLOT_BYTES];
 	char digest[STATEMENT_DIGEST_BYTES];
 	struct operation operations[3] = {
-		change_check_definition(bytes),
+		check,
 		{.kind = OPERATION_DEFINE, .value_kind = VALUE_SQL, .value = sql.data, .value_length = sql.length},
 		statement_of(sql, digest)};
 	ClientResult result = sql_submit_operations(operations, request_id.length > 0 ? 3 : 2, request_id);
@@ -155,29 +205,45 @@ static uint64 submit(TextArgument sql, TextArgument request_id)
 	return result.revision;
 }
 
-void define_on_all(const char *sql)
+/* Returns the revision; 0: it would change nothing, and is to be left out then. */
+static uint64 define(TextArgument sql, TextArgument request_id, bool only_if_it_changes)
 {
+	const char *text = pnstrdup(sql.data, sql.length);
+	char bytes[PRECONDITION_SLOT_BYTES];
+	struct operation check;
+	ErrorData *error;
+	uint64 revision;
+	bool changes;
+
 	check_caller();
 	client_wait_for_read(READ_LINEARIZABLE);
 	check_nodes();
-	if (try_here(sql))
-		(void) submit((TextArgument){.data = sql, .length = (uint32) strlen(sql)}, (TextArgument){0});
+	if (find_revision(sql, request_id, &revision))
+		return revision;
+	/* Before it is tried: behind a definition that comes meanwhile it could fail on all nodes, and stop them. */
+	check = change_check_definition(bytes);
+	error = try_here(text, &changes);
+	/* It may have met what its own first call has made. */
+	if (error != NULL && find_revision(sql, request_id, &revision))
+		return revision;
+	if (error != NULL)
+		ReThrowError(error);
+	if (only_if_it_changes && !changes)
+		return 0;
+	check_clock_words(text);
+	return submit(check, sql, request_id);
+}
+
+void define_on_all(const char *sql)
+{
+	(void) define((TextArgument){.data = sql, .length = (uint32) strlen(sql)}, (TextArgument){0}, true);
 }
 
 Datum paxos_define(PG_FUNCTION_ARGS)
 {
 	TextArgument sql;
-	TextArgument request_id;
-	uint64 revision;
 
 	sql_check_may_write("paxos_define()");
 	sql = sql_text_argument(fcinfo, 0, "sql");
-	request_id = sql_request_id_argument(fcinfo, 1);
-	check_caller();
-	client_wait_for_read(READ_LINEARIZABLE);
-	check_nodes();
-	if (request_id.length > 0 && find_revision(sql, request_id, &revision))
-		PG_RETURN_INT64((int64) revision);
-	(void) try_here(pnstrdup(sql.data, sql.length));
-	PG_RETURN_INT64((int64) submit(sql, request_id));
+	PG_RETURN_INT64((int64) define(sql, sql_request_id_argument(fcinfo, 1), false));
 }

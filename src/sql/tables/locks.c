@@ -1,5 +1,5 @@
 /*
- * locks.c - gives up locks of the transaction itself.
+ * locks.c - looks at and gives up locks of the transaction itself.
  */
 #include "postgres.h"
 
@@ -25,4 +25,15 @@ void locks_release(const List *relations, LOCKMODE mode)
 			;
 	}
 	CurrentResourceOwner = owner;
+}
+
+bool locks_held(Oid relation, LOCKMODE weakest)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relation);
+	for (LOCKMODE mode = weakest; mode <= AccessExclusiveLock; mode++)
+		if (compat_lock_is_held(&tag, mode))
+			return true;
+	return false;
 }

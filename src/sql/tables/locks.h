@@ -12,4 +12,7 @@
 /* Of that mode, on each of these; what a cursor or statement that still runs has locked stays. */
 extern void locks_release(const List *relations, LOCKMODE mode);
 
+/* Whether this transaction has locked it in that mode or a stronger one. */
+extern bool locks_held(Oid relation, LOCKMODE weakest);
+
 #endif /* PAXOSKV_SQL_TABLES_LOCKS_H */

@@ -12,15 +12,16 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
+#include "commands/trigger.h"
 #include "executor/spi.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
+#include "parser/parse_collate.h"
 #include "parser/parse_expr.h"
 #include "parser/parse_relation.h"
 #include "parser/parser.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/builtins.h"
-#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -28,8 +29,11 @@
 
 #include "pg_compat.h"
 #include "sql/tables/locale.h"
+#include "sql/tables/locks.h"
 #include "sql/tables/same_everywhere.h"
+#include "tables/definition.h"
 #include "tables/replicated.h"
+#include "tables/tables.h"
 
 pg_noreturn static void refuse(const char *what, const char *why, const char *instead)
 {
@@ -103,6 +107,7 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 	addNSItemToQuery(parser, addRangeTableEntryForRelation(parser, table, AccessShareLock, NULL, false, true),
 					 false, true, true);
 	using = transformExpr(parser, definition->raw_default, EXPR_KIND_ALTER_COL_TRANSFORM);
+	assign_expr_collations(parser, using);
 	table_close(table, NoLock);
 	if (contain_mutable_functions(using) || calls_own_function(using, NULL))
 		refuse("a new type whose USING depends on time, session, chance or a function of this node",
@@ -135,14 +140,26 @@ static void check_sequence_options(const List *options)
 	}
 }
 
-static void check_alter(const AlterTableStmt *alter)
+/* The default that the rows get would be gone when check_added_columns() looks for it. */
+static void check_new_default(const AlterTableStmt *alter, const char *column)
 {
-	int settings = NewGUCNestLevel();
 	ListCell *cell;
 
-	/* what names without a schema will mean */
-	(void) set_config_option("search_path", REPLICATED_SCHEMA, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-							 true, 0, false);
+	foreach (cell, alter->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (command->subtype == AT_AddColumn &&
+			strcmp(castNode(ColumnDef, command->def)->colname, column) == 0)
+			refuse("a new column whose default is changed in the same statement",
+				   "Nodes could make other values for the rows that there are.", "Use two statements.");
+	}
+}
+
+static void check_alter(const AlterTableStmt *alter)
+{
+	ListCell *cell;
+
 	foreach (cell, alter->cmds)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
@@ -151,6 +168,9 @@ static void check_alter(const AlterTableStmt *alter)
 		{
 			case AT_AlterColumnType:
 				check_new_type(alter, command);
+				break;
+			case AT_ColumnDefault:
+				check_new_default(alter, command->name);
 				break;
 			case AT_SetIdentity:
 				check_sequence_options(castNode(List, command->def));
@@ -171,7 +191,6 @@ static void check_alter(const AlterTableStmt *alter)
 				break;
 		}
 	}
-	AtEOXact_GUC(true, settings);
 }
 
 /* What is copied leaves no dependency behind. */
@@ -190,6 +209,35 @@ static void check_create(const CreateStmt *create)
 	}
 }
 
+/* DROP, RENAME and COMMENT are also there for roles, schemas and all else that a node has of its own. */
+static bool is_of_defined_kind(const Node *statement)
+{
+	switch (IsA(statement, DropStmt)      ? ((const DropStmt *) statement)->removeType
+			: IsA(statement, RenameStmt)  ? ((const RenameStmt *) statement)->renameType
+			: IsA(statement, CommentStmt) ? ((const CommentStmt *) statement)->objtype
+										  : OBJECT_TABLE)
+	{
+		case OBJECT_TABLE:
+		case OBJECT_INDEX:
+		case OBJECT_SEQUENCE:
+		case OBJECT_VIEW:
+		case OBJECT_COLUMN:
+		case OBJECT_TABCONSTRAINT:
+		case OBJECT_TRIGGER:
+		case OBJECT_POLICY:
+		case OBJECT_TYPE:
+		case OBJECT_DOMAIN:
+		case OBJECT_DOMCONSTRAINT:
+		case OBJECT_FUNCTION:
+		case OBJECT_PROCEDURE:
+		case OBJECT_ROUTINE:
+		case OBJECT_STATISTIC_EXT:
+			return true;
+		default:
+			return false;
+	}
+}
+
 Node *same_everywhere_parse(const char *sql)
 {
 	List *statements = raw_parser(sql, RAW_PARSE_DEFAULT);
@@ -200,7 +248,7 @@ Node *same_everywhere_parse(const char *sql)
 						errmsg("paxos_define() takes one statement at a time"),
 						errdetail("This text has %d.", list_length(statements))));
 	statement = linitial_node(RawStmt, statements)->stmt;
-	if (!same_everywhere_may_run(statement) ||
+	if (!same_everywhere_may_run(statement) || !is_of_defined_kind(statement) ||
 		(IsA(statement, IndexStmt) && ((IndexStmt *) statement)->concurrent) ||
 		(IsA(statement, AlterEnumStmt) && ((AlterEnumStmt *) statement)->oldVal != NULL))
 		ereport(
@@ -381,10 +429,20 @@ static void check_index(Oid id)
 		check_locale((Node *) RelationGetIndexExpressions(index), "a unique index");
 		check_locale((Node *) RelationGetIndexPredicate(index), "a unique index");
 	}
-	if (index->rd_index->indisunique && !index->rd_index->indimmediate)
+	if (!index->rd_index->indimmediate)
 		refuse(psprintf("the deferrable constraint \"%s\"", RelationGetRelationName(index)),
 			   "Other nodes check each row when it comes.", "Leave out DEFERRABLE.");
 	index_close(index, AccessShareLock);
+}
+
+static bool has_check(const ColumnDef *column)
+{
+	ListCell *cell;
+
+	foreach (cell, column->constraints)
+		if (lfirst_node(Constraint, cell)->contype == CONSTR_CHECK)
+			return true;
+	return false;
 }
 
 /* Whether the statement has constraints checked for the rows that there are. */
@@ -397,8 +455,11 @@ static bool checks_rows(const Node *statement, const char *table)
 		return false;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
-		AlterTableType subtype = lfirst_node(AlterTableCmd, cell)->subtype;
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+		AlterTableType subtype = command->subtype;
 
+		if (subtype == AT_AddColumn && has_check(castNode(ColumnDef, command->def)))
+			return true;
 		if (subtype == AT_AddConstraint || subtype == AT_ValidateConstraint || subtype == AT_AlterColumnType)
 			return true;
 	}
@@ -423,6 +484,22 @@ static void check_constraints(const Node *statement, Relation table)
 	}
 }
 
+/* Without its trigger a table's rows would be committed on one node (W1).  Those of foreign keys have OIDs in their names. */
+static void check_triggers(Relation table)
+{
+	for (int i = 0; i < table->trigdesc->numtriggers; i++)
+	{
+		const Trigger *trigger = &table->trigdesc->triggers[i];
+
+		/* CREATE OR REPLACE TRIGGER takes ALWAYS away, too */
+		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0
+				? trigger->tgenabled != TRIGGER_FIRES_ALWAYS
+				: trigger->tgisinternal && trigger->tgenabled != TRIGGER_FIRES_ON_ORIGIN)
+			refuse(psprintf("a change of trigger \"%s\"", trigger->tgname), "All nodes rely on it.",
+				   "Name your own triggers one by one.");
+	}
+}
+
 static void check_table(const Node *statement, Oid id)
 {
 	Relation table = table_open(id, AccessShareLock);
@@ -436,6 +513,7 @@ static void check_table(const Node *statement, Oid id)
 	for (int i = 0; i < columns->natts; i++)
 		check_column(TupleDescAttr(columns, i));
 	check_constraints(statement, table);
+	check_triggers(table);
 	foreach (cell, RelationGetIndexList(table))
 		check_index(lfirst_oid(cell));
 	check_added_columns(statement, table);
@@ -520,6 +598,26 @@ static void check_other_relations(void)
 			   "Leave out TO, and ask for current_user in USING.");
 }
 
+/* What is only named leaves no dependency behind.  Temporary tables are found without a schema: their locks tell. */
+static void check_names(void)
+{
+	Oid temporary;
+	Oid toast;
+	ListCell *cell;
+
+	if (OidIsValid(definition_other_schema()))
+		refuse(psprintf("a definition that names something in schema \"%s\"",
+						get_namespace_name(definition_other_schema())),
+			   "Other nodes may not have it, or have another one.",
+			   "Define it by paxos_define(), too, or use what PostgreSQL has built in.");
+	GetTempNamespaceState(&temporary, &toast);
+	foreach (cell, relations_of_schema(temporary, 0))
+		if (locks_held(lfirst_oid(cell), AccessShareLock))
+			refuse(psprintf("a definition whose statement uses the temporary \"%s\"",
+							get_rel_name(lfirst_oid(cell))),
+				   "Only this session has it.", "Leave it out, or drop it first.");
+}
+
 void same_everywhere_check(const Node *statement)
 {
 	ListCell *cell;
@@ -529,4 +627,5 @@ void same_everywhere_check(const Node *statement)
 	foreach (cell, replicated_tables())
 		check_table(statement, lfirst_oid(cell));
 	check_dependencies();
+	check_names();
 }
