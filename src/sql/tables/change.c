@@ -207,17 +207,24 @@ static struct operation *make_operation(TouchedTable *touched, uint8 kind)
 	return operation;
 }
 
-static void set_old_row(struct operation *operation, TouchedTable *touched)
+static StringInfoData key_of(const struct operation *operation, TouchedTable *touched, TupleTableSlot *row)
 {
-	uint8 *hash = palloc(PRECONDITION_ROW_BYTES);
 	StringInfoData key;
 
 	initStringInfo(&key);
-	replicated_append_key(&key, touched->table, touched->old);
+	replicated_append_key(&key, touched->table, row);
 	if (operation->partition_length + (uint32) key.len > COMMAND_KEY_BYTES_MAX)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("a row's primary key is too long"),
 						errdetail("With the name of table \"%s\" it may have %d bytes.", operation->partition,
 								  COMMAND_KEY_BYTES_MAX)));
+	return key;
+}
+
+static void set_old_row(struct operation *operation, TouchedTable *touched)
+{
+	uint8 *hash = palloc(PRECONDITION_ROW_BYTES);
+	StringInfoData key = key_of(operation, touched, touched->old);
+
 	operation->key = key.data;
 	operation->key_length = (uint32) key.len;
 	state_hash_to_bytes(replicated_row_hash(touched->table, touched->old), hash);
@@ -232,6 +239,7 @@ static void set_new_row(struct operation *operation, TouchedTable *touched, Tupl
 
 	initStringInfo(&row);
 	replicated_append_row(&row, touched->table, touched->new, unchanged_from);
+	replicated_check_row(touched->table, row.data);
 	operation->value_kind = VALUE_ROW;
 	operation->value = row.data;
 	operation->value_length = (uint32) row.len;
@@ -250,6 +258,9 @@ static void add_insert(Collected *collected, TouchedTable *touched)
 	struct operation *operation = make_operation(touched, OPERATION_ROW_INSERT);
 
 	set_new_row(operation, touched, NULL);
+	/* With too long a key nobody could change or delete the row. */
+	if (operation->partition_length + operation->value_length > COMMAND_KEY_BYTES_MAX)
+		(void) key_of(operation, touched, touched->new);
 	collected->inserts = lappend(collected->inserts, operation);
 }
 
