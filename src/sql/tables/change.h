@@ -14,6 +14,7 @@ typedef struct Change
 	uint32 n_operations;          /* 0: nothing was changed */
 	uint32 n_rows;
 	uint64 contended; /* a number of its first row: calls that want the same row may take turns (W16) */
+	struct SessionSettings *settings; /* what is to be set again when it has taken effect; NULL: nothing */
 } Change;
 
 /*

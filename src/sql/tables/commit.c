@@ -19,6 +19,7 @@
 #include "sql/tables/session.h"
 #include "sql/tables/two_phase.h"
 #include "sql/tables/vanishing.h"
+#include "sql/tables/yield.h"
 
 /* ---------------------------------------------------------------- which ones */
 
@@ -68,10 +69,10 @@ static Change take_change(void)
 
 static void roll_back(void)
 {
-	vanishing_check();
 	UserAbortTransactionBlock(false);
 	CommitTransactionCommand();
 	StartTransactionCommand();
+	XactReadOnly = false; /* the block was not, whatever the default is */
 }
 
 static void submit(const Change *change)
@@ -92,27 +93,52 @@ void commit_refuse_conflict(void)
 		 errhint("Try again from BEGIN on.")));
 }
 
-void commit_run(void)
+/* All that can fail while the block is open.  True: the change is keys, beside changes of this server's tables. */
+static bool take_and_check(Change *change)
 {
-	MemoryContext context = AllocSetContextCreate(MessageContext, "paxoskv commit", ALLOCSET_DEFAULT_SIZES);
-	SessionSettings *settings;
-	Change change;
+	MemoryContext context = CurrentMemoryContext;
 
-	MemoryContextSwitchTo(context);
-	change = take_change();
+	*change = take_change();
 	/* The command that runs belongs to the innermost savepoint, and goes with it. */
 	while (IsSubTransaction())
 		ReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
-	if (change.n_rows == 0 && TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	if (change->n_rows == 0 && !yield_may_hold_rows() && TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	{
+		two_phase_check();
+		return true;
+	}
+	change->settings = session_keep_settings();
+	vanishing_check();
+	return false;
+}
+
+void commit_run(void)
+{
+	MemoryContext context = AllocSetContextCreate(MessageContext, "paxoskv commit", ALLOCSET_DEFAULT_SIZES);
+	volatile bool has_two_phases = false;
+	Change change;
+
+	MemoryContextSwitchTo(context);
+	PG_TRY();
+	{
+		has_two_phases = take_and_check(&change);
+	}
+	PG_CATCH();
+	{
+		/* A COMMIT that fails ends its block: drivers and pools send no ROLLBACK behind it. */
+		UserAbortTransactionBlock(false);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	if (has_two_phases)
 		two_phase_commit(&change);
 	else
 	{
-		settings = session_keep_settings();
 		roll_back();
 		MemoryContextSwitchTo(context);
 		submit(&change);
-		session_set_settings(settings);
+		session_set_settings(change.settings);
 	}
 	MemoryContextSwitchTo(CurTransactionContext);
 	MemoryContextDelete(context);

@@ -13,6 +13,7 @@
 #include "nodes/plannodes.h"
 
 extern void reads_note(const PlannedStmt *plan);
+extern void reads_note_table(Oid table);
 /* A check (struct operation) for each table that was read; with the active snapshot. */
 extern List *reads_make_checks(void);
 

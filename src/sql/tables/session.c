@@ -3,7 +3,6 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
@@ -22,10 +21,14 @@ struct SessionSettings
 	List *settings;
 };
 
-/* Whether its transaction has set it for the session. */
-static bool is_set(const struct config_generic *setting)
+uint64 session_sets = 0;
+
+/* Whether the (sub)transaction of that level has set it for the session. */
+static bool is_set(const struct config_generic *setting, int level)
 {
-	if (setting->stack != NULL && setting->stack->state == GUC_SET_LOCAL)
+	if (setting->stack == NULL || setting->stack->nest_level < level)
+		return false;
+	if (setting->stack->state == GUC_SET_LOCAL)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -33,26 +36,32 @@ static bool is_set(const struct config_generic *setting)
 				 "a transaction that changed replicated tables cannot use both SET and SET LOCAL for \"%s\"",
 				 setting->name),
 			 errhint("Use SET outside of the transaction.")));
-	return setting->stack != NULL && setting->stack->state == GUC_SET;
+	return setting->stack->state == GUC_SET;
 }
 
 SessionSettings *session_keep_settings(void)
 {
 	SessionSettings *kept = palloc0(sizeof(*kept));
 	struct config_generic **all;
+	int next_level = NewGUCNestLevel();
 	int n;
 
+	AtEOXact_GUC(true, next_level);
 	all = compat_guc_variables(&n);
 	for (int i = 0; i < n; i++)
 	{
 		Setting *setting;
 
-		if (!is_set(all[i]))
+		if (!is_set(all[i], next_level - 1))
 			continue;
 		setting = palloc(sizeof(*setting));
 		setting->name = all[i]->name;
 		setting->value = pstrdup(GetConfigOption(all[i]->name, false, false));
-		kept->settings = lappend(kept->settings, setting);
+		/* it resets the role */
+		if (strcmp(setting->name, "session_authorization") == 0)
+			kept->settings = lcons(setting, kept->settings);
+		else
+			kept->settings = lappend(kept->settings, setting);
 	}
 	return kept;
 }
@@ -65,8 +74,8 @@ void session_set_settings(const SessionSettings *kept)
 	{
 		const Setting *setting = lfirst(cell);
 
-		/* a warning at most: the transaction is committed */
-		(void) set_config_option(setting->name, setting->value, superuser() ? PGC_SUSET : PGC_USERSET,
-								 PGC_S_SESSION, GUC_ACTION_SET, true, WARNING, false);
+		/* SET has asked for the right to it.  A warning at most: the transaction is committed. */
+		(void) set_config_option(setting->name, setting->value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SET,
+								 true, WARNING, false);
 	}
 }

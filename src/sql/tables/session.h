@@ -13,4 +13,7 @@ extern SessionSettings *session_keep_settings(void);
 /* Sets them, in the transaction that runs now. */
 extern void session_set_settings(const SessionSettings *settings);
 
+/* Rises with each SET and set_config() of the session: a look at all settings is too slow for every statement. */
+extern uint64 session_sets;
+
 #endif /* PAXOSKV_SQL_TABLES_SESSION_H */

@@ -87,7 +87,7 @@ static void hold(void)
 
 /* ---------------------------------------------------------------- both halves */
 
-static void check_can_prepare(void)
+void two_phase_check(void)
 {
 	if (max_prepared_xacts > 0)
 		return;
@@ -121,6 +121,7 @@ static void prepare(const char *name)
 		elog(ERROR, "the transaction could not be prepared");
 	CommitTransactionCommand();
 	StartTransactionCommand();
+	XactReadOnly = false; /* the block was not, whatever the default is */
 }
 
 /* False: it has no effect and never will; *error says why if it is an error.  What is unknown is raised. */
@@ -168,7 +169,6 @@ void two_phase_commit(Change *change)
 	ErrorData *error = NULL;
 	bool done;
 
-	check_can_prepare();
 	hold();
 	add_record(change, OPERATION_PUT, held);
 	if (last_committed[0] != '\0')

@@ -17,4 +17,7 @@
 
 extern void two_phase_commit(Change *change);
 
+/* Before it: 55000 where this server prepares no transactions. */
+extern void two_phase_check(void);
+
 #endif /* PAXOSKV_SQL_TABLES_TWO_PHASE_H */

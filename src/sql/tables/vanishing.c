@@ -1,17 +1,26 @@
 /*
  * vanishing.c - W9: finds what a transaction did beside its changes to replicated tables.
  *
- * Rows of other tables, catalogs among them, are counted by PostgreSQL's statistics, whichever way they were written.
+ * Rows of other tables, catalogs among them, are counted by PostgreSQL's statistics, whichever way they were written.  Those of
+ * foreign tables are not: there the locks tell.
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_foreign_table.h"
 #include "pgstat.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/pgstat_internal.h"
+#include "utils/syscache.h"
 
 #include "pg_compat.h"
+#include "sql/tables/locks.h"
 #include "sql/tables/vanishing.h"
 #include "tables/replicated.h"
 
@@ -52,6 +61,59 @@ static bool is_other(Oid relation)
 	return !replicated_is_table(relation) && get_rel_relkind(relation) != RELKIND_TOASTVALUE;
 }
 
+/* ---------------------------------------------------------------- foreign tables */
+
+static struct
+{
+	List *tables;
+	uint64 changes; /* of their catalog; 0: it is not watched yet */
+	uint64 read_at; /* so many changes */
+} foreign;
+
+static void forget_foreign_tables(Datum argument, int cache, uint32 hash)
+{
+	foreign.changes++;
+}
+
+static void read_foreign_tables(void)
+{
+	uint64 changes = foreign.changes;
+	Relation catalog = table_open(ForeignTableRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple tuple;
+
+	list_free(foreign.tables);
+	foreign.tables = NIL;
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+		foreign.tables = lappend_oid(foreign.tables, ((Form_pg_foreign_table) GETSTRUCT(tuple))->ftrelid);
+		MemoryContextSwitchTo(context);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	foreign.read_at = changes;
+}
+
+static void check_foreign_tables(void)
+{
+	ListCell *cell;
+
+	if (foreign.changes == 0)
+	{
+		CacheRegisterSyscacheCallback(FOREIGNTABLEREL, forget_foreign_tables, (Datum) 0);
+		foreign.changes++;
+	}
+	if (foreign.read_at != foreign.changes)
+		read_foreign_tables();
+	foreach (cell, foreign.tables)
+		if (locks_held(lfirst_oid(cell), RowExclusiveLock))
+			refuse(psprintf("changes of foreign table \"%s\"", get_rel_name(lfirst_oid(cell))));
+}
+
+/* ---------------------------------------------------------------- all of it */
+
 void vanishing_check(void)
 {
 	if (noted != NULL)
@@ -63,6 +125,7 @@ void vanishing_check(void)
 			 errmsg("replicated tables need the setting track_counts"),
 			 errdetail("Without it nobody knows what else a transaction has changed. Nothing was changed."),
 			 errhint("SET track_counts = on.")));
+	check_foreign_tables();
 	for (PgStat_TableXactStatus *counts =
 			 pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel())->first;
 		 counts != NULL; counts = counts->next)

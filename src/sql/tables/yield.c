@@ -15,6 +15,7 @@
 
 #include "pg_compat.h"
 #include "shared/shmem.h"
+#include "sql/tables/locks.h"
 #include "sql/tables/yield.h"
 
 /* More tables than these count as all. */
@@ -91,8 +92,21 @@ static void look(void)
 	SetLatch(MyLatch);
 }
 
+bool yield_may_hold_rows(void)
+{
+	for (int i = 0; i < n_changed; i++)
+		if (i == CHANGED_MAX - 1 || locks_held(changed[i], RowShareLock))
+			return true;
+	return false;
+}
+
 static void on_transaction_end(XactEvent event, void *argument)
 {
+	if (event == XACT_EVENT_PRE_PREPARE && yield_may_hold_rows())
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot prepare a transaction that changed or locked replicated rows"),
+						errdetail("It could not give way to other nodes' changes. Nothing was changed."),
+						errhint("Use COMMIT.")));
 	if (!active || (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
 		return;
 	disable_timeout(timer, false);

@@ -12,6 +12,9 @@
  */
 extern void yield_if_asked(Oid table);
 
+/* Whether there was such a statement that is not rolled back: one that changes no row can lock some all the same. */
+extern bool yield_may_hold_rows(void);
+
 /* How many tables that were; what was rolled back gives the later ones free. */
 extern int yield_tables(void);
 extern void yield_keep_tables(int n);
