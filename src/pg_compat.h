@@ -133,6 +133,25 @@ static inline const char *compat_end_of_connection(void)
 #define compat_primary_key(relation) RelationGetPrimaryKeyIndex(relation)
 #endif
 
+/* Whether a function is pg_logical_emit_message(), which has one more parameter from 17 on. */
+#if PG_VERSION_NUM >= 170000
+#define compat_emits_logical_message(function)                                                               \
+	((function) == F_PG_LOGICAL_EMIT_MESSAGE_BOOL_TEXT_TEXT_BOOL ||                                          \
+	 (function) == F_PG_LOGICAL_EMIT_MESSAGE_BOOL_TEXT_BYTEA_BOOL)
+#else
+#define compat_emits_logical_message(function)                                                               \
+	((function) == F_PG_LOGICAL_EMIT_MESSAGE_BOOL_TEXT_TEXT ||                                               \
+	 (function) == F_PG_LOGICAL_EMIT_MESSAGE_BOOL_TEXT_BYTEA)
+#endif
+
+/* 18 puts a pipeline into an implicit transaction block from its second statement on.  This ends that for one statement. */
+#if PG_VERSION_NUM >= 180000
+#define compat_leave_pipeline_block()                                                                        \
+	((MyXactFlags & XACT_FLAGS_PIPELINING) != 0 ? EndImplicitTransactionBlock() : (void) 0)
+#else
+#define compat_leave_pipeline_block() ((void) 0)
+#endif
+
 /* Which table PgStat_TableStatus is of. */
 #if PG_VERSION_NUM >= 160000
 #define compat_table_id id

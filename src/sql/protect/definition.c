@@ -192,6 +192,7 @@ static void check_inheritance(Oid child, void *argument)
 {
 	Oid parent = argument ? ((ObjectAccessPostAlter *) argument)->auxiliary_id : InvalidOid;
 
+	protect_check_replicated_owner(child);
 	protect_check_replicated_owner(parent);
 	if (protect_is_protected(child))
 		protect_refuse_definition(child);
@@ -222,6 +223,8 @@ void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, 
 	/* ALTER TABLE, which could drop a part of one, is refused before it runs. */
 	if (access == OAT_DROP && (waiver.drop || !client_in_store_database()))
 		return;
+	if (access == OAT_DROP && catalog == RelationRelationId && column != 0)
+		protect_check_own_column(object, column);
 	if (!is_internal(access, argument) && !waiver.rewrites &&
 		!(catalog == NamespaceRelationId &&
 		  waiver.adjusting != NULL)) /* REASSIGN OWNED: rights are each node's own */

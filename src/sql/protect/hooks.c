@@ -19,10 +19,13 @@
 #include "sql/tables/commit.h"
 #include "sql/tables/copy.h"
 #include "sql/tables/ddl.h"
+#include "sql/tables/late_errors.h"
 #include "sql/tables/reads.h"
+#include "sql/tables/session.h"
 #include "sql/tables/statement.h"
 #include "sql/tables/vanishing.h"
 #include "sql/tables/yield.h"
+#include "tables/definition.h"
 #include "tables/replicated.h"
 #include "client/client.h"
 #include "shared/snapshot.h"
@@ -32,6 +35,7 @@ static object_access_hook_type next_object_access = NULL;
 /* The server's own functions where there is no other extension's hook. */
 static ExecutorStart_hook_type next_executor_start = NULL;
 static ExecutorRun_hook_type next_executor_run = NULL;
+static ExecutorFinish_hook_type next_executor_finish = NULL;
 static ProcessUtility_hook_type next_utility = NULL;
 
 /* ---------------------------------------------------------------- rows */
@@ -132,7 +136,39 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	sql_nesting--;
 }
 
+/* AFTER triggers run here: their statements are not the client's own. */
+static void on_executor_finish(QueryDesc *query)
+{
+	uint64 applied = client_commands_applied();
+	MemoryContext context = CurrentMemoryContext;
+
+	sql_nesting++;
+	PG_TRY();
+	{
+		next_executor_finish(query);
+	}
+	PG_CATCH();
+	{
+		sql_nesting--;
+		correct_cancel(applied, context);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	sql_nesting--;
+}
+
 /* ---------------------------------------------------------------- definitions and commands */
+
+/* W9: functions whose effect a rollback takes away. */
+static void note_function(Oid function)
+{
+	if (function == F_PG_NOTIFY)
+		(void) vanishing_note("NOTIFY");
+	else if (compat_emits_logical_message(function))
+		(void) vanishing_note("pg_logical_emit_message()");
+	else if (function == F_SET_CONFIG)
+		session_sets++;
+}
 
 static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
@@ -140,8 +176,11 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		next_object_access(access, catalog, object, column, argument);
 	if (access == OAT_TRUNCATE && protect_keeps_state(object))
 		protect_refuse_rows(object);
-	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_NOTIFY)
-		(void) vanishing_note("NOTIFY");
+	if (access == OAT_FUNCTION_EXECUTE)
+		note_function(object);
+	/* Schemas of the search_path are asked for without an error. */
+	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
+		definition_note_schema(object);
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP)
 		protect_check_definition(access, catalog, object, column, argument);
 }
@@ -179,7 +218,10 @@ static void dispatch(UtilityCall *call)
 	else if (is_clients && copy_is_ours(call->statement))
 		copy_run(call_next, call);
 	else
+	{
+		protect_check_local_utility(call->statement);
 		call_next(call);
+	}
 }
 
 /* Never inlined: the jump behind PG_TRY() may clobber what its caller keeps in registers, and gcc 14 warns of it. */
@@ -232,6 +274,9 @@ void sql_install_hooks(void)
 	ExecutorStart_hook = on_executor_start;
 	next_executor_run = ExecutorRun_hook ? ExecutorRun_hook : standard_ExecutorRun;
 	ExecutorRun_hook = on_executor_run;
+	next_executor_finish = ExecutorFinish_hook ? ExecutorFinish_hook : standard_ExecutorFinish;
+	ExecutorFinish_hook = on_executor_finish;
 	next_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
 	ProcessUtility_hook = on_utility;
+	late_errors_install();
 }

@@ -55,6 +55,8 @@ pg_noreturn extern void protect_refuse_table_lock(Oid relation, const char *comm
 
 /* Checks a utility command before it runs. */
 extern void protect_check_utility(PlannedStmt *statement, bool is_top_level);
+/* Behind that, where it turns out to be done on this node alone. */
+extern void protect_check_local_utility(const PlannedStmt *statement);
 
 /* Whether it is DROP EXTENSION of paxoskv, which protect_check_utility() has let pass. */
 extern bool protect_drops_extension(const Node *command);
@@ -90,6 +92,8 @@ extern void protect_check_definition(ObjectAccessType access, Oid catalog, Oid o
 extern void protect_check_replicated(Oid catalog, Oid object);
 /* Likewise of what belongs or refers to such a table: a trigger, a policy, a foreign key. */
 extern void protect_check_replicated_owner(Oid relation);
+/* A column is dropped: 2BP01 where a worker does that to a table of this node, by CASCADE. */
+extern void protect_check_own_column(Oid table, int column);
 pg_noreturn extern void protect_refuse_replicated(const char *what, const char *instead);
 
 /* ---- sql/protect/replication.c */

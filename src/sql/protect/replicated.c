@@ -12,6 +12,7 @@
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -59,8 +60,8 @@ void protect_refuse_replicated(const char *what, const char *instead)
 
 /* ---------------------------------------------------------------- definitions */
 
-/* Also of an object that was made just now; InvalidOid: it is in none. */
-static Oid schema_of(Oid catalog, Oid object)
+/* With SnapshotSelf as the running command has made it, with NULL as it was before.  InvalidOid: it is in none. */
+static Oid schema_of(Oid catalog, Oid object, Snapshot snapshot)
 {
 	AttrNumber column =
 		is_objectclass_supported(catalog) ? get_object_attnum_namespace(catalog) : InvalidAttrNumber;
@@ -76,7 +77,7 @@ static Oid schema_of(Oid catalog, Oid object)
 	relation = table_open(catalog, AccessShareLock);
 	ScanKeyInit(&key, get_object_attnum_oid(catalog), BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(object));
-	scan = systable_beginscan(relation, get_object_oid_index(catalog), true, SnapshotSelf, 1, &key);
+	scan = systable_beginscan(relation, get_object_oid_index(catalog), true, snapshot, 1, &key);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
 		schema = DatumGetObjectId(heap_getattr(tuple, column, RelationGetDescr(relation), &is_null));
@@ -98,9 +99,12 @@ void protect_check_replicated(Oid catalog, Oid object)
 		return;
 	if (catalog == NamespaceRelationId && object == replicated_schema())
 		refuse_defining();
-	schema = schema_of(catalog, object);
+	schema = schema_of(catalog, object, SnapshotSelf);
 	if (!OidIsValid(schema))
 		return;
+	/* SET SCHEMA has taken it out */
+	if (schema != replicated_schema() && schema_of(catalog, object, NULL) == replicated_schema())
+		refuse_defining();
 	if (schema == replicated_schema() && !definition_is_running())
 		refuse_defining();
 	if (schema != replicated_schema() && schema != PG_TOAST_NAMESPACE && definition_is_running())
@@ -111,4 +115,18 @@ void protect_check_replicated_owner(Oid relation)
 {
 	if (OidIsValid(relation) && !may_define() && !definition_is_running() && replicated_is_table(relation))
 		refuse_defining();
+}
+
+void protect_check_own_column(Oid table, int column)
+{
+	const ObjectAddress address = {.classId = RelationRelationId, .objectId = table, .objectSubId = column};
+
+	if ((am_apply_worker() || am_snapshot_loader()) && get_rel_namespace(table) != replicated_schema())
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+			 errmsg("cannot drop %s together with what is replicated", getObjectDescription(&address, false)),
+			 errdetail("It depends on something in schema \"%s\", and only this node has its values.",
+					   REPLICATED_SCHEMA),
+			 errhint("Give the column another type, or drop it.")));
 }

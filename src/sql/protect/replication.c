@@ -20,6 +20,7 @@
 #include "pg_compat.h"
 #include "client/client.h"
 #include "sql/protect/protect.h"
+#include "tables/replicated.h"
 #include "tables/tables.h"
 
 ReplicationChange protect_replication_change(const PlannedStmt *statement)
@@ -42,7 +43,8 @@ static void refuse_subscribed(Oid relation)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-			 errmsg("a subscription cannot write to table \"%s.%s\"", PAXOSKV_SCHEMA, get_rel_name(relation)),
+			 errmsg("a subscription cannot write to table \"%s.%s\"",
+					get_namespace_name(get_rel_namespace(relation)), get_rel_name(relation)),
 			 errdetail("Its contents follow from the replicated log and must be the same on all nodes."),
 			 errhint("Leave the table out of the publication. If CREATE SUBSCRIPTION made a replication slot "
 					 "on the publisher, drop it there.")));
@@ -53,7 +55,7 @@ static void check_subscriptions(void)
 	Relation subscribed = table_open(SubscriptionRelRelationId, AccessShareLock);
 	ListCell *cell;
 
-	foreach (cell, protect_tables())
+	foreach (cell, list_concat(protect_tables(), replicated_tables()))
 	{
 		ScanKeyData key;
 		SysScanDesc scan;

@@ -25,6 +25,8 @@
 #include "utils/rel.h"
 
 #include "sql/protect/protect.h"
+#include "sql/tables/reads.h"
+#include "sql/tables/session.h"
 #include "sql/tables/vanishing.h"
 #include "sql/tables/yield.h"
 #include "tables/replicated.h"
@@ -206,7 +208,10 @@ static void check_copy(const CopyStmt *copy)
 	Oid relation;
 
 	if (!copy->is_from)
+	{
+		reads_note_table(relation_named(copy->relation));
 		return;
+	}
 	/* without the lock, which the start may need */
 	if (superuser() && protect_keeps_state(RangeVarGetRelid(copy->relation, NoLock, true)))
 		wait_for_start();
@@ -487,6 +492,9 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 		case T_AlterRoleStmt:
 			check_role((AlterRoleStmt *) command);
 			break;
+		case T_VariableSetStmt:
+			session_sets++;
+			break;
 		case T_NotifyStmt:
 			(void) vanishing_note("NOTIFY");
 			break;
@@ -503,4 +511,13 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 		default:
 			break;
 	}
+}
+
+/* The object access hook does not hear of all that ALTER TABLE does. */
+void protect_check_local_utility(const PlannedStmt *statement)
+{
+	const AlterTableStmt *alter = (const AlterTableStmt *) statement->utilityStmt;
+
+	if (IsA(alter, AlterTableStmt) && !protect_only_adjusts(alter))
+		protect_check_replicated_owner(relation_named(alter->relation));
 }

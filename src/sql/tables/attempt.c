@@ -22,11 +22,17 @@
 #include "sql/tables/attempt.h"
 #include "sql/tables/capture.h"
 #include "sql/tables/change.h"
+#include "sql/tables/session.h"
 #include "sql/tables/vanishing.h"
 #include "sql/tables/yield.h"
 
 /* Beside those of advisory locks, which have 1 and 2. */
 #define TICKET_LOCK 16
+
+/* The SQL of an attempt runs just now. */
+static bool running = false;
+/* session_sets before the first one. */
+static uint64 sets_before;
 
 /* ---------------------------------------------------------------- one attempt */
 
@@ -46,7 +52,7 @@ static void add_writes(Change *change, uint32 first)
 	change_add(change, operations + first, n - first);
 }
 
-/* Runs the SQL, and takes its change into the current context.  False: it is worth repeating; *error says why. */
+/* Runs the SQL, and takes its change into the current context.  False: it has failed; *error says why. */
 static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **error)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -65,6 +71,7 @@ static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **err
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
 	joined_begin();
+	running = true;
 	noted = vanishing_note(NULL); /* what is around goes on */
 	/* as apply has it: what is too long for an index is an error here, and no conflict there */
 	(void) set_config_option("default_toast_compression", "pglz", PGC_USERSET, PGC_S_SESSION,
@@ -79,6 +86,8 @@ static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **err
 		add_writes(change, first_write);
 		vanishing_check();
 		PopActiveSnapshot();
+		if (session_sets != sets_before)
+			change->settings = session_keep_settings();
 		ran = true;
 	}
 	PG_CATCH();
@@ -88,6 +97,7 @@ static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **err
 		FlushErrorState();
 	}
 	PG_END_TRY();
+	running = false;
 	joined_end();
 	XactIsoLevel = isolation;
 	(void) vanishing_note(noted);
@@ -97,8 +107,6 @@ static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **err
 	CurrentResourceOwner = owner;
 	/* W15: what was rolled back is no reason to sync the WAL at the transaction's end. */
 	XactLastRecEnd = last_record;
-	if (!ran && !is_worth_repeating((*error)->sqlerrcode))
-		ReThrowError(*error);
 	return ran;
 }
 
@@ -120,7 +128,8 @@ static void add_statement(const Attempt *attempt, Change *change)
 	change->operations = operations;
 }
 
-void attempt_take_answer(const ClientResult *result, StringInfo answer)
+/* W14: the answer that is remembered of a request id's first call, in place of this one's. */
+static void take_answer(const ClientResult *result, StringInfo answer)
 {
 	ClientDetail detail;
 	uint32 at = 0;
@@ -129,6 +138,22 @@ void attempt_take_answer(const ClientResult *result, StringInfo answer)
 	while (client_next_detail(result, &at, &detail))
 		if (detail.kind == OPERATION_STATEMENT)
 			appendBinaryStringInfo(answer, detail.value, (int) detail.value_length);
+}
+
+bool attempt_find_answer(const Attempt *attempt, uint64 *revision)
+{
+	struct operation statement = {.kind = OPERATION_STATEMENT,
+								  .value_kind = VALUE_TEXT,
+								  .key = attempt->digest,
+								  .key_length = STATEMENT_DIGEST_BYTES};
+	ClientResult result = {0};
+
+	if (attempt->request_id.length == 0 ||
+		!client_is_remembered(&statement, 1, attempt->request_id.data, attempt->request_id.length, &result))
+		return false;
+	*revision = result.revision;
+	take_answer(&result, attempt->answer);
+	return true;
 }
 
 /* W16: who wants the same row waits for his turn, and does not defeat the others again. */
@@ -166,14 +191,31 @@ pg_noreturn static void refuse_new_definition(void)
 			 errdetail("Nothing was changed."), errhint("Try again.")));
 }
 
+pg_noreturn static void refuse_nested(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("paxos_execute() cannot run inside a statement that changes replicated tables"),
+			 errdetail("That statement may be run several times, and the call would take effect each time."),
+			 errhint("Run the call's SQL directly.")));
+}
+
 /* In the attempt's own context.  True: it is done, *revision says where. */
 static bool try_once(const Attempt *attempt, Change *change, uint64 *revision, ErrorData **error)
 {
 	ClientResult result;
 
 	*error = NULL;
+	change->settings = NULL;
 	if (!run_and_take(attempt, change, error))
+	{
+		/* It may have met the rows of its own first call. */
+		if (attempt_find_answer(attempt, revision))
+			return true;
+		if (!is_worth_repeating((*error)->sqlerrcode))
+			ReThrowError(*error);
 		return false;
+	}
 	if (change->n_operations == 0 && attempt->request_id.length == 0)
 		return true;
 	if (attempt->request_id.length > 0)
@@ -185,7 +227,7 @@ static bool try_once(const Attempt *attempt, Change *change, uint64 *revision, E
 		*revision = result.revision;
 		/* Another call of that id may have been faster, and its rows are those that there are. */
 		if (attempt->request_id.length > 0)
-			attempt_take_answer(&result, attempt->answer);
+			take_answer(&result, attempt->answer);
 	}
 	else if (result.revision == 0 && attempt->keeps_locks)
 		refuse_new_definition();
@@ -205,6 +247,9 @@ uint64 attempt_until_done(const Attempt *attempt)
 	LOCKTAG ticket;
 	bool has_ticket = awaited != 0 && !IsolationUsesXactSnapshot();
 
+	if (running)
+		refuse_nested();
+	sets_before = session_sets;
 	if (has_ticket)
 		ticket = take_ticket(awaited);
 	for (;;)
@@ -225,6 +270,8 @@ uint64 attempt_until_done(const Attempt *attempt)
 		if (has_ticket)
 			ticket = take_ticket(awaited = change.contended);
 	}
+	if (change.settings != NULL)
+		session_set_settings(change.settings);
 	if (change.contended != awaited)
 		awaited = 0;
 	MemoryContextSwitchTo(outer);

@@ -30,7 +30,7 @@ typedef struct Attempt
  */
 extern uint64 attempt_until_done(const Attempt *attempt);
 
-/* W14: the answer that is remembered of a request id's first call, in place of this one's. */
-extern void attempt_take_answer(const ClientResult *result, StringInfo answer);
+/* W14: whether a call of its request id is applied here; then that one's answer takes the place of its own. */
+extern bool attempt_find_answer(const Attempt *attempt, uint64 *revision);
 
 #endif /* PAXOSKV_SQL_TABLES_ATTEMPT_H */

@@ -11,6 +11,7 @@
 
 #include "sql/tables/attempt.h"
 #include "sql/tables/copy.h"
+#include "sql/tables/late_errors.h"
 #include "tables/replicated.h"
 
 bool copy_is_ours(const PlannedStmt *command)
@@ -25,5 +26,5 @@ void copy_run(void (*run)(void *argument), void *argument)
 {
 	const Attempt attempt = {.run = run, .argument = argument, .only_once = true, .keeps_locks = true};
 
-	(void) attempt_until_done(&attempt);
+	late_errors_expect(attempt_until_done(&attempt));
 }

@@ -47,6 +47,8 @@ static void note_result(Execution *execution)
 		append_row(&execution->result, SPI_tuptable->vals[i], SPI_tuptable->tupdesc);
 	}
 	appendStringInfoChar(&execution->result, ']');
+	/* Not all json is jsonb: that has to fail before the rows are changed. */
+	(void) DirectFunctionCall1(jsonb_in, CStringGetDatum(psprintf("{%s}", execution->result.data)));
 }
 
 static void run(void *argument)
@@ -111,23 +113,6 @@ static Datum answer(uint64 revision, const Execution *execution)
 	return DirectFunctionCall1(jsonb_in, CStringGetDatum(text.data));
 }
 
-/* The first call's answer, if that is applied here. */
-static bool find_answer(const Attempt *attempt, Execution *execution, uint64 *revision)
-{
-	struct operation statement = {.kind = OPERATION_STATEMENT,
-								  .value_kind = VALUE_TEXT,
-								  .key = attempt->digest,
-								  .key_length = STATEMENT_DIGEST_BYTES};
-	ClientResult result = {0};
-
-	if (attempt->request_id.length == 0 ||
-		!client_is_remembered(&statement, 1, attempt->request_id.data, attempt->request_id.length, &result))
-		return false;
-	*revision = result.revision;
-	attempt_take_answer(&result, &execution->result);
-	return true;
-}
-
 /*
  * Like paxos_put() it takes effect when it returns, whatever becomes of the transaction around it.  One that has a snapshot
  * of its own for all of its statements could not see what others did meanwhile.
@@ -160,7 +145,7 @@ Datum paxos_execute(PG_FUNCTION_ARGS)
 	initStringInfo(&execution.result);
 	attempt.answer = &execution.result;
 	make_digest(&execution, digest);
-	if (!find_answer(&attempt, &execution, &revision))
+	if (!attempt_find_answer(&attempt, &revision))
 		revision = attempt_until_done(&attempt);
 	return answer(revision, &execution);
 }

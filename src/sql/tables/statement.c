@@ -11,10 +11,12 @@
 #include "executor/tstoreReceiver.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
+#include "tcop/pquery.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "sql/tables/attempt.h"
+#include "sql/tables/late_errors.h"
 #include "sql/tables/statement.h"
 #include "tables/replicated.h"
 
@@ -45,12 +47,22 @@ static bool changes_replicated(const PlannedStmt *plan, Oid *other)
 	return found;
 }
 
+/* Rules make several statements of one, and functions run theirs while another one is planned. */
+static bool is_all_that_was_sent(const PlannedStmt *plan)
+{
+	return ActivePortal != NULL && list_length(ActivePortal->stmts) == 1 &&
+		   linitial(ActivePortal->stmts) == plan;
+}
+
 bool statement_is_ours(const QueryDesc *query)
 {
 	Oid other;
 
-	if (query->plannedstmt->resultRelations == NIL || IsTransactionBlock() ||
+	if (query->plannedstmt->resultRelations == NIL || !is_all_that_was_sent(query->plannedstmt) ||
 		!changes_replicated(query->plannedstmt, &other))
+		return false;
+	compat_leave_pipeline_block();
+	if (IsTransactionBlock())
 		return false;
 	if (OidIsValid(other))
 		ereport(ERROR,
@@ -117,7 +129,7 @@ void statement_run(QueryDesc *query)
 
 	if (returns)
 		statement.returned = tuplestore_begin_heap(false, false, work_mem);
-	(void) attempt_until_done(&attempt);
+	late_errors_expect(attempt_until_done(&attempt));
 	query->estate->es_processed = statement.processed;
 	/* What ExecutorFinish() would run to its end is data-modifying WITH, which has been run. */
 	query->estate->es_auxmodifytables = NIL;
