@@ -42,12 +42,13 @@ check-majors:
 	@tools/check-majors $(MAJORS)
 
 #: make check-large    what takes longer than CI should: all of make compose-check, all majors, pg_upgrade from each to the
-#:                     next, the package on a system without sources, the clients of make check-drivers, and an hour in which
-#:                     no alert may fire
+#:                     next, a server with assertions, the package on a system without sources, the clients of make
+#:                     check-drivers, and an hour in which no alert may fire
 check-large:
 	@tools/compose-check
 	@tools/check-majors
 	@tools/check-majors --upgrades
+	@tools/check-majors --asserts
 	@tools/check-deb
 	@tools/check drivers
 	@test/deploy/run --all
