@@ -79,17 +79,19 @@ subtest 'no node computes a value of its own' => sub {
 	is(state_of(defining("ALTER TABLE items $_")), '0A000', $_)
 	  for 'ADD EXCLUDE (name WITH =) DEFERRABLE', 'ALTER name TYPE text USING lower(name)', 'ADD a int CHECK (lower(name) = name)',
 	  q{ADD b text GENERATED ALWAYS AS (regexp_replace(name, '\w', '')) STORED}, q{ADD c date[] DEFAULT '{Today}'},
-	  q{ADD d timestamptz DEFAULT 'now'}, 'ADD e float8 DEFAULT random(), ALTER e SET DEFAULT 0';
+	  q{ADD d timestamptz DEFAULT 'now'}, 'ADD e float8 DEFAULT random(), ALTER e SET DEFAULT 0',
+	  'ALTER name TYPE text USING tableoid', q{ADD f oid DEFAULT 'items'::regclass};
 	define(q{ALTER TABLE items ADD due text DEFAULT 'today', ADD at timestamptz DEFAULT '2026-01-01 12:00 IST'});
 	everywhere(q{SELECT due, extract(hour FROM at AT TIME ZONE 'UTC') FROM replicated.items}, 'today|10', 'a word is no time, and a zone is one zone');
 };
 
 subtest 'one node changes no definition' => sub {
-	define(q{CREATE TYPE size AS ENUM ('s')}, 'CREATE SEQUENCE numbers', 'CREATE VIEW seen AS SELECT 1', 'CREATE TABLE alone (id int PRIMARY KEY)');
+	define(q{CREATE TYPE size AS ENUM ('s')}, 'CREATE SEQUENCE numbers', 'CREATE VIEW seen AS SELECT 1 AS one', 'CREATE TABLE alone (id int PRIMARY KEY)');
 	$cluster->query(1, 'CREATE TABLE whole (id int) PARTITION BY LIST (id)');
 	is(state_of("BEGIN; ALTER $_"), '42501', $_)
 	  for (map { "$_ SET SCHEMA public" } 'TYPE replicated.size', 'SEQUENCE replicated.numbers', 'VIEW replicated.seen', 'TABLE replicated.alone'),
-	  (map { "TABLE replicated.alone $_" } 'SET UNLOGGED', 'ENABLE ROW LEVEL SECURITY', 'INHERIT mine'), 'TABLE whole ATTACH PARTITION replicated.alone DEFAULT';
+	  (map { "TABLE replicated.alone $_" } 'SET UNLOGGED', 'ENABLE ROW LEVEL SECURITY', 'INHERIT mine'), 'TABLE whole ATTACH PARTITION replicated.alone DEFAULT',
+	  'SEQUENCE replicated.numbers SET UNLOGGED', 'VIEW replicated.seen ALTER one SET DEFAULT 2';
 };
 
 subtest 'a definition that another one overtakes' => sub {

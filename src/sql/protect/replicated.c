@@ -113,7 +113,8 @@ void protect_check_replicated(Oid catalog, Oid object)
 
 void protect_check_replicated_owner(Oid relation)
 {
-	if (OidIsValid(relation) && !may_define() && !definition_is_running() && replicated_is_table(relation))
+	if (OidIsValid(relation) && !may_define() && !definition_is_running() &&
+		OidIsValid(replicated_schema()) && get_rel_namespace(relation) == replicated_schema())
 		refuse_defining();
 }
 

@@ -41,9 +41,25 @@ pg_noreturn static void refuse(const char *what, const char *why, const char *in
 					errdetail("%s", why), errhint("%s", instead)));
 }
 
-/* Nodes may have other locales, and then another idea of lower('É'). */
-static void check_locale(Node *expression, const char *where)
+static bool has_local_number(Node *node, void *context)
 {
+	if (node == NULL)
+		return false;
+	if (IsA(node, Var))
+		return ((Var *) node)->varattno < 0;
+	if (IsA(node, Const))
+		return exprType(node) == REGCLASSOID || exprType(node) == REGTYPEOID ||
+			   exprType(node) == REGPROCOID || exprType(node) == REGPROCEDUREOID ||
+			   exprType(node) == REGNAMESPACEOID || exprType(node) == REGROLEOID;
+	return expression_tree_walker(node, has_local_number, context);
+}
+
+/* Of what each node computes.  Nodes have other OIDs; they may have other locales, and then another idea of lower('É'). */
+static void check_computed(Node *expression, const char *where)
+{
+	if (has_local_number(expression, NULL))
+		refuse(psprintf("%s that depends on a system column or an OID", where), "Each node has other ones.",
+			   "Use a column of the table, or a name as text.");
 	if (depends_on_locale(expression))
 		refuse(psprintf("%s that depends on the database's locale", where),
 			   "Nodes could come to other values, and take different rows for equal.",
@@ -113,7 +129,7 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 		refuse("a new type whose USING depends on time, session, chance or a function of this node",
 			   "Each node would make other values of the rows that there are.",
 			   "Add a column of the new type, fill it by UPDATE, and drop the old one.");
-	check_locale(using, "a new type with a USING");
+	check_computed(using, "a new type with a USING");
 }
 
 static bool is_bigint(const TypeName *type)
@@ -349,7 +365,7 @@ static void check_domain(Oid type)
 							constraint->name),
 				   "Nodes could judge the same row differently.",
 				   "Use a trigger, or add the constraint as NOT VALID.");
-		check_locale((Node *) constraint->check_expr, "rows checked by a domain's constraint");
+		check_computed((Node *) constraint->check_expr, "rows checked by a domain's constraint");
 	}
 }
 
@@ -409,7 +425,7 @@ static void check_added_columns(const Node *statement, Relation table)
 				   "Each node would make other values for the rows that there are.",
 				   "Add the column without a default, fill it by UPDATE, then set the default.");
 		if (number > 0)
-			check_locale(build_column_default(table, number), "a new column with a value");
+			check_computed(build_column_default(table, number), "a new column with a value");
 	}
 }
 
@@ -426,8 +442,8 @@ static void check_index(Oid id)
 				   "Nodes could take different keys for equal.", "Use another collation.");
 	if (index->rd_index->indisunique || index->rd_index->indisexclusion)
 	{
-		check_locale((Node *) RelationGetIndexExpressions(index), "a unique index");
-		check_locale((Node *) RelationGetIndexPredicate(index), "a unique index");
+		check_computed((Node *) RelationGetIndexExpressions(index), "a unique index");
+		check_computed((Node *) RelationGetIndexPredicate(index), "a unique index");
 	}
 	if (!index->rd_index->indimmediate)
 		refuse(psprintf("the deferrable constraint \"%s\"", RelationGetRelationName(index)),
@@ -480,7 +496,7 @@ static void check_constraints(const Node *statement, Relation table)
 							constraints->check[i].ccname),
 				   "Nodes could judge the same row differently.", "Use a trigger.");
 		if (checks_rows(statement, RelationGetRelationName(table)))
-			check_locale(condition, "a constraint for rows that there are");
+			check_computed(condition, "a constraint for rows that there are");
 	}
 }
 
