@@ -101,6 +101,7 @@ my $leader = $cluster->wait_for_leader;
 my ($other) = grep { $_ != $leader } $cluster->ids;
 my $call = q{SELECT paxos_execute('INSERT INTO replicated.plants VALUES (6, 1) RETURNING clock_timestamp()', request_id => 'fig')};
 my $lost = $cluster->client($leader);
+kill 'STOP', $cluster->worker_pid($leader, 'apply');    # or the answer could be faster than the kill
 $lost->send($call);
 $cluster->kill($leader);
 is($lost->await($cluster->patience)->{state}, 'lost', 'a call is lost with the leader');
