@@ -1,9 +1,8 @@
-# docs/leases.md as its readers use it: the loop in Python as printed there, whose node is killed, and each recipe's statements.
+# docs/leases.md as its readers use it: its loops are those that test/drivers/run runs, and each recipe's statements work.
 
 use strict;
 use warnings;
 
-use IPC::Run;
 use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -12,38 +11,12 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3);
 $cluster->wait_until_formed;
 my $page = slurp_file("$ENV{TESTDIR}/docs/leases.md");
 
-# ---------------------------------------------------------------- the loop
+# ---------------------------------------------------------------- the loops
 
-my ($loop) = $page =~ /^(    import time, psycopg\n(?:    .*\n|\n)+)/m or die 'the page has no loop';
-$loop =~ s/^    //mg;
-$loop =~ s/host=db$_/$cluster->node($_)->connstr('postgres')/e or die "the loop does not name node $_" for $cluster->ids;
-$loop =~ s/^( +)(if seen is not None: after = seen\n)/$1$2$1print(sorted(flags.items()), flush=True)\n/m or die 'the loop does not go on';
-
-SKIP:
+for my $file (qw(psycopg/watch.py sqlalchemy/watch.py node-postgres/watch.js pgx/watch/main.go jdbc/Watch.java psql/watch.sh))
 {
-	my $missing = "$ENV{TESTDIR}/drivers/psycopg/missing";
-	skip slurp_file($missing), 3 if -r $missing;
-	local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/drivers/psycopg/packages";
-	my $file = PostgreSQL::Test::Utils::tempdir() . '/loop.py';
-	PostgreSQL::Test::Utils::append_to_file($file, $loop);
-	$cluster->put(1, 'flags/a', 1);
-	my $out = '';
-	my $err = '';
-	my $run = IPC::Run::start([ '/usr/bin/python3', $file ], '>', \$out, '2>', \$err);
-	my $see = sub {
-		my ($flags) = @_;
-		return $cluster->wait_for($flags, sub { $run->pump_nb if $run->pumpable; die $err if $err ne ''; index($out, $flags) >= 0 });
-	};
-	ok($see->(q{[('flags/a', '1')]}), 'the loop has what there is');
-	$cluster->put(2, 'flags/b', 2);
-	$cluster->query(3, q{SELECT paxos_delete('flags/a')});
-	ok($see->(q{[('flags/b', '2')]}), '... and each change');
-	$cluster->kill(1);
-	$cluster->put(2, 'flags/c', 3);
-	ok($see->(q{[('flags/b', '2'), ('flags/c', '3')]}), '... also when its node is killed');
-	$cluster->start(1);
-	$cluster->wait_until_formed;
-	$run->kill_kill;
+	my $loop = slurp_file("$ENV{TESTDIR}/drivers-source/$file") =~ s/^(?=.)/    /mgr;
+	ok(index($page, $loop) >= 0, "the page has $file word for word");
 }
 
 # ---------------------------------------------------------------- recipes

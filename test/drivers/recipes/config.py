@@ -30,8 +30,7 @@ def main(key: str, file: str, *nodes: str) -> None:
                     for kind, name, new, seen in events:
                         if kind == "clear" or name == key:
                             value = new if kind == "put" else None
-                        if seen is not None:
-                            after = seen
+                        after = seen
                     if events[0][0] != "idle":
                         write(file, value)  # here the service would be told to read it again
         except psycopg.OperationalError:

@@ -25,8 +25,7 @@ def main(prefix: str, *nodes: str) -> None:
                             found[key] = value
                         elif kind == "delete":
                             found.pop(key, None)
-                        if seen is not None:
-                            after = seen
+                        after = seen
                     if events[0][0] != "idle":
                         print(json.dumps(found), flush=True)
         except psycopg.OperationalError:

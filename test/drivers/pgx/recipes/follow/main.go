@@ -31,9 +31,7 @@ func take(e event) {
 	case "delete":
 		delete(found, *e.Key)
 	}
-	if e.Seen != nil {
-		after = e.Seen
-	}
+	after = e.Seen
 }
 
 func follow(ctx context.Context, prefix, where string) error {
