@@ -32,6 +32,8 @@ void watch_attach(void *memory, bool is_new)
 	pg_atomic_init_u64(&ring->woken_through, 0);
 	for (int i = 0; i <= WATCH_HASHED_MAX; i++)
 		pg_atomic_init_u32(&ring->watchers[i], 0);
+	for (int i = 0; i < WATCH_PLACES; i++)
+		pg_atomic_init_u32(&ring->at_place[i], 0);
 	for (int i = 0; i < WATCH_SLEEPERS; i++)
 	{
 		ConditionVariableInit(&ring->sleepers[i].queue);
@@ -139,19 +141,17 @@ uint32 watch_hashed_length(uint32 prefix_length)
 	return Min(prefix_length, WATCH_HASHED_MAX);
 }
 
-static uint32 sleepers_place(const char *partition, uint32 partition_length, const char *key,
-							 uint32 hashed_length)
+uint32 watch_place(const char *partition, uint32 partition_length, const char *key, uint32 hashed_length)
 {
 	uint32 hash = hash_combine(hash_bytes((const unsigned char *) partition, (int) partition_length),
 							   hash_bytes((const unsigned char *) key, (int) hashed_length));
 
-	return hash_combine(hash, hashed_length) % WATCH_SLEEPERS;
+	return hash_combine(hash, hashed_length) % WATCH_PLACES;
 }
 
-WatchSleepers *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
-							  uint32 hashed_length)
+WatchSleepers *watch_sleepers(uint32 place)
 {
-	return &ring->sleepers[sleepers_place(partition, partition_length, prefix, hashed_length)];
+	return &ring->sleepers[place % WATCH_SLEEPERS];
 }
 
 void watch_call(WatchSleepers *sleepers)
@@ -201,10 +201,11 @@ static void wake_for_key(const WatchHead *head, const char *partition, bool woke
 
 		if (pg_atomic_read_u32(&ring->watchers[length]) == 0)
 			continue;
-		place = sleepers_place(partition, head->partition_length, key, length);
-		if (!woken[place])
-			watch_call(&ring->sleepers[place]);
-		woken[place] = true;
+		place = watch_place(partition, head->partition_length, key, length);
+		if (pg_atomic_read_u32(&ring->at_place[place]) == 0 || woken[place % WATCH_SLEEPERS])
+			continue;
+		watch_call(watch_sleepers(place));
+		woken[place % WATCH_SLEEPERS] = true;
 	}
 }
 

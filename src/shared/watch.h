@@ -36,6 +36,8 @@ typedef struct WatchHead
 /* Watchers sleep by a hash of their partition and of what their prefix begins with, up to so many bytes. */
 #define WATCH_SLEEPERS 1024
 #define WATCH_HASHED_MAX 32
+/* They are counted by more bits of it: else, with a thousand prefixes, most changes would wake somebody in vain. */
+#define WATCH_PLACES (64 * WATCH_SLEEPERS)
 
 typedef struct WatchSleepers
 {
@@ -56,6 +58,7 @@ typedef struct WatchRing
 	pg_atomic_uint64 woken_through;
 	/* watchers, by how many bytes of their prefix are hashed */
 	pg_atomic_uint32 watchers[WATCH_HASHED_MAX + 1];
+	pg_atomic_uint32 at_place[WATCH_PLACES]; /* ... and by watch_place() */
 	WatchSleepers sleepers[WATCH_SLEEPERS];
 } WatchRing;
 
@@ -90,8 +93,9 @@ extern bool watch_find(WatchCursor *cursor, uint64 revision);
 extern bool watch_copy(uint64 position, void *to, uint64 n);
 
 extern uint32 watch_hashed_length(uint32 prefix_length);
-extern WatchSleepers *watch_sleepers(const char *partition, uint32 partition_length, const char *prefix,
-									 uint32 hashed_length);
+extern uint32 watch_place(const char *partition, uint32 partition_length, const char *key,
+						  uint32 hashed_length);
+extern WatchSleepers *watch_sleepers(uint32 place);
 /* Wakes the first of them, which passes it on. */
 extern void watch_call(WatchSleepers *sleepers);
 /* H5: for a watcher that wakes or leaves, before anything else.  *calls: those that it has passed on, or that came before it. */

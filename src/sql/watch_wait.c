@@ -78,9 +78,11 @@ void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument pref
 					  const ExprContext *context)
 {
 	wait->hashed_length = watch_hashed_length(prefix.length);
-	wait->sleepers = watch_sleepers(partition.data, partition.length, prefix.data, wait->hashed_length);
+	wait->place = watch_place(partition.data, partition.length, prefix.data, wait->hashed_length);
+	wait->sleepers = watch_sleepers(wait->place);
 	wait->hidden = can_hide(context);
 	wait->ended = false;
+	pg_atomic_fetch_add_u32(&watch_ring()->at_place[wait->place], 1);
 	pg_atomic_fetch_add_u32(&watch_ring()->watchers[wait->hashed_length], 1);
 	wait->calls = pg_atomic_read_u64(&wait->sleepers->calls);
 	ConditionVariablePrepareToSleep(&wait->sleepers->queue);
@@ -95,6 +97,7 @@ void watch_wait_end(WatchWait *wait)
 		set_hidden(false);
 	(void) ConditionVariableCancelSleep();
 	watch_pass_on(wait->sleepers, &wait->calls); /* it may have been woken on its way out */
+	pg_atomic_fetch_sub_u32(&watch_ring()->at_place[wait->place], 1);
 	pg_atomic_fetch_sub_u32(&watch_ring()->watchers[wait->hashed_length], 1);
 }
 

@@ -15,6 +15,7 @@ typedef struct WatchWait
 {
 	WatchSleepers *sleepers;
 	uint64 calls; /* of those, as it has passed them on */
+	uint32 place;
 	uint32 hashed_length;
 	bool hidden; /* its snapshot holds nothing back */
 	bool ended;

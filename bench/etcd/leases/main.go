@@ -111,6 +111,41 @@ func events(watchers int) func(s *system) string {
 	}
 }
 
+// steadyPuts puts 500 times a second, for so long that each watcher's wait ends once.
+func steadyPuts(s *system) (latency, processor time.Duration) {
+	writer := s.client(0)
+	defer writer.close()
+	var times []time.Duration
+	pace := time.NewTicker(2 * time.Millisecond)
+	defer pace.Stop()
+	used := processorTime(s.pids)
+	for begun := time.Now(); time.Since(begun) < 30*time.Second; <-pace.C {
+		asked := time.Now()
+		check(writer.put(fmt.Sprintf("busy/%04d/key", len(times)%1000), "value"))
+		times = append(times, time.Since(asked))
+	}
+	return median(times), (processorTime(s.pids) - used) / time.Duration(len(times))
+}
+
+// idle: what a put takes beside 2,000 connections that do nothing, and when each of them watches a prefix that nobody writes to.
+func idle(s *system) string {
+	clients := make([]client, 2000)
+	for i := range clients {
+		clients[i] = s.client(i)
+	}
+	latency, processor := steadyPuts(s)
+	for i, c := range clients {
+		ready := make(chan bool)
+		go func() {
+			check(c.watch(fmt.Sprintf("idle/%04d/", i), func() { close(ready) }, func(string) { log.Fatal("an idle watcher has a put") }))
+		}()
+		<-ready
+	}
+	latencyWith, processorWith := steadyPuts(s)
+	return fmt.Sprintf("%d / %d us, processors %d / %d us", latency.Microseconds(), latencyWith.Microseconds(),
+		processor.Microseconds(), processorWith.Microseconds())
+}
+
 // handover: from kill -9 of the process that has a lock until the next one has it.
 func handover(s *system) string {
 	var times []time.Duration
@@ -226,6 +261,7 @@ var measures = []struct {
 	{"events a second, 1 watcher", events(1)},
 	{"events a second, 100 watchers", events(100)},
 	{"events a second, 1,000 watchers", events(1000)},
+	{"a put without / with 2,000 idle watchers", idle},
 	{"a killed holder's lock is another one's after", handover},
 	{"10,000 leases kept alive", alive},
 }

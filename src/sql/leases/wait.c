@@ -52,12 +52,18 @@ void lease_wait_end(LeaseWait *wait)
 		watch_wait_end(&wait->watch);
 }
 
+static void call(const char *prefix)
+{
+	uint32 length = watch_hashed_length((uint32) strlen(prefix));
+
+	watch_call(watch_sleepers(watch_place(partition.data, partition.length, prefix, length)));
+}
+
 /* The lease keeper sleeps as one who watches all leases, or only LEASES_LET_GO. */
 void lease_wake(void)
 {
 	if (watch_ring() == NULL)
 		return;
-	watch_call(watch_sleepers(partition.data, partition.length, "", 0));
-	watch_call(watch_sleepers(partition.data, partition.length, LEASES_LET_GO,
-							  watch_hashed_length(strlen(LEASES_LET_GO))));
+	call("");
+	call(LEASES_LET_GO);
 }
