@@ -88,7 +88,7 @@ func checkBlocks(here, there *pgx.Conn) {
 	ok(items(there) == "a16 b2 c3", "... and there after it, with a savepoint that was rolled back")
 	_, err = here.CopyFrom(ctx, pgx.Identifier{"replicated", "pgx"}, []string{"name", "amount"},
 		pgx.CopyFromRows([][]any{{"d", int32(4)}}))
-	ok(stateOf(err) == "0A000", "CopyFrom without a block is refused")
+	ok(err == nil && items(there) == "a16 b2 c3 d4", "CopyFrom without a block takes effect at once")
 }
 
 func checkBatches(here, there *pgx.Conn) {
@@ -97,9 +97,9 @@ func checkBatches(here, there *pgx.Conn) {
 		batch.Queue(add, 1, name)
 	}
 	must(here.SendBatch(ctx, batch).Close())
-	ok(items(there) == "a17 b3 c4", "a batch")
+	ok(items(there) == "a17 b3 c4 d4", "a batch")
 	must(pgx.BeginFunc(ctx, here, func(tx pgx.Tx) error { return tx.SendBatch(ctx, batch).Close() }))
-	ok(items(there) == "a18 b4 c5", "... and in a block")
+	ok(items(there) == "a18 b4 c5 d4", "... and in a block")
 }
 
 // countUp reads and writes back, under REPEATABLE READ, and again after 40001.
@@ -136,7 +136,7 @@ func main() {
 		clients.Go(func() { countUp(port) })
 	}
 	clients.Wait()
-	ok(items(there) == "a"+strconv.Itoa(18+40)+" b4 c5", "two nodes count up one row, again after 40001: nothing is lost")
+	ok(items(there) == "a"+strconv.Itoa(18+40)+" b4 c5 d4", "two nodes count up one row, again after 40001: nothing is lost")
 	must(here.Close(ctx))
 	must(there.Close(ctx))
 }
