@@ -170,14 +170,16 @@ static void add_reason(struct paxos_config *next, uint32_t node_id, const char *
 {
 	size_t used = strlen(next->reason);
 	char reason[2 * PAXOS_REASON_MAX];
+	size_t length;
 
 	snprintf(reason, sizeof(reason), "%snode %u %s%s%s", used > 0 ? ", " : "", node_id, what,
 			 force[0] != '\0' ? ": " : "", force);
-	snprintf(next->reason + used, sizeof(next->reason) - used, "%s", reason);
+	length = strlen(reason) < PAXOS_REASON_MAX - used ? strlen(reason) : PAXOS_REASON_MAX - used;
 	/* Not in the middle of a character. */
-	used = strlen(next->reason);
-	while (used > 0 && used == PAXOS_REASON_MAX && ((unsigned char) next->reason[used - 1] & 0x80) != 0)
-		next->reason[--used] = '\0';
+	while (((unsigned char) reason[length] & 0xc0) == 0x80)
+		length--;
+	memcpy(next->reason + used, reason, length);
+	next->reason[used + length] = '\0';
 }
 
 /* ---------------------------------------------------------------- steps */

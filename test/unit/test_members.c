@@ -178,6 +178,23 @@ static void test_steps(void)
 	is_text(step(), "2x 4 led by 4", "and then the other one can go");
 }
 
+/* "node 3 leaves: " has 15 bytes, and a euro sign has three. */
+static void test_long_reason(void)
+{
+	for (size_t letters = 0; letters < 3; letters++)
+	{
+		char *force;
+
+		begin(3);
+		force = memset(declare(3, false)->force, 'x', letters);
+		while (strlen(force) + 3 <= PAXOS_REASON_MAX)
+			strcat(force, "\xe2\x82\xac");
+		step();
+		is_u64(strlen(config.reason), PAXOS_REASON_MAX - (PAXOS_REASON_MAX - 15 - letters) % 3,
+			   "a long reason ends with the last whole character that fits");
+	}
+}
+
 static void test_replacing(void)
 {
 	begin(3);
@@ -449,6 +466,7 @@ int main(void)
 {
 	test_rows();
 	test_steps();
+	test_long_reason();
 	test_replacing();
 	test_others();
 	test_many();
