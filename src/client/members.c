@@ -137,6 +137,19 @@ static void check_versions(const MembersView *view)
 	}
 }
 
+/* A list of all nodes also names those that vote already. */
+static bool adds_voter(const MembersChange *change, const MembersView *view)
+{
+	for (uint32 i = 0; i < change->declared.n; i++)
+	{
+		int place = config_find(&view->config, change->declared.nodes[i].node_id);
+
+		if (change->declared.nodes[i].wanted && (place < 0 || view->config.members[place].learner))
+			return true;
+	}
+	return false;
+}
+
 /* G5: as this node sees it now; the leader looks again before each step. */
 static void check_majority(const MembersChange *change, const MembersView *view)
 {
@@ -145,7 +158,6 @@ static void check_majority(const MembersChange *change, const MembersView *view)
 	uint32 n_live = 0;
 	uint32 missing = 0;
 	bool removes = false;
-	bool adds = false;
 
 	initStringInfo(&absent);
 	for (uint32 i = 0; i < view->config.n_members; i++)
@@ -166,9 +178,7 @@ static void check_majority(const MembersChange *change, const MembersView *view)
 		appendStringInfo(&absent, "%s%u", missing == 0 ? "" : ", ", server->node_id);
 		missing = server->node_id;
 	}
-	for (uint32 i = 0; i < change->declared.n; i++)
-		adds |= change->declared.nodes[i].wanted;
-	if (!removes || adds || (n_voters > 0 && n_live >= quorum_phase2_size(n_voters)))
+	if (adds_voter(change, view) || (n_voters > 0 && (!removes || n_live >= quorum_phase2_size(n_voters))))
 		return;
 	if (n_voters == 0)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -178,7 +188,7 @@ static void check_majority(const MembersChange *change, const MembersView *view)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the nodes that would be left have no majority that answers"),
 			 errdetail("Of %u only %u do; not: %s. Nothing was changed.", n_voters, n_live, absent.data),
-			 errhint("Start node %u, or give \"force_reason\" to remove the node all the same.", missing)));
+			 errhint("Start node %u, or call paxos_remove_node() with a \"force_reason\".", missing)));
 }
 
 /* ---------------------------------------------------------------- declaring */

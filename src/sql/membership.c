@@ -109,25 +109,44 @@ static void check_not_elsewhere(const MembersView *view, uint32 node_id, const c
 						 "an empty server.")));
 }
 
-/* By another node. */
-static void check_address_free(const MembersView *view, uint32 node_id, const char *address)
+static bool declares(const MembersChange *change, uint32 node_id)
+{
+	return declared_find(&change->declared, node_id) != NULL;
+}
+
+/* The member, or node that is to come, which has that address and which the change leaves alone; 0: none. */
+static uint32 find_owner(const MembersChange *change, const MembersView *view, const char *address)
 {
 	for (uint32 i = 0; i < view->config.n_members; i++)
 	{
 		const struct paxos_member *member = &view->config.members[i];
 
-		if (member->leaving || member->node_id == node_id || strcmp(member->address, address) != 0 ||
-			!is_wanted(view, member->node_id))
-			continue;
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("address \"%s\" is that of node %u", address, member->node_id),
-						errhint("Each node has an address of its own.")));
+		if (!member->leaving && is_wanted(view, member->node_id) && !declares(change, member->node_id) &&
+			strcmp(member->address, address) == 0)
+			return member->node_id;
 	}
+	for (uint32 i = 0; i < view->declared.n; i++)
+	{
+		const struct declared_node *node = &view->declared.nodes[i];
+
+		if (node->wanted && find_member(view, node->node_id) == NULL && !declares(change, node->node_id) &&
+			strcmp(node->address, address) == 0)
+			return node->node_id;
+	}
+	return 0;
 }
 
-static bool declares(const MembersChange *change, uint32 node_id)
+static void check_address_free(const MembersChange *change, const MembersView *view, const char *address)
 {
-	return declared_find(&change->declared, node_id) != NULL;
+	uint32 owner = find_owner(change, view, address);
+
+	if (owner != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("address \"%s\" is that of node %u", address, owner),
+				 errdetail("Nothing was changed."),
+				 errhint("Each node has an address of its own. Views paxoskv.nodes and paxoskv.changes "
+						 "show the nodes.")));
 }
 
 static void check_number(const MembersChange *change, const MembersView *view)
@@ -179,7 +198,7 @@ Datum paxos_add_node(PG_FUNCTION_ARGS)
 	request_id = sql_request_id_argument(fcinfo, 2);
 	client_look_at_members(view);
 	check_not_elsewhere(view, node->node_id, node->address);
-	check_address_free(view, node->node_id, node->address);
+	check_address_free(change, view, node->address);
 	return change_members(change, view, request_id);
 }
 
@@ -240,9 +259,22 @@ Datum paxos_replace_node(PG_FUNCTION_ARGS)
 		check_not_elsewhere(view, node->node_id, node->address);
 		change->declared.nodes[change->declared.n++] = (struct declared_node){.node_id = old_id};
 	}
-	if (old == NULL || strcmp(old->address, node->address) != 0)
-		check_address_free(view, node->node_id, node->address);
+	check_address_free(change, view, node->address);
 	return change_members(change, view, request_id);
+}
+
+/* A new address undoes neither a removal nor the replacement of a disk. */
+static void keep_declared(const MembersView *view, struct declared_node *node)
+{
+	const struct declared_node *declared = declared_find(&view->declared, node->node_id);
+
+	if (declared == NULL)
+		return;
+	if (!declared->wanted)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u is being removed", node->node_id), errdetail("Nothing was changed."),
+						errhint("To keep the node, call paxos_add_node() with its new address.")));
+	node->not_store = declared->not_store;
 }
 
 Datum paxos_move_node(PG_FUNCTION_ARGS)
@@ -260,7 +292,8 @@ Datum paxos_move_node(PG_FUNCTION_ARGS)
 	request_id = sql_request_id_argument(fcinfo, 2);
 	client_look_at_members(view);
 	check_known(view, node->node_id);
-	check_address_free(view, node->node_id, node->address);
+	keep_declared(view, node);
+	check_address_free(change, view, node->address);
 	place = config_find(&view->config, node->node_id);
 	if (place >= 0 && view->servers[place].address[0] != '\0' &&
 		strcmp(view->servers[place].address, node->address) != 0)

@@ -16,6 +16,7 @@ my @refused = (
 	[ q{SELECT paxos_add_node(2, 'db''2:7432; DROP TABLE x')}, '22023', 'is no address' ],
 	[ q{SELECT paxos_remove_node(7)}, '22023', 'has no node 7' ],
 	[ q{SELECT paxos_remove_node(1)}, '55000', 'last node' ],
+	[ q{SET statement_timeout = '20s'; SELECT paxos_remove_node(1, 'all the same')}, '55000', 'last node' ],
 	[ q{SELECT paxos_remove_node(1, '')}, '22023', 'must have 1 to' ],
 	[ q{SELECT paxos_replace_node(7, 8, 'db8:7432')}, '22023', 'has no node 7' ],
 	[ q{SELECT paxos_set_nodes('')}, '22023', 'is empty' ],
