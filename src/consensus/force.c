@@ -142,8 +142,7 @@ bool force_wants_stop_sign(ConsensusWorker *consensus)
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	other = board->table_config.n_members > 0 &&
-			!paxos_id_equal(&board->table_config.cluster_id, &consensus->config.cluster_id) &&
-			board->declared_slot <= consensus->config.start;
+			!paxos_id_equal(&board->table_config.cluster_id, &consensus->config.cluster_id);
 	LWLockRelease(paxos_shared->status_lock);
 	return other;
 }

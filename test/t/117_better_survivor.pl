@@ -1,0 +1,34 @@
+# Three of five are lost.  Of the two that are left, only the one that has more may begin a new cluster (C15).
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use Test::More;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 5);
+my $leader = $cluster->wait_until_formed;
+my ($more, $less, @lost) = grep { $_ != $leader } $cluster->ids;
+my $old_id = $cluster->status($more, 'cluster_id');
+
+$cluster->kill($less);
+$cluster->put($more, 'fig', 'blue');
+$cluster->kill($_) for $leader, @lost;
+$cluster->start($less);
+
+# What a node says once the outage is no short one.
+sub force
+{
+	my ($id) = @_;
+	return $cluster->wait_for("node $id to give the majority up", sub {
+			my $try = $cluster->try($id, q{SELECT paxos_force_new_cluster('cluster1', 'three disks burnt')});
+			return ($try->{ok} || $try->{err} =~ /has more/) && $try;
+		});
+}
+
+like(force($less)->{err}, qr/Node $more answers and has more/, 'who has less is refused, and told where to go');
+ok(force($more)->{ok}, 'there a new cluster begins');
+isnt($cluster->status($more, 'cluster_id'), $old_id, '... under another id');
+is($cluster->get($more, 'fig'), 'blue', '... with the last write');
+
+done_testing();
