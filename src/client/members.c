@@ -55,7 +55,7 @@ void client_copy_members(MembersView *view)
 	LWLockRelease(paxos_shared->status_lock);
 }
 
-uint32 client_member_without(uint64 features)
+static uint32 find_member_without(uint64 features)
 {
 	const MembersView *view = &paxos_shared->members.view;
 	uint32 node_id = 0;
@@ -110,6 +110,15 @@ void client_look_at_members(MembersView *view)
 	if (view->config.n_members == 0)
 		submit_nothing(); /* F4: a cluster of one forms at its first command */
 	wait_for_view(view);
+}
+
+uint32 client_member_without(uint64 features)
+{
+	if (find_member_without(features) == 0)
+		return 0;
+	/* That can be a second old, and the node may just have come back. */
+	client_look_at_members(palloc(sizeof(MembersView)));
+	return find_member_without(features);
 }
 
 /* ---------------------------------------------------------------- what can't be */

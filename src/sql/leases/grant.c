@@ -74,11 +74,6 @@ static void check_nodes(void)
 {
 	uint32 unable = client_member_without(FEATURE_LEASES);
 
-	if (unable != 0) /* that can be a second old, and the node may just have come back */
-	{
-		client_look_at_members(palloc(sizeof(MembersView)));
-		unable = client_member_without(FEATURE_LEASES);
-	}
 	if (unable != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
