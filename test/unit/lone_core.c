@@ -95,7 +95,8 @@ static void create(struct paxos_config *config, const struct paxos_durable_state
 									.unapplied_bytes_max = unapplied_max > 0 ? unapplied_max : 1 << 20};
 	struct paxos_host host = {NULL, read_entry, assert_failed};
 
-	config->epoch = config->cluster_id.bytes[0] = 1;
+	config->epoch = config->start > 0 ? 2 : 1;
+	config->cluster_id.bytes[0] = 1;
 	for (uint32_t i = 0; i < config->n_members; i++)
 	{
 		config->members[i].node_id = i + 1;
@@ -125,6 +126,11 @@ void make_node_with_learner(const struct paxos_durable_state *state)
 
 	config.members[3].learner = true;
 	create(&config, state);
+}
+
+void make_node_behind_stop(const struct paxos_durable_state *state, uint64_t stop)
+{
+	create(&(struct paxos_config){.n_members = 3, .start = stop, .first_leader = 2}, state);
 }
 
 void make_learner(const struct paxos_durable_state *state)

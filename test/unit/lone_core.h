@@ -33,6 +33,8 @@ extern struct paxos *core;
 void make_node(const struct paxos_durable_state *state);
 /* The same with a fourth member that is a learner. */
 void make_node_with_learner(const struct paxos_durable_state *state);
+/* Node 1 of three in epoch 2, which begins behind that slot. */
+void make_node_behind_stop(const struct paxos_durable_state *state, uint64_t stop);
 /* Node 1 as the learner of four, whose other three vote. */
 void make_learner(const struct paxos_durable_state *state);
 void free_node(void);

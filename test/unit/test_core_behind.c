@@ -141,6 +141,16 @@ static void test_later_epoch_cuts(void)
 	ok(status().epoch == 2 && status().end == 2, "and nothing of the old one stays behind its slot");
 }
 
+static void test_start_in_a_later_epoch(void)
+{
+	struct paxos_ballot ballot = {1, 0, 2};
+	struct paxos_durable_state state = {
+		.promise_epoch = 2, .promise = ballot, .epoch = 2, .accepted = ballot, .first_slot = 1, .end = 3};
+
+	make_node_behind_stop(&state, 3);
+	is_u64(status().chosen, 3, "what began its epoch is chosen, though its table has lost it (C4)");
+}
+
 /* C3: the table is of this epoch, so something else was chosen in that slot. */
 static void test_stop_sign_that_was_not_chosen(void)
 {
@@ -549,6 +559,7 @@ int main(void)
 	test_later_entries_stay();
 	test_later_epoch_cuts();
 	test_stop_sign_that_was_not_chosen();
+	test_start_in_a_later_epoch();
 	test_late_sync();
 	test_unfounded_staging();
 	test_accepted_behind_the_end();

@@ -62,6 +62,29 @@ static void crash_before_the_end(void)
 	is_u64(wrong, 0, "a power failure before the end: what was durable is there");
 }
 
+/* C4: a trim syncs what waits, before the sync that was to write the metadata. */
+static void trim_while_entering(void)
+{
+	struct scene scene = open_scene(1, 65536, 0);
+	struct model *model = scene.model;
+	struct paxos_entry config = {(const uint8_t *) "next", 4};
+	struct paxos_write enter = {.type = PAXOS_WRITE_ENTER,
+								.id = 2,
+								.epoch = 2,
+								.ballot = one,
+								.base = 3,
+								.end = 3,
+								.n_entries = 1,
+								.entries = &config};
+
+	ok(model_append(model, one, 3, 300) == PLOG_OK && model_sync(model) == PLOG_OK &&
+		   plog_write(model->log, &enter, NULL) == PLOG_OK && plog_trim(model->log, 2, NULL) == PLOG_OK,
+	   "a log is trimmed while it enters an epoch");
+	ok(reopen_crashed(&scene) == PLOG_OK && model->state.paxos.epoch == 2 && model->state.config_length == 4,
+	   "the epoch's first record is not there without its configuration");
+	close_scene(&scene);
+}
+
 static void others_wait(void)
 {
 	struct scene scene = open_scene(1, 65536, 0);
@@ -147,6 +170,7 @@ int main(void)
 {
 	between_the_halves();
 	crash_before_the_end();
+	trim_while_entering();
 	others_wait();
 	failed();
 	by_thread();
