@@ -198,6 +198,7 @@ define('DROP INDEX lower');
 refused(1, q{BEGIN; SELECT paxos_define('CREATE TABLE t (a int PRIMARY KEY)')}, '25001', qr/transaction block/, 'a definition in a block');
 refused(1, 'CREATE TABLE replicated.t (a int PRIMARY KEY)', '42501', qr/paxos_define/, 'a definition on one node');
 refused(1, 'ALTER TABLE replicated.seats ADD COLUMN b int', '42501', qr/paxos_define/, '... ALTER TABLE');
+refused(1, 'CREATE INDEX ON replicated.seats (person)', '42501', qr/paxos_define/, '... CREATE INDEX');
 refused(1, 'DROP TABLE replicated.seats', '42501', qr/paxos_define/, '... DROP TABLE');
 refused(1, 'CREATE TABLE mine (a int REFERENCES replicated.seats)', '42501', qr/paxos_define/, 'a foreign key of one node');
 refused(1, 'TRUNCATE replicated.seats', '42501', qr/TRUNCATE/, 'TRUNCATE');

@@ -56,9 +56,14 @@ my $reader = $cluster->patient_client(2);
 $reader->ask($_) for 'BEGIN', 'SELECT count(*) FROM replicated.plants';
 define('ALTER TABLE plants ADD COLUMN color text');
 my $writer = $cluster->patient_client(2);
-$writer->send(q{INSERT INTO replicated.plants VALUES (4, 9, 'green')});
+$writer->send(q{SELECT paxos_execute($$INSERT INTO replicated.plants VALUES (4, 9, 'green')$$)});
 $cluster->query(1, q{INSERT INTO replicated.plants VALUES (5, 9, 'red')});
 is($cluster->query(3, 'SELECT paxos_sync(); SELECT count(*) FROM replicated.plants') =~ s/.*?\n//r, 3, 'a reader of one node holds up a definition there, and nowhere else');
+my %waits;
+$cluster->wait_for('apply to give its wait up, and to try again', sub {
+		$waits{$_} = 1 for split /\n/, $cluster->query(2, q{SELECT waitstart FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND waitstart IS NOT NULL});
+		return keys %waits > 1;
+	});
 is($reader->ask('SELECT count(*) FROM replicated.plants')->{value}, 2, '... and goes on reading');
 is($reader->ask('COMMIT')->{state}, '00000', '... until it has done');
 is($writer->await($cluster->patience)->{state}, '00000', '... then who waited behind it writes');
