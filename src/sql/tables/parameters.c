@@ -57,7 +57,8 @@ static ParamListInfo make_list(const TextParameters *parameters, const Types *ty
 
 void parameters_run(const char *sql, const TextParameters *parameters)
 {
-	Types types = {0};
+	/* The parser enlarges it where it is.  One that the parser made would be freed when the text is prepared. */
+	Types types = {.types = palloc0(sizeof(Oid))};
 	SPIPrepareOptions prepare = {.parserSetup = set_up_parser, .parserSetupArg = &types};
 	SPIExecuteOptions execute = {0};
 	SPIPlanPtr plan = SPI_prepare_extended(sql, &prepare);
