@@ -45,6 +45,7 @@ for my $key ("it's", 'a "b"', ' ', "two\nlines", "\$x `y`", '%s\\n', "caf\xc3\xa
 	out('put', '--', $key, $key);
 	is(out('get', '--no-newline', '--', $key), $key, 'a key and value ' . encode_json([$key]));
 }
+check("etcdctl's order of words", [ 'get', 'flags/', '--prefix', @$_ ], 2, '', qr/HINT:.*--prefix flags\//) for [], ['--csv'];
 check('a key like an option', [ 'put', '-5', 'x' ], 2, '', qr/no option -5\nHINT:  Write -- before/);
 check('... behind --', [ 'put', '--', '-5', '-x' ], 0, qr/^\d+$/);
 check('an empty value', [ 'put', 'empty', '' ], 0, qr/^\d+$/);

@@ -94,7 +94,9 @@ static void explain_mistake(int found, const char *word)
 	const char *name = is_long ? options[optopt - LONG_BASE].name : word;
 
 	if (found == ':' && is_long)
-		complain("option --%s needs an argument", name);
+		complain("option --%s needs an argument%s", name,
+				 optopt == LONG_BASE + OPTION_PREFIX ? "\nHINT:  The prefix follows it: --prefix flags/"
+													 : "");
 	else if (found == ':')
 		complain("option -%c needs an argument%s", optopt,
 				 optopt == 'h' ? "; help is \"paxosctl help\" or --help" : "");

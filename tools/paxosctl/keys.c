@@ -97,7 +97,7 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 	if ((arguments->count > 0) + prefix + bounds != 1)
 	{
 		complain("get wants one of these: a key, --prefix, or --from and --to\n"
-				 "HINT:  --prefix '' gets all keys.");
+				 "HINT:  --prefix flags/ gets the keys that begin so, and --prefix '' all keys.");
 		return EXIT_NOT_DONE;
 	}
 	if (arguments->option[OPTION_LIMIT] != NULL && !check_number(arguments->option[OPTION_LIMIT], "--limit"))
