@@ -174,7 +174,7 @@ def hand_over(pods: StatefulSet) -> None:
     with open(f"{pods.directory}/{pods.name}-{leader}.log", encoding="utf-8") as log:
         said = log.read()
     test(f"a leader that is deleted hands over first ({seconds:.1f} s)", now not in ("", str(leader + 1)) and
-         "received fast shutdown request" in said, now, pods.sql(other, elections), said[-800:])
+         f"leads, as node {leader + 1} shuts down" in said, now, pods.sql(other, elections), said[-800:])
     pods.start_pod(leader)
     pods.wait_until_ready()
 
