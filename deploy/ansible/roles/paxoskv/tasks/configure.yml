@@ -44,11 +44,10 @@
          | join(',') }}
 
 - name: Ask which libraries other settings load
-  ansible.builtin.command: >-
-    grep -E '^[[:space:]]*shared_preload_libraries' {{ (paxoskv_directory ~ '/postgresql.conf') | quote }}
+  ansible.builtin.command:
+    argv: "{{ paxoskv_do + ['libraries'] }}"
   register: paxoskv_preloaded
   changed_when: false
-  failed_when: paxoskv_preloaded.rc > 1
 
 - name: Write the settings' file
   ansible.builtin.template:
@@ -59,7 +58,7 @@
     mode: "0644"
   vars:
     paxoskv_libraries: >-
-      {{ ((paxoskv_preloaded.stdout | regex_findall("=\\s*'([^']*)'") or ['']) | last | split(',') | map('trim')
+      {{ (paxoskv_preloaded.stdout | split(',') | map('trim')
           | select | reject('equalto', 'paxoskv') | list + ['paxoskv']) | join(', ') }}
 
 - name: Let programs in

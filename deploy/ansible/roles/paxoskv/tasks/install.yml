@@ -30,6 +30,14 @@
     fail_msg: paxoskv needs PostgreSQL 15 or later, and this is {{ paxoskv_version }}
     quiet: true
 
+- name: Make needrestart's directory, also where that is installed later
+  ansible.builtin.file:
+    path: /etc/needrestart/conf.d
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+
 # Otherwise an installation could restart the servers of all nodes at once.
 - name: Keep needrestart from restarting PostgreSQL
   ansible.builtin.copy:
@@ -40,7 +48,6 @@
     owner: root
     group: root
     mode: "0644"
-  when: ansible_facts.distribution == 'Ubuntu'
 
 - name: Make its directory
   ansible.builtin.file:
