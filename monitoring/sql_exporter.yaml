@@ -1,12 +1,13 @@
 # paxoskv's numbers for sql_exporter (Debian's prometheus-sql-exporter): copy it to /etc/prometheus-sql-exporter.yml, with the
 # connection to your server.  They are the same as in postgres_exporter.yaml; Prometheus gives them the same names, by
-# metric_relabel_configs in prometheus.yml.
+# metric_relabel_configs in prometheus_sql_exporter.yml.
 
 jobs:
   - name: paxoskv
     interval: 15s
     connections:
-      - postgres:///postgres?host=/var/run/postgresql&user=monitor&sslmode=disable
+      # Debian's service runs as the system's user postgres, and so can log in only under that name.
+      - postgres:///postgres?host=/var/run/postgresql&user=postgres&role=pg_monitor&sslmode=disable
     queries:
       - name: paxoskv_node
         help: "see postgres_exporter.yaml"

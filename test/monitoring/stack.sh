@@ -33,7 +33,7 @@ start_exporters()
 			prometheus-postgres-exporter --web.listen-address="127.0.0.1:$((port + 10 + id))" \
 			--extend.query-path="$top/monitoring/postgres_exporter.yaml"
 	done
-	sed "s|interval: .*|interval: ${interval}s|; s|postgres://.*|postgres:///postgres?host=$sockets\&port=$((port + 1))\&user=monitor\&sslmode=disable|" \
+	sed "s|interval: .*|interval: ${interval}s|; s|host=/var/run/postgresql|host=$sockets\&port=$((port + 1))|" \
 		"$top/monitoring/sql_exporter.yaml" >"$stack/sql_exporter.yaml"
 	stack_run sql_exporter prometheus-sql-exporter -config.file "$stack/sql_exporter.yaml" \
 		-web.listen-address "127.0.0.1:$((port + 21))"
