@@ -14,6 +14,16 @@ node_behind:
   fires: [PaxoskvTableBehind, PaxoskvNodeTrouble]
 rows_differ:
   fires: [PaxoskvRowsDiffer]
+all_killed:
+  fires: [PaxoskvClusterSilent]
+node_dormant:
+  fires: [PaxoskvNodeTakesNoPart]
+no_room:
+  fires: [PaxoskvNoRoom]
+# the alert looks back for ten minutes
+leaders_stall:
+  fires: [PaxoskvElections]
+  stays: [PaxoskvElections]
 
 # sql_exporter goes on giving the last numbers
 all_dead:
