@@ -21,8 +21,10 @@ $cluster->pause($imaged);
 $cluster->copy_image($directory, "$directory.image");
 $cluster->resume($imaged);
 $cluster->wait_until_connected($_) for $cluster->ids;
-$cluster->put($leader, 'after', 'acknowledged');
+my $after = $cluster->query($leader, q{SELECT paxos_put('after', 'acknowledged')});
 $cluster->wait_until_equal;
+$cluster->wait_for('a heartbeat to tell the witness',
+	sub { $cluster->query($witness, "SELECT applied_slot >= $after FROM paxoskv.nodes WHERE node_id = $imaged") eq 't' });
 
 # ---------------------------------------------------------------- put back, with another node down
 

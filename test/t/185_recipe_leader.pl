@@ -32,6 +32,10 @@ sub next_leader
 			return 2 == grep { output($_) =~ /^\{"leader\/api": ?"$name"\}\n\z/m } @followers;
 		});
 	$last = token(current());
+	$cluster->wait_for("its first work: $what", sub {
+			my $state = $cluster->try(($cluster->up_ids)[0], q{SELECT paxos_get('api/state')});
+			return $state->{ok} && $state->{out} =~ /^(\d+) / && $1 >= $last;
+		});
 	pass("$what: " . current()->{name} . ' leads, as all see');
 	return current();
 }

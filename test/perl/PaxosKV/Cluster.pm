@@ -548,6 +548,7 @@ sub after_kill
 	my $node = $self->node($id);
 	my $data = $node->data_dir;
 	$self->wait_for("the end of node $id", sub { !$self->is_up($id) });
+	delete $self->{paused}{$id};
 	forget_segment($data);
 	# a killed postmaster that nobody collects stays a zombie, which the next one would take for a living server
 	my ($pid, undef, undef, $port, $sockets) = split /\n/, slurp_file("$data/postmaster.pid");

@@ -47,6 +47,7 @@ sub states { my ($self, $id) = @_; return $self->{states}{$id} // {}; }
 sub send_next
 {
 	my ($self, $client) = @_;
+	return if !grep { $_ == $client->{id} } $self->{cluster}->ids;    # its node was removed
 	$client->{psql} //= $self->{cluster}->client($client->{id});
 	$client->{key} = $client->{key_prefix} . ++$client->{number};
 	$client->{value} = "$client->{key} " . int(rand 1e9);
