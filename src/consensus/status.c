@@ -186,13 +186,23 @@ static void fill_security(ConsensusWorker *consensus, MemberStatus *node)
 		node->certificate_ends_at = time_t_to_timestamptz((pg_time_t) security.certificate_ends_at);
 }
 
+/* Of the log, by its table.  One that needs what is trimmed lacks all that is left, and more. */
+static int64 bytes_lacked(ConsensusWorker *consensus, const struct paxos_peer_status *peer)
+{
+	if (peer->last_heard_ms == 0)
+		return -1;
+	if (peer->applied >= consensus->status.chosen)
+		return 0;
+	return (int64) plog_bytes_from(consensus->log, Max(peer->applied + 1, plog_first_slot(consensus->log)));
+}
+
 static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const struct paxos_peer_status *peer)
 {
 	node->connected = peer->connected;
 	node->applied_known = peer->last_heard_ms != 0;
 	node->applied_slot = peer->applied;
 	node->end_slot = peer->end;
-	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? (int64) peer->bytes_behind : -1;
+	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? bytes_lacked(consensus, peer) : -1;
 	node->last_heard_at = wall_clock(consensus, peer->last_heard_ms);
 	if (peer->damaged)
 		strlcpy(node->trouble, "its log is damaged", sizeof(node->trouble));

@@ -41,4 +41,11 @@ $cluster->put($leader, 'enough', 'yes');
 is(($cluster->answers_of($writer))[0]{state}, '00000', '... while a client wrote');
 $cluster->fault($far);
 
+# What a node lacks counts, whether it is on its way there or not.
+$cluster->kill($far);
+$cluster->query($leader, "SELECT paxos_put('large', repeat('x', 100000))");
+ok($cluster->wait_for('the lag to show',
+		sub { $cluster->query($leader, "SELECT lag_bytes >= 100000 FROM paxoskv.nodes WHERE node_id = $far") eq 't' }),
+	'the leader says how many bytes a node lacks that is down');
+
 done_testing();
