@@ -279,7 +279,9 @@ static void check_accepted(const struct core_node *n, const struct paxos_message
 
 static void check_message(const struct core_node *n, const struct paxos_message *m)
 {
-	MUST(m->from == n->id && m->to != n->id && m->run == n->run && m->epoch == 1);
+	MUST(m->from == n->id && m->to != n->id && m->run == n->run);
+	/* F6: who has forgotten is told so in the epoch that it has named, and a liar names any */
+	MUST(m->epoch == 1 || (m->type == PAXOS_TWO_RUNS && m->two_runs.forgot));
 	switch (m->type)
 	{
 		case PAXOS_HEARTBEAT:
