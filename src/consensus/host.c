@@ -129,8 +129,8 @@ void host_pump_messages(ConsensusWorker *consensus)
 
 	if (consensus->thrift.epoch != consensus->config.epoch)
 	{
-		send_held(consensus,
-				  UINT64_MAX); /* C6: that the stop sign is chosen, before anything of the next epoch */
+		/* C6: the others hear that the stop sign is chosen before anything of the next epoch. */
+		send_held(consensus, UINT64_MAX);
 		thrift_begin(&consensus->thrift, &consensus->config);
 	}
 	while (paxos_next_message(consensus->core, &message))

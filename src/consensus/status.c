@@ -186,7 +186,7 @@ static void fill_security(ConsensusWorker *consensus, MemberStatus *node)
 		node->certificate_ends_at = time_t_to_timestamptz((pg_time_t) security.certificate_ends_at);
 }
 
-/* Of the log, by its table.  One that needs what is trimmed lacks all that is left, and more. */
+/* The bytes of this node's log that the peer has not applied; what is trimmed can't be counted. */
 static int64 bytes_lacked(ConsensusWorker *consensus, const struct paxos_peer_status *peer)
 {
 	if (peer->last_heard_ms == 0)

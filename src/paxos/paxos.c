@@ -622,7 +622,6 @@ static void fill_peer_status(const struct paxos *p, uint32_t i, struct paxos_pee
 								   .last_heard_ms = self ? p->now_ms : peer->heard_ms,
 								   .end = self ? p->durable.end : peer->log.slot,
 								   .applied = self ? p->applied : peer->applied,
-								   .bytes_behind = peer->follower.flight_bytes,
 								   .damaged = self ? p->durable.damage.damaged : peer->damage.damaged,
 								   .forgot = peer->forgot_run != 0,
 								   .behind = p->role == PAXOS_LEADER && lacks_trimmed(p, &peer->follower)};

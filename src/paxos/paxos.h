@@ -577,7 +577,6 @@ struct paxos_peer_status
 	uint64_t last_heard_ms;       /* the tick's clock; 0: never in this run */
 	uint64_t end;
 	uint64_t applied;
-	uint64_t bytes_behind; /* leader only: window bytes in flight */
 	bool damaged;
 	bool forgot;    /* F6: its log says less than it once did, and it is not heard */
 	bool behind;    /* leader only: what it lacks is trimmed here */
