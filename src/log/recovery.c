@@ -538,6 +538,33 @@ static void set_named(struct paxos_damage *damage, const struct named *named)
 	damage->named_slot = named->slot;
 }
 
+/*
+ * D7: good records behind all that the markers of the last segment cover.  Their own marker may be lost, so they say what it
+ * would have.  Of anything but entries it is not worked out which slots it wrote.
+ */
+static enum plog_code hear_unmarked(struct recovery *r, const struct testimony *t, struct named *named)
+{
+	struct log_segment *segment = log_current(r->log);
+	uint64_t offset = t->highest_to > t->from ? t->highest_to : t->from;
+	enum plog_code code = PLOG_OK;
+	struct plog_record record;
+
+	while (!segment->bad && offset < t->to && scan_record(r, segment, offset, t->to, &record, &code) != NULL)
+	{
+		if (record.type == PLOG_RECORD_ENTRY)
+			name_higher(named, record.epoch, record.ballot, record.slot);
+		else if (record.type == PLOG_RECORD_INSTALL)
+			name_higher(named, record.epoch, record.ballot, record.end);
+		else if (record.type == PLOG_RECORD_BEGIN && record.slot > 0)
+			name_higher(named, named->epoch, named->ballot, record.slot - 1);
+		if (record.type != PLOG_RECORD_ENTRY)
+			r->damage.lowest_written = 1;
+		r->damage.doubtful = false; /* D4: it was written when the sync before it had completed */
+		offset += format_padded(record.length);
+	}
+	return code;
+}
+
 /* D7: what is named, and the lowest slot written, from the bad place on. */
 static enum plog_code measure_damage(struct recovery *r)
 {
@@ -566,6 +593,10 @@ static enum plog_code measure_damage(struct recovery *r)
 			damage->lowest_written = t.lowest;
 		if (t.covered < must_cover || segment->bad)
 			damage->lowest_written = 1;
+		if (i + 1 == log->chain_length)
+			code = hear_unmarked(r, &t, &named);
+		if (code != PLOG_OK)
+			return code;
 	}
 	set_named(damage, &named);
 	return PLOG_OK;

@@ -4,8 +4,8 @@
  * What a quorum has chosen without it is sent in bursts, each answered before the next; after an answer the follower
  * rests for longer than the burst took, so that the disks and processors that both share with the leader's clients are
  * theirs most of the time.  A burst is longer where the log grows faster, so that whoever catches up comes nearer with
- * each.  While the log does not grow there is nobody to rest for.  A follower that the quorum waits for is sent all that
- * the window holds.
+ * each.  While the log does not grow there is nobody to rest for.  A follower that the quorum waits for, or its own
+ * clients, is sent all that the window holds.
  */
 #include "paxos/internal.h"
 
@@ -28,13 +28,13 @@ static bool is_up_to_date(const struct paxos *p, uint32_t i)
 			p->now_ms - peer->heard_ms < p->options.election_timeout_ms);
 }
 
-/* Whether the next entry for it is chosen, and others that are a quorum with this node have all that is. */
+/* Whether the next entry for it is chosen, no client waits for it, and others that are a quorum with this node have it. */
 static bool is_catching_up(const struct paxos *p, const struct follower *f)
 {
 	uint32_t n_voters = 0;
 	uint32_t n_up_to_date = 0;
 
-	if (f->next > p->leader_chosen)
+	if (f->next > p->leader_chosen || f->next <= f->awaited)
 		return false;
 	for (uint32_t i = 0; i < p->n_peers; i++)
 	{

@@ -88,6 +88,7 @@ bool recv_forward(struct paxos *p, struct peer *peer, const struct paxos_message
 {
 	const struct paxos_forward *forward = &m->forward;
 	struct origin *origin = &peer->origin;
+	struct entry_header last;
 
 	for (uint32_t i = 0; i < m->n_entries; i++)
 		if (!forwardable(peer, &m->entries[i]))
@@ -113,8 +114,11 @@ bool recv_forward(struct paxos *p, struct peer *peer, const struct paxos_message
 	origin->received = forward->bytes_before;
 	origin->sequence = forward->sequence;
 	origin->refuse = false;
-	if (m->n_entries > 0)
-		append_commands(p, (uint32_t) (peer - p->peers), m->entries, m->n_entries);
+	if (m->n_entries == 0)
+		return true;
+	append_commands(p, (uint32_t) (peer - p->peers), m->entries, m->n_entries);
+	if (entry_decode_header(&m->entries[m->n_entries - 1], &last) && entry_is_numbered(last.kind))
+		peer->follower.awaited = p->end;
 	return true;
 }
 

@@ -121,6 +121,7 @@ struct follower
 	uint64_t gap_slot; /* last GAP acted on, and when: a flight lost as a whole causes one resend */
 	uint64_t gap_ms;
 	uint64_t chosen_sent; /* A5: chosen index last sent */
+	uint64_t awaited;     /* A3: the slot of its newest command, for which a client waits there */
 	uint32_t flight_head;
 	uint32_t n_flights;
 	uint32_t flight_bytes;

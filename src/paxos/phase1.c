@@ -245,6 +245,12 @@ void phase1_tick(struct paxos *p)
 	phase1_durable(p);
 }
 
+/* P2: a node's runs rise, and within one so does what it knows to be chosen. */
+static bool is_older(const struct promise_info *info, const struct promise_info *known)
+{
+	return info->run < known->run || (info->run == known->run && info->chosen < known->chosen);
+}
+
 bool recv_promise(struct paxos *p, struct peer *peer, const struct paxos_message *m)
 {
 	const struct paxos_promise *promise = &m->promise;
@@ -260,7 +266,7 @@ bool recv_promise(struct paxos *p, struct peer *peer, const struct paxos_message
 		ballot_above(promise->accepted, m->ballot) ||
 		(promise->damage.damaged && promise->damage.lowest_written == 0))
 		return false;
-	if (!is_proposing(p) || !ballot_equal(m->ballot, p->own) || peer->follower.promise.run > info.run)
+	if (!is_proposing(p) || !ballot_equal(m->ballot, p->own) || is_older(&info, &peer->follower.promise))
 		return true; /* P2: late */
 	p->progress_ms = p->now_ms;
 	peer->follower.owe_prepare = false;

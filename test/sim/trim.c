@@ -79,16 +79,16 @@ static void trimmed(struct world *w, struct node *n, uint64_t first_slot)
 static void trim_log(struct world *w, struct node *n)
 {
 	uint64_t first_slot = w->config.trim_us > 0 ? retained_from(w, n) : n->first_slot;
-	bool outgrows = outgrown(n) && durable_through(n) + 1 >= n->first_slot;
+	bool outgrows = outgrown(n);
 	struct plog_error error;
 	enum plog_code code;
 
 	if (first_slot > dispensable_through(w, n) + 1)
 		first_slot = dispensable_through(w, n) + 1;
-	if (outgrows)
-		first_slot = durable_through(n) + 1;
 	if (first_slot < n->first_slot)
 		first_slot = n->first_slot;
+	if (outgrows) /* also where recovery has made the log begin later, behind what it misses */
+		first_slot = durable_through(n) + 1;
 	/*
 	 * As in the worker: what a table that is known to be wrong should hold stays, for another's is to take its place;
 	 * and so does a damaged log.
@@ -110,7 +110,7 @@ static void trim_log(struct world *w, struct node *n)
 	/* Without space for saying so the log begins there all the same, until this life's end. */
 	if (first_slot > n->first_slot)
 		trimmed(w, n, first_slot);
-	else if (outgrows) /* the log begins there already, but for the damage nobody would know why */
+	else if (outgrows) /* the log begins there already, or later, but for the damage nobody would know why */
 		paxos_trimmed(n->core, first_slot);
 }
 

@@ -124,6 +124,40 @@ static void test_needed(void)
 	is_u64(sent_through(), 2 * length, "with node 2 gone node 3 is waited for, and does not rest");
 }
 
+/* Its clients are answered when it has applied their commands, and rests would make them wait many times as long. */
+static void test_own_clients(void)
+{
+	uint64_t length = chunk();
+	struct paxos_message m = from_follower(PAXOS_FORWARD, 3, ballot, 0);
+	struct paxos_entry command = command_of(3, 2, 1);
+
+	progress(5, length);
+	is_u64(sent_through(), 0, "node 3 rests");
+	m.forward.sequence = 1;
+	m.entries = &command;
+	m.n_entries = 1;
+	receive(&m);
+	is_u64(sent_through(), 2 * length, "until a client of its own writes");
+}
+
+/* P2: a Promise from before its table came, overtaken by a later one. */
+static void test_late_promise(void)
+{
+	struct paxos_message m;
+	struct paxos_message late;
+
+	first_chunk();
+	late = promise_of(3, ballot);
+	m = promise_of(3, ballot);
+	m.promise.first_slot = 101;
+	m.promise.end = m.promise.chosen = 100;
+	receive(&m);
+	ok(next_to(PAXOS_SYNC, 3, &m) && m.sync.base == 100, "with a table node 3 is synced from behind that");
+	drop_messages();
+	receive(&late);
+	ok(!next_to(PAXOS_SYNC, 3, &m), "and an older Promise does not begin the Sync again");
+}
+
 /* ... nor may a rest that has begun go on then. */
 static void test_needed_while_it_rests(void)
 {
@@ -243,6 +277,8 @@ int main(void)
 	test_trimmed_while_it_rests();
 	test_answer_beyond_what_was_sent();
 	test_needed();
+	test_own_clients();
+	test_late_promise();
 	test_needed_while_it_rests();
 	test_needed_because_another_accepts_nothing();
 	test_needed_because_another_is_silent();

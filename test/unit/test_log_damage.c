@@ -233,6 +233,55 @@ static void lost_markers(void)
 	close_scene(&scene);
 }
 
+/* Where the newest marker is lost, the records that it covered say what it said. */
+static void lost_newest_marker(void)
+{
+	struct scene scene = six_entries(false);
+	struct scene later = {fake_disk_clone(scene.disk, 1), scene.model};
+	struct paxos_durable_state *got = &scene.model->state.paxos;
+	uint8_t zeros[PLOG_BLOCK] = {0};
+
+	fake_disk_put(scene.disk, newest, PLOG_MARKERS_OFFSET, zeros, sizeof zeros);
+	fake_disk_flip(scene.disk, newest, record_offset(scene.disk, 1) + 80, 1);
+	ok(reopen_killed(&scene) == PLOG_OK && got->damage.damaged && !got->damage.doubtful && got->end == 1,
+	   "an early record is bad, and the markers of the first and the last sync are lost");
+	is_u64(got->damage.named_slot, 6, "the last sync's records name what was accepted");
+	model_close(scene.model);
+
+	fake_disk_put(later.disk, newest, PLOG_MARKERS_OFFSET, zeros, sizeof zeros);
+	fake_disk_flip(later.disk, newest, record_offset(later.disk, 3) + 80, 1);
+	ok(reopen_killed(&later) == PLOG_OK && got->damage.damaged && !got->damage.doubtful,
+	   "a bad record of the sync before them is beyond doubt: they were written after it had ended");
+	is_u64(got->damage.named_slot, 6, "and they name, too");
+	is_u64(got->damage.lowest_written, 3, "entries change nothing before them");
+	model_close(later.model);
+	fake_disk_free(later.disk);
+	close_scene(&scene);
+}
+
+/* The same where they are a Sync, which cuts the log and has another ballot. */
+static void lost_marker_of_a_sync(void)
+{
+	struct scene scene = open_scene(1, 65536, 0);
+	struct paxos_durable_state *got = &scene.model->state.paxos;
+	uint8_t zeros[PLOG_BLOCK] = {0};
+
+	for (int i = 0; i < 3; i++)
+		if (model_append(scene.model, one, 2, 200) != PLOG_OK || model_sync(scene.model) != PLOG_OK)
+			abort();
+	if (model_install(scene.model, two, 1, 1, false) != PLOG_OK || model_sync(scene.model) != PLOG_OK)
+		abort();
+	model_close(scene.model);
+	find_newest(scene.disk);
+	fake_disk_put(scene.disk, newest, PLOG_MARKERS_OFFSET + PLOG_BLOCK, zeros, sizeof zeros);
+	fake_disk_flip(scene.disk, newest, record_offset(scene.disk, 5) + 80, 1);
+	ok(reopen_killed(&scene) == PLOG_OK && got->damage.damaged &&
+		   paxos_ballot_compare(got->damage.named_ballot, two) == 0 && got->damage.named_slot == 1,
+	   "a Sync behind a bad record names its ballot and end, though its marker is lost");
+	is_u64(got->damage.lowest_written, 1, "and nothing that it may have cut off counts as whole");
+	close_scene(&scene);
+}
+
 static void headers(void)
 {
 	struct scene scene = six_entries(true);
@@ -627,6 +676,8 @@ int main(int argc, char **argv)
 	healed_by_install();
 	rot_in_older_segment();
 	lost_markers();
+	lost_newest_marker();
+	lost_marker_of_a_sync();
 	headers();
 	unreadable_block();
 	unreadable_neighbour();
