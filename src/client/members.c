@@ -9,6 +9,7 @@
 #include "utils/elog.h"
 
 #include "client/members.h"
+#include "client/probe.h"
 #include "client/request.h"
 #include "paxos/formation.h"
 #include "paxos/quorum.h"
@@ -281,8 +282,12 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 	if (clock_ms() < begun_ms + NOTICE_MS || wait->wait == WAIT_STEP || strcmp(said, wait->text) == 0)
 		return;
 	strlcpy(said, wait->text, MEMBER_TEXT_MAX);
-	ereport(NOTICE, (errmsg("node %u waits for %s", wait->node_id, wait->text),
-					 errhint("To cancel the statement ends this wait alone; the change goes on.")));
+	ereport(NOTICE,
+			(errmsg("node %u waits for %s", wait->node_id, wait->text),
+			 wait->wait == WAIT_CALL ? errdetail("A server that was a node before is empty once its log "
+												 "directory is removed.")
+									 : 0,
+			 errhint("To cancel the statement ends this wait alone; the change goes on.")));
 }
 
 /* One that was itself removed hears no more of it. */
@@ -364,6 +369,14 @@ static void check_reached(const MembersChange *change, const MembersView *view)
 							errhint("View paxoskv.configurations shows what has become of it.")));
 }
 
+/* J1: of nodes that are yet to come. */
+static void check_servers(const MembersChange *change, const MembersView *view)
+{
+	for (uint32 i = 0; i < change->declared.n; i++)
+		if (change->declared.nodes[i].wanted && !is_so(&change->declared.nodes[i], &view->config))
+			client_probe_server(&change->declared.nodes[i]);
+}
+
 uint64 client_change_members(const MembersChange *change, const MembersView *view, const char *request_id,
 							 uint32 request_id_length)
 {
@@ -380,6 +393,7 @@ uint64 client_change_members(const MembersChange *change, const MembersView *vie
 	}
 	check_versions(view);
 	check_majority(change, view);
+	check_servers(change, view);
 	slot = declare(change, view, request_id, request_id_length);
 	wait_until_so(change, slot, now);
 	check_reached(change, now);

@@ -26,7 +26,7 @@ extern void client_look_at_members(MembersView *view);
 
 /*
  * Returns the epoch in which it is so.  A cancel ends the wait alone: the leader goes on.  55000 if that would leave no
- * majority that answers, or a node's version can't do it.
+ * majority that answers, a node's version can't do it, or a server that is to come is not empty.
  */
 extern uint64 client_change_members(const MembersChange *change, const MembersView *view,
 									const char *request_id, uint32 request_id_length);

@@ -8,6 +8,7 @@
  *	 events.c			what the core says has happened
  *	 trim.c				the log's old segments (T2)
  *	 force.c			a survivor begins a new cluster (C15)
+ *	 probe.c			a look at a server that is to be added (J1)
  *	 handover.c			another node leads before the server shuts down (G7)
  *	 members.c			from the nodes that there are to those that are wanted (G)
  *	 epoch.c			from one configuration to the next, and out of the cluster (C)
@@ -138,6 +139,7 @@ typedef struct ConsensusWorker
 
 	/* what one file each knows of, and nobody else */
 	struct Membership *members;
+	uint64 probe_begun; /* the number of the last question that was taken up */
 	struct Joining *joining;
 	struct Trimming *trim;
 	struct Scrubbing *scrub;
@@ -281,6 +283,10 @@ extern uint64 members_next_deadline(ConsensusWorker *consensus);
 extern void members_look_again(ConsensusWorker *consensus);
 /* G7: proposes that another node lead; false: this one doesn't lead, or nobody else could. */
 extern bool members_hand_over(ConsensusWorker *consensus);
+
+/* ---- consensus/probe.c */
+
+extern void probe_step(ConsensusWorker *consensus);
 
 /* ---- consensus/force.c */
 

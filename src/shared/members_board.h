@@ -16,6 +16,7 @@
 #include "storage/condition_variable.h"
 
 #include "store/members.h"
+#include "transport/handshake.h"
 
 #define MEMBER_TEXT_MAX 256
 
@@ -43,6 +44,19 @@ typedef struct MembersView
 	MemberWait waits[DECLARED_MAX];
 } MembersView;
 
+/*
+ * J1: what the server at an address says to this node.  When the last question is answered, a backend may write its own and add
+ * one to "asked"; the consensus worker answers.
+ */
+typedef struct MembersProbe
+{
+	pg_atomic_uint64 asked;
+	uint32 node_id;
+	char address[PAXOS_ADDRESS_MAX + 1];
+	uint64 answered;
+	enum handshake_refusal refusal;
+} MembersProbe;
+
 /* All of it under status_lock, but for the atomics. */
 typedef struct MembersBoard
 {
@@ -66,6 +80,7 @@ typedef struct MembersBoard
 	uint64 force_answered;
 	char force_refusal[MEMBER_TEXT_MAX];
 	struct paxos_id forced_cluster;
+	MembersProbe probe;
 
 	/* broadcast when what the consensus worker says has changed */
 	ConditionVariable changed_cv;

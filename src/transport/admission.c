@@ -243,6 +243,13 @@ static void take_hello(struct connection *c, const struct frame *frame)
 {
 	enum handshake_refusal refusal;
 
+	if (stream_is_probe(c)) /* it has found nothing wrong with this node's hello */
+	{
+		c->stream->refusal = REFUSE_NOT;
+		route_stop(&c->stream->route);
+		connection_close(c, false, NULL);
+		return;
+	}
 	if (!c->dialed)
 	{
 		say_hello(c, 0, PURPOSE_MESSAGES);
@@ -372,6 +379,7 @@ static void take_reject(struct connection *c, const struct frame *frame)
 	}
 	if (c->stream != NULL)
 	{
+		c->stream->refusal = code;
 		connection_close(c, false, understood ? text : "refused");
 		return;
 	}

@@ -220,6 +220,7 @@ struct stream
 	bool dialing;
 	struct route route;
 	uint64_t give_up_ms; /* where no address is known: until then the resolver is waited for */
+	uint32_t refusal;    /* what the other side gave as its reason */
 };
 
 struct transport
@@ -347,6 +348,7 @@ bool seed_is_reached(const struct transport *t, const struct socket_address *add
 /* The connection proved itself as that peer's and wants to be a stream: it is made one, or refused. */
 enum handshake_refusal stream_admit(struct connection *c, struct peer *p);
 void stream_opened(struct connection *c);
+bool stream_is_probe(const struct connection *c);
 /* Its connection is gone.  reason may be NULL. */
 void stream_lost(struct connection *c, const char *reason);
 /* A frame's payload.  False: there is no room for it now, it must be given again. */

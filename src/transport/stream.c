@@ -5,6 +5,8 @@
  * dialed side's hello says that it knows what that is.  From then on each frame's payload is bytes for the host.
  * Where the host has no room nothing more is read, so that TCP holds the sender back; what is queued to be sent is
  * bounded.  A stream belongs to no peer: its end is nobody's loss of connection, and a peer's loss does not end it.
+ *
+ * A probe is dialed like a stream, to any address, and ends with the other side's hello or refusal.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -149,6 +151,16 @@ static void dial(struct transport *t, struct stream *s)
 		end(s, "its name could not be resolved in time");
 }
 
+/* Its route is set. */
+static void begin_dialing(struct transport *t, struct stream *s, uint32_t node_id)
+{
+	s->node_id = node_id;
+	s->dialing = true;
+	s->give_up_ms = t->now_ms + t->options.handshake_timeout_ms;
+	set_reason(s, "no address of it is known");
+	dial(t, s);
+}
+
 bool transport_stream_dial(struct transport *t, uint32_t node_id)
 {
 	struct stream *s = stream_of(t, STREAM_DIALED);
@@ -157,19 +169,38 @@ bool transport_stream_dial(struct transport *t, uint32_t node_id)
 	if (p == NULL || !peer_is_member(p, t) || s->connection != NULL || s->dialing || s->ended)
 		return false;
 	memset(s, 0, sizeof(*s));
-	s->node_id = node_id;
-	s->dialing = true;
-	s->give_up_ms = t->now_ms + t->options.handshake_timeout_ms;
 	/* What is known of the way to the peer helps, but for a question and a round of its own. */
 	route_copy(&s->route, &p->route);
-	set_reason(s, "no address of it is known");
-	dial(t, s);
+	begin_dialing(t, s, node_id);
 	return true;
 }
 
-void streams_answer(struct transport *t, const struct resolver_answer *answer)
+void transport_probe(struct transport *t, uint32_t node_id, const char *address)
 {
-	struct stream *s = stream_of(t, STREAM_DIALED);
+	struct stream *s = stream_of(t, STREAM_PROBE);
+
+	transport_stream_close(t, STREAM_PROBE);
+	route_set(&s->route, ROUTE_CONFIGURED, address);
+	begin_dialing(t, s, node_id);
+}
+
+bool stream_is_probe(const struct connection *c)
+{
+	return c->stream == stream_of(c->t, STREAM_PROBE);
+}
+
+bool transport_probe_ended(struct transport *t, enum handshake_refusal *refusal)
+{
+	struct stream *s = stream_of(t, STREAM_PROBE);
+	bool ended = s->ended;
+
+	*refusal = s->refusal < REFUSE_MAX ? (enum handshake_refusal) s->refusal : REFUSE_NOT;
+	s->ended = false;
+	return ended;
+}
+
+static void take_answer(struct stream *s, const struct resolver_answer *answer)
+{
 	const char *address;
 	int error = route_answer(&s->route, answer, &address);
 
@@ -182,12 +213,17 @@ void streams_answer(struct transport *t, const struct resolver_answer *answer)
 	}
 }
 
+void streams_answer(struct transport *t, const struct resolver_answer *answer)
+{
+	for (int i = 0; i < TRANSPORT_STREAMS; i++)
+		take_answer(&t->streams[i], answer);
+}
+
 void streams_tick(struct transport *t)
 {
-	struct stream *s = stream_of(t, STREAM_DIALED);
-
-	if (s->dialing && s->connection == NULL)
-		dial(t, s);
+	for (int i = 0; i < TRANSPORT_STREAMS; i++)
+		if (t->streams[i].dialing && t->streams[i].connection == NULL)
+			dial(t, &t->streams[i]);
 }
 
 uint64_t streams_deadline(const struct transport *t)
@@ -200,8 +236,12 @@ uint64_t streams_deadline(const struct transport *t)
 
 		if (s->ended || s->opened || s->resume)
 			return t->now_ms;
-		if (s->dialing && s->connection == NULL)
-			deadline = route_deadline(&s->route) < s->give_up_ms ? route_deadline(&s->route) : s->give_up_ms;
+		if (!s->dialing || s->connection != NULL)
+			continue;
+		if (route_deadline(&s->route) < deadline)
+			deadline = route_deadline(&s->route);
+		if (s->give_up_ms < deadline)
+			deadline = s->give_up_ms;
 	}
 	return deadline;
 }
@@ -225,7 +265,7 @@ void streams_announce(struct transport *t)
 			s->resume = true;
 			to->on_stream_open(to->context, (enum transport_stream) i, s->node_id);
 		}
-		if (s->ended)
+		if (s->ended && i != STREAM_PROBE)
 		{
 			s->ended = false;
 			to->on_stream_end(to->context, (enum transport_stream) i, s->reason);

@@ -28,6 +28,7 @@
 
 #include "paxos/formation.h"
 #include "paxos/paxos.h"
+#include "transport/handshake.h"
 #include "transport/state_message.h"
 #include "transport/tls.h"
 
@@ -86,6 +87,7 @@ enum transport_stream
 {
 	STREAM_DIALED,   /* by this node: it receives a table */
 	STREAM_ACCEPTED, /* it sends one */
+	STREAM_PROBE,    /* transport_probe(): it never opens, and no callback tells of it */
 	TRANSPORT_STREAMS
 };
 
@@ -319,6 +321,15 @@ void transport_stream_resume(struct transport *t, enum transport_stream which);
 
 /* Ends it, if there is one; no callback comes.  The other side hears of it. */
 void transport_stream_close(struct transport *t, enum transport_stream which);
+
+/*
+ * Says hello to whoever is at the address, as to that node, and hangs up at the answer.  It replaces a probe that is under
+ * way, and disturbs no other connection.
+ */
+void transport_probe(struct transport *t, uint32_t node_id, const char *address);
+
+/* True once, when it has ended.  *refusal: why the server there refuses this node; REFUSE_NOT also where none answered. */
+bool transport_probe_ended(struct transport *t, enum handshake_refusal *refusal);
 
 /* Sends what is queued, one writev a peer, as far as the sockets take it; transport_poll() goes on. */
 void transport_flush(struct transport *t);

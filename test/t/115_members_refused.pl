@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use File::Path ();
 use PaxosKV::Cluster;
 use Test::More;
 
@@ -66,4 +67,40 @@ is($cancelled->{state}, '57014', 'a wait can be cancelled');
 is($cluster->query(2, 'SELECT node_id, wanted FROM paxoskv.changes'), '3|t', 'what was declared goes on');
 $cluster->query(2, 'SELECT paxos_remove_node(3)');
 $cluster->wait_until_equal;
+
+# ---- a server that has a cluster of its own
+
+my $other = PaxosKV::Cluster->new(nodes => 1, grows => 1, start => 0, conf => "paxoskv.cluster_name = 'cluster1'\n");
+my $taken = '127.0.0.1:' . $other->peer_port(1);
+$other->node(1)->append_conf('postgresql.conf', "paxoskv.node_id = 4\npaxoskv.peers = '4=$taken'\n");
+$other->start(1);
+$other->create_extension(1);
+$other->put(1, 'pear', 'its own');
+
+# On a busy machine its answer may come too late: the call then waits as for a server that is not there yet.
+sub try_to_add
+{
+	my ($id, $expected) = @_;
+	return $cluster->wait_for("the other server's answer", sub {
+			my $answer = $cluster->try(1, "SET statement_timeout = '3s'; SELECT paxos_add_node($id, '$taken')");
+			$cluster->answer(1, "SELECT paxos_remove_node($id)") if $answer->{state} ne '55000';
+			return $answer->{err} =~ $expected && $answer;
+		});
+}
+like(try_to_add(5, qr/cannot become node 5/)->{err}, qr/DETAIL:  Its paxoskv.node_id is another one/, 'a notice names a wrong id');
+my $not_empty = try_to_add(4, qr/server at "\Q$taken\E" is not empty/);
+is($not_empty->{state}, '55000', 'a server of another cluster is refused');
+like($not_empty->{err}, qr/HINT: .*remove its log directory/, '... with the way out');
+is($cluster->query(1, 'SELECT count(*) FROM paxoskv.changes WHERE wanted'), 0, '... and is not declared');
+is($other->get(1, 'pear'), 'its own', '... nor changed');
+
+$other->node(1)->stop('fast');
+File::Path::rmtree($other->node(1)->data_dir . '/paxoskv/pgsql_tmp_log');
+$other->node(1)->append_conf('postgresql.conf', "paxoskv.join = '127.0.0.1:$port'\n");
+$other->start(1);
+$other->wait_for('it to keep its rows', sub { $other->status(1, 'role') eq 'outsider' });
+$other->query(1, 'DROP EXTENSION paxoskv; CREATE EXTENSION paxoskv');
+$other->node(1)->restart;
+$cluster->query(1, "SELECT paxos_add_node(4, '$taken')");
+is($other->query(1, q{SELECT paxos_get('apple'), paxos_get('pear')}), 'green|', 'as the hint says it joins, and has the rows of this cluster');
 done_testing();

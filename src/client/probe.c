@@ -1,0 +1,108 @@
+/*
+ * probe.c - a backend has the consensus worker dial a server that is to become a node, and tells what it answered.
+ */
+#include "postgres.h"
+
+#include "client/probe.h"
+#include "client/request.h"
+#include "shared/clock.h"
+
+/* For the turn and the answer together.  A server that is there answers within a round trip. */
+#define PROBE_MS 2000
+
+static void sleep_until(uint64 until_ms)
+{
+	uint64 now_ms = clock_ms();
+
+	if (now_ms < until_ms)
+		(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, (long) (until_ms - now_ms),
+										   compat_wait_event("PaxoskvMembers"));
+}
+
+/* The question's number; 0: another backend's is under way. */
+static uint64 ask(const struct declared_node *node)
+{
+	MembersProbe *probe = &paxos_shared->members.probe;
+	uint64 number = 0;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	if (probe->answered == pg_atomic_read_u64(&probe->asked))
+	{
+		probe->node_id = node->node_id;
+		strlcpy(probe->address, node->address, sizeof(probe->address));
+		number = pg_atomic_add_fetch_u64(&probe->asked, 1);
+	}
+	LWLockRelease(paxos_shared->status_lock);
+	return number;
+}
+
+/* An answer that a later one has replaced says nothing. */
+static bool is_answered(uint64 number, enum handshake_refusal *refusal)
+{
+	const MembersProbe *probe = &paxos_shared->members.probe;
+	bool answered;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	answered = probe->answered >= number;
+	*refusal = probe->answered == number ? probe->refusal : REFUSE_NOT;
+	LWLockRelease(paxos_shared->status_lock);
+	return answered;
+}
+
+static enum handshake_refusal probe(const struct declared_node *node)
+{
+	uint64 until_ms = clock_ms() + PROBE_MS;
+	enum handshake_refusal refusal = REFUSE_NOT;
+	uint64 number;
+
+	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
+	while ((number = ask(node)) == 0 && clock_ms() < until_ms)
+		sleep_until(until_ms);
+	shmem_wake_consensus();
+	while (number != 0 && !is_answered(number, &refusal) && clock_ms() < until_ms)
+		sleep_until(until_ms);
+	ConditionVariableCancelSleep();
+	return refusal;
+}
+
+/* What of its settings is in the way; NULL: nothing that its answer shows. */
+static const char *wrong_setting(enum handshake_refusal refusal)
+{
+	switch (refusal)
+	{
+		case REFUSE_CLUSTER_NAME:
+			return "Its paxoskv.cluster_name is another one.";
+		case REFUSE_SECRET_MISSING:
+		case REFUSE_SECRET_UNEXPECTED:
+			return "It has a paxoskv.secret_file and this node has none, or the other way round.";
+		case REFUSE_OTHER_NODE:
+		case REFUSE_OWN_ID:
+		case REFUSE_ITSELF:
+			return "Its paxoskv.node_id is another one.";
+		case REFUSE_UNKNOWN_NODE:
+			return "It does not ask to join: paxoskv.join is not set there.";
+		default:
+			return NULL;
+	}
+}
+
+void client_probe_server(const struct declared_node *node)
+{
+	enum handshake_refusal refusal = probe(node);
+
+	if (refusal == REFUSE_CLUSTER_ID)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the server at \"%s\" is not empty", node->address),
+			 errdetail("It belongs to another cluster of the same name. Nothing was changed."),
+			 errhint(
+				 "If nobody needs its rows: stop it, remove its log directory, set paxoskv.join, and "
+				 "start it. "
+				 "Then DROP EXTENSION paxoskv there, create it again, restart it, and repeat this call.")));
+	if (wrong_setting(refusal) != NULL)
+		ereport(NOTICE,
+				(errmsg("the server at \"%s\" cannot become node %u as it is", node->address, node->node_id),
+				 errdetail("%s", wrong_setting(refusal)),
+				 errhint("Correct that there, and restart it. This call waits for it.")));
+}

@@ -1,0 +1,17 @@
+/*
+ * probe.h - a look at the server that is about to be declared a node (PROTOCOL J1).
+ */
+#ifndef PAXOSKV_CLIENT_PROBE_H
+#define PAXOSKV_CLIENT_PROBE_H
+
+#include "postgres.h"
+
+#include "store/members.h"
+
+/*
+ * 55000 if the server at the node's address belongs to another cluster; a notice if its settings keep it from joining.  Where
+ * none answers soon, nothing is said: it may be set up later.
+ */
+extern void client_probe_server(const struct declared_node *node);
+
+#endif /* PAXOSKV_CLIENT_PROBE_H */
