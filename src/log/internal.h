@@ -346,6 +346,8 @@ bool log_placed_reserve(struct plog *log, const struct plog_record *record);
 enum plog_code log_write_out(struct plog *log, struct plog_error *error);
 enum plog_code log_write_marker(struct plog *log, bool covering, struct plog_error *error);
 enum plog_code log_sync_segment(struct plog *log, struct plog_error *error);
+/* Says durably that it has completed.  The segment has room for the marker. */
+enum plog_code log_sync_completion(struct plog *log, struct plog_error *error);
 /* A record of the log's own, taken like a write. */
 enum plog_code log_take_record(struct plog *log, const struct plog_record *record, const void *payload,
 							   uint32_t length, struct plog_error *error);

@@ -553,7 +553,7 @@ static enum plog_code hear_unmarked(struct recovery *r, const struct testimony *
 	{
 		if (record.type == PLOG_RECORD_ENTRY)
 			name_higher(named, record.epoch, record.ballot, record.slot);
-		else if (record.type == PLOG_RECORD_INSTALL)
+		else if (record.type == PLOG_RECORD_INSTALL || record.type == PLOG_RECORD_DAMAGED)
 			name_higher(named, record.epoch, record.ballot, record.end);
 		else if (record.type == PLOG_RECORD_BEGIN && record.slot > 0)
 			name_higher(named, named->epoch, named->ballot, record.slot - 1);
@@ -768,6 +768,9 @@ static enum plog_code start_segment(struct recovery *r)
 		code = judge_missing(r);
 	if (code == PLOG_OK)
 		code = log_sync_segment(log, r->error);
+	/* D6: else one more bad record in it would turn damage into doubt. */
+	if (code == PLOG_OK && log->placed.damage.damaged)
+		code = log_sync_completion(log, r->error);
 	if (code == PLOG_OK)
 		code = log_segment_publish(log, segment, r->error);
 	return code;

@@ -368,8 +368,10 @@ static void note_slots(struct plog *log, const struct plog_record *record)
 	log->sync_kinds |= 1u << record->type;
 	if (replaces_old_slots(log, record))
 		lowest = log->placed.at.first_slot;
-	else if (record->type == PLOG_RECORD_DAMAGED || record->type == PLOG_RECORD_FORGIVEN ||
-			 record->type == PLOG_RECORD_BEGIN || record->type == PLOG_RECORD_RESTORING)
+	else if (record->type == PLOG_RECORD_DAMAGED) /* it stands for what was bad, and wrote from its slot on */
+		highest = 0;
+	else if (record->type == PLOG_RECORD_FORGIVEN || record->type == PLOG_RECORD_BEGIN ||
+			 record->type == PLOG_RECORD_RESTORING)
 		return;
 	if (record->type == PLOG_RECORD_INSTALL)
 	{
@@ -487,6 +489,19 @@ enum plog_code log_place_pending(struct plog *log, struct plog_error *error)
 
 /* ---------------------------------------------------------------- markers and syncs */
 
+/* D7: what a damaged log may have held must not rest on the one record that says so. */
+static void name_damage(struct plog_marker *marker, const struct paxos_damage *damage)
+{
+	int order =
+		log_ballot_compare(damage->named_epoch, damage->named_ballot, marker->epoch, marker->accepted);
+
+	if (!damage->damaged || order < 0 || (order == 0 && damage->named_slot <= marker->end))
+		return;
+	marker->epoch = damage->named_epoch;
+	marker->accepted = damage->named_ballot;
+	marker->end = damage->named_slot;
+}
+
 enum plog_code log_write_marker(struct plog *log, bool covering, struct plog_error *error)
 {
 	struct log_segment *segment = log_current(log);
@@ -508,6 +523,7 @@ enum plog_code log_write_marker(struct plog *log, bool covering, struct plog_err
 	int64_t result;
 
 	plog_assert(log->next_marker < format_marker_capacity(segment->header.data_offset));
+	name_damage(&marker, &log->placed.damage);
 	format_put_marker(bytes, &marker, &segment->header.identity, offset);
 	result = log->ops->pwrite(log->ops->context, segment->handle, bytes, sizeof bytes, offset);
 	if (result < 0)
@@ -560,6 +576,17 @@ enum plog_code log_sync_segment(struct plog *log, struct plog_error *error)
 		if (code == PLOG_OK)
 			note_synced(log);
 	}
+	return code;
+}
+
+enum plog_code log_sync_completion(struct plog *log, struct plog_error *error)
+{
+	enum plog_code code = log_write_marker(log, false, error);
+
+	if (code == PLOG_OK)
+		code = sync_file(log, error);
+	if (code == PLOG_OK)
+		log->completed = log->synced;
 	return code;
 }
 

@@ -4,8 +4,8 @@
  * What a quorum has chosen without it is sent in bursts, each answered before the next; after an answer the follower
  * rests for longer than the burst took, so that the disks and processors that both share with the leader's clients are
  * theirs most of the time.  A burst is longer where the log grows faster, so that whoever catches up comes nearer with
- * each.  While the log does not grow there is nobody to rest for.  A follower that the quorum waits for, or its own
- * clients, is sent all that the window holds.
+ * each.  While the log does not grow there is nobody to rest for.  A follower that the quorum waits for, or a client
+ * whose command it has forwarded, is sent all that the window holds.
  */
 #include "paxos/internal.h"
 

@@ -461,7 +461,13 @@ static void check_installed(struct world *w, const struct node *n, const struct 
 	struct ballot_record *record = oracle_ballot(w, image->accepted);
 
 	for (uint64_t slot = 1; slot <= image->end; slot++)
-		oracle_put(w, record, slot, slots_get(&image->log, slot), n);
+	{
+		uint32_t id = slots_get(&image->log, slot);
+
+		/* T5: a table holds what is chosen, and a leader that was deposed before that may have proposed something else. */
+		if (slot > image->before || id != slots_get(&w->oracle->chosen, slot) || !record->established)
+			oracle_put(w, record, slot, id, n);
+	}
 	if (image->accepted.node_id == n->node_id && !record->established)
 	{
 		check_owner(w, n, image->accepted, "itself a log");

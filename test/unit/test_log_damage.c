@@ -499,6 +499,34 @@ static void damage_upon_damage(void)
 	close_scene(&scene);
 }
 
+/* What the first damage named stands in a record, which can rot like any other; so can those before it. */
+static void damage_of_the_damage_record(void)
+{
+	for (unsigned record = 0; record <= 2; record++)
+	{
+		struct scene scene = open_scene(1, 65536, 0);
+		struct paxos_durable_state *got = &scene.model->state.paxos;
+
+		if (model_append(scene.model, one, 2, 200) != PLOG_OK || model_sync(scene.model) != PLOG_OK ||
+			model_install(scene.model, two, 1, 3, false) != PLOG_OK || model_sync(scene.model) != PLOG_OK ||
+			model_append(scene.model, two, 3, 200) != PLOG_OK || model_sync(scene.model) != PLOG_OK)
+			abort();
+		model_close(scene.model);
+		find_newest(scene.disk);
+		fake_disk_flip(scene.disk, newest, record_offset(scene.disk, 2) + 70, 1);
+		if (reopen_killed(&scene) != PLOG_OK || got->end != 2 || got->damage.lowest_written != 2)
+			abort();
+		find_newest(scene.disk);
+		fake_disk_flip(scene.disk, newest, record_offset(scene.disk, record) + 70, 1);
+		ok(reopen_killed(&scene) == PLOG_OK && got->damage.damaged &&
+			   paxos_ballot_compare(got->damage.named_ballot, two) == 0 && got->damage.named_slot == 6,
+		   "record %u of a damaged log goes bad, too: it still names what it had accepted", record);
+		ok(got->damage.lowest_written <= 2, "and the lowest slot that was written");
+		ok(!got->damage.doubtful, "and what was beyond doubt stays so");
+		close_scene(&scene);
+	}
+}
+
 /* Each bit place of a record's header, while the log is open: a reader is told, never given another record. */
 static void rot_under_a_reader(void)
 {
@@ -685,6 +713,7 @@ int main(int argc, char **argv)
 	dead_segments_go();
 	rot_that_nobody_reads();
 	damage_upon_damage();
+	damage_of_the_damage_record();
 	rot_under_a_reader();
 	rot_of_a_restore();
 	stray_number();
