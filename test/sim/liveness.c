@@ -83,6 +83,22 @@ static bool table_may_be_missing(const struct world *w, uint32_t hub)
 	return gone && first_slot > chosen + 1;
 }
 
+/* C4: the old voters can't go on behind a stop sign that is chosen, also while no quorum has entered the epoch that it names. */
+static bool reaches_next_voters(const struct world *w, uint32_t hub)
+{
+	for (uint64_t epoch = epochs_settled(w)->epoch + 1; epoch <= w->epochs.n_chosen; epoch++)
+	{
+		uint32_t voters = epochs_voters(w, epoch);
+		int reached = 0;
+
+		for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+			reached += ((voters >> i) & 1) != 0 && is_usable(w, i) && both_ways(w, hub, i);
+		if (((voters >> hub) & 1) == 0 || reached <= __builtin_popcount(voters) / 2)
+			return false;
+	}
+	return true;
+}
+
 /* L3: one that reaches a quorum of such voters suffices; "at_once": even if it needs no table first. */
 static bool quorum_connected(const struct world *w, bool at_once)
 {
@@ -99,7 +115,8 @@ static bool quorum_connected(const struct world *w, bool at_once)
 				reached++;
 				fit &= !at_once || may_adopt(w, hub, i);
 			}
-		if (reached >= world_quorum(w) && fit && !table_may_be_missing(w, hub))
+		if (reached >= world_quorum(w) && fit && !table_may_be_missing(w, hub) &&
+			(!w->formed || reaches_next_voters(w, hub)))
 			return true;
 	}
 	return false;
