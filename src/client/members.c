@@ -244,8 +244,6 @@ static uint64 declare(const MembersChange *change, const MembersView *view, cons
 	struct operation operations[DECLARED_MAX + 1];
 	uint32 n = 0;
 
-	if (view->declared.n > DECLARED_MAX / 2)
-		forget_gone(view);
 	for (uint32 i = 0; i < change->declared.n; i++)
 		operations[n++] = declare_node(&view->config.cluster_id, &change->declared.nodes[i]);
 	if (change->sets_replace_lost_after)
@@ -393,6 +391,8 @@ uint64 client_change_members(const MembersChange *change, const MembersView *vie
 	}
 	check_versions(view);
 	check_majority(change, view);
+	if (view->declared.n > DECLARED_MAX / 2) /* while the view is fresh */
+		forget_gone(view);
 	check_servers(change, view);
 	slot = declare(change, view, request_id, request_id_length);
 	wait_until_so(change, slot, now);

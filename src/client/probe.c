@@ -8,7 +8,9 @@
 #include "shared/clock.h"
 
 /* For the turn and the answer together.  A server that is there answers within a round trip. */
-#define PROBE_MS 2000
+#define PROBE_MS 3000
+/* A question that has no answer after so long gives way to the next one. */
+#define TURN_MS 1000
 
 static void sleep_until(uint64 until_ms)
 {
@@ -26,8 +28,9 @@ static uint64 ask(const struct declared_node *node)
 	uint64 number = 0;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	if (probe->answered == pg_atomic_read_u64(&probe->asked))
+	if (probe->answered == pg_atomic_read_u64(&probe->asked) || clock_ms() >= probe->asked_ms + TURN_MS)
 	{
+		probe->asked_ms = clock_ms();
 		probe->node_id = node->node_id;
 		strlcpy(probe->address, node->address, sizeof(probe->address));
 		number = pg_atomic_add_fetch_u64(&probe->asked, 1);
@@ -57,7 +60,8 @@ static enum handshake_refusal probe(const struct declared_node *node)
 
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while ((number = ask(node)) == 0 && clock_ms() < until_ms)
-		sleep_until(until_ms);
+		sleep_until(Min(until_ms, clock_ms() + TURN_MS / 4));
+	until_ms = Min(until_ms, clock_ms() + TURN_MS);
 	shmem_wake_consensus();
 	while (number != 0 && !is_answered(number, &refusal) && clock_ms() < until_ms)
 		sleep_until(until_ms);
@@ -77,7 +81,6 @@ static const char *wrong_setting(enum handshake_refusal refusal)
 			return "It has a paxoskv.secret_file and this node has none, or the other way round.";
 		case REFUSE_OTHER_NODE:
 		case REFUSE_OWN_ID:
-		case REFUSE_ITSELF:
 			return "Its paxoskv.node_id is another one.";
 		case REFUSE_UNKNOWN_NODE:
 			return "It does not ask to join: paxoskv.join is not set there.";
@@ -91,18 +94,17 @@ void client_probe_server(const struct declared_node *node)
 	enum handshake_refusal refusal = probe(node);
 
 	if (refusal == REFUSE_CLUSTER_ID)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("the server at \"%s\" is not empty", node->address),
-			 errdetail("It belongs to another cluster of the same name. Nothing was changed."),
-			 errhint(
-				 "If nobody needs its rows: stop it, remove its log directory, set paxoskv.join, and "
-				 "start it. "
-				 "Then DROP EXTENSION paxoskv there, create it again, restart it, and repeat this call.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the server at \"%s\" is not empty", node->address),
+				 errdetail("It belongs to another cluster of the same name. Nothing was changed."),
+				 errhint("Check the address. If it is right and nobody needs the rows there: stop that "
+						 "server, remove its log directory, set paxoskv.join, and start it. Then DROP "
+						 "EXTENSION paxoskv there, create it again, restart it, and repeat this call.")));
 	if (wrong_setting(refusal) != NULL)
 		ereport(NOTICE,
 				(errmsg("the server at \"%s\" cannot become node %u as it is", node->address, node->node_id),
 				 errdetail("%s", wrong_setting(refusal)),
-				 errhint("Correct that there, and restart it. This call waits for it.")));
+				 errhint("Check the address. This call waits until an empty server with the right settings "
+						 "calls the cluster.")));
 }

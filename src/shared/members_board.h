@@ -45,12 +45,13 @@ typedef struct MembersView
 } MembersView;
 
 /*
- * J1: what the server at an address says to this node.  When the last question is answered, a backend may write its own and add
- * one to "asked"; the consensus worker answers.
+ * J1: what the server at an address says to this node.  When the last question is answered, or old, a backend may write its own
+ * and add one to "asked"; the consensus worker answers.
  */
 typedef struct MembersProbe
 {
 	pg_atomic_uint64 asked;
+	uint64 asked_ms;
 	uint32 node_id;
 	char address[PAXOS_ADDRESS_MAX + 1];
 	uint64 answered;

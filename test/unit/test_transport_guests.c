@@ -257,6 +257,41 @@ static void hints(void)
 	stop_all();
 }
 
+/* What node 1 hears at the port of that host; REFUSE_MAX: the probe does not end. */
+static enum handshake_refusal probe(uint32_t node_id, int slot)
+{
+	enum handshake_refusal refusal = REFUSE_MAX;
+	char address[PAXOS_ADDRESS_MAX + 1];
+	bool ended = false;
+
+	set_address(address, ports[slot]);
+	transport_probe(hosts[0].t, node_id, address);
+	return UNTIL(ended || (ended = transport_probe_ended(hosts[0].t, &refusal))) ? refusal : REFUSE_MAX;
+}
+
+static void probes(void)
+{
+	struct paxos_config foreign = config_of(4);
+	struct transport_options o;
+
+	form(2, NULL);
+	is_u64(probe(4, 3), REFUSE_NOT, "a probe ends where nobody listens");
+	is_u64(probe(2, 1), REFUSE_NOT, "a member has nothing against it");
+	is_u64(probe(4, 1), REFUSE_OTHER_NODE, "unless another node was expected there");
+	o = joining(4, 0, NULL);
+	start(3, &o);
+	is_u64(probe(4, 3), REFUSE_NOT, "nor has an empty server");
+	foreign.cluster_id.bytes[0] ^= 1;
+	foreign.members[0] = foreign.members[3];
+	foreign.n_members = 1;
+	transport_set_members(hosts[3].t, &foreign);
+	is_u64(probe(4, 3), REFUSE_CLUSTER_ID, "a server of another cluster says so");
+	is_u64(hosts[0].disconnects + hosts[1].disconnects, 0, "no connection was disturbed");
+	is_u64(hosts[0].streams_ended[STREAM_PROBE] + hosts[1].streams_open[STREAM_ACCEPTED], 0,
+		   "and no host was told of a stream");
+	stop_all();
+}
+
 int main(void)
 {
 	a_node_joins();
@@ -265,5 +300,6 @@ int main(void)
 	empty_nodes_meet();
 	members_change();
 	hints();
+	probes();
 	return done();
 }
