@@ -622,15 +622,19 @@ COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
 -- store/leases.h says what the rows are made of.
 CREATE VIEW paxoskv.leases AS
 SELECT l.create_revision AS lease,
-	pg_catalog.split_part(l.value, ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
-	nullif(pg_catalog.split_part(l.value, ' ', 2), '0')::pg_catalog.int4 AS node_id,
-	pg_catalog.substring(l.value, '^\d+ \d+ (.*)$') AS lock,
+	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
+	nullif(pg_catalog.split_part(coalesce(p.value, l.value), ' ', 2), '0')::pg_catalog.int4 AS node_id,
+	n.lock,
 	(SELECT pg_catalog.count(*) FROM paxoskv.kv AS k
 		WHERE k.partition OPERATOR(pg_catalog.=) l.partition
 			AND k.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
 			AND k.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
 	l.written_at AS renewed_at
 FROM paxoskv.kv AS l
+	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
+	LEFT JOIN paxoskv.kv AS p ON p.partition OPERATOR(pg_catalog.=) l.partition
+		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
+			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
 WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
 	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text;
 

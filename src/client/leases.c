@@ -73,6 +73,32 @@ void lease_walk_end(LeaseWalk *walk)
 	table_close(walk->table, AccessShareLock);
 }
 
+/* The row with that key, of which no other key is the beginning. */
+static bool find_row(const char *key, LeaseRow *row)
+{
+	LeaseWalk walk;
+	bool found;
+
+	lease_walk_begin(&walk, key, psprintf("%s0", key), ForwardScanDirection);
+	found = lease_walk_next(&walk, row);
+	lease_walk_end(&walk);
+	return found;
+}
+
+static bool take_terms_of_lock(Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+	struct lease_terms terms;
+	LeaseRow place;
+
+	lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
+	if (!find_row(key, &place) || !lease_read_value(place.value, place.value_length, &terms))
+		return false;
+	lease->terms.ttl_ms = terms.ttl_ms;
+	lease->terms.node_id = terms.node_id;
+	return true;
+}
+
 static bool take_lease(const LeaseRow *row, Lease *lease)
 {
 	if (row->key_length != strlen("lease/") + LEASE_NAME_LENGTH ||
@@ -81,7 +107,7 @@ static bool take_lease(const LeaseRow *row, Lease *lease)
 	strlcpy(lease->name, row->key + strlen("lease/"), sizeof(lease->name));
 	lease->number = row->create_revision;
 	lease->revision = row->revision;
-	return true;
+	return lease->terms.lock_length == 0 || take_terms_of_lock(lease);
 }
 
 /* Its name begins with a slot that was applied when it was asked for: so it lies not far before its number. */
@@ -102,18 +128,11 @@ bool lease_find(uint64 number, Lease *lease)
 
 bool lease_find_named(const char *name, Lease *lease)
 {
-	char from[LEASE_KEY_MAX];
-	char below[LEASE_KEY_MAX];
-	LeaseWalk walk;
+	char key[LEASE_KEY_MAX];
 	LeaseRow row;
-	bool found;
 
-	lease_key(from, name);
-	snprintf(below, sizeof(below), "%s0", from);
-	lease_walk_begin(&walk, from, below, ForwardScanDirection);
-	found = lease_walk_next(&walk, &row) && take_lease(&row, lease);
-	lease_walk_end(&walk);
-	return found;
+	lease_key(key, name);
+	return find_row(key, &row) && take_lease(&row, lease);
 }
 
 uint64 lease_count(void)
@@ -176,15 +195,33 @@ void lease_change_require(struct operation *operation, enum operation_preconditi
 	condition_set_number(operation, precondition, COMPARE_EQUAL, number, palloc(PRECONDITION_NUMBER_BYTES));
 }
 
+static struct operation *put_terms(LeaseChange *change, const char *key, struct lease_terms terms)
+{
+	struct operation *operation = lease_change_add(change, OPERATION_PUT, key);
+	char value[LEASE_VALUE_MAX];
+
+	lease_change_set_value(operation, value, lease_value(value, &terms));
+	return operation;
+}
+
 struct operation *lease_change_renew(LeaseChange *change, const Lease *lease)
 {
-	char text[LEASE_KEY_MAX + LEASE_VALUE_MAX];
-	struct operation *operation;
+	struct lease_terms terms = lease->terms;
+	char key[LEASE_KEY_MAX];
 
-	lease_key(text, lease->name);
-	operation = lease_change_add(change, OPERATION_PUT, text);
-	lease_change_set_value(operation, text, lease_value(text, &lease->terms));
-	return operation;
+	if (terms.lock_length > 0)
+		terms.ttl_ms = terms.node_id = 0;
+	lease_key(key, lease->name);
+	return put_terms(change, key, terms);
+}
+
+void lease_change_place(LeaseChange *change, const Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+
+	lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
+	(void) put_terms(change, key,
+					 (struct lease_terms){.ttl_ms = lease->terms.ttl_ms, .node_id = lease->terms.node_id});
 }
 
 uint64 lease_clock_ms(void)

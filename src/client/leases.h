@@ -66,8 +66,10 @@ extern void lease_change_set_value(struct operation *operation, const char *valu
 extern void lease_change_require(struct operation *operation, enum operation_precondition precondition,
 								 uint64 number);
 
-/* Writes the lease's row with its terms: it is alive. */
+/* Writes the lease's row: it is alive. */
 extern struct operation *lease_change_renew(LeaseChange *change, const Lease *lease);
+/* Writes the place of a lock's lease, with its terms. */
+extern void lease_change_place(LeaseChange *change, const Lease *lease);
 /* The connections of this node are alive. */
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with all that goes with it, unless there has been a sign of life since. */

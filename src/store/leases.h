@@ -4,16 +4,17 @@
  * They lie in a partition that nobody else can write to.  <lease> is a slot before it began and a random number, in 16
  * hexadecimal digits each: so leases lie in about the order in which they began.
  *
- *   lease/<lease>                  <ttl in ms> <node id; 0: it lives by its ttl alone>[ <name of its lock>]
- *   lock/<length>/<name>/<lease>   a place in the queue for that lock, written with the lease
+ *   lease/<lease>                  its terms: <ttl in ms> <node id; 0: it lives by its ttl alone>; of a lock: 0 0 <name>
+ *   lock/<length>/<name>/<lease>   its terms; the row is its place in the queue for that lock, written with the lease
  *   key/<lease>/<hash>             <length of partition>:<partition><key>: a key that goes with the lease
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
  *   clock                          <ms>: the cluster's clock, while there are long leases
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
  *   begun                          written with the first lease, when all nodes had said that they know leases
  *
- * A lease's number is the create_revision of its row; to keep it alive is to write the row again.  A key goes with its lease
- * as long as it has the revision that the row beside the lease has: who writes the key otherwise takes it off.
+ * A lease's number is the create_revision of its row; to keep it alive is to write the row again.  Its value never changes, so
+ * nobody can write an old one back (K2): a lock's terms, which do change, lie in its place.  A key goes with its lease as long as
+ * it has the revision that the row beside the lease has: who writes the key otherwise takes it off.
  *
  * The leader's node ends what has run out.  Its command takes effect only if no sign of life has come since the one that it
  * counts from.  So it is never wrong about one that was acknowledged, however late it is.  That it begins anew with each leader,

@@ -71,6 +71,26 @@ $cluster->wait_for('the call to wait',
 kill 'CONT', $apply;
 is(($cluster->answers_of($waiting))[0]->{value}, 't', 'a lock is kept alive through a node that has not heard of its ttl');
 is($cluster->query(2, q{SELECT ttl FROM paxoskv.locks WHERE name = 'by ttl'}), '01:00:00', '... and keeps that');
+
+# Whichever of the two is chosen first, the ttl is the holder's.
+my $keeps = $cluster->patient_client(3);
+$keeps->send("DO \$\$ BEGIN WHILE paxos_get('changed', consistency => 'local') IS NULL LOOP PERFORM paxos_keep_alive($by_ttl); END LOOP; END \$\$");
+my $changes = $cluster->ask($clients[0], <<'SQL' =~ s/\n/ /gr);
+DO $$
+BEGIN
+	FOR i IN 2 .. 40 LOOP
+		PERFORM paxos_lock('by ttl', i * interval '1 h');
+		PERFORM paxos_put('changes', i);
+		IF (SELECT ttl FROM paxoskv.locks WHERE name = 'by ttl') <> i * interval '1 h' THEN
+			RAISE 'an old ttl is back';
+		END IF;
+	END LOOP;
+END
+$$
+SQL
+$cluster->put(1, 'changed', 'yes');
+is($changes->{state}, '00000', 'keep-alives put no old ttl back while the holder changes it');
+is(($cluster->answers_of($keeps))[0]->{state}, '00000', '... and none of them fails');
 $cluster->query(1, "SELECT paxos_end_lease($by_ttl)");
 
 # ---------------------------------------------------------------- two at once, again and again
@@ -129,7 +149,7 @@ $holder = $cluster->patient_client(1);
 $holder->ask($_) for 'BEGIN', q{SELECT paxos_lock('kept')}, 'ROLLBACK';
 is($holder->ask('SHOW client_connection_check_interval')->{value}, '1s', 'ROLLBACK takes back neither a lock nor how its client is watched');
 $holder->ask(q{DO $$ BEGIN PERFORM paxos_lock('kept', '3 seconds'); END $$});
-is($cluster->query(1, q{SELECT value FROM paxoskv.kv WHERE partition = 'paxoskv:leases' AND value LIKE '% kept'}), '10000 1 kept',
+is($cluster->query(1, q{SELECT ttl || ' ' || node_id FROM paxoskv.locks WHERE name = 'kept'}), '00:00:10 1',
 	'... and a function that asks for it with a ttl does not shorten it');
 $holder->ask(q{DO $$ BEGIN FOR i IN 1..5 LOOP PERFORM paxos_end_lease(paxos_lease()); PERFORM paxos_end_lease(paxos_lock('short', '5 s')); END LOOP; END $$});
 $holder->ask(q{SELECT paxos_unlock('kept')});

@@ -166,7 +166,6 @@ static void wait_for_worker(void)
 void lease_begin(Lease *lease, struct lease_terms terms)
 {
 	LeaseChange change = {0};
-	char key[LEASE_KEY_MAX];
 
 	client_require_database();
 	begin_leases(&change);
@@ -175,10 +174,7 @@ void lease_begin(Lease *lease, struct lease_terms terms)
 	lease->terms = terms;
 	(void) lease_change_renew(&change, lease);
 	if (terms.lock_length > 0)
-	{
-		lease_lock_key(key, terms.lock, terms.lock_length, lease->name);
-		lease_change_set_value(lease_change_add(&change, OPERATION_PUT, key), "", 0);
-	}
+		lease_change_place(&change, lease);
 	if (terms.node_id != 0)
 	{
 		lease_change_renew_node(&change);
@@ -198,11 +194,13 @@ void lease_begin(Lease *lease, struct lease_terms terms)
 	PG_END_TRY();
 }
 
-bool lease_renew(const Lease *lease)
+bool lease_renew(const Lease *lease, bool with_terms)
 {
 	LeaseChange change = {0};
 
 	lease_change_require(lease_change_renew(&change, lease), PRECONDITION_CREATE_REVISION, lease->number);
+	if (with_terms)
+		lease_change_place(&change, lease);
 	return lease_change_submit(&change).succeeded;
 }
 

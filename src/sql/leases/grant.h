@@ -19,8 +19,8 @@ extern struct lease_terms lease_terms_of(uint64 ttl_ms);
 /* Begins one with these terms. */
 extern void lease_begin(Lease *lease, struct lease_terms terms);
 
-/* Another sign of life, and the terms may be new.  False: it has ended. */
-extern bool lease_renew(const Lease *lease);
+/* Another sign of life; with_terms: it is a lock's, and its holder gives it these terms.  False: it has ended. */
+extern bool lease_renew(const Lease *lease, bool with_terms);
 
 /* False: it had ended. */
 extern bool lease_end(uint64 number);

@@ -47,12 +47,12 @@ static bool is_clock(const char *key, uint32 length)
 	return length == strlen(LEASES_CLOCK) && memcmp(key, LEASES_CLOCK, length) == 0;
 }
 
-/* Copies the name of the lease whose own row that is. */
-static bool read_name(const char *key, uint32 length, char name[LEASE_NAME_LENGTH + 1])
+/* Copies the name of the lease with which the key ends, if it begins so. */
+static bool read_name(const char *key, uint32 length, const char *prefix, char name[LEASE_NAME_LENGTH + 1])
 {
-	if (!begins_with(key, length, "lease/") || length != strlen("lease/") + LEASE_NAME_LENGTH)
+	if (!begins_with(key, length, prefix) || length < strlen(prefix) + LEASE_NAME_LENGTH)
 		return false;
-	memcpy(name, key + strlen("lease/"), LEASE_NAME_LENGTH);
+	memcpy(name, key + length - LEASE_NAME_LENGTH, LEASE_NAME_LENGTH);
 	name[LEASE_NAME_LENGTH] = '\0';
 	return true;
 }
@@ -71,12 +71,27 @@ static void take_node(KnownLeases *known, const LeaseRow *row)
 	(void) lease_read_number(row->value, row->value_length, &node->clock_ms);
 }
 
+/* A lock's lease has its terms in its place, and the same command begins both rows. */
+static KnownLease *take_terms(KnownLeases *known, const char name[LEASE_NAME_LENGTH + 1],
+							  const struct lease_terms *terms)
+{
+	bool found;
+	KnownLease *lease = hash_search(known->leases, name, HASH_ENTER, &found);
+
+	if (!found)
+		memset((char *) lease + sizeof(lease->name), 0, sizeof(*lease) - sizeof(lease->name));
+	if (terms->lock_length == 0)
+	{
+		lease->ttl_ms = terms->ttl_ms;
+		lease->node_id = terms->node_id;
+	}
+	return lease;
+}
+
 static void take_row(KnownLeases *known, const LeaseRow *row)
 {
 	char name[LEASE_NAME_LENGTH + 1];
 	struct lease_terms terms;
-	KnownLease *lease;
-	bool found;
 
 	if (begins_with(row->key, row->key_length, "node/"))
 		take_node(known, row);
@@ -85,16 +100,17 @@ static void take_row(KnownLeases *known, const LeaseRow *row)
 		known->tick.revision = row->revision;
 		(void) lease_read_number(row->value, row->value_length, &known->tick.time_ms);
 	}
-	if (!read_name(row->key, row->key_length, name) ||
-		!lease_read_value(row->value, row->value_length, &terms))
+	if (!lease_read_value(row->value, row->value_length, &terms))
 		return;
-	lease = hash_search(known->leases, name, HASH_ENTER, &found);
-	if (!found)
-		lease->life = (struct lease_life){0};
-	lease->reading = known->reading;
-	lease->revision = row->revision;
-	lease->ttl_ms = terms.ttl_ms;
-	lease->node_id = terms.node_id;
+	if (read_name(row->key, row->key_length, "lock/", name))
+		(void) take_terms(known, name, &terms);
+	if (read_name(row->key, row->key_length, "lease/", name))
+	{
+		KnownLease *lease = take_terms(known, name, &terms);
+
+		lease->reading = known->reading;
+		lease->revision = row->revision;
+	}
 }
 
 static void forget_row(KnownLeases *known, const char *key, uint32 length)
@@ -103,7 +119,7 @@ static void forget_row(KnownLeases *known, const char *key, uint32 length)
 
 	if (is_clock(key, length))
 		known->tick = (struct lease_tick){0};
-	if (read_name(key, length, name))
+	if (read_name(key, length, "lease/", name))
 		(void) hash_search(known->leases, name, HASH_REMOVE, NULL);
 }
 
@@ -157,6 +173,7 @@ static void read_table(KnownLeases *known)
 	known->tick = (struct lease_tick){0};
 	take_rows(known, LEASES_CLOCK, LEASES_CLOCK "0");
 	take_rows(known, "lease/", "lease0");
+	take_rows(known, "lock/", "lock0");
 	take_rows(known, "node/", "node0");
 	forget_ended(known);
 	known->seen = table_state_slot();

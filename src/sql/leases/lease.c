@@ -27,18 +27,6 @@ static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
 	return (uint64) PG_GETARG_INT64(position);
 }
 
-/* K2: a sign of life writes the terms again.  A lock's change when its turn comes, and this node may not know that yet. */
-static bool look_up_terms(uint64 number, Lease *lease)
-{
-	if (!lease_look_up(number, lease))
-		return false;
-	if (lease->terms.lock_length == 0 || lease_is_mine(lease->name, HOLD_LIFE) ||
-		lease_is_mine(lease->name, HOLD_MARK))
-		return true;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	return lease_look_up(number, lease);
-}
-
 Datum paxos_lease(PG_FUNCTION_ARGS)
 {
 	Lease lease;
@@ -69,7 +57,7 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	sql_operation_set_partition(&put, partition);
 	sql_operation_set_key(&put, key);
 	client_check_partition(&put);
-	if (look_up_terms(number, &lease))
+	if (lease_look_up(number, &lease))
 	{
 		PushActiveSnapshot(GetLatestSnapshot());
 		lease_change_require(lease_change_renew(&change, &lease), PRECONDITION_CREATE_REVISION, number);
@@ -99,8 +87,11 @@ Datum paxos_keep_alive(PG_FUNCTION_ARGS)
 
 	sql_check_may_write("paxos_keep_alive()");
 	number = lease_argument(fcinfo, 0);
-	if (!look_up_terms(number, &lease) || !lease_renew(&lease))
+	if (!lease_look_up(number, &lease) || !lease_renew(&lease, false))
 		lease_raise_ended((int64) number);
+	/* a lock's terms change, and this node may have been behind */
+	if (lease.terms.lock_length > 0 && !lease_look_up(number, &lease))
+		lease.terms.ttl_ms = 0;
 	passed = clock_ms() - begun + 1;
 	left->time = passed < lease.terms.ttl_ms ? (int64) (lease.terms.ttl_ms - passed) * 1000 : 0;
 	PG_RETURN_INTERVAL_P(left);

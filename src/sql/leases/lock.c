@@ -119,7 +119,7 @@ static void wait_for_turn(Lock *lock)
 
 /*
  * From now on it lives by what the caller asked for.  That takes a command, which says as well that the lease is there still:
- * this node may not know everything yet.  False: it is not.
+ * this node may not know everything yet.  False: it is not.  One that never had a ttl has the terms that it began with.
  */
 static bool settle(Lock *lock)
 {
@@ -128,7 +128,7 @@ static bool settle(Lock *lock)
 	if (!lease_is_mine(lock->place.name, hold))
 		lease_hold(lock->place.name, hold);
 	lock->place.terms = terms_of(lock, lock->ttl_ms);
-	if (!lease_renew(&lock->place))
+	if (!lease_renew(&lock->place, lease_is_mine(lock->place.name, HOLD_MARK)))
 	{
 		lease_let_go(lock->place.name);
 		return false;
