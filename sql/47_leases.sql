@@ -39,6 +39,58 @@ SELECT name, held, node_id, ttl FROM paxoskv.locks ORDER BY name;
 SELECT paxos_unlock('report') AS had_it, paxos_unlock('report/2') AS had_it;
 SELECT count(*) FROM paxoskv.leases;
 
+-- a transaction puts keys under leases, and checks these
+SELECT paxos_lease('1 h') AS lease, paxos_lease('1 h') AS other \gset
+SELECT paxos_txn('[]', format('[{"op": "put", "key": "t/a", "value": "1", "lease": %1$s},
+	{"op": "put", "key": "t/b", "value": "1", "lease": %2$s}, {"op": "get", "key": "t/none"},
+	{"op": "put", "key": "t/taken off", "value": "1", "lease": %1$s}, {"op": "put", "key": "t/taken off", "value": "2"},
+	{"op": "put", "key": "t/moved", "value": "1", "lease": %1$s}, {"op": "put", "key": "t/moved", "value": "2", "lease": %2$s}]',
+	:lease, :other)::jsonb, '[]') AS answer \gset
+SELECT :'answer'::jsonb -> 'succeeded' AS succeeded, jsonb_path_query_array(:'answer', '$.results[*].key') AS results;
+SELECT paxos_txn('[{"key": "t/a", "exists": false}]',
+	format('[{"op": "put", "key": "t/c", "value": "1", "lease": %s}]', :lease)::jsonb, '[]') -> 'succeeded' AS succeeded;
+SELECT keys FROM paxoskv.leases ORDER BY lease;
+SELECT paxos_end_lease(:lease) AS ended;
+SELECT key FROM paxos_prefix('t/');
+SELECT paxos_txn('[]', format('[{"op": "put", "key": "t/c", "value": "1", "lease": %s}]', :lease)::jsonb,
+	'[{"op": "get", "key": "t/c"}]') - 'revision' AS ended;
+SELECT paxos_txn('[]', jsonb_agg(jsonb_build_object('op', 'put', 'key', 't/' || i, 'value', i, 'lease', :other)), '[]')
+	-> 'succeeded' AS succeeded
+FROM generate_series(1, 998) i \gset
+SELECT keys, paxos_lease_put(lease, 't/b', 'again') > 0 AS put FROM paxoskv.leases;
+\set VERBOSITY sqlstate
+SELECT paxos_lease_put(:other, 't/more', '1');
+SELECT paxos_txn('[]', format('[{"op": "put", "key": "t/more", "value": "1", "lease": %s}]', :other)::jsonb, '[]');
+\set VERBOSITY default
+SELECT paxos_end_lease(:other, 'many keys') AS ended, paxos_end_lease(:other, 'many keys') AS again;
+SELECT key, paxos_delete(key) FROM paxos_prefix('t/');
+
+-- a call with a request id gives its first answer again, also when the lease has ended
+SELECT paxos_lease('1 h', 'begin') AS lease \gset
+SELECT format('[{"lease": %s}]', :lease) AS there, '[{"key": "r", "exists": false}]' AS absent,
+	format('[{"op": "put", "key": "r", "value": "1", "lease": %s}]', :lease) AS put,
+	'[{"op": "put", "key": "r/else", "value": "1"}]' AS otherwise \gset
+SELECT paxos_lease('60 min', 'begin') = :lease AS same, (SELECT count(*) FROM paxoskv.leases) AS leases;
+SELECT paxos_txn(:'there', '[]', '[]', 'check') AS checked, paxos_txn(:'absent', :'put', :'otherwise', 'yes') AS yes,
+	paxos_txn(:'absent', :'put', :'otherwise', 'no') AS no, paxos_lease_put(:lease, 'r', '2', request_id => 'put') AS revision \gset
+SELECT paxos_delete('r/else') AS deleted, paxos_end_lease(:lease, 'end') AS ended;
+SELECT paxos_lease('1 h', 'begin') = :lease AS lease, paxos_txn(:'there', '[]', '[]', 'check') = :'checked' AS checked,
+	paxos_txn(:'absent', :'put', :'otherwise', 'yes') = :'yes' AS yes,
+	paxos_txn(:'absent', :'put', :'otherwise', 'no') = :'no' AS no,
+	paxos_lease_put(:lease, 'r', '2', request_id => 'put') = :revision AS put,
+	paxos_end_lease(:lease, 'end') AS ended, paxos_end_lease(:lease, 'another end') AS another;
+SELECT paxos_get('r') AS r, paxos_get('r/else') AS otherwise, count(*) AS leases FROM paxoskv.leases;
+SELECT paxos_lease(NULL, 'connection') AS mine \gset
+SELECT paxos_lease(NULL, 'connection') = :mine AS same, paxos_end_lease(:mine) AS ended;
+-- ... and is refused under the id of another call
+\set VERBOSITY sqlstate
+SELECT paxos_lease('2 h', 'begin');
+SELECT paxos_end_lease(:lease, 'begin');
+SELECT paxos_end_lease(:mine, 'end');
+SELECT paxos_lease_put(:lease, 'r', '3', request_id => 'put');
+SELECT paxos_txn(:'there', :'put', '[]', 'check');
+\set VERBOSITY default
+
 -- what is refused
 SELECT paxos_lock(NULL);
 SELECT paxos_lock('');
@@ -55,4 +107,11 @@ SELECT paxos_put('lease/x', '1', 'paxoskv:leases');
 SELECT paxos_clear('paxoskv:leases');
 SELECT paxos_txn('[{"lease": 1, "key": "a"}]', '[]', '[]');
 SELECT paxos_txn('[{"lock": "report"}]', '[]', '[]');
+SELECT paxos_txn('[]', '[]', '[{"op": "put", "key": "a", "value": "1", "lease": 1}]');
+SELECT paxos_txn('[]', '[{"op": "delete", "key": "a", "lease": 1}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "lease": "1"}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "partition": "paxoskv:leases", "lease": 1}]', '[]');
+BEGIN;
+SET LOCAL paxoskv.in_transaction = 'join';
 SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "lease": 1}]', '[]');
+ROLLBACK;

@@ -1062,7 +1062,7 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, tex
 
 -- ---------------------------------------------------------------- leases and locks
 
-CREATE FUNCTION @extschema@.paxos_lease(ttl interval DEFAULT NULL)
+CREATE FUNCTION @extschema@.paxos_lease(ttl interval DEFAULT NULL, request_id text DEFAULT NULL)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_lease'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1078,7 +1078,7 @@ RETURNS interval
 AS 'MODULE_PATHNAME', 'paxos_keep_alive'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-CREATE FUNCTION @extschema@.paxos_end_lease(lease bigint)
+CREATE FUNCTION @extschema@.paxos_end_lease(lease bigint, request_id text DEFAULT NULL)
 RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxos_end_lease'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1098,13 +1098,13 @@ RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxos_unlock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON FUNCTION @extschema@.paxos_lease(interval) IS
+COMMENT ON FUNCTION @extschema@.paxos_lease(interval, text) IS
 	'begins a lease, which ends when nobody keeps it alive for that long; without a ttl it lives as long as the connection';
 COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, text, text, text) IS
 	'sets a key that is deleted when the lease ends, and returns its revision';
 COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS
 	'keeps a lease alive, and returns how long it lasts at least from now on';
-COMMENT ON FUNCTION @extschema@.paxos_end_lease(bigint) IS
+COMMENT ON FUNCTION @extschema@.paxos_end_lease(bigint, text) IS
 	'ends a lease and deletes its keys, true if it was there';
 COMMENT ON FUNCTION @extschema@.paxos_lock(text, interval) IS
 	'waits for a lock that one connection of the whole cluster can have, and returns its token, which rises';
@@ -1154,10 +1154,10 @@ COMMENT ON COLUMN paxoskv.locks.ttl IS 'how long it lasts at least after each si
 
 REVOKE ALL ON paxoskv.leases, paxoskv.locks FROM PUBLIC;
 REVOKE ALL ON FUNCTION
-	@extschema@.paxos_lease(interval),
+	@extschema@.paxos_lease(interval, text),
 	@extschema@.paxos_lease_put(bigint, text, text, text, text),
 	@extschema@.paxos_keep_alive(bigint),
-	@extschema@.paxos_end_lease(bigint),
+	@extschema@.paxos_end_lease(bigint, text),
 	@extschema@.paxos_lock(text, interval),
 	@extschema@.paxos_try_lock(text, interval),
 	@extschema@.paxos_unlock(text)

@@ -16,6 +16,7 @@
 #include "pg_compat.h"
 #include "client/command.h"
 #include "client/leases.h"
+#include "client/members.h"
 #include "client/memory.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -295,46 +296,135 @@ void lease_change_end(LeaseChange *change, const Lease *lease)
 	lease_walk_end(&walk);
 }
 
-static void check_number_of_keys(const Lease *lease, const char *but)
-{
-	LeaseWalk walk;
-	LeaseRow row;
-	int n = 0;
-
-	begin_keys(&walk, lease->name);
-	while (n < KEYS_MAX && lease_walk_next(&walk, &row))
-		n += strcmp(row.key, but) != 0;
-	lease_walk_end(&walk);
-	if (n >= KEYS_MAX)
-		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-						errmsg("too many keys go with lease %llu", (unsigned long long) lease->number),
-						errdetail("The limit is %d.", KEYS_MAX), errhint("Use another lease for more.")));
-}
-
 void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put)
 {
 	struct state_hash hash = state_hash_bytes(put->partition_length, put->partition, put->partition_length);
 	char key[LEASE_KEY_MAX];
 	char *value = psprintf("%u:%.*s%.*s", put->partition_length, put->partition_length, put->partition,
 						   (int) put->key_length, put->key);
+	struct operation *operation;
 
 	hash = state_hash_bytes(hash.low, put->key, put->key_length);
 	snprintf(key, sizeof(key), "key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
 			 (unsigned long long) hash.low);
-	check_number_of_keys(lease, key);
-	*add_operation(change, OPERATION_PUT) = *put;
-	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
+	operation = lease_change_add(change, OPERATION_PUT, key);
+	operation->branch = put->branch;
+	lease_change_set_value(operation, value, (uint32) strlen(value));
 }
 
-ClientResult lease_change_submit_once(const LeaseChange *change, const char *request_id,
-									  uint32 request_id_length)
+static bool attaches_new_key(const struct operation *operation, const char *prefix)
 {
-	return command_submit(change->operations, change->n, request_id, request_id_length);
+	return operation->kind == OPERATION_PUT &&
+		   is_leases_partition(operation->partition, operation->partition_length) &&
+		   strncmp(operation->key, prefix, strlen(prefix)) == 0 &&
+		   client_revision_of_key(operation->partition, operation->partition_length, operation->key,
+								  operation->key_length) == 0;
+}
+
+void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
+{
+	const char *prefix = psprintf("key/%s/", lease->name);
+	LeaseWalk walk;
+	uint32 n = 0;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (uint32 i = 0; i < change->n; i++)
+		n += attaches_new_key(&change->operations[i], prefix);
+	begin_keys(&walk, lease->name);
+	while (n > 0 && HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
+		n++;
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	if (n > KEYS_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+						errmsg("too many keys go with lease %llu", (unsigned long long) lease->number),
+						errdetail("The limit is %d.", KEYS_MAX), errhint("Use another lease for more.")));
+}
+
+void lease_change_append(LeaseChange *change, const struct operation *operation)
+{
+	*add_operation(change, operation->kind) = *operation;
 }
 
 ClientResult lease_change_submit(const LeaseChange *change)
 {
-	return lease_change_submit_once(change, "", 0);
+	return command_submit(change->operations, change->n, "", 0);
+}
+
+/* ---------------------------------------------------------------- request ids */
+
+LeaseRequest lease_request(const char *id, uint32 length, const char *asked)
+{
+	LeaseRequest request = {.id = id, .length = length};
+
+	state_hash_to_bytes(state_hash_bytes(FEATURE_LEASES, asked, (uint32) strlen(asked)),
+						(uint8 *) request.digest);
+	return request;
+}
+
+static struct operation statement_of(const LeaseRequest *request)
+{
+	return (struct operation){.kind = OPERATION_STATEMENT,
+							  .value_kind = VALUE_TEXT,
+							  .key = request->digest,
+							  .key_length = STATEMENT_DIGEST_BYTES};
+}
+
+bool lease_request_is_done(const LeaseRequest *request, ClientResult *result)
+{
+	struct operation statement = statement_of(request);
+
+	return request->length > 0 && client_is_remembered(&statement, 1, request->id, request->length, result);
+}
+
+ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *request)
+{
+	struct operation statement = statement_of(request);
+
+	if (request->length > 0)
+		lease_change_append(change, &statement);
+	return command_submit(change->operations, change->n, request->id, request->length);
+}
+
+/* ---------------------------------------------------------------- the first one */
+
+static bool have_begun(void)
+{
+	uint64 revision;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = client_revision_of_key(LEASES_PARTITION, strlen(LEASES_PARTITION), LEASES_BEGUN,
+									  strlen(LEASES_BEGUN));
+	PopActiveSnapshot();
+	return revision != 0;
+}
+
+static void check_nodes(void)
+{
+	uint32 unable = client_member_without(FEATURE_LEASES);
+
+	if (unable != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u has not said that it knows leases", unable),
+				 errdetail("It has an older version of paxoskv, or it has not been connected since this "
+						   "node started. No lease would run out while it leads."),
+				 errhint("Upgrade it, bring it back, or remove it by paxos_remove_node(); then try again.")));
+}
+
+/*
+ * X7: a leader of an older version ends no lease.  So the first one waits for all nodes to know what it is.  From then on a row
+ * says so, whoever is down.
+ */
+bool lease_check_nodes(void)
+{
+	if (have_begun())
+		return true;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (have_begun())
+		return true;
+	check_nodes();
+	return false;
 }
 
 /* ---------------------------------------------------------------- by number */
@@ -365,17 +455,16 @@ bool lease_look_up(uint64 number, Lease *lease)
 }
 
 /* One that has ended has no name any more: then the check is of a row that never is there. */
-void lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length)
+bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
+					 Lease *lease)
 {
+	bool found = number != 0 && lease_look_up(number, lease);
+	const char *name = found ? lease->name : "";
 	char *key = palloc(LEASE_KEY_MAX);
-	Lease lease;
-	uint32 length;
+	uint32 length = lock_length > 0 ? lease_lock_key(key, lock, lock_length, name) : lease_key(key, name);
 
-	if (number == 0 || !lease_look_up(number, &lease))
-		lease.name[0] = '\0';
-	length =
-		lock_length > 0 ? lease_lock_key(key, lock, lock_length, lease.name) : lease_key(key, lease.name);
 	operation->kind = OPERATION_CHECK;
 	set_name(operation, LEASES_PARTITION, strlen(LEASES_PARTITION), key, length);
 	lease_change_require(operation, PRECONDITION_CREATE_REVISION, Max(number, 1));
+	return found;
 }

@@ -74,18 +74,44 @@ extern void lease_change_place(LeaseChange *change, const Lease *lease);
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with all that goes with it, unless there has been a sign of life since. */
 extern void lease_change_end(LeaseChange *change, const Lease *lease);
-/* Has the key that the operation puts go with the lease.  54000: too many do. */
+/* Has the key that the operation puts go with the lease, in that operation's branch.  It takes a renewal, too (K3). */
 extern void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put);
+/* 54000: too many keys would go with the lease. */
+extern void lease_change_check_keys(const LeaseChange *change, const Lease *lease);
+/* Adds an operation of the caller's, whose bytes stay his. */
+extern void lease_change_append(LeaseChange *change, const struct operation *operation);
 
 extern ClientResult lease_change_submit(const LeaseChange *change);
-/* The same under a request id; length 0: none. */
-extern ClientResult lease_change_submit_once(const LeaseChange *change, const char *request_id,
-											 uint32 request_id_length);
+
+/*
+ * K11: a call's request id.  The commands of two calls that ask the same differ: by a new lease's name, or by what the node
+ * knows.  So the id is bound to a digest of what was asked.
+ */
+typedef struct LeaseRequest
+{
+	const char *id; /* the caller's bytes */
+	uint32 length;  /* 0: it has none */
+	char digest[STATEMENT_DIGEST_BYTES];
+} LeaseRequest;
+
+/* Asked: the function's name and its arguments, written so that no other call reads the same. */
+extern LeaseRequest lease_request(const char *id, uint32 length, const char *asked);
+/* Whether this node has applied a command of that call; *result is its result then.  22023: the id is another call's. */
+extern bool lease_request_is_done(const LeaseRequest *request, ClientResult *result);
+/* A command that fails and has no BRANCH_ELSE is not remembered, so it can be made anew under the same id. */
+extern ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *request);
+
+/* X7: 55000 while there has been no lease, and a node may not know them.  Returns whether there has been one. */
+extern bool lease_check_nodes(void);
 
 /* Finds it, if it is there at some moment of this call; needs no snapshot. */
 extern bool lease_look_up(uint64 number, Lease *lease);
-/* Makes the operation a check that the lease is there, and that it is that lock's where one is named (length 0: none). */
-extern void lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length);
+/*
+ * Makes the operation a check that the lease is there, and that it is that lock's where one is named (length 0: none).  Returns
+ * lease_look_up(); after false the check fails.
+ */
+extern bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
+							Lease *lease);
 
 /* A clock of this machine that goes on while it sleeps. */
 extern uint64 lease_clock_ms(void);

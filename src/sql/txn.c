@@ -15,7 +15,8 @@
 #include "utils/numeric.h"
 #include "utils/timestamp.h"
 
-#include "client/leases.h"
+#include "client/joined.h"
+#include "client/lease_txn.h"
 #include "sql/arguments.h"
 
 PG_FUNCTION_INFO_V1(paxos_txn);
@@ -65,6 +66,9 @@ typedef struct Transaction
 	struct operation *operations;
 	uint32 n;
 	uint32 room;
+	LeasedPut *leased;
+	uint32 n_leased;
+	bool checks_lease;
 } Transaction;
 
 /* ---------------------------------------------------------------- what is wrong, and where */
@@ -107,7 +111,7 @@ static Member member_of(const Element *element, const JsonbValue *name)
 		element->list == LIST_CHECKS
 			? "A check has \"key\", \"partition\", one of \"value\", \"revision\", \"create_revision\" and "
 			  "\"exists\", and \"compare\"; or \"lease\"; or \"lock\" and \"token\"."
-			: "An operation has \"op\", \"key\", \"partition\" and \"value\".");
+			: "An operation has \"op\", \"key\", \"partition\", \"value\" and \"lease\".");
 }
 
 static void read_element(Element *element, JsonbValue *json)
@@ -251,6 +255,7 @@ static void set_lease_check(struct operation *operation, const Element *element)
 {
 	bool is_lock = element->given[MEMBER_LOCK];
 	TextArgument lock = {"", 0};
+	Lease lease;
 
 	refuse_members(element, MEMBER_KEY, MEMBER_COMPARE, "A check of a lease or a lock is of nothing else.");
 	if (element->given[MEMBER_TOKEN] != is_lock || element->given[MEMBER_LEASE] == is_lock)
@@ -259,8 +264,8 @@ static void set_lease_check(struct operation *operation, const Element *element)
 		lock = string_member(element, MEMBER_LOCK);
 	if (is_lock && (lock.length == 0 || lock.length > LEASE_LOCK_MAX))
 		invalid(path_of(element, "lock"), "No lock has such a name.");
-	lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE), lock.data,
-					lock.length);
+	(void) lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE), lock.data,
+					lock.length, &lease);
 }
 
 static void set_check(struct operation *operation, Element *element)
@@ -304,7 +309,10 @@ static void set_operation(struct operation *operation, Element *element)
 		operation->kind = OPERATION_DELETE;
 	else
 		invalid(path_of(element, "op"), "It must be \"put\", \"delete\" or \"get\".");
-	refuse_members(element, MEMBER_REVISION, MEMBER_TOKEN, "Conditions stand in \"checks\".");
+	refuse_members(element, MEMBER_REVISION, MEMBER_COMPARE, "Conditions stand in \"checks\".");
+	refuse_members(element, MEMBER_LOCK, MEMBER_TOKEN, "Conditions stand in \"checks\".");
+	if (operation->kind != OPERATION_PUT || element->list != LIST_THEN)
+		refuse_members(element, MEMBER_LEASE, MEMBER_LEASE, "Only a put of \"then_do\" has a lease.");
 	operation->branch = element->list == LIST_THEN ? BRANCH_THEN : BRANCH_ELSE;
 	set_names(operation, element);
 	if (operation->kind != OPERATION_PUT)
@@ -313,6 +321,15 @@ static void set_operation(struct operation *operation, Element *element)
 		invalid(path_of(element, NULL), "A put has a \"value\".");
 	else
 		sql_operation_set_value(operation, value_member(element));
+}
+
+static void note_lease(Transaction *transaction, const Element *element)
+{
+	if (element->list == LIST_CHECKS)
+		transaction->checks_lease |= element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK];
+	else if (element->given[MEMBER_LEASE])
+		transaction->leased[transaction->n_leased++] =
+			(LeasedPut){transaction->n - 1, revision_member(element, MEMBER_LEASE)};
 }
 
 static void add_list(Transaction *transaction, int list, Jsonb *json)
@@ -339,6 +356,7 @@ static void add_list(Transaction *transaction, int list, Jsonb *json)
 			set_check(operation, element);
 		else
 			set_operation(operation, element);
+		note_lease(transaction, element);
 	}
 }
 
@@ -434,6 +452,32 @@ static Jsonb *result_of(const Transaction *transaction, const ClientResult *resu
 
 /* ---------------------------------------------------------------- the function */
 
+static const char *text_of(Jsonb *lists[N_LISTS])
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	for (int i = 0; i < N_LISTS; i++)
+		(void) JsonbToCString(&text, &lists[i]->root, (int) VARSIZE(lists[i]));
+	return text.data;
+}
+
+static ClientResult submit(Transaction *transaction, Jsonb *lists[N_LISTS], TextArgument request_id)
+{
+	bool joins = joined_is_wanted();
+	LeaseRequest request;
+
+	if (transaction->n_leased > 0 && joins)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("%s cannot take part in a transaction", "a put under a lease"),
+						errhint("Call it outside of the transaction; paxos_lease_put() takes effect at once.")));
+	if (transaction->n_leased == 0 && (!transaction->checks_lease || request_id.length == 0 || joins))
+		return sql_submit_operations(transaction->operations, transaction->n, request_id);
+	request = lease_request(request_id.data, request_id.length, request_id.length > 0 ? text_of(lists) : "");
+	return lease_submit_transaction(transaction->operations, transaction->n, transaction->leased,
+									transaction->n_leased, &request);
+}
+
 Datum paxos_txn(PG_FUNCTION_ARGS)
 {
 	Transaction transaction = {0};
@@ -456,11 +500,12 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 		CurrentMemoryContext,
 		sizeof(struct operation) * ((Size) Min(transaction.room, COMMAND_OPERATIONS_MAX) + 1),
 		MCXT_ALLOC_ZERO | MCXT_ALLOC_HUGE);
+	transaction.leased = palloc(sizeof(LeasedPut) * Min(transaction.room, COMMAND_OPERATIONS_MAX));
 	for (int i = 0; i < N_LISTS; i++)
 		add_list(&transaction, i, lists[i]);
 	if (transaction.n == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
 						errhint("Name at least one check or operation.")));
-	result = sql_submit_operations(transaction.operations, transaction.n, request_id);
+	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

@@ -138,6 +138,34 @@ my ($late) = $cluster->answers_of($caller);
 is($late->{state}, '42704', 'a key for a lease that has ended meanwhile');
 is($cluster->answer(1, $put)->{state}, '42704', '... is not there when the same is asked again');
 
+# The same call is repeated at a node that has not applied the first one, so its command is chosen as well.
+sub ask_twice
+{
+	my ($statement) = @_;
+	my @callers = map { $cluster->patient_client($_) } 2, 1;
+	$cluster->wait_until_equal;
+	kill 'STOP', $apply;
+	my $first = $cluster->ask($callers[0], $statement);
+	$callers[1]->send("$statement AS twice");
+	$cluster->wait_for('the call to wait for its command',
+		sub { $cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS twice' AND wait_event_type = 'Extension'}) == 1 });
+	kill 'CONT', $apply;
+	my ($second) = $cluster->answers_of($callers[1]);
+	is("$second->{state} $second->{value}", "00000 $first->{value}", "the first answer at another node: $statement");
+	return ($first->{value}, @callers);
+}
+
+($lease) = ask_twice(q{SELECT paxos_lease('1 h', 'by ttl')});
+my ($own, @callers) = ask_twice(q{SELECT paxos_lease(NULL, 'of a connection')});
+is($cluster->query(3, q{SELECT paxos_sync(); SELECT string_agg(lease || ' ' || coalesce(node_id, 0), ', ' ORDER BY lease) FROM paxoskv.leases}) =~ s/.*\n//r,
+	"$lease 0, $own 2", 'there is no second lease');
+is($callers[1]->ask(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()})->{value},
+	0, '... and the second connection holds none');
+ask_twice(qq{SELECT paxos_txn('[{"key": "t", "exists": false}]', '[{"op": "put", "key": "t", "value": 1, "lease": $lease}]', '[]', 'txn')});
+is((ask_twice("SELECT paxos_end_lease($lease, 'end')"))[0], 't', '... which is true');
+is($cluster->get(3, 't'), '', 'the key of a transaction has gone with the lease');
+$cluster->wait_until_equal;
+
 # ---------------------------------------------------------------- a server that keeps no changes
 
 # It reads the table now and then in their place.  More run out at once than one command ends.
@@ -161,6 +189,9 @@ $forgetful->ask($client, q{SELECT paxos_lease_put(paxos_lease(), 'here', 'yes')}
 $client->close;
 $forgetful->wait_for('the end of a connection\'s', sub { $forgetful->get(1, 'here') eq '' });
 pass('... and that of a connection ends with it');
+$forgetful->query(1, q{SELECT paxos_lock('long', '1 h'), paxos_lock('short', '3 s')});
+$forgetful->wait_for('the end of a lock', sub { $forgetful->query(1, q{SELECT string_agg(name, ' ') FROM paxoskv.locks}) eq 'long' });
+pass('... and locks by their ttl');
 
 # ---------------------------------------------------------------- a server without a place for the lease keeper
 

@@ -7,8 +7,6 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "client/members.h"
-#include "client/memory.h"
 #include "pg_compat.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
@@ -57,47 +55,6 @@ void lease_raise_ended(int64 number)
 			 errhint("Take a new one, and see what has become of what this one stood for.")));
 }
 
-/* ---------------------------------------------------------------- the first one */
-
-static bool have_begun(void)
-{
-	uint64 revision;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	revision = client_revision_of_key(LEASES_PARTITION, strlen(LEASES_PARTITION), LEASES_BEGUN,
-									  strlen(LEASES_BEGUN));
-	PopActiveSnapshot();
-	return revision != 0;
-}
-
-static void check_nodes(void)
-{
-	uint32 unable = client_member_without(FEATURE_LEASES);
-
-	if (unable != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u has not said that it knows leases", unable),
-				 errdetail("It has an older version of paxoskv, or it has not been connected since this "
-						   "node started. No lease would run out while it leads."),
-				 errhint("Upgrade it, bring it back, or remove it by paxos_remove_node(); then try again.")));
-}
-
-/*
- * X7: a leader of an older version ends no lease.  So the first one waits for all nodes to know what it is.  From then on a row
- * says so, whoever is down.
- */
-static void begin_leases(LeaseChange *change)
-{
-	if (have_begun())
-		return;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (have_begun())
-		return;
-	check_nodes();
-	lease_change_set_value(lease_change_add(change, OPERATION_PUT, LEASES_BEGUN), "", 0);
-}
-
 /* ---------------------------------------------------------------- how many */
 
 /* A slot begins one lease at most.  So the keeper's last count gives a bound, and the table is read only near the limit. */
@@ -108,17 +65,23 @@ static bool may_be_full(void)
 	return pg_atomic_read_u64(&paxos_shared->applied_slot) >= without + (uint64) paxoskv_max_leases;
 }
 
-/* K9 */
-static void check_room(void)
+/* How many there are, where that may be the limit; else 0. */
+static uint64 count_near_limit(void)
 {
 	uint64 n;
 
 	if (paxos_shared == NULL || !may_be_full())
-		return;
+		return 0;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	PushActiveSnapshot(GetLatestSnapshot());
 	n = lease_count();
 	PopActiveSnapshot();
+	return n;
+}
+
+/* K9 */
+static void check_room(uint64 n)
+{
 	if (n >= (uint64) paxoskv_max_leases)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("there are too many leases"),
 						errdetail("The cluster has %llu, and paxoskv.max_leases is %d. Nothing was written.",
@@ -162,29 +125,28 @@ static void wait_for_worker(void)
 	}
 }
 
-/* A connection's is held before it is there: if its begin fails, or nobody knows, nobody holds it and it ends. */
-void lease_begin(Lease *lease, struct lease_terms terms)
+static bool is_there(const char *name)
 {
-	LeaseChange change = {0};
+	Lease lease;
+	bool found;
 
-	client_require_database();
-	begin_leases(&change);
-	check_room();
-	make_name(lease->name);
-	lease->terms = terms;
-	(void) lease_change_renew(&change, lease);
-	if (terms.lock_length > 0)
-		lease_change_place(&change, lease);
-	if (terms.node_id != 0)
-	{
-		lease_change_renew_node(&change);
-		lease_hold(lease->name, HOLD_LIFE);
-	}
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = lease_find_named(name, &lease);
+	PopActiveSnapshot();
+	return found;
+}
+
+/* A connection's is held before it is there: if its begin fails, or nobody knows, nobody holds it and it ends. */
+static void begin_for_connection(Lease *lease, LeaseChange *change, const LeaseRequest *request)
+{
+	lease_change_renew_node(change);
+	lease_hold(lease->name, HOLD_LIFE);
 	PG_TRY();
 	{
-		lease->number = lease->revision = lease_change_submit(&change).revision;
-		if (terms.node_id != 0)
-			wait_for_worker();
+		lease->number = lease_change_submit_once(change, request).revision;
+		if (request->length > 0 && !is_there(lease->name)) /* an earlier call's command came first */
+			lease_let_go(lease->name);
+		wait_for_worker();
 	}
 	PG_CATCH();
 	{
@@ -192,6 +154,33 @@ void lease_begin(Lease *lease, struct lease_terms terms)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+}
+
+void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *request)
+{
+	LeaseChange change = {0};
+	ClientResult first = {0};
+	uint64 n;
+
+	client_require_database();
+	n = count_near_limit(); /* before the id is looked up: the first call's lease may be among them */
+	if (lease_request_is_done(request, &first))
+	{
+		lease->number = first.revision;
+		return;
+	}
+	check_room(n);
+	if (!lease_check_nodes())
+		lease_change_set_value(lease_change_add(&change, OPERATION_PUT, LEASES_BEGUN), "", 0);
+	make_name(lease->name);
+	lease->terms = terms;
+	(void) lease_change_renew(&change, lease);
+	if (terms.lock_length > 0)
+		lease_change_place(&change, lease);
+	if (terms.node_id != 0)
+		begin_for_connection(lease, &change, request);
+	else
+		lease->number = lease_change_submit_once(&change, request).revision;
 }
 
 bool lease_renew(const Lease *lease, bool with_terms)
@@ -205,8 +194,9 @@ bool lease_renew(const Lease *lease, bool with_terms)
 }
 
 /* Where somebody keeps it alive meanwhile, or has another key go with it, it is tried again. */
-bool lease_end(uint64 number)
+bool lease_end(uint64 number, const LeaseRequest *request)
 {
+	ClientResult first = {0};
 	Lease lease;
 
 	while (lease_look_up(number, &lease))
@@ -217,12 +207,12 @@ bool lease_end(uint64 number)
 		if (lease_find(number, &lease))
 			lease_change_end(&change, &lease);
 		PopActiveSnapshot();
-		if (change.n > 0 && lease_change_submit(&change).succeeded)
+		if (change.n > 0 && lease_change_submit_once(&change, request).succeeded)
 		{
 			lease_let_go(lease.name);
 			return true;
 		}
 		CHECK_FOR_INTERRUPTS();
 	}
-	return false;
+	return lease_request_is_done(request, &first);
 }

@@ -16,14 +16,17 @@ extern uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position);
 /* ttl_ms 0: it lives with this connection. */
 extern struct lease_terms lease_terms_of(uint64 ttl_ms);
 
-/* Begins one with these terms. */
-extern void lease_begin(Lease *lease, struct lease_terms terms);
+/* Of a call without a request id. */
+#define LEASE_NO_REQUEST (&(const LeaseRequest){.id = ""})
+
+/* Begins one with these terms.  Where an earlier call with that request id has, only the number is filled in. */
+extern void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *request);
 
 /* Another sign of life; with_terms: it is a lock's, and its holder gives it these terms.  False: it has ended. */
 extern bool lease_renew(const Lease *lease, bool with_terms);
 
-/* False: it had ended. */
-extern bool lease_end(uint64 number);
+/* False: it had ended, and not by a call with that request id. */
+extern bool lease_end(uint64 number, const LeaseRequest *request);
 
 /* This connection lets go of it: if it lived with the connection, it ends now. */
 extern void lease_let_go(const char *lease);

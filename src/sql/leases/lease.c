@@ -4,11 +4,9 @@
 #include "postgres.h"
 
 #include "fmgr.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "client/command.h"
-#include "client/memory.h"
 #include "shared/clock.h"
 #include "sql/leases/grant.h"
 
@@ -27,13 +25,31 @@ static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
 	return (uint64) PG_GETARG_INT64(position);
 }
 
+static LeaseRequest request_argument(FunctionCallInfo fcinfo, int position, const char *asked)
+{
+	TextArgument id = sql_request_id_argument(fcinfo, position);
+
+	return lease_request(id.data, id.length, asked);
+}
+
 Datum paxos_lease(PG_FUNCTION_ARGS)
 {
+	LeaseRequest request;
+	uint64 ttl_ms;
 	Lease lease;
 
 	sql_check_may_write("paxos_lease()");
-	lease_begin(&lease, lease_terms_of(lease_ttl_argument(fcinfo, 0)));
+	ttl_ms = lease_ttl_argument(fcinfo, 0);
+	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
+	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
 	PG_RETURN_INT64((int64) lease.number);
+}
+
+static const char *asked_of_put(uint64 number, const struct operation *put)
+{
+	return psprintf("put " UINT64_FORMAT " %u %u %.*s%.*s%.*s", number, put->partition_length,
+					put->key_length, put->partition_length, put->partition, (int) put->key_length, put->key,
+					(int) put->value_length, put->value);
 }
 
 Datum paxos_lease_put(PG_FUNCTION_ARGS)
@@ -43,33 +59,30 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	ClientResult result = {0};
 	TextArgument key;
 	TextArgument partition;
-	TextArgument request_id;
+	LeaseRequest request;
 	Lease lease;
 	uint64 number;
+	bool found;
 
 	sql_check_may_write("paxos_lease_put()");
 	number = lease_argument(fcinfo, 0);
 	key = sql_text_argument(fcinfo, 1, "key");
 	sql_operation_set_value(&put, sql_text_argument(fcinfo, 2, "value"));
 	partition = sql_text_argument(fcinfo, 3, "partition");
-	request_id = sql_request_id_argument(fcinfo, 4);
 	sql_check_key(partition, key);
 	sql_operation_set_partition(&put, partition);
 	sql_operation_set_key(&put, key);
 	client_check_partition(&put);
-	if (lease_look_up(number, &lease))
+	request = request_argument(fcinfo, 4, asked_of_put(number, &put));
+	found = lease_look_up(number, &lease);
+	/* in this order: the first call may have done it, and the lease be gone since */
+	if (!lease_request_is_done(&request, &result) && found)
 	{
-		PushActiveSnapshot(GetLatestSnapshot());
 		lease_change_require(lease_change_renew(&change, &lease), PRECONDITION_CREATE_REVISION, number);
+		lease_change_append(&change, &put);
 		lease_change_attach(&change, &lease, &put);
-		PopActiveSnapshot();
-		result = lease_change_submit_once(&change, request_id.data, request_id.length);
-	}
-	else if (request_id.length > 0)
-	{
-		/* the first call may have done it, and the lease be gone since */
-		result.revision = client_effect_of_request(request_id.data, request_id.length);
-		result.succeeded = result.revision > 0;
+		lease_change_check_keys(&change, &lease);
+		result = lease_change_submit_once(&change, &request);
 	}
 	if (!result.succeeded)
 		lease_raise_ended((int64) number);
@@ -99,8 +112,13 @@ Datum paxos_keep_alive(PG_FUNCTION_ARGS)
 
 Datum paxos_end_lease(PG_FUNCTION_ARGS)
 {
+	LeaseRequest request;
+	uint64 number;
+
 	sql_check_may_write("paxos_end_lease()");
 	if (!PG_ARGISNULL(0) && PG_GETARG_INT64(0) <= 0)
 		PG_RETURN_BOOL(false);
-	PG_RETURN_BOOL(lease_end(lease_argument(fcinfo, 0)));
+	number = lease_argument(fcinfo, 0);
+	request = request_argument(fcinfo, 1, psprintf("end " UINT64_FORMAT, number));
+	PG_RETURN_BOOL(lease_end(number, &request));
 }

@@ -87,7 +87,7 @@ static struct lease_terms terms_of(const Lock *lock, uint64 ttl_ms)
 
 static void enter(Lock *lock)
 {
-	lease_begin(&lock->place, terms_of(lock, 0));
+	lease_begin(&lock->place, terms_of(lock, 0), LEASE_NO_REQUEST);
 	look(lock);
 }
 
@@ -147,7 +147,7 @@ static bool take(Lock *lock)
 		return true;
 	if (lock->first != lock->place.number && !lock->waits)
 	{
-		(void) lease_end(lock->place.number);
+		(void) lease_end(lock->place.number, LEASE_NO_REQUEST);
 		lease_let_go(lock->place.name);
 		return false;
 	}
@@ -241,7 +241,7 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 	look(&lock);
 	if (lock.place.number == 0)
 		PG_RETURN_BOOL(false);
-	ended = lease_end(lock.place.number);
+	ended = lease_end(lock.place.number, LEASE_NO_REQUEST);
 	lease_let_go(lock.place.name);
 	PG_RETURN_BOOL(ended);
 }
