@@ -48,6 +48,20 @@ PaxosKV::Ctl::finish($watch);
 $cluster->start(1);
 $cluster->wait_until_formed;
 
+for (['--json', qr/^\{"kind": "put", "revision": \d+, "key": "lines", "value": "a\\nb", "create_revision": \d+, "seen": \d+\}$/m],
+	['--csv', qr/\Akind,revision,key,value,create_revision,seen\nclear,.*\nput,\d+,lines,"a\nb",\d+,\d+\ndelete,/])
+{
+	my ($option, $expected) = @$_;
+	my $rows = $ctl->start('watch', $option, 'lines');
+	wait_for_text($rows, 'clear');
+	out('put', 'lines', "a\nb");
+	out('delete', 'lines');
+	wait_for_text($rows, 'delete');
+	like($rows->{out}, $expected, "watch $option");
+	$rows->{handle}->signal('INT');
+	PaxosKV::Ctl::finish($rows);
+}
+
 my $program = $ctl->start('watch', 'flags/b', '--', 'sh', '-c', "cat >$directory/new && mv $directory/new $directory/\$PAXOS_EVENT");
 $cluster->wait_for('the file', sub { -e "$directory/put" && slurp_file("$directory/put") eq 'two words' });
 out('put', 'flags/b', "x\ny");
@@ -58,11 +72,14 @@ PaxosKV::Ctl::finish($program);
 
 # ---------------------------------------------------------------- leases
 
-my $lease = out('lease', '1 h');
+my $lease = out('lease', '--request-id', 'begin', '1 h');
+is(out('lease', '--request-id', 'begin', '1 h'), $lease, 'the same request id, the same lease');
+like(out('put', '--lease', $lease, '--if-absent', 'leader', 'a'), qr/^\d+$/, 'put under a lease and a condition');
+is(($ctl->run('put', '--lease', $lease, '--if-absent', 'leader', 'b'))[0], 1, '... that does not hold');
 like(out('put', '--lease', $lease, 'services/a', 'here'), qr/^\d+$/, 'put under a lease');
 like(out('keep-alive', $lease), qr/^00:59:59/, 'keep-alive');
-is(out('end', $lease), 1, 'end');
-is(($ctl->run('get', 'services/a'))[0], 1, '... takes the key along');
+is(out('end', '--request-id', 'end', $lease), 1, "end, call $_") for 1, 2;
+is(($ctl->run('get', $_))[0], 1, "... takes $_ along") for 'services/a', 'leader';
 is(($ctl->run('end', $lease))[0], 1, 'there is none any more');
 is(($ctl->run('put', '--lease', $lease, 'services/a', 'here'))[0], 2, '... to put a key under');
 

@@ -61,7 +61,8 @@ const struct command commands[] = {
 	 "The exit status is 0, 1 or 3 then, and 2 if nobody could be asked.", run_outcome},
 	{"watch", "[PREFIX] [-- PROGRAM...]", 0, WORDS_MAX, ONE(OPTION_PARTITION), COMPLETE_KEYS,
 	 "what there is and each change from then on, a line each",
-	 "A line is \"put KEY VALUE\", \"delete KEY\" or \"clear\": forget all.\n"
+	 "A line is \"put KEY VALUE\", \"delete KEY\" or \"clear\": forget all. --json, --csv\n"
+	 "and --no-align print the rows of paxos_watch(), whatever bytes keys and values have.\n"
 	 "\n"
 	 "PROGRAM is run for each of them instead, one after the other, with $PAXOS_EVENT (put,\n"
 	 "delete or clear), $PAXOS_KEY and the value on its standard input:\n"
@@ -73,7 +74,7 @@ const struct command commands[] = {
 	 "It waits until the lock is free. The program finds its token in $PAXOS_TOKEN, and is\n"
 	 "ended if the lock is lost: the exit status is 3 then, and the program's own otherwise.",
 	 run_lock},
-	{"lease", "TTL", 1, 1, 0, COMPLETE_NOTHING,
+	{"lease", "TTL", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
 	 "begins a lease, and prints its number: keys can be put under it",
 	 "It ends when nobody keeps it alive for that long, and its keys are deleted then:\n"
 	 "\n"
@@ -81,8 +82,8 @@ const struct command commands[] = {
 	 run_lease},
 	{"keep-alive", "LEASE", 1, 1, 0, COMPLETE_NOTHING, "keeps a lease alive, and prints for how long", NULL,
 	 run_keep_alive},
-	{"end", "LEASE", 1, 1, 0, COMPLETE_NOTHING, "ends a lease, and prints how many there were: 1 or 0", NULL,
-	 run_end},
+	{"end", "LEASE", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
+	 "ends a lease, and prints how many there were: 1 or 0", NULL, run_end},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
 	 "what each node that is named by --host says of itself", NULL, run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "the cluster's nodes as one of them sees them",

@@ -183,7 +183,8 @@ static int condition_of(const struct arguments *arguments)
 /* A write of one key: with a condition it is a transaction, which says in one step whether it held and what came of it. */
 struct write
 {
-	const char *plain;     /* what it selects without one: $1 key, $2 partition, $3 request id, $4 value */
+	const char
+		*plain; /* what it selects without one: $1 key, $2 partition, $3 request id, $4 value, $6 lease */
 	const char *operation; /* members of its operation */
 	const char *result;    /* what it selects of the transaction's answer t */
 };
@@ -200,8 +201,9 @@ static enum exit_status write_key(struct session *session, const struct argument
 
 	if (condition < 0)
 		return EXIT_NOT_DONE;
-	statement.query =
-		(struct query){.values = {arguments->words[0], partition_of(arguments), id, value}, .count = 5};
+	statement.query = (struct query){.values = {arguments->words[0], partition_of(arguments), id, value, NULL,
+												arguments->option[OPTION_LEASE]},
+									 .count = 6};
 	if (condition == N_CONDITIONS)
 		text = format_text("SELECT %s", write->plain);
 	else
@@ -224,34 +226,14 @@ static enum exit_status write_key(struct session *session, const struct argument
 	return status;
 }
 
-static enum exit_status put_under_lease(struct session *session, const struct arguments *arguments,
-										const char *value, PGresult **row)
-{
-	struct statement put = {.effect = EFFECT_WRITE};
-	const char *id = request_name(&put, arguments);
-	const char *lease = arguments->option[OPTION_LEASE];
-	enum exit_status status;
-
-	if (!check_number(lease, "--lease"))
-		return EXIT_NOT_DONE;
-	if (condition_of(arguments) != N_CONDITIONS)
-	{
-		complain("put takes either --lease or a condition");
-		return EXIT_NOT_DONE;
-	}
-	put.query = (struct query){"SELECT @paxos_lease_put($1::bigint, $2, $3, $4, $5) AS revision",
-							   {lease, arguments->words[0], value, partition_of(arguments), id},
-							   5,
-							   NULL,
-							   NULL};
-	*row = request(session, arguments, &put, &status);
-	return status;
-}
-
 enum exit_status run_put(struct session *session, const struct arguments *arguments)
 {
 	static const struct write put = {"@paxos_put($1, $4, $2, $3) AS revision", "'op', 'put', 'value', $4",
 									 "(t ->> 'revision')::bigint AS revision"};
+	static const struct write leased = {"@paxos_lease_put($6::bigint, $1, $4, $2, $3) AS revision",
+										"'op', 'put', 'value', $4, 'lease', $6::bigint",
+										"(t ->> 'revision')::bigint AS revision"};
+	const char *lease = arguments->option[OPTION_LEASE];
 	char *read = NULL;
 	const char *value;
 	PGresult *row = NULL;
@@ -262,11 +244,12 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 		complain("put wants a key and a value here");
 		return EXIT_NOT_DONE;
 	}
+	if (lease != NULL && !check_number(lease, "--lease"))
+		return EXIT_NOT_DONE;
 	if (arguments->count < 2 && (read = read_value()) == NULL)
 		return EXIT_NOT_DONE;
 	value = read != NULL ? read : arguments->words[1];
-	status = arguments->option[OPTION_LEASE] != NULL ? put_under_lease(session, arguments, value, &row)
-													 : write_key(session, arguments, &put, value, &row);
+	status = write_key(session, arguments, lease != NULL ? &leased : &put, value, &row);
 	if (status == EXIT_DONE)
 		print_value(arguments, &session->connection, row);
 	PQclear(row);

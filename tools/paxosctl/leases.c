@@ -32,8 +32,10 @@ static const char *partition_of(const struct arguments *arguments)
 enum
 {
 	WATCH_KIND,
+	WATCH_REVISION,
 	WATCH_KEY,
 	WATCH_VALUE,
+	WATCH_CREATE_REVISION,
 	WATCH_SEEN
 };
 
@@ -47,8 +49,6 @@ static void tell(const PGresult *events, int row, char *const *program)
 	pid_t child;
 	int status = 0;
 
-	if (strcmp(kind, "idle") == 0)
-		return;
 	if (program == NULL)
 	{
 		printf("%s%s%s%s%s\n", kind, key[0] != '\0' ? " " : "", key, strcmp(kind, "put") == 0 ? " " : "",
@@ -60,6 +60,28 @@ static void tell(const PGresult *events, int row, char *const *program)
 		remark("\"%s\" has ended with %d", program[0], status);
 }
 
+/* An answer is one "idle", or events. */
+static void tell_all(const PGresult *events, char *const *program, struct table *table)
+{
+	if (strcmp(PQgetvalue(events, 0, WATCH_KIND), "idle") == 0)
+		return;
+	if (table != NULL)
+		table_add(table, events);
+	for (int i = 0; table == NULL && i < PQntuples(events); i++)
+		tell(events, i, program);
+}
+
+/* NULL: the options name no form in which rows are printed as they come. */
+static struct table *table_of_events(const struct session *session, const struct arguments *arguments)
+{
+	struct table *table = table_begin(arguments, &session->connection);
+
+	if (table_streams(table) && arguments->behind == 0)
+		return table;
+	table_end(table, NULL);
+	return NULL;
+}
+
 /* Whoever is asked next, "seen" is where to go on. */
 enum exit_status run_watch(struct session *session, const struct arguments *arguments)
 {
@@ -67,30 +89,32 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 	char **program = arguments->behind > 0 ? arguments->words + n_words : NULL;
 	char seen[32] = "";
 	enum exit_status status = EXIT_DONE;
+	struct table *table;
 
 	if (n_words > 1)
 	{
 		complain("watch takes one prefix\nHINT:  A program to run stands behind --.");
 		return EXIT_NOT_DONE;
 	}
+	table = table_of_events(session, arguments);
 	while (status == EXIT_DONE && output_flush())
 	{
 		/* short enough for a node that says nothing to be left */
 		const struct statement watch = {
-			.query = {
-				"SELECT kind, key, value, seen FROM @paxos_watch(nullif($1, '')::bigint, $2, '1 s', $3)",
-				{seen, n_words > 0 ? arguments->words[0] : "", partition_of(arguments)},
-				3}};
+			.query = {"SELECT kind, revision, key, value, create_revision, seen"
+					  " FROM @paxos_watch(nullif($1, '')::bigint, $2, '1 s', $3)",
+					  {seen, n_words > 0 ? arguments->words[0] : "", partition_of(arguments)},
+					  3}};
 		PGresult *events = request(session, arguments, &watch, &status);
 
-		for (int i = 0; events != NULL && i < PQntuples(events); i++)
-		{
-			tell(events, i, program);
-			if (!PQgetisnull(events, i, WATCH_SEEN))
-				snprintf(seen, sizeof seen, "%s", PQgetvalue(events, i, WATCH_SEEN));
-		}
+		if (events == NULL)
+			break;
+		tell_all(events, program, table);
+		snprintf(seen, sizeof seen, "%s", PQgetvalue(events, PQntuples(events) - 1, WATCH_SEEN));
 		PQclear(events);
 	}
+	if (table != NULL)
+		table_end(table, NULL);
 	return status;
 }
 
@@ -178,12 +202,13 @@ enum exit_status run_lock(struct session *session, const struct arguments *argum
 
 /* ---------------------------------------------------------------- leases */
 
-/* If its answer is lost, a lease that nobody knows of ends by itself. */
 enum exit_status run_lease(struct session *session, const struct arguments *arguments)
 {
-	const struct statement lease = {
-		.query = {"SELECT @paxos_lease($1::interval) AS lease", {arguments->words[0]}, 1}};
+	struct statement lease = {.effect = EFFECT_WRITE};
+	const char *id = request_name(&lease, arguments);
 
+	lease.query = (struct query){
+		"SELECT @paxos_lease($1::interval, $2) AS lease", {arguments->words[0], id}, 2, NULL, NULL};
 	return request_value(session, arguments, &lease);
 }
 
@@ -197,16 +222,20 @@ enum exit_status run_keep_alive(struct session *session, const struct arguments 
 	return request_value(session, arguments, &keep);
 }
 
-/* Where it has to be asked twice, the first time may have ended it. */
 enum exit_status run_end(struct session *session, const struct arguments *arguments)
 {
-	const struct statement end = {
-		.query = {"SELECT @paxos_end_lease($1::bigint)::integer AS ended", {arguments->words[0]}, 1}};
+	struct statement end = {.effect = EFFECT_WRITE};
+	const char *id = request_name(&end, arguments);
 	enum exit_status status;
 	PGresult *row;
 
 	if (!check_number(arguments->words[0], "a lease"))
 		return EXIT_NOT_DONE;
+	end.query = (struct query){"SELECT @paxos_end_lease($1::bigint, $2)::integer AS ended",
+							   {arguments->words[0], id},
+							   2,
+							   NULL,
+							   NULL};
 	row = request(session, arguments, &end, &status);
 	if (row != NULL)
 	{
