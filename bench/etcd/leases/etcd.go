@@ -52,15 +52,16 @@ func (c *etcd) lease(ttl time.Duration) error {
 }
 
 // The driver sends a sign of life each third of the ttl.
-func (c *etcd) keepAlive(n int, ttl time.Duration, ready, ended func()) {
+func (c *etcd) keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
 	go func() {
 		for range n {
 			lease := must(c.Grant(context.Background(), int64(ttl.Seconds())))
 			alive := must(c.KeepAlive(context.Background(), lease.ID))
 			go func() {
 				for range alive {
+					answered(true)
 				}
-				ended()
+				answered(false)
 			}()
 		}
 		ready()

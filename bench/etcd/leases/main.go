@@ -9,11 +9,13 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -24,8 +26,9 @@ type client interface {
 	watch(prefix string, ready func(), told func(value string)) error
 	// lock returns when it has the lock, which lives with this client.
 	lock(name string) error
-	// keepAlive begins n leases and keeps them alive for ever; it calls ready when all have begun, and ended for each that ends.
-	keepAlive(n int, ttl time.Duration, ready, ended func())
+	// keepAlive begins n leases and keeps them alive for ever; it calls ready when all have begun, and answered for each
+	// keep-alive.
+	keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool))
 	// lease begins one more.
 	lease(ttl time.Duration) error
 	close()
@@ -127,23 +130,37 @@ func steadyPuts(s *system) (latency, processor time.Duration) {
 	return median(times), (processorTime(s.pids) - used) / time.Duration(len(times))
 }
 
-// idle: what a put takes beside 2,000 connections that do nothing, and when each of them watches a prefix that nobody writes to.
-func idle(s *system) string {
-	clients := make([]client, 2000)
-	for i := range clients {
-		clients[i] = s.client(i)
+// idle: what a put takes beside so many connections that do nothing, and when each of them watches a prefix that nobody writes to.
+func idle(watchers int) func(s *system) string {
+	return func(s *system) string {
+		clients := make([]client, watchers)
+		for i := range clients {
+			clients[i] = s.client(i)
+		}
+		latency, processor := steadyPuts(s)
+		for i, c := range clients {
+			ready := make(chan bool)
+			go func() {
+				check(c.watch(fmt.Sprintf("idle/%04d/", i), func() { close(ready) }, func(string) { log.Fatal("an idle watcher has a put") }))
+			}()
+			<-ready
+		}
+		latencyWith, processorWith := steadyPuts(s)
+		return fmt.Sprintf("%d / %d us, processors %d / %d us", latency.Microseconds(), latencyWith.Microseconds(),
+			processor.Microseconds(), processorWith.Microseconds())
 	}
-	latency, processor := steadyPuts(s)
-	for i, c := range clients {
-		ready := make(chan bool)
-		go func() {
-			check(c.watch(fmt.Sprintf("idle/%04d/", i), func() { close(ready) }, func(string) { log.Fatal("an idle watcher has a put") }))
-		}()
-		<-ready
-	}
-	latencyWith, processorWith := steadyPuts(s)
-	return fmt.Sprintf("%d / %d us, processors %d / %d us", latency.Microseconds(), latencyWith.Microseconds(),
-		processor.Microseconds(), processorWith.Microseconds())
+}
+
+// waitForLock returns a client of the second node, once it waits for the lock, and what tells when it has it.
+func waitForLock(s *system) (client, <-chan time.Time) {
+	next := s.client(1)
+	locked := make(chan time.Time)
+	go func() {
+		check(next.lock("bench"))
+		locked <- time.Now()
+	}()
+	time.Sleep(300 * time.Millisecond)
+	return next, locked
 }
 
 // handover: from kill -9 of the process that has a lock until the next one has it.
@@ -155,13 +172,7 @@ func handover(s *system) string {
 		holder.Stderr = os.Stderr
 		check(holder.Start())
 		must(out.Read(make([]byte, 16)))
-		next := s.client(1)
-		locked := make(chan time.Time)
-		go func() {
-			check(next.lock("bench"))
-			locked <- time.Now()
-		}()
-		time.Sleep(300 * time.Millisecond)
+		next, locked := waitForLock(s)
 		killed := time.Now()
 		check(holder.Process.Kill())
 		times = append(times, (<-locked).Sub(killed))
@@ -182,54 +193,69 @@ func hold(name, node string) {
 	}
 }
 
-// alive: 10,000 leases of 30 s are kept alive through 200 clients; what that takes of a processor, and how long one more takes.
-func alive(s *system) string {
-	const leases, clients, ttl, seconds = 10_000, 200, 30 * time.Second, 40
-	var wait sync.WaitGroup
-	var ended atomic.Int64
-	wait.Add(clients)
-	for i := range clients {
-		s.client(i).keepAlive(leases/clients, ttl, wait.Done, func() { ended.Add(1) })
+// serverDies: from kill -9 of the holder's server, which stays away, until the next one has the lock.
+func serverDies(s *system) string {
+	holder := s.client(0)
+	defer runtime.KeepAlive(holder) // the collector would close its connection
+	check(holder.lock("bench"))
+	_, locked := waitForLock(s)
+	server := processes(s.pids[:1])
+	killed := time.Now()
+	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} { // so that none sees another one die
+		for _, p := range server {
+			syscall.Kill(p.pid, signal) // it may have ended by itself
+		}
 	}
-	wait.Wait()
-	one := s.client(1)
-	var times []time.Duration
-	used := processorTime(s.pids)
-	for begun := time.Now(); time.Since(begun) < seconds*time.Second; time.Sleep(time.Second) {
-		asked := time.Now()
-		check(one.lease(ttl))
-		times = append(times, time.Since(asked))
-	}
-	used = processorTime(s.pids) - used
-	return fmt.Sprintf("%.0f %% of a core, one more in %s, %d ended", 100*used.Seconds()/seconds, ms(median(times)), ended.Load())
+	return fmt.Sprintf("%.1f s", (<-locked).Sub(killed).Seconds())
 }
 
-// processorTime of these processes and all below them, also of those that have ended.
-func processorTime(roots []string) time.Duration {
-	files := must(os.ReadDir("/proc"))
-	parent := map[string]string{}
-	ticks := map[string]int{}
-	for _, file := range files {
-		text, err := os.ReadFile("/proc/" + file.Name() + "/stat")
-		if _, isNumber := strconv.Atoi(file.Name()); isNumber != nil || err != nil {
-			continue
+// alive: so many leases of 30 s are kept alive through 200 clients.  What that takes of a processor and of each node's memory,
+// and how long one more takes.
+func alive(leases int) func(s *system) string {
+	return func(s *system) string {
+		const ttl, seconds, keeper = 30 * time.Second, 40, "paxoskv lease keeper"
+		workers := []string{"paxoskv consensus", "paxoskv apply"}
+		var wait sync.WaitGroup
+		var kept, ended atomic.Int64
+		clients := make([]client, 200)
+		for i := range clients {
+			clients[i] = s.client(i)
+			check(clients[i].lease(ttl))
 		}
-		fields := strings.Fields(string(text[strings.LastIndex(string(text), ")")+1:]))
-		parent[file.Name()] = fields[1]
-		for _, field := range fields[11:15] {
-			ticks[file.Name()] += must(strconv.Atoi(field))
+		memory, memoryOfKeepers := privateMemory(s.pids), privateMemory(s.pids, keeper)
+		wait.Add(len(clients))
+		for _, c := range clients {
+			c.keepAlive(leases/len(clients), ttl, wait.Done, func(alive bool) {
+				if alive {
+					kept.Add(1)
+				} else {
+					ended.Add(1)
+				}
+			})
 		}
+		wait.Wait()
+		one := s.client(1)
+		var times []time.Duration
+		used, usedByWorkers := processorTime(s.pids), processorTime(s.pids, workers...)
+		kept.Store(0)
+		begun := time.Now()
+		for ; time.Since(begun) < seconds*time.Second; time.Sleep(time.Second) {
+			asked := time.Now()
+			check(one.lease(ttl))
+			times = append(times, time.Since(asked))
+		}
+		passed := time.Since(begun).Seconds()
+		used, usedByWorkers = processorTime(s.pids)-used, processorTime(s.pids, workers...)-usedByWorkers
+		keepAlives := float64(kept.Load())
+		each := fmt.Sprintf("%.0f us a keep-alive", float64(used.Microseconds())/keepAlives)
+		more := fmt.Sprintf("%d MB more a node", (privateMemory(s.pids)-memory)/len(s.pids)>>20)
+		if s.name == "paxoskv" {
+			each += fmt.Sprintf(", %.0f in workers", float64(usedByWorkers.Microseconds())/keepAlives)
+			more += fmt.Sprintf(", %d in its lease keeper", (privateMemory(s.pids, keeper)-memoryOfKeepers)/len(s.pids)>>20)
+		}
+		return fmt.Sprintf("%.0f %% of a core, %d ended\n%s\n%s\none more in %s", 100*used.Seconds()/passed, ended.Load(), each,
+			more, ms(median(times)))
 	}
-	total := 0
-	for pid := range ticks {
-		for at := pid; at != ""; at = parent[at] {
-			if slices.Contains(roots, at) {
-				total += ticks[pid]
-				break
-			}
-		}
-	}
-	return time.Duration(total) * time.Second / 100
 }
 
 var (
@@ -261,9 +287,12 @@ var measures = []struct {
 	{"events a second, 1 watcher", events(1)},
 	{"events a second, 100 watchers", events(100)},
 	{"events a second, 1,000 watchers", events(1000)},
-	{"a put without / with 2,000 idle watchers", idle},
+	{"a put without / with 1,000 idle watchers", idle(1000)},
+	{"a put without / with 2,000 idle watchers", idle(2000)},
 	{"a killed holder's lock is another one's after", handover},
-	{"10,000 leases kept alive", alive},
+	{"10,000 leases kept alive", alive(10_000)},
+	{"100,000 leases kept alive", alive(100_000)},
+	{"a lock is another one's after its server died", serverDies}, // the last one: a node is missing then
 }
 
 // apart measures in a process of its own, whose connections end with it.
@@ -280,6 +309,17 @@ func apart(measure, system int) string {
 	return string(result)
 }
 
+// printRow prints results of several lines side by side.
+func printRow(what, left, right string) {
+	for what != "" || left != "" || right != "" {
+		var leftLine, rightLine string
+		leftLine, left, _ = strings.Cut(left, "\n")
+		rightLine, right, _ = strings.Cut(right, "\n")
+		fmt.Printf("%-46s %-48s %s\n", what, leftLine, rightLine)
+		what = ""
+	}
+}
+
 func main() {
 	if len(os.Args) == 4 && os.Args[1] == "-hold" {
 		hold(os.Args[2], os.Args[3])
@@ -290,19 +330,17 @@ func main() {
 		fmt.Print(measures[must(strconv.Atoi(flag.Arg(0)))].run(system))
 		return
 	}
-	fmt.Printf("%-46s %-48s %s\n", "", "paxoskv", "etcd")
+	printRow("", "paxoskv", "etcd")
 	for m, measure := range measures {
 		if !strings.Contains(measure.what, *only) {
 			continue
 		}
-		fmt.Printf("%-46s", measure.what)
+		results := []string{"-", "-"}
 		for i, s := range systems() {
-			result := "-"
 			if s.nodes[0] != "" {
-				result = apart(m, i)
+				results[i] = apart(m, i)
 			}
-			fmt.Printf(" %-48s", result)
 		}
-		fmt.Println()
+		printRow(measure.what, results[0], results[1])
 	}
 }

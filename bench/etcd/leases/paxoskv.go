@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -57,19 +58,22 @@ func (c *paxoskv) lease(ttl time.Duration) error {
 	return err
 }
 
-func (c *paxoskv) keepAlive(n int, ttl time.Duration, ready, ended func()) {
+// Leases begin at the pace at which they are kept alive, and each client has its own moments.
+func (c *paxoskv) keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
 	go func() {
+		every := ttl / 3 / time.Duration(n)
+		time.Sleep(rand.N(every))
+		pause := time.NewTicker(every)
 		leases := make([]int64, n)
 		for i := range leases {
+			<-pause.C
 			leases[i] = must(c.ask("SELECT paxos_lease($1::text::interval)", ttl.String()))
 		}
 		ready()
-		pause := time.NewTicker(ttl / 3 / time.Duration(n))
 		for i := 0; ; i = (i + 1) % n {
 			<-pause.C
-			if _, err := c.node.Exec(context.Background(), "SELECT paxos_keep_alive($1)", leases[i]); err != nil {
-				ended()
-			}
+			_, err := c.node.Exec(context.Background(), "SELECT paxos_keep_alive($1)", leases[i])
+			answered(err == nil)
 		}
 	}()
 }
