@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use List::Util qw(sum);
 use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -114,6 +115,20 @@ $cluster->wait_for('a wait that outlasts the puts', sub {
 	});
 cmp_ok($seen, '>=', $last, 'an idle watcher has seen what others wrote while it waited');
 is($cluster->query(1, "SELECT kind FROM paxos_watch($seen, 'quiet/', '0 s')"), 'idle', '... and needs no listing, though that was more than the ring holds');
+
+# They cost a put nothing, as they are not even woken.
+my @sleepers = map { $cluster->client(1) } 10 .. 29;
+$seen = $cluster->put(1, 'other', 6);
+$sleepers[ $_ - 10 ]->send("SELECT kind AS sleeper FROM paxos_watch($seen, 'idle/$_/', '1 h')") for 10 .. 29;
+wait_for_sleepers('sleeper', 20);
+my @sleeping = split /\n/, $cluster->query(1, q{SELECT pid FROM pg_stat_activity WHERE query LIKE '%AS sleeper %' AND wait_event_type = 'Extension'});
+my $wakes = sub { sum(map { slurp_file("/proc/$_/status") =~ /^voluntary_ctxt_switches:\s*(\d+)/m } @sleeping) };
+my $wakes_before = $wakes->();
+$cluster->query(1, q{SELECT count(paxos_put('busy/00/' || i, 'x')) FROM generate_series(1, 50) i});
+cmp_ok($wakes->() - $wakes_before, '<', 250, '50 puts do not wake 20 watchers of other prefixes 1,000 times');
+$cluster->query(1, q{SELECT count(paxos_put('idle/' || i || '/', 'x')) FROM generate_series(10, 29) i});
+is(join(' ', map { $_->await($cluster->patience)->{rows}[0] } @sleepers), join(' ', ('put') x 20), '... and their own keys do');
+$_->close for @sleepers;
 
 # Prefixes that begin alike for so long share their place to sleep.
 my $long = 'a/long/way/down/to/the/keys/of/one/service';
