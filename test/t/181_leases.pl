@@ -51,6 +51,8 @@ wait_until_gone(3, 'crashed', 'its server is killed, and back');
 is($cluster->get(3, 'stays'), 'here', 'one whose connection lives is there all the time');
 
 # Long after its 10 s its node has renewed it, though a VACUUM FULL keeps that from applying anything.
+my $changes = $cluster->patient_client(3);
+$cluster->ask($changes, q{SELECT paxos_lock('changes', '1 h')});
 my $leaves = holder(2, 'leaves');
 my $let_go = $cluster->hold_table(2, 'paxoskv.kv');
 $leaves->close;
@@ -59,6 +61,13 @@ $let_go->();
 is($cluster->get(3, 'stays'), 'here', '... and after more than its time');
 wait_until_gone(3, 'leaves', 'one whose connection has ended meanwhile');
 is($other->ask('SELECT 1')->{state}, '00000', '... its connection, too');
+
+# Node 3 has had no connection to speak for in that time.
+$cluster->ask($changes, q{SELECT paxos_lock('changes')});
+my $renewal = q{SELECT revision FROM paxos_get_row('node/3', 'paxoskv:leases')};
+my $last = $cluster->query(3, $renewal);
+$cluster->wait_for('its keeper to renew it', sub { $cluster->query(3, $renewal) > $last });
+is($changes->ask(q{SELECT paxos_unlock('changes')})->{value}, 't', 'a lock that had a ttl lives with its connection from then on');
 
 # ---------------------------------------------------------------- by a ttl
 
@@ -148,7 +157,7 @@ sub ask_twice
 	my $first = $cluster->ask($callers[0], $statement);
 	$callers[1]->send("$statement AS twice");
 	$cluster->wait_for('the call to wait for its command',
-		sub { $cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS twice' AND wait_event_type = 'Extension'}) == 1 });
+		sub { $cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%AS twice%' AND wait_event_type = 'Extension'}) == 1 });
 	kill 'CONT', $apply;
 	my ($second) = $cluster->answers_of($callers[1]);
 	is("$second->{state} $second->{value}", "00000 $first->{value}", "the first answer at another node: $statement");
@@ -192,6 +201,37 @@ pass('... and that of a connection ends with it');
 $forgetful->query(1, q{SELECT paxos_lock('long', '1 h'), paxos_lock('short', '3 s')});
 $forgetful->wait_for('the end of a lock', sub { $forgetful->query(1, q{SELECT string_agg(name, ' ') FROM paxoskv.locks}) eq 'long' });
 pass('... and locks by their ttl');
+
+# ---------------------------------------------------------------- keep-alives of many leases
+
+# A keep-alive that waits for others leaves in a later twentieth of an election timeout than it was called in.
+$forgetful->query(1, q{SELECT count(paxos_lease('1 h')) FROM generate_series(1, 1000)});
+$forgetful->query(1, <<'SQL');
+CREATE FUNCTION later_ones(ttl int, pause int) RETURNS int LANGUAGE plpgsql AS $$
+DECLARE
+	timeout interval := current_setting('paxoskv.election_timeout');
+	step numeric := extract(epoch FROM timeout) / 20;
+	kept bigint := paxos_lease(ttl * timeout);
+	called numeric;
+	n int := 0;
+BEGIN
+	FOR i IN 1 .. 10 LOOP
+		PERFORM pg_sleep(pause * step * (1.1 + random()));
+		called := extract(epoch FROM clock_timestamp());
+		PERFORM paxos_keep_alive(kept);
+		n := n + (SELECT floor(extract(epoch FROM renewed_at) / step) > floor(called / step) FROM paxoskv.leases WHERE lease = kept)::int;
+	END LOOP;
+	RETURN n;
+END
+$$
+SQL
+for ([ 50, 1, 'keep-alives of many leases wait for each other', sub { $_[0] == 10 } ],
+	[ 50, 0, '... but not those that follow each other at once', sub { $_[0] < 5 } ],
+	[ 60, 1, '... nor those of long leases', sub { $_[0] < 5 } ])
+{
+	my ($timeouts, $pause, $what, $is_right) = @$_;
+	ok($forgetful->wait_for($what, sub { $is_right->($forgetful->query(1, "SELECT later_ones($timeouts, $pause)")) }), $what);
+}
 
 # ---------------------------------------------------------------- a server without a place for the lease keeper
 

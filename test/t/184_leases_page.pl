@@ -36,7 +36,9 @@ works(q{SELECT paxos_lease_put(paxos_lease(), 'services/api/7', '10.0.0.7:80')},
 works(q{SELECT paxos_lease_put(paxos_lease('1 day'), 'flags/sale', 'on')}, 'a flag that expires');
 is($cluster->get(2, 'services/api/7') . $cluster->get(2, 'flags/sale'), '10.0.0.7:80on', '... which others see');
 my $token = works(q{SELECT paxos_lock('report') AS token}, 'a lock')->{value};
-my ($txn) = $page =~ /^    (SELECT paxos_txn\(.*\));$/m or die 'the page has no transaction';
+my ($claim) = $page =~ /^    (SELECT paxos_txn\(.*"lease".*\));$/m or die 'the page has no put under a lease';
+like($cluster->ask($client, $claim =~ s/4711/$token/r)->{value}, qr/"succeeded": true/, '... under which a name is taken');
+my ($txn) = $page =~ /^    (SELECT paxos_txn\(.*"report".*\));$/m or die 'the page has no transaction';
 $txn =~ s/4711/$token/;
 like($cluster->ask($client, $txn)->{value}, qr/"succeeded": true/, '... whose token is checked');
 $cluster->put(1, 'jobs/1', 'x');

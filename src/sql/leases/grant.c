@@ -16,6 +16,7 @@
 /* In election timeouts: what a new leader takes is not to end a lease that was kept alive every third of its time. */
 #define TTL_MIN 3
 #define TTL_OF_CONNECTION 10
+#define TTL_LONG 60
 
 /* ---------------------------------------------------------------- terms */
 
@@ -47,6 +48,11 @@ struct lease_terms lease_terms_of(uint64 ttl_ms)
 								.node_id = (uint32) paxoskv_node_id};
 }
 
+bool lease_is_long(uint64 ttl_ms)
+{
+	return ttl_ms >= TTL_LONG * (uint64) paxoskv_election_timeout;
+}
+
 void lease_raise_ended(int64 number)
 {
 	ereport(ERROR,
@@ -57,20 +63,25 @@ void lease_raise_ended(int64 number)
 
 /* ---------------------------------------------------------------- how many */
 
-/* A slot begins one lease at most.  So the keeper's last count gives a bound, and the table is read only near the limit. */
-static bool may_be_full(void)
+/* A slot begins one lease at most.  The keeper may have read a slot that does not count as applied yet. */
+uint64 lease_count_at_most(void)
 {
-	uint64 without = pg_atomic_read_u64(&paxos_shared->slots_without_lease);
+	uint64 without;
+	uint64 applied;
 
-	return pg_atomic_read_u64(&paxos_shared->applied_slot) >= without + (uint64) paxoskv_max_leases;
+	if (paxos_shared == NULL)
+		return 0;
+	without = pg_atomic_read_u64(&paxos_shared->slots_without_lease);
+	applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	return applied - Min(applied, without);
 }
 
-/* How many there are, where that may be the limit; else 0. */
+/* How many there are, where that may be the limit; else 0, and the table is not read. */
 static uint64 count_near_limit(void)
 {
 	uint64 n;
 
-	if (paxos_shared == NULL || !may_be_full())
+	if (lease_count_at_most() < (uint64) paxoskv_max_leases)
 		return 0;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	PushActiveSnapshot(GetLatestSnapshot());
@@ -190,6 +201,9 @@ bool lease_renew(const Lease *lease, bool with_terms)
 	lease_change_require(lease_change_renew(&change, lease), PRECONDITION_CREATE_REVISION, lease->number);
 	if (with_terms)
 		lease_change_place(&change, lease);
+	/* K8 goes by this node's last renewal, which may be old */
+	if (with_terms && lease->terms.node_id != 0)
+		lease_change_renew_node(&change);
 	return lease_change_submit(&change).succeeded;
 }
 

@@ -16,6 +16,12 @@ extern uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position);
 /* ttl_ms 0: it lives with this connection. */
 extern struct lease_terms lease_terms_of(uint64 ttl_ms);
 
+/* K6 */
+extern bool lease_is_long(uint64 ttl_ms);
+
+/* The keeper's last count of the leases, and one for each slot since. */
+extern uint64 lease_count_at_most(void);
+
 /* Of a call without a request id. */
 #define LEASE_NO_REQUEST (&(const LeaseRequest){.id = ""})
 

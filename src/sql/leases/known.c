@@ -84,6 +84,7 @@ static KnownLease *take_terms(KnownLeases *known, const char name[LEASE_NAME_LEN
 	{
 		lease->ttl_ms = terms->ttl_ms;
 		lease->node_id = terms->node_id;
+		known->may_have_own |= terms->node_id == (uint32) paxoskv_node_id;
 	}
 	return lease;
 }

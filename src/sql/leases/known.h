@@ -33,6 +33,7 @@ typedef struct KnownLeases
 {
 	HTAB *leases;
 	HTAB *nodes;
+	bool may_have_own; /* a lease of this node's connections has come since the keeper found none */
 	struct lease_tick tick;
 	WatchCursor cursor;
 	uint64 seen;     /* they are as of that revision; 0: not known */

@@ -8,6 +8,7 @@
 
 #include "client/command.h"
 #include "shared/clock.h"
+#include "sql/leases/gather.h"
 #include "sql/leases/grant.h"
 
 PG_FUNCTION_INFO_V1(paxos_lease);
@@ -100,7 +101,7 @@ Datum paxos_keep_alive(PG_FUNCTION_ARGS)
 
 	sql_check_may_write("paxos_keep_alive()");
 	number = lease_argument(fcinfo, 0);
-	if (!lease_look_up(number, &lease) || !lease_renew(&lease, false))
+	if (!lease_look_up(number, &lease) || !lease_renew_with_others(&lease))
 		lease_raise_ended((int64) number);
 	/* a lock's terms change, and this node may have been behind */
 	if (lease.terms.lock_length > 0 && !lease_look_up(number, &lease))

@@ -10,10 +10,10 @@
 
 #include "client/leases.h"
 #include "shared/settings.h"
+#include "sql/leases/grant.h"
 #include "sql/leases/tick.h"
 
-/* In election timeouts: the ttl from which a lease is long, and the time between ticks. */
-#define LONG_TTL 60
+/* In election timeouts. */
 #define TICK_EVERY 10
 /* So many marks are deleted in one command. */
 #define DROP_MAX 1000
@@ -29,7 +29,7 @@ static KnownLease *next_long(HASH_SEQ_STATUS *all)
 	KnownLease *lease;
 
 	while ((lease = hash_seq_search(all)) != NULL)
-		if (lease->node_id == 0 && lease->ttl_ms >= LONG_TTL * (uint64) paxoskv_election_timeout)
+		if (lease->node_id == 0 && lease_is_long(lease->ttl_ms))
 			break;
 	return lease;
 }

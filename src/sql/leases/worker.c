@@ -3,8 +3,9 @@
  * and on the leader's node it ends those that have run out.
  *
  * It knows all leases, from the table at first and from the ring of changes then.  Whatever it submits takes effect only if the
- * leases are as it knows them (store/leases.h).  The first lease wakes it.  From then on it looks at all of them ten times a
- * second, and when a connection here lets go of one; a wake for each sign of life would cost more than all else.
+ * leases are as it knows them (store/leases.h).  The first lease wakes it.  From then on it has a turn ten times a
+ * second, and when a connection here lets go of one; a wake for each sign of life would cost more than all else.  A turn looks at
+ * all leases only where the node leads, or its connections have some.
  */
 #include "postgres.h"
 
@@ -25,6 +26,7 @@
 #include "shared/clock.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
+#include "sql/leases/grant.h"
 #include "sql/leases/hold.h"
 #include "sql/leases/known.h"
 #include "sql/leases/tick.h"
@@ -52,6 +54,7 @@ typedef struct LeaseWorker
 	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
 	bool leads;        /* in this turn, with a majority */
 	bool has_holders;
+	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
 	struct log_limit errors;
 } LeaseWorker;
@@ -162,7 +165,10 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 
 	worker->leads = leads();
 	lease_turn(&worker->clock, clock_ms(), worker->leads);
-	worker->has_holders = false;
+	worker->has_holders = worker->has_long = false;
+	if (!worker->leads && !worker->known.may_have_own)
+		return 0;
+	worker->known.may_have_own = false;
 	hash_seq_init(&all, worker->known.leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 	{
@@ -170,7 +176,9 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 		bool is_held = is_here && lease_is_held(lease->name, HOLD_LIFE);
 		bool is_over = worker->leads && has_run_out(worker, lease);
 
+		worker->known.may_have_own |= is_here;
 		worker->has_holders |= is_held;
+		worker->has_long |= lease_is_long(lease->ttl_ms);
 		if (n == BATCH || !(is_over || (is_here && !is_held)))
 			continue;
 		run_out[n] = is_over;
@@ -207,7 +215,7 @@ static void do_turn(LeaseWorker *worker)
 	known_follow(&worker->known);
 	renew_node(worker);
 	end_those(worker);
-	if (worker->leads)
+	if (worker->leads && (worker->has_long || worker->known.tick.revision != 0))
 		lease_tick(&worker->known, &worker->clock);
 	worker_end_transaction();
 }
