@@ -264,8 +264,8 @@ static void set_lease_check(struct operation *operation, const Element *element)
 		lock = string_member(element, MEMBER_LOCK);
 	if (is_lock && (lock.length == 0 || lock.length > LEASE_LOCK_MAX))
 		invalid(path_of(element, "lock"), "No lock has such a name.");
-	(void) lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE), lock.data,
-					lock.length, &lease);
+	(void) lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE),
+						   lock.data, lock.length, &lease);
 }
 
 static void set_check(struct operation *operation, Element *element)
@@ -468,9 +468,10 @@ static ClientResult submit(Transaction *transaction, Jsonb *lists[N_LISTS], Text
 	LeaseRequest request;
 
 	if (transaction->n_leased > 0 && joins)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("%s cannot take part in a transaction", "a put under a lease"),
-						errhint("Call it outside of the transaction; paxos_lease_put() takes effect at once.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s cannot take part in a transaction", "a put under a lease"),
+				 errhint("Call it outside of the transaction; paxos_lease_put() takes effect at once.")));
 	if (transaction->n_leased == 0 && (!transaction->checks_lease || request_id.length == 0 || joins))
 		return sql_submit_operations(transaction->operations, transaction->n, request_id);
 	request = lease_request(request_id.data, request_id.length, request_id.length > 0 ? text_of(lists) : "");
