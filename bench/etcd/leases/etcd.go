@@ -51,10 +51,13 @@ func (c *etcd) lease(ttl time.Duration) error {
 	return err
 }
 
-// The driver sends a sign of life each third of the ttl.
+// The driver sends a sign of life each third of the ttl.  Leases begin at that pace: etcd refuses a crowd of them.
 func (c *etcd) keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
 	go func() {
+		pause := time.NewTicker(ttl / 3 / time.Duration(n))
+		defer pause.Stop()
 		for range n {
+			<-pause.C
 			lease := must(c.Grant(context.Background(), int64(ttl.Seconds())))
 			alive := must(c.KeepAlive(context.Background(), lease.ID))
 			go func() {
