@@ -418,8 +418,8 @@ static bool command_succeeds(Fold *fold, const ApplyEntry *entry, bool *detailed
 	*detailed = false;
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
-		*detailed |= operation.kind == OPERATION_GET || operation.kind == OPERATION_STATEMENT ||
-					 operation.branch != BRANCH_ALWAYS;
+		*detailed |= operation.kind == OPERATION_GET || operation.branch != BRANCH_ALWAYS ||
+					 (operation.kind == OPERATION_STATEMENT && operation.value_length > 0);
 		if (operation.precondition != PRECONDITION_NONE && succeeds)
 			succeeds = operation_condition_holds(fold, &operation);
 	}
@@ -642,6 +642,20 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 	memory_remember(fold->state, &remembered, fold->state->config.request_ids_kept);
 }
 
+/* W14, K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
+static bool is_made_anew(const ApplyEntry *entry)
+{
+	struct command_reader reader = open_command(entry);
+	struct operation operation;
+
+	if ((reader.header.features & ENTRY_FEATURE_TABLES) == 0)
+		return false;
+	while (command_next(&reader, &operation) == DECODE_OK)
+		if (operation.branch == BRANCH_ELSE)
+			return false;
+	return true;
+}
+
 /* A command with a request id, which decides whether it is executed. */
 static void fold_request(Fold *fold, const ApplyEntry *entry, const struct command_reader *reader,
 						 ApplyResult *result)
@@ -659,8 +673,7 @@ static void fold_request(Fold *fold, const ApplyEntry *entry, const struct comma
 	{
 		case REQUEST_EXECUTE:
 			fold_command(fold, entry, result);
-			/* W14: a transaction that met others' rows is run again, under the same id. */
-			if (result->succeeded || (reader->header.features & ENTRY_FEATURE_TABLES) == 0)
+			if (result->succeeded || !is_made_anew(entry))
 				remember_result(fold, reader, digest, result);
 			break;
 		case REQUEST_REPEATED:

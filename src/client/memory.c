@@ -167,17 +167,6 @@ bool client_look_up_request(const char *request_id, uint32 length, struct rememb
 	return found;
 }
 
-uint64 client_effect_of_request(const char *request_id, uint32 length)
-{
-	struct remembered remembered;
-	uint64 applied;
-
-	return client_look_up_request(request_id, length, &remembered, &applied) &&
-				   remembered.kind == REMEMBERED_COMMAND && remembered.succeeded
-			   ? remembered.slot
-			   : 0;
-}
-
 uint64 client_revision_of_key(const char *partition, uint32 partition_length, const char *key,
 							  uint32 key_length)
 {

@@ -16,9 +16,6 @@
 extern bool client_look_up_request(const char *request_id, uint32 length, struct remembered *remembered,
 								   uint64 *applied);
 
-/* The slot of the command that took effect under that id; 0: none did, as far as is remembered here. */
-extern uint64 client_effect_of_request(const char *request_id, uint32 length);
-
 /* The revision of a key in the active snapshot; 0: it is not there. */
 extern uint64 client_revision_of_key(const char *partition, uint32 partition_length, const char *key,
 									 uint32 key_length);
