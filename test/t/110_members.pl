@@ -50,7 +50,7 @@ like($refused->{err}, qr/this node was removed from the cluster/, 'as it says');
 $cluster->node(3)->restart;
 $cluster->wait_for('it to know after a restart', sub { $cluster->status(3, 'role') eq 'removed' });
 $cluster->forget_node(3);
-is($cluster->query(1, $states), '1 voter, 2 voter', 'two are left');
+$cluster->comes_to_show(1, $states, '1 voter, 2 voter', 'two are left');
 $cluster->put(2, 'fig', 'blue');
 
 # ---- a disk is lost
@@ -58,7 +58,7 @@ $cluster->put(2, 'fig', 'blue');
 $refused = $cluster->try(1, 'SELECT paxos_remove_node(1)');
 is($refused->{state}, '00000', 'one that removes itself is told so');
 $cluster->forget_node(1);
-is($cluster->query(2, $states), '2 voter', 'one is left');
+$cluster->comes_to_show(2, $states, '2 voter', 'one is left');
 is($cluster->try(2, 'SELECT paxos_remove_node(2)')->{state}, '55000', 'which cannot be removed');
 $address{4} = $cluster->new_server(4);
 $cluster->query(2, "SELECT paxos_add_node(4, '$address{4}')");
@@ -75,7 +75,8 @@ $waiting->send("SELECT paxos_add_node(5, '127.0.0.1:9')");
 $cluster->wait_for('a node that does not call to be shown', sub {
 		$cluster->query(2, 'SELECT node_id, wanted, state FROM paxoskv.changes') eq '5|t|absent';
 	});
+$cluster->wait_until_equal;
 is($cluster->query(4, 'SELECT paxos_remove_node(5)'), $cluster->query(4, 'SELECT max(epoch) FROM paxoskv.configurations'),
 	'the opposite undoes a declaration');
-is($cluster->query(2, 'SELECT count(*) FROM paxoskv.changes'), 0, 'and nothing is waited for');
+$cluster->comes_to_show(2, 'SELECT count(*) FROM paxoskv.changes', 0, 'and nothing is waited for');
 done_testing();

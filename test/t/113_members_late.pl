@@ -57,7 +57,9 @@ for my $trimmed (0, 1)
 # ---- one that was removed while it was away
 
 $cluster->stop(3, 'immediate');
-is($cluster->query(1, q{SELECT paxos_remove_node(3, force_reason => 'It''s "lost"')}), $cluster->query(2, $epoch), 'a node that is down is removed');
+my $removed_in = $cluster->query(1, q{SELECT paxos_remove_node(3, force_reason => 'It''s "lost"')});
+$cluster->wait_until_equal;
+is($removed_in, $cluster->query(2, $epoch), 'a node that is down is removed');
 like($cluster->query(1, 'SELECT reason FROM paxoskv.configurations ORDER BY epoch DESC LIMIT 1'), qr/node 3 leaves: It's "lost"/, '... with its reason kept');
 put_more(1, 2);
 my $led = 'SELECT leader_id, epoch, ballot FROM paxos_status()';
@@ -74,7 +76,7 @@ is($cluster->query(1, $led), $before, '... and the others go on as if it were no
 my $old = $cluster->node(3);
 my %address = map { $_ => $cluster->new_server($_) } 3, 4, 5;
 $cluster->query(1, "SELECT paxos_add_node(3, '$address{3}')");
-is($cluster->query(3, $voters), '1 2 3', 'a new server has the id of a removed one');
+$cluster->comes_to_show(3, $voters, '1 2 3', 'a new server has the id of a removed one');
 is($old->safe_psql('postgres', 'SELECT role FROM paxos_status()'), 'removed', '... which still knows that it is none');
 $old->restart;
 $cluster->wait_for('the old one to come back', sub { $old->safe_psql('postgres', 'SELECT role FROM paxos_status()') eq 'removed' });
@@ -88,7 +90,7 @@ $clients[1]->send("SELECT paxos_replace_node(3, 5, '$address{5}')");
 $clients[2]->send('SELECT paxos_transfer_leader(2)');
 is(join(' ', map { $_->{state} } $cluster->answers_of(@clients)), '00000 00000 00000', 'two changes at once, and another leader');
 $cluster->forget_node(3);
-is($cluster->query(1, $voters), '1 2 4 5', '... are both made');
+$cluster->comes_to_show(1, $voters, '1 2 4 5', '... are both made');
 check_rows('two at once');
 
 # ---- an empty server takes over the id of a lost disk by itself
@@ -111,7 +113,7 @@ PostgreSQL::Test::Utils::system_or_bail('rm', '-r', $cluster->node(2)->data_dir 
 $cluster->node(2)->append_conf('postgresql.conf', "paxoskv.join = '127.0.0.1:" . $cluster->peer_port(5) . "'\n");
 $cluster->start(2);
 $cluster->query(5, "SELECT paxos_add_node(2, '127.0.0.1:" . $cluster->peer_port(2) . "')");
-is($cluster->query(2, $voters), '1 2 4 5', 'a removed server joins again');
+$cluster->comes_to_show(2, $voters, '1 2 4 5', 'a removed server joins again');
 check_rows('... with its old rows');
 
 done_testing();

@@ -89,7 +89,7 @@ my @clients = map { $cluster->patient_client($_ - 3) } 4, 5;
 $clients[ $_ - 4 ]->send("SELECT paxos_add_node($_, '$address{$_}')") for 4, 5;
 $writers->run_until_done(1 .. 3);
 is(join(' ', map { $_->{state} } $cluster->answers_of(@clients)), '00000 00000', 'two more nodes are added');
-is($cluster->query(1, $states), '1 voter, 2 voter, 3 voter, 4 voter, 5 voter', '... and vote');
+$cluster->comes_to_show(1, $states, '1 voter, 2 voter, 3 voter, 4 voter, 5 voter', '... and vote');
 $cluster->put(5, 'five', 'nodes');
 is($cluster->get($_, 'five'), 'nodes', "... node $_ has what is written through another") for 2, 4;
 $writers->run_until_done(1 .. 3);
@@ -100,7 +100,7 @@ for my $id (5, $last)
 	$cluster->forget_node($id);
 }
 my @left = $cluster->ids;
-is($cluster->query(4, $states), join(', ', map { "$_ voter" } @left), 'three are left');
+$cluster->comes_to_show(4, $states, join(', ', map { "$_ voter" } @left), 'three are left');
 $writers->run_until_done($first, $second);
 ok($writers->finish, '... the last puts ended');
 is_deeply([ $writers->mistakes(4) ], [], '... and what was acknowledged through any of this is there');

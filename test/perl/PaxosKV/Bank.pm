@@ -55,6 +55,9 @@ sub new
 	$cluster->query(1, "SELECT paxos_define('$_')") for 'CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)',
 	  'CREATE TABLE transfers (name text PRIMARY KEY, accounts int NOT NULL CHECK (accounts = 2))';
 	$cluster->query(1, "INSERT INTO replicated.accounts SELECT i, $money FROM generate_series(1, $accounts) AS i");
+	# Clients see their own node's tables, also right after a crash; and apply commits without waiting for the disk.
+	$cluster->wait_until_equal;
+	$cluster->query($_, 'CHECKPOINT') for $cluster->ids;
 	for my $id ($cluster->ids)
 	{
 		push @{ $self->{clients} }, { id => $id, way => $_, name => "$id-$_", number => 0, free_at => 0, todo => [] } for sort keys %ways;

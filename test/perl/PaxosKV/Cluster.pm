@@ -321,6 +321,16 @@ sub wait_for
 	die "waited in vain for $what\n" . $self->describe;
 }
 
+# As is() of a statement's output, for a view that follows a moment after what was done through another node.
+sub comes_to_show
+{
+	my ($self, $id, $statement, $expected, $what) = @_;
+	my $shown;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	eval { $self->wait_for($what, sub { ($shown = $self->query($id, $statement)) eq $expected }) } or diag($@);
+	return is($shown, $expected, $what);
+}
+
 # What each node says of itself, for a failing test's output.
 sub describe
 {
@@ -528,7 +538,8 @@ sub stop
 sub kill
 {
 	my ($self, $id) = @_;
-	CORE::kill('KILL', $self->pids($id));
+	# one that is forked just now could wait for ever for a lock of the dead
+	$self->wait_for("the processes of node $id to be killed", sub { !CORE::kill('KILL', $self->pids($id)) });
 	$self->after_kill($id);
 	return;
 }
@@ -547,7 +558,8 @@ sub after_kill
 	my ($self, $id) = @_;
 	my $node = $self->node($id);
 	my $data = $node->data_dir;
-	$self->wait_for("the end of node $id", sub { !$self->is_up($id) });
+	# A thread that waits for the disk outlives its process' entry in /proc, and no server starts while it has the segment.
+	$self->wait_for("the end of node $id", sub { !$self->is_up($id) && !(segment_of($data))[1] });
 	delete $self->{paused}{$id};
 	forget_segment($data);
 	# a killed postmaster that nobody collects stays a zombie, which the next one would take for a living server
@@ -557,13 +569,19 @@ sub after_kill
 	return;
 }
 
-# Gives back the System V segment that a killed server left and that only its next start would remove.
-sub forget_segment
+# The id of a server's System V segment, and how many processes have it; undef where there is none.
+sub segment_of
 {
 	my ($data) = @_;
 	my (undef, $id) = split ' ', (split /\n/, slurp_file("$data/postmaster.pid"))[6] // '';
-	return unless defined $id;
-	my ($attached) = map { (split)[6] } grep { (split)[1] eq $id } split /\n/, slurp_file('/proc/sysvipc/shm');
+	my ($attached) = map { (split)[6] } grep { (split)[1] eq ($id // '') } split /\n/, slurp_file('/proc/sysvipc/shm');
+	return ($id, $attached);
+}
+
+# Gives back the segment that a killed server left and that only its next start would remove.
+sub forget_segment
+{
+	my ($id, $attached) = segment_of(@_);
 	system('ipcrm', '-m', $id) if defined $attached && $attached == 0;
 	return;
 }
