@@ -51,6 +51,7 @@ my $waiting = $cluster->client(1);
 $waiting->send("SELECT paxos_add_node(2, '$address', request_id => 'add two')");
 my ($added) = $cluster->answers_of($waiting);
 is($added->{state}, '00000', 'a server that began to listen with a reload gets another node');
+$cluster->wait_until_equal;
 is($cluster->query(2, "SELECT paxos_add_node(2, '$address', request_id => 'add two')"),
 	$cluster->query(1, 'SELECT max(epoch) FROM paxoskv.configurations'), 'the same request again changes nothing');
 is($cluster->query(1, 'SELECT voters FROM paxoskv.configurations ORDER BY epoch DESC LIMIT 1'),
@@ -64,7 +65,7 @@ $cluster->wait_for('it to be declared', sub { $cluster->query(1, 'SELECT node_id
 $cluster->query(1, q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE '%paxos_add_node(3%' AND pid <> pg_backend_pid()});
 my ($cancelled) = $cluster->answers_of($waiting);
 is($cancelled->{state}, '57014', 'a wait can be cancelled');
-is($cluster->query(2, 'SELECT node_id, wanted FROM paxoskv.changes'), '3|t', 'what was declared goes on');
+$cluster->comes_to_show(2, 'SELECT node_id, wanted FROM paxoskv.changes', '3|t', 'what was declared goes on');
 $cluster->query(2, 'SELECT paxos_remove_node(3)');
 $cluster->wait_until_equal;
 

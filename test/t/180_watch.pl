@@ -65,13 +65,19 @@ my $busy = $cluster->client(1);
 $busy->send("SELECT kind FROM paxos_watch($copy{after} + 1000000, 'flags/')");
 is($busy->await($cluster->patience)->{state}, '22023', 'a revision of another cluster');
 is($cluster->try(1, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM paxos_watch()")->{state}, '25001', 'under REPEATABLE READ');
-$cluster->query(1, 'CREATE TABLE here AS SELECT generate_series(1, 100) AS id');
+# It waits for a second only, and may be through before it is seen.
 my $reader = $cluster->client(1);
-$reader->send(q{SELECT query_to_xml('SELECT count(*) FROM here', true, false, '')::text LIKE '%100%' FROM paxos_watch(} . $cluster->query(1, 'SELECT applied_slot FROM paxos_status()') . q{, 'nothing', '5 s')});
-$cluster->wait_for('the reader to wait', sub { $cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%query_to_xml%' AND wait_event_type = 'Extension'}) == 1 });
-$cluster->query(1, 'DELETE FROM here');
-$cluster->query(1, 'VACUUM here');
-is($reader->await($cluster->patience)->{rows}[0], 't', 'a statement that does more than wait keeps the rows that it sees');
+my $read;
+$cluster->wait_for('a wait that outlasts a VACUUM', sub {
+		my $waits = q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%query_to_xml%' AND wait_event_type = 'Extension'};
+		my $slot = $cluster->query(1, 'DROP TABLE IF EXISTS here; CREATE TABLE here AS SELECT generate_series(1, 100) AS id; SELECT paxos_sync()');
+		$reader->send("SELECT query_to_xml('SELECT count(*) FROM here', true, false, '')::text LIKE '%100%' FROM paxos_watch($slot, 'nothing', '5 s')");
+		$cluster->wait_for('the reader to wait', sub { ($read = $reader->await(0)) || $cluster->query(1, $waits) });
+		my $outlasts = $cluster->query(1, "DELETE FROM here; VACUUM here; $waits");
+		$read //= $reader->await($cluster->patience);
+		return $outlasts;
+	});
+is($read->{rows}[0], 't', 'a statement that does more than wait keeps the rows that it sees');
 my $end_hold = $cluster->hold_table(2, 'paxoskv.kv');
 $cluster->put(1, 'other', 3);
 my $ahead = $cluster->query(1, 'SELECT applied_slot FROM paxos_status()');
