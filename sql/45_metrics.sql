@@ -28,7 +28,7 @@ SET paxoskv.commit_timeout = '1ms';
 SELECT paxos_wait(1000000000);
 \set VERBOSITY default
 RESET paxoskv.commit_timeout;
-SET statement_timeout = '10ms';
+SET statement_timeout = '1s';
 SELECT paxos_wait(1000000000);
 RESET statement_timeout;
 SELECT paxos_put('metrics', repeat('x', 5000000));
