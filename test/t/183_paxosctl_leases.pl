@@ -43,7 +43,13 @@ $cluster->kill(1);
 out('put', 'flags/c', 3);
 wait_for_text($watch, "delete flags/a\nput flags/c 3\n");
 pass('watch goes on at another node, and tells nothing twice');
+# Without its postmaster no statement can be cancelled, and each gets its answer.
+my @postmasters = map { ($cluster->pids($_))[0] } 2, 3;
+kill 'STOP', @postmasters;
 $watch->{handle}->signal('INT');
+my $ended = eval { $cluster->wait_for('the end of the watch', sub { $watch->{handle}->pump_nb; $watch->{err} =~ /cancelled/ }) };
+kill 'CONT', @postmasters;
+ok($ended, 'Ctrl-C ends it, also where an answer is faster') or $watch->{handle}->signal('KILL');
 PaxosKV::Ctl::finish($watch);
 $cluster->start(1);
 $cluster->wait_until_formed;

@@ -206,7 +206,11 @@ static enum verdict attempt(struct attempts *attempts)
 		attempts->uncertain = true;
 	if (verdict == LOST && statement->no_limit)
 		attempts->until = now_ms() + attempts->timeout_ms;
-	return interrupted && verdict != ANSWERED ? STOPPED : verdict;
+	if (!interrupted || (verdict == ANSWERED && !statement->repeats))
+		return verdict;
+	PQclear(attempts->result);
+	attempts->result = NULL;
+	return STOPPED;
 }
 
 /* ---------------------------------------------------------------- until one answers */

@@ -25,6 +25,7 @@ struct statement
 	const char *request_id;
 	bool own_id;   /* the user made it up, to repeat the call if need be */
 	bool no_limit; /* it takes as long as it takes */
+	bool repeats;  /* until Ctrl-C, which counts more than an answer */
 };
 
 /*

@@ -101,6 +101,7 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 	{
 		/* short enough for a node that says nothing to be left */
 		const struct statement watch = {
+			.repeats = true,
 			.query = {"SELECT kind, revision, key, value, create_revision, seen"
 					  " FROM @paxos_watch(nullif($1, '')::bigint, $2, '1 s', $3)",
 					  {seen, n_words > 0 ? arguments->words[0] : "", partition_of(arguments)},
