@@ -185,6 +185,7 @@ static enum verdict attempt(struct attempts *attempts)
 {
 	const struct statement *statement = attempts->statement;
 	int64_t until = attempts->until;
+	int64_t least_ms = attempts->timeout_ms < LEAST_ATTEMPT_MS ? attempts->timeout_ms : LEAST_ATTEMPT_MS;
 	bool interrupted = false;
 	enum verdict verdict;
 
@@ -197,6 +198,9 @@ static enum verdict attempt(struct attempts *attempts)
 		case REACH_YES:
 			break;
 	}
+	/* One that leaves at the last moment would make "unknown" of a write that all others were refused. */
+	if (until < now_ms() + least_ms)
+		until = now_ms() + least_ms;
 	if (statement->no_limit)
 		until = NEVER;
 	else if (attempts->each_ms != NEVER && now_ms() + attempts->each_ms < until)
