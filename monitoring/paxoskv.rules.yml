@@ -29,16 +29,22 @@ groups:
           summary: 'No node of cluster {{ $labels.cluster_name }} has been heard for two minutes'
           runbook_url: https://example.org/paxoskv/docs/operations.md#no-majority
 
+      # Clients that wait in vain make few calls, which vanish among those of the other nodes.  So these count for each node, too.
       - alert: PaxoskvCallsFail
         expr: |
           sum by (cluster_name) (
             rate(paxoskv_refused_calls_total{reason!~"other|cancelled|request_id"}[2m])
             or rate(paxoskv_call_duration_seconds_count{outcome="unknown"}[2m]))
           / sum by (cluster_name) (rate(paxoskv_call_duration_seconds_count[2m])) > 0.05
+          or max by (cluster_name) (
+            sum by (cluster_name, node_id) (
+              rate(paxoskv_refused_calls_total{reason="timeout"}[2m])
+              or rate(paxoskv_call_duration_seconds_count{outcome="unknown"}[2m]))
+            / sum by (cluster_name, node_id) (rate(paxoskv_call_duration_seconds_count[2m])) > 0.05)
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the calls to cluster {{ $labels.cluster_name }} fail'
+          summary: '{{ $value | humanizePercentage }} of the calls to cluster {{ $labels.cluster_name }}, or to one of its nodes, fail'
           runbook_url: https://example.org/paxoskv/docs/operations.md#calls-fail
 
       - alert: PaxoskvRowsDiffer

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tries the alerts with promtool: on what test/monitoring/record has seen of real faults, and on made-up series for the rest.
+"""Tries the alerts with promtool: on what test/monitoring/record has seen of real faults, and on some made-up series.
 
 Prints a line for each case, in the form of "ok - ...".  The other argument is a directory for promtool's input.
 """
@@ -98,9 +98,10 @@ def main() -> None:
         recorded = HERE / "recorded" / f"{name}.yaml"
         series = case if "input_series" in case else yaml.safe_load(recorded.read_text())
         good &= try_alerts(name, case, series, directory)
-        fired |= set(case["fires"])
+        if series is not case:
+            fired |= set(case["fires"])
     missing = {rule["alert"] for rule in rules} - fired
-    good &= said(not missing, "each alert fires in one of these cases", ", ".join(sorted(missing)))
+    good &= said(not missing, "each alert fires in a real fault", ", ".join(sorted(missing)))
     lost = unlinked(rules)
     good &= said(not lost, "each alert links to a place in the manual", "\n".join(lost))
     good &= check_own_address()

@@ -10,8 +10,20 @@ majority_lost:
   fires: [PaxoskvNoMajority, PaxoskvCallsFail, PaxoskvNodeSilent, PaxoskvNodeUnreachable]
 disk_full:
   fires: [PaxoskvDiskFillsUp, PaxoskvNodeTrouble]
+disks_full:
+  fires: [PaxoskvDisksFull, PaxoskvNoMajority, PaxoskvCallsFail, PaxoskvDiskFillsUp, PaxoskvNodeTrouble]
+disk_hangs:
+  fires: [PaxoskvCallsFail, PaxoskvTableBehind]
+slow_disk:
+  fires: [PaxoskvSlowSyncs]
+link_cut:
+  fires: [PaxoskvPeerTrouble]
+log_grows:
+  fires: [PaxoskvLogGrows, PaxoskvNodeTrouble]
+neglected:
+  fires: [PaxoskvTableBloats, PaxoskvCertificateEnds]
 node_behind:
-  fires: [PaxoskvTableBehind, PaxoskvNodeTrouble]
+  fires: [PaxoskvCallsFail, PaxoskvTableBehind, PaxoskvNodeTrouble]
 rows_differ:
   fires: [PaxoskvRowsDiffer]
 all_killed:
@@ -36,7 +48,7 @@ all_dead:
     - {series: 'paxoskv_node_leader_id{cluster_name="a", node_id="1"}', values: '1x15'}
 
 # two of three disks, which are those of log and data at once
-disks_full:
+shared_disks_full:
   fires: [PaxoskvDisksFull, PaxoskvDiskFillsUp]
   stays: [PaxoskvDisksFull, PaxoskvDiskFillsUp]
   interval: 1m
@@ -76,27 +88,3 @@ outsider:
     - {series: 'paxoskv_role_active{cluster_name="a", node_id="2", role="outsider"}', values: '1x9'}
     - {series: 'paxoskv_peer_trouble{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
     - {series: 'paxoskv_peer_connected{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
-
-# an election every ten seconds, syncs of half a second
-slow_disk:
-  fires: [PaxoskvElections, PaxoskvSlowSyncs]
-  stays: [PaxoskvElections, PaxoskvSlowSyncs]
-  interval: 1m
-  input_series:
-    - {series: 'paxoskv_node_elections_total{cluster_name="a", node_id="1"}', values: '0+6x30'}
-    - {series: 'paxoskv_sync_duration_seconds_bucket{cluster_name="a", node_id="1", le="0.25"}', values: '0x30'}
-    - {series: 'paxoskv_sync_duration_seconds_bucket{cluster_name="a", node_id="1", le="0.5"}', values: '0+9x30'}
-    - {series: 'paxoskv_sync_duration_seconds_bucket{cluster_name="a", node_id="1", le="+Inf"}', values: '0+9x30'}
-
-creeping:
-  fires: [PaxoskvLogGrows, PaxoskvTableBloats, PaxoskvNoRoom, PaxoskvCertificateEnds]
-  stays: [PaxoskvLogGrows, PaxoskvTableBloats, PaxoskvNoRoom, PaxoskvCertificateEnds]
-  interval: 5m
-  input_series:
-    - {series: 'paxoskv_node_log_bytes{cluster_name="a", node_id="1"}', values: '3000000000x20'}
-    - {series: 'paxoskv_node_log_retention_bytes{cluster_name="a", node_id="1"}', values: '1073741824x20'}
-    - {series: 'paxoskv_kv_dead_rows{cluster_name="a", node_id="1"}', values: '200000x20'}
-    - {series: 'paxoskv_kv_rows{cluster_name="a", node_id="1"}', values: '1000x20'}
-    - {series: 'paxoskv_node_connections{cluster_name="a", node_id="1"}', values: '95x20'}
-    - {series: 'paxoskv_node_max_connections{cluster_name="a", node_id="1"}', values: '100x20'}
-    - {series: 'paxoskv_certificate_end_timestamp_seconds{cluster_name="a", node_id="1", peer_id="2"}', values: '864000x20'}

@@ -5,10 +5,16 @@
 # All of it listens on the loopback address: the nodes on port+1 to 3, the exporters on port+11 to 13 and port+21, Prometheus
 # on port+31.
 
-export PAXOSKV_CLUSTER=$build/monitoring/cluster
 PATH=$PATH:$build/unpacked/usr/bin
 
-stack=$build/monitoring # configurations, logs, what Prometheus has stored
+# stack_use DIRECTORY: for configurations, logs, and what Prometheus has stored
+stack_use()
+{
+	stack=$1
+	export PAXOSKV_CLUSTER=$stack/cluster
+}
+
+stack_use "$build/monitoring"
 stack_pids=()
 
 node_query() { "$top/tools/cluster" psql "$1" -q -A -t -c "$2"; }
