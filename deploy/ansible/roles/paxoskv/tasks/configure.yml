@@ -15,12 +15,12 @@
       {{ paxoskv_found_settings.results | selectattr('item', 'equalto', inventory_hostname) | map(attribute='stdout')
          | first | default('') }}
     paxoskv_has_cluster: "{{ paxoskv_found_settings.results | map(attribute='stdout', default='') | select | length > 0 }}"
-    paxoskv_all_nodes: "{{ paxoskv_nodes or paxoskv_listed | join(',') }}"
+    paxoskv_all_nodes: "{{ paxoskv_nodes or paxoskv_listed.split() | join(',') }}"
   vars:
     paxoskv_listed: >-
-      [{% for host in groups[paxoskv_group] | default([]) %}
-      "{{ hostvars[host].paxoskv_node_id }}={{ hostvars[host].paxoskv_address | default(host) }}:{{ paxoskv_port }}",
-      {% endfor %}]
+      {% for host in groups[paxoskv_group] | default([]) %}
+      {{ hostvars[host].paxoskv_node_id }}={{ hostvars[host].paxoskv_address | default(host) }}:{{ paxoskv_port }}
+      {% endfor %}
 
 - name: See that each node has an id of its own
   ansible.builtin.assert:

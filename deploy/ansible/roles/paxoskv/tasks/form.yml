@@ -15,7 +15,7 @@
 
 - name: See that no disk was lost
   ansible.builtin.assert:
-    that: paxoskv_state.stdout | default('') | trim != 'lost' or paxoskv_replace_lost
+    that: paxoskv_state.stdout | default('') | trim != 'lost' or paxoskv_replace_lost | bool
     fail_msg: >-
       the cluster knows node {{ paxoskv_node_id }} with another disk. If that is lost for good, run this with
       -e paxoskv_replace_lost=true

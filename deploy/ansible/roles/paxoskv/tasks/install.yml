@@ -85,7 +85,7 @@
 - name: Install PostgreSQL
   ansible.builtin.apt:
     name: postgresql-{{ paxoskv_version }}
-    state: "{{ 'latest' if paxoskv_upgrade else 'present' }}"
+    state: "{{ 'latest' if paxoskv_upgrade | bool else 'present' }}"
     policy_rc_d: 101
   environment:
     NEEDRESTART_SUSPEND: "1"
@@ -94,7 +94,7 @@
   ansible.builtin.apt:
     deb: "{{ ('/var/cache/paxoskv/' ~ paxoskv_package | basename) if paxoskv_packages else omit }}"
     name: "{{ omit if paxoskv_packages else 'postgresql-' ~ paxoskv_version ~ '-paxoskv' }}"
-    state: "{{ 'latest' if paxoskv_upgrade and not paxoskv_packages else 'present' }}"
+    state: "{{ 'latest' if paxoskv_upgrade | bool and not paxoskv_packages else 'present' }}"
     policy_rc_d: 101
   environment:
     NEEDRESTART_SUSPEND: "1"
