@@ -13,7 +13,7 @@
 typedef struct Setting
 {
 	const char *name;
-	char *value;
+	char *value; /* NULL: it was RESET */
 } Setting;
 
 struct SessionSettings
@@ -39,6 +39,14 @@ static bool is_set(const struct config_generic *setting, int level)
 	return setting->stack->state == GUC_SET;
 }
 
+/* A setting of an application's own may have no value at all. */
+static char *value_of(const struct config_generic *setting)
+{
+	const char *value = GetConfigOption(setting->name, false, false);
+
+	return setting->source < PGC_S_SESSION || value == NULL ? NULL : pstrdup(value);
+}
+
 SessionSettings *session_keep_settings(void)
 {
 	SessionSettings *kept = palloc0(sizeof(*kept));
@@ -56,7 +64,7 @@ SessionSettings *session_keep_settings(void)
 			continue;
 		setting = palloc(sizeof(*setting));
 		setting->name = all[i]->name;
-		setting->value = pstrdup(GetConfigOption(all[i]->name, false, false));
+		setting->value = value_of(all[i]);
 		/* it resets the role */
 		if (strcmp(setting->name, "session_authorization") == 0)
 			kept->settings = lcons(setting, kept->settings);
