@@ -23,20 +23,25 @@
 #include "sql/protect/protect.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"
+#include "tables/tables.h"
 
 /* ---------------------------------------------------------------- errors */
 
+static const char *how_to_define(void)
+{
+	if (creating_extension)
+		return "An extension is each node's own: add SCHEMA public to CREATE EXTENSION.";
+	if (paxoskv_replicate_definitions)
+		return "Send it as a statement of its own, and not from a function; or use paxos_define(), "
+			   "which says what can be defined.";
+	return "Use paxos_define(), or SET paxoskv.replicate_definitions = on.";
+}
+
 pg_noreturn static void refuse_defining(void)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-		 errmsg("cannot define anything in schema \"%s\" on one node", REPLICATED_SCHEMA),
-		 errdetail("It is the same on all nodes."),
-		 paxoskv_replicate_definitions
-			 ? errhint("Send it as a statement of its own, and not from a function; or use paxos_define(), "
-					   "which says what can be defined.")
-			 : errhint("Use paxos_define(), or SET paxoskv.replicate_definitions = on.")));
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					errmsg("cannot define anything in schema \"%s\" on one node", REPLICATED_SCHEMA),
+					errdetail("It is the same on all nodes."), errhint("%s", how_to_define())));
 }
 
 pg_noreturn static void refuse_outside(void)
@@ -88,7 +93,8 @@ static Oid schema_of(Oid catalog, Oid object, Snapshot snapshot)
 
 static bool may_define(void)
 {
-	return am_apply_worker() || am_snapshot_loader() || creating_extension || !client_in_store_database();
+	return am_apply_worker() || am_snapshot_loader() || !client_in_store_database() ||
+		   (creating_extension && CurrentExtensionObject == get_extension_oid(PAXOSKV_EXTENSION, true));
 }
 
 void protect_check_replicated(Oid catalog, Oid object)
