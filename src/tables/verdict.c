@@ -27,10 +27,17 @@ static bool is_of_value(int sqlstate)
 		   category == ERRCODE_PLPGSQL_ERROR;
 }
 
+/* 54000 is also what one node says when it runs out of transaction ids or multixacts. */
+static bool is_too_large(const ErrorData *error)
+{
+	return error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED && error->funcname != NULL &&
+		   strcmp(error->funcname, "RelationGetBufferForTuple") == 0;
+}
+
 /* A text that cannot be read is no verdict: a node of another major version may be able to. */
 bool verdict_of_rows(const ErrorData *error, bool in_index)
 {
-	return is_of_constraint(error->sqlerrcode) || error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED ||
+	return is_of_constraint(error->sqlerrcode) || is_too_large(error) ||
 		   (in_index && is_of_value(error->sqlerrcode));
 }
 
