@@ -25,6 +25,9 @@
 #include "tables/sequences.h"
 #include "tables/table_state.h"
 
+/* The trigger's argument is there to be read in psql's \d, which shows nothing that changes with the rows. */
+#define CAPTURE_NOTE "replicated; rows, bytes and the slot that last changed it: TABLE paxoskv.tables"
+
 static bool running = false;
 /* The last other schema in which a name was looked up, and what that was when the last definition's own text had run. */
 static Oid looked_into = InvalidOid;
@@ -214,7 +217,7 @@ static void capture_new_tables(void)
 		if (has_capture(lfirst_oid(cell)))
 			continue;
 		run(psprintf("CREATE TRIGGER " CAPTURE_TRIGGER " AFTER INSERT OR UPDATE OR DELETE ON %s "
-					 "FOR EACH ROW EXECUTE FUNCTION paxoskv.capture()",
+					 "FOR EACH ROW EXECUTE FUNCTION paxoskv.capture('" CAPTURE_NOTE "')",
 					 name));
 		run(psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER " CAPTURE_TRIGGER, name));
 	}
