@@ -152,6 +152,13 @@ static inline const char *compat_end_of_connection(void)
 #define compat_leave_pipeline_block() ((void) 0)
 #endif
 
+/* Whether a command of ALTER TABLE is SET EXPRESSION, which 17 has brought. */
+#if PG_VERSION_NUM >= 170000
+#define compat_sets_expression(subtype) ((subtype) == AT_SetExpression)
+#else
+#define compat_sets_expression(subtype) ((void) (subtype), false)
+#endif
+
 /* Which table PgStat_TableStatus is of. */
 #if PG_VERSION_NUM >= 160000
 #define compat_table_id id

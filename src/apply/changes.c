@@ -42,8 +42,7 @@ typedef struct ChangedTable
 	bool dirty;        /* "state" since it was written */
 	EState *executor;
 	ResultRelInfo *result; /* its indexes */
-	IndexScanDesc scan;    /* of the primary key; NULL: not begun */
-	Relation index;
+	Relation index;        /* of the primary key */
 	ScanKey keys;
 	TupleTableSlot *old;
 	TupleTableSlot *new;

@@ -256,6 +256,7 @@ void replicated_load(bool anew)
 							REPLICATED_SCHEMA)));
 		return;
 	}
+	replicated_deepen_stack();
 	PushCopiedSnapshot(GetActiveSnapshot());
 	make_definitions(anew);
 	/* those of rows, and the search_path that the function of an index was defined with */

@@ -112,6 +112,7 @@ void replicated_send(void)
 						errmsg("replicated tables are being defined anew"),
 						errdetail("The rows that were being sent are of an earlier definition."),
 						errhint("The other node asks again by itself.")));
+	replicated_deepen_stack();
 	send_definitions();
 	foreach (cell, tables)
 	{

@@ -14,7 +14,9 @@
 #include "catalog/pg_type.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
@@ -25,6 +27,7 @@
 #include "utils/syscache.h"
 
 #include "base/bytes.h"
+#include "paxos/paxos.h"
 #include "pg_compat.h"
 #include "shared/settings.h"
 #include "store/row.h"
@@ -177,7 +180,8 @@ ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
 						errmsg("replicated tables cannot have table \"%s\" without a primary key",
 							   RelationGetRelationName(table->relation)),
 						errdetail("Other nodes find a row by it."),
-						errhint("Add PRIMARY KEY to a column, or an id bigserial PRIMARY KEY.")));
+						errhint("Add PRIMARY KEY to a column, or an id bigserial PRIMARY KEY. To change a "
+								"key, drop it and add the new one in one ALTER TABLE.")));
 	columns = RelationGetDescr(table->relation);
 	table->columns = palloc0((Size) columns->natts * sizeof(ReplicatedColumn));
 	for (int i = 0; i < columns->natts; i++)
@@ -218,8 +222,31 @@ static const char *const pinned_settings[][2] = {
 	{"timezone", "UTC"},         {"xmloption", "content"},
 };
 
+/* What a row's text may need to be read at the origin, and what a worker has where the system allows it. */
+#define ORIGIN_STACK_KB 2048
+#define WORKER_STACK_KB 6144
+
+void replicated_deepen_stack(void)
+{
+	int64 allowed = ((int64) get_stack_depth_rlimit() - STACK_DEPTH_SLOP) / 1024;
+	int wanted = (int) Min(allowed, WORKER_STACK_KB);
+
+	/* also where it has that much now: the setting may be lowered */
+	if (wanted > 0)
+		SetConfigOption("max_stack_depth", psprintf("%d", Max(wanted, max_stack_depth)), PGC_SUSET,
+						PGC_S_OVERRIDE);
+}
+
+void replicated_limit_stack(void)
+{
+	if (max_stack_depth > ORIGIN_STACK_KB)
+		(void) set_config_option("max_stack_depth", CppAsString2(ORIGIN_STACK_KB), PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+}
+
 void replicated_pin_settings_for_life(void)
 {
+	replicated_deepen_stack();
 	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
 		SetConfigOption(pinned_settings[i][0], pinned_settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
 }
@@ -326,6 +353,12 @@ struct state_hash replicated_row_hash(const ReplicatedTable *table, TupleTableSl
 
 	initStringInfo(&bytes);
 	replicated_append_row(&bytes, table, slot, NULL);
+	if ((uint32) bytes.len > PAXOS_MAX_ENTRY_BYTES)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("a replicated row is too large"),
+				 errdetail("One of table \"%s\" would have %d bytes as text, and a new node can be sent %u.",
+						   name, bytes.len, (uint32) PAXOS_MAX_ENTRY_BYTES),
+				 errhint("Put large values into rows of their own.")));
 	hash = row_hash(name, (uint32) strlen(name), bytes.data, (uint32) bytes.len);
 	pfree(bytes.data);
 	return hash;
@@ -380,11 +413,12 @@ void replicated_check_row(const ReplicatedTable *table, const char *bytes)
 {
 	struct row_reader reader = row_open(bytes);
 
-	for (int i = 0; table->needs_settings && i < table->n_columns; i++)
+	for (int i = 0; i < table->n_columns; i++)
 	{
 		struct row_column from = row_next(&reader);
 
-		if (from.format == ROW_TEXT && !table->columns[i].is_text)
+		(void) pg_verify_mbstr(PG_UTF8, from.bytes, (int) from.length, false);
+		if (table->needs_settings && from.format == ROW_TEXT && !table->columns[i].is_text)
 			(void) value_of(&table->columns[i], from);
 	}
 }

@@ -60,6 +60,13 @@ extern int replicated_pin_settings(void);
 extern void replicated_unpin_settings(int level);
 extern void replicated_pin_settings_for_life(void);
 
+/*
+ * Nested values, such as JSON, take stack to be read.  Workers get more of it for life than the origin has between pinning and
+ * unpinning the settings, so that they can read all that it could.
+ */
+extern void replicated_deepen_stack(void);
+extern void replicated_limit_stack(void);
+
 /* Appends the slot's row; unchanged_from: an older version, whose large values need not be written again.  NULL: none. */
 extern void replicated_append_row(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
 								  TupleTableSlot *unchanged_from);
@@ -68,11 +75,15 @@ extern void replicated_append_key(StringInfo to, const ReplicatedTable *table, T
 /* Puts a row's bytes into a virtual slot; what is unchanged comes from the old row.  In the current context. */
 extern void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleTableSlot *old,
 								TupleTableSlot *slot);
-/* Fails as replicated_read_row() would: some types have values whose text they do not read, such as the least interval. */
+/*
+ * Fails as apply would: some types have values whose text they do not read, such as the least interval; and casts can make a text
+ * of bytes that are no UTF8.
+ */
 extern void replicated_check_row(const ReplicatedTable *table, const char *bytes);
 /* The values of a key's columns, by place in the primary key. */
 extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values);
 
+/* 54000 where the row is larger than what a transfer to another node can carry. */
 extern struct state_hash replicated_row_hash(const ReplicatedTable *table, TupleTableSlot *slot);
 
 #endif /* PAXOSKV_TABLES_REPLICATED_H */

@@ -13,6 +13,7 @@
 #include "catalog/namespace.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -230,5 +231,6 @@ void definition_remember(uint64 slot, const char *sql, uint32 length)
 	values[DEFINITION_SLOT - 1] = Int64GetDatum((int64) slot);
 	values[DEFINITION_SQL - 1] = PointerGetDatum(cstring_to_text_with_len(sql, (int) length));
 	CatalogTupleInsert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls));
+	CacheInvalidateRelcache(relation); /* sessions keep the newest one's slot */
 	table_close(relation, NoLock);
 }

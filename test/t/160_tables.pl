@@ -113,13 +113,12 @@ my $long = q{SELECT 100, string_agg(chr(i), '') || repeat('x', 5000) FROM genera
 refused(1, "SET default_toast_compression = lz4; INSERT INTO replicated.seats $long", '54000', qr/index row size/, 'a value too long for an index');
 all_ok($one, 'BEGIN', 'SET LOCAL default_toast_compression = lz4', "INSERT INTO replicated.seats $long");
 is($one->ask('COMMIT')->{state}, '40001', '... which its own node took');
-# PostgreSQL 17 has no schema but its own in the search_path when it makes an index.
-define('CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT lower($1)$$');
-define('CREATE FUNCTION plainer(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN replicated.plain($1); END$$');
+define('CREATE FUNCTION plain(text) RETURNS text IMMUTABLE RETURN lower($1)');
+define('CREATE FUNCTION plainer(text) RETURNS text IMMUTABLE RETURN plain($1)');
 define('CREATE INDEX plainer ON seats (plainer(person))');
 $cluster->query(2, q{SET search_path = replicated; INSERT INTO seats VALUES (100, 'Max'); DELETE FROM seats WHERE seat = 100});
 define('DROP INDEX plainer');
-everywhere('SELECT count(*) FROM replicated.seats WHERE seat = 100', 0, 'an index whose function names others without their schema');
+everywhere('SELECT count(*) FROM replicated.seats WHERE seat = 100', 0, 'an index whose function calls another one');
 
 # ---------------------------------------------------------------- isolation
 

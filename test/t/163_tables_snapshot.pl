@@ -56,10 +56,10 @@ define('CREATE TABLE tags (item bigint REFERENCES items, tag text, PRIMARY KEY (
 define('ALTER TABLE items ADD COLUMN price numeric(10, 2) DEFAULT 1');
 define(q{ALTER TYPE shade ADD VALUE 'grey' BEFORE 'dark'});
 define(q{ALTER TABLE items ALTER shade SET DEFAULT 'grey'});
-# Node 3 still has a row that this index could not have, and the next one's function names a type without its schema.
+# Node 3 still has a row that this index could not have, and the next one's function has a new value of an enum.
 $cluster->query(1, q{DELETE FROM replicated.codes WHERE code = 'one'});
 $cluster->wait_for('the index', sub { $cluster->answer(1, q{SELECT paxos_define('CREATE INDEX ON codes ((code::int))')})->{ok} });
-define(q{CREATE FUNCTION darkest(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN 'dark'::shade; END$$});
+define(q{CREATE FUNCTION darkest(text) RETURNS text IMMUTABLE RETURN CASE WHEN 'dark'::shade > 'grey' THEN $1 END});
 define('CREATE INDEX ON tags (darkest(tag))');
 $cluster->query(1, q{UPDATE replicated.items SET price = id, shade = 'grey' WHERE id % 3 = 0});
 $cluster->query(1, q{SET search_path = replicated; INSERT INTO tags SELECT id, 'new' FROM replicated.items WHERE id % 5 = 0});

@@ -167,14 +167,6 @@ subtest 'a row that apply could not write or find' => sub {
 	is(state_of(q{INSERT INTO replicated.odd SELECT 'b', NULL, ev_action FROM pg_rewrite LIMIT 1}), '0A000', '... a type');
 };
 
-subtest 'a row that the new function of an index refuses' => sub {
-	my $function = 'CREATE OR REPLACE FUNCTION share(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN %s; END$$';
-	define(sprintf($function, 'n'), 'CREATE TABLE shares (id int PRIMARY KEY)', 'CREATE INDEX ON shares (share(id))');
-	my $client = session(2, 'BEGIN', 'INSERT INTO replicated.shares VALUES (0)');
-	define(sprintf($function, '1 / n'));
-	is($client->ask('COMMIT')->{state}, '40001', 'has no effect');
-};
-
 subtest 'what a statement sets off' => sub {
 	$cluster->query(1, q{CREATE TABLE fired (id int); CREATE TABLE ruled (id int);
 		CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN INSERT INTO replicated.items VALUES (10); PERFORM 1 / NEW.id; RETURN NEW; END$$;

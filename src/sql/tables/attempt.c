@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/toast_compression.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
@@ -74,8 +75,9 @@ static bool run_and_take(const Attempt *attempt, Change *change, ErrorData **err
 	running = true;
 	noted = vanishing_note(NULL); /* what is around goes on */
 	/* as apply has it: what is too long for an index is an error here, and no conflict there */
-	(void) set_config_option("default_toast_compression", "pglz", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_LOCAL, true, 0, false);
+	if (default_toast_compression != TOAST_PGLZ_COMPRESSION)
+		(void) set_config_option("default_toast_compression", "pglz", PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_LOCAL, true, 0, false);
 	PG_TRY();
 	{
 		PushActiveSnapshot(GetTransactionSnapshot());

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/index.h"
@@ -17,6 +18,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/datum.h"
 #include "utils/hsearch.h"
+#include "utils/inval.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -150,7 +152,10 @@ static TouchedTable *find_table(Collected *collected, Oid id)
 	touched->table = replicated_open_id(id, AccessShareLock);
 	/* It takes longer than writing a row. */
 	if (touched->table->needs_settings && collected->settings == 0)
+	{
 		collected->settings = replicated_pin_settings();
+		replicated_limit_stack();
+	}
 	touched->old = table_slot_create(touched->table->relation, NULL);
 	touched->new = table_slot_create(touched->table->relation, NULL);
 	foreach (cell, RelationGetIndexList(touched->table->relation))
@@ -270,6 +275,9 @@ static void add_update(Collected *collected, TouchedTable *touched)
 
 	set_old_row(operation, touched);
 	set_new_row(operation, touched, touched->old);
+	/* Large values that stay are not in the command: the whole row may be too large all the same. */
+	if (HeapTupleHasExternal(ExecFetchSlotHeapTuple(touched->new, false, NULL)))
+		(void) replicated_row_hash(touched->table, touched->new);
 	collected->updates = lappend(collected->updates, operation);
 }
 
@@ -375,11 +383,40 @@ void change_add_reads(Change *change)
 		change_add(change, lfirst(cell), 1);
 }
 
+/* Of any relation's description: apply says so of the table of definitions when it adds one.  0: they are not counted yet. */
+static uint64 invalidations = 0;
+
+static void count_invalidation(Datum argument, Oid relation)
+{
+	invalidations++;
+}
+
+/* It may be an older one for the moment in which apply commits: then the command has no effect. */
+static uint64 newest_definition(void)
+{
+	static uint64 read_at = 0;
+	static uint64 slot;
+	uint64 now;
+
+	if (invalidations == 0)
+	{
+		CacheRegisterRelcacheCallback(count_invalidation, (Datum) 0);
+		invalidations++;
+	}
+	AcceptInvalidationMessages();
+	now = invalidations;
+	if (read_at == now)
+		return slot;
+	PushActiveSnapshot(GetLatestSnapshot());
+	slot = definition_newest();
+	PopActiveSnapshot();
+	read_at = now;
+	return slot;
+}
+
 struct operation change_check_definition(char *bytes)
 {
-	PushActiveSnapshot(GetLatestSnapshot());
-	put_u64((uint8 *) bytes, definition_newest());
-	PopActiveSnapshot();
+	put_u64((uint8 *) bytes, newest_definition());
 	return (struct operation){.kind = OPERATION_CHECK,
 							  .precondition = PRECONDITION_DEFINITION,
 							  .operand = bytes,

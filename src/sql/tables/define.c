@@ -78,6 +78,7 @@ static pg_noinline void run_and_check(const char *sql)
 	const Node *statement = same_everywhere_parse(sql);
 
 	replicated_unpin_settings(settings);
+	replicated_limit_stack(); /* until the subtransaction ends */
 	PushActiveSnapshot(GetTransactionSnapshot());
 	definition_run(sql, 1, &hash);
 	CommandCounterIncrement();

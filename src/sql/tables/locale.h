@@ -11,4 +11,7 @@
 /* Whether an expression, or one in a list, calls such a function without the name of a collation. */
 extern bool depends_on_locale(Node *expression);
 
+/* The first collation that a statement names and that is not PostgreSQL's own, palloc'd; NULL: none. */
+extern const char *find_local_collation(const char *sql);
+
 #endif /* PAXOSKV_SQL_TABLES_LOCALE_H */

@@ -6,10 +6,15 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_statistic_ext.h"
 #include "catalog/pg_type.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
@@ -25,45 +30,28 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
-#include "utils/typcache.h"
 
 #include "pg_compat.h"
+#include "sql/tables/computed.h"
 #include "sql/tables/locale.h"
 #include "sql/tables/locks.h"
+#include "sql/tables/refusal.h"
 #include "sql/tables/same_everywhere.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"
 #include "tables/tables.h"
 
-pg_noreturn static void refuse(const char *what, const char *why, const char *instead)
+/* Whether the definition that has just run made or changed that row of a catalog. */
+static bool is_written_now(int cache, Oid object)
 {
-	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("replicated tables cannot have %s", what),
-					errdetail("%s", why), errhint("%s", instead)));
-}
+	HeapTuple tuple = SearchSysCache1(cache, ObjectIdGetDatum(object));
+	bool result;
 
-static bool has_local_number(Node *node, void *context)
-{
-	if (node == NULL)
-		return false;
-	if (IsA(node, Var))
-		return ((Var *) node)->varattno < 0;
-	if (IsA(node, Const))
-		return exprType(node) == REGCLASSOID || exprType(node) == REGTYPEOID ||
-			   exprType(node) == REGPROCOID || exprType(node) == REGPROCEDUREOID ||
-			   exprType(node) == REGNAMESPACEOID || exprType(node) == REGROLEOID;
-	return expression_tree_walker(node, has_local_number, context);
-}
-
-/* Of what each node computes.  Nodes have other OIDs; they may have other locales, and then another idea of lower('É'). */
-static void check_computed(Node *expression, const char *where)
-{
-	if (has_local_number(expression, NULL))
-		refuse(psprintf("%s that depends on a system column or an OID", where), "Each node has other ones.",
-			   "Use a column of the table, or a name as text.");
-	if (depends_on_locale(expression))
-		refuse(psprintf("%s that depends on the database's locale", where),
-			   "Nodes could come to other values, and take different rows for equal.",
-			   "Name a collation, as in lower(name COLLATE \"C\").");
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for object %u", object);
+	result = TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data));
+	ReleaseSysCache(tuple);
+	return result;
 }
 
 /* ---------------------------------------------------------------- statements */
@@ -126,10 +114,10 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 	assign_expr_collations(parser, using);
 	table_close(table, NoLock);
 	if (contain_mutable_functions(using) || calls_own_function(using, NULL))
-		refuse("a new type whose USING depends on time, session, chance or a function of this node",
-			   "Each node would make other values of the rows that there are.",
-			   "Add a column of the new type, fill it by UPDATE, and drop the old one.");
-	check_computed(using, "a new type with a USING");
+		refusal_raise("a new type whose USING depends on time, session, chance or a function of this node",
+					  "Each node would make other values of the rows that there are.",
+					  "Add a column of the new type, fill it by UPDATE, and drop the old one.");
+	computed_check_same(using, "a new type with a USING");
 }
 
 static bool is_bigint(const TypeName *type)
@@ -150,10 +138,24 @@ static void check_sequence_options(const List *options)
 			strcmp(option->defname, "cache") != 0 && strcmp(option->defname, "owned_by") != 0 &&
 			strcmp(option->defname, "generated") != 0 &&
 			(strcmp(option->defname, "as") != 0 || !is_bigint(castNode(TypeName, option->arg))))
-			refuse("this change of a sequence", "Each node has a part of its numbers.",
-				   "RESTART WITH has it go on elsewhere. For another start, step, limit or type make a new "
-				   "one.");
+			refusal_raise(
+				"this change of a sequence", "Each node has a part of its numbers.",
+				"RESTART WITH has it go on elsewhere. For another start, step, limit or type make a new "
+				"one.");
 	}
+}
+
+/* The sequence of an identity column gets the column's type. */
+static void check_new_identity_type(const AlterTableStmt *alter, const AlterTableCmd *command)
+{
+	Oid table = RangeVarGetRelid(alter->relation, NoLock, true);
+	HeapTuple column = SearchSysCacheCopyAttName(table, command->name);
+
+	if (HeapTupleIsValid(column) && ((Form_pg_attribute) GETSTRUCT(column))->attidentity != '\0' &&
+		!is_bigint(castNode(ColumnDef, command->def)->typeName))
+		refusal_raise("this type for a column that has a sequence",
+					  "On some nodes its last number may not fit.",
+					  "Make it a bigint; or DROP IDENTITY first.");
 }
 
 /* The default that the rows get would be gone when check_added_columns() looks for it. */
@@ -167,8 +169,9 @@ static void check_new_default(const AlterTableStmt *alter, const char *column)
 
 		if (command->subtype == AT_AddColumn &&
 			strcmp(castNode(ColumnDef, command->def)->colname, column) == 0)
-			refuse("a new column whose default is changed in the same statement",
-				   "Nodes could make other values for the rows that there are.", "Use two statements.");
+			refusal_raise("a new column whose default is changed in the same statement",
+						  "Nodes could make other values for the rows that there are.",
+						  "Use two statements.");
 	}
 }
 
@@ -184,6 +187,7 @@ static void check_alter(const AlterTableStmt *alter)
 		{
 			case AT_AlterColumnType:
 				check_new_type(alter, command);
+				check_new_identity_type(alter, command);
 				break;
 			case AT_ColumnDefault:
 				check_new_default(alter, command->name);
@@ -200,8 +204,8 @@ static void check_alter(const AlterTableStmt *alter)
 			case AT_DisableTrigUser:
 			case AT_ChangeOwner:
 			case AT_SetTableSpace:
-				refuse("this change", "It concerns one server, or rows that would not be replicated.",
-					   "See docs/tables.md for what can be changed.");
+				refusal_raise("this change", "It concerns one server, or rows that would not be replicated.",
+							  "See docs/tables.md for what can be changed.");
 				break;
 			default:
 				break;
@@ -220,8 +224,8 @@ static void check_create(const CreateStmt *create)
 
 		if (IsA(like, TableLikeClause) && like->relation->schemaname != NULL &&
 			strcmp(like->relation->schemaname, REPLICATED_SCHEMA) != 0)
-			refuse("the columns of a table in another schema",
-				   "Other nodes may not have it, or have another one.", "Write the columns.");
+			refusal_raise("the columns of a table in another schema",
+						  "Other nodes may not have it, or have another one.", "Write the columns.");
 	}
 }
 
@@ -254,6 +258,16 @@ static bool is_of_defined_kind(const Node *statement)
 	}
 }
 
+static void check_collations(const char *sql)
+{
+	const char *name = find_local_collation(sql);
+
+	if (name != NULL)
+		refusal_raise(psprintf("the collation \"%s\"", name),
+					  "Other nodes may not have it, or sort by other rules.",
+					  "Leave it out or use \"C\", and name it in the queries that need it.");
+}
+
 Node *same_everywhere_parse(const char *sql)
 {
 	List *statements = raw_parser(sql, RAW_PARSE_DEFAULT);
@@ -273,6 +287,7 @@ Node *same_everywhere_parse(const char *sql)
 			 errdetail("It defines tables, indexes, sequences, types, views, functions and triggers."),
 			 errhint(
 				 "Rows are changed by ordinary statements or paxos_execute(). GRANT is run on each node.")));
+	check_collations(sql);
 	if (IsA(statement, AlterTableStmt))
 		check_alter((AlterTableStmt *) statement);
 	if (IsA(statement, AlterSeqStmt))
@@ -335,38 +350,24 @@ static void check_column(Form_pg_attribute column)
 	if (column->attisdropped)
 		return;
 	if (!is_same_text(column->atttypid))
-		refuse(
+		refusal_raise(
 			psprintf("column \"%s\" of type %s", NameStr(column->attname), format_type_be(column->atttypid)),
 			"Its text could mean something else on another node.",
 			"Use a built-in type such as text, bigint or jsonb.");
-	if (OidIsValid(column->attcollation) && !get_collation_isdeterministic(column->attcollation))
-		refuse(psprintf("column \"%s\" with a nondeterministic collation", NameStr(column->attname)),
-			   "Nodes could take different keys for equal.", "Use another collation.");
 }
 
 /* What values that there are are checked by: each node does it at its time and in its locale. */
 static void check_domain(Oid type)
 {
-	DomainConstraintRef *domain = palloc(sizeof(*domain)); /* as long as the context, which releases it */
-	ListCell *cell;
+	CoerceToDomain conversion = {.xpr.type = T_CoerceToDomain, .resulttype = type};
 
-	if (get_typtype(type) != TYPTYPE_DOMAIN)
-		return;
-	InitDomainConstraintRef(type, domain, CurrentMemoryContext, false);
-	foreach (cell, domain->constraints)
-	{
-		const DomainConstraintState *constraint = lfirst(cell);
+	computed_check_same((Node *) &conversion, "a check of the rows that there are");
+}
 
-		if (constraint->constrainttype != DOM_CONSTRAINT_CHECK)
-			continue;
-		if (contain_mutable_functions((Node *) constraint->check_expr))
-			refuse(psprintf("rows checked by the domain's constraint \"%s\", which depends on time, session "
-							"or chance",
-							constraint->name),
-				   "Nodes could judge the same row differently.",
-				   "Use a trigger, or add the constraint as NOT VALID.");
-		check_computed((Node *) constraint->check_expr, "rows checked by a domain's constraint");
-	}
+static bool alters(const Node *statement, Relation table)
+{
+	return IsA(statement, AlterTableStmt) && strcmp(((const AlterTableStmt *) statement)->relation->relname,
+													RelationGetRelationName(table)) == 0;
 }
 
 /* New columns, and those of another type, have their values checked by the domain that is their type. */
@@ -374,8 +375,7 @@ static void check_retyped_columns(const Node *statement, Relation table)
 {
 	ListCell *cell;
 
-	if (statement == NULL || !IsA(statement, AlterTableStmt) ||
-		strcmp(((const AlterTableStmt *) statement)->relation->relname, RelationGetRelationName(table)) != 0)
+	if (!alters(statement, table))
 		return;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
@@ -408,78 +408,93 @@ static void check_added_columns(const Node *statement, Relation table)
 {
 	ListCell *cell;
 
-	if (statement == NULL || !IsA(statement, AlterTableStmt))
+	if (!alters(statement, table))
 		return;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 		AttrNumber number;
 
-		if (command->subtype != AT_AddColumn ||
-			strcmp(((const AlterTableStmt *) statement)->relation->relname, RelationGetRelationName(table)) !=
-				0)
+		if (command->subtype != AT_AddColumn)
 			continue;
 		number = get_attnum(RelationGetRelid(table), castNode(ColumnDef, command->def)->colname);
 		if (number > 0 && contain_mutable_functions(build_column_default(table, number)))
-			refuse("a new column whose default depends on time, a sequence or chance",
-				   "Each node would make other values for the rows that there are.",
-				   "Add the column without a default, fill it by UPDATE, then set the default.");
+			refusal_raise("a new column whose default depends on time, a sequence or chance",
+						  "Each node would make other values for the rows that there are.",
+						  "Add the column without a default, fill it by UPDATE, then set the default.");
 		if (number > 0)
-			check_computed(build_column_default(table, number), "a new column with a value");
+			computed_check_same(build_column_default(table, number), "a new column with a value");
+	}
+}
+
+/* Likewise those of a generated column that gets another expression. */
+static void check_new_expressions(const Node *statement, Relation table)
+{
+	ListCell *cell;
+
+	if (!alters(statement, table))
+		return;
+	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+	{
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (compat_sets_expression(command->subtype))
+			computed_check_same(
+				build_column_default(table, get_attnum(RelationGetRelid(table), command->name)),
+				"a column with a new expression");
 	}
 }
 
 /* ---------------------------------------------------------------- tables */
 
+/* As it was written: the relation has calls with constant arguments folded away. */
+static Node *index_expressions(Relation index, AttrNumber column)
+{
+	bool is_null;
+	Datum stored = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &is_null);
+
+	return is_null ? NULL : stringToNode(TextDatumGetCString(stored));
+}
+
+static void check_index_expressions(Relation index)
+{
+	Node *expressions = (Node *) list_make2(index_expressions(index, Anum_pg_index_indexprs),
+											index_expressions(index, Anum_pg_index_indpred));
+	ListCell *cell;
+
+	if (index->rd_index->indisunique || index->rd_index->indisexclusion)
+		computed_check_same(expressions, "a unique index");
+	foreach (cell, computed_check_runs(expressions, "an index"))
+		if (is_written_now(PROCOID, lfirst_oid(cell)))
+			refusal_raise(psprintf("another body or name of function \"%s\", which index \"%s\" uses",
+								   get_func_name(lfirst_oid(cell)), RelationGetRelationName(index)),
+						  "A node that builds the index anew would have another one than the others.",
+						  "Drop the index first, and define it again afterwards.");
+}
+
+static void check_index_method(Relation index)
+{
+	if (index->rd_index->indisprimary && index->rd_rel->relam != BTREE_AM_OID)
+		refusal_raise("a primary key WITHOUT OVERLAPS", "Other nodes find a row by an equal key.",
+					  "Make it UNIQUE, and add an id bigserial PRIMARY KEY.");
+	for (int i = 0; index->rd_rel->relam == BRIN_AM_OID && i < RelationGetNumberOfAttributes(index); i++)
+		if (get_typlen(index->rd_opcintype[i]) < 0)
+			refusal_raise(
+				"a BRIN index of values that can have any length",
+				"Whether one fits depends on the rows that lie beside it, which are others on each node.",
+				"Leave out USING brin.");
+}
+
 static void check_index(Oid id)
 {
 	Relation index = index_open(id, AccessShareLock);
 
-	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
-		if (OidIsValid(index->rd_indcollation[i]) &&
-			!get_collation_isdeterministic(index->rd_indcollation[i]))
-			refuse(psprintf("index \"%s\" with a nondeterministic collation", RelationGetRelationName(index)),
-				   "Nodes could take different keys for equal.", "Use another collation.");
-	if (index->rd_index->indisunique || index->rd_index->indisexclusion)
-	{
-		check_computed((Node *) RelationGetIndexExpressions(index), "a unique index");
-		check_computed((Node *) RelationGetIndexPredicate(index), "a unique index");
-	}
+	check_index_expressions(index);
+	check_index_method(index);
 	if (!index->rd_index->indimmediate)
-		refuse(psprintf("the deferrable constraint \"%s\"", RelationGetRelationName(index)),
-			   "Other nodes check each row when it comes.", "Leave out DEFERRABLE.");
+		refusal_raise(psprintf("the deferrable constraint \"%s\"", RelationGetRelationName(index)),
+					  "Other nodes check each row when it comes.", "Leave out DEFERRABLE.");
 	index_close(index, AccessShareLock);
-}
-
-static bool has_check(const ColumnDef *column)
-{
-	ListCell *cell;
-
-	foreach (cell, column->constraints)
-		if (lfirst_node(Constraint, cell)->contype == CONSTR_CHECK)
-			return true;
-	return false;
-}
-
-/* Whether the statement has constraints checked for the rows that there are. */
-static bool checks_rows(const Node *statement, const char *table)
-{
-	ListCell *cell;
-
-	if (statement == NULL || !IsA(statement, AlterTableStmt) ||
-		strcmp(((const AlterTableStmt *) statement)->relation->relname, table) != 0)
-		return false;
-	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
-	{
-		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
-		AlterTableType subtype = command->subtype;
-
-		if (subtype == AT_AddColumn && has_check(castNode(ColumnDef, command->def)))
-			return true;
-		if (subtype == AT_AddConstraint || subtype == AT_ValidateConstraint || subtype == AT_AlterColumnType)
-			return true;
-	}
-	return false;
 }
 
 /* A definition may have the rows that there are checked again, by each node at its time and in its locale. */
@@ -492,11 +507,13 @@ static void check_constraints(const Node *statement, Relation table)
 		Node *condition = stringToNode(constraints->check[i].ccbin);
 
 		if (contain_mutable_functions(condition))
-			refuse(psprintf("the constraint \"%s\", which depends on time, session or chance",
-							constraints->check[i].ccname),
-				   "Nodes could judge the same row differently.", "Use a trigger.");
-		if (checks_rows(statement, RelationGetRelationName(table)))
-			check_computed(condition, "a constraint for rows that there are");
+			refusal_raise(psprintf("the constraint \"%s\", which depends on time, session or chance",
+								   constraints->check[i].ccname),
+						  "Nodes could judge the same row differently.", "Use a trigger.");
+		if (alters(statement, table) && constraints->check[i].ccvalid &&
+			is_written_now(CONSTROID, get_relation_constraint_oid(RelationGetRelid(table),
+																  constraints->check[i].ccname, false)))
+			computed_check_same(condition, "a constraint for rows that there are");
 	}
 }
 
@@ -511,8 +528,26 @@ static void check_triggers(Relation table)
 		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0
 				? trigger->tgenabled != TRIGGER_FIRES_ALWAYS
 				: trigger->tgisinternal && trigger->tgenabled != TRIGGER_FIRES_ON_ORIGIN)
-			refuse(psprintf("a change of trigger \"%s\"", trigger->tgname), "All nodes rely on it.",
-				   "Name your own triggers one by one.");
+			refusal_raise(psprintf("a change of trigger \"%s\"", trigger->tgname), "All nodes rely on it.",
+						  "Name your own triggers one by one.");
+	}
+}
+
+/* Apply plans queries for foreign keys, and the planner computes what it can of these expressions. */
+static void check_statistics(Relation table)
+{
+	ListCell *cell;
+
+	foreach (cell, RelationGetStatExtList(table))
+	{
+		HeapTuple tuple = SearchSysCacheCopy1(STATEXTOID, ObjectIdGetDatum(lfirst_oid(cell)));
+		bool is_null = true;
+		Datum stored = HeapTupleIsValid(tuple)
+						   ? SysCacheGetAttr(STATEXTOID, tuple, Anum_pg_statistic_ext_stxexprs, &is_null)
+						   : 0;
+
+		if (!is_null && ((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxnamespace == replicated_schema())
+			(void) computed_check_runs(stringToNode(TextDatumGetCString(stored)), "a statistics object");
 	}
 }
 
@@ -524,24 +559,27 @@ static void check_table(const Node *statement, Oid id)
 
 	if (table->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT || table->rd_rel->relispartition ||
 		table->rd_rel->relhassubclass || has_superclass(id))
-		refuse("unlogged or temporary tables, partitions and inheritance",
-			   "Their rows would not all be replicated.", "Make it an ordinary table.");
+		refusal_raise("unlogged or temporary tables, partitions and inheritance",
+					  "Their rows would not all be replicated.", "Make it an ordinary table.");
+	replicated_close(replicated_open_id(id, NoLock)); /* that takes a primary key */
 	for (int i = 0; i < columns->natts; i++)
 		check_column(TupleDescAttr(columns, i));
 	check_constraints(statement, table);
 	check_triggers(table);
+	check_statistics(table);
 	foreach (cell, RelationGetIndexList(table))
 		check_index(lfirst_oid(cell));
 	check_added_columns(statement, table);
 	check_retyped_columns(statement, table);
+	check_new_expressions(statement, table);
 	table_close(table, NoLock);
 }
 
 /* ---------------------------------------------------------------- dependencies */
 
 /*
- * What is there may need only what is built in, or is there too.  A function's body is not looked into: it runs on the node
- * where somebody changes a row.
+ * What is there may need only what is built in, or is there too.  A body in quotes is not looked into: it runs on the node
+ * where somebody changes a row, and computed.c keeps it from running elsewhere.
  */
 static const char *const outside =
 	"WITH home AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = '" REPLICATED_SCHEMA "'), "
@@ -604,14 +642,22 @@ static bool finds(const char *query)
 static void check_other_relations(void)
 {
 	if (finds(RELATIONS "WHERE relkind IN ('p', 'f', 'm')"))
-		refuse("partitions, foreign tables and materialized views", "Their rows would not be replicated.",
-			   "Make it an ordinary table or view.");
+		refusal_raise("partitions, foreign tables and materialized views",
+					  "Their rows would not be replicated.", "Make it an ordinary table or view.");
 	if (finds(RELATIONS "WHERE reltablespace OPERATOR(pg_catalog.<>) 0"))
-		refuse("a tablespace", "Other nodes may not have it.", "Leave it out.");
+		refusal_raise("a tablespace", "Other nodes may not have it.", "Leave it out.");
 	if (finds(RELATIONS "JOIN pg_catalog.pg_policy ON polrelid OPERATOR(pg_catalog.=) c.oid "
 						"WHERE polroles::pg_catalog.text OPERATOR(pg_catalog.<>) '{0}'"))
-		refuse("a policy for some roles", "Roles are each node's own.",
-			   "Leave out TO, and ask for current_user in USING.");
+		refusal_raise("a policy for some roles", "Roles are each node's own.",
+					  "Leave out TO, and ask for current_user in USING.");
+}
+
+static void check_functions(void)
+{
+	if (finds("SELECT FROM pg_catalog.pg_proc WHERE probin IS NOT NULL AND pronamespace "
+			  "OPERATOR(pg_catalog.=) '" REPLICATED_SCHEMA "'::pg_catalog.regnamespace"))
+		refusal_raise("a function in C", "Other nodes may not have its library.",
+					  "Write it in SQL or PL/pgSQL.");
 }
 
 /* What is only named leaves no dependency behind.  Temporary tables are found without a schema: their locks tell. */
@@ -622,16 +668,16 @@ static void check_names(void)
 	ListCell *cell;
 
 	if (OidIsValid(definition_other_schema()))
-		refuse(psprintf("a definition that names something in schema \"%s\"",
-						get_namespace_name(definition_other_schema())),
-			   "Other nodes may not have it, or have another one.",
-			   "Define it by paxos_define(), too, or use what PostgreSQL has built in.");
+		refusal_raise(psprintf("a definition that names something in schema \"%s\"",
+							   get_namespace_name(definition_other_schema())),
+					  "Other nodes may not have it, or have another one.",
+					  "Define it by paxos_define(), too, or use what PostgreSQL has built in.");
 	GetTempNamespaceState(&temporary, &toast);
 	foreach (cell, relations_of_schema(temporary, 0))
 		if (locks_held(lfirst_oid(cell), AccessShareLock))
-			refuse(psprintf("a definition whose statement uses the temporary \"%s\"",
-							get_rel_name(lfirst_oid(cell))),
-				   "Only this session has it.", "Leave it out, or drop it first.");
+			refusal_raise(psprintf("a definition whose statement uses the temporary \"%s\"",
+								   get_rel_name(lfirst_oid(cell))),
+						  "Only this session has it.", "Leave it out, or drop it first.");
 }
 
 void same_everywhere_check(const Node *statement)
@@ -639,6 +685,7 @@ void same_everywhere_check(const Node *statement)
 	ListCell *cell;
 
 	check_other_relations();
+	check_functions();
 	check_altered_domain(statement);
 	foreach (cell, replicated_tables())
 		check_table(statement, lfirst_oid(cell));
