@@ -202,6 +202,20 @@ static bool changes_unique(TouchedTable *touched)
 
 /* ---------------------------------------------------------------- operations */
 
+static const char *copy(const char *bytes, uint32 length)
+{
+	return length == 0 ? NULL : memcpy(MemoryContextAllocHuge(CurrentMemoryContext, length), bytes, length);
+}
+
+/* A string has room for a kilobyte at least: the next row's takes that over. */
+static const char *keep(StringInfoData bytes)
+{
+	const char *kept = copy(bytes.data, (uint32) bytes.len);
+
+	pfree(bytes.data);
+	return kept;
+}
+
 static struct operation *make_operation(TouchedTable *touched, uint8 kind)
 {
 	struct operation *operation = palloc0(sizeof(*operation));
@@ -230,7 +244,7 @@ static void set_old_row(struct operation *operation, TouchedTable *touched)
 	uint8 *hash = palloc(PRECONDITION_ROW_BYTES);
 	StringInfoData key = key_of(operation, touched, touched->old);
 
-	operation->key = key.data;
+	operation->key = keep(key);
 	operation->key_length = (uint32) key.len;
 	state_hash_to_bytes(replicated_row_hash(touched->table, touched->old), hash);
 	operation->precondition = PRECONDITION_ROW;
@@ -246,7 +260,7 @@ static void set_new_row(struct operation *operation, TouchedTable *touched, Tupl
 	replicated_append_row(&row, touched->table, touched->new, unchanged_from);
 	replicated_check_row(touched->table, row.data);
 	operation->value_kind = VALUE_ROW;
-	operation->value = row.data;
+	operation->value = keep(row);
 	operation->value_length = (uint32) row.len;
 }
 
@@ -340,11 +354,6 @@ static Change make_change(const Collected *collected)
 		(const unsigned char *) change.operations[change.n_operations - change.n_rows].key,
 		(int) change.operations[change.n_operations - change.n_rows].key_length, 0);
 	return change;
-}
-
-static const char *copy(const char *bytes, uint32 length)
-{
-	return length == 0 ? NULL : memcpy(MemoryContextAllocHuge(CurrentMemoryContext, length), bytes, length);
 }
 
 void change_add(Change *change, const struct operation *operations, uint32 n)
