@@ -59,6 +59,8 @@ do
 	}
 } while (time < $until);
 
+# On a slow machine the ways that others defeat most easily may not have had their turn yet.
+$bank->run($cluster->patience, sub { return !grep { !/\b00000 / } $bank->summary; });
 ok($bank->finish, 'every transfer ends');
 note $_ for $bank->summary;
 is_deeply([ $bank->mistakes($_) ], [], "money and transfers as node $_ has them") for $cluster->ids;
