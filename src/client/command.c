@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -102,10 +103,34 @@ typedef struct Submission
 	const struct fence *fence; /* NULL: a command */
 } Submission;
 
+static void check_text(const char *bytes, uint32 length)
+{
+	(void) pg_verify_mbstr(PG_UTF8, bytes, (int) length, false);
+}
+
+/* Casts can make a text of bytes that are no UTF8, and apply would stop at it on all nodes.  Rows are checked where they are made. */
+static void check_texts(const Submission *submission)
+{
+	if (submission->fence != NULL)
+		check_text(submission->fence->request_id, submission->fence->request_id_length);
+	check_text(submission->request_id, submission->request_id_length);
+	for (uint32 i = 0; i < submission->n_operations; i++)
+	{
+		const struct operation *operation = &submission->operations[i];
+
+		check_text(operation->partition, operation->partition_length);
+		if (operation->precondition != PRECONDITION_ROW && operation->kind != OPERATION_STATEMENT)
+			check_text(operation->key, operation->key_length);
+		if (operation->value_kind != VALUE_ROW)
+			check_text(operation->value, operation->value_length);
+	}
+}
+
 static uint32 checked_size(const Submission *submission)
 {
 	size_t size;
 
+	check_texts(submission);
 	if (submission->fence != NULL)
 		return (uint32) fence_size(submission->fence->request_id_length);
 	size = command_size(submission->request_id_length, submission->operations, submission->n_operations);

@@ -126,6 +126,9 @@ subtest 'the deepest JSON that a session reads' => sub {
 subtest 'bytes that are no text' => sub {
 	my $bytes = '(-128)::"char"::bpchar';
 	refused("INSERT INTO replicated.keyed VALUES (1, 1, $bytes)", '22021', 'UTF8');
+	refused("SELECT $_", '22021', 'UTF8')
+	  for "paxos_put('k', ${bytes}::text)", "paxos_put($bytes, 'v')", "paxos_put('k', 'v', request_id => $bytes)", "paxos_outcome($bytes, give_up => true)",
+	  'paxos_execute(' . PaxosKV::Cluster::quote("SELECT $bytes") . q{, request_id => 'a')};
 };
 
 subtest 'a row that grows column by column' => sub {
