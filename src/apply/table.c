@@ -290,6 +290,9 @@ static bool find_state_by_scan(Relation relation, TupleTableSlot *slot)
 	TableScanDesc scan = table_beginscan(relation, GetActiveSnapshot(), 0, NULL);
 	bool found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
 
+	/* the slot points into the scan */
+	if (found)
+		ExecMaterializeSlot(slot);
 	table_endscan(scan);
 	return found;
 }
