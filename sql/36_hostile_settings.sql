@@ -93,6 +93,7 @@ BEGIN
 			WHEN 'enum' THEN enumvals[CASE WHEN highest THEN cardinality(enumvals) ELSE 1 END]
 			ELSE CASE WHEN highest THEN max_val ELSE min_val END END AS value
 		FROM pg_settings WHERE context IN ('user', 'superuser') AND vartype <> 'string'
+			AND name <> 'debug_discard_caches' -- a server with assertions would take hours
 	LOOP
 		BEGIN
 			EXECUTE format('ALTER DATABASE %I SET %s = %L', current_database(), setting.name, setting.value);
