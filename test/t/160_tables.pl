@@ -10,7 +10,13 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 
-sub define { return $cluster->query(1, 'SELECT paxos_define(' . PaxosKV::Cluster::quote($_[0]) . ')'); }
+# Statements see their own node's tables, so all nodes are waited for.
+sub define
+{
+	$cluster->query(1, 'SELECT paxos_define(' . PaxosKV::Cluster::quote($_[0]) . ')');
+	$cluster->wait_until_equal;
+	return;
+}
 
 # On each node the same, when all have applied what there is.
 sub everywhere
@@ -96,6 +102,7 @@ is(join(' ', map { $_->ask('COMMIT')->{state} } $one, $other), '00000 40001', 'o
 define('CREATE TABLE parents (id int PRIMARY KEY)');
 define('CREATE TABLE children (id int PRIMARY KEY, parent int REFERENCES parents ON DELETE CASCADE)');
 $cluster->query(1, 'INSERT INTO replicated.parents SELECT generate_series(1, 4)');
+$cluster->wait_until_equal;
 $cluster->query(2, 'INSERT INTO replicated.children VALUES (1, 1), (2, 1), (3, 2)');
 refused(3, 'INSERT INTO replicated.children VALUES (9, 9)', '23503', qr/foreign key/, 'a child without a parent');
 $cluster->query(3, 'DELETE FROM replicated.parents WHERE id = 1');
@@ -124,6 +131,7 @@ everywhere('SELECT count(*) FROM replicated.seats WHERE seat = 100', 0, 'an inde
 
 define('CREATE TABLE doctors (name text PRIMARY KEY, on_call boolean)');
 $cluster->query(1, q{INSERT INTO replicated.doctors VALUES ('ann', true), ('bob', true)});
+$cluster->wait_until_equal;
 for my $client ([ $one, 'ann' ], [ $other, 'bob' ])
 {
 	all_ok($client->[0], 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT count(*) FROM replicated.doctors WHERE on_call',

@@ -39,6 +39,7 @@ sub send_outdated
 }
 
 define('CREATE TABLE plants (id int PRIMARY KEY, name text, height int)');
+$cluster->wait_until_equal;
 $cluster->query(2, q{INSERT INTO replicated.plants VALUES (1, 'fig', 3)});
 $cluster->wait_until_equal;
 my $begun = time;
@@ -73,6 +74,7 @@ everywhere('SELECT count(*), count(color) FROM replicated.plants', '4|2', 'rows'
 
 # It waits for one table, and meanwhile the other one gets a row.
 define("CREATE TABLE $_ (id int PRIMARY KEY)") for 'cans', 'pots';
+$cluster->wait_until_equal;
 $reader = $cluster->patient_client(1);
 $reader->ask($_) for 'BEGIN', 'SELECT count(*) FROM replicated.cans';
 my $definer = $cluster->patient_client(1);
@@ -121,6 +123,7 @@ everywhere('SELECT count(*) FROM replicated.plants WHERE id = 6', 1, '... and on
 
 define('CREATE TABLE counters (id int PRIMARY KEY, n int NOT NULL)');
 $cluster->query(1, 'INSERT INTO replicated.counters SELECT i, 0 FROM generate_series(1, 6) AS i');
+$cluster->wait_until_equal;
 
 # Who was refused tries again; what is not known counts as that.
 my (%told, %unknown);
@@ -159,6 +162,8 @@ sub define_amid
 	return;
 }
 
+# Amid definitions each update of a writer may be refused.
+$cluster->wait_for('an update of each row', sub { write_on($_) for @writers; return keys %told == @writers; });
 my $down = 3;
 for my $round (1 .. 3)
 {
@@ -167,7 +172,7 @@ for my $round (1 .. 3)
 	define_amid(2, "CREATE INDEX i$round ON counters (n, c$round)", "index $round");
 	define_amid(1, "ALTER TABLE counters RENAME c$round TO d$round", "rename $round");
 	define_amid(2, "CREATE TABLE more$round (id bigserial PRIMARY KEY, note text)", "table $round");
-	$cluster->query(1, "INSERT INTO replicated.more$round (note) SELECT i::text FROM generate_series(1, 500) AS i");
+	$cluster->query(1, "SELECT paxos_sync(); INSERT INTO replicated.more$round (note) SELECT i::text FROM generate_series(1, 500) AS i");
 }
 $cluster->start($down);
 $cluster->wait_until_formed;
@@ -194,6 +199,7 @@ define('CREATE TABLE pages (id int PRIMARY KEY, note text) WITH (autovacuum_vacu
 	. 'autovacuum_vacuum_threshold = 1, autovacuum_vacuum_scale_factor = 0)');
 $cluster->query(1, q{INSERT INTO replicated.pages SELECT i, repeat('x', 1000) FROM generate_series(1, 2500) AS i});
 $cluster->query(1, 'UPDATE replicated.pages SET id = -id');
+$cluster->wait_until_equal;
 $cluster->query(2, $_) for 'ALTER SYSTEM SET autovacuum_naptime = 1', 'SELECT pg_reload_conf()';
 $cluster->wait_for('an autovacuum', sub {
 		$cluster->query(2, q{SELECT count(*) FROM pg_stat_progress_vacuum WHERE relid = 'replicated.pages'::regclass}) > 0;

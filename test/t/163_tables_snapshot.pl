@@ -40,6 +40,7 @@ define('CREATE TABLE owners (id int PRIMARY KEY, name text UNIQUE)');
 define(q{CREATE TYPE shade AS ENUM ('light', 'dark')});
 define('CREATE TABLE items (id bigserial PRIMARY KEY, owner int REFERENCES owners, text text, shade shade, made timestamptz DEFAULT now())');
 $cluster->query(1, q{INSERT INTO replicated.owners SELECT i, 'owner ' || i FROM generate_series(1, 100) AS i});
+$cluster->wait_until_equal;
 $cluster->query(2, q{INSERT INTO replicated.items (owner, text) SELECT 1 + i % 100, repeat(i::text, i % 700) FROM generate_series(1, 3000) AS i});
 define('CREATE TABLE codes (code text PRIMARY KEY)');
 $cluster->query(1, q{INSERT INTO replicated.codes VALUES ('1'), ('one')});

@@ -46,13 +46,26 @@ sub all_ok
 	return;
 }
 
-# Has a node apply nothing until what comes back is called.
+# Has a node apply what there is, and then nothing until what comes back is called.
 sub hold_apply
 {
 	my ($id) = @_;
+	$cluster->wait_until_equal;
 	my $pid = $cluster->worker_pid($id, 'apply');
 	kill 'STOP', $pid;
 	return sub { kill 'CONT', $pid; return; };
+}
+
+# Sends a statement that stands still at its condition GATE.  What comes back lets it go on, once its node has applied all.
+sub send_to_gate
+{
+	my ($client, $statement) = @_;
+	my $keeper = $cluster->patient_client($client->name);
+	all_ok($keeper, 'SELECT pg_advisory_lock(1)');
+	$client->send($statement =~ s/GATE/pg_advisory_xact_lock_shared(1) IS NOT NULL/r);
+	$cluster->wait_for('the statement to run',
+		sub { $cluster->query($client->name, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory'}) > 0 });
+	return sub { all_ok($keeper, 'SELECT paxos_sync()', 'SELECT pg_advisory_unlock(1)'); return; };
 }
 
 # Until another node has applied what the clients of the held one have sent: it is chosen then.
@@ -66,6 +79,7 @@ sub wait_for_slot
 
 define('CREATE TABLE texts (id int PRIMARY KEY, at timestamptz, day date, span interval, bytes bytea, ratio float8, names text[], n int DEFAULT 0)');
 $cluster->query(1, q{INSERT INTO replicated.texts VALUES (1, '2026-03-04 05:06:07+00', '2026-03-04', '-1 day 02:00', '\x00ff5c', 0.1::float8 + 0.2, ARRAY['a', NULL, 'NULL'])});
+$cluster->wait_until_equal;
 $cluster->query($_, 'UPDATE replicated.texts SET n = n + 1') for $cluster->ids;
 everywhere(q{SELECT extract(epoch FROM at), day - date '2026-01-01', extract(epoch FROM span), encode(bytes, 'hex'), ratio = 0.1::float8 + 0.2, names[2] IS NULL, names[3], n FROM replicated.texts},
 	'1772600767.000000|62|-79200.000000|00ff5c|t|t|NULL|3', 'whatever a node calls a day');
@@ -143,11 +157,13 @@ everywhere('SELECT count(*) FROM replicated.calls WHERE id BETWEEN 20 AND 29', 1
 	is($cluster->answer($_, 'INSERT INTO replicated.calls (node) SELECT 0 FROM generate_series(1, 20)')->{state}, '00000', "numbers that another node has written are not given by node $_")
 	  for $cluster->ids;
 	define('ALTER SEQUENCE calls_id_seq RESTART WITH 5000');
+	$cluster->wait_until_equal;
 	is(join(' ', map { $cluster->query($_, 'INSERT INTO replicated.calls (node) VALUES (0) RETURNING id') } $cluster->ids), '5009 5010 5011',
 		'a sequence that begins elsewhere has a part for each node again');
 	is($cluster->try(2, "SELECT paxos_define('ALTER $_')")->{state}, '0A000', "$_ could be possible on some nodes only")
 	  for (map { "SEQUENCE calls_id_seq $_" } 'START WITH 2', 'MINVALUE 2', 'MAXVALUE 1000', 'INCREMENT BY 2', 'AS smallint'), 'TABLE calls ALTER id SET MINVALUE 2';
 	define('ALTER SEQUENCE calls_id_seq AS bigint CACHE 1');
+	$cluster->wait_until_equal;
 	$cluster->query(2, q{SELECT setval('replicated.calls_id_seq', 9000)});
 	$cluster->query(3, 'INSERT INTO replicated.calls (node) VALUES (0)');
 	$cluster->wait_until_equal;
@@ -206,9 +222,9 @@ $cluster->wait_until_equal;
 	is($busy->await($cluster->patience)->{state}, '40001', 'a statement of a transaction in the way ends as 40001');
 	all_ok($busy, 'ROLLBACK');
 	# its first run, which has changed row 3, is still at row 4 when another node changes 3
-	$single->send(q{UPDATE replicated.seats SET person = person || '+' WHERE seat = 3 OR (seat = 4 AND pg_sleep(1) IS NOT NULL)});
-	$cluster->wait_for('the statement to run', sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) > 0 });
+	my $go_on = send_to_gate($single, q{UPDATE replicated.seats SET person = person || '+' WHERE seat = 3 OR (seat = 4 AND GATE)});
 	$cluster->query(1, q{UPDATE replicated.seats SET person = 'new' WHERE seat = 3});
+	$go_on->();
 	is($single->await($cluster->patience)->{state}, '00000', 'a statement by itself is run again');
 	everywhere('SELECT person FROM replicated.seats WHERE seat IN (3, 4) ORDER BY seat', "new+\nnobody+", 'what it did');
 }
@@ -274,9 +290,10 @@ for my $how (sort keys %stubborn)
 	my $client = $cluster->patient_client(2);
 	$cluster->query(1, 'UPDATE replicated.seats SET row = 1 WHERE seat = 5');
 	$cluster->wait_until_equal;
-	$client->send(q{SELECT paxos_execute('UPDATE replicated.seats SET row = (SELECT row FROM replicated.seats WHERE seat = 5) + 1 WHERE seat = 5 AND pg_sleep(1) IS NOT NULL')});
-	$cluster->wait_for('the statement to run', sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) > 0 });
+	my $go_on = send_to_gate($client,
+		q{SELECT paxos_execute('UPDATE replicated.seats SET row = (SELECT row FROM replicated.seats WHERE seat = 5) + 1 WHERE seat = 5 AND GATE')});
 	$cluster->query(1, 'UPDATE replicated.seats SET row = row + 1 WHERE seat = 5');
+	$go_on->();
 	is($client->await($cluster->patience)->{state}, '00000', 'paxos_execute() with another node faster');
 	everywhere('SELECT row FROM replicated.seats WHERE seat = 5', 3, '... loses nothing: it has one snapshot');
 }
