@@ -88,8 +88,8 @@ static void refuse_while_member(const char *action, const char *what, const char
 		(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot %s %s \"%s\"", action, what, name),
 		 errdetail("This server is a member of a paxoskv cluster, which keeps its rows there."),
 		 errhint("To leave the cluster for good, remove paxoskv from shared_preload_libraries, restart the "
-				 "server, and delete its log (paxoskv.log_directory); then repeat the command. The node "
-				 "cannot come back under the same node id.")));
+				 "server, and delete its log (paxoskv.log_directory); then repeat the command. Where other "
+				 "nodes go on, call paxos_remove_node() first.")));
 }
 
 static void check_database_use(const char *action, const char *name)
