@@ -24,6 +24,8 @@
 
 /* With its longest keys a lease still ends in one command. */
 #define KEYS_MAX 1000
+/* Calls at the same moment can each come up to that limit.  So many keys end in one command. */
+#define KEYS_ENDED_MAX (2 * KEYS_MAX)
 
 /* ---------------------------------------------------------------- reading */
 
@@ -281,6 +283,7 @@ void lease_change_end(LeaseChange *change, const Lease *lease)
 	char key[LEASE_KEY_MAX];
 	LeaseWalk walk;
 	LeaseRow row;
+	uint32 n_keys = 0;
 
 	lease_key(key, lease->name);
 	lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_REVISION,
@@ -291,9 +294,13 @@ void lease_change_end(LeaseChange *change, const Lease *lease)
 		(void) lease_change_add(change, OPERATION_DELETE, key);
 	}
 	begin_keys(&walk, lease->name);
-	while (lease_walk_next(&walk, &row))
+	while (lease_walk_next(&walk, &row) && ++n_keys <= KEYS_ENDED_MAX)
 		end_key(change, &row);
 	lease_walk_end(&walk);
+	/* K5: the rest goes with a new lease of that name, whose number nobody is told, and which runs out at once. */
+	lease_key(key, lease->name);
+	if (n_keys > KEYS_ENDED_MAX)
+		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
 }
 
 void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put)

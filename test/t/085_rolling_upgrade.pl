@@ -220,6 +220,8 @@ for my $id (@order)
 		my $refused = $cluster->try($id, q{SELECT paxos_lock('report')});
 		is($refused->{state}, '55000', '... which gives no lock while others know none');
 		like($refused->{err}, qr/node [$order[1]$order[2]] has not said that it knows leases/, '... and names one');
+		is($cluster->try($id, q{SELECT paxos_txn('[{"lease": 7}]', '[]', '[]', request_id => 'of a lease')})->{state},
+			'55000', '... nor sends them a command about leases that they could not apply');
 	}
 	$cluster->put($id, 'stop', $id);
 	is($_->await($cluster->patience)->{state}, '00000', '... and the load has gone on') for @clients;

@@ -233,6 +233,38 @@ for ([ 50, 1, 'keep-alives of many leases wait for each other', sub { $_[0] == 1
 	ok($forgetful->wait_for($what, sub { $is_right->($forgetful->query(1, "SELECT later_ones($timeouts, $pause)")) }), $what);
 }
 
+# ---------------------------------------------------------------- ends that no one command can hold
+
+sub thousand_keys
+{
+	my ($lease, $prefix) = @_;
+	return "SELECT paxos_txn('[]', jsonb_agg(jsonb_build_object('op', 'put', 'key', rpad('large/$prefix/' || i, 1000, '.'), 'value', '', "
+	  . "'lease', $lease)), '[]') ->> 'succeeded' FROM generate_series(1, 1000) AS i";
+}
+my $large = PaxosKV::Cluster->new(nodes => 1);
+my $count = q{SELECT (SELECT count(*) FROM paxoskv.data WHERE key LIKE 'large/%'), (SELECT count(*) FROM paxoskv.leases)};
+$client = $large->patient_client(1);
+$large->ask($client, thousand_keys($large->ask($client, 'SELECT paxos_lease()')->{value}, $_)) for 1 .. 5;
+is($large->query(1, $count), '5000|5', 'a connection has five leases with long keys');
+$client->close;
+$large->comes_to_show(1, $count, '0|0', '... which all end with it');
+
+# Calls at the same moment don't see each other's keys, and each may come up to the limit.
+my $crowded = $large->query(1, q{SELECT paxos_lease('1 h')});
+my @crowd = map { $large->patient_client(1) } 1 .. 5;
+my $applier = $large->worker_pid(1, 'apply');
+kill 'STOP', $applier;
+$crowd[$_]->send(thousand_keys($crowded, $_)) for 0 .. $#crowd;
+$large->wait_for('five commands', sub {
+		$large->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_txn%' AND wait_event_type = 'Extension'}) == 5;
+	});
+kill 'CONT', $applier;
+$large->answers_of(@crowd);
+is($large->query(1, $count), '5000|1', 'one lease has more keys than it should');
+is($large->query(1, "SELECT paxos_end_lease($crowded)"), 't', '... and ends');
+is($large->try(1, "SELECT paxos_keep_alive($crowded)")->{state}, '42704', '... at once');
+$large->comes_to_show(1, $count, '0|0', '... and all its keys go');
+
 # ---------------------------------------------------------------- a server without a place for the lease keeper
 
 my $alone = PaxosKV::Cluster->new(nodes => 1, conf => "max_worker_processes = 3\n");

@@ -41,8 +41,9 @@
 /* In election timeouts; a lease of a connection lasts 10. */
 #define RENEW_AFTER 3
 #define CUT_OFF_AFTER 8
-/* So many leases are ended in one command. */
+/* So many leases are ended in one command, and none more once it has so many bytes: the last one may add 2.5 MB. */
 #define BATCH 100
+#define BATCH_BYTES (1u << 20)
 
 typedef struct LeaseWorker
 {
@@ -123,14 +124,16 @@ static void add_end(LeaseChange *change, const LeaseWorker *worker, const KnownL
 						 known_node(&worker->known, known->node_id).revision);
 }
 
-/* False: another one of them has changed meanwhile, and none has ended. */
-static bool end_leases(const LeaseWorker *worker, KnownLease *const *leases, const bool *run_out, int n)
+/* As many as one command holds.  False: another one of them has changed meanwhile, and none has ended. */
+static bool end_leases(LeaseWorker *worker, KnownLease *const *leases, const bool *run_out, int n)
 {
 	LeaseChange change = {0};
+	int i = 0;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	for (int i = 0; i < n; i++)
+	for (; i < n && (change.n == 0 || command_size(0, change.operations, change.n) < BATCH_BYTES); i++)
 		add_end(&change, worker, leases[i], run_out[i]);
+	worker->has_more |= i < n;
 	PopActiveSnapshot();
 	return change.n == 0 || lease_change_submit(&change).succeeded;
 }
@@ -161,14 +164,15 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 {
 	HASH_SEQ_STATUS all;
 	KnownLease *lease;
+	bool has_own = false;
+	bool has_holders = false;
 	int n = 0;
 
 	worker->leads = leads();
 	lease_turn(&worker->clock, clock_ms(), worker->leads);
-	worker->has_holders = worker->has_long = false;
+	worker->has_long = false;
 	if (!worker->leads && !worker->known.may_have_own)
 		return 0;
-	worker->known.may_have_own = false;
 	hash_seq_init(&all, worker->known.leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 	{
@@ -176,14 +180,17 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 		bool is_held = is_here && lease_is_held(lease->name, HOLD_LIFE);
 		bool is_over = worker->leads && has_run_out(worker, lease);
 
-		worker->known.may_have_own |= is_here;
-		worker->has_holders |= is_held;
+		has_own |= is_here;
+		has_holders |= is_held;
 		worker->has_long |= lease_is_long(lease->ttl_ms);
 		if (n == BATCH || !(is_over || (is_here && !is_held)))
 			continue;
 		run_out[n] = is_over;
 		ended[n++] = lease;
 	}
+	/* Not before: after an error above, this node would neither renew its holders nor end them (K7, K8). */
+	worker->known.may_have_own = has_own;
+	worker->has_holders = has_holders;
 	return n;
 }
 
@@ -198,7 +205,7 @@ static void end_those(LeaseWorker *worker)
 		return;
 	known_distrust(&worker->known);
 	done = end_leases(worker, ended, run_out, n);
-	worker->has_more = done && n == BATCH;
+	worker->has_more = done && (worker->has_more || n == BATCH);
 	if (done || n == 1)
 		return;
 	/* one by one, not for so long that this node's own ones are not kept alive meanwhile */
