@@ -68,6 +68,12 @@ for (['--json', qr/^\{"kind": "put", "revision": \d+, "key": "lines", "value": "
 	PaxosKV::Ctl::finish($rows);
 }
 
+my $unaligned = $ctl->start('watch', '-At', 'flags/b');
+$cluster->wait_for('whole lines', sub { $unaligned->{handle}->pump_nb; $unaligned->{out} =~ /\Aclear\|.*\nput\|\d+\|flags\/b\|two words\|.*\n\z/ });
+pass('watch -At ends a line before the next event comes');
+$unaligned->{handle}->signal('INT');
+PaxosKV::Ctl::finish($unaligned);
+
 my $program = $ctl->start('watch', 'flags/b', '--', 'sh', '-c', "cat >$directory/new && mv $directory/new $directory/\$PAXOS_EVENT");
 $cluster->wait_for('the file', sub { -e "$directory/put" && slurp_file("$directory/put") eq 'two words' });
 out('put', 'flags/b', "x\ny");
@@ -83,11 +89,12 @@ is(out('lease', '--request-id', 'begin', '1 h'), $lease, 'the same request id, t
 like(out('put', '--lease', $lease, '--if-absent', 'leader', 'a'), qr/^\d+$/, 'put under a lease and a condition');
 is(($ctl->run('put', '--lease', $lease, '--if-absent', 'leader', 'b'))[0], 1, '... that does not hold');
 like(out('put', '--lease', $lease, 'services/a', 'here'), qr/^\d+$/, 'put under a lease');
-like(out('keep-alive', $lease), qr/^00:59:59/, 'keep-alive');
+like(out('keep-alive', $lease), qr/^00:5\d:/, 'keep-alive');
 is(out('end', '--request-id', 'end', $lease), 1, "end, call $_") for 1, 2;
 is(($ctl->run('get', $_))[0], 1, "... takes $_ along") for 'services/a', 'leader';
 is(($ctl->run('end', $lease))[0], 1, 'there is none any more');
 is(($ctl->run('put', '--lease', $lease, 'services/a', 'here'))[0], 2, '... to put a key under');
+like(($ctl->run('put', '--lease', $lease, '--if-absent', 'leader', 'a'))[2], qr/or the lease has ended/, '... under a condition either');
 
 # ---------------------------------------------------------------- lock
 

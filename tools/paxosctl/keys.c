@@ -220,7 +220,8 @@ static enum exit_status write_key(struct session *session, const struct argument
 	free(text);
 	if (*row != NULL && PQntuples(*row) == 0)
 	{
-		remark("the condition does not hold, so nothing was changed");
+		remark("the condition does not hold%s, so nothing was changed",
+			   arguments->option[OPTION_LEASE] != NULL ? ", or the lease has ended" : "");
 		status = EXIT_NOT_SO;
 	}
 	return status;

@@ -66,7 +66,7 @@ static void tell_all(const PGresult *events, char *const *program, struct table 
 	if (strcmp(PQgetvalue(events, 0, WATCH_KIND), "idle") == 0)
 		return;
 	if (table != NULL)
-		table_add(table, events);
+		table_add_whole(table, events);
 	for (int i = 0; table == NULL && i < PQntuples(events); i++)
 		tell(events, i, program);
 }

@@ -77,6 +77,17 @@ void table_add(void *table, const PGresult *row)
 	print_rows(table, row, false);
 }
 
+void table_add_whole(struct table *table, const PGresult *rows)
+{
+	printTableOpt *options = &table->options.topt;
+
+	options->pager = 0;
+	options->default_footer = false;
+	options->start_table = true;
+	print_rows(table, rows, true);
+	options->tuples_only = true;
+}
+
 void table_end(struct table *table, const PGresult *rows)
 {
 	if (rows != NULL)

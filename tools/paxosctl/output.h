@@ -21,6 +21,9 @@ bool table_streams(const struct table *table);
 /* One more row; the context is the table. */
 void table_add(void *table, const PGresult *row);
 
+/* Rows that no others may follow for long: their last line is ended, and no pager waits. */
+void table_add_whole(struct table *table, const PGresult *rows);
+
 /* Prints these, and what a table ends with, and frees it.  NULL: it was broken off. */
 void table_end(struct table *table, const PGresult *rows);
 
