@@ -81,8 +81,24 @@ all_ok($client, 'BEGIN', 'DELETE FROM replicated.orders', 'ROLLBACK');
 is($cluster->query(2, 'SELECT count(*) FROM replicated.orders'), 2, 'ROLLBACK');
 
 my ($one, $other) = map { $cluster->patient_client($_) } 1, 3;
+
+# The SQLSTATEs of their COMMITs, in this order.  Node 3 applies nothing meanwhile: it would end a session that is in its way (W8).
+sub commit_both
+{
+	$cluster->wait_until_equal;
+	my $apply = $cluster->worker_pid(3, 'apply');
+	kill 'STOP', $apply;
+	my $first = $one->ask('COMMIT');
+	my $slot = $cluster->status(1, 'applied_slot');
+	my $second;
+	$other->send('COMMIT');
+	$cluster->wait_for('the second command', sub { ($second = $other->await(0)) || $cluster->status(1, 'applied_slot') > $slot });
+	kill 'CONT', $apply;
+	return map { $_->{state} } $first, $second // $other->await($cluster->patience);
+}
+
 all_ok($_, 'BEGIN', q{UPDATE replicated.orders SET amount = amount + 10 WHERE item = 'pear'}) for $one, $other;
-my @states = map { $_->ask('COMMIT')->{state} } $one, $other;
+my @states = commit_both();
 is($states[0], '00000', 'of two blocks that change one row the first commits');
 is($states[1], '40001', '... and the other is told to try again');
 everywhere(q{SELECT amount FROM replicated.orders WHERE item = 'pear'}, 12, 'no update is lost');
@@ -97,7 +113,7 @@ all_ok($one, 'BEGIN', q{UPDATE replicated.seats SET person = NULL WHERE seat = 1
 everywhere('SELECT * FROM replicated.seats ORDER BY seat', "1|bob\n2|ann", 'two rows swap unique values');
 all_ok($one, 'BEGIN', q{INSERT INTO replicated.seats VALUES (10, 'eve')});
 all_ok($other, 'BEGIN', q{INSERT INTO replicated.seats VALUES (11, 'eve')});
-is(join(' ', map { $_->ask('COMMIT')->{state} } $one, $other), '00000 40001', 'of two that take one name the second fails');
+is(join(' ', commit_both()), '00000 40001', 'of two that take one name the second fails');
 
 define('CREATE TABLE parents (id int PRIMARY KEY)');
 define('CREATE TABLE children (id int PRIMARY KEY, parent int REFERENCES parents ON DELETE CASCADE)');
@@ -109,10 +125,10 @@ $cluster->query(3, 'DELETE FROM replicated.parents WHERE id = 1');
 everywhere('SELECT id FROM replicated.children', 3, 'ON DELETE CASCADE');
 all_ok($one, 'BEGIN', 'DELETE FROM replicated.parents WHERE id = 3');
 all_ok($other, 'BEGIN', 'INSERT INTO replicated.children VALUES (4, 3)');
-is(join(' ', map { $_->ask('COMMIT')->{state} } $one, $other), '00000 40001', 'a parent is deleted here and gets a child there');
+is(join(' ', commit_both()), '00000 40001', 'a parent is deleted here and gets a child there');
 all_ok($one, 'BEGIN', 'INSERT INTO replicated.children VALUES (5, 4)');
 all_ok($other, 'BEGIN', 'DELETE FROM replicated.parents WHERE id = 4');
-is(join(' ', map { $_->ask('COMMIT')->{state} } $one, $other), '00000 40001', '... and the other way round');
+is(join(' ', commit_both()), '00000 40001', '... and the other way round');
 everywhere('SELECT count(*) FROM replicated.children LEFT JOIN replicated.parents AS p ON p.id = parent WHERE p.id IS NULL', 0, 'no orphans');
 
 # PostgreSQL's two ways to compress: only one gets this text into an index, and apply has the other one on all nodes.
@@ -137,7 +153,7 @@ for my $client ([ $one, 'ann' ], [ $other, 'bob' ])
 	all_ok($client->[0], 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT count(*) FROM replicated.doctors WHERE on_call',
 		"UPDATE replicated.doctors SET on_call = false WHERE name = '$client->[1]'");
 }
-is(join(' ', map { $_->ask('COMMIT')->{state} } $one, $other), '00000 40001', 'SERIALIZABLE: no write skew between nodes');
+is(join(' ', commit_both()), '00000 40001', 'SERIALIZABLE: no write skew between nodes');
 all_ok($other, 'BEGIN ISOLATION LEVEL REPEATABLE READ', 'SELECT 1 FROM replicated.doctors');
 $cluster->query(1, 'UPDATE replicated.doctors SET on_call = NOT on_call');
 $cluster->wait_until_equal;

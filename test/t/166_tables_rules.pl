@@ -218,6 +218,7 @@ $cluster->wait_until_equal;
 	my ($busy, $single) = map { $cluster->patient_client(2) } 1 .. 2;
 	all_ok($busy, 'BEGIN', q{UPDATE replicated.seats SET person = 'busy' WHERE seat = 2});
 	$busy->send('SELECT pg_sleep(600)');
+	$cluster->wait_for('it to run', sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) > 0 });
 	$cluster->query(1, q{UPDATE replicated.seats SET person = 'new' WHERE seat = 2});
 	is($busy->await($cluster->patience)->{state}, '40001', 'a statement of a transaction in the way ends as 40001');
 	all_ok($busy, 'ROLLBACK');

@@ -73,7 +73,8 @@ static bool add_function(Oid function, void *argument)
 			psprintf("%s that calls function \"%s\"", reach->where, get_func_name(function)),
 			"Each node runs it, and its body could use what only one has, or depend on time, session or "
 			"chance.",
-			"Write it as CREATE FUNCTION ... IMMUTABLE RETURN expression, with no subquery and no SET.");
+			"Write it as CREATE FUNCTION ... IMMUTABLE RETURN expression, with no subquery and no SET, "
+			"and use only immutable functions and casts in it.");
 	reach->functions = list_append_unique_oid(reach->functions, function);
 	add_expression(reach, body);
 	return false;
