@@ -442,7 +442,12 @@ sub pids
 	return @pids;
 }
 
-sub is_up { my ($self, $id) = @_; return scalar $self->pids($id) > 0; }
+# pg_ctl stop returns when the file is gone, and the postmaster may be there a moment longer.
+sub is_up
+{
+	my ($self, $id) = @_;
+	return scalar(-e $self->node($id)->data_dir . '/postmaster.pid' && $self->pids($id) > 0);
+}
 
 # The process id of 'consensus' or 'apply'; waits for one between two lives.
 sub worker_pid
