@@ -150,11 +150,26 @@ static struct paxos_config latest_config(const struct paxos_config *config)
 	return latest;
 }
 
+/* C12: a damaged log begins behind the table when it enters that one's epoch, so the table has to be on its disk. */
+static bool waits_for_table(ConsensusWorker *consensus, const struct paxos_config *config)
+{
+	struct paxos_config latest = latest_config(config);
+
+	if (!consensus->state.paxos.damage.damaged || latest.epoch == config->epoch ||
+		pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 ||
+		pg_atomic_read_u64(&paxos_shared->flushed_slot) >= database_applied(consensus))
+		return false;
+	pg_atomic_write_u32(&paxos_shared->flush_asked, 1);
+	shmem_wake_apply();
+	return true;
+}
+
 static void activate(ConsensusWorker *consensus)
 {
 	const struct paxos_config *config = formation_activated(&consensus->formation);
 
-	if (consensus->core != NULL || config == NULL || !begin_behind_base(consensus, config))
+	if (consensus->core != NULL || config == NULL || !begin_behind_base(consensus, config) ||
+		waits_for_table(consensus, config))
 		return;
 	database_check(consensus);
 	consensus->config = latest_config(config);

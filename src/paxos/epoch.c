@@ -279,6 +279,8 @@ static void stay_damaged(struct paxos *p)
 {
 	p->accepted = p->durable.accepted = no_ballot;
 	p->end = p->durable.end = min_u64(p->end, max_u64(p->config.start, p->first_slot - 1));
+	/* C7: it entered with what was chosen, and may be the only one that can tell those who have not. */
+	p->chosen = max_u64(p->chosen, min_u64(min_u64(p->end, p->config.start), p->damage.lowest_written - 1));
 	if (p->end < p->config.start)
 		p->damage.doubtful = p->durable.damage.doubtful = false;
 	p->repair.active = false;

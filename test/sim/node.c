@@ -365,6 +365,9 @@ void node_begin(struct world *w, struct node *n, const struct paxos_config *conf
 		.unapplied_bytes_max = w->config.unapplied_bytes_max,
 	};
 
+	if (state.damage.damaged &&
+		later_config(w, n, config) != config) /* C12: its log will begin behind the table */
+		database_flush(&n->database);
 	join_cluster(w, n, later_config(w, n, config));
 	n->only_recovered = false;
 	state.applied = n->database.table.applied;

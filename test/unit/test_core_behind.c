@@ -151,6 +151,24 @@ static void test_start_in_a_later_epoch(void)
 	is_u64(status().chosen, 3, "what began its epoch is chosen, though its table has lost it (C4)");
 }
 
+/* C12: the record of its entry is torn, and it may be the only one that knows how the epoch before has ended. */
+static void test_torn_entry(void)
+{
+	struct paxos_durable_state state = {.promise_epoch = 2,
+										.promise = {1, 0, 2},
+										.epoch = 1,
+										.accepted = {4, 0, 1},
+										.first_slot = 1,
+										.end = 3,
+										.damage = {.damaged = true, .doubtful = true, .lowest_written = 4}};
+
+	make_node_behind_stop(&state, 3);
+	is_u64(status().chosen, 3, "what it had entered with is chosen, though the record of that is torn");
+	state.damage.lowest_written = 2;
+	make_node_behind_stop(&state, 3);
+	is_u64(status().chosen, 1, "but not what a bad record may have replaced");
+}
+
 /* C3: the table is of this epoch, so something else was chosen in that slot. */
 static void test_stop_sign_that_was_not_chosen(void)
 {
@@ -558,6 +576,7 @@ int main(void)
 	test_late_copy_of_a_sync();
 	test_later_entries_stay();
 	test_later_epoch_cuts();
+	test_torn_entry();
 	test_stop_sign_that_was_not_chosen();
 	test_start_in_a_later_epoch();
 	test_late_sync();
