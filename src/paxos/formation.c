@@ -765,13 +765,13 @@ const struct paxos_config *formation_found(const struct formation *f)
 bool formation_alone(const struct formation *f)
 {
 	const struct paxos_config *config = formation_activated(f);
-	uint32_t n = 0;
 
 	if (config == NULL)
 		return f->options.n_peers == 1 && !f->options.joins;
 	for (uint32_t i = 0; i < config->n_members; i++)
-		n += !config->members[i].leaving;
-	return n == 1;
+		if (!config->members[i].leaving && config->members[i].node_id != f->options.node_id)
+			return false;
+	return true;
 }
 
 bool formation_peers_mismatch(const struct formation *f)

@@ -224,7 +224,7 @@ bool formation_answer(const struct formation *f, const struct formation_message 
 /* J1: the latest configuration heard of a cluster that this node wants to join; NULL: none was. */
 const struct paxos_config *formation_found(const struct formation *f);
 
-/* Whether it is a cluster of one, formed or to be. */
+/* Whether it is a cluster of one, formed or to be.  A node that leaves such a cluster is none. */
 bool formation_alone(const struct formation *f);
 
 /*

@@ -570,7 +570,6 @@ static void refuse_to_start(struct world *w, struct node *n)
 bool node_is_alone(const struct world *w, const struct node *n)
 {
 	struct paxos_config config;
-	uint32_t staying = 0;
 
 	if (w->config.n_empty == 0)
 		return w->config.n_nodes == 1;
@@ -578,8 +577,9 @@ bool node_is_alone(const struct world *w, const struct node *n)
 		!config_decode(&config, n->log_state.config + 3, get_u16(n->log_state.config + 1)))
 		return false;
 	for (uint32_t i = 0; i < config.n_members; i++)
-		staying += !config.members[i].leaving;
-	return staying == 1;
+		if (!config.members[i].leaving && config.members[i].node_id != n->node_id)
+			return false;
+	return true;
 }
 
 /* D6: a cluster of one cuts a doubtful tail off. */

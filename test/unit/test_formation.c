@@ -297,6 +297,23 @@ static void test_silence(void)
 	is_u64(nodes[1].state, FORMATION_ACTIVATED, "until it is back");
 }
 
+/* C10, D6: who leaves two has a peer that heals it, and must not cut its log as a cluster of one does. */
+static void test_leaving_two(void)
+{
+	struct paxos_config config;
+
+	start_three();
+	exchange("123");
+	config = *formation_activated(&nodes[1]);
+	config.members[1].learner = config.members[1].leaving = true;
+	config.n_members = 2;
+	for (uint32_t id = 1; id <= 3; id++)
+		formation_enter(&nodes[id], &config);
+	ok(formation_alone(&nodes[1]), "the only node that stays is a cluster of one");
+	ok(!formation_alone(&nodes[2]), "one that leaves it is not");
+	ok(!formation_alone(&nodes[3]), "nor one that is not listed any more");
+}
+
 static void test_cluster_of_one(void)
 {
 	struct formation_options none = options_of(1, 1, 0);
@@ -730,6 +747,7 @@ int main(void)
 	test_lists();
 	test_silence();
 	test_cluster_of_one();
+	test_leaving_two();
 	test_wiped();
 	test_wiped_early();
 	test_refused();
