@@ -54,10 +54,10 @@ void hear_own_ballot(struct paxos *p, struct paxos_ballot ballot)
 	follow(p, ballot);
 }
 
-/* E2, damage left aside. */
+/* E2, damage left aside.  C7: the last ballot leaves nothing to accept in this epoch. */
 bool self_accepting(const struct paxos *p)
 {
-	return p->host_accepting && !over_unapplied_limit(p);
+	return p->host_accepting && !over_unapplied_limit(p) && !ballot_is_last(p->promise);
 }
 
 /* E1: asks every voter. */

@@ -130,7 +130,7 @@ void enter_if_ended(struct paxos *p)
 	/* Who had to be told how its epoch ended comes too late to lead the next one. */
 	begin_entering(p, next, p->stop.slot,
 				   next->first_leader == p->options.node_id && !next->members[place].learner &&
-					   !ballot_equal(p->accepted, LAST_BALLOT));
+					   !ballot_is_last(p->accepted));
 }
 
 void enter_by_table(struct paxos *p, const struct paxos_config *config, uint64_t slot)
@@ -306,7 +306,7 @@ void epoch_create(struct paxos *p, const struct paxos_durable_state *state)
 	/* C4: it was known when this epoch was entered, and nothing written since has changed it, damaged or not */
 	p->chosen = max_u64(p->chosen, min_u64(p->config.start, p->end));
 	find_stop_sign(p);
-	if (ballot_equal(p->accepted, LAST_BALLOT) && !p->damage.damaged)
+	if (ballot_is_last(p->accepted) && !p->damage.damaged)
 		p->chosen = max_u64(p->chosen, p->end); /* C7 */
 	enter_if_ended(p);
 }

@@ -515,6 +515,12 @@ static inline bool ballot_equal(struct paxos_ballot a, struct paxos_ballot b)
 	return paxos_ballot_compare(a, b) == 0;
 }
 
+/* C7: nobody leads at it, and nobody may go above it. */
+static inline bool ballot_is_last(struct paxos_ballot b)
+{
+	return ballot_equal(b, LAST_BALLOT);
+}
+
 static inline bool ballot_above(struct paxos_ballot a, struct paxos_ballot b)
 {
 	return paxos_ballot_compare(a, b) > 0;

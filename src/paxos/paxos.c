@@ -109,7 +109,8 @@ struct paxos *paxos_create(void *memory, const struct paxos_config *config,
 						paxos_ballot_compare(state->accepted, state->promise) <= 0);
 	set_peers(p);
 	create_proposer(p, (uint8_t *) memory + round_up(sizeof(*p)));
-	p->promise = p->durable.promise = p->followed = p->highest_met = state->promise;
+	p->promise = p->durable.promise = state->promise;
+	p->followed = p->highest_met = ballot_is_last(state->promise) ? no_ballot : state->promise;
 	p->accepted = p->durable.accepted = state->accepted;
 	p->end = p->durable.end = state->end;
 	p->first_slot = state->first_slot;
@@ -354,7 +355,7 @@ static bool plausible(const struct paxos *p, const struct peer *peer, const stru
 	if ((m->type == PAXOS_HEARTBEAT || m->type == PAXOS_HEARTBEAT_REPLY) && !ballot_none(m->ballot) &&
 		m->ballot.node_id != peer->member.node_id)
 		return false; /* E1: its own, or none */
-	return m->ballot.round < UINT64_MAX / 2 && message_ballot(m, FIELD_FOLLOWED).round < UINT64_MAX / 2;
+	return m->ballot.round < PAXOS_LAST_ROUND && message_ballot(m, FIELD_FOLLOWED).round < PAXOS_LAST_ROUND;
 }
 
 bool paxos_recv(struct paxos *p, const struct paxos_message *m)

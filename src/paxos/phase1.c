@@ -384,7 +384,7 @@ bool send_phase1(struct paxos *p, struct peer *peer, struct paxos_message *m)
 		fill_promise(p, m);
 		return true;
 	}
-	if (peer->refuse.owed && p->durable.id >= peer->refuse.after)
+	if (peer->refuse.owed && p->durable.id >= peer->refuse.after && !ballot_is_last(p->durable.promise))
 	{
 		peer->refuse.owed = false;
 		m->type = PAXOS_REFUSE;

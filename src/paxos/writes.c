@@ -37,8 +37,7 @@ static void add_pending(struct paxos *p, const struct paxos_write *w, bool heals
 	}
 	PAXOS_ASSERT(p, pending->id < w->id);
 	pending->id = w->id;
-	if (w->type == PAXOS_WRITE_PROMISE ||
-		(w->type == PAXOS_WRITE_INSTALL && ballot_equal(w->ballot, LAST_BALLOT)))
+	if (w->type == PAXOS_WRITE_PROMISE || (w->type == PAXOS_WRITE_INSTALL && ballot_is_last(w->ballot)))
 		pending->promise = w->ballot;
 	if (w->type == PAXOS_WRITE_APPEND || w->type == PAXOS_WRITE_INSTALL)
 	{
@@ -118,7 +117,7 @@ void write_stage(struct paxos *p, struct paxos_ballot ballot, uint64_t base, uin
 {
 	struct paxos_write *w = new_write(p, PAXOS_WRITE_STAGE);
 
-	PAXOS_ASSERT(p, ballot_equal(ballot, p->promise) || ballot_equal(ballot, LAST_BALLOT));
+	PAXOS_ASSERT(p, ballot_equal(ballot, p->promise) || ballot_is_last(ballot));
 	PAXOS_ASSERT(p, first_slot > base);
 	if (first_slot == base + 1)
 		p->staged.slot = 0;

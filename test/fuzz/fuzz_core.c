@@ -29,7 +29,7 @@ static struct paxos_ballot pick_ballot(struct input *in, const struct core_node 
 		victim->status.ballot,
 		liar->status.ballot,
 		liar->taken.promise,
-		{UINT64_MAX / 2 - 1, 0, LIAR},
+		{PAXOS_LAST_ROUND - 1, 0, LIAR},
 		{UINT64_MAX, UINT32_MAX, LIAR},
 	};
 	struct paxos_ballot ballot = ballots[choice % 8];

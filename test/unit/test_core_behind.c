@@ -169,6 +169,27 @@ static void test_torn_entry(void)
 	is_u64(status().chosen, 1, "but not what a bad record may have replaced");
 }
 
+/* C7: the record at the last ballot is torn, and its marker has made that ballot the promise. */
+static void test_torn_history(void)
+{
+	struct paxos_ballot last = {PAXOS_LAST_ROUND, UINT32_MAX, UINT32_MAX};
+	struct paxos_durable_state state = {
+		.promise = last,
+		.accepted = {3, 0, 2},
+		.first_slot = 1,
+		.damage = {.damaged = true, .doubtful = true, .named_ballot = last, .lowest_written = 1}};
+	struct paxos_message m = message(PAXOS_PREPARE, 2, 4);
+
+	make_node(&state);
+	ok(receive(&m) && !next(PAXOS_REFUSE, &m), "the last ballot of an epoch deposes nobody");
+	tick(now_ms() + 300);
+	ok(next(PAXOS_HEARTBEAT, &m) && m.heartbeat.followed.round == 0, "nobody is led to go above it");
+	ok(!m.heartbeat.accepting, "who has promised it accepts nothing");
+	m = message(PAXOS_HEARTBEAT, 2, 3);
+	m.heartbeat.followed = last;
+	ok(refused(&m), "and nobody follows it");
+}
+
 /* C3: the table is of this epoch, so something else was chosen in that slot. */
 static void test_stop_sign_that_was_not_chosen(void)
 {
@@ -577,6 +598,7 @@ int main(void)
 	test_later_entries_stay();
 	test_later_epoch_cuts();
 	test_torn_entry();
+	test_torn_history();
 	test_stop_sign_that_was_not_chosen();
 	test_start_in_a_later_epoch();
 	test_late_sync();

@@ -21,10 +21,10 @@ static void test_implausible(void)
 	make_node(&fresh);
 	m.to = 3;
 	ok(refused(&m), "a message to another node is refused");
-	m = message(PAXOS_PREPARE, 2, UINT64_MAX / 2);
+	m = message(PAXOS_PREPARE, 2, PAXOS_LAST_ROUND);
 	ok(refused(&m), "a ballot's round of which none higher could follow");
 	m = message(PAXOS_HEARTBEAT, 2, 3);
-	m.heartbeat.followed.round = UINT64_MAX / 2;
+	m.heartbeat.followed.round = PAXOS_LAST_ROUND;
 	ok(refused(&m), "one that is followed, too (E5 goes above every ballot met)");
 	m = message(PAXOS_GAP, 2, 3);
 	m.gap.end = UINT64_MAX / 2 + 1;
