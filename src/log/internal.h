@@ -7,7 +7,7 @@
  * write.c      placing, markers, syncs     read.c      entries back from memory or disk
  * recovery.c   what a start finds          log.c       open, close, trim, configuration
  * scrub.c      old records read again      move.c      a log that lies elsewhere
- * vouched.c    what the peers have vouched for
+ * scan.c       what a start reads          vouched.c   what the peers have vouched for
  * birth.c      whether these are the files that the log was written to
  */
 #ifndef PAXOSKV_LOG_INTERNAL_H
@@ -63,6 +63,15 @@ struct log_state
 
 /* C1: (epoch, ballot) in order: < 0, 0, > 0.  Epoch 0, of what version 0.2.0 wrote without one, is the first. */
 int log_ballot_compare(uint64_t epoch_a, struct paxos_ballot a, uint64_t epoch_b, struct paxos_ballot b);
+/* D7: how far a log had come. */
+struct log_named
+{
+	uint64_t epoch;
+	struct paxos_ballot ballot;
+	uint64_t slot;
+};
+/* Raises it to that, if that is further. */
+void log_name_higher(struct log_named *named, uint64_t epoch, struct paxos_ballot ballot, uint64_t slot);
 /* Whether a STAGE record drops what was staged before it. */
 bool log_state_stage_restarts(const struct log_state *state, const struct plog_record *record);
 /* Whether all that an INSTALL record takes over is staged. */

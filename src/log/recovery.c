@@ -9,13 +9,12 @@
  * may show what the disk has not got (D4), and, if there is damage, a record that says so.  The new segment
  * gets its name when it is durable, so a crash before that repeats all of this from the same files.
  */
-#include "log/internal.h"
+#include "log/scan.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
-#define SCAN_BYTES (256u << 10)
 /* Room for the records that recovery itself adds: damage and begin. */
 #define JUDGEMENT_BYTES (256 + PLOG_BEGIN_ROOM)
 
@@ -26,16 +25,7 @@ struct recovery
 {
 	struct plog *log;
 	struct plog_error *error;
-
-	/* A window on the segment that is scanned. */
-	uint8_t *buffer;
-	size_t capacity;
-	size_t length;
-	uint64_t start;
-
-	uint64_t total;  /* bytes of all segments, for the host to know how far replay is */
-	uint64_t before; /* of those before the one that is replayed */
-	uint64_t done;   /* read so far */
+	struct scan scan;
 
 	struct plog_position completed; /* every sync of what lies before has completed */
 	struct plog_position copy_from; /* records from here on go to the new segment */
@@ -102,8 +92,8 @@ static enum plog_code build_chain(struct recovery *r, const struct log_names *na
 		memmove(log->chain + 1, log->chain, log->chain_length * sizeof *log->chain);
 		log->chain[0] = segment;
 		log->chain_length++;
-		r->total += segment->header.size;
-		log_at_work(log, 0, r->total);
+		r->scan.total += segment->header.size;
+		log_at_work(log, 0, r->scan.total);
 		if (!segment->bad && segment->header.previous.segment >= number)
 			return log_fail(r->error, PLOG_CORRUPT, 0,
 							"file \"%s/%s\" continues from a segment that is not before it", log->directory,
@@ -113,192 +103,7 @@ static enum plog_code build_chain(struct recovery *r, const struct log_names *na
 	return PLOG_OK;
 }
 
-/* To the host, which may have been asked to end.  What is read once more doesn't count. */
-static void say_how_far(struct recovery *r, uint64_t offset)
-{
-	uint64_t done = r->before + offset;
-
-	if (done > r->done)
-		r->done = done < r->total ? done : r->total;
-	log_at_work(r->log, r->done, r->total);
-}
-
-/* ---------------------------------------------------------------- markers */
-
-/* Calls each() for every good marker of a segment.  The window on what is scanned is gone then. */
-static enum plog_code each_marker(struct recovery *r, struct log_segment *segment,
-								  void (*each)(void *argument, const struct plog_marker *marker),
-								  void *argument)
-{
-	uint64_t end = segment->header.data_offset;
-	enum plog_code code = log_segment_ready(r->log, segment, r->error);
-
-	if (code != PLOG_OK)
-		return code;
-	r->length = 0;
-	for (uint64_t at = PLOG_MARKERS_OFFSET; at < end; at += SCAN_BYTES)
-	{
-		size_t length = end - at < SCAN_BYTES ? (size_t) (end - at) : SCAN_BYTES;
-		int64_t got;
-
-		say_how_far(r, 0);
-		got = log_read_tolerant(r->log, segment->handle, r->buffer, length, at);
-		if (got < 0)
-			return log_fail_io(r->log, r->error, got, "read", segment->name);
-		for (int64_t i = 0; i + PLOG_MARKER_BYTES <= got; i += PLOG_MARKER_BYTES)
-		{
-			struct plog_marker marker;
-
-			if (format_get_marker(r->buffer + i, &marker, &segment->header.identity, at + (uint64_t) i,
-								  segment->bad))
-				each(argument, &marker);
-		}
-	}
-	return PLOG_OK;
-}
-
-static void note_completed(void *argument, const struct plog_marker *marker)
-{
-	struct recovery *r = argument;
-
-	if (plog_position_compare(marker->completed, r->completed) > 0)
-		r->completed = marker->completed;
-}
-
-/* D7: how far a log had come. */
-struct named
-{
-	uint64_t epoch;
-	struct paxos_ballot ballot;
-	uint64_t slot;
-};
-
-/* What markers tell about the bytes [from, to) of one segment. */
-struct testimony
-{
-	uint64_t from;
-	uint64_t to;
-	uint64_t covered; /* from .. covered lies under good markers */
-	bool progress;
-	bool any; /* some marker covers a part */
-	uint64_t highest_to;
-	uint64_t lowest;
-	struct named named;
-};
-
-static void name_higher(struct named *named, uint64_t epoch, struct paxos_ballot ballot, uint64_t slot)
-{
-	int order = log_ballot_compare(epoch, ballot, named->epoch, named->ballot);
-
-	if (order > 0 || (order == 0 && slot > named->slot))
-		*named = (struct named){epoch, ballot, slot};
-}
-
-static void testify(void *argument, const struct plog_marker *marker)
-{
-	struct testimony *t = argument;
-
-	if (marker->from >= t->to)
-		return;
-	/* Markers behind the place name too, those that cover no bytes as well. */
-	if (marker->to >= t->from)
-		name_higher(&t->named, marker->epoch, marker->accepted, marker->end);
-	if (marker->to <= t->from)
-		return;
-	t->any = true;
-	if (marker->lowest < t->lowest)
-		t->lowest = marker->lowest;
-	if (marker->to > t->highest_to)
-		t->highest_to = marker->to;
-	if (marker->from <= t->covered && marker->to > t->covered)
-	{
-		t->covered = marker->to;
-		t->progress = true;
-	}
-}
-
-/* Markers lie in two interleaved rows, so what they cover may need several passes to join. */
-static enum plog_code hear_markers(struct recovery *r, struct log_segment *segment, struct testimony *t)
-{
-	enum plog_code code;
-
-	t->covered = t->from;
-	t->lowest = UINT64_MAX;
-	do
-	{
-		t->progress = false;
-		code = each_marker(r, segment, testify, t);
-	} while (code == PLOG_OK && t->progress);
-	return code;
-}
-
-/* ---------------------------------------------------------------- scanning */
-
-/* "length" bytes at offset of the segment, or NULL: not there, or *code says why. */
-static const uint8_t *scan_bytes(struct recovery *r, struct log_segment *segment, uint64_t offset,
-								 size_t length, enum plog_code *code)
-{
-	int64_t got;
-
-	if (offset >= r->start && offset + length <= r->start + r->length)
-		return r->buffer + (offset - r->start);
-	if (length > r->capacity)
-	{
-		size_t capacity = length + SCAN_BYTES;
-		uint8_t *buffer = plog_reallocate(r->buffer, capacity);
-
-		if (buffer == NULL)
-		{
-			*code = log_fail_memory(r->error);
-			return NULL;
-		}
-		r->buffer = buffer;
-		r->capacity = capacity;
-	}
-	r->start = offset;
-	r->length = 0;
-	say_how_far(r, offset);
-	*code = log_segment_ready(r->log, segment, r->error);
-	if (*code != PLOG_OK)
-		return NULL;
-	got = log_read_tolerant(r->log, segment->handle, r->buffer, length > SCAN_BYTES ? length : SCAN_BYTES,
-							offset);
-	if (got < 0)
-	{
-		*code = log_fail_io(r->log, r->error, got, "read", segment->name);
-		return NULL;
-	}
-	r->length = (size_t) got;
-	return (size_t) got >= length ? r->buffer : NULL;
-}
-
-/* The good record at offset, or NULL: none, or *code. */
-static const uint8_t *scan_record(struct recovery *r, struct log_segment *segment, uint64_t offset,
-								  uint64_t limit, struct plog_record *record, enum plog_code *code)
-{
-	const uint8_t *bytes;
-
-	if (limit - offset < PLOG_RECORD_HEADER)
-		return NULL;
-	bytes = scan_bytes(r, segment, offset, PLOG_RECORD_HEADER, code);
-	if (bytes == NULL)
-		return NULL;
-	format_get_record(bytes, record);
-	if (!format_length_possible(record->length, limit - offset))
-		return NULL;
-	bytes = scan_bytes(r, segment, offset, record->length, code);
-	if (bytes == NULL || !format_record_good(bytes, record->length, &segment->header.identity, offset))
-		return NULL;
-	if (record->type == 0 || record->type >= PLOG_RECORD_TYPES || record->version != 1)
-	{
-		*code = log_fail(r->error, PLOG_UNKNOWN, 0,
-						 "a record in file \"%s/%s\", offset %" PRIu64
-						 ", is of type %u, version %u, which this release does not know",
-						 r->log->directory, segment->name, offset, record->type, record->version);
-		return NULL;
-	}
-	return bytes;
-}
+/* ---------------------------------------------------------------- replaying */
 
 /* One good record: kept where it lies, or waiting to be copied. */
 static enum plog_code replay_record(struct recovery *r, const uint8_t *bytes,
@@ -367,7 +172,7 @@ static enum plog_code next_entry(struct recovery *r, struct log_segment *segment
 
 	for (uint64_t at = *offset + PLOG_RECORD_HEADER; at + PLOG_RECORD_HEADER <= to; at += 8)
 	{
-		const uint8_t *bytes = scan_bytes(r, segment, at, PLOG_RECORD_HEADER, &code);
+		const uint8_t *bytes = scan_bytes(&r->scan, segment, at, PLOG_RECORD_HEADER, &code);
 		struct plog_record record;
 
 		if (bytes == NULL)
@@ -378,7 +183,7 @@ static enum plog_code next_entry(struct recovery *r, struct log_segment *segment
 			paxos_ballot_compare(record.ballot, now->accepted) != 0 ||
 			!format_length_possible(record.length, to - at))
 			continue;
-		bytes = scan_bytes(r, segment, at, record.length, &code);
+		bytes = scan_bytes(&r->scan, segment, at, record.length, &code);
 		if (code != PLOG_OK)
 			break;
 		if (bytes == NULL || !format_record_good(bytes, record.length, &segment->header.identity, at))
@@ -413,7 +218,7 @@ static enum plog_code step_over(struct recovery *r, struct log_segment *segment,
 	uint64_t number = segment->header.identity.segment;
 	struct plog_position place = {number, *offset};
 	struct cover cover = {.place = *offset};
-	enum plog_code code = each_marker(r, segment, note_cover, &cover);
+	enum plog_code code = scan_markers(&r->scan, segment, note_cover, &cover);
 	struct plog_position to = {number, cover.marker.to};
 	uint64_t next = *offset;
 	uint64_t slot;
@@ -445,7 +250,7 @@ static enum plog_code replay_segment(struct recovery *r, size_t i)
 	uint64_t limit = log_chain_limit(r->log, i);
 	uint64_t offset = segment->header.data_offset;
 
-	r->length = 0;
+	r->scan.length = 0;
 	r->stop_index = i;
 	r->stop = (struct plog_position){segment->header.identity.segment, offset};
 	while (!segment->bad && offset < limit)
@@ -453,7 +258,7 @@ static enum plog_code replay_segment(struct recovery *r, size_t i)
 		enum plog_code code = PLOG_OK;
 		struct plog_record record;
 		bool fits = true;
-		const uint8_t *bytes = scan_record(r, segment, offset, limit, &record, &code);
+		const uint8_t *bytes = scan_record(&r->scan, segment, offset, limit, &record, &code);
 
 		if (code == PLOG_OK && bytes != NULL)
 			code = replay_record(r, bytes, &record, r->stop, &fits);
@@ -501,14 +306,14 @@ static enum plog_code replay(struct recovery *r)
 	log->placed.highest = log->placed.at.accepted;
 	log->placed.highest_epoch = log->placed.at.epoch;
 	log->state = log->placed;
-	r->before = 0;
+	r->scan.before = 0;
 	for (size_t i = 0; i < log->chain_length; i++)
 	{
 		enum plog_code code = replay_segment(r, i);
 
 		if (code != PLOG_OK)
 			return code;
-		r->before += log->chain[i]->header.size;
+		r->scan.before += log->chain[i]->header.size;
 		if (!log->chain[i]->bad)
 			r->good_end = r->stop;
 		if (i + 1 < log->chain_length && !continues(log, log->chain[i + 1]))
@@ -526,12 +331,12 @@ static enum plog_code replay(struct recovery *r)
 
 /* ---------------------------------------------------------------- judging */
 
-static struct named get_named(const struct paxos_damage *damage)
+static struct log_named get_named(const struct paxos_damage *damage)
 {
-	return (struct named){damage->named_epoch, damage->named_ballot, damage->named_slot};
+	return (struct log_named){damage->named_epoch, damage->named_ballot, damage->named_slot};
 }
 
-static void set_named(struct paxos_damage *damage, const struct named *named)
+static void set_named(struct paxos_damage *damage, const struct log_named *named)
 {
 	damage->named_epoch = named->epoch;
 	damage->named_ballot = named->ballot;
@@ -542,21 +347,22 @@ static void set_named(struct paxos_damage *damage, const struct named *named)
  * D7: good records behind all that the markers of the last segment cover.  Their own marker may be lost, so they say what it
  * would have.  Of anything but entries it is not worked out which slots it wrote.
  */
-static enum plog_code hear_unmarked(struct recovery *r, const struct testimony *t, struct named *named)
+static enum plog_code hear_unmarked(struct recovery *r, const struct testimony *t, struct log_named *named)
 {
 	struct log_segment *segment = log_current(r->log);
 	uint64_t offset = t->highest_to > t->from ? t->highest_to : t->from;
 	enum plog_code code = PLOG_OK;
 	struct plog_record record;
 
-	while (!segment->bad && offset < t->to && scan_record(r, segment, offset, t->to, &record, &code) != NULL)
+	while (!segment->bad && offset < t->to &&
+		   scan_record(&r->scan, segment, offset, t->to, &record, &code) != NULL)
 	{
 		if (record.type == PLOG_RECORD_ENTRY)
-			name_higher(named, record.epoch, record.ballot, record.slot);
+			log_name_higher(named, record.epoch, record.ballot, record.slot);
 		else if (record.type == PLOG_RECORD_INSTALL || record.type == PLOG_RECORD_DAMAGED)
-			name_higher(named, record.epoch, record.ballot, record.end);
+			log_name_higher(named, record.epoch, record.ballot, record.end);
 		else if (record.type == PLOG_RECORD_BEGIN && record.slot > 0)
-			name_higher(named, named->epoch, named->ballot, record.slot - 1);
+			log_name_higher(named, named->epoch, named->ballot, record.slot - 1);
 		if (record.type != PLOG_RECORD_ENTRY)
 			r->damage.lowest_written = 1;
 		r->damage.doubtful = false; /* D4: it was written when the sync before it had completed */
@@ -570,7 +376,7 @@ static enum plog_code measure_damage(struct recovery *r)
 {
 	struct plog *log = r->log;
 	struct paxos_damage *damage = &r->damage;
-	struct named named = {log->state.at.epoch, log->state.at.accepted, log->state.at.end};
+	struct log_named named = {log->state.at.epoch, log->state.at.accepted, log->state.at.end};
 
 	damage->lowest_written = log->state.at.end + 1;
 	for (size_t i = r->stop_index; i < log->chain_length; i++)
@@ -578,17 +384,17 @@ static enum plog_code measure_damage(struct recovery *r)
 		struct log_segment *segment = log->chain[i];
 		struct testimony t = {.from = i == r->stop_index ? r->stop.offset : segment->header.data_offset,
 							  .to = log_chain_limit(log, i)};
-		enum plog_code code = hear_markers(r, segment, &t);
+		enum plog_code code = scan_testimony(&r->scan, segment, &t);
 		uint64_t must_cover = i + 1 < log->chain_length ? t.to : t.highest_to;
 
 		if (code != PLOG_OK)
 			return code;
 		if (r->completed.segment == segment->header.identity.segment && r->completed.offset > must_cover)
 			must_cover = r->completed.offset;
-		name_higher(&named, t.named.epoch, t.named.ballot, t.named.slot);
+		log_name_higher(&named, t.named.epoch, t.named.ballot, t.named.slot);
 		if (!segment->bad)
-			name_higher(&named, segment->header.begin.epoch, segment->header.begin.accepted,
-						segment->header.begin.end);
+			log_name_higher(&named, segment->header.begin.epoch, segment->header.begin.accepted,
+							segment->header.begin.end);
 		if (t.lowest < damage->lowest_written)
 			damage->lowest_written = t.lowest;
 		if (t.covered < must_cover || segment->bad)
@@ -616,7 +422,7 @@ static enum plog_code judge(struct recovery *r, uint64_t *tail_bytes_cut)
 		r->damaged = true;
 	else
 	{
-		code = hear_markers(r, segment, &t);
+		code = scan_testimony(&r->scan, segment, &t);
 		if (code != PLOG_OK)
 			return code;
 		r->damaged = t.any;
@@ -631,7 +437,7 @@ static enum plog_code judge(struct recovery *r, uint64_t *tail_bytes_cut)
 	/* What begins there and is no whole record is the torn tail. */
 	if (segment->header.recycled || segment->header.size - r->stop.offset < PLOG_RECORD_HEADER)
 		return PLOG_OK;
-	bytes = scan_bytes(r, segment, r->stop.offset, PLOG_RECORD_HEADER, &code);
+	bytes = scan_bytes(&r->scan, segment, r->stop.offset, PLOG_RECORD_HEADER, &code);
 	if (bytes == NULL)
 		return code;
 	format_get_record(bytes, &record);
@@ -652,10 +458,10 @@ static enum plog_code take_damage(struct recovery *r)
 
 	if (log->state.damage.damaged)
 	{
-		struct named named = get_named(damage);
-		struct named before = get_named(&log->state.damage);
+		struct log_named named = get_named(damage);
+		struct log_named before = get_named(&log->state.damage);
 
-		name_higher(&named, before.epoch, before.ballot, before.slot);
+		log_name_higher(&named, before.epoch, before.ballot, before.slot);
 		set_named(damage, &named);
 		if (log->state.damage.lowest_written < damage->lowest_written)
 			damage->lowest_written = log->state.damage.lowest_written;
@@ -687,7 +493,7 @@ static enum plog_code judge_missing(struct recovery *r)
 	if (!r->damaged)
 	{
 		set_named(&r->damage,
-				  &(struct named){log->state.at.epoch, log->state.at.accepted, log->state.at.end});
+				  &(struct log_named){log->state.at.epoch, log->state.at.accepted, log->state.at.end});
 		r->place = log->chain[0]->header.previous;
 	}
 	r->damaged = true;
@@ -704,7 +510,8 @@ static enum plog_code judge_missing(struct recovery *r)
 
 /*
  * D7: holes are left as they are only where nothing else is wrong; and not with a Sync among what is copied, of which a
- * part may be missing.  The beginning of an epoch takes nothing over, so nothing of it is.
+ * part may be missing.  The beginning of an epoch takes nothing over, so nothing of it is.  C12: nor where that beginning is
+ * in the metadata alone.
  */
 static bool is_unsure(const struct recovery *r)
 {
@@ -712,6 +519,8 @@ static bool is_unsure(const struct recovery *r)
 
 	if (log->state.holes.n == 0)
 		return false;
+	if (log->metadata.promise_epoch > 1 && log->metadata.promise_epoch > log->state.at.epoch)
+		return true;
 	for (const struct log_item *item = log->pending_first; item != NULL; item = item->next_pending)
 		if (item->record.type == PLOG_RECORD_INSTALL && item->record.end > item->record.base)
 			return true;
@@ -778,6 +587,14 @@ static enum plog_code start_segment(struct recovery *r)
 
 /* ---------------------------------------------------------------- all of it */
 
+static void note_completed(void *argument, const struct plog_marker *marker)
+{
+	struct recovery *r = argument;
+
+	if (plog_position_compare(marker->completed, r->completed) > 0)
+		r->completed = marker->completed;
+}
+
 /* What is known completed, and so what must be copied; a small last segment is copied whole. */
 static enum plog_code plan_copy(struct recovery *r)
 {
@@ -791,7 +608,7 @@ static enum plog_code plan_copy(struct recovery *r)
 		r->copy_from = (struct plog_position){UINT64_MAX, 0};
 		return PLOG_OK;
 	}
-	code = each_marker(r, last, note_completed, r);
+	code = scan_markers(&r->scan, last, note_completed, r);
 	r->copy_from = r->completed;
 	/* So that many short lives don't leave a segment each. */
 	r->replace_last = r->completed.offset - last->header.data_offset <= log->options.segment_bytes / 4;
@@ -863,14 +680,13 @@ static enum plog_code recover(struct recovery *r, const struct log_names *names,
 enum plog_code log_recover(struct plog *log, const struct log_names *names, uint64_t *tail_bytes_cut,
 						   struct plog_error *error)
 {
-	struct recovery r = {.log = log, .error = error, .capacity = SCAN_BYTES, .step_over = true};
+	struct recovery r = {.log = log, .error = error, .step_over = true};
 	enum plog_code code;
 
 	*tail_bytes_cut = 0;
-	r.buffer = plog_allocate(SCAN_BYTES);
-	if (r.buffer == NULL)
+	if (!scan_begin(&r.scan, log, error))
 		return log_fail_memory(error);
 	code = recover(&r, names, tail_bytes_cut);
-	plog_free(r.buffer);
+	scan_end(&r.scan);
 	return code;
 }

@@ -15,6 +15,14 @@ int log_ballot_compare(uint64_t epoch_a, struct paxos_ballot a, uint64_t epoch_b
 	return paxos_ballot_compare(a, b);
 }
 
+void log_name_higher(struct log_named *named, uint64_t epoch, struct paxos_ballot ballot, uint64_t slot)
+{
+	int order = log_ballot_compare(epoch, ballot, named->epoch, named->ballot);
+
+	if (order > 0 || (order == 0 && slot > named->slot))
+		*named = (struct log_named){epoch, ballot, slot};
+}
+
 bool log_state_stage_restarts(const struct log_state *state, const struct plog_record *record)
 {
 	return !state->staging || paxos_ballot_compare(state->staged, record->ballot) != 0 ||

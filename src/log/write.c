@@ -492,14 +492,14 @@ enum plog_code log_place_pending(struct plog *log, struct plog_error *error)
 /* D7: what a damaged log may have held must not rest on the one record that says so. */
 static void name_damage(struct plog_marker *marker, const struct paxos_damage *damage)
 {
-	int order =
-		log_ballot_compare(damage->named_epoch, damage->named_ballot, marker->epoch, marker->accepted);
+	struct log_named named = {marker->epoch, marker->accepted, marker->end};
 
-	if (!damage->damaged || order < 0 || (order == 0 && damage->named_slot <= marker->end))
+	if (!damage->damaged)
 		return;
-	marker->epoch = damage->named_epoch;
-	marker->accepted = damage->named_ballot;
-	marker->end = damage->named_slot;
+	log_name_higher(&named, damage->named_epoch, damage->named_ballot, damage->named_slot);
+	marker->epoch = named.epoch;
+	marker->accepted = named.ballot;
+	marker->end = named.slot;
 }
 
 enum plog_code log_write_marker(struct plog *log, bool covering, struct plog_error *error)

@@ -249,6 +249,24 @@ static void unsure(void)
 	close_scene(&scene);
 }
 
+/* C12: the core puts nothing back into a log of an earlier epoch, so no trim may make that whole behind its back. */
+static void torn_entry(void)
+{
+	struct scene scene = entries(3, 2);
+	const struct paxos_durable_state *got = &scene.model->state.paxos;
+	struct paxos_write promise = {
+		.type = PAXOS_WRITE_PROMISE, .id = scene.model->id + 1, .epoch = 2, .ballot = one};
+	uint64_t durable;
+
+	if (plog_write(scene.model->log, &promise, NULL) != PLOG_OK ||
+		plog_sync(scene.model->log, &durable, NULL) != PLOG_OK)
+		abort();
+	zero(&scene, 3);
+	ok(reopen(&scene) == PLOG_OK && got->damage.damaged && got->holes.n == 0 && got->end == 2,
+	   "nor where only the metadata are of the next epoch");
+	close_scene(&scene);
+}
+
 /* ---------------------------------------------------------------- put back */
 
 static void repaired(void)
@@ -494,6 +512,7 @@ int main(int argc, char **argv)
 	several();
 	too_many();
 	unsure();
+	torn_entry();
 	repaired();
 	healed_otherwise();
 	restored_at_start();
