@@ -119,17 +119,9 @@ static bool is_row_text(const char *bytes)
 	return true;
 }
 
-static bool is_key_text(const struct operation *operation)
+static bool has_form(enum field_form form, const char *bytes, uint32 length)
 {
-	if (operation->precondition == PRECONDITION_ROW)
-		return is_row_text(operation->key);
-	return operation->kind == OPERATION_STATEMENT || is_text(operation->key, operation->key_length);
-}
-
-static bool is_value_text(const struct operation *operation)
-{
-	return operation->value_kind == VALUE_ROW ? is_row_text(operation->value)
-											  : is_text(operation->value, operation->value_length);
+	return form == FORM_BYTES || (form == FORM_ROW ? is_row_text(bytes) : is_text(bytes, length));
 }
 
 /* What PostgreSQL itself asks of the values, beyond the encoding of the entry. */
@@ -146,8 +138,9 @@ static const char *check_operations(const struct paxos_entry *entry)
 	if (!pg_verify_mbstr(PG_UTF8, reader.request_id, (int) reader.request_id_length, true))
 		return "a request id is not valid UTF8";
 	while (command_next(&reader, &operation) == DECODE_OK)
-		if (!is_text(operation.partition, operation.partition_length) || !is_key_text(&operation) ||
-			!is_value_text(&operation))
+		if (!is_text(operation.partition, operation.partition_length) ||
+			!has_form(operation_key_form(&operation), operation.key, operation.key_length) ||
+			!has_form(operation_value_form(&operation), operation.value, operation.value_length))
 			return "a partition, key or value is not valid UTF8";
 	return NULL;
 }

@@ -119,9 +119,9 @@ static void check_texts(const Submission *submission)
 		const struct operation *operation = &submission->operations[i];
 
 		check_text(operation->partition, operation->partition_length);
-		if (operation->precondition != PRECONDITION_ROW && operation->kind != OPERATION_STATEMENT)
+		if (operation_key_form(operation) == FORM_TEXT)
 			check_text(operation->key, operation->key_length);
-		if (operation->value_kind != VALUE_ROW)
+		if (operation_value_form(operation) == FORM_TEXT)
 			check_text(operation->value, operation->value_length);
 	}
 }

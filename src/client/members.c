@@ -282,9 +282,10 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 	strlcpy(said, wait->text, MEMBER_TEXT_MAX);
 	ereport(NOTICE,
 			(errmsg("node %u waits for %s", wait->node_id, wait->text),
-			 wait->wait == WAIT_CALL ? errdetail("A server that was a node before is empty once its log "
-												 "directory is removed.")
-									 : 0,
+			 wait->wait == WAIT_CALL
+				 ? errdetail("A server that was a node before is empty once its log directory is removed. "
+							 "One of another cluster also needs its extension dropped and created again.")
+				 : 0,
 			 errhint("To cancel the statement ends this wait alone; the change goes on.")));
 }
 

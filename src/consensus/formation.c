@@ -159,8 +159,7 @@ static bool waits_for_table(ConsensusWorker *consensus, const struct paxos_confi
 		pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 ||
 		pg_atomic_read_u64(&paxos_shared->flushed_slot) >= database_applied(consensus))
 		return false;
-	pg_atomic_write_u32(&paxos_shared->flush_asked, 1);
-	shmem_wake_apply();
+	shmem_ask_for_flush();
 	return true;
 }
 

@@ -204,8 +204,7 @@ static void trim_past_missing(ConsensusWorker *consensus)
 			"Turn fsync on, restart the server, and look after its disk.");
 	if (durably_applied(consensus) < through)
 	{
-		pg_atomic_write_u32(&paxos_shared->flush_asked, 1);
-		shmem_wake_apply();
+		shmem_ask_for_flush();
 		return;
 	}
 	ereport(LOG,
@@ -260,8 +259,7 @@ static void begin_answering(ConsensusWorker *consensus)
 	consensus->trim->asked_slot = consensus->applied;
 	consensus->trim->until_ms = consensus->now_ms + wait_ms;
 	/* Without that it would be known a moment later, too: the server flushes by itself. */
-	pg_atomic_write_u32(&paxos_shared->flush_asked, 1);
-	shmem_wake_apply();
+	shmem_ask_for_flush();
 }
 
 /* Trims for those that asked, once what they asked for can go, or it is not worth the wait. */

@@ -354,6 +354,12 @@ void shmem_wake_apply(void)
 	shmem_wake_proc((int) pg_atomic_read_u32(&paxos_shared->apply_procno));
 }
 
+void shmem_ask_for_flush(void)
+{
+	pg_atomic_write_u32(&paxos_shared->flush_asked, 1);
+	shmem_wake_apply();
+}
+
 void shmem_wake_waiting(void)
 {
 	ConditionVariableBroadcast(&paxos_shared->request_cv);

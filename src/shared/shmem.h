@@ -345,6 +345,8 @@ extern RequestState shmem_request_state(Request *request);
 extern void shmem_wake_consensus(void);
 extern void shmem_wake_apply(void);
 extern void shmem_wake_proc(int procno);
+/* The apply worker is to make what it has committed durable now; flushed_slot says when it has. */
+extern void shmem_ask_for_flush(void);
 
 /* Remembers that a worker ends because of an assertion or a failed write, and which. */
 extern void shmem_count_fatal_exit(const char *why);

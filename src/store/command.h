@@ -115,6 +115,26 @@ static inline bool operation_is_of_tables(const struct operation *operation)
 	return operation->kind >= OPERATION_ROW_INSERT || operation->precondition >= PRECONDITION_ROW;
 }
 
+/* What the bytes of a key or a value are. */
+enum field_form
+{
+	FORM_TEXT, /* UTF8 */
+	FORM_ROW,  /* store/row.h: each column is UTF8 */
+	FORM_BYTES
+};
+
+static inline enum field_form operation_key_form(const struct operation *operation)
+{
+	if (operation->precondition == PRECONDITION_ROW)
+		return FORM_ROW;
+	return operation->kind == OPERATION_STATEMENT ? FORM_BYTES : FORM_TEXT;
+}
+
+static inline enum field_form operation_value_form(const struct operation *operation)
+{
+	return operation->value_kind == VALUE_ROW ? FORM_ROW : FORM_TEXT;
+}
+
 /* Bytes that a command needs, header included; 0: more than PAXOS_MAX_ENTRY_BYTES or another limit. */
 size_t command_size(uint32_t request_id_length, const struct operation *operations, uint32_t n_operations);
 
