@@ -238,6 +238,23 @@ static void test_replacing(void)
 	is_text(step(), "1 2 3 4 5l led by 1", "but not for ever");
 }
 
+/* J1: it still calls with the store that is listed, and is heard as that member, which never answers. */
+static void test_removed_before_it_joined(void)
+{
+	begin(3);
+	declare(4, true);
+	server(4, 4)->caught_up = false;
+	is_text(step(), "1 2 3 4l led by 1", "a server is to learn");
+	view.servers[3].live = false;
+	declare(4, false);
+	is_text(step(), "1 2 3 4x led by 1", "and is removed before it has heard of that");
+	is_text(step(), "nothing", "it stays listed");
+	declare(4, true);
+	is_text(step(), "1 2 3 led by 1", "until it is wanted again");
+	view.servers[3].live = true;
+	is_text(step(), "1 2 3 4l led by 1", "then it is an empty server like any other");
+}
+
 static void test_others(void)
 {
 	begin(3);
@@ -468,6 +485,7 @@ int main(void)
 	test_steps();
 	test_long_reason();
 	test_replacing();
+	test_removed_before_it_joined();
 	test_others();
 	test_many();
 	return done();
