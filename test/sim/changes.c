@@ -4,7 +4,7 @@
  * Every leader looks now and then whether to propose another configuration: empty servers learn first, learners that lack
  * little get votes, voters leave, and another node leads at once.  It is drawn, but sound: what is lost already it must
  * bear, and only rarely does somebody vote who is not caught up.  Whoever is told that it may go is wiped soon after, and its
- * server joins again with another log under its old id.
+ * server joins again with another log under its old id.  In seeds of theme "declared" the steps are not drawn (declared.c).
  */
 #include "sim.h"
 
@@ -14,6 +14,7 @@
 
 /* A learner that lacks no more than that gets a vote; G3 counts bytes. */
 #define LITTLE_SLOTS 20
+#define HEALED_LOOK_US (200 * SIM_MS)
 
 /* ---------------------------------------------------------------- what a leader sees */
 
@@ -26,7 +27,7 @@ static const struct paxos_peer_status *peer_of(const struct paxos_status *status
 }
 
 /* It has a table, too, and not only the newest entries. */
-static bool is_caught_up(const struct node *leader, const struct paxos_status *status, uint32_t node)
+bool changes_is_caught_up(const struct node *leader, const struct paxos_status *status, uint32_t node)
 {
 	const struct paxos_peer_status *peer = peer_of(status, node);
 
@@ -44,7 +45,7 @@ static bool has_joined(const struct paxos_status *status, uint32_t node)
 	return peer != NULL && peer->applied > 0;
 }
 
-static bool is_waiting(const struct world *w, const struct node *leader, uint32_t node)
+bool changes_is_waiting(const struct world *w, const struct node *leader, uint32_t node)
 {
 	const struct node *n = &w->nodes[node];
 
@@ -80,14 +81,14 @@ static void change_member(struct world *w, const struct node *leader, const stru
 	if (member->node_id != 0 && member->leaving && is_forgotten(w, member))
 		member->node_id = 0;
 	/* Another store takes the place of its id's old one, in the same step. */
-	if (is_waiting(w, leader, node) && rng_chance(r, 500))
+	if (changes_is_waiting(w, leader, node) && rng_chance(r, 500))
 		*member = new_member(&w->nodes[node]);
 	else if (member->node_id == 0 || member->leaving)
 		return;
 	else if (member->learner)
-		member->learner = !rng_chance(r, is_caught_up(leader, status, node) ? 700
-										 : has_joined(status, node)         ? 20
-																			: 0);
+		member->learner = !rng_chance(r, changes_is_caught_up(leader, status, node) ? 700
+										 : has_joined(status, node)                 ? 20
+																					: 0);
 	else if (rng_chance(r, 150))
 		leave(member);
 }
@@ -108,7 +109,7 @@ static uint32_t draw_first_leader(struct world *w, const struct node *leader,
 			continue;
 		if (member->node_id == leader->id && rng_chance(&w->change_rng, 600))
 			return leader->id;
-		if (any || is_caught_up(leader, status, member->node_id))
+		if (any || changes_is_caught_up(leader, status, member->node_id))
 			close[n_close++] = member->node_id;
 	}
 	return n_close == 0 ? 0 : close[rng_below(&w->change_rng, n_close)];
@@ -157,14 +158,14 @@ static bool is_sound(struct world *w, const struct node *leader, const struct pa
 		if (!next->members[i].learner)
 		{
 			voters++;
-			caught_up += is_caught_up(leader, status, next->members[i].node_id);
+			caught_up += changes_is_caught_up(leader, status, next->members[i].node_id);
 		}
 	if (voters == 0 || !epochs_may_begin(w, next))
 		return false;
 	return caught_up > voters / 2 || rng_chance(&w->change_rng, 50);
 }
 
-static void propose(struct world *w, struct node *n, const struct paxos_config *next)
+void changes_begin(struct world *w, struct node *n, const struct paxos_config *next)
 {
 	TRACE(&w->trace, "n%u proposes epoch %u in slot %u: voters %x of %u members, n%u leads", n->id,
 		  next->epoch, next->start, config_voters(next), next->n_members, next->first_leader);
@@ -193,7 +194,7 @@ bool changes_propose(struct world *w, uint32_t leader, uint32_t voters, uint32_t
 		if ((member != NULL && listed) || !then.leaving)
 			next.members[next.n_members++] = then;
 	}
-	propose(w, n, &next);
+	changes_begin(w, n, &next);
 	return true;
 }
 
@@ -208,7 +209,7 @@ static void look(struct world *w, struct node *n)
 	draw_next(w, n, &status, &next);
 	if (!is_sound(w, n, &status, &next))
 		return;
-	propose(w, n, &next);
+	changes_begin(w, n, &next);
 }
 
 /*
@@ -239,18 +240,24 @@ static void believe_leader(struct world *w, const struct node *leader)
 
 void changes_look(struct world *w)
 {
+	bool declared = (w->config.themes & THEME_DECLARED) != 0;
 	sim_time most;
 
-	if (w->phase != PHASE_CHAOS)
+	if (w->phase > (declared ? PHASE_HEALED : PHASE_CHAOS))
 		return;
+	if (declared && w->formed)
+		declared_administer(w);
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 		if (w->nodes[i].state == NODE_RUNNING && !w->nodes[i].dying && w->nodes[i].frozen_until <= w->now)
 		{
 			believe_leader(w, &w->nodes[i]);
-			look(w, &w->nodes[i]);
+			if (declared)
+				declared_step(w, &w->nodes[i]);
+			else
+				look(w, &w->nodes[i]);
 		}
 	/* After many it goes on slowly: who missed them all learns of each. */
-	most = w->config.change_us * (1 + w->epochs.n_chosen / 25);
+	most = w->phase == PHASE_CHAOS ? w->config.change_us * (1 + w->epochs.n_chosen / 25) : HEALED_LOOK_US;
 	world_schedule(w, rng_skewed(&w->change_rng, SIM_MS, most), (struct event){.kind = EVENT_CHANGE});
 }
 

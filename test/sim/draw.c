@@ -337,12 +337,14 @@ static void draw_changes(uint64_t seed, struct sim_config *c)
 {
 	struct rng r;
 	uint64_t die;
+	bool drawn;
 
 	rng_seed(&r, seed, 10);
-	if (!rng_chance(&r, 60) || c->themes != 0 || c->chaos_ms >= LONG_CHAOS_MS || c->rot_anywhere ||
-		c->power_storms || c->early_faults)
+	drawn = rng_chance(&r, 60);
+	if ((!drawn && !rng_chance(&r, 20)) || c->themes != 0 || c->chaos_ms >= LONG_CHAOS_MS ||
+		c->rot_anywhere || c->power_storms || c->early_faults)
 		return;
-	c->themes |= THEME_CHANGES;
+	c->themes |= drawn ? THEME_CHANGES : THEME_DECLARED;
 	die = rng_below(&r, 100);
 	c->n_nodes = die < 20 ? 1 : die < 80 ? 3 : 5;
 	c->n_empty = (uint32_t) rng_between(&r, 1, SIM_NODES - c->n_nodes);
@@ -396,8 +398,8 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 
 enum theme draw_find_theme(const char *name)
 {
-	static const char *const names[] = {"far",    "deposed", "long",    "spots", "large", "members",
-										"starts", "scrub",   "changes", "syncs", "leases"};
+	static const char *const names[] = {"far",    "deposed", "long",    "spots", "large",  "members",
+										"starts", "scrub",   "changes", "syncs", "leases", "declared"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)

@@ -262,7 +262,7 @@ static void check_epochs(struct world *w)
 
 		if (member == NULL || n->state == NODE_BROKEN)
 			continue;
-		if (member->leaving && !n->released && !knows_nobody(w, n))
+		if (member->leaving && !n->released && !n->joins && !knows_nobody(w, n))
 			world_fail(w, "L7", "n%u is never told that it has left", i);
 		if (!member->leaving && n->config.epoch != config->epoch)
 			world_fail(w, "L7", "n%u is in epoch %u for ever, and a member of epoch %u", i,
@@ -344,6 +344,8 @@ void liveness_phase_ends(struct world *w)
 			break;
 		case PHASE_HEALED:
 			check_healed(w);
+			if ((w->config.themes & THEME_DECLARED) != 0)
+				declared_check_reached(w);
 			break;
 		case PHASE_STEADY:
 			check_steady(w);

@@ -166,6 +166,7 @@ extern const struct scenario scenario_lost_database;
 extern const struct scenario scenario_long_sync;
 extern const struct scenario scenario_crash_install;
 extern const struct scenario scenario_far;
+extern const struct scenario scenario_far_change;
 extern const struct scenario scenario_far_recovery;
 extern const struct scenario scenario_far_large;
 

@@ -126,6 +126,22 @@ static void play_requests(struct world *w, uint64_t which, struct measured *m)
 		   (unsigned) (elections(w) - before));
 }
 
+/* C6: the stop sign, the word that it is chosen and the followers' answer to that, and the put itself. */
+static void play_change(struct world *w, uint64_t which, struct measured *m)
+{
+	w->config.send_us = 0; /* as the worker: what is to be sent leaves before a sync begins */
+	for (uint32_t i = 0; i < ROUNDS; i++)
+	{
+		uint32_t leader = leader_of(w);
+
+		expect(w, changes_propose(w, leader, w->voters, 0, leader, true), "L7", "n%u proposes no change",
+			   leader);
+		ask(w, leader, true, 3, &m->values[LEADER_PUT]);
+		pass(w, 5);
+		expect(w, leader_of(w) == leader, "L2", "n%u was named, and another node leads", leader);
+	}
+}
+
 /* ---------------------------------------------------------------- recovery */
 
 /* Healing makes links fast, and these stay long. */
@@ -294,6 +310,11 @@ static void report_requests(const struct measured *all, uint64_t n)
 	report_distribution("... a read at a follower", all, n, FOLLOWER_GET);
 }
 
+static void report_change(const struct measured *all, uint64_t n)
+{
+	report_distribution("round trips from the stop sign to the next put", all, n, LEADER_PUT);
+}
+
 static void report_recovery(const struct measured *all, uint64_t n)
 {
 	report_distribution("election timeouts until a put is acknowledged, the leader dead", all, n, TAKEOVER);
@@ -317,6 +338,15 @@ const struct scenario scenario_far = {
 	.start = start,
 	.play = play_requests,
 	.report = report_requests,
+};
+
+const struct scenario scenario_far_change = {
+	.name = "far-change",
+	.shows = "the same nodes; an epoch ends, and the next put is acknowledged after three round trips",
+	.n_starts = VARIATIONS * N_DISTANCES,
+	.start = start,
+	.play = play_change,
+	.report = report_change,
 };
 
 const struct scenario scenario_far_recovery = {

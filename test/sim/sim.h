@@ -17,6 +17,7 @@
  *	 snapshot.c	 a node that is behind fetches another's table (T5)
  *	 epochs.c	 which configurations there were, and which of them must bear faults now (C)
  *	 changes.c	 leaders change the members; empty servers join; who was released is wiped
+ *	 declared.c	 an administrator declares the nodes, and leaders work towards them (G)
  *	 oracle.c	 S1 to S7 from durable state; model.c: the chosen log's own fold (S8, S11 to S13);
  *	 liveness.c	 L1 to L5, once faults have stopped
  *
@@ -31,6 +32,7 @@
 #include "store/condition.h"
 #include "paxos/control.h"
 #include "paxos/formation.h"
+#include "store/members.h"
 #include "store/outcome.h"
 #include "paxos/paxos.h"
 #include "store/session.h"
@@ -113,17 +115,18 @@ enum final_shape
 /* What a seed draws besides, from streams of its own: as bits. */
 enum theme
 {
-	THEME_FAR = 1,       /* steady long round trips, short heartbeats */
-	THEME_DEPOSED = 2,   /* reads of all levels at whoever led */
-	THEME_LONG = 4,      /* transfers of many segments, beside trims */
-	THEME_SPOTS = 8,     /* two bad places in a log */
-	THEME_LARGE = 16,    /* commands of megabytes */
-	THEME_MEMBERS = 32,  /* even numbers of voters, learners */
-	THEME_STARTS = 64,   /* starts that die */
-	THEME_SCRUB = 128,   /* bits flip beneath a running node, which reads its old log again */
-	THEME_CHANGES = 256, /* members come and go */
-	THEME_SYNCS = 512,   /* what is written while a sync is under way waits for the next one */
-	THEME_LEASES = 1024  /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_FAR = 1,        /* steady long round trips, short heartbeats */
+	THEME_DEPOSED = 2,    /* reads of all levels at whoever led */
+	THEME_LONG = 4,       /* transfers of many segments, beside trims */
+	THEME_SPOTS = 8,      /* two bad places in a log */
+	THEME_LARGE = 16,     /* commands of megabytes */
+	THEME_MEMBERS = 32,   /* even numbers of voters, learners */
+	THEME_STARTS = 64,    /* starts that die */
+	THEME_SCRUB = 128,    /* bits flip beneath a running node, which reads its old log again */
+	THEME_CHANGES = 256,  /* members come and go */
+	THEME_SYNCS = 512,    /* what is written while a sync is under way waits for the next one */
+	THEME_LEASES = 1024,  /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_DECLARED = 2048 /* members come and go as they are declared */
 };
 
 struct sim_config
@@ -668,6 +671,16 @@ struct epochs
 		settled; /* index: the newest that a quorum has entered; it alone must bear faults from then on */
 };
 
+/* G1: a node knows the last declaration when it has applied that slot, and until then the one before. */
+struct declarations
+{
+	struct declared_set last;
+	struct declared_set before;
+	uint64_t slot;
+	sim_time moved_at;     /* when something was last declared, wiped or proposed */
+	uint32_t steps_healed; /* proposed since all is healed */
+};
+
 struct world
 {
 	uint64_t seed;
@@ -698,6 +711,7 @@ struct world
 	struct epochs epochs;
 	uint32_t voters;       /* of the settled epoch: bit per node */
 	struct rng change_rng; /* changes of the members */
+	struct declarations declarations;
 	struct backup *backup;
 	struct client clients[SIM_CLIENTS + SIM_MACHINES + 1]; /* the last ones, by node, are keepers of leases */
 	struct watchers *watchers;
@@ -811,6 +825,18 @@ void changes_join(struct world *w, struct node *n);
 void changes_entered(struct world *w, struct node *n);
 void changes_released(struct world *w, struct node *n);
 void changes_retire(struct world *w, struct node *n);
+/* What a leader sees; and it proposes that configuration. */
+bool changes_is_caught_up(const struct node *leader, const struct paxos_status *status, uint32_t node);
+bool changes_is_waiting(const struct world *w, const struct node *leader, uint32_t node);
+void changes_begin(struct world *w, struct node *leader, const struct paxos_config *next);
+
+/* ---------------------------------------------------------------- declared.c */
+
+void declared_administer(struct world *w);
+/* G2: if that node leads, it takes the next step. */
+void declared_step(struct world *w, struct node *n);
+/* L7: the nodes are those that are wanted. */
+void declared_check_reached(struct world *w);
 
 /* failure.c: the rest of what world_fail() prints. */
 _Noreturn void failure_end(struct world *w, const char *rule);

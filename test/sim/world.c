@@ -241,6 +241,20 @@ void world_enter_phase(struct world *w, enum phase phase)
 		world_schedule(w, phase_length(w), (struct event){.kind = EVENT_PHASE});
 }
 
+/* Leaders work towards what is declared when all is healed, too: that phase is counted from their last step. */
+static void end_phase(struct world *w)
+{
+	sim_time end = w->declarations.moved_at + phase_length(w);
+
+	if (w->phase == PHASE_HEALED && w->declarations.moved_at > w->phase_began && end > w->now)
+	{
+		world_schedule(w, end - w->now, (struct event){.kind = EVENT_PHASE});
+		return;
+	}
+	liveness_phase_ends(w);
+	world_enter_phase(w, w->phase + 1);
+}
+
 /* Those that form it, until it has formed. */
 uint32_t world_voters(const struct world *w)
 {
@@ -358,8 +372,7 @@ static void dispatch(struct world *w, const struct event *event)
 				net_flap_event(w, (uint32_t) event->a, (uint32_t) event->b, event->c != 0);
 			break;
 		case EVENT_PHASE:
-			liveness_phase_ends(w);
-			world_enter_phase(w, w->phase + 1);
+			end_phase(w);
 			break;
 		default:
 			node_event(w, &w->nodes[event->node], event);

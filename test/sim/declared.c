@@ -1,0 +1,198 @@
+/*
+ * declared.c - PROTOCOL G: an administrator declares the nodes, and every leader takes the steps of store/plan.c towards them.
+ *
+ * While faults strike, the administrator changes its mind all the time, also in the middle of a change.  When all is healed it
+ * only does what the manual says: it replaces lost disks, and empties servers that are wanted again.  L7: then the voters come to be
+ * those that are wanted, in few steps.
+ */
+#include "sim.h"
+
+#include <string.h>
+
+#define STEPS_HEALED_MAX (4 * SIM_NODES)
+/* G4, in election timeouts. */
+#define PATIENCE 4
+
+/* ---------------------------------------------------------------- the administrator */
+
+static bool is_wanted(const struct world *w, uint32_t node)
+{
+	return declared_wanted(&w->declarations.last, epochs_latest(w), node);
+}
+
+static uint32_t wanted_nodes(const struct world *w)
+{
+	uint32_t nodes = 0;
+
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		nodes |= (uint32_t) is_wanted(w, i) << i;
+	return nodes;
+}
+
+/* As a row, which is how apply hands it on. */
+static void declare_row(struct world *w, const char *key, const char *value, uint32_t length)
+{
+	struct declarations *d = &w->declarations;
+
+	d->before = d->last;
+	d->slot = oracle_chosen(w);
+	d->moved_at = w->now;
+	declared_take(&d->last, &epochs_latest(w)->cluster_id, key, (uint32_t) strlen(key), value, length);
+}
+
+static void declare(struct world *w, struct declared_node node)
+{
+	char key[MEMBERS_KEY_MAX];
+	char value[MEMBERS_VALUE_MAX];
+
+	TRACE(&w->trace, "---- n%u is declared: wanted %u, with another disk %u", node.node_id, node.wanted,
+		  !paxos_id_is_none(&node.not_store));
+	declared_key(node.node_id, key);
+	declare_row(w, key, value, declared_value(&epochs_latest(w)->cluster_id, &node, value));
+}
+
+static void declare_leader(struct world *w, uint32_t node)
+{
+	const struct paxos_config *config = epochs_latest(w);
+	char value[MEMBERS_VALUE_MAX];
+
+	TRACE(&w->trace, "---- n%u is declared to lead", node);
+	declare_row(w, "leader", value, declared_leader(&config->cluster_id, node, config->epoch, value));
+}
+
+static void remove_node(struct world *w, uint32_t node)
+{
+	if (is_wanted(w, node) && wanted_nodes(w) != 1u << node)
+		declare(w, (struct declared_node){.node_id = node});
+}
+
+/* paxos_replace_node() with one id, where an empty server stands in a member's place. */
+static void replace_lost_disk(struct world *w, const struct node *n)
+{
+	const struct paxos_config *config = epochs_latest(w);
+	const struct declared_node *declared = declared_find(&w->declarations.last, n->id);
+	int place = config_find(config, n->id);
+
+	if (place < 0 || !is_wanted(w, n->id) || !n->joins || config_member_of(config, n) != NULL ||
+		(declared != NULL && paxos_id_equal(&declared->not_store, &config->members[place].store_id)))
+		return;
+	declare(w, (struct declared_node){
+				   .node_id = n->id, .wanted = true, .not_store = config->members[place].store_id});
+}
+
+/* C11: it has left, and was not there to hear of it. */
+static void empty_former_member(struct world *w, struct node *n)
+{
+	const struct paxos_member *member = config_member_of(epochs_latest(w), n);
+
+	if (!is_wanted(w, n->id) || n->joins || n->state == NODE_DOWN || epochs_settled(w) != epochs_latest(w) ||
+		(member != NULL && !member->leaving))
+		return;
+	w->declarations.moved_at = w->now;
+	n->released = true;
+	changes_retire(w, n);
+}
+
+static void change_mind(struct world *w)
+{
+	struct rng *r = &w->change_rng;
+	uint32_t node = (uint32_t) rng_between(r, 1, w->config.n_nodes);
+
+	if (!is_wanted(w, node))
+		declare(w, (struct declared_node){.node_id = node, .wanted = true});
+	else if (rng_chance(r, 300))
+		declare_leader(w, node);
+	else
+		remove_node(w, node);
+}
+
+void declared_administer(struct world *w)
+{
+	if (w->phase == PHASE_CHAOS && rng_chance(&w->change_rng, 400))
+		change_mind(w);
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+	{
+		if (w->phase != PHASE_HEALED && !rng_chance(&w->change_rng, 200))
+			continue;
+		if (w->nodes[i].state == NODE_BROKEN)
+			remove_node(w, i);
+		else
+		{
+			replace_lost_disk(w, &w->nodes[i]);
+			empty_former_member(w, &w->nodes[i]);
+		}
+	}
+}
+
+/* ---------------------------------------------------------------- leaders */
+
+/* As consensus/members.c: the members, and then the empty servers that call. */
+static void look(struct world *w, const struct node *leader, struct plan_view *view)
+{
+	const struct declarations *d = &w->declarations;
+	struct paxos_status status;
+
+	paxos_status(leader->core, &status);
+	*view = (struct plan_view){.config = &leader->config,
+							   .declared = leader->database.table.applied >= d->slot ? &d->last : &d->before,
+							   .leader_id = leader->id,
+							   .patient =
+								   w->now < d->moved_at + PATIENCE * w->config.election_timeout_ms * SIM_MS};
+	for (uint32_t i = 0; i < leader->config.n_members; i++)
+	{
+		const struct paxos_member *member = &leader->config.members[i];
+
+		view->servers[view->n_servers++] =
+			(struct plan_server){.node_id = member->node_id,
+								 .store_id = member->store_id,
+								 .live = member->node_id == leader->id || status.peers[i].answers,
+								 .caught_up = changes_is_caught_up(leader, &status, member->node_id),
+								 .able = true};
+	}
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		if (changes_is_waiting(w, leader, i))
+			view->servers[view->n_servers++] = (struct plan_server){
+				.node_id = i, .store_id = w->nodes[i].log_state.store_id, .live = true, .able = true};
+}
+
+void declared_step(struct world *w, struct node *n)
+{
+	struct paxos_status status;
+	struct plan_view view;
+	struct paxos_config next;
+
+	if (w->phase == PHASE_PARTIAL || !paxos_can_change(n->core))
+		return;
+	look(w, n, &view);
+	if (!plan_step(&view, &next))
+		return;
+	/* No leader knows of a flipped bit that nobody has read yet: the faults' budget does. */
+	if (w->phase == PHASE_CHAOS && !epochs_may_begin(w, &next))
+		return;
+	if (w->phase == PHASE_HEALED && ++w->declarations.steps_healed > STEPS_HEALED_MAX)
+		world_fail(w, "L7", "leaders never end changing the members");
+	paxos_status(n->core, &status);
+	next.epoch++;
+	next.start = status.end + 1;
+	next.same_members = next.first_members = false;
+	w->declarations.moved_at = w->now;
+	changes_begin(w, n, &next);
+}
+
+/* ---------------------------------------------------------------- L7 */
+
+void declared_check_reached(struct world *w)
+{
+	const struct paxos_config *config = epochs_latest(w);
+
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+	{
+		const struct paxos_member *member = config_member_of(config, &w->nodes[i]);
+		int place = config_find(config, i);
+
+		if (is_wanted(w, i) && (member == NULL || member->learner))
+			world_fail(w, "L7", "n%u is wanted, and never votes", i);
+		if (!is_wanted(w, i) && place >= 0 && !config->members[place].leaving)
+			world_fail(w, "L7", "n%u is not wanted, and never leaves", i);
+	}
+}
