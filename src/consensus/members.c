@@ -81,7 +81,9 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 	memset(server, 0, sizeof(*server));
 	server->node_id = member->node_id;
 	server->store_id = member->store_id;
-	server->live = self || is_live(consensus, peer);
+	server->empty =
+		consensus->transport != NULL && transport_peer_is_empty(consensus->transport, member->node_id);
+	server->live = self || is_live(consensus, peer) || (server->empty && member->leaving);
 	server->caught_up = is_caught_up(consensus, member, peer);
 	server->features = NODE_FEATURES;
 	if (self)
@@ -112,7 +114,7 @@ static void add_newcomers(ConsensusWorker *consensus, struct plan_view *view)
 		memset(server, 0, sizeof(*server));
 		server->node_id = guests[i].node_id;
 		server->store_id = guests[i].store_id;
-		server->live = true;
+		server->live = server->empty = true;
 		server->features = guests[i].features;
 		server->able = (guests[i].features & FEATURE_MEMBERS) != 0;
 		strlcpy(server->address, guests[i].address, sizeof(server->address));
@@ -413,7 +415,7 @@ static void publish(ConsensusWorker *consensus)
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	view->config = consensus->config;
 	memcpy(view->servers, own->view.servers, sizeof(view->servers));
-	view->settled = consensus->status.settled;
+	view->settled = consensus->status.settled && !consensus->status.changing;
 	view->looked = own->seen_asked;
 	view->declared = own->declared;
 	view->declared_slot = own->declared_slot;
@@ -442,7 +444,7 @@ static void take_declared(ConsensusWorker *consensus, uint64 changes)
 static bool is_moving(ConsensusWorker *consensus)
 {
 	const struct Membership *own = consensus->members;
-	bool moving = own->n_waits > 0 || !consensus->status.settled;
+	bool moving = own->n_waits > 0 || !consensus->status.settled || consensus->status.changing;
 
 	for (uint32 i = 0; i < own->view.n_servers; i++)
 		moving |= own->view.servers[i].live && !own->view.servers[i].caught_up;

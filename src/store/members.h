@@ -85,6 +85,7 @@ struct plan_server
 	struct paxos_id store_id;
 	bool live;      /* it answers */
 	bool caught_up; /* its log and its table are nearly the leader's */
+	bool empty;     /* J1: it calls, and belongs to no cluster yet */
 	bool able;      /* X7: its version can change members */
 	uint64_t features;
 	char address[PAXOS_ADDRESS_MAX + 1]; /* where it says that others reach it; "": it does not say */

@@ -85,7 +85,10 @@ static const struct plan_server *find_server(const struct plan_view *view, uint3
 	return NULL;
 }
 
-/* An empty server that may become that node: one with another store than the member's, if there is one. */
+/*
+ * An empty server that may become that node: one with another store than the member's, if there is one.  C11: but a store that
+ * was removed before it had joined has taken no part yet.
+ */
 static const struct plan_server *find_newcomer(const struct plan_view *view, uint32_t node_id)
 {
 	const struct declared_node *declared = declared_find(view->declared, node_id);
@@ -99,7 +102,8 @@ static const struct plan_server *find_newcomer(const struct plan_view *view, uin
 			continue;
 		if (declared != NULL && paxos_id_equal(&server->store_id, &declared->not_store))
 			continue;
-		if (place < 0 || !paxos_id_equal(&server->store_id, &view->config->members[place].store_id))
+		if (place < 0 || !paxos_id_equal(&server->store_id, &view->config->members[place].store_id) ||
+			(server->empty && view->config->members[place].leaving))
 			return server;
 	}
 	return NULL;
@@ -325,25 +329,17 @@ static bool update_addresses(const struct plan_view *view, struct paxos_config *
 	return changed;
 }
 
-/*
- * Those who left and are gone, or have heard it.  True: that is worth a step, for one of them is wanted again.  If it left
- * before it had joined, its server is still empty, and is not heard as a newcomer while its store is listed.
- */
-static bool forget_leaving(const struct plan_view *view, struct paxos_config *next)
+/* Those who left and are gone, or have heard it. */
+static void forget_leaving(const struct plan_view *view, struct paxos_config *next)
 {
-	bool wanted = false;
-
 	for (uint32_t i = next->n_members; i > 0; i--)
 	{
 		const struct paxos_member *member = &next->members[i - 1];
 		const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
 
-		if (!member->leaving || (server != NULL && server->live))
-			continue;
-		wanted |= is_wanted(view, member->node_id);
-		drop_member(next, member->node_id);
+		if (member->leaving && (server == NULL || !server->live))
+			drop_member(next, member->node_id);
 	}
-	return wanted;
 }
 
 /* Or are to: one that has just come was not heard as a member yet. */
@@ -401,13 +397,12 @@ static bool transfer(const struct plan_view *view, struct paxos_config *next)
 
 bool plan_step(const struct plan_view *view, struct paxos_config *next)
 {
-	bool wanted_again;
 	bool changed;
 
 	*next = *view->config;
 	memset(next->reason, 0, sizeof(next->reason));
 	next->first_leader = 0;
-	wanted_again = forget_leaving(view, next);
+	forget_leaving(view, next);
 	if (!add_learners(view, next))
 	{
 		changed = promote_learners(view, next);
@@ -418,10 +413,8 @@ bool plan_step(const struct plan_view *view, struct paxos_config *next)
 			  n_voters(next) > n_voters(view->config))))
 			return false;
 		changed |= update_addresses(view, next);
-		if (!changed && !transfer(view, next) && !wanted_again)
+		if (!changed && !transfer(view, next))
 			return false;
-		if (next->reason[0] == '\0')
-			strcpy(next->reason, "nodes that have left are forgotten");
 	}
 	if (next->first_leader == 0)
 		choose_leader(view, next);

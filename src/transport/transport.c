@@ -317,6 +317,13 @@ static const struct handshake_hello *last_hello(const struct transport *t, uint3
 	return &p->hello;
 }
 
+bool transport_peer_is_empty(const struct transport *t, uint32_t node_id)
+{
+	const struct peer *p = peer_find(t, node_id);
+
+	return p != NULL && peer_is_member(p, t) && p->hello.joins && paxos_id_is_none(&p->hello.cluster_id);
+}
+
 bool transport_peer_features(const struct transport *t, uint32_t node_id, uint64_t *features)
 {
 	const struct handshake_hello *hello = last_hello(t, node_id);

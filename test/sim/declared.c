@@ -116,6 +116,8 @@ void declared_administer(struct world *w)
 			continue;
 		if (w->nodes[i].state == NODE_BROKEN)
 			remove_node(w, i);
+		else if (world_knows_nobody(w, &w->nodes[i]))
+			copies_wipe(w, &w->nodes[i], true);
 		else
 		{
 			replace_lost_disk(w, &w->nodes[i]);
@@ -151,8 +153,12 @@ static void look(struct world *w, const struct node *leader, struct plan_view *v
 	}
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 		if (changes_is_waiting(w, leader, i))
-			view->servers[view->n_servers++] = (struct plan_server){
-				.node_id = i, .store_id = w->nodes[i].log_state.store_id, .live = true, .able = true};
+			view->servers[view->n_servers++] =
+				(struct plan_server){.node_id = i,
+									 .store_id = w->nodes[i].log_state.store_id,
+									 .live = true,
+									 .empty = true,
+									 .able = true};
 }
 
 void declared_step(struct world *w, struct node *n)

@@ -238,7 +238,7 @@ static void test_replacing(void)
 	is_text(step(), "1 2 3 4 5l led by 1", "but not for ever");
 }
 
-/* J1: it still calls with the store that is listed, and is heard as that member, which never answers. */
+/* J1: it still calls with the store that is listed. */
 static void test_removed_before_it_joined(void)
 {
 	begin(3);
@@ -250,9 +250,12 @@ static void test_removed_before_it_joined(void)
 	is_text(step(), "1 2 3 4x led by 1", "and is removed before it has heard of that");
 	is_text(step(), "nothing", "it stays listed");
 	declare(4, true);
-	is_text(step(), "1 2 3 led by 1", "until it is wanted again");
+	is_text(step(), "nothing",
+			"also when it is wanted again: one that had joined is to hear that it has left");
 	view.servers[3].live = true;
-	is_text(step(), "1 2 3 4l led by 1", "then it is an empty server like any other");
+	is_text(step(), "nothing", "and does not come back");
+	view.servers[3].empty = true;
+	is_text(step(), "1 2 3 4l led by 1", "one that had not is an empty server like any other");
 }
 
 static void test_others(void)
