@@ -239,15 +239,6 @@ static void check_resolved(struct world *w, const struct node *n)
 			world_fail(w, "L1", "n%u never resolves s%u-%u", n->id, (unsigned) n->session, i + 1);
 }
 
-/* F3: it has not heard that the cluster was formed, and all whom it would ask have left. */
-static bool knows_nobody(const struct world *w, const struct node *n)
-{
-	for (uint32_t i = 1; i <= w->config.n_nodes - w->config.n_empty; i++)
-		if (!world_lost(w, i))
-			return false;
-	return n->state == NODE_FORMING;
-}
-
 /* L7: the last change has come to its end everywhere, and who left knows it. */
 static void check_epochs(struct world *w)
 {
@@ -260,9 +251,9 @@ static void check_epochs(struct world *w)
 		const struct node *n = &w->nodes[i];
 		const struct paxos_member *member = config_member_of(config, n);
 
-		if (member == NULL || n->state == NODE_BROKEN)
+		if (member == NULL || n->state == NODE_BROKEN || world_knows_nobody(w, n))
 			continue;
-		if (member->leaving && !n->released && !n->joins && !knows_nobody(w, n))
+		if (member->leaving && !n->released && !n->joins)
 			world_fail(w, "L7", "n%u is never told that it has left", i);
 		if (!member->leaving && n->config.epoch != config->epoch)
 			world_fail(w, "L7", "n%u is in epoch %u for ever, and a member of epoch %u", i,

@@ -779,6 +779,8 @@ uint32_t world_minority(const struct world *w);
 uint32_t world_leader(const struct world *w, bool ready);
 /* The log that this voter began with is gone for good, or may not be used any more (F1, X1, XX001). */
 bool world_lost(const struct world *w, uint32_t node);
+/* F3: it has not heard that the cluster was formed, and all whom it would ask have left.  It counts as lost. */
+bool world_knows_nobody(const struct world *w, const struct node *n);
 uint32_t world_n_lost(const struct world *w);
 
 /* epochs.c */

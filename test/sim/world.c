@@ -295,7 +295,7 @@ uint32_t world_leader(const struct world *w, bool ready)
 	return best.node_id;
 }
 
-bool world_lost(const struct world *w, uint32_t node)
+static bool is_out(const struct world *w, uint32_t node)
 {
 	const struct node *n = &w->nodes[node];
 	const struct paxos_member *member;
@@ -306,6 +306,26 @@ bool world_lost(const struct world *w, uint32_t node)
 		return false;
 	member = config_member_of(epochs_settled(w), n);
 	return member == NULL || member->leaving;
+}
+
+static bool is_founder(const struct world *w, const struct node *n)
+{
+	return config_member_of(epochs_config(w, 1), n) != NULL;
+}
+
+bool world_knows_nobody(const struct world *w, const struct node *n)
+{
+	if (w->epochs.n_chosen < 2 || n->config.epoch > 0 || !is_founder(w, n))
+		return false;
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		if (i != n->id && is_founder(w, &w->nodes[i]) && !is_out(w, i))
+			return false;
+	return true;
+}
+
+bool world_lost(const struct world *w, uint32_t node)
+{
+	return is_out(w, node) || world_knows_nobody(w, &w->nodes[node]);
 }
 
 uint32_t world_n_lost(const struct world *w)
