@@ -39,7 +39,7 @@ paxoskv_role:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, r.role,
       (r.role = s.role)::int AS active
-    FROM paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, removed, outsider, fenced,
+    FROM paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, leaving, removed, outsider, fenced,
       damaged, dormant}'::text[]) AS r (role)
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}

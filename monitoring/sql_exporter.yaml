@@ -29,7 +29,7 @@ jobs:
         query: |
           SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, r.role,
             (r.role = s.role)::int AS active
-          FROM paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, removed, outsider, fenced,
+          FROM paxos_status() AS s, unnest('{leader, follower, candidate, starting, unformed, joining, leaving, removed, outsider, fenced,
             damaged, dormant}'::text[]) AS r (role)
       - name: paxoskv_call
         help: "see postgres_exporter.yaml"

@@ -77,6 +77,11 @@ static void submit_nothing(void)
 	(void) client_submit_own(&operation, 1, "", 0);
 }
 
+static uint64 released_epoch(void)
+{
+	return pg_atomic_read_u64(&paxos_shared->members.released_epoch);
+}
+
 static void sleep_until_changed(void)
 {
 	(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, LOOK_MS,
@@ -289,11 +294,10 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 			 errhint("To cancel the statement ends this wait alone; the change goes on.")));
 }
 
-/* One that was itself removed hears no more of it. */
+/* C10: one that removes itself waits until it is released, and hears no more after that. */
 static bool is_gone(const MembersChange *change)
 {
-	return pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_REMOVED &&
-		   is_removed(change, (uint32) paxoskv_node_id);
+	return released_epoch() != 0 && is_removed(change, (uint32) paxoskv_node_id);
 }
 
 /* It may take days: nobody would end the wait of a client that has gone. */
@@ -324,7 +328,9 @@ static void wait_until_so(const MembersChange *change, uint64 slot, MembersView 
 			break;
 		if (wait != NULL && view->declared_slot >= slot)
 			say_reason(wait, begun_ms, said);
-		request_check_answered(REFUSED_READ);
+		if (!is_removed(change, (uint32) paxoskv_node_id) ||
+			pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_DORMANT)
+			request_check_answered(REFUSED_READ);
 		check_client_is_there();
 		sleep_until_changed();
 	}
@@ -398,7 +404,7 @@ uint64 client_change_members(const MembersChange *change, const MembersView *vie
 	slot = declare(change, view, request_id, request_id_length);
 	wait_until_so(change, slot, now);
 	check_reached(change, now);
-	return now->config.epoch;
+	return Max(now->config.epoch, released_epoch());
 }
 
 /* ---------------------------------------------------------------- who leads */

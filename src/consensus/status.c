@@ -155,7 +155,7 @@ static const char *role_name(ConsensusWorker *consensus)
 	if (consensus->core == NULL)
 		return consensus->formation.state == FORMATION_OUTSIDER ? "outsider" : "unformed";
 	if (consensus_is_leaving(consensus))
-		return "removed";
+		return "leaving"; /* C10: "removed" is one that is released, and dormant */
 	if (consensus->status.role == PAXOS_SHUT_OUT)
 		return "fenced";
 	if (consensus->status.damage.damaged)
@@ -295,6 +295,10 @@ static void fill_detail(ConsensusWorker *consensus, NodeStatus *status)
 {
 	if (is_joining(consensus))
 		joining_describe(consensus, status->detail, sizeof(status->detail));
+	else if (consensus_is_leaving(consensus))
+		strlcpy(status->detail,
+				"Keep its log until a majority of the nodes that stay has gone on without it.",
+				sizeof(status->detail));
 	else
 		formation_describe(consensus, status->detail, sizeof(status->detail));
 	if (status->detail[0] == '\0' && consensus->log_full)

@@ -96,6 +96,18 @@ static void check_known(const MembersView *view, uint32 node_id)
 				 errhint("View paxoskv.nodes shows its nodes.")));
 }
 
+/* The old disk goes in the step in which the new one comes (G3), and nobody would be left to vote. */
+static void check_not_only_voter(const MembersView *view, const struct paxos_member *member)
+{
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		if (!view->config.members[i].learner && &view->config.members[i] != member)
+			return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the only node that votes cannot be replaced under its own id"),
+			 errdetail("Nothing was changed."), errhint("Give the new server another paxoskv.node_id.")));
+}
+
 /* Where others reach a member is changed by a call that says so. */
 static void check_not_elsewhere(const MembersView *view, uint32 node_id, const char *address)
 {
@@ -253,7 +265,11 @@ Datum paxos_replace_node(PG_FUNCTION_ARGS)
 	if (request_id.length == 0 || old != NULL)
 		check_known(view, old_id);
 	if (old_id == node->node_id && old != NULL)
+	{
 		node->not_store = lost_store(view, old);
+		if (paxos_id_equal(&node->not_store, &old->store_id))
+			check_not_only_voter(view, old);
+	}
 	else if (old_id != node->node_id)
 	{
 		check_not_elsewhere(view, node->node_id, node->address);

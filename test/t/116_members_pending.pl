@@ -52,4 +52,22 @@ call("paxos_move_node(3, '$corrected')");
 like($cluster->query(1, 'SELECT waits_for FROM paxoskv.changes'), qr/an empty server/,
 	'a lost disk is still to be replaced when the address was corrected');
 
+my $lag = 'SELECT lag_bytes FROM paxoskv.changes';
+$cluster->put(1, 'large', 'x' x 100_000);
+$cluster->comes_to_show(1, "SELECT ($lag) > 100000", 't', 'what a node lacks is shown');
+
+# ---- more changes than are kept
+
+$cluster->query(1, "SELECT paxos_remove_node(3, force_reason => 'it is gone')");
+$address{4} = $cluster->new_server(4);
+$cluster->query(1, "SELECT paxos_add_node(4, '$address{4}')");
+$cluster->kill(4);
+for my $id (1, 2)    # they forget what node 4 has said of its address
+{
+	$cluster->node($id)->restart;
+	$cluster->wait_until_formed;
+}
+$cluster->query(1, "SELECT paxos_move_node(4, '" . ($_ % 2 ? $unused : $corrected) . "')") for 1 .. 110;
+$cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.configurations WHERE reason LIKE \'%has moved\'', '100', 'the last 100 changes are kept');
+
 done_testing();

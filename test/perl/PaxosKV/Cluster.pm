@@ -170,7 +170,7 @@ sub try
 	};
 	# psql that finds no server may be gone before the statement is written to it
 	die $@ if !defined $code && $@ !~ /Broken pipe/;
-	$code //= 2;
+	$code = 2 if !defined $code || $timed_out;    # after a timeout it may be 0
 	my $state = $code == 0 ? '00000' : $timed_out ? 'timeout' : $err =~ /(?:ERROR|FATAL):  (\w{5}):/ ? $1 : 'lost';
 	return { ok => $code == 0, state => $state, out => $out, err => $err, seconds => time - $begun };
 }
