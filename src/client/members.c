@@ -77,11 +77,6 @@ static void submit_nothing(void)
 	(void) client_submit_own(&operation, 1, "", 0);
 }
 
-static uint64 released_epoch(void)
-{
-	return pg_atomic_read_u64(&paxos_shared->members.released_epoch);
-}
-
 static void sleep_until_changed(void)
 {
 	(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, LOOK_MS,
@@ -295,9 +290,9 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 }
 
 /* C10: one that removes itself waits until it is released, and hears no more after that. */
-static bool is_gone(const MembersChange *change)
+static bool is_gone(const MembersChange *change, const MembersView *view)
 {
-	return released_epoch() != 0 && is_removed(change, (uint32) paxoskv_node_id);
+	return view->released && is_removed(change, (uint32) paxoskv_node_id);
 }
 
 /* It may take days: nobody would end the wait of a client that has gone. */
@@ -321,16 +316,17 @@ static void wait_until_so(const MembersChange *change, uint64 slot, MembersView 
 	for (;;)
 	{
 		const MemberWait *wait;
+		Admission admission;
 
 		client_copy_members(view);
 		wait = find_wait(change, view);
-		if (is_gone(change) || (view->declared_slot >= slot && view->settled && wait == NULL))
+		if (is_gone(change, view) || (view->declared_slot >= slot && view->settled && wait == NULL))
 			break;
 		if (wait != NULL && view->declared_slot >= slot)
 			say_reason(wait, begun_ms, said);
-		if (!is_removed(change, (uint32) paxoskv_node_id) ||
-			pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_DORMANT)
-			request_check_answered(REFUSED_READ);
+		admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+		if (admission != ADMIT_REMOVED || !is_removed(change, (uint32) paxoskv_node_id))
+			request_check_answered_in(REFUSED_READ, admission);
 		check_client_is_there();
 		sleep_until_changed();
 	}
@@ -362,10 +358,27 @@ static bool is_so(const struct declared_node *declared, const struct paxos_confi
 	return declared->wanted && !member->learner && !paxos_id_equal(&member->store_id, &declared->not_store);
 }
 
+/* A node that has left can't see the rest happen.  Who took its answer for "all is done" would wipe servers that are needed. */
+static void check_others_reached(const MembersChange *change, const MembersView *view)
+{
+	for (uint32 i = 0; i < change->declared.n; i++)
+	{
+		const struct declared_node *node = &change->declared.nodes[i];
+
+		if (node->node_id != (uint32) paxoskv_node_id && !is_so(node, &view->config))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node has left the cluster before the change is complete"),
+					 errdetail("Node %u is not as it was declared yet. The change goes on.", node->node_id),
+					 errhint("Repeat the call on a node that stays, and stop no other server until it has "
+							 "returned.")));
+	}
+}
+
 /* Nothing is waited for any more also where somebody else has declared the opposite meanwhile. */
 static void check_reached(const MembersChange *change, const MembersView *view)
 {
-	for (uint32 i = 0; i < change->declared.n && !is_gone(change); i++)
+	for (uint32 i = 0; i < change->declared.n; i++)
 		if (!is_so(&change->declared.nodes[i], &view->config))
 			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 							errmsg("another call has changed what is wanted of node %u",
@@ -394,6 +407,8 @@ uint64 client_change_members(const MembersChange *change, const MembersView *vie
 	{
 		wait_until_so(change, slot, now);
 		check_same(change, now, request_id, request_id_length);
+		if (is_gone(change, now))
+			check_others_reached(change, now);
 		return now->config.epoch;
 	}
 	check_versions(view);
@@ -403,8 +418,11 @@ uint64 client_change_members(const MembersChange *change, const MembersView *vie
 	check_servers(change, view);
 	slot = declare(change, view, request_id, request_id_length);
 	wait_until_so(change, slot, now);
-	check_reached(change, now);
-	return Max(now->config.epoch, released_epoch());
+	if (is_gone(change, now))
+		check_others_reached(change, now);
+	else
+		check_reached(change, now);
+	return now->config.epoch;
 }
 
 /* ---------------------------------------------------------------- who leads */
@@ -590,6 +608,16 @@ static bool leads_cluster(const struct paxos_id *cluster_id)
 	return leads;
 }
 
+static void check_goes_on(void)
+{
+	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+
+	if (admission == ADMIT_DORMANT || admission == ADMIT_APPLY_STOPPED || admission == ADMIT_DIVERGED)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("the new cluster has begun, and this node does not serve it"),
+						errhint("Column \"detail\" of paxos_status() and the server's log say why.")));
+}
+
 struct paxos_id client_force_new_cluster(const char *reason)
 {
 	char refusal[MEMBER_TEXT_MAX];
@@ -603,9 +631,15 @@ struct paxos_id client_force_new_cluster(const char *reason)
 	number = ask_for_new_cluster(reason);
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while (!is_answered(number, refusal, &cluster_id))
+	{
+		request_check_answered(REFUSED_COMMAND);
 		sleep_until_changed();
+	}
 	while (refusal[0] == '\0' && !leads_cluster(&cluster_id))
+	{
+		check_goes_on();
 		sleep_until_changed();
+	}
 	ConditionVariableCancelSleep();
 	if (refusal[0] != '\0')
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

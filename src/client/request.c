@@ -47,8 +47,11 @@ void request_check_not_diverged(RequestKind kind, bool has_request_id)
 
 void request_check_answered(Refused refused)
 {
-	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+	request_check_answered_in(refused, (Admission) pg_atomic_read_u32(&paxos_shared->admission));
+}
 
+void request_check_answered_in(Refused refused, Admission admission)
+{
 	if (admission == ADMIT_UNFORMED || admission == ADMIT_OUTSIDER || admission == ADMIT_SHUT_OUT ||
 		admission == ADMIT_FORGOT || admission == ADMIT_REMOVED || admission == ADMIT_JOINING ||
 		admission == ADMIT_DORMANT)

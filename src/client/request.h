@@ -21,6 +21,7 @@ extern void request_check_admission(RequestKind kind, bool has_request_id);
 extern void request_check_not_diverged(RequestKind kind, bool has_request_id);
 /* Refuses where nobody would answer; what refuses a write and leaves this node's workers to work is no reason. */
 extern void request_check_answered(Refused refused);
+extern void request_check_answered_in(Refused refused, Admission admission);
 
 /* paxoskv.commit_timeout from now, by a clock that nobody sets; and the milliseconds left until then, 0: none. */
 extern uint64 request_deadline(void);

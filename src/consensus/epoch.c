@@ -82,7 +82,10 @@ void epoch_stay_removed(ConsensusWorker *consensus)
 
 	snprintf(detail, sizeof(detail), "The other nodes have gone on without it, from epoch %llu on.",
 			 (unsigned long long) consensus->formation.proposal.epoch);
-	pg_atomic_write_u64(&paxos_shared->members.released_epoch, consensus->formation.proposal.epoch);
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	paxos_shared->members.view.config = consensus->formation.proposal;
+	paxos_shared->members.view.released = true;
+	LWLockRelease(paxos_shared->status_lock);
 	consensus_stay_dormant(
 		consensus, "removed", ADMIT_REMOVED, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 		"this node was removed from the cluster", detail,

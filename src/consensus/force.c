@@ -10,6 +10,7 @@
 #include "storage/ipc.h"
 
 #include "consensus/consensus.h"
+#include "paxos/quorum.h"
 #include "shared/settings.h"
 
 /* A shorter outage is no loss for good: whoever calls it one would have two clusters. */
@@ -36,6 +37,23 @@ static uint32 find_better_survivor(ConsensusWorker *consensus)
 	return 0;
 }
 
+/* One whose disk is full or slow is no part of a quorum now, and will be again. */
+static bool majority_answers(ConsensusWorker *consensus)
+{
+	const struct paxos_status *status = &consensus->status;
+	uint32 n_voters = 0;
+	uint32 n_answers = 0;
+
+	for (uint32 i = 0; i < status->n_peers; i++)
+	{
+		if (consensus->config.members[i].learner)
+			continue;
+		n_voters++;
+		n_answers += status->peers[i].answers && !status->peers[i].damaged;
+	}
+	return status->quorum || n_answers >= quorum_phase2_size(n_voters);
+}
+
 /* Why it can't be done here now; "": it can. */
 static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 {
@@ -44,7 +62,7 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 	refusal[0] = '\0';
 	if (consensus->core == NULL)
 		strlcpy(refusal, "This node is in no cluster.", size);
-	else if (consensus->status.quorum || consensus->status.forming_view)
+	else if (majority_answers(consensus) || consensus->status.forming_view)
 		strlcpy(refusal, "This node reaches a majority of the nodes: paxos_remove_node() removes lost ones.",
 				size);
 	else if (consensus->no_quorum_since_ms == 0 ||
@@ -53,10 +71,12 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 				 "A majority was there until a moment ago; after %d seconds without one, call again.",
 				 OUTAGE_MS / 1000);
 	else if (consensus->status.damage.damaged || consensus->status.behind != 0 || consensus->loading ||
-			 pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
+			 consensus->admission == ADMIT_DIVERGED || consensus->admission == ADMIT_APPLY_STOPPED)
 		strlcpy(refusal, "This node's own log or rows are not whole.", size);
 	else if (consensus_is_leaving(consensus))
 		strlcpy(refusal, "This node was removed from the cluster.", size);
+	else if (consensus->status.changing && consensus->status.chosen >= consensus->status.end)
+		strlcpy(refusal, "This node's epoch has just ended; call again.", size);
 	else if ((better = find_better_survivor(consensus)) != 0)
 		snprintf(refusal, size, "Node %u answers and has more of what was written: run it there.", better);
 }
@@ -74,7 +94,8 @@ static struct paxos_config make_config(ConsensusWorker *consensus, const char *r
 	config.n_members = 1;
 	config.members[0] = self;
 	config.members[0].learner = false;
-	config.start = consensus->status.durable_end;
+	/* Without a stop sign at its end, which is no write: it may drop this node, whose commands would then count for nothing. */
+	config.start = consensus->status.durable_end - (consensus->status.changing ? 1 : 0);
 	config.first_leader = 0;
 	snprintf(config.reason, sizeof(config.reason), "%s", reason);
 	return config;

@@ -81,8 +81,9 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 	memset(server, 0, sizeof(*server));
 	server->node_id = member->node_id;
 	server->store_id = member->store_id;
-	server->empty =
-		consensus->transport != NULL && transport_peer_is_empty(consensus->transport, member->node_id);
+	/* One that has joined keeps the connection by which it had asked. */
+	server->empty = peer->last_heard_ms == 0 && consensus->transport != NULL &&
+					transport_peer_is_empty(consensus->transport, member->node_id);
 	server->live = self || is_live(consensus, peer) || (server->empty && member->leaving);
 	server->caught_up = is_caught_up(consensus, member, peer);
 	server->features = NODE_FEATURES;
@@ -218,8 +219,10 @@ static void take_step(ConsensusWorker *consensus)
 
 	if (!is_leader(consensus) || !paxos_can_change(consensus->core))
 		return;
-	if (!own->introduced && force_wants_stop_sign(consensus))
+	if (force_wants_stop_sign(consensus))
 	{
+		if (own->introduced) /* what is declared is still the old cluster's */
+			return;
 		own->introduced = true;
 		next = consensus->config;
 		next.first_leader = (uint32) paxoskv_node_id;

@@ -204,7 +204,10 @@ static void give_outputs(ConsensusWorker *consensus)
 	{
 		/* What is admitted now may be another thing. */
 		requests_refuse_waiting(consensus);
-		requests_advance(consensus);
+		if (consensus->core != NULL)
+			pump(consensus);
+		else
+			requests_advance(consensus);
 	}
 	scrub_step(consensus);
 	vouched_step(consensus);

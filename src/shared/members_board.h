@@ -37,6 +37,7 @@ typedef struct MembersView
 	struct paxos_config config;                    /* no members: this node is in none */
 	struct plan_server servers[PAXOS_MAX_MEMBERS]; /* by place in it: what is heard of each */
 	bool settled;  /* C10: a quorum has entered it; and no end of it is under way */
+	bool released; /* C10: nobody needs this node any more, and "config" is the last that it hears of */
 	uint64 looked; /* "asked" when it looked at them last */
 	struct declared_set declared;
 	uint64 declared_slot; /* all of it is as of the declarations through this slot */
@@ -72,7 +73,6 @@ typedef struct MembersBoard
 
 	/* the consensus worker */
 	MembersView view;
-	pg_atomic_uint64 released_epoch; /* C10: nobody needs this node any more, from that epoch on; 0: not so */
 	/*
 	 * C15: a backend adds one to "asked" when it has written the reason; the consensus worker says which was answered, and
 	 * how: "" and the new cluster's id, or why not

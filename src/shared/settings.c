@@ -497,7 +497,8 @@ static void define_tls_settings(void)
 
 static void define_size_and_time_settings(void)
 {
-	define_int("paxoskv.heartbeat_interval", "Time between the leader's heartbeats.",
+	define_int("paxoskv.heartbeat_interval",
+			   "Time after which a node asks again for what another one has not answered.",
 			   &paxoskv_heartbeat_interval, 100, 5, 60000, PGC_POSTMASTER, GUC_UNIT_MS);
 	define_int("paxoskv.election_timeout", "Time without a leader after which another one takes over.",
 			   &paxoskv_election_timeout, 1000, 50, 600000, PGC_POSTMASTER, GUC_UNIT_MS);

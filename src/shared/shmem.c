@@ -132,7 +132,6 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->members.force_asked, 0);
 	pg_atomic_init_u64(&shared->members.probe.asked, 0);
 	pg_atomic_init_u64(&shared->members.asked, 0);
-	pg_atomic_init_u64(&shared->members.released_epoch, 0);
 	ConditionVariableInit(&shared->members.changed_cv);
 	snapshot_shmem_init(&shared->snapshot);
 	shared->feed.size = FEED_BYTES;

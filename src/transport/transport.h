@@ -363,7 +363,7 @@ bool transport_peer_store(const struct transport *t, uint32_t node_id, struct pa
  */
 bool transport_peer_features(const struct transport *t, uint32_t node_id, uint64_t *features);
 bool transport_peer_address(const struct transport *t, uint32_t node_id, char address[PAXOS_ADDRESS_MAX + 1]);
-/* J1: that member is connected as a server that asks to join, and has not heard that it is one. */
+/* J1: that member is connected, and was a server that asks to join when the connection began. */
 bool transport_peer_is_empty(const struct transport *t, uint32_t node_id);
 
 /*

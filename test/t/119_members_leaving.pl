@@ -35,9 +35,22 @@ $cluster->forget_node(1);
 is($cluster->get(3, 'fig'), 'blue', 'the others have all');
 is($answer->{value}, $cluster->query(3, 'SELECT max(epoch) FROM paxoskv.configurations'), 'the call has said since which epoch');
 
-my $address = '127.0.0.1:' . $cluster->peer_port(2);
+# ---- more is to be done when the asked node has left
+
+my %address = map { $_ => $cluster->new_server($_) } 1, 4;
+$address{$_} = '127.0.0.1:' . $cluster->peer_port($_) for 2, 3;
+$cluster->query(3, "SELECT paxos_add_node(1, '$address{1}')");
+$address{5} = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
+sub set_nodes { return "SELECT paxos_set_nodes('" . join(',', map { "$_=$address{$_}" } @_) . "')"; }
+$cluster->wait_for('node 1 to serve', sub { $cluster->try(1, 'SELECT paxos_sync()')->{ok} });
+like($cluster->answer(1, set_nodes(2 .. 5))->{err}, qr/55000: this node has left the cluster before the change is complete\nDETAIL:  Node 5/,
+	'a node that leaves does not say that all is done while another one is still to come');
+$cluster->forget_node(1);
+$cluster->query(2, set_nodes(2, 3));
+$cluster->forget_node(4);
+
 $cluster->query(2, 'SELECT paxos_remove_node(3)');
-my $only = $cluster->answer(2, "SELECT paxos_replace_node(2, 2, '$address')");
+my $only = $cluster->answer(2, "SELECT paxos_replace_node(2, 2, '$address{2}')");
 is($only->{state}, '55000', 'the only voter does not make way for an empty server of its id');
 $cluster->stop($_) for 2, 3;
 
