@@ -59,8 +59,15 @@ typedef struct KeyCheck
 	ItemPointerData new; /* invalid: it is gone */
 } KeyCheck;
 
+/* Behind a command without effect, those of so many slots get subtransactions: more of its kind are likely. */
+#define CAREFUL_SLOTS 1000
+
 /* Indexes get a row just now, or did when an error came. */
 static bool in_index = false;
+/* The command that runs without a subtransaction just now, or did when an error came; 0: none. */
+static uint64 direct_slot = 0;
+/* Commands up to this slot get a subtransaction each. */
+static uint64 careful_through = 0;
 
 /* ---------------------------------------------------------------- tables */
 
@@ -434,16 +441,21 @@ static void settle_states(TableChanges *changes, ApplyState *state, bool done)
 	}
 }
 
-/* All tables that a command names, before its subtransaction begins. */
-static void open_tables(TableChanges *changes, const ApplyEntry *entry)
+/* All tables that a command names, before its subtransaction begins.  True: it is a definition. */
+static bool open_tables(TableChanges *changes, const ApplyEntry *entry)
 {
 	struct command_reader reader;
 	struct operation operation;
+	bool defines = false;
 
 	if (command_open(&reader, &entry->entry) == DECODE_OK)
 		while (command_next(&reader, &operation) == DECODE_OK)
+		{
+			defines |= operation.kind == OPERATION_DEFINE;
 			if (operation.value_kind == VALUE_ROW || operation.precondition == PRECONDITION_ROW)
 				(void) find_table(changes, operation.partition, operation.partition_length);
+		}
+	return defines;
 }
 
 /* Not inlined: its variables are not those that live across the jump. */
@@ -467,7 +479,8 @@ static pg_noinline bool try_operations(TableChanges *changes, ApplyState *state,
 	return done;
 }
 
-bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *entry)
+/* False: no effect. */
+static bool apply_in_subtransaction(TableChanges *changes, ApplyState *state, const ApplyEntry *entry)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -475,15 +488,10 @@ bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *e
 	ErrorData *error = NULL;
 	bool done;
 
-	open_tables(changes, entry);
-	keep_states(changes);
-	changes->n_commands++;
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
 	PushCopiedSnapshot(GetActiveSnapshot());
 	UpdateActiveSnapshotCommandId();
-	yield_begin();
-	in_index = false;
 	done = try_operations(changes, state, entry, &error);
 	if (done)
 	{
@@ -500,9 +508,48 @@ bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *e
 		changes->definition = (struct operation){.value = ""};
 		state->hash = hash;
 	}
-	settle_states(changes, state, done);
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
+	return done;
+}
+
+/* W7: it takes effect, or an error ends the batch: nothing else could take back what it has written. */
+static void apply_directly(TableChanges *changes, ApplyState *state, const ApplyEntry *entry)
+{
+	PushCopiedSnapshot(GetActiveSnapshot());
+	UpdateActiveSnapshotCommandId();
+	direct_slot = entry->slot;
+	if (!apply_operations(changes, state, entry))
+		ereport(ERROR, (errcode(ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION),
+						errmsg_internal("a row is not what it was")));
+	direct_slot = 0;
+	PopActiveSnapshot();
+}
+
+bool changes_ask_for_repeat(const ErrorData *error)
+{
+	bool repeat = direct_slot != 0 && verdict_of_rows(error, in_index);
+
+	if (repeat)
+		careful_through = direct_slot + CAREFUL_SLOTS;
+	direct_slot = 0;
+	return repeat;
+}
+
+bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *entry)
+{
+	bool defines = open_tables(changes, entry);
+	bool done = true;
+
+	keep_states(changes);
+	changes->n_commands++;
+	yield_begin();
+	in_index = false;
+	if (defines || entry->slot <= careful_through)
+		done = apply_in_subtransaction(changes, state, entry);
+	else
+		apply_directly(changes, state, entry);
+	settle_states(changes, state, done);
 	if (changes->defined)
 		remember_definition(changes, state, entry->slot);
 	return done;

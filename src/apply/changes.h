@@ -1,8 +1,9 @@
 /*
  * changes.h - what commands do to replicated tables (W).
  *
- * Each is a subtransaction of its batch: it takes effect whole or not at all, and what keeps it from effect is the same on
- * all nodes: a row that is no longer what it was, or a constraint.
+ * Each takes effect whole or not at all, and what keeps it from effect is the same on all nodes: a row that is no longer what
+ * it was, or a constraint.  That is rare, and a subtransaction to take it back is not cheap.  So a batch is first tried
+ * without any, and is rolled back and repeated with them where a command has no effect (W7).
  */
 #ifndef PAXOSKV_APPLY_CHANGES_H
 #define PAXOSKV_APPLY_CHANGES_H
@@ -30,9 +31,11 @@ typedef struct TableChanges
 extern bool changes_check(TableChanges *changes, const ApplyState *state, const struct operation *operation);
 /*
  * Does what a command does to rows and definitions, and counts it in *state.  False: it has no effect, because a row is not
- * what it was or a constraint would not hold.  Errors are the surroundings'.
+ * what it was or a constraint would not hold.  Errors are the surroundings', unless changes_ask_for_repeat() says otherwise.
  */
 extern bool changes_apply(TableChanges *changes, ApplyState *state, const ApplyEntry *entry);
+/* To be asked of each error that ends a batch.  True: nothing is wrong, and the batch will get further the next time. */
+extern bool changes_ask_for_repeat(const ErrorData *error);
 /* Writes what is kept of the tables. */
 extern void changes_end(TableChanges *changes);
 

@@ -20,6 +20,7 @@
 #include "log/log.h"
 #include "pg_compat.h"
 #include "apply/base.h"
+#include "apply/changes.h"
 #include "apply/events.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
@@ -38,6 +39,7 @@ static bool is_apply_worker = false;
 typedef enum BatchOutcome
 {
 	BATCH_DONE,
+	BATCH_REPEAT,   /* at once: a command has no effect (W7) */
 	BATCH_RETRY,    /* the surroundings */
 	BATCH_DOUBTFUL, /* they or itself */
 	BATCH_BROKEN,   /* its own fault */
@@ -149,7 +151,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		ErrorData *error = apply_take_error(context);
 
 		apply->log_place_noted = false;
-		outcome = judge_error(apply, entries[0].slot, error);
+		outcome = changes_ask_for_repeat(error) ? BATCH_REPEAT : judge_error(apply, entries[0].slot, error);
 		strlcpy(message, error->message, size);
 		FreeErrorData(error);
 	}
@@ -238,6 +240,8 @@ static bool apply_entries(ApplyWorker *apply, ApplyEntry *entries, int n)
 		if (apply_stop_if_diverged(apply) || apply_is_hold_asked())
 			return false;
 		outcome = try_entries(apply, entries, n, message, sizeof(message));
+		if (outcome == BATCH_REPEAT)
+			continue;
 		if (outcome == BATCH_DONE && apply->state.applied == entries[n - 1].slot)
 			return true;
 		if (outcome == BATCH_DONE)

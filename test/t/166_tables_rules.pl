@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 # Each node writes and reads texts in its own way.
@@ -74,6 +75,38 @@ sub wait_for_slot
 	my ($id, $slot) = @_;
 	return $cluster->wait_for("slot $slot on node $id", sub { $cluster->status($id, 'applied_slot') >= $slot });
 }
+
+# ---------------------------------------------------------------- W7: batches without subtransactions
+
+define('CREATE TABLE pairs (id int PRIMARY KEY, n int)');
+$cluster->query(1, 'INSERT INTO replicated.pairs VALUES (1, 0), (2, 0)');
+
+# Each writes row 1, and only then meets what node 1 has done first.
+my @losers = (
+	[ 'a changed row', 'UPDATE replicated.pairs SET n = n + 1 WHERE id = 2', 'UPDATE replicated.pairs SET n = -1 WHERE id = 2' ],
+	[ 'a key that is taken', 'INSERT INTO replicated.pairs VALUES (3, 1)', 'INSERT INTO replicated.pairs VALUES (3, -1)' ]);
+for my $round (1 .. @losers)
+{
+	my ($what, $first, $second) = @{ $losers[ $round - 1 ] };
+	my $is_direct = q{SELECT p.xmin = s.xmin FROM replicated.pairs p, paxoskv.table_state s WHERE p.id = %d AND s.name = 'pairs'};
+	my $client = $cluster->patient_client(2);
+	# Apply stays careful for a thousand slots.
+	$cluster->query(1, q{SELECT count(paxos_put('a', 'b')) FROM generate_series(1, 1000)}) if $round > 1;
+	$cluster->query(1, "INSERT INTO replicated.pairs VALUES (${round}0, 0)");
+	everywhere(sprintf($is_direct, "${round}0"), 't', 'a command takes no subtransaction');
+	my @release = map { hold_apply($_) } 2, 3;
+	all_ok($client, 'BEGIN', 'UPDATE replicated.pairs SET n = -1 WHERE id = 1', $second);
+	$cluster->query(1, $first);
+	my $slot = $cluster->status(1, 'applied_slot');
+	$client->send('COMMIT');
+	wait_for_slot(1, $slot + 1);
+	$cluster->query(1, "INSERT INTO replicated.pairs VALUES (${round}1, 0)");
+	$_->() for @release;
+	is($client->await($cluster->patience)->{state}, '40001', "a command that meets $what has no effect");
+	everywhere('SELECT count(*), min(n), sum(n) FROM replicated.pairs', (3 * $round + 1) . "|0|$round", '... those around it have, in one batch or not');
+	everywhere(sprintf($is_direct, "${round}1"), 'f', '... and the next one takes a subtransaction');
+}
+unlike(slurp_file($cluster->node($_)->logfile), qr/cannot apply slot|apply has stopped/, "node $_ does not complain of it") for $cluster->ids;
 
 # ---------------------------------------------------------------- W12: texts mean the same everywhere
 
