@@ -68,6 +68,11 @@ static FormData_pg_sequence properties_of(Oid sequence)
 	return properties;
 }
 
+Oid sequences_type(Oid sequence)
+{
+	return properties_of(sequence).seqtypid;
+}
+
 /* ---------------------------------------------------------------- parts */
 
 static int64 own_part(void)

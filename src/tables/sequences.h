@@ -23,6 +23,8 @@ typedef struct SequenceColumn
 
 /* Of a table, as a list of SequenceColumn. */
 extern List *sequences_of_table(Oid table);
+/* smallint, integer or bigint. */
+extern Oid sequences_type(Oid sequence);
 
 /*
  * Gives this node its part of those that are not in the list, or go on elsewhere now, but for those with a step of their own.

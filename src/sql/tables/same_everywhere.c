@@ -24,6 +24,7 @@
 #include "parser/parse_collate.h"
 #include "parser/parse_expr.h"
 #include "parser/parse_relation.h"
+#include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/builtins.h"
@@ -39,6 +40,7 @@
 #include "sql/tables/same_everywhere.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"
+#include "tables/sequences.h"
 #include "tables/tables.h"
 
 /* Whether the definition that has just run made or changed that row of a catalog. */
@@ -120,9 +122,20 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 	computed_check_same(using, "a new type with a USING");
 }
 
-static bool is_bigint(const TypeName *type)
+/* What is no sequence, or no type of one, is left to PostgreSQL's own errors. */
+static bool narrows_sequence(Oid sequence, const TypeName *name)
 {
-	return strcmp(strVal(llast(type->names)), "int8") == 0;
+	Oid type = LookupTypeNameOid(NULL, name, true);
+
+	return (type == INT2OID || type == INT4OID) && get_rel_relkind(sequence) == RELKIND_SEQUENCE &&
+		   get_typlen(type) < get_typlen(sequences_type(sequence));
+}
+
+pg_noreturn static void refuse_sequence_change(void)
+{
+	refusal_raise("this change of a sequence", "Each node has a part of its numbers.",
+				  "RESTART WITH has it go on elsewhere. For another start, step or limit, or a smaller type, "
+				  "make a new one.");
 }
 
 /* Nodes have other starts and other last numbers, so that limits could be possible on some of them alone. */
@@ -136,26 +149,47 @@ static void check_sequence_options(const List *options)
 
 		if (strcmp(option->defname, "restart") != 0 && strcmp(option->defname, "cycle") != 0 &&
 			strcmp(option->defname, "cache") != 0 && strcmp(option->defname, "owned_by") != 0 &&
-			strcmp(option->defname, "generated") != 0 &&
-			(strcmp(option->defname, "as") != 0 || !is_bigint(castNode(TypeName, option->arg))))
-			refusal_raise(
-				"this change of a sequence", "Each node has a part of its numbers.",
-				"RESTART WITH has it go on elsewhere. For another start, step, limit or type make a new "
-				"one.");
+			strcmp(option->defname, "generated") != 0 && strcmp(option->defname, "as") != 0)
+			refuse_sequence_change();
 	}
 }
 
-/* The sequence of an identity column gets the column's type. */
+static void check_alter_sequence(const AlterSeqStmt *alter)
+{
+	ListCell *cell;
+
+	check_sequence_options(alter->options);
+	foreach (cell, alter->options)
+	{
+		const DefElem *option = lfirst_node(DefElem, cell);
+
+		if (strcmp(option->defname, "as") == 0 &&
+			narrows_sequence(RangeVarGetRelid(alter->sequence, NoLock, true),
+							 castNode(TypeName, option->arg)))
+			refuse_sequence_change();
+	}
+}
+
+/* The sequence of an identity column gets the column's new type; its old one may be larger than the column's. */
 static void check_new_identity_type(const AlterTableStmt *alter, const AlterTableCmd *command)
 {
 	Oid table = RangeVarGetRelid(alter->relation, NoLock, true);
-	HeapTuple column = SearchSysCacheCopyAttName(table, command->name);
+	HeapTuple tuple = SearchSysCacheCopyAttName(table, command->name);
+	Form_pg_attribute attribute = HeapTupleIsValid(tuple) ? (Form_pg_attribute) GETSTRUCT(tuple) : NULL;
+	ListCell *cell;
 
-	if (HeapTupleIsValid(column) && ((Form_pg_attribute) GETSTRUCT(column))->attidentity != '\0' &&
-		!is_bigint(castNode(ColumnDef, command->def)->typeName))
-		refusal_raise("this type for a column that has a sequence",
-					  "On some nodes its last number may not fit.",
-					  "Make it a bigint; or DROP IDENTITY first.");
+	if (attribute == NULL || attribute->attidentity == '\0')
+		return;
+	foreach (cell, sequences_of_table(table))
+	{
+		const SequenceColumn *column = lfirst(cell);
+
+		if (column->column == attribute->attnum &&
+			narrows_sequence(column->sequence, castNode(ColumnDef, command->def)->typeName))
+			refusal_raise("a smaller type for a column that has a sequence",
+						  "On some nodes its last number may not fit.",
+						  "Make it a bigint; or DROP IDENTITY first.");
+	}
 }
 
 /* The default that the rows get would be gone when check_added_columns() looks for it. */
@@ -291,7 +325,7 @@ Node *same_everywhere_parse(const char *sql)
 	if (IsA(statement, AlterTableStmt))
 		check_alter((AlterTableStmt *) statement);
 	if (IsA(statement, AlterSeqStmt))
-		check_sequence_options(((AlterSeqStmt *) statement)->options);
+		check_alter_sequence((AlterSeqStmt *) statement);
 	if (IsA(statement, CreateStmt))
 		check_create((CreateStmt *) statement);
 	return statement;
