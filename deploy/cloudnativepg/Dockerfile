@@ -8,10 +8,14 @@ FROM ${BASE} AS build
 ARG PG_MAJOR=18
 USER root
 ENV DEBIAN_FRONTEND=noninteractive LC_ALL=C
+# postgresql-server-dev depends on all of clang and LLVM, for bitcode that is not built here: its files are enough.
 RUN set -e; \
-	apt-get -q update; \
-	apt-get -q -y install --no-install-recommends \
-		gcc libc6-dev make libprotobuf-c-dev protobuf-c-compiler libssl-dev "postgresql-server-dev-${PG_MAJOR}"
+	apt-get -q -o APT::Update::Error-Mode=any update; \
+	apt-get -q -y install --no-install-recommends -o DPkg::Options::=--force-unsafe-io \
+		gcc libc6-dev make libpq-dev libprotobuf-c-dev protobuf-c-compiler libssl-dev; \
+	cd /tmp; \
+	apt-get -q download "postgresql-server-dev-${PG_MAJOR}"; \
+	dpkg -x postgresql-server-dev-*.deb /
 
 WORKDIR /paxoskv
 COPY Makefile paxoskv.control ./

@@ -1,6 +1,9 @@
-# One node of a paxoskv cluster of three.  Make two more of it, with 2 and 3 for kv-1 and its node_id.
+# One node of a paxoskv cluster of three.  Make two more of it, with 2 and 3 for kv-1 and its node_id.  Before that, make the
+# secret and the certificate that all three have:
 #
-#   kubectl create secret generic paxoskv --from-literal=nodes="$(openssl rand -hex 32)"
+#   openssl req -x509 -newkey rsa:3072 -nodes -days 3650 -subj /CN=kv -keyout tls.key -out tls.crt \
+#     -addext subjectAltName=DNS:kv-1-node,DNS:kv-2-node,DNS:kv-3-node
+#   kubectl create secret generic paxoskv --from-literal=nodes="$(openssl rand -hex 32)" --from-file=tls.crt --from-file=tls.key
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
 metadata:
@@ -30,6 +33,10 @@ spec:
       paxoskv.database: app
       paxoskv.secret_file: /projected/nodes
       paxoskv.tls: require
+      # Not the operator's certificates: each Cluster has a CA of its own, so the nodes would refuse each other.
+      paxoskv.tls_cert_file: /projected/tls.crt
+      paxoskv.tls_key_file: /projected/tls.key
+      paxoskv.tls_ca_file: /projected/tls.crt
   affinity:
     additionalPodAntiAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:
