@@ -43,6 +43,21 @@
          or paxoskv_all_nodes.split(',') | reject('match', paxoskv_node_id ~ '=') | map('regex_replace', '^[0-9]+=', '')
          | join(',') }}
 
+# With other ones the first node that restarts would be refused by the others, and stay out.
+- name: See that it stays the node that it is
+  ansible.builtin.assert:
+    that: not paxoskv_own_settings or paxoskv_is == paxoskv_would_be
+    fail_msg: >-
+      paxoskv_node_id and paxoskv_cluster_name must stay as they are in {{ paxoskv_directory }}/conf.d/paxoskv.conf:
+      {{ paxoskv_is | join(', ') }}
+    quiet: true
+  vars:
+    paxoskv_libraries: ""
+    paxoskv_identity: paxoskv[.](node_id|cluster_name) =
+    paxoskv_is: "{{ paxoskv_own_settings.splitlines() | select('match', paxoskv_identity) | list }}"
+    paxoskv_would_be: >-
+      {{ lookup('ansible.builtin.template', 'paxoskv.conf.j2').splitlines() | select('match', paxoskv_identity) | list }}
+
 - name: Ask which libraries other settings load
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['libraries'] }}"

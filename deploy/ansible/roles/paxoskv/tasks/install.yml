@@ -49,37 +49,31 @@
     group: root
     mode: "0644"
 
-- name: Make its directory
-  ansible.builtin.file:
-    path: /var/cache/paxoskv
-    state: directory
-    owner: root
-    group: root
-    mode: "0755"
-  when: paxoskv_packages | length > 0
-
-- name: Find the package
+- name: Find the packages
   ansible.builtin.set_fact:
     paxoskv_package: >-
       {{ query('ansible.builtin.fileglob', paxoskv_packages ~ '/postgresql-' ~ paxoskv_version ~ '-paxoskv_*.deb')
          | sort | last | default('') }}
+    paxoskv_client_package: >-
+      {{ query('ansible.builtin.fileglob', paxoskv_packages ~ '/paxoskv-client_*.deb') | sort | last | default('') }}
   when: paxoskv_packages | length > 0
 
-- name: See that it is there
+- name: See that the extension's is there
   ansible.builtin.assert:
     that: paxoskv_package | length > 0
     fail_msg: "{{ paxoskv_packages }} has no package of paxoskv for PostgreSQL {{ paxoskv_version }}; make deb makes one"
     quiet: true
   when: paxoskv_packages | length > 0
 
-- name: Bring the package
+- name: Bring the packages
   ansible.builtin.copy:
-    src: "{{ paxoskv_package }}"
+    src: "{{ item }}"
     dest: /var/cache/paxoskv/
     owner: root
     group: root
     mode: "0644"
-  when: paxoskv_packages | length > 0
+    directory_mode: "0755"
+  loop: "{{ paxoskv_files }}"
 
 # 101: no server is started, stopped or restarted by this; that is done later, one by one.
 - name: Install PostgreSQL
@@ -90,27 +84,27 @@
   environment:
     NEEDRESTART_SUSPEND: "1"
 
+# Installing makes one, but not where the programs were there before: `make deb` leaves a machine so.
+- name: Make a server where there is none
+  ansible.builtin.command:
+    argv: [pg_createcluster, --locale, C.UTF-8, "{{ paxoskv_version }}", "{{ paxoskv_postgresql_cluster }}"]
+    creates: "{{ paxoskv_directory }}/postgresql.conf"
+  when: paxoskv_servers.stdout_lines | default([]) | select('match', paxoskv_version ~ ' ') | list | length == 0
+
 - name: Install paxoskv
   ansible.builtin.apt:
-    deb: "{{ ('/var/cache/paxoskv/' ~ paxoskv_package | basename) if paxoskv_packages else omit }}"
+    deb: "{{ paxoskv_files | map('basename') | map('regex_replace', '^', '/var/cache/paxoskv/') | join(',') or omit }}"
     name: "{{ omit if paxoskv_packages else 'postgresql-' ~ paxoskv_version ~ '-paxoskv' }}"
     state: "{{ 'latest' if paxoskv_upgrade | bool and not paxoskv_packages else 'present' }}"
     policy_rc_d: 101
   environment:
     NEEDRESTART_SUSPEND: "1"
 
-- name: Make a directory for the role's program
-  ansible.builtin.file:
-    path: "{{ paxoskv_program | dirname }}"
-    state: directory
-    owner: root
-    group: root
-    mode: "0755"
-
-- name: Bring the program
+- name: Bring the role's program
   ansible.builtin.copy:
     src: node
-    dest: "{{ paxoskv_program }}"
+    dest: "{{ paxoskv_program | dirname }}/"
     owner: root
     group: root
     mode: "0755"
+    directory_mode: "0755"
