@@ -26,7 +26,8 @@
     argv: >-
       {{ paxoskv_do + ['add' if paxoskv_state.stdout | trim == 'new' else 'replace', paxoskv_node_id | string,
          paxoskv_address ~ ':' ~ paxoskv_port] }}
-  delegate_to: "{{ paxoskv_members | first }}"
+  # Ansible wants this name also where it skips the task, as in a new cluster, which has no members yet.
+  delegate_to: "{{ paxoskv_members | first | default(inventory_hostname) }}"
   when: paxoskv_state.stdout | default('serves') | trim != 'serves'
   changed_when: true
   vars:
