@@ -64,8 +64,12 @@ start_prometheus()
 # stack_start SECONDS [tools/cluster up's arguments...]: scrapes as often as that
 stack_start()
 {
+	local needed
 	interval=$1
 	shift
+	for needed in prometheus prometheus-postgres-exporter prometheus-sql-exporter; do
+		command -v $needed >/dev/null || die "$needed is missing: tools/install-deps monitoring brings it"
+	done
 	port=$(free_base "${PAXOSKV_PORT:-27700}" 1 2 3 11 12 13 21 31 101 102 103)
 	rm -rf "$stack"
 	mkdir -p "$stack"
