@@ -141,7 +141,7 @@ struct paxos_damage
 	uint64_t named_slot;
 	uint64_t lowest_written;
 	bool repairing;       /* what is missing is known (struct paxos_holes), and some node may have it */
-	uint64_t lost_slot;   /* ... or every voter has said that it lacks this one, too; 0: not so */
+	uint64_t lost_slot;   /* ... or every node has said that it lacks this one, too; 0: not so */
 	uint64_t named_epoch; /* of that ballot (C1); the log's alone, the core names what is of its own epoch */
 };
 

@@ -140,7 +140,7 @@ static bool repair_under_way(const struct paxos *p)
 	return false;
 }
 
-/* The first slot of which every voter says that it has no copy; or the one behind the best log. */
+/* The first slot of which every node says that it has no copy; or the one behind the best log. */
 static uint64_t first_lost(const struct paxos *p, uint32_t source)
 {
 	uint64_t lost = 0;

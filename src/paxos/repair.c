@@ -46,14 +46,17 @@ static void tell_proposer(struct paxos *p)
 		owe_promise(p, peer, p->promise);
 }
 
-/* Every voter, or only those that are connected, has said of every slot that is missing that it has none. */
+/*
+ * Every node, or only those that are connected, has said of every slot that is missing that it has none.  Learners, too: one
+ * may hold the last copy of an acknowledged write.
+ */
 static bool all_passed(const struct paxos *p, bool connected)
 {
 	for (uint32_t i = 0; i < p->n_peers; i++)
 	{
 		const struct peer *peer = &p->peers[i];
 
-		if (i != p->self && !peer->member.learner && !peer->asked.passed && (peer->connected || !connected))
+		if (i != p->self && !peer->asked.passed && (peer->connected || !connected))
 			return false;
 	}
 	return true;
