@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "utils/elog.h"
 
 #include "client/members.h"
@@ -578,9 +579,18 @@ static uint64 ask_for_new_cluster(const char *reason)
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	strlcpy(board->force_reason, reason, sizeof(board->force_reason));
 	number = pg_atomic_add_fetch_u64(&board->force_asked, 1);
+	board->force_callers++;
 	LWLockRelease(paxos_shared->status_lock);
 	shmem_wake_consensus();
 	return number;
+}
+
+/* A worker that stood still or was down must not carry out, hours later, what its caller has given up. */
+static void stop_asking(int code, Datum arg)
+{
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	paxos_shared->members.force_callers--;
+	LWLockRelease(paxos_shared->status_lock);
 }
 
 static bool is_answered(uint64 number, char refusal[MEMBER_TEXT_MAX], struct paxos_id *cluster_id)
@@ -618,23 +628,31 @@ static void check_goes_on(void)
 						errhint("Column \"detail\" of paxos_status() and the server's log say why.")));
 }
 
+static void wait_for_answer(uint64 number, char refusal[MEMBER_TEXT_MAX], struct paxos_id *cluster_id)
+{
+	PG_ENSURE_ERROR_CLEANUP(stop_asking, (Datum) 0);
+	{
+		while (!is_answered(number, refusal, cluster_id))
+		{
+			request_check_answered(REFUSED_COMMAND);
+			sleep_until_changed();
+		}
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(stop_asking, (Datum) 0);
+	stop_asking(0, (Datum) 0);
+}
+
 struct paxos_id client_force_new_cluster(const char *reason)
 {
 	char refusal[MEMBER_TEXT_MAX];
 	struct paxos_id cluster_id;
-	uint64 number;
 
 	client_require_preloaded();
 	client_require_database();
 	client_require_primary();
 	request_check_answered(REFUSED_COMMAND);
-	number = ask_for_new_cluster(reason);
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
-	while (!is_answered(number, refusal, &cluster_id))
-	{
-		request_check_answered(REFUSED_COMMAND);
-		sleep_until_changed();
-	}
+	wait_for_answer(ask_for_new_cluster(reason), refusal, &cluster_id);
 	while (refusal[0] == '\0' && !leads_cluster(&cluster_id))
 	{
 		check_goes_on();

@@ -139,13 +139,20 @@ void force_step(ConsensusWorker *consensus)
 	char refusal[sizeof(board->force_refusal)];
 	char reason[PAXOS_REASON_MAX + 1];
 	uint64 asked;
+	bool withdrawn;
 
 	if (pg_atomic_read_u64(&board->force_asked) == board->force_answered)
 		return;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	asked = pg_atomic_read_u64(&board->force_asked);
 	strlcpy(reason, board->force_reason, sizeof(reason));
+	withdrawn = board->force_callers == 0;
 	LWLockRelease(paxos_shared->status_lock);
+	if (withdrawn)
+	{
+		answer(asked, "Nobody waits for it.", NULL);
+		return;
+	}
 	if (consensus->core != NULL)
 		status_refresh(consensus, true);
 	judge(consensus, refusal, sizeof(refusal));

@@ -78,6 +78,7 @@ typedef struct MembersBoard
 	 * how: "" and the new cluster's id, or why not
 	 */
 	pg_atomic_uint64 force_asked;
+	int force_callers; /* who wait for that answer; without any the question is withdrawn */
 	char force_reason[PAXOS_REASON_MAX + 1];
 	uint64 force_answered;
 	char force_refusal[MEMBER_TEXT_MAX];

@@ -1,5 +1,5 @@
 # A forced new cluster (C15) and a removal (C14) at their edges: a majority that answers and can't write; a log that ends with a
-# stop sign which drops the survivor; a command of a node that hears of its removal only by a table.
+# stop sign which drops the survivor; a call that is given up; a command of a node that hears of its removal only by a table.
 
 use strict;
 use warnings;
@@ -43,7 +43,21 @@ $cluster->pause($_) for @others;
 $end_hold->();
 $cluster->wait_for('the leader to propose its own removal', sub { slurp_file($cluster->node($leader)->logfile) =~ /changing the cluster's members/ });
 $cluster->kill($_) for @others;
+
+# ---- a call that is given up
+
+$cluster->wait_for('the majority to be missed', sub { $cluster->refuses($leader) });
+sleep 11;    # the outage from which on the call is carried out
+my $worker = $cluster->worker_pid($leader, 'consensus');
+kill 'STOP', $worker;
+my $given_up = $cluster->try($leader,
+	q{SET statement_timeout = '300ms'; SELECT paxos_force_new_cluster(current_setting('paxoskv.cluster_name'), 'a slip')});
+kill 'CONT', $worker;
+ok(!$given_up->{ok}, 'a call ends by its timeout while the worker stands still');
+$cluster->try($leader, q{SET paxoskv.commit_timeout = '500ms'; SELECT paxos_get('fig')});
+
 $cluster->wait_for('the survivor to begin a new cluster', sub { force($cluster, $leader)->{ok} });
+unlike(slurp_file($cluster->node($leader)->logfile), qr/Reason: a slip/, '... and is not carried out afterwards');
 $cluster->put($leader, 'plum', 'red');
 is($cluster->get($leader, 'fig') . ' ' . $cluster->get($leader, 'plum'), 'blue red', 'a survivor that was about to leave takes writes');
 $cluster->stop($leader);
