@@ -78,13 +78,17 @@ void epoch_entered(ConsensusWorker *consensus)
 
 void epoch_stay_removed(ConsensusWorker *consensus)
 {
+	MembersView *view = &paxos_shared->members.view;
 	char detail[200];
 
 	snprintf(detail, sizeof(detail), "The other nodes have gone on without it, from epoch %llu on.",
 			 (unsigned long long) consensus->formation.proposal.epoch);
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	paxos_shared->members.view.config = consensus->formation.proposal;
-	paxos_shared->members.view.released = true;
+	view->config = consensus->formation.proposal;
+	for (uint32 i = 0; i < view->config.n_members; i++) /* it hears of none of them any more */
+		view->servers[i] = (struct plan_server){.node_id = view->config.members[i].node_id,
+												.store_id = view->config.members[i].store_id};
+	view->released = true;
 	LWLockRelease(paxos_shared->status_lock);
 	consensus_stay_dormant(
 		consensus, "removed", ADMIT_REMOVED, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,

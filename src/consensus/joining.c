@@ -90,7 +90,7 @@ static void describe_call(ConsensusWorker *consensus, const struct paxos_config 
 	char address[PAXOS_ADDRESS_MAX + 1];
 
 	own_address_guess(address);
-	if (config_find(found, id) >= 0 && !found->members[config_find(found, id)].leaving)
+	if (config_keeps(found, id))
 		snprintf(text, size,
 				 "The cluster knows node %u with another log directory. If that is lost, call on a member: "
 				 "SELECT paxos_replace_node(%u, %u, '%s').",

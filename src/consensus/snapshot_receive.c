@@ -359,17 +359,11 @@ static void announce_loading(ConsensusWorker *consensus)
 					   (double) (GetCurrentTimestamp() - side->started) / 1000000)));
 }
 
-static bool stays_in(ConsensusWorker *consensus, const struct paxos_config *config)
-{
-	int place = config_find(config, (uint32) paxoskv_node_id);
-
-	return config->epoch <= consensus->config.epoch || (place >= 0 && !config->members[place].leaving);
-}
-
 /* T5: the table is committed, durably. */
 static void finish_restore(ConsensusWorker *consensus)
 {
 	const struct paxos_restored *restored = &side_of(SNAPSHOT_RECEIVING)->restored;
+	const struct paxos_config *config = &side_of(SNAPSHOT_RECEIVING)->config;
 	struct plog_error error;
 	enum plog_code code;
 
@@ -385,9 +379,9 @@ static void finish_restore(ConsensusWorker *consensus)
 	if (code != PLOG_OK)
 		consensus_log_failed(consensus, &error);
 	/* C14: its session is closed in that table, which doesn't say what became of its commands. */
-	if (!stays_in(consensus, &side_of(SNAPSHOT_RECEIVING)->config))
+	if (config->epoch > consensus->config.epoch && !config_keeps(config, (uint32) paxoskv_node_id))
 		requests_give_up_numbered();
-	host_restored(consensus, restored, &side_of(SNAPSHOT_RECEIVING)->config);
+	host_restored(consensus, restored, config);
 	consensus->applied = Max(consensus->applied, restored->slot);
 	consensus->chosen = Max(consensus->chosen, restored->slot);
 	if (restored->slot > pg_atomic_read_u64(&paxos_shared->chosen_slot))

@@ -139,13 +139,6 @@ void paxos_trimmed(struct paxos *p, uint64_t first_slot)
 	drop_unfounded(p);
 }
 
-static bool stays_in(const struct paxos *p, const struct paxos_config *config)
-{
-	int place = config_find(config, p->options.node_id);
-
-	return place >= 0 && !config->members[place].leaving;
-}
-
 /*
  * What is behind the slot stays as it was accepted, and so do the accepted ballot and the promise (T5): all up to the
  * slot is chosen, so that a log which claims it claims what every later leader's log holds, too.  Not an earlier one's:
@@ -165,7 +158,7 @@ void paxos_restored(struct paxos *p, const struct paxos_restored *restored, cons
 	p->chosen = max_u64(p->chosen, slot);
 	p->contradicted = false;
 	paxos_applied(p, slot);
-	proposer_restored(p, restored, config == NULL || stays_in(p, config));
+	proposer_restored(p, restored, config == NULL || config_keeps(config, p->options.node_id));
 	drop_unfounded(p);
 	if (p->stop.slot <= slot && (config == NULL || config->epoch == p->config.epoch))
 		p->stop.slot = 0; /* C3: something else was chosen there */

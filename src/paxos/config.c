@@ -66,6 +66,13 @@ int config_find(const struct paxos_config *config, uint32_t node_id)
 	return -1;
 }
 
+bool config_keeps(const struct paxos_config *config, uint32_t node_id)
+{
+	int place = config_find(config, node_id);
+
+	return place >= 0 && !config->members[place].leaving;
+}
+
 static bool member_stays(const struct paxos_member *a, const struct paxos_member *b)
 {
 	return a->node_id == b->node_id && a->learner == b->learner && a->leaving == b->leaving &&

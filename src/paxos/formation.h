@@ -247,6 +247,8 @@ bool config_valid(const struct paxos_config *config);
 
 /* The place of a node id among its members, or -1. */
 int config_find(const struct paxos_config *config, uint32_t node_id);
+/* Whether that node is among its members, and not one that leaves. */
+bool config_keeps(const struct paxos_config *config, uint32_t node_id);
 
 /*
  * A later configuration as one of epoch 1, for a table that begins so late that nobody knows the first one any more: what it

@@ -175,9 +175,6 @@ const struct declared_node *declared_find(const struct declared_set *set, uint32
 bool declared_wanted(const struct declared_set *set, const struct paxos_config *config, uint32_t node_id)
 {
 	const struct declared_node *node = declared_find(set, node_id);
-	int place = config_find(config, node_id);
 
-	if (node != NULL)
-		return node->wanted;
-	return place >= 0 && !config->members[place].leaving;
+	return node != NULL ? node->wanted : config_keeps(config, node_id);
 }
