@@ -10,6 +10,7 @@
 #include "utils/snapmgr.h"
 
 #include "apply/base.h"
+#include "apply/deleted.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
 #include "tables/sequences.h"
@@ -263,6 +264,7 @@ void apply_begin(ApplyWorker *apply)
 {
 	SnapshotShared *snapshot = &paxos_shared->snapshot;
 
+	deleted_forget_all();
 	read_tables(apply);
 	wait_for_cluster(apply);
 	apply->stopped = false;

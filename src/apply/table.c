@@ -27,6 +27,7 @@
 
 #include "pg_compat.h"
 #include "apply/apply.h"
+#include "apply/deleted.h"
 #include "paxos/formation.h"
 #include "shared/places.h"
 #include "tables/lookup.h"
@@ -101,11 +102,11 @@ static void open_indexes(OpenTable *table)
 }
 
 /*
- * A row that moved to another page needs new entries.  Its key is what it was, so they are not compared with those of its
- * other versions: while somebody's old snapshot keeps these, there are more and more of them.  The indexes are those of the
- * install script, of columns alone and of all rows, and REINDEX CONCURRENTLY's copies of them.
+ * Index entries for a row that moved to another page, or whose key was deleted.  No other row has that key, so they are not
+ * compared with those of its other versions: while somebody's old snapshot keeps these, there are more and more of them.  The
+ * indexes are those of the install script, of columns alone and of all rows, and REINDEX CONCURRENTLY's copies of them.
  */
-static void insert_entries_of_moved(OpenTable *table)
+static void insert_entries_unchecked(OpenTable *table)
 {
 	ResultRelInfo *result = table->result;
 	Datum values[INDEX_MAX_KEYS];
@@ -125,11 +126,14 @@ static void insert_entries_of_moved(OpenTable *table)
 }
 
 /* The new row is in table->slot, as a virtual tuple; *place becomes its place. */
-static void insert_tuple(OpenTable *table, ItemPointer place)
+static void insert_tuple(OpenTable *table, ItemPointer place, bool was_deleted)
 {
 	simple_table_tuple_insert(table->relation, table->slot);
 	open_indexes(table);
-	list_free(compat_insert_index_tuples(table->result, table->slot, table->executor, false));
+	if (was_deleted)
+		insert_entries_unchecked(table);
+	else
+		list_free(compat_insert_index_tuples(table->result, table->slot, table->executor, false));
 	*place = table->slot->tts_tid;
 	ExecClearTuple(table->slot);
 	ResetPerTupleExprContext(table->executor);
@@ -165,7 +169,7 @@ static void update_tuple(OpenTable *table, ItemPointer place)
 	make_room(table, place);
 	simple_table_tuple_update(table->relation, place, table->slot, GetActiveSnapshot(), &update_indexes);
 	if (compat_update_all_indexes(update_indexes))
-		insert_entries_of_moved(table);
+		insert_entries_unchecked(table);
 	*place = table->slot->tts_tid;
 	ExecClearTuple(table->slot);
 	ResetPerTupleExprContext(table->executor);
@@ -202,7 +206,7 @@ static void find_row(StoreRows *rows, ApplyRow *row)
 {
 	LookupKey key = {row->partition, row->partition_length, row->key, row->key_length, row->place};
 
-	row->stored = lookup_row(&rows->lookup, &key);
+	row->stored = !deleted_has(row) && lookup_row(&rows->lookup, &key);
 	row->exists = row->counted = row->stored;
 	if (row->stored)
 		read_row(rows->lookup.found, row);
@@ -263,13 +267,14 @@ static void write_row(OpenTable *table, ApplyRow *row)
 	if (!row->exists)
 	{
 		simple_table_tuple_delete(table->relation, &row->place, GetActiveSnapshot());
+		deleted_add(row);
 		return;
 	}
 	fill_slot(table, row);
 	if (row->stored)
 		update_tuple(table, &row->place);
 	else
-		insert_tuple(table, &row->place);
+		insert_tuple(table, &row->place, deleted_take(row));
 }
 
 void store_write_rows(StoreRows *open, ApplyRow **rows, int n)
@@ -301,7 +306,7 @@ static bool find_state_by_scan(Relation relation, TupleTableSlot *slot)
 static bool find_state(Relation relation, ItemPointer place, TupleTableSlot *slot)
 {
 	/* A scan would read all dead versions, while somebody's old snapshot keeps them. */
-	if (ItemPointerIsValid(place) && ItemPointerGetBlockNumber(place) < RelationGetNumberOfBlocks(relation) &&
+	if (lookup_has_place(relation, place) &&
 		table_tuple_fetch_row_version(relation, place, GetActiveSnapshot(), slot))
 		return true;
 	return find_state_by_scan(relation, slot);

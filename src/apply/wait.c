@@ -10,6 +10,7 @@
 #include "storage/latch.h"
 
 #include "pg_compat.h"
+#include "apply/deleted.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
 #include "apply/yield.h"
@@ -108,6 +109,7 @@ ErrorData *apply_take_error(MemoryContext context)
 	error = CopyErrorData();
 	FlushErrorState();
 	AbortCurrentTransaction();
+	deleted_forget_all();
 	yield_end();
 	worker_is_idle();
 	MemoryContextSwitchTo(context);

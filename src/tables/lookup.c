@@ -7,18 +7,32 @@
 #include "access/stratnum.h"
 #include "access/tableam.h"
 #include "storage/bufmgr.h"
+#include "storage/smgr.h"
 #include "utils/fmgroids.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "tables/lookup.h"
 #include "tables/tables.h"
 
+/*
+ * To ask for a table's size takes a system call.  What this process heard last will do where it is enough: who makes a table
+ * shorter has all others forget that, before they get their locks.
+ */
+bool lookup_has_place(Relation table, ItemPointer place)
+{
+	BlockNumber heard = RelationGetSmgr(table)->smgr_cached_nblocks[MAIN_FORKNUM];
+
+	if (!ItemPointerIsValid(place))
+		return false;
+	return (heard != InvalidBlockNumber && ItemPointerGetBlockNumber(place) < heard) ||
+		   ItemPointerGetBlockNumber(place) < RelationGetNumberOfBlocks(table);
+}
+
 Lookup lookup_begin(Relation table)
 {
-	return (Lookup){.table = table,
-					.n_blocks = RelationGetNumberOfBlocks(table),
-					.found = table_slot_create(table, NULL)};
+	return (Lookup){.table = table, .found = table_slot_create(table, NULL)};
 }
 
 void lookup_end(Lookup *lookup)
@@ -44,7 +58,7 @@ static bool find_at_guess(Lookup *lookup, const LookupKey *key)
 {
 	ItemPointerData place = key->guess;
 
-	return ItemPointerIsValid(&place) && ItemPointerGetBlockNumber(&place) < lookup->n_blocks &&
+	return lookup_has_place(lookup->table, &place) &&
 		   table_tuple_fetch_row_version(lookup->table, &place, GetActiveSnapshot(), lookup->found) &&
 		   column_is(lookup->found, KV_KEY, key->key, key->key_length) &&
 		   column_is(lookup->found, KV_PARTITION, key->partition, key->partition_length);

@@ -21,11 +21,13 @@ typedef struct LookupKey
 typedef struct Lookup
 {
 	Relation table;
-	BlockNumber n_blocks; /* at the beginning; it does not shrink while it is open */
 	TupleTableSlot *found;
 	Relation index; /* NULL: no row had to be searched yet */
 	IndexScanDesc scan;
 } Lookup;
+
+/* Whether that is a place on one of the table's pages, as they are while the caller has it open. */
+extern bool lookup_has_place(Relation table, ItemPointer place);
 
 /* The caller keeps the table open, and the snapshot active, until the end. */
 extern Lookup lookup_begin(Relation table);

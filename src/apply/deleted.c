@@ -1,0 +1,63 @@
+/*
+ * deleted.c - see deleted.h
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "apply/deleted.h"
+
+#define PLACES 4096
+
+typedef struct DeletedKey
+{
+	uint32 partition_length;
+	uint32 key_length;
+	char bytes[FLEXIBLE_ARRAY_MEMBER]; /* the partition, then the key */
+} DeletedKey;
+
+static DeletedKey *keys[PLACES]; /* by their hashes; in TopMemoryContext */
+
+static void forget(uint32 place)
+{
+	if (keys[place] != NULL)
+		pfree(keys[place]);
+	keys[place] = NULL;
+}
+
+void deleted_add(const ApplyRow *row)
+{
+	DeletedKey *key =
+		MemoryContextAlloc(TopMemoryContext, sizeof(DeletedKey) + row->partition_length + row->key_length);
+
+	key->partition_length = row->partition_length;
+	key->key_length = row->key_length;
+	memcpy(key->bytes, row->partition, row->partition_length);
+	memcpy(key->bytes + row->partition_length, row->key, row->key_length);
+	forget(row->key_hash % PLACES);
+	keys[row->key_hash % PLACES] = key;
+}
+
+bool deleted_has(const ApplyRow *row)
+{
+	const DeletedKey *key = keys[row->key_hash % PLACES];
+
+	return key != NULL && key->partition_length == row->partition_length &&
+		   key->key_length == row->key_length &&
+		   memcmp(key->bytes, row->partition, row->partition_length) == 0 &&
+		   memcmp(key->bytes + row->partition_length, row->key, row->key_length) == 0;
+}
+
+bool deleted_take(const ApplyRow *row)
+{
+	if (!deleted_has(row))
+		return false;
+	forget(row->key_hash % PLACES);
+	return true;
+}
+
+void deleted_forget_all(void)
+{
+	for (uint32 place = 0; place < PLACES; place++)
+		forget(place);
+}
