@@ -203,6 +203,20 @@ void client_refuse_full(Refused refused, bool for_bytes)
 	pg_unreachable();
 }
 
+void client_refuse_overloaded(Refused refused, bool for_bytes, uint64 waited_ms)
+{
+	call_note_refusal(for_bytes ? REFUSAL_MEMORY_FULL : REFUSAL_QUEUE_FULL);
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+		 errmsg("this node has more calls than it can serve in time"),
+		 errdetail(
+			 "Others have waited for their turn for %llu ms, more than half of paxoskv.commit_timeout. %s",
+			 (unsigned long long) waited_ms, client_explain_refusal(refused)),
+		 errhint("Try again later, or raise paxoskv.commit_timeout to wait longer.")));
+	pg_unreachable();
+}
+
 const char *request_id_of(Request *request)
 {
 	return (const char *) shmem_request_data(request) + ENTRY_HEADER_BYTES + 1;

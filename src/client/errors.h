@@ -36,6 +36,8 @@ pg_noreturn extern void client_refuse_late(Refused refused);
 
 /* 53000: no free place in the queue, or (for_bytes) no memory for a large command, before the deadline. */
 pg_noreturn extern void client_refuse_full(Refused refused, bool for_bytes);
+/* The same at once, where others have waited for so long already. */
+pg_noreturn extern void client_refuse_overloaded(Refused refused, bool for_bytes, uint64 waited_ms);
 
 /* 40003 for a numbered command; why: a sentence. */
 pg_noreturn extern void client_raise_unknown(Request *request, const char *why);

@@ -71,9 +71,40 @@ long request_time_left(uint64 deadline)
 	return now >= deadline ? 0 : (long) (deadline - now);
 }
 
-/* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
-static void leave_line(int code, Datum arg)
+/* This process in a line. */
+typedef struct Waiter
 {
+	Line *line;
+	uint64 came_ms;
+} Waiter;
+
+/* Returns for how long the first one there has waited. */
+static uint64 count_in(const Waiter *waiter)
+{
+	uint64 since_ms;
+
+	SpinLockAcquire(&paxos_shared->queue_lock);
+	if (waiter->line->length++ == 0)
+		waiter->line->since_ms = waiter->came_ms;
+	since_ms = waiter->line->since_ms;
+	SpinLockRelease(&paxos_shared->queue_lock);
+	return waiter->came_ms - Min(since_ms, waiter->came_ms);
+}
+
+/* served: then it was the first, or as good as that. */
+static void count_out(const Waiter *waiter, bool served)
+{
+	SpinLockAcquire(&paxos_shared->queue_lock);
+	waiter->line->length--;
+	if (served)
+		waiter->line->since_ms = Max(waiter->line->since_ms, waiter->came_ms);
+	SpinLockRelease(&paxos_shared->queue_lock);
+}
+
+/* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
+static void leave_line(int code, Datum waiter)
+{
+	count_out((const Waiter *) DatumGetPointer(waiter), false);
 	ConditionVariableCancelSleep();
 	ConditionVariableSignal(&paxos_shared->request_cv);
 	arena_leave_line();
@@ -93,13 +124,23 @@ static void sleep_in_line(Full full, long ms)
 	}
 }
 
-static Request *wait_in_line(RequestKind kind, bool has_request_id, uint32 length, uint64 deadline)
+/*
+ * Who would spend more than half of his time in the line is refused at once.  Else overload makes all wait until the end, and
+ * those who get a place at last have no time left: their writes end as unknown.
+ */
+static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, uint32 length,
+										 uint64 deadline, Full at_first)
 {
+	Waiter waiter = {&paxos_shared->lines[at_first], clock_ms()};
+	uint64 first_waited_ms = count_in(&waiter);
 	Request *request;
 	Full full;
 
-	PG_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
+	PG_ENSURE_ERROR_CLEANUP(leave_line, PointerGetDatum(&waiter));
 	{
+		if (first_waited_ms > (uint64) paxoskv_commit_timeout / 2)
+			client_refuse_overloaded(refused_as(kind, has_request_id), at_first == FULL_ARENA,
+									 first_waited_ms);
 		while ((request = shmem_request_allocate(length, &full)) == NULL)
 		{
 			long left = request_time_left(deadline);
@@ -110,7 +151,8 @@ static Request *wait_in_line(RequestKind kind, bool has_request_id, uint32 lengt
 			request_check_admission(kind, has_request_id); /* by now it may refuse what asks for a place */
 		}
 	}
-	PG_END_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
+	PG_END_ENSURE_ERROR_CLEANUP(leave_line, PointerGetDatum(&waiter));
+	count_out(&waiter, true);
 	ConditionVariableCancelSleep();
 	return request;
 }
@@ -122,7 +164,7 @@ pg_noinline Request *request_allocate(RequestKind kind, bool has_request_id, uin
 	Request *request = shmem_request_allocate(length, &full);
 
 	if (request == NULL)
-		request = wait_in_line(kind, has_request_id, length, deadline);
+		request = wait_in_line(kind, has_request_id, length, deadline, full);
 	request->kind = kind;
 	request->has_request_id = has_request_id;
 	return request;

@@ -1,5 +1,5 @@
-# Who waits for a place in a full queue is told at once when the node stops taking commands, and not at his deadline.  Large
-# commands wait in a line of their own, which goes on however somebody leaves it.
+# Who waits for a place in a full queue is told at once when the node stops taking commands, and not at his deadline; who would
+# wait for too long does not begin to.  Large commands wait in a line of their own, which goes on however somebody leaves it.
 
 use strict;
 use warnings;
@@ -12,6 +12,20 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "paxoskv.queue_size = $p
 my $id = $cluster->wait_until_formed;
 $cluster->put($id, 'before', 'value');
 
+# The line is soon older than half of that timeout.
+sub is_refused_at_once
+{
+	my ($what, $value) = @_;
+	my $put;
+	$cluster->wait_for("$what to be refused at once", sub {
+			$put = $cluster->try($id, "SET paxoskv.commit_timeout = '200ms'; SELECT paxos_put('impatient', $value)");
+			return $put->{err} =~ /more calls than it can serve in time/;
+		});
+	is($put->{state}, '53000', "$what is refused at once behind a line that stands still");
+	like($put->{err}, qr/was not applied and will not be/, '... and not in doubt');
+	return;
+}
+
 # Nothing is applied on this node, so that those who have a place keep it.
 my $end_hold = $cluster->hold_table($id, 'paxoskv.kv');
 my @clients = map { $cluster->client($id) } 1 .. $places + 8;
@@ -21,6 +35,7 @@ $cluster->wait_for('all of them to wait', sub {
 		$cluster->query($id, "SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%paxos_put(''key%' AND wait_event_type = 'Extension'
 			AND pid <> pg_backend_pid()") == @clients;
 	});
+is_refused_at_once('a put', q{'value'});
 $cluster->kill($_) for grep { $_ != $id } $cluster->ids;
 
 my @refused;
@@ -51,6 +66,7 @@ for my $n (1 .. 13)
 	$large[-1]->send(sprintf "SET paxoskv.commit_timeout = '30s'; SELECT paxos_put('large %02d', repeat('x', 1000000))", $n);
 	$cluster->wait_for("client $n to wait", sub { split(' ', $waiting->()) == $n });
 }
+is_refused_at_once('a large put', q{repeat('x', 1000000)});
 my @pids = split ' ', $waiting->();
 $cluster->query($id, "SELECT pg_cancel_backend($pids[9]), pg_terminate_backend($pids[10])");
 $cluster->wait_for('two to leave the line', sub { split(' ', $waiting->()) == 11 });
