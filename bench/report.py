@@ -37,6 +37,7 @@ SYSTEMS = {
     'leader': 'paxoskv, through the leader',
     'follower': 'paxoskv, through a follower',
     'all': 'paxoskv, through all nodes',
+    'alone': 'paxoskv, one node alone',
     'synchronous': 'synchronous replication',
     'plain': 'one plain server',
     'etcd': 'etcd',
@@ -115,22 +116,29 @@ def ratios(rates: Results, goal: Goal) -> list[float]:
     return [rate / others[n] for n, rate in rates.get(goal.run, {}).items() if others.get(n)]
 
 
+def wall(rates: Results, goal: Goal) -> str:
+    """The same ratio of one node alone, where paxoskv is compared with another system."""
+    found = ratios(rates, goal._replace(run=goal.run._replace(system='alone')))
+    return f'{median(found):.2f}' if found and goal.other.system not in ('leader', 'follower') else ''
+
+
 def print_goals(rates: Results, latencies: Results) -> None:
     """Each ratio beside what it should be; what was not measured is left out."""
     if FAILOVER not in latencies and not any(ratios(rates, goal) for goal in GOALS):
         return
     verdicts = []
 
-    def judge(text: str, found: str, wanted: str, reached: bool) -> None:
-        print(f'  {text:<56} {found:>20} {wanted:>9}  {"reached" if reached else "FALLS SHORT"}')
+    def judge(text: str, found: str, wanted: str, reached: bool, alone: str = '') -> None:
+        print(f'  {text:<56} {found:>20} {alone:>9} {wanted:>9}  {"reached" if reached else "FALLS SHORT"}')
         verdicts.append(reached)
 
-    print(f'\n  {"ratios within a round":<56} {"median (range)":>20} {"goal":>9}')
+    print(f'\n  {"ratios within a round":<56} {"median (range)":>20} {"one node":>9} {"goal":>9}')
     for goal in GOALS:
         found = ratios(rates, goal)
         if found:
             clients = f'{goal.run.clients} client{"s" if goal.run.clients > 1 else ""}'
-            judge(f'{goal.text}, {clients}', spread(found, '.2f'), f'{goal.ratio:.2f}', median(found) >= goal.ratio)
+            judge(f'{goal.text}, {clients}', spread(found, '.2f'), f'{goal.ratio:.2f}', median(found) >= goal.ratio,
+                  wall(rates, goal))
     if FAILOVER in latencies:
         ms = list(latencies[FAILOVER].values())
         text = f'next write after kill -9 of the leader, {len(ms)} times'

@@ -1,13 +1,13 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# The systems that bench/compare measures, all on this machine: three nodes of paxoskv, PostgreSQL with synchronous
-# replication (a primary and two standbys, ANY 1, remote_apply), one plain server, and three of etcd where it is there.
+# The systems that bench/compare measures, all on this machine: three nodes of paxoskv, one node of it alone, PostgreSQL with
+# synchronous replication (a primary and two standbys, ANY 1, remote_apply), one plain server, and three of etcd where it is there.
 # Source it after tools/servers.sh and bench/common.sh.
 
 export PAXOSKV_CLUSTER=$build/bench-compare
 base=/nowhere etcd_pids=() etcd_endpoints='' etcd_absent=''
 declare -A port
 
-# sql SERVER [psql arguments]; a server is 1, 2 or 3 (nodes of paxoskv), synchronous or plain
+# sql SERVER [psql arguments]; a server is 1, 2 or 3 (nodes of paxoskv), alone, synchronous or plain
 sql()
 {
 	local server=$1
@@ -15,6 +15,8 @@ sql()
 	"$pg_system/psql" -X -q -A -t -v ON_ERROR_STOP=1 -h "$base/s" -p "${port[$server]}" -U postgres \
 		-d postgres "$@"
 }
+
+has_store() { [[ "$1" == [123] || "$1" == alone ]]; }
 
 # servers_of SYSTEM: where its clients connect
 servers_of()
@@ -27,14 +29,23 @@ servers_of()
 	esac
 }
 
+# start_plain_server NAME PORT [SETTING]
 start_plain_server()
 {
 	server_init "$base/$1" "$base/password"
 	{
 		server_common_settings "$2" "$base/s"
 		echo "max_connections = $max_connections"
+		echo "${3:-}"
 	} | server_settings "$base/$1"
 	server_start "$base/$1" || die "server $1 does not start"
+}
+
+# After start_systems.  It replicates nothing, so three nodes on the same cores can't be faster.
+start_alone()
+{
+	start_plain_server alone "${port[alone]}" "shared_preload_libraries = 'paxoskv'"
+	sql alone -c 'CREATE EXTENSION paxoskv'
 }
 
 start_standby()
@@ -97,11 +108,11 @@ start_etcd()
 start_systems()
 {
 	local plain synchronous
-	first_port=$(free_base 20500 1 2 3 101 102 103 11 12 13 14 21 22 23 31 32 33)
+	first_port=$(free_base 20500 1 2 3 101 102 103 11 12 13 14 15 21 22 23 31 32 33)
 	tools/cluster up 3 --port "$first_port" -c max_connections="$max_connections" || exit 1
 	base=$(tools/cluster directory) pg_bin=$(sed -n 's/^pg_bin=//p' "$PAXOSKV_CLUSTER") server_cwd=$base
 	port=([1]=$((first_port + 1)) [2]=$((first_port + 2)) [3]=$((first_port + 3))
-		[synchronous]=$((first_port + 11)) [plain]=$((first_port + 14)))
+		[synchronous]=$((first_port + 11)) [plain]=$((first_port + 14)) [alone]=$((first_port + 15)))
 	start_plain_server plain "${port[plain]}" &
 	plain=$!
 	start_synchronous &
@@ -114,7 +125,7 @@ stop_systems()
 {
 	local name pid
 	for pid in "${etcd_pids[@]}"; do kill_tree "$pid"; done
-	for name in standby1 standby2 primary plain; do
+	for name in standby1 standby2 primary plain alone; do
 		[ ! -d "$base/$name" ] || { server_stop "$base/$name" immediate; server_forget "$base/$name"; }
 	done
 	[ ! -e "$PAXOSKV_CLUSTER" ] || tools/cluster down
