@@ -48,7 +48,7 @@ static void tell_proposer(struct paxos *p)
 
 /*
  * Every node, or only those that are connected, has said of every slot that is missing that it has none.  Learners, too: one
- * may hold the last copy of an acknowledged write.
+ * may hold the last copy of an acknowledged write.  Who leaves is asked for nothing (C10).
  */
 static bool all_passed(const struct paxos *p, bool connected)
 {
@@ -56,7 +56,7 @@ static bool all_passed(const struct paxos *p, bool connected)
 	{
 		const struct peer *peer = &p->peers[i];
 
-		if (i != p->self && !peer->asked.passed && (peer->connected || !connected))
+		if (i != p->self && !peer->member.leaving && !peer->asked.passed && (peer->connected || !connected))
 			return false;
 	}
 	return true;

@@ -148,6 +148,7 @@ extern const struct scenario scenario_lone_voter;
 extern const struct scenario scenario_par;
 extern const struct scenario scenario_par_tables;
 extern const struct scenario scenario_par_apart;
+extern const struct scenario scenario_par_left;
 extern const struct scenario scenario_par3;
 extern const struct scenario scenario_sector_loss;
 extern const struct scenario scenario_sector_loss_one;

@@ -353,6 +353,37 @@ static struct world *start_apart(const struct play *play, uint32_t start)
 	return w;
 }
 
+/* The third node was removed.  It stays in the list as one that leaves, and is asked for nothing. */
+static struct world *start_left(const struct play *play, uint32_t start)
+{
+	struct world *w = start_with(play, 1, 2, false);
+
+	put_entries(w, 0, 1);
+	expect(w, changes_propose(w, leader_of(w), 1u << 1 | 1u << 2, 0, 0, true), "L7",
+		   "nobody proposes a change");
+	pass(w, 4);
+	put_done(w, 1, 2);
+	pass(w, 2);
+	slots[0] = oracle_chosen(w);
+	return w;
+}
+
+static void lost_on_both(struct world *w, uint64_t which, struct measured *m)
+{
+	struct rng r;
+
+	rng_seed(&r, which, 17);
+	for (uint32_t i = 1; i <= 2; i++)
+	{
+		stop_node(w, i, false);
+		damage(w, i, find_record(w, i, slots[0]), COPY_CORRUPT, &r);
+		database_clear(&w->nodes[i].database);
+	}
+	everything_well(w);
+	expect(w, until(w, given_up, 0, 8), "D8", "no node says that the log can't be recovered");
+	m->values[LOST] = 1;
+}
+
 static uint64_t count(struct world *w)
 {
 	return n_cases();
@@ -387,6 +418,16 @@ const struct scenario scenario_par_apart = {
 	.start = start_apart,
 	.count = count,
 	.play = play,
+	.report = report,
+};
+
+const struct scenario scenario_par_left = {
+	.name = "par-left",
+	.shows = "a record is lost on both nodes that are left of three; nobody waits for the third to say so",
+	.n_starts = 1,
+	.start = start_left,
+	.count = count,
+	.play = lost_on_both,
 	.report = report,
 };
 
