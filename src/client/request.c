@@ -16,6 +16,7 @@
 #include "shared/arena.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
+#include "shared/waiters.h"
 
 /* ---------------------------------------------------------------- before submitting */
 
@@ -71,40 +72,10 @@ long request_time_left(uint64 deadline)
 	return now >= deadline ? 0 : (long) (deadline - now);
 }
 
-/* This process in a line. */
-typedef struct Waiter
-{
-	Line *line;
-	uint64 came_ms;
-} Waiter;
-
-/* Returns for how long the first one there has waited. */
-static uint64 count_in(const Waiter *waiter)
-{
-	uint64 since_ms;
-
-	SpinLockAcquire(&paxos_shared->queue_lock);
-	if (waiter->line->length++ == 0)
-		waiter->line->since_ms = waiter->came_ms;
-	since_ms = waiter->line->since_ms;
-	SpinLockRelease(&paxos_shared->queue_lock);
-	return waiter->came_ms - Min(since_ms, waiter->came_ms);
-}
-
-/* served: then it was the first, or as good as that. */
-static void count_out(const Waiter *waiter, bool served)
-{
-	SpinLockAcquire(&paxos_shared->queue_lock);
-	waiter->line->length--;
-	if (served)
-		waiter->line->since_ms = Max(waiter->line->since_ms, waiter->came_ms);
-	SpinLockRelease(&paxos_shared->queue_lock);
-}
-
 /* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
-static void leave_line(int code, Datum waiter)
+static void leave_line(int code, Datum arg)
 {
-	count_out((const Waiter *) DatumGetPointer(waiter), false);
+	waiters_leave();
 	ConditionVariableCancelSleep();
 	ConditionVariableSignal(&paxos_shared->request_cv);
 	arena_leave_line();
@@ -126,21 +97,28 @@ static void sleep_in_line(Full full, long ms)
 
 /*
  * Who would spend more than half of his time in the line is refused at once.  Else overload makes all wait until the end, and
- * those who get a place at last have no time left: their writes end as unknown.
+ * those who get a place at last have no time left: their writes end as unknown.  Workers wait all the same: what keeps leases
+ * alive must not be the first to go.
  */
+static void check_line(Refused refused, Full full)
+{
+	uint64 longest_ms = waiters_longest_ms(full);
+
+	if (IsBackgroundWorker || longest_ms <= (uint64) paxoskv_commit_timeout / 2)
+		return;
+	arena_leave_line();
+	client_refuse_overloaded(refused, full == FULL_ARENA, longest_ms);
+}
+
 static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, uint32 length,
 										 uint64 deadline, Full at_first)
 {
-	Waiter waiter = {&paxos_shared->lines[at_first], clock_ms()};
-	uint64 first_waited_ms = count_in(&waiter);
 	Request *request;
 	Full full;
 
-	PG_ENSURE_ERROR_CLEANUP(leave_line, PointerGetDatum(&waiter));
+	waiters_join(at_first);
+	PG_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
 	{
-		if (first_waited_ms > (uint64) paxoskv_commit_timeout / 2)
-			client_refuse_overloaded(refused_as(kind, has_request_id), at_first == FULL_ARENA,
-									 first_waited_ms);
 		while ((request = shmem_request_allocate(length, &full)) == NULL)
 		{
 			long left = request_time_left(deadline);
@@ -151,8 +129,8 @@ static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, 
 			request_check_admission(kind, has_request_id); /* by now it may refuse what asks for a place */
 		}
 	}
-	PG_END_ENSURE_ERROR_CLEANUP(leave_line, PointerGetDatum(&waiter));
-	count_out(&waiter, true);
+	PG_END_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
+	waiters_leave();
 	ConditionVariableCancelSleep();
 	return request;
 }
@@ -164,7 +142,10 @@ pg_noinline Request *request_allocate(RequestKind kind, bool has_request_id, uin
 	Request *request = shmem_request_allocate(length, &full);
 
 	if (request == NULL)
+	{
+		check_line(refused_as(kind, has_request_id), full);
 		request = wait_in_line(kind, has_request_id, length, deadline, full);
+	}
 	request->kind = kind;
 	request->has_request_id = has_request_id;
 	return request;

@@ -13,6 +13,7 @@
 #include "shared/places.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
+#include "shared/waiters.h"
 #include "shared/watch.h"
 
 #define FEED_BYTES (8u << 20)
@@ -26,6 +27,7 @@ static Request *requests;
 static uint32 *number_map;
 static uint8 *feed_bytes;
 static void *arena_memory;
+static void *waiters_memory;
 static void *places_memory;
 
 static shmem_request_hook_type previous_request_hook = NULL;
@@ -51,6 +53,7 @@ static Size shared_size(void)
 	size = add_size(size, MAXALIGN(mul_size(paxoskv_queue_size, sizeof(Request))));
 	size = add_size(size, MAXALIGN(mul_size(map_size(), sizeof(uint32))));
 	size = add_size(size, arena_shmem_size());
+	size = add_size(size, waiters_shmem_size());
 	size = add_size(size, places_shmem_size());
 	size = add_size(size, FEED_BYTES);
 	return add_size(size, watch_shmem_size());
@@ -75,6 +78,8 @@ static void locate_parts(void)
 	p += MAXALIGN(map_size() * sizeof(uint32));
 	arena_memory = p;
 	p += arena_shmem_size();
+	waiters_memory = p;
+	p += waiters_shmem_size();
 	places_memory = p;
 	p += places_shmem_size();
 	feed_bytes = (uint8 *) p;
@@ -158,6 +163,7 @@ static void startup_shmem(void)
 	if (!found)
 		init_shared(paxos_shared);
 	arena_attach(arena_memory, &GetNamedLWLockTranche(TRANCHE_NAME)[2].lock, !found);
+	waiters_attach(waiters_memory, !found);
 	answers_attach(&paxos_shared->answers, !found);
 	places_attach(places_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);

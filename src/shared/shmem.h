@@ -215,20 +215,6 @@ typedef struct Feed
 
 #define FATAL_EXITS_KEPT 3
 
-/* What a request waits for that has no place yet. */
-typedef enum Full
-{
-	FULL_POOL, /* request_cv is signalled when there is a request again */
-	FULL_ARENA /* this process is in the arena's line */
-} Full;
-
-/* Those who wait for one of these. */
-typedef struct Line
-{
-	uint32 length;
-	uint64 since_ms; /* the first of them came then, or later */
-} Line;
-
 typedef struct PaxosShared
 {
 	/* constants since startup */
@@ -247,7 +233,6 @@ typedef struct PaxosShared
 	bool queue_gathers; /* a command need not wake the consensus worker */
 	/* signalled when a request is freed: one waiter can have it */
 	ConditionVariable request_cv;
-	Line lines[FULL_ARENA + 1];
 
 	LWLock *map_lock; /* map of numbers, and who may mark NUMBERED requests DONE */
 	LWLock *status_lock;
@@ -331,6 +316,12 @@ extern uint8 *shmem_request_data(Request *request);
 /* Where the map keeps the request of that number: index + 1, 0: none.  map_lock. */
 extern uint32 *shmem_map_entry(uint64 number);
 extern uint8 *shmem_feed_bytes(void);
+
+typedef enum Full
+{
+	FULL_POOL, /* request_cv is signalled when there is a request again */
+	FULL_ARENA /* this process is in the arena's line */
+} Full;
 
 /*
  * Takes a request with room for "length" bytes, its hold the client's.  NULL: there is none now, and *full says why.  The

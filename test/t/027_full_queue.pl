@@ -63,7 +63,7 @@ my @large;
 for my $n (1 .. 13)
 {
 	push @large, $cluster->client($id);
-	$large[-1]->send(sprintf "SET paxoskv.commit_timeout = '30s'; SELECT paxos_put('large %02d', repeat('x', 1000000))", $n);
+	$large[-1]->send(sprintf "SET paxoskv.commit_timeout = '1h'; SELECT paxos_put('large %02d', repeat('x', 1000000))", $n);
 	$cluster->wait_for("client $n to wait", sub { split(' ', $waiting->()) == $n });
 }
 is_refused_at_once('a large put', q{repeat('x', 1000000)});

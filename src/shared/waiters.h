@@ -1,0 +1,20 @@
+/*
+ * waiters.h - who waits for a place for a request, and since when: so that a newcomer can tell how long it would take.
+ */
+#ifndef PAXOSKV_SHARED_WAITERS_H
+#define PAXOSKV_SHARED_WAITERS_H
+
+#include "postgres.h"
+
+#include "shared/shmem.h"
+
+extern Size waiters_shmem_size(void);
+extern void waiters_attach(void *memory, bool is_new);
+
+/* For how many milliseconds the first of those has waited who wait for that; 0: nobody does. */
+extern uint64 waiters_longest_ms(Full full);
+/* This process, which has to leave again however its wait ends. */
+extern void waiters_join(Full full);
+extern void waiters_leave(void);
+
+#endif /* PAXOSKV_SHARED_WAITERS_H */
