@@ -114,13 +114,31 @@ static void answer(uint64 asked, const char *refusal, const struct paxos_id *clu
 	ConditionVariableBroadcast(&board->changed_cv);
 }
 
-pg_noreturn static void begin_new_cluster(ConsensusWorker *consensus, uint64 asked, const char *reason)
+static bool is_withdrawn(void)
+{
+	bool withdrawn;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	withdrawn = paxos_shared->members.force_callers == 0;
+	LWLockRelease(paxos_shared->status_lock);
+	return withdrawn;
+}
+
+/* Ends this life, unless the callers have given up; perhaps only while the disk took its time. */
+static void begin_new_cluster(ConsensusWorker *consensus, uint64 asked, const char *reason)
 {
 	struct paxos_config config;
 	uint8 blob[FORMATION_BLOB_MAX];
 	struct plog_error error;
 
 	sync_all(consensus);
+	if (is_withdrawn())
+	{
+		ereport(LOG, (errmsg("paxoskv: node %d begins no new cluster, as the call for it was given up",
+							 paxoskv_node_id)));
+		answer(asked, "Nobody waited for it.", NULL);
+		return;
+	}
 	status_refresh(consensus, true);
 	config = make_config(consensus, reason);
 	if (plog_set_config(consensus->log, blob, config_blob(&config, false, blob, sizeof(blob)), &error) !=
@@ -139,20 +157,13 @@ void force_step(ConsensusWorker *consensus)
 	char refusal[sizeof(board->force_refusal)];
 	char reason[PAXOS_REASON_MAX + 1];
 	uint64 asked;
-	bool withdrawn;
 
 	if (pg_atomic_read_u64(&board->force_asked) == board->force_answered)
 		return;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	asked = pg_atomic_read_u64(&board->force_asked);
 	strlcpy(reason, board->force_reason, sizeof(reason));
-	withdrawn = board->force_callers == 0;
 	LWLockRelease(paxos_shared->status_lock);
-	if (withdrawn)
-	{
-		answer(asked, "Nobody waits for it.", NULL);
-		return;
-	}
 	if (consensus->core != NULL)
 		status_refresh(consensus, true);
 	judge(consensus, refusal, sizeof(refusal));

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Writers;
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
@@ -32,16 +33,23 @@ is($cluster->try(1, q{SELECT paxos_force_new_cluster('another', 'x')})->{state},
 # ---- two are lost
 
 my ($first, $second, $survivor) = $cluster->ids;
+my $writers = PaxosKV::Writers->new($cluster, nodes => [$survivor], clients => 4);
+$writers->run_until_done($survivor);
 $cluster->kill($first);
+$writers->run_until_done($survivor);
 $cluster->put($survivor, 'fig', 'blue');
+$writers->run(0.1);
 $cluster->kill($second);
-$cluster->wait_for('the majority to be missed', sub { $cluster->refuses($survivor) });
+$cluster->wait_for('the majority to be missed', sub { $writers->run(0.1); $cluster->refuses($survivor) });
 my $force = q{SELECT paxos_force_new_cluster('cluster1', 'two disks burnt')};
 my $id = $cluster->wait_for('a survivor to begin a new cluster, once the outage is no short one',
-	sub { my $try = $cluster->try($survivor, $force); return $try->{ok} && $try->{out} });
+	sub { $writers->run(0.1); my $try = $cluster->try($survivor, $force); return $try->{ok} && $try->{out} });
 like($id, qr/^[0-9a-f]{32}$/, 'a survivor begins a new cluster');
 is($cluster->status($survivor, 'cluster_id'), $id, 'and is in it');
 is($cluster->get($survivor, $_->[0]), $_->[1], "$_->[0] is there") for [ 'apple', 'green' ], [ 'pear', 'yellow' ], [ 'fig', 'blue' ];
+$writers->run_until_done($survivor);
+$writers->finish;
+is_deeply([ $writers->mistakes($survivor) ], [], 'so is all that it has acknowledged under load, and nothing that it has refused');
 $cluster->put($survivor, 'plum', 'red');
 is($cluster->query($survivor, 'SELECT voters FROM paxoskv.configurations ORDER BY epoch DESC LIMIT 1'),
 	"$survivor=127.0.0.1:" . $cluster->peer_port($survivor), 'it votes alone');

@@ -47,17 +47,20 @@ $cluster->kill($_) for @others;
 # ---- a call that is given up
 
 $cluster->wait_for('the majority to be missed', sub { $cluster->refuses($leader) });
-sleep 11;    # the outage from which on the call is carried out
+sleep 11;    # the outage from which on such a call is carried out
 my $worker = $cluster->worker_pid($leader, 'consensus');
+my $admin = $cluster->patient_client($leader);
+my $pid = $cluster->ask($admin, 'SELECT pg_backend_pid()')->{value};
 kill 'STOP', $worker;
-my $given_up = $cluster->try($leader,
-	q{SET statement_timeout = '300ms'; SELECT paxos_force_new_cluster(current_setting('paxoskv.cluster_name'), 'a slip')});
+$admin->send(q{SELECT paxos_force_new_cluster(current_setting('paxoskv.cluster_name'), 'a slip')});
+$cluster->wait_for('the call to wait, and be canceled',
+	sub { $cluster->query($leader, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'") });
+is(($cluster->answers_of($admin))[0]{state}, '57014', 'a call is canceled while the worker stands still');
 kill 'CONT', $worker;
-ok(!$given_up->{ok}, 'a call ends by its timeout while the worker stands still');
-$cluster->try($leader, q{SET paxoskv.commit_timeout = '500ms'; SELECT paxos_get('fig')});
+my $said = $cluster->wait_for('the worker to find it', sub { (slurp_file($cluster->node($leader)->logfile) =~ /begins (a|no) new cluster/)[0] });
+is($said, 'no', '... and is not carried out afterwards');
 
 $cluster->wait_for('the survivor to begin a new cluster', sub { force($cluster, $leader)->{ok} });
-unlike(slurp_file($cluster->node($leader)->logfile), qr/Reason: a slip/, '... and is not carried out afterwards');
 $cluster->put($leader, 'plum', 'red');
 is($cluster->get($leader, 'fig') . ' ' . $cluster->get($leader, 'plum'), 'blue red', 'a survivor that was about to leave takes writes');
 $cluster->stop($leader);
