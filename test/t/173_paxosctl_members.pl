@@ -19,6 +19,22 @@ is((PaxosKV::Ctl->new($cluster, 4)->run('get', 'apple'))[1], "green\n", '... it 
 like(($ctl->run('members', '-At'))[1], qr/^4\|\Q$address\E\|voter\|/m, '... and is a member');
 like(($ctl->run('members', 'history', '-At'))[1], qr/4=\Q$address\E/, '... of which there is a record');
 
+like(join(' ', PaxosKV::Ctl->new($cluster, 4)->run('resync')), qr/^0 \d+\n/, '... which takes the rows anew when it is told to');
+
+($status, $out, $err) = $ctl->run('members', 'move', '4', $address);
+like("$status $out", qr/^0 \d+\n$/, 'it is moved to where it is') or diag $err;
+
+$cluster->forget_node(4);
+$address = $cluster->new_server(4);
+($status, $out, $err) = $ctl->run('members', 'replace', '4', '4', $address);
+like("$status $out", qr/^0 \d+\n$/, 'its lost disk is replaced') or diag $err;
+is((PaxosKV::Ctl->new($cluster, 4)->run('get', 'apple'))[1], "green\n", '... by a server that has the rows');
+
+my $nodes = $cluster->query(1, q{SELECT string_agg(node_id || '=' || address, ',') FROM paxoskv.nodes});
+($status, $out, $err) = $ctl->run('members', 'set', $nodes, '--replace-lost-after', '10 minutes');
+like("$status $out", qr/^0 \d+\n$/, 'all nodes are declared at once') or diag $err;
+is($cluster->query(1, q{SELECT paxos_get('replace_lost_after', 'paxoskv:cluster')}) =~ /\b600\b/, 1, '... with the time for a lost disk');
+
 ($status, $out, $err) = $ctl->run('members', 'remove', '4');
 like("$status $out", qr/^0 \d+\n$/, 'it is removed') or diag $err;
 $cluster->wait_for('it to be listed no more', sub { ($ctl->run('members', '-At'))[1] !~ /^4\|/m });
