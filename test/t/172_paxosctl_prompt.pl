@@ -84,6 +84,18 @@ is(complete('paxosctl -h /nowhere get fla'), '', 'a server that does not answer 
 my $script = "source <('$ctl->{program}' completion bash); COMP_LINE='$where get fl' COMP_WORDS=('$ctl->{program}') COMP_CWORD=0;"
   . ' COMP_POINT=${#COMP_LINE}; _paxosctl; echo "${COMPREPLY[@]}"';
 is((run_command([ 'bash', '-c', $script ]))[0], 'flags/one flags/two\\ words', 'bash has it');
+SKIP:
+{
+	skip 'there is no zsh', 1 if !grep { -x "$_/zsh" } split /:/, $ENV{PATH};
+	# A shell in a terminal of its own gets a tab, and shows the line that it has made of that.
+	$script = <<~"END";
+	  zmodload zsh/zpty; zpty shell zsh -f
+	  zpty -w shell "autoload -U compinit; compinit -u -D; path=(\${\${:-$ctl->{program}}:h} \\\$path); source <(paxosctl completion zsh)"
+	  zpty -w shell "show() { print -r -- LINE:\\\$BUFFER:END; exit }; zle -N show; bindkey '^G' show; echo READY\\\$?"
+	  zpty -r shell seen '*READY0*'; zpty -w -n shell "$where get flags/t"\$'\\t\\a'; zpty -r shell seen '*:END*'; print -r -- \$seen
+	  END
+	like((run_command([ 'timeout', $cluster->patience, 'zsh', '-c', $script ]))[0], qr/LINE:.* get flags\/two\\ words ?:END/, 'and zsh');
+}
 
 # ---------------------------------------------------------------- help and manual
 
