@@ -64,13 +64,13 @@ RUN set -e; \
 	echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/none.conf; \
 	apt-get -q -o APT::Update::Error-Mode=any update; \
 	apt-get -q -y install --no-install-recommends -o DPkg::Options::=--force-unsafe-io \
-		"postgresql-${PG_MAJOR}" libprotobuf-c1 libnss-wrapper openssl xz-utils zstd; \
+		"postgresql-${PG_MAJOR}" libprotobuf-c1 curl libnss-wrapper openssl xz-utils zstd; \
 	apt-get clean; \
 	rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/* /tmp/*
 
 COPY --from=build /out /
 COPY LICENSE /usr/share/doc/paxoskv/copyright
-COPY docker/entrypoint docker/health docker/members /usr/local/bin/
+COPY docker/entrypoint docker/health docker/members docker/replicas /usr/local/bin/
 
 # The directories that volumes are mounted on: a new volume takes owner and mode from them.  Whoever docker run --user names
 # may make files in them, as in the official image; what the server makes there is for its user alone.

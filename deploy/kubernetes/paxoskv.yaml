@@ -46,6 +46,43 @@ spec:
       app.kubernetes.io/name: paxoskv
       app.kubernetes.io/instance: "paxoskv"
 ---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: paxoskv
+  labels:
+    app.kubernetes.io/name: paxoskv
+    app.kubernetes.io/instance: "paxoskv"
+---
+# The pods may ask how many of them there are to be, and nothing else.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: paxoskv
+  labels:
+    app.kubernetes.io/name: paxoskv
+    app.kubernetes.io/instance: "paxoskv"
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [paxoskv]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: paxoskv
+  labels:
+    app.kubernetes.io/name: paxoskv
+    app.kubernetes.io/instance: "paxoskv"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: paxoskv
+subjects:
+  - kind: ServiceAccount
+    name: paxoskv
+---
 # For clients: the nodes that are ready.
 apiVersion: v1
 kind: Service
@@ -112,7 +149,8 @@ spec:
         app.kubernetes.io/name: paxoskv
         app.kubernetes.io/instance: "paxoskv"
     spec:
-      automountServiceAccountToken: false
+      serviceAccountName: paxoskv
+      automountServiceAccountToken: true
       # They would be variables PAXOSKV_..., which are taken for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 180
@@ -175,6 +213,8 @@ spec:
               value: paxoskv-0.paxoskv-nodes.$(NAMESPACE).svc:7432,paxoskv-1.paxoskv-nodes.$(NAMESPACE).svc:7432,paxoskv-2.paxoskv-nodes.$(NAMESPACE).svc:7432
             - name: PAXOSKV_REPLACE_LOST_AFTER
               value: "10 minutes"
+            - name: PAXOSKV_STATEFULSET
+              value: paxoskv
             - name: PAXOSKV_TLS
               value: "require"
           ports:
@@ -203,10 +243,11 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # While another node is away, this one stays.  Then the server stops, and a leader hands over before.
+            # A pod that goes for good leaves the cluster first.  While another node is away, this one stays.  Then the server
+            # stops, and a leader hands over before.
             preStop:
               exec:
-                command: [timeout, "120", sh, -c, "until health spare; do sleep 1; done"]
+                command: [timeout, "120", sh, -c, "until members follow && health spare; do sleep 1; done"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

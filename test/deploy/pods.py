@@ -151,7 +151,7 @@ def update(pods: StatefulSet) -> None:
 
 def stay_while_needed(pods: StatefulSet) -> None:
     """Of three one is away: another one that is to stop waits for it."""
-    pods.docker("pause", pods.container_name(0))
+    pods.pause(0)
     eventually("while a pod is away, another one is not spare",
                lambda: pods.run_in(2, "health", "spare").returncode == 1, lambda: pods.run_in(2, "health", "spare").stdout)
     begun = time.monotonic()
@@ -192,31 +192,44 @@ def lose_volumes(pods: StatefulSet) -> None:
 
 
 def scale(pods: StatefulSet) -> None:
-    """To five and back."""
+    """To five, to seven, and back at once.  The new pods ask for the cluster by the one name that all pods have."""
+    join = next(variable for variable in pods.container["env"] if variable["name"] == "PAXOSKV_JOIN")
+    join["value"] = f"{pods.service}.{pods.namespace}.svc:7432"
     pods.scale(5)
-    eventually("new pods wait to become members", lambda: all(
-        pods.sql(ordinal, "SELECT role FROM paxos_status()") == "joining" for ordinal in (3, 4)))
-    done = pods.run_in(0, "members", "5", seconds=180)
-    test("members 5 makes them members", voters(pods) == "1 2 3 4 5", done.stdout, done.stderr)
+    eventually("new pods become members by themselves", lambda: voters(pods) == "1 2 3 4 5", lambda: pods.run_in(0, "members").stdout)
+    test("nobody says it by hand then", "kubectl scale" in pods.run_in(0, "members", "3").stderr)
     pods.wait_until_ready()
     for ordinal in (0, 1):
-        pods.docker("pause", pods.container_name(ordinal))
+        pods.pause(ordinal)
     eventually("five go on without two", lambda: pods.is_ready(2, 3, 4))
     for ordinal in (0, 1):
         pods.docker("unpause", pods.container_name(ordinal))
+    pods.scale(7)
+    eventually("two more", lambda: voters(pods) == "1 2 3 4 5 6 7", lambda: pods.run_in(0, "members").stdout)
     pods.wait_until_ready()
-    done = pods.run_in(4, "members", "3", seconds=180)
-    eventually("members 3 makes them three again", lambda: voters(pods) == "1 2 3", lambda: done.stdout + done.stderr)
+    pods.sql(0, "SELECT paxos_transfer_leader(7)")
     pods.scale(3)
-    for ordinal in (3, 4):
+    test("a majority of the pods, the leader among them, leaves the cluster before it stops", voters(pods) == "1 2 3",
+         pods.run_in(0, "members").stdout)
+    for ordinal in range(3, 7):
         pods.lose_claims(ordinal, "data", "log")
-    test("and the others can go", pods.is_ready(), pods.run_in(0, "members").stdout)
+    eventually("and the others go on", pods.is_ready, lambda: pods.run_in(0, "members").stdout)
+
+
+def without_api(pods: StatefulSet) -> None:
+    """Kubernetes does not answer."""
+    leader = int(pods.sql(0, "SELECT leader_id FROM paxos_status()")) - 1
+    pods.docker("stop", "-t", "0", f"{pods.project}-api")
+    done = pods.run_in(leader, "members", "follow")
+    test("without an answer of Kubernetes no pod has to wait, and the nodes stay",
+         done.returncode == 0 and "does not say" in done.stdout and voters(pods) == "1 2 3", done.stdout, done.stderr)
+    pods.docker("start", f"{pods.project}-api")
 
 
 def make_certificates(pods: StatefulSet, days: int) -> None:
     """As cert-manager does it: one for all pods, by a CA that stays."""
     path = f"{pods.directory}/ca"
-    names = f"DNS:*.{pods.service}.{pods.namespace}.svc"
+    names = f"DNS:*.{pods.service}.{pods.namespace}.svc, DNS:{pods.service}.{pods.namespace}.svc"
     key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
     subprocess.run(["sh", "-ec", f"""
         [ -e {path}.crt ] || openssl req -x509 {key} -days 100 -subj /CN=ca -keyout {path}.key -out {path}.crt
@@ -260,6 +273,7 @@ def story(pods: StatefulSet) -> None:
     """What happens to a cluster in a year, in some minutes."""
     pods.put_secret("own", {"password": PASSWORD.encode(), "nodes": b"a secret of all nodes"})
     make_certificates(pods, 30)
+    pods.start_api()
     start_in_order(pods)
     load = Load(pods)
     load.start()
@@ -271,6 +285,7 @@ def story(pods: StatefulSet) -> None:
     lose_volumes(pods)
     change_secrets(pods)
     scale(pods)
+    without_api(pods)
     outage(pods)
     load.stop()
     account(pods, load)

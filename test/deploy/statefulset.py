@@ -9,15 +9,19 @@ from __future__ import annotations
 
 import base64
 import ipaddress
+import json
 import os
 import re
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
 import yaml  # type: ignore
 
 Document = dict[str, Any]
+
+API_HOST = "kubernetes.default.svc"
 
 
 class Failed(Exception):
@@ -159,6 +163,31 @@ class StatefulSet:
                 arguments += ["-v", f"{os.path.join(self.directory, 'secrets', secret)}:{path}:ro"]
         return arguments
 
+    # ---------------------------------------------------------------- the API
+
+    def start_api(self) -> None:
+        """A server that answers the one question of the pods from a file, and the service account that knows it."""
+        account = os.path.join(self.directory, "account")
+        os.makedirs(account)
+        subprocess.run(["sh", "-ec", f"""
+            openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=api -keyout ../api.key -out ca.crt \\
+                -addext subjectAltName=DNS:{API_HOST}
+            echo {self.namespace} >namespace; echo token >token; chmod 755 .; chmod 644 *"""], cwd=account, check=True, capture_output=True)
+        self.set_replicas(self.set["spec"]["replicas"])
+        self.docker("run", "-d", "--label", self.project, "--name", f"{self.project}-api", "--network", self.project,
+                    "--network-alias", API_HOST, "--user", "0:0", "-v", f"{self.directory}:/test:ro", "-w", "/test/api",
+                    "--entrypoint", "openssl", self.container["image"], "s_server", "-quiet", "-HTTP", "-accept", "443",
+                    "-cert", "/test/account/ca.crt", "-key", "/test/api.key")
+
+    def set_replicas(self, replicas: int) -> None:
+        """What the API says from now on."""
+        path = os.path.join(self.directory, "api/apis/apps/v1/namespaces", self.namespace, "statefulsets", self.name)
+        body = json.dumps({"kind": "Scale", "spec": {"replicas": replicas} if replicas else {}, "status": {"replicas": len(self.pods)}})
+        os.makedirs(path, exist_ok=True)
+        with open(f"{path}/new", "w", encoding="utf-8") as file:
+            file.write(f"HTTP/1.0 200 OK\r\nContent-Length: {len(body)}\r\n\r\n{body}")
+        os.replace(f"{path}/new", f"{path}/scale")
+
     # ---------------------------------------------------------------- pods
 
     def environment(self, ordinal: int) -> dict[str, str]:
@@ -189,6 +218,9 @@ class StatefulSet:
             arguments.append("--read-only")
         if not security["allowPrivilegeEscalation"]:
             arguments += ["--security-opt", "no-new-privileges"]
+        if self.template["automountServiceAccountToken"]:
+            arguments += ["-v", f"{self.directory}/account:/var/run/secrets/kubernetes.io/serviceaccount:ro",
+                          "-e", f"KUBERNETES_SERVICE_HOST={API_HOST}"]
         for capability in security["capabilities"]["drop"]:
             arguments += ["--cap-drop", capability]
         for name, value in self.environment(ordinal).items():
@@ -214,6 +246,10 @@ class StatefulSet:
             said = [f"{ordinal}: {self.run_in(ordinal, 'health').stdout.strip()}" for ordinal in sorted(self.pods)]
             raise Failed(f"{failed}; {'; '.join(said)}") from failed
 
+    def pause(self, ordinal: int) -> None:
+        """The engine gives up while a process waits for a slow disk, so it is asked again."""
+        wait_for("the pod stands still", 60, lambda: self.try_docker("pause", self.container_name(ordinal)).returncode == 0)
+
     def stop_pod(self, ordinal: int) -> float:
         """kubectl delete pod: the hook, the image's stop signal, and at last a kill.  Returns how many seconds it took."""
         begun = time.monotonic()
@@ -235,10 +271,10 @@ class StatefulSet:
         return seconds
 
     def scale(self, replicas: int) -> None:
-        """kubectl scale"""
-        for ordinal in sorted(self.pods, reverse=True):
-            if ordinal >= replicas:
-                self.stop_pod(ordinal)
+        """kubectl scale: those that go, go together."""
+        self.set_replicas(replicas)
+        with ThreadPoolExecutor(max_workers=9) as pool:
+            list(pool.map(self.stop_pod, [ordinal for ordinal in self.pods if ordinal >= replicas]))
         for ordinal in range(replicas):
             if ordinal not in self.pods:
                 self.start_pod(ordinal)

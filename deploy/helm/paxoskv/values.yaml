@@ -5,9 +5,11 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Three to nine pods.  The first three form the cluster.  More of them are members only after
-# `members COUNT`, and fewer only may be asked for after it: docs/kubernetes.md.
+# Three to nine pods.  The first three form the cluster.
 replicas: 3
+# The cluster's nodes follow that number, also after kubectl scale.  The pods get a service account that may read it.
+# Otherwise `members COUNT` changes the nodes: docs/kubernetes.md.
+followReplicas: true
 
 # What nodes compare when they connect; the release's name if empty.
 clusterName: ""

@@ -30,7 +30,10 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      automountServiceAccountToken: false
+      {{- if .Values.followReplicas }}
+      serviceAccountName: {{ $name }}
+      {{- end }}
+      automountServiceAccountToken: {{ .Values.followReplicas }}
       # They would be variables PAXOSKV_..., which are taken for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add .Values.patience 60 }}
@@ -137,6 +140,10 @@ spec:
               value: {{ include "paxoskv.address" (dict "root" . "ordinal" 0) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 1) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 2) }}
             - name: PAXOSKV_REPLACE_LOST_AFTER
               value: {{ include "paxoskv.text" .Values.replaceLostAfter | quote }}
+            {{- if .Values.followReplicas }}
+            - name: PAXOSKV_STATEFULSET
+              value: {{ $name }}
+            {{- end }}
             - name: PAXOSKV_TLS
               value: {{ $tls | quote }}
             {{- if .Values.tls.secret }}
@@ -179,10 +186,11 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # While another node is away, this one stays.  Then the server stops, and a leader hands over before.
+            # A pod that goes for good leaves the cluster first.  While another node is away, this one stays.  Then the server
+            # stops, and a leader hands over before.
             preStop:
               exec:
-                command: [timeout, "{{ .Values.patience }}", sh, -c, "until health spare; do sleep 1; done"]
+                command: [timeout, "{{ .Values.patience }}", sh, -c, "until members follow && health spare; do sleep 1; done"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
