@@ -247,7 +247,7 @@ spec:
             # stops, and a leader hands over before.
             preStop:
               exec:
-                command: [timeout, "120", sh, -c, "until members follow && health spare; do sleep 1; done"]
+                command: [members, spare, "120"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

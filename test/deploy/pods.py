@@ -191,6 +191,20 @@ def lose_volumes(pods: StatefulSet) -> None:
                    seconds=180)
 
 
+def without_api(pods: StatefulSet) -> None:
+    """Five pods, and Kubernetes does not answer."""
+    pods.docker("stop", "-t", "0", f"{pods.project}-api")
+    done = pods.run_in(4, "members", "follow")
+    test("a pod that can't know whether it goes for good waits", done.returncode == 1 and "does not say" in done.stdout,
+         done.stdout, done.stderr)
+    started = pods.sql(4, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+    test("... as long as it is told to, which its server does not notice", pods.run_in(4, "members", "spare", "2").returncode == 0 and
+         pods.sql(4, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'") == started)
+    test("the first three need not, and the nodes stay",
+         pods.run_in(0, "members", "follow").returncode == 0 and voters(pods) == "1 2 3 4 5")
+    pods.docker("start", f"{pods.project}-api")
+
+
 def scale(pods: StatefulSet) -> None:
     """To five, to seven, and back at once.  The new pods ask for the cluster by the one name that all pods have."""
     join = next(variable for variable in pods.container["env"] if variable["name"] == "PAXOSKV_JOIN")
@@ -199,6 +213,7 @@ def scale(pods: StatefulSet) -> None:
     eventually("new pods become members by themselves", lambda: voters(pods) == "1 2 3 4 5", lambda: pods.run_in(0, "members").stdout)
     test("nobody says it by hand then", "kubectl scale" in pods.run_in(0, "members", "3").stderr)
     pods.wait_until_ready()
+    without_api(pods)
     for ordinal in (0, 1):
         pods.pause(ordinal)
     eventually("five go on without two", lambda: pods.is_ready(2, 3, 4))
@@ -214,16 +229,6 @@ def scale(pods: StatefulSet) -> None:
     for ordinal in range(3, 7):
         pods.lose_claims(ordinal, "data", "log")
     eventually("and the others go on", pods.is_ready, lambda: pods.run_in(0, "members").stdout)
-
-
-def without_api(pods: StatefulSet) -> None:
-    """Kubernetes does not answer."""
-    leader = int(pods.sql(0, "SELECT leader_id FROM paxos_status()")) - 1
-    pods.docker("stop", "-t", "0", f"{pods.project}-api")
-    done = pods.run_in(leader, "members", "follow")
-    test("without an answer of Kubernetes no pod has to wait, and the nodes stay",
-         done.returncode == 0 and "does not say" in done.stdout and voters(pods) == "1 2 3", done.stdout, done.stderr)
-    pods.docker("start", f"{pods.project}-api")
 
 
 def make_certificates(pods: StatefulSet, days: int) -> None:
@@ -285,7 +290,6 @@ def story(pods: StatefulSet) -> None:
     lose_volumes(pods)
     change_secrets(pods)
     scale(pods)
-    without_api(pods)
     outage(pods)
     load.stop()
     account(pods, load)

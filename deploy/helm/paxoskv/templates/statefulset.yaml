@@ -190,7 +190,7 @@ spec:
             # stops, and a leader hands over before.
             preStop:
               exec:
-                command: [timeout, "{{ .Values.patience }}", sh, -c, "until members follow && health spare; do sleep 1; done"]
+                command: [members, spare, "{{ .Values.patience }}"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
