@@ -302,6 +302,10 @@ void changes_join(struct world *w, struct node *n)
 	TRACE(&w->trace, "n%u joins in epoch %u", n->id, config->epoch);
 	w->n_joined++;
 	n->joins = false;
+	/* Not what a store before this one had agreed to: that would be written into this one's log. */
+	n->formation = (struct formation){
+		.options = {.node_id = n->node_id, .store_id = n->log_state.store_id, .retry_ms = 30, .joins = true}};
+	formation_enter(&n->formation, config);
 	node_begin(w, n, config);
 }
 
