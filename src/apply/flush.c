@@ -7,11 +7,11 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 #include "miscadmin.h"
 
 #include "apply/flush.h"
 #include "shared/shmem.h"
+#include "shared/workers.h"
 
 /* More commits than these are awaited as one: the last of them. */
 #define COMMITS_MAX 64
@@ -35,18 +35,6 @@ static bool is_fsync_reliable(void)
 	return pg_atomic_read_u32(&paxos_shared->fsync_was_off) == 0;
 }
 
-/* Where the WAL ends that was inserted so far; behind a page's header the next record begins, and none has ended. */
-static XLogRecPtr end_of_wal(void)
-{
-	XLogRecPtr end = GetXLogInsertRecPtr();
-
-	if (XLogSegmentOffset(end, wal_segment_size) == SizeOfXLogLongPHD)
-		return end - SizeOfXLogLongPHD;
-	if (end % XLOG_BLCKSZ == SizeOfXLogShortPHD)
-		return end - SizeOfXLogShortPHD;
-	return end;
-}
-
 static void publish(uint64 slot)
 {
 	pg_atomic_write_u64(&paxos_shared->flushed_slot, slot);
@@ -65,7 +53,7 @@ void flush_begin(uint64 applied)
 	flush_forget();
 	if (!is_fsync_reliable())
 		return;
-	XLogFlush(end_of_wal());
+	worker_flush_wal();
 	publish(applied);
 }
 

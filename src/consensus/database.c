@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "consensus/consensus.h"
+#include "shared/workers.h"
 
 /* Through which slot the database holds everything; what its cluster began with counts before the first command. */
 uint64 database_applied(ConsensusWorker *consensus)
@@ -89,6 +90,8 @@ static void finish_restore(ConsensusWorker *consensus, uint64 slot)
 
 	if (consensus->core != NULL)
 		host_pump_writes(consensus);
+	/* T2: a load is durable.  But where the log had no space to give it up, apply may have come to the same slot since. */
+	worker_flush_wal();
 	/* Without space the record waits: nothing that is accepted before it becomes durable does either. */
 	code = plog_trim(consensus->log, slot + 1, &error);
 	if (code != PLOG_OK && code != PLOG_NO_SPACE)

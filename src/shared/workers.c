@@ -4,6 +4,8 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -141,4 +143,16 @@ void worker_end_transaction(void)
 void worker_is_idle(void)
 {
 	pgstat_report_activity(STATE_IDLE, NULL);
+}
+
+void worker_flush_wal(void)
+{
+	XLogRecPtr end = GetXLogInsertRecPtr();
+
+	/* Behind a page's header the next record begins, and none has ended. */
+	if (XLogSegmentOffset(end, wal_segment_size) == SizeOfXLogLongPHD)
+		end -= SizeOfXLogLongPHD;
+	else if (end % XLOG_BLCKSZ == SizeOfXLogShortPHD)
+		end -= SizeOfXLogShortPHD;
+	XLogFlush(end);
 }

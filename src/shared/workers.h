@@ -52,5 +52,7 @@ extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
 
 /* Whether this process is the apply worker, which alone changes the store's tables. */
 extern bool am_apply_worker(void);
+/* Waits until all that this server has committed is on its disk. */
+extern void worker_flush_wal(void);
 
 #endif /* PAXOSKV_SHARED_WORKERS_H */

@@ -463,6 +463,7 @@ bool snapshot_finish_at_start(struct world *w, struct node *n)
 	if (n->database.table.applied != slot)
 		return give_up_at_start(w, n);
 	TRACE(&w->trace, "n%u finishes installing the table as of slot %u", n->id, slot);
+	database_flush(&n->database); /* apply may have come to that slot by itself */
 	oracle_trims(w, n, slot + 1);
 	code = plog_trim(n->log, slot + 1, &error);
 	if (code != PLOG_OK)
