@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 
@@ -104,7 +105,7 @@ static void check_line(Refused refused, Full full)
 {
 	uint64 longest_ms = waiters_longest_ms(full);
 
-	if (IsBackgroundWorker || longest_ms <= (uint64) paxoskv_commit_timeout / 2)
+	if (MyBgworkerEntry != NULL || longest_ms <= (uint64) paxoskv_commit_timeout / 2)
 		return;
 	arena_leave_line();
 	client_refuse_overloaded(refused, full == FULL_ARENA, longest_ms);
