@@ -999,6 +999,15 @@ static bool is_strange(struct world *w, struct node *n, const struct packet *pac
 	return true;
 }
 
+/*
+ * C7: a log that was made to begin behind a table of a later epoch, and lost that table before it had entered.  What follows
+ * there does not end its own epoch.  It takes none of that, and needs a table anyway.
+ */
+static bool may_refuse(const struct node *n, const struct paxos_message *m)
+{
+	return m->type == PAXOS_HISTORY && n->database.table.applied + 1 < n->first_slot;
+}
+
 void node_receive(struct world *w, struct node *n, const struct packet *packet)
 {
 	assertions_world = w;
@@ -1019,7 +1028,7 @@ void node_receive(struct world *w, struct node *n, const struct packet *packet)
 		if (packet->message.run > w->network.met[n->id][packet->message.from].run_heard)
 			w->network.met[n->id][packet->message.from].run_heard = packet->message.run;
 		oracle_delivered(w, n, &packet->message);
-		if (!ended(n) && !paxos_recv(n->core, &packet->message))
+		if (!ended(n) && !paxos_recv(n->core, &packet->message) && !may_refuse(n, &packet->message))
 			world_fail(w, "validation", "n%u refuses an honest %s of n%u as impossible", n->id,
 					   message_name(packet->message.type), packet->from);
 		node_pump(w, n);

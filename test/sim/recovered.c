@@ -196,7 +196,7 @@ static void adopt(struct world *w, struct node *n, struct slots *found)
 	witness->durable.damage = state->damage;
 	witness->durable.holes = state->holes;
 	witness->durable.repaired_by = 0;
-	witness->accepts_from = state->end;
+	witness->accepts_from = state->holes.n > 0 ? state->holes.end : state->end;
 	witness->restores = 0;
 	witness->durable.stage_ballot = (struct paxos_ballot){0, 0, 0};
 	witness->durable.stage_base = 0;
