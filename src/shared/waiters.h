@@ -11,9 +11,9 @@
 extern Size waiters_shmem_size(void);
 extern void waiters_attach(void *memory, bool is_new);
 
-/* For how many milliseconds the first of those has waited who wait for that; 0: nobody does. */
+/* How long the first one in that line has waited; 0: the line is empty. */
 extern uint64 waiters_longest_ms(Full full);
-/* This process, which has to leave again however its wait ends. */
+/* Puts this process into that line.  It has to leave again, however its wait ends. */
 extern void waiters_join(Full full);
 extern void waiters_leave(void);
 
