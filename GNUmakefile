@@ -54,8 +54,8 @@ check-large:
 	@test/deploy/run --all
 	@tools/install-deps monitoring
 	@test/monitoring/quiet
-	@PROVE_TESTS=161_tables_bank.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
-	@PROVE_TESTS=230_random_ddl_dml.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
+	@PROVE_TESTS=replicated/bank.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
+	@PROVE_TESTS=replicated/random_ddl_dml.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
 	@test/histories/run 300
 	@test/tables-mutants/run
 

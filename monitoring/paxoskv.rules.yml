@@ -2,7 +2,7 @@
 # severity "ticket": the cluster goes on without that, it can wait till morning.
 #
 # runbook_url leads to the remedy.  Put the address where you read the manual in place of https://example.org/paxoskv/docs, in all
-# of them at once: docs/monitoring.md has the command.
+# of them at once: docs/operating/monitoring.md has the command.
 
 groups:
   - name: paxoskv
@@ -19,7 +19,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} takes no writes: no node reaches a majority'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#no-majority
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#no-majority
 
       - alert: PaxoskvClusterSilent
         expr: |
@@ -27,7 +27,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'No node of cluster {{ $labels.cluster_name }} has been heard for two minutes'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#no-majority
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#no-majority
 
       # Clients that wait in vain make few calls, which vanish among those of the other nodes.  So these count for each node, too.
       - alert: PaxoskvCallsFail
@@ -45,14 +45,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the calls to cluster {{ $labels.cluster_name }}, or to one of its nodes, fail'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#calls-fail
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#calls-fail
 
       - alert: PaxoskvRowsDiffer
         expr: paxoskv_refused_now{reason="rows_differ"} == 1
         labels: {severity: page}
         annotations:
           summary: 'The rows of node {{ $labels.node_id }} are not those of cluster {{ $labels.cluster_name }}; writes may have been lost'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#rows-differ
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#rows-differ
 
       - alert: PaxoskvDisksFull
         expr: |
@@ -64,7 +64,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'The disks of most nodes of cluster {{ $labels.cluster_name }} are almost full: then it takes no writes'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-disk-fills-up
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
 
       # ---------------------------------------------------------------- can wait till morning
 
@@ -74,7 +74,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has not been heard for three minutes'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-node-is-missing
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-is-missing
 
       - alert: PaxoskvNodeUnreachable
         expr: min by (cluster_name, peer_id) (paxoskv_peer_connected) == 0
@@ -82,7 +82,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is not reached by all the others'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-node-is-missing
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-is-missing
 
       - alert: PaxoskvNodeTakesNoPart
         expr: |
@@ -91,7 +91,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Node {{ $labels.node_id }} takes no part in cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-node-takes-no-part
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
 
       - alert: PaxoskvNodeTrouble
         expr: paxoskv_node_trouble == 1
@@ -99,7 +99,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Something is wrong on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}; paxos_status() there says what'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-node-takes-no-part
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
 
       - alert: PaxoskvPeerTrouble
         expr: max by (cluster_name, peer_id) (paxoskv_peer_trouble == 1 and paxoskv_peer_connected == 1) == 1
@@ -107,7 +107,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Others say that something is wrong with node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }}; trouble in paxoskv.nodes has it'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-node-takes-no-part
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
 
       - alert: PaxoskvTableBehind
         expr: |
@@ -117,7 +117,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The table of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is {{ $value }} writes behind'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-table-is-behind
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-table-is-behind
 
       - alert: PaxoskvElections
         expr: sum by (cluster_name) (increase(paxoskv_node_elections_total[10m])) > 20
@@ -125,7 +125,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} had {{ $value | humanize }} elections in ten minutes'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#slow-disks-and-many-elections
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#slow-disks-and-many-elections
 
       - alert: PaxoskvSlowSyncs
         expr: |
@@ -134,7 +134,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'One in a hundred syncs of the log takes {{ $value | humanizeDuration }} on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#slow-disks-and-many-elections
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#slow-disks-and-many-elections
 
       - alert: PaxoskvDiskFillsUp
         expr: |
@@ -144,7 +144,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A disk of node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has {{ $value | humanizePercentage }} left'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-disk-fills-up
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
 
       - alert: PaxoskvLogGrows
         expr: paxoskv_node_log_bytes > 2 * paxoskv_node_log_retention_bytes + 256 * 1024 * 1024
@@ -152,7 +152,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The log of node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has {{ $value | humanize1024 }}B, far more than it is to keep'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-disk-fills-up
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
 
       - alert: PaxoskvTableBloats
         expr: paxoskv_kv_dead_rows > 100000 + 2 * paxoskv_kv_rows
@@ -160,7 +160,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'VACUUM does not get at {{ $value | humanize }} old rows on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#a-table-bloats
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-table-bloats
 
       - alert: PaxoskvNoRoom
         expr: |
@@ -170,7 +170,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has hardly any room for more clients'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#calls-fail
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#calls-fail
 
       - alert: PaxoskvCertificateEnds
         expr: |
@@ -179,4 +179,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The certificate of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} ends in {{ $value | humanizeDuration }}'
-          runbook_url: https://example.org/paxoskv/docs/operations.md#other-certificates
+          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#other-certificates

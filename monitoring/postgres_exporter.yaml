@@ -1,4 +1,4 @@
-# paxoskv's numbers for postgres_exporter: --extend.query-path names this file.  docs/monitoring.md explains them.
+# paxoskv's numbers for postgres_exporter: --extend.query-path names this file.  docs/operating/monitoring.md explains them.
 # It runs in the store's database, as a member of pg_monitor.  sql_exporter.yaml has the same ones for sql_exporter.
 
 paxoskv_node:

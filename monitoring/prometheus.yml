@@ -1,4 +1,4 @@
-# An example: one cluster of three, with postgres_exporter on each machine.  docs/monitoring.md goes through it.
+# An example: one cluster of three, with postgres_exporter on each machine.  docs/operating/monitoring.md goes through it.
 
 global:
   scrape_interval: 15s

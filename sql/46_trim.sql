@@ -1,4 +1,4 @@
--- paxos_trim(): without fsync, as in a test's own server, nothing may go.  t/051_trim.pl has the rest.
+-- paxos_trim(): without fsync, as in a test's own server, nothing may go.  t/storage/log_trim.pl has the rest.
 
 SELECT paxos_put('trim', 'a') AS revision \gset
 SELECT first_slot AS first FROM paxos_status() \gset

@@ -872,7 +872,7 @@ CREATE VIEW paxoskv.stat_refusals AS
 SELECT r.reason, r.calls, r.now FROM paxoskv.read_stat_refusals() AS r;
 
 COMMENT ON VIEW paxoskv.stat_refusals IS 'why calls were not done on this node';
-COMMENT ON COLUMN paxoskv.stat_refusals.reason IS 'docs/monitoring.md explains each';
+COMMENT ON COLUMN paxoskv.stat_refusals.reason IS 'docs/operating/monitoring.md explains each';
 COMMENT ON COLUMN paxoskv.stat_refusals.calls IS 'how many calls ended so';
 COMMENT ON COLUMN paxoskv.stat_refusals.now IS 'whether this node refuses all writes for that reason now';
 

@@ -1,5 +1,5 @@
 #cloud-config
-# Three new virtual machines with Debian 12 or 13, or Ubuntu 24.04, become a paxoskv cluster: docs/ansible.md.  The same file
+# Three new virtual machines with Debian 12 or 13, or Ubuntu 24.04, become a paxoskv cluster: docs/operating/ansible.md.  The same file
 # for all three.  Put your own values into the lines that end with "# yours".
 write_files:
   - path: /etc/paxoskv/cluster

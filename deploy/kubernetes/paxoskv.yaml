@@ -1,4 +1,4 @@
-# Three PostgreSQL servers that hold one key-value store together: docs/kubernetes.md.  Made from the chart by
+# Three PostgreSQL servers that hold one key-value store together: docs/operating/kubernetes.md.  Made from the chart by
 # deploy/kubernetes/make; change that, and not this file.
 #
 # Push the image somewhere first, and name it below.  Make the Secret once, and never again:

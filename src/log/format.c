@@ -1,5 +1,5 @@
 /*
- * format.c - structs to bytes and back.  docs/disk-format.md has the tables; the static asserts keep the
+ * format.c - structs to bytes and back.  docs/internals/disk-format.md has the tables; the static asserts keep the
  * two together.
  */
 #include "log/format.h"

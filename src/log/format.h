@@ -1,5 +1,5 @@
 /*
- * format.h - the bytes of the log's files (docs/disk-format.md).  Pure; little-endian everywhere.
+ * format.h - the bytes of the log's files (docs/internals/disk-format.md).  Pure; little-endian everywhere.
  */
 #ifndef PAXOSKV_LOG_FORMAT_H
 #define PAXOSKV_LOG_FORMAT_H

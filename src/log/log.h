@@ -2,7 +2,7 @@
  * log.h - the durable log of one node: segment files, metadata, recovery (PROTOCOL section D).
  *
  * One process holds the directory's lock and writes; everything that it is given by plog_write() becomes
- * durable, in order, with the next plog_sync().  docs/disk-format.md describes the bytes.
+ * durable, in order, with the next plog_sync().  docs/internals/disk-format.md describes the bytes.
  *
  * Memory: records that wait for plog_sync() (beyond 4 MiB they are written early), two caches of cache_bytes
  * (entries, staged entries), what readers hold, a write buffer of 1 MiB, and 40 bytes of index for up to 64

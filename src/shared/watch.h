@@ -1,5 +1,5 @@
 /*
- * watch.h - the latest changes of keys, in a ring in shared memory, and who waits for some (section H of docs/protocol.md).
+ * watch.h - the latest changes of keys, in a ring in shared memory, and who waits for some (section H of docs/internals/protocol.md).
  *
  * The apply worker puts in what it has committed, before it says that it is applied (H1).  Whoever reads copies first, and
  * looks then whether the writer has overtaken him (H3).  Positions count bytes and only rise.

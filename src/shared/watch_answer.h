@@ -1,5 +1,5 @@
 /*
- * watch_answer.h - the rows that a watcher is told, and the "seen" of each (H7 of docs/protocol.md).
+ * watch_answer.h - the rows that a watcher is told, and the "seen" of each (H7 of docs/internals/protocol.md).
  *
  * They come from the ring (shared/watch.h), or from the table where the ring does not reach back.  The host has the table and
  * does the waiting: paxos_watch() is one, the simulator another.

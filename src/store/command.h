@@ -15,7 +15,7 @@
  *		 4	length of the precondition's operand
  *		 partition, key, value, operand
  *
- * Commands on replicated tables (section W of docs/protocol.md) have the header's feature ENTRY_FEATURE_TABLES.  There the
+ * Commands on replicated tables (section W of docs/internals/protocol.md) have the header's feature ENTRY_FEATURE_TABLES.  There the
  * partition is the table's name, and rows and keys are bytes as row.h has them.  Commands of table format 2 (W22) also have
  * ENTRY_FEATURE_TABLES_2; operation_is_of_format_2() says which operations need it.
  *

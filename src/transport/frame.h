@@ -1,5 +1,5 @@
 /*
- * frame.h - frames: the pieces in which messages cross a socket (docs/wire.md).
+ * frame.h - frames: the pieces in which messages cross a socket (docs/internals/wire.md).
  *
  * A frame is a header of 12 bytes {magic, version, flags, zero, length, CRC-32C} and a payload.  A message
  * is one frame or, in the bulk lane, several; frames of the control lane may come between those.  Pure:

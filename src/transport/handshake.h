@@ -1,5 +1,5 @@
 /*
- * handshake.h - who may speak: hello, proof and refusal (docs/wire.md).
+ * handshake.h - who may speak: hello, proof and refusal (docs/internals/wire.md).
  *
  * Both sides send a hello with a fresh challenge; then the dialing side proves over both hellos that it
  * holds the secret, then the other.  Without a secret the proofs are made with an empty key: they then

@@ -2,7 +2,7 @@
  * transport.h - messages between nodes: the one public header of src/transport/.
  *
  * A transport owns the sockets of one node: it listens, dials, shakes hands, and carries struct
- * paxos_message, struct formation_message and struct state_message to and from its peers.  docs/wire.md describes the bytes.  It
+ * paxos_message, struct formation_message and struct state_message to and from its peers.  docs/internals/wire.md describes the bytes.  It
  * never blocks: its host waits for transport_fd() to be readable (or for transport_next_deadline()) and
  * calls transport_poll(), which does what can be done now.
  *

@@ -1,5 +1,5 @@
 /*
- * wire.h - the messages of the core, of formation and of state comparison as bytes, and back (docs/wire.md).
+ * wire.h - the messages of the core, of formation and of state comparison as bytes, and back (docs/internals/wire.md).
  *
  * A message is a fixed head of 8 bytes, a protobuf part, and the entries as raw bytes, which are neither
  * copied nor looked into here.  Pure; decoding uses only the memory that it is given, whatever it reads.

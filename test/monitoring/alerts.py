@@ -79,7 +79,7 @@ def unlinked(rules: list[dict]) -> list[str]:
 
 def check_own_address() -> bool:
     """By the manual's command."""
-    command = re.search(r"sed -i '(s\|.*\|(.*)\|)'", (TOP / "docs/monitoring.md").read_text())
+    command = re.search(r"sed -i '(s\|.*\|(.*)\|)'", (TOP / "docs/operating/monitoring.md").read_text())
     if not command:
         return said(False, "the manual says how to set the address of all links")
     changed = subprocess.run(["sed", command[1], RULES], capture_output=True, text=True, check=True).stdout

@@ -50,7 +50,7 @@ def check_exporters(url: str) -> bool:
     good = said(len(one) > 100 and one == other, f"postgres_exporter and sql_exporter give the same {len(one)} series", str(different))
     names = ask(url, "label/__name__/values", **{"match[]": '{__name__=~"paxoskv_.+", job="paxoskv"}'})
     metrics = {re.sub("_(bucket|sum|count)$", "", name) for name in names}
-    manual = (TOP / "docs/monitoring.md").read_text().replace("paxoskv_node_data_disk", "")
+    manual = (TOP / "docs/operating/monitoring.md").read_text().replace("paxoskv_node_data_disk", "")
     silent = [metric for metric in sorted(metrics) if metric not in manual and "data_disk" not in metric]
     good &= said(not silent, "the manual names each metric", ", ".join(silent))
     known = metrics | {"paxoskv_certificate_end_timestamp_seconds"}

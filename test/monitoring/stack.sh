@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # A cluster of three with postgres_exporter on each node, sql_exporter on the first, and a Prometheus that scrapes them, as
-# docs/monitoring.md has it.  Source it after tools/common.sh and tools/servers.sh.
+# docs/operating/monitoring.md has it.  Source it after tools/common.sh and tools/servers.sh.
 #
 # All of it listens on the loopback address: the nodes on port+1 to 3, the exporters on port+11 to 13 and port+21, Prometheus
 # on port+31.

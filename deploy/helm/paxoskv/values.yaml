@@ -8,7 +8,7 @@ imagePullSecrets: []
 # Three to nine pods.  The first three form the cluster.
 replicas: 3
 # The cluster's nodes follow that number, also after kubectl scale.  The pods get a service account that may read it.
-# Otherwise `members COUNT` changes the nodes: docs/kubernetes.md.
+# Otherwise `members COUNT` changes the nodes: docs/operating/kubernetes.md.
 followReplicas: true
 
 # What nodes compare when they connect; the release's name if empty.

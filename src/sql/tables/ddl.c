@@ -264,7 +264,7 @@ void ddl_run(const PlannedStmt *command, const char *text)
 			 errmsg("%s in schema \"%s\" cannot run inside a transaction block", name, REPLICATED_SCHEMA),
 			 errdetail("All nodes do it at once, and ROLLBACK could not undo it. Several statements in one "
 					   "message are a transaction block, too."),
-			 errhint("Send it by itself, outside of BEGIN and COMMIT. docs/tables.md says how migrations of "
+			 errhint("Send it by itself, outside of BEGIN and COMMIT. docs/using/tables.md says how migrations of "
 					 "Django and Alembic do that.")));
 	check_reads_alike(name, sql);
 	define_on_all(sql);

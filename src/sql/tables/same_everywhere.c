@@ -282,7 +282,7 @@ static void check_alter(const AlterTableStmt *alter, bool recomputes)
 			case AT_ChangeOwner:
 			case AT_SetTableSpace:
 				refusal_raise("this change", "It concerns one server, or rows that would not be replicated.",
-							  "See docs/tables.md for what can be changed.");
+							  "See docs/using/tables.md for what can be changed.");
 				break;
 			default:
 				break;

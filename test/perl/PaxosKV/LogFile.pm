@@ -1,6 +1,6 @@
 package PaxosKV::LogFile;
 
-# The files of a stopped node's log, as docs/disk-format.md has them: finds an entry's record and writes another entry into
+# The files of a stopped node's log, as docs/internals/disk-format.md has them: finds an entry's record and writes another entry into
 # its place, of the same length and with a good checksum, as a release that does not exist yet would have written it.
 #
 #   my $before = PaxosKV::LogFile::rewrite($directory, 'apple', sub { my ($entry) = @_; substr($entry, 1, 1, chr 77); $entry });

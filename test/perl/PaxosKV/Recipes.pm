@@ -1,6 +1,6 @@
 package PaxosKV::Recipes;
 
-# The programs of docs/leases.md, as their users run them on a PaxosKV::Cluster.
+# The programs of docs/using/leases.md, as their users run them on a PaxosKV::Cluster.
 #
 #   my $recipes = PaxosKV::Recipes->new($cluster);               # undef: a language or its driver can't be had
 #   my $run = $recipes->start('go', 'leader', 2, 'bob');         # connects to node 2 first
@@ -51,7 +51,7 @@ sub program { my ($name) = @_; return "$ENV{TESTDIR}/drivers-source/recipes/$nam
 
 sub output { my ($run) = @_; $run->{handle}->pump_nb if $run->{handle}->pumpable; return $run->{out}; }
 
-# No program of docs/leases.md that runs for ever ends by itself.
+# No program of docs/using/leases.md that runs for ever ends by itself.
 sub kill_program
 {
 	for my $run (grep { $_->{handle}->pumpable } @_)

@@ -1,0 +1,88 @@
+# The recipes of docs/using/clients.md, as printed there, by several clients through all nodes at once, and where an answer is lost.
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $page = slurp_file("$ENV{TESTDIR}/docs/using/clients.md");
+my ($recipes) = $page =~ /^## Recipes\n(.*?)^## /ms;
+my $sql = join '', map { s/^    //r } grep { /^(?:    |$)/ } split /^/, $recipes;
+my @definitions = $sql =~ /^(CREATE (?:TABLE .*?\);|FUNCTION .*?^(?:END )?\$\$;|FUNCTION [^\n]*\n[^\n]*\$\$;)\n)/msg;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 3);
+my @ids = $cluster->ids;
+$cluster->wait_until_formed;
+for my $id (@ids) { $cluster->query($id, $_) for @definitions; }
+is($cluster->query(1, "SELECT count(*) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND prolang <> 13 AND probin IS NULL"),
+	scalar(() = $recipes =~ /^    CREATE FUNCTION/mg), 'each function of the page is created');
+
+sub text { return join ', ', map { "$_->{state} @{ $_->{rows} }" } @_; }
+
+# Those of the answers that are no NULL and no false.
+sub won { return grep { ($_->{value} // '') !~ /^f?$/ } @_; }
+
+sub same { my ($query, $expected, $name, $id) = @_; return is($cluster->query($id // 1, $query), $expected, $name); }
+
+# ---------------------------------------------------------------- a value that others change
+
+my @answers = $cluster->at_once(map { "SELECT put_if('plan', 0, 'of $_')" } 1 .. 6);
+is(scalar(won(@answers)), 1, 'of six who write one does') or diag text(@answers);
+my ($first) = map { $_->{value} } won(@answers);
+same("SELECT revision FROM paxos_get_row('plan')", $first, "... and knows the revision", $_) for @ids;
+@answers = $cluster->at_once(map { "SELECT put_if('plan', $first, 'second of $_')" } 1 .. 6);
+is(scalar(won(@answers)), 1, 'of six who have seen that one of them writes the next') or diag text(@answers);
+
+# The answer is lost: node 1 has the command chosen and does not come to apply it.
+my ($lost, $name);
+for my $attempt (1 .. 10)
+{
+	my $slow = $cluster->worker_pid(1, 'apply');
+	$name = "lost $attempt";
+	CORE::kill('STOP', $slow);
+	$lost = $cluster->try(1, "SET paxoskv.commit_timeout = '2s'; SELECT put_if('$name', 0, 'me', request_id => '$name')");
+	CORE::kill('CONT', $slow);
+	last if $lost->{state} eq '40003';
+}
+is($lost->{state}, '40003', 'the outcome of a put_if is unknown');
+my $revision = $cluster->query(2, "SELECT put_if('$name', 0, 'me', request_id => '$name')");
+like($revision, qr/^[1-9]\d*$/, '... the same call at another node gives the revision');
+same("SELECT revision, revision = create_revision FROM paxos_get_row('$name')", "$revision|t", '... of its one effect');
+same("SELECT put_if('$name', 0, 'another') IS NULL", 't', '... and nobody else has written');
+
+# ---------------------------------------------------------------- a counter
+
+@answers = $cluster->at_once(("SELECT count(increment('counter')) FROM generate_series(1, 20)") x 6);
+is($cluster->get(3, 'counter'), 120, 'six clients count to twenty each, and every count counts') or diag text(@answers);
+@answers = $cluster->at_once(("SELECT increment_once('counter', 'vote 1')") x 6);
+is(join(' ', map { $_->{value} } @answers), join(' ', (121) x 6), 'one thing that six count at once is counted once');
+same("SELECT increment_once('counter', 'vote 2'), increment_once('counter', 'vote 1'), paxos_get('counter')", '122|121|122', '... and later, too', 2);
+
+# ---------------------------------------------------------------- a unique name
+
+@answers = $cluster->at_once(map { "SELECT reserve_name('alice', '$_')" } 1 .. 6);
+is(scalar(won(@answers)), 1, 'one of six gets the name') or diag text(@answers);
+my $owner = $cluster->get(1, 'names/alice');
+same("SELECT string_agg(key, ' ') FROM paxos_prefix('users/')", "users/$owner", '... and it alone has both keys', 2);
+same("SELECT reserve_name('alice', '$owner'), reserve_name('alice', 'x')", 't|f', '... who asks again hears the same', 3);
+
+# ---------------------------------------------------------------- a feature flag
+
+$cluster->query(2, "SELECT paxos_put('flags/dark', true)");
+same("SELECT is_enabled('dark'), is_enabled('none')", 't|f', 'a flag is on, another one nobody has set', 2);
+$cluster->query(3, "SELECT paxos_put('flags/dark', false)");
+$cluster->wait_for('it to be off elsewhere', sub { $cluster->query(1, "SELECT is_enabled('dark')") eq 'f' });
+
+# ---------------------------------------------------------------- sessions
+
+my $lease = $cluster->query(1, "SELECT paxos_lease('30 min')");
+my ($session) = $recipes =~ /^### Sessions\n(.*)/ms;
+my @statements = $session =~ /^    (SELECT .*?);/mg;
+is(join(' ', map { $cluster->query(2, s/:lease\b/$lease/r) =~ s/^\d+$/a revision/r =~ s/^00:29:5.*/half an hour/r } @statements),
+	'a revision alice half an hour t', 'a session is known to all, is kept alive and ends');
+same("SELECT paxos_get('sessions/dGhlIGNvb2tpZQ') IS NULL", 't', '... and is gone', 3);
+
+$cluster->wait_until_equal;
+done_testing();

@@ -1,0 +1,82 @@
+# The roles of docs/reference/sql.md can do what docs/operating/security.md says, and see no more.
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 3);
+my $manual = slurp_file("$ENV{TESTDIR}/docs/reference/sql.md");
+my $security = slurp_file("$ENV{TESTDIR}/docs/operating/security.md");
+my ($grants) = $manual =~ /^(    CREATE ROLE kv_reader;.*?)^\S/ms;
+$cluster->query($_, $grants) for $cluster->ids;
+
+sub as { my ($role, $statement, $id) = @_; return $cluster->answer($id // 1, "SET ROLE $role; $statement"); }
+
+# ---------------------------------------------------------------- the table of functions
+
+my %documented;
+while ($security =~ /^\| (`paxos_.*?) \| (.*?) \|/mg)
+{
+	my ($names, $role) = ($1, $2);
+	$documented{$_} = $role =~ /`(\w+)`/ ? $1 : '' for $names =~ /`(\w+)`/g;
+}
+my %granted = map { split /\|/, $_, 2 } split /\n/, $cluster->query(1, <<'SQL');
+SELECT proname, string_agg(DISTINCT grantee::regrole::text, ' ') FILTER (WHERE grantee <> proowner)
+FROM pg_proc, aclexplode(proacl) WHERE proname LIKE 'paxos\_%' GROUP BY proname
+SQL
+is_deeply(\%documented, \%granted, 'docs/operating/security.md names every function with the role that the grants give it');
+
+# ---------------------------------------------------------------- views
+
+$cluster->query(1, <<'SQL');
+SELECT paxos_batch(array_agg('flags/' || i), array_agg(i::text)) FROM generate_series(1, 3000) AS i;
+SELECT paxos_batch(array_agg('hidden' || i), array_agg('hidden'::text), 'private') FROM generate_series(1, 100) AS i;
+SELECT paxos_define('CREATE TABLE notes (note text PRIMARY KEY)');
+INSERT INTO replicated.notes VALUES ('hidden note');
+ANALYZE paxoskv.kv;
+SQL
+my $spy = <<'SQL';
+SET enable_indexscan = off; SET enable_bitmapscan = off;
+CREATE FUNCTION pg_temp.spy(text, text) RETURNS boolean COST 0.00001 LANGUAGE plpgsql IMMUTABLE AS $$BEGIN RAISE NOTICE 'saw %', $1; RETURN false; END$$;
+CREATE OPERATOR pg_temp.=== (FUNCTION = pg_temp.spy, LEFTARG = text, RIGHTARG = text, RESTRICT = eqsel);
+SQL
+for my $column ('key', 'value')
+{
+	my $notices = as(kv_reader => "$spy SELECT FROM paxoskv.data WHERE $column OPERATOR(pg_temp.===) 'x'")->{err};
+	ok($notices =~ /saw / && $notices !~ /hidden/, "a reader's operator sees no $column of another partition, in rows or in statistics");
+}
+like(as(kv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'flags/123%'})->{out}, qr/Index Cond: .*key ~>=~/,
+	'a prefix search through the view uses the index');
+like(as(kv_reader => q{EXPLAIN SELECT * FROM generate_series(1, 2) AS i JOIN paxoskv.data ON key = 'flags/' || i})->{out}, qr/Index Cond: .*key = /,
+	'... and so does a join');
+is(as(pg_monitor => 'SELECT name, rows, bytes > 0 FROM paxoskv.tables')->{out}, 'notes|1|t', 'pg_monitor can read paxoskv.tables');
+
+my $log = q{SELECT count(*), count(*) FILTER (WHERE concat(key, value) LIKE '%hidden note%') FROM paxos_log(max_rows => NULL) WHERE kind = 'row_insert'};
+is($cluster->query(1, $log), '1|1', 'the log shows a superuser the rows of replicated tables');
+is(as(kv_operator => $log)->{out}, '1|0', '... and an operator only that there were some');
+
+# ---------------------------------------------------------------- giving up by name
+
+my $leader = $cluster->wait_for_leader;
+my ($origin, $other) = grep { $_ != $leader } $cluster->ids;
+$cluster->put($origin, 'key', 'first');
+my $session = $cluster->status($origin, 'session');
+sub give_up_next
+{
+	my ($id) = @_;
+	$cluster->query($id, 'SELECT paxos_sync()');
+	my $next = 1 + $cluster->query($id, "SELECT max(number) FROM paxos_log(max_rows => NULL) WHERE session = $session AND kind = 'put'");
+	return as(kv_writer => "SELECT outcome FROM paxos_outcome('s$session-$next', give_up => true)", $id)->{out};
+}
+is(give_up_next($origin), 'unknown', 'a writer cannot give up a command that does not exist yet');
+is(give_up_next($other), 'unknown', '... nor through another node');
+is($cluster->answer($origin, q{SELECT paxos_put('key', 'second')})->{state}, '00000', '... so that command succeeds');
+$cluster->kill($origin);
+$cluster->wait_until_formed;
+$cluster->wait_for('the node to be missed', sub { $cluster->query($other, "SELECT connected FROM paxoskv.nodes WHERE node_id = $origin") eq 'f' });
+is(give_up_next($other), 'not applied', 'a command of a node that is down can be given up');
+
+done_testing();
