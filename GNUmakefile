@@ -41,23 +41,13 @@ $(CHECKS:%=check-%): check-%:
 check-majors:
 	@tools/check-majors $(MAJORS)
 
-#: make check-large    what takes longer than CI should: all of make compose-check, all majors, pg_upgrade from each to the
-#:                     next, a server with assertions, the package on a system without sources, the clients of make
-#:                     check-drivers, an hour in which no alert may fire, and an hour of random DDL and DML
+#: make check-large    all tests, which takes many hours (as root); PARTS="mutants fuzz" runs some parts, each under an hour
 check-large:
-	@tools/compose-check
-	@tools/check-majors
-	@tools/check-majors --upgrades
-	@tools/check-majors --asserts
-	@tools/check-deb
-	@tools/check drivers
-	@test/deploy/run --all
-	@tools/install-deps monitoring
-	@test/monitoring/quiet
-	@PROVE_TESTS=replicated/bank.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
-	@PROVE_TESTS=replicated/random_ddl_dml.pl PAXOSKV_TEST_SECONDS=3600 tools/check tap
-	@test/histories/run 300
-	@test/tables-mutants/run
+	@tools/check-large $(PARTS)
+
+#: make list-parts     the parts of make check-large, and which share of .ci/run runs each
+list-parts:
+	@tools/check-large --list
 
 #: make coverage       lines and branches of core and log that unit tests, scenarios and 1,000 seeds reach (SEEDS=...)
 coverage:
@@ -128,8 +118,8 @@ down:
 tidy:
 	@tools/tidy
 
-.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors check-large coverage sim sim-mutants sim-mutate \
-	sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
+.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors check-large list-parts coverage fuzz sim \
+	sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
 
 # make itself asks whether these can be remade.
 GNUmakefile Makefile: ;
