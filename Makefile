@@ -6,7 +6,7 @@ EXTENSION = paxoskv
 DATA = $(wildcard sql/*--*.sql)
 
 WIRE = src/transport/paxoskv.pb-c
-SOURCES = $(filter-out $(WIRE).c,$(wildcard src/*.c src/*/*.c src/*/*/*.c))
+SOURCES = $(filter-out $(WIRE).c src/bin/%,$(wildcard src/*.c src/*/*.c src/*/*/*.c))
 OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
@@ -35,10 +35,10 @@ $(error $(PG_CONFIG) names no PostgreSQL server with its development files: "mak
 endif
 include $(PGXS)
 
-# The programs of tools/ that go beside the server's.  The client needs the library that psql's printer is in, and libpq's
+# The programs in src/bin, installed beside the server's.  The client needs the library that psql's printer is in, and libpq's
 # header: where the packages of PostgreSQL leave them out, the extension is built all the same.
 PROGRAMS = paxoskv-log
-ifneq ($(and $(wildcard tools/paxosctl/Makefile),$(wildcard $(includedir)/libpq-fe.h),$(wildcard \
+ifneq ($(and $(wildcard src/bin/paxosctl/Makefile),$(wildcard $(includedir)/libpq-fe.h),$(wildcard \
 	$(pkglibdir)/libpgfeutils.a $(libdir)/libpgfeutils.a)),)
 PROGRAMS += paxosctl
 endif
@@ -76,7 +76,7 @@ install: install-programs
 uninstall: uninstall-programs
 .PHONY: $(PROGRAMS:%=program-%) install-programs uninstall-programs
 $(PROGRAMS:%=program-%): program-%:
-	@$(MAKE) --no-print-directory -C tools/$* BUILD=../../build/$* PG_CONFIG='$(PG_CONFIG)'
+	@$(MAKE) --no-print-directory -C src/bin/$* BUILD=../../../build/$* PG_CONFIG='$(PG_CONFIG)'
 install-programs: $(PROGRAMS:%=program-%)
 	$(MKDIR_P) '$(DESTDIR)$(bindir)' '$(DESTDIR)$(mandir)/man1'
 	for program in $(PROGRAMS); do \

@@ -31,8 +31,6 @@ WORKDIR /paxoskv
 COPY Makefile paxoskv.control ./
 COPY sql sql
 COPY src src
-COPY tools/paxoskv-log tools/paxoskv-log
-COPY tools/paxosctl tools/paxosctl
 # The settings' names go with it, so that the entrypoint knows a PAXOSKV_... that is none.
 RUN set -e; \
 	make -s -j "$(nproc)" -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" WERROR=1 all; \

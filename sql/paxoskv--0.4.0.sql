@@ -1173,7 +1173,7 @@ COMMENT ON FUNCTION @extschema@.paxos_try_lock(text, interval) IS
 COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
 	'gives a lock back, true if this connection had it';
 
--- store/leases.h says what the rows are made of.
+-- command/leases.h says what the rows are made of.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
 	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,

@@ -136,7 +136,7 @@ stage_sources()
 	(cd "$1" && find . -name '*.[ch]' ! -name '*.pb-c.*' -o -name '*.sql') | while IFS= read -r file; do
 		[ -e "$top/$file" ] || rm -f "$1/$file"
 	done
-	(cd "$top" && find Makefile paxoskv.control sql src tools/paxoskv-log tools/paxosctl -type f ! -name '*.[od]' ! -name '*.bc' \
+	(cd "$top" && find Makefile paxoskv.control sql src -type f ! -name '*.[od]' ! -name '*.bc' \
 		! -name '*.pb-c.*') | while IFS= read -r file; do
 		cmp -s "$top/$file" "$1/$file" || (cd "$top" && cp --parents "$file" "$1/") || return 1
 	done

@@ -21,7 +21,6 @@ WORKDIR /paxoskv
 COPY Makefile paxoskv.control ./
 COPY sql sql
 COPY src src
-COPY tools/paxoskv-log tools/paxoskv-log
 RUN set -e; \
 	make -s -j "$(nproc)" -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" all; \
 	make -s -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" DESTDIR=/out install; \

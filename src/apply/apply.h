@@ -28,10 +28,10 @@
 
 #include "datatype/timestamp.h"
 
-#include "store/members.h"
-#include "store/outcome.h"
-#include "store/session.h"
-#include "store/state_compare.h"
+#include "command/members.h"
+#include "command/outcome.h"
+#include "command/session.h"
+#include "command/state_compare.h"
 #include "shared/state_board.h"
 #include "tables/values.h"
 

@@ -11,12 +11,12 @@
 #include "utils/timestamp.h"
 
 #include "base/bytes.h"
-#include "store/condition.h"
+#include "command/condition.h"
 #include "apply/apply.h"
 #include "apply/changes.h"
 #include "apply/events.h"
 #include "shared/places.h"
-#include "store/row.h"
+#include "command/row.h"
 
 /* The hash table's entry; the row itself does not move. */
 typedef struct RowSlot

@@ -14,7 +14,7 @@
 
 #include "shared/metrics.h"
 #include "shared/shmem.h"
-#include "store/command.h"
+#include "command/command.h"
 
 typedef struct Call
 {

@@ -15,10 +15,10 @@
 
 #include "datatype/timestamp.h"
 
-#include "store/condition.h"
-#include "store/outcome.h"
+#include "command/condition.h"
+#include "command/outcome.h"
 #include "paxos/paxos.h"
-#include "store/state_compare.h"
+#include "command/state_compare.h"
 #include "shared/node_status.h"
 #include "shared/settings.h"
 #include "shared/snapshot.h"

@@ -20,8 +20,8 @@
 #include "client/memory.h"
 #include "client/request.h"
 #include "shared/settings.h"
-#include "store/leases.h"
-#include "store/members.h"
+#include "command/leases.h"
+#include "command/members.h"
 
 /* ---------------------------------------------------------------- cancelled too late */
 

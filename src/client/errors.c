@@ -8,7 +8,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
-#include "store/outcome.h"
+#include "command/outcome.h"
 #include "client/calls.h"
 #include "client/client.h"
 #include "client/command.h"

@@ -20,7 +20,7 @@
 #include "client/errors.h"
 #include "client/joined.h"
 #include "shared/settings.h"
-#include "store/members.h"
+#include "command/members.h"
 #include "tables/tables.h"
 
 /* A key that the transaction has looked at or written, as it sees it. */

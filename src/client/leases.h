@@ -1,5 +1,5 @@
 /*
- * leases.h - leases as this node's table has them, and the commands that change them (store/leases.h).
+ * leases.h - leases as this node's table has them, and the commands that change them (command/leases.h).
  *
  * Everything that reads does so with the active snapshot.
  */
@@ -12,7 +12,7 @@
 #include "utils/relcache.h"
 
 #include "client/client.h"
-#include "store/leases.h"
+#include "command/leases.h"
 
 /* Its bytes are palloc'd, and terminated by a zero. */
 typedef struct LeaseRow

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/outcome.h"
+#include "command/outcome.h"
 #include "client/client.h"
 
 /*

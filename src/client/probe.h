@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/members.h"
+#include "command/members.h"
 
 /*
  * 55000 if the server at the node's address belongs to another cluster; a notice if its settings keep it from joining.  Where

@@ -53,7 +53,7 @@
 #include "transport/transport.h"
 #include "shared/feed.h"
 #include "shared/shmem.h"
-#include "store/leases.h"
+#include "command/leases.h"
 
 /* X7: every kind and feature of this version. */
 #define NODE_FEATURES                                                                                        \

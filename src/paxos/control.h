@@ -1,6 +1,6 @@
 /*
  * control.h - the bodies of the entries by which consensus speaks of itself.  What commands are made of is none of its
- * business (store/command.h).
+ * business (command/command.h).
  *
  * All integers are little-endian.
  *

@@ -14,7 +14,7 @@
  *		 32     8  origin's clock, microseconds since 1970-01-01 UTC (written_at)
  *		 40     4  origin's node id
  *		 44     4  zero
- *		 48        body, by kind (control.h, store/command.h)
+ *		 48        body, by kind (control.h, command/command.h)
  */
 #ifndef PAXOSKV_PAXOS_ENTRY_H
 #define PAXOSKV_PAXOS_ENTRY_H
@@ -25,7 +25,7 @@
 #define ENTRY_HEADER_BYTES 48
 
 /* Feature bits: an entry has those that its reader must know. */
-#define ENTRY_FEATURE_TABLES 4u    /* rows and definitions of replicated tables (store/command.h) */
+#define ENTRY_FEATURE_TABLES 4u    /* rows and definitions of replicated tables (command/command.h) */
 #define ENTRY_FEATURE_TABLES_2 16u /* with the bit above: table format 2 */
 #define ENTRY_FEATURES_KNOWN (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2)
 

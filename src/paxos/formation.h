@@ -255,7 +255,7 @@ bool config_keeps(const struct paxos_config *config, uint32_t node_id);
 
 /*
  * A later configuration as one of epoch 1, for a table that begins so late that nobody knows the first one any more: what it
- * asks of that is the same in all (store/session.h).
+ * asks of that is the same in all (command/session.h).
  */
 struct paxos_config config_as_first(const struct paxos_config *config);
 

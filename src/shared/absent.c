@@ -7,7 +7,7 @@
 #include "storage/spin.h"
 
 #include "shared/absent.h"
-#include "store/command.h"
+#include "command/command.h"
 
 #define ENTRIES 256
 

@@ -10,7 +10,7 @@
 #include "storage/lwlock.h"
 #include "utils/hsearch.h"
 
-#include "store/leases.h"
+#include "command/leases.h"
 
 #define LEASE_HOLDS_MAX 100000
 

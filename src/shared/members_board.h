@@ -15,7 +15,7 @@
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 
-#include "store/members.h"
+#include "command/members.h"
 #include "transport/handshake.h"
 
 #define MEMBER_TEXT_MAX 256

@@ -16,9 +16,9 @@
  *		 its bytes; a number, a boolean or a time is 8.
  *	 'D' in version 2, any number: a definition in schema "replicated": 8 slot, its text; in their order
  *	 'T' in version 2, any number: a replicated table: 8 rows, 8 slot of its last change, 16 hash, its name.  Its rows follow
- *		 as 'R' with the number SNAPSHOT_REPLICATED: each 4 length, its bytes (store/row.h)
+ *		 as 'R' with the number SNAPSHOT_REPLICATED: each 4 length, its bytes (command/row.h)
  *	 'd' in version 3, among the 'D': a definition of table format 2: 8 slot, 4 length and bytes of its inputs
- *		 (store/ddl_inputs.h), its text
+ *		 (command/ddl_inputs.h), its text
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
  *	 'S' in version 3, after the tables: a sequence: 8 the next number of the sender's copy, its name
  *	 'W' in version 3, after those: recent writes (tables/recent_writes.h)

@@ -18,7 +18,7 @@
 #include "storage/condition_variable.h"
 
 #include "paxos/paxos.h"
-#include "store/state_compare.h"
+#include "command/state_compare.h"
 #include "transport/state_message.h"
 
 /* Why a node's state is not the cluster's, in a sentence or two. */

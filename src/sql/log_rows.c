@@ -11,7 +11,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
-#include "store/row.h"
+#include "command/row.h"
 #include "sql/arguments.h"
 #include "sql/show.h"
 

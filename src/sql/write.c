@@ -15,8 +15,8 @@
 #include "sql/arguments.h"
 #include "sql/batch.h"
 #include "sql/partition_notice.h"
-#include "store/leases.h"
-#include "store/members.h"
+#include "command/leases.h"
+#include "command/members.h"
 
 PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);

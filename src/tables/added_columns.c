@@ -11,7 +11,7 @@
 #include "utils/syscache.h"
 
 #include "base/bytes.h"
-#include "store/row.h"
+#include "command/row.h"
 #include "tables/added_columns.h"
 #include "tables/replicated.h"
 

@@ -20,7 +20,7 @@ typedef enum AddedValues
 } AddedValues;
 
 /*
- * On the origin, after the statement has run: appends the row of values that store/ddl_inputs.h describes.  Returns whether it
+ * On the origin, after the statement has run: appends the row of values that command/ddl_inputs.h describes.  Returns whether it
  * replaces any default.  Columns from number "first_new" on are new.
  */
 extern bool added_columns_append(StringInfo to, const Node *statement, Oid table, AttrNumber first_new,

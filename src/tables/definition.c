@@ -26,7 +26,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
-#include "store/ddl_inputs.h"
+#include "command/ddl_inputs.h"
 #include "tables/added_columns.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"

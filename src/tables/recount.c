@@ -20,7 +20,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "store/outcome.h"
+#include "command/outcome.h"
 #include "pg_compat.h"
 #include "tables/definition.h"
 #include "tables/recount.h"

@@ -33,7 +33,7 @@
 #include "paxos/paxos.h"
 #include "pg_compat.h"
 #include "shared/settings.h"
-#include "store/row.h"
+#include "command/row.h"
 #include "tables/replicated.h"
 #include "tables/tables.h"
 

@@ -1,6 +1,6 @@
 /*
  * replicated.h - tables in schema "replicated", whose rows are the same on all nodes: their columns, and rows as bytes
- * (store/row.h) and back.
+ * (command/row.h) and back.
  *
  * A value is written as its type's text, under settings that are the same everywhere (W12): who makes such text, or reads it,
  * does so between replicated_pin_settings() and replicated_unpin_settings(), or has them for life.

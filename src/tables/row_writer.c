@@ -14,7 +14,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "store/ddl_inputs.h"
+#include "command/ddl_inputs.h"
 #include "tables/row_writer.h"
 
 bool row_writer_in_index = false;

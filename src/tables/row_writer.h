@@ -46,7 +46,7 @@ extern void row_writer_index_at(RowWriter *writer, ItemPointer place, CompatUpda
 /* Whether PostgreSQL may compress the row of a virtual slot, or move values of it out of line. */
 extern bool row_may_be_toasted(const TupleTableSlot *slot);
 
-/* Inserts a list of length-prefixed rows (store/ddl_inputs.h). */
+/* Inserts a list of length-prefixed rows (command/ddl_inputs.h). */
 extern void rows_insert_list(ReplicatedTable *table, const char *rows, uint32 length);
 
 /*

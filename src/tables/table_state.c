@@ -19,7 +19,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
-#include "store/row.h"
+#include "command/row.h"
 #include "tables/table_state.h"
 #include "tables/tables.h"
 #include "tables/values.h"

@@ -37,7 +37,7 @@ typedef struct Definition
 {
 	uint64 slot;
 	char *sql;          /* empty if it had no effect, or only switched the table format */
-	const char *inputs; /* store/ddl_inputs.h; NULL in table format 1 */
+	const char *inputs; /* command/ddl_inputs.h; NULL in table format 1 */
 	uint32 inputs_length;
 } Definition;
 

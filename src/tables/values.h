@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/session.h"
+#include "command/session.h"
 #include "base/state_hash.h"
 
 /* Columns of paxoskv.kv. */

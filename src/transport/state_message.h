@@ -6,8 +6,8 @@
 #ifndef PAXOSKV_TRANSPORT_STATE_MESSAGE_H
 #define PAXOSKV_TRANSPORT_STATE_MESSAGE_H
 
-#include "store/log_compare.h"
-#include "store/state_compare.h"
+#include "command/log_compare.h"
+#include "command/state_compare.h"
 
 /* W22: which commands on replicated tables a node's database can apply. */
 enum table_support

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "log/log.h"
-#include "store/command.h"
+#include "command/command.h"
 
 #define NODES 3
 #define WARM_UP 500

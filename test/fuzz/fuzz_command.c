@@ -4,9 +4,9 @@
  *
  * The first byte chooses what the rest is: such bytes, or places and bytes to put into a sound one.
  */
-#include "store/command.h"
+#include "command/command.h"
 #include "paxos/formation.h"
-#include "store/session.h"
+#include "command/session.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -7,9 +7,9 @@ STORIES = $(sort $(wildcard *.txt))
 
 all: $(BUILD)/scenario
 
-$(BUILD)/scenario: scenario.c $(wildcard $(TOP)/src/base/*.[ch] $(TOP)/src/paxos/*.[ch] $(TOP)/src/store/*.[ch])
+$(BUILD)/scenario: scenario.c $(wildcard $(TOP)/src/base/*.[ch] $(TOP)/src/paxos/*.[ch] $(TOP)/src/command/*.[ch])
 	@mkdir -p $(BUILD)
-	$(CC) $(ALL_CFLAGS) $(LDFLAGS) scenario.c $(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/store/*.c) -o $@
+	$(CC) $(ALL_CFLAGS) $(LDFLAGS) scenario.c $(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/command/*.c) -o $@
 
 run: all
 	ASAN_OPTIONS=detect_leaks=0 $(BUILD)/scenario $(STORIES)

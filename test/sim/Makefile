@@ -6,7 +6,7 @@ CFLAGS ?= -O2 -g
 FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror \
 	-I../unit/server -I$(SOURCE) -I. -MMD -MP
 
-SOURCES := $(foreach folder,base paxos store log,$(wildcard $(SOURCE)/$(folder)/*.c))
+SOURCES := $(foreach folder,base paxos command log,$(wildcard $(SOURCE)/$(folder)/*.c))
 OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(SOURCES)) \
 	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))

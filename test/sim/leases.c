@@ -3,7 +3,7 @@
  *
  * In seeds of theme "leases" the first clients are holders: each has a row of partition p1, which nobody else writes to,
  * keeps it alive, and goes away now and then.  Every node has a keeper, as the lease keeper of a server is: a client that looks
- * at its own node's table, counts time by store/leases.c, and ends what has run out where its node leads.
+ * at its own node's table, counts time by command/leases.c, and ends what has run out where its node leads.
  * In some seeds the leases are long ones (K6): the keepers tick, in one more row of p1.
  *
  * S17: no lease ends before its time.  L8: one that nobody keeps alive ends.
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/leases.h"
+#include "command/leases.h"
 
 #define HOLDERS 3
 #define CLOCK_ROW (SIM_KEYS + HOLDERS)

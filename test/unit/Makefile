@@ -11,7 +11,7 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -W
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 LDLIBS += -lpthread -lm
 
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/store/*.c $(ROOT)/src/log/*.c)
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c)
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o)
 HELPERS := $(filter-out test_%.c,$(wildcard *.c))
 OBJECTS += $(HELPERS:%.c=$(BUILD)/%.o)

@@ -5,7 +5,7 @@
 #ifndef LONE_CORE_H
 #define LONE_CORE_H
 
-#include "store/command.h"
+#include "command/command.h"
 #include "paxos/paxos.h"
 
 #define LONE_SLOTS 2500

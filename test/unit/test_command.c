@@ -1,9 +1,9 @@
 /*
  * test_command.c - entries to bytes and back: the format as documented, every limit, every refusal (T4).
  */
-#include "store/command.h"
-#include "store/ddl_inputs.h"
-#include "store/row.h"
+#include "command/command.h"
+#include "command/ddl_inputs.h"
+#include "command/row.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 #include "utils/hsearch.h"
 
 #include "shared/watch.h"
-#include "store/leases.h"
+#include "command/leases.h"
 
 typedef struct KnownLease
 {

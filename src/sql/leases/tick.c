@@ -1,5 +1,5 @@
 /*
- * tick.c - the cluster's clock and its marks as rows; store/leases.h says what they mean.
+ * tick.c - the cluster's clock and its marks as rows; command/leases.h says what they mean.
  *
  * A tick is one command, however many leases there are.  It takes effect only if the clock's row is as the keeper knows it.  Marks
  * change with that row alone, so its success also proves that the marks which were read belong to that clock.

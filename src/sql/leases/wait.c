@@ -10,7 +10,7 @@
 #include "shared/clock.h"
 #include "shared/watch.h"
 #include "sql/leases/wait.h"
-#include "store/leases.h"
+#include "command/leases.h"
 
 /* How often a node looks that keeps no changes. */
 #define POLL_MS 100

@@ -3,7 +3,7 @@
  * and on the leader's node it ends those that have run out.
  *
  * It knows all leases, from the table at first and from the ring of changes then.  Whatever it submits takes effect only if the
- * leases are as it knows them (store/leases.h).  The first lease wakes it.  From then on it has a turn ten times a
+ * leases are as it knows them (command/leases.h).  The first lease wakes it.  From then on it has a turn ten times a
  * second, and when a connection here lets go of one; a wake for each sign of life would cost more than all else.  A turn looks at
  * all leases only where the node leads, or its connections have some.
  */

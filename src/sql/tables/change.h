@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/command.h"
+#include "command/command.h"
 
 typedef struct Change
 {

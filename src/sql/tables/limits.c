@@ -22,7 +22,7 @@
 #include "client/errors.h"
 #include "sql/nesting.h"
 #include "sql/tables/limits.h"
-#include "store/command.h"
+#include "command/command.h"
 #include "tables/definition.h"
 #include "tables/replicated.h"
 

@@ -14,7 +14,7 @@
 
 #include "base/bytes.h"
 #include "sql/tables/reads.h"
-#include "store/command.h"
+#include "command/command.h"
 #include "tables/replicated.h"
 #include "tables/table_state.h"
 

@@ -20,7 +20,7 @@ typedef struct Trial
 	bool may_send_rows; /* false: if it rewrites a table, each node has to do so itself */
 	/* results, in the caller's memory context */
 	bool changes;          /* false for IF NOT EXISTS of something that exists, and the like */
-	StringInfoData inputs; /* store/ddl_inputs.h; empty in format 1 */
+	StringInfoData inputs; /* command/ddl_inputs.h; empty in format 1 */
 	List *relies_on; /* if rows travel: the names of the tables that must not have changed since; else NIL */
 } Trial;
 

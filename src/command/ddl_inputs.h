@@ -13,8 +13,8 @@
  *
  * Pure.
  */
-#ifndef PAXOSKV_STORE_DDL_INPUTS_H
-#define PAXOSKV_STORE_DDL_INPUTS_H
+#ifndef PAXOSKV_COMMAND_DDL_INPUTS_H
+#define PAXOSKV_COMMAND_DDL_INPUTS_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -38,4 +38,4 @@ bool ddl_inputs_decode(const char *bytes, uint32_t length, struct ddl_inputs *in
 /* Takes the next row of a list of length-prefixed rows, and moves *at past it.  NULL: the list is malformed there. */
 const char *row_list_next(const char **at, const char *end, uint32_t *length);
 
-#endif /* PAXOSKV_STORE_DDL_INPUTS_H */
+#endif /* PAXOSKV_COMMAND_DDL_INPUTS_H */

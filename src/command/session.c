@@ -3,7 +3,7 @@
  *
  * The table lies in rising order of session, that is, of the slots that opened them.
  */
-#include "store/session.h"
+#include "command/session.h"
 
 #include <string.h>
 

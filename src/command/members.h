@@ -14,8 +14,8 @@
  *
  * Rows of another cluster, which a dump may have brought, mean nothing.
  */
-#ifndef PAXOSKV_STORE_MEMBERS_H
-#define PAXOSKV_STORE_MEMBERS_H
+#ifndef PAXOSKV_COMMAND_MEMBERS_H
+#define PAXOSKV_COMMAND_MEMBERS_H
 
 #include <string.h>
 
@@ -129,4 +129,4 @@ uint32_t plan_too_old(const struct plan_view *view);
 /* G5: how many voters answer and are caught up, without that node (0: with all), and how many are needed then. */
 void plan_count(const struct plan_view *view, uint32_t without, uint32_t *live, uint32_t *needed);
 
-#endif /* PAXOSKV_STORE_MEMBERS_H */
+#endif /* PAXOSKV_COMMAND_MEMBERS_H */

@@ -1,7 +1,7 @@
 /*
  * log_compare.c - T3: in which slots two nodes know other entries to be chosen.
  */
-#include "store/log_compare.h"
+#include "command/log_compare.h"
 
 #include "base/state_hash.h"
 

@@ -10,10 +10,10 @@
  *	 else, and on REQUEST_EXECUTE, it is executed; with a request id its result is remembered
  * A command whose id keeps it from effect makes its number void, but for a repeated one (O4).
  */
-#ifndef PAXOSKV_STORE_OUTCOME_H
-#define PAXOSKV_STORE_OUTCOME_H
+#ifndef PAXOSKV_COMMAND_OUTCOME_H
+#define PAXOSKV_COMMAND_OUTCOME_H
 
-#include "store/command.h"
+#include "command/command.h"
 #include "base/state_hash.h"
 
 /*
@@ -87,4 +87,4 @@ struct state_hash remembered_hash(const struct remembered *remembered);
 struct state_hash void_number_hash(uint64_t session, uint64_t number);
 struct state_hash closed_session_hash(uint64_t session, uint32_t node_id, uint64_t last_number);
 
-#endif /* PAXOSKV_STORE_OUTCOME_H */
+#endif /* PAXOSKV_COMMAND_OUTCOME_H */

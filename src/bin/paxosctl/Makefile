@@ -1,7 +1,7 @@
 # The command-line client, over libpq and the printer that psql is made of.  Run from anywhere:
-#   make -C tools/paxosctl PG_CONFIG=...
+#   make -C src/bin/paxosctl PG_CONFIG=...
 
-ROOT := ../..
+ROOT := ../../..
 BUILD ?= $(ROOT)/build/paxosctl
 PG_CONFIG ?= pg_config
 VERSION := $(shell sed -n "s/^default_version *= *'\(.*\)'/\1/p" $(ROOT)/paxoskv.control)

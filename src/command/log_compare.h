@@ -1,8 +1,8 @@
 /*
  * log_compare.h - T3: what two nodes know to be chosen, side by side: pure, table-tested.
  */
-#ifndef PAXOSKV_STORE_LOG_COMPARE_H
-#define PAXOSKV_STORE_LOG_COMPARE_H
+#ifndef PAXOSKV_COMMAND_LOG_COMPARE_H
+#define PAXOSKV_COMMAND_LOG_COMPARE_H
 
 #include <stdint.h>
 
@@ -26,4 +26,4 @@ void log_hashes_add(struct log_hashes *hashes, const struct paxos_entry *entry);
  */
 uint32_t log_compare(const struct log_hashes *a, const struct log_hashes *b, struct paxos_slots *differing);
 
-#endif /* PAXOSKV_STORE_LOG_COMPARE_H */
+#endif /* PAXOSKV_COMMAND_LOG_COMPARE_H */

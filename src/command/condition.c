@@ -1,7 +1,7 @@
 /*
  * condition.c - which operations of a conditional command take effect.
  */
-#include "store/condition.h"
+#include "command/condition.h"
 
 #include <string.h>
 

@@ -7,10 +7,10 @@
  * A command succeeds if every precondition in it holds for the rows as they were before its first operation.  If it
  * does, the operations of BRANCH_ALWAYS and BRANCH_THEN are done, in order; if not, those of BRANCH_ELSE.
  */
-#ifndef PAXOSKV_STORE_CONDITION_H
-#define PAXOSKV_STORE_CONDITION_H
+#ifndef PAXOSKV_COMMAND_CONDITION_H
+#define PAXOSKV_COMMAND_CONDITION_H
 
-#include "store/command.h"
+#include "command/command.h"
 
 /* A row as a precondition sees it; where it is absent its revisions count as 0. */
 struct condition_row
@@ -42,4 +42,4 @@ void condition_set_number(struct operation *operation, enum operation_preconditi
 void condition_set_value(struct operation *operation, enum operation_comparison comparison, const char *value,
 						 uint32_t length, char *bytes);
 
-#endif /* PAXOSKV_STORE_CONDITION_H */
+#endif /* PAXOSKV_COMMAND_CONDITION_H */

@@ -1,7 +1,7 @@
 /*
  * outcome.c - O1 to O5: what becomes of a command with a request id, and the hashes of what is remembered.
  */
-#include "store/outcome.h"
+#include "command/outcome.h"
 
 #include <string.h>
 

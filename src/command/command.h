@@ -22,8 +22,8 @@
  * Decoding checks every length before it is believed.  An unknown kind of anything is DECODE_UNKNOWN:
  * apply stops there with a message and never skips it (T4).
  */
-#ifndef PAXOSKV_STORE_COMMAND_H
-#define PAXOSKV_STORE_COMMAND_H
+#ifndef PAXOSKV_COMMAND_COMMAND_H
+#define PAXOSKV_COMMAND_COMMAND_H
 
 #include "paxos/control.h"
 
@@ -140,7 +140,7 @@ static inline bool operation_is_of_format_2(const struct operation *operation)
 enum field_form
 {
 	FORM_TEXT, /* UTF8 */
-	FORM_ROW,  /* store/row.h: each column is UTF8 */
+	FORM_ROW,  /* command/row.h: each column is UTF8 */
 	FORM_BYTES
 };
 
@@ -187,4 +187,4 @@ enum decode_result command_next(struct command_reader *reader, struct operation 
 /* T4: checks a whole entry of any kind, as apply would; *what says in words what is wrong or unknown. */
 enum decode_result entry_check(const struct paxos_entry *entry, const char **what);
 
-#endif /* PAXOSKV_STORE_COMMAND_H */
+#endif /* PAXOSKV_COMMAND_COMMAND_H */

@@ -1,12 +1,12 @@
 /*
  * ddl_inputs.c - decodes the values that travel with a DDL statement.
  */
-#include "store/ddl_inputs.h"
+#include "command/ddl_inputs.h"
 
 #include <stddef.h>
 
 #include "base/bytes.h"
-#include "store/row.h"
+#include "command/row.h"
 
 const char *row_list_next(const char **at, const char *end, uint32_t *length)
 {

@@ -1,12 +1,12 @@
-# The offline reader of a log directory: core and log, no PostgreSQL.  Run from anywhere: make -C tools/paxoskv-log
+# The offline reader of a log directory: core and log, no PostgreSQL.  Run from anywhere: make -C src/bin/paxoskv-log
 
-ROOT := ../..
+ROOT := ../../..
 BUILD ?= $(ROOT)/build/paxoskv-log
 CFLAGS ?= -g -O2
 override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/store/*.c $(ROOT)/src/log/*.c)
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c)
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o) $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/paxoskv-log: $(OBJECTS)

@@ -6,8 +6,8 @@
  * *fixed slots*, multiples of FIXED_SLOTS, the last few of each of several distances.  So two nodes have one in common
  * whether there is one command a minute or a million, and also where one is a little behind.
  */
-#ifndef PAXOSKV_STORE_STATE_COMPARE_H
-#define PAXOSKV_STORE_STATE_COMPARE_H
+#ifndef PAXOSKV_COMMAND_STATE_COMPARE_H
+#define PAXOSKV_COMMAND_STATE_COMPARE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -82,4 +82,4 @@ enum state_verdict
 enum state_verdict state_judge(const struct state_point *own, const struct state_point *const *those,
 							   uint32_t n_voters, uint32_t n_lost);
 
-#endif /* PAXOSKV_STORE_STATE_COMPARE_H */
+#endif /* PAXOSKV_COMMAND_STATE_COMPARE_H */

@@ -1,7 +1,7 @@
 /*
  * leases.c - leases as rows of the store, and when one has run out.
  */
-#include "store/leases.h"
+#include "command/leases.h"
 
 #include <inttypes.h>
 #include <stdio.h>

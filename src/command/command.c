@@ -4,13 +4,13 @@
  * What decodes here is what apply executes: every length is compared with what is left before it is used,
  * sums are made in 64 bits, and every byte of an entry is accounted for.
  */
-#include "store/command.h"
+#include "command/command.h"
 
 #include <string.h>
 
 #include "base/bytes.h"
-#include "store/ddl_inputs.h"
-#include "store/row.h"
+#include "command/ddl_inputs.h"
+#include "command/row.h"
 
 /* An operation's fixed part: its length, then kinds and lengths of its four strings. */
 #define OPERATION_LENGTH_BYTES 4

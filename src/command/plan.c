@@ -4,7 +4,7 @@
  * Servers that are wanted and have come become learners first; learners that have what the others have get votes; who is
  * not wanted goes.  A step is computed anew from what there is, so whoever leads finishes what another began.
  */
-#include "store/members.h"
+#include "command/members.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -7,8 +7,8 @@
  *
  * A key is written in the same way: the columns of the primary key, in its order.  Pure.
  */
-#ifndef PAXOSKV_STORE_ROW_H
-#define PAXOSKV_STORE_ROW_H
+#ifndef PAXOSKV_COMMAND_ROW_H
+#define PAXOSKV_COMMAND_ROW_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -66,4 +66,4 @@ struct state_hash row_hash(const char *table, uint32_t table_length, const char 
 /* Likewise of a definition, the one of that slot. */
 struct state_hash definition_hash(uint64_t slot, const char *sql, uint32_t length);
 
-#endif /* PAXOSKV_STORE_ROW_H */
+#endif /* PAXOSKV_COMMAND_ROW_H */

@@ -5,10 +5,10 @@
  * by the core (for its own session) and by the simulator.  The caller stages changes: it works on a copy or
  * re-reads what it adopted last after an aborted transaction (X5).
  */
-#ifndef PAXOSKV_STORE_SESSION_H
-#define PAXOSKV_STORE_SESSION_H
+#ifndef PAXOSKV_COMMAND_SESSION_H
+#define PAXOSKV_COMMAND_SESSION_H
 
-#include "store/command.h"
+#include "command/command.h"
 
 struct session
 {
@@ -73,4 +73,4 @@ void session_mark_void(struct session_table *table, uint64_t session);
  */
 bool session_take_closed(struct session_table *table, struct session *session);
 
-#endif /* PAXOSKV_STORE_SESSION_H */
+#endif /* PAXOSKV_COMMAND_SESSION_H */

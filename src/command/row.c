@@ -1,7 +1,7 @@
 /*
  * row.c - a row of a replicated table as bytes.
  */
-#include "store/row.h"
+#include "command/row.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /*
  * state_compare.c - T3: which states differ, and who is in the minority.
  */
-#include "store/state_compare.h"
+#include "command/state_compare.h"
 
 #include "paxos/quorum.h"
 

@@ -23,8 +23,8 @@
  * A long lease must not begin anew (K6).  So the leader ticks: it adds the time that it has counted to the cluster's clock, which
  * therefore never runs faster than time does.  A sign of life is at least as old as the first mark behind it.
  */
-#ifndef PAXOSKV_STORE_LEASES_H
-#define PAXOSKV_STORE_LEASES_H
+#ifndef PAXOSKV_COMMAND_LEASES_H
+#define PAXOSKV_COMMAND_LEASES_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -133,4 +133,4 @@ uint32_t lease_find_mark(const struct lease_mark *marks, uint32_t n, uint64_t re
 void lease_credit(const struct lease_clock *clock, struct lease_life *life, const struct lease_mark *marks,
 				  uint32_t n, uint64_t time_ms);
 
-#endif /* PAXOSKV_STORE_LEASES_H */
+#endif /* PAXOSKV_COMMAND_LEASES_H */

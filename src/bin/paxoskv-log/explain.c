@@ -6,8 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "store/command.h"
-#include "store/row.h"
+#include "command/command.h"
+#include "command/row.h"
 #include "paxos/formation.h"
 
 /* Of keys and values so many bytes are shown. */

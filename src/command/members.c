@@ -1,7 +1,7 @@
 /*
  * members.c - what is declared of the cluster's nodes, as rows of the store.
  */
-#include "store/members.h"
+#include "command/members.h"
 
 #include <inttypes.h>
 #include <stdio.h>
