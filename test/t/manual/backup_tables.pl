@@ -1,4 +1,4 @@
-# The backup commands of docs/using/tables.md, as typed, bring back every row as it was.
+# The backup commands of docs/operating/backup.md, as typed, bring back every row as it was.
 
 use strict;
 use warnings;
@@ -8,7 +8,8 @@ use PaxosKV::Tables;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my ($section) = slurp_file("$ENV{TESTDIR}/docs/using/tables.md") =~ /^## Backup\n(.*?)^## /ms;
+my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/backup.md");
+my ($section) = $manual =~ /^## Replicated tables\n(.*?)^## /ms;
 my ($backup, $restore) = $section =~ /^    (.+)$/mg;
 my $directory = PostgreSQL::Test::Utils::tempdir;
 
@@ -78,6 +79,19 @@ ok(shell($new, $backup, PGDATABASE => 'scratch'), 'the backup, there');
 my $last = PaxosKV::Cluster->new(nodes => 1);
 ok(shell($last, $restore), 'its restore');
 check_restored($last, 'from pg_dump');
+
+# The same dump bootstraps a new cluster with the keys, and leaves room for the tables' script.
+my ($pg_dump) = $manual =~ /^    (pg_dump .+)$/m;
+my ($pg_restore) = $manual =~ /^    (pg_restore .*-d postgres .+)$/m;
+$old->put(1, 'key', 'value');
+ok(shell($old, $pg_dump), 'pg_dump of a member');
+my $whole = PaxosKV::Cluster->new(nodes => 1, name => 'whole', start => 0, secret => 0);
+$whole->start(1);
+ok(shell($whole, $pg_restore), '... is restored before the cluster forms');
+$whole->put(1, 'first', 'write');
+is($whole->get(1, 'key'), 'value', '... with its keys');
+ok(shell($whole, $restore), '... and the tables follow');
+check_restored($whole, 'keys and tables');
 
 define($old, "ALTER TABLE $odd DROP CONSTRAINT positive", 'ALTER DOMAIN amount DROP CONSTRAINT large');
 run_sql($old, 1, q{DELETE FROM staff WHERE id > 1; UPDATE staff SET body = 'changed'});

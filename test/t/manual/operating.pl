@@ -1,5 +1,5 @@
-# The queries of docs/operating/operations.md run as they stand there: on a node where all is well what it alerts on has no rows, and the
-# first ones have some on a node that is alone.  So do the ways in for data from elsewhere.
+# The queries in the manual's pages on monitoring, troubleshooting and failover run as typed.  The health checks return no rows on a
+# healthy node, and report a node that is alone.  The imports of the installation guide work too.
 
 use strict;
 use warnings;
@@ -10,12 +10,14 @@ use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $document = slurp_file("$ENV{TESTDIR}/docs/operating/operations.md");
-my ($monitoring) = $document =~ /^## Monitoring\n(.*?)^## /ms;
+sub page { my ($name) = @_; return slurp_file("$ENV{TESTDIR}/docs/$name.md"); }
+
+my ($monitoring) = page('operating/monitoring') =~ /^## Health checks\n(.*?)(?=^## |\z)/ms;
+my ($restart) = page('operating/failover') =~ /^## Rolling restart\n.*?^    (SELECT .*?);$/ms;
 my @alerts = $monitoring =~ /^\| `(SELECT .*?)` \|/mg;
-my @others = map { s/\s+\\watch 1//r } $monitoring =~ /^    ((?:SELECT|SET) .*?)(?:\\watch|;|$)/mg;
+my @others = ($monitoring . page('operating/troubleshooting')) =~ /^    ((?:SELECT|SET) .*?);/mg;
 cmp_ok(scalar @alerts, '>=', 8, 'there are queries to alert on');
-cmp_ok(scalar @others, '>=', 6, 'and others');
+cmp_ok(scalar @others, '>=', 10, 'and others');
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 $cluster->query($_, 'CREATE ROLE monitor LOGIN IN ROLE pg_monitor; GRANT EXECUTE ON FUNCTION paxos_sync TO monitor') for $cluster->ids;
@@ -30,7 +32,7 @@ sub rows
 
 for my $id ($cluster->ids)
 {
-	for my $query (@alerts)
+	for my $query (@alerts, $restart)
 	{
 		rows($id, $query);
 		$cluster->wait_for("node $id to have no rows of: $query", sub {
@@ -41,19 +43,19 @@ for my $id ($cluster->ids)
 	}
 }
 # The rest is not for pg_monitor alone.
-for my $query (grep { !/SELECT partition, / } @others)
+for my $query (@others)
 {
-	my $may = $query !~ /paxos_verify|FROM paxoskv\.data/;
+	my $may = $query !~ /paxos_verify/;
 	is($cluster->answer(1, ($may ? 'SET ROLE monitor; ' : '') . $query)->{state}, '00000', ($may ? 'pg_monitor may: ' : 'a superuser may: ') . $query);
 }
 
 # ---------------------------------------------------------------- data from elsewhere
 
-# What the page has behind a title: its indented lines.
-sub commands_behind
+# The indented lines of a section of the installation guide.
+sub commands_under
 {
 	my ($title) = @_;
-	my ($section) = $document =~ /^\*\*\Q$title\E\*\*(.*?)(?=^\*\*|^## )/ms;
+	my ($section) = page('getting-started/installation') =~ /^### \Q$title\E\n(.*?)(?=^#|\z)/ms;
 	return join '', map { s/^    //r } grep { /^    / } split /^/, $section;
 }
 
@@ -61,13 +63,13 @@ my %from_etcd = ('app/colour' => 'blue', "it's \"ü\" \\n" => "two\nlines, \\.",
 my $file = PostgreSQL::Test::Utils::tempdir() . '/etcd.json';
 append_to_file($file, encode_json({ count => 3, kvs => [ map { { key => encode_base64($_, ''), create_revision => 1,
 				length $from_etcd{$_} ? (value => encode_base64($from_etcd{$_}, '')) : () } } sort keys %from_etcd ] }) . "\n");
-my $import = commands_behind('From etcd:') =~ s/^etcdctl.*\n//r =~ s/'etcd\.json'/'$file'/r;
+my $import = commands_under('From etcd') =~ s/^etcdctl.*\n//r =~ s/'etcd\.json'/'$file'/r;
 is($cluster->answer(1, $import)->{state}, '00000', 'keys come from etcd');
 is($cluster->query(2, 'SELECT paxos_sync()') && $cluster->query(2, "SELECT paxos_get('app/colour') || paxos_get('app/empty')"), 'blue', '... with their values');
 is($cluster->query(1, q{SELECT paxos_get(E'it\'s "ü" \\\\n') = E'two\nlines, \\\\.'}), 't', '... whatever is in them');
 
 $cluster->query(1, 'CREATE TABLE settings AS SELECT name, setting FROM pg_settings');
-my $from_table = commands_behind('From a table:');
+my $from_table = commands_under('From a table');
 my ($put, $count) = $from_table =~ /\A(.*?;\n)(.*)\z/s;
 is($cluster->answer(1, $put)->{state}, '00000', 'keys come from a table');
 is($cluster->query(1, "SELECT paxos_sync() \\g /dev/null\n$count"), '0', '... and none is missing');

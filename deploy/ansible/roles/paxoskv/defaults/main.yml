@@ -13,7 +13,7 @@ paxoskv_postgresql_cluster: main
 # The directory with the packages that `make deb` has made, on the machine that runs Ansible.  Empty: apt knows the package.
 paxoskv_packages: ""
 
-# Nodes with different names refuse each other, so the role changes none: docs/operating/operations.md, "Renaming a cluster".
+# Nodes with different names refuse each other, so the role changes none: docs/operating/membership.md, "Renaming a cluster".
 paxoskv_cluster_name: paxoskv
 # The database that holds the store.  It is made if it is not there.
 paxoskv_database: postgres
