@@ -1,15 +1,15 @@
-# Alerts for Prometheus.  severity "page": somebody must get up, clients are not served or soon won't be, or data may be lost.
-# severity "ticket": the cluster goes on without that, it can wait till morning.
+# Prometheus alerts.  Severity "page" means that an outage or data loss is happening or imminent.  Severity "ticket" means that
+# the cluster is still serving, and the problem can wait for working hours.
 #
-# runbook_url leads to the remedy.  Put the address where you read the manual in place of https://example.org/paxoskv/docs, in all
-# of them at once: docs/operating/monitoring.md has the command.
+# Replace https://example.org/paxoskv/docs in each runbook_url with the address of your copy of the manual;
+# docs/operating/monitoring.md has the command.
 
 groups:
   - name: paxoskv
     rules:
-      # ---------------------------------------------------------------- get up
+      # ---------------------------------------------------------------- page
 
-      # Numbers of a node that is gone may stay: sql_exporter goes on giving the last ones.  So only fresh ones count.
+      # Only fresh samples count, because sql_exporter keeps serving the last values of a server that is down.
       - alert: PaxoskvNoMajority
         expr: |
           max by (cluster_name) (
@@ -18,18 +18,18 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: 'Cluster {{ $labels.cluster_name }} takes no writes: no node reaches a majority'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#no-majority
+          summary: 'No node of cluster {{ $labels.cluster_name }} can reach a majority, so writes are rejected'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-majority
 
       - alert: PaxoskvClusterSilent
         expr: |
           time() - max by (cluster_name) (last_over_time(paxoskv_node_read_timestamp_seconds[12h])) > 120
         labels: {severity: page}
         annotations:
-          summary: 'No node of cluster {{ $labels.cluster_name }} has been heard for two minutes'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#no-majority
+          summary: 'No node of cluster {{ $labels.cluster_name }} has reported metrics for two minutes'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-majority
 
-      # Clients that wait in vain make few calls, which vanish among those of the other nodes.  So these count for each node, too.
+      # Clients that time out make few calls, which the cluster-wide ratio would hide, so each node is checked as well.
       - alert: PaxoskvCallsFail
         expr: |
           sum by (cluster_name) (
@@ -44,15 +44,15 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the calls to cluster {{ $labels.cluster_name }}, or to one of its nodes, fail'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#calls-fail
+          summary: '{{ $value | humanizePercentage }} of the calls to cluster {{ $labels.cluster_name }}, or to one of its nodes, are rejected or time out'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#calls-fail
 
       - alert: PaxoskvRowsDiffer
         expr: paxoskv_refused_now{reason="rows_differ"} == 1
         labels: {severity: page}
         annotations:
-          summary: 'The rows of node {{ $labels.node_id }} are not those of cluster {{ $labels.cluster_name }}; writes may have been lost'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#rows-differ
+          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has diverged; acknowledged writes may have been lost'
+          runbook_url: https://example.org/paxoskv/docs/operating/disaster-recovery.md#a-node-has-diverged
 
       - alert: PaxoskvDisksFull
         expr: |
@@ -63,26 +63,26 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'The disks of most nodes of cluster {{ $labels.cluster_name }} are almost full: then it takes no writes'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
+          summary: 'Disks are almost full on a majority of cluster {{ $labels.cluster_name }}; writes will stop when they fill up'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-disk-is-full
 
-      # ---------------------------------------------------------------- can wait till morning
+      # ---------------------------------------------------------------- ticket
 
       - alert: PaxoskvNodeSilent
         expr: |
           time() - max by (cluster_name, node_id) (last_over_time(paxoskv_node_read_timestamp_seconds[12h])) > 180
         labels: {severity: ticket}
         annotations:
-          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has not been heard for three minutes'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-is-missing
+          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has not reported metrics for three minutes'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-is-unreachable
 
       - alert: PaxoskvNodeUnreachable
         expr: min by (cluster_name, peer_id) (paxoskv_peer_connected) == 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is not reached by all the others'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-is-missing
+          summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is unreachable from at least one peer'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-is-unreachable
 
       - alert: PaxoskvNodeTakesNoPart
         expr: |
@@ -90,24 +90,24 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'Node {{ $labels.node_id }} takes no part in cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
+          summary: 'Node {{ $labels.node_id }} is not participating in cluster {{ $labels.cluster_name }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-is-not-participating
 
       - alert: PaxoskvNodeTrouble
         expr: paxoskv_node_trouble == 1
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'Something is wrong on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}; paxos_status() there says what'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
+          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} reports a problem; see detail in paxos_status()'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-reports-a-problem
 
       - alert: PaxoskvPeerTrouble
         expr: max by (cluster_name, peer_id) (paxoskv_peer_trouble == 1 and paxoskv_peer_connected == 1) == 1
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'Others say that something is wrong with node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }}; trouble in paxoskv.nodes has it'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-node-takes-no-part
+          summary: 'Peers report a problem with node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }}; see trouble in paxoskv.nodes'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-reports-a-problem
 
       - alert: PaxoskvTableBehind
         expr: |
@@ -116,16 +116,16 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'The table of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is {{ $value }} writes behind'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-table-is-behind
+          summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is lagging by {{ $value }} slots'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#apply-is-lagging-or-has-stopped
 
       - alert: PaxoskvElections
         expr: sum by (cluster_name) (increase(paxoskv_node_elections_total[10m])) > 20
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'Cluster {{ $labels.cluster_name }} had {{ $value | humanize }} elections in ten minutes'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#slow-disks-and-many-elections
+          summary: 'Cluster {{ $labels.cluster_name }} had {{ $value | humanize }} leader elections in ten minutes'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#slow-writes-or-frequent-elections
 
       - alert: PaxoskvSlowSyncs
         expr: |
@@ -133,8 +133,8 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: 'One in a hundred syncs of the log takes {{ $value | humanizeDuration }} on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#slow-disks-and-many-elections
+          summary: 'The 99th percentile of log sync latency is {{ $value | humanizeDuration }} on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#slow-writes-or-frequent-elections
 
       - alert: PaxoskvDiskFillsUp
         expr: |
@@ -143,24 +143,24 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'A disk of node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has {{ $value | humanizePercentage }} left'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
+          summary: 'A disk on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has only {{ $value | humanizePercentage }} free'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-disk-is-full
 
       - alert: PaxoskvLogGrows
         expr: paxoskv_node_log_bytes > 2 * paxoskv_node_log_retention_bytes + 256 * 1024 * 1024
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: 'The log of node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has {{ $value | humanize1024 }}B, far more than it is to keep'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-disk-fills-up
+          summary: 'The log on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has grown to {{ $value | humanize1024 }}B, far beyond paxoskv.log_retention'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-disk-is-full
 
       - alert: PaxoskvTableBloats
         expr: paxoskv_kv_dead_rows > 100000 + 2 * paxoskv_kv_rows
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: 'VACUUM does not get at {{ $value | humanize }} old rows on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#a-table-bloats
+          summary: 'paxoskv.kv has {{ $value | humanize }} dead rows on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#table-bloat
 
       - alert: PaxoskvNoRoom
         expr: |
@@ -169,8 +169,8 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has hardly any room for more clients'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#calls-fail
+          summary: 'Node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} is close to max_connections or paxoskv.queue_size'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#calls-fail
 
       - alert: PaxoskvCertificateEnds
         expr: |
@@ -178,5 +178,5 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: 'The certificate of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} ends in {{ $value | humanizeDuration }}'
-          runbook_url: https://example.org/paxoskv/docs/operating/operations.md#other-certificates
+          summary: 'The certificate of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} expires in {{ $value | humanizeDuration }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/tls.md#renewing-certificates

@@ -1,5 +1,5 @@
-# paxoskv's numbers for postgres_exporter: --extend.query-path names this file.  docs/operating/monitoring.md explains them.
-# It runs in the store's database, as a member of pg_monitor.  sql_exporter.yaml has the same ones for sql_exporter.
+# paxoskv's metrics for postgres_exporter; pass this file with --extend.query-path.  See docs/operating/monitoring.md.
+# The queries run in the store's database, as a member of pg_monitor.  sql_exporter.yaml defines the same metrics.
 
 paxoskv_node:
   query: |
@@ -14,26 +14,26 @@ paxoskv_node:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - quorum: {usage: GAUGE, description: "1: it reaches a majority"}
-    - leader_id: {usage: GAUGE, description: "the node that it follows, 0: it knows no leader"}
-    - trouble: {usage: GAUGE, description: "1: detail in paxos_status() says what is wrong"}
-    - chosen_slot: {usage: GAUGE, description: "through which slot it knows the log to be chosen"}
-    - applied_slot: {usage: GAUGE, description: "through which slot its table has it"}
-    - elections_total: {usage: COUNTER, description: "how often it stood for leader"}
-    - commands_total: {usage: COUNTER, description: "commands of its clients"}
-    - log_bytes: {usage: GAUGE, description: "size of its log"}
+    - quorum: {usage: GAUGE, description: "1 if a majority is reachable"}
+    - leader_id: {usage: GAUGE, description: "ID of the leader, or 0 if none is known"}
+    - trouble: {usage: GAUGE, description: "1 if paxos_status() reports a problem"}
+    - chosen_slot: {usage: GAUGE, description: "Last slot known to be chosen"}
+    - applied_slot: {usage: GAUGE, description: "Last slot applied"}
+    - elections_total: {usage: COUNTER, description: "Elections started by this node"}
+    - commands_total: {usage: COUNTER, description: "Commands submitted by this node's clients"}
+    - log_bytes: {usage: GAUGE, description: "Size of the log"}
     - log_retention_bytes: {usage: GAUGE, description: "paxoskv.log_retention"}
-    - log_disk_bytes: {usage: GAUGE, description: "size of the disk that has the log"}
-    - log_disk_free_bytes: {usage: GAUGE, description: "what is free there"}
-    - data_disk_bytes: {usage: GAUGE, description: "size of the disk that has the data directory"}
-    - data_disk_free_bytes: {usage: GAUGE, description: "what is free there"}
-    - requests: {usage: GAUGE, description: "commands and reads under way"}
+    - log_disk_bytes: {usage: GAUGE, description: "Size of the log's file system"}
+    - log_disk_free_bytes: {usage: GAUGE, description: "Free space on the log's file system"}
+    - data_disk_bytes: {usage: GAUGE, description: "Size of the data directory's file system"}
+    - data_disk_free_bytes: {usage: GAUGE, description: "Free space on the data directory's file system"}
+    - requests: {usage: GAUGE, description: "Writes and reads in flight"}
     - queue_size: {usage: GAUGE, description: "paxoskv.queue_size"}
-    - connections: {usage: GAUGE, description: "clients that are connected"}
-    - max_connections: {usage: GAUGE, description: "how many can be"}
-    - workers: {usage: GAUGE, description: "2: the consensus and the apply worker run"}
-    - read_timestamp_seconds: {usage: GAUGE, description: "when these numbers were read"}
-    - stats_reset_timestamp_seconds: {usage: GAUGE, description: "since when calls, refusals, syncs and transfers count"}
+    - connections: {usage: GAUGE, description: "Client connections"}
+    - max_connections: {usage: GAUGE, description: "Maximum number of client connections"}
+    - workers: {usage: GAUGE, description: "Running consensus and apply workers, normally 2"}
+    - read_timestamp_seconds: {usage: GAUGE, description: "Time of collection"}
+    - stats_reset_timestamp_seconds: {usage: GAUGE, description: "Time of the last statistics reset"}
 
 paxoskv_role:
   query: |
@@ -44,8 +44,8 @@ paxoskv_role:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - role: {usage: LABEL, description: "as in paxos_status()"}
-    - active: {usage: GAUGE, description: "1: that is the node's role now"}
+    - role: {usage: LABEL, description: "Role, as in paxos_status()"}
+    - active: {usage: GAUGE, description: "1 for the node's current role"}
 
 paxoskv_call:
   query: |
@@ -56,9 +56,9 @@ paxoskv_call:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - kind: {usage: LABEL, description: "what was called"}
+    - kind: {usage: LABEL, description: "Kind of call"}
     - outcome: {usage: LABEL, description: "done, not_done or unknown"}
-    - duration_seconds: {usage: HISTOGRAM, description: "how long calls of the node's clients took"}
+    - duration_seconds: {usage: HISTOGRAM, description: "Latency of client calls"}
 
 paxoskv_refused:
   query: |
@@ -68,9 +68,9 @@ paxoskv_refused:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - reason: {usage: LABEL, description: "why"}
-    - calls_total: {usage: COUNTER, description: "calls that were not done for that reason"}
-    - now: {usage: GAUGE, description: "1: the node refuses all writes for that reason now"}
+    - reason: {usage: LABEL, description: "Reason for the rejection"}
+    - calls_total: {usage: COUNTER, description: "Rejected calls"}
+    - now: {usage: GAUGE, description: "1 while the node rejects all writes for this reason"}
 
 paxoskv_sync:
   query: |
@@ -81,7 +81,7 @@ paxoskv_sync:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - duration_seconds: {usage: HISTOGRAM, description: "how long syncs of the log took"}
+    - duration_seconds: {usage: HISTOGRAM, description: "Latency of log syncs"}
 
 paxoskv_peer:
   query: |
@@ -91,10 +91,10 @@ paxoskv_peer:
     WHERE NOT self
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
-    - node_id: {usage: LABEL, description: "the node that says it"}
-    - peer_id: {usage: LABEL, description: "the node that it speaks of"}
-    - connected: {usage: GAUGE, description: "1: it can speak with it"}
-    - trouble: {usage: GAUGE, description: "1: trouble in paxoskv.nodes says what is wrong with it"}
+    - node_id: {usage: LABEL, description: "Reporting node"}
+    - peer_id: {usage: LABEL, description: "Node being reported on"}
+    - connected: {usage: GAUGE, description: "1 if the peer is reachable"}
+    - trouble: {usage: GAUGE, description: "1 if paxoskv.nodes reports a problem with the peer"}
 
 paxoskv_lag:
   query: |
@@ -104,10 +104,10 @@ paxoskv_lag:
     WHERE lag_slots IS NOT NULL AND lag_bytes IS NOT NULL
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
-    - node_id: {usage: LABEL, description: "the leader: the others do not know"}
-    - peer_id: {usage: LABEL, description: "the node that it speaks of"}
-    - slots: {usage: GAUGE, description: "chosen slots that its table does not have yet"}
-    - bytes: {usage: GAUGE, description: "bytes of the log that its table does not have yet"}
+    - node_id: {usage: LABEL, description: "Reporting node, which is the leader"}
+    - peer_id: {usage: LABEL, description: "Node being reported on"}
+    - slots: {usage: GAUGE, description: "Chosen slots that the peer has not applied"}
+    - bytes: {usage: GAUGE, description: "Log bytes that the peer has not applied"}
 
 paxoskv_certificate:
   query: |
@@ -117,9 +117,9 @@ paxoskv_certificate:
     WHERE certificate_ends_at IS NOT NULL
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
-    - node_id: {usage: LABEL, description: "the node that says it"}
-    - peer_id: {usage: LABEL, description: "the node whose certificate it is"}
-    - end_timestamp_seconds: {usage: GAUGE, description: "until when it is valid"}
+    - node_id: {usage: LABEL, description: "Reporting node"}
+    - peer_id: {usage: LABEL, description: "Owner of the certificate"}
+    - end_timestamp_seconds: {usage: GAUGE, description: "Expiry time of the certificate"}
 
 paxoskv_transfer:
   query: |
@@ -130,9 +130,9 @@ paxoskv_transfer:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
     - direction: {usage: LABEL, description: "sending or receiving"}
-    - done_total: {usage: COUNTER, description: "whole tables that another node got, or this one"}
-    - failed_total: {usage: COUNTER, description: "those that were broken off"}
-    - bytes_total: {usage: COUNTER, description: "what was sent or received"}
+    - done_total: {usage: COUNTER, description: "Completed snapshot transfers"}
+    - failed_total: {usage: COUNTER, description: "Failed snapshot transfers"}
+    - bytes_total: {usage: COUNTER, description: "Snapshot bytes transferred"}
 
 paxoskv_kv:
   query: |
@@ -143,12 +143,12 @@ paxoskv_kv:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - rows: {usage: GAUGE, description: "rows of paxoskv.kv"}
-    - dead_rows: {usage: GAUGE, description: "versions of rows that VACUUM has to remove yet"}
-    - table_bytes: {usage: GAUGE, description: "size of the table without long values and index"}
-    - toast_bytes: {usage: GAUGE, description: "size of the long values"}
-    - index_bytes: {usage: GAUGE, description: "size of the index"}
-    - needed_bytes: {usage: GAUGE, description: "what the table would need if it were written anew, estimated"}
+    - rows: {usage: GAUGE, description: "Live rows in paxoskv.kv"}
+    - dead_rows: {usage: GAUGE, description: "Dead rows in paxoskv.kv"}
+    - table_bytes: {usage: GAUGE, description: "Size of the table, excluding TOAST and the index"}
+    - toast_bytes: {usage: GAUGE, description: "Size of the TOAST table"}
+    - index_bytes: {usage: GAUGE, description: "Size of the index"}
+    - needed_bytes: {usage: GAUGE, description: "Estimated size of the table without bloat"}
 
 paxoskv_vacuum:
   query: |
@@ -160,5 +160,5 @@ paxoskv_vacuum:
   metrics:
     - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
-    - holder: {usage: LABEL, description: "what holds VACUUM back"}
-    - held_back_transactions: {usage: GAUGE, description: "transactions since the oldest one that it may need to see"}
+    - holder: {usage: LABEL, description: "What holds VACUUM back"}
+    - held_back_transactions: {usage: GAUGE, description: "Age of its oldest snapshot, in transactions"}

@@ -1,4 +1,4 @@
-# An example: one cluster of three, with postgres_exporter on each machine.  docs/operating/monitoring.md goes through it.
+# Example for a three-node cluster with postgres_exporter on each machine.  See docs/operating/monitoring.md.
 
 global:
   scrape_interval: 15s

@@ -1,4 +1,4 @@
-# As prometheus.yml, with sql_exporter on each machine.  Its metrics get the names that they have with postgres_exporter.
+# Like prometheus.yml, but for sql_exporter, whose metrics are renamed to match postgres_exporter's.
 
 global:
   scrape_interval: 15s

@@ -1,12 +1,12 @@
-# paxoskv's numbers for sql_exporter (Debian's prometheus-sql-exporter): copy it to /etc/prometheus-sql-exporter.yml, with the
-# connection to your server.  They are the same as in postgres_exporter.yaml; Prometheus gives them the same names, by
-# metric_relabel_configs in prometheus_sql_exporter.yml.
+# paxoskv's metrics for sql_exporter (Debian's prometheus-sql-exporter).  Copy this file to /etc/prometheus-sql-exporter.yml and
+# adjust the connection.  metric_relabel_configs in prometheus_sql_exporter.yml gives the metrics the same names as in
+# postgres_exporter.yaml.
 
 jobs:
   - name: paxoskv
     interval: 15s
     connections:
-      # Debian's service runs as the system's user postgres, and so can log in only under that name.
+      # Debian's service runs as the system user postgres, so peer authentication requires that role.
       - postgres:///postgres?host=/var/run/postgresql&user=postgres&role=pg_monitor&sslmode=disable
     queries:
       - name: paxoskv_node
