@@ -1,11 +1,11 @@
-"""A ledger that all nodes of a cluster hold together.  Any of them can be used, and any can die meanwhile.
+"""A ledger on replicated tables.  It works through any node and survives the loss of one.
 
-    ledger.py open BALANCE NAME...       new accounts
-    ledger.py pay SOURCE TARGET AMOUNT   from one account to another
-    ledger.py show                       all accounts
-    ledger.py trade PAYMENTS             so many, between accounts that chance picks, by four clients at once
+    ledger.py open BALANCE NAME...       create accounts
+    ledger.py pay SOURCE TARGET AMOUNT   transfer money
+    ledger.py show                       list the accounts
+    ledger.py trade PAYMENTS             make random payments from four concurrent clients
 
-The nodes are where PGHOST, PGPORT and so on say, as for psql.  With several hosts there, a dead one is passed over.
+The connection comes from PGHOST, PGPORT and the other libpq variables.  If they list several hosts, dead ones are skipped.
 """
 
 import random
@@ -22,7 +22,7 @@ from sqlalchemy.dialects.postgresql import insert
 from sqlalchemy.exc import DBAPIError, OperationalError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
-# Under REPEATABLE READ a row that somebody changes between our SELECT and our UPDATE is an error, and no lost payment.
+# Under REPEATABLE READ, a concurrent change between our SELECT and our UPDATE causes a retry instead of a lost update.
 engine = create_engine("postgresql+psycopg://", isolation_level="REPEATABLE READ", pool_pre_ping=True)
 
 Result = TypeVar("Result")
@@ -52,8 +52,8 @@ class Payment(Base):
 
 
 def transact(work: Callable[[Session], Result]) -> Result:
-    """Does it in one transaction, again where others were faster or a node has died.  After an error at COMMIT it may have
-    been done: work() has to look."""
+    """Runs work() in a transaction, and retries after a conflict or a node failure.  An error at COMMIT can leave the
+    outcome unknown, so work() must be idempotent."""
     until = time.monotonic() + 60
     while True:
         try:
@@ -66,13 +66,13 @@ def transact(work: Callable[[Session], Result]) -> Result:
 
 
 def pay(source: str, target: str, amount: int) -> uuid.UUID:
-    """Its id is made up once, outside of what is repeated: so the payment is made once."""
+    """Makes the payment exactly once: its ID is generated outside the retry loop."""
     payment_id = uuid.uuid4()
 
     def work(session: Session) -> None:
         payment = insert(Payment).values(id=payment_id, source=source, target=target, amount=amount)
         if session.scalar(payment.on_conflict_do_nothing().returning(Payment.id)) is None:
-            return  # an earlier try was committed after all
+            return  # An earlier attempt was committed.
         session.get_one(Account, source).balance -= amount
         session.get_one(Account, target).balance += amount
 
@@ -81,7 +81,7 @@ def pay(source: str, target: str, amount: int) -> uuid.UUID:
 
 
 def open_account(name: str, balance: int) -> None:
-    """One that is there stays as it is."""
+    """Creates the account unless it exists."""
     account = insert(Account).values(name=name, balance=balance).on_conflict_do_nothing()
     transact(lambda session: session.execute(account))
 

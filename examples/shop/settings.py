@@ -1,4 +1,4 @@
-"""The nodes are where PGHOST, PGPORT and so on say, as for psql."""
+"""The connection comes from PGHOST, PGPORT and the other libpq variables."""
 
 import os
 

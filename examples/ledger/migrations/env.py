@@ -1,4 +1,4 @@
-"""How Alembic runs the migrations: paxoskv does on all nodes what they define."""
+"""Configures Alembic so that paxoskv replicates the DDL of each migration to all nodes."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ def is_ours(name: str | None, kind: str, _: Any) -> bool:
     return kind != "table" or f"replicated.{name}" in ledger.Base.metadata.tables
 
 
-# A definition is a transaction by itself.
+# Replicated DDL cannot run in a transaction block.
 with ledger.engine.connect().execution_options(isolation_level="AUTOCOMMIT") as connection:
     connection.exec_driver_sql("SET paxoskv.replicate_definitions = on")
     context.configure(

@@ -1,4 +1,4 @@
-"""Django's PostgreSQL, whose migrations paxoskv does on all nodes: each statement by itself, outside of BEGIN and COMMIT."""
+"""Django's PostgreSQL backend, changed to run each DDL statement outside a transaction block, as paxoskv requires."""
 
 from typing import Any, Self
 
@@ -7,12 +7,13 @@ from django.db.backends.postgresql import base, schema
 
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
-    # PostgreSQL's own have SET CONSTRAINTS in the same message, for the transaction around them.
+    # The PostgreSQL versions add SET CONSTRAINTS to the same query string, which makes it a transaction block.
     sql_update_with_default = BaseDatabaseSchemaEditor.sql_update_with_default
     sql_create_column_inline_fk = BaseDatabaseSchemaEditor.sql_create_column_inline_fk
     sql_delete_fk = BaseDatabaseSchemaEditor.sql_delete_fk
 
-    # Where this is false, __enter__() begins no transaction for a migration.  Where it is true, none is begun for its operations.
+    # If atomic_migration is false, __enter__() starts no transaction for the migration.  If it is true, Django starts none
+    # for the individual operations.
     def __enter__(self) -> Self:
         self.atomic_migration = False
         super().__enter__()

@@ -1,6 +1,6 @@
 package PaxosKV::Recipes;
 
-# The programs of docs/using/leases.md, as their users run them on a PaxosKV::Cluster.
+# Runs the recipe programs of examples/ against a PaxosKV::Cluster.
 #
 #   my $recipes = PaxosKV::Recipes->new($cluster);               # undef: a language or its driver can't be had
 #   my $run = $recipes->start('go', 'leader', 2, 'bob');         # connects to node 2 first
@@ -43,15 +43,15 @@ sub start
 	my ($self, $language, $recipe, $node, @arguments) = @_;
 	my @ids = $self->{cluster}->ids;
 	my @nodes = map { $self->{cluster}->node($ids[ ($node - 1 + $_) % @ids ])->connstr('postgres') } 0 .. $#ids;
-	my @program = $language eq 'go' ? "$drivers/pgx/$recipe" : ('/usr/bin/python3', program("$recipe.py"));
+	my @program = $language eq 'go' ? "$drivers/pgx/$recipe" : ('/usr/bin/python3', program("python/$recipe.py"));
 	return $self->run_command($arguments[0], @program, @arguments, @nodes);
 }
 
-sub program { my ($name) = @_; return "$ENV{TESTDIR}/drivers-source/recipes/$name"; }
+sub program { my ($name) = @_; return "$ENV{TESTDIR}/examples/$name"; }
 
 sub output { my ($run) = @_; $run->{handle}->pump_nb if $run->{handle}->pumpable; return $run->{out}; }
 
-# No program of docs/using/leases.md that runs for ever ends by itself.
+# Most recipes run until they are killed.
 sub kill_program
 {
 	for my $run (grep { $_->{handle}->pumpable } @_)

@@ -1,4 +1,4 @@
-# The workers of docs/using/leases.md, in Python and Go: whatever is killed while they are at a job, each job has one result.
+# The workers of docs/using/recipes.md, in Python and Go: whatever is killed while they are at a job, each job has one result.
 
 use strict;
 use warnings;

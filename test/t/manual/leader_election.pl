@@ -1,4 +1,4 @@
-# The leader of docs/using/leases.md, in Python and Go: whatever is killed at its worst moments, no two lead under one token, none works
+# The leader of docs/using/recipes.md, in Python and Go: whatever is killed at its worst moments, no two lead under one token, none works
 # after the next one has, and all who follow see who leads.
 
 use strict;

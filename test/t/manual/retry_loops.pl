@@ -1,5 +1,5 @@
-# The retry loops of docs/using/clients.md, each as it stands there, for psql, psycopg and pgx: through answers that are lost (40003), nodes
-# that refuse (53000) and nodes that are gone, a put is answered at last and has had its effect once.
+# The retry loops of examples/ for psql, psycopg and pgx write exactly once, despite lost replies (40003), nodes that refuse (53000)
+# and nodes that are down.
 
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# The registry, the expiring flag and the file of docs/using/leases.md, in Python, Go and shell: who is gone is gone from the registry, who
+# The registry, the expiring flag and the file of docs/using/recipes.md, in Python, Go and shell: who is gone is gone from the registry, who
 # lives is there again, a flag that was set while its server died ends, and a file is never half written.
 
 use strict;
@@ -86,7 +86,7 @@ sub keep_files
 	local $ENV{PGHOST} = join ',', map { $cluster->node($_)->host } $cluster->ids;
 	local $ENV{PGPORT} = join ',', map { $cluster->node($_)->port } $cluster->ids;
 	return ($recipes->start('python', 'config', 1, 'config', $files[0]),
-		$recipes->run_command('shell', 'paxosctl', 'watch', 'config', '--', PaxosKV::Recipes::program('keep-file'), 'config', $files[1]));
+		$recipes->run_command('shell', 'paxosctl', 'watch', 'config', '--', PaxosKV::Recipes::program('shell/keep-file'), 'config', $files[1]));
 }
 
 # A value is a thousand lines with its number: a file must have all of them, and all alike.

@@ -1,0 +1,44 @@
+// flag KEY VALUE TTL NODE...: sets a key that expires after TTL.
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// ask runs the query on one node after another until it succeeds.
+func ask(ctx context.Context, nodes []string, query string, arguments ...any) (answer int64, err error) {
+	for attempt := range 30 {
+		var node *pgx.Conn
+		if node, err = pgx.Connect(ctx, nodes[attempt%len(nodes)]); err == nil {
+			err = node.QueryRow(ctx, query, arguments...).Scan(&answer)
+			node.Close(ctx)
+		}
+		if err == nil {
+			return
+		}
+		time.Sleep(300 * time.Millisecond)
+	}
+	return
+}
+
+func main() {
+	key, value, ttl, nodes := os.Args[1], os.Args[2], os.Args[3], os.Args[4:]
+	ctx := context.Background()
+	// If the reply is lost, the retry creates a second lease, and the unused one expires.
+	lease, err := ask(ctx, nodes, "SELECT paxos_lease($1::text::interval)", ttl)
+	if err == nil {
+		// The request ID makes it idempotent.
+		put := "SELECT paxos_lease_put($1, $2, $3::text, request_id => $4)"
+		_, err = ask(ctx, nodes, put, lease, key, value, rand.Text())
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}

@@ -1,0 +1,27 @@
+"""retry.py KEY VALUE NODE...: writes a key exactly once, retrying on one node after another."""
+
+import sys
+import time
+import uuid
+
+import psycopg
+
+# None means that the connection failed or was lost; 57P01 and 57P02 mean that the server is shutting down.
+RETRYABLE = (None, "40003", "53000", "57P01", "57P02")
+
+
+def put(nodes: list[str], key: str, value: str, request_id: str) -> int:
+    attempt = 0
+    while True:
+        try:
+            with psycopg.connect(nodes[attempt % len(nodes)], autocommit=True) as node:
+                query = "SELECT paxos_put(%s, %s, request_id => %s)"
+                return node.execute(query, (key, value, request_id)).fetchone()[0]
+        except psycopg.Error as error:
+            attempt += 1
+            if error.sqlstate not in RETRYABLE or attempt == 30:
+                raise  # An earlier attempt may have been applied: ask paxos_outcome().
+            time.sleep(0.3)
+
+
+print(put(sys.argv[3:], sys.argv[1], sys.argv[2], str(uuid.uuid4())))
