@@ -1,4 +1,4 @@
-# The recipes of docs/using/clients.md, as printed there, by several clients through all nodes at once, and where an answer is lost.
+# The SQL functions of docs/using/recipes.md work as printed, for concurrent clients on all nodes and when a reply is lost.
 
 use strict;
 use warnings;
@@ -7,8 +7,7 @@ use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $page = slurp_file("$ENV{TESTDIR}/docs/using/clients.md");
-my ($recipes) = $page =~ /^## Recipes\n(.*?)^## /ms;
+my $recipes = slurp_file("$ENV{TESTDIR}/docs/using/recipes.md");
 my $sql = join '', map { s/^    //r } grep { /^(?:    |$)/ } split /^/, $recipes;
 my @definitions = $sql =~ /^(CREATE (?:TABLE .*?\);|FUNCTION .*?^(?:END )?\$\$;|FUNCTION [^\n]*\n[^\n]*\$\$;)\n)/msg;
 
@@ -70,6 +69,8 @@ same("SELECT reserve_name('alice', '$owner'), reserve_name('alice', 'x')", 't|f'
 
 # ---------------------------------------------------------------- a feature flag
 
+my ($flags) = $recipes =~ /^## Feature flags\n(.*?)(?=^## |\z)/ms;
+like($cluster->query(1, join "\n", $flags =~ /^    (SELECT .*)/mg), qr/^\d+\nt\z/, 'the example turns a flag on');
 $cluster->query(2, "SELECT paxos_put('flags/dark', true)");
 same("SELECT is_enabled('dark'), is_enabled('none')", 't|f', 'a flag is on, another one nobody has set', 2);
 $cluster->query(3, "SELECT paxos_put('flags/dark', false)");
@@ -78,7 +79,7 @@ $cluster->wait_for('it to be off elsewhere', sub { $cluster->query(1, "SELECT is
 # ---------------------------------------------------------------- sessions
 
 my $lease = $cluster->query(1, "SELECT paxos_lease('30 min')");
-my ($session) = $recipes =~ /^### Sessions\n(.*)/ms;
+my ($session) = $recipes =~ /^## Login sessions\n(.*?)^## /ms;
 my @statements = $session =~ /^    (SELECT .*?);/mg;
 is(join(' ', map { $cluster->query(2, s/:lease\b/$lease/r) =~ s/^\d+$/a revision/r =~ s/^00:29:5.*/half an hour/r } @statements),
 	'a revision alice half an hour t', 'a session is known to all, is kept alive and ends');

@@ -1,4 +1,4 @@
-# docs/using/leases.md as its readers use it: its loops are those that test/drivers/run runs, and each recipe's statements work.
+# The examples of docs/using/leases.md, and the recipes that use leases or locks, run in psql as typed and have the documented effect.
 
 use strict;
 use warnings;
@@ -9,43 +9,53 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 $cluster->wait_until_formed;
-my $page = slurp_file("$ENV{TESTDIR}/docs/using/leases.md");
 
-# ---------------------------------------------------------------- the loops
-
-for my $file (qw(psycopg/watch.py sqlalchemy/watch.py node-postgres/watch.js pgx/watch/main.go jdbc/Watch.java psql/watch.sh))
+# The code blocks of one section of a page under docs/using/.
+sub examples
 {
-	my $loop = slurp_file("$ENV{TESTDIR}/drivers-source/$file") =~ s/^(?=.)/    /mgr;
-	ok(index($page, $loop) >= 0, "the page has $file word for word");
+	my ($page, $title) = @_;
+	my ($section) = slurp_file("$ENV{TESTDIR}/docs/using/$page.md") =~ /^## \Q$title\E\n(.*?)(?=^## |\z)/ms
+	  or die "docs/using/$page.md has no section \"$title\"\n";
+	return map { s/^    //mgr } $section =~ /^((?:    .*\n)+)/mg;
 }
+
+sub prints { my ($example, $output, $name) = @_; return like($cluster->query(1, $example), qr/\A$output\z/, $name); }
+
+# A lease without a TTL needs a connection that stays open.
+my $client = $cluster->patient_client(1);
+
+sub run_connected { my ($example, $name) = @_; return is($cluster->ask($client, $example =~ s/;\n\z//r)->{state}, '00000', $name); }
+
+my $succeeded = qr/\{.*"succeeded": true.*\}/;
+
+# ---------------------------------------------------------------- leases
+
+my @leases = examples('leases', 'Leases');
+is(scalar @leases, 3, 'the section on leases has three examples');
+prints($leases[0], qr/\d+\n00:00:[\d.]+\nt/, 'a lease with a TTL gets a key, is renewed and is ended');
+is($cluster->get(2, 'workers/7'), '', '... which deletes the key');
+run_connected($leases[1], 'a lease without a TTL gets a key');
+is($cluster->get(2, 'workers/8'), 'ready', '... which other nodes see');
+prints($leases[2], $succeeded, 'a transaction attaches a key to a lease');
+is($cluster->get(2, 'names/alice'), '7', '... which other nodes see');
+
+# ---------------------------------------------------------------- locks
+
+prints(examples('leases', 'Locks'), qr/\d+\nt/, 'a lock is acquired and released');
+$cluster->query(1, q{CREATE TABLE reports AS SELECT 1 AS id, 'open' AS state, 0::bigint AS token});
+prints(examples('leases', 'Fencing tokens'), $succeeded, 'a fencing token is accepted');
+is($cluster->get(2, 'report'), 'done', '... by the store');
+is($cluster->query(1, 'SELECT state, token > 0 FROM reports'), 'done|t', '... and by a table');
 
 # ---------------------------------------------------------------- recipes
 
-my $client = $cluster->patient_client(1);
+prints(examples('recipes', 'Leader election'), qr/\d+/, 'a leader publishes its name');
+run_connected(examples('recipes', 'Service discovery'), 'a service registers');
+is($cluster->get(2, 'services/api/7'), '10.0.0.7:80', '... and other nodes see it');
+prints(examples('recipes', 'Expiring keys'), qr/\d+/, 'an expiring key is set');
+is($cluster->get(2, 'flags/sale'), 'on', '... and outlives the connection');
+prints(examples('recipes', 'Job queue'), qr/\d+\njobs\/1\n$succeeded\nt/, 'a job is queued, locked, finished and unlocked');
+is($cluster->get(2, 'jobs/1') . $cluster->get(2, 'results/1'), 'done', '... which replaces it with its result');
+prints(examples('recipes', 'Login sessions'), qr/\d+\nalice\n00:[\d:.]+\nt/, 'a login session is created, read, renewed and ended');
 
-sub works
-{
-	my ($statement, $what) = @_;
-	die "the page has not: $statement\n" if index($page, $statement) < 0;
-	my $answer = $cluster->ask($client, $statement);
-	is($answer->{state}, '00000', $what) or diag(join "\n", @{ $answer->{rows} });
-	return $answer;
-}
-
-works(q{SELECT paxos_lease_put(paxos_lease(), 'services/api/7', '10.0.0.7:80')}, 'a registry of services');
-works(q{SELECT paxos_lease_put(paxos_lease('1 day'), 'flags/sale', 'on')}, 'a flag that expires');
-is($cluster->get(2, 'services/api/7') . $cluster->get(2, 'flags/sale'), '10.0.0.7:80on', '... which others see');
-my $token = works(q{SELECT paxos_lock('report') AS token}, 'a lock')->{value};
-my ($claim) = $page =~ /^    (SELECT paxos_txn\(.*"lease".*\));$/m or die 'the page has no put under a lease';
-like($cluster->ask($client, $claim =~ s/4711/$token/r)->{value}, qr/"succeeded": true/, '... under which a name is taken');
-my ($txn) = $page =~ /^    (SELECT paxos_txn\(.*"report".*\));$/m or die 'the page has no transaction';
-$txn =~ s/4711/$token/;
-like($cluster->ask($client, $txn)->{value}, qr/"succeeded": true/, '... whose token is checked');
-$cluster->put(1, 'jobs/1', 'x');
-my $job = works(q{SELECT paxos_try_lock('jobs/1') AS token, paxos_get('jobs/1')}, 'a queue')->{value};
-my ($done) = $page =~ /^    (SELECT paxos_txn\([^;]*results.*?\));$/ms or die 'the page has no end of a job';
-$done =~ s/4711/(split ' ', $job)[0]/e;
-like($cluster->ask($client, $done =~ s/\n/ /gr)->{value}, qr/"succeeded": true/, '... whose job is done');
-is($cluster->get(2, 'jobs/1') . $cluster->get(2, 'results/1'), 'done', '... with its result');
-is(works(q{SELECT paxos_unlock('jobs/1')}, 'its lock')->{value}, 't', '... is given back');
 done_testing();

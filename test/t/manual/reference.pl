@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use File::Find;
 use PaxosKV::Cluster;
 use Test::More;
 
@@ -18,7 +19,9 @@ sub text_of
 	return scalar <$handle>;
 }
 
-my %document = map { $_ => text_of($_) } 'README.md', map { "docs/$_.md" } qw(getting-started/tour reference/sql using/clients reference/settings);
+# The pages whose SQL runs here.  The other tests of this directory run the examples on tables, leases and recipes.
+my %document = map { $_ => text_of($_) } 'README.md',
+  map { "docs/$_.md" } qw(getting-started/tour reference/settings reference/sql using/clients using/keys using/retries using/watches);
 
 # The indented blocks of a text, without their indentation.
 sub blocks
@@ -67,13 +70,17 @@ for my $function (grep { $_ ne $status } @functions)
 }
 is(join("\n", sort keys %documented), '', '... and no other');
 
-my ($status_section) = $document{'docs/reference/sql.md'} =~ /(^`paxos_status\(\)` gives.*?)\n\nView/ms;
+my ($status_section) = $document{'docs/reference/sql.md'} =~ /^`paxos_status\(\)` returns .*?\n\n(.*?)\n\n/ms;
 my %column = map { $_ => 1 } $status_section =~ /^\|.*?\|/mg ? map { /`(\w+)`/g } $status_section =~ /^\|(.*?)\|/mg : ();
 is(join(' ', sort keys %column), join(' ', sort $status =~ /(\w+) (?:integer|text|bigint|boolean)/g), 'docs/reference/sql.md has the columns of paxos_status()');
 
 my %function = map { /^(\w+)/ => 1 } @functions;
-my ($overview) = $document{'docs/reference/sql.md'} =~ /^(\| to do \|.*?)\n\n/ms;
+my ($overview) = $document{'docs/reference/sql.md'} =~ /^(\| task \|.*?)\n\n/ms;
 is(join(' ', sort keys %{ { map { $_ => 1 } $overview =~ /`(paxos_\w+)`/g } }), join(' ', sort keys %function), '... its first table every function, and no other');
+
+my $views = section('docs/reference/sql.md', 'Views');
+my @views = split /\n/, $cluster->query(1, "SELECT 'paxoskv.' || viewname FROM pg_views WHERE schemaname = 'paxoskv'");
+is(join(' ', grep { $views !~ /^\| `\Q$_\E`/m } @views), '', '... and it lists every view');
 
 # ---------------------------------------------------------------- settings, and all other names
 
@@ -101,8 +108,11 @@ is(join(' ', sort keys %described), join(' ', sort keys %setting), '... every se
 my %exists = ((map { $_ => 1 } keys %setting), map { $_ => 1 } split(/\n/, $cluster->query(1, "SELECT 'paxoskv.' || relname FROM pg_class WHERE relnamespace = 'paxoskv'::regnamespace
 	UNION SELECT 'paxoskv.' || typname FROM pg_type WHERE typnamespace = 'paxoskv'::regnamespace
 	UNION SELECT 'paxoskv.' || proname FROM pg_proc WHERE pronamespace = 'paxoskv'::regnamespace")));
-my %not_sql = map { $_ => 1 } qw(paxoskv.secret paxoskv.peer paxoskv.displaced_rows);    # a file's name, a typing error, a table made on demand
-my %named = (%document, map { $_ => text_of($_) } 'docs/operating/operations.md', 'docs/reference/messages.md');
+# File names, a DNS name, a deliberate typo, and a table that is created on demand.
+my %not_sql = map { ("paxoskv.$_" => 1) } qw(conf default displaced_rows peer rules secret yaml);
+my %named = %document;
+find({ no_chdir => 1, wanted => sub { $named{$1} = text_of($1) if m{^\Q$root\E/(docs/(?!internals/).*\.md)$} } }, "$root/docs");
+cmp_ok(scalar keys %named, '>', 20, 'the pages of the manual are found');
 for my $name (sort keys %named)
 {
 	my %said = map { $_ => 1 } $named{$name} =~ /\b(paxos_[a-z_]+)\b/g;
@@ -111,13 +121,13 @@ for my $name (sort keys %named)
 	is(join(' ', grep { !$exists{$_} && !$not_sql{$_} } sort keys %said), '', "... and nothing else");
 }
 
-# ---------------------------------------------------------------- the loops, word for word
+# ---------------------------------------------------------------- programs
 
-for my $file ('retry_psql/retry.sh', 'retry_psycopg/retry.py', 'retry_pgx/main.go')
+for ([qw(clients quickstart.py)], [qw(retries retry.py)], [qw(watches watch.py)])
 {
-	my $program = text_of("drivers-source/$file");
-	my @found = grep { index($program, $_) >= 0 } blocks(section('docs/using/clients.md', 'Trying again'));
-	is(scalar @found, 1, "docs/using/clients.md has $file, word for word");
+	my ($page, $file) = ("docs/using/$_->[0].md", "examples/python/$_->[1]");
+	my @shown = grep { /psycopg\.connect/ } blocks($document{$page});
+	ok(@shown == 1 && index(text_of($file), $shown[0]) >= 0, "the program in $page is taken verbatim from $file");
 }
 
 # ---------------------------------------------------------------- SQL, as pasted
@@ -151,15 +161,15 @@ is($cluster->query(1, "SELECT has_function_privilege('my_app', 'paxos_put(text, 
 $cluster->query(1, $_) for q{SELECT paxos_batch(array_agg('flags/' || i), array_agg(i::text)) FROM generate_series(1, 20000) AS i},
   q{INSERT INTO orders SELECT i, 'flags/' || i FROM generate_series(1, 1000) AS i}, 'VACUUM ANALYZE paxoskv.kv', 'ANALYZE orders';
 my $plans = 0;
-for my $example (map { split /\n\n/ } grep { /^EXPLAIN/ } blocks($document{'docs/reference/sql.md'}))
+for my $example (map { split /\n\n/ } grep { /^EXPLAIN/ } blocks($document{'docs/using/keys.md'}))
 {
 	my ($statement, $plan) = $example =~ /^(EXPLAIN .*?;)\n(.*?)\n?\z/s;
 	is($cluster->query(1, $statement), $plan, "the plan of $statement");
 	$plans++;
 }
-is($plans, 3, 'docs/reference/sql.md has a plan of a join, of a range and of paxos_range()');
+is($plans, 3, 'docs/using/keys.md has a plan of a join, of a range and of paxos_range()');
 
-# ---------------------------------------------------------------- the five minutes
+# ---------------------------------------------------------------- the tour: failover
 
 # "kill 3" and the like of tools/cluster are done to the test's own nodes.
 my %action = (
@@ -168,7 +178,7 @@ my %action = (
 	start => sub { $cluster->start($_) for grep { !$cluster->is_up($_) } $cluster->ids; $cluster->wait_until_formed; $cluster->wait_until_equal },
 );
 my $commands = 0;
-my @lines = map { split /\n/ } blocks(section('docs/getting-started/tour.md', 'Five minutes'));
+my @lines = map { split /\n/ } blocks(section('docs/getting-started/tour.md', 'Writes and failover'));
 for my $i (0 .. $#lines)
 {
 	my ($command, $id, $sql) = $lines[$i] =~ /^\$ tools\/cluster (\w+)(?: (\w+))?(?: -c "(.*?)")?/ or next;
@@ -184,13 +194,13 @@ for my $i (0 .. $#lines)
 	my $try = $error ? $cluster->try($id, $sql) : $cluster->answer($id, $sql);
 	like($try->{ok} ? 'done' : $try->{err}, $error ? qr/\Q$error\E/ : qr/^done$/, $sql);
 }
-cmp_ok($commands, '>', 8, 'the five minutes have their commands');
+cmp_ok($commands, '>', 8, 'the tour has its commands');
 is($cluster->get(1, 'apple'), 'red', '... with the result that the tour leads one to expect');
 
-# ---------------------------------------------------------------- the log stays small
+# ---------------------------------------------------------------- the tour: log compaction
 
 # Each command prints what stands below it; only the slots are others.
-my ($demonstration) = blocks(section('docs/getting-started/tour.md', 'The log stays small'));
+my ($demonstration) = blocks(section('docs/getting-started/tour.md', 'Log compaction'));
 my @demonstrated = grep { defined $_->[0] } map { [ /^tools\/cluster psql (\d) -At -c "(.*?)"\n(.*)/s ] } split /^\$ /m, $demonstration;
 
 # [ command, what it printed, what it should print ], ...

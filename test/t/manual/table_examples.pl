@@ -1,4 +1,5 @@
-# docs/using/tables.md: its examples run as they stand there, in their order; what it says is refused is refused, with that SQLSTATE.
+# The examples on replicated tables run as typed, in the order of the pages.  Statements that the manual lists as rejected fail with
+# the documented SQLSTATE.
 
 use strict;
 use warnings;
@@ -10,28 +11,28 @@ use Test::More;
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 $cluster->wait_until_formed;
 
-my $page = slurp_file("$ENV{TESTDIR}/docs/using/tables.md");
+sub page { my ($name) = @_; return slurp_file("$ENV{TESTDIR}/docs/$name.md"); }
+
+sub section
+{
+	my ($name, $title) = @_;
+	return page($name) =~ /^## \Q$title\E\n(.*?)(?=^## |\z)/ms ? $1 : die "docs/$name.md has no section \"$title\"\n";
+}
 
 sub first_line { my ($text) = @_; my ($line) = $text =~ /^(.{1,70})/; return $line; }
 
 # ---------------------------------------------------------------- examples
 
-my @commands;
+my $pages = page('using/tables') . section('using/retries', 'Retrying transactions') . page('using/migrations');
 my $examples = 0;
-while ($page =~ /^((?:    .*\n|\n(?=    ))+)/mg)
+while ($pages =~ /^((?:    .*\n|\n(?=    ))+)/mg)
 {
 	my $example = $1 =~ s/^    //mgr;
-	next if $example =~ /\A\n*paxos_\w+\(.*→/s;
-	if ($example =~ /\A\n*psql/)
-	{
-		push @commands, $example =~ /^(.+)$/mg;
-		next;
-	}
 	my $answer = $cluster->answer(1, $example);
 	is($answer->{state}, '00000', first_line($example =~ s/\A\n+//r)) or diag $answer->{err};
 	$examples++;
 }
-cmp_ok($examples, '>', 10, 'docs/using/tables.md has examples');
+cmp_ok($examples, '>', 10, 'the pages have examples');
 $cluster->wait_until_equal;
 is($cluster->query(3, 'SELECT item, amount, state FROM replicated.orders ORDER BY item'), "fig|6|open\npear|0|open\nplum|1|open", 'what they leave behind');
 is($cluster->query(1, 'SELECT count(*), count(DISTINCT id) FROM public.customers'), '25000|25000', 'a table that was moved in and out again');
@@ -42,7 +43,8 @@ is($cluster->query(1, q{INSERT INTO public.customers (name) VALUES ('new') RETUR
 $cluster->query(1, $_) for 'CREATE TABLE notes (a int)', q{CREATE FUNCTION change_orders() RETURNS void LANGUAGE sql AS 'UPDATE replicated.orders SET amount = 0'};
 my $rows = $cluster->query(1, 'SELECT * FROM replicated.orders ORDER BY id');
 my %refused = (statement => 0, definition => 0);
-while ($page =~ /^\| `([A-Z].*?)` \| (?:(\w{5}) \| )?/mg)
+my $restrictions = section('using/tables', 'Restrictions') . section('using/migrations', 'Unsupported DDL');
+while ($restrictions =~ /^\| `([A-Z].*?)` \| (?:(\w{5}) \| )?/mg)
 {
 	my ($statement, $state) = ($1, $2);
 	$refused{ $state ? 'statement' : 'definition' }++;
@@ -50,11 +52,11 @@ while ($page =~ /^\| `([A-Z].*?)` \| (?:(\w{5}) \| )?/mg)
 	my $answer = $cluster->answer(1, $statement);
 	is($answer->{state}, $state // '0A000', $statement) or diag $answer->{err};
 }
-cmp_ok($_, '>', 7, 'docs/using/tables.md says what is refused') for values %refused;
+cmp_ok($_, '>', 7, 'the pages list what is rejected') for values %refused;
 $cluster->wait_until_equal;
 is($cluster->query($_, 'SELECT * FROM replicated.orders ORDER BY id'), $rows, "none of it did anything: node $_") for $cluster->ids;
 
-# ---------------------------------------------------------------- rights and backup
+# ---------------------------------------------------------------- privileges and backup
 
 is($cluster->query(1, q{SET ROLE app; UPDATE replicated.orders SET amount = 2 WHERE item = 'pear' RETURNING item}), 'pear', 'the grants were granted');
 $cluster->query(1, q{SELECT paxos_define('CREATE TABLE bills (id bigserial PRIMARY KEY, "order" bigint REFERENCES orders)')});
@@ -63,6 +65,7 @@ $cluster->query(1, q{SET ROLE app; INSERT INTO replicated.bills ("order") SELECT
 my $all_rows = 'SELECT o.*, b.id FROM replicated.orders AS o JOIN replicated.bills AS b ON "order" = o.id ORDER BY 1';
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $other = PaxosKV::Cluster->new(nodes => 1);
+my @commands = section('operating/backup', 'Replicated tables') =~ /^    (psql .*)$/mg;
 is(scalar @commands, 2, 'one command for a backup, and one to restore it');
 for my $command (@commands)
 {
