@@ -10,13 +10,8 @@
 #include "miscadmin.h"
 
 #include "pg_compat.h"
-#include "client/joined.h"
-#include "sql/barrier_plan.h"
-#include "sql/protect/hooks.h"
-#include "sql/row_scan.h"
-#include "sql/tables/capture.h"
+#include "hooks.h"
 #include "shared/settings.h"
-#include "shared/shmem.h"
 #include "shared/workers.h"
 
 PG_MODULE_MAGIC;
@@ -31,11 +26,6 @@ void _PG_init(void)
 	if (IsBinaryUpgrade)
 		return;
 	paxoskv_settings_check();
-	shmem_install_hooks();
-	sql_install_hooks();
-	capture_install();
-	joined_install();
-	sql_install_row_plans();
-	sql_install_barrier_plans();
+	hooks_install();
 	workers_register();
 }

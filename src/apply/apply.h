@@ -1,13 +1,14 @@
 /*
  * apply.h - the apply worker's own files among themselves.
  *
- *	 apply/worker.c	 life: start, batches, loop; apply/worker.h has the files it is made of
- *	 apply/batch.c	 T3: folds a batch of entries in memory, in slot order
- *	 apply/table.c	 the tables' rows, found and written one by one
- *	 apply/memory.c	 request ids, void numbers and closed sessions (O)
- *	 apply/changes.c replicated tables (W)
- *	 apply/store.c	 what needs a statement: the first state, a clear; values as the tables hold them
- *	 apply/members.c	 the cluster's nodes (C14, G1)
+ *	 worker.c			start, batches and main loop; worker.h lists its other files
+ *	 batch.c			T3: folds a batch of entries in memory, in slot order
+ *	 store_rows.c		reads and writes single rows of the store's tables
+ *	 store_sql.c		what needs a SQL statement: the first state, and clearing a partition
+ *	 request_history.c	request IDs, abandoned numbers and closed sessions (O)
+ *	 members.c			the cluster's nodes (C14, G1)
+ *
+ * Commands on replicated tables are passed to replicated/replay.c.
  *
  * The tables it relies on (the install script makes them):
  *
@@ -16,24 +17,23 @@
  *	 paxoskv.state (only_row boolean, store_id bytea, applied_slot bigint, state_hash bytea, row_count bigint,
  *					config bytea, sessions bytea, request_count bigint, newest_dropped bigint, diverged text):
  *					no row until the first batch
- *	 paxoskv.requests, paxoskv.void_numbers, paxoskv.closed_sessions: see apply/memory.c
+ *	 paxoskv.requests, paxoskv.void_numbers, paxoskv.closed_sessions: see apply/request_history.c
  */
 #ifndef PAXOSKV_APPLY_APPLY_H
 #define PAXOSKV_APPLY_APPLY_H
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "storage/dsm.h"
 #include "storage/itemptr.h"
 
-#include "datatype/timestamp.h"
-
+#include "catalog/store_tables.h"
 #include "command/members.h"
 #include "command/outcome.h"
 #include "command/session.h"
 #include "command/state_compare.h"
 #include "shared/state_board.h"
-#include "tables/values.h"
 
 /* What is stored together with the rows (T1).  A batch works on a copy, adopted after its commit (X5). */
 typedef struct ApplyState
@@ -140,7 +140,7 @@ extern int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState
 /* Writes a key of the store's own partition, as of the slot that has been applied. */
 extern void apply_put_own(ApplyState *state, const char *key, const char *value);
 
-/* ---- apply/table.c; all in a transaction with a snapshot */
+/* ---- apply/store_rows.c; all in a transaction with a snapshot */
 
 /* Opens paxoskv.kv until store_close_rows() or the transaction's abort.  Errors: the table is gone or locked. */
 extern StoreRows *store_open_rows(void);
@@ -161,7 +161,7 @@ extern void store_write_diverged(const char *why);
 /* Deletes the rows of that table that SPI's last statement has found, by the ctid in its first column. */
 extern void store_delete_found(const char *table);
 
-/* ---- apply/store.c; likewise */
+/* ---- apply/store_sql.c; likewise */
 
 extern void store_prepare(void);
 /* False: the table has no row; *state is that of an empty store. */
@@ -205,18 +205,18 @@ extern uint32 recoveries_read(void);
  */
 extern void results_refuse_outdated(void);
 
-/* ---- apply/memory.c; likewise */
+/* ---- apply/request_history.c; likewise */
 
-extern void memory_prepare(void);
+extern void request_history_prepare(void);
 /* False: nothing is remembered of that id.  Details lie in the context; the id is not filled in. */
-extern bool memory_find_request(const char *request_id, uint32 length, struct remembered *remembered,
-								MemoryContext context);
+extern bool request_history_find(const char *request_id, uint32 length, struct remembered *remembered,
+								 MemoryContext context);
 /* O2: remembers an id, and drops the oldest ones beyond "kept". */
-extern void memory_remember(ApplyState *state, const struct remembered *remembered, uint32 kept);
+extern void request_history_add(ApplyState *state, const struct remembered *remembered, uint32 kept);
 /* O4. */
-extern bool memory_is_void(uint64 session, uint64 number);
-extern void memory_void(ApplyState *state, uint64 session, uint64 number);
+extern bool request_history_is_void(uint64 session, uint64 number);
+extern void request_history_void(ApplyState *state, uint64 session, uint64 number);
 /* Keeps a session that was taken out of the table; forgets those beyond CLOSED_SESSIONS_KEPT. */
-extern void memory_keep_closed(ApplyState *state, const struct session *session);
+extern void request_history_keep_closed(ApplyState *state, const struct session *session);
 
 #endif /* PAXOSKV_APPLY_APPLY_H */

@@ -12,10 +12,9 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "apply/base.h"
+#include "apply/worker.h"
+#include "catalog/store_tables.h"
 #include "shared/shmem.h"
-#include "tables/tables.h"
-#include "tables/values.h"
 
 /* The highest revision; an error where one is none that a cluster could have given. */
 static uint64 highest_revision(Relation table)

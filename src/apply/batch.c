@@ -10,13 +10,13 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "apply/apply.h"
+#include "apply/events.h"
 #include "base/bytes.h"
 #include "command/condition.h"
-#include "apply/apply.h"
-#include "apply/changes.h"
-#include "apply/events.h"
-#include "shared/places.h"
 #include "command/row.h"
+#include "replicated/replay.h"
+#include "shared/tid_cache.h"
 
 /* The hash table's entry; the row itself does not move. */
 typedef struct RowSlot
@@ -57,7 +57,7 @@ typedef struct Fold
 	uint64 own_session; /* of this node: its clients wait for details */
 	Size details_bytes; /* kept for them so far */
 	MemoryContext details_context;
-	TableChanges changes;
+	Replay replay;
 } Fold;
 
 /* ---------------------------------------------------------------- the table of rows */
@@ -71,7 +71,8 @@ static void fold_init(Fold *fold, ApplyState *state, int n_entries)
 	fold->store = NULL;
 	fold->details_bytes = 0;
 	fold->state = state;
-	fold->changes = (TableChanges){0};
+	fold->replay =
+		(Replay){.target = {&state->applied, &state->hash, &state->definition, results_refuse_outdated}};
 }
 
 static ApplyRow *find_row(Fold *fold, const struct operation *operation)
@@ -83,7 +84,7 @@ static ApplyRow *find_row(Fold *fold, const struct operation *operation)
 	RowSlot *slot;
 	bool found;
 
-	probe.key_hash = places_hash(probe.partition, probe.partition_length, probe.key, probe.key_length);
+	probe.key_hash = tid_cache_hash(probe.partition, probe.partition_length, probe.key, probe.key_length);
 	slot = row_table_insert(fold->table, &probe, &found);
 	if (found)
 		return slot->row;
@@ -386,7 +387,7 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 	if (operation->precondition == PRECONDITION_ROW) /* when the row's turn comes */
 		return true;
 	if (operation_is_of_tables(operation))
-		return changes_check(&fold->changes, fold->state, operation);
+		return replay_check(&fold->replay, operation);
 	row = find_row(fold, operation);
 	if (operation->precondition == PRECONDITION_VALUE)
 		value = look_at_value(fold, row);
@@ -482,7 +483,7 @@ static void add_detail(Fold *fold, Details *details, const struct operation *ope
 static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 							const struct operation *operation)
 {
-	if (operation_is_of_tables(operation)) /* changes_apply() has done it */
+	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
 	if (operation->kind != OPERATION_GET)
 		fold->state->members_changed |=
@@ -515,7 +516,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 
 	result->succeeded = command_succeeds(fold, entry, &detailed);
 	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
-		result->succeeded = changes_apply(&fold->changes, fold->state, entry);
+		result->succeeded = replay_command(&fold->replay, entry->slot, &entry->entry);
 	if (detailed)
 		begin_details(fold, &reader, &details);
 	while (command_next(&reader, &operation) == DECODE_OK)
@@ -600,7 +601,7 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 
 static void void_number(Fold *fold, const struct entry_header *header)
 {
-	memory_void(fold->state, header->session, header->number);
+	request_history_void(fold->state, header->session, header->number);
 	session_mark_void(&fold->state->sessions, header->session);
 }
 
@@ -632,7 +633,7 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 		.details_length = lost ? 0 : result->details_length,
 	};
 
-	memory_remember(fold->state, &remembered, fold->state->config.request_ids_kept);
+	request_history_add(fold->state, &remembered, fold->state->config.request_ids_kept);
 }
 
 /* W14, K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
@@ -655,8 +656,8 @@ static void fold_request(Fold *fold, const ApplyEntry *entry, const struct comma
 {
 	struct state_hash digest = command_digest(&entry->entry);
 	struct remembered remembered;
-	bool found = memory_find_request(reader->request_id, reader->request_id_length, &remembered,
-									 fold->details_context);
+	bool found = request_history_find(reader->request_id, reader->request_id_length, &remembered,
+									  fold->details_context);
 	enum request_verdict verdict =
 		request_judge(found ? &remembered : NULL, digest, reader->header.stamp, fold->state->newest_dropped);
 
@@ -696,16 +697,16 @@ static void fold_fence(Fold *fold, const ApplyEntry *entry)
 	if (fence.session != 0)
 	{
 		if (session_void_number(&state->sessions, fence.session, fence.number))
-			memory_void(state, fence.session, fence.number);
+			request_history_void(state, fence.session, fence.number);
 		return;
 	}
-	if (memory_find_request(fence.request_id, fence.request_id_length, &remembered, CurrentMemoryContext))
+	if (request_history_find(fence.request_id, fence.request_id_length, &remembered, CurrentMemoryContext))
 		return;
 	remembered = (struct remembered){.request_id = fence.request_id,
 									 .request_id_length = fence.request_id_length,
 									 .kind = fence_kind(state->newest_dropped),
 									 .slot = entry->slot};
-	memory_remember(state, &remembered, state->config.request_ids_kept);
+	request_history_add(state, &remembered, state->config.request_ids_kept);
 }
 
 /* An entry that is the next of its session (X5). */
@@ -719,7 +720,7 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 	result->number = header->number;
 	result->slot = entry->slot;
 	if (session_find(&fold->state->sessions, header->session)->has_void &&
-		memory_is_void(header->session, header->number))
+		request_history_is_void(header->session, header->number))
 	{
 		result->outcome = APPLY_GIVEN_UP;
 		return;
@@ -728,7 +729,7 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 	{
 		void_number(fold, header);
 		if (is_definition(entry))
-			changes_give_up_definition(fold->state, entry->slot);
+			replay_skip_ddl(fold->replay.target, entry->slot);
 		result->outcome = APPLY_GIVEN_UP;
 		return;
 	}
@@ -750,7 +751,7 @@ static void keep_closed_sessions(ApplyState *state)
 	struct session closed;
 
 	while (session_take_closed(&state->sessions, &closed))
-		memory_keep_closed(state, &closed);
+		request_history_keep_closed(state, &closed);
 }
 
 /* C14: the next configuration begins, and the sessions of who is no member of it end. */
@@ -767,14 +768,14 @@ static void fold_stop_sign(Fold *fold, const ApplyEntry *entry, const struct ent
 	state->config = next;
 	state->config_changed = state->members_changed = true;
 	while (session_take_stranger(&state->sessions, &next, &closed))
-		memory_keep_closed(state, &closed);
+		request_history_keep_closed(state, &closed);
 }
 
 /* W7, W18: whether what comes next is for another transaction. */
 static bool is_full(const Fold *fold, const ApplyEntry *next)
 {
-	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->changes.n_commands == CHANGES_BATCH ||
-		   fold->changes.defined || is_definition(next);
+	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->replay.n_commands == REPLAY_BATCH_COMMANDS ||
+		   fold->replay.defined || is_definition(next);
 }
 
 int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state, ApplyResult *results,
@@ -806,7 +807,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 			note_point(&fold, entries[i].slot);
 	}
 	write_rows(&fold);
-	changes_end(&fold.changes);
+	replay_end(&fold.replay);
 	if (fold.store != NULL)
 		store_close_rows(fold.store);
 	state->applied = entries[i - 1].slot;

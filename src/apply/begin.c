@@ -9,16 +9,14 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "apply/base.h"
-#include "apply/deleted.h"
+#include "apply/deleted_keys.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
-#include "tables/recent_writes.h"
-#include "tables/support.h"
-#include "tables/tables.h"
+#include "catalog/store_tables.h"
+#include "replicated/format_support.h"
+#include "replicated/recent_writes.h"
 #include "shared/watch.h"
 #include "shared/workers.h"
-#include "tables/errors.h"
 
 /* F5: how often to look whether rows were loaded. */
 #define BASE_POLL_MS 250

@@ -48,7 +48,7 @@ static void note_awaited(void)
 
 void blockers_watch(bool watch)
 {
-	int period_ms = Min(Max(LockTimeout / 3, 1), YIELD_MS);
+	int period_ms = Min(Max(LockTimeout / 3, 1), PREEMPT_MS);
 
 	if (watch == watching || (watch && LockTimeout == 0))
 		return;

@@ -18,9 +18,9 @@
 #include "utils/snapmgr.h"
 
 #include "apply/worker.h"
+#include "catalog/store_tables.h"
+#include "replicated/table.h"
 #include "shared/settings.h"
-#include "tables/replicated.h"
-#include "tables/tables.h"
 #include "shared/workers.h"
 
 /* Looks the database up in a worker that is bound to none: by a scan, as autovacuum does. */

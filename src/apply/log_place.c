@@ -14,9 +14,8 @@
 #include "utils/lsyscache.h"
 
 #include "apply/worker.h"
+#include "catalog/store_tables.h"
 #include "shared/settings.h"
-#include "tables/plan.h"
-#include "tables/tables.h"
 
 static StorePlan read_place = {
 	"SELECT directory, system_identifier FROM paxoskv.log_place WHERE store_id OPERATOR(pg_catalog.=) $1",

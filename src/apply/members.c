@@ -10,8 +10,8 @@
 #include "utils/builtins.h"
 
 #include "apply/worker.h"
+#include "catalog/store_tables.h"
 #include "paxos/control.h"
-#include "tables/plan.h"
 
 static StorePlan find_declared = {
 	"SELECT key, value FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.=) $1 AND value IS NOT NULL",

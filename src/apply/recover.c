@@ -9,11 +9,11 @@
 #include "access/xact.h"
 #include "utils/snapmgr.h"
 
-#include "apply/changes.h"
 #include "apply/events.h"
+#include "apply/recount.h"
 #include "apply/worker.h"
+#include "replicated/replay.h"
 #include "shared/workers.h"
-#include "tables/recount.h"
 
 /* ---------------------------------------------------------------- the command that is given up */
 

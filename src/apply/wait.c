@@ -11,10 +11,10 @@
 
 #include "pg_compat.h"
 #include "apply/blockers.h"
-#include "apply/deleted.h"
+#include "apply/deleted_keys.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
-#include "apply/yield.h"
+#include "replicated/preempt.h"
 #include "shared/workers.h"
 
 /* How often to look whether the server has flushed what was committed. */
@@ -119,7 +119,7 @@ ErrorData *apply_take_error(MemoryContext context)
 	FlushErrorState();
 	AbortCurrentTransaction();
 	deleted_forget_all();
-	yield_end();
+	preempt_end_apply();
 	worker_is_idle();
 	MemoryContextSwitchTo(context);
 	blockers_explain(error);

@@ -3,7 +3,7 @@
  *
  * It commits asynchronously (T1): PostgreSQL may lose the last transactions in a crash, never one from the
  * middle, and the log replays them.  Trouble of the surroundings (locks, disk, memory) is waited out; what
- * can't be applied at all stops it at its slot (T4; tables/errors.c tells them apart).  Nothing is skipped, except by an administrator's paxos_recover() (T6).
+ * can't be applied at all stops it at its slot (T4; table_error_judge() tells them apart).  Nothing is skipped, except by an administrator's paxos_recover() (T6).
  */
 #include "postgres.h"
 
@@ -17,25 +17,22 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "log/log.h"
 #include "pg_compat.h"
-#include "apply/base.h"
-#include "apply/changes.h"
-#include "apply/deleted.h"
+#include "apply/deleted_keys.h"
 #include "apply/events.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
+#include "catalog/store_tables.h"
+#include "log/log.h"
+#include "replicated/replay.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
-#include "tables/errors.h"
 
 #define BATCH_BYTES (4u << 20)
 /* What may or may not pass is tried so often, about seven seconds, before it stops apply. */
 #define DOUBTFUL_TRIES 8
 /* How often what has stopped apply is tried again. */
 #define STOPPED_RETRY_MS 10000
-
-static bool is_apply_worker = false;
 
 typedef enum BatchOutcome
 {
@@ -45,11 +42,6 @@ typedef enum BatchOutcome
 	BATCH_DOUBTFUL, /* they or itself */
 	BATCH_BROKEN,   /* its own fault */
 } BatchOutcome;
-
-bool am_apply_worker(void)
-{
-	return is_apply_worker;
-}
 
 /* ---------------------------------------------------------------- one batch */
 
@@ -155,7 +147,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		ErrorData *error = apply_take_error(context);
 
 		apply->log_place_noted = false;
-		outcome = changes_ask_for_repeat(error) ? BATCH_REPEAT : judge_error(apply, entries[0].slot, error);
+		outcome = replay_wants_retry(error) ? BATCH_REPEAT : judge_error(apply, entries[0].slot, error);
 		strlcpy(message, error->message, size);
 		FreeErrorData(error);
 	}
@@ -354,7 +346,7 @@ static ApplyWorker *start(void)
 	pqsignal(SIGTERM, die);
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	BackgroundWorkerUnblockSignals();
-	is_apply_worker = true;
+	worker_kind = WORKER_APPLY;
 	flush_forget();
 	before_shmem_exit(detach, (Datum) 0);
 	apply_connect(apply);

@@ -16,10 +16,11 @@
 
 #include "postgres.h"
 
+#include "apply/apply.h"
+#include "apply/recount.h"
+#include "base/log_limit.h"
 #include "log/log.h"
 #include "paxos/formation.h"
-#include "base/log_limit.h"
-#include "apply/apply.h"
 #include "shared/clock.h"
 #include "shared/feed.h"
 #include "shared/shmem.h"
@@ -118,6 +119,14 @@ extern bool apply_is_recovery_asked(void);
  * has restarted.
  */
 extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why);
+
+/* ---- apply/base.c */
+
+/*
+ * Reads it, in a transaction with a snapshot; waits (lock_timeout) until nobody is loading rows.  An error where the
+ * rows can't be a part of any state.  loads: how many loads it has in it (shmem.h).
+ */
+extern void base_read(struct paxos_base *base, Recount *recount, uint64 *loads);
 
 /* ---- apply/begin.c */
 

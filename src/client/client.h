@@ -23,6 +23,13 @@
 #include "shared/settings.h"
 #include "shared/snapshot.h"
 
+/* The bytes of a text argument, detoasted; they live as long as the call. */
+typedef struct TextArgument
+{
+	const char *data;
+	uint32 length;
+} TextArgument;
+
 /* What apply says of a command that took effect. */
 typedef struct ClientResult
 {
@@ -196,5 +203,7 @@ extern bool client_preloaded(void);
 extern bool client_in_store_database(void);
 /* 55000 unless it is, or the library was not preloaded, which the functions above say themselves. */
 extern void client_require_database(void);
+/* Refuses writes that could only fail later: read-only transaction, standby, parallel worker (25006, 25000). */
+extern void client_check_may_write(const char *function_name);
 
 #endif /* PAXOSKV_CLIENT_CLIENT_H */

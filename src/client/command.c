@@ -16,12 +16,11 @@
 #include "client/command.h"
 #include "client/joined.h"
 #include "client/late_errors.h"
-#include "client/leases.h"
-#include "client/memory.h"
 #include "client/request.h"
-#include "shared/settings.h"
+#include "client/request_history.h"
 #include "command/leases.h"
 #include "command/members.h"
+#include "shared/settings.h"
 
 /* ---------------------------------------------------------------- cancelled too late */
 

@@ -6,13 +6,14 @@
 #include "access/xlog.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
+#include "tcop/utility.h"
 #include "utils/builtins.h"
 
-#include "command/outcome.h"
 #include "client/calls.h"
 #include "client/client.h"
 #include "client/command.h"
 #include "client/errors.h"
+#include "command/outcome.h"
 #include "shared/arena.h"
 #include "shared/settings.h"
 
@@ -393,4 +394,12 @@ void client_error_as_sentence(MemoryContext context, char *why, size_t size)
 	error = CopyErrorData();
 	FlushErrorState();
 	snprintf(why, size, "%c%s.", pg_toupper((unsigned char) error->message[0]), error->message + 1);
+}
+
+void client_check_may_write(const char *function_name)
+{
+	PreventCommandIfReadOnly(function_name);
+	PreventCommandIfParallelMode(function_name);
+	PreventCommandDuringRecovery(function_name);
+	client_require_database();
 }

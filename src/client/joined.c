@@ -17,11 +17,11 @@
 #include "utils/timestamp.h"
 
 #include "base/bytes.h"
+#include "catalog/store_tables.h"
 #include "client/errors.h"
 #include "client/joined.h"
-#include "shared/settings.h"
 #include "command/members.h"
-#include "tables/tables.h"
+#include "shared/settings.h"
 
 /* A key that the transaction has looked at or written, as it sees it. */
 typedef struct SeenKey
@@ -315,7 +315,7 @@ ClientResult joined_add(const struct operation *operations, uint32 n_operations,
 
 /* ---------------------------------------------------------------- the end of a transaction */
 
-static void on_transaction_event(XactEvent event, void *argument)
+void joined_xact_event(XactEvent event)
 {
 	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && joined.n > 0)
 		refuse("a write to a key that waits for COMMIT",
@@ -324,18 +324,11 @@ static void on_transaction_event(XactEvent event, void *argument)
 		memset(&joined, 0, sizeof(joined));
 }
 
-static void on_subtransaction_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent,
-									void *argument)
+void joined_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;
 	while (joined.n > 0 && joined.subtransactions[joined.n - 1] >= id)
 		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
 	joined.seen = NULL;
-}
-
-void joined_install(void)
-{
-	RegisterXactCallback(on_transaction_event, NULL);
-	RegisterSubXactCallback(on_subtransaction_event, NULL);
 }

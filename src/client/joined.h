@@ -10,10 +10,12 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
+
 #include "client/client.h"
 
 /*
- * Beside changes of the server's own tables there is a prepared transaction (sql/tables/two_phase.h).  The command that has its
+ * Beside changes of the server's own tables there is a prepared transaction (replicated/optimistic/two_phase.h).  The command that has its
  * keys also puts one of the transaction's name into this partition: so it can be known for ever that it took effect.
  */
 #define COMMITS_PARTITION "paxoskv:commits"
@@ -39,7 +41,8 @@ extern const struct operation *joined_operations(uint32 *n);
 /* They are somebody else's business: the transaction ends without them. */
 extern void joined_forget(void);
 
-/* Has what ends transactions look at them; in _PG_init. */
-extern void joined_install(void);
+/* Called by hooks.c. */
+extern void joined_xact_event(XactEvent event);
+extern void joined_subxact_event(SubXactEvent event, SubTransactionId id);
 
 #endif /* PAXOSKV_CLIENT_JOINED_H */

@@ -14,8 +14,8 @@
 #include "utils/timeout.h"
 
 #include "pg_compat.h"
+#include "client/frontend.h"
 #include "client/late_errors.h"
-#include "client/replies.h"
 
 #define LATE_HINT "Do not repeat it; a read shows what is there now."
 
@@ -46,7 +46,6 @@ typedef struct SuspendedQuery
 } SuspendedQuery;
 
 static dlist_head suspended = DLIST_STATIC_INIT(suspended);
-static emit_log_hook_type next_emit_log = NULL;
 
 /* ---------------------------------------------------------------- which errors */
 
@@ -81,7 +80,7 @@ static char *late_detail(void)
 /* ---------------------------------------------------------------- correcting them */
 
 /* This corrects an error for the server's log and the client alike, but is called only if the error is logged. */
-static void on_log_message(ErrorData *error)
+void late_errors_correct(ErrorData *error)
 {
 	if (error->elevel >= ERROR && is_late(error->sqlerrcode))
 	{
@@ -89,8 +88,6 @@ static void on_log_message(ErrorData *error)
 		error->detail = late_detail();
 		error->hint = pstrdup(LATE_HINT);
 	}
-	if (next_emit_log != NULL)
-		next_emit_log(error);
 }
 
 /* The body of an ErrorResponse is a list of strings, each led by its field type, that ends with an empty one. */
@@ -228,10 +225,4 @@ void late_errors_resume(MemoryContext context)
 
 	if (query != NULL)
 		late_errors_note_command(query->slot);
-}
-
-void late_errors_install(void)
-{
-	next_emit_log = emit_log_hook;
-	emit_log_hook = on_log_message;
 }

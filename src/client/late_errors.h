@@ -24,7 +24,7 @@ extern void late_errors_expect(uint64 slot);
 extern void late_errors_suspend(MemoryContext query);
 extern void late_errors_resume(MemoryContext query);
 
-/* In _PG_init. */
-extern void late_errors_install(void);
+/* Called by hooks.c for each message that goes to the server log. */
+extern void late_errors_correct(ErrorData *error);
 
 #endif /* PAXOSKV_CLIENT_LATE_ERRORS_H */

@@ -78,12 +78,6 @@ static void submit_nothing(void)
 	(void) client_submit_own(&operation, 1, "", 0);
 }
 
-static void sleep_until_changed(void)
-{
-	(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, LOOK_MS,
-									   compat_wait_event("PaxoskvMembers"));
-}
-
 /* As of now: who has just come back may be what is in the way. */
 static void wait_for_view(MembersView *view)
 {
@@ -97,7 +91,7 @@ static void wait_for_view(MembersView *view)
 	{
 		if (request_time_left(deadline) <= 0)
 			client_refuse_late(REFUSED_COMMAND);
-		sleep_until_changed();
+		request_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 }
@@ -329,7 +323,7 @@ static void wait_until_so(const MembersChange *change, uint64 slot, MembersView 
 		if (admission != ADMIT_REMOVED || !is_removed(change, (uint32) paxoskv_node_id))
 			request_check_answered_in(REFUSED_READ, admission);
 		check_client_is_there();
-		sleep_until_changed();
+		request_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 	error_context_stack = callback.previous;
@@ -483,7 +477,7 @@ static void wait_for_candidate(MembersView *view, uint32 node_id, uint32 leader_
 
 		if (node_id == 0 ? find_leader(view, leader_id) != 0 : place < 0 || can_lead(view, place))
 			break;
-		sleep_until_changed();
+		request_sleep_on_members(clock_ms() + LOOK_MS);
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
@@ -548,7 +542,7 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, uint64 deadline)
 	while (present_leader() != node_id && !is_over(view, epoch) && request_time_left(deadline) > 0)
 	{
 		request_check_answered(REFUSED_READ);
-		sleep_until_changed();
+		request_sleep_on_members(clock_ms() + LOOK_MS);
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
@@ -653,7 +647,7 @@ static void wait_for_answer(uint64 number, char refusal[MEMBER_TEXT_MAX], struct
 		while (!is_answered(number, refusal, cluster_id))
 		{
 			request_check_answered(REFUSED_COMMAND);
-			sleep_until_changed();
+			request_sleep_on_members(clock_ms() + LOOK_MS);
 		}
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(stop_asking, (Datum) 0);
@@ -674,7 +668,7 @@ struct paxos_id client_force_new_cluster(const char *reason)
 	while (refusal[0] == '\0' && !leads_cluster(&cluster_id))
 	{
 		check_goes_on();
-		sleep_until_changed();
+		request_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 	if (refusal[0] != '\0')

@@ -18,15 +18,6 @@ typedef struct ProbeAnswer
 	bool found_node;
 } ProbeAnswer;
 
-static void sleep_until(uint64 until_ms)
-{
-	uint64 now_ms = clock_ms();
-
-	if (now_ms < until_ms)
-		(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, (long) (until_ms - now_ms),
-										   compat_wait_event("PaxoskvMembers"));
-}
-
 /* The question's number; 0: another backend's is under way. */
 static uint64 ask(const struct declared_node *node)
 {
@@ -69,11 +60,11 @@ static ProbeAnswer probe(const struct declared_node *node, uint64 answer_ms)
 
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while ((number = ask(node)) == 0 && clock_ms() < until_ms)
-		sleep_until(Min(until_ms, clock_ms() + TURN_MS / 4));
+		request_sleep_on_members(Min(until_ms, clock_ms() + TURN_MS / 4));
 	until_ms = Min(until_ms, clock_ms() + answer_ms);
 	shmem_wake_consensus();
 	while (number != 0 && !is_answered(number, &answer) && clock_ms() < until_ms)
-		sleep_until(until_ms);
+		request_sleep_on_members(until_ms);
 	ConditionVariableCancelSleep();
 	return answer;
 }

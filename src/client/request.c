@@ -14,7 +14,6 @@
 
 #include "pg_compat.h"
 #include "client/request.h"
-#include "shared/arena.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/waiters.h"
@@ -73,13 +72,21 @@ long request_time_left(uint64 deadline)
 	return now >= deadline ? 0 : (long) (deadline - now);
 }
 
+void request_sleep_on_members(uint64 deadline)
+{
+	long left = request_time_left(deadline);
+
+	if (left > 0)
+		(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, left,
+										   compat_wait_event("PaxoskvMembers"));
+}
+
 /* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
 static void leave_line(int code, Datum arg)
 {
 	waiters_leave();
 	ConditionVariableCancelSleep();
 	ConditionVariableSignal(&paxos_shared->request_cv);
-	arena_leave_line();
 }
 
 static void sleep_in_line(Full full, long ms)
@@ -107,17 +114,16 @@ static void check_line(Refused refused, Full full)
 
 	if (MyBgworkerEntry != NULL || longest_ms <= (uint64) paxoskv_commit_timeout / 2)
 		return;
-	arena_leave_line();
+	waiters_leave();
 	client_refuse_overloaded(refused, full == FULL_ARENA, longest_ms);
 }
 
 static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, uint32 length,
-										 uint64 deadline, Full at_first)
+										 uint64 deadline)
 {
 	Request *request;
 	Full full;
 
-	waiters_join(at_first);
 	PG_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
 	{
 		while ((request = shmem_request_allocate(length, &full)) == NULL)
@@ -126,6 +132,7 @@ static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, 
 
 			if (left <= 0)
 				client_refuse_full(refused_as(kind, has_request_id), full == FULL_ARENA);
+			waiters_join(full);
 			sleep_in_line(full, left);
 			request_check_admission(kind, has_request_id); /* by now it may refuse what asks for a place */
 		}
@@ -145,7 +152,7 @@ pg_noinline Request *request_allocate(RequestKind kind, bool has_request_id, uin
 	if (request == NULL)
 	{
 		check_line(refused_as(kind, has_request_id), full);
-		request = wait_in_line(kind, has_request_id, length, deadline, full);
+		request = wait_in_line(kind, has_request_id, length, deadline);
 	}
 	request->kind = kind;
 	request->has_request_id = has_request_id;

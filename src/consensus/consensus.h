@@ -29,7 +29,7 @@
  *	 state.c			state hashes, told and compared (T3)
  *	 compare_logs.c		where they differ: whether the logs do, too
  *	 requests.c			what backends asked for
- *	 vouched.c			how far the others' logs went, from life to life (F6)
+ *	 watermarks.c			how far the others' logs went, from life to life (F6)
  *	 host.c				the core's host: its writes, its messages, what it has chosen
  *	 sync.c				the log's syncs, and what the core is told of them
  *	 failure.c			what ends the worker
@@ -49,7 +49,7 @@
 #include "paxos/formation.h"
 #include "paxos/paxos.h"
 #include "base/log_limit.h"
-#include "transport/thrift.h"
+#include "transport/coalesce.h"
 #include "transport/transport.h"
 #include "shared/feed.h"
 #include "shared/shmem.h"
@@ -87,7 +87,7 @@ typedef struct ConsensusWorker
 	uint64 chosen;              /* last PAXOS_EVENT_CHOSEN */
 	uint64 applied;             /* last told to the core */
 	FeedWriter feed;
-	struct thrift thrift;
+	struct coalescer coalescer;
 
 	/* requests */
 	RequestQueue commands;
@@ -151,7 +151,7 @@ typedef struct ConsensusWorker
 	struct StateExchange *exchange;   /* state.c */
 	struct LogComparison *comparison; /* compare_logs.c */
 	struct Reports *reports;
-	struct Vouching *vouching;
+	struct Watermarks *watermarks;
 	struct Credentials *credentials;
 	struct SnapshotJobs *jobs; /* snapshot.c */
 	struct Receiver *receiver;
@@ -220,13 +220,13 @@ extern void credentials_report(ConsensusWorker *consensus, const char *trouble);
 /* Warns of a certificate that ends soon: at once, after a day, and then ever more rarely. */
 extern void credentials_step(ConsensusWorker *consensus);
 
-/* ---- consensus/vouched.c */
+/* ---- consensus/watermarks.c */
 
 /* Tells the new core what the last life knew. */
-extern void vouched_recall(ConsensusWorker *consensus);
+extern void watermarks_load(ConsensusWorker *consensus);
 /* Writes what the core knows, if that has changed; the second every few seconds, and logs who is refused. */
-extern void vouched_keep(ConsensusWorker *consensus);
-extern void vouched_step(ConsensusWorker *consensus);
+extern void watermarks_save(ConsensusWorker *consensus);
+extern void watermarks_step(ConsensusWorker *consensus);
 
 /* ---- consensus/host.c */
 

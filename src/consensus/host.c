@@ -71,7 +71,7 @@ void host_create_core(ConsensusWorker *consensus, uint64 applied)
 	host_note_input(consensus, "create");
 	consensus->core =
 		paxos_create(memory, &consensus->config, &options, &host, &consensus->state.paxos, consensus->now_ms);
-	vouched_recall(consensus);
+	watermarks_load(consensus);
 	host_pump_writes(consensus);
 	if (consensus->transport != NULL)
 		transport_set_members(consensus->transport, &consensus->config);
@@ -119,7 +119,7 @@ static void send_held(ConsensusWorker *consensus, uint64 due_ms)
 {
 	const struct paxos_message *message;
 
-	while ((message = thrift_next(&consensus->thrift, due_ms)) != NULL)
+	while ((message = coalesce_next(&consensus->coalescer, due_ms)) != NULL)
 		transport_send(consensus->transport, message);
 }
 
@@ -127,14 +127,15 @@ void host_pump_messages(ConsensusWorker *consensus)
 {
 	struct paxos_message message;
 
-	if (consensus->thrift.epoch != consensus->config.epoch)
+	if (consensus->coalescer.epoch != consensus->config.epoch)
 	{
 		/* C6: the others hear that the stop sign is chosen before anything of the next epoch. */
 		send_held(consensus, UINT64_MAX);
-		thrift_begin(&consensus->thrift, &consensus->config);
+		coalesce_reset(&consensus->coalescer, &consensus->config);
 	}
 	while (paxos_next_message(consensus->core, &message))
-		if (consensus->transport != NULL && !thrift_holds(&consensus->thrift, &message, consensus->now_ms))
+		if (consensus->transport != NULL &&
+			!coalesce_outgoing(&consensus->coalescer, &message, consensus->now_ms))
 			transport_send(consensus->transport, &message);
 	send_held(consensus, consensus->now_ms);
 	if (consensus->transport != NULL)

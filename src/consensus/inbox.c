@@ -13,7 +13,7 @@ static bool on_message(void *context, const struct paxos_message *message)
 	if (consensus->core == NULL)
 		return true;
 	host_note_input(consensus, "message");
-	thrift_hear(&consensus->thrift, message, consensus->now_ms);
+	coalesce_incoming(&consensus->coalescer, message, consensus->now_ms);
 	taken = paxos_recv(consensus->core, message);
 	host_pump_writes(consensus);
 	return taken;

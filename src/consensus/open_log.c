@@ -8,7 +8,7 @@
 #include "storage/fd.h"
 
 #include "consensus/consensus.h"
-#include "log/sync_thread.h"
+#include "log/file_ops.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 

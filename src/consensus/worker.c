@@ -29,7 +29,7 @@ static void detach(int code, Datum arg)
 
 	pg_atomic_write_u32(&paxos_shared->consensus_procno, (uint32) NO_PROC);
 	pg_atomic_write_u32(&paxos_shared->admission, ADMIT_STARTING); /* until the next life has come up */
-	vouched_keep(consensus);
+	watermarks_save(consensus);
 	plog_close(consensus->log);
 	consensus->log = NULL;
 }
@@ -211,7 +211,7 @@ static void give_outputs(ConsensusWorker *consensus)
 			requests_advance(consensus);
 	}
 	scrub_step(consensus);
-	vouched_step(consensus);
+	watermarks_step(consensus);
 	credentials_step(consensus);
 	status_publish(consensus, false);
 }
@@ -228,7 +228,7 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	{
 		deadline = Min(deadline, paxos_next_deadline(consensus->core));
 		deadline = Min(deadline, requests_next_deadline(consensus));
-		deadline = Min(deadline, thrift_deadline(&consensus->thrift));
+		deadline = Min(deadline, coalesce_deadline(&consensus->coalescer));
 		deadline = Min(deadline, sync_next_deadline(consensus));
 		if (consensus->wake_apply_ms != 0)
 			deadline = Min(deadline, consensus->wake_apply_ms);

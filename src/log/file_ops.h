@@ -48,4 +48,10 @@ struct file_ops
 /* The real thing.  A static table; nothing to free. */
 const struct file_ops *file_ops_posix(void);
 
+/*
+ * file_ops_posix() with begin_sync() and end_sync(), for one log.  *fd is readable once a sync has ended, and until end_sync()
+ * has given its result.  NULL: no thread can be had.  It lasts as long as the process.
+ */
+const struct file_ops *sync_thread_start(int *fd);
+
 #endif /* PAXOSKV_LOG_FILE_OPS_H */

@@ -151,3 +151,25 @@ void log_index_free(struct log_index *index)
 	plog_free(index->extents);
 	memset(index, 0, sizeof *index);
 }
+
+/* Whether slots from first_slot on are in that segment. */
+static bool index_needs(const struct log_index *index, uint64_t number, uint64_t first_slot)
+{
+	for (size_t i = 0; i < index->count; i++)
+	{
+		const struct log_extent *extent = &index->extents[i];
+
+		if (extent->segment == number && extent->slot + extent->count > first_slot)
+			return true;
+	}
+	return false;
+}
+
+bool log_oldest_is_dead(const struct plog *log, uint64_t first_slot)
+{
+	uint64_t oldest = log->chain[0]->header.identity.segment;
+
+	/* What damage left is for people to look at. */
+	return log->chain_length > 1 && !log_state_damaged(&log->state) &&
+		   !index_needs(&log->index, oldest, first_slot) && !index_needs(&log->staged_index, oldest, 0);
+}

@@ -7,7 +7,7 @@
  * write.c      placing, markers, syncs     read.c      entries back from memory or disk
  * recovery.c   what a start finds          log.c       open, close, trim, configuration
  * scrub.c      old records read again      move.c      a log that lies elsewhere
- * scan.c       what a start reads          vouched.c   what the peers have vouched for
+ * scan.c       what a start reads          watermarks.c the peers' watermarks
  * birth.c      whether these are the files that the log was written to
  */
 #ifndef PAXOSKV_LOG_INTERNAL_H
@@ -207,8 +207,8 @@ struct plog
 	int metadata_handles[2];
 	bool metadata_good[2];
 	bool metadata_dirty;
-	uint64_t vouched_sequence; /* of the newest block of vouched.c's file */
-	bool enters;               /* C4: a record waits that must not be written before the metadata are */
+	uint64_t watermark_sequence; /* of the newest block of watermarks.c's file */
+	bool enters;                 /* C4: a record waits that must not be written before the metadata are */
 
 	struct plog_position damage_place;     /* where the first bad record was, while damaged */
 	struct log_lost lost[PAXOS_MAX_HOLES]; /* D7: the bad records that replay stepped over */

@@ -466,19 +466,6 @@ enum plog_code plog_set_config(struct plog *log, const uint8_t *config, uint32_t
 	return log_metadata_write(log, error);
 }
 
-/* Whether slots from first_slot on are in that segment. */
-static bool index_needs(const struct log_index *index, uint64_t number, uint64_t first_slot)
-{
-	for (size_t i = 0; i < index->count; i++)
-	{
-		const struct log_extent *extent = &index->extents[i];
-
-		if (extent->segment == number && extent->slot + extent->count > first_slot)
-			return true;
-	}
-	return false;
-}
-
 /* Whether a BEGIN record changes anything: where the log begins, or that what is before it is in the table. */
 static bool begins_anew(const struct plog *log, uint64_t first_slot)
 {
@@ -498,15 +485,6 @@ static enum plog_code drop_healed_segments(struct plog *log, struct plog_error *
 		code = drop_dead_segments(log, &names, error);
 	plog_free(names.numbers);
 	return code;
-}
-
-bool log_oldest_is_dead(const struct plog *log, uint64_t first_slot)
-{
-	uint64_t oldest = log->chain[0]->header.identity.segment;
-
-	/* What damage left is for people to look at. */
-	return log->chain_length > 1 && !log_state_damaged(&log->state) &&
-		   !index_needs(&log->index, oldest, first_slot) && !index_needs(&log->staged_index, oldest, 0);
 }
 
 bool plog_has_dead_segments(const struct plog *log)

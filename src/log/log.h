@@ -244,11 +244,11 @@ void plog_stop_preparing(const char *directory, const struct file_ops *ops,
 						 struct plog_preparation *preparation);
 
 /*
- * F6: what paxos_vouched() said, kept for the next life without a sync (vouched.c).  The first gives how many there are, 0
+ * F6: what paxos_watermarks() said, kept for the next life without a sync (watermarks.c).  The first gives how many there are, 0
  * where nothing can be read; the second 0 or -errno, and the log goes on all the same.
  */
-uint32_t plog_read_vouched(struct plog *log, struct paxos_vouched vouched[PAXOS_MAX_MEMBERS]);
-int plog_write_vouched(struct plog *log, const struct paxos_vouched *vouched, uint32_t n);
+uint32_t plog_read_watermarks(struct plog *log, struct paxos_watermark watermarks[PAXOS_MAX_MEMBERS]);
+int plog_write_watermarks(struct plog *log, const struct paxos_watermark *watermarks, uint32_t n);
 
 /*
  * For hosts: what a failed assertion calls (default: a line on stderr and abort()); it must not return.

@@ -17,7 +17,7 @@ uint64_t proven_first_slot(const struct paxos *p)
 }
 
 /* T5: the table as of which slot this node needs, because it or its log lacks what no log holds; 0: none. */
-uint64_t table_needed(const struct paxos *p)
+uint64_t snapshot_needed(const struct paxos *p)
 {
 	uint64_t own = proven_first_slot(p) - 1;
 
@@ -36,7 +36,7 @@ void behind_tick(struct paxos *p, bool source_answers)
 {
 	if (p->behind <= p->chosen || !source_answers)
 		p->behind = 0;
-	if (table_needed(p) == 0)
+	if (snapshot_needed(p) == 0)
 		p->behind_told = 0;
 }
 
@@ -163,6 +163,6 @@ void paxos_restored(struct paxos *p, const struct paxos_restored *restored, cons
 	if (p->stop.slot <= slot && (config == NULL || config->epoch == p->config.epoch))
 		p->stop.slot = 0; /* C3: something else was chosen there */
 	if (config != NULL)
-		enter_by_table(p, config, p->first_slot - 1);
+		enter_by_snapshot(p, config, p->first_slot - 1);
 	advance_chosen(p);
 }

@@ -133,7 +133,7 @@ void enter_if_ended(struct paxos *p)
 					   !ballot_is_last(p->accepted));
 }
 
-void enter_by_table(struct paxos *p, const struct paxos_config *config, uint64_t slot)
+void enter_by_snapshot(struct paxos *p, const struct paxos_config *config, uint64_t slot)
 {
 	if (config->epoch <= p->config.epoch || (p->entering.active && config->epoch <= p->entering.config.epoch))
 		return;
@@ -156,8 +156,8 @@ struct acquaintance
 	uint64_t round_trip_ms;
 	uint64_t heard_ms;
 	uint64_t applied;
-	struct paxos_vouched vouched;
-	uint64_t vouched_round;
+	struct paxos_watermark watermark;
+	uint64_t watermark_round;
 	uint64_t forgot_run;
 	uint64_t forgot_epoch;
 };
@@ -172,8 +172,8 @@ static void remember_peer(struct acquaintance *a, const struct peer *peer)
 							   .round_trip_ms = peer->round_trip_ms,
 							   .heard_ms = peer->heard_ms,
 							   .applied = peer->applied,
-							   .vouched = peer->vouched,
-							   .vouched_round = peer->vouched_round,
+							   .watermark = peer->watermark,
+							   .watermark_round = peer->watermark_round,
 							   .forgot_run = peer->forgot_run,
 							   .forgot_epoch = peer->forgot_epoch};
 }
@@ -190,8 +190,8 @@ static void recognize_peer(struct peer *peer, const struct acquaintance *a)
 	peer->round_trip_ms = a->round_trip_ms;
 	peer->heard_ms = a->heard_ms;
 	peer->applied = a->applied;
-	peer->vouched = a->vouched;
-	peer->vouched_round = a->vouched_round;
+	peer->watermark = a->watermark;
+	peer->watermark_round = a->watermark_round;
 	peer->forgot_run = a->forgot_run;
 	peer->forgot_epoch = a->forgot_epoch;
 }

@@ -145,12 +145,12 @@ bool send_forward_reply(struct paxos *p, struct peer *peer, struct paxos_message
 /* ---------------------------------------------------------------- origin */
 
 /* X3: how long the leader may take to have a command chosen, or the OpenSession. */
-static void begin_patience(struct paxos *p, struct patience *patience)
+static void start_backoff(struct paxos *p, struct backoff *backoff)
 {
 	const struct peer *leader = find_peer(p, p->proposer.ballot.node_id);
 
-	patience_begin(p, patience, leader != NULL ? leader : &p->peers[p->self],
-				   p->options.election_timeout_ms / 2);
+	backoff_start(p, backoff, leader != NULL ? leader : &p->peers[p->self],
+				  p->options.election_timeout_ms / 2);
 }
 
 /* X3: everything unresolved goes again, in order.  Gaps up to the leader's log end of then mean nothing. */
@@ -186,8 +186,8 @@ void proposer_check_leader(struct paxos *p)
 	o->usable = !ballot_none(target);
 	o->bytes_sent = o->granted = 0;
 	o->owe_open = o->session == 0;
-	begin_patience(p, &o->open_patience);
-	begin_patience(p, &o->patience);
+	start_backoff(p, &o->open_backoff);
+	start_backoff(p, &o->backoff);
 	p->owe_role_event = true;
 	proposer_resend(p);
 	proposer_pump(p);
@@ -273,7 +273,7 @@ uint64_t paxos_propose(struct paxos *p, uint8_t *bytes, uint32_t length)
 	PAXOS_ASSERT(p, paxos_can_propose(p, length));
 	PAXOS_ASSERT(p, length >= ENTRY_HEADER_BYTES && length <= PAXOS_MAX_ENTRY_BYTES);
 	if (o->first_unresolved > o->last_number)
-		begin_patience(p, &o->patience);
+		start_backoff(p, &o->backoff);
 	o->last_number++;
 	entry_set_number(bytes, o->session, o->last_number);
 	o->commands[o->last_number % o->capacity] = (struct command){bytes, length};
@@ -288,9 +288,9 @@ void proposer_tick(struct paxos *p)
 
 	if (!o->usable)
 		return;
-	if (o->session == 0 && p->role != PAXOS_LEADER && !o->owe_open && patience_ends(p, &o->open_patience))
+	if (o->session == 0 && p->role != PAXOS_LEADER && !o->owe_open && backoff_expired(p, &o->open_backoff))
 		o->owe_open = true;
-	if (p->role != PAXOS_LEADER && o->next_to_send > o->first_unresolved && patience_ends(p, &o->patience))
+	if (p->role != PAXOS_LEADER && o->next_to_send > o->first_unresolved && backoff_expired(p, &o->backoff))
 		proposer_resend(p);
 	proposer_pump(p);
 }
@@ -412,7 +412,7 @@ static bool scan_command(struct paxos *p, uint64_t slot, const struct entry_head
 	{
 		if (o->barrier_known && slot > o->barrier)
 		{
-			begin_patience(p, &o->patience);
+			start_backoff(p, &o->backoff);
 			proposer_resend(p);
 		}
 		return false;
@@ -421,7 +421,7 @@ static bool scan_command(struct paxos *p, uint64_t slot, const struct entry_head
 		.type = PAXOS_EVENT_RESOLVED, .ok = true, .slot = slot, .number = o->first_unresolved};
 	o->first_unresolved++;
 	o->next_to_send = max_u64(o->next_to_send, o->first_unresolved);
-	begin_patience(p, &o->patience);
+	start_backoff(p, &o->backoff);
 	return true;
 }
 
@@ -488,7 +488,7 @@ static bool tell_restored(struct paxos *p, struct paxos_event *event)
 	*event = (struct paxos_event){.type = PAXOS_EVENT_RESOLVED, .number = o->first_unresolved};
 	o->first_unresolved++;
 	o->next_to_send = max_u64(o->next_to_send, o->first_unresolved);
-	begin_patience(p, &o->patience);
+	start_backoff(p, &o->backoff);
 	return true;
 }
 

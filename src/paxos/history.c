@@ -54,7 +54,7 @@ static void ask(struct paxos *p)
 
 	h->owe_ask = true;
 	h->sequence++;
-	patience_begin_large(p, &h->patience, &p->peers[h->source]);
+	backoff_start_large(p, &h->backoff, &p->peers[h->source]);
 }
 
 static void give_up(struct paxos *p)
@@ -94,7 +94,7 @@ void history_tick(struct paxos *p)
 	{
 		if (!h->installed && p->now_ms - h->progress_ms >= 2 * (uint64_t) p->options.election_timeout_ms)
 			give_up(p);
-		else if (!h->installed && h->through != p->staged.slot && patience_ends(p, &h->patience))
+		else if (!h->installed && h->through != p->staged.slot && backoff_expired(p, &h->backoff))
 			h->owe_ask = true;
 		return;
 	}

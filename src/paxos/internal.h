@@ -140,8 +140,8 @@ struct origin
 	uint64_t sequence;
 };
 
-/* How long an answer is waited for until its question is asked again (patience.c). */
-struct patience
+/* A retransmission timer (backoff.c). */
+struct backoff
 {
 	uint64_t since_ms;
 	uint64_t ms;
@@ -155,7 +155,7 @@ struct asked
 	uint64_t sequence;
 	uint64_t slot; /* slot .. end are asked for */
 	uint64_t end;
-	struct patience patience;
+	struct backoff backoff;
 	bool waits;
 	bool passed; /* it was asked for all that is missing, since it is connected */
 	uint64_t passed_ms;
@@ -185,8 +185,8 @@ struct peer
 	bool runs_heard; /* ... and the highest once it is heard: the connection may be with the lower one */
 
 	/* F6: how far its log went, and the first heartbeat round asked after that was heard */
-	struct paxos_vouched vouched;
-	uint64_t vouched_round;
+	struct paxos_watermark watermark;
+	uint64_t watermark_round;
 	uint64_t forgot_run; /* this run, in that epoch, says less, and is not heard; 0: none */
 	uint64_t forgot_epoch;
 	bool owe_forgot;
@@ -300,7 +300,7 @@ struct history
 	bool owe_ask;
 	uint64_t sequence;
 	uint64_t progress_ms;
-	struct patience patience;
+	struct backoff backoff;
 };
 
 /* P1: the log this candidate adopts. */
@@ -315,7 +315,7 @@ struct adoption
 	uint64_t through;
 	uint64_t after; /* id of the last stage write */
 	bool owe_pull;
-	struct patience patience;
+	struct backoff backoff;
 };
 
 /* X2: a numbered command of this node; its bytes are the host's. */
@@ -345,9 +345,9 @@ struct proposer
 	uint64_t sequence;  /* of resends */
 	bool barrier_known; /* gaps in slots up to barrier cause no resend */
 	uint64_t barrier;
-	struct patience patience; /* until what is unresolved goes again */
-	bool owe_open;            /* send or append the OpenSession */
-	struct patience open_patience;
+	struct backoff backoff; /* until what is unresolved goes again */
+	bool owe_open;          /* send or append the OpenSession */
+	struct backoff open_backoff;
 	uint8_t open_bytes[OPEN_SESSION_ENTRY_BYTES];
 };
 
@@ -371,7 +371,7 @@ struct reader
 	uint64_t sequence;
 	uint64_t token; /* the request serves tokens up to this one */
 	bool leader_only;
-	struct patience patience;
+	struct backoff backoff;
 	bool owe_event;
 	uint64_t event_token;
 	uint64_t event_index;
@@ -562,15 +562,15 @@ void note_stop_sign(const struct paxos *p, struct stop_sign *stop, uint64_t slot
 void epoch_create(struct paxos *p, const struct paxos_durable_state *state);
 void find_stop_sign(struct paxos *p);
 void enter_if_ended(struct paxos *p);
-void enter_by_table(struct paxos *p, const struct paxos_config *config, uint64_t slot);
+void enter_by_snapshot(struct paxos *p, const struct paxos_config *config, uint64_t slot);
 void entering_durable(struct paxos *p);
 void hear_leader_chosen(struct paxos *p, uint64_t chosen);
 void hear_successor(struct paxos *p, const struct paxos_message *m);
 bool is_leaving(const struct paxos *p);
 
-/* vouched.c: F6, who says less than before */
+/* watermarks.c: F6, who says less than before */
 bool has_forgotten(struct paxos *p, struct peer *peer, const struct paxos_message *m);
-void remember_vouched(struct paxos *p, struct peer *peer, const struct paxos_message *m);
+void remember_watermark(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 bool send_forgot(struct paxos *p, struct peer *peer, struct paxos_message *m);
 
 /* history.c: what a node missed of its epoch's end */
@@ -582,10 +582,10 @@ bool recv_history(struct paxos *p, struct peer *peer, const struct paxos_message
 bool send_history_ask(struct paxos *p, struct peer *peer, struct paxos_message *m);
 bool send_history(struct paxos *p, struct peer *peer, struct paxos_message *m);
 
-/* patience.c */
-void patience_begin(const struct paxos *p, struct patience *patience, const struct peer *peer, uint64_t ms);
-void patience_begin_large(const struct paxos *p, struct patience *patience, const struct peer *peer);
-bool patience_ends(const struct paxos *p, struct patience *patience);
+/* backoff.c */
+void backoff_start(const struct paxos *p, struct backoff *backoff, const struct peer *peer, uint64_t ms);
+void backoff_start_large(const struct paxos *p, struct backoff *backoff, const struct peer *peer);
+bool backoff_expired(const struct paxos *p, struct backoff *backoff);
 
 /* writes.c: hands writes to the host, and learns that they are durable */
 bool writes_have_room(const struct paxos *p, uint32_t n_entries);
@@ -683,7 +683,7 @@ uint64_t catch_up_deadline(const struct paxos *p);
 
 /* behind.c: logs that are trimmed, tables that are restored */
 uint64_t proven_first_slot(const struct paxos *p);
-uint64_t table_needed(const struct paxos *p);
+uint64_t snapshot_needed(const struct paxos *p);
 void fall_behind(struct paxos *p, const struct peer *peer, uint64_t slot);
 void behind_tick(struct paxos *p, bool source_answers);
 bool lacks_trimmed(const struct paxos *p, const struct follower *f);

@@ -185,7 +185,7 @@ struct paxos_durable_state
 };
 
 /* F6: how far a member's log went, by its own word: the highest (epoch, accepted ballot, end) that was heard. */
-struct paxos_vouched
+struct paxos_watermark
 {
 	uint32_t node_id;
 	struct paxos_id store_id;
@@ -634,11 +634,11 @@ struct paxos *paxos_create(void *memory, const struct paxos_config *config,
 						   const struct paxos_options *options, const struct paxos_host *host,
 						   const struct paxos_durable_state *state, uint64_t now_ms);
 
-/* F6: what the last life's paxos_vouched() gave.  Right after paxos_create(); who is no member any more is passed over. */
-void paxos_recall(struct paxos *p, const struct paxos_vouched *vouched, uint32_t n);
+/* F6: what the last life's paxos_watermarks() gave.  Right after paxos_create(); who is no member any more is passed over. */
+void paxos_recall(struct paxos *p, const struct paxos_watermark *watermarks, uint32_t n);
 
 /* F6: what is remembered of the others, to be kept for the next life.  Returns how many. */
-uint32_t paxos_vouched(const struct paxos *p, struct paxos_vouched vouched[PAXOS_MAX_MEMBERS]);
+uint32_t paxos_watermarks(const struct paxos *p, struct paxos_watermark watermarks[PAXOS_MAX_MEMBERS]);
 
 /* Time passes.  now_ms is monotonic, from any origin. */
 void paxos_tick(struct paxos *p, uint64_t now_ms);

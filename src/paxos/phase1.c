@@ -77,7 +77,7 @@ static void pull(struct paxos *p)
 	struct adoption *a = &p->adoption;
 
 	a->owe_pull = true;
-	patience_begin(p, &a->patience, &p->peers[a->source], 2 * p->options.heartbeat_interval_ms);
+	backoff_start(p, &a->backoff, &p->peers[a->source], 2 * p->options.heartbeat_interval_ms);
 }
 
 /* P1: adopts the log of peers[source]; pulls what this node lacks of it. */
@@ -240,7 +240,7 @@ void phase1_tick(struct paxos *p)
 {
 	struct adoption *a = &p->adoption;
 
-	if (a->active && a->through < a->end && patience_ends(p, &a->patience))
+	if (a->active && a->through < a->end && backoff_expired(p, &a->backoff))
 		a->owe_pull = true;
 	phase1_durable(p);
 }

@@ -186,7 +186,7 @@ void reader_ask(struct paxos *p)
 	r->leader_only = r->linearizable_token <= r->answered_token;
 	r->leader_only |= confirms_alone(p, target);
 	r->owe_request = p->role != PAXOS_LEADER;
-	patience_begin(p, &r->patience, find_peer(p, target.node_id), 2 * p->options.heartbeat_interval_ms);
+	backoff_start(p, &r->backoff, find_peer(p, target.node_id), 2 * p->options.heartbeat_interval_ms);
 	if (p->role == PAXOS_LEADER)
 		take_request(p, &p->peers[p->self], r->sequence, r->leader_only);
 }
@@ -231,7 +231,7 @@ void reads_tick(struct paxos *p)
 	if (r->asked && !ballot_equal(r->ballot, reader_target(p)))
 		r->asked = false;
 	reader_ask(p);
-	if (r->asked && p->role != PAXOS_LEADER && patience_ends(p, &r->patience))
+	if (r->asked && p->role != PAXOS_LEADER && backoff_expired(p, &r->backoff))
 		r->owe_request = true;
 	if (p->role == PAXOS_LEADER && p->read_round_confirmed < p->read_round_sent &&
 		p->now_ms - p->read_round_ms >= p->options.heartbeat_interval_ms)

@@ -149,7 +149,7 @@ void repair_tick(struct paxos *p)
 static bool may_ask(const struct paxos *p, struct asked *a)
 {
 	if (a->waits)
-		return patience_ends(p, &a->patience);
+		return backoff_expired(p, &a->backoff);
 	return !a->passed || a->cursor > 1 || p->now_ms - a->passed_ms >= p->options.election_timeout_ms;
 }
 
@@ -174,7 +174,7 @@ bool send_repair_ask(struct paxos *p, struct peer *peer, struct paxos_message *m
 		a->slot = slot;
 		a->end = end;
 		a->sequence++;
-		patience_begin_large(p, &a->patience, peer);
+		backoff_start_large(p, &a->backoff, peer);
 	}
 	m->type = PAXOS_REPAIR_ASK;
 	m->repair_ask.accepted = p->accepted;

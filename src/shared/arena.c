@@ -1,10 +1,8 @@
 /*
- * arena.c - see arena.h
+ * arena.c - allocates pages of shared memory for commands that do not fit into their request.
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/proc.h"
 #include "storage/shmem.h"
 
@@ -12,6 +10,7 @@
 #include "shared/arena.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
+#include "shared/waiters.h"
 
 #define ARENA_MIN_BYTES (16u << 20)
 /*
@@ -27,11 +26,9 @@ typedef struct Arena
 	uint32 n_pages; /* constant */
 	uint32 cursor;  /* behind the pages taken last */
 	uint32 n_taken;
-	uint32 n_line;
 } Arena;
 
 static Arena *arena;
-static int *line;  /* who waits, by number of process; the first in front */
 static uint8 *map; /* a page each: 1 taken */
 static uint8 *pages;
 
@@ -45,32 +42,24 @@ static uint32 n_pages_wanted(void)
 	return (uint32) ((bytes + ARENA_PAGE_BYTES - 1) / ARENA_PAGE_BYTES);
 }
 
-/* Every process that can wait is one of MaxBackends. */
-static Size line_size(void)
-{
-	return MAXALIGN(mul_size(MaxBackends, sizeof(int)));
-}
-
 Size arena_shmem_size(void)
 {
-	Size size = add_size(MAXALIGN(sizeof(Arena)), line_size());
+	Size size = add_size(MAXALIGN(sizeof(Arena)), MAXALIGN(n_pages_wanted()));
 
-	size = add_size(size, MAXALIGN(n_pages_wanted()));
 	return add_size(size, mul_size(n_pages_wanted(), ARENA_PAGE_BYTES));
 }
 
 void arena_attach(void *memory, LWLock *lock, bool is_new)
 {
 	arena = memory;
-	line = (int *) ((char *) memory + MAXALIGN(sizeof(Arena)));
-	map = (uint8 *) line + line_size();
+	map = (uint8 *) memory + MAXALIGN(sizeof(Arena));
 	pages = map + MAXALIGN(n_pages_wanted());
 	if (!is_new)
 		return;
 	arena->lock = lock;
 	arena->n_pages = n_pages_wanted();
 	arena->cursor = 0;
-	arena->n_taken = arena->n_line = 0;
+	arena->n_taken = 0;
 	memset(map, 0, arena->n_pages);
 }
 
@@ -82,29 +71,6 @@ uint64 arena_bytes(void)
 uint8 *arena_page(uint32 page)
 {
 	return pages + (Size) page * ARENA_PAGE_BYTES;
-}
-
-/* ---------------------------------------------------------------- the line; the lock is held */
-
-/* n_line: it is not there. */
-static uint32 place_in_line(int procno)
-{
-	uint32 place = 0;
-
-	while (place < arena->n_line && line[place] != procno)
-		place++;
-	return place;
-}
-
-static int first_in_line(void)
-{
-	return arena->n_line > 0 ? line[0] : NO_PROC;
-}
-
-static void remove_from_line(uint32 place)
-{
-	arena->n_line--;
-	memmove(line + place, line + place + 1, (arena->n_line - place) * sizeof(int));
 }
 
 /* ---------------------------------------------------------------- pages */
@@ -137,59 +103,36 @@ static bool mark_pages(uint32 n, uint32 *first)
 	return true;
 }
 
-bool arena_take(uint32 n, uint32 *first)
+static bool try_take(uint32 n, uint32 *first)
 {
-	int next = NO_PROC;
-	uint32 place;
 	bool taken;
 
 	LWLockAcquire(arena->lock, LW_EXCLUSIVE);
-	place = place_in_line(compat_my_procno());
-	taken = place == 0 && arena->n_taken < UNDER_WAY_BYTES / ARENA_PAGE_BYTES && mark_pages(n, first);
-	if (taken && arena->n_line > 0)
-	{
-		remove_from_line(0);
-		next = first_in_line();
-	}
-	else if (!taken && place == arena->n_line)
-		line[arena->n_line++] = compat_my_procno();
+	taken = arena->n_taken < UNDER_WAY_BYTES / ARENA_PAGE_BYTES && mark_pages(n, first);
 	LWLockRelease(arena->lock);
-	shmem_wake_proc(next);
 	return taken;
+}
+
+/*
+ * A process joins the queue before its last attempt.  So whoever frees pages or leaves the queue after that attempt finds it
+ * there, and no wakeup is lost.
+ */
+bool arena_take(uint32 n, uint32 *first)
+{
+	if (waiters_first(FULL_ARENA) == NO_PROC && try_take(n, first))
+		return true;
+	waiters_join(FULL_ARENA);
+	if (waiters_first(FULL_ARENA) != compat_my_procno() || !try_take(n, first))
+		return false;
+	waiters_leave();
+	return true;
 }
 
 void arena_give_back(uint32 first, uint32 n)
 {
-	int next;
-
 	LWLockAcquire(arena->lock, LW_EXCLUSIVE);
 	memset(map + first, 0, n);
 	arena->n_taken -= n;
-	next = first_in_line();
 	LWLockRelease(arena->lock);
-	shmem_wake_proc(next);
-}
-
-void arena_leave_line(void)
-{
-	int next = NO_PROC;
-	uint32 place;
-
-	LWLockAcquire(arena->lock, LW_EXCLUSIVE);
-	place = place_in_line(compat_my_procno());
-	if (place < arena->n_line)
-	{
-		remove_from_line(place);
-		next = first_in_line();
-	}
-	LWLockRelease(arena->lock);
-	shmem_wake_proc(next);
-}
-
-void arena_wake_line(void)
-{
-	LWLockAcquire(arena->lock, LW_SHARED);
-	for (uint32 place = 0; place < arena->n_line; place++)
-		shmem_wake_proc(line[place]);
-	LWLockRelease(arena->lock);
+	shmem_wake_proc(waiters_first(FULL_ARENA));
 }

@@ -1,8 +1,8 @@
 /*
- * arena.h - the memory in which commands lie that are too large for their request: pages of shared memory.
+ * arena.h - pages of shared memory for commands that do not fit into their request.
  *
- * Who finds no room stands in a line.  Only its first process is woken when pages are given back, and the next one when that
- * has left: a worker that frees a command wakes one client, however many wait.
+ * A process that finds no room waits in a queue (waiters.h).  Only the head of the queue is woken when pages are freed, and the
+ * next process when that one has left.  So a worker that frees a command wakes one client, however many are waiting.
  */
 #ifndef PAXOSKV_SHARED_ARENA_H
 #define PAXOSKV_SHARED_ARENA_H
@@ -21,13 +21,10 @@ extern uint64 arena_bytes(void);
 extern uint8 *arena_page(uint32 page);
 
 /*
- * Takes n contiguous pages.  False: no room now, or others came first.  This process is in the line then, and its latch is set
- * when it is to try again; arena_leave_line(), if it does not.
+ * Takes n contiguous pages.  Returns false if there is no room or others came first.  This process is then in the queue, and its
+ * latch is set when it should retry; it must call waiters_leave() if it gives up.
  */
 extern bool arena_take(uint32 n, uint32 *first);
 extern void arena_give_back(uint32 first, uint32 n);
-extern void arena_leave_line(void);
-/* All who wait look again. */
-extern void arena_wake_line(void);
 
 #endif /* PAXOSKV_SHARED_ARENA_H */

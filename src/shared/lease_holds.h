@@ -1,5 +1,5 @@
 /*
- * lease_holds.h - the shared table of leases that connections of this server have taken.  sql/leases/hold.c uses it.
+ * lease_holds.h - the shared table of leases that connections of this server have taken.  leases/holds.c uses it.
  */
 #ifndef PAXOSKV_SHARED_LEASE_HOLDS_H
 #define PAXOSKV_SHARED_LEASE_HOLDS_H

@@ -9,12 +9,12 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "shared/absent.h"
+#include "shared/absent_cache.h"
 #include "shared/arena.h"
 #include "shared/lease_holds.h"
-#include "shared/places.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
+#include "shared/tid_cache.h"
 #include "shared/waiters.h"
 #include "shared/watch.h"
 
@@ -30,11 +30,8 @@ static uint32 *number_map;
 static uint8 *feed_bytes;
 static void *arena_memory;
 static void *waiters_memory;
-static void *places_memory;
+static void *tid_cache_memory;
 static void *absent_memory;
-
-static shmem_request_hook_type previous_request_hook = NULL;
-static shmem_startup_hook_type previous_startup_hook = NULL;
 
 StaticAssertDecl(sizeof(uint8) * FORMATION_BLOB_MAX <= 4096, "a configuration fits PaxosShared.config");
 
@@ -57,16 +54,14 @@ static Size shared_size(void)
 	size = add_size(size, MAXALIGN(mul_size(map_size(), sizeof(uint32))));
 	size = add_size(size, arena_shmem_size());
 	size = add_size(size, waiters_shmem_size());
-	size = add_size(size, places_shmem_size());
+	size = add_size(size, tid_cache_shmem_size());
 	size = add_size(size, absent_shmem_size());
 	size = add_size(size, FEED_BYTES);
 	return add_size(size, watch_shmem_size());
 }
 
-static void request_shmem(void)
+void shmem_request_space(void)
 {
-	if (previous_request_hook)
-		previous_request_hook();
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
@@ -84,8 +79,8 @@ static void locate_parts(void)
 	p += arena_shmem_size();
 	waiters_memory = p;
 	p += waiters_shmem_size();
-	places_memory = p;
-	p += places_shmem_size();
+	tid_cache_memory = p;
+	p += tid_cache_shmem_size();
 	absent_memory = p;
 	p += absent_shmem_size();
 	feed_bytes = (uint8 *) p;
@@ -126,11 +121,11 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->commands, 0);
 	pg_atomic_init_u64(&shared->syncs, 0);
 	pg_atomic_init_u32(&shared->flush_asked, 0);
-	pg_atomic_init_u32(&shared->yield_xid, 0);
+	pg_atomic_init_u32(&shared->preempt_xid, 0);
 	pg_atomic_init_u32(&shared->settle_asked, 1); /* what a crash has left */
 	pg_atomic_init_u32(&shared->commit_records_left, 0);
-	pg_atomic_init_u32(&shared->yield_queue, 0);
-	pg_atomic_init_u32(&shared->yield_table, 0);
+	pg_atomic_init_u32(&shared->preempt_queue, 0);
+	pg_atomic_init_u32(&shared->preempt_table, 0);
 	pg_atomic_init_u32(&shared->log_origin, LOG_OWN);
 	pg_atomic_init_u64(&shared->slots_without_lease, 0);
 	pg_atomic_init_u32(&shared->keeper_fails, 0);
@@ -158,12 +153,10 @@ static void init_shared(PaxosShared *shared)
 	shared->status.node_id = (uint32) paxoskv_node_id;
 }
 
-static void startup_shmem(void)
+void shmem_startup(void)
 {
 	bool found;
 
-	if (previous_startup_hook)
-		previous_startup_hook();
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
 	paxos_shared = ShmemInitStruct("paxoskv", shared_size(), &found);
 	locate_parts();
@@ -172,20 +165,12 @@ static void startup_shmem(void)
 	arena_attach(arena_memory, &GetNamedLWLockTranche(TRANCHE_NAME)[2].lock, !found);
 	waiters_attach(waiters_memory, !found);
 	answers_attach(&paxos_shared->answers, !found);
-	places_attach(places_memory, !found);
+	tid_cache_attach(tid_cache_memory, !found);
 	absent_attach(absent_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);
-}
-
-void shmem_install_hooks(void)
-{
-	previous_request_hook = shmem_request_hook;
-	shmem_request_hook = request_shmem;
-	previous_startup_hook = shmem_startup_hook;
-	shmem_startup_hook = startup_shmem;
 }
 
 /* ---------------------------------------------------------------- places */
@@ -378,7 +363,7 @@ void shmem_ask_for_flush(void)
 void shmem_wake_waiting(void)
 {
 	ConditionVariableBroadcast(&paxos_shared->request_cv);
-	arena_wake_line();
+	waiters_wake_all(FULL_ARENA);
 }
 
 /* ---------------------------------------------------------------- fatal exits */

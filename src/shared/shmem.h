@@ -111,12 +111,12 @@ typedef enum LogOrigin
 } LogOrigin;
 
 /* W8: for so long apply waits for a transaction of this server's users before it asks it to go. */
-#define YIELD_MS 100
+#define PREEMPT_MS 100
 /*
  * In place of a table: a sequence is wanted, and who has taken a number from it has changed some table.  Behind a definition none of
  * them could commit (W10).
  */
-#define YIELD_ALL 1
+#define PREEMPT_ALL 1
 
 typedef struct Request
 {
@@ -249,10 +249,10 @@ typedef struct PaxosShared
 	pg_atomic_uint32 flush_asked;
 
 	/* W8, the apply worker: what it has waited for too long; 0: nothing */
-	pg_atomic_uint32 yield_xid;   /* a transaction */
-	pg_atomic_uint32 yield_queue; /* those who wait for a row of this table */
+	pg_atomic_uint32 preempt_xid;   /* a transaction */
+	pg_atomic_uint32 preempt_queue; /* those who wait for a row of this table */
 	pg_atomic_uint32
-		yield_table; /* those who have changed this table, which is to be defined anew; or YIELD_ALL */
+		preempt_table; /* those who have changed this table, which is to be defined anew; or PREEMPT_ALL */
 	/* a session has left a prepared transaction that waits for a command: the apply worker starts who settles it */
 	pg_atomic_uint32 settle_asked;
 	/* sessions that have ended and left a commit record */
@@ -308,8 +308,9 @@ typedef struct PaxosShared
 /* NULL while the library is not preloaded. */
 extern PaxosShared *paxos_shared;
 
-/* Installs the hooks that ask for and initialize the memory; in _PG_init. */
-extern void shmem_install_hooks(void);
+/* Called by hooks.c, from shmem_request_hook and shmem_startup_hook. */
+extern void shmem_request_space(void);
+extern void shmem_startup(void);
 
 extern Request *shmem_request(uint32 index);
 extern uint32 shmem_request_index(const Request *request);

@@ -8,8 +8,8 @@
  *	 consensus/snapshot.h  who gets a table from whom, and when; bytes between sockets and rings
  *	 snapshot/send.c	   the worker that reads the table
  *	 snapshot/load.c	   the worker that makes this node's table that one
- *	 snapshot/table.c	   rows there and back: as bytes, and in a table, in the order of its keys
- *	 snapshot/rewrite.c	   new files for tables whose own can't be used
+ *	 catalog/bulk_io.c   rows there and back: as bytes, and in a table, in the order of its keys
+ *	 files	   new files for tables whose own can't be used
  *	 snapshot_format.c	   the bytes
  *
  * While a table is loaded the apply worker stands still ("hold"); it begins again with what is there then.
@@ -167,8 +167,5 @@ pg_noreturn extern void snapshot_worker_failed(SnapshotWorker *worker);
 /* However long it takes. */
 extern void snapshot_write(SnapshotWorker *worker, const void *bytes, uint64 length);
 extern void snapshot_read(SnapshotWorker *worker, void *bytes, uint64 length);
-
-/* Whether this process loads a table, which may change the store's tables then. */
-extern bool am_snapshot_loader(void);
 
 #endif /* PAXOSKV_SHARED_SNAPSHOT_H */

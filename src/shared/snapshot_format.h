@@ -9,8 +9,8 @@
  *
  *	 'H' once, first: 4 version, 8 slot, 16 state hash, 8 rows of paxoskv.kv, 8 request ids, 8 slot of the newest id that
  *		 was dropped, 8 bytes on the sender's disk, 4 length and bytes of the configuration (formation.h), 4 length and
- *		 bytes of the sessions (tables/values.c)
- *	 'R' any number: rows of the table with that number (snapshot/table.c has them in their order), one after the other
+ *		 bytes of the sessions (catalog/store_tables.c)
+ *	 'R' any number: rows of the table with that number (catalog/bulk_io.c has them in their order), one after the other
  *		 in the order of the keys; a chunk ends with the row that makes it larger than 48 kB.  A text or bytea is 4 length
  *		 (2^32 - 1: null) and
  *		 its bytes; a number, a boolean or a time is 8.
@@ -21,7 +21,7 @@
  *		 (command/ddl_inputs.h), its text
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
  *	 'S' in version 3, after the tables: a sequence: 8 the next number of the sender's copy, its name
- *	 'W' in version 3, after those: recent writes (tables/recent_writes.h)
+ *	 'W' in version 3, after those: recent writes (replicated/recent_writes.h)
  *	 'E' once, last: 8 number of rows of each table
  *	 'X' instead of any of them: a text that says why there is no more
  *

@@ -1,5 +1,7 @@
 /*
- * waiters.h - who waits for a place for a request, and since when: so that a newcomer can tell how long it would take.
+ * waiters.h - the queues of processes that wait for a free request or for pages of the arena.
+ *
+ * The arena hands out pages in queue order.  Both queues tell a newcomer how long it would have to wait.
  */
 #ifndef PAXOSKV_SHARED_WAITERS_H
 #define PAXOSKV_SHARED_WAITERS_H
@@ -11,10 +13,15 @@
 extern Size waiters_shmem_size(void);
 extern void waiters_attach(void *memory, bool is_new);
 
-/* How long the first one in that line has waited; 0: the line is empty. */
+/* The number of the process at the head of the queue, or NO_PROC. */
+extern int waiters_first(Full full);
+/* How long that process has been waiting; 0 if the queue is empty. */
 extern uint64 waiters_longest_ms(Full full);
-/* Puts this process into that line.  It has to leave again, however its wait ends. */
+
+/* Adds this process to the queue, unless it is there already, and takes it out of the other one. */
 extern void waiters_join(Full full);
+/* Must be called however a wait ends, and is harmless otherwise.  Wakes the next process in the arena's queue. */
 extern void waiters_leave(void);
+extern void waiters_wake_all(Full full);
 
 #endif /* PAXOSKV_SHARED_WAITERS_H */

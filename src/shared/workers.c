@@ -15,6 +15,8 @@
 
 #include "shared/workers.h"
 
+WorkerKind worker_kind = WORKER_OTHER;
+
 /* ---------------------------------------------------------------- registration */
 
 static BackgroundWorker worker_of(const char *name, const char *function, int restart_s)

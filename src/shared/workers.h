@@ -54,9 +54,28 @@ extern bool workers_start_settle(void);
 #define PREPARED_PREFIX "paxoskv:"
 extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
 
-/* Whether this process is the apply worker, which alone changes the store's tables. */
-extern bool am_apply_worker(void);
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);
+
+typedef enum WorkerKind
+{
+	WORKER_OTHER, /* any other process, backends included */
+	WORKER_APPLY,
+	WORKER_SNAPSHOT_LOADER
+} WorkerKind;
+
+/* Set by the worker's main function. */
+extern WorkerKind worker_kind;
+
+static inline bool am_apply_worker(void)
+{
+	return worker_kind == WORKER_APPLY;
+}
+
+/* Whether this process changes rows as the log or a snapshot dictates, which no other process may do. */
+static inline bool am_replay_worker(void)
+{
+	return worker_kind == WORKER_APPLY || worker_kind == WORKER_SNAPSHOT_LOADER;
+}
 
 #endif /* PAXOSKV_SHARED_WORKERS_H */

@@ -10,11 +10,10 @@
 #include "utils/lsyscache.h"
 #include "utils/resowner.h"
 
+#include "catalog/store_tables.h"
+#include "replicated/table.h"
 #include "shared/shmem.h"
 #include "snapshot/displaced.h"
-#include "tables/errors.h"
-#include "tables/replicated.h"
-#include "tables/tables.h"
 
 /* Temporary tables come first in every search_path, and the loader runs users' DDL: no user should choose this name. */
 #define OLD_ROWS "pg_temp.\"paxoskv: rows before the snapshot\""

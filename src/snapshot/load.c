@@ -8,7 +8,7 @@
  * Nobody else writes here: the apply worker stands still.
  *
  * Where the own tables can't be read, or merging did not give what came, the next attempt puts all that comes into new
- * files and reads nothing of the old ones (snapshot/rewrite.c).
+ * files and reads nothing of the old ones (files).
  */
 #include "postgres.h"
 
@@ -24,19 +24,18 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "base/bytes.h"
 #include "pg_compat.h"
-#include "tables/recount.h"
+#include "apply/recount.h"
+#include "base/bytes.h"
+#include "catalog/bulk_io.h"
+#include "catalog/store_tables.h"
+#include "replicated/snapshot.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
 #include "shared/snapshot_format.h"
-#include "snapshot/displaced.h"
-#include "snapshot/replicated.h"
-#include "snapshot/table.h"
-#include "tables/tables.h"
 #include "shared/workers.h"
-#include "tables/errors.h"
+#include "snapshot/displaced.h"
 
 /* A payload's memory beyond that is given back. */
 #define KEPT_BYTES (1u << 20)
@@ -119,13 +118,13 @@ static void read_chunk(void)
 							   (const char *) in.bytes)));
 }
 
-const SnapshotChunk *snapshot_chunk(const uint8 **payload)
+static const SnapshotChunk *snapshot_chunk(const uint8 **payload)
 {
 	*payload = in.bytes;
 	return &in.chunk;
 }
 
-void snapshot_next_chunk(void)
+static void snapshot_next_chunk(void)
 {
 	in.taking = true;
 	read_chunk();
@@ -404,7 +403,8 @@ static void load(void)
 		else
 			copy_table(i);
 	}
-	replicated_load(in.header.version, worker.side->replace);
+	replicated_load((ChunkReader){snapshot_chunk, snapshot_next_chunk}, in.header.version,
+					worker.side->replace);
 	check_end();
 	replace_state();
 	if (worker.side->replace)

@@ -18,17 +18,17 @@
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
+#include "catalog/bulk_io.h"
+#include "catalog/store_tables.h"
+#include "replicated/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
 #include "shared/snapshot_format.h"
-#include "snapshot/replicated.h"
-#include "snapshot/table.h"
-#include "tables/tables.h"
 #include "shared/workers.h"
 
 static SnapshotWorker worker;
 
-void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
+static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
 {
 	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
 
@@ -160,7 +160,7 @@ static void send_all(void)
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
 		put_u64(counts + 8 * i, send_table(i));
 	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
-		replicated_send();
+		replicated_send(snapshot_send_chunk);
 	snapshot_send_chunk(CHUNK_END, 0, counts, sizeof(counts));
 	PopActiveSnapshot();
 	CommitTransactionCommand();

@@ -20,7 +20,6 @@
 #include "shared/workers.h"
 
 static SnapshotSide *own_side = NULL;
-static bool is_loader = false;
 
 /* ---------------------------------------------------------------- the ring */
 
@@ -60,11 +59,6 @@ void snapshot_read(SnapshotWorker *worker, void *bytes, uint64 length)
 
 /* ---------------------------------------------------------------- life */
 
-bool am_snapshot_loader(void)
-{
-	return is_loader;
-}
-
 static void detach(int code, Datum arg)
 {
 	pg_atomic_write_u32(&own_side->procno, (uint32) NO_PROC);
@@ -99,7 +93,8 @@ void snapshot_worker_start(SnapshotWorker *worker, SnapshotRole role, uint32 job
 	take_place(job);
 	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
 	worker_override_settings(settings, lengthof(settings));
-	is_loader = role == SNAPSHOT_RECEIVING;
+	if (role == SNAPSHOT_RECEIVING)
+		worker_kind = WORKER_SNAPSHOT_LOADER;
 }
 
 void snapshot_worker_step(SnapshotWorker *worker, SnapshotStep step)

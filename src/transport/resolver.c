@@ -7,10 +7,10 @@
 #define _GNU_SOURCE
 #endif
 #include "transport/resolver.h"
+#include "os/thread.h"
 
 #include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -110,27 +110,6 @@ static void *thread_main(void *argument)
 	return NULL;
 }
 
-static bool start_thread(struct question *q)
-{
-	pthread_attr_t attributes;
-	pthread_t thread;
-	sigset_t all;
-	sigset_t before;
-	int rc;
-
-	if (pthread_attr_init(&attributes) != 0)
-		return false;
-	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-	pthread_attr_setstacksize(&attributes, RESOLVER_STACK_BYTES);
-	/* The host's signals are for its own thread. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	rc = pthread_create(&thread, &attributes, thread_main, q);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	pthread_attr_destroy(&attributes);
-	return rc == 0;
-}
-
 bool resolver_ask(struct resolver *r, const struct address_parts *parts, uint64_t token)
 {
 	struct question *q;
@@ -146,7 +125,7 @@ bool resolver_ask(struct resolver *r, const struct address_parts *parts, uint64_
 	pthread_mutex_lock(&r->lock);
 	r->references++;
 	pthread_mutex_unlock(&r->lock);
-	if (!start_thread(q))
+	if (!thread_start(thread_main, q, RESOLVER_STACK_BYTES))
 	{
 		pthread_mutex_lock(&r->lock);
 		release(r);

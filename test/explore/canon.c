@@ -41,7 +41,7 @@ static void forget_times(struct paxos *p)
 	p->random = 0;             /* jitter only */
 	p->progress_ms = p->connected_ms = p->read_round_ms = NOW;
 	p->adoption.patience = p->adoption.active ? patience : (struct patience){0};
-	p->proposer.patience = p->proposer.open_patience = patience;
+	p->proposer.patience = p->proposer.open_backoff = patience;
 	p->reader.patience = p->reader.asked ? patience : (struct patience){0};
 	p->woke_ms = 0;
 	p->now_ms = NOW;
@@ -67,9 +67,9 @@ void forget_election(struct paxos *p)
 
 		peer->owe_heartbeat = peer->owe_heartbeat_reply = false;
 		peer->reply_round = peer->answered_round = 0;
-		peer->run_met_round = UINT64_MAX;          /* X1's TwoRuns: no answer is ever late here */
-		peer->vouched = (struct paxos_vouched){0}; /* F6: no log is put back here */
-		peer->vouched_round = UINT64_MAX;
+		peer->run_met_round = UINT64_MAX;              /* X1's TwoRuns: no answer is ever late here */
+		peer->watermark = (struct paxos_watermark){0}; /* F6: no log is put back here */
+		peer->watermark_round = UINT64_MAX;
 		peer->content = peer->accepting = false;
 		peer->followed = no_ballot;
 		peer->log = (struct log_position){.slot = 0};

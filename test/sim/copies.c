@@ -30,7 +30,7 @@ static void forget_log(struct world *w, struct node *n)
 	oracle_wiped(w, n);
 	memset(&n->log_state, 0, sizeof(n->log_state));
 	n->only_recovered = false;
-	n->n_vouched = 0;
+	n->n_watermarks = 0;
 	memset(&n->config, 0, sizeof(n->config));
 	w->rotten &= ~(1u << n->id);
 	memset(&n->acknowledged, 0, sizeof(n->acknowledged));

@@ -105,11 +105,11 @@ struct witness
 	struct pending *pending;
 	uint32_t n_pending;
 	uint32_t pending_capacity;
-	uint64_t largest_append;   /* bytes of one message */
-	uint64_t accepts_from;     /* what is behind was taken by Accepts, in this life (A6) */
-	uint64_t trims;            /* the log was to begin there */
-	uint64_t restores;         /* ... and to end there at least (T5) */
-	struct paxos_vouched said; /* of its log, undamaged, in a heartbeat (F6) */
+	uint64_t largest_append;     /* bytes of one message */
+	uint64_t accepts_from;       /* what is behind was taken by Accepts, in this life (A6) */
+	uint64_t trims;              /* the log was to begin there */
+	uint64_t restores;           /* ... and to end there at least (T5) */
+	struct paxos_watermark said; /* of its log, undamaged, in a heartbeat (F6) */
 };
 
 /* What a leader has in flight to a follower. */

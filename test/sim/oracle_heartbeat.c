@@ -40,9 +40,9 @@ static void check_ready(struct world *w, const struct node *n, const struct paxo
 }
 
 /* F6: of an undamaged log (epoch, accepted ballot, end) never falls, from one life to the next neither. */
-static void check_vouched(struct world *w, const struct node *n, const struct paxos_message *m)
+static void check_watermarks(struct world *w, const struct node *n, const struct paxos_message *m)
 {
-	struct paxos_vouched *said = &w->oracle->witnesses[n->id].said;
+	struct paxos_watermark *said = &w->oracle->witnesses[n->id].said;
 	int order = paxos_ballot_compare(m->heartbeat.accepted, said->accepted);
 
 	if (m->heartbeat.damage.damaged)
@@ -51,8 +51,8 @@ static void check_vouched(struct world *w, const struct node *n, const struct pa
 		(m->epoch == said->epoch && (order < 0 || (order == 0 && m->heartbeat.end < said->end))))
 		world_fail(w, "F6", "n%u says that its log ends at %u, and said more before", n->id,
 				   (unsigned) m->heartbeat.end);
-	*said =
-		(struct paxos_vouched){.epoch = m->epoch, .accepted = m->heartbeat.accepted, .end = m->heartbeat.end};
+	*said = (struct paxos_watermark){
+		.epoch = m->epoch, .accepted = m->heartbeat.accepted, .end = m->heartbeat.end};
 }
 
 void oracle_check_heartbeat(struct world *w, const struct node *n, const struct paxos_message *m)
@@ -62,7 +62,7 @@ void oracle_check_heartbeat(struct world *w, const struct node *n, const struct 
 		world_fail(w, "B1", "n%u announces ballot %u.%u before its own promise is durable", n->node_id,
 				   (unsigned) m->ballot.round, m->ballot.node_id);
 	check_accepting(w, n, m);
-	check_vouched(w, n, m);
+	check_watermarks(w, n, m);
 	if (m->heartbeat.ready)
 		check_ready(w, n, m);
 }

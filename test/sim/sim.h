@@ -505,8 +505,8 @@ struct node
 	sim_time outrun_since; /* none of its peers is there, and a stranger is in a later epoch; 0: not so */
 	struct paxos_id acknowledged; /* F3: the proposal; none: none yet */
 	uint64_t nonce;
-	struct paxos_vouched vouched[PAXOS_MAX_MEMBERS]; /* F6: of the others, as its last life left it */
-	uint32_t n_vouched;
+	struct paxos_watermark watermarks[PAXOS_MAX_MEMBERS]; /* F6: of the others, as its last life left it */
+	uint32_t n_watermarks;
 
 	struct database database;
 	struct table *old_table; /* a copy of it, some time ago; NULL: none */

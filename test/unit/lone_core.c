@@ -304,8 +304,8 @@ struct paxos_message accept_of(uint64_t slot, const struct paxos_entry *entries,
 
 void repeat_vouched(struct paxos_message *m)
 {
-	struct paxos_vouched vouched[PAXOS_MAX_MEMBERS];
-	uint32_t n = paxos_vouched(core, vouched);
+	struct paxos_watermark vouched[PAXOS_MAX_MEMBERS];
+	uint32_t n = paxos_watermarks(core, vouched);
 
 	for (uint32_t i = 0; i < n; i++)
 		if (vouched[i].node_id == m->from)

@@ -1,0 +1,144 @@
+/*
+ * extension.c - CREATE EXTENSION, and GRANT on the extension's overloaded functions.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_proc.h"
+#include "commands/extension.h"
+#include "fmgr.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "nodes/parsenodes.h"
+
+#include "api/extension.h"
+#include "client/client.h"
+#include "protect/protect.h"
+#include "shared/settings.h"
+
+PG_FUNCTION_INFO_V1(paxoskv_extension_created);
+
+/* The worker would not find an extension that is not committed yet. */
+static bool created_here = false;
+
+void extension_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_COMMIT && created_here)
+		client_extension_created();
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+		created_here = false;
+}
+
+static void warn_not_preloaded(void)
+{
+	ereport(WARNING,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("paxoskv is not preloaded, so that nothing of it works yet"),
+			 errhint("Add it to shared_preload_libraries in postgresql.conf and restart the server.")));
+}
+
+/* No error: what depends on the extension in a copy of the store's database is to be restored all the same. */
+static void warn_other_database(void)
+{
+	ereport(WARNING,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the functions of paxoskv do not work in this database"),
+			 errdetail(
+				 "The store is in database \"%s\" (paxoskv.database). Here, table paxoskv.kv is an ordinary "
+				 "table that a restored dump can fill, and nothing in it is replicated.",
+				 paxoskv_database),
+			 errhint("Connect to database \"%s\" to use the store.", paxoskv_database)));
+}
+
+/* Keys are compared as bytes on all nodes alike. */
+static void check_encoding(void)
+{
+	if (GetDatabaseEncoding() != PG_UTF8)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("paxoskv needs a database in encoding UTF8"),
+				 errdetail("This one is in %s.", GetDatabaseEncodingName()),
+				 errhint("CREATE DATABASE name ENCODING 'UTF8' TEMPLATE template0 makes one; name it in "
+						 "paxoskv.database.")));
+}
+
+/* Called at the end of the install script. */
+Datum paxoskv_extension_created(PG_FUNCTION_ARGS)
+{
+	if (client_preloaded() && !client_in_store_database())
+	{
+		warn_other_database();
+		PG_RETURN_VOID();
+	}
+	if (!client_preloaded())
+		warn_not_preloaded();
+	check_encoding();
+	created_here = true;
+	PG_RETURN_VOID();
+}
+
+/* ---------------------------------------------------------------- GRANT by function name */
+
+/*
+ * GRANT and REVOKE of one of our functions by its name alone.
+ *
+ * PostgreSQL refuses a name that several functions have.  In 0.2.0 most of ours had one form each, and scripts grant them
+ * by name; those go on, and mean every form.
+ */
+
+static bool is_ours(Oid function)
+{
+	Oid extension = getExtensionOfObject(ProcedureRelationId, function);
+
+	return OidIsValid(extension) && extension == get_extension_oid("paxoskv", true);
+}
+
+/* The functions of that name; NIL where there is but one, or where some are not ours: PostgreSQL decides then. */
+static List *overloads_of(const ObjectWithArgs *name)
+{
+	List *overloads = NIL;
+
+	for (FuncCandidateList function =
+			 FuncnameGetCandidates(name->objname, -1, NIL, false, false, false, true);
+		 function != NULL; function = function->next)
+	{
+		ObjectWithArgs *overload;
+
+		if (!OidIsValid(function->oid) || !is_ours(function->oid))
+			return NIL;
+		overload = makeNode(ObjectWithArgs);
+		overload->objname = name->objname;
+		for (int i = 0; i < function->nargs; i++)
+			overload->objargs = lappend(overload->objargs, makeTypeNameFromOid(function->args[i], -1));
+		overloads = lappend(overloads, overload);
+	}
+	return list_length(overloads) > 1 ? overloads : NIL;
+}
+
+PlannedStmt *grant_name_all_overloads(PlannedStmt *statement)
+{
+	GrantStmt *grant = (GrantStmt *) statement->utilityStmt;
+	List *objects = NIL;
+	bool changed = false;
+	ListCell *cell;
+
+	if (!IsA(grant, GrantStmt) || grant->targtype != ACL_TARGET_OBJECT ||
+		(grant->objtype != OBJECT_FUNCTION && grant->objtype != OBJECT_ROUTINE))
+		return statement;
+	foreach (cell, grant->objects)
+	{
+		ObjectWithArgs *function = lfirst_node(ObjectWithArgs, cell);
+		List *overloads = function->args_unspecified ? overloads_of(function) : NIL;
+
+		objects = overloads == NIL ? lappend(objects, function) : list_concat(objects, overloads);
+		changed = changed || overloads != NIL;
+	}
+	if (!changed)
+		return statement;
+	statement = copyObject(statement);
+	((GrantStmt *) statement->utilityStmt)->objects = objects;
+	return statement;
+}

@@ -1,0 +1,200 @@
+/*
+ * leases.c - the SQL functions of leases and locks.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "utils/timestamp.h"
+
+#include "pg_compat.h"
+#include "api/arguments.h"
+#include "client/command.h"
+#include "leases/lease.h"
+#include "shared/clock.h"
+
+PG_FUNCTION_INFO_V1(paxos_lease);
+PG_FUNCTION_INFO_V1(paxos_lease_put);
+PG_FUNCTION_INFO_V1(paxos_keep_alive);
+PG_FUNCTION_INFO_V1(paxos_end_lease);
+PG_FUNCTION_INFO_V1(paxos_lock);
+PG_FUNCTION_INFO_V1(paxos_try_lock);
+PG_FUNCTION_INFO_V1(paxos_unlock);
+
+/* ---------------------------------------------------------------- leases */
+
+static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
+{
+	if (PG_ARGISNULL(position))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "lease")));
+	if (PG_GETARG_INT64(position) <= 0)
+		lease_raise_ended(PG_GETARG_INT64(position));
+	return (uint64) PG_GETARG_INT64(position);
+}
+
+/* Returns the TTL in milliseconds, or 0 for NULL: the lease lasts as long as the connection. */
+static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
+{
+	int64 least = (int64) LEASE_TTL_MIN * paxoskv_election_timeout;
+	const Interval *interval;
+	int64 ms;
+
+	if (PG_ARGISNULL(position))
+		return 0;
+	interval = PG_GETARG_INTERVAL_P(position);
+	ms = interval->time / 1000 +
+		 (interval->day + (int64) interval->month * DAYS_PER_MONTH) * SECS_PER_DAY * 1000;
+	if (ms < least || ms > (int64) 100 * 366 * SECS_PER_DAY * 1000)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("a lease cannot have that ttl"),
+						errdetail("It must be %lld ms or more, three times paxoskv.election_timeout, and 100 "
+								  "years at most.",
+								  (long long) least),
+						errhint("NULL stands for as long as the connection lives.")));
+	return (uint64) ms;
+}
+
+static LeaseRequest request_argument(FunctionCallInfo fcinfo, int position, const char *asked)
+{
+	TextArgument id = sql_request_id_argument(fcinfo, position);
+
+	return lease_request(id.data, id.length, asked);
+}
+
+Datum paxos_lease(PG_FUNCTION_ARGS)
+{
+	LeaseRequest request;
+	uint64 ttl_ms;
+	Lease lease;
+
+	client_check_may_write("paxos_lease()");
+	ttl_ms = lease_ttl_argument(fcinfo, 0);
+	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
+	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
+	PG_RETURN_INT64((int64) lease.number);
+}
+
+static const char *asked_of_put(uint64 number, const struct operation *put)
+{
+	return psprintf("put " UINT64_FORMAT " %u %u %.*s%.*s%.*s", number, put->partition_length,
+					put->key_length, put->partition_length, put->partition, (int) put->key_length, put->key,
+					(int) put->value_length, put->value);
+}
+
+Datum paxos_lease_put(PG_FUNCTION_ARGS)
+{
+	struct operation put = {.kind = OPERATION_PUT};
+	LeaseChange change = {0};
+	ClientResult result = {0};
+	TextArgument key;
+	TextArgument partition;
+	LeaseRequest request;
+	Lease lease;
+	uint64 number;
+	bool found;
+
+	client_check_may_write("paxos_lease_put()");
+	number = lease_argument(fcinfo, 0);
+	key = sql_text_argument(fcinfo, 1, "key");
+	sql_operation_set_value(&put, sql_text_argument(fcinfo, 2, "value"));
+	partition = sql_text_argument(fcinfo, 3, "partition");
+	sql_check_key(partition, key);
+	sql_operation_set_partition(&put, partition);
+	sql_operation_set_key(&put, key);
+	client_check_partition(&put);
+	request = request_argument(fcinfo, 4, asked_of_put(number, &put));
+	found = lease_look_up(number, &lease);
+	/* in this order: the first call may have done it, and the lease be gone since */
+	if (!lease_request_is_done(&request, &result) && found)
+	{
+		lease_change_require(lease_change_renew(&change, &lease), PRECONDITION_CREATE_REVISION, number);
+		lease_change_append(&change, &put);
+		lease_change_attach(&change, &lease, &put);
+		lease_change_check_keys(&change, &lease);
+		result = lease_change_submit_once(&change, &request);
+	}
+	if (!result.succeeded)
+		lease_raise_ended((int64) number);
+	PG_RETURN_INT64((int64) result.revision);
+}
+
+/* How long it lasts from now on at least: its time runs since it was asked for, or later. */
+Datum paxos_keep_alive(PG_FUNCTION_ARGS)
+{
+	Interval *left = palloc0(sizeof(Interval));
+	uint64 begun = clock_ms();
+	uint64 number;
+	uint64 passed;
+	Lease lease;
+
+	client_check_may_write("paxos_keep_alive()");
+	number = lease_argument(fcinfo, 0);
+	if (!lease_look_up(number, &lease) || !lease_renew_with_others(&lease))
+		lease_raise_ended((int64) number);
+	/* a lock's terms change, and this node may have been behind */
+	if (lease.terms.lock_length > 0 && !lease_look_up(number, &lease))
+		lease.terms.ttl_ms = 0;
+	passed = clock_ms() - begun + 1;
+	left->time = passed < lease.terms.ttl_ms ? (int64) (lease.terms.ttl_ms - passed) * 1000 : 0;
+	PG_RETURN_INTERVAL_P(left);
+}
+
+Datum paxos_end_lease(PG_FUNCTION_ARGS)
+{
+	LeaseRequest request;
+	uint64 number;
+
+	client_check_may_write("paxos_end_lease()");
+	if (!PG_ARGISNULL(0) && PG_GETARG_INT64(0) <= 0)
+		PG_RETURN_BOOL(false);
+	number = lease_argument(fcinfo, 0);
+	request = request_argument(fcinfo, 1, psprintf("end " UINT64_FORMAT, number));
+	PG_RETURN_BOOL(lease_end(number, &request));
+}
+
+/* ---------------------------------------------------------------- locks */
+
+static TextArgument lock_name_argument(FunctionCallInfo fcinfo)
+{
+	TextArgument name = sql_text_argument(fcinfo, 0, "name");
+
+	if (name.length == 0 || name.length > LEASE_LOCK_MAX)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("parameter \"%s\" must have 1 to %d bytes", "name", LEASE_LOCK_MAX)));
+	return name;
+}
+
+static Datum acquire(FunctionCallInfo fcinfo, bool waits)
+{
+	TextArgument name = lock_name_argument(fcinfo);
+	uint64 token = lock_acquire(name, lease_ttl_argument(fcinfo, 1), waits);
+
+	if (token == 0)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) token);
+}
+
+Datum paxos_lock(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_lock()");
+	if (IsolationUsesXactSnapshot())
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_lock()"),
+				 errdetail("Its snapshot would be from before the lock was free."),
+				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_lock()")));
+	return acquire(fcinfo, true);
+}
+
+Datum paxos_try_lock(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_try_lock()");
+	return acquire(fcinfo, false);
+}
+
+Datum paxos_unlock(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_unlock()");
+	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
+}

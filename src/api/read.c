@@ -1,0 +1,154 @@
+/*
+ * read.c - the SQL functions that read one key, get and get_row, and those that wait for plain queries' sake, sync and
+ * wait.
+ *
+ * A read first waits until this node has applied what its level must see (R1 to R3), then looks the key up
+ * in this node's table with a snapshot taken after that wait, whatever snapshot the caller's query has.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "utils/datum.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "api/arguments.h"
+#include "api/result.h"
+#include "catalog/kv_lookup.h"
+#include "catalog/store_tables.h"
+#include "shared/absent_cache.h"
+#include "shared/tid_cache.h"
+
+PG_FUNCTION_INFO_V1(paxos_get);
+PG_FUNCTION_INFO_V1(paxos_get_row);
+PG_FUNCTION_INFO_V1(paxos_sync);
+PG_FUNCTION_INFO_V1(paxos_wait);
+
+/*
+ * Finds a key's row in the table as it is now.  columns: which of paxoskv.kv; values and nulls get copies
+ * that outlive the snapshot, detoasted.  False: no such key.
+ */
+static bool find_row(TextArgument partition, TextArgument key, const AttrNumber *columns, int n_columns,
+					 Datum *values, bool *nulls)
+{
+	Relation table = store_open_table("kv");
+	TupleDesc descriptor = RelationGetDescr(table);
+	uint32 hash = tid_cache_hash(partition.data, partition.length, key.data, key.length);
+	LookupKey wanted = {partition.data, partition.length, key.data, key.length, tid_cache_find(hash)};
+	Lookup lookup;
+	bool found;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	lookup = lookup_begin(table);
+	found = !absent_has((AbsentKey){hash, partition.data, partition.length, key.data, key.length}) &&
+			lookup_row(&lookup, &wanted);
+	/* A guess that was wrong may be the place of a newer version, which apply will ask for. */
+	if (found && !ItemPointerIsValid(&wanted.guess))
+		tid_cache_note(hash, &lookup.found->tts_tid);
+	if (found)
+	{
+		for (int i = 0; i < n_columns; i++)
+		{
+			Form_pg_attribute attribute = TupleDescAttr(descriptor, columns[i] - 1);
+
+			values[i] = slot_getattr(lookup.found, columns[i], &nulls[i]);
+			if (nulls[i])
+				continue;
+			if (attribute->attlen == -1)
+				values[i] = PointerGetDatum(PG_DETOAST_DATUM_COPY(values[i]));
+			else
+				values[i] = datumCopy(values[i], attribute->attbyval, attribute->attlen);
+		}
+	}
+	lookup_end(&lookup);
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+	return found;
+}
+
+Datum paxos_get(PG_FUNCTION_ARGS)
+{
+	static const AttrNumber columns[] = {KV_VALUE};
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument partition = sql_text_argument(fcinfo, 1, "partition");
+	ReadLevel level = sql_consistency_argument(fcinfo, 2);
+	Datum value;
+	bool is_null;
+
+	sql_check_key(partition, key);
+	client_wait_for_read(level);
+	if (!find_row(partition, key, columns, lengthof(columns), &value, &is_null))
+	{
+		sql_notice_empty_partition(partition, "key, partition, consistency");
+		PG_RETURN_NULL();
+	}
+	if (is_null)
+		PG_RETURN_NULL();
+	PG_RETURN_DATUM(value);
+}
+
+Datum paxos_get_row(PG_FUNCTION_ARGS)
+{
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument partition = sql_text_argument(fcinfo, 1, "partition");
+	ReadLevel level = sql_consistency_argument(fcinfo, 2);
+	ReturnSetInfo *result;
+	Datum *values;
+	bool *nulls;
+
+	sql_check_key(partition, key);
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	result = (ReturnSetInfo *) fcinfo->resultinfo;
+	sql_check_key_value(result->setDesc);
+	values = palloc0(result->setDesc->natts * sizeof(Datum));
+	nulls = palloc(result->setDesc->natts * sizeof(bool));
+	memset(nulls, true, result->setDesc->natts * sizeof(bool));
+	client_wait_for_read(level);
+	if (find_row(partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls))
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	else
+		sql_notice_empty_partition(partition, "key, partition, consistency");
+	PG_RETURN_NULL();
+}
+
+/* A later plain SELECT must take its snapshot after the call, which REPEATABLE READ and SERIALIZABLE don't. */
+static void check_new_snapshots(const char *function_name)
+{
+	if (IsolationUsesXactSnapshot())
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", function_name),
+				 errdetail("Its queries all see the snapshot that this call itself fixes, which is too old."),
+				 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
+}
+
+/* The slot reached. */
+Datum paxos_sync(PG_FUNCTION_ARGS)
+{
+	ReadLevel level = sql_consistency_argument(fcinfo, 0);
+
+	client_require_database();
+	check_new_snapshots("paxos_sync()");
+	PG_RETURN_INT64((int64) client_wait_for_read(level));
+}
+
+/* The slot reached. */
+Datum paxos_wait(PG_FUNCTION_ARGS)
+{
+	int64 revision;
+
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "revision")));
+	revision = PG_GETARG_INT64(0);
+	if (revision < 0)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("revision must not be negative"),
+						errhint("Pass what a write returned, or revision from paxos_get_row().")));
+	client_require_database();
+	check_new_snapshots("paxos_wait()");
+	PG_RETURN_INT64((int64) client_wait_for_applied((uint64) revision));
+}

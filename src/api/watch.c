@@ -1,0 +1,254 @@
+/*
+ * watch.c - paxos_watch(): what has happened to keys since a revision, now or as soon as something does.
+ *
+ * shared/watch_answer.c decides what the rows are.  This file is its host: arguments, the table, the wait, the result.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/stratnum.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "pg_compat.h"
+#include "api/arguments.h"
+#include "api/result.h"
+#include "catalog/store_tables.h"
+#include "client/watch_wait.h"
+#include "shared/clock.h"
+#include "shared/watch_answer.h"
+
+PG_FUNCTION_INFO_V1(paxos_watch);
+
+#define WATCH_COLUMNS 6
+/* An answer ends at the revision in which it gets larger than that. */
+#define ANSWER_BYTES (16u << 20)
+#define ANSWER_ROWS 100000
+/* A year. */
+#define MAX_WAIT_MS (366 * 86400000.0)
+
+typedef struct Watch
+{
+	TextArgument partition;
+	TextArgument prefix;
+	ReturnSetInfo *result;
+	WatchWait wait;
+	uint64 deadline;
+} Watch;
+
+/* ---------------------------------------------------------------- rows */
+
+static void add_text(RowBuilder *row, const char *bytes, uint32 length)
+{
+	if (bytes == NULL)
+		row_add_null(row);
+	else
+		row_add_bytes_as_text(row, bytes, length);
+}
+
+static void give_row(WatchAnswer *answer, const WatchRow *event, uint64 seen)
+{
+	const Watch *watch = answer->context;
+	Datum values[WATCH_COLUMNS];
+	bool nulls[WATCH_COLUMNS];
+	RowBuilder row = {values, nulls, 0};
+
+	row_add_text_or_null(&row, event->kind);
+	row_add_int64_or_null(&row, event->revision);
+	add_text(&row, event->key, event->key_length);
+	add_text(&row, event->value, event->value_length);
+	row_add_int64_or_null(&row, event->create_revision);
+	row_add_int64_or_null(&row, seen);
+	tuplestore_putvalues(watch->result->setResult, watch->result->setDesc, values, nulls);
+}
+
+static void forget_rows(WatchAnswer *answer)
+{
+	const Watch *watch = answer->context;
+
+	tuplestore_clear(watch->result->setResult);
+}
+
+/* ---------------------------------------------------------------- all keys */
+
+static TextArgument end_of_prefix(TextArgument prefix)
+{
+	char *end = palloc(prefix.length + 1);
+
+	memcpy(end, prefix.data, prefix.length);
+	end[prefix.length] = (char) 0xFF; /* which UTF8 does not have */
+	return (TextArgument){end, prefix.length + 1};
+}
+
+/* Each key as a put of the revision that it has. */
+static void list_rows(WatchAnswer *answer, Relation table)
+{
+	const Watch *watch = answer->context;
+	Relation index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
+	TextArgument end = end_of_prefix(watch->prefix);
+	ScanKeyData keys[3];
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	store_text_condition(&keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, watch->partition.data,
+						 watch->partition.length);
+	store_text_condition(&keys[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE,
+						 watch->prefix.data, watch->prefix.length);
+	store_text_condition(&keys[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, end.data, end.length);
+	scan = systable_beginscan_ordered(table, index, GetActiveSnapshot(), 3, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
+	{
+		Datum values[KV_COLUMNS];
+		bool nulls[KV_COLUMNS];
+		text *key;
+		text *value;
+
+		CHECK_FOR_INTERRUPTS();
+		heap_deform_tuple(tuple, RelationGetDescr(table), values, nulls);
+		key = DatumGetTextPCopy(values[KV_KEY - 1]);
+		value = DatumGetTextPCopy(values[KV_VALUE - 1]);
+		watch_answer_list(answer, (WatchRow){"put", (uint64) DatumGetInt64(values[KV_REVISION - 1]),
+											 VARDATA(key), VARDATA(value), (uint32) (VARSIZE(key) - VARHDRSZ),
+											 (uint32) (VARSIZE(value) - VARHDRSZ),
+											 (uint64) DatumGetInt64(values[KV_CREATE_REVISION - 1])});
+	}
+	systable_endscan_ordered(scan);
+	index_close(index, AccessShareLock);
+}
+
+/* H3: the keys and what they are as of come from one snapshot. */
+static uint64 list_keys(WatchAnswer *answer)
+{
+	Watch *watch = answer->context;
+	Relation table;
+	uint64 slot;
+
+	watch_wait_end(&watch->wait); /* this takes long, and others would wait for it to wake them */
+	table = store_open_table("kv");
+	PushActiveSnapshot(GetLatestSnapshot());
+	slot = store_applied_slot();
+	list_rows(answer, table);
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+	return slot;
+}
+
+/* ---------------------------------------------------------------- the answer */
+
+static bool wait_for_change(WatchAnswer *answer)
+{
+	Watch *watch = answer->context;
+	WatchCursor quiet;
+
+	if (watch_wait(&watch->wait, watch->deadline))
+		return true;
+	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
+	if (quiet.revision > answer->seen)
+	{
+		answer->seen = quiet.revision;
+		*answer->cursor = quiet;
+	}
+	return false;
+}
+
+/* Not inlined: gcc warns of variables that live across the jump. */
+static pg_noinline void give_answer(Watch *watch, int64 after)
+{
+	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change};
+	static WatchCursor cursor;
+	WatchAnswer answer = {.host = &host,
+						  .context = watch,
+						  .cursor = &cursor,
+						  .partition = watch->partition.data,
+						  .partition_length = watch->partition.length,
+						  .prefix = watch->prefix.data,
+						  .prefix_length = watch->prefix.length,
+						  .max_bytes = ANSWER_BYTES,
+						  .max_rows = ANSWER_ROWS};
+
+	watch_wait_begin(&watch->wait, watch->partition, watch->prefix, watch->result->econtext);
+	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
+	{
+		watch_answer(&answer, after);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
+	watch_wait_end(&watch->wait);
+}
+
+/* ---------------------------------------------------------------- the function */
+
+static void check_state(void)
+{
+	if (IsolationUsesXactSnapshot())
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_watch()"),
+				 errdetail("Its snapshot would hold VACUUM back for as long as it waits."),
+				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_watch()")));
+	if (watch_ring() == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node keeps no changes to watch"), errdetail("paxoskv.watch_buffer is 0."),
+				 errhint("Set it to some megabytes, and restart the server.")));
+}
+
+static uint64 deadline_of(FunctionCallInfo fcinfo)
+{
+	const Interval *wait;
+	double ms; /* an interval may be longer than a clock can show */
+
+	if (PG_ARGISNULL(2))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "max_wait")));
+	wait = PG_GETARG_INTERVAL_P(2);
+	ms = (double) wait->time / 1000 +
+		 (wait->day + (double) wait->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
+	return clock_ms() + (uint64) Min(Max(ms, 0), MAX_WAIT_MS);
+}
+
+/*
+ * H4.  What was seen elsewhere may not be applied here yet, nor what was seen here just when it was committed.  A confirmed read
+ * has waited for all that there is.
+ */
+static void wait_for_read(ReadLevel level, int64 after)
+{
+	uint64 applied = client_wait_for_read(level);
+
+	if (after <= (int64) applied)
+		return;
+	if (level == READ_LINEARIZABLE)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("revision %lld is not one of this cluster yet", (long long) after),
+						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),
+						errhint("Begin anew, with NULL.")));
+	(void) client_wait_for_applied((uint64) after);
+}
+
+Datum paxos_watch(PG_FUNCTION_ARGS)
+{
+	Watch watch = {0};
+	int64 after;
+
+	watch.prefix = sql_text_argument(fcinfo, 1, "prefix");
+	watch.partition = sql_text_argument(fcinfo, 3, "partition");
+	sql_check_partition(watch.partition);
+	watch.deadline = deadline_of(fcinfo);
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	watch.result = (ReturnSetInfo *) fcinfo->resultinfo;
+	after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
+	wait_for_read(sql_consistency_argument(fcinfo, 4), after);
+	check_state();
+	give_answer(&watch, after);
+	PG_RETURN_NULL();
+}

@@ -1,0 +1,391 @@
+/*
+ * write.c - the SQL functions that change the store: put, delete, clear, clear_all, batch.
+ *
+ * Each makes one command, and takes effect when it returns, whatever becomes of the transaction around it.
+ */
+#include "postgres.h"
+
+#include "common/hashfn.h"
+#include "executor/executor.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "mb/pg_wchar.h"
+#include "nodes/execnodes.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+#include "utils/hsearch.h"
+#include "utils/tuplestore.h"
+
+#include "pg_compat.h"
+#include "api/arguments.h"
+#include "client/joined.h"
+#include "command/leases.h"
+#include "command/members.h"
+
+PG_FUNCTION_INFO_V1(paxos_put);
+PG_FUNCTION_INFO_V1(paxos_put_any);
+PG_FUNCTION_INFO_V1(paxos_delete);
+PG_FUNCTION_INFO_V1(paxos_clear);
+PG_FUNCTION_INFO_V1(paxos_clear_all);
+PG_FUNCTION_INFO_V1(paxos_batch);
+
+static uint64 put(TextArgument partition, TextArgument key, TextArgument value, TextArgument request_id)
+{
+	struct operation operation = {.kind = OPERATION_PUT};
+
+	sql_check_key(partition, key);
+	sql_operation_set_partition(&operation, partition);
+	sql_operation_set_key(&operation, key);
+	sql_operation_set_value(&operation, value);
+	sql_notice_empty_partition(partition, "key, value, partition, request_id");
+	return sql_submit_operations(&operation, 1, request_id).revision;
+}
+
+/* ---------------------------------------------------------------- one key */
+
+static Datum put_argument(FunctionCallInfo fcinfo, ValueArgument value_argument)
+{
+	TextArgument key;
+	TextArgument value;
+	TextArgument partition;
+	TextArgument request_id;
+	uint64 revision;
+
+	client_check_may_write("paxos_put()");
+	key = sql_text_argument(fcinfo, 0, "key");
+	value = value_argument(fcinfo, 1, "value");
+	partition = sql_text_argument(fcinfo, 2, "partition");
+	request_id = sql_request_id_argument(fcinfo, 3);
+	revision = put(partition, key, value, request_id);
+	if (revision == 0) /* it waits for its transaction */
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) revision);
+}
+
+Datum paxos_put(PG_FUNCTION_ARGS)
+{
+	return put_argument(fcinfo, sql_text_argument);
+}
+
+Datum paxos_put_any(PG_FUNCTION_ARGS)
+{
+	return put_argument(fcinfo, sql_any_argument);
+}
+
+Datum paxos_delete(PG_FUNCTION_ARGS)
+{
+	struct operation operation = {.kind = OPERATION_DELETE};
+	TextArgument key;
+	TextArgument partition;
+	TextArgument request_id;
+
+	client_check_may_write("paxos_delete()");
+	key = sql_text_argument(fcinfo, 0, "key");
+	partition = sql_text_argument(fcinfo, 1, "partition");
+	request_id = sql_request_id_argument(fcinfo, 2);
+	sql_check_key(partition, key);
+	sql_operation_set_partition(&operation, partition);
+	sql_operation_set_key(&operation, key);
+	PG_RETURN_BOOL(sql_submit_operations(&operation, 1, request_id).rows_removed > 0);
+}
+
+/* ---------------------------------------------------------------- many keys */
+
+Datum paxos_clear(PG_FUNCTION_ARGS)
+{
+	struct operation operation = {.kind = OPERATION_CLEAR};
+	TextArgument partition;
+	TextArgument request_id;
+
+	client_check_may_write("paxos_clear()");
+	partition = sql_text_argument(fcinfo, 0, "partition");
+	request_id = sql_request_id_argument(fcinfo, 1);
+	sql_check_partition(partition);
+	sql_operation_set_partition(&operation, partition);
+	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
+}
+
+/* The cluster's name is asked for so that nobody empties a store that he took for another. */
+Datum paxos_clear_all(PG_FUNCTION_ARGS)
+{
+	struct operation operation = {.kind = OPERATION_CLEAR_ALL};
+	TextArgument name;
+	TextArgument request_id;
+
+	client_check_may_write("paxos_clear_all()");
+	name = sql_text_argument(fcinfo, 0, "cluster_name");
+	request_id = sql_request_id_argument(fcinfo, 1);
+	sql_check_cluster_name(name);
+	sql_operation_set_key(&operation, name);
+	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
+}
+
+/* Where a key of a batch stands among its operations. */
+typedef struct BatchKey
+{
+	TextArgument key;
+	uint32 operation;
+} BatchKey;
+
+static uint32 hash_batch_key(const void *key, Size size)
+{
+	const TextArgument *text = key;
+
+	return hash_bytes((const unsigned char *) text->data, (int) text->length);
+}
+
+static int match_batch_keys(const void *a, const void *b, Size size)
+{
+	const TextArgument *x = a;
+	const TextArgument *y = b;
+
+	return x->length == y->length ? memcmp(x->data, y->data, x->length) : 1;
+}
+
+/* One put a key, the last value of each; gives their number. */
+static uint32 fill_batch(struct operation *operations, TextArgument partition, const TextArgument *keys,
+						 const TextArgument *values, int n)
+{
+	HASHCTL control = {.keysize = sizeof(TextArgument),
+					   .entrysize = sizeof(BatchKey),
+					   .hash = hash_batch_key,
+					   .match = match_batch_keys,
+					   .hcxt = CurrentMemoryContext};
+	HTAB *seen =
+		hash_create("keys of a batch", n, &control, HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
+	uint32 n_operations = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		bool found;
+		BatchKey *entry;
+
+		sql_check_key(partition, keys[i]);
+		entry = hash_search(seen, &keys[i], HASH_ENTER, &found);
+		if (!found)
+		{
+			entry->operation = n_operations++;
+			operations[entry->operation].kind = OPERATION_PUT;
+			sql_operation_set_partition(&operations[entry->operation], partition);
+			sql_operation_set_key(&operations[entry->operation], keys[i]);
+		}
+		sql_operation_set_value(&operations[entry->operation], values[i]);
+	}
+	hash_destroy(seen);
+	return n_operations;
+}
+
+/*
+ * Puts n keys (at least one) of a partition, the last value of each, and returns the revision.  Checks the keys, and
+ * that there are no more than a command holds (54000).
+ */
+static uint64 sql_submit_batch(TextArgument partition, const TextArgument *keys, const TextArgument *values,
+							   int n, TextArgument request_id)
+{
+	struct operation *operations = MemoryContextAllocExtended(
+		CurrentMemoryContext, sizeof(struct operation) * (Size) n, MCXT_ALLOC_ZERO | MCXT_ALLOC_HUGE);
+	uint32 n_operations = fill_batch(operations, partition, keys, values, n);
+
+	if (n_operations > COMMAND_OPERATIONS_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many keys in one batch"),
+						errdetail("It has %u; the limit is %d.", n_operations, COMMAND_OPERATIONS_MAX),
+						errhint("Split the batch; each part is then all or nothing by itself.")));
+	return sql_submit_operations(operations, n_operations, request_id).revision;
+}
+
+/*
+ * The backup recipe of version 0.2.0 copies all of paxoskv.kv, and restores each partition with paxos_batch().  Since 0.3.0 the
+ * table also has rows of the cluster itself, which must not come back.  An error would end such a restore half-way.
+ */
+static bool skips_own_partition(TextArgument partition)
+{
+	if (!is_members_partition(partition.data, partition.length) &&
+		!is_leases_partition(partition.data, partition.length) &&
+		!is_commits_partition(partition.data, partition.length))
+		return false;
+	ereport(WARNING, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					  errmsg("partition \"%.*s\" belongs to paxoskv", (int) partition.length, partition.data),
+					  errdetail("The batch was not written.")));
+	return true;
+}
+
+/* NULL for an empty batch: nothing is written, so there is no revision. */
+Datum paxos_batch(PG_FUNCTION_ARGS)
+{
+	TextArgument *keys;
+	TextArgument *values;
+	TextArgument partition;
+	TextArgument request_id;
+	uint64 revision;
+	int n_keys;
+	int n_values;
+
+	client_check_may_write("paxos_batch()");
+	keys = sql_text_array_argument(fcinfo, 0, "keys", &n_keys);
+	values = sql_text_array_argument(fcinfo, 1, "vals", &n_values);
+	partition = sql_text_argument(fcinfo, 2, "partition");
+	request_id = sql_request_id_argument(fcinfo, 3);
+	if (n_keys != n_values)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("parameters \"%s\" and \"%s\" must have the same length", "keys", "vals"),
+						errdetail("They have %d and %d elements.", n_keys, n_values)));
+	sql_check_partition(partition);
+	if (n_keys == 0 || skips_own_partition(partition))
+		PG_RETURN_NULL();
+	revision = sql_submit_batch(partition, keys, values, n_keys, request_id);
+	if (revision == 0)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) revision);
+}
+
+/* ---------------------------------------------------------------- paxos_batch_json() */
+
+/*
+ * paxos_batch_json(): the members of a JSON object put in one command.
+ *
+ * A member that is a string is stored as its text, any other as its JSON: of jsonb as jsonb prints it, of json and
+ * text as it is written there; null is refused.  PostgreSQL's own json_each_text() and jsonb_each_text() take the
+ * object apart.
+ */
+
+PG_FUNCTION_INFO_V1(paxos_batch_json_jsonb);
+PG_FUNCTION_INFO_V1(paxos_batch_json_json);
+PG_FUNCTION_INFO_V1(paxos_batch_json_text);
+
+/* Keys and values in the object's order, n of each; a key may be there more than once. */
+typedef struct Pairs
+{
+	TextArgument *keys;
+	TextArgument *values;
+	int n;
+	int capacity;
+} Pairs;
+
+static TextArgument copy_text(Datum datum)
+{
+	return sql_text_of_datum(PointerGetDatum(DatumGetTextPCopy(datum)));
+}
+
+static void *grow(void *array, int capacity)
+{
+	return repalloc_huge(array, sizeof(TextArgument) * (Size) capacity);
+}
+
+/* JSON's null has no text of its own, and may mean absence as well as the word. */
+static void refuse_null(TextArgument key)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+			 errmsg("parameter \"%s\" must not contain nulls", "pairs"),
+			 errdetail("The value of key \"%.*s\" is null.", pg_mbcliplen(key.data, (int) key.length, 64),
+					   key.data),
+			 errhint("Leave the key out, as jsonb_strip_nulls() does, or write the string \"null\".")));
+}
+
+static void add_pair(Pairs *pairs, Datum key, Datum value, bool value_is_null)
+{
+	if (pairs->n == pairs->capacity)
+	{
+		pairs->capacity *= 2;
+		pairs->keys = grow(pairs->keys, pairs->capacity);
+		pairs->values = grow(pairs->values, pairs->capacity);
+	}
+	pairs->keys[pairs->n] = copy_text(key);
+	if (value_is_null)
+		refuse_null(pairs->keys[pairs->n]);
+	pairs->values[pairs->n] = copy_text(value);
+	pairs->n++;
+}
+
+/* Calls a set-returning function of one argument as FROM does. */
+static void call_for_rows(Oid function, Datum argument, ReturnSetInfo *result)
+{
+	LOCAL_FCINFO(call, 1);
+	FmgrInfo info;
+
+	fmgr_info(function, &info);
+	InitFunctionCallInfoData(*call, &info, 1, InvalidOid, NULL, (Node *) result);
+	call->args[0].value = argument;
+	call->args[0].isnull = false;
+	memset(result, 0, sizeof(*result));
+	result->type = T_ReturnSetInfo;
+	result->econtext = CreateStandaloneExprContext();
+	result->allowedModes = SFRM_Materialize;
+	result->returnMode = SFRM_ValuePerCall;
+	(void) FunctionCallInvoke(call);
+	if (result->returnMode != SFRM_Materialize || result->setResult == NULL)
+		elog(ERROR, "function %u gave no rows", function);
+}
+
+static Pairs take_apart(Oid each_text, Datum object)
+{
+	Pairs pairs = {.capacity = 64};
+	ReturnSetInfo result;
+	TupleTableSlot *slot;
+
+	pairs.keys = palloc(sizeof(TextArgument) * pairs.capacity);
+	pairs.values = palloc(sizeof(TextArgument) * pairs.capacity);
+	call_for_rows(each_text, object, &result);
+	slot = MakeSingleTupleTableSlot(result.setDesc, &TTSOpsMinimalTuple);
+	while (tuplestore_gettupleslot(result.setResult, true, false, slot))
+	{
+		slot_getallattrs(slot);
+		add_pair(&pairs, slot->tts_values[0], slot->tts_values[1], slot->tts_isnull[1]);
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	tuplestore_end(result.setResult);
+	FreeExprContext(result.econtext, true);
+	return pairs;
+}
+
+static void check_object(PGFunction type_of, Datum json)
+{
+	char *type = TextDatumGetCString(DirectFunctionCall1(type_of, json));
+
+	if (strcmp(type, "object") != 0)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("parameter \"%s\" must be a JSON object", "pairs"),
+						errdetail("At \"%s\" there is a value of type %s.", "pairs", type),
+						errhint("Its keys are the keys to write, its values their values.")));
+}
+
+/* NULL for an empty object: nothing is written, so there is no revision. */
+static Datum batch_json(FunctionCallInfo fcinfo, PGFunction to_json, PGFunction type_of, Oid each_text)
+{
+	TextArgument partition;
+	TextArgument request_id;
+	Datum json;
+	Pairs pairs;
+
+	client_check_may_write("paxos_batch_json()");
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "pairs")));
+	partition = sql_text_argument(fcinfo, 1, "partition");
+	request_id = sql_request_id_argument(fcinfo, 2);
+	sql_check_partition(partition);
+	json = PG_GETARG_DATUM(0);
+	if (to_json != NULL)
+		json = DirectFunctionCall1(to_json, CStringGetDatum(TextDatumGetCString(json)));
+	check_object(type_of, json);
+	pairs = take_apart(each_text, json);
+	if (pairs.n == 0)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) sql_submit_batch(partition, pairs.keys, pairs.values, pairs.n, request_id));
+}
+
+Datum paxos_batch_json_jsonb(PG_FUNCTION_ARGS)
+{
+	return batch_json(fcinfo, NULL, jsonb_typeof, F_JSONB_EACH_TEXT);
+}
+
+Datum paxos_batch_json_json(PG_FUNCTION_ARGS)
+{
+	return batch_json(fcinfo, NULL, json_typeof, F_JSON_EACH_TEXT);
+}
+
+Datum paxos_batch_json_text(PG_FUNCTION_ARGS)
+{
+	return batch_json(fcinfo, json_in, json_typeof, F_JSON_EACH_TEXT);
+}

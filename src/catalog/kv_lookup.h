@@ -1,0 +1,38 @@
+/*
+ * kv_lookup.h - rows of paxoskv.kv by their keys, as the active snapshot sees them.
+ */
+#ifndef PAXOSKV_CATALOG_KV_LOOKUP_H
+#define PAXOSKV_CATALOG_KV_LOOKUP_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "executor/tuptable.h"
+
+typedef struct LookupKey
+{
+	const char *partition;
+	uint32 partition_length;
+	const char *key;
+	uint32 key_length;
+	ItemPointerData guess; /* of its place (shared/tid_cache.h); invalid: none */
+} LookupKey;
+
+typedef struct Lookup
+{
+	Relation table;
+	TupleTableSlot *found;
+	Relation index; /* NULL: no row had to be searched yet */
+	IndexScanDesc scan;
+} Lookup;
+
+/* Whether that is a place on one of the table's pages, as they are while the caller has it open. */
+extern bool lookup_has_place(Relation table, ItemPointer place);
+
+/* The caller keeps the table open, and the snapshot active, until the end. */
+extern Lookup lookup_begin(Relation table);
+/* True: the row is in "found" until the next call. */
+extern bool lookup_row(Lookup *lookup, const LookupKey *key);
+extern void lookup_end(Lookup *lookup);
+
+#endif /* PAXOSKV_CATALOG_KV_LOOKUP_H */

@@ -1,0 +1,48 @@
+/*
+ * frontend.h - observes the protocol messages that a backend sends to its client.
+ *
+ * PostgreSQL has no hook for "the client has its answer", nor one that sees every error.  It does send all messages through
+ * a table of functions that can be replaced, PqCommMethods.  Only sessions that write through paxoskv replace it.
+ */
+#ifndef PAXOSKV_CLIENT_FRONTEND_H
+#define PAXOSKV_CLIENT_FRONTEND_H
+
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+
+/* Message types of the frontend/backend protocol. */
+#define REPLY_COMMAND_COMPLETE 'C'
+#define REPLY_ERROR 'E'
+#define REPLY_PORTAL_SUSPENDED 's'
+#define REPLY_READY_FOR_QUERY 'Z'
+
+/* Called before a message is sent.  Returns the body to send in its place, or NULL to leave it alone. */
+typedef StringInfo (*ReplyFilter)(char type, const char *body);
+/* Called after a message has been put into the send buffer. */
+typedef void (*ReplyListener)(char type);
+
+/* There is one of each.  They are never called in a process that has no client connection. */
+extern void replies_set_filter(ReplyFilter filter);
+extern void replies_set_listener(ReplyListener listener);
+
+/*
+ * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set; true if
+ * it is time to return to the server, usually because the client has sent something.
+ */
+extern bool replies_wait_for_client(void);
+
+/* ---------------------------------------------------------------- statement nesting */
+
+/* The depth of nested statements, as in functions, DO and EXECUTE.  Only hooks.c changes this and the next variable. */
+extern int statement_nesting;
+/* The outermost statement is EXECUTE, so the statement that it runs counts as the client's own. */
+extern bool statement_is_execute;
+
+/* Whether a statement with so many others around it is the client's own. */
+static inline bool statement_is_top_level(int outer)
+{
+	return outer == 0 || (outer == 1 && statement_is_execute);
+}
+
+#endif /* PAXOSKV_CLIENT_FRONTEND_H */

@@ -1,0 +1,58 @@
+/*
+ * relation_locks.c - looks at and gives up locks of the transaction itself.
+ */
+#include "postgres.h"
+
+#include "catalog/catalog.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "utils/resowner.h"
+
+#include "pg_compat.h"
+#include "client/relation_locks.h"
+
+void locks_release(const List *relations, LOCKMODE mode)
+{
+	ResourceOwner owner = CurrentResourceOwner;
+	ListCell *cell;
+
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	foreach (cell, relations)
+	{
+		LOCKTAG tag;
+
+		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(cell));
+		while (compat_lock_is_held(&tag, mode) && LockRelease(&tag, mode, false))
+			;
+	}
+	CurrentResourceOwner = owner;
+}
+
+bool locks_held(Oid relation, LOCKMODE weakest)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relation);
+	for (LOCKMODE mode = weakest; mode <= AccessExclusiveLock; mode++)
+		if (compat_lock_is_held(&tag, mode))
+			return true;
+	return false;
+}
+
+/* The backend's own lock table is private to PostgreSQL, so this takes a copy of the shared one, as pg_locks does. */
+List *locks_relations(void)
+{
+	LockData *all = GetLockStatusData();
+	List *relations = NIL;
+
+	for (int i = 0; i < all->nelements; i++)
+	{
+		const LOCKTAG *tag = &all->locks[i].locktag;
+
+		if (all->locks[i].pid == MyProcPid && tag->locktag_type == LOCKTAG_RELATION &&
+			!IsCatalogRelationOid(tag->locktag_field2))
+			relations = lappend_oid(relations, tag->locktag_field2);
+	}
+	pfree(all->locks);
+	return relations;
+}

@@ -1,0 +1,358 @@
+/*
+ * hooks.c - installs every hook and transaction callback of the extension, and dispatches them to the features.
+ *
+ * No other file sets a hook or registers a transaction callback ("make lint" checks this), so the order in which features see an
+ * event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so each
+ * feature returns at once if it has nothing to do.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "executor/executor.h"
+#include "optimizer/paths.h"
+#include "optimizer/planner.h"
+#include "storage/ipc.h"
+#include "tcop/pquery.h"
+#include "tcop/utility.h"
+
+#include "pg_compat.h"
+#include "api/extension.h"
+#include "apply/deleted_keys.h"
+#include "client/client.h"
+#include "client/frontend.h"
+#include "client/joined.h"
+#include "client/late_errors.h"
+#include "hooks.h"
+#include "planner/planner.h"
+#include "protect/protect.h"
+#include "replicated/capture.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/optimistic/autocommit.h"
+#include "replicated/optimistic/commit.h"
+#include "replicated/optimistic/ddl_submit.h"
+#include "replicated/optimistic/local_effects.h"
+#include "replicated/optimistic/serializable.h"
+#include "replicated/optimistic/two_phase.h"
+#include "replicated/preempt.h"
+#include "replicated/size_limits.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+/* The hooks that other extensions had installed, or NULL. */
+static shmem_request_hook_type next_shmem_request = NULL;
+static shmem_startup_hook_type next_shmem_startup = NULL;
+static set_rel_pathlist_hook_type next_rel_pathlist = NULL;
+static object_access_hook_type next_object_access = NULL;
+static emit_log_hook_type next_emit_log = NULL;
+
+/* Another extension's hook, or else PostgreSQL's standard function. */
+static planner_hook_type next_planner = NULL;
+static ExecutorStart_hook_type next_executor_start = NULL;
+static ExecutorRun_hook_type next_executor_run = NULL;
+static ExecutorFinish_hook_type next_executor_finish = NULL;
+static ProcessUtility_hook_type next_utility = NULL;
+
+/* ---------------------------------------------------------------- shared memory */
+
+static void on_shmem_request(void)
+{
+	if (next_shmem_request != NULL)
+		next_shmem_request();
+	shmem_request_space();
+}
+
+static void on_shmem_startup(void)
+{
+	if (next_shmem_startup != NULL)
+		next_shmem_startup();
+	shmem_startup();
+}
+
+/* ---------------------------------------------------------------- planner */
+
+static PlannedStmt *on_planner(Query *query, const char *text, int options, ParamListInfo parameters)
+{
+	barrier_views_rewrite(query);
+	return next_planner(query, text, options, parameters);
+}
+
+static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index, RangeTblEntry *entry)
+{
+	barrier_views_add_index_paths(root, relation, entry);
+	if (next_rel_pathlist != NULL)
+		next_rel_pathlist(root, relation, index, entry);
+	range_scan_replace_path(root, relation, entry);
+}
+
+/* ---------------------------------------------------------------- executor */
+
+static void on_executor_start(QueryDesc *query, int flags)
+{
+	preempt_check_statement(NULL);
+	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
+		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
+		protect_check_plan(query->plannedstmt);
+	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
+		read_set_note_plan(query->plannedstmt);
+	next_executor_start(query, flags);
+	if (query->plannedstmt->resultRelations != NIL && !am_replay_worker())
+		size_limits_watch_executor(query->estate);
+}
+
+/*
+ * SQLSTATE 57014 tells the client that nothing was written, so a cancel that arrives after one of the statement's commands was
+ * applied must become another error.  So must a cancel that apply has asked for (W8).  Only the outermost statement converts it:
+ * nested ones have to end as canceled, which EXCEPTION WHEN OTHERS cannot catch.
+ */
+static void correct_cancel(uint64 applied_before, MemoryContext context)
+{
+	if (statement_nesting != 0 || geterrcode() != ERRCODE_QUERY_CANCELED)
+		return;
+	if (client_commands_applied() != applied_before)
+		client_raise_cancelled_late(context);
+	else if (preempt_was_requested())
+	{
+		MemoryContextSwitchTo(context);
+		FlushErrorState();
+		preempt_raise();
+	}
+}
+
+static void on_executor_run(QueryDesc *query, ScanDirection direction,
+							uint64 count COMPAT_EXECUTE_ONCE_PARAMETER)
+{
+	uint64 applied = client_commands_applied();
+	MemoryContext context = CurrentMemoryContext;
+
+	bool is_autocommit =
+		statement_is_top_level(statement_nesting) && !am_replay_worker() && autocommit_handles_query(query);
+
+	if (statement_nesting == 0 && ActivePortal != NULL)
+	{
+		late_errors_resume(query->estate->es_query_cxt);
+		autocommit_check_snapshot();
+	}
+	statement_nesting++;
+	PG_TRY();
+	{
+		if (is_autocommit)
+			autocommit_run_query(query);
+		else
+			next_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARGUMENT);
+	}
+	PG_CATCH();
+	{
+		statement_nesting--;
+		correct_cancel(applied, context);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	statement_nesting--;
+	if (statement_nesting == 0 && count != 0 && client_commands_applied() != applied)
+		late_errors_suspend(query->estate->es_query_cxt);
+}
+
+/* AFTER triggers run here, and their statements count as nested. */
+static void on_executor_finish(QueryDesc *query)
+{
+	uint64 applied = client_commands_applied();
+	MemoryContext context = CurrentMemoryContext;
+
+	statement_nesting++;
+	PG_TRY();
+	{
+		next_executor_finish(query);
+	}
+	PG_CATCH();
+	{
+		statement_nesting--;
+		correct_cancel(applied, context);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	statement_nesting--;
+}
+
+/* ---------------------------------------------------------------- DDL and other utility commands */
+
+static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	if (next_object_access)
+		next_object_access(access, catalog, object, column, argument);
+	if (access == OAT_TRUNCATE && protect_keeps_state(object))
+		protect_refuse_rows(object);
+	if (access == OAT_FUNCTION_EXECUTE)
+		local_effects_note_function(object);
+	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */
+	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
+		ddl_note_schema(object);
+	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP)
+		protect_check_definition(access, catalog, object, column, argument);
+}
+
+/* The arguments of ProcessUtility_hook. */
+typedef struct UtilityCall
+{
+	PlannedStmt *statement;
+	const char *text;
+	bool read_only_tree;
+	ProcessUtilityContext context;
+	ParamListInfo parameters;
+	QueryEnvironment *environment;
+	DestReceiver *receiver;
+	QueryCompletion *completion;
+} UtilityCall;
+
+static void call_next_hook(void *argument)
+{
+	const UtilityCall *call = argument;
+
+	next_utility(call->statement, call->text, call->read_only_tree, call->context, call->parameters,
+				 call->environment, call->receiver, call->completion);
+}
+
+static void call_next(void *argument)
+{
+	Oid table = copy_replicated_target(((UtilityCall *) argument)->statement);
+
+	if (OidIsValid(table))
+		size_limits_watch_copy(table, call_next_hook, argument);
+	else
+		call_next_hook(argument);
+}
+
+/* A top-level COMMIT, DDL statement or COPY may have to go through the log. */
+static void dispatch(UtilityCall *call)
+{
+	bool is_top_level = call->context == PROCESS_UTILITY_TOPLEVEL;
+
+	if (is_top_level && commit_is_replicated(call->statement))
+		commit_run();
+	else if (is_top_level && ddl_is_replicated(call->statement, call->text))
+		ddl_run_replicated(call->statement, call->text);
+	else if (is_top_level && autocommit_handles_copy(call->statement))
+		autocommit_run_copy(call_next, call);
+	else
+	{
+		protect_check_local_utility(call->statement);
+		call_next(call);
+	}
+}
+
+/* Never inlined: a longjmp to PG_CATCH() may clobber registers of the caller, and gcc 14 warns about that. */
+static pg_noinline void run_utility(UtilityCall *call)
+{
+	uint64 applied = client_commands_applied();
+	MemoryContext memory = CurrentMemoryContext;
+	Waiver outer = protect_begin_waiver(call->statement, call->context == PROCESS_UTILITY_TOPLEVEL);
+
+	statement_is_execute = statement_nesting == 0 && IsA(call->statement->utilityStmt, ExecuteStmt);
+	statement_nesting++;
+	PG_TRY();
+	{
+		dispatch(call);
+	}
+	PG_CATCH();
+	{
+		statement_nesting--;
+		statement_is_execute = false;
+		protect_end_waiver(outer);
+		correct_cancel(applied, memory);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	statement_nesting--;
+	statement_is_execute = false;
+	protect_end_waiver(outer);
+}
+
+static void on_utility(PlannedStmt *statement, const char *text, bool read_only_tree,
+					   ProcessUtilityContext context, ParamListInfo parameters, QueryEnvironment *environment,
+					   DestReceiver *receiver, QueryCompletion *completion)
+{
+	/* Determined first, because running the statement may free it. */
+	ReplicationChange change = protect_replication_change(statement);
+	UtilityCall call = {statement,  text,        read_only_tree, context,
+						parameters, environment, receiver,       completion};
+
+	preempt_check_statement(statement->utilityStmt);
+	if (context == PROCESS_UTILITY_TOPLEVEL)
+		autocommit_check_snapshot();
+	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
+	read_set_note_utility(statement->utilityStmt);
+	local_effects_note_utility(statement->utilityStmt);
+	call.statement = grant_name_all_overloads(statement);
+	run_utility(&call);
+	protect_check_replication(change);
+}
+
+/* ---------------------------------------------------------------- transactions and errors */
+
+/*
+ * The order matters before a commit or prepare, when a callback may still raise an error.  Those that refuse the transaction
+ * outright come first, so that it fails with their error and not with a serialization failure, which the client would retry.
+ */
+static void on_xact_event(XactEvent event, void *argument)
+{
+	preempt_xact_event(event);
+	joined_xact_event(event);
+	capture_xact_event(event);
+	two_phase_xact_event(event);
+	serializable_xact_event(event);
+
+	/* These only act once the outcome is final. */
+	autocommit_xact_event(event);
+	local_effects_xact_event(event);
+	size_limits_xact_event(event);
+	deleted_xact_event(event);
+	extension_xact_event(event);
+}
+
+static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)
+{
+	joined_subxact_event(event, id);
+	capture_subxact_event(event, id);
+	local_effects_subxact_event(event, id);
+	size_limits_subxact_event(event, id);
+}
+
+static void on_emit_log(ErrorData *error)
+{
+	late_errors_correct(error);
+	if (next_emit_log != NULL)
+		next_emit_log(error);
+}
+
+/* ---------------------------------------------------------------- installation */
+
+void hooks_install(void)
+{
+	next_shmem_request = shmem_request_hook;
+	shmem_request_hook = on_shmem_request;
+	next_shmem_startup = shmem_startup_hook;
+	shmem_startup_hook = on_shmem_startup;
+
+	next_planner = planner_hook ? planner_hook : standard_planner;
+	planner_hook = on_planner;
+	next_rel_pathlist = set_rel_pathlist_hook;
+	set_rel_pathlist_hook = on_rel_pathlist;
+	range_scan_register();
+
+	next_executor_start = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
+	ExecutorStart_hook = on_executor_start;
+	next_executor_run = ExecutorRun_hook ? ExecutorRun_hook : standard_ExecutorRun;
+	ExecutorRun_hook = on_executor_run;
+	next_executor_finish = ExecutorFinish_hook ? ExecutorFinish_hook : standard_ExecutorFinish;
+	ExecutorFinish_hook = on_executor_finish;
+
+	next_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
+	ProcessUtility_hook = on_utility;
+	next_object_access = object_access_hook;
+	object_access_hook = on_object_access;
+
+	RegisterXactCallback(on_xact_event, NULL);
+	RegisterSubXactCallback(on_subxact_event, NULL);
+	next_emit_log = emit_log_hook;
+	emit_log_hook = on_emit_log;
+}

@@ -1,0 +1,10 @@
+/*
+ * hooks.h - the extension's hooks into PostgreSQL.
+ */
+#ifndef PAXOSKV_HOOKS_H
+#define PAXOSKV_HOOKS_H
+
+/* Called once, while the library is preloaded.  Hooks of other extensions are still called. */
+extern void hooks_install(void);
+
+#endif /* PAXOSKV_HOOKS_H */

@@ -1,0 +1,240 @@
+/*
+ * protect.c - which tables are protected, and the errors for touching them.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "nodes/pg_list.h"
+#include "parser/parsetree.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "catalog/store_tables.h"
+#include "client/client.h"
+#include "protect/protect.h"
+#include "replicated/preempt.h"
+#include "replicated/table.h"
+#include "shared/snapshot.h"
+#include "shared/workers.h"
+
+/* The relation that keeps a table's long values; InvalidOid: there is none. */
+static Oid toast_of(Oid table)
+{
+	HeapTuple tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(table));
+	Oid toast;
+
+	if (!HeapTupleIsValid(tuple))
+		return InvalidOid;
+	toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
+	ReleaseSysCache(tuple);
+	return toast;
+}
+
+/* Which of our tables keeps its long values in that relation; InvalidOid: none. */
+static Oid toasted_table(Oid toast)
+{
+	ListCell *cell;
+
+	foreach (cell, protect_tables())
+		if (toast_of(lfirst_oid(cell)) == toast)
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+/*
+ * The table that an index or a TOAST relation belongs to, the relation itself otherwise; InvalidOid where it
+ * is (no longer) visible, and for a TOAST relation of others.
+ */
+static Oid table_of(Oid relation)
+{
+	char kind = get_rel_relkind(relation);
+
+	if (kind == RELKIND_INDEX)
+	{
+		relation = IndexGetRelation(relation, true);
+		kind = OidIsValid(relation) ? get_rel_relkind(relation) : '\0';
+	}
+	if (kind == RELKIND_TOASTVALUE)
+		return toasted_table(relation);
+	return kind == RELKIND_RELATION ? relation : InvalidOid;
+}
+
+bool protect_is_protected(Oid relation)
+{
+	Oid schema;
+	Oid home;
+	Oid table;
+	Oid extension;
+
+	/* Cheap tests first: this runs for each result relation of every statement of the server. */
+	if (!OidIsValid(relation) || am_replay_worker())
+		return false;
+	schema = get_namespace_oid(PAXOSKV_SCHEMA, true);
+	home = OidIsValid(schema) ? get_rel_namespace(relation) : InvalidOid;
+	if (!OidIsValid(home) || (home != schema && home != PG_TOAST_NAMESPACE))
+		return false;
+	table = table_of(relation);
+	if (!OidIsValid(table))
+		return false;
+	extension = getExtensionOfObject(RelationRelationId, table);
+	if (!OidIsValid(extension) || extension != get_extension_oid(PAXOSKV_EXTENSION, true))
+		return false;
+	return !(creating_extension && CurrentExtensionObject == extension);
+}
+
+bool protect_store_has_state(void)
+{
+	Relation table = store_open_table("state");
+	SysScanDesc scan = systable_beginscan(table, InvalidOid, false, NULL, 0, NULL);
+	bool found = HeapTupleIsValid(systable_getnext(scan));
+
+	systable_endscan(scan);
+	table_close(table, AccessShareLock);
+	return found;
+}
+
+bool protect_keeps_state(Oid relation)
+{
+	return protect_is_protected(relation) && (client_in_store_database() || protect_store_has_state());
+}
+
+List *protect_tables(void)
+{
+	List *tables = NIL;
+	ListCell *cell;
+
+	foreach (cell, relations_of_schema(get_namespace_oid(PAXOSKV_SCHEMA, true), RELKIND_RELATION))
+		if (protect_is_protected(lfirst_oid(cell)))
+			tables = lappend_oid(tables, lfirst_oid(cell));
+	return tables;
+}
+
+/* ---------------------------------------------------------------- errors */
+
+#define WHY_PROTECTED "Its contents follow from the replicated log and must be the same on all nodes."
+
+/* For whoever did not mean this table, but all of them. */
+#define LEAVE_OUT                                                                                            \
+	" What goes over all tables can leave out schema " PAXOSKV_SCHEMA                                        \
+	" (pg_repack: --exclude-extension=" PAXOSKV_EXTENSION ")."
+
+static char *table_name(Oid relation)
+{
+	Oid table = table_of(relation);
+
+	return get_rel_name(OidIsValid(table) ? table : relation);
+}
+
+void protect_refuse_rows(Oid relation)
+{
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+		 errmsg("cannot change rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+		 errdetail(WHY_PROTECTED),
+		 client_in_store_database()
+			 ? errhint("Use paxos_put(), paxos_batch(), paxos_delete(), paxos_clear() or paxos_clear_all().")
+			 : errhint("This database is a copy of the store's. Copy the rows into a table of your own, or "
+					   "drop the extension here.")));
+}
+
+void protect_refuse_copy(Oid relation)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("cannot change rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+			 errdetail("A superuser may load a dump into servers whose cluster has not formed yet. This one "
+					   "belongs to a cluster, or has agreed to one."),
+			 errhint("Restore the dump on each server of a new cluster before it forms, or copy its rows "
+					 "into a table of "
+					 "your own and write them with paxos_batch().")));
+}
+
+void protect_refuse_row_locks(Oid relation)
+{
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					errmsg("cannot lock rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+					errdetail("The apply worker would have to wait, and with it every write on this node."),
+					errhint("Leave out FOR UPDATE or FOR SHARE; a foreign key cannot refer to this table.")));
+}
+
+void protect_refuse_definition(Oid relation)
+{
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					errmsg("cannot change table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+					errdetail(WHY_PROTECTED),
+					errhint("Make a table or a view of your own beside it; only ALTER EXTENSION ... UPDATE "
+							"changes this one." LEAVE_OUT)));
+}
+
+void protect_refuse_drop(Oid relation)
+{
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					errmsg("cannot drop table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+					errdetail("The apply worker writes the replicated rows there."),
+					errhint("DROP EXTENSION %s drops it, on a server that is not a member of a cluster.",
+							PAXOSKV_EXTENSION)));
+}
+
+void protect_refuse_table_lock(Oid relation, const char *command)
+{
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+		 errmsg("cannot run %s on table \"%s.%s\" here", command, PAXOSKV_SCHEMA, table_name(relation)),
+		 errdetail("The apply worker would have to wait for the end of this transaction, and a write in it "
+				   "for the apply worker."),
+		 strncmp(command, "LOCK", 4) == 0
+			 ? errhint("LOCK TABLE up to SHARE UPDATE EXCLUSIVE MODE is allowed." LEAVE_OUT)
+			 : errhint("Run it as a command of its own, outside of a transaction block and of "
+					   "functions." LEAVE_OUT)));
+}
+
+/* ---------------------------------------------------------------- plans */
+
+void protect_check_plan(const PlannedStmt *plan)
+{
+	ListCell *cell;
+
+	/* Children of an inheritance tree and targets of data-modifying WITH are among the result relations. */
+	foreach (cell, plan->resultRelations)
+	{
+		Oid relation = rt_fetch(lfirst_int(cell), plan->rtable)->relid;
+
+		if (protect_keeps_state(relation))
+			protect_refuse_rows(relation);
+		if (replicated_is_table(relation) && !am_replay_worker())
+			preempt_register_table(relation);
+	}
+	foreach (cell, plan->rowMarks)
+	{
+		PlanRowMark *mark = lfirst(cell);
+		Oid relation = rt_fetch(mark->rti, plan->rtable)->relid;
+
+		if (RowMarkRequiresRowShareLock(mark->markType) && protect_keeps_state(relation))
+			protect_refuse_row_locks(relation);
+		if (!RowMarkRequiresRowShareLock(mark->markType) || !replicated_is_table(relation) ||
+			am_replay_worker())
+			continue;
+		/* Foreign keys ask for the weakest one, which hinders nobody but who deletes the row. */
+		if (mark->markType == ROW_MARK_KEYSHARE)
+			preempt_register_table(relation);
+		else
+			protect_refuse_replicated(
+				"FOR UPDATE or FOR SHARE",
+				"Leave it out: COMMIT fails with 40001 where others have changed the same rows; under "
+				"SERIALIZABLE also where they have changed what the transaction has read.");
+	}
+}

@@ -1,0 +1,122 @@
+/*
+ * protect.h - which tables are protected, and the errors for touching them.
+ *
+ *	 protect.c				which tables these are, the check of plans, and the errors
+ *	 utility.c				utility commands, checked before they run
+ *	 object_access.c		DDL, checked while it runs
+ *	 publications.c			publications and subscriptions, checked after their command has run
+ *	 replicated_schema.c	schema "replicated" (W17)
+ *
+ * These checks are called from hooks, not triggers: they bind superusers, cover DDL and locks, and cannot be disabled.
+ *
+ * Protected are the extension's tables in schema paxoskv, with their indexes and TOAST relations: their rows
+ * must follow from the log alone.  Not bound by it are the apply worker, the extension's own scripts and its
+ * DROP EXTENSION.
+ *
+ * The extension may be in other databases than the store's, too: in one that a dump of the store's was restored
+ * into, or in a program's test database.  There the rows are anybody's, and can be dropped.  The definitions stay as
+ * they are, since the database may become the store's one day.
+ */
+#ifndef PAXOSKV_PROTECT_PROTECT_H
+#define PAXOSKV_PROTECT_PROTECT_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "nodes/parsenodes.h"
+#include "nodes/plannodes.h"
+
+#include "pg_compat.h"
+
+/* Whether the relation, or the table it belongs to, is protected from what runs now.  False for InvalidOid. */
+extern bool protect_is_protected(Oid relation);
+
+/*
+ * Whether the rows of a protected table follow from a log: in the store's database, and in one that was the store's or
+ * was copied from it file by file.
+ */
+extern bool protect_keeps_state(Oid relation);
+
+/* Whether apply has written in this database: then its rows follow from a log, known to this server or not. */
+extern bool protect_store_has_state(void);
+
+/* The protected tables of this database, as a list of OIDs. */
+extern List *protect_tables(void);
+
+/*
+ * Refuses a plan that writes or locks rows of a protected table, or that locks rows of a replicated table.  A plan that may write
+ * replicated rows makes its transaction preemptible.
+ */
+extern void protect_check_plan(const PlannedStmt *plan);
+
+/* All 42501. */
+pg_noreturn extern void protect_refuse_rows(Oid relation);
+pg_noreturn extern void protect_refuse_copy(Oid relation);
+pg_noreturn extern void protect_refuse_row_locks(Oid relation);
+pg_noreturn extern void protect_refuse_definition(Oid relation);
+pg_noreturn extern void protect_refuse_drop(Oid relation);
+pg_noreturn extern void protect_refuse_table_lock(Oid relation, const char *command);
+
+/* ---- utility.c */
+
+/* Checks a utility command before it runs. */
+extern void protect_check_utility(PlannedStmt *statement, bool is_top_level);
+/* Behind that, where it turns out to be done on this node alone. */
+extern void protect_check_local_utility(const PlannedStmt *statement);
+
+/* Whether it is DROP EXTENSION of paxoskv, which protect_check_utility() has let pass. */
+extern bool protect_drops_extension(const Node *command);
+
+/* ---- object_access.c */
+
+/*
+ * What a command may do to a protected definition after all.  A command that runs inside of it (an event
+ * trigger's, say) has its own.
+ */
+typedef struct Waiver
+{
+	bool drop;             /* DROP EXTENSION of a server that is no member */
+	bool rewrites;         /* VACUUM FULL and CLUSTER make types, not for the server's own ends as they say */
+	const char *adjusting; /* the command's name; NULL: it may not */
+	bool in_block;
+} Waiver;
+
+/* Whether ALTER TABLE or ALTER INDEX changes nothing but where and how the rows are kept, and whose they are. */
+extern bool protect_only_adjusts(const AlterTableStmt *alter);
+
+/* Says what the checked command that is about to run may do; returns what the one around it may. */
+extern Waiver protect_begin_waiver(PlannedStmt *statement, bool is_top_level);
+extern void protect_end_waiver(Waiver outer);
+
+/* Refuses (42501) what the object access hook reports, where it touches a protected table. */
+extern void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, int column,
+									 void *argument);
+
+/* ---- replicated_schema.c */
+
+/* 42501 where an object of schema "replicated" is made, changed or dropped by anybody but apply. */
+extern void protect_check_replicated(Oid catalog, Oid object);
+/* Likewise of what belongs or refers to such a table: a trigger, a policy, a foreign key. */
+extern void protect_check_replicated_owner(Oid relation);
+/* A column is dropped: 2BP01 where a worker does that to a table of this node, by CASCADE. */
+extern void protect_check_own_column(Oid table, int column);
+pg_noreturn extern void protect_refuse_replicated(const char *what, const char *instead);
+
+/* ---- publications.c */
+
+typedef struct ReplicationChange
+{
+	bool subscription;
+	const char *publication; /* its name */
+} ReplicationChange;
+
+/* What a command that is about to run changes of publications and subscriptions. */
+extern ReplicationChange protect_replication_change(const PlannedStmt *statement);
+
+/*
+ * Refuses, when it has run, a subscription that would write to a protected table (42501), and a publication that would
+ * not tell its subscribers what is deleted there (42P10).
+ */
+extern void protect_check_replication(ReplicationChange change);
+
+#endif /* PAXOSKV_PROTECT_PROTECT_H */

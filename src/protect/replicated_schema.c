@@ -1,0 +1,144 @@
+/*
+ * replicated_schema.c - W17: nobody but apply defines anything in schema "replicated", and nothing locks rows there.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "commands/extension.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/store_tables.h"
+#include "client/client.h"
+#include "client/frontend.h"
+#include "protect/protect.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/ddl_validate.h"
+#include "replicated/table.h"
+#include "shared/settings.h"
+#include "shared/snapshot.h"
+#include "shared/workers.h"
+
+/* ---------------------------------------------------------------- errors */
+
+static const char *how_to_define(void)
+{
+	if (creating_extension)
+		return "An extension is each node's own: add SCHEMA public to CREATE EXTENSION.";
+	/* A client's own statement would have been replicated if it were of a kind that can be. */
+	if (paxoskv_replicate_definitions && statement_nesting <= 1)
+		return "Create it in another schema, on each node that needs it. " WHAT_CAN_BE_DEFINED;
+	if (paxoskv_replicate_definitions)
+		return "Send it as a statement of its own, and not from a function; or use paxos_define(), "
+			   "which says what can be defined.";
+	return "Use paxos_define(), or SET paxoskv.replicate_definitions = on.";
+}
+
+pg_noreturn static void refuse_defining(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+					errmsg("cannot define anything in schema \"%s\" on one node", REPLICATED_SCHEMA),
+					errdetail("It is the same on all nodes."), errhint("%s", how_to_define())));
+}
+
+pg_noreturn static void refuse_outside(void)
+{
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+		 errmsg("paxos_define() changes nothing outside of schema \"%s\"", REPLICATED_SCHEMA),
+		 errdetail("Only that is the same on all nodes."),
+		 errhint("Without a schema, names mean what is there. What depends on it in other schemas, such as a "
+				 "view, is to be dropped on each node first.")));
+}
+
+void protect_refuse_replicated(const char *what, const char *instead)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("cannot use %s on replicated tables", what),
+			 errdetail("It would concern this node alone, whose apply worker would have to wait."),
+			 errhint("%s", instead)));
+}
+
+/* ---------------------------------------------------------------- definitions */
+
+/* With SnapshotSelf as the running command has made it, with NULL as it was before.  InvalidOid: it is in none. */
+static Oid schema_of(Oid catalog, Oid object, Snapshot snapshot)
+{
+	AttrNumber column =
+		is_objectclass_supported(catalog) ? get_object_attnum_namespace(catalog) : InvalidAttrNumber;
+	Oid schema = InvalidOid;
+	Relation relation;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple tuple;
+	bool is_null;
+
+	if (column == InvalidAttrNumber)
+		return InvalidOid;
+	relation = table_open(catalog, AccessShareLock);
+	ScanKeyInit(&key, get_object_attnum_oid(catalog), BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(object));
+	scan = systable_beginscan(relation, get_object_oid_index(catalog), true, snapshot, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+		schema = DatumGetObjectId(heap_getattr(tuple, column, RelationGetDescr(relation), &is_null));
+	systable_endscan(scan);
+	table_close(relation, AccessShareLock);
+	return schema;
+}
+
+static bool may_define(void)
+{
+	return am_replay_worker() || !client_in_store_database() ||
+		   (creating_extension && CurrentExtensionObject == get_extension_oid(PAXOSKV_EXTENSION, true));
+}
+
+void protect_check_replicated(Oid catalog, Oid object)
+{
+	Oid schema;
+
+	if (may_define() || !OidIsValid(replicated_schema()))
+		return;
+	if (catalog == NamespaceRelationId && object == replicated_schema())
+		refuse_defining();
+	schema = schema_of(catalog, object, SnapshotSelf);
+	if (!OidIsValid(schema))
+		return;
+	/* SET SCHEMA has taken it out */
+	if (schema != replicated_schema() && schema_of(catalog, object, NULL) == replicated_schema())
+		refuse_defining();
+	if (schema == replicated_schema() && !ddl_is_executing())
+		refuse_defining();
+	if (schema != replicated_schema() && schema != PG_TOAST_NAMESPACE && ddl_is_executing())
+		refuse_outside();
+}
+
+void protect_check_replicated_owner(Oid relation)
+{
+	if (OidIsValid(relation) && !may_define() && !ddl_is_executing() && OidIsValid(replicated_schema()) &&
+		get_rel_namespace(relation) == replicated_schema())
+		refuse_defining();
+}
+
+void protect_check_own_column(Oid table, int column)
+{
+	const ObjectAddress address = {.classId = RelationRelationId, .objectId = table, .objectSubId = column};
+
+	if (am_replay_worker() && get_rel_namespace(table) != replicated_schema())
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+			 errmsg("cannot drop %s together with what is replicated", getObjectDescription(&address, false)),
+			 errdetail("It depends on something in schema \"%s\", and only this node has its values.",
+					   REPLICATED_SCHEMA),
+			 errhint("Give the column another type, or drop it.")));
+}

@@ -1,0 +1,249 @@
+/*
+ * capture.c - notes which rows of replicated tables a transaction changes, and keeps it from committing them by itself.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
+#include "executor/tuptable.h"
+#include "fmgr.h"
+#include "nodes/makefuncs.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "pg_compat.h"
+#include "client/errors.h"
+#include "replicated/capture.h"
+
+PG_FUNCTION_INFO_V1(paxoskv_capture);
+
+/* What is kept from one transaction to the next. */
+#define ROOM_KEPT 1024
+
+static struct
+{
+	RowNote *notes;
+	int n;
+	int room;
+} captured;
+
+const RowNote *capture_notes(int *n)
+{
+	*n = captured.n;
+	return captured.notes;
+}
+
+/* ---------------------------------------------------------------- noting */
+
+static void add_note(const RowNote *note)
+{
+	if (captured.n == captured.room)
+	{
+		int room = Max(captured.room * 2, ROOM_KEPT);
+
+		if (captured.notes == NULL)
+			captured.notes = MemoryContextAlloc(TopMemoryContext, room * sizeof(RowNote));
+		else
+			captured.notes = repalloc_huge(captured.notes, room * sizeof(RowNote));
+		captured.room = room;
+	}
+	captured.notes[captured.n++] = *note;
+}
+
+Datum paxoskv_capture(PG_FUNCTION_ARGS)
+{
+	const TriggerData *trigger = (const TriggerData *) fcinfo->context;
+	RowNote note = {0};
+
+	client_require_preloaded(); /* without it, nobody would keep the row from being committed here alone */
+	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ||
+		!TRIGGER_FIRED_AFTER(trigger->tg_event))
+		ereport(ERROR, (errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+						errmsg("paxoskv.capture() must be called by the trigger of a replicated table")));
+	note.table = RelationGetRelid(trigger->tg_relation);
+	note.subtransaction = GetCurrentSubTransactionId();
+	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+		note.new = trigger->tg_trigtuple->t_self;
+	else
+		note.old = trigger->tg_trigtuple->t_self;
+	if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
+		note.new = trigger->tg_newtuple->t_self;
+	add_note(&note);
+	return PointerGetDatum(NULL);
+}
+
+/* ---------------------------------------------------------------- the end of a transaction */
+
+/* W1. */
+static void refuse_to_commit(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("rows of replicated tables cannot be changed in this way"),
+			 errdetail("They were changed by EXPLAIN ANALYZE, a function, a DO block, a procedure or several "
+					   "statements in one message, outside of a transaction block. Nothing was changed."),
+			 errhint("Put it between BEGIN and COMMIT.")));
+}
+
+static void forget_all(void)
+{
+	captured.n = 0;
+	if (captured.room <= ROOM_KEPT)
+		return;
+	pfree(captured.notes);
+	captured.notes = NULL;
+	captured.room = 0;
+}
+
+void capture_xact_event(XactEvent event)
+{
+	if (captured.n == 0)
+		return;
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+		refuse_to_commit();
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		forget_all();
+}
+
+/* Later subtransactions have higher ids: those that began in this one go with it. */
+void capture_subxact_event(SubXactEvent event, SubTransactionId id)
+{
+	if (event != SUBXACT_EVENT_ABORT_SUB)
+		return;
+	while (captured.n > 0 && captured.notes[captured.n - 1].subtransaction >= id)
+		captured.n--;
+}
+
+/* ---------------------------------------------------------------- deferred triggers */
+
+/*
+ * Fires deferred triggers before a change is taken, as COMMIT would (W3).
+ *
+ * A transaction has one queue of deferred events.  paxos_execute() and a statement in a pipeline commit by themselves inside a
+ * larger transaction, whose events must stay in the queue: else what they write would be committed with this change, and again
+ * at the end of that transaction.  The only way to fire a part of the queue is to name constraints.
+ */
+
+typedef struct DeferrableTrigger
+{
+	Oid table;
+	Oid constraint;
+	bool only_checks; /* it belongs to a foreign key or a unique constraint, and writes nothing */
+} DeferrableTrigger;
+
+/* The deferrable triggers of all tables that have events pending. */
+static List *pending_triggers(void)
+{
+	Relation catalog = table_open(TriggerRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	List *triggers = NIL;
+	HeapTuple tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_trigger form = (Form_pg_trigger) GETSTRUCT(tuple);
+		DeferrableTrigger *trigger;
+
+		if (!form->tgdeferrable || !AfterTriggerPendingOnRel(form->tgrelid))
+			continue;
+		trigger = palloc(sizeof(*trigger));
+		*trigger = (DeferrableTrigger){form->tgrelid, form->tgconstraint, form->tgisinternal};
+		triggers = lappend(triggers, trigger);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return triggers;
+}
+
+List *deferred_tables(void)
+{
+	List *tables = NIL;
+	ListCell *cell;
+
+	/* The usual case: nothing has been written yet. */
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return NIL;
+	foreach (cell, pending_triggers())
+		tables = list_append_unique_oid(tables, ((DeferrableTrigger *) lfirst(cell))->table);
+	return tables;
+}
+
+pg_noreturn static void refuse(Oid table)
+{
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+		 errmsg("cannot commit this change while table \"%s\" has pending trigger events",
+				get_rel_name(table)),
+		 errdetail("They belong to the surrounding transaction, and cannot be told apart from those of the "
+				   "change. Nothing was changed."),
+		 errhint(
+			 "Make the change in a transaction of its own, or run SET CONSTRAINTS ALL IMMEDIATE first.")));
+}
+
+static RangeVar *name_of(const DeferrableTrigger *trigger)
+{
+	return makeRangeVar(get_namespace_name(get_rel_namespace(trigger->table)),
+						get_constraint_name(trigger->constraint), -1);
+}
+
+/* The constraints that have to be fired.  A name stands for all constraints of its schema that have it. */
+static List *own_constraints(const List *outer, const List *fired)
+{
+	List *triggers = pending_triggers();
+	List *names = NIL;
+	ListCell *cell;
+
+	foreach (cell, triggers)
+	{
+		const DeferrableTrigger *trigger = lfirst(cell);
+
+		if (!list_member_oid(outer, trigger->table) && !list_member(fired, name_of(trigger)))
+			names = list_append_unique(names, name_of(trigger));
+	}
+	foreach (cell, triggers)
+	{
+		const DeferrableTrigger *trigger = lfirst(cell);
+
+		if (list_member_oid(outer, trigger->table) && !trigger->only_checks &&
+			list_member(names, name_of(trigger)))
+			refuse(trigger->table);
+	}
+	return names;
+}
+
+static void set_immediate(List *names)
+{
+	ConstraintsSetStmt statement = {.type = T_ConstraintsSetStmt, .constraints = names, .deferred = false};
+
+	AfterTriggerSetState(&statement);
+}
+
+void deferred_fire(const List *outer, int first_note)
+{
+	const RowNote *notes;
+	List *fired = NIL;
+	List *names;
+	int n;
+
+	if (outer == NIL)
+	{
+		set_immediate(NIL);
+		return;
+	}
+	/* A trigger may write to further tables that have deferred triggers. */
+	while ((names = own_constraints(outer, fired)) != NIL)
+	{
+		set_immediate(names);
+		fired = list_concat(fired, names);
+	}
+	notes = capture_notes(&n);
+	for (int i = first_note; i < n; i++)
+		if (list_member_oid(outer, notes[i].table))
+			refuse(notes[i].table);
+}

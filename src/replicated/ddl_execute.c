@@ -1,0 +1,576 @@
+/*
+ * ddl_execute.c - runs DDL in schema "replicated", with the same result on each node (W10, W11, W21).
+ *
+ * The origin's trial, apply and the snapshot loader all come through ddl_execute().  Its cost depends on the relations that
+ * the statement touches, not on how many there are.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/parallel.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/pg_namespace.h"
+#include "commands/trigger.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parser.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "pg_compat.h"
+#include "base/bytes.h"
+#include "command/ddl_inputs.h"
+#include "command/row.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/ddl_rehash.h"
+#include "replicated/format_support.h"
+#include "replicated/row_writer.h"
+#include "replicated/sequences.h"
+#include "replicated/table.h"
+
+/* ---------------------------------------------------------------- values of added columns */
+
+static List *added_columns(const Node *statement)
+{
+	List *columns = NIL;
+	ListCell *cell;
+
+	if (IsA(statement, AlterTableStmt))
+		foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AddColumn)
+				columns = lappend(columns, lfirst_node(AlterTableCmd, cell)->def);
+	return columns;
+}
+
+/* NULL: the column has no DEFAULT clause. */
+static Constraint *default_clause(const ColumnDef *column)
+{
+	ListCell *cell;
+
+	foreach (cell, column->constraints)
+		if (lfirst_node(Constraint, cell)->contype == CONSTR_DEFAULT)
+			return lfirst(cell);
+	return NULL;
+}
+
+/* ---------------------------------------------------------------- on the origin */
+
+/*
+ * The column, if the clause has added it with a default of its own or of its domain.  NULL for IF NOT EXISTS of an existing
+ * column, and for serial, identity and generated columns, which cannot have a DEFAULT clause.
+ */
+static ReplicatedColumn *find_defaulted(ReplicatedTable *table, const ColumnDef *clause, AttrNumber first_new)
+{
+	AttrNumber number = get_attnum(RelationGetRelid(table->relation), clause->colname);
+	Form_pg_attribute attribute;
+
+	if (number < first_new)
+		return NULL;
+	attribute = TupleDescAttr(RelationGetDescr(table->relation), number - 1);
+	if (default_clause(clause) == NULL && (attribute->atthasdef || attribute->attidentity != '\0' ||
+										   get_typdefault(attribute->atttypid) == NULL))
+		return NULL;
+	for (int i = 0; i < table->n_columns; i++)
+		if (table->columns[i].number == number)
+			return &table->columns[i];
+	return NULL;
+}
+
+static void append_value(StringInfo to, ReplicatedTable *table, ReplicatedColumn *column, AddedValues which)
+{
+	uint8 head[ROW_COLUMN_BYTES];
+	const char *text = "";
+	bool is_null = true;
+
+	if (column != NULL && which == ADDED_STORED)
+	{
+		Datum value = getmissingattr(RelationGetDescr(table->relation), column->number, &is_null);
+
+		if (!is_null)
+			text = replicated_checked_text(table, column, value);
+	}
+	row_put_column(head,
+				   column == NULL ? ROW_UNCHANGED
+				   : is_null      ? ROW_NULL
+								  : ROW_TEXT,
+				   (uint32) strlen(text));
+	appendBinaryStringInfo(to, (char *) head, sizeof(head));
+	appendStringInfoString(to, text);
+}
+
+bool added_columns_append(StringInfo to, const Node *statement, Oid id, AttrNumber first_new,
+						  AddedValues which)
+{
+	List *clauses = OidIsValid(id) ? added_columns(statement) : NIL;
+	ReplicatedTable *table = clauses != NIL ? replicated_open_id(id, AccessShareLock) : NULL;
+	uint8 count[ROW_HEADER_BYTES];
+	bool replaces = false;
+	ListCell *cell;
+
+	put_u16(count, (uint16) list_length(clauses));
+	appendBinaryStringInfo(to, (char *) count, sizeof(count));
+	foreach (cell, clauses)
+	{
+		const ColumnDef *clause = lfirst_node(ColumnDef, cell);
+		ReplicatedColumn *column =
+			which == ADDED_AS_WRITTEN ? NULL : find_defaulted(table, clause, first_new);
+
+		/* New columns are numbered in the order of their clauses; a later IF NOT EXISTS of the same name adds nothing. */
+		first_new = (AttrNumber) Max(first_new, get_attnum(id, clause->colname) + 1);
+		append_value(to, table, column, which);
+		replaces |= column != NULL;
+	}
+	if (table != NULL)
+		replicated_close(table);
+	return replaces;
+}
+
+/* ---------------------------------------------------------------- on all nodes */
+
+/* A string of unknown type, which the column's type reads as it reads the values of rows. */
+static Node *literal_of(struct row_column value)
+{
+	A_Const *literal = makeNode(A_Const);
+
+	literal->location = -1;
+	literal->isnull = value.format == ROW_NULL;
+	if (!literal->isnull)
+		literal->val.sval = *makeString(pnstrdup(value.bytes, value.length));
+	return (Node *) literal;
+}
+
+/* Returns the command that puts the real default back. */
+static AlterTableCmd *substitute(ColumnDef *column, struct row_column value)
+{
+	AlterTableCmd *restore = makeNode(AlterTableCmd);
+	Constraint *clause = default_clause(column);
+
+	if (clause == NULL)
+	{
+		clause = makeNode(Constraint);
+		clause->contype = CONSTR_DEFAULT;
+		clause->location = -1;
+		column->constraints = lappend(column->constraints, clause);
+	}
+	restore->subtype = AT_ColumnDefault;
+	restore->name = column->colname;
+	restore->def = clause->raw_expr; /* NULL is DROP DEFAULT, which leaves that of the domain */
+	clause->raw_expr = literal_of(value);
+	return restore;
+}
+
+Node *added_columns_substitute(Node *statement, const char *values)
+{
+	struct row_reader reader = row_open(values);
+	List *clauses = added_columns(statement);
+	List *commands = NIL;
+	AlterTableStmt *restore;
+
+	for (int i = 0; i < Min(reader.n_columns, list_length(clauses)); i++)
+	{
+		struct row_column value = row_next(&reader);
+
+		if (value.format != ROW_UNCHANGED)
+			commands = lappend(commands, substitute(list_nth_node(ColumnDef, clauses, i), value));
+	}
+	if (commands == NIL)
+		return NULL;
+	restore = makeNode(AlterTableStmt);
+	restore->relation = copyObjectImpl(((AlterTableStmt *) statement)->relation);
+	restore->objtype = OBJECT_TABLE;
+	restore->cmds = commands;
+	return (Node *) restore;
+}
+
+/* The trigger's argument is there to be read in psql's \d, which shows nothing that changes with the rows. */
+#define CAPTURE_NOTE "replicated; rows, bytes and the slot that last changed it: TABLE paxoskv.tables"
+
+static bool running = false;
+/* The last other schema in which a name was looked up, and what that was when the last definition's own text had run. */
+static Oid looked_into = InvalidOid;
+static Oid other_schema = InvalidOid;
+
+bool ddl_is_executing(void)
+{
+	return running;
+}
+
+void ddl_note_schema(Oid schema)
+{
+	if (running && schema != PG_CATALOG_NAMESPACE && schema != replicated_schema())
+		looked_into = schema;
+}
+
+Oid ddl_other_schema(void)
+{
+	return other_schema;
+}
+
+bool ddl_lock_tables(List **tables)
+{
+	uint64 newest;
+	ListCell *cell;
+
+	InvalidateCatalogSnapshot();
+	*tables = replicated_tables();
+	foreach (cell, *tables)
+		LockRelationOid(lfirst_oid(cell), AccessShareLock);
+	PushActiveSnapshot(GetLatestSnapshot());
+	newest = definition_newest();
+	PopActiveSnapshot();
+	return newest == definition_newest();
+}
+
+void ddl_unlock_tables(const List *tables)
+{
+	ListCell *cell;
+
+	foreach (cell, tables)
+		UnlockRelationOid(lfirst_oid(cell), AccessShareLock);
+}
+
+List *ddl_lock_tables_and_push_snapshot(void)
+{
+	for (;;)
+	{
+		List *tables;
+
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (ddl_lock_tables(&tables))
+			return tables;
+		PopActiveSnapshot();
+		ddl_unlock_tables(tables);
+	}
+}
+
+/* ---------------------------------------------------------------- reading a statement */
+
+/* What a definition does must not depend on who runs it, or where. */
+int ddl_pin_settings(void)
+{
+	static const char *const settings[][2] = {
+		{"search_path", REPLICATED_SCHEMA},
+		{"default_tablespace", ""},
+		{"default_table_access_method", "heap"},
+		{"default_toast_compression", "pglz"},
+		{"check_function_bodies", "off"},
+		{"session_replication_role", "replica"}, /* no event triggers of this node */
+		/* what its text means */
+		{"backslash_quote", "on"},
+		{"timezone_abbreviations", "Default"},
+		{"array_nulls", "on"},
+		{"standard_conforming_strings", "on"},
+		{"transform_null_equals", "off"},
+		/* how existing values are converted */
+		{"bytea_output", "hex"},
+		{"datestyle", "ISO, YMD"},
+		{"extra_float_digits", "1"},
+		{"intervalstyle", "postgres"},
+		{"timezone", "UTC"},
+		{"xmlbinary", "base64"},
+		{"xmloption", "content"},
+	};
+	int level = NewGUCNestLevel();
+
+	for (int i = 0; i < (int) lengthof(settings); i++)
+		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+								 true, 0, false);
+	return level;
+}
+
+Node *ddl_parse(const char *sql)
+{
+	int settings = ddl_pin_settings();
+	Node *statement = linitial_node(RawStmt, raw_parser(sql, RAW_PARSE_DEFAULT))->stmt;
+
+	replicated_unpin_settings(settings);
+	return statement;
+}
+
+Oid ddl_target_table(const Node *statement)
+{
+	const RangeVar *name = IsA(statement, IndexStmt)        ? ((const IndexStmt *) statement)->relation
+						   : IsA(statement, AlterTableStmt) ? ((const AlterTableStmt *) statement)->relation
+															: NULL;
+	Oid table = name != NULL ? get_relname_relid(name->relname, replicated_schema()) : InvalidOid;
+
+	return replicated_is_table(table) ? table : InvalidOid;
+}
+
+/* ---------------------------------------------------------------- what a statement touches */
+
+/*
+ * Whatever changes a relation invalidates its cache entry, so these are all that the running statement has touched, CASCADE
+ * included.  Messages of other processes add harmless ones.  A reset of the whole cache can be ignored, because a process gets
+ * its own invalidations one by one in any case.
+ */
+static List *invalidated = NIL;
+
+static void note_invalidation(Datum argument, Oid relation)
+{
+	MemoryContext context;
+
+	if (!running || relation < FirstNormalObjectId)
+		return;
+	context = MemoryContextSwitchTo(TopMemoryContext);
+	invalidated = list_append_unique_oid(invalidated, relation);
+	MemoryContextSwitchTo(context);
+}
+
+static void watch_invalidations(void)
+{
+	static bool registered = false;
+
+	if (!registered)
+		CacheRegisterRelcacheCallback(note_invalidation, (Datum) 0);
+	registered = true;
+	list_free(invalidated);
+	invalidated = NIL;
+}
+
+/* Those that still exist, locked; an index also stands for its table. */
+static List *touched_relations(void)
+{
+	List *relations = NIL;
+	ListCell *cell;
+
+	foreach (cell, list_copy(invalidated))
+	{
+		Oid id = lfirst_oid(cell);
+
+		if (get_rel_relkind(id) == RELKIND_INDEX)
+			id = IndexGetRelation(id, true);
+		if (get_rel_namespace(id) != replicated_schema())
+			continue;
+		LockRelationOid(id, AccessShareLock);
+		if (get_rel_namespace(id) == replicated_schema())
+			relations = list_append_unique_oid(relations, id);
+	}
+	return relations;
+}
+
+/* ---------------------------------------------------------------- the origin's clock */
+
+/*
+ * 'now' and 'today' in a literal, now() and current_date all read these two timestamps.  PostgreSQL only offers to set them for
+ * a parallel worker, and asserts that it is in one.  Nothing else looks at the worker number during the call.
+ */
+static void set_clock(TimestampTz transaction, TimestampTz statement)
+{
+	int number = ParallelWorkerNumber;
+
+	ParallelWorkerNumber = 0;
+	SetParallelStartTimestamps(transaction, statement);
+	ParallelWorkerNumber = number;
+}
+
+/* ---------------------------------------------------------------- running */
+
+static void run_statement(Node *statement, const char *sql)
+{
+	PlannedStmt *utility = makeNode(PlannedStmt);
+
+	utility->commandType = CMD_UTILITY;
+	utility->utilityStmt = statement;
+	utility->stmt_location = -1;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	ProcessUtility(utility, sql, true, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+	PopActiveSnapshot();
+	CommandCounterIncrement();
+}
+
+static void run_text(const char *sql)
+{
+	run_statement(ddl_parse(sql), sql);
+}
+
+static char *qualified_name(Oid relation)
+{
+	return quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(relation));
+}
+
+static void add_capture_trigger(Oid table)
+{
+	if (OidIsValid(get_trigger_oid(table, CAPTURE_TRIGGER, true)))
+		return;
+	run_text(psprintf("CREATE TRIGGER " CAPTURE_TRIGGER " AFTER INSERT OR UPDATE OR DELETE ON %s "
+					  "FOR EACH ROW EXECUTE FUNCTION paxoskv.capture('" CAPTURE_NOTE "')",
+					  qualified_name(table)));
+	run_text(psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER " CAPTURE_TRIGGER, qualified_name(table)));
+}
+
+/*
+ * A superuser owns every view here, and a view reads with its owner's privileges, past all row security.  So the views that read
+ * a table with FORCE ROW LEVEL SECURITY use the caller's privileges instead.
+ */
+#define VIEWS_PAST_ROW_SECURITY                                                                              \
+	"SELECT DISTINCT v.oid FROM pg_class AS t "                                                              \
+	"JOIN pg_depend AS d ON d.refclassid = 'pg_class'::regclass AND d.refobjid = t.oid "                     \
+	"JOIN pg_rewrite AS r ON d.classid = 'pg_rewrite'::regclass AND r.oid = d.objid "                        \
+	"JOIN pg_class AS v ON v.oid = r.ev_class AND v.relkind = 'v' AND v.relnamespace = t.relnamespace "      \
+	"WHERE t.relforcerowsecurity AND NOT coalesce('security_invoker=true' = ANY (v.reloptions), false) "     \
+	"AND t.relnamespace = '" REPLICATED_SCHEMA "'::regnamespace"
+
+static void enforce_row_security_in_views(void)
+{
+	int settings = replicated_pin_settings();
+	SPITupleTable *views;
+	bool is_null;
+
+	SPI_connect();
+	if (SPI_execute(VIEWS_PAST_ROW_SECURITY, false, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not look for views of tables with row security");
+	views = SPI_tuptable;
+	for (uint64 i = 0; i < views->numvals; i++)
+		run_text(psprintf(
+			"ALTER VIEW %s SET (security_invoker = true)",
+			qualified_name(DatumGetObjectId(SPI_getbinval(views->vals[i], views->tupdesc, 1, &is_null)))));
+	SPI_finish();
+	replicated_unpin_settings(settings);
+}
+
+static void complete_relations(const List *relations, Snapshot before)
+{
+	ListCell *cell;
+
+	foreach (cell, relations)
+	{
+		Oid id = lfirst_oid(cell);
+
+		if (get_rel_relkind(id) == RELKIND_RELATION)
+			add_capture_trigger(id);
+		if (get_rel_relkind(id) != RELKIND_SEQUENCE)
+			continue;
+		if (relation_is_new(id, before))
+			sequence_divide(id);
+		CommandCounterIncrement();
+		sequence_align(id);
+	}
+}
+
+/* Locks the table, so that nothing but the statement gives it another file from now on. */
+static Oid file_of(Oid table, AttrNumber *n_columns)
+{
+	Relation relation = table_open(table, AccessShareLock);
+	Oid file = relation->rd_rel->relfilenode;
+
+	*n_columns = RelationGetNumberOfAttributes(relation);
+	table_close(relation, NoLock);
+	return file;
+}
+
+/* W21: the statement runs on an empty table, and the origin's rows follow. */
+static void insert_rows(Oid id, const struct ddl_inputs *inputs)
+{
+	ReplicatedTable *table = replicated_open_id(id, RowExclusiveLock);
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	rows_insert_list(table, inputs->rows, inputs->rows_length);
+	PopActiveSnapshot();
+	replicated_close(table);
+	CommandCounterIncrement();
+}
+
+static DdlEffects change_schema(Node *statement, const char *sql, const struct ddl_inputs *inputs)
+{
+	DdlEffects effects = {.table = ddl_target_table(statement)};
+	Node *defaults =
+		inputs->added_values != NULL ? added_columns_substitute(statement, inputs->added_values) : NULL;
+	AttrNumber n_columns = 0;
+	Oid file = OidIsValid(effects.table) ? file_of(effects.table, &n_columns) : InvalidOid;
+
+	effects.first_new = (AttrNumber) (n_columns + 1);
+	if (inputs->rows != NULL)
+		rewrite_table(effects.table, false);
+	looked_into = InvalidOid;
+	run_statement(statement, sql);
+	if (defaults != NULL)
+		run_statement(defaults, sql);
+	other_schema = looked_into;
+	if (inputs->rows != NULL)
+		insert_rows(effects.table, inputs);
+	effects.rewritten =
+		inputs->rows != NULL || (OidIsValid(file) && file_of(effects.table, &n_columns) != file);
+	effects.relations = touched_relations();
+	return effects;
+}
+
+static DdlEffects run_definition(const Definition *definition, const struct ddl_inputs *inputs,
+								 struct state_hash *hash)
+{
+	Node *statement = ddl_parse(definition->sql);
+	ShapeChange change = {.before = RegisterSnapshot(GetLatestSnapshot()),
+						  .slot = definition->slot,
+						  .is_format_2 = definition->inputs != NULL,
+						  .checks_rows = definition->inputs != NULL || definition->slot == 0};
+	DdlEffects effects = change_schema(statement, definition->sql, inputs);
+
+	change.relations = list_concat_unique_oid(list_copy(invalidated), effects.relations);
+	change.rewritten = effects.rewritten ? effects.table : InvalidOid;
+	complete_relations(effects.relations, change.before);
+	if (IsA(statement, ViewStmt) || IsA(statement, AlterTableStmt))
+		enforce_row_security_in_views();
+	/* Rows may have been applied until the tables were locked. */
+	PushActiveSnapshot(GetLatestSnapshot());
+	table_shapes_update(&change, hash);
+	if (effects.rewritten)
+		sequences_advance_past_rows(effects.table);
+	PopActiveSnapshot();
+	UnregisterSnapshot(change.before);
+	return effects;
+}
+
+/* What version 0.3.0 left undone is made up for when a cluster switches to format 2, by a definition without a statement. */
+static void switch_format(void)
+{
+	ListCell *cell;
+
+	enforce_row_security_in_views();
+	foreach (cell, replicated_tables())
+		sequences_advance_past_rows(lfirst_oid(cell));
+}
+
+DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash)
+{
+	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
+	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
+	int settings = ddl_pin_settings();
+	struct ddl_inputs inputs = {0};
+	DdlEffects effects = {0};
+
+	table_support_require(definition->inputs != NULL);
+	if (definition->inputs != NULL &&
+		!ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs))
+		elog(ERROR, "could not decode the inputs of a DDL statement");
+	watch_invalidations();
+	running = true;
+	PG_TRY();
+	{
+		if (definition->inputs != NULL)
+			set_clock(inputs.clock_us, inputs.clock_us);
+		if (definition->sql[0] == '\0')
+			switch_format();
+		else
+			effects = run_definition(definition, &inputs, hash);
+	}
+	PG_FINALLY();
+	{
+		running = false;
+		set_clock(transaction_start, statement_start);
+	}
+	PG_END_TRY();
+	AtEOXact_GUC(true, settings);
+	return effects;
+}

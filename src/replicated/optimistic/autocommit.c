@@ -1,0 +1,219 @@
+/*
+ * autocommit.c - INSERT, UPDATE, DELETE and MERGE that are a transaction by themselves, from any driver.
+ *
+ * The server has prepared the statement and waits for its run.  It is run as often as it takes in subtransactions that are
+ * rolled back, with the rows that it returns kept aside; once its change is applied, these go to the client.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "executor/executor.h"
+#include "executor/instrument.h"
+#include "executor/tstoreReceiver.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "parser/parsetree.h"
+#include "tcop/pquery.h"
+#include "utils/snapmgr.h"
+
+#include "pg_compat.h"
+#include "client/late_errors.h"
+#include "replicated/optimistic/attempt.h"
+#include "replicated/optimistic/autocommit.h"
+#include "replicated/optimistic/local_effects.h"
+#include "replicated/table.h"
+
+typedef struct Statement
+{
+	const QueryDesc *query;
+	PlannedStmt plan;          /* the query's, without its id */
+	Tuplestorestate *returned; /* NULL: it returns nothing */
+	uint64 processed;
+} Statement;
+
+/* A statement of this local transaction has taken effect, and the transaction's snapshot does not show it. */
+static bool snapshot_is_stale = false;
+
+/* ---------------------------------------------------------------- which ones */
+
+static bool changes_replicated(const PlannedStmt *plan, Oid *other)
+{
+	bool found = false;
+	ListCell *cell;
+
+	*other = InvalidOid;
+	foreach (cell, plan->resultRelations)
+	{
+		Oid relation = rt_fetch(lfirst_int(cell), plan->rtable)->relid;
+
+		if (replicated_is_table(relation))
+			found = true;
+		else
+			*other = relation;
+	}
+	return found;
+}
+
+/* Rules make several statements of one, and functions run theirs while another one is planned. */
+static bool is_all_that_was_sent(const PlannedStmt *plan)
+{
+	return ActivePortal != NULL && list_length(ActivePortal->stmts) == 1 &&
+		   linitial(ActivePortal->stmts) == plan;
+}
+
+bool autocommit_handles_query(const QueryDesc *query)
+{
+	Oid other;
+
+	if (query->plannedstmt->resultRelations == NIL || !is_all_that_was_sent(query->plannedstmt) ||
+		!changes_replicated(query->plannedstmt, &other))
+		return false;
+	if (compat_in_transaction_block())
+		return false;
+	if (OidIsValid(other))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement cannot change replicated and other tables"),
+				 errdetail("What it does to replicated tables is done by all nodes, the rest by this one."),
+				 errhint("Use two statements.")));
+	return true;
+}
+
+/* ---------------------------------------------------------------- one run */
+
+static DestReceiver *receiver_of(const Statement *statement)
+{
+	DestReceiver *receiver;
+
+	if (statement->returned == NULL)
+		return None_Receiver;
+	tuplestore_clear(statement->returned);
+	receiver = CreateTuplestoreDestReceiver();
+	/* Large values are copied: their place is rolled back. */
+	SetTuplestoreDestReceiverParams(receiver, statement->returned, CurrentMemoryContext, true, NULL, NULL);
+	return receiver;
+}
+
+static void run(void *argument)
+{
+	Statement *statement = argument;
+	const QueryDesc *outer = statement->query;
+	DestReceiver *receiver = receiver_of(statement);
+	QueryDesc *query = CreateQueryDesc(&statement->plan, outer->sourceText, GetActiveSnapshot(),
+									   InvalidSnapshot, receiver, outer->params, outer->queryEnv, 0);
+
+	ExecutorStart(query, 0);
+	ExecutorRun(query, ForwardScanDirection, 0 COMPAT_EXECUTE_ONCE);
+	statement->processed = query->estate->es_processed;
+	ExecutorFinish(query);
+	ExecutorEnd(query);
+	FreeQueryDesc(query);
+	if (statement->returned != NULL)
+		receiver->rDestroy(receiver);
+}
+
+/* ---------------------------------------------------------------- all of it */
+
+static void give_rows(const Statement *statement, QueryDesc *query)
+{
+	TupleTableSlot *slot = MakeSingleTupleTableSlot(query->tupDesc, &TTSOpsMinimalTuple);
+	DestReceiver *receiver = query->dest;
+
+	receiver->rStartup(receiver, query->operation, query->tupDesc);
+	while (tuplestore_gettupleslot(statement->returned, true, false, slot))
+		if (!receiver->receiveSlot(slot, receiver))
+			break;
+	receiver->rShutdown(receiver);
+	ExecDropSingleTupleTableSlot(slot);
+}
+
+void autocommit_run_query(QueryDesc *query)
+{
+	bool returns = query->operation == CMD_SELECT || query->plannedstmt->hasReturning;
+	Statement statement = {.query = query, .plan = *query->plannedstmt};
+	Attempt attempt = {.run = run, .argument = &statement, .keeps_locks = true};
+
+	/* pg_stat_statements is to count the client's statement once, with the time and the I/O of all its attempts. */
+	statement.plan.queryId = 0;
+	if (query->totaltime != NULL)
+		InstrStartNode(query->totaltime);
+	if (returns)
+		statement.returned = tuplestore_begin_heap(false, false, work_mem);
+	autocommit_note_effect(attempt_until_done(&attempt));
+	query->estate->es_processed = statement.processed;
+	query->estate->compat_total_processed = statement.processed;
+	/* What ExecutorFinish() would run to its end is data-modifying WITH, which has been run. */
+	query->estate->es_auxmodifytables = NIL;
+	if (returns)
+	{
+		give_rows(&statement, query);
+		tuplestore_end(statement.returned);
+	}
+	if (query->totaltime != NULL)
+		InstrStopNode(query->totaltime, (double) statement.processed);
+}
+
+/* ---------------------------------------------------------------- the rest of a pipeline */
+
+void autocommit_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		snapshot_is_stale = false;
+}
+
+/*
+ * The statements of a pipeline share one local transaction.  Under REPEATABLE READ they share its snapshot too, in which the rows
+ * that apply has just written do not exist.  So that transaction ends with this statement, unless it has settings, such as a
+ * role, that the later statements may rely on.
+ */
+void autocommit_note_effect(uint64 slot)
+{
+	late_errors_expect(slot);
+	if (slot == 0 || !IsolationUsesXactSnapshot())
+		return;
+	snapshot_is_stale = true;
+	if ((MyXactFlags & XACT_FLAGS_PIPELINING) == 0 || !session_has_local_settings())
+		MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
+}
+
+/* The transaction also stays open if the statement's portal was suspended at a row limit. */
+void autocommit_check_snapshot(void)
+{
+	if (snapshot_is_stale)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot continue this pipeline under REPEATABLE READ or SERIALIZABLE"),
+				 errdetail("An earlier statement has changed replicated tables, and this one would not see "
+						   "that. The earlier change is committed."),
+				 errhint("Put the statements between BEGIN and COMMIT.")));
+}
+
+/* ---------------------------------------------------------------- COPY */
+
+/*
+ * COPY that is a transaction by itself.
+ *
+ * The client sends its rows once.  So it is not run again where others were faster, as autocommit.c does it, but fails.
+ */
+
+Oid copy_replicated_target(const PlannedStmt *command)
+{
+	const CopyStmt *copy = (const CopyStmt *) command->utilityStmt;
+	Oid table =
+		IsA(copy, CopyStmt) && copy->is_from ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
+
+	return OidIsValid(table) && replicated_is_table(table) ? table : InvalidOid;
+}
+
+bool autocommit_handles_copy(const PlannedStmt *command)
+{
+	return OidIsValid(copy_replicated_target(command)) && !compat_in_transaction_block();
+}
+
+void autocommit_run_copy(void (*run)(void *argument), void *argument)
+{
+	const Attempt attempt = {.run = run, .argument = argument, .only_once = true, .keeps_locks = true};
+
+	autocommit_note_effect(attempt_until_done(&attempt));
+}

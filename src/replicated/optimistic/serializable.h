@@ -1,0 +1,37 @@
+/*
+ * serializable.h - W25: SERIALIZABLE across replicated tables and a node's own.
+ */
+#ifndef PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
+#define PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "nodes/plannodes.h"
+
+#include "replicated/write_set.h"
+
+/*
+ * Called by hooks.c to record the tables that a SERIALIZABLE transaction reads.  It commits only if none of the replicated ones
+ * has changed since its snapshot, on any node, so no two such transactions can each miss what the other wrote.
+ */
+extern void read_set_note_plan(const PlannedStmt *plan);
+extern void read_set_note_utility(const Node *command);
+
+/* Returns a precondition (struct operation) for each replicated table that was read.  Needs an active snapshot. */
+extern List *read_set_checks(void);
+/* Adds them to the command of a transaction that has read replicated tables and changed none. */
+extern void read_set_add_checks(WriteSet *change);
+
+/*
+ * Before a transaction's command is submitted: 40001 if what it has read of this node's own tables is out of date.  rolls_back
+ * says that the local transaction is about to be rolled back, and the command submitted in the next one.
+ */
+extern void serializable_before_submit(bool rolls_back);
+/* The command has taken effect, and the local transaction that made it is still open. */
+extern void serializable_after_submit(void);
+
+/* Called by hooks.c. */
+extern void serializable_xact_event(XactEvent event);
+
+#endif /* PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H */

@@ -1,0 +1,186 @@
+/*
+ * two_phase_resolver.c - settles what a crash or a lost majority has left prepared (two_phase.h).
+ *
+ * It gives up what was not submitted: then that never will be.  A commit record says of all others whether their keys were
+ * written.  It goes on until nothing is left prepared, and then removes records that have no use any more.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/twophase.h"
+#include "access/xact.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "pg_compat.h"
+#include "catalog/store_tables.h"
+#include "client/command.h"
+#include "client/joined.h"
+#include "client/request_history.h"
+#include "replicated/optimistic/two_phase.h"
+#include "shared/settings.h"
+#include "shared/workers.h"
+
+#define RETRY_MS 1000
+
+/* So many records are removed in one command. */
+#define RECORDS_MAX 1000
+
+/* What is prepared is looked at after the snapshot of the records is made: so the transaction of a record has ended. */
+static const char *const prepared_query =
+	"SELECT gid FROM pg_catalog.pg_prepared_xacts "
+	"WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() "
+	"AND pg_catalog.starts_with(gid, '" PREPARED_PREFIX "')";
+static const char *const records_query =
+	"SELECT key FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.=) '" COMMITS_PARTITION "' "
+	"AND pg_catalog.starts_with(key, $1) " /* this node's */
+	"AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) key) LIMIT $2";
+
+/* The names that it finds, in the context. */
+static List *find_names(const char *query, MemoryContext context)
+{
+	Oid types[2] = {TEXTOID, INT4OID};
+	Datum values[2] = {CStringGetTextDatum(psprintf(PREPARED_PREFIX "%d:", paxoskv_node_id)),
+					   Int32GetDatum(RECORDS_MAX)};
+	List *names = NIL;
+
+	worker_begin_transaction("looking for prepared transactions");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	if (SPI_execute_with_args(query, 2, types, values, NULL, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not look for prepared transactions");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		MemoryContext outer = MemoryContextSwitchTo(context);
+
+		names = lappend(names, pstrdup(SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1)));
+		MemoryContextSwitchTo(outer);
+	}
+	SPI_finish();
+	PopActiveSnapshot();
+	worker_end_transaction();
+	return names;
+}
+
+/* ---------------------------------------------------------------- one transaction */
+
+/* The table is open before there is a snapshot: one from before a table of another node came would not show that one's rows. */
+static bool has_record(const char *name)
+{
+	Relation table = store_open_table("kv");
+	uint64 revision;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = client_revision_of_key(COMMITS_PARTITION, strlen(COMMITS_PARTITION), name, strlen(name));
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+	return revision > 0;
+}
+
+static void settle(const char *name)
+{
+	struct fence fence = {.request_id = name, .request_id_length = (uint32) strlen(name)};
+	bool committed;
+
+	worker_begin_transaction("settling a prepared transaction");
+	/* A record that is here already settles it without apply, which may be waiting for this very transaction. */
+	committed = has_record(name);
+	if (!committed)
+	{
+		client_give_up(&fence);
+		client_wait_for_read(READ_LINEARIZABLE);
+		committed = has_record(name);
+	}
+	FinishPreparedTransaction(name, committed);
+	ereport(LOG, (errmsg("paxoskv has %s the prepared transaction \"%s\"",
+						 committed ? "committed" : "rolled back", name),
+				  errdetail("Its session had ended before it knew what became of the keys that it wrote.")));
+	worker_end_transaction();
+}
+
+/* False: it has to be tried again. */
+static bool try_to_settle(const char *name)
+{
+	MemoryContext context = CurrentMemoryContext;
+	volatile bool done = false;
+
+	if (prepared_is_held(name))
+		return true;
+	PG_TRY();
+	{
+		settle(name);
+		done = true;
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		EmitErrorReport();
+		FlushErrorState();
+		AbortCurrentTransaction();
+		worker_is_idle();
+	}
+	PG_END_TRY();
+	prepared_release(name);
+	MemoryContextSwitchTo(context);
+	return done;
+}
+
+/* ---------------------------------------------------------------- records */
+
+static void remove_records(const List *names)
+{
+	struct operation *operations = palloc0(list_length(names) * sizeof(struct operation));
+	uint32 n = 0;
+	ListCell *cell;
+
+	foreach (cell, names)
+		operations[n++] = (struct operation){.kind = OPERATION_DELETE,
+											 .partition = COMMITS_PARTITION,
+											 .partition_length = sizeof(COMMITS_PARTITION) - 1,
+											 .key = lfirst(cell),
+											 .key_length = (uint32) strlen(lfirst(cell))};
+	worker_begin_transaction("removing commit records");
+	if (n > 0)
+		(void) command_submit(operations, n, NULL, 0);
+	worker_end_transaction();
+}
+
+/* ---------------------------------------------------------------- all of it */
+
+void paxoskv_settle_main(Datum arg)
+{
+	MemoryContext context;
+	bool more = true;
+
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	worker_override_settings(NULL, 0);
+	context = AllocSetContextCreate(TopMemoryContext, "paxoskv settle", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(context);
+	while (more)
+	{
+		ListCell *cell;
+
+		more = false;
+		foreach (cell, find_names(prepared_query, context))
+			more |= !try_to_settle(lfirst(cell));
+		MemoryContextReset(context);
+		if (more)
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, RETRY_MS,
+							 compat_wait_event("PaxoskvSettle"));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	/* without a majority that is an error, and the next run does it */
+	remove_records(find_names(records_query, context));
+	proc_exit(0);
+}

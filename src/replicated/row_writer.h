@@ -1,0 +1,69 @@
+/*
+ * row_writer.h - writes rows that arrive as bytes into a replicated table and its indexes.
+ *
+ * Apply, DDL and the snapshot loader all write through it, so that a row which one of them can store fits for the others, too.
+ * No trigger, default or CHECK runs.  Everything here needs an active snapshot and the pinned settings.
+ */
+#ifndef PAXOSKV_REPLICATED_ROW_WRITER_H
+#define PAXOSKV_REPLICATED_ROW_WRITER_H
+
+#include "postgres.h"
+
+#include "nodes/execnodes.h"
+
+#include "pg_compat.h"
+#include "replicated/table.h"
+
+typedef struct RowWriter
+{
+	ReplicatedTable *table;
+	EState *executor;
+	ResultRelInfo *result;
+	TupleTableSlot *old;    /* the caller puts the row here that an update replaces */
+	TupleTableSlot *new;    /* the row that was written last */
+	TupleTableSlot *stored; /* private */
+	/*
+	 * Whether a large row gets its index entries from its stored, compressed form, as CREATE INDEX does.  Only commands of table
+	 * format 1 turn this off, because they have to fail where version 0.3.0 does.
+	 */
+	bool indexes_stored_form;
+} RowWriter;
+
+/* Set while index entries are made, and still set after an error there (W7).  Whoever catches the error resets it. */
+extern bool row_writer_in_index;
+
+extern void row_writer_open(RowWriter *writer, ReplicatedTable *table);
+extern void row_writer_close(RowWriter *writer);
+/* A writer that outlives subtransactions needs this before one begins or commits, and after one has aborted. */
+extern void row_writer_unpin(RowWriter *writer, bool aborted);
+
+extern void row_writer_insert(RowWriter *writer, const char *bytes);
+/* The new version has no index entries yet: pass the result to one of the next two functions. */
+extern CompatUpdateIndexes row_writer_update(RowWriter *writer, const char *bytes);
+extern void row_writer_index_new(RowWriter *writer, CompatUpdateIndexes which);
+extern void row_writer_index_at(RowWriter *writer, ItemPointer place, CompatUpdateIndexes which);
+
+/* Whether PostgreSQL may compress the row of a virtual slot, or move values of it out of line. */
+extern bool row_may_be_toasted(const TupleTableSlot *slot);
+
+/* Inserts a list of length-prefixed rows (command/ddl_inputs.h). */
+extern void rows_insert_list(ReplicatedTable *table, const char *rows, uint32 length);
+
+/*
+ * Stores each large row again as a joining node would, after DDL has changed how values are stored.  Raises 54000 if a row or
+ * an index entry no longer fits.
+ */
+extern void rows_store_again(ReplicatedTable *table);
+
+/* ---------------------------------------------------------------- rewriting a table */
+
+/*
+ * A replicated table in a new file, without its deleted rows.
+ *
+ * A new index gets the deleted rows, too, that some snapshot of this server may still see, and can fail for one of them.
+ */
+
+/* The new file has the rows that the active snapshot sees, or none.  Older snapshots see no rows in it. */
+extern void rewrite_table(Oid table, bool with_rows);
+
+#endif /* PAXOSKV_REPLICATED_ROW_WRITER_H */

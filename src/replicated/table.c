@@ -1,0 +1,265 @@
+/*
+ * table.c - finds and opens the tables of schema "replicated", and pins the settings that their values depend on.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "pg_compat.h"
+#include "catalog/store_tables.h"
+#include "replicated/table.h"
+#include "shared/settings.h"
+
+/* ---------------------------------------------------------------- which tables */
+
+/* It is asked for each statement of the server that changes rows. */
+static struct
+{
+	bool known;
+	bool watched;
+	uint64 changes; /* of schemas */
+	Oid schema;
+} home;
+
+static void forget_schema(Datum argument, int cache, uint32 hash)
+{
+	home.known = false;
+	home.changes++;
+}
+
+static bool is_store_database(void)
+{
+	const char *current = get_database_name(MyDatabaseId);
+
+	return current != NULL && strcmp(current, paxoskv_database) == 0;
+}
+
+static Oid find_schema(void)
+{
+	Oid schema = is_store_database() ? get_namespace_oid(REPLICATED_SCHEMA, true) : InvalidOid;
+	Oid extension = OidIsValid(schema) ? getExtensionOfObject(NamespaceRelationId, schema) : InvalidOid;
+
+	return OidIsValid(extension) && extension == get_extension_oid(PAXOSKV_EXTENSION, true) ? schema
+																							: InvalidOid;
+}
+
+Oid replicated_schema(void)
+{
+	if (!home.watched)
+		CacheRegisterSyscacheCallback(NAMESPACEOID, forget_schema, (Datum) 0);
+	home.watched = true;
+	if (!home.known)
+	{
+		uint64 changes = home.changes;
+
+		home.schema = find_schema();
+		home.known = home.changes == changes; /* the look-up may find out that it has changed, or fail */
+	}
+	return home.schema;
+}
+
+bool replicated_is_table(Oid relation)
+{
+	Oid schema = replicated_schema();
+
+	return OidIsValid(schema) && get_rel_namespace(relation) == schema &&
+		   get_rel_relkind(relation) == RELKIND_RELATION;
+}
+
+static int compare_names(const ListCell *a, const ListCell *b)
+{
+	const char *first = get_rel_name(lfirst_oid(a));
+	const char *second = get_rel_name(lfirst_oid(b));
+
+	/* They are not locked: one may have been dropped just now. */
+	return strcmp(first != NULL ? first : "", second != NULL ? second : "");
+}
+
+List *replicated_relations(char kind)
+{
+	return relations_of_schema(replicated_schema(), kind);
+}
+
+List *replicated_tables(void)
+{
+	List *tables = replicated_relations(RELKIND_RELATION);
+
+	list_sort(tables, compare_names);
+	return tables;
+}
+
+/* ---------------------------------------------------------------- opening */
+
+/* Whether settings change the text of its values; of a type that is not known here they may. */
+static bool needs_settings(Oid type)
+{
+	switch (type)
+	{
+		case BOOLOID:
+		case INT2OID:
+		case INT4OID:
+		case INT8OID:
+		case NUMERICOID:
+		case TEXTOID:
+		case VARCHAROID:
+		case BPCHAROID:
+		case UUIDOID:
+			return false;
+		default:
+			return true;
+	}
+}
+
+/* Of a domain what it is made of: its conditions were met where the row was written, and may not be at another time. */
+static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
+{
+	Oid type;
+	Oid output;
+	Oid input;
+	bool is_varlena;
+
+	column->number = attribute->attnum;
+	column->modifier = attribute->atttypmod;
+	type = getBaseTypeAndTypmod(attribute->atttypid, &column->modifier);
+	column->is_text = type == TEXTOID || type == VARCHAROID;
+	column->is_plain = !needs_settings(type) && column->modifier < 0;
+	column->exact_output = exact_output_of(type);
+	getTypeOutputInfo(type, &output, &is_varlena);
+	getTypeInputInfo(type, &input, &column->input_type);
+	fmgr_info(output, &column->output);
+	fmgr_info(input, &column->input);
+}
+
+static void fill_keys(ReplicatedTable *table)
+{
+	Relation index = index_open(table->primary_key, AccessShareLock);
+
+	table->n_keys = IndexRelationGetNumberOfKeyAttributes(index);
+	table->keys = palloc((Size) table->n_keys * sizeof(int));
+	for (int i = 0; i < table->n_keys; i++)
+		for (int j = 0; j < table->n_columns; j++)
+			if (table->columns[j].number == index->rd_index->indkey.values[i])
+			{
+				table->keys[i] = j;
+				table->columns[j].is_key = true;
+			}
+	index_close(index, AccessShareLock);
+}
+
+ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
+{
+	ReplicatedTable *table = palloc0(sizeof(*table));
+	TupleDesc columns;
+
+	table->relation = table_open(relation, lock);
+	table->primary_key = compat_primary_key(table->relation);
+	if (!OidIsValid(table->primary_key))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("replicated tables cannot have table \"%s\" without a primary key",
+							   RelationGetRelationName(table->relation)),
+						errdetail("Other nodes find a row by it."),
+						errhint("Add PRIMARY KEY to a column, or an id bigserial PRIMARY KEY. To change a "
+								"key, drop it and add the new one in one ALTER TABLE.")));
+	columns = RelationGetDescr(table->relation);
+	table->columns = palloc0((Size) columns->natts * sizeof(ReplicatedColumn));
+	for (int i = 0; i < columns->natts; i++)
+		if (!TupleDescAttr(columns, i)->attisdropped)
+		{
+			fill_column(&table->columns[table->n_columns++], TupleDescAttr(columns, i));
+			table->needs_settings |= needs_settings(TupleDescAttr(columns, i)->atttypid);
+		}
+	fill_keys(table);
+	return table;
+}
+
+ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock)
+{
+	char *copy = pnstrdup(name, length);
+	Oid schema = replicated_schema();
+	Oid relation = OidIsValid(schema) ? get_relname_relid(copy, schema) : InvalidOid;
+
+	if (!OidIsValid(relation))
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
+						errmsg("relation \"replicated.%s\" does not exist", copy)));
+	pfree(copy);
+	return replicated_open_id(relation, lock);
+}
+
+/* The lock stays until the transaction's end. */
+void replicated_close(ReplicatedTable *table)
+{
+	table_close(table->relation, NoLock);
+}
+
+/* ---------------------------------------------------------------- settings */
+
+/* All that changes what output functions write and input functions read, of the types that columns may have. */
+static const char *const pinned_settings[][2] = {
+	{"array_nulls", "on"},       {"bytea_output", "hex"},       {"datestyle", "ISO, YMD"},
+	{"extra_float_digits", "1"}, {"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
+	{"timezone", "UTC"},         {"xmloption", "content"},
+};
+
+/* What a row's text may need to be read at the origin, and what a worker has where the system allows it. */
+#define ORIGIN_STACK_KB 2048
+#define WORKER_STACK_KB 6144
+
+void replicated_deepen_stack(void)
+{
+	int64 allowed = ((int64) get_stack_depth_rlimit() - STACK_DEPTH_SLOP) / 1024;
+	int wanted = (int) Min(allowed, WORKER_STACK_KB);
+
+	/* also where it has that much now: the setting may be lowered */
+	if (wanted > 0)
+		SetConfigOption("max_stack_depth", psprintf("%d", Max(wanted, max_stack_depth)), PGC_SUSET,
+						PGC_S_OVERRIDE);
+}
+
+void replicated_limit_stack(void)
+{
+	if (max_stack_depth > ORIGIN_STACK_KB)
+		(void) set_config_option("max_stack_depth", CppAsString2(ORIGIN_STACK_KB), PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+}
+
+void replicated_pin_settings_for_life(void)
+{
+	replicated_deepen_stack();
+	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
+		SetConfigOption(pinned_settings[i][0], pinned_settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+int replicated_pin_settings(void)
+{
+	int level = NewGUCNestLevel();
+
+	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
+		(void) set_config_option(pinned_settings[i][0], pinned_settings[i][1], PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+	return level;
+}
+
+void replicated_unpin_settings(int level)
+{
+	AtEOXact_GUC(true, level);
+}
