@@ -4,6 +4,8 @@
  * No other file sets a hook or registers a transaction callback ("make lint" checks this), so the order in which features see an
  * event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so each
  * feature returns at once if it has nothing to do.
+ *
+ * Only sessions that write through paxoskv replace PqCommMethods, which is a hook in all but name; client/replies.c does that.
  */
 #include "postgres.h"
 

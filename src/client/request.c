@@ -138,7 +138,6 @@ static pg_noinline Request *wait_in_line(RequestKind kind, bool has_request_id, 
 		}
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(leave_line, (Datum) 0);
-	waiters_leave();
 	ConditionVariableCancelSleep();
 	return request;
 }
@@ -154,6 +153,7 @@ pg_noinline Request *request_allocate(RequestKind kind, bool has_request_id, uin
 		check_line(refused_as(kind, has_request_id), full);
 		request = wait_in_line(kind, has_request_id, length, deadline);
 	}
+	waiters_leave();
 	request->kind = kind;
 	request->has_request_id = has_request_id;
 	return request;

@@ -122,10 +122,7 @@ bool arena_take(uint32 n, uint32 *first)
 	if (waiters_first(FULL_ARENA) == NO_PROC && try_take(n, first))
 		return true;
 	waiters_join(FULL_ARENA);
-	if (waiters_first(FULL_ARENA) != compat_my_procno() || !try_take(n, first))
-		return false;
-	waiters_leave();
-	return true;
+	return waiters_first(FULL_ARENA) == compat_my_procno() && try_take(n, first);
 }
 
 void arena_give_back(uint32 first, uint32 n)

@@ -21,8 +21,8 @@ extern uint64 arena_bytes(void);
 extern uint8 *arena_page(uint32 page);
 
 /*
- * Takes n contiguous pages.  Returns false if there is no room or others came first.  This process is then in the queue, and its
- * latch is set when it should retry; it must call waiters_leave() if it gives up.
+ * Takes n contiguous pages.  Returns false if there is no room or others came first; this process's latch is then set when it should
+ * retry.  With either result it may be in the queue afterwards, so the caller must end with waiters_leave().
  */
 extern bool arena_take(uint32 n, uint32 *first);
 extern void arena_give_back(uint32 first, uint32 n);

@@ -74,17 +74,25 @@ uint64 waiters_longest_ms(Full full)
 	return now_ms - Min(since_ms, now_ms);
 }
 
+/* A process that changes queues keeps its time of arrival, or else a long wait could go unnoticed. */
 void waiters_join(Full full)
 {
 	Waiter *waiter = &waiters->by_procno[compat_my_procno()];
+	dlist_head *queue = &waiters->queues[full];
+	uint64 since_ms;
+	dlist_node *before;
 
-	if (waiter->queue == &waiters->queues[full])
+	if (waiter->queue == queue)
 		return;
+	since_ms = waiter->queue != NULL ? waiter->since_ms : clock_ms();
 	waiters_leave();
-	waiter->since_ms = clock_ms();
 	SpinLockAcquire(&waiters->lock);
-	waiter->queue = &waiters->queues[full];
-	dlist_push_tail(waiter->queue, &waiter->link);
+	waiter->queue = queue;
+	waiter->since_ms = since_ms;
+	before = queue->head.prev;
+	while (before != &queue->head && dlist_container(Waiter, link, before)->since_ms > since_ms)
+		before = before->prev;
+	dlist_insert_after(before, &waiter->link);
 	SpinLockRelease(&waiters->lock);
 }
 

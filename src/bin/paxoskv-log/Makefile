@@ -20,4 +20,7 @@ $(BUILD)/src/%.o: $(ROOT)/src/%.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 
+# The dependency files name their targets by relative paths, which are only valid for this file as it is.
+$(OBJECTS): Makefile
+
 -include $(OBJECTS:.o=.d)
