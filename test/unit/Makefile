@@ -61,24 +61,29 @@ $(BUILD)/src/%.o: $(ROOT)/src/%.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 
-# A program's output is shown only where something failed.
-run: all
-	@failed=0; \
-	for test in $(TESTS); do \
+# The transport tests spend a minute waiting for timeouts, so with -j they run beside the others.  They take turns among
+# themselves, because two of them could pick the same free port.
+run: run-transport run-others
+	@! grep -q FAILED $(BUILD)/run-transport.results $(BUILD)/run-others.results
+run-transport: $(TRANSPORT_PROGRAMS)
+run-others: $(filter-out $(TRANSPORT_PROGRAMS),$(PROGRAMS))
+
+# A program's output is shown only if it failed.
+run-transport run-others:
+	@mkdir -p $(BUILD)
+	@for test in $(notdir $^); do \
 		if $(BUILD)/$$test > $(BUILD)/$$test.out 2>&1; then \
 			printf '%-28s ok (%s checks)\n' $$test $$(grep -c '^ok ' $(BUILD)/$$test.out); \
 		else \
-			failed=1; \
 			printf '%-28s FAILED, all of its output is in %s\n' $$test $(BUILD)/$$test.out; \
 			grep -A2 -v '^ok ' $(BUILD)/$$test.out | tail -n 60; \
 		fi; \
-	done; \
-	exit $$failed
+	done | tee $(BUILD)/$@.results
 
 clean:
 	rm -rf $(BUILD)
 
 -include $(OBJECTS:.o=.d) $(TRANSPORT_OBJECTS:.o=.d) $(TESTS:%=$(BUILD)/%.d)
 
-.PHONY: all run clean
+.PHONY: all run run-transport run-others clean
 .SECONDARY:

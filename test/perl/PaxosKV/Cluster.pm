@@ -1,6 +1,6 @@
 package PaxosKV::Cluster;
 
-# Real clusters for the TAP tests: PostgreSQL::Test::Cluster servers that form one paxoskv cluster.
+# Real clusters for the TAP tests: servers of class PaxosKV::Node that form one paxoskv cluster.
 #
 #   my $cluster = PaxosKV::Cluster->new(nodes => 3);    # makes, starts, waits until a leader serves all of them
 #   $cluster->put(1, 'apple', 'green');
@@ -16,7 +16,9 @@ package PaxosKV::Cluster;
 use strict;
 use warnings;
 
+use PaxosKV::Node;
 use PaxosKV::Psql;
+use PaxosKV::Session;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -49,7 +51,7 @@ sub new
 	$self->add_node($_) for 1 .. $self->{nodes};
 	if ($self->{start})
 	{
-		$self->start($_) for $self->ids;
+		$self->start($self->ids);
 		$self->create_extension($_) for $self->ids;
 		$self->wait_until_formed if $self->{nodes} > 1;    # one node forms at its first command
 	}
@@ -58,7 +60,7 @@ sub new
 
 sub ids { my @ids = sort { $a <=> $b } keys %{ $_[0]{node} }; return @ids; }
 
-# The PostgreSQL::Test::Cluster object behind an id.
+# The PaxosKV::Node with that id.
 sub node { return $_[0]{node}{ $_[1] } // die "there is no node $_[1]"; }
 
 # Seconds after which what has to come does not come any more.
@@ -93,9 +95,9 @@ SETTINGS
 sub add_node
 {
 	my ($self, $id) = @_;
-	my $node = PostgreSQL::Test::Cluster->new("$self->{name}_node$id",
+	my $node = PaxosKV::Node->new("$self->{name}_node$id",
 		defined $self->{install_path} ? (install_path => $self->{install_path}) : ());
-	$node->init(extra => [ '--encoding=UTF8', @{ $self->{node_init}{$id} // ['--no-locale'] } ]);
+	$node->init($self->{node_init}{$id} ? (extra => [ '--encoding=UTF8', @{ $self->{node_init}{$id} } ]) : ());
 	$node->append_conf('postgresql.conf', $self->common_settings($id));
 	# whoever makes disks fail waits for refusals: there the 5 s stay
 	$node->append_conf('postgresql.conf', "paxoskv.commit_timeout = '${commit_timeout}s'\n") if !$self->{faults};
@@ -124,8 +126,8 @@ sub new_server
 	my $join = join ',', map { "127.0.0.1:$self->{peer_port}{$_}" } $self->up_ids;
 	my $count = ++$self->{servers}{$id};
 	$self->{peer_port}{$id} = PostgreSQL::Test::Cluster::get_free_port();
-	my $node = PostgreSQL::Test::Cluster->new("$self->{name}_node${id}" . ($count > 1 ? "_$count" : '') . '_new');
-	$node->init(extra => [ '--encoding=UTF8', '--no-locale' ]);
+	my $node = PaxosKV::Node->new("$self->{name}_node${id}" . ($count > 1 ? "_$count" : '') . '_new');
+	$node->init;
 	$node->append_conf('postgresql.conf', $self->common_settings($id) . <<SETTINGS . $self->{conf} . ($settings // ''));
 paxoskv.commit_timeout = '${commit_timeout}s'
 paxoskv.join = '$join'
@@ -150,29 +152,70 @@ sub forget_node
 sub create_extension
 {
 	my ($self, $id) = @_;
-	$self->node($id)->safe_psql('postgres', 'CREATE EXTENSION paxoskv');
+	my $answer = $self->try($id, 'CREATE EXTENSION paxoskv');
+	die "node $id: CREATE EXTENSION: $answer->{err}" if !$answer->{ok};
 	return;
 }
 
 # ---------------------------------------------------------------- statements
 
-# One statement on one node; never dies.  { ok, state => SQLSTATE or 'lost' or 'timeout', out, err, seconds }
+# A script on one node, in a session of its own, as psql runs it; never dies.  { ok, state => SQLSTATE or 'lost' or
+# 'timeout', out, err, seconds }
 sub try
 {
-	my ($self, $id, $statement, %options) = @_;
-	my ($out, $err, $timed_out) = ('', '', 0);
+	my ($self, $id, $script, %options) = @_;
+	my @target = ($self->node($id), $options{database} // 'postgres', $options{timeout} // $timeout);
+	my @statements = PaxosKV::Session::split_script($script);
 	my $begun = time;
+	my $result =
+		!@statements ? run_by_psql(@target, $script)
+	  : $self->{pollers} && @statements == 1 && only_observes($script) ? $self->poll(@target, $script)
+	  : run_in_session(@target, @statements);
+	my $state = $result->{ok} ? '00000' : $result->{timed_out} ? 'timeout' : $result->{err} =~ /(?:ERROR|FATAL):  (\w{5}):/ ? $1 : 'lost';
+	return { %$result{qw(ok out err)}, state => $state, seconds => time - $begun };
+}
+
+sub run_in_session
+{
+	my ($node, $database, $seconds, @statements) = @_;
+	return PaxosKV::Session->new($node, $database)->run($seconds, @statements);
+}
+
+sub run_by_psql
+{
+	my ($node, $database, $seconds, $script) = @_;
+	my ($out, $err, $timed_out) = ('', '', 0);
 	my $code = eval {
-		$self->node($id)->psql(
-			$options{database} // 'postgres', $statement,
-			stdout => \$out, stderr => \$err, on_error_die => 0, timeout => $options{timeout} // $timeout,
+		$node->psql(
+			$database, $script,
+			stdout => \$out, stderr => \$err, on_error_die => 0, timeout => $seconds,
 			timed_out => \$timed_out, extra_params => [ '-v', 'VERBOSITY=verbose', '-v', 'ON_ERROR_STOP=1' ]);
 	};
 	# psql that finds no server may be gone before the statement is written to it
 	die $@ if !defined $code && $@ !~ /Broken pipe/;
-	$code = 2 if !defined $code || $timed_out;    # after a timeout it may be 0
-	my $state = $code == 0 ? '00000' : $timed_out ? 'timeout' : $err =~ /(?:ERROR|FATAL):  (\w{5}):/ ? $1 : 'lost';
-	return { ok => $code == 0, state => $state, out => $out, err => $err, seconds => time - $begun };
+	# After a timeout the exit code may be 0.
+	return { ok => defined $code && $code == 0 && !$timed_out, timed_out => $timed_out, out => $out, err => $err };
+}
+
+# Whether a statement only reads a status view, so that it is idempotent and leaves nothing behind in its session.
+sub only_observes
+{
+	my ($statement) = @_;
+	return $statement =~ /^SELECT\b.*\bFROM (?:paxos_status\(\)|paxoskv\.\w+|pg_stat_activity|pg_locks)/s
+	  && $statement =~ s/'[^']*'//gr !~ /\b(?:paxos_(?!status)|pg_)\w+\(/;
+}
+
+# Within wait_for(), such statements share one session per node, which saves a backend per poll.  If that session fails, the
+# server may have restarted, so a new session decides.
+sub poll
+{
+	my ($self, $node, $database, $seconds, $statement) = @_;
+	my $key = join "\0", $node->name, $database, map { $_ // '' } @ENV{qw(PGUSER PGOPTIONS)};
+	my $reused = delete $self->{pollers}{$key};
+	my $session = $reused // PaxosKV::Session->new($node, $database);
+	my $result = $session->run($seconds, $statement);
+	$self->{pollers}{$key} = $session if $result->{ok};
+	return $result->{ok} || $result->{timed_out} || !$reused ? $result : $self->poll($node, $database, $seconds, $statement);
 }
 
 # As try(), for what is not to be refused for the moment: on a busy machine the leader may change and the majority be out of
@@ -312,6 +355,7 @@ sub wait_for
 {
 	my ($self, $what, $condition, $seconds) = @_;
 	my $until = time + ($seconds // $timeout);
+	local $self->{pollers} = $self->{pollers} // {};
 	while (time < $until)
 	{
 		my $result = $condition->();
@@ -436,17 +480,19 @@ sub pids
 {
 	my ($self, $id) = @_;
 	my $data = $self->node($id)->data_dir;
-	my ($postmaster) = -r "$data/postmaster.pid" ? split(/\n/, slurp_file("$data/postmaster.pid")) : (0);
+	my $postmaster = ($self->node($id)->pid_file)[0] // 0;
 	my @pids = grep { (readlink("/proc/$_/cwd") // '') eq $data } map { m{(\d+)$} } glob '/proc/[0-9]*';
 	@pids = sort { ($b == $postmaster) <=> ($a == $postmaster) || $a <=> $b } @pids;
 	return @pids;
 }
 
-# pg_ctl stop returns when the file is gone, and the postmaster may be there a moment longer.
+# Whether any process of a node is left.  The postmaster is checked first, because pids() scans all processes.
 sub is_up
 {
 	my ($self, $id) = @_;
-	return scalar(-e $self->node($id)->data_dir . '/postmaster.pid' && $self->pids($id) > 0);
+	my $node = $self->node($id);
+	my ($postmaster) = $node->pid_file or return 0;
+	return (readlink("/proc/$postmaster/cwd") // '') eq $node->data_dir || $self->pids($id) > 0;
 }
 
 # The process id of 'consensus' or 'apply'; waits for one between two lives.
@@ -482,11 +528,16 @@ sub hold_others
 	return ($id, $prepared, $release);
 }
 
+# Starts these nodes in parallel.
 sub start
 {
-	my ($self, $id) = @_;
-	local %ENV = (%ENV, $self->environment($id));
-	$self->node($id)->start;
+	my ($self, @ids) = @_;
+	for my $id (@ids)
+	{
+		local %ENV = (%ENV, $self->environment($id));
+		$self->node($id)->launch;
+	}
+	$self->node($_)->await_start for @ids;
 	return;
 }
 
@@ -531,10 +582,11 @@ sub write_lines
 	return;
 }
 
-# pg_ctl stop, by default fast
+# Shuts a node down, by default in fast mode.
 sub stop
 {
 	my ($self, $id, $mode) = @_;
+	%{ $self->{pollers} } = () if $self->{pollers};    # a smart shutdown would wait for them
 	$self->node($id)->stop($mode // 'fast');
 	return;
 }

@@ -2,7 +2,7 @@ package PaxosKV::Disk;
 
 # A small disk for one node, that a test fills and empties:
 #
-#   my $disk = PaxosKV::Disk->new(1);          # number 1 of those that tools/check has mounted
+#   my $disk = PaxosKV::Disk->new(1);          # of those that tools/tap.sh mounts; no two tests share one
 #   ... paxoskv.log_directory = '@{[ $disk->path ]}/log' ...
 #   $disk->attach($cluster, $id);
 #   $disk->fill; $disk->empty;

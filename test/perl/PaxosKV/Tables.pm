@@ -17,7 +17,7 @@ sub _with_path { return "SET search_path = replicated, public; $_[0]"; }
 sub run_sql
 {
 	my ($cluster, $id, $sql) = @_;
-	return $cluster->query($id, _with_path("SELECT paxos_sync() \\gset\n$sql"));
+	return $cluster->query($id, _with_path("SELECT 1 WHERE paxos_sync() IS NULL;\n$sql"));
 }
 
 sub state_of { my ($cluster, $id, $sql) = @_; return $cluster->answer($id, _with_path($sql))->{state}; }

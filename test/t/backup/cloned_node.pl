@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -30,7 +31,7 @@ $leader = $cluster->wait_for_leader;
 
 # ---------------------------------------------------------------- the copy starts
 
-my $clone = PostgreSQL::Test::Cluster->new('clone');
+my $clone = PaxosKV::Node->new('clone');
 $clone->init_from_backup($node, 'copy');
 $clone->append_conf('postgresql.conf',
 	"paxoskv.listen = '127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'\n");

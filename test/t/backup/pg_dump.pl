@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -136,8 +137,8 @@ is($alone->query(1, 'SELECT rows, agrees FROM paxos_verify()'), scalar(split(/\n
 
 # ---------------------------------------------------------------- into a server that only looks at it
 
-my $plain = PostgreSQL::Test::Cluster->new('plain');
-$plain->init(extra => [ qw(--encoding=UTF8 --no-locale) ]);
+my $plain = PaxosKV::Node->new('plain');
+$plain->init;
 $plain->start;
 $plain->command_ok([ 'pg_restore', '-d', $plain->connstr('postgres'), $archive ], 'restored on a server without the library preloaded');
 is($plain->safe_psql('postgres', $rows), $before, '... the rows are there to be looked at, and written elsewhere');

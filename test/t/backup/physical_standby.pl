@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -29,7 +30,7 @@ is($found, '', '... nor anything else of it');
 
 # ---------------------------------------------------------------- a hot standby of it
 
-my $standby = PostgreSQL::Test::Cluster->new('standby');
+my $standby = PaxosKV::Node->new('standby');
 $standby->init_from_backup($primary, 'base', has_streaming => 1);
 $standby->start;
 $cluster->put($leader, 'streamed', 'to the standby');

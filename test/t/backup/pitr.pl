@@ -7,6 +7,7 @@ use warnings;
 
 use File::Copy qw(copy move);
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -73,7 +74,7 @@ unlike(substr(slurp_file($member->logfile), $from), qr/older than the log/, '...
 
 my $rewound = $cluster->node(2);
 $rewound->backup('base');
-my $standby = PostgreSQL::Test::Cluster->new('standby');
+my $standby = PaxosKV::Node->new('standby');
 $standby->init_from_backup($rewound, 'base', has_streaming => 1);
 # as on another machine
 $standby->append_conf('postgresql.conf', "paxoskv.log_directory = '$log.standby'\n");

@@ -7,6 +7,7 @@ use warnings;
 
 use File::Copy qw(copy move);
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -69,7 +70,7 @@ like(slurp_file($member->logfile), qr/the database is older than the log: it get
 
 my $rewound = $cluster->node(1);
 $rewound->backup('base');
-my $standby = PostgreSQL::Test::Cluster->new('standby');
+my $standby = PaxosKV::Node->new('standby');
 $standby->init_from_backup($rewound, 'base', has_streaming => 1);
 $standby->start;
 $standby->promote;

@@ -58,11 +58,15 @@ sub wait_for_words
 	return ($1, $2);
 }
 
-# As docs/operating/operations.md has it.
+# The procedure of docs/operating/disaster-recovery.md.
 sub mend
 {
 	my ($cluster, $n_lost) = @_;
 	$cluster->put($absent, "lost $_", $cluster->get($witness, "lost $_", 'local')) for 1 .. $n_lost;
+	# A node accepts no snapshot older than its own state, and the lost writes may have taken more slots than their repetition.
+	my $applied = $cluster->status($witness, 'applied_slot');
+	1 while $cluster->put($absent, 'filler', '') <= $applied;
+	$cluster->query($imaged, 'SELECT paxos_sync()');
 	$cluster->query($witness, 'SELECT paxos_resync()');
 	$cluster->wait_until_formed;
 	$cluster->wait_until_equal;

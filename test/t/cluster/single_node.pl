@@ -4,11 +4,12 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $node = PostgreSQL::Test::Cluster->new('alone');
-$node->init(extra => [ qw(--encoding=UTF8 --no-locale) ]);
+my $node = PaxosKV::Node->new('alone');
+$node->init;
 $node->append_conf('postgresql.conf',
 	"shared_preload_libraries = 'paxoskv'\nfsync = on\nrestart_after_crash = on\ndynamic_shared_memory_type = mmap\n");
 my $cluster = PaxosKV::Cluster->new(nodes => 0, start => 0, secret => 0);

@@ -1,5 +1,6 @@
-# Where backends, workers and the log's files meet: a cancel after a command was applied, a record that rots in the log
-# of a running node, a log request whose worker ends before it answers.
+# Three races between a backend and the workers.  A cancel that arrives after the command was applied reports 40003 and the
+# slot.  A paxos_log() request survives a restart of the consensus worker.  A running node that reads a corrupt log record
+# restarts its worker and repairs the record from the other nodes.
 
 use strict;
 use warnings;

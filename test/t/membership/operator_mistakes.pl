@@ -1,5 +1,5 @@
-# Members change, and people do what people do: they repeat calls, contradict each other, mistype a setting, and give a server
-# that was a member before an empty log directory while its database stays.
+# Operator mistakes during membership changes are refused or harmless: an unusable listen address, contradictory and repeated
+# calls, a removed node that returns with its old database, and a node that still has the rows of another cluster.
 
 use strict;
 use warnings;

@@ -6,7 +6,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
-use PostgreSQL::Test::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -26,7 +26,7 @@ sub behind_its_back
 	return;
 }
 
-my $other = PostgreSQL::Test::Cluster->new('subscriber');
+my $other = PaxosKV::Node->new('subscriber');
 $other->init;
 $other->start;
 $other->safe_psql('postgres', <<'SQL');

@@ -6,6 +6,7 @@ use warnings;
 
 use File::Path qw(rmtree);
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -125,8 +126,8 @@ like(slurp_file($dump), qr/^CREATE EXTENSION IF NOT EXISTS paxoskv/m, '... has t
 unlike(slurp_file($dump), qr/^COPY paxoskv\.(?!kv |dumped_definitions )|CREATE TABLE paxoskv\./m, '... and neither its tables nor other rows than keys and DDL');
 $node->command_ok([ 'pg_dump', '--data-only', '-t', 'paxoskv.kv', '-f', "$dump.kv", 'postgres' ], 'pg_dump of the table alone');
 
-my $other = PostgreSQL::Test::Cluster->new('other');
-$other->init(extra => [ qw(--encoding=UTF8 --no-locale) ]);
+my $other = PaxosKV::Node->new('other');
+$other->init;
 $other->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\npaxoskv.cluster_name = 'other'\n");
 $other->start;
 $other->safe_psql('postgres', 'CREATE ROLE boss; CREATE ROLE heir; CREATE ROLE loader');

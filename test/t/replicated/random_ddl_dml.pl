@@ -13,11 +13,11 @@ use warnings;
 
 use List::Util qw(any sum0);
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PaxosKV::Psql;
 use PaxosKV::Random;
 use PaxosKV::RandomSQL;
 use PaxosKV::RandomTypes qw(%TYPES @TYPE_SETUP);
-use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -83,8 +83,8 @@ sub synced_session
 
 sub start_oracle
 {
-	my $node = PostgreSQL::Test::Cluster->new('oracle');
-	$node->init(extra => [ '--encoding=UTF8', '--no-locale' ]);
+	my $node = PaxosKV::Node->new('oracle');
+	$node->init;
 	$node->append_conf('postgresql.conf', $conf);
 	$node->start;
 	return prepare_session(PaxosKV::Psql->new(host => $node->host, port => $node->port, name => 'the oracle',

@@ -1,5 +1,5 @@
 # TLS between the nodes, and how it comes and changes without a stop: from clear text to TLS, another secret, other
-# certificates and another CA, each node by node while clients write, as docs/operating/operations.md has it.  Every write is checked,
+# certificates and another CA, each node by node while clients write, as docs/operating/tls.md describes.  Every write is checked,
 # and nobody is refused.
 
 use strict;

@@ -46,7 +46,7 @@ $cluster->stop($_) for @ids;
 
 # ---------------------------------------------------------------- filled by the log
 
-my $disk = PaxosKV::Disk->new(1);
+my $disk = PaxosKV::Disk->new(5);
 my $alone = PaxosKV::Cluster->new(nodes => 1, faults => [1], start => 0, conf => "paxoskv.segment_size = '1MB'\n",
 	node_conf => { 1 => "paxoskv.log_directory = '@{[ $disk->path ]}/filled_log'\n" });
 $disk->attach($alone, 1);

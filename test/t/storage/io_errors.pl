@@ -94,8 +94,9 @@ my $answers = answers();
 $writers->run($cluster->patience, sub { answers() > $answers }) or die "the slow node answered nobody\n";
 my %slow = %{ $writers->states($leader) };
 is_deeply([ grep { !/^(00000|40003|53000|55000)$/ } keys %slow ], [], "... the slow node's clients are told honestly: @{[ %slow ]}");
-$cluster->wait_for('its log to name the disk',
-	sub { log_of($leader) =~ /WARNING:  paxoskv: a write to the log's disk took (?:[2-9]\d{3}|\d{5,}) ms/ });
+# The warning is rate-limited.  If a busy machine has already caused one, only a write after the pause causes the next.
+$writers->run($cluster->patience, sub { log_of($leader) =~ /WARNING:  paxoskv: a write to the log's disk took (?:[2-9]\d{3}|\d{5,}) ms/ })
+  or die "the slow node did not warn about its disk\n";
 $cluster->fault($leader);
 $cluster->wait_until_formed;
 ok($writers->run_until_done(@ids), '... until its disk is quick again');

@@ -7,6 +7,7 @@ use warnings;
 use Fcntl qw(:flock);
 use File::Copy qw(copy move);
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PostgreSQL::Test::RecursiveCopy;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -89,7 +90,7 @@ put_log_back('wiped');
 $cluster->stop($id);
 my $data = $node->data_dir;
 move($data, "$data.saved") or die "$data: $!";
-$node->init(extra => [ qw(--encoding=UTF8 --no-locale) ]);
+$node->init;
 copy("$data.saved/postgresql.conf", "$data/postgresql.conf") or die "$data/postgresql.conf: $!";
 $cluster->start($id);
 $cluster->create_extension($id);
@@ -107,8 +108,8 @@ put_log_back('new');
 
 # ---------------------------------------------------------------- in use by another server, and another node's copy
 
-my $second = PostgreSQL::Test::Cluster->new('second');
-$second->init(extra => [ qw(--encoding=UTF8 --no-locale) ]);
+my $second = PaxosKV::Node->new('second');
+$second->init;
 $second->append_conf('postgresql.conf', <<SETTINGS);
 shared_preload_libraries = 'paxoskv'
 paxoskv.node_id = $id

@@ -1,4 +1,4 @@
-# pg_upgrade of members, one at a time, while clients write through the others, by the commands of docs/operating/operations.md: the new
+# pg_upgrade of members, one at a time, while clients write through the others, by the commands of docs/operating/upgrading.md: the new
 # server takes the log over from the old one's data directory, so that delete_old_cluster.sh deletes nothing that is needed.
 # From each major that has a server in majors/ of the tests' directory to the next, the last one being the tests' own; where that
 # is the only one, to itself.
@@ -7,6 +7,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Node;
 use PaxosKV::Writers;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -16,7 +17,7 @@ my @trees = ((map { m{/(\d+)/pg$} ? { major => $1, path => $_, bin => "$_/bin" }
 @{ $trees[-1] }{qw(bin major)} = map { s/^PostgreSQL (\d+).*/$1/r } map { (run_command([ 'pg_config', $_ ]))[0] } '--bindir', '--version';
 unshift @trees, $trees[0] if @trees == 1;
 
-my ($section) = slurp_file("$ENV{TESTDIR}/docs/operating/operations.md") =~ /^### A newer PostgreSQL\n(.*?)^### /ms;
+my ($section) = slurp_file("$ENV{TESTDIR}/docs/operating/upgrading.md") =~ /^## Upgrading PostgreSQL\n(.*?)^## /ms;
 my @documented = map { s/^ {7}//r } grep { /^ {7}/ } split /\n/, $section;
 
 # All but the new server's start.  Returns the old one, and the directory with the script that deletes it.
@@ -25,7 +26,7 @@ sub run_pg_upgrade
 	my ($cluster, $id, $from, $to, $options) = @_;
 	my $old = $cluster->node($id);
 	my $directory = PostgreSQL::Test::Utils::tempdir();
-	my $new = PostgreSQL::Test::Cluster->new($old->name . "_$to->{major}", port => $old->port,
+	my $new = PaxosKV::Node->new($old->name . "_$to->{major}", port => $old->port,
 		$to->{path} ? (install_path => $to->{path}) : ());
 	my %real = ('/var/lib/postgresql' => $directory, '/usr/lib/postgresql/15/bin' => $from->{bin}, '/usr/lib/postgresql/17/bin' => $to->{bin},
 		'15/main' => $old->data_dir, '17/main' => $new->data_dir);

@@ -200,7 +200,7 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3, name => 'rolling', start => 0);
 start_released($cluster);
 $cluster->wait_until_formed;
 my $leader = $cluster->wait_for_leader;
-my @order = ((grep { $_ != $leader } $cluster->ids), $leader);    # as docs/operating/operations.md has it
+my @order = ((grep { $_ != $leader } $cluster->ids), $leader);    # as docs/operating/upgrading.md prescribes
 # through the one that is restarted first: a number of its session is given up ahead, and a command would come to have it
 $cluster->query($order[0], $_) for @data;
 $cluster->query($_, $own) for $cluster->ids;
