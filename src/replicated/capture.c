@@ -1,5 +1,10 @@
 /*
- * capture.c - notes which rows of replicated tables a transaction changes, and keeps it from committing them by itself.
+ * capture.c - records which rows of replicated tables a transaction changes, and keeps it from committing
+ * them locally.
+ *
+ * The capture trigger stores only TIDs.  The row versions stay in the heap until the transaction ends, and
+ * write_set.c reads them from there.  This file also fires deferred triggers, which has to happen before the
+ * write set is built.
  */
 #include "postgres.h"
 
@@ -22,7 +27,7 @@
 
 PG_FUNCTION_INFO_V1(paxoskv_capture);
 
-/* What is kept from one transaction to the next. */
+/* An array of up to this many notes is kept for the next transaction. */
 #define ROOM_KEPT 1024
 
 static struct
@@ -38,10 +43,13 @@ const RowNote *capture_notes(int *n)
 	return captured.notes;
 }
 
-/* ---------------------------------------------------------------- noting */
+/* ---------------------------------------------------------------- the capture trigger */
 
 static void add_note(const RowNote *note)
 {
+	Assert(captured.n <= captured.room);
+	Assert(ItemPointerIsValid(&note->old) || ItemPointerIsValid(&note->new));
+
 	if (captured.n == captured.room)
 	{
 		int room = Max(captured.room * 2, ROOM_KEPT);
@@ -60,7 +68,8 @@ Datum paxoskv_capture(PG_FUNCTION_ARGS)
 	const TriggerData *trigger = (const TriggerData *) fcinfo->context;
 	RowNote note = {0};
 
-	client_require_preloaded(); /* without it, nobody would keep the row from being committed here alone */
+	/* Without the transaction callback, nothing would keep the row from being committed locally. */
+	client_require_preloaded();
 	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ||
 		!TRIGGER_FIRED_AFTER(trigger->tg_event))
 		ereport(ERROR, (errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
@@ -79,15 +88,18 @@ Datum paxoskv_capture(PG_FUNCTION_ARGS)
 
 /* ---------------------------------------------------------------- the end of a transaction */
 
-/* W1. */
+/*
+ * Only apply may commit replicated rows (W1).  Every supported path rolls its changes back, which discards
+ * their notes, so any notes left at commit are of changes that no command carries.
+ */
 static void refuse_to_commit(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("rows of replicated tables cannot be changed in this way"),
-			 errdetail("They were changed by EXPLAIN ANALYZE, a function, a DO block, a procedure or several "
-					   "statements in one message, outside of a transaction block. Nothing was changed."),
-			 errhint("Put it between BEGIN and COMMIT.")));
+			 errmsg("cannot commit changes to replicated tables in this context"),
+			 errdetail("The rows were changed outside a transaction block by EXPLAIN ANALYZE, a function, a "
+					   "DO block, a procedure or a multi-statement query. Nothing was changed."),
+			 errhint("Enclose the statement in BEGIN and COMMIT.")));
 }
 
 static void forget_all(void)
@@ -110,7 +122,7 @@ void capture_xact_event(XactEvent event)
 		forget_all();
 }
 
-/* Later subtransactions have higher ids: those that began in this one go with it. */
+/* Subtransaction IDs only increase, so the notes of an aborted one and its children are the last ones. */
 void capture_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	if (event != SUBXACT_EVENT_ABORT_SUB)
@@ -122,18 +134,19 @@ void capture_subxact_event(SubXactEvent event, SubTransactionId id)
 /* ---------------------------------------------------------------- deferred triggers */
 
 /*
- * Fires deferred triggers before a change is taken, as COMMIT would (W3).
+ * Deferred triggers are fired before the write set is built, as COMMIT would fire them (W3).
  *
- * A transaction has one queue of deferred events.  paxos_execute() and a statement in a pipeline commit by themselves inside a
- * larger transaction, whose events must stay in the queue: else what they write would be committed with this change, and again
- * at the end of that transaction.  The only way to fire a part of the queue is to name constraints.
+ * A transaction has one queue of deferred events.  paxos_execute() and a statement in a pipeline commit on
+ * their own inside a larger transaction, whose events must stay in the queue.  Otherwise what those triggers
+ * write would be committed with this change, and again at the end of that transaction.  The only way to fire
+ * part of the queue is to name constraints, as SET CONSTRAINTS does.
  */
 
 typedef struct DeferrableTrigger
 {
 	Oid table;
 	Oid constraint;
-	bool only_checks; /* it belongs to a foreign key or a unique constraint, and writes nothing */
+	bool only_checks; /* for a foreign key or unique constraint; writes nothing */
 } DeferrableTrigger;
 
 /* The deferrable triggers of all tables that have events pending. */
@@ -173,26 +186,27 @@ List *deferred_tables(void)
 	return tables;
 }
 
-pg_noreturn static void refuse(Oid table)
+pg_noreturn static void refuse_pending_events(Oid table)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-		 errmsg("cannot commit this change while table \"%s\" has pending trigger events",
-				get_rel_name(table)),
-		 errdetail("They belong to the surrounding transaction, and cannot be told apart from those of the "
-				   "change. Nothing was changed."),
-		 errhint(
-			 "Make the change in a transaction of its own, or run SET CONSTRAINTS ALL IMMEDIATE first.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot commit this change while table \"%s\" has pending trigger events",
+					get_rel_name(table)),
+			 errdetail("The events belong to the enclosing transaction and cannot be separated from those of"
+					   " this change. Nothing was changed."),
+			 errhint("Use a separate transaction, or run SET CONSTRAINTS ALL IMMEDIATE first.")));
 }
 
-static RangeVar *name_of(const DeferrableTrigger *trigger)
+static RangeVar *constraint_name(const DeferrableTrigger *trigger)
 {
 	return makeRangeVar(get_namespace_name(get_rel_namespace(trigger->table)),
 						get_constraint_name(trigger->constraint), -1);
 }
 
-/* The constraints that have to be fired.  A name stands for all constraints of its schema that have it. */
+/*
+ * Returns the constraints that still have to be fired.  A name stands for all constraints of that name in the
+ * schema, so one that would also fire a user's trigger of the outer transaction is refused.
+ */
 static List *own_constraints(const List *outer, const List *fired)
 {
 	List *triggers = pending_triggers();
@@ -203,20 +217,21 @@ static List *own_constraints(const List *outer, const List *fired)
 	{
 		const DeferrableTrigger *trigger = lfirst(cell);
 
-		if (!list_member_oid(outer, trigger->table) && !list_member(fired, name_of(trigger)))
-			names = list_append_unique(names, name_of(trigger));
+		if (!list_member_oid(outer, trigger->table) && !list_member(fired, constraint_name(trigger)))
+			names = list_append_unique(names, constraint_name(trigger));
 	}
 	foreach (cell, triggers)
 	{
 		const DeferrableTrigger *trigger = lfirst(cell);
 
 		if (list_member_oid(outer, trigger->table) && !trigger->only_checks &&
-			list_member(names, name_of(trigger)))
-			refuse(trigger->table);
+			list_member(names, constraint_name(trigger)))
+			refuse_pending_events(trigger->table);
 	}
 	return names;
 }
 
+/* Runs SET CONSTRAINTS ... IMMEDIATE, which fires the pending events.  NIL means ALL. */
 static void set_immediate(List *names)
 {
 	ConstraintsSetStmt statement = {.type = T_ConstraintsSetStmt, .constraints = names, .deferred = false};
@@ -230,6 +245,9 @@ void deferred_fire(const List *outer, int first_note)
 	List *fired = NIL;
 	List *names;
 	int n;
+
+	Assert(first_note >= 0);
+	Assert(first_note <= captured.n);
 
 	if (outer == NIL)
 	{
@@ -245,5 +263,5 @@ void deferred_fire(const List *outer, int first_note)
 	notes = capture_notes(&n);
 	for (int i = first_note; i < n; i++)
 		if (list_member_oid(outer, notes[i].table))
-			refuse(notes[i].table);
+			refuse_pending_events(notes[i].table);
 }

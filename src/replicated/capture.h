@@ -1,8 +1,9 @@
 /*
- * capture.h - which rows of replicated tables this transaction has changed (W3).
+ * capture.h - records which rows of replicated tables the current transaction has changed (W3).
  *
- * A trigger on each table notes the places of the old and the new row, and no more; what a savepoint's end takes back is
- * forgotten.  None of it may be committed here: apply alone commits rows of these tables (W1).
+ * A trigger on each table adds a note with the TIDs of the old and the new row version.  Rolling back a
+ * subtransaction discards its notes.  A transaction that still has notes cannot commit, because only apply
+ * commits rows of these tables (W1).
  */
 #ifndef PAXOSKV_REPLICATED_CAPTURE_H
 #define PAXOSKV_REPLICATED_CAPTURE_H
@@ -16,12 +17,12 @@
 typedef struct RowNote
 {
 	Oid table;
-	ItemPointerData old; /* invalid: it was inserted */
-	ItemPointerData new; /* invalid: it was deleted */
+	ItemPointerData old; /* invalid for an insert */
+	ItemPointerData new; /* invalid for a delete */
 	SubTransactionId subtransaction;
 } RowNote;
 
-/* What was noted since the transaction began; good until the next note. */
+/* Returns the notes of the current transaction.  The array is valid until the next one is added. */
 extern const RowNote *capture_notes(int *n);
 
 /* Called by hooks.c. */
@@ -30,16 +31,12 @@ extern void capture_subxact_event(SubXactEvent event, SubTransactionId id);
 
 /* ---------------------------------------------------------------- deferred triggers */
 
-/*
- * Fires deferred triggers before a change is taken, as COMMIT would (W3).
- */
-
-/* The tables for which this transaction has deferred triggers pending; a list of OIDs. */
+/* Returns the OIDs of the tables for which this transaction has deferred trigger events pending. */
 extern List *deferred_tables(void);
 
 /*
- * Fires what is pending, except for the tables in "outer", whose events belong to the transaction around this change.  0A000 if
- * the change, whose notes (capture.h) begin at first_note, cannot be told apart from those.
+ * Fires pending events, except those of the tables in "outer", which belong to the enclosing transaction.
+ * Raises 0A000 if the events of this change, whose notes begin at first_note, cannot be separated from them.
  */
 extern void deferred_fire(const List *outer, int first_note);
 

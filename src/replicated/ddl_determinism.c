@@ -1,5 +1,6 @@
 /*
- * ddl_determinism.c - checks that expressions, collations and dependencies in DDL give the same result on every node (W11).
+ * ddl_determinism.c - checks that the expressions, collations and dependencies in DDL give the same result on
+ * every node (W11).
  */
 #include "postgres.h"
 
@@ -35,13 +36,14 @@
 
 void ddl_refuse(const char *what, const char *why, const char *instead)
 {
-	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("replicated tables cannot have %s", what),
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
 					errdetail("%s", why), errhint("%s", instead)));
 }
 
-/* ---------------------------------------------------------------- locales and collations */
+/* ---------------------------------------------------------------- locales */
 
-static bool asks_locale(Oid function, void *context)
+/* Returns whether the function's result depends on its input collation, although it may be IMMUTABLE. */
+static bool function_uses_locale(Oid function, void *context)
 {
 	switch (function)
 	{
@@ -85,34 +87,34 @@ static bool asks_locale(Oid function, void *context)
 	}
 }
 
-static bool node_asks_locale(Node *node)
+static bool node_uses_locale(Node *node)
 {
-	/* the parser of text search, whatever collation is named */
+	/* The text search parser uses the database's locale, whatever collation is specified. */
 	if (IsA(node, Const))
 		return exprType(node) == REGCONFIGOID;
 	if (IsA(node, RowCompareExpr))
 		return list_member_oid(((RowCompareExpr *) node)->inputcollids, DEFAULT_COLLATION_OID);
 	return exprInputCollation(node) == DEFAULT_COLLATION_OID &&
-		   (IsA(node, MinMaxExpr) || check_functions_in_node(node, asks_locale, NULL));
+		   (IsA(node, MinMaxExpr) || check_functions_in_node(node, function_uses_locale, NULL));
 }
 
-static bool walk(Node *node, void *context)
+static bool locale_walker(Node *node, void *context)
 {
-	return node != NULL && (node_asks_locale(node) || expression_tree_walker(node, walk, context));
+	return node != NULL && (node_uses_locale(node) || expression_tree_walker(node, locale_walker, context));
 }
 
 bool depends_on_locale(Node *expression)
 {
-	return walk(expression, NULL);
+	return locale_walker(expression, NULL);
 }
 
 /* ---------------------------------------------------------------- collations */
 
-/* The scanner's numbers for a name, and for one that is written U&"..."; parser/scanner.h promises them. */
+/* The token numbers of IDENT and UIDENT, which parser/scanner.h guarantees. */
 #define TOKEN_NAME 258
 #define TOKEN_UNICODE_NAME 259
 
-/* Those that PostgreSQL has by itself; a name that this major version lacks is its error. */
+/* These collations need no library.  If this major version lacks one, PostgreSQL raises the error. */
 static bool is_built_in(const char *collation)
 {
 	static const char *const names[] = {"default", "C", "POSIX", "ucs_basic", "pg_c_utf8", "pg_unicode_fast"};
@@ -123,7 +125,7 @@ static bool is_built_in(const char *collation)
 	return false;
 }
 
-/* By its words: COLLATE can stand in many places of a statement, and not all of them leave a trace in the catalogs. */
+/* Scans the tokens, because COLLATE can appear in many places and not all leave a trace in the catalogs. */
 const char *find_local_collation(const char *sql)
 {
 	int collate = ScanKeywordTokens[ScanKeywordLookup("collate", &ScanKeywords)];
@@ -152,23 +154,24 @@ const char *find_local_collation(const char *sql)
 /* ---------------------------------------------------------------- expressions */
 
 /*
- * Whether nodes that compute an expression by themselves come to the same.
+ * These checks decide whether nodes that each evaluate an expression get the same value.
  *
- * IMMUTABLE is only a promise, and a body in quotes may name what one node has.  So a function counts only where its body is an
- * expression that was parsed when it was defined: that is looked into like the rest.
+ * IMMUTABLE is only a promise, and a quoted function body may refer to objects that only one node has.  So a
+ * user's function is accepted only if its body is an expression that was parsed at CREATE FUNCTION, which is
+ * then checked like the rest.
  */
 
-/* What an expression comes to. */
+/* Everything that evaluating an expression can reach. */
 typedef struct Reach
 {
 	const char *where;
-	List *expressions; /* itself, bodies of functions, conditions of domains */
+	List *expressions; /* the expression, function bodies, domain constraints */
 	List *functions;
 } Reach;
 
 static void add_expression(Reach *reach, Node *expression);
 
-/* NULL: the function has none in that column. */
+/* Returns the node tree in a column of pg_proc, or NULL. */
 static Node *tree_of(HeapTuple function, AttrNumber column)
 {
 	bool is_null;
@@ -177,7 +180,10 @@ static Node *tree_of(HeapTuple function, AttrNumber column)
 	return is_null ? NULL : stringToNode(TextDatumGetCString(stored));
 }
 
-/* With the defaults of its parameters, which a call does not show.  NULL: it is no expression that can be looked into. */
+/*
+ * Returns the body together with the parameter defaults, which a call does not show.  Returns NULL if the
+ * body is not a plain expression.
+ */
 static Node *body_of(Oid id)
 {
 	HeapTuple function = SearchSysCacheCopy1(PROCOID, ObjectIdGetDatum(id));
@@ -201,18 +207,19 @@ static bool add_function(Oid function, void *argument)
 		return false;
 	body = body_of(function);
 	if (body == NULL || contain_mutable_functions(body))
-		ddl_refuse(
-			psprintf("%s that calls function \"%s\"", reach->where, get_func_name(function)),
-			"Each node runs it, and its body could use what only one has, or depend on time, session or "
-			"chance.",
-			"Write it as CREATE FUNCTION ... IMMUTABLE RETURN expression, with no subquery and no SET, "
-			"and use only immutable functions and casts in it.");
+		ddl_refuse(psprintf("%s that calls function \"%s\"", reach->where, get_func_name(function)),
+				   "Every node runs the function, whose body could refer to local objects or be mutable.",
+				   "Define it with CREATE FUNCTION ... IMMUTABLE RETURN expression, without a subquery "
+				   "or SET clause, and use only immutable functions and casts.");
 	reach->functions = list_append_unique_oid(reach->functions, function);
 	add_expression(reach, body);
 	return false;
 }
 
-/* The CHECKs of a domain as they were written: the type cache has calls with constant arguments folded away. */
+/*
+ * Reads a domain's CHECK constraints from the catalog.  The type cache would not do, because calls with
+ * constant arguments are folded away there.
+ */
 static List *conditions_of(Oid domain)
 {
 	Relation catalog = table_open(ConstraintRelationId, AccessShareLock);
@@ -236,7 +243,7 @@ static List *conditions_of(Oid domain)
 	return conditions;
 }
 
-/* With the domains that it is made of; nothing for another type. */
+/* Adds the constraints of a domain and of its base domains.  Does nothing for other types. */
 static void add_domain(Reach *reach, Oid type)
 {
 	ListCell *cell;
@@ -247,10 +254,10 @@ static void add_domain(Reach *reach, Oid type)
 	foreach (cell, conditions_of(type))
 	{
 		if (contain_mutable_functions(lfirst(cell)))
-			ddl_refuse(psprintf("%s with a constraint of domain %s that depends on time, session or chance",
-								reach->where, format_type_be(type)),
-					   "Nodes could judge the same row differently.",
-					   "Use a trigger, or add the constraint later and as NOT VALID.");
+			ddl_refuse(
+				psprintf("%s with a mutable constraint of domain %s", reach->where, format_type_be(type)),
+				"The constraint could accept a row on one node and reject it on another.",
+				"Use a trigger, or add the constraint later as NOT VALID.");
 		add_expression(reach, lfirst(cell));
 	}
 }
@@ -280,7 +287,7 @@ List *expression_check_portable(Node *expression, const char *where)
 	return reach.functions;
 }
 
-static bool has_local_number(Node *node, void *context)
+static bool has_node_local_value(Node *node, void *context)
 {
 	if (node == NULL)
 		return false;
@@ -290,33 +297,31 @@ static bool has_local_number(Node *node, void *context)
 		return exprType(node) == REGCLASSOID || exprType(node) == REGTYPEOID ||
 			   exprType(node) == REGPROCOID || exprType(node) == REGPROCEDUREOID ||
 			   exprType(node) == REGNAMESPACEOID || exprType(node) == REGROLEOID;
-	return expression_tree_walker(node, has_local_number, context);
+	return expression_tree_walker(node, has_node_local_value, context);
 }
 
-/* Nodes have other OIDs; they may have other locales, and then another idea of lower('É'). */
+/* OIDs differ between nodes.  Locales may differ too, and with them the result of lower('É'). */
 void expression_check_deterministic(Node *expression, const char *where)
 {
 	Reach reach = {.where = where};
 
 	add_expression(&reach, expression);
-	if (has_local_number((Node *) reach.expressions, NULL))
+	if (has_node_local_value((Node *) reach.expressions, NULL))
 		ddl_refuse(psprintf("%s that depends on a system column or an OID", where),
-				   "Each node has other ones.", "Use a column of the table, or a name as text.");
+				   "These values differ between nodes.",
+				   "Use an ordinary column, or the object's name as text.");
 	if (depends_on_locale((Node *) reach.expressions))
-		ddl_refuse(
-			psprintf("%s that depends on the database's locale", where),
-			"Nodes could come to other values, and take different rows for equal.",
-			"Name a collation, as in lower(name COLLATE \"C\"). Text search has none: use an index of the "
-			"expression, or a column that UPDATE fills.");
+		ddl_refuse(psprintf("%s that depends on the database's locale", where),
+				   "Nodes with different locales could compute different values.",
+				   "Specify a collation, as in lower(name COLLATE \"C\"). For text search, which ignores "
+				   "collations, use an expression index or a column filled by UPDATE.");
 }
 
 /* ---------------------------------------------------------------- dependencies */
 
 /*
- * Finds dependencies of new replicated objects on objects that only this node may have.
- *
- * A function body in quotes records none.  It runs on the node where a row is written, and expression_check_portable() keeps it from running
- * anywhere else.
+ * A quoted function body records no dependencies.  That is harmless, because it runs only on the node that
+ * writes a row: expression_check_portable() keeps it out of anything that all nodes evaluate.
  */
 
 /* A TOAST table counts as part of its table.  No statement can name one, because it would have to name its schema. */
@@ -359,9 +364,10 @@ static void check_dependency(const FormData_pg_depend *dependency, const List *t
 						errmsg("%s depends on %s", getObjectDescription(&object, false),
 							   getObjectDescription(&needed, false)),
 						errdetail("Other nodes may not have that object, or may have a different one."),
-						errhint("Create it with paxos_define() too, or use a built-in object.")));
+						errhint("Create that object with paxos_define() too, or use a built-in one.")));
 }
 
+/* The trial's rows in pg_depend are those whose xmin is the XID of its subtransaction. */
 Oid dependencies_check(const List *tables)
 {
 	Relation catalog = table_open(DependRelationId, AccessShareLock);
@@ -369,6 +375,8 @@ Oid dependencies_check(const List *tables)
 	TransactionId trial = GetCurrentTransactionIdIfAny();
 	Oid function = InvalidOid;
 	HeapTuple tuple;
+
+	Assert(IsSubTransaction());
 
 	while (TransactionIdIsValid(trial) && HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{

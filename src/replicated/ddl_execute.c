@@ -1,8 +1,11 @@
 /*
- * ddl_execute.c - runs DDL in schema "replicated", with the same result on each node (W10, W11, W21).
+ * ddl_execute.c - runs DDL in schema "replicated" so that it has the same result on every node (W10, W11,
+ * W21).
  *
- * The origin's trial, apply and the snapshot loader all come through ddl_execute().  Its cost depends on the relations that
- * the statement touches, not on how many there are.
+ * The origin's trial, apply and the snapshot loader all use ddl_execute().  It pins the settings and the
+ * clock, substitutes the values that the origin computed, runs the statement, and then adds capture triggers,
+ * divides new sequences and updates the hashes.  Its cost depends on the relations that the statement
+ * touches, not on how many exist.
  */
 #include "postgres.h"
 
@@ -26,7 +29,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "pg_compat.h"
 #include "base/bytes.h"
@@ -53,7 +55,7 @@ static List *added_columns(const Node *statement)
 	return columns;
 }
 
-/* NULL: the column has no DEFAULT clause. */
+/* Returns the column's DEFAULT clause, or NULL. */
 static Constraint *default_clause(const ColumnDef *column)
 {
 	ListCell *cell;
@@ -63,8 +65,6 @@ static Constraint *default_clause(const ColumnDef *column)
 			return lfirst(cell);
 	return NULL;
 }
-
-/* ---------------------------------------------------------------- on the origin */
 
 /*
  * The column, if the clause has added it with a default of its own or of its domain.  NULL for IF NOT EXISTS of an existing
@@ -136,9 +136,7 @@ bool added_columns_append(StringInfo to, const Node *statement, Oid id, AttrNumb
 	return replaces;
 }
 
-/* ---------------------------------------------------------------- on all nodes */
-
-/* A string of unknown type, which the column's type reads as it reads the values of rows. */
+/* Makes a literal of unknown type, which the column's input function reads as it reads values in rows. */
 static Node *literal_of(struct row_column value)
 {
 	A_Const *literal = makeNode(A_Const);
@@ -150,8 +148,8 @@ static Node *literal_of(struct row_column value)
 	return (Node *) literal;
 }
 
-/* Returns the command that puts the real default back. */
-static AlterTableCmd *substitute(ColumnDef *column, struct row_column value)
+/* Replaces the column's default with the value, and returns the command that restores the real default. */
+static AlterTableCmd *substitute_default(ColumnDef *column, struct row_column value)
 {
 	AlterTableCmd *restore = makeNode(AlterTableCmd);
 	Constraint *clause = default_clause(column);
@@ -165,7 +163,7 @@ static AlterTableCmd *substitute(ColumnDef *column, struct row_column value)
 	}
 	restore->subtype = AT_ColumnDefault;
 	restore->name = column->colname;
-	restore->def = clause->raw_expr; /* NULL is DROP DEFAULT, which leaves that of the domain */
+	restore->def = clause->raw_expr; /* NULL means DROP DEFAULT, leaving the domain's */
 	clause->raw_expr = literal_of(value);
 	return restore;
 }
@@ -182,7 +180,7 @@ Node *added_columns_substitute(Node *statement, const char *values)
 		struct row_column value = row_next(&reader);
 
 		if (value.format != ROW_UNCHANGED)
-			commands = lappend(commands, substitute(list_nth_node(ColumnDef, clauses, i), value));
+			commands = lappend(commands, substitute_default(list_nth_node(ColumnDef, clauses, i), value));
 	}
 	if (commands == NIL)
 		return NULL;
@@ -193,12 +191,17 @@ Node *added_columns_substitute(Node *statement, const char *values)
 	return (Node *) restore;
 }
 
-/* The trigger's argument is there to be read in psql's \d, which shows nothing that changes with the rows. */
+/* ---------------------------------------------------------------- the running statement */
+
+/* The capture trigger ignores its argument, which is only there to be seen in psql's \d. */
 #define CAPTURE_NOTE "replicated; rows, bytes and the slot that last changed it: TABLE paxoskv.tables"
 
 static bool running = false;
-/* The last other schema in which a name was looked up, and what that was when the last definition's own text had run. */
-static Oid looked_into = InvalidOid;
+/*
+ * The last foreign schema in which a name was looked up, and its value right after the user's statement.  The
+ * statements that we run afterwards refer to schema "paxoskv", which must not count.
+ */
+static Oid last_searched_schema = InvalidOid;
 static Oid other_schema = InvalidOid;
 
 bool ddl_is_executing(void)
@@ -209,7 +212,7 @@ bool ddl_is_executing(void)
 void ddl_note_schema(Oid schema)
 {
 	if (running && schema != PG_CATALOG_NAMESPACE && schema != replicated_schema())
-		looked_into = schema;
+		last_searched_schema = schema;
 }
 
 Oid ddl_other_schema(void)
@@ -217,10 +220,14 @@ Oid ddl_other_schema(void)
 	return other_schema;
 }
 
+/* ---------------------------------------------------------------- locking all tables */
+
 bool ddl_lock_tables(List **tables)
 {
 	uint64 newest;
 	ListCell *cell;
+
+	Assert(ActiveSnapshotSet());
 
 	InvalidateCatalogSnapshot();
 	*tables = replicated_tables();
@@ -254,9 +261,9 @@ List *ddl_lock_tables_and_push_snapshot(void)
 	}
 }
 
-/* ---------------------------------------------------------------- reading a statement */
+/* ---------------------------------------------------------------- parsing */
 
-/* What a definition does must not depend on who runs it, or where. */
+/* The effect of DDL must not depend on the settings of the session or of the node. */
 int ddl_pin_settings(void)
 {
 	static const char *const settings[][2] = {
@@ -265,14 +272,14 @@ int ddl_pin_settings(void)
 		{"default_table_access_method", "heap"},
 		{"default_toast_compression", "pglz"},
 		{"check_function_bodies", "off"},
-		{"session_replication_role", "replica"}, /* no event triggers of this node */
-		/* what its text means */
+		{"session_replication_role", "replica"}, /* disables local event triggers */
+		/* These determine how the statement is parsed. */
 		{"backslash_quote", "on"},
 		{"timezone_abbreviations", "Default"},
 		{"array_nulls", "on"},
 		{"standard_conforming_strings", "on"},
 		{"transform_null_equals", "off"},
-		/* how existing values are converted */
+		/* These determine how existing values are converted. */
 		{"bytea_output", "hex"},
 		{"datestyle", "ISO, YMD"},
 		{"extra_float_digits", "1"},
@@ -311,9 +318,10 @@ Oid ddl_target_table(const Node *statement)
 /* ---------------------------------------------------------------- what a statement touches */
 
 /*
- * Whatever changes a relation invalidates its cache entry, so these are all that the running statement has touched, CASCADE
- * included.  Messages of other processes add harmless ones.  A reset of the whole cache can be ignored, because a process gets
- * its own invalidations one by one in any case.
+ * Any change to a relation invalidates its relcache entry, so a callback sees every relation that the running
+ * statement touches, even through CASCADE.  Messages from other processes only add harmless extra entries.  A
+ * reset of the whole cache can be ignored, because a process always receives its own invalidations one by
+ * one.
  */
 static List *invalidated = NIL;
 
@@ -339,11 +347,13 @@ static void watch_invalidations(void)
 	invalidated = NIL;
 }
 
-/* Those that still exist, locked; an index also stands for its table. */
+/* Locks and returns the touched relations of the schema that still exist.  An index stands for its table. */
 static List *touched_relations(void)
 {
 	List *relations = NIL;
 	ListCell *cell;
+
+	Assert(running);
 
 	foreach (cell, list_copy(invalidated))
 	{
@@ -363,8 +373,12 @@ static List *touched_relations(void)
 /* ---------------------------------------------------------------- the origin's clock */
 
 /*
- * 'now' and 'today' in a literal, now() and current_date all read these two timestamps.  PostgreSQL only offers to set them for
- * a parallel worker, and asserts that it is in one.  Nothing else looks at the worker number during the call.
+ * Sets the transaction and statement start times, which 'now' and 'today' in a literal, now() and
+ * current_date all read (W21).
+ *
+ * The variables are private to xact.c.  Their only setter with explicit values is meant for parallel workers
+ * and asserts IsParallelWorker(), so we pose as one for that call, which does nothing but assign them.  The
+ * caller must restore the real times, also after an error.
  */
 static void set_clock(TimestampTz transaction, TimestampTz statement)
 {
@@ -412,8 +426,8 @@ static void add_capture_trigger(Oid table)
 }
 
 /*
- * A superuser owns every view here, and a view reads with its owner's privileges, past all row security.  So the views that read
- * a table with FORCE ROW LEVEL SECURITY use the caller's privileges instead.
+ * Every replicated view is owned by a superuser, and a view reads with its owner's privileges, bypassing row
+ * security.  So views on a table with FORCE ROW LEVEL SECURITY are made to use the caller's privileges.
  */
 #define VIEWS_PAST_ROW_SECURITY                                                                              \
 	"SELECT DISTINCT v.oid FROM pg_class AS t "                                                              \
@@ -441,6 +455,7 @@ static void enforce_row_security_in_views(void)
 	replicated_unpin_settings(settings);
 }
 
+/* Gives new tables their capture trigger, and moves sequences into this node's share (W13). */
 static void complete_relations(const List *relations, Snapshot before)
 {
 	ListCell *cell;
@@ -460,7 +475,10 @@ static void complete_relations(const List *relations, Snapshot before)
 	}
 }
 
-/* Locks the table, so that nothing but the statement gives it another file from now on. */
+/*
+ * Returns the table's relfilenode, whose change reveals a rewrite.  The lock that is kept ensures that only
+ * our statement can change it.
+ */
 static Oid file_of(Oid table, AttrNumber *n_columns)
 {
 	Relation relation = table_open(table, AccessShareLock);
@@ -471,10 +489,12 @@ static Oid file_of(Oid table, AttrNumber *n_columns)
 	return file;
 }
 
-/* W21: the statement runs on an empty table, and the origin's rows follow. */
+/* The statement has run on an empty table, which now gets the rows that the origin computed (W21). */
 static void insert_rows(Oid id, const struct ddl_inputs *inputs)
 {
 	ReplicatedTable *table = replicated_open_id(id, RowExclusiveLock);
+
+	Assert(inputs->rows != NULL);
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	rows_insert_list(table, inputs->rows, inputs->rows_length);
@@ -494,11 +514,11 @@ static DdlEffects change_schema(Node *statement, const char *sql, const struct d
 	effects.first_new = (AttrNumber) (n_columns + 1);
 	if (inputs->rows != NULL)
 		rewrite_table(effects.table, false);
-	looked_into = InvalidOid;
+	last_searched_schema = InvalidOid;
 	run_statement(statement, sql);
 	if (defaults != NULL)
 		run_statement(defaults, sql);
-	other_schema = looked_into;
+	other_schema = last_searched_schema;
 	if (inputs->rows != NULL)
 		insert_rows(effects.table, inputs);
 	effects.rewritten =
@@ -517,6 +537,8 @@ static DdlEffects run_definition(const Definition *definition, const struct ddl_
 						  .checks_rows = definition->inputs != NULL || definition->slot == 0};
 	DdlEffects effects = change_schema(statement, definition->sql, inputs);
 
+	Assert(running);
+
 	change.relations = list_concat_unique_oid(list_copy(invalidated), effects.relations);
 	change.rewritten = effects.rewritten ? effects.table : InvalidOid;
 	complete_relations(effects.relations, change.before);
@@ -532,7 +554,10 @@ static DdlEffects run_definition(const Definition *definition, const struct ddl_
 	return effects;
 }
 
-/* What version 0.3.0 left undone is made up for when a cluster switches to format 2, by a definition without a statement. */
+/*
+ * The switch to table format 2 is a DDL command with an empty statement.  It makes up for steps that version
+ * 0.3.0 did not take (W22).
+ */
 static void switch_format(void)
 {
 	ListCell *cell;
@@ -549,6 +574,9 @@ DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash)
 	int settings = ddl_pin_settings();
 	struct ddl_inputs inputs = {0};
 	DdlEffects effects = {0};
+
+	Assert(IsTransactionState());
+	Assert(definition->sql != NULL);
 
 	table_support_require(definition->inputs != NULL);
 	if (definition->inputs != NULL &&

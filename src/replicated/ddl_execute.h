@@ -1,6 +1,4 @@
-/*
- * ddl_execute.h - runs DDL in schema "replicated", with the same result on each node.
- */
+/* ddl_execute.h - runs DDL in schema "replicated" so that it has the same result on every node. */
 #ifndef PAXOSKV_REPLICATED_DDL_EXECUTE_H
 #define PAXOSKV_REPLICATED_DDL_EXECUTE_H
 
@@ -15,62 +13,63 @@
 #include "base/state_hash.h"
 #include "replicated/table_state.h"
 
-/* The trigger that each table has: it notes which rows a transaction changes (capture.c). */
+/* The name of the trigger that records changed rows on every replicated table (capture.c). */
 #define CAPTURE_TRIGGER "paxoskv_capture"
 
 /* What a statement has done. */
 typedef struct DdlEffects
 {
-	List *relations;      /* of the schema, that it has created or changed; there may be others among them */
-	Oid table;            /* the table of ALTER TABLE or CREATE INDEX; InvalidOid for other statements */
-	AttrNumber first_new; /* the number that this table's next column had */
-	bool rewritten;       /* whether it has been rewritten */
+	List *relations;      /* at least those it created or changed in the schema */
+	Oid table;            /* target of ALTER TABLE or CREATE INDEX, or InvalidOid */
+	AttrNumber first_new; /* the first attribute number that is new in "table" */
+	bool rewritten;       /* whether "table" was rewritten */
 } DdlEffects;
 
 /*
- * Runs a statement, in a transaction with a snapshot, and gives new tables and sequences what they need here.  Updates
- * paxoskv.table_state as of the definition's slot, and adds the change of the tables' hashes to *hash.  Slot 0 is a trial on the
- * origin, which the caller rolls back.
+ * Runs a statement and sets up new tables and sequences for replication.  Updates paxoskv.table_state as of
+ * the statement's slot, and adds the change in the tables' hashes to *hash.  Slot 0 means a trial on the
+ * origin, which the caller rolls back.  Needs a transaction with an active snapshot.
  */
 extern DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash);
 
-/* Whether a process runs one just now: it may change what nobody else may (W17). */
+/* Returns whether this process is inside ddl_execute(), the only place where the schema may change (W17). */
 extern bool ddl_is_executing(void);
 
-/* The settings under which a definition is read and run, until replicated_unpin_settings(). */
+/* Sets the settings under which DDL is parsed and run.  Pass the result to replicated_unpin_settings(). */
 extern int ddl_pin_settings(void);
-/* The raw parse tree of a text that holds one statement. */
+/* Returns the raw parse tree of a string that holds one statement. */
 extern Node *ddl_parse(const char *sql);
 /* The replicated table that a CREATE INDEX or ALTER TABLE names; InvalidOid for other statements. */
 extern Oid ddl_target_table(const Node *statement);
 
-/* The server looks up a name that is written with that schema. */
+/* Called by hooks.c when the server looks up a name that is qualified with this schema. */
 extern void ddl_note_schema(Oid schema);
-/* A schema that the last definition has named, and that is neither "replicated" nor pg_catalog; InvalidOid: none. */
+/* Returns a schema other than "replicated" and pg_catalog that the last statement named, or InvalidOid. */
 extern Oid ddl_other_schema(void);
 
 /*
- * W20: finds all tables, and locks them for reading.  False: a definition is newer than the active snapshot.  A table has its newest
- * columns whatever the snapshot is, and so its rows could look damaged.
+ * Finds all replicated tables and locks them for reading.  Returns false if DDL has been applied since the
+ * active snapshot was taken.  A table has its latest columns under any snapshot, so its rows could then look
+ * corrupt (W20).
  */
 extern bool ddl_lock_tables(List **tables);
-/* The same with a new snapshot, until that fits.  The caller pops it. */
+/* Repeats that with a new snapshot until it succeeds.  The caller pops the snapshot. */
 extern List *ddl_lock_tables_and_push_snapshot(void);
 extern void ddl_unlock_tables(const List *tables);
 
 /* ---------------------------------------------------------------- values of added columns */
 
 /*
- * W21: the value that ADD COLUMN gives to existing rows comes from the origin.
+ * The value that ADD COLUMN gives to existing rows comes from the origin (W21).
  *
- * The origin runs the statement as written and reads the values from its catalog.  All nodes then run it with these values as
- * the defaults, and set the real defaults afterwards, which does not evaluate them.
+ * The origin runs the statement as written and reads the values from its catalog.  All nodes then run it with
+ * these values as the defaults, and set the real defaults afterwards, which does not evaluate them.
  */
 
 typedef enum AddedValues
 {
 	ADDED_AS_WRITTEN, /* the statement rewrote the table, and each node will do the same */
-	ADDED_STORED,     /* it did not: there is one value for all existing rows */
+	ADDED_STORED,     /* no rewrite, so all existing rows share one value */
 	ADDED_NULL        /* the rewritten rows travel, so that no default is needed */
 } AddedValues;
 

@@ -1,9 +1,10 @@
 /*
- * ddl_rehash.c - compares the name and columns of replicated tables before and after a DDL statement.
+ * ddl_rehash.c - updates the row counts and hashes of the tables whose name or columns a DDL statement has
+ * changed.
  *
- * A row's hash depends on both, so a table in which they have changed is counted again.  That is also the moment to check that a
- * joining node could still store every row: it reads each from text and inserts it under the final definition, which is not how
- * the nodes that ran the DDL came by their rows.
+ * A row's hash depends on both, so such a table is scanned again.  That is also the moment to check that a
+ * joining node could still store every row.  It parses each row from text and inserts it under the final
+ * schema, which is not how the nodes that ran the DDL got their rows.
  */
 #include "postgres.h"
 
@@ -26,11 +27,11 @@
 #include "replicated/row_writer.h"
 
 /*
- * ADD COLUMN skips the recount only while the added values stay below this.  They make rows longer without a check, and a
- * snapshot chunk has just so much room beyond the limit of a row.
+ * ADD COLUMN skips the scan only while the added values stay below this size.  They make rows longer without
+ * a check, and a snapshot chunk has only limited room beyond the maximum size of a row.
  */
 #define ADDED_BYTES_MAX 65536
-/* What a row needs beside its values, with the null bitmap of 1600 columns; and a TOAST pointer with its padding. */
+/* Upper bounds for a tuple header with a null bitmap for 1600 columns, and for a padded TOAST pointer. */
 #define ROW_OVERHEAD_BYTES 256
 #define TOASTED_VALUE_BYTES 32
 
@@ -53,7 +54,10 @@ static int toast_target_of(HeapTuple class, Relation catalog)
 	return options != NULL ? options->toast_tuple_target : (int) TOAST_TUPLE_TARGET;
 }
 
-/* snapshot NULL: as it is now.  Returns NULL if the relation is not in the schema; leaves the columns out. */
+/*
+ * Reads the relation as the snapshot sees it, or as it is now if that is NULL, without its columns.  Returns
+ * NULL if it is not in the schema.
+ */
 static Shape *read_relation(Oid id, Snapshot snapshot)
 {
 	Relation catalog = table_open(RelationRelationId, AccessShareLock);
@@ -84,7 +88,7 @@ bool relation_is_new(Oid relation, Snapshot before)
 	return read_relation(relation, before) == NULL;
 }
 
-/* NULL: it is no replicated table. */
+/* Like read_relation(), but with the columns.  Returns NULL unless the relation is a replicated table. */
 static Shape *read_table(Oid id, Snapshot snapshot)
 {
 	Shape *shape = read_relation(id, snapshot);
@@ -113,7 +117,7 @@ static Shape *read_table(Oid id, Snapshot snapshot)
 
 /* ---------------------------------------------------------------- comparing */
 
-/* By number, since the order of a scan is not promised.  NULL: there is none. */
+/* Looks up a column by number, since a catalog scan promises no order.  Returns NULL if there is none. */
 static const FormData_pg_attribute *find_column(const Shape *shape, AttrNumber number)
 {
 	ListCell *cell;
@@ -126,17 +130,18 @@ static const FormData_pg_attribute *find_column(const Shape *shape, AttrNumber n
 
 typedef struct Difference
 {
-	bool loses_values; /* a column is gone or has another type */
-	bool
-		stores_anew; /* a column has another storage mode or compression, or the table another toast_tuple_target */
+	bool loses_values;    /* a column was dropped or has a new type */
+	bool changes_storage; /* storage mode, compression or toast_tuple_target */
 	bool adds_columns;
 } Difference;
 
-static Difference compare(const Shape *before, const Shape *after)
+static Difference compare_shapes(const Shape *before, const Shape *after)
 {
-	Difference difference = {.stores_anew = before->toast_target != after->toast_target};
+	Difference difference = {.changes_storage = before->toast_target != after->toast_target};
 	int kept = 0;
 	ListCell *cell;
+
+	Assert(before->id == after->id);
 
 	foreach (cell, before->columns)
 	{
@@ -146,14 +151,14 @@ static Difference compare(const Shape *before, const Shape *after)
 		kept += new != NULL;
 		difference.loses_values |=
 			new == NULL || new->atttypid != old->atttypid || new->atttypmod != old->atttypmod;
-		difference.stores_anew |=
+		difference.changes_storage |=
 			new != NULL && (new->attstorage != old->attstorage || new->attcompression != old->attcompression);
 	}
 	difference.adds_columns = kept < list_length(after->columns);
 	return difference;
 }
 
-/* Whether some row of such a table could exceed a page even with all that can be moved out of line. */
+/* Returns whether a row of this table could exceed a page even with everything possible moved out of line. */
 static bool may_exceed_page(const Shape *shape)
 {
 	Size bytes = ROW_OVERHEAD_BYTES;
@@ -197,7 +202,10 @@ static void count_row(ReplicatedTable *table, TupleTableSlot *row, void *argumen
 	replicated_check_row(table, bytes.data);
 }
 
-/* Input functions report a text that they cannot read in many ways.  For apply, all of them must count as bad data (W7). */
+/*
+ * Input functions use many SQLSTATEs for text that they cannot parse.  Apply must treat them all as bad data,
+ * and not as a local failure, so they are mapped to class 22 (W7).
+ */
 static void check_and_count(ReplicatedTable *table, Count *count)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -244,19 +252,25 @@ void table_count_rows(ReplicatedTable *table, TableState *state)
 
 typedef struct TableChange
 {
-	const Shape *before; /* NULL: the table is new */
-	const Shape *after;  /* NULL: it is gone */
+	const Shape *before; /* NULL if the table is new */
+	const Shape *after;  /* NULL if it was dropped */
 	Difference difference;
 	bool rewritten;
 	bool recounts;
 } TableChange;
 
-/* W23: rows keep their hashes as long as the new columns have the values that they were added with.  False: count instead. */
+/*
+ * Records the values that new columns were added with.  A row keeps its hash while it still has these values,
+ * so no scan is needed (W23).  Returns false if they are too large, and the table must be scanned after all.
+ */
 static bool note_added_columns(const TableChange *table, uint64 slot)
 {
 	ReplicatedTable *open = replicated_open_id(table->after->id, AccessShareLock);
 	int settings = replicated_pin_settings();
 	TableState state;
+
+	Assert(table->difference.adds_columns);
+	Assert(!table->difference.loses_values);
 
 	(void) table_state_read(NameStr(table->after->name), &state);
 	state.added = replicated_extend_added(open, state.added, list_length(table->before->columns));
@@ -280,7 +294,7 @@ static TableChange find_change(const ShapeChange *change, Oid id)
 		table.recounts = true;
 		return table;
 	}
-	table.difference = compare(table.before, table.after);
+	table.difference = compare_shapes(table.before, table.after);
 	table.recounts = table.rewritten || table.difference.loses_values ||
 					 strcmp(NameStr(table.before->name), NameStr(table.after->name)) != 0;
 	if (!table.recounts && table.difference.adds_columns)
@@ -288,7 +302,7 @@ static TableChange find_change(const ShapeChange *change, Oid id)
 	return table;
 }
 
-static void forget(const Shape *shape, struct state_hash *hash)
+static void remove_table_state(const Shape *shape, struct state_hash *hash)
 {
 	TableState state;
 
@@ -304,6 +318,8 @@ static void recount(const ShapeChange *change, const TableChange *table, struct 
 	TableState state = {.name = table->after->name, .changed = change->slot};
 	bool has_new_values = table->rewritten || table->difference.adds_columns;
 
+	Assert(table->after != NULL);
+
 	count_rows(open,
 			   (Count){&state, .checks_size = true, .checks_values = change->checks_rows && has_new_values});
 	replicated_close(open);
@@ -316,12 +332,16 @@ static void check_index_limits(ReplicatedTable *table, TupleTableSlot *row, void
 	index_limits_check(limits, row);
 }
 
+/* Checks that the existing rows fit in new indexes, and under changed storage settings (W11). */
 static void check_rows(const ShapeChange *change, const TableChange *table)
 {
 	ReplicatedTable *open = replicated_open_id(table->after->id, AccessShareLock);
 	List *indexes = NIL;
 	List *limits;
 	ListCell *cell;
+
+	Assert(table->before != NULL);
+	Assert(table->after != NULL);
 
 	foreach (cell, RelationGetIndexList(open->relation))
 		if (table->rewritten || relation_is_new(lfirst_oid(cell), change->before))
@@ -330,7 +350,7 @@ static void check_rows(const ShapeChange *change, const TableChange *table)
 	if (limits != NIL)
 		replicated_scan(open, check_index_limits, limits);
 	index_limits_free(limits);
-	if (table->difference.stores_anew ||
+	if (table->difference.changes_storage ||
 		(table->difference.adds_columns && !table->rewritten && may_exceed_page(table->after)))
 		rows_store_again(open);
 	replicated_close(open);
@@ -346,7 +366,7 @@ void table_shapes_update(const ShapeChange *change, struct state_hash *hash)
 	{
 		tables[i] = find_change(change, list_nth_oid(change->relations, i));
 		if (tables[i].before != NULL && tables[i].recounts)
-			forget(tables[i].before, hash);
+			remove_table_state(tables[i].before, hash);
 	}
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetLatestSnapshot());

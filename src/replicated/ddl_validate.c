@@ -1,8 +1,12 @@
 /*
- * ddl_validate.c - what may be defined in schema "replicated".
+ * ddl_validate.c - decides which DDL may run in schema "replicated" (W11, W12).
  *
- * All nodes run a definition by themselves.  So it may use only what each of them has, and its result may depend on no clock,
- * no session and no node; and rows are sent as texts, which have to mean the same everywhere.
+ * Every node runs the statement itself.  So it may use only objects that all nodes have, and its result must
+ * not depend on the clock, the session or the node.  Column values travel as text, which must mean the same
+ * everywhere.
+ *
+ * Only the origin validates, during its trial.  Some checks look at the parse tree beforehand, but most look
+ * at the catalogs afterwards, which covers every syntax that has the same result.
  */
 #include "postgres.h"
 
@@ -43,10 +47,10 @@
 #include "replicated/table.h"
 
 #define WHY_RECOMPUTED                                                                                       \
-	"Unless the table fits in one command, each node computes the values for existing rows, and they could " \
+	"Unless the table fits in one command, each node computes the values for existing rows, which could "    \
 	"differ."
 
-/* An expression that gives values to existing rows. */
+/* Checks an expression that computes values for existing rows. */
 static void check_values(Node *expression, const char *where, bool recomputes)
 {
 	if (recomputes)
@@ -55,8 +59,8 @@ static void check_values(Node *expression, const char *where, bool recomputes)
 		(void) expression_check_portable(expression, where);
 }
 
-/* Whether the definition that has just run made or changed that row of a catalog. */
-static bool is_written_now(int cache, Oid object)
+/* Returns whether the statement that has just run created or changed this catalog row. */
+static bool is_written_by_trial(int cache, Oid object)
 {
 	HeapTuple tuple = SearchSysCache1(cache, ObjectIdGetDatum(object));
 	bool result;
@@ -125,19 +129,22 @@ const RangeVar *ddl_target_relation(const Node *command)
 	}
 }
 
-static bool is_own_function(Oid function, void *context)
+static bool is_local_function(Oid function, void *context)
 {
 	return function >= FirstNormalObjectId && get_func_namespace(function) != replicated_schema();
 }
 
 /* Whether an expression calls a function that other nodes may not have. */
-static bool calls_own_function(Node *node, void *context)
+static bool calls_local_function(Node *node, void *context)
 {
-	return node != NULL && (check_functions_in_node(node, is_own_function, context) ||
-							expression_tree_walker(node, calls_own_function, context));
+	return node != NULL && (check_functions_in_node(node, is_local_function, context) ||
+							expression_tree_walker(node, calls_local_function, context));
 }
 
-/* Even where the rows travel, each node plans the expression, which runs the functions that have constant arguments. */
+/*
+ * Even if the rows travel, every node plans the USING expression, which calls functions with constant
+ * arguments.
+ */
 static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *command, bool recomputes)
 {
 	const ColumnDef *definition = castNode(ColumnDef, command->def);
@@ -154,14 +161,16 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 	using = transformExpr(parser, definition->raw_default, EXPR_KIND_ALTER_COL_TRANSFORM);
 	assign_expr_collations(parser, using);
 	table_close(table, NoLock);
-	if ((recomputes && contain_mutable_functions(using)) || calls_own_function(using, NULL))
-		ddl_refuse("a new type whose USING depends on time, session, chance or a function of this node",
+	if ((recomputes && contain_mutable_functions(using)) || calls_local_function(using, NULL))
+		ddl_refuse("a type change whose USING expression is mutable or calls a local function",
 				   WHY_RECOMPUTED,
 				   "Add a column of the new type, fill it with UPDATE, and drop the old one.");
-	check_values(using, "a new type with a USING", recomputes);
+	check_values(using, "a USING expression", recomputes);
 }
 
-/* What is no sequence, or no type of one, is left to PostgreSQL's own errors. */
+/*
+ * A relation that is not a sequence, or a type that a sequence cannot have, is left to PostgreSQL's errors.
+ */
 static bool narrows_sequence(Oid sequence, const TypeName *name)
 {
 	Oid type = LookupTypeNameOid(NULL, name, true);
@@ -172,12 +181,12 @@ static bool narrows_sequence(Oid sequence, const TypeName *name)
 
 pg_noreturn static void refuse_sequence_change(void)
 {
-	ddl_refuse("this change of a sequence", "Each node has a part of its numbers.",
-			   "RESTART WITH has it go on elsewhere. For another start, step or limit, or a smaller type, "
-			   "make a new one.");
+	ddl_refuse("this change to a sequence", "Each node uses its own share of the sequence's values.",
+			   "Use RESTART WITH to move the sequence. To change its start, increment or limits, or "
+			   "to narrow its type, create a new sequence.");
 }
 
-/* Nodes have other starts and other last numbers, so that limits could be possible on some of them alone. */
+/* The start and position of a sequence differ between nodes, so new limits could be valid on only some. */
 static void check_sequence_options(const List *options)
 {
 	ListCell *cell;
@@ -209,7 +218,7 @@ static void check_alter_sequence(const AlterSeqStmt *alter)
 	}
 }
 
-/* The sequence of an identity column gets the column's new type; its old one may be larger than the column's. */
+/* An identity sequence takes its column's new type, and its old type may be wider than the column's. */
 static void check_new_identity_type(const AlterTableStmt *alter, const AlterTableCmd *command)
 {
 	Oid table = RangeVarGetRelid(alter->relation, NoLock, true);
@@ -225,13 +234,13 @@ static void check_new_identity_type(const AlterTableStmt *alter, const AlterTabl
 
 		if (column->column == attribute->attnum &&
 			narrows_sequence(column->sequence, castNode(ColumnDef, command->def)->typeName))
-			ddl_refuse("a smaller type for a column that has a sequence",
-					   "On some nodes its last number may not fit.",
-					   "Make it a bigint; or DROP IDENTITY first.");
+			ddl_refuse("a narrower type for a column that has a sequence",
+					   "The sequence's current value may not fit on some nodes.",
+					   "Use bigint, or run DROP IDENTITY first.");
 	}
 }
 
-/* The default that the rows get would be gone when check_added_columns() looks for it. */
+/* The default that existing rows get would already be replaced when check_added_columns() looks at it. */
 static void check_new_default(const AlterTableStmt *alter, const char *column)
 {
 	ListCell *cell;
@@ -243,7 +252,35 @@ static void check_new_default(const AlterTableStmt *alter, const char *column)
 		if (command->subtype == AT_AddColumn &&
 			strcmp(castNode(ColumnDef, command->def)->colname, column) == 0)
 			ddl_refuse("a new column whose default is changed in the same statement",
-					   "Nodes could make other values for the rows that there are.", "Use two statements.");
+					   "Nodes could compute different values for existing rows.", "Use separate statements.");
+	}
+}
+
+/* Returns the name of an ALTER TABLE action that cannot be replicated, or NULL for any other action. */
+static const char *unsupported_action(AlterTableType action)
+{
+	switch (action)
+	{
+		case AT_SetUnLogged:
+			return "SET UNLOGGED";
+		case AT_AddInherit:
+			return "INHERIT";
+		case AT_AttachPartition:
+			return "ATTACH PARTITION";
+		case AT_DetachPartition:
+			return "DETACH PARTITION";
+		case AT_EnableTrigAll:
+			return "ENABLE TRIGGER ALL";
+		case AT_DisableTrigAll:
+			return "DISABLE TRIGGER ALL";
+		case AT_DisableTrigUser:
+			return "DISABLE TRIGGER USER";
+		case AT_ChangeOwner:
+			return "OWNER TO";
+		case AT_SetTableSpace:
+			return "SET TABLESPACE";
+		default:
+			return NULL;
 	}
 }
 
@@ -267,25 +304,19 @@ static void check_alter(const AlterTableStmt *alter, bool recomputes)
 			case AT_SetIdentity:
 				check_sequence_options(castNode(List, command->def));
 				break;
-			case AT_SetUnLogged:
-			case AT_AddInherit:
-			case AT_AttachPartition:
-			case AT_DetachPartition:
-			case AT_EnableTrigAll:
-			case AT_DisableTrigAll:
-			case AT_DisableTrigUser:
-			case AT_ChangeOwner:
-			case AT_SetTableSpace:
-				ddl_refuse("this change", "It concerns one server, or rows that would not be replicated.",
-						   "See docs/using/tables.md for what can be changed.");
-				break;
 			default:
+				if (unsupported_action(command->subtype) != NULL)
+					ddl_refuse(
+						psprintf("ALTER ... %s", unsupported_action(command->subtype)),
+						"The action depends on local objects, or would interfere with the replication of "
+						"rows.",
+						"See docs/using/migrations.md for the supported DDL.");
 				break;
 		}
 	}
 }
 
-/* What is copied leaves no dependency behind. */
+/* LIKE copies columns without recording a dependency, so dependencies_check() would not notice it. */
 static void check_create(const CreateStmt *create)
 {
 	ListCell *cell;
@@ -296,13 +327,14 @@ static void check_create(const CreateStmt *create)
 
 		if (IsA(like, TableLikeClause) && like->relation->schemaname != NULL &&
 			strcmp(like->relation->schemaname, REPLICATED_SCHEMA) != 0)
-			ddl_refuse("the columns of a table in another schema",
-					   "Other nodes may not have it, or have another one.", "Write the columns.");
+			ddl_refuse("LIKE of a table in another schema",
+					   "Other nodes may not have that object, or may have a different one.",
+					   "List the columns explicitly.");
 	}
 }
 
-/* DROP, RENAME and COMMENT are also there for roles, schemas and all else that a node has of its own. */
-static bool is_of_defined_kind(const Node *statement)
+/* DROP, RENAME and COMMENT also apply to roles, schemas and other objects that are local to a node. */
+static bool is_replicable_object_type(const Node *statement)
 {
 	switch (IsA(statement, DropStmt)      ? ((const DropStmt *) statement)->removeType
 			: IsA(statement, RenameStmt)  ? ((const RenameStmt *) statement)->renameType
@@ -335,9 +367,9 @@ static void check_collations(const char *sql)
 	const char *name = find_local_collation(sql);
 
 	if (name != NULL)
-		ddl_refuse(psprintf("the collation \"%s\"", name),
-				   "Other nodes may not have it, or sort by other rules.",
-				   "Leave it out or use \"C\", and name it in the queries that need it.");
+		ddl_refuse(psprintf("collation \"%s\"", name),
+				   "Other nodes may not have the collation, or may sort by different rules.",
+				   "Omit it or use \"C\", and specify the collation in the queries that need it.");
 }
 
 Node *ddl_parse_supported(const char *sql)
@@ -347,27 +379,26 @@ Node *ddl_parse_supported(const char *sql)
 
 	if (list_length(statements) != 1)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("paxos_define() takes one statement at a time"),
-						errdetail("This text has %d.", list_length(statements))));
+						errmsg("paxos_define() accepts only one statement at a time"),
+						errdetail("The string contains %d statements.", list_length(statements))));
 	statement = linitial_node(RawStmt, statements)->stmt;
-	if (!ddl_is_supported(statement) || !is_of_defined_kind(statement) ||
+	if (!ddl_is_supported(statement) || !is_replicable_object_type(statement) ||
 		(IsA(statement, IndexStmt) && ((IndexStmt *) statement)->concurrent) ||
 		(IsA(statement, AlterEnumStmt) && ((AlterEnumStmt *) statement)->oldVal != NULL))
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("paxos_define() cannot run this statement"),
 			 errdetail(WHAT_CAN_BE_DEFINED),
-			 errhint(
-				 "Rows are changed by ordinary statements or paxos_execute(). GRANT is run on each node.")));
+			 errhint("Modify rows with ordinary statements or paxos_execute(). Run GRANT on each node.")));
 	check_collations(sql);
 	return statement;
 }
 
 pg_noreturn static void refuse_other_schema(const char *schema)
 {
-	ddl_refuse(psprintf("a definition that names something in schema \"%s\"", schema),
-			   "Other nodes may not have it, or have another one.",
-			   "Define it by paxos_define(), too, or use what PostgreSQL has built in.");
+	ddl_refuse(psprintf("DDL that refers to an object in schema \"%s\"", schema),
+			   "Other nodes may not have that object, or may have a different one.",
+			   "Create that object with paxos_define() too, or use a built-in one.");
 }
 
 static void check_target_schema(const char *schema)
@@ -388,7 +419,9 @@ static const char *dropped_schema(const DropStmt *drop, Node *object)
 	return at >= 0 ? strVal(list_nth(names, at)) : NULL;
 }
 
-/* IF EXISTS passes over a schema that this node lacks, and check_names() never hears of it.  Another node may have it. */
+/*
+ * IF EXISTS skips a schema that this node lacks, so check_names() never sees it.  Another node may have it.
+ */
 static void check_targets(const Node *statement)
 {
 	ListCell *cell;
@@ -413,20 +446,20 @@ void ddl_validate_statement(const Node *statement, bool recomputes)
 
 /* ---------------------------------------------------------------- columns */
 
-/* W12: whether values are texts that mean the same on every node. */
-static bool is_same_text(Oid type)
+/* Returns whether the text form of the type's values means the same on every node (W12). */
+static bool has_portable_text(Oid type)
 {
 	Oid element = get_element_type(type);
 
-	/* The elements' domain would check them again on each node. */
+	/* array_in() would check the constraints of a domain element again on every node. */
 	if (OidIsValid(element))
-		return get_typtype(element) != TYPTYPE_DOMAIN && is_same_text(element);
+		return get_typtype(element) != TYPTYPE_DOMAIN && has_portable_text(element);
 	switch (get_typtype(type))
 	{
 		case TYPTYPE_DOMAIN:
-			return is_same_text(getBaseType(type));
+			return has_portable_text(getBaseType(type));
 		case TYPTYPE_ENUM:
-			return true; /* the dependencies say whose it is */
+			return true; /* dependencies_check() ensures that it is replicated */
 		case TYPTYPE_BASE:
 		case TYPTYPE_RANGE:
 		case TYPTYPE_MULTIRANGE:
@@ -467,33 +500,34 @@ static void check_column(Relation table, Form_pg_attribute column)
 	if (column->attgenerated != '\0' && column->attgenerated != ATTRIBUTE_GENERATED_STORED)
 		expression_check_deterministic(build_column_default(table, column->attnum),
 									   "a virtual generated column");
-	if (!is_same_text(column->atttypid))
+	if (!has_portable_text(column->atttypid))
 		ddl_refuse(
 			psprintf("column \"%s\" of type %s", NameStr(column->attname), format_type_be(column->atttypid)),
-			"Its text could mean something else on another node.",
+			"The text form of this type could have a different meaning on another node.",
 			"Use a built-in type such as text, bigint or jsonb.");
 }
 
-/* What values that there are are checked by: each node does it at its time and in its locale. */
+/* Every node checks existing values against the domain's constraints, with its own clock and locale. */
 static void check_domain(Oid type)
 {
 	CoerceToDomain conversion = {.xpr.type = T_CoerceToDomain, .resulttype = type};
 
-	expression_check_deterministic((Node *) &conversion, "a check of the rows that there are");
+	expression_check_deterministic((Node *) &conversion, "a check of existing rows");
 }
 
-static bool alters(const Node *statement, Relation table)
+/* Returns whether the statement is an ALTER TABLE of this table. */
+static bool alters_table(const Node *statement, Relation table)
 {
 	return IsA(statement, AlterTableStmt) && strcmp(((const AlterTableStmt *) statement)->relation->relname,
 													RelationGetRelationName(table)) == 0;
 }
 
-/* New columns, and those of another type, have their values checked by the domain that is their type. */
+/* If a new or retyped column is of a domain type, its values are checked against the domain. */
 static void check_retyped_columns(const Node *statement, Relation table)
 {
 	ListCell *cell;
 
-	if (!alters(statement, table))
+	if (!alters_table(statement, table))
 		return;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
@@ -509,6 +543,7 @@ static void check_retyped_columns(const Node *statement, Relation table)
 	}
 }
 
+/* VALIDATE CONSTRAINT ('V') and ADD CONSTRAINT ('C') without NOT VALID check existing values. */
 static void check_altered_domain(const Node *statement)
 {
 	const AlterDomainStmt *alter = (const AlterDomainStmt *) statement;
@@ -521,12 +556,12 @@ static void check_altered_domain(const Node *statement)
 									 ObjectIdGetDatum(replicated_schema())));
 }
 
-/* Where its value travels, no node evaluates a default.  A generation expression is planned in any case. */
+/* No node evaluates a default whose value travels.  A generation expression is planned in any case. */
 static void check_added_columns(const Node *statement, Relation table, bool recomputes)
 {
 	ListCell *cell;
 
-	if (!alters(statement, table))
+	if (!alters_table(statement, table))
 		return;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
@@ -540,18 +575,18 @@ static void check_added_columns(const Node *statement, Relation table, bool reco
 			(!recomputes && TupleDescAttr(RelationGetDescr(table), number - 1)->attgenerated == '\0'))
 			continue;
 		if (contain_mutable_functions(build_column_default(table, number)))
-			ddl_refuse("a new column whose default depends on time, a sequence or chance", WHY_RECOMPUTED,
+			ddl_refuse("a new column with a mutable default", WHY_RECOMPUTED,
 					   "Add the column without a default, fill it with UPDATE, then set the default.");
-		check_values(build_column_default(table, number), "a new column with a value", recomputes);
+		check_values(build_column_default(table, number), "a new column with an expression", recomputes);
 	}
 }
 
-/* Likewise those of a generated column that gets another expression. */
+/* SET EXPRESSION computes new values for existing rows, too. */
 static void check_new_expressions(const Node *statement, Relation table, bool recomputes)
 {
 	ListCell *cell;
 
-	if (!alters(statement, table))
+	if (!alters_table(statement, table))
 		return;
 	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
 	{
@@ -559,13 +594,13 @@ static void check_new_expressions(const Node *statement, Relation table, bool re
 
 		if (compat_sets_expression(command->subtype))
 			check_values(build_column_default(table, get_attnum(RelationGetRelid(table), command->name)),
-						 "a column with a new expression", recomputes);
+						 "a new generation expression", recomputes);
 	}
 }
 
 /* ---------------------------------------------------------------- tables */
 
-/* As it was written: the relation has calls with constant arguments folded away. */
+/* Reads the expressions from pg_index.  In the relcache, calls with constant arguments are folded away. */
 static Node *index_expressions(Relation index, AttrNumber column)
 {
 	bool is_null;
@@ -583,11 +618,11 @@ static void check_index_expressions(Relation index)
 	if (index->rd_index->indisunique || index->rd_index->indisexclusion)
 		expression_check_deterministic(expressions, "a unique index");
 	foreach (cell, expression_check_portable(expressions, "an index"))
-		if (is_written_now(PROCOID, lfirst_oid(cell)))
-			ddl_refuse(psprintf("another body or name of function \"%s\", which index \"%s\" uses",
+		if (is_written_by_trial(PROCOID, lfirst_oid(cell)))
+			ddl_refuse(psprintf("a change to function \"%s\", which index \"%s\" uses",
 								get_func_name(lfirst_oid(cell)), RelationGetRelationName(index)),
-					   "A node that builds the index anew would have another one than the others.",
-					   "Drop the index first, and define it again afterwards.");
+					   "A node that rebuilds the index could get different entries from the other nodes.",
+					   "Drop the index first, and create it again afterwards.");
 }
 
 static void check_index(Oid id)
@@ -596,15 +631,15 @@ static void check_index(Oid id)
 
 	check_index_expressions(index);
 	if (index->rd_index->indisprimary && index->rd_rel->relam != BTREE_AM_OID)
-		ddl_refuse("a primary key WITHOUT OVERLAPS", "Other nodes find a row by an equal key.",
-				   "Make it UNIQUE, and add an id bigserial PRIMARY KEY.");
+		ddl_refuse("a primary key WITHOUT OVERLAPS", "Nodes identify a row by equality on its primary key.",
+				   "Make the constraint UNIQUE, and add a primary key such as id bigserial.");
 	if (!index->rd_index->indimmediate)
-		ddl_refuse(psprintf("the deferrable constraint \"%s\"", RelationGetRelationName(index)),
-				   "Other nodes check each row when it comes.", "Leave out DEFERRABLE.");
+		ddl_refuse(psprintf("deferrable constraint \"%s\"", RelationGetRelationName(index)),
+				   "Nodes check uniqueness as they apply each row.", "Omit DEFERRABLE.");
 	index_close(index, AccessShareLock);
 }
 
-/* A definition may have the rows that there are checked again, by each node at its time and in its locale. */
+/* DDL can make every node check existing rows again, each with its own clock and locale. */
 static void check_constraints(const Node *statement, Relation table)
 {
 	const TupleConstr *constraints = RelationGetDescr(table)->constr;
@@ -614,33 +649,36 @@ static void check_constraints(const Node *statement, Relation table)
 		Node *condition = stringToNode(constraints->check[i].ccbin);
 
 		if (contain_mutable_functions(condition))
-			ddl_refuse(psprintf("the constraint \"%s\", which depends on time, session or chance",
-								constraints->check[i].ccname),
-					   "Nodes could judge the same row differently.", "Use a trigger.");
-		if (alters(statement, table) && constraints->check[i].ccvalid &&
-			is_written_now(CONSTROID, get_relation_constraint_oid(RelationGetRelid(table),
-																  constraints->check[i].ccname, false)))
-			expression_check_deterministic(condition, "a constraint for rows that there are");
+			ddl_refuse(psprintf("mutable constraint \"%s\"", constraints->check[i].ccname),
+					   "The constraint could accept a row on one node and reject it on another.",
+					   "Use a trigger.");
+		if (alters_table(statement, table) && constraints->check[i].ccvalid &&
+			is_written_by_trial(CONSTROID, get_relation_constraint_oid(RelationGetRelid(table),
+																	   constraints->check[i].ccname, false)))
+			expression_check_deterministic(condition, "a constraint on existing rows");
 	}
 }
 
-/* Without its trigger a table's rows would be committed on one node (W1).  Those of foreign keys have OIDs in their names. */
+/*
+ * Without the capture trigger, rows would be committed on one node only (W1).  Foreign key triggers cannot be
+ * altered either, because their names contain OIDs, which differ between nodes.
+ */
 static void check_triggers(Relation table)
 {
 	for (int i = 0; i < table->trigdesc->numtriggers; i++)
 	{
 		const Trigger *trigger = &table->trigdesc->triggers[i];
 
-		/* CREATE OR REPLACE TRIGGER takes ALWAYS away, too */
+		/* This also catches CREATE OR REPLACE TRIGGER, which resets ENABLE ALWAYS. */
 		if (strcmp(trigger->tgname, CAPTURE_TRIGGER) == 0
 				? trigger->tgenabled != TRIGGER_FIRES_ALWAYS
 				: trigger->tgisinternal && trigger->tgenabled != TRIGGER_FIRES_ON_ORIGIN)
-			ddl_refuse(psprintf("a change of trigger \"%s\"", trigger->tgname), "All nodes rely on it.",
-					   "Name your own triggers one by one.");
+			ddl_refuse(psprintf("a change to trigger \"%s\"", trigger->tgname),
+					   "Replication depends on this trigger.", "Alter only your own triggers, by name.");
 	}
 }
 
-/* Apply plans queries for foreign keys, and the planner computes what it can of these expressions. */
+/* Apply plans queries for foreign keys, and the planner then folds constants in these expressions. */
 static void check_statistics(Relation table)
 {
 	ListCell *cell;
@@ -667,9 +705,9 @@ static void check_table(const Node *statement, Oid id, bool recomputes)
 
 	if (table->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT || table->rd_rel->relispartition ||
 		table->rd_rel->relhassubclass || has_superclass(id))
-		ddl_refuse("unlogged or temporary tables, partitions and inheritance",
-				   "Their rows would not all be replicated.", "Make it an ordinary table.");
-	replicated_close(replicated_open_id(id, NoLock)); /* that takes a primary key */
+		ddl_refuse("unlogged or temporary tables, partitions or inheritance",
+				   "Their rows would not all be replicated.", "Use an ordinary table.");
+	replicated_close(replicated_open_id(id, NoLock)); /* fails without a primary key */
 	for (int i = 0; i < columns->natts; i++)
 		check_column(table, TupleDescAttr(columns, i));
 	check_constraints(statement, table);
@@ -686,13 +724,13 @@ static void check_table(const Node *statement, Oid id, bool recomputes)
 
 /* ---------------------------------------------------------------- other objects */
 
-static bool finds(const char *query)
+static bool query_returns_rows(const char *query)
 {
 	bool found;
 
 	SPI_connect();
 	if (SPI_execute(query, true, 1) != SPI_OK_SELECT)
-		elog(ERROR, "could not look for what nodes do not share");
+		elog(ERROR, "could not query the catalogs to validate DDL");
 	found = SPI_processed > 0;
 	SPI_finish();
 	return found;
@@ -705,26 +743,29 @@ static bool finds(const char *query)
 
 static void check_other_relations(void)
 {
-	if (finds(RELATIONS "WHERE relkind IN ('p', 'f', 'm')"))
-		ddl_refuse("partitions, foreign tables and materialized views", "Their rows would not be replicated.",
-				   "Make it an ordinary table or view.");
-	if (finds(RELATIONS "WHERE reltablespace OPERATOR(pg_catalog.<>) 0"))
-		ddl_refuse("a tablespace", "Other nodes may not have it.", "Leave it out.");
-	if (finds(RELATIONS "JOIN pg_catalog.pg_policy ON polrelid OPERATOR(pg_catalog.=) c.oid "
-						"WHERE polroles::pg_catalog.text OPERATOR(pg_catalog.<>) '{0}'"))
-		ddl_refuse("a policy for some roles", "Roles are each node's own.",
-				   "Leave out TO, and ask for current_user in USING.");
+	if (query_returns_rows(RELATIONS "WHERE relkind IN ('p', 'f', 'm')"))
+		ddl_refuse("partitions, foreign tables or materialized views", "Their rows would not be replicated.",
+				   "Use an ordinary table or view.");
+	if (query_returns_rows(RELATIONS "WHERE reltablespace OPERATOR(pg_catalog.<>) 0"))
+		ddl_refuse("a TABLESPACE clause", "Other nodes may not have the tablespace.", "Omit the clause.");
+	if (query_returns_rows(RELATIONS "JOIN pg_catalog.pg_policy ON polrelid OPERATOR(pg_catalog.=) c.oid "
+									 "WHERE polroles::pg_catalog.text OPERATOR(pg_catalog.<>) '{0}'"))
+		ddl_refuse("a policy for specific roles", "Roles are not replicated.",
+				   "Omit the TO clause, and test current_user in USING.");
 }
 
 static void check_functions(void)
 {
-	if (finds("SELECT FROM pg_catalog.pg_proc WHERE probin IS NOT NULL AND pronamespace "
-			  "OPERATOR(pg_catalog.=) '" REPLICATED_SCHEMA "'::pg_catalog.regnamespace"))
-		ddl_refuse("a function in C", "Other nodes may not have its library.",
+	if (query_returns_rows("SELECT FROM pg_catalog.pg_proc WHERE probin IS NOT NULL AND pronamespace "
+						   "OPERATOR(pg_catalog.=) '" REPLICATED_SCHEMA "'::pg_catalog.regnamespace"))
+		ddl_refuse("a function written in C", "Other nodes may not have its library.",
 				   "Write it in SQL or PL/pgSQL.");
 }
 
-/* What is only named leaves no dependency behind.  Temporary tables are found without a schema: their locks tell. */
+/*
+ * An object that is merely named leaves no dependency.  Schema-qualified names are reported by the object
+ * access hook.  Temporary tables are found without a schema, but their locks reveal them.
+ */
 static void check_names(void)
 {
 	Oid temporary;
@@ -736,19 +777,21 @@ static void check_names(void)
 	GetTempNamespaceState(&temporary, &toast);
 	foreach (cell, relations_of_schema(temporary, 0))
 		if (locks_held(lfirst_oid(cell), AccessShareLock))
-			ddl_refuse(psprintf("a definition whose statement uses the temporary \"%s\"",
-								get_rel_name(lfirst_oid(cell))),
-					   "Only this session has it.", "Leave it out, or drop it first.");
+			ddl_refuse(psprintf("DDL that uses temporary relation \"%s\"", get_rel_name(lfirst_oid(cell))),
+					   "The relation exists only in this session.",
+					   "Remove the reference, or drop the temporary relation first.");
 }
 
-/* Version 0.3.0 adds its share to the start of a sequence without looking for an overflow, and its apply worker stops. */
+/*
+ * Version 0.3.0 adds its share to a sequence's start without an overflow check, and its apply worker stops.
+ */
 static void check_sequence_for_format_1(Oid sequence)
 {
 	HeapTuple tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
 
 	if (((Form_pg_sequence) GETSTRUCT(tuple))->seqstart > PG_INT64_MAX - 2 * SEQUENCE_SHARES)
 		ddl_refuse("a sequence that starts at the end of the range of bigint",
-				   "Each node needs a share of its numbers.", "Use a lower START.");
+				   "Each node needs a share of the sequence's values.", "Use a lower START.");
 }
 
 /* Indexes and constraints of any table may use a function or a domain, and no cache invalidation tells which. */
@@ -765,6 +808,8 @@ Oid ddl_validate_result(const Node *statement, const List *relations, bool is_fo
 {
 	Oid function;
 	ListCell *cell;
+
+	Assert(IsSubTransaction());
 
 	check_other_relations();
 	check_functions();
@@ -807,7 +852,7 @@ void ddl_validate_new_indexes(const List *relations)
 			continue;
 		table = table_open(lfirst_oid(relation), AccessShareLock);
 		foreach (index, RelationGetIndexList(table))
-			if (is_written_now(RELOID, lfirst_oid(index)))
+			if (is_written_by_trial(RELOID, lfirst_oid(index)))
 				check_index_method(lfirst_oid(index));
 		table_close(table, NoLock);
 	}

@@ -14,7 +14,6 @@
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
-#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -32,7 +31,7 @@
 #include "replicated/table.h"
 #include "shared/settings.h"
 
-/* An INSERT ends before the row that takes it beyond this, counted as a command counts it. */
+/* The target size of an INSERT, counted as a command counts it, and the overhead of each row. */
 #define INSERT_BYTES (256 * 1024)
 #define ROW_OPERATION_BYTES (32 + NAMEDATALEN)
 
@@ -70,9 +69,9 @@ static const char *const suspensions =
 typedef struct Dump
 {
 	ReturnSetInfo *result;
-	char *insert;          /* the beginning of an INSERT into the present table */
-	StringInfoData values; /* the rows of the next one */
-	Size bytes;            /* what they take in a command */
+	char *insert;          /* start of an INSERT into the current table */
+	StringInfoData values; /* rows collected for the next INSERT */
+	Size bytes;            /* their size in a command */
 } Dump;
 
 static void emit(const Dump *dump, const char *line)
@@ -91,7 +90,7 @@ static char *qualified_name(Oid relation)
 
 /* ---------------------------------------------------------------- DDL */
 
-/* clock NULL: the time of the restore.  \gset keeps psql from printing the result. */
+/* A NULL clock means the time of the restore. \gset keeps psql from printing the result. */
 static void emit_ddl(const Dump *dump, const char *sql, const char *clock)
 {
 	emit(dump, psprintf("SELECT paxoskv.restore_ddl(%s, %s) AS revision \\gset", quote_literal_cstr(sql),
@@ -114,7 +113,7 @@ static void emit_history(const Dump *dump, const List *definitions)
 	}
 }
 
-/* Those of columns "first" to "last" of the query. */
+/* Emits the statements in columns "first" to "last" of the "suspensions" query. */
 static void emit_suspensions(const Dump *dump, int first, int last)
 {
 	SPI_connect();
@@ -147,6 +146,9 @@ static void emit_sequences(const Dump *dump, Oid schema)
 
 static Form_pg_attribute attribute_of(const ReplicatedTable *table, int column)
 {
+	Assert(column >= 0);
+	Assert(column < table->n_columns);
+
 	return TupleDescAttr(RelationGetDescr(table->relation), table->columns[column].number - 1);
 }
 
@@ -167,12 +169,13 @@ static void add_row(ReplicatedTable *table, TupleTableSlot *slot, void *argument
 	initStringInfo(&row);
 	replicated_append_row(&row, table, slot, NULL);
 	if (row.len + ROW_OPERATION_BYTES > paxoskv_max_command_size)
-		ereport(WARNING, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-						  errmsg("a row of table \"%s\" is too large to be restored by one INSERT",
-								 RelationGetRelationName(table->relation)),
-						  errdetail("It has %d bytes, which is more than paxoskv.max_command_size.", row.len),
-						  errhint("The dump contains it.  Raise the setting for the restore, or edit the "
-								  "dump to write it column by column.")));
+		ereport(WARNING,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("a row of table \"%s\" is too large to be restored by one INSERT",
+						RelationGetRelationName(table->relation)),
+				 errdetail("The row has %d bytes, which exceeds paxoskv.max_command_size.", row.len),
+				 errhint("The dump includes the row. Raise the setting for the restore, or edit the dump to "
+						 "write the row column by column.")));
 	if (dump->bytes + (Size) row.len > INSERT_BYTES)
 		emit_insert(dump);
 	dump->bytes += (Size) row.len + ROW_OPERATION_BYTES;
@@ -210,9 +213,9 @@ static void emit_rows(Dump *dump, Oid id)
 	replicated_close(table);
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- the script */
 
-/* W20.  Leaves the snapshot to read with as the active one. */
+/* Locks the tables and pushes a snapshot that matches their schema version (W20). */
 static List *lock_tables(Oid schema)
 {
 	if (!OidIsValid(replicated_schema()))

@@ -51,16 +51,18 @@ enum table_support table_support_publish(void)
 	return support;
 }
 
-/* The message has the remedy, too, because a node whose apply worker stops at it shows nothing else in its status. */
+/* The primary message includes the remedy, because a stopped apply worker shows only that in its status. */
 void table_support_refuse(uint32 node_id, enum table_support support)
 {
 	if (support == TABLES_SCHEMA_TAKEN)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u cannot have replicated tables until its own schema \"%s\" is renamed",
-							   node_id, REPLICATED_SCHEMA),
-						errhint("Run ALTER SCHEMA %s RENAME TO another name on node %u. paxoskv then creates "
-								"its schema automatically.",
-								REPLICATED_SCHEMA, node_id)));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("node %u cannot have replicated tables until its own schema \"%s\" is renamed", node_id,
+					REPLICATED_SCHEMA),
+			 errhint("Rename schema \"%s\" on node %u with ALTER SCHEMA. paxoskv then creates its own schema"
+					 " automatically.",
+					 REPLICATED_SCHEMA, node_id)));
 	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					errmsg("node %u needs ALTER EXTENSION paxoskv UPDATE for replicated tables", node_id),
 					errhint("Run ALTER EXTENSION %s UPDATE on each node.", PAXOSKV_EXTENSION)));
@@ -74,7 +76,7 @@ void table_support_require(bool format_2)
 		table_support_refuse((uint32) paxoskv_node_id, support);
 }
 
-/* A node that does not report is of version 0.3.0, or has been down since this one started; it cannot count as more. */
+/* A node that reports nothing runs 0.3.0, or has been down since this one started, and counts as format 1. */
 static enum table_support support_of(const NodeState *node)
 {
 	if (node->node_id == (uint32) paxoskv_node_id)
@@ -85,7 +87,7 @@ static enum table_support support_of(const NodeState *node)
 												 : Min(node->table_support, TABLES_FORMAT_2);
 }
 
-/* One that is known to be unable says more than one that has not answered yet. */
+/* A node that is known to be unable is worse than one that has not reported yet. */
 static bool is_worse(enum table_support support, enum table_support other)
 {
 	if (support == TABLES_UNKNOWN || other == TABLES_UNKNOWN)

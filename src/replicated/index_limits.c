@@ -16,7 +16,6 @@
 #include "utils/lsyscache.h"
 #include "utils/multirangetypes.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 #include "utils/typcache.h"
 
 #include "pg_compat.h"
@@ -26,7 +25,7 @@ typedef struct IndexLimit
 {
 	char *name;
 	IndexInfo *info;
-	Oid types[INDEX_MAX_KEYS]; /* of the columns that count; InvalidOid for the others */
+	Oid types[INDEX_MAX_KEYS]; /* InvalidOid for columns that need no check */
 	EState *executor;
 	ExprState *predicate;
 } IndexLimit;
@@ -51,7 +50,7 @@ static const char *brin_objection(Relation index)
 		RegProcedure kind = index_getprocid(index, (AttrNumber) (i + 1), BRIN_PROCNUM_OPCINFO);
 
 		if (get_typlen(index->rd_opcintype[i]) < 0)
-			return "a BRIN index of values that can have any length";
+			return "a BRIN index on values that can have any length";
 		if ((kind == F_BRIN_BLOOM_OPCINFO || kind == F_BRIN_MINMAX_MULTI_OPCINFO) && n_keys > 1)
 			return "a multicolumn BRIN index with a bloom or minmax-multi operator class";
 		if (kind == F_BRIN_BLOOM_OPCINFO && (has_opclass_options(index) || index->rd_options != NULL))
@@ -104,8 +103,8 @@ static bool find_types(Relation index, IndexLimit *limit)
 	return found;
 }
 
-/* NULL: the index needs no check. */
-static IndexLimit *prepare(Oid id)
+/* Returns NULL if the index needs no check. */
+static IndexLimit *prepare_limit(Oid id)
 {
 	Relation index = index_open(id, AccessShareLock);
 	IndexLimit *limit = NULL;
@@ -134,7 +133,7 @@ List *index_limits_prepare(const List *indexes)
 
 	foreach (cell, indexes)
 	{
-		IndexLimit *limit = prepare(lfirst_oid(cell));
+		IndexLimit *limit = prepare_limit(lfirst_oid(cell));
 
 		if (limit != NULL)
 			limits = lappend(limits, limit);
@@ -142,16 +141,21 @@ List *index_limits_prepare(const List *indexes)
 	return limits;
 }
 
-/* Uncompressed, because nodes may compress a value differently.  Of a multirange the index only has the outer bounds. */
+/*
+ * Returns the uncompressed size, because nodes may compress differently.  For a multirange, the index stores
+ * only the outer bounds.
+ */
 static Size indexed_bytes(Datum value, Oid type)
 {
+	Assert(OidIsValid(type));
+
 	if (type_is_multirange(type))
 		return VARSIZE(multirange_get_union_range(lookup_type_cache(type, TYPECACHE_MULTIRANGE_INFO)->rngtype,
 												  DatumGetMultirangeTypeP(value)));
 	return toast_raw_datum_size(value);
 }
 
-static void check(const IndexLimit *limit, TupleTableSlot *row)
+static void check_limit(const IndexLimit *limit, TupleTableSlot *row)
 {
 	ExprContext *context = GetPerTupleExprContext(limit->executor);
 	Datum values[INDEX_MAX_KEYS];
@@ -180,7 +184,7 @@ void index_limits_check(const List *limits, TupleTableSlot *row)
 	ListCell *cell;
 
 	foreach (cell, limits)
-		check(lfirst(cell), row);
+		check_limit(lfirst(cell), row);
 }
 
 void index_limits_free(const List *limits)

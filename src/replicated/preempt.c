@@ -1,12 +1,20 @@
 /*
- * preempt.c - W8: cancels local transactions that block the apply worker, as a hot standby does on a recovery conflict.
+ * preempt.c - cancels local transactions that block the apply worker, as a hot standby does on a recovery
+ * conflict (W8).
+ *
+ * Both sides poll with a timer.  The apply worker's timer publishes in shared memory what it is waiting for.
+ * A backend runs a timer while its transaction may hold replicated rows, compares that with what it holds,
+ * and interrupts itself.  Because the backend decides, a request can never hit a later, unrelated
+ * transaction.
+ *
+ * Timer handlers run in signal context.  They may only read variables and set flags, and must not allocate,
+ * lock or raise errors.
  */
 #include "postgres.h"
 
 #include "access/transam.h"
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -23,10 +31,14 @@
 /* ---------------------------------------------------------------- the apply worker */
 
 /*
- * W8: names whom apply has waited for too long.
+ * What apply waits for is published in one of three forms:
  *
- * Who wants a row that another one has changed stands in a queue, and the first of it waits for that transaction.  Where users
- * are in the queue before apply, they have to go first.
+ * - An XID, if it waits for the transaction that changed a row.
+ *
+ * - A "queue", which is a table OID, if it waits for a tuple lock.  Other backends are then ahead of it in
+ *   the queue for a row, and they must yield before apply can learn the XID.
+ *
+ * - A table OID, if DDL waits for a relation lock.  For a sequence, PREEMPT_ALL addresses all writers.
  */
 
 static TimeoutId apply_timer = MAX_TIMEOUTS;
@@ -40,7 +52,7 @@ static void request_preemption(uint32 xid, uint32 queue, uint32 table)
 	pg_atomic_write_u32(&paxos_shared->preempt_table, table);
 }
 
-/* A signal handler: what this process waits for does not change meanwhile. */
+/* This is a signal handler.  The lock that it reads stays in place while this process is waiting for it. */
 static void on_apply_timer(void)
 {
 	const LOCK *lock = MyProc->waitLock;
@@ -60,6 +72,8 @@ static void on_apply_timer(void)
 
 void preempt_expect_sequences(const List *sequences)
 {
+	Assert(apply_active);
+
 	expected_sequences = sequences;
 }
 
@@ -89,23 +103,29 @@ void preempt_end_apply(void)
 
 /* ---------------------------------------------------------------- backends */
 
-/* More tables than these count as all. */
+/* A transaction that has registered this many tables counts as having changed all. */
 #define CHANGED_MAX 64
-/* Who has been asked so often gives no way: his client does not take what is sent to it, or sends nothing to a COPY. */
-#define ASKED_MAX 10
-/* So often a session is spared between two messages of the extended protocol, where it is not idle as a rule. */
-#define ASKED_BETWEEN_MESSAGES 3
+/*
+ * A backend that has not yielded after this many requests is terminated.  It is stuck where a cancel has no
+ * effect, because its client is not reading results or has stopped sending COPY data.
+ */
+#define REQUESTS_MAX 10
+/*
+ * The number of requests that a backend ignores between two messages of the extended protocol, where the next
+ * message usually follows at once.
+ */
+#define REQUESTS_BETWEEN_MESSAGES 3
 
 static TimeoutId timer = MAX_TIMEOUTS;
 static bool active = false;
-static volatile sig_atomic_t asked = false;
-static volatile sig_atomic_t n_asked = 0;
-/* The session waits for its client in wait_while_idle(). */
+static volatile sig_atomic_t yield_requested = false;
+static volatile sig_atomic_t n_requests = 0;
+/* True while the session waits for its client in wait_while_idle(). */
 static volatile sig_atomic_t idle = false;
 /* The transaction was rolled back while it was idle, and the client has yet to end its block. */
 static bool rolled_back = false;
 
-/* Whose rows the transaction has changed, or asked for by foreign keys. */
+/* The tables in which the transaction has changed rows, or locked them for a foreign key. */
 static Oid changed[CHANGED_MAX];
 static volatile sig_atomic_t n_changed = 0;
 
@@ -125,8 +145,12 @@ static bool waits_for_row(void)
 		   (lock->tag.locktag_type == LOCKTAG_TRANSACTION || lock->tag.locktag_type == LOCKTAG_TUPLE);
 }
 
-/* A signal handler must not follow the transaction's own lists, which may be growing; those in shared memory stay in place. */
-static bool is_own(TransactionId xid)
+/*
+ * Returns whether the XID belongs to this transaction.  The signal may arrive while the transaction's own
+ * list of subtransactions is being reallocated, so the fixed array in PGPROC is used unless it has
+ * overflowed.
+ */
+static bool is_own_xid(TransactionId xid)
 {
 	if (xid == MyProc->xid)
 		return true;
@@ -142,14 +166,14 @@ static bool blocks_apply(void)
 	Oid queue = pg_atomic_read_u32(&paxos_shared->preempt_queue);
 	Oid table = pg_atomic_read_u32(&paxos_shared->preempt_table);
 
-	return (xid != InvalidTransactionId && is_own(xid)) ||
+	return (xid != InvalidTransactionId && is_own_xid(xid)) ||
 		   (OidIsValid(queue) && waits_for_row() && has_changed(queue)) ||
 		   (OidIsValid(table) && (table == PREEMPT_ALL ? n_changed > 0 : has_changed(table)));
 }
 
 /*
- * The session ends as by idle_in_transaction_session_timeout, which PostgreSQL minds only where it is set; it has no more use
- * for its own value.
+ * Terminates the session with 25P03, as idle_in_transaction_session_timeout would.  ProcessInterrupts()
+ * ignores the flag while that setting is 0, so it is overwritten; the session has no further use for it.
  */
 static void end_idle_session(void)
 {
@@ -158,19 +182,25 @@ static void end_idle_session(void)
 	InterruptPending = true;
 }
 
-/* The timer's signal handler.  PostgreSQL sets the latch after it. */
+/*
+ * The backend's timer handler.  It sets the flags that PostgreSQL's own signal handlers set, and the next
+ * CHECK_FOR_INTERRUPTS() acts on them.  timeout.c sets the latch.
+ *
+ * debug_query_string tells whether a client's message is being processed.  If none is, a cancel would be
+ * ignored, and only ending the session releases the rows.  An idle session is left to wait_while_idle().
+ */
 static void on_timer(void)
 {
 	if (!blocks_apply())
 		return;
-	asked = true;
+	yield_requested = true;
 	if (idle)
 		return;
-	if (++n_asked > ASKED_MAX)
+	if (++n_requests > REQUESTS_MAX)
 		ProcDiePending = true;
 	else if (debug_query_string != NULL)
 		QueryCancelPending = true;
-	else if (n_asked > ASKED_BETWEEN_MESSAGES)
+	else if (n_requests > REQUESTS_BETWEEN_MESSAGES)
 		end_idle_session();
 	InterruptPending = true;
 }
@@ -186,24 +216,32 @@ bool preempt_may_hold_rows(void)
 void preempt_xact_event(XactEvent event)
 {
 	if (event == XACT_EVENT_PRE_PREPARE && preempt_may_hold_rows())
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot prepare a transaction that changed or locked replicated rows"),
-						errdetail("It could not give way to other nodes' changes. Nothing was changed."),
-						errhint("Use COMMIT.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot prepare a transaction that changed or locked replicated rows"),
+			 errdetail("A prepared transaction cannot release its rows when replicated changes need them. "
+					   "Nothing was changed."),
+			 errhint("Use COMMIT.")));
 	if (!active || (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE))
 		return;
 	disable_timeout(timer, false);
 	active = false;
-	/* It holds nothing any more: a COMMIT, which has taken its change, goes on. */
-	if (asked)
+	/*
+	 * The transaction holds no rows now.  Withdraw our cancel, so that a COMMIT can still submit its write
+	 * set.
+	 */
+	if (yield_requested)
 		QueryCancelPending = false;
-	asked = false;
-	n_asked = 0;
+	yield_requested = false;
+	n_requests = 0;
 	n_changed = 0;
 }
 
 static void arm_timer(void)
 {
+	Assert(timer != MAX_TIMEOUTS);
+
 	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), PREEMPT_MS), PREEMPT_MS);
 }
 
@@ -218,8 +256,11 @@ static void roll_back_idle_transaction(void)
 	MemoryContext context = CurrentMemoryContext;
 	SavedTransactionCharacteristics characteristics;
 
+	Assert(active);
+
 	SaveTransactionCharacteristics(&characteristics);
 	AbortOutOfAnyTransaction();
+	Assert(!active);
 	StartTransactionCommand();
 	BeginTransactionBlock();
 	CommitTransactionCommand();
@@ -238,7 +279,7 @@ static void wait_while_idle(void)
 	idle = true;
 	while (active && !replies_wait_for_client())
 	{
-		if (!asked || !blocks_apply())
+		if (!yield_requested || !blocks_apply())
 			continue;
 		if (request_table_change_is_pending())
 			roll_back_idle_transaction();
@@ -250,7 +291,10 @@ static void wait_while_idle(void)
 
 static void on_reply(char type)
 {
-	/* An error stops all timers of the session, but behind a savepoint the transaction goes on and keeps its rows. */
+	/*
+	 * Error recovery disables all timeouts, but after a savepoint the transaction survives and keeps its
+	 * rows.
+	 */
 	if (active && type == REPLY_ERROR && !get_timeout_active(timer))
 		arm_timer();
 	if (active && type == REPLY_READY_FOR_QUERY)
@@ -270,19 +314,19 @@ void preempt_check_statement(const Node *command)
 		rolled_back = false;
 		if (ending->kind == TRANS_STMT_ROLLBACK || IsAbortedTransactionBlockState())
 			return;
-		UserAbortTransactionBlock(false); /* a COMMIT that fails ends its block */
+		UserAbortTransactionBlock(false); /* a failed COMMIT must end the block */
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("the transaction was rolled back because of concurrent changes"),
-			 errdetail("It was idle, and held rows that a committed transaction has changed. Nothing was "
-					   "changed."),
-			 errhint("Try again from BEGIN on.")));
+			 errmsg("transaction was rolled back because of concurrent changes"),
+			 errdetail("The transaction was idle while holding rows that a committed transaction changed. "
+					   "Nothing was changed."),
+			 errhint("Retry the transaction.")));
 }
 
 /* ---------------------------------------------------------------- statements */
 
-static void begin(void)
+static void start_watching(void)
 {
 	if (timer == MAX_TIMEOUTS)
 	{
@@ -299,11 +343,12 @@ void preempt_register_table(Oid table)
 		return;
 	if (!has_changed(table))
 	{
+		Assert(n_changed < CHANGED_MAX);
 		changed[n_changed] = table;
 		n_changed++;
 	}
 	if (!active)
-		begin();
+		start_watching();
 }
 
 int preempt_table_count(void)
@@ -313,31 +358,33 @@ int preempt_table_count(void)
 
 void preempt_keep_tables(int n)
 {
+	Assert(n >= 0);
+	Assert(n <= n_changed);
+
 	n_changed = n;
 }
 
 bool preempt_is_resolved(void)
 {
-	if (!asked || blocks_apply() || OidIsValid(pg_atomic_read_u32(&paxos_shared->preempt_table)))
+	if (!yield_requested || blocks_apply() || OidIsValid(pg_atomic_read_u32(&paxos_shared->preempt_table)))
 		return false;
-	asked = false;
-	n_asked = 0;
+	yield_requested = false;
+	n_requests = 0;
 	return true;
 }
 
 bool preempt_was_requested(void)
 {
-	bool was = asked;
+	bool was = yield_requested;
 
-	asked = false;
+	yield_requested = false;
 	return was;
 }
 
 void preempt_raise(void)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("the transaction held rows that another node's transaction has changed"),
-			 errdetail("What is committed on one node is applied on all, and waits for nobody for long."),
-			 errhint("Try again.")));
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					errmsg("canceling statement due to conflict with a replicated change"),
+					errdetail("The transaction held a lock that was needed to apply a committed change."),
+					errhint("Retry the transaction.")));
 }

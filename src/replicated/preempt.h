@@ -1,8 +1,8 @@
 /*
- * preempt.h - W8: transactions of this server's users that hold rows which the log wants to change.
+ * preempt.h - makes local transactions yield the rows and tables that the apply worker needs (W8).
  *
- * Apply has waited for one for a moment: it says which in shared memory, and that backend ends its statement, or its idle
- * session (preempt.c).  Otherwise one idle client would stop all writes of its node.
+ * When apply has waited for PREEMPT_MS, the blocking backend cancels its statement, or ends its transaction
+ * or session if it is idle.  Otherwise one idle client could stop all writes on its node.
  */
 #ifndef PAXOSKV_REPLICATED_PREEMPT_H
 #define PAXOSKV_REPLICATED_PREEMPT_H
@@ -13,44 +13,43 @@
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
 
-/* From now on, until preempt_end_apply(), also by an error. */
+/* Between these calls, apply publishes what it waits for.  The second is also needed after an error. */
 extern void preempt_begin_apply(void);
 extern void preempt_end_apply(void);
 
-/* A definition may want these sequences, too.  They stay where they are until preempt_end_apply(). */
+/* Names the sequences that DDL may wait for.  The list must stay valid until preempt_end_apply(). */
 extern void preempt_expect_sequences(const List *sequences);
 
 /* ---------------------------------------------------------------- backends */
 
 /*
- * W8: a transaction that holds rows which apply wants to change goes.
- */
-
-/*
- * Called before a statement changes rows of a replicated table, or locks them for a foreign key: from now on, until its end,
- * this transaction is one that can be asked to go.
+ * Called before a statement changes rows of a replicated table, or locks them for a foreign key.  The
+ * transaction can be preempted from then until it ends.
  */
 extern void preempt_register_table(Oid table);
 
-/* Before each statement: 40001 if the transaction was rolled back while it was idle.  command is NULL unless it is a utility. */
+/*
+ * Called before each statement.  Raises 40001 if the transaction was rolled back while it was idle. "command"
+ * is NULL except for a utility statement.
+ */
 extern void preempt_check_statement(const Node *command);
 
-/* Whether there was such a statement that is not rolled back: one that changes no row can lock some all the same. */
+/* Returns whether a registered table is still locked.  A statement can lock rows without changing any. */
 extern bool preempt_may_hold_rows(void);
 
-/* How many tables that were; what was rolled back gives the later ones free. */
+/* Save and restore the number of registered tables around a subtransaction that is rolled back. */
 extern int preempt_table_count(void);
 extern void preempt_keep_tables(int n);
 
 /*
- * True once, after a cancel (57014) that was asked for by apply, which does not need anything of this transaction any more: the
- * statement may be run again.
+ * Returns true, once, if a cancel (57014) came from preemption and this transaction no longer blocks apply.
+ * The statement can then be retried.
  */
 extern bool preempt_is_resolved(void);
 
-/* Whether a cancel (57014) was that; true once. */
+/* Returns true, once, if a cancel (57014) came from preemption. */
 extern bool preempt_was_requested(void);
-/* 40001, in place of that cancel. */
+/* Raises 40001 in place of that cancel. */
 pg_noreturn extern void preempt_raise(void);
 
 /* Called by hooks.c. */

@@ -22,12 +22,12 @@
 
 enum
 {
-	WRITES_SLOT = 1, /* of the row's newest entry */
+	WRITES_SLOT = 1, /* slot of the row's newest entry */
 	WRITES_ENTRIES,
 	WRITES_COLUMNS = WRITES_ENTRIES
 };
 
-/* Old rows are deleted after so many new entries: few enough that no batch takes noticeably longer. */
+/* Old rows are deleted after this many new entries, which is few enough not to slow a batch noticeably. */
 #define PRUNE_EVERY 512
 #define EXPORT_ENTRIES 2048
 
@@ -52,6 +52,8 @@ static struct
 
 static void append(uint64 slot, uint64 hash)
 {
+	Assert(recent.n <= recent.room);
+
 	if (recent.n == recent.room)
 	{
 		int room = Max(2 * recent.room, 1024);
@@ -73,8 +75,13 @@ static int compare_numbers(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
+/*
+ * If all remembered writes are newer than "base", an older one may have been forgotten, so report a conflict.
+ */
 bool recent_writes_conflict(uint64 base, uint64 *hashes, int n)
 {
+	Assert(recent.loaded);
+
 	if (n == 0)
 		return false;
 	qsort(hashes, (size_t) n, sizeof(uint64), compare_numbers);
@@ -87,6 +94,8 @@ bool recent_writes_conflict(uint64 base, uint64 *hashes, int n)
 
 void recent_writes_add(uint64 slot, const uint64 *hashes, int n)
 {
+	Assert(n == 0 || recent.loaded);
+
 	for (int i = 0; i < n; i++)
 		append(slot, hashes[i]);
 }
@@ -95,6 +104,9 @@ static bytea *encode(int first, int n)
 {
 	bytea *bytes = palloc(VARHDRSZ + (Size) n * RECENT_WRITE_BYTES);
 	uint8 *at = (uint8 *) VARDATA(bytes);
+
+	Assert(first >= 0);
+	Assert(first + n <= recent.n);
 
 	SET_VARSIZE(bytes, VARHDRSZ + n * RECENT_WRITE_BYTES);
 	for (int i = first; i < first + n; i++, at += RECENT_WRITE_BYTES)
@@ -142,7 +154,10 @@ static void insert(Relation table, const bytea *entries)
 	CatalogTupleInsert(table, heap_form_tuple(RelationGetDescr(table), values, nulls));
 }
 
-/* The lower bound skips the index entries of rows that were deleted earlier.  What a failed batch leaves goes at the next start. */
+/*
+ * The lower bound skips the index entries of rows that were deleted earlier.  Rows that a failed batch did
+ * not delete are removed after the next load().
+ */
 static void prune(Relation table, uint64 below)
 {
 	ScanKeyData keys[2];
@@ -182,6 +197,9 @@ void recent_writes_end(void)
 {
 	int added = recent.n - recent.stored;
 	Relation table;
+
+	Assert(recent.loaded);
+	Assert(added >= 0);
 
 	if (added == 0)
 		return;

@@ -15,7 +15,7 @@
 /* This number decides verdicts: changing it needs a new table format. */
 #define RECENT_WRITES (1 << 17)
 
-/* In the table and in snapshots, entries follow each other as 8 slot, 8 hash, little-endian. */
+/* In the table and in snapshots, an entry is a slot and a hash, each of 8 bytes, little-endian. */
 #define RECENT_WRITE_BYTES 16
 
 /* ---- apply; all need a transaction with a snapshot */

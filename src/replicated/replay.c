@@ -1,8 +1,13 @@
 /*
- * replay.c - what commands do to replicated tables: rows by the tables' own functions, definitions by SQL.
+ * replay.c - applies commands to replicated tables: rows through the table access method, and DDL through
+ * ddl_execute().
  *
- * No trigger, default or CHECK runs here: their results are in the command.  Unique indexes and foreign keys are asked, as
- * others may have been faster than the node that the command came from.
+ * No triggers, defaults or CHECK constraints run here, because the command already contains their results.
+ * Unique indexes and foreign keys are checked again, because other commands may have been applied since the
+ * origin checked them.
+ *
+ * Every node must reach the same verdict on a command, so nothing here may depend on batch boundaries, which
+ * differ between nodes.
  */
 #include "postgres.h"
 
@@ -16,7 +21,6 @@
 #include "storage/proc.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
@@ -39,8 +43,8 @@ typedef struct ChangedTable
 {
 	ReplicatedTable *table;
 	TableState state;
-	TableState before; /* the command that runs */
-	bool dirty;        /* "state" since it was written */
+	TableState before; /* "state" before the current command */
+	bool dirty;        /* "state" has to be written */
 	RowWriter writer;
 	Relation index; /* of the primary key */
 	ScanKey keys;
@@ -49,7 +53,7 @@ typedef struct ChangedTable
 	bool has_foreign_keys;
 } ChangedTable;
 
-/* W5: an updated row that has no index entries yet. */
+/* An updated row that has no index entries yet (W5). */
 typedef struct UnindexedRow
 {
 	ChangedTable *table;
@@ -57,13 +61,13 @@ typedef struct UnindexedRow
 	CompatUpdateIndexes indexes;
 } UnindexedRow;
 
-/* The command that runs. */
+/* The command that is being applied. */
 typedef struct Command
 {
 	uint64 slot;
 	const struct paxos_entry *entry;
 	bool is_format_2;
-	uint64 base; /* format 2: the slot that its old rows are as of */
+	uint64 base; /* format 2: slot at which its old rows were current */
 	bool checks_keys;
 	uint64 *replaced; /* format 2: the hashes of these rows */
 	int n_replaced;
@@ -76,21 +80,21 @@ typedef struct Command
 typedef struct KeyCheck
 {
 	ChangedTable *table;
-	TupleTableSlot *old; /* NULL: it was not there */
-	ItemPointerData new; /* invalid: it is gone */
+	TupleTableSlot *old; /* NULL for an insert */
+	ItemPointerData new; /* invalid for a delete */
 } KeyCheck;
 
-/* Behind a command without effect, those of so many slots get subtransactions: more of its kind are likely. */
-#define CAREFUL_SLOTS 1000
+/* After a conflict, more are likely, so the commands of this many slots get subtransactions right away. */
+#define SUBTRANSACTION_SLOTS 1000
 
-/* The command that runs without a subtransaction just now, or did when an error came; 0: none. */
+/* The slot of the command that is running without a subtransaction, or 0.  An error leaves it set. */
 static uint64 direct_slot = 0;
 /* Commands up to this slot get a subtransaction each. */
-static uint64 careful_through = 0;
+static uint64 subtransactions_through = 0;
 
 /* ---------------------------------------------------------------- tables */
 
-/* What a key is compared by: the primary key's own equality. */
+/* Prepares scan keys that find a row with the primary key's own equality operators. */
 static void open_index(ChangedTable *t)
 {
 	int n = t->table->n_keys;
@@ -112,7 +116,7 @@ static bool is_named(const ChangedTable *t, const char *name, uint32 length)
 	return strlen(NameStr(t->state.name)) == length && memcmp(NameStr(t->state.name), name, length) == 0;
 }
 
-/* NULL: the batch has not opened it. */
+/* Returns NULL if the batch has not opened the table. */
 static ChangedTable *find_open_table(const Replay *replay, const struct operation *operation)
 {
 	ListCell *cell;
@@ -123,7 +127,7 @@ static ChangedTable *find_open_table(const Replay *replay, const struct operatio
 	return NULL;
 }
 
-/* Opened by the batch and not by the command, whose subtransaction may fail. */
+/* A table stays open for the whole batch, so it must first be opened outside a command's subtransaction. */
 static ChangedTable *find_table(Replay *replay, const struct operation *operation)
 {
 	ChangedTable *t = find_open_table(replay, operation);
@@ -187,7 +191,7 @@ bool replay_check(Replay *replay, const struct operation *operation)
 
 /* ---------------------------------------------------------------- rows */
 
-/* The row of that key as it is now, in t->writer.old; false: there is none. */
+/* Fetches the current row with the operation's key into t->writer.old.  Returns false if there is none. */
 static bool find_row(ChangedTable *t, const struct operation *operation)
 {
 	Datum *values = palloc((Size) t->table->n_keys * sizeof(Datum));
@@ -207,8 +211,11 @@ static bool find_row(ChangedTable *t, const struct operation *operation)
 	return found;
 }
 
-/* W4: whether the row has the contents that the origin saw.  *counted: its part of the state hash. */
-static bool is_as_it_was(ChangedTable *t, const struct operation *operation, struct state_hash *counted)
+/*
+ * Returns whether the row still has the contents that the origin saw (W4), and sets *counted to its part of
+ * the state hash.
+ */
+static bool old_row_matches(ChangedTable *t, const struct operation *operation, struct state_hash *counted)
 {
 	struct state_hash expected = state_hash_from_bytes((const uint8 *) operation->operand);
 	RowHashes hashes;
@@ -220,7 +227,8 @@ static bool is_as_it_was(ChangedTable *t, const struct operation *operation, str
 	return hashes.whole.low == expected.low && hashes.whole.high == expected.high;
 }
 
-static void note_numbers(ChangedTable *t, TupleTableSlot *old)
+/* Notes the row's sequence values, so that replay_end() can advance this node's sequences past them (W13). */
+static void note_sequence_values(ChangedTable *t, TupleTableSlot *old)
 {
 	if (!t->sequences_known)
 		t->sequences = sequences_of_table(RelationGetRelid(t->table->relation));
@@ -229,8 +237,8 @@ static void note_numbers(ChangedTable *t, TupleTableSlot *old)
 }
 
 /*
- * W5: updated rows get their index entries when all old versions are gone, so that two rows can swap unique values and still be
- * updated in place.
+ * Updated rows get their index entries only when all old versions are gone, so that two rows can swap unique
+ * values and still be updated in place (W5).
  */
 static void index_updated_rows(Command *command)
 {
@@ -250,7 +258,7 @@ static void insert_row(Command *command, ChangedTable *t, const struct operation
 {
 	index_updated_rows(command);
 	row_writer_insert(&t->writer, operation->value);
-	note_numbers(t, NULL);
+	note_sequence_values(t, NULL);
 }
 
 static void update_row(Command *command, ChangedTable *t, const struct operation *operation)
@@ -258,7 +266,9 @@ static void update_row(Command *command, ChangedTable *t, const struct operation
 	CompatUpdateIndexes indexes = row_writer_update(&t->writer, operation->value);
 	UnindexedRow *row;
 
-	note_numbers(t, t->writer.old);
+	Assert(operation->kind == OPERATION_ROW_UPDATE);
+
+	note_sequence_values(t, t->writer.old);
 	if (indexes == COMPAT_NO_INDEXES)
 		return;
 	if (!command->is_format_2)
@@ -271,15 +281,19 @@ static void update_row(Command *command, ChangedTable *t, const struct operation
 	command->unindexed = lappend(command->unindexed, row);
 }
 
-static TupleTableSlot *copy_of(ChangedTable *t, TupleTableSlot *slot)
+static TupleTableSlot *copy_old_row(ChangedTable *t, TupleTableSlot *slot)
 {
 	TupleTableSlot *copy = MakeSingleTupleTableSlot(RelationGetDescr(t->table->relation), &TTSOpsHeapTuple);
+
+	Assert(!TTS_EMPTY(slot));
 
 	ExecCopySlot(copy, slot);
 	copy->tts_tid = slot->tts_tid;
 	/*
-	 * PostgreSQL checks an unchanged foreign key again if the old row is of the running transaction.  Here that only tells whether
-	 * two commands share a batch, which differs between nodes.  The key was checked when the old row was written.
+	 * RI_FKey_fk_upd_check_required() checks an unchanged foreign key again if the old row was written by the
+	 * current transaction.  Here that only means that two commands share a batch, which differs between
+	 * nodes.  The key was checked when the old row was written, so make our private copy of it look frozen
+	 * (W6).
 	 */
 	HeapTupleHeaderSetXmin(ExecFetchSlotHeapTuple(copy, true, NULL)->t_data, FrozenTransactionId);
 	return copy;
@@ -294,20 +308,20 @@ static void note_key_check(Command *command, ChangedTable *t, const struct opera
 	check = palloc0(sizeof(*check));
 	check->table = t;
 	if (operation->kind != OPERATION_ROW_INSERT)
-		check->old = copy_of(t, t->writer.old);
+		check->old = copy_old_row(t, t->writer.old);
 	if (operation->kind != OPERATION_ROW_DELETE)
 		check->new = t->writer.new->tts_tid;
 	command->key_checks = lappend(command->key_checks, check);
 }
 
-/* False: the row is not what it was. */
+/* Applies one row change.  Returns false if the old row is missing or has changed. */
 static bool apply_row(Replay *replay, Command *command, const struct operation *operation)
 {
 	ChangedTable *t = find_table(replay, operation);
 	struct state_hash old = {0, 0};
 	struct state_hash new = {0, 0};
 
-	if (operation->kind != OPERATION_ROW_INSERT && !is_as_it_was(t, operation, &old))
+	if (operation->kind != OPERATION_ROW_INSERT && !old_row_matches(t, operation, &old))
 		return false;
 	t->writer.indexes_stored_form = command->is_format_2;
 	if (operation->kind == OPERATION_ROW_INSERT)
@@ -343,7 +357,7 @@ static void check_keys(List *checks)
 		{
 			new = table_slot_create(relation, NULL);
 			if (!table_tuple_fetch_row_version(relation, &check->new, SnapshotAny, new))
-				elog(ERROR, "a row is not where it was written");
+				elog(ERROR, "could not find the row that was just written");
 		}
 		foreign_keys_check(relation, check->old, new);
 		if (new != NULL)
@@ -353,13 +367,13 @@ static void check_keys(List *checks)
 	}
 }
 
-/* ---------------------------------------------------------------- definitions */
+/* ---------------------------------------------------------------- DDL */
 
 /*
- * An autovacuum of the table is ended by whoever waits for it longer than deadlock_timeout, and apply otherwise gives up before.
- * Until the command's subtransaction ends.
+ * PostgreSQL cancels an autovacuum only when it has blocked someone for deadlock_timeout, and apply normally
+ * gives up sooner.  So raise lock_timeout beyond that, for the caller's GUC nesting level.
  */
-static void wait_for_autovacuum_to_go(void)
+static void outwait_autovacuum(void)
 {
 	char timeout[16];
 
@@ -368,9 +382,11 @@ static void wait_for_autovacuum_to_go(void)
 							 false);
 }
 
-static void define(Replay *replay, uint64 slot, const struct operation *operation)
+static void apply_ddl(Replay *replay, uint64 slot, const struct operation *operation)
 {
 	int settings;
+
+	Assert(IsSubTransaction());
 
 	replay->defined = true;
 	replay->definition = (Definition){.slot = slot,
@@ -379,15 +395,16 @@ static void define(Replay *replay, uint64 slot, const struct operation *operatio
 									  .inputs_length = operation->operand_length};
 	replay->target.before_ddl();
 	settings = NewGUCNestLevel();
-	wait_for_autovacuum_to_go();
+	outwait_autovacuum();
 	preempt_expect_sequences(replicated_relations(RELKIND_SEQUENCE));
 	(void) ddl_execute(&replay->definition, replay->target.hash);
 	AtEOXact_GUC(true, settings);
 }
 
 /*
- * One that rows were in the way of is remembered as an empty one: what was made before it has no effect all the same, as its
- * clients may have been told.
+ * Adds the DDL to the history and advances the schema version.  DDL that was rejected is recorded as an empty
+ * statement.  It must still invalidate older commands, whose clients may already have been told that they had
+ * no effect (W18).
  */
 static void remember_definition(Replay *replay, bool done)
 {
@@ -425,7 +442,7 @@ static bool is_row_operation(const struct operation *operation)
 	return operation->value_kind == VALUE_ROW || operation->precondition == PRECONDITION_ROW;
 }
 
-/* The definition check has shown that the sequence exists. */
+/* The check of the schema version has shown that the sequence exists. */
 static void advance_sequence(const struct operation *operation)
 {
 	Oid sequence =
@@ -435,17 +452,17 @@ static void advance_sequence(const struct operation *operation)
 		sequence_advance_past(sequence, (int64) get_u64((const uint8 *) operation->operand));
 }
 
-/* False: no effect. */
+/* Returns false if the command has no effect.  The caller must then roll back what it has written. */
 static bool apply_operations(Replay *replay, Command *command)
 {
 	struct command_reader reader;
 	struct operation operation;
 
 	if (command_open(&reader, command->entry) != DECODE_OK)
-		elog(ERROR, "entry of slot %llu cannot be decoded", (unsigned long long) command->slot);
+		elog(ERROR, "could not decode entry of slot %llu", (unsigned long long) command->slot);
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (operation.kind == OPERATION_DEFINE)
-			define(replay, command->slot, &operation);
+			apply_ddl(replay, command->slot, &operation);
 		else if (operation.kind == OPERATION_SEQUENCE)
 			advance_sequence(&operation);
 		else if (is_row_operation(&operation) && !apply_row(replay, command, &operation))
@@ -455,7 +472,7 @@ static bool apply_operations(Replay *replay, Command *command)
 	return true;
 }
 
-/* W7.  The command is rolled back by now. */
+/* Returns whether every node meets this error (W7).  The command has been rolled back by now. */
 static bool is_deterministic_error(const Replay *replay, const ErrorData *error)
 {
 	int settings;
@@ -464,14 +481,14 @@ static bool is_deterministic_error(const Replay *replay, const ErrorData *error)
 	if (!replay->defined)
 		return row_error_is_deterministic(error, row_writer_in_index);
 	settings = NewGUCNestLevel();
-	wait_for_autovacuum_to_go();
+	outwait_autovacuum();
 	verdict = ddl_error_is_deterministic(error, &replay->definition);
 	AtEOXact_GUC(true, settings);
 	return verdict;
 }
 
-/* What is kept of each table before the command, to go back to. */
-static void keep_states(Replay *replay)
+/* Saves the state of each table, to be restored if the command has no effect. */
+static void save_states(Replay *replay)
 {
 	ListCell *cell;
 
@@ -483,7 +500,7 @@ static void keep_states(Replay *replay)
 	}
 }
 
-/* What the command has changed of them counts, or does not. */
+/* Adds the command's changes to the state hash if it took effect, or else restores the saved states. */
 static void settle_states(Replay *replay, bool done)
 {
 	ListCell *cell;
@@ -500,7 +517,7 @@ static void settle_states(Replay *replay, bool done)
 	}
 }
 
-/* Reads what a command is about, and opens all its tables, before its subtransaction begins. */
+/* Reads the command's preconditions and opens all its tables, before any subtransaction begins. */
 static Command open_command(Replay *replay, uint64 slot, const struct paxos_entry *entry)
 {
 	Command command = {.slot = slot, .entry = entry, .checks_keys = true};
@@ -529,8 +546,11 @@ static Command open_command(Replay *replay, uint64 slot, const struct paxos_entr
 	return command;
 }
 
-/* W4: whether another command has written one of its rows since the origin read it, whatever it wrote. */
-static bool is_overtaken(Replay *replay, Command *command)
+/*
+ * Returns whether another command has written one of its rows since the origin read it, even with the same
+ * contents (W4).
+ */
+static bool has_write_conflict(Replay *replay, Command *command)
 {
 	if (command->n_replaced == 0)
 		return false;
@@ -540,7 +560,7 @@ static bool is_overtaken(Replay *replay, Command *command)
 	return recent_writes_conflict(command->base, command->replaced, command->n_replaced);
 }
 
-/* Not inlined: its variables are not those that live across the jump. */
+/* Catches any error.  This is not inlined, so that longjmp() cannot clobber the caller's variables. */
 static pg_noinline bool try_operations(Replay *replay, Command *command, ErrorData **error)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -568,7 +588,7 @@ static void unpin_writers(Replay *replay, bool aborted)
 		row_writer_unpin(&((ChangedTable *) lfirst(cell))->writer, aborted);
 }
 
-/* False: no effect. */
+/* Returns false if the command has no effect.  An error that other nodes may not meet is raised again. */
 static bool apply_in_subtransaction(Replay *replay, Command *command)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -583,6 +603,7 @@ static bool apply_in_subtransaction(Replay *replay, Command *command)
 	PushCopiedSnapshot(GetActiveSnapshot());
 	UpdateActiveSnapshotCommandId();
 	done = try_operations(replay, command, &error);
+	Assert(!done || error == NULL);
 	if (done)
 	{
 		unpin_writers(replay, false);
@@ -604,15 +625,21 @@ static bool apply_in_subtransaction(Replay *replay, Command *command)
 	return done;
 }
 
-/* W7: it takes effect, or an error ends the batch: nothing else could take back what it has written. */
+/*
+ * The fast path, without a subtransaction.  If the command turns out to have no effect, only aborting the
+ * batch can undo what it has written.  replay_wants_retry() recognizes the error and has the batch repeated
+ * with subtransactions (W7).
+ */
 static void apply_directly(Replay *replay, Command *command)
 {
+	Assert(!command->defines);
+
 	PushCopiedSnapshot(GetActiveSnapshot());
 	UpdateActiveSnapshotCommandId();
 	direct_slot = command->slot;
 	if (!apply_operations(replay, command))
 		ereport(ERROR, (errcode(ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION),
-						errmsg_internal("a row is not what it was")));
+						errmsg_internal("replicated row was changed concurrently")));
 	direct_slot = 0;
 	PopActiveSnapshot();
 }
@@ -622,7 +649,7 @@ bool replay_wants_retry(const ErrorData *error)
 	bool repeat = direct_slot != 0 && row_error_is_deterministic(error, row_writer_in_index);
 
 	if (repeat)
-		careful_through = direct_slot + CAREFUL_SLOTS;
+		subtransactions_through = direct_slot + SUBTRANSACTION_SLOTS;
 	direct_slot = 0;
 	return repeat;
 }
@@ -632,13 +659,17 @@ bool replay_command(Replay *replay, uint64 slot, const struct paxos_entry *entry
 	Command command = open_command(replay, slot, entry);
 	bool done = true;
 
-	if (is_overtaken(replay, &command))
+	Assert(ActiveSnapshotSet());
+	Assert(!replay->defined);
+	Assert(replay->n_commands < REPLAY_BATCH_COMMANDS);
+
+	if (has_write_conflict(replay, &command))
 		return false;
-	keep_states(replay);
+	save_states(replay);
 	replay->n_commands++;
 	preempt_begin_apply();
 	row_writer_in_index = false;
-	if (command.defines || slot <= careful_through)
+	if (command.defines || slot <= subtransactions_through)
 		done = apply_in_subtransaction(replay, &command);
 	else
 		apply_directly(replay, &command);

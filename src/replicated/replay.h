@@ -1,9 +1,10 @@
 /*
- * replay.h - what commands do to replicated tables (W).
+ * replay.h - applies commands to replicated tables.
  *
- * Each takes effect whole or not at all, and what keeps it from effect is the same on all nodes: a row that is no longer what
- * it was, or a constraint.  That is rare, and a subtransaction to take it back is not cheap.  So a batch is first tried
- * without any, and is rolled back and repeated with them where a command has no effect (W7).
+ * A command takes effect entirely or not at all, and is rejected only for reasons that all nodes share: a
+ * changed row or a violated constraint.  That is rare, and a subtransaction to undo it is not cheap.  So a
+ * batch is first tried without subtransactions, and is rolled back and repeated with them if a command has no
+ * effect (W7).
  */
 #ifndef PAXOSKV_REPLICATED_REPLAY_H
 #define PAXOSKV_REPLICATED_REPLAY_H
@@ -17,7 +18,10 @@
 #include "command/command.h"
 #include "replicated/table_state.h"
 
-/* W7: so many to a batch: with more subtransactions snapshots get slow in all of the server. */
+/*
+ * The maximum number of commands in a batch.  More than 64 subtransactions would overflow the cache in
+ * PGPROC, which slows down MVCC snapshots throughout the server (W7).
+ */
 #define REPLAY_BATCH_COMMANDS 60
 
 /* The parts of the replicated state that replay reads or updates.  They belong to the caller and outlive the batch. */
@@ -26,52 +30,61 @@ typedef struct ReplayTarget
 	const uint64 *applied;    /* the last slot applied */
 	struct state_hash *hash;  /* the state hash */
 	uint64 *definition;       /* the slot of the newest DDL statement */
-	void (*before_ddl)(void); /* W18: releases the clients whose commands the DDL is about to outdate */
+	void (*before_ddl)(void); /* releases clients whose commands the DDL invalidates (W18) */
 } ReplayTarget;
 
 /* The replay of one batch.  The caller sets "target" and zeroes the rest. */
 typedef struct Replay
 {
 	ReplayTarget target;
-	List *tables; /* open ones, with what is kept of them */
+	List *tables; /* the open tables, as ChangedTable */
 	int n_commands;
 	bool notes_writes;     /* recent_writes_begin() was called */
-	bool defined;          /* a definition was run: it is the last command of its batch (W18) */
-	Definition definition; /* that one */
+	bool defined;          /* DDL has run, which ends the batch (W18) */
+	Definition definition; /* that DDL */
 } Replay;
 
-/* Whether a check holds: PRECONDITION_DEFINITION, PRECONDITION_TABLE. */
+/* Evaluates a PRECONDITION_DEFINITION or PRECONDITION_TABLE check. */
 extern bool replay_check(Replay *replay, const struct operation *operation);
 /*
- * Does what a command does to rows and definitions, and counts it in the target.  False: it has no effect, because a row is not
- * what it was or a constraint would not hold.  Errors are the surroundings', unless replay_wants_retry() says otherwise.
+ * Applies a command's row changes or DDL, and updates the target.  Returns false if it has no effect, because
+ * a row has changed or a constraint would be violated.  An error is a local failure, unless
+ * replay_wants_retry() says otherwise.
  */
 extern bool replay_command(Replay *replay, uint64 slot, const struct paxos_entry *entry);
-/* T6: DDL that is given up still outdates the commands made before it, as their clients may have been told (W18). */
+/*
+ * DDL that an operator skips (T6) still invalidates older commands, whose clients may have been told so
+ * (W18).
+ */
 extern void replay_skip_ddl(ReplayTarget target, uint64 slot);
-/* To be asked of each error that ends a batch.  True: nothing is wrong, and the batch will get further the next time. */
+/*
+ * Must be called for every error that aborts a batch.  Returns true if the error only means that the batch
+ * has to be repeated with subtransactions.
+ */
 extern bool replay_wants_retry(const ErrorData *error);
-/* Writes what is kept of the tables. */
+/* Writes the state of the changed tables, advances their sequences, and closes them. */
 extern void replay_end(Replay *replay);
 
 /* ---- replay_constraints.c */
 
-/* W6: whether a row that was written, or is gone, leaves its foreign keys whole, in both directions: else 23503. */
+/* Returns whether the table is on either side of a foreign key. */
 extern bool foreign_keys_concern(Relation table);
-extern void foreign_keys_check(Relation table, TupleTableSlot *old, TupleTableSlot *new);
-
-/* ---------------------------------------------------------------- deterministic errors */
 
 /*
- * W7: which errors in apply mean "no effect".  All nodes have to meet such an error alike.
+ * Checks the foreign keys of a changed row in both directions, and raises 23503 on a violation (W6). "old" is
+ * NULL for an insert, and "new" for a delete.
  */
+extern void foreign_keys_check(Relation table, TupleTableSlot *old, TupleTableSlot *new);
 
-/* Of a command with rows; in_index: it came while indexes got a row. */
+/*
+ * Returns whether every node meets this error in a row change, so that it means "no effect" (W7).  in_index
+ * says that it was raised while index entries were being made.
+ */
 extern bool row_error_is_deterministic(const ErrorData *error, bool in_index);
 
 /*
- * Of a definition that is rolled back by now.  It may be run again for this, without effect.  55P03 where deleted rows are in
- * its way, which passes.
+ * The same for DDL, which must have been rolled back.  To find out, the DDL may be run and rolled back again.
+ * Raises 55P03 if dead rows caused the error, so that apply retries later.
  */
 extern bool ddl_error_is_deterministic(const ErrorData *error, const Definition *definition);
 

@@ -20,10 +20,11 @@
 /* ---------------------------------------------------------------- foreign keys */
 
 /*
- * W6: foreign keys of rows that apply has written, asked by PostgreSQL's own functions.
+ * Apply checks foreign keys by calling PostgreSQL's referential integrity trigger functions directly (W6).
  *
- * What a foreign key does to other rows (CASCADE, SET NULL) the origin has done, and its rows are in the command.  So here
- * every key is as one without an action: a row that others have put there meanwhile makes the command have no effect.
+ * The origin has already performed actions such as CASCADE and SET NULL, and the affected rows are in the
+ * command.  So every key is checked as NO ACTION here, and a referencing row that another command has added
+ * in the meantime makes this one have no effect.
  */
 
 bool foreign_keys_concern(Relation table)
@@ -36,8 +37,9 @@ bool foreign_keys_concern(Relation table)
 	return false;
 }
 
-static void call(PGFunction check, Relation table, Trigger *trigger, TriggerEvent event, TupleTableSlot *old,
-				 TupleTableSlot *new)
+/* Calls a trigger function as the trigger manager would.  For an insert, "old" is the inserted row. */
+static void call_ri_trigger(PGFunction check, Relation table, Trigger *trigger, TriggerEvent event,
+							TupleTableSlot *old, TupleTableSlot *new)
 {
 	LOCAL_FCINFO(fcinfo, 0);
 	TriggerData data = {
@@ -49,35 +51,40 @@ static void call(PGFunction check, Relation table, Trigger *trigger, TriggerEven
 		.tg_newslot = new,
 	};
 
+	Assert(old != NULL);
+
 	data.tg_trigtuple = ExecFetchSlotHeapTuple(old, false, NULL);
 	data.tg_newtuple = new != NULL ? ExecFetchSlotHeapTuple(new, false, NULL) : NULL;
 	InitFunctionCallInfoData(*fcinfo, NULL, 0, InvalidOid, (Node *) &data, NULL);
 	check(fcinfo);
 }
 
-/* The row refers to another one. */
+/* Checks the referencing side: the row that this one refers to must exist. */
 static void check_referring(Relation table, Trigger *trigger, TupleTableSlot *old, TupleTableSlot *new)
 {
 	if (new != NULL && (trigger->tgtype & TRIGGER_TYPE_INSERT) != 0 &&
 		(old == NULL || RI_FKey_fk_upd_check_required(trigger, table, old, new)))
-		call(RI_FKey_check_ins, table, trigger, TRIGGER_EVENT_INSERT, new, NULL);
+		call_ri_trigger(RI_FKey_check_ins, table, trigger, TRIGGER_EVENT_INSERT, new, NULL);
 }
 
-/* Others refer to the row. */
+/* Checks the referenced side: no row may still refer to a key that is gone. */
 static void check_referred(Relation table, Trigger *trigger, TupleTableSlot *old, TupleTableSlot *new)
 {
 	if (old == NULL)
 		return;
 	if (new == NULL && (trigger->tgtype & TRIGGER_TYPE_DELETE) != 0)
-		call(RI_FKey_noaction_del, table, trigger, TRIGGER_EVENT_DELETE, old, NULL);
+		call_ri_trigger(RI_FKey_noaction_del, table, trigger, TRIGGER_EVENT_DELETE, old, NULL);
 	else if (new != NULL && (trigger->tgtype & TRIGGER_TYPE_UPDATE) != 0 &&
 			 RI_FKey_pk_upd_check_required(trigger, table, old, new))
-		call(RI_FKey_noaction_upd, table, trigger, TRIGGER_EVENT_UPDATE, old, new);
+		call_ri_trigger(RI_FKey_noaction_upd, table, trigger, TRIGGER_EVENT_UPDATE, old, new);
 }
 
 void foreign_keys_check(Relation table, TupleTableSlot *old, TupleTableSlot *new)
 {
 	const TriggerDesc *triggers = table->trigdesc;
+
+	Assert(triggers != NULL);
+	Assert(old != NULL || new != NULL);
 
 	for (int i = 0; i < triggers->numtriggers; i++)
 	{
@@ -93,12 +100,14 @@ void foreign_keys_check(Relation table, TupleTableSlot *old, TupleTableSlot *new
 
 /* ---------------------------------------------------------------- deterministic errors */
 
-static bool is_of_constraint(int sqlstate)
+static bool is_constraint_violation(int sqlstate)
 {
 	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION;
 }
 
-/* A value is too long for an index, cannot be converted, or a function does not like it. */
+/*
+ * These errors mean that a value is too long for an index, cannot be converted, or is rejected by a function.
+ */
 static bool is_of_value(int sqlstate)
 {
 	int category = ERRCODE_TO_CATEGORY(sqlstate);
@@ -107,21 +116,24 @@ static bool is_of_value(int sqlstate)
 		   category == ERRCODE_PLPGSQL_ERROR;
 }
 
-/* 54000 is also what one node says when it runs out of transaction ids or multixacts. */
+/*
+ * Recognizes "row is too big" by the function that raises it.  The SQLSTATE is not enough, because a single
+ * node also raises 54000 when it runs out of transaction IDs or multixacts.
+ */
 static bool is_too_large(const ErrorData *error)
 {
 	return error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED && error->funcname != NULL &&
 		   strcmp(error->funcname, "RelationGetBufferForTuple") == 0;
 }
 
-/* A text that cannot be read is no verdict: a node of another major version may be able to. */
+/* Failing to parse a value is not a verdict, because a node with another major version may succeed. */
 bool row_error_is_deterministic(const ErrorData *error, bool in_index)
 {
-	return is_of_constraint(error->sqlerrcode) || is_too_large(error) ||
+	return is_constraint_violation(error->sqlerrcode) || is_too_large(error) ||
 		   (in_index && is_of_value(error->sqlerrcode));
 }
 
-/* ---------------------------------------------------------------- definitions */
+/* ---------------------------------------------------------------- errors in DDL */
 
 /*
  * GiST and SP-GiST report an entry that does not fit their page as an internal error.  Only a row beyond the limits of
@@ -129,11 +141,11 @@ bool row_error_is_deterministic(const ErrorData *error, bool in_index)
  */
 static int sqlstate_of(const ErrorData *error)
 {
-	bool is_of_index = error->filename != NULL &&
-					   (strncmp(error->filename, "gist", 4) == 0 || strncmp(error->filename, "spg", 3) == 0);
+	bool from_index_build = error->filename != NULL && (strncmp(error->filename, "gist", 4) == 0 ||
+														strncmp(error->filename, "spg", 3) == 0);
 
-	return error->sqlerrcode == ERRCODE_INTERNAL_ERROR && is_of_index ? ERRCODE_PROGRAM_LIMIT_EXCEEDED
-																	  : error->sqlerrcode;
+	return error->sqlerrcode == ERRCODE_INTERNAL_ERROR && from_index_build ? ERRCODE_PROGRAM_LIMIT_EXCEEDED
+																		   : error->sqlerrcode;
 }
 
 /*
@@ -163,7 +175,10 @@ static pg_noinline void run_on_copies(const Definition *definition, const List *
 	(void) ddl_execute(definition, &hash);
 }
 
-/* Whether the definition fails where these tables have only their live rows, or none: its SQLSTATE, or 0. */
+/*
+ * Runs the DDL with only the live rows in these tables, or with none, and rolls it back.  Returns the
+ * SQLSTATE of its error, or 0.
+ */
 static pg_noinline int try_on_copies(const Definition *definition, const List *tables, bool with_rows)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -190,15 +205,21 @@ static pg_noinline int try_on_copies(const Definition *definition, const List *t
 	return error != NULL ? sqlstate_of(error) : 0;
 }
 
-/* Building an index evaluates its expressions for rows that are deleted but still visible to some snapshot of this node, too. */
-static void blame_deleted_rows(const ErrorData *error, const Definition *definition, Oid table)
+/*
+ * An index build also evaluates expressions for deleted rows that some snapshot on this node can still see.
+ * If the DDL succeeds without them, its failure was local and will pass.
+ */
+static void check_dead_rows(const ErrorData *error, const Definition *definition, Oid table)
 {
 	if (OidIsValid(table) && try_on_copies(definition, list_make1_oid(table), true) == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-				 errmsg("deleted rows of replicated.%s are in the way of a new index", get_rel_name(table)),
-				 errdetail("An old snapshot of this server can still see them: %s.", error->message),
-				 errhint("End the transaction with the oldest backend_xmin in pg_stat_activity.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("could not build index because of deleted rows of replicated.%s", get_rel_name(table)),
+			 errdetail("The rows are still visible to an old snapshot on this server, and caused this error:"
+					   " %s.",
+					   error->message),
+			 errhint("End the transaction with the oldest backend_xmin in pg_stat_activity.")));
 }
 
 bool ddl_error_is_deterministic(const ErrorData *error, const Definition *definition)
@@ -207,24 +228,29 @@ bool ddl_error_is_deterministic(const ErrorData *error, const Definition *defini
 	int sqlstate = is_format_2 ? sqlstate_of(error) : error->sqlerrcode;
 	Oid table;
 
+	Assert(!ddl_is_executing());
+
 	if (definition->sql[0] == '\0')
 		return false;
 	table = ddl_target_table(ddl_parse(definition->sql));
-	if (is_of_constraint(sqlstate))
+	if (is_constraint_violation(sqlstate))
 	{
 		/* PostgreSQL names the table only where it has checked live rows.  A domain in an index expression names none. */
 		if (error->table_name == NULL)
-			blame_deleted_rows(error, definition, table);
+			check_dead_rows(error, definition, table);
 		/* A table of this node may have a column of a replicated domain. */
 		return error->schema_name == NULL || strcmp(error->schema_name, REPLICATED_SCHEMA) == 0;
 	}
 	if (!is_of_value(sqlstate) && sqlstate != ERRCODE_FEATURE_NOT_SUPPORTED &&
 		!(is_format_2 && is_of_value_in_format_2(error)))
 		return false;
-	/* 0A000, for one, is said of NaN as an integer, but also of a column that a view of this node uses. */
+	/*
+	 * If the DDL fails in the same way on empty tables, rows were not the cause.  For example, 0A000 is
+	 * raised for casting NaN to integer, but also for altering a column that a local view uses.
+	 */
 	if (try_on_copies(definition, OidIsValid(table) ? list_make1_oid(table) : replicated_tables(), false) ==
 		sqlstate)
 		return false;
-	blame_deleted_rows(error, definition, table);
+	check_dead_rows(error, definition, table);
 	return true;
 }

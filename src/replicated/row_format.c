@@ -4,7 +4,6 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_type.h"
 #include "lib/stringinfo.h"
@@ -34,8 +33,6 @@ static char *xml_text(Datum value)
 {
 	return TextDatumGetCString(value);
 }
-
-/* ---------------------------------------------------------------- tsquery */
 
 static void append_lexeme(StringInfo to, const QueryOperand *operand, const char *lexemes)
 {
@@ -100,8 +97,6 @@ static char *tsquery_text(Datum value)
 	return text.data;
 }
 
-/* ---------------------------------------------------------------- arrays */
-
 /* An array is written as the text[] of its elements' texts.  Both element types are stored as text is. */
 static char *array_text(Datum value)
 {
@@ -141,6 +136,8 @@ ExactOutput exact_output_of(Oid type)
 static void append_column(StringInfo to, enum row_format format, const char *bytes, uint32 length)
 {
 	uint8 head[ROW_COLUMN_BYTES];
+
+	Assert(length == 0 || bytes != NULL);
 
 	row_put_column(head, format, length);
 	appendBinaryStringInfo(to, (char *) head, sizeof(head));
@@ -193,7 +190,7 @@ static void append_count(StringInfo to, int n)
 	appendBinaryStringInfo(to, (char *) count, sizeof(count));
 }
 
-/* Whether a large value lies outside of its row, in the place where the old row has it. */
+/* Returns whether the value is stored out of line under the same TOAST pointer as in the old row. */
 static bool is_unchanged(const ReplicatedColumn *column, TupleTableSlot *slot, TupleTableSlot *old)
 {
 	Form_pg_attribute attribute = TupleDescAttr(slot->tts_tupleDescriptor, column->number - 1);
@@ -241,10 +238,10 @@ void replicated_check_size(const ReplicatedTable *table, int bytes)
 {
 	if ((uint32) bytes > PAXOS_MAX_ENTRY_BYTES)
 		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("a replicated row is too large"),
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("replicated row is too large"),
 				 errdetail("A row of table \"%s\" would have %d bytes as text, but the limit is %u.",
 						   RelationGetRelationName(table->relation), bytes, (uint32) PAXOS_MAX_ENTRY_BYTES),
-				 errhint("Put large values into rows of their own.")));
+				 errhint("Split large values across several rows.")));
 }
 
 /* ---------------------------------------------------------------- hashes */
@@ -272,6 +269,9 @@ bytea *replicated_extend_added(const ReplicatedTable *table, const bytea *added,
 {
 	StringInfoData bytes;
 
+	Assert(first >= 0);
+	Assert(first <= table->n_columns);
+
 	initStringInfo(&bytes);
 	append_count(&bytes, (added != NULL ? row_open(VARDATA(added)).n_columns : 0) + table->n_columns - first);
 	if (added != NULL)
@@ -295,6 +295,8 @@ void replicated_scan(ReplicatedTable *table, RowVisitor visit, void *argument)
 	TableScanDesc scan = table_beginscan(table->relation, GetActiveSnapshot(), 0, NULL);
 	MemoryContext outer = CurrentMemoryContext;
 	MemoryContext row_context = AllocSetContextCreate(outer, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+
+	Assert(ActiveSnapshotSet());
 
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{
@@ -322,14 +324,18 @@ static Datum value_of(ReplicatedColumn *column, struct row_column from)
 
 pg_noreturn static void refuse_columns(const ReplicatedTable *table)
 {
-	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("a row of replicated.%s has other columns",
-															RelationGetRelationName(table->relation))));
+	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+					errmsg("replicated row does not match the columns of table \"%s\"",
+						   RelationGetRelationName(table->relation))));
 }
 
 void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleTableSlot *old,
 						 TupleTableSlot *slot)
 {
 	struct row_reader reader = row_open(bytes);
+
+	Assert(slot != old);
+	Assert(slot->tts_tupleDescriptor->natts >= table->n_columns);
 
 	if (reader.n_columns != table->n_columns)
 		refuse_columns(table);
@@ -354,6 +360,7 @@ void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleT
 	ExecStoreVirtualTuple(slot);
 }
 
+/* Checks that the text is valid UTF8, and that parsing and printing it again gives the same text (W12). */
 static void check_value(const ReplicatedTable *table, ReplicatedColumn *column, struct row_column written)
 {
 	char *text;
@@ -363,12 +370,15 @@ static void check_value(const ReplicatedTable *table, ReplicatedColumn *column, 
 		return;
 	text = value_text(column, value_of(column, written));
 	if (strlen(text) != written.length || memcmp(text, written.bytes, written.length) != 0)
-		ereport(ERROR, (errcode(ERRCODE_DATA_EXCEPTION),
-						errmsg("value of column \"%s\" of table \"%s\" cannot be replicated",
-							   get_attname(RelationGetRelid(table->relation), column->number, false),
-							   RelationGetRelationName(table->relation)),
-						errdetail("Values travel as text, and this one changes when its text is read back."),
-						errhint("Cast the value to text and then to the type of the column.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_DATA_EXCEPTION),
+			 errmsg("value of column \"%s\" of table \"%s\" cannot be replicated",
+					get_attname(RelationGetRelid(table->relation), column->number, false),
+					RelationGetRelationName(table->relation)),
+			 errdetail("Values are replicated as text, and this one changes when it is converted to text and"
+					   " back."),
+			 errhint("Cast the value to text and then to the type of the column.")));
 	pfree(text);
 }
 

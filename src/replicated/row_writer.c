@@ -15,7 +15,6 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -46,7 +45,11 @@ void row_writer_close(RowWriter *writer)
 	FreeExecutorState(writer->executor);
 }
 
-/* Since PostgreSQL 17, BRIN keeps buffers pinned from one insert to the next. */
+/*
+ * Since PostgreSQL 17, BRIN keeps buffers pinned in ii_AmCache from one insert to the next.  A pin must not
+ * cross a subtransaction boundary.  After an abort the pins are already released, so the cache is only
+ * forgotten.
+ */
 void row_writer_unpin(RowWriter *writer, bool aborted)
 {
 	for (int i = 0; i < writer->result->ri_NumIndices; i++)
@@ -64,10 +67,12 @@ void row_writer_unpin(RowWriter *writer, bool aborted)
 
 static Size data_size(const TupleTableSlot *slot)
 {
+	Assert(slot->tts_nvalid == slot->tts_tupleDescriptor->natts);
+
 	return heap_compute_data_size(slot->tts_tupleDescriptor, slot->tts_values, slot->tts_isnull);
 }
 
-/* The null bitmap of the widest table takes 200 bytes. */
+/* 256 bytes cover the tuple header with the null bitmap of the widest table, which takes 200. */
 bool row_may_be_toasted(const TupleTableSlot *slot)
 {
 	return data_size(slot) + 256 > TOAST_TUPLE_THRESHOLD;
@@ -85,6 +90,8 @@ static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIn
 
 void row_writer_index_at(RowWriter *writer, ItemPointer place, CompatUpdateIndexes which)
 {
+	Assert(ItemPointerIsValid(place));
+
 	if (!table_tuple_fetch_row_version(writer->table->relation, place, SnapshotAny, writer->stored))
 		elog(ERROR, "could not find the row that was just written");
 	/* The slot would otherwise keep its buffer pinned beyond the command's subtransaction. */
@@ -112,6 +119,8 @@ void row_writer_insert(RowWriter *writer, const char *bytes)
 static CompatUpdateIndexes replace_old(RowWriter *writer)
 {
 	CompatUpdateIndexes which;
+
+	Assert(ItemPointerIsValid(&writer->old->tts_tid));
 
 	simple_table_tuple_update(writer->table->relation, &writer->old->tts_tid, writer->new,
 							  GetActiveSnapshot(), &which);
@@ -156,7 +165,10 @@ static void store_again(ReplicatedTable *table, TupleTableSlot *row, void *argum
 	row_writer_index_new(writer, replace_old(writer));
 }
 
-/* Updates and not a table rewrite: transactions with an older snapshot must still see the rows. */
+/*
+ * Uses updates instead of a table rewrite, because transactions with an older snapshot must still see the
+ * rows.
+ */
 void rows_store_again(ReplicatedTable *table)
 {
 	RowWriter writer;
@@ -172,7 +184,7 @@ static void copy_rows(Relation from, Oid id)
 {
 	Relation to = table_open(id, AccessExclusiveLock);
 	TupleTableSlot *old = table_slot_create(from, NULL);
-	/* virtual, so that columns which were added later get their values */
+	/* A virtual slot fills in the values of columns that were added after the row was written. */
 	TupleTableSlot *new = MakeSingleTupleTableSlot(RelationGetDescr(to), &TTSOpsVirtual);
 	TableScanDesc scan = table_beginscan(from, GetActiveSnapshot(), 0, NULL);
 
@@ -190,6 +202,7 @@ static void copy_rows(Relation from, Oid id)
 	table_close(to, NoLock);
 }
 
+/* Swaps in a new heap with the functions that CLUSTER uses, which also rebuild the indexes. */
 void rewrite_table(Oid table, bool with_rows)
 {
 	Relation old = table_open(table, AccessExclusiveLock);

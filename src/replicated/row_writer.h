@@ -29,7 +29,10 @@ typedef struct RowWriter
 	bool indexes_stored_form;
 } RowWriter;
 
-/* Set while index entries are made, and still set after an error there (W7).  Whoever catches the error resets it. */
+/*
+ * True while index entries are being made.  An error leaves it set, which tells apply where the error came
+ * from (W7).  replay_command() resets it.
+ */
 extern bool row_writer_in_index;
 
 extern void row_writer_open(RowWriter *writer, ReplicatedTable *table);
@@ -58,12 +61,10 @@ extern void rows_store_again(ReplicatedTable *table);
 /* ---------------------------------------------------------------- rewriting a table */
 
 /*
- * A replicated table in a new file, without its deleted rows.
- *
- * A new index gets the deleted rows, too, that some snapshot of this server may still see, and can fail for one of them.
+ * Moves the table to a new file that has only the rows that the active snapshot sees, or none.  Older
+ * snapshots see no rows in it.  This gets rid of deleted rows, which an index build would otherwise include,
+ * and could fail on, as long as some snapshot can see them.
  */
-
-/* The new file has the rows that the active snapshot sees, or none.  Older snapshots see no rows in it. */
 extern void rewrite_table(Oid table, bool with_rows);
 
 #endif /* PAXOSKV_REPLICATED_ROW_WRITER_H */

@@ -1,12 +1,12 @@
 /*
- * sequences.c - W13: each node's share of the numbers of a sequence.
+ * sequences.c - gives each node its own share of a sequence's values (W13).
  *
- * There are two layouts.  A sequence that counts by 1 is interleaved: it counts by 16 instead, from another start on each node.
- * Any other sequence keeps its increment, because programs such as Hibernate check it and use the numbers in between.  Its range
- * is cut into blocks that go to the 16 shares in turn.
+ * There are two layouts.  A sequence with increment 1 is interleaved: it counts by 16 instead, from a
+ * different start on each node.  Any other sequence keeps its increment, because programs such as Hibernate
+ * check it and use the values in between.  Its range is cut into blocks that go to the 16 shares in turn.
  *
- * All arithmetic is on offsets: the distance from the end of the range at which the sequence begins.  They cannot overflow, and
- * they rise for a descending sequence, too.
+ * All arithmetic is on offsets, which are distances from the end of the range at which the sequence begins.
+ * Offsets cannot overflow, and they increase for a descending sequence too.
  */
 #include "postgres.h"
 
@@ -36,12 +36,12 @@
 #include "shared/settings.h"
 #include "shared/shmem.h"
 
-/* A block lasts for at most so many calls.  A range too small for blocks of the minimum size is not divided. */
+/* Bounds on the number of nextval() calls in a block.  A range too small for the minimum is not divided. */
 #define BLOCK_STEPS_MAX (UINT64CONST(1) << 21)
 #define BLOCK_STEPS_MIN (UINT64CONST(1) << 10)
-/* Each share gets at least so many blocks. */
+/* Each share gets at least this many blocks. */
 #define ROUNDS_MIN 4
-/* Up to this distance a copy advances by nextval(), which is safe beside sessions that call it, too. */
+/* Up to this distance a copy advances by nextval(), which is safe while other sessions call it too. */
 #define NEAR_STEPS (UINT64CONST(1) << 16)
 /* setval() overshoots by this much while sessions use the sequence, so that it cannot set it back. */
 #define MARGIN_STEPS 1024
@@ -56,7 +56,7 @@ typedef struct SequenceCopy
 	uint64 limit;  /* the offset of the last number */
 	uint64 usable; /* the same, but within the type of the column that owns it */
 	uint64 first;  /* the offset of the first number of share 0, modulo 2^64 */
-	uint64 block;  /* 0: interleaved, or not divided */
+	uint64 block;  /* block size; 0 if interleaved or not divided */
 	uint64 share;
 	uint64 next; /* the offset that nextval() returns next; NO_OFFSET: it is exhausted */
 	bool called;
@@ -65,7 +65,10 @@ typedef struct SequenceCopy
 
 /* ---------------------------------------------------------------- columns */
 
-/* The column that owns it; false: none does, or its values are not the numbers, as in 'B-17'. */
+/*
+ * Finds the column that owns the sequence.  Returns false if there is none, or if it is not an integer
+ * column, as with values like 'B-17'.
+ */
 static bool find_column(Oid sequence, SequenceColumn *column)
 {
 	int32 number;
@@ -147,7 +150,10 @@ Oid sequences_type(Oid sequence)
 
 /* ---------------------------------------------------------------- shares */
 
-/* The share that a node has unless a member with a lower id wants the same.  An interleaved copy's START is offset by it. */
+/*
+ * Returns the share that a node has unless a member with a lower ID maps to the same one.  The START of an
+ * interleaved copy is offset by it.
+ */
 static uint32 usual_share(uint32 node_id)
 {
 	return (node_id + SEQUENCE_SHARES - 1) % SEQUENCE_SHARES;
@@ -162,7 +168,9 @@ static bool loses_usual_share(const struct paxos_config *config, uint32 node_id)
 	return false;
 }
 
-/* Members that lose theirs, such as 17 beside 1, take the free shares from the top, in the order of their ids. */
+/*
+ * Members whose usual share is taken, such as 17 beside 1, get the free shares from the top, in order of ID.
+ */
 static uint32 own_share(void)
 {
 	struct paxos_config config;
@@ -198,7 +206,7 @@ void sequence_divide(Oid sequence)
 	FormData_pg_sequence form = properties_of(sequence);
 	uint64 offset = usual_share((uint32) paxoskv_node_id);
 
-	/* Later on, nothing tells INCREMENT 16 from an interleaved sequence, so it becomes one. */
+	/* A user's INCREMENT 16 could not be told from an interleaved sequence later, so it is made one. */
 	if ((form.seqincrement != 1 && form.seqincrement != SEQUENCE_SHARES) ||
 		offset > (uint64) form.seqmax - (uint64) form.seqstart)
 		return;
@@ -229,12 +237,13 @@ static int64 number_at(const SequenceCopy *copy, uint64 offset)
 												: (uint64) copy->form.seqmax - offset);
 }
 
-/* NO_OFFSET if that is beyond the range. */
+/* Returns NO_OFFSET if the sum is beyond the range. */
 static uint64 offset_plus(const SequenceCopy *copy, uint64 offset, uint64 distance)
 {
 	return offset <= copy->limit && distance <= copy->limit - offset ? offset + distance : NO_OFFSET;
 }
 
+/* Reads the sequence's single tuple directly.  It is updated in place, so snapshots do not apply to it. */
 static void read_position(SequenceCopy *copy)
 {
 	Relation relation = table_open(copy->id, AccessShareLock);
@@ -295,7 +304,7 @@ static SequenceCopy *open_copy(Oid sequence)
 	return copy;
 }
 
-/* ---------------------------------------------------------------- where a copy goes on */
+/* ---------------------------------------------------------------- moving a copy */
 
 /*
  * The place in this node's blocks that corresponds to an offset in anybody's.  Nothing stops nextval() at the end of a block, so
@@ -308,17 +317,21 @@ static uint64 in_own_block(const SequenceCopy *copy, uint64 offset)
 	uint64 own_block = offset_plus(copy, copy->first + from_first / round * round, copy->share * copy->block);
 	uint64 within = (from_first % copy->block + copy->step - 1) / copy->step * copy->step;
 
+	Assert(copy->block > 0);
+
 	if (within >= copy->block / 2 && offset_plus(copy, own_block, round + copy->block) != NO_OFFSET)
 		return own_block + round;
 	return offset_plus(copy, own_block, within);
 }
 
-/* The next number that it should return: never below the one that it would return. */
+/* Returns the offset that nextval() should return next, which is never below the one that it would return. */
 static uint64 find_target(const SequenceCopy *copy)
 {
 	bool has_passed = copy->passed != NO_OFFSET;
 	uint64 least = has_passed ? Max(copy->next, copy->passed + 1) : copy->next;
 	uint64 target;
+
+	Assert(copy->next != NO_OFFSET);
 
 	if (is_interleaved(copy))
 		return offset_plus(copy, least, (copy->first + copy->share - least) % SEQUENCE_SHARES);
@@ -336,25 +349,33 @@ static uint64 find_target(const SequenceCopy *copy)
 /* nextval() locks a sequence only once in a transaction, but the snapshot loader releases its locks in between. */
 static void step_to(const SequenceCopy *copy, uint64 target)
 {
+	Assert(target != NO_OFFSET);
+	Assert(target > copy->next);
+
 	LockRelationOid(copy->id, RowExclusiveLock);
 	while (offset_of(copy, nextval_internal(copy->id, false)) + copy->step < target)
 		CHECK_FOR_INTERRUPTS();
 	UnlockRelationOid(copy->id, RowExclusiveLock);
 }
 
-static void exhaust(const SequenceCopy *copy)
+static void exhaust_copy(const SequenceCopy *copy)
 {
 	LockRelationOid(copy->id, RowExclusiveLock);
 	DirectFunctionCall2(setval_oid, ObjectIdGetDatum(copy->id), Int64GetDatum(number_at(copy, copy->limit)));
 	UnlockRelationOid(copy->id, RowExclusiveLock);
 }
 
-/* The copy is left as if it had returned the number before the target, where it has one: that is what sequence_last() tells. */
+/*
+ * Moves the copy with setval().  If possible, it is left as if it had returned the value before the target,
+ * which is what sequence_last() reports.
+ */
 static void jump_to(SequenceCopy *copy, uint64 target)
 {
 	bool called = copy->called || copy->passed != NO_OFFSET;
 	uint64 margin;
 	bool alone;
+
+	Assert(target != NO_OFFSET);
 
 	/* The first lock keeps apply and the lease keeper apart.  The second conflicts with transactions that have called nextval(). */
 	LockRelationOid(copy->id, ShareUpdateExclusiveLock);
@@ -374,7 +395,7 @@ static void jump_to(SequenceCopy *copy, uint64 target)
 	UnlockRelationOid(copy->id, ShareUpdateExclusiveLock);
 }
 
-/* Sessions would get the numbers on the way, so they must all be this node's. */
+/* Other sessions may draw the values that step_to() passes, so they must all be in this node's share. */
 static bool stays_in_block(const SequenceCopy *copy, uint64 target)
 {
 	return copy->block == 0 || (copy->next >= copy->first && (copy->next - copy->first) / copy->block ==
@@ -388,12 +409,12 @@ static bool has_overrun(const SequenceCopy *copy)
 		   (copy->next - copy->first) / copy->block % SEQUENCE_SHARES == (copy->share + 1) % SEQUENCE_SHARES;
 }
 
-static void move(SequenceCopy *copy)
+static void move_copy(SequenceCopy *copy)
 {
 	uint64 target = copy->next == NO_OFFSET ? NO_OFFSET : find_target(copy);
 
 	if (target == NO_OFFSET && has_overrun(copy))
-		exhaust(copy);
+		exhaust_copy(copy);
 	if (target == copy->next || target == NO_OFFSET)
 		return;
 	/* Near the end, sessions could exhaust the sequence meanwhile, and nextval() would fail. */
@@ -409,7 +430,7 @@ static void move(SequenceCopy *copy)
  * Any role that may insert can choose a number.  One that is far ahead is followed only within the first half of the range, which
  * is enough for imported rows, and leaves the other half to nextval().
  */
-static void note(SequenceCopy *copy, int64 number)
+static void note_used_number(SequenceCopy *copy, int64 number)
 {
 	uint64 reached = copy->passed == NO_OFFSET ? copy->next : Max(copy->next, copy->passed);
 	uint64 offset;
@@ -426,7 +447,10 @@ static void note(SequenceCopy *copy, int64 number)
 
 /* ---------------------------------------------------------------- advancing */
 
-/* The corresponding number of share 0 says the same to every node, and RESTART can go on from it without skipping blocks. */
+/*
+ * Maps an offset to the corresponding value of share 0, which means the same to every node.  RESTART can
+ * continue from it without skipping blocks.
+ */
 static int64 comparable_number(const SequenceCopy *copy, uint64 offset)
 {
 	if (copy->block > 0 && offset >= copy->first &&
@@ -454,15 +478,15 @@ int64 sequence_next(Oid sequence)
 
 void sequence_align(Oid sequence)
 {
-	move(open_copy(sequence));
+	move_copy(open_copy(sequence));
 }
 
 void sequence_advance_past(Oid sequence, int64 number)
 {
 	SequenceCopy *copy = open_copy(sequence);
 
-	note(copy, number);
-	move(copy);
+	note_used_number(copy, number);
+	move_copy(copy);
 }
 
 void sequence_advance_to(Oid sequence, int64 next)
@@ -471,7 +495,7 @@ void sequence_advance_to(Oid sequence, int64 next)
 
 	if (next >= copy->form.seqmin && next <= copy->form.seqmax)
 		copy->passed = offset_of(copy, next) - 1; /* NO_OFFSET at the very start */
-	move(copy);
+	move_copy(copy);
 }
 
 static void note_value(SequenceColumn *column, Datum value)
@@ -486,9 +510,9 @@ static void note_value(SequenceColumn *column, Datum value)
 		copy = column->copy = open_copy(column->sequence);
 		copy->usable = Min(copy->limit, offset_of(copy, copy->form.seqincrement > 0 ? highest : -highest));
 	}
-	note(copy, column->type == INT2OID   ? DatumGetInt16(value)
-			   : column->type == INT4OID ? DatumGetInt32(value)
-										 : DatumGetInt64(value));
+	note_used_number(copy, column->type == INT2OID   ? DatumGetInt16(value)
+						   : column->type == INT4OID ? DatumGetInt32(value)
+													 : DatumGetInt64(value));
 }
 
 void sequences_note_row(const List *columns, TupleTableSlot *row, TupleTableSlot *old)
@@ -517,7 +541,7 @@ void sequences_advance_to_noted(const List *columns)
 		if (copy == NULL)
 			continue;
 		read_position(copy);
-		move(copy);
+		move_copy(copy);
 	}
 }
 

@@ -1,9 +1,9 @@
 /*
- * sequences.h - W13: sequences in schema "replicated".
+ * sequences.h - sequences in schema "replicated" (W13).
  *
- * nextval() cannot wait for other nodes, so each node has its own copy of a sequence and returns only its own share of the
- * numbers.  All copies advance together, past the numbers that any node has used.  A copy's position is local state: it never
- * decides a verdict.
+ * nextval() cannot wait for other nodes, so each node has its own copy of a sequence and returns only its own
+ * share of the values.  All copies advance together, past the values that any node has used.  A copy's
+ * position is local state, and never decides whether a command takes effect.
  */
 #ifndef PAXOSKV_REPLICATED_SEQUENCES_H
 #define PAXOSKV_REPLICATED_SEQUENCES_H
@@ -25,26 +25,31 @@ typedef struct SequenceColumn
 	struct SequenceCopy *copy; /* private; NULL until a number is noted */
 } SequenceColumn;
 
-/* Of a table, as a list of SequenceColumn. */
+/* Returns the table's integer columns that own a sequence, as a list of SequenceColumn. */
 extern List *sequences_of_table(Oid table);
 /* Whether an integer column owns it and no other default uses it, so that apply sees its numbers in the rows. */
 extern bool sequence_shows_in_rows(Oid sequence);
-/* smallint, integer or bigint. */
+/* Returns the sequence's type: smallint, integer or bigint. */
 extern Oid sequences_type(Oid sequence);
 
 /* Gives a sequence that DDL has just created this node's increment and start. */
 extern void sequence_divide(Oid sequence);
 
-/* The last number that this node's copy has returned or passed; false: there is none, or the copy is exhausted. */
+/*
+ * Gets the last value that this node's copy has returned or passed.  Returns false if there is none, or if
+ * the copy is exhausted.
+ */
 extern bool sequence_last(Oid sequence, int64 *last);
 /* A number beyond all that this node's copy has returned or passed, for RESTART or sequence_advance_to(). */
 extern int64 sequence_next(Oid sequence);
 
 /* Moves this node's copy into its share, after setval(), RESTART or a change of members. */
 extern void sequence_align(Oid sequence);
-/* Also moves it to where another copy is. */
+/* Aligns the copy, and advances it to the position of another node's copy. */
 extern void sequence_advance_to(Oid sequence, int64 next);
-/* Or past a number that has been used.  One that is far ahead cannot use up more than half of the range. */
+/*
+ * Aligns the copy, and advances it past a used value.  A value far ahead cannot use up over half the range.
+ */
 extern void sequence_advance_past(Oid sequence, int64 number);
 
 /* The same for many rows of a table with these columns: note each row, then advance once.  old: what the row replaces, or NULL. */

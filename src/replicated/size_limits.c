@@ -29,7 +29,9 @@
 /* No built-in type is stored in more than this many times the bytes of its text. */
 #define STORED_PER_TEXT_BYTE_MAX 16
 
-/* The transaction's totals.  Each subtransaction that adds to them has a copy, so that its rollback takes them back. */
+/*
+ * The transaction's totals.  Each subtransaction that adds to them has a copy, which its rollback discards.
+ */
 typedef struct Totals
 {
 	SubTransactionId subtransaction;
@@ -58,7 +60,7 @@ void size_limits_xact_event(XactEvent event)
 		totals = NULL;
 }
 
-/* Later subtransactions have higher ids: those that began in this one go with it. */
+/* Subtransaction IDs only increase, so the totals of an aborted one and its children are on top. */
 void size_limits_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	while (event == SUBXACT_EVENT_ABORT_SUB && totals != NULL && totals->subtransaction >= id)
@@ -85,7 +87,7 @@ static Totals *own_totals(void)
 
 /* ---------------------------------------------------------------- one row */
 
-/* At least so long is the text of a variable-length value.  It is neither fetched nor decompressed. */
+/* Returns a lower bound for the text length of a varlena value, without fetching or decompressing it. */
 static int64 text_bytes(Form_pg_attribute column, Datum value)
 {
 	int64 stored = (int64) toast_raw_datum_size(value) - VARHDRSZ;
@@ -96,7 +98,10 @@ static int64 text_bytes(Form_pg_attribute column, Datum value)
 	return stored / STORED_PER_TEXT_BYTE_MAX;
 }
 
-/* Of those values of a row that its other version, if any, does not share: a command leaves out large values that stay. */
+/*
+ * Sums the values that the row does not share with its other version, as a command omits unchanged large
+ * ones.
+ */
 static int64 bytes_of_row(TupleTableSlot *row, TupleTableSlot *other)
 {
 	int64 bytes = 0;
@@ -124,14 +129,16 @@ static void count_row(TupleTableSlot *old, TupleTableSlot *new)
 {
 	Totals *own = own_totals();
 
+	Assert(old != NULL || new != NULL);
+
 	if (old != NULL && TransactionIdIsCurrentTransactionId(
 						   HeapTupleHeaderGetXmin(ExecFetchSlotHeapTuple(old, false, NULL)->t_data)))
 		own->bytes = Max(own->bytes - bytes_of_row(old, new), 0);
 	else if (++own->rows >= COMMAND_OPERATIONS_MAX)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-						errmsg("the transaction changes too many rows of replicated tables"),
+						errmsg("transaction changes too many rows of replicated tables"),
 						errdetail("The limit is %d.", COMMAND_OPERATIONS_MAX - 1),
-						errhint("Change them in several transactions, a part of the keys in each.")));
+						errhint("Split the change into several transactions, for example by key range.")));
 	own->bytes += bytes_of_row(new, old);
 	client_check_command_bytes((uint64) own->bytes);
 }
@@ -146,9 +153,12 @@ static Datum evaluate_condition(ExprState *condition, ExprContext *rows, bool *i
 }
 
 /*
- * The WHEN condition of an AFTER trigger is evaluated as soon as a row is written, with the old and the new row at hand.  The
- * executor has its own copy of the table's triggers, and compiles a condition only if it has not done so yet.  So the capture
- * trigger gets one here that is always true, and counts.
+ * Gives the capture trigger a WHEN condition that counts the row and is always true.
+ *
+ * The WHEN condition of an AFTER trigger is evaluated as soon as a row is written, with the old row as the
+ * inner and the new row as the outer tuple.  TriggerEnabled() evaluates one if tgqual is set, and compiles
+ * tgqual only if ri_TrigWhenExprs has no entry yet.  So an empty tgqual and a hand-made ExprState suffice.
+ * The executor has its own copy of the table's triggers, so the relcache is not affected.
  */
 static void add_condition(ResultRelInfo *target)
 {
@@ -183,6 +193,9 @@ void size_limits_watch_executor(EState *executor)
 static bool insert_into_index(Relation index, Datum *values, bool *nulls, ItemPointer place, Relation table,
 							  IndexUniqueCheck check, bool unchanged, struct IndexInfo *info)
 {
+	Assert(copy.insert != NULL);
+	Assert(copy.insert != insert_into_index);
+
 	/* The statements of triggers are counted by the executor. */
 	if (statement_nesting == copy.nesting &&
 		table_tuple_fetch_row_version(table, place, SnapshotAny, copy.row))
@@ -194,8 +207,9 @@ static bool insert_into_index(Relation index, Datum *values, bool *nulls, ItemPo
 }
 
 /*
- * The executor state of COPY is out of reach.  But each row goes into the primary key's index, through a table of functions that
- * belongs to this backend's relcache entry, and that entry stays in place while the index is open.
+ * The executor state of COPY is out of reach.  But every row goes into the primary key's index through
+ * rd_indam, so aminsert is wrapped for the duration.  That struct is a private copy in this backend's
+ * relcache entry, which stays in place while the index is open.  PG_FINALLY restores it.
  */
 void size_limits_watch_copy(Oid table, void (*run)(void *argument), void *argument)
 {

@@ -9,7 +9,7 @@
 #include "access/xact.h"
 #include "nodes/execnodes.h"
 
-/* After ExecutorStart(): has the rows counted that the plan writes to replicated tables. */
+/* Called after ExecutorStart(), to count the rows that the plan writes to replicated tables. */
 extern void size_limits_watch_executor(EState *executor);
 
 /* Calls run(argument), a COPY into that replicated table, and counts its rows. */

@@ -1,8 +1,9 @@
 /*
- * snapshot_load.c - makes this node's replicated tables another's, in the loader's one transaction.
+ * snapshot_load.c - replaces this node's replicated tables with those of a snapshot, within the loader's
+ * single transaction.
  *
- * The definitions that this node lacks are run in their order, on empty tables; a table whose rows have the hash that comes
- * with it is left as it is.
+ * The DDL statements that this node lacks are run in order, on empty tables, and the rows are inserted
+ * afterwards.  If no DDL is missing, a table whose row count and hash already match is left alone.
  */
 #include "postgres.h"
 
@@ -40,7 +41,7 @@
 /* The snapshot that is being loaded. */
 static ChunkReader input;
 
-pg_noreturn static void refuse(void)
+pg_noreturn static void refuse_malformed(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED), errmsg("snapshot contains a malformed replicated table")));
@@ -62,7 +63,7 @@ static SnapshotChunkKind chunk_kind(void)
 static struct
 {
 	Oid first;      /* OIDs from this one on were assigned since the load began */
-	List *existing; /* the relations that the schema had then, which have such OIDs after a wraparound */
+	List *existing; /* older relations, which may be in that range after wraparound */
 } created;
 
 static bool is_lock_of_created(const LOCKTAG *tag, Oid next)
@@ -75,6 +76,9 @@ static bool is_lock_of_created(const LOCKTAG *tag, Oid next)
 		   !list_member_oid(created.existing, object);
 }
 
+/*
+ * Releases the locks on objects whose OIDs were assigned during the load.  The comparison of OIDs is modular.
+ */
 static void unlock_created(void)
 {
 	LockData *locks = GetLockStatusData();
@@ -94,7 +98,7 @@ static void unlock_created(void)
 	pfree(locks);
 }
 
-/* ---------------------------------------------------------------- definitions */
+/* ---------------------------------------------------------------- DDL history */
 
 static Definition *read_definition(void)
 {
@@ -105,7 +109,7 @@ static Definition *read_definition(void)
 	struct ddl_inputs inputs;
 
 	if (chunk->length < (chunk->kind == CHUNK_DEFINITION_2 ? 12u : 8u))
-		refuse();
+		refuse_malformed();
 	definition->slot = get_u64(at);
 	at += 8;
 	if (chunk->kind == CHUNK_DEFINITION_2)
@@ -114,7 +118,7 @@ static Definition *read_definition(void)
 		at += 4;
 		if (definition->inputs_length > (uint64) (end - at) ||
 			!ddl_inputs_decode((const char *) at, definition->inputs_length, &inputs))
-			refuse();
+			refuse_malformed();
 		definition->inputs = memcpy(palloc(definition->inputs_length), at, definition->inputs_length);
 		at += definition->inputs_length;
 	}
@@ -122,7 +126,7 @@ static Definition *read_definition(void)
 	return definition;
 }
 
-static List *take_definitions(void)
+static List *read_definitions(void)
 {
 	List *definitions = NIL;
 
@@ -131,15 +135,15 @@ static List *take_definitions(void)
 	return definitions;
 }
 
-/* Whether those that this node has are the first ones of those that come. */
-static bool are_first(const List *own, const List *coming)
+/* Returns whether this node's DDL history is a prefix of the snapshot's. */
+static bool is_prefix(const List *own, const List *incoming)
 {
 	ListCell *a;
 	ListCell *b;
 
-	if (list_length(own) > list_length(coming))
+	if (list_length(own) > list_length(incoming))
 		return false;
-	forboth(a, own, b, coming)
+	forboth(a, own, b, incoming)
 	{
 		const Definition *x = lfirst(a);
 		const Definition *y = lfirst(b);
@@ -179,7 +183,7 @@ static void delete_rows(Oid id)
 	CommandCounterIncrement();
 }
 
-/* Rows that there were could be in a definition's way. */
+/* Existing rows are deleted first, because they could make the missing DDL fail. */
 static void empty_tables(void)
 {
 	ListCell *cell;
@@ -195,25 +199,29 @@ static void run_definition(const Definition *definition)
 	struct state_hash hash = {0, 0};
 	Oid table = ddl_target_table(ddl_parse(definition->sql));
 
-	/* A new index would get the rows that this transaction has deleted. */
+	/* An index build would include the rows that this transaction has deleted, so get rid of them. */
 	if (OidIsValid(table))
 		rewrite_table(table, false);
 	(void) ddl_execute(definition, &hash);
 	/*
-	 * PostgreSQL lets nobody use a new value of an enum until it is committed, as an index would have it after a rollback.
-	 * Later definitions and the rows need it now; and who fails here makes all tables anew.
+	 * PostgreSQL forbids using a new enum value before it is committed, because an index could still contain
+	 * it after a rollback.  Later DDL and the rows need it now, so forget which values are uncommitted.  If
+	 * the load fails, the tables are rebuilt.
 	 */
 	AtEOXact_Enum();
 }
 
-static void run_missing(const List *coming, int known)
+static void run_missing(const List *incoming, int known)
 {
 	MemoryContext outer = CurrentMemoryContext;
 	MemoryContext context = AllocSetContextCreate(outer, "paxoskv definition", ALLOCSET_DEFAULT_SIZES);
 
-	for (int i = known; i < list_length(coming); i++)
+	Assert(known >= 0);
+	Assert(known <= list_length(incoming));
+
+	for (int i = known; i < list_length(incoming); i++)
 	{
-		const Definition *definition = list_nth(coming, i);
+		const Definition *definition = list_nth(incoming, i);
 
 		MemoryContextSwitchTo(context);
 		if (definition->sql[0] != '\0')
@@ -228,35 +236,35 @@ static void run_missing(const List *coming, int known)
 	MemoryContextDelete(context);
 }
 
-static void make_definitions(bool rebuild)
+static void load_definitions(bool rebuild)
 {
 	List *own = definitions_read("definitions");
-	List *coming = take_definitions();
+	List *incoming = read_definitions();
 	int known = list_length(own);
 
-	if (rebuild || !are_first(own, coming))
+	if (rebuild || !is_prefix(own, incoming))
 	{
 		empty_schema();
 		store_table_empty("definitions");
 		known = 0;
 	}
-	else if (known < list_length(coming))
+	else if (known < list_length(incoming))
 		empty_tables();
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();
-	run_missing(coming, known);
+	run_missing(incoming, known);
 }
 
 /* ---------------------------------------------------------------- rows */
 
-static TableState take_head(void)
+static TableState read_table_header(void)
 {
 	const uint8 *payload;
 	uint64 length = input.current(&payload)->length;
 	TableState state = {0};
 
 	if (length <= TABLE_HEAD_BYTES || length - TABLE_HEAD_BYTES >= NAMEDATALEN)
-		refuse();
+		refuse_malformed();
 	state.rows = (int64) get_u64(payload);
 	state.changed = get_u64(payload + 8);
 	state.hash = state_hash_from_bytes(payload + 16);
@@ -266,7 +274,7 @@ static TableState take_head(void)
 		return state;
 	length = input.current(&payload)->length;
 	if (!row_is_whole((const char *) payload, (uint32) length))
-		refuse();
+		refuse_malformed();
 	state.added = (const bytea *) DatumGetPointer(store_bytes_datum(payload, length));
 	input.next();
 	return state;
@@ -280,7 +288,7 @@ static bool is_row_chunk(void)
 	return chunk->kind == CHUNK_ROWS && chunk->table == SNAPSHOT_REPLICATED;
 }
 
-/* Small rows are inserted in batches.  Large ones go the way of apply, which indexes them in their compressed form. */
+/* Small rows are inserted in batches.  Large ones take apply's path, which indexes their compressed form. */
 static void insert_chunk(SnapshotWriter *batches, RowWriter *singles, MemoryContext row_context)
 {
 	const uint8 *payload;
@@ -297,7 +305,7 @@ static void insert_chunk(SnapshotWriter *batches, RowWriter *singles, MemoryCont
 
 		CHECK_FOR_INTERRUPTS();
 		if (row == NULL)
-			refuse();
+			refuse_malformed();
 		replicated_read_row(singles->table, row, NULL, slot);
 		if (row_may_be_toasted(slot))
 			row_writer_insert(singles, row);
@@ -308,7 +316,7 @@ static void insert_chunk(SnapshotWriter *batches, RowWriter *singles, MemoryCont
 	}
 }
 
-static bool has_those_rows(const TableState *state)
+static bool rows_match(const TableState *state)
 {
 	TableState own;
 
@@ -316,7 +324,7 @@ static bool has_those_rows(const TableState *state)
 		   own.hash.low == state->hash.low && own.hash.high == state->hash.high;
 }
 
-static void take_rows(const TableState *state, bool keep)
+static void load_rows(const TableState *state, bool keep)
 {
 	MemoryContext row_context =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
@@ -343,7 +351,7 @@ static void take_rows(const TableState *state, bool keep)
 
 /* ---------------------------------------------------------------- sequences and recent writes */
 
-static void take_sequence(void)
+static void load_sequence(void)
 {
 	const uint8 *payload;
 	uint64 length = input.current(&payload)->length;
@@ -352,26 +360,28 @@ static void take_sequence(void)
 				   : InvalidOid;
 
 	if (get_rel_relkind(sequence) != RELKIND_SEQUENCE)
-		refuse();
+		refuse_malformed();
 	sequence_advance_to(sequence, (int64) get_u64(payload));
 }
 
-static void take_writes(void)
+static void load_recent_writes(void)
 {
 	const uint8 *payload;
 	uint64 length = input.current(&payload)->length;
 
 	if (length == 0 || length % RECENT_WRITE_BYTES != 0)
-		refuse();
+		refuse_malformed();
 	recent_writes_import((const char *) payload, (uint32) length);
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- entry point */
 
 void replicated_load(ChunkReader reader, uint32 version, bool rebuild)
 {
 	int settings;
 	ListCell *cell;
+
+	Assert(ActiveSnapshotSet());
 
 	input = reader;
 	if (version != SNAPSHOT_VERSION)
@@ -382,25 +392,25 @@ void replicated_load(ChunkReader reader, uint32 version, bool rebuild)
 	created.existing = replicated_relations(0);
 	created.first = GetNewObjectId();
 	PushCopiedSnapshot(GetActiveSnapshot());
-	make_definitions(rebuild);
-	/* those of rows, and the search_path that the function of an index was defined with */
+	load_definitions(rebuild);
+	/* Rows need the pinned settings, and index functions need the search_path that they were created with. */
 	settings = ddl_pin_settings();
 	while (chunk_kind() == CHUNK_TABLE)
 	{
-		TableState state = take_head();
+		TableState state = read_table_header();
 
-		take_rows(&state, !rebuild && has_those_rows(&state));
+		load_rows(&state, !rebuild && rows_match(&state));
 		unlock_created();
 	}
 	for (; chunk_kind() == CHUNK_SEQUENCE; input.next())
-		take_sequence();
+		load_sequence();
 	if (version == SNAPSHOT_VERSION_WITH_FORMAT_2)
 		store_table_empty("recent_writes");
 	else
 		foreach (cell, replicated_tables())
 			sequences_advance_past_rows(lfirst_oid(cell));
 	for (; chunk_kind() == CHUNK_WRITES; input.next())
-		take_writes();
+		load_recent_writes();
 	replicated_unpin_settings(settings);
 	PopActiveSnapshot();
 }

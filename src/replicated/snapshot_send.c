@@ -1,5 +1,6 @@
 /*
- * snapshot_send.c - sends replicated tables: their definitions, then each with its rows.
+ * snapshot_send.c - writes the replicated tables into a snapshot: the DDL history, each table with its rows,
+ * the positions of sequences, and the recent writes.
  */
 #include "postgres.h"
 
@@ -60,7 +61,7 @@ static void send_head(const char *name)
 	uint8 hash[16];
 
 	if (!table_state_read(name, &state))
-		elog(ERROR, "nothing is known of table \"" REPLICATED_SCHEMA ".%s\"", name);
+		elog(ERROR, "paxoskv.table_state has no row for table \"" REPLICATED_SCHEMA ".%s\"", name);
 	initStringInfo(&head);
 	append_number(&head, (uint64) state.rows);
 	append_number(&head, state.changed);
@@ -99,7 +100,7 @@ static void send_rows(ReplicatedTable *table)
 	pfree(chunk.data);
 }
 
-/* Sequences know no snapshots.  They are read at the start, while DDL has not yet renamed or restarted one. */
+/* Sequences are not versioned by MVCC.  They are read first, before later DDL can rename or restart one. */
 static StringInfoData *read_sequences(const List *sequences)
 {
 	StringInfoData *chunks = palloc(list_length(sequences) * sizeof(StringInfoData));
@@ -136,12 +137,15 @@ void replicated_send(ChunkWriter writer)
 	List *tables;
 	ListCell *cell;
 
+	Assert(writer != NULL);
+
 	send_chunk = writer;
 	if (!ddl_lock_tables(&tables))
-		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-						errmsg("replicated tables are being defined anew"),
-						errdetail("The rows that were being sent are of an earlier definition."),
-						errhint("The other node asks again by itself.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not send snapshot because of concurrent DDL"),
+				 errdetail("The schema of the replicated tables changed after the snapshot was started."),
+				 errhint("The receiving node retries automatically.")));
 	replicated_deepen_stack();
 	send_definitions();
 	foreach (cell, tables)

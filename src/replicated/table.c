@@ -16,12 +16,9 @@
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
-#include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -32,19 +29,19 @@
 
 /* ---------------------------------------------------------------- which tables */
 
-/* It is asked for each statement of the server that changes rows. */
+/* The schema's OID is cached, because every data-modifying statement in the server needs it. */
 static struct
 {
 	bool known;
 	bool watched;
-	uint64 changes; /* of schemas */
+	uint64 changes; /* invalidations of pg_namespace seen */
 	Oid schema;
-} home;
+} schema_cache;
 
 static void forget_schema(Datum argument, int cache, uint32 hash)
 {
-	home.known = false;
-	home.changes++;
+	schema_cache.known = false;
+	schema_cache.changes++;
 }
 
 static bool is_store_database(void)
@@ -65,17 +62,18 @@ static Oid find_schema(void)
 
 Oid replicated_schema(void)
 {
-	if (!home.watched)
+	if (!schema_cache.watched)
 		CacheRegisterSyscacheCallback(NAMESPACEOID, forget_schema, (Datum) 0);
-	home.watched = true;
-	if (!home.known)
+	schema_cache.watched = true;
+	if (!schema_cache.known)
 	{
-		uint64 changes = home.changes;
+		uint64 changes = schema_cache.changes;
 
-		home.schema = find_schema();
-		home.known = home.changes == changes; /* the look-up may find out that it has changed, or fail */
+		schema_cache.schema = find_schema();
+		/* The lookup itself may have processed an invalidation, in which case its result is not cached. */
+		schema_cache.known = schema_cache.changes == changes;
 	}
-	return home.schema;
+	return schema_cache.schema;
 }
 
 bool replicated_is_table(Oid relation)
@@ -91,7 +89,7 @@ static int compare_names(const ListCell *a, const ListCell *b)
 	const char *first = get_rel_name(lfirst_oid(a));
 	const char *second = get_rel_name(lfirst_oid(b));
 
-	/* They are not locked: one may have been dropped just now. */
+	/* The tables are not locked, so one may just have been dropped. */
 	return strcmp(first != NULL ? first : "", second != NULL ? second : "");
 }
 
@@ -110,7 +108,7 @@ List *replicated_tables(void)
 
 /* ---------------------------------------------------------------- opening */
 
-/* Whether settings change the text of its values; of a type that is not known here they may. */
+/* Returns whether settings can affect the text of the type's values.  That is assumed for unlisted types. */
 static bool needs_settings(Oid type)
 {
 	switch (type)
@@ -130,7 +128,10 @@ static bool needs_settings(Oid type)
 	}
 }
 
-/* Of a domain what it is made of: its conditions were met where the row was written, and may not be at another time. */
+/*
+ * A domain is read and written as its base type.  Its constraints held on the origin, and checking them again
+ * at another time could fail on some nodes only (W12).
+ */
 static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 {
 	Oid type;
@@ -154,6 +155,8 @@ static void fill_keys(ReplicatedTable *table)
 {
 	Relation index = index_open(table->primary_key, AccessShareLock);
 
+	Assert(OidIsValid(table->primary_key));
+
 	table->n_keys = IndexRelationGetNumberOfKeyAttributes(index);
 	table->keys = palloc((Size) table->n_keys * sizeof(int));
 	for (int i = 0; i < table->n_keys; i++)
@@ -174,12 +177,13 @@ ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
 	table->relation = table_open(relation, lock);
 	table->primary_key = compat_primary_key(table->relation);
 	if (!OidIsValid(table->primary_key))
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("replicated tables cannot have table \"%s\" without a primary key",
-							   RelationGetRelationName(table->relation)),
-						errdetail("Other nodes find a row by it."),
-						errhint("Add PRIMARY KEY to a column, or an id bigserial PRIMARY KEY. To change a "
-								"key, drop it and add the new one in one ALTER TABLE.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot replicate table \"%s\" without a primary key",
+						RelationGetRelationName(table->relation)),
+				 errdetail("Nodes identify a row by its primary key."),
+				 errhint("Add a primary key, such as id bigserial PRIMARY KEY. To change a primary key, drop "
+						 "it and add the new one in a single ALTER TABLE.")));
 	columns = RelationGetDescr(table->relation);
 	table->columns = palloc0((Size) columns->natts * sizeof(ReplicatedColumn));
 	for (int i = 0; i < columns->natts; i++)
@@ -213,14 +217,14 @@ void replicated_close(ReplicatedTable *table)
 
 /* ---------------------------------------------------------------- settings */
 
-/* All that changes what output functions write and input functions read, of the types that columns may have. */
+/* All settings that affect the input and output functions of the types that a column may have. */
 static const char *const pinned_settings[][2] = {
 	{"array_nulls", "on"},       {"bytea_output", "hex"},       {"datestyle", "ISO, YMD"},
 	{"extra_float_digits", "1"}, {"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
 	{"timezone", "UTC"},         {"xmloption", "content"},
 };
 
-/* What a row's text may need to be read at the origin, and what a worker has where the system allows it. */
+/* The stack that the origin may use to parse a row, and what workers get if the system allows it. */
 #define ORIGIN_STACK_KB 2048
 #define WORKER_STACK_KB 6144
 
@@ -229,7 +233,7 @@ void replicated_deepen_stack(void)
 	int64 allowed = ((int64) get_stack_depth_rlimit() - STACK_DEPTH_SLOP) / 1024;
 	int wanted = (int) Min(allowed, WORKER_STACK_KB);
 
-	/* also where it has that much now: the setting may be lowered */
+	/* Override the setting even if it is high enough now, because a reload could lower it. */
 	if (wanted > 0)
 		SetConfigOption("max_stack_depth", psprintf("%d", Max(wanted, max_stack_depth)), PGC_SUSET,
 						PGC_S_OVERRIDE);
@@ -261,5 +265,7 @@ int replicated_pin_settings(void)
 
 void replicated_unpin_settings(int level)
 {
+	Assert(level > 0);
+
 	AtEOXact_GUC(true, level);
 }

@@ -1,9 +1,10 @@
 /*
- * table.h - tables in schema "replicated", whose rows are the same on all nodes: their columns, and rows as bytes
- * (command/row.h) and back.
+ * table.h - opens replicated tables (table.c), and converts their rows to and from the bytes of command/row.h
+ * (row_format.c).
  *
- * A value is written as its type's text, under settings that are the same everywhere (W12): who makes such text, or reads it,
- * does so between replicated_pin_settings() and replicated_unpin_settings(), or has them for life.
+ * A value is written as its type's text, under settings that are the same on all nodes (W12).  Code that
+ * writes or parses such text must run between replicated_pin_settings() and replicated_unpin_settings(), or
+ * in a worker that has pinned them permanently.
  */
 #ifndef PAXOSKV_REPLICATED_TABLE_H
 #define PAXOSKV_REPLICATED_TABLE_H
@@ -18,8 +19,6 @@
 
 #include "base/state_hash.h"
 
-/* ---------------------------------------------------------------- lossless output functions */
-
 /*
  * Text that reads back as the same value, for the types whose output function loses something (W12).
  *
@@ -30,7 +29,7 @@
 /* Returns a palloc'd string. */
 typedef char *(*ExactOutput)(Datum value);
 
-/* For a base type.  NULL: the type's own output function is exact. */
+/* Returns the lossless output function for a base type, or NULL if the type's own is exact. */
 extern ExactOutput exact_output_of(Oid type);
 
 #define REPLICATED_SCHEMA "replicated"
@@ -38,58 +37,64 @@ extern ExactOutput exact_output_of(Oid type);
 typedef struct ReplicatedColumn
 {
 	AttrNumber number;
-	bool is_key;   /* of the primary key */
-	bool is_text;  /* its bytes are the text */
+	bool is_key;   /* part of the primary key */
+	bool is_text;  /* stored as its text, so it needs no output function */
 	bool is_plain; /* every value reads back as it was written, so the origin need not check that */
-	ExactOutput exact_output; /* NULL: "output" is exact */
+	ExactOutput exact_output; /* NULL if "output" is exact */
 	FmgrInfo output;
 	FmgrInfo input;
 	Oid input_type;
 	int32 modifier;
 } ReplicatedColumn;
 
-/* A table that is open; palloc'd with all that it points to. */
+/* An open replicated table.  The struct and its arrays are palloc'd. */
 typedef struct ReplicatedTable
 {
 	Relation relation;
-	Oid primary_key; /* its index */
-	int n_columns;   /* those that there are, in their order */
+	Oid primary_key; /* OID of its index */
+	int n_columns;   /* not counting dropped ones */
 	ReplicatedColumn *columns;
 	int n_keys;
-	int *keys;           /* the primary key's columns, in its order, by place in "columns" */
-	bool needs_settings; /* to write its values: replicated_pin_settings() */
+	int *keys;           /* the primary key, as indexes into "columns" */
+	bool needs_settings; /* its text depends on replicated_pin_settings() */
 } ReplicatedTable;
 
-/* InvalidOid: there is none that is paxoskv's, or this is not the store's database. */
+/*
+ * Returns the schema's OID, or InvalidOid if it does not belong to the extension or this is another database.
+ */
 extern Oid replicated_schema(void);
 extern bool replicated_is_table(Oid relation);
-/* What pg_class has of the schema: of that relkind; 0: all. */
+/* Returns the OIDs of the schema's relations of that relkind, or of all if it is 0. */
 extern List *replicated_relations(char kind);
-/* The tables of this database, in the order of their names. */
+/* Returns the OIDs of the replicated tables, ordered by name. */
 extern List *replicated_tables(void);
 
-/* 42P01 where there is none of that name. */
+/* Raises 42P01 if there is no such table.  Both functions raise 0A000 if it has no primary key. */
 extern ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock);
 extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
 extern void replicated_close(ReplicatedTable *table);
 
+/* Pins the settings in a new GUC nesting level, which is returned, or for the life of the process. */
 extern int replicated_pin_settings(void);
 extern void replicated_unpin_settings(int level);
 extern void replicated_pin_settings_for_life(void);
 
 /*
- * Nested values, such as JSON, take stack to be read.  Workers get more of it for life than the origin has between pinning and
- * unpinning the settings, so that they can read all that it could.
+ * Parsing nested values, such as JSON, needs stack.  Workers permanently get more than the origin allows
+ * itself while the settings are pinned, so they can parse whatever the origin could.
  */
 extern void replicated_deepen_stack(void);
 extern void replicated_limit_stack(void);
 
-/* Appends the slot's row; unchanged_from: an older version, whose large values need not be written again.  NULL: none. */
+/*
+ * Appends the slot's row.  Out-of-line values that it shares with unchanged_from, an older version or NULL,
+ * are only marked as unchanged.
+ */
 extern void replicated_append_row(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
 								  TupleTableSlot *unchanged_from);
 extern void replicated_append_key(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot);
 
-/* Puts a row's bytes into a virtual slot; what is unchanged comes from the old row.  In the current context. */
+/* Parses a row into a virtual slot, allocating in the current context.  Unchanged values come from "old". */
 extern void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleTableSlot *old,
 								TupleTableSlot *slot);
 /*
@@ -99,20 +104,20 @@ extern void replicated_read_row(const ReplicatedTable *table, const char *bytes,
 extern void replicated_check_row(const ReplicatedTable *table, const char *bytes);
 /* Raises 54000 if a row of that many bytes cannot be sent to a joining node. */
 extern void replicated_check_size(const ReplicatedTable *table, int bytes);
-/* The values of a key's columns, by place in the primary key. */
+/* Parses a key into "values", in the order of the primary key's columns. */
 extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values);
 
 typedef struct RowHashes
 {
-	struct state_hash whole;   /* what a command knows an old row by (W4) */
+	struct state_hash whole;   /* identifies the old row in a command (W4) */
 	struct state_hash counted; /* its part of the state hash */
 	int bytes;                 /* the row's length as text */
 } RowHashes;
 
-/* added: as in the table's TableState, or NULL; only "counted" depends on it (W23). */
+/* "added" is that of the table's TableState, or NULL.  Only "counted" depends on it (W23). */
 extern RowHashes replicated_row_hashes(const ReplicatedTable *table, TupleTableSlot *slot,
 									   const bytea *added);
-/* The value of "added" after columns were appended to the table, beginning with the one at that place in "columns". */
+/* Returns the new value of "added" after the columns from index "first" on were added to the table. */
 extern bytea *replicated_extend_added(const ReplicatedTable *table, const bytea *added, int first);
 
 /* Calls "visit" for each row that the active snapshot sees, in a memory context that is reset after each. */

@@ -1,5 +1,8 @@
 /*
- * table_state.c - paxoskv.table_state and paxoskv.definitions, row by row.
+ * table_state.c - reads and writes paxoskv.table_state and paxoskv.definitions, the DDL history.
+ *
+ * Until ALTER EXTENSION UPDATE, these tables have the columns of an older version, so the last column of each
+ * may be missing.
  */
 #include "postgres.h"
 
@@ -8,7 +11,6 @@
 #include "access/htup_details.h"
 #include "access/stratnum.h"
 #include "access/table.h"
-#include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "utils/builtins.h"
@@ -29,7 +31,7 @@ enum
 	TABLE_ROWS,
 	TABLE_HASH,
 	TABLE_CHANGED,
-	TABLE_ADDED, /* not among the objects of 0.3.0 */
+	TABLE_ADDED, /* missing in 0.3.0 */
 	TABLE_COLUMNS = TABLE_ADDED
 };
 
@@ -37,13 +39,13 @@ enum
 {
 	DEFINITION_SLOT = 1,
 	DEFINITION_SQL,
-	DEFINITION_INPUTS, /* likewise */
+	DEFINITION_INPUTS, /* missing in 0.3.0 */
 	DEFINITION_COLUMNS = DEFINITION_INPUTS
 };
 
 /* ---------------------------------------------------------------- tables */
 
-/* The row of that name, a copy; NULL: there is none. */
+/* Returns a copy of the table's row, or NULL. */
 static HeapTuple find_table(Relation relation, const char *name)
 {
 	HeapTuple tuple;
@@ -111,9 +113,9 @@ void table_state_delete(const char *name)
 	table_close(relation, NoLock);
 }
 
-/* ---------------------------------------------------------------- definitions */
+/* ---------------------------------------------------------------- DDL history */
 
-/* The objects of 0.2.0 have no such table. */
+/* Version 0.2.0 of the extension has no such table. */
 static bool has_definitions(void)
 {
 	return OidIsValid(get_relname_relid("definitions", get_namespace_oid(PAXOSKV_SCHEMA, true)));
@@ -222,6 +224,7 @@ void definition_remember(const Definition *definition)
 	if (definition->inputs != NULL)
 		values[DEFINITION_INPUTS - 1] = store_bytes_datum(definition->inputs, definition->inputs_length);
 	CatalogTupleInsert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls));
-	CacheInvalidateRelcache(relation); /* sessions keep the newest one's slot */
+	/* Backends cache the schema version until they see a relcache invalidation (write_set.c). */
+	CacheInvalidateRelcache(relation);
 	table_close(relation, NoLock);
 }

@@ -1,8 +1,8 @@
 /*
- * table_state.h - what is kept of each replicated table beside its rows: their number, the sum of their hashes, and when it
- * changed last.  And the definitions that made them.
+ * table_state.h - the row count, hash and last change of each replicated table, and the DDL history.
  *
- * All of it follows from the log; the apply worker changes it with the rows, in one transaction.
+ * All of this is replicated state that follows from the log.  Apply changes it in the same transaction as the
+ * rows.
  */
 #ifndef PAXOSKV_REPLICATED_TABLE_STATE_H
 #define PAXOSKV_REPLICATED_TABLE_STATE_H
@@ -18,15 +18,18 @@ typedef struct TableState
 	NameData name;
 	int64 rows;
 	struct state_hash hash;
-	uint64 changed;     /* slot of the last command that changed a row or the definition */
-	const bytea *added; /* W23: the values that its last columns were added with, as a row; NULL: none */
+	uint64 changed;     /* slot of the last change to its rows or columns */
+	const bytea *added; /* a row of the values that columns were added with (W23), or NULL */
 } TableState;
 
-/* False: there is none of that name.  With the active snapshot. */
+/*
+ * Reads with the active snapshot.  Returns false, and a zeroed state with that name, if there is no such row.
+ */
 extern bool table_state_read(const char *name, TableState *state);
 extern void table_state_write(const TableState *state);
 extern void table_state_delete(const char *name);
 
+/* One statement of the DDL history. */
 typedef struct Definition
 {
 	uint64 slot;
@@ -35,14 +38,14 @@ typedef struct Definition
 	uint32 inputs_length;
 } Definition;
 
-/* All of them, by slot, from paxoskv.definitions or a table like it. */
+/* Returns all statements in slot order, from paxoskv.definitions or a table like it. */
 extern List *definitions_read(const char *table);
 
-/* Slot of the newest definition; 0: there is none. */
+/* Returns the schema version, which is the slot of the latest DDL command, or 0 if there is none. */
 extern uint64 definition_newest(void);
-/* The same, and whether it is of table format 2: then all later commands are, too (W22). */
+/* Also tells whether that command used table format 2, in which case all later ones do (W22). */
 extern uint64 definition_newest_with_format(bool *is_format_2);
-/* What one of them, and all of them, count in the state's hash. */
+/* The contribution of one statement, and of all statements, to the state hash. */
 extern struct state_hash definition_state_hash(const Definition *definition);
 extern struct state_hash definitions_hash(void);
 extern void definition_remember(const Definition *definition);

@@ -1,15 +1,14 @@
 /*
- * write_set.c - from the notes of a transaction to what it did in the end.
+ * write_set.c - computes a transaction's net change to replicated tables from its capture notes.
  *
- * An update may be followed by another one of the same row, or by its deletion, and a trigger may change a row before the
- * statement comes to it.  So the notes' order says nothing: each names a version of a row and the next one, and the chain is
- * followed from the version that was committed to the last one (W3).
+ * A row may be updated several times and then deleted, and a trigger may change a row before the statement's
+ * own trigger for it fires.  So the order of the notes means nothing.  Each note links one row version to the
+ * next, and each chain is followed from the committed version to the last one (W3).
  */
 #include "postgres.h"
 
 #include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/index.h"
 #include "commands/trigger.h"
@@ -38,7 +37,7 @@ typedef struct Version
 	ItemPointerData place;
 } Version;
 
-/* Which note makes another one of it, and whether this transaction has made it. */
+/* The note that replaces a version, if any, and whether this transaction created the version. */
 typedef struct VersionNotes
 {
 	Version version;
@@ -54,10 +53,12 @@ typedef struct TouchedTable
 	TupleTableSlot *new;
 	List *index_limits;
 	Bitmapset *unique; /* format 1: columns that unique indexes are made of */
-	bool all_unique;   /* one of them is of an expression */
+	bool all_unique;   /* one of them has an expression or predicate */
 } TouchedTable;
 
-/* Three lists, because old rows go before new ones come (W5). */
+/*
+ * The operations are collected in three lists, because apply removes old rows before it adds new ones (W5).
+ */
 typedef struct Collected
 {
 	DdlCheck check;
@@ -66,8 +67,8 @@ typedef struct Collected
 	List *deletes;
 	List *updates;
 	List *inserts;
-	uint64 bytes; /* of the new rows so far */
-	int settings; /* what replicated_pin_settings() gave; 0: not called, as no table needs it */
+	uint64 bytes; /* size of the new rows so far */
+	int settings; /* result of replicated_pin_settings(), or 0 if not needed */
 } Collected;
 
 /* ---------------------------------------------------------------- versions */
@@ -109,7 +110,7 @@ static void gather_versions(HTAB *versions, const RowNote *notes, int n)
 	}
 }
 
-/* Where the row of that note is in the end; invalid: gone. */
+/* Returns the TID of the last version of the note's row, which is invalid if the row was deleted. */
 static ItemPointerData last_version(HTAB *versions, const RowNote *note)
 {
 	ItemPointerData place = note->new;
@@ -156,7 +157,7 @@ static TouchedTable *find_table(Collected *collected, Oid id)
 	}
 	touched = palloc0(sizeof(*touched));
 	touched->table = replicated_open_id(id, AccessShareLock);
-	/* It takes longer than writing a row. */
+	/* Pinning the settings takes longer than writing a row, so skip it unless a column needs it. */
 	if (touched->table->needs_settings && collected->settings == 0)
 	{
 		collected->settings = replicated_pin_settings();
@@ -201,6 +202,7 @@ static bool is_column_changed(TouchedTable *touched, int column)
 		   (!is_null && !datum_image_eq(before, value, attribute->attbyval, attribute->attlen));
 }
 
+/* In format 1, an update that may change a unique value is sent as a delete and an insert (W5). */
 static bool changes_unique(TouchedTable *touched)
 {
 	int column = -1;
@@ -213,15 +215,15 @@ static bool changes_unique(TouchedTable *touched)
 
 /* ---------------------------------------------------------------- operations */
 
-static const char *copy(const char *bytes, uint32 length)
+static const char *copy_bytes(const char *bytes, uint32 length)
 {
 	return length == 0 ? NULL : memcpy(MemoryContextAllocHuge(CurrentMemoryContext, length), bytes, length);
 }
 
-/* A string has room for a kilobyte at least: the next row's takes that over. */
-static const char *keep(StringInfoData bytes)
+/* Copies the bytes and frees the StringInfo, whose buffer of at least 1 kB the next row can then reuse. */
+static const char *shrink_to_fit(StringInfoData bytes)
 {
-	const char *kept = copy(bytes.data, (uint32) bytes.len);
+	const char *kept = copy_bytes(bytes.data, (uint32) bytes.len);
 
 	pfree(bytes.data);
 	return kept;
@@ -244,9 +246,10 @@ static StringInfoData key_of(const struct operation *operation, TouchedTable *to
 	initStringInfo(&key);
 	replicated_append_key(&key, touched->table, row);
 	if (operation->partition_length + (uint32) key.len > COMMAND_KEY_BYTES_MAX)
-		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("a row's primary key is too long"),
-						errdetail("With the name of table \"%s\" it may have %d bytes.", operation->partition,
-								  COMMAND_KEY_BYTES_MAX)));
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("primary key of replicated row is too long"),
+				 errdetail("The key and the name of table \"%s\" together must not exceed %d bytes.",
+						   operation->partition, COMMAND_KEY_BYTES_MAX)));
 	return key;
 }
 
@@ -255,7 +258,9 @@ static void set_old_row(struct operation *operation, TouchedTable *touched)
 	uint8 *hash = palloc(PRECONDITION_ROW_BYTES);
 	StringInfoData key = key_of(operation, touched, touched->old);
 
-	operation->key = keep(key);
+	Assert(!TTS_EMPTY(touched->old));
+
+	operation->key = shrink_to_fit(key);
 	operation->key_length = (uint32) key.len;
 	state_hash_to_bytes(replicated_row_hashes(touched->table, touched->old, NULL).whole, hash);
 	operation->precondition = PRECONDITION_ROW;
@@ -267,12 +272,14 @@ static void set_new_row(struct operation *operation, TouchedTable *touched, Tupl
 {
 	StringInfoData row;
 
+	Assert(!TTS_EMPTY(touched->new));
+
 	initStringInfo(&row);
 	replicated_append_row(&row, touched->table, touched->new, unchanged_from);
 	replicated_check_row(touched->table, row.data);
 	index_limits_check(touched->index_limits, touched->new);
 	operation->value_kind = VALUE_ROW;
-	operation->value = keep(row);
+	operation->value = shrink_to_fit(row);
 	operation->value_length = (uint32) row.len;
 }
 
@@ -289,7 +296,7 @@ static void add_insert(Collected *collected, TouchedTable *touched)
 	struct operation *operation = make_operation(touched, OPERATION_ROW_INSERT);
 
 	set_new_row(operation, touched, NULL);
-	/* With too long a key nobody could change or delete the row. */
+	/* A row whose key does not fit in a command could never be updated or deleted. */
 	if (operation->partition_length + operation->value_length > COMMAND_KEY_BYTES_MAX)
 		(void) key_of(operation, touched, touched->new);
 	client_check_command_bytes(collected->bytes += operation->value_length);
@@ -302,7 +309,7 @@ static void add_update(Collected *collected, TouchedTable *touched)
 
 	set_old_row(operation, touched);
 	set_new_row(operation, touched, touched->old);
-	/* Large values that stay are not in the command: the whole row may be too large all the same. */
+	/* Unchanged large values are not in the command, but the whole row must still fit in a snapshot. */
 	if (HeapTupleHasExternal(ExecFetchSlotHeapTuple(touched->new, false, NULL)))
 		replicated_check_size(touched->table,
 							  replicated_row_hashes(touched->table, touched->new, NULL).bytes);
@@ -310,21 +317,25 @@ static void add_update(Collected *collected, TouchedTable *touched)
 	collected->updates = lappend(collected->updates, operation);
 }
 
-static bool fetch(TouchedTable *touched, ItemPointerData place, TupleTableSlot *slot)
+/*
+ * Fetches a version with SnapshotAny.  It cannot have been pruned, because this transaction wrote or replaced
+ * it.
+ */
+static bool fetch_version(TouchedTable *touched, ItemPointerData place, TupleTableSlot *slot)
 {
 	if (!ItemPointerIsValid(&place))
 		return false;
 	if (!table_tuple_fetch_row_version(touched->table->relation, &place, SnapshotAny, slot))
-		elog(ERROR, "a changed row is not where it was noted");
+		elog(ERROR, "could not fetch a captured row version");
 	return true;
 }
 
-/* The row that a chain of versions began or ends with. */
+/* Adds the operations for the chain that begins with this note. */
 static void collect_row(Collected *collected, const RowNote *note)
 {
 	TouchedTable *touched = find_table(collected, note->table);
-	bool was_there = fetch(touched, note->old, touched->old);
-	bool is_there = fetch(touched, last_version(collected->versions, note), touched->new);
+	bool was_there = fetch_version(touched, note->old, touched->old);
+	bool is_there = fetch_version(touched, last_version(collected->versions, note), touched->new);
 
 	if (was_there && is_there && !changes_unique(touched))
 		add_update(collected, touched);
@@ -345,9 +356,9 @@ static bool begins_chain(HTAB *versions, const RowNote *note)
 		   !version_at(versions, note->table, note->old, HASH_FIND)->made_here;
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- the command */
 
-/* Behind the checks that it begins with. */
+/* Puts the check of the schema version first, then the other checks, then the rows. */
 static WriteSet make_change(const Collected *collected, const List *checks)
 {
 	const List *lists[] = {checks, collected->deletes, collected->updates, collected->inserts};
@@ -364,6 +375,7 @@ static WriteSet make_change(const Collected *collected, const List *checks)
 	for (int i = 0; i < (int) lengthof(lists); i++)
 		foreach (cell, lists[i])
 			change.operations[change.n_operations++] = *(struct operation *) lfirst(cell);
+	Assert(change.n_operations == change.n_rows + (uint32) list_length(checks) + 1);
 	change.contended = hash_bytes_extended(
 		(const unsigned char *) change.operations[change.n_operations - change.n_rows].key,
 		(int) change.operations[change.n_operations - change.n_rows].key_length, 0);
@@ -384,15 +396,20 @@ void write_set_add(WriteSet *change, const struct operation *operations, uint32 
 		struct operation *to = &all[change->n_operations++];
 
 		*to = operations[i];
-		to->partition = copy(to->partition, to->partition_length);
-		to->key = copy(to->key, to->key_length);
-		to->value = copy(to->value, to->value_length);
-		to->operand = copy(to->operand, to->operand_length);
+		to->partition = copy_bytes(to->partition, to->partition_length);
+		to->key = copy_bytes(to->key, to->key_length);
+		to->value = copy_bytes(to->value, to->value_length);
+		to->operand = copy_bytes(to->operand, to->operand_length);
 	}
 	change->operations = all;
 }
 
-/* Of any relation's description: apply says so of the table of definitions when it adds one.  0: they are not counted yet. */
+/* ---------------------------------------------------------------- the schema version */
+
+/*
+ * Counts relcache invalidations; apply sends one whenever it adds to the DDL history.  This is 0 until the
+ * callback is registered.
+ */
 static uint64 invalidations = 0;
 
 static void count_invalidation(Datum argument, Oid relation)
@@ -400,7 +417,10 @@ static void count_invalidation(Datum argument, Oid relation)
 	invalidations++;
 }
 
-/* It may be an older one for the moment in which apply commits: then the command has no effect. */
+/*
+ * Returns the cached schema version.  While apply commits DDL it may be stale, and the command then has no
+ * effect.
+ */
 static DdlCheck newest_definition(void)
 {
 	static uint64 read_at = 0;
@@ -451,7 +471,11 @@ WriteSet write_set_take(int first_note, List *(*make_checks)(void) )
 	WriteSet change;
 	int n;
 
+	Assert(first_note >= 0);
+	Assert(ActiveSnapshotSet());
+
 	notes = capture_notes(&n);
+	Assert(first_note <= n);
 	if (n == first_note)
 		return (WriteSet){0};
 	collected.check = write_set_ddl_check();

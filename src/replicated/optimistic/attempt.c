@@ -1,8 +1,10 @@
 /*
- * attempt.c - runs SQL in a subtransaction, takes what it changed, rolls it back, and has apply do it on all nodes.
+ * attempt.c - runs SQL in a subtransaction, takes its write set, rolls back, submits, and retries on
+ * conflict.
  *
- * Nothing stays locked while the command is under way: apply could wait for the row, and this backend for apply, which no
- * deadlock detector would see.
+ * This is the path of autocommit statements and paxos_execute().  The rollback comes before the submission,
+ * so that no row stays locked while the command is in flight (W2).  Otherwise apply could wait for the row
+ * while this backend waits for apply, a cycle that the deadlock detector cannot see.
  */
 #include "postgres.h"
 
@@ -33,24 +35,26 @@
 /* ---------------------------------------------------------------- taking turns */
 
 /*
- * W16: statements of one node that conflict on a row run again one after the other.
+ * Statements of one node that conflict on a row retry one at a time, instead of defeating each other again
+ * (W16).
  *
- * A turn is a heavyweight lock, which gives a FIFO queue and is released by an error.  Its holder runs the user's SQL, which may
- * take any time and need not even touch the row, so those in the queue do not wait for that part for long.  A second lock tells
- * them that the holder is past it.
+ * A turn is a heavyweight lock, which provides a FIFO queue and is released on error.  Its holder first runs
+ * the user's SQL, which may take any time and need not even touch the row, so waiters give up on that phase
+ * after TURN_WAIT_MS.  A second lock tells them that the holder has finished its SQL and is only waiting for
+ * consensus.
  *
- * A turn only saves retries.  Nothing is wrong if a statement runs without one.
+ * Turns only save retries.  Correctness never depends on holding one.
  */
 
 typedef struct Turn
 {
-	uint64 row; /* a hash of its key; 0: no turn is held */
+	uint64 row; /* hash of the row's key; 0 if no turn is held */
 	bool submitting;
 } Turn;
 
 #define TURN_WAIT_MS 100
 
-static LOCKTAG lock_of(uint64 row, PrivateLock kind)
+static LOCKTAG turn_lock_tag(uint64 row, PrivateLock kind)
 {
 	LOCKTAG tag;
 
@@ -58,13 +62,21 @@ static LOCKTAG lock_of(uint64 row, PrivateLock kind)
 	return tag;
 }
 
-/* The only way to stop waiting for a lock is an error, hence the subtransaction.  The lock belongs to the caller's owner. */
+/*
+ * Waits up to TURN_WAIT_MS for a lock, and returns whether it was granted.
+ *
+ * The only way to stop waiting for a lock is an error, hence the subtransaction.  The lock is taken under the
+ * caller's resource owner, so it survives the rollback.  LockTimeout is assigned directly: the lock manager
+ * reads the variable when it starts to wait, and the user's value is back before any SQL can see it.
+ */
 static bool acquire_with_timeout(const LOCKTAG *tag)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	int users_timeout = LockTimeout;
 	ErrorData *volatile error = NULL;
+
+	Assert(!compat_lock_is_held(tag, ExclusiveLock));
 
 	BeginInternalSubTransaction(NULL);
 	CurrentResourceOwner = owner;
@@ -92,7 +104,7 @@ static bool acquire_with_timeout(const LOCKTAG *tag)
 
 static bool is_holder_submitting(uint64 row)
 {
-	LOCKTAG tag = lock_of(row, LOCK_TURN_SUBMITTING);
+	LOCKTAG tag = turn_lock_tag(row, LOCK_TURN_SUBMITTING);
 
 	if (LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
 		return true;
@@ -100,10 +112,10 @@ static bool is_holder_submitting(uint64 row)
 	return false;
 }
 
-/* Queues for the row.  Gives up at the deadline, or soon if the statement in front is still running its SQL. */
+/* Queues for the row.  Gives up at the deadline, or earlier if the holder is still running its SQL. */
 static Turn turn_take(uint64 row, TimestampTz deadline)
 {
-	LOCKTAG tag = lock_of(row, LOCK_TURN);
+	LOCKTAG tag = turn_lock_tag(row, LOCK_TURN);
 
 	if (row == 0 || LockAcquire(&tag, ExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL)
 		return (Turn){.row = row};
@@ -116,7 +128,9 @@ static Turn turn_take(uint64 row, TimestampTz deadline)
 /* The SQL has run; what remains is a round of consensus, which is worth waiting for. */
 static void turn_begin_submitting(Turn *turn)
 {
-	LOCKTAG tag = lock_of(turn->row, LOCK_TURN_SUBMITTING);
+	LOCKTAG tag = turn_lock_tag(turn->row, LOCK_TURN_SUBMITTING);
+
+	Assert(!turn->submitting);
 
 	turn->submitting =
 		turn->row != 0 && LockAcquire(&tag, ExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
@@ -124,8 +138,10 @@ static void turn_begin_submitting(Turn *turn)
 
 static void turn_release(Turn *turn)
 {
-	LOCKTAG submitting = lock_of(turn->row, LOCK_TURN_SUBMITTING);
-	LOCKTAG tag = lock_of(turn->row, LOCK_TURN);
+	LOCKTAG submitting = turn_lock_tag(turn->row, LOCK_TURN_SUBMITTING);
+	LOCKTAG tag = turn_lock_tag(turn->row, LOCK_TURN);
+
+	Assert(turn->row != 0 || !turn->submitting);
 
 	if (turn->submitting)
 		LockRelease(&submitting, ExclusiveLock, false);
@@ -134,21 +150,21 @@ static void turn_release(Turn *turn)
 	*turn = (Turn){0};
 }
 
-/* The SQL of an attempt runs just now. */
-static bool running = false;
-/* session_sets before the first one. */
-static uint64 sets_before;
-
 /* ---------------------------------------------------------------- one attempt */
 
-/* Others' rows were in the way of the SQL itself, or it in theirs: the next one sees them. */
-static bool is_worth_repeating(int sqlstate)
+/* True while the SQL of an attempt is running. */
+static bool running = false;
+/* The value of session_sets before the first attempt. */
+static uint64 sets_before;
+
+/* These errors come from a conflict with another transaction or with apply, which a retry may not meet. */
+static bool is_retryable(int sqlstate)
 {
 	return sqlstate == ERRCODE_T_R_SERIALIZATION_FAILURE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED ||
 		   (sqlstate == ERRCODE_QUERY_CANCELED && preempt_is_resolved());
 }
 
-/* Keys that it has written belong to its command. */
+/* Adds the writes to the key-value store that the SQL has made, so that they commit with its rows. */
 static void add_writes(WriteSet *change, uint32 first)
 {
 	uint32 n;
@@ -157,19 +173,32 @@ static void add_writes(WriteSet *change, uint32 first)
 	write_set_add(change, operations + first, n - first);
 }
 
-/* Runs the SQL, and takes its change into the current context.  False: it has failed; *error says why. */
+/*
+ * Runs the SQL and builds its write set in the current memory context.  On failure, returns false and sets
+ * *error.  The subtransaction is rolled back in either case.
+ *
+ * With one_snapshot, XactIsoLevel is raised for the duration, which SET TRANSACTION would refuse this late.
+ * GetTransactionSnapshot() then keeps returning the snapshot that was just taken, and the executor raises
+ * 40001 for a concurrently updated row instead of following the update.
+ */
 static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **error)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	XLogRecPtr last_record = XactLastRecEnd;
 	int isolation = XactIsoLevel;
-	/* A statement by itself has changed nothing when it waits for its command, and is told otherwise to go (W18). */
+	/*
+	 * An autocommit statement holds no rows while it waits for its command, so it need not stay preemptible.
+	 * If DDL needs its tables, apply tells it that its command has no effect (W18).
+	 */
 	int tables = attempt->keeps_locks ? 0 : preempt_table_count();
 	volatile bool ran = false;
 	const List *outer_deferred = deferred_tables();
 	uint32 first_write;
 	int first_note;
+
+	Assert(!running);
+	Assert(*error == NULL);
 
 	(void) capture_notes(&first_note);
 	(void) joined_operations(&first_write);
@@ -177,7 +206,9 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	MemoryContextSwitchTo(context);
 	joined_begin();
 	running = true;
-	/* as apply has it: what is too long for an index is an error here, and no conflict there */
+	/*
+	 * Compress as apply does, so that a value too long for an index fails here and not as a conflict there.
+	 */
 	if (default_toast_compression != TOAST_PGLZ_COMPRESSION)
 		(void) set_config_option("default_toast_compression", "pglz", PGC_USERSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);
@@ -210,16 +241,25 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	preempt_keep_tables(tables);
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	/* W15: what was rolled back is no reason to sync the WAL at the transaction's end. */
+	/*
+	 * The subtransaction has given the parent an XID, so the parent's commit would flush the WAL if
+	 * XactLastRecEnd showed any record.  All of those records belong to rolled-back work, and the write is
+	 * durable in the Paxos log, so forget them and save the flush (W15).
+	 */
 	XactLastRecEnd = last_record;
+	Assert(ran == (*error == NULL));
 	return ran;
 }
 
 /* ---------------------------------------------------------------- submitting */
 
+/* Appends the operation that binds the request ID to the statement and stores its result (W14). */
 static void add_statement(const Attempt *attempt, WriteSet *change)
 {
 	struct operation *operations = palloc((change->n_operations + 1) * sizeof(struct operation));
+
+	Assert(attempt->digest != NULL);
+	Assert(attempt->answer != NULL);
 
 	memcpy(operations, change->operations, change->n_operations * sizeof(struct operation));
 	operations[change->n_operations++] = (struct operation){
@@ -233,7 +273,7 @@ static void add_statement(const Attempt *attempt, WriteSet *change)
 	change->operations = operations;
 }
 
-/* W14: the answer that is remembered of a request id's first call, in place of this one's. */
+/* Replaces this call's result with the one stored for the first call with its request ID (W14). */
 static void take_answer(const ClientResult *result, StringInfo answer)
 {
 	ClientDetail detail;
@@ -261,29 +301,29 @@ bool attempt_find_answer(const Attempt *attempt, uint64 *revision)
 	return true;
 }
 
-/* ---------------------------------------------------------------- until it is done */
+/* ---------------------------------------------------------------- retrying */
 
 pg_noreturn static void give_up(const Attempt *attempt, const ErrorData *error)
 {
 	ereport(
 		ERROR,
 		(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-		 errmsg("could not change the rows because of concurrent changes"),
+		 errmsg("could not modify replicated rows because of concurrent changes"),
 		 error != NULL && !attempt->only_once ? errdetail("%s. Nothing was changed.", error->message)
 		 : attempt->only_once || IsolationUsesXactSnapshot()
-			 ? errdetail(
-				   "Others have changed the same rows, or rows that a constraint needs. Nothing was changed.")
-			 : errdetail("Others have changed the same rows, again and again, for paxoskv.commit_timeout. "
-						 "Nothing was changed."),
-		 errhint("Try again.")));
+			 ? errdetail("Another transaction changed the same rows, or rows that a constraint depends on. "
+						 "Nothing was changed.")
+			 : errdetail("The statement conflicted with other transactions until paxoskv.commit_timeout "
+						 "expired. Nothing was changed."),
+		 errhint("Retry the statement.")));
 }
 
-/* W18: apply has said so before it needs the tables, which this statement has locked. */
-pg_noreturn static void refuse_new_definition(void)
+/* Apply is about to run DDL on tables that this statement has locked, so retrying would block it (W18). */
+pg_noreturn static void refuse_concurrent_ddl(void)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("replicated tables are being defined anew"),
-			 errdetail("Nothing was changed."), errhint("Try again.")));
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					errmsg("could not modify replicated rows because of concurrent DDL"),
+					errdetail("Nothing was changed."), errhint("Retry the statement.")));
 }
 
 pg_noreturn static void refuse_nested(void)
@@ -291,11 +331,14 @@ pg_noreturn static void refuse_nested(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("paxos_execute() cannot run inside a statement that changes replicated tables"),
-			 errdetail("That statement may be run several times, and the call would take effect each time."),
-			 errhint("Run the call's SQL directly.")));
+			 errdetail("The outer statement may be retried, and the call would take effect each time."),
+			 errhint("Run the SQL directly, without paxos_execute().")));
 }
 
-/* In the attempt's own context.  True: it is done, *revision says where. */
+/*
+ * Makes one attempt, allocating in the current memory context.  Returns true and sets *revision if it is
+ * done, or false if it met a conflict.  Other errors are raised.
+ */
 static bool try_once(const Attempt *attempt, Turn *turn, WriteSet *change, uint64 *revision,
 					 ErrorData **error)
 {
@@ -305,10 +348,10 @@ static bool try_once(const Attempt *attempt, Turn *turn, WriteSet *change, uint6
 	change->settings = NULL;
 	if (!run_and_take(attempt, change, error))
 	{
-		/* It may have met the rows of its own first call. */
+		/* The error may come from rows that an earlier call with the same request ID has written. */
 		if (attempt_find_answer(attempt, revision))
 			return true;
-		if (!is_worth_repeating((*error)->sqlerrcode))
+		if (!is_retryable((*error)->sqlerrcode))
 			ReThrowError(*error);
 		return false;
 	}
@@ -324,19 +367,19 @@ static bool try_once(const Attempt *attempt, Turn *turn, WriteSet *change, uint6
 	{
 		serializable_after_submit();
 		*revision = result.revision;
-		/* Another call of that id may have been faster, and its rows are those that there are. */
+		/* If a concurrent call with the same request ID won, its rows were written and its result counts. */
 		if (attempt->request_id.length > 0)
 			take_answer(&result, attempt->answer);
 	}
 	else if (result.revision == 0 && attempt->keeps_locks)
-		refuse_new_definition();
+		refuse_concurrent_ddl();
 	return result.succeeded;
 }
 
 uint64 attempt_until_done(const Attempt *attempt)
 {
-	/* What this session had to queue for: it probably wants the same row again. */
-	static uint64 awaited = 0;
+	/* The row that this session last queued for.  Its next statement probably wants the same row. */
+	static uint64 contended_row = 0;
 	MemoryContext outer = CurrentMemoryContext;
 	MemoryContext context = AllocSetContextCreate(outer, "paxoskv change", ALLOCSET_DEFAULT_SIZES);
 	TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), paxoskv_commit_timeout);
@@ -345,11 +388,14 @@ uint64 attempt_until_done(const Attempt *attempt)
 	WriteSet change = {0};
 	Turn turn;
 
+	Assert(IsTransactionState());
+	Assert(attempt->request_id.length == 0 || attempt->answer != NULL);
+
 	if (running)
 		refuse_nested();
 	sets_before = session_sets;
-	turn = turn_take(IsolationUsesXactSnapshot() ? 0 : awaited, until);
-	awaited = turn.row;
+	turn = turn_take(IsolationUsesXactSnapshot() ? 0 : contended_row, until);
+	contended_row = turn.row;
 	for (;;)
 	{
 		bool done;
@@ -360,16 +406,17 @@ uint64 attempt_until_done(const Attempt *attempt)
 		turn_release(&turn);
 		if (done)
 			break;
+		/* Under REPEATABLE READ a retry would reuse the snapshot and meet the same conflict. */
 		if (attempt->only_once || GetCurrentTimestamp() >= until || IsolationUsesXactSnapshot())
 			give_up(attempt, error);
 		CHECK_FOR_INTERRUPTS();
 		if (change.n_operations > 0)
-			turn = turn_take(awaited = change.contended, until);
+			turn = turn_take(contended_row = change.contended, until);
 	}
 	if (change.settings != NULL)
 		session_set_settings(change.settings);
-	if (change.contended != awaited)
-		awaited = 0;
+	if (change.contended != contended_row)
+		contended_row = 0;
 	MemoryContextSwitchTo(outer);
 	MemoryContextDelete(context);
 	return revision;

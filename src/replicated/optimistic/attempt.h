@@ -1,6 +1,4 @@
-/*
- * attempt.h - SQL whose changes to replicated tables are taken, rolled back, and submitted as one command (W2).
- */
+/* attempt.h - runs SQL, rolls it back, and submits its changes to replicated tables as one command (W2). */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_ATTEMPT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_ATTEMPT_H
 
@@ -10,27 +8,36 @@
 
 typedef struct Attempt
 {
-	/* Runs the SQL, in a subtransaction; what it leaves in the current context is there until the next attempt. */
+	/*
+	 * Runs the SQL in a subtransaction.  What it allocates in the current context lasts until the next
+	 * attempt.
+	 */
 	void (*run)(void *argument);
 	void *argument;
-	bool
-		one_snapshot; /* for all of its statements, which then fail where others were faster, and are run again */
-	bool
-		keeps_locks; /* the statement around it has locked the tables: it can't outlive a new definition (W18) */
-	bool only_once; /* what it reads is gone then: 40001 where others were faster */
-	/* with a request id: what says which statement it was, and its answer, which run() makes */
+	/*
+	 * All statements share one snapshot, so that a concurrent update causes a retry and is not overwritten.
+	 */
+	bool one_snapshot;
+	/* The enclosing statement holds locks on the tables, so it must fail when DDL needs them (W18). */
+	bool keeps_locks;
+	/* The input can be read only once, so a conflict raises 40001 instead of causing a retry. */
+	bool only_once;
+	/* With a request ID: a digest that identifies the statement, and its result, which run() fills in. */
 	TextArgument request_id;
 	const char *digest; /* STATEMENT_DIGEST_BYTES */
 	StringInfo answer;
 } Attempt;
 
 /*
- * Runs it until its command takes effect, as others may have changed the same rows meanwhile.  Returns the revision; 0: it
- * changed nothing.  40001 where it did not within paxoskv.commit_timeout.
+ * Repeats the attempt until its command takes effect.  Returns the revision, or 0 if there was nothing to
+ * change.  Raises 40001 if conflicts last longer than paxoskv.commit_timeout, or if a retry is not possible.
  */
 extern uint64 attempt_until_done(const Attempt *attempt);
 
-/* W14: whether a call of its request id is applied here; then that one's answer takes the place of its own. */
+/*
+ * If this node has applied a call with the same request ID, returns true with that call's revision, and
+ * copies its result to attempt->answer (W14).
+ */
 extern bool attempt_find_answer(const Attempt *attempt, uint64 *revision);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_ATTEMPT_H */

@@ -1,8 +1,10 @@
 /*
- * autocommit.c - INSERT, UPDATE, DELETE and MERGE that are a transaction by themselves, from any driver.
+ * autocommit.c - INSERT, UPDATE, DELETE, MERGE and COPY on replicated tables outside a transaction block.
  *
- * The server has prepared the statement and waits for its run.  It is run as often as it takes in subtransactions that are
- * rolled back, with the rows that it returns kept aside; once its change is applied, these go to the client.
+ * When the ExecutorRun hook is called, the server has already started an executor for the statement.  That
+ * executor is never run.  Each attempt (attempt.c) runs the same plan in an executor of its own and saves the
+ * returned rows in a tuplestore.  Once the command is applied, the rows and the row count are passed to the
+ * original executor's receiver and state, so the client sees an ordinary statement.
  */
 #include "postgres.h"
 
@@ -27,16 +29,17 @@
 typedef struct Statement
 {
 	const QueryDesc *query;
-	PlannedStmt plan;          /* the query's, without its id */
-	Tuplestorestate *returned; /* NULL: it returns nothing */
+	PlannedStmt plan;          /* a copy of the query's plan, with queryId zeroed */
+	Tuplestorestate *returned; /* NULL if the statement returns no rows */
 	uint64 processed;
 } Statement;
 
 /* A statement of this local transaction has taken effect, and the transaction's snapshot does not show it. */
 static bool snapshot_is_stale = false;
 
-/* ---------------------------------------------------------------- which ones */
+/* ---------------------------------------------------------------- recognizing statements */
 
+/* Returns whether the plan writes a replicated table, and sets *other to a local table that it writes. */
 static bool changes_replicated(const PlannedStmt *plan, Oid *other)
 {
 	bool found = false;
@@ -55,8 +58,11 @@ static bool changes_replicated(const PlannedStmt *plan, Oid *other)
 	return found;
 }
 
-/* Rules make several statements of one, and functions run theirs while another one is planned. */
-static bool is_all_that_was_sent(const PlannedStmt *plan)
+/*
+ * Returns whether the plan is the portal's only statement.  Rules can expand a statement into several, and a
+ * function can run statements while the client's is still being planned.  Neither may commit on its own.
+ */
+static bool is_only_statement(const PlannedStmt *plan)
 {
 	return ActivePortal != NULL && list_length(ActivePortal->stmts) == 1 &&
 		   linitial(ActivePortal->stmts) == plan;
@@ -66,7 +72,7 @@ bool autocommit_handles_query(const QueryDesc *query)
 {
 	Oid other;
 
-	if (query->plannedstmt->resultRelations == NIL || !is_all_that_was_sent(query->plannedstmt) ||
+	if (query->plannedstmt->resultRelations == NIL || !is_only_statement(query->plannedstmt) ||
 		!changes_replicated(query->plannedstmt, &other))
 		return false;
 	if (compat_in_transaction_block())
@@ -74,15 +80,16 @@ bool autocommit_handles_query(const QueryDesc *query)
 	if (OidIsValid(other))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a statement cannot change replicated and other tables"),
-				 errdetail("What it does to replicated tables is done by all nodes, the rest by this one."),
-				 errhint("Use two statements.")));
+				 errmsg("cannot modify replicated and local tables in one statement"),
+				 errdetail(
+					 "Replicated tables are committed through the log, and local tables only on this node."),
+				 errhint("Use separate statements.")));
 	return true;
 }
 
-/* ---------------------------------------------------------------- one run */
+/* ---------------------------------------------------------------- one attempt */
 
-static DestReceiver *receiver_of(const Statement *statement)
+static DestReceiver *make_receiver(const Statement *statement)
 {
 	DestReceiver *receiver;
 
@@ -90,7 +97,7 @@ static DestReceiver *receiver_of(const Statement *statement)
 		return None_Receiver;
 	tuplestore_clear(statement->returned);
 	receiver = CreateTuplestoreDestReceiver();
-	/* Large values are copied: their place is rolled back. */
+	/* Detoast the values, because their TOAST rows are about to be rolled back. */
 	SetTuplestoreDestReceiverParams(receiver, statement->returned, CurrentMemoryContext, true, NULL, NULL);
 	return receiver;
 }
@@ -99,7 +106,7 @@ static void run(void *argument)
 {
 	Statement *statement = argument;
 	const QueryDesc *outer = statement->query;
-	DestReceiver *receiver = receiver_of(statement);
+	DestReceiver *receiver = make_receiver(statement);
 	QueryDesc *query = CreateQueryDesc(&statement->plan, outer->sourceText, GetActiveSnapshot(),
 									   InvalidSnapshot, receiver, outer->params, outer->queryEnv, 0);
 
@@ -113,12 +120,14 @@ static void run(void *argument)
 		receiver->rDestroy(receiver);
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- running a statement */
 
-static void give_rows(const Statement *statement, QueryDesc *query)
+static void send_returned_rows(const Statement *statement, QueryDesc *query)
 {
 	TupleTableSlot *slot = MakeSingleTupleTableSlot(query->tupDesc, &TTSOpsMinimalTuple);
 	DestReceiver *receiver = query->dest;
+
+	Assert(statement->returned != NULL);
 
 	receiver->rStartup(receiver, query->operation, query->tupDesc);
 	while (tuplestore_gettupleslot(statement->returned, true, false, slot))
@@ -134,7 +143,13 @@ void autocommit_run_query(QueryDesc *query)
 	Statement statement = {.query = query, .plan = *query->plannedstmt};
 	Attempt attempt = {.run = run, .argument = &statement, .keeps_locks = true};
 
-	/* pg_stat_statements is to count the client's statement once, with the time and the I/O of all its attempts. */
+	Assert(query->plannedstmt->resultRelations != NIL);
+	Assert(!IsTransactionBlock());
+
+	/*
+	 * pg_stat_statements ignores a plan whose queryId is 0.  It thus counts the client's statement once, with
+	 * the time and I/O of all attempts.
+	 */
 	statement.plan.queryId = 0;
 	if (query->totaltime != NULL)
 		InstrStartNode(query->totaltime);
@@ -143,18 +158,21 @@ void autocommit_run_query(QueryDesc *query)
 	autocommit_note_effect(attempt_until_done(&attempt));
 	query->estate->es_processed = statement.processed;
 	query->estate->compat_total_processed = statement.processed;
-	/* What ExecutorFinish() would run to its end is data-modifying WITH, which has been run. */
+	/*
+	 * ExecutorFinish() runs every data-modifying WITH query in this list to completion.  The attempt has
+	 * already run them, and the original executor must not write the rows a second time.
+	 */
 	query->estate->es_auxmodifytables = NIL;
 	if (returns)
 	{
-		give_rows(&statement, query);
+		send_returned_rows(&statement, query);
 		tuplestore_end(statement.returned);
 	}
 	if (query->totaltime != NULL)
 		InstrStopNode(query->totaltime, (double) statement.processed);
 }
 
-/* ---------------------------------------------------------------- the rest of a pipeline */
+/* ---------------------------------------------------------------- pipelines */
 
 void autocommit_xact_event(XactEvent event)
 {
@@ -184,18 +202,12 @@ void autocommit_check_snapshot(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot continue this pipeline under REPEATABLE READ or SERIALIZABLE"),
-				 errdetail("An earlier statement has changed replicated tables, and this one would not see "
-						   "that. The earlier change is committed."),
-				 errhint("Put the statements between BEGIN and COMMIT.")));
+				 errdetail("An earlier statement changed replicated tables, and this one would not see the "
+						   "change. The earlier change is committed."),
+				 errhint("Enclose the statements of a pipeline in BEGIN and COMMIT.")));
 }
 
 /* ---------------------------------------------------------------- COPY */
-
-/*
- * COPY that is a transaction by itself.
- *
- * The client sends its rows once.  So it is not run again where others were faster, as autocommit.c does it, but fails.
- */
 
 Oid copy_replicated_target(const PlannedStmt *command)
 {
@@ -211,6 +223,7 @@ bool autocommit_handles_copy(const PlannedStmt *command)
 	return OidIsValid(copy_replicated_target(command)) && !compat_in_transaction_block();
 }
 
+/* The client sends its rows only once, so COPY cannot be retried and fails on a conflict. */
 void autocommit_run_copy(void (*run)(void *argument), void *argument)
 {
 	const Attempt attempt = {.run = run, .argument = argument, .only_once = true, .keeps_locks = true};

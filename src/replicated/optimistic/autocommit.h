@@ -1,6 +1,4 @@
-/*
- * autocommit.h - single statements on replicated tables, outside of a transaction block.
- */
+/* autocommit.h - statements that change replicated tables outside a transaction block. */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_AUTOCOMMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_AUTOCOMMIT_H
 
@@ -10,14 +8,16 @@
 #include "executor/execdesc.h"
 #include "nodes/plannodes.h"
 
-/* Whether a top-level statement that is about to run changes replicated tables and is a transaction by itself. */
+/* Returns whether a top-level statement changes replicated tables and is a transaction of its own. */
 extern bool autocommit_handles_query(const QueryDesc *query);
-/* Runs it in place of the executor. */
+/* Runs such a statement in place of ExecutorRun(). */
 extern void autocommit_run_query(QueryDesc *query);
 
-/* Such a statement, or a COPY, has taken effect in that slot; 0: it has changed nothing. */
+/*
+ * Records that such a statement, or a COPY, took effect in the given slot; 0 means that it changed nothing.
+ */
 extern void autocommit_note_effect(uint64 slot);
-/* Before each statement of the client: 0A000 if it would miss what an earlier one of its pipeline has written. */
+/* Raises 0A000 if the client's next statement would not see what an earlier one in its pipeline wrote. */
 extern void autocommit_check_snapshot(void);
 
 /* Called by hooks.c. */
@@ -25,15 +25,11 @@ extern void autocommit_xact_event(XactEvent event);
 
 /* ---------------------------------------------------------------- COPY */
 
-/*
- * COPY into replicated tables, outside of a transaction block.
- */
-
-/* The replicated table that a command copies into; InvalidOid if it does not. */
+/* Returns the replicated table that a COPY FROM writes, or InvalidOid for any other command. */
 extern Oid copy_replicated_target(const PlannedStmt *command);
-/* Whether a top-level command is one that is a transaction by itself. */
+/* Returns whether a top-level command is such a COPY outside a transaction block. */
 extern bool autocommit_handles_copy(const PlannedStmt *command);
-/* run(argument) runs the command. */
+/* Calls run(argument), which performs the COPY, and commits its rows through the log. */
 extern void autocommit_run_copy(void (*run)(void *argument), void *argument);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_AUTOCOMMIT_H */

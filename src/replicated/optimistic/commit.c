@@ -1,8 +1,9 @@
 /*
- * commit.c - COMMIT of a transaction block that changed replicated tables, or wrote keys that wait for it.
+ * commit.c - COMMIT of a transaction block that changed replicated tables or has pending writes to keys.
  *
- * What it changed is taken, the transaction is rolled back, and the change submitted as one command.  The client hears COMMIT
- * when its node has applied that.  Where other tables were changed beside keys, two_phase.c has another way.
+ * COMMIT takes the write set, rolls the local transaction back, and submits the write set as one command
+ * (W2).  The client gets its reply once this node has applied the command.  A transaction that wrote keys and
+ * also changed local tables cannot be rolled back, and goes through two_phase.c instead.
  */
 #include "postgres.h"
 
@@ -27,7 +28,7 @@
 #include "replicated/table.h"
 #include "replicated/write_set.h"
 
-/* ---------------------------------------------------------------- which ones */
+/* ---------------------------------------------------------------- recognizing statements */
 
 /* Whether the transaction has something that only a command can commit. */
 static bool has_change(void)
@@ -49,14 +50,14 @@ bool commit_is_replicated(const PlannedStmt *command)
 		return false;
 	if (statement->chain)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("COMMIT AND CHAIN cannot end a transaction that changed replicated tables"),
-						errhint("Use COMMIT, then BEGIN.")));
+						errmsg("cannot use COMMIT AND CHAIN in a transaction that changed replicated tables"),
+						errhint("Use COMMIT followed by BEGIN.")));
 	return true;
 }
 
 /* ---------------------------------------------------------------- committing */
 
-/* In its own memory, which the transaction's end leaves alone. */
+/* Builds the write set in the current memory context, which must survive the end of the transaction. */
 static WriteSet take_change(void)
 {
 	const struct operation *writes;
@@ -74,12 +75,24 @@ static WriteSet take_change(void)
 	return change;
 }
 
+/*
+ * Ends the transaction block from inside the COMMIT statement, and starts a new transaction.
+ *
+ * These are the calls that the server would make for ROLLBACK and for the start of the next statement.  The
+ * rollback releases all row locks before the command is submitted.  The new transaction gives the rest of
+ * this statement catalog access, and gives the server a transaction to finish when the statement returns.
+ * The portal that runs COMMIT survives, because cleanup skips an active portal.
+ */
 static void roll_back(void)
 {
+	Assert(IsTransactionBlock());
+	Assert(!IsSubTransaction());
+
 	UserAbortTransactionBlock(false);
 	CommitTransactionCommand();
 	StartTransactionCommand();
-	XactReadOnly = false; /* the block was not, whatever the default is */
+	/* The block was read-write, even if default_transaction_read_only is on. */
+	XactReadOnly = false;
 }
 
 static void submit(const WriteSet *change)
@@ -87,6 +100,7 @@ static void submit(const WriteSet *change)
 	uint64 applied = client_commands_applied();
 	ClientResult result;
 
+	Assert(!TransactionIdIsValid(GetTopTransactionIdIfAny()));
 	if (change->n_operations == 0)
 		return;
 	result = client_submit_now(change->operations, change->n_operations, NULL, 0);
@@ -100,16 +114,18 @@ static void submit(const WriteSet *change)
 
 void commit_refuse_conflict(void)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("could not commit because of concurrent changes"),
-		 errdetail(
-			 "Another transaction, perhaps on another node, has changed the same rows or keys, or rows that "
-			 "a constraint needs. Nothing was changed."),
-		 errhint("Try again from BEGIN on.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not commit because of concurrent changes"),
+			 errdetail("Another transaction, possibly on another node, changed the same rows or keys, or "
+					   "rows that a constraint depends on. Nothing was changed."),
+			 errhint("Retry the transaction.")));
 }
 
-/* Whether the transaction must stay open until its keys are written: it has changed or locked rows of this server's tables. */
+/*
+ * Returns whether the transaction has changed or locked rows of local tables.  It must then stay open until
+ * its keys are written.
+ */
 static bool needs_two_phases(void)
 {
 	ListCell *cell;
@@ -125,13 +141,20 @@ static bool needs_two_phases(void)
 	return false;
 }
 
-/* All that can fail while the block is open.  True: the change is keys, beside changes of this server's tables. */
+/*
+ * Does everything that can fail while the block is still open.  Returns true if the transaction needs
+ * two-phase commit.
+ */
 static bool take_and_check(WriteSet *change)
 {
 	MemoryContext context = CurrentMemoryContext;
 
 	*change = take_change();
-	/* The command that runs belongs to the innermost savepoint, and goes with it. */
+	/*
+	 * The portal that runs COMMIT belongs to the innermost savepoint and would be dropped with it.  Releasing
+	 * the savepoints also merges their statistics and settings into the top level, where the checks below
+	 * look.
+	 */
 	while (IsSubTransaction())
 		ReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
@@ -156,6 +179,9 @@ void commit_run(void)
 	volatile bool has_two_phases = false;
 	WriteSet change;
 
+	Assert(IsTransactionBlock());
+	Assert(!IsAbortedTransactionBlockState());
+
 	MemoryContextSwitchTo(context);
 	PG_TRY();
 	{
@@ -163,7 +189,7 @@ void commit_run(void)
 	}
 	PG_CATCH();
 	{
-		/* A COMMIT that fails ends its block: drivers and pools send no ROLLBACK behind it. */
+		/* A failed COMMIT must end the block, because drivers and pools send no ROLLBACK after it. */
 		UserAbortTransactionBlock(false);
 		PG_RE_THROW();
 	}

@@ -1,6 +1,4 @@
-/*
- * commit.h - transaction blocks that changed replicated tables, or wrote keys that wait for it: their COMMIT.
- */
+/* commit.h - COMMIT of a transaction block that changed replicated tables or has pending writes to keys. */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_COMMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_COMMIT_H
 
@@ -11,10 +9,14 @@
 
 #include "pg_compat.h"
 
-/* Whether a top-level command is the COMMIT of such a block. */
+/* Returns whether a top-level command is the COMMIT of such a block. */
 extern bool commit_is_replicated(const PlannedStmt *command);
-/* Runs it: returns where the block is committed on all nodes; 40001 where others were faster. */
+/*
+ * Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict.
+ */
 extern void commit_run(void);
+
+/* Raises the 40001 of a COMMIT whose command had no effect. */
 pg_noreturn extern void commit_refuse_conflict(void);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_COMMIT_H */

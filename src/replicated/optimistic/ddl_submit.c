@@ -1,8 +1,8 @@
 /*
- * ddl_submit.c - paxos_define(): definitions in schema "replicated", the same on all nodes.
+ * ddl_submit.c - submits DDL on schema "replicated" to the log, for paxos_define() and for plain statements.
  *
- * A definition is first run here and rolled back: what PostgreSQL refuses, or what nodes would not do alike (W11, W12), is
- * refused before any node has heard of it.
+ * The statement first runs on this node and is rolled back (ddl_trial.c).  Anything that PostgreSQL rejects,
+ * or that could give different results on different nodes, thus fails before it reaches the log (W11, W12).
  */
 #include "postgres.h"
 
@@ -42,24 +42,27 @@
 /* A node notices its updated extension within a second, and then tells the others. */
 #define SUPPORT_WAIT_MS 3000
 
-/* ---------------------------------------------------------------- whether all nodes can */
+/* ---------------------------------------------------------------- preconditions */
 
-/* The first definition waits for all nodes to know what it is, and each for them to run the same major version (X7). */
+/* DDL requires that all members support replicated tables and run the same PostgreSQL major version (X7). */
 static void check_versions(void)
 {
 	uint32 unable = client_member_without(FEATURE_TABLES | FEATURE_MAJOR(PG_MAJORVERSION_NUM));
 
 	if (unable != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u cannot take part in this definition now", unable),
-				 errdetail(
-					 "It has an older version of paxoskv, another major version of PostgreSQL, or it has not "
-					 "been connected since this node started."),
-				 errhint("Bring it back, upgrade it, or remove it by paxos_remove_node(); then try again.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot run replicated DDL because node %u is not known to support it", unable),
+			 errdetail("The node runs an older version of paxoskv or a different major version of "
+					   "PostgreSQL, or has not been connected since this node started."),
+			 errhint("Start or upgrade the node, or remove it with paxos_remove_node(), and then retry.")));
 }
 
-/* W22: whether all members can apply table format 2.  Raises 55000 if one of them cannot have replicated tables at all. */
+/*
+ * Returns whether all members can apply table format 2 (W22).  Raises 55000 if one of them cannot have
+ * replicated tables at all.
+ */
 static bool all_support_format_2(void)
 {
 	uint64 until = clock_ms() + SUPPORT_WAIT_MS;
@@ -80,21 +83,23 @@ static bool all_support_format_2(void)
 static void check_caller(void)
 {
 	if (!superuser())
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for paxos_define()"),
-				 errdetail("It runs on each node with a superuser's rights.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for paxos_define()"),
+			 errdetail("Only superusers can run replicated DDL, because it runs with superuser privileges on"
+					   " every node.")));
 	if (IsTransactionBlock())
 		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 						errmsg("paxos_define() cannot run inside a transaction block"),
-						errdetail("It would wait for the tables that the transaction has locked."),
-						errhint("Call it outside of a transaction block.")));
+						errdetail("The statement would wait for locks that the transaction itself holds."),
+						errhint("Call it outside a transaction block.")));
 	table_support_require(false);
 }
 
-/* ---------------------------------------------------------------- on all nodes */
+/* ---------------------------------------------------------------- submitting */
 
-/* W14: what a repeated call is known by. */
-static struct operation statement_of(TextArgument sql, char digest[STATEMENT_DIGEST_BYTES])
+/* Returns the operation that binds a request ID to this statement (W14).  It points into "digest". */
+static struct operation statement_operation(TextArgument sql, char digest[STATEMENT_DIGEST_BYTES])
 {
 	state_hash_to_bytes(state_hash_bytes(OPERATION_DEFINE, sql.data, sql.length), (uint8 *) digest);
 	return (struct operation){.kind = OPERATION_STATEMENT,
@@ -103,11 +108,11 @@ static struct operation statement_of(TextArgument sql, char digest[STATEMENT_DIG
 							  .key_length = STATEMENT_DIGEST_BYTES};
 }
 
-/* Whether a call with that request id has defined it already. */
+/* Returns true, with its revision, if a call with this request ID has already run the statement. */
 static bool find_revision(TextArgument sql, TextArgument request_id, uint64 *revision)
 {
 	char digest[STATEMENT_DIGEST_BYTES];
-	struct operation statement = statement_of(sql, digest);
+	struct operation statement = statement_operation(sql, digest);
 	ClientResult result = {0};
 
 	if (request_id.length == 0 ||
@@ -136,10 +141,12 @@ void ddl_switch_format(void)
 
 	if (!check.is_format_2 && client_submit_now(operations, lengthof(operations), NULL, 0).succeeded)
 		ereport(LOG, (errmsg("paxoskv switched replicated tables to format 2"),
-					  errdetail("All members support it. Nodes of version 0.3.0 can no longer take part.")));
+					  errdetail(
+						  "All members support the new format. Nodes that run version 0.3.0 can no longer be "
+						  "members.")));
 }
 
-/* Whether the next definition is of format 2.  A cluster that has tables of format 1 is switched first. */
+/* Returns whether the statement uses table format 2.  A cluster with tables in format 1 is switched first. */
 static bool choose_format(void)
 {
 	DdlCheck check = write_set_ddl_check();
@@ -151,7 +158,10 @@ static bool choose_format(void)
 	return true;
 }
 
-/* applied: a slot that this node had applied before the trial. */
+/*
+ * Submits the statement. "applied" is a slot that this node had applied before the trial; if rows travel with
+ * the statement, the command checks that their tables have not changed since.
+ */
 static ClientResult submit(const DdlCall *call, const Trial *trial, struct operation check, uint64 applied)
 {
 	struct operation *operations = palloc((list_length(trial->relies_on) + 3) * sizeof(struct operation));
@@ -159,6 +169,8 @@ static ClientResult submit(const DdlCall *call, const Trial *trial, struct opera
 	uint8 slot[PRECONDITION_SLOT_BYTES];
 	uint32 n = 0;
 	ListCell *cell;
+
+	Assert(trial->relies_on == NIL || trial->is_format_2);
 
 	put_u64(slot, applied);
 	operations[n++] = check;
@@ -171,26 +183,35 @@ static ClientResult submit(const DdlCall *call, const Trial *trial, struct opera
 											 .operand_length = sizeof(slot)};
 	operations[n++] = define_operation(call->sql, trial->inputs);
 	if (call->request_id.length > 0)
-		operations[n++] = statement_of(call->sql, digest);
+		operations[n++] = statement_operation(call->sql, digest);
 	return client_submit(operations, n, call->request_id.data, call->request_id.length);
 }
 
 pg_noreturn static void refuse_conflict(void)
 {
 	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					errmsg("the definition did not take effect, because of another one or of new rows"),
-					errdetail("Nothing was changed."), errhint("Try again.")));
+					errmsg("could not apply DDL because of concurrent DDL or conflicting rows"),
+					errdetail("Nothing was changed."), errhint("Retry the statement.")));
 }
 
 /*
- * Rows that travel are outdated if their table is written before the command is applied.  The next attempt leaves the rewrite to
- * each node, which does not mind writes.  Where that is refused, rows are sent again until they get through.
+ * Runs the trial and submits the statement until it takes effect.
+ *
+ * If the statement rewrites a small table, the first attempt sends the new rows along (W21), and has no
+ * effect if the table is written in the meantime.  The second attempt therefore lets each node do the
+ * rewrite, which tolerates concurrent writes.  If validation refuses that, further attempts send the rows
+ * again, until paxoskv.commit_timeout.
  */
 static uint64 try_until_done(const DdlCall *call, Trial trial)
 {
-	/* Taken before the trial: after a definition that comes meanwhile, this one could fail on all nodes and stop them. */
+	/*
+	 * The schema version must be read before the trial.  Otherwise concurrent DDL could invalidate the trial
+	 * unnoticed, and this statement would fail during apply and stop all nodes.
+	 */
 	DdlCheck check = write_set_ddl_check();
 	uint64 until = clock_ms() + (uint64) paxoskv_commit_timeout;
+
+	Assert(!IsTransactionBlock());
 
 	/* Another node may have switched the format since it was chosen, and it never goes back. */
 	trial.is_format_2 |= check.is_format_2;
@@ -202,7 +223,7 @@ static uint64 try_until_done(const DdlCall *call, Trial trial)
 
 		trial.may_send_rows = attempt != 1;
 		error = trial_run(&trial);
-		/* It may have met what its own first call has made. */
+		/* The error may come from objects that an earlier call with the same request ID has created. */
 		if (error != NULL && find_revision(call->sql, call->request_id, &result.revision))
 			return result.revision;
 		if (error != NULL && attempt == 1 && error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED)
@@ -236,7 +257,7 @@ uint64 ddl_submit(DdlCall call)
 	return try_until_done(&call, trial);
 }
 
-static void define_on_all(const char *sql)
+static void submit_plain_statement(const char *sql)
 {
 	(void) ddl_submit((DdlCall){.sql = {.data = sql, .length = (uint32) strlen(sql)},
 								.clock = GetCurrentTransactionStartTimestamp(),
@@ -246,14 +267,11 @@ static void define_on_all(const char *sql)
 /* ---------------------------------------------------------------- plain DDL statements */
 
 /*
- * CREATE, ALTER and DROP in schema "replicated" as programs send them.
- *
- * With paxoskv.replicate_definitions they are done as paxos_define() does its text, where names without a schema mean
- * "replicated".  So what a statement names is looked up first, as the session sees it: only what is there, or will be, is done on
- * all nodes.  Temporary tables and those of other schemas stay this node's.
+ * With paxoskv.replicate_definitions on, plain CREATE, ALTER and DROP statements take the same path as
+ * paxos_define().  There, unqualified names always mean schema "replicated".  So the target of a statement is
+ * first resolved as the session sees it, and the statement is replicated only if the target is, or will be,
+ * in that schema.  Temporary tables and objects in other schemas stay local.
  */
-
-/* ---------------------------------------------------------------- what a statement names */
 
 static Oid schema_of(Oid catalog, Oid object)
 {
@@ -281,7 +299,7 @@ static Oid schema_of_type(Node *name)
 	return schema_of(TypeRelationId, LookupTypeNameOid(NULL, type, true));
 }
 
-/* InvalidOid: it is not there. */
+/* Returns InvalidOid if the object does not exist. */
 static Oid schema_of_object(ObjectType type, Node *object)
 {
 	switch (type)
@@ -315,7 +333,7 @@ static Oid schema_of_object(ObjectType type, Node *object)
 	}
 }
 
-/* Whether a name that the session does not find would mean something once names mean what is in schema "replicated". */
+/* Returns whether a name that the session cannot resolve would be found in schema "replicated". */
 static bool is_hidden(ObjectType type, Node *object)
 {
 	int settings = ddl_pin_settings();
@@ -325,7 +343,10 @@ static bool is_hidden(ObjectType type, Node *object)
 	return found;
 }
 
-/* 0A000 where only some are there: others could mean something else than the session does.  Missing ones do not count. */
+/*
+ * Raises 0A000 if DROP mixes replicated objects with others, whose names apply would resolve differently from
+ * the session.  Objects that exist nowhere are ignored.
+ */
 static Oid schema_of_dropped(const DropStmt *drop)
 {
 	Oid schema = InvalidOid;
@@ -345,16 +366,19 @@ static Oid schema_of_dropped(const DropStmt *drop)
 			n_missing++;
 	}
 	if (n > 0 && n + n_missing < list_length(drop->objects))
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("one statement cannot drop replicated and other objects"),
-						errdetail("What is in schema \"%s\" is dropped on all nodes, the rest on this one.",
-								  REPLICATED_SCHEMA),
-						errhint("Drop each in a statement of its own.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot drop replicated and local objects in one statement"),
+			 errdetail("Objects in schema \"%s\" are dropped on all nodes, and other objects only on this "
+					   "node.",
+					   REPLICATED_SCHEMA),
+			 errhint("Use separate statements.")));
 	return n > 0 ? replicated_schema() : schema;
 }
 
-/* The relation that it makes; NULL: none. */
-static const RangeVar *made_relation(const Node *command)
+/* Returns the relation that the statement creates, or NULL. */
+static const RangeVar *created_relation(const Node *command)
 {
 	switch (nodeTag(command))
 	{
@@ -369,8 +393,8 @@ static const RangeVar *made_relation(const Node *command)
 	}
 }
 
-/* Likewise a type or function. */
-static List *made_names(const Node *command)
+/* Returns the qualified name of the type or function that the statement creates, or NIL. */
+static List *created_names(const Node *command)
 {
 	switch (nodeTag(command))
 	{
@@ -385,7 +409,7 @@ static List *made_names(const Node *command)
 	}
 }
 
-/* InvalidOid: it is not there, or the statement defines nothing that could be. */
+/* Returns InvalidOid if the target does not exist, or is of a kind that cannot be replicated. */
 static Oid schema_of_other(const Node *command)
 {
 	switch (nodeTag(command))
@@ -411,17 +435,17 @@ static Oid schema_of_command(const Node *command)
 {
 	char *name;
 
-	if (made_relation(command) != NULL)
-		return RangeVarGetCreationNamespace(made_relation(command));
-	if (made_names(command) != NIL)
-		return QualifiedNameGetCreationNamespace(made_names(command), &name);
+	if (created_relation(command) != NULL)
+		return RangeVarGetCreationNamespace(created_relation(command));
+	if (created_names(command) != NIL)
+		return QualifiedNameGetCreationNamespace(created_names(command), &name);
 	if (ddl_target_relation(command) != NULL)
 		return schema_of_relation(ddl_target_relation(command));
 	return schema_of_other(command);
 }
 
-/* Whether another node could just have made what it names in that schema. */
-static bool may_be_made(const char *text)
+/* Returns whether a missing target could be a replicated object that another node has just created. */
+static bool may_be_replicated(const char *text)
 {
 	List *path = fetch_search_path(false);
 	bool result = list_member_oid(path, replicated_schema()) || strstr(text, REPLICATED_SCHEMA) != NULL;
@@ -438,7 +462,8 @@ bool ddl_is_replicated(const PlannedStmt *command, const char *text)
 		!ddl_is_supported(command->utilityStmt))
 		return false;
 	schema = schema_of_command(command->utilityStmt);
-	if (!OidIsValid(schema) && !IsTransactionBlock() && may_be_made(text))
+	/* This node may not have applied the DDL that created the target yet, so catch up and look again. */
+	if (!OidIsValid(schema) && !IsTransactionBlock() && may_be_replicated(text))
 	{
 		client_wait_for_read(READ_LINEARIZABLE);
 		AcceptInvalidationMessages();
@@ -447,10 +472,10 @@ bool ddl_is_replicated(const PlannedStmt *command, const char *text)
 	return schema == replicated_schema();
 }
 
-/* ---------------------------------------------------------------- running it */
+/* ---------------------------------------------------------------- running a plain statement */
 
-/* Without what stands before and behind it. */
-static char *own_text(const PlannedStmt *command, const char *text)
+/* Extracts the statement from a query string that may contain several. */
+static char *statement_text(const PlannedStmt *command, const char *text)
 {
 	const char *begin = text + Max(command->stmt_location, 0);
 	size_t length = command->stmt_len > 0 ? (size_t) command->stmt_len : strlen(begin);
@@ -460,23 +485,24 @@ static char *own_text(const PlannedStmt *command, const char *text)
 	return pnstrdup(begin, length);
 }
 
-/* Nodes read the text by settings of their own (ddl_execute.c). */
-static void check_reads_alike(const char *name, const char *sql)
+/* Apply parses the text with standard_conforming_strings on, whatever the session uses (ddl_execute.c). */
+static void check_backslashes(const char *name, const char *sql)
 {
 	if (!standard_conforming_strings && strchr(sql, '\\') != NULL)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("%s in schema \"%s\" cannot have backslashes while standard_conforming_strings is off",
-					name, REPLICATED_SCHEMA),
-			 errdetail("The other nodes would read them in another way."),
-			 errhint("SET standard_conforming_strings = on.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s in schema \"%s\" cannot contain backslashes while standard_conforming_strings is "
+						"off",
+						name, REPLICATED_SCHEMA),
+				 errdetail("Replicated DDL is parsed with that setting on, which changes the meaning of "
+						   "backslashes."),
+				 errhint("Set standard_conforming_strings to on.")));
 }
 
 void ddl_run_replicated(const PlannedStmt *command, const char *text)
 {
 	const char *name = CreateCommandName(command->utilityStmt);
-	char *sql = own_text(command, text);
+	char *sql = statement_text(command, text);
 
 	client_check_may_write(name);
 	if (IsInTransactionBlock(true))
@@ -484,13 +510,12 @@ void ddl_run_replicated(const PlannedStmt *command, const char *text)
 			ERROR,
 			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 			 errmsg("%s in schema \"%s\" cannot run inside a transaction block", name, REPLICATED_SCHEMA),
-			 errdetail("All nodes do it at once, and ROLLBACK could not undo it. Several statements in one "
-					   "message are a transaction block, too."),
-			 errhint("Send it by itself, outside of BEGIN and COMMIT. docs/using/tables.md says how "
-					 "migrations of "
-					 "Django and Alembic do that.")));
-	check_reads_alike(name, sql);
-	define_on_all(sql);
-	/* Others' statements that come in the same pipeline are another transaction. */
+			 errdetail("Replicated DDL takes effect on all nodes and cannot be rolled back. Multiple "
+					   "statements in one query string also form a transaction block."),
+			 errhint("Send the statement separately, outside BEGIN and COMMIT. For Django and Alembic, see"
+					 " docs/using/migrations.md.")));
+	check_backslashes(name, sql);
+	submit_plain_statement(sql);
+	/* Commit now, so that later statements of a pipeline start a new transaction. */
 	MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
 }

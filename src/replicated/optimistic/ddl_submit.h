@@ -1,6 +1,4 @@
-/*
- * ddl_submit.h - definitions in schema "replicated", on all nodes.
- */
+/* ddl_submit.h - submits DDL on schema "replicated" to the log. */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_DDL_SUBMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_DDL_SUBMIT_H
 
@@ -11,14 +9,14 @@
 
 #include "client/client.h"
 
-/* A call of paxos_define(), or what stands for one. */
+/* A DDL statement to replicate, from paxos_define(), paxoskv.restore_ddl() or a plain statement. */
 typedef struct DdlCall
 {
 	TextArgument sql;
 	TextArgument request_id;
-	TimestampTz clock;
-	bool only_if_it_changes;
-	bool is_restore;
+	TimestampTz clock;       /* the time that 'now' stands for */
+	bool only_if_it_changes; /* submit nothing if the trial changes nothing */
+	bool is_restore;         /* the statement comes from a dump */
 } DdlCall;
 
 /*
@@ -27,18 +25,17 @@ typedef struct DdlCall
  */
 extern uint64 ddl_submit(DdlCall call);
 
-/* W22: makes table format 2 the cluster's, unless it is already.  All members must support it. */
+/* Switches the cluster to table format 2, unless it already uses it.  All members must support it (W22). */
 extern void ddl_switch_format(void);
 
 /* ---------------------------------------------------------------- plain DDL statements */
 
 /*
- * CREATE, ALTER and DROP in schema "replicated" as programs send them (paxoskv.replicate_definitions).
+ * Returns whether a top-level command is DDL that paxoskv.replicate_definitions sends to all nodes. "text" is
+ * the client's query string, which may contain other statements.
  */
-
-/* Whether a top-level command is to be done on all nodes; text: what the client has sent, perhaps with other statements. */
 extern bool ddl_is_replicated(const PlannedStmt *command, const char *text);
-/* Does it. */
+/* Runs such a command on all nodes, in place of ProcessUtility(). */
 extern void ddl_run_replicated(const PlannedStmt *command, const char *text);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_DDL_SUBMIT_H */

@@ -1,8 +1,9 @@
 /*
  * ddl_trial.c - runs a DDL statement on its origin and rolls it back.
  *
- * It runs as written first.  If it has computed values, it runs once more the way that all nodes will run it, with these values in
- * place of the expressions, so that nothing is submitted which apply has not been seen to do.
+ * The statement first runs as written, and its result is validated.  If it has computed values, it runs again
+ * the way that apply will run it, with those values in place of the expressions.  Nothing is thus submitted
+ * in a form that has not succeeded once.
  */
 #include "postgres.h"
 
@@ -27,7 +28,6 @@
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
 #include "command/ddl_inputs.h"
-#include "command/row.h"
 #include "replicated/capture.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/ddl_validate.h"
@@ -38,7 +38,7 @@
 /* Room in the command for its header and request id, and for the check of a table. */
 #define COMMAND_RESERVE_BYTES 512
 #define TABLE_CHECK_BYTES (32 + NAMEDATALEN)
-/* Rows are not even collected from a table with more rows than could fit at this size each, or with more than so many blocks. */
+/* Rows are not collected if the table has more than would fit at this size each, or too many blocks. */
 #define SMALL_ROW_BYTES 16
 #define SMALL_TABLE_BLOCKS 32768
 
@@ -46,10 +46,10 @@
 typedef struct Run
 {
 	Trial *trial;
-	bool sends_rows; /* if the statement rewrites its table */
-	Size reserved;   /* bytes of the command beside the inputs */
+	bool sends_rows; /* send the new rows if the statement rewrites its table */
+	Size reserved;   /* size of the command without the inputs */
 	bool too_large;  /* the rows do not fit after all */
-	bool has_values; /* some travel, so that the nodes will not run it as written */
+	bool has_values; /* values travel, so apply will not run it as written */
 } Run;
 
 typedef void (*RunStep)(Run *run);
@@ -71,6 +71,8 @@ static bool append_added_values(StringInfo inputs, const Node *statement, const 
 {
 	bool replaces = added_columns_append(inputs, statement, effects->table, effects->first_new, which);
 
+	Assert(inputs->len >= DDL_INPUTS_HEAD_BYTES);
+
 	put_u32((uint8 *) inputs->data + 8, (uint32) (inputs->len - DDL_INPUTS_HEAD_BYTES));
 	return replaces;
 }
@@ -83,6 +85,7 @@ StringInfoData trial_empty_inputs(TimestampTz clock)
 	return inputs;
 }
 
+/* Returns whether the table's rows might fit in one command. */
 static bool is_small(Oid table)
 {
 	Relation relation = OidIsValid(table) ? try_table_open(table, AccessShareLock) : NULL;
@@ -109,11 +112,17 @@ static void collect_row(ReplicatedTable *table, TupleTableSlot *row, void *argum
 	run->too_large = (Size) trial->inputs.len + run->reserved > (Size) paxoskv_max_command_size;
 }
 
-/* Constraints were validated against the other tables that it has touched, so those must stay as they are, too. */
+/*
+ * Appends the rewritten table's rows to the inputs.  Their constraints were validated against the other
+ * tables that the statement touched, so those must not change either until the command is applied.
+ */
 static void collect_rows(Run *run, const DdlEffects *effects)
 {
 	ReplicatedTable *table = replicated_open_id(effects->table, AccessShareLock);
 	ListCell *cell;
+
+	Assert(OidIsValid(effects->table));
+	Assert(run->sends_rows);
 
 	run->reserved = strlen(run->trial->sql) + COMMAND_RESERVE_BYTES +
 					(Size) list_length(effects->relations) * TABLE_CHECK_BYTES;
@@ -125,9 +134,12 @@ static void collect_rows(Run *run, const DdlEffects *effects)
 			run->trial->relies_on = lappend(run->trial->relies_on, get_rel_name(lfirst_oid(cell)));
 }
 
+/* Gathers what the statement has computed, which apply uses instead of computing it again (W21). */
 static void collect_inputs(Run *run, const Node *statement, const DdlEffects *effects)
 {
 	AddedValues which = !effects->rewritten ? ADDED_STORED : run->sends_rows ? ADDED_NULL : ADDED_AS_WRITTEN;
+
+	Assert(run->trial->is_format_2);
 
 	run->trial->inputs = inputs_with_clock(run->trial->clock);
 	run->has_values =
@@ -139,8 +151,9 @@ static void collect_inputs(Run *run, const Node *statement, const DdlEffects *ef
 /* ---------------------------------------------------------------- function bodies */
 
 /*
- * Nodes create a function without looking into a quoted body, which may name what only some of them have.  The origin checks it
- * as CREATE FUNCTION would, with the search_path of the session, since that is how the function will be called.
+ * Apply creates a function without checking a quoted body, which may refer to objects that only some nodes
+ * have.  The origin checks it as CREATE FUNCTION would, with the session's search_path, since that is how the
+ * function will be called.
  */
 static void validate_function(Oid id)
 {
@@ -182,7 +195,8 @@ static void check_nothing_written(int n_notes_before)
 
 	(void) capture_notes(&n_notes);
 	if (n_notes > n_notes_before)
-		ddl_refuse("DDL that calls a function which writes rows", "These rows would be lost.",
+		ddl_refuse("DDL that calls a function that writes rows",
+				   "The rows that the function writes would be lost.",
 				   "Add the column without a default, fill it with UPDATE, then set the default.");
 }
 
@@ -195,6 +209,8 @@ static void run_as_written(Run *run)
 	Oid function;
 	int n_notes;
 
+	Assert(IsSubTransaction());
+
 	(void) capture_notes(&n_notes);
 	run->sends_rows = run->sends_rows && is_small(ddl_target_table(statement));
 	ddl_validate_statement(statement, !run->sends_rows);
@@ -203,7 +219,7 @@ static void run_as_written(Run *run)
 	trial->relies_on = NIL;
 	effects = run_with_inputs(trial);
 	check_nothing_written(n_notes);
-	/* A snapshot that sees the statement's result; and no operator or function of the caller's search_path. */
+	/* Validate with a snapshot that sees the result, and without operators from the caller's search_path. */
 	PushActiveSnapshot(GetLatestSnapshot());
 	settings = replicated_pin_settings();
 	function = ddl_validate_result(statement, effects.relations, trial->is_format_2,
@@ -218,9 +234,12 @@ static void run_as_written(Run *run)
 	PopActiveSnapshot();
 }
 
-/* The notices of the first run have been shown. */
+/* Runs the statement with its inputs, as apply will.  The client has already seen its notices. */
 static void run_as_applied(Run *run)
 {
+	Assert(IsSubTransaction());
+	Assert(!run->too_large);
+
 	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
 							 true, 0, false);
 	(void) run_with_inputs(run->trial);
@@ -234,7 +253,7 @@ static pg_noinline void run_step(RunStep step, Run *run)
 	PopActiveSnapshot();
 }
 
-/* Runs a step in a subtransaction and rolls it back, with its locks.  Returns its error; NULL: none. */
+/* Runs a step in a subtransaction and rolls it back, releasing its locks.  Returns its error, or NULL. */
 static ErrorData *try_step(RunStep step, Run *run)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -254,19 +273,22 @@ static ErrorData *try_step(RunStep step, Run *run)
 		FlushErrorState();
 	}
 	PG_END_TRY();
-	/* Writing a catalog row takes a transaction id. */
+	/* Any change to a catalog has assigned the subtransaction an XID. */
 	run->trial->changes = TransactionIdIsValid(GetCurrentTransactionIdIfAny());
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	/* PostgreSQL keeps a sequence that was used locked until the transaction ends, and apply needs it. */
+	/*
+	 * nextval() takes its lock under the top-level resource owner, so the rollback has not released it.
+	 * Apply may need the sequence for this very statement (W18).
+	 */
 	locks_release(replicated_relations(RELKIND_SEQUENCE), RowExclusiveLock);
 	return error;
 }
 
 /* ---------------------------------------------------------------- the clock in format 1 */
 
-/* Whether a word begins there, after another character, that PostgreSQL reads as a time by its clock. */
+/* Returns whether a word such as "now" starts at this position, which must not be the first of its string. */
 static bool is_clock_word(const char *at)
 {
 	static const char *const words[] = {"now", "today", "tomorrow", "yesterday"};
@@ -283,8 +305,9 @@ static bool is_clock_word(const char *at)
 }
 
 /*
- * In format 1 each node reads 'now' by its own clock, and the parser leaves no trace of the word.  Whether such a word is read as a
- * time shows when it is misspelled.
+ * In table format 1, each node would evaluate 'now' with its own clock, and the parser leaves no trace of the
+ * word.  To find out whether an occurrence is read as a time, run the statement with that word misspelled and
+ * look for a datetime syntax error.
  */
 static void check_clock_words(const char *sql)
 {
@@ -301,19 +324,18 @@ static void check_clock_words(const char *sql)
 		if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
 			ReThrowError(error);
 		if (error != NULL && error->sqlerrcode == ERRCODE_INVALID_DATETIME_FORMAT)
-			ereport(
-				ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a definition cannot have 'now' or 'today' as a time"),
-				 errdetail(
-					 "Until all nodes are upgraded, each would read it by its own clock. The same holds for "
-					 "'tomorrow' and 'yesterday'."),
-				 errhint("Write the time, or use now() or current_date without quotes.")));
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot use 'now' or 'today' as a time in replicated DDL"),
+					 errdetail(
+						 "Until all nodes are upgraded, each would evaluate it with its own clock. The same "
+						 "applies to 'tomorrow' and 'yesterday'."),
+					 errhint("Specify the time explicitly, or use now() or current_date without quotes.")));
 		pfree(misspelled);
 	}
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- entry point */
 
 ErrorData *trial_run(Trial *trial)
 {
@@ -326,7 +348,11 @@ ErrorData *trial_run(Trial *trial)
 		check_clock_words(trial->sql);
 	if (run.has_values && !run.too_large)
 		error = try_step(run_as_applied, &run);
-	/* On an empty table, a new type for a key fails for the rows that refer to it. */
+	/*
+	 * Fall back to a rewrite on each node if the rows do not fit, or if the statement fails in the form that
+	 * carries them.  That form runs on an emptied table, so changing the type of a referenced key fails, for
+	 * example.
+	 */
 	if (run.too_large || (trial->relies_on != NIL && error != NULL &&
 						  table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES))
 	{

@@ -1,5 +1,6 @@
 /*
- * ddl_trial.h - runs a DDL statement on its origin and rolls it back, to refuse it or to learn what has to travel with it (W11, W21).
+ * ddl_trial.h - runs a DDL statement on its origin and rolls it back, to validate it and to collect the
+ * values that must travel with it (W11, W21).
  */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_DDL_TRIAL_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_DDL_TRIAL_H
@@ -12,19 +13,19 @@
 
 typedef struct Trial
 {
-	/* from the caller */
+	/* Set by the caller. */
 	const char *sql;
-	TimestampTz clock; /* what 'now' means in it */
+	TimestampTz clock; /* the time that 'now' stands for */
 	bool is_format_2;
-	bool is_restore;    /* it comes from the history of a cluster, perhaps one of version 0.3.0 */
-	bool may_send_rows; /* false: if it rewrites a table, each node has to do so itself */
-	/* results, in the caller's memory context */
-	bool changes;          /* false for IF NOT EXISTS of something that exists, and the like */
+	bool is_restore;    /* from a dump, possibly of version 0.3.0 */
+	bool may_send_rows; /* if false, each node rewrites the table itself */
+	/* Results, allocated in the caller's memory context. */
+	bool changes;          /* false if it did nothing, as with IF NOT EXISTS */
 	StringInfoData inputs; /* command/ddl_inputs.h; empty in format 1 */
-	List *relies_on; /* if rows travel: the names of the tables that must not have changed since; else NIL */
+	List *relies_on;       /* names of tables that must not change; NIL unless rows travel */
 } Trial;
 
-/* Returns the statement's error, or NULL.  It holds no lock afterwards. */
+/* Returns the statement's error, or NULL.  The locks that the statement took are released. */
 extern ErrorData *trial_run(Trial *trial);
 
 /* The inputs of a statement that has computed nothing. */

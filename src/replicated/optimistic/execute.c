@@ -1,5 +1,9 @@
 /*
- * execute.c - paxos_execute(): SQL that changes replicated tables, all or nothing, on all nodes.
+ * execute.c - paxos_execute(), which runs SQL on replicated tables as one transaction and retries it on
+ * conflict.
+ *
+ * The SQL runs through SPI inside an attempt (attempt.c).  With a request ID, the result is stored with the
+ * command, so that a retry by the client gets the first call's result and changes nothing (W14).
  */
 #include "postgres.h"
 
@@ -11,9 +15,7 @@
 #include "nodes/params.h"
 #include "parser/parse_param.h"
 #include "parser/parser.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/fmgrprotos.h"
 #include "utils/json.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -26,7 +28,7 @@
 
 /* ---------------------------------------------------------------- parameters */
 
-/* What the parser finds out. */
+/* The parameter types that the parser infers. */
 typedef struct Types
 {
 	Oid *types;
@@ -40,8 +42,8 @@ static void set_up_parser(ParseState *parser, void *argument)
 	setup_parse_variable_parameters(parser, &types->types, &types->n);
 }
 
-/* A type that nothing says is text. */
-static Datum value_of(Datum value, Oid type)
+/* Converts a parameter from text to its inferred type. */
+static Datum convert_parameter(Datum value, Oid type)
 {
 	Oid input;
 	Oid io_parameter;
@@ -52,7 +54,8 @@ static Datum value_of(Datum value, Oid type)
 	return OidInputFunctionCall(input, TextDatumGetCString(value), io_parameter, -1);
 }
 
-static ParamListInfo make_list(const TextParameters *parameters, const Types *types)
+/* A parameter whose type the parser could not infer is text. */
+static ParamListInfo make_parameter_list(const TextParameters *parameters, const Types *types)
 {
 	ParamListInfo list = makeParamList(parameters->n);
 
@@ -63,15 +66,19 @@ static ParamListInfo make_list(const TextParameters *parameters, const Types *ty
 		list->params[i].ptype = OidIsValid(type) ? type : TEXTOID;
 		list->params[i].pflags = PARAM_FLAG_CONST;
 		list->params[i].isnull = parameters->nulls[i];
-		list->params[i].value =
-			parameters->nulls[i] ? (Datum) 0 : value_of(parameters->values[i], list->params[i].ptype);
+		list->params[i].value = parameters->nulls[i]
+									? (Datum) 0
+									: convert_parameter(parameters->values[i], list->params[i].ptype);
 	}
 	return list;
 }
 
-static void parameters_run(const char *sql, const TextParameters *parameters, ReturnedRows *rows)
+static void run_with_parameters(const char *sql, const TextParameters *parameters, ReturnedRows *rows)
 {
-	/* The parser enlarges it where it is.  One that the parser made would be freed when the text is prepared. */
+	/*
+	 * The parser grows this array with repalloc(), so it stays in our context.  One that the parser allocated
+	 * itself would be freed when SPI has prepared the statement.
+	 */
 	Types types = {.types = palloc0(sizeof(Oid))};
 	SPIPrepareOptions prepare = {.parserSetup = set_up_parser, .parserSetupArg = &types};
 	SPIExecuteOptions execute = {.dest = returned_receiver(rows)};
@@ -83,12 +90,12 @@ static void parameters_run(const char *sql, const TextParameters *parameters, Re
 	if (types.n > parameters->n)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the statement needs %d parameters, and %d were given", types.n, parameters->n)));
-	execute.params = make_list(parameters, &types);
+				 errmsg("statement requires %d parameters, but %d were supplied", types.n, parameters->n)));
+	execute.params = make_parameter_list(parameters, &types);
 	result = SPI_execute_plan_extended(plan, &execute);
 	if (result < 0)
 		elog(ERROR, "could not run \"%s\": %s", sql, SPI_result_code_string(result));
-	/* Any rows are then those of an earlier statement of the text. */
+	/* These codes mean no RETURNING, so any collected rows came from an earlier statement of the text. */
 	if (result == SPI_OK_INSERT || result == SPI_OK_UPDATE || result == SPI_OK_DELETE ||
 		result == SPI_OK_MERGE)
 		returned_discard(rows);
@@ -100,8 +107,8 @@ typedef struct Execution
 	bool has_parameters;
 	TextParameters parameters;
 	/*
-	 * With a request id: what is remembered of the call, as members of a JSON object.  It begins with the caller's role, so that
-	 * no other role is given the answer.  NULL without one.
+	 * The result to store with the request ID, as members of a JSON object, or NULL without an ID.  It begins
+	 * with the caller's role, so that no other role is given the result.
 	 */
 	StringInfo remembered;
 	const char *role_member;
@@ -110,8 +117,9 @@ typedef struct Execution
 } Execution;
 
 /*
- * How the member with the role begins.  Nodes of 0.3.0 pass on what is remembered as it is, and must not show it: so it has the
- * key of the next member, and jsonb keeps the last of equal keys.  For their sake, too, the role is no part of the digest.
+ * The prefix of the member that holds the role.  Nodes of version 0.3.0 return the stored result unchanged
+ * and must not show the role.  So it has the same key as the next member, and jsonb keeps only the last of
+ * duplicate keys.  For compatibility with those nodes, the role is not part of the digest either.
  */
 #define ROLE_MEMBER "\"rows\": \""
 
@@ -125,11 +133,11 @@ static void run_statements(const char *sql, DestReceiver *receiver)
 	if (result < 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("paxos_execute() cannot run this: %s", SPI_result_code_string(result)),
-				 errhint("It runs statements that read and change rows; BEGIN and COMMIT are its own.")));
+				 errmsg("paxos_execute() cannot run this statement: %s", SPI_result_code_string(result)),
+				 errhint("Pass only statements that read or modify rows, without BEGIN or COMMIT.")));
 }
 
-/* Where the last of several statements begins; else 0.  Only its rows are kept. */
+/* Returns the offset of the last statement, the only one whose rows are returned. */
 static int find_last_statement(const char *sql)
 {
 	List *statements = strchr(sql, ';') != NULL ? raw_parser(sql, RAW_PARSE_DEFAULT) : NIL;
@@ -137,7 +145,7 @@ static int find_last_statement(const char *sql)
 	return list_length(statements) > 1 ? llast_node(RawStmt, statements)->stmt_location : 0;
 }
 
-/* A syntax error has its position in that text, and not in the client's. */
+/* Reports the position of a syntax error relative to the argument, and not to the client's query. */
 static void on_syntax_error(void *sql)
 {
 	int position = geterrposition();
@@ -170,7 +178,7 @@ static void run(void *argument)
 	MemoryContextSwitchTo(context);
 	SPI_connect();
 	if (execution->has_parameters)
-		parameters_run(execution->sql, &execution->parameters, execution->rows);
+		run_with_parameters(execution->sql, &execution->parameters, execution->rows);
 	else
 		run_text(execution->sql, returned_receiver(execution->rows));
 	returned_finish(execution->rows, SPI_processed);
@@ -182,9 +190,9 @@ static void run(void *argument)
 	returned_append_text(execution->rows, execution->remembered);
 }
 
-/* ---------------------------------------------------------------- arguments and answer */
+/* ---------------------------------------------------------------- request IDs and the result */
 
-/* W14: what was asked, and not what came of it. */
+/* A request ID is bound to the SQL and its parameters, not to the rows that they produce (W14). */
 static void make_digest(const Execution *execution, uint8 digest[STATEMENT_DIGEST_BYTES])
 {
 	StringInfoData asked;
@@ -204,7 +212,7 @@ static void make_digest(const Execution *execution, uint8 digest[STATEMENT_DIGES
 	pfree(asked.data);
 }
 
-/* By name, as roles are each node's own. */
+/* The role is identified by name, because its OID differs between nodes. */
 static const char *make_role_member(void)
 {
 	StringInfoData member;
@@ -221,11 +229,17 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* It may be the answer of an earlier call, whose privileges and row security policies were those of its role. */
+/*
+ * The stored result may be that of an earlier call, and reflect the privileges and row security policies of
+ * its role.  For another role, the request ID therefore counts as used by a different command.
+ */
 static void take_remembered_rows(Execution *execution, TextArgument request_id)
 {
 	const char *members = execution->remembered->data;
 	MemoryContext context;
+
+	Assert(execution->remembered != NULL);
+	Assert(execution->role_member != NULL);
 
 	if (begins_with(members, execution->role_member))
 		members += strlen(execution->role_member);

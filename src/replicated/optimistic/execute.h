@@ -1,6 +1,4 @@
-/*
- * execute.h - paxos_execute(): SQL that changes replicated tables in one call.
- */
+/* execute.h - paxos_execute(), which runs SQL on replicated tables as one transaction. */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
 
@@ -21,32 +19,34 @@ typedef struct TextParameters
 } TextParameters;
 
 /*
- * Runs SQL as one transaction on all nodes, retrying it after conflicts, and returns the result object of paxos_execute().
- * With parameters it must be a single statement (08P01 if their number is wrong); NULL allows several.
+ * Runs SQL as one transaction, retrying it after conflicts, and returns the result object of paxos_execute().
+ * Raises 22023 if the SQL needs more parameters than are given. "parameters" may be NULL.
  */
 extern Jsonb *execute_replicated(const char *sql, const TextParameters *parameters, TextArgument request_id);
 
 /* ---------------------------------------------------------------- execute_result.c */
 
-/*
- * Collects the rows that a statement returns as a JSON array, in memory of the order of its size.
- */
+/* The rows that a statement returns, collected as a JSON array. */
 
 typedef struct ReturnedRows ReturnedRows;
 
-/* In the current memory context.  With as_text the array is also kept as text, and has to fit into a command. */
+/*
+ * Allocates in the current context.  With as_text, the array is also kept as text and must fit in a command.
+ */
 extern ReturnedRows *returned_create(bool as_text);
-/* It keeps the rows of the last statement that returns any.  54000 as soon as they are too many. */
+/*
+ * The receiver keeps the rows of the last statement that returns any, and raises 54000 if they are too large.
+ */
 extern DestReceiver *returned_receiver(ReturnedRows *rows);
 extern void returned_discard(ReturnedRows *rows);
-/* Gives the number of rows that the statement has changed, which counts unless it is one that returns rows. */
+/* Sets the row count to "processed", unless the statement returned rows. */
 extern void returned_finish(ReturnedRows *rows, uint64 processed);
 
 /* Appends the members "rows" and "returned" of a JSON object.  Needs as_text. */
 extern void returned_append_text(const ReturnedRows *rows, StringInfo to);
-/* The reverse, in the current memory context. */
+/* Parses the output of returned_append_text(), allocating in the current memory context. */
 extern ReturnedRows *returned_from_text(const char *members);
-/* The object of "rows", "returned" and "revision", which is null for 0. */
+/* Returns an object with the keys "rows", "returned" and "revision".  A revision of 0 becomes null. */
 extern Jsonb *returned_as_jsonb(const ReturnedRows *rows, uint64 revision);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H */

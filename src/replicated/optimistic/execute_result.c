@@ -1,8 +1,9 @@
 /*
- * execute_result.c - collects the rows that a statement returns as a JSON array, in memory of the order of its size.
+ * execute_result.c - builds the jsonb result of paxos_execute(), using memory proportional to its size.
  *
- * PostgreSQL makes a jsonb value from a tree of all its parts, which takes some 400 bytes for a row of one integer.  So each row
- * is converted by itself, and the containers around them are laid out here, in jsonb's on-disk format (utils/jsonb.h).
+ * PostgreSQL builds a jsonb value from a tree of all its parts, which takes about 400 bytes for a row of one
+ * integer.  So each row is converted separately, and the containers around the rows are laid out here, in
+ * jsonb's on-disk format (utils/jsonb.h).
  */
 #include "postgres.h"
 
@@ -16,10 +17,10 @@
 #include "client/errors.h"
 #include "replicated/optimistic/execute.h"
 
-/* As jsonb.  While the answer is put together it is in memory twice. */
+/* The size limit of the result as jsonb.  It is in memory twice while it is being assembled. */
 #define RETURNED_BYTES_MAX (64 << 20)
 
-/* A jsonb array or object in the making. */
+/* A jsonb array or object under construction. */
 typedef struct Container
 {
 	StringInfoData entries; /* a JEntry for each child */
@@ -33,7 +34,7 @@ struct ReturnedRows
 	bool returns_rows;
 	uint64 count;
 	Container array;
-	StringInfo text; /* NULL: not wanted */
+	StringInfo text; /* NULL unless as_text was requested */
 };
 
 /* ---------------------------------------------------------------- containers */
@@ -49,7 +50,10 @@ static uint32 count_children(const Container *container)
 	return (uint32) container->entries.len / sizeof(JEntry);
 }
 
-/* Numbers and containers are aligned, and the padding counts as a part of them.  Returns the offset before it. */
+/*
+ * Pads for numbers and containers, which are aligned.  Returns the offset before the padding, which counts as
+ * part of the child.
+ */
 static int begin_child(Container *container, JEntry type)
 {
 	int start = container->data.len;
@@ -59,11 +63,14 @@ static int begin_child(Container *container, JEntry type)
 	return start;
 }
 
+/* Every JB_OFFSET_STRIDE'th entry holds the child's end offset, and the others hold its length. */
 static void end_child(Container *container, JEntry type, int start)
 {
 	JEntry entry = count_children(container) % JB_OFFSET_STRIDE == 0
 					   ? type | JENTRY_HAS_OFF | (JEntry) container->data.len
 					   : type | (JEntry) (container->data.len - start);
+
+	Assert(start <= container->data.len);
 
 	appendBinaryStringInfo(&container->entries, (const char *) &entry, sizeof(entry));
 }
@@ -114,15 +121,15 @@ static char *row_as_json(TupleTableSlot *slot)
 	return TextDatumGetCString(DirectFunctionCall1(row_to_json, ExecFetchSlotHeapTupleDatum(slot)));
 }
 
-/* Not all json is jsonb: that fails here, before the change is submitted. */
+/* Some json values are not valid jsonb.  Converting now makes them fail before the change is submitted. */
 static void add_row(ReturnedRows *rows, const char *json)
 {
 	Jsonb *row = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(json)));
 
 	if ((Size) rows->array.entries.len + (Size) rows->array.data.len + VARSIZE(row) > RETURNED_BYTES_MAX)
 		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("paxos_execute() returns too many rows"),
-				 errdetail("Its answer may have %d MB. Nothing was changed.", RETURNED_BYTES_MAX >> 20),
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("result of paxos_execute() is too large"),
+				 errdetail("The limit is %d MB. Nothing was changed.", RETURNED_BYTES_MAX >> 20),
 				 errhint("Read the rows with an ordinary query.")));
 	add_child(&rows->array, JENTRY_ISCONTAINER, &row->root, VARSIZE(row) - VARHDRSZ);
 	if (rows->text != NULL)
@@ -170,14 +177,16 @@ void returned_finish(ReturnedRows *rows, uint64 processed)
 		rows->count = processed;
 }
 
-/* ---------------------------------------------------------------- the answer */
+/* ---------------------------------------------------------------- the result */
 
 void returned_append_text(const ReturnedRows *rows, StringInfo to)
 {
+	Assert(rows->text != NULL);
+
 	appendStringInfo(to, "\"rows\": " UINT64_FORMAT ", \"returned\": [%s]", rows->count, rows->text->data);
 }
 
-/* Where the JSON object that begins here ends, or the text. */
+/* Returns the end of the JSON object that starts here, or the end of the string if it is incomplete. */
 static const char *skip_object(const char *at)
 {
 	bool in_string = false;
@@ -203,7 +212,7 @@ ReturnedRows *returned_from_text(const char *members)
 	const char *end;
 
 	if (count == NULL)
-		elog(ERROR, "the remembered answer of paxos_execute() is malformed");
+		elog(ERROR, "stored result of paxos_execute() is malformed");
 	for (const char *row = strchr(count, '{'); row != NULL; row = strchr(end, '{'))
 	{
 		end = skip_object(row);

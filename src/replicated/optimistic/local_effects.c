@@ -1,8 +1,13 @@
 /*
- * local_effects.c - W9: finds what a transaction did beside its changes to replicated tables.
+ * local_effects.c - finds what a transaction did besides changing replicated tables.
  *
- * Rows of other tables, catalogs among them, are counted by PostgreSQL's statistics, whichever way they were written.  Those of
- * foreign tables are not: there the locks tell.
+ * The origin rolls its transaction back even when it commits, so anything else that the transaction did would
+ * silently be lost.  Such a transaction is refused, except that its SET commands are repeated after the
+ * rollback (W9).
+ *
+ * Writes to local tables and catalogs are found in the per-transaction counters of the cumulative statistics
+ * system, which see them however they were made.  Foreign tables have no counters and are recognized by their
+ * locks.  NOTIFY, LISTEN and the like are noted by the hooks as they run.
  */
 #include "postgres.h"
 
@@ -30,7 +35,7 @@
 #include "replicated/optimistic/local_effects.h"
 #include "replicated/table.h"
 
-/* One thing that a (sub)transaction did, for each nesting level that has any; the innermost comes first. */
+/* A stack with one effect for each transaction nesting level that has any, innermost first. */
 typedef struct Note
 {
 	const char *what;
@@ -51,6 +56,7 @@ static bool is_noted(void)
 	return noted != NULL && noted->level >= GetCurrentTransactionNestLevel();
 }
 
+/* A subtransaction's note passes to its parent on commit, unless that has one, and is dropped on abort. */
 void local_effects_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	Note *note = noted;
@@ -69,6 +75,8 @@ static void note_effect(const char *what)
 {
 	Note *note;
 
+	Assert(what != NULL);
+
 	if (is_noted())
 		return;
 	note = MemoryContextAlloc(TopTransactionContext, sizeof(*note));
@@ -76,7 +84,7 @@ static void note_effect(const char *what)
 	noted = note;
 }
 
-/* W9: functions whose effect a rollback takes away. */
+/* Notes functions whose effect a rollback would undo (W9). */
 void local_effects_note_function(Oid function)
 {
 	if (function == F_PG_NOTIFY)
@@ -112,19 +120,18 @@ void local_effects_note_utility(const Node *command)
 	}
 }
 
-pg_noreturn static void refuse(const char *what)
+pg_noreturn static void refuse_local_effect(const char *what)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-		 errmsg("a transaction that changed replicated tables cannot have %s", what),
-		 errdetail(
-			 "It would be lost on this node, as the transaction is done by all nodes. Nothing was changed."),
-		 errhint("Do it in a transaction of its own.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot commit %s together with replicated changes", what),
+			 errdetail("The changes are committed through the log and the local transaction is rolled back, "
+					   "so this would be lost. Nothing was changed."),
+			 errhint("Use a separate transaction.")));
 }
 
-/* The rows of a large value are counted with those of their table, too. */
-static bool is_other(Oid relation)
+/* TOAST tables are ignored, because a write to one is also counted for the table that owns it. */
+static bool is_local_table(Oid relation)
 {
 	return !replicated_is_table(relation) && get_rel_relkind(relation) != RELKIND_TOASTVALUE;
 }
@@ -133,9 +140,10 @@ static bool is_other(Oid relation)
 
 static struct
 {
+	/* A cache of the OIDs of all foreign tables, in TopMemoryContext. */
 	List *tables;
-	uint64 changes; /* of their catalog; 0: it is not watched yet */
-	uint64 read_at; /* so many changes */
+	uint64 changes; /* invalidations seen; 0 until the callback is registered */
+	uint64 read_at; /* value of "changes" when the list was read */
 } foreign;
 
 static void forget_foreign_tables(Datum argument, int cache, uint32 hash)
@@ -177,11 +185,11 @@ static const char *find_foreign_table(void)
 		read_foreign_tables();
 	foreach (cell, foreign.tables)
 		if (locks_held(lfirst_oid(cell), RowExclusiveLock))
-			return psprintf("changes of foreign table \"%s\"", get_rel_name(lfirst_oid(cell)));
+			return psprintf("changes to foreign table \"%s\"", get_rel_name(lfirst_oid(cell)));
 	return NULL;
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- local tables */
 
 static bool has_changes(const PgStat_TableXactStatus *counts)
 {
@@ -189,22 +197,28 @@ static bool has_changes(const PgStat_TableXactStatus *counts)
 		   counts->truncdropped;
 }
 
-/* What the current (sub)transaction would lose, as a message names it; NULL: nothing. */
-static const char *find(void)
+/*
+ * Describes an effect that rolling back the current (sub)transaction would lose, or returns NULL.
+ *
+ * pgstat_get_xact_stack_level() lists the tables written at one nesting level.  The counts of a committed
+ * subtransaction have been merged into its parent's, and those of an aborted one are gone from the list.
+ */
+static const char *find_local_effect(void)
 {
 	if (is_noted())
 		return noted->what;
 	for (PgStat_TableXactStatus *counts =
 			 pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel())->first;
 		 counts != NULL; counts = counts->next)
-		if (has_changes(counts) && is_other(counts->parent->compat_table_id))
-			return psprintf("changes of table \"%s\"", get_rel_name(counts->parent->compat_table_id));
+		if (has_changes(counts) && is_local_table(counts->parent->compat_table_id))
+			return psprintf("changes to table \"%s\"", get_rel_name(counts->parent->compat_table_id));
 	return find_foreign_table();
 }
 
 bool local_effects_has_changes(void)
 {
-	return TransactionIdIsValid(GetTopTransactionIdIfAny()) && (!pgstat_track_counts || find() != NULL);
+	return TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		   (!pgstat_track_counts || find_local_effect() != NULL);
 }
 
 LocalTables local_effects_changed_tables(void)
@@ -231,17 +245,16 @@ bool local_effects_has_new_dependencies(void)
 
 void local_effects_check(void)
 {
-	const char *lost = find();
+	const char *lost = find_local_effect();
 
 	if (lost != NULL)
-		refuse(lost);
+		refuse_local_effect(lost);
 	if (!pgstat_track_counts)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("replicated tables need the setting track_counts"),
-			 errdetail("Without it nobody knows what else a transaction has changed. Nothing was changed."),
-			 errhint("SET track_counts = on.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot modify replicated tables while track_counts is off"),
+				 errdetail("The setting is needed to detect changes to local tables. Nothing was changed."),
+				 errhint("Set track_counts to on.")));
 }
 
 /* ---------------------------------------------------------------- session settings */
@@ -249,7 +262,7 @@ void local_effects_check(void)
 typedef struct Setting
 {
 	const char *name;
-	char *value; /* NULL: it was RESET */
+	char *value; /* NULL after RESET */
 } Setting;
 
 struct SessionSettings
@@ -259,7 +272,10 @@ struct SessionSettings
 
 uint64 session_sets = 0;
 
-/* Whether the (sub)transaction of that level has set it for the session. */
+/*
+ * Returns whether the transaction at this GUC nesting level has changed the setting for the session.  After
+ * SET followed by SET LOCAL, the value to keep is hidden in the GUC stack, so that case is refused.
+ */
 static bool is_set(const struct config_generic *setting, int level)
 {
 	if (setting->stack == NULL || setting->stack->nest_level < level)
@@ -268,15 +284,15 @@ static bool is_set(const struct config_generic *setting, int level)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg(
-				 "a transaction that changed replicated tables cannot use both SET and SET LOCAL for \"%s\"",
-				 setting->name),
-			 errhint("Use SET outside of the transaction.")));
+			 errmsg("cannot use both SET and SET LOCAL for \"%s\" in a transaction that changed replicated "
+					"tables",
+					setting->name),
+			 errhint("Run SET outside the transaction.")));
 	return setting->stack->state == GUC_SET;
 }
 
-/* A setting of an application's own may have no value at all. */
-static char *value_of(const struct config_generic *setting)
+/* Returns NULL if the setting was reset, or is a custom one without a value. */
+static char *session_value(const struct config_generic *setting)
 {
 	const char *value = GetConfigOption(setting->name, false, false);
 
@@ -290,6 +306,7 @@ SessionSettings *session_keep_settings(void)
 	int next_level = NewGUCNestLevel();
 	int n;
 
+	/* guc.c does not export its nesting level, so open and close a new one to learn it. */
 	AtEOXact_GUC(true, next_level);
 	all = compat_guc_variables(&n);
 	for (int i = 0; i < n; i++)
@@ -300,8 +317,8 @@ SessionSettings *session_keep_settings(void)
 			continue;
 		setting = palloc(sizeof(*setting));
 		setting->name = all[i]->name;
-		setting->value = value_of(all[i]);
-		/* it resets the role */
+		setting->value = session_value(all[i]);
+		/* Setting session_authorization resets the role, so it has to come first. */
 		if (strcmp(setting->name, "session_authorization") == 0)
 			kept->settings = lcons(setting, kept->settings);
 		else
@@ -325,11 +342,17 @@ void session_set_settings(const SessionSettings *kept)
 {
 	ListCell *cell;
 
+	Assert(kept != NULL);
+	Assert(IsTransactionState());
+
 	foreach (cell, kept->settings)
 	{
 		const Setting *setting = lfirst(cell);
 
-		/* SET has asked for the right to it.  A warning at most: the transaction is committed. */
+		/*
+		 * The original SET has checked privileges.  The transaction is already committed, so a failure must
+		 * be no more than a warning.
+		 */
 		(void) set_config_option(setting->name, setting->value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SET,
 								 true, WARNING, false);
 	}

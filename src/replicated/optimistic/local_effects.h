@@ -1,6 +1,4 @@
-/*
- * local_effects.h - W9: what a transaction did beside its changes to replicated tables, and would vanish under "COMMIT".
- */
+/* local_effects.h - finds the effects of a transaction that the origin's rollback would lose (W9). */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_LOCAL_EFFECTS_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_LOCAL_EFFECTS_H
 
@@ -10,7 +8,7 @@
 #include "common/hashfn.h"
 #include "nodes/nodes.h"
 
-/* A set of tables that only this node has.  Several tables share a bit, so it can only tell which are certainly not in it. */
+/* A lossy set of local tables.  Tables share bits, so there can be false positives but no false negatives. */
 typedef uint64 LocalTables;
 #define LOCAL_TABLE_BITS 64
 #define ALL_LOCAL_TABLES PG_UINT64_MAX
@@ -25,14 +23,16 @@ extern void local_effects_note_function(Oid function);
 extern void local_effects_note_utility(const Node *command);
 
 /*
- * Whether the transaction has written anything that only this node has.  A transaction id alone does not say so: nextval() and
- * statements that were rolled back take one, too.
+ * Returns whether the transaction has written local data.  Having an XID does not imply that, because
+ * nextval() and rolled-back statements assign one too.
  */
 extern bool local_effects_has_changes(void);
+
+/* Returns the tables that the current (sub)transaction has written, or all if track_counts is off. */
 extern LocalTables local_effects_changed_tables(void);
-/* Whether it may have created an object that depends on another one. */
+/* Returns whether the transaction may have created an object that depends on another one. */
 extern bool local_effects_has_new_dependencies(void);
-/* 0A000 if there is any such thing, or a change of another table, in the (sub)transaction that is to be rolled back. */
+/* Raises 0A000 if rolling back the current (sub)transaction would lose a local effect. */
 extern void local_effects_check(void);
 
 /* Called by hooks.c. */
@@ -41,21 +41,19 @@ extern void local_effects_subxact_event(SubXactEvent event, SubTransactionId id)
 
 /* ---------------------------------------------------------------- session settings */
 
-/*
- * What SET did in a transaction that is rolled back and yet committed.
- */
+/* The results of SET in a transaction that is rolled back locally but committed through the log. */
 
 typedef struct SessionSettings SessionSettings;
 
-/* The settings that COMMIT would keep, in the current context. */
+/* Returns the settings that COMMIT would keep, allocated in the current memory context. */
 extern SessionSettings *session_keep_settings(void);
-/* Sets them, in the transaction that runs now. */
+/* Applies them again in the current transaction. */
 extern void session_set_settings(const SessionSettings *settings);
 
 /* Whether the end of the transaction would undo a SET LOCAL. */
 extern bool session_has_local_settings(void);
 
-/* Rises with each SET and set_config() of the session: a look at all settings is too slow for every statement. */
+/* Counts calls of SET and set_config(), because scanning all settings after every statement is too slow. */
 extern uint64 session_sets;
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_LOCAL_EFFECTS_H */

@@ -1,5 +1,8 @@
 /*
- * maintenance.c - notices an updated extension, switches the cluster to table format 2 (W22), and looks after sequences (W13).
+ * maintenance.c - periodic work for replicated tables.
+ *
+ * It notices ALTER EXTENSION UPDATE, switches the cluster to table format 2 when all members support it
+ * (W22), and announces the positions of sequences whose values do not appear in rows (W13).
  */
 #include "postgres.h"
 
@@ -8,7 +11,6 @@
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 
 #include "base/bytes.h"
 #include "base/log_limit.h"
@@ -23,34 +25,34 @@
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
-#define UPKEEP_MS 900
+#define MAINTENANCE_INTERVAL_MS 900
 
-/* The last number of a sequence that the other nodes have been told. */
-typedef struct Told
+/* The last position of a sequence that this node has announced. */
+typedef struct Announced
 {
 	Oid sequence;
 	int64 last;
-} Told;
+} Announced;
 
-/* As of one definition, since DDL can restart a sequence. */
-static HTAB *told = NULL;
-static uint64 told_under = 0;
+/* The announcements are valid for one schema version only, since DDL can restart a sequence. */
+static HTAB *announced = NULL;
+static uint64 announced_version = 0;
 
 /* ---------------------------------------------------------------- sequences */
 
-static void forget_told(uint64 definition)
+static void reset_announced(uint64 definition)
 {
-	HASHCTL control = {.keysize = sizeof(Oid), .entrysize = sizeof(Told)};
+	HASHCTL control = {.keysize = sizeof(Oid), .entrysize = sizeof(Announced)};
 
-	hash_destroy(told);
-	told = hash_create("paxoskv sequences", 16, &control, HASH_ELEM | HASH_BLOBS);
-	told_under = definition;
+	hash_destroy(announced);
+	announced = hash_create("paxoskv sequences", 16, &control, HASH_ELEM | HASH_BLOBS);
+	announced_version = definition;
 }
 
-/* Whether the other nodes have to hear of its position. */
-static bool is_news(Oid sequence, int64 *last)
+/* Returns whether the sequence has a position, *last, that the other nodes cannot know yet. */
+static bool needs_announcement(Oid sequence, int64 *last)
 {
-	const Told *known = hash_search(told, &sequence, HASH_FIND, NULL);
+	const Announced *known = hash_search(announced, &sequence, HASH_FIND, NULL);
 
 	return !sequence_shows_in_rows(sequence) && sequence_last(sequence, last) &&
 		   (known == NULL || known->last != *last);
@@ -69,27 +71,30 @@ static struct operation sequence_operation(Oid sequence, int64 last)
 							  .operand_length = SEQUENCE_NUMBER_BYTES};
 }
 
-static void remember_told(const Told *news, uint32 n)
+static void remember_announced(const Announced *news, uint32 n)
 {
+	Assert(announced != NULL);
+
 	for (uint32 i = 0; i < n; i++)
-		((Told *) hash_search(told, &news[i].sequence, HASH_ENTER, NULL))->last = news[i].last;
+		((Announced *) hash_search(announced, &news[i].sequence, HASH_ENTER, NULL))->last = news[i].last;
 }
 
 /*
- * Moves each copy into this node's share, and tells the others how far it has come, so that a node which takes over the share
- * does not repeat its numbers.  The command is submitted in a transaction of its own, which holds no lock that apply could need.
+ * Moves each sequence into this node's share and announces its position, so that a node that takes over the
+ * share does not repeat its values.  The command is submitted in a new transaction, which holds no lock that
+ * apply could need.
  */
-static void look_after_sequences(const DdlCheck *check)
+static void maintain_sequences(const DdlCheck *check)
 {
 	MemoryContext context = CurrentMemoryContext;
 	List *sequences = replicated_relations(RELKIND_SEQUENCE);
 	struct operation *operations = palloc((list_length(sequences) + 1) * sizeof(struct operation));
-	Told *news = palloc((list_length(sequences) + 1) * sizeof(Told));
+	Announced *news = palloc((list_length(sequences) + 1) * sizeof(Announced));
 	uint32 n = 0;
 	ListCell *cell;
 
-	if (told == NULL || told_under != check->definition)
-		forget_told(check->definition);
+	if (announced == NULL || announced_version != check->definition)
+		reset_announced(check->definition);
 	operations[0] = check->operation;
 	foreach (cell, sequences)
 	{
@@ -99,7 +104,8 @@ static void look_after_sequences(const DdlCheck *check)
 		if (get_rel_relkind(sequence) != RELKIND_SEQUENCE)
 			continue;
 		sequence_align(sequence);
-		if (!check->is_format_2 || n == COMMAND_OPERATIONS_MAX - 1 || !is_news(sequence, &news[n].last))
+		if (!check->is_format_2 || n == COMMAND_OPERATIONS_MAX - 1 ||
+			!needs_announcement(sequence, &news[n].last))
 			continue;
 		news[n].sequence = sequence;
 		operations[n + 1] = sequence_operation(sequence, news[n].last);
@@ -108,13 +114,13 @@ static void look_after_sequences(const DdlCheck *check)
 	if (n == 0)
 		return;
 	worker_end_transaction();
-	worker_begin_transaction("telling other nodes about sequences");
+	worker_begin_transaction("announcing sequence positions");
 	MemoryContextSwitchTo(context);
 	if (client_submit_now(operations, n + 1, NULL, 0).succeeded)
-		remember_told(news, n);
+		remember_announced(news, n);
 }
 
-/* ---------------------------------------------------------------- a turn */
+/* ---------------------------------------------------------------- one round */
 
 static bool has_other_members(void)
 {
@@ -126,23 +132,23 @@ static bool has_other_members(void)
 	return result;
 }
 
-static pg_noinline void do_turn(bool leads)
+static pg_noinline void run_maintenance(bool leads)
 {
 	MemoryContext context = CurrentMemoryContext;
 	DdlCheck check;
 	uint32 node_id;
 
-	worker_begin_transaction("looking after replicated tables");
+	worker_begin_transaction("maintaining replicated tables");
 	table_support_create_schema();
 	worker_end_transaction();
-	worker_begin_transaction("looking after replicated tables");
+	worker_begin_transaction("maintaining replicated tables");
 	MemoryContextSwitchTo(context);
 	if (table_support_publish() >= TABLES_FORMAT_1 && (check = write_set_ddl_check()).definition != 0)
 	{
 		if (!check.is_format_2 && leads && table_support_of_cluster(&node_id) == TABLES_FORMAT_2)
 			ddl_switch_format();
 		else if (has_other_members())
-			look_after_sequences(&check);
+			maintain_sequences(&check);
 	}
 	worker_end_transaction();
 }
@@ -157,7 +163,7 @@ void replicated_maintain(bool leads)
 		return;
 	PG_TRY();
 	{
-		do_turn(leads);
+		run_maintenance(leads);
 	}
 	PG_CATCH();
 	{
@@ -170,5 +176,5 @@ void replicated_maintain(bool leads)
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
-	due_ms = clock_ms() + UPKEEP_MS;
+	due_ms = clock_ms() + MAINTENANCE_INTERVAL_MS;
 }

@@ -1,12 +1,10 @@
-/*
- * maintenance.h - what a node does about replicated tables once a second.  The lease keeper runs it.
- */
+/* maintenance.h - periodic work for replicated tables, which the lease keeper runs about once a second. */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_MAINTENANCE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_MAINTENANCE_H
 
 #include "postgres.h"
 
-/* Runs transactions of its own, if it is due, and logs its errors.  leads: this node is the leader. */
+/* Does the work if it is due, in its own transactions, and logs any error. "leads" is true on the leader. */
 extern void replicated_maintain(bool leads);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_MAINTENANCE_H */

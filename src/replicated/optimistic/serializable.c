@@ -1,16 +1,20 @@
 /*
- * serializable.c - W25: SERIALIZABLE across replicated tables and a node's own.
+ * serializable.c - SERIALIZABLE isolation across replicated and local tables (W25).
  *
- * PostgreSQL's SSI cannot see a dependency that leads through the log: a transaction that writes replicated rows is rolled back
- * here, and apply, which writes them, is not serializable.  So whoever reads one kind of table and writes the other commits only
- * if what it has read is still current:
+ * PostgreSQL's SSI cannot see a dependency that leads through the log: a transaction that writes replicated
+ * rows is rolled back on its origin, and apply, which really writes them, is not serializable.  So a writer
+ * commits only if what it has read is still current:
  *
- * - A writer of local tables checks the replicated tables that it has read, as its command would if it had one.
- * - A writer of replicated tables checks that nobody has committed a change to the local rows that it has read.  It then counts
- *   as committed for SSI, so that later writers of these rows find its predicate locks.
+ * - A command carries a check that each replicated table that was read is unchanged since the snapshot.
  *
- * The second kind takes effect only some time after its check.  Locks keep writers of the local tables that it has read from
- * committing in between.
+ * - A writer of local tables has no command, and makes the same check locally before it commits.
+ *
+ * - A writer of replicated tables checks that no change to the local rows that it has read has been
+ *   committed.  It then counts as committed for SSI, so that later writers of those rows find its predicate
+ *   locks.
+ *
+ * A command takes effect only some time after that last check.  Commit locks keep serializable writers of
+ * those local tables from committing in between.
  */
 #include "postgres.h"
 
@@ -39,10 +43,10 @@
 
 /* ---------------------------------------------------------------- the read set */
 
-/* Of the running transaction. */
+/* The tables that the current transaction has read. */
 static struct
 {
-	List *tables; /* OIDs of replicated tables, in its memory */
+	List *tables; /* OIDs of replicated tables, in TopTransactionContext */
 	LocalTables local_tables;
 	bool in_parallel; /* workers may have read tables that are not noted yet */
 } reads;
@@ -127,7 +131,10 @@ static LocalTables reads_local_tables(void)
 	return reads.local_tables;
 }
 
-/* ROLLBACK TO may have given its lock up; and the name has to be that of the definition that the command is made under. */
+/*
+ * Returns the table's name under the schema version that the command will carry.  The table is locked again
+ * because ROLLBACK TO may have released the lock.
+ */
 static const char *lock_and_name(Oid table)
 {
 	const char *name;
@@ -137,8 +144,8 @@ static const char *lock_and_name(Oid table)
 	if (name == NULL)
 		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 						errmsg("could not commit because of concurrent changes"),
-						errdetail("A table that the transaction has read was dropped. Nothing was changed."),
-						errhint("Try again from BEGIN on.")));
+						errdetail("A table that the transaction read has been dropped. Nothing was changed."),
+						errhint("Retry the transaction.")));
 	return name;
 }
 
@@ -180,27 +187,35 @@ void read_set_add_checks(WriteSet *change)
 		write_set_add(change, lfirst(cell), 1);
 }
 
+/* ---------------------------------------------------------------- commit locks */
+
 /* Each of these modes conflicts with the other, and neither with itself. */
 #define MODE_OF_COMMAND ShareLock
 #define MODE_OF_LOCAL_COMMIT RowExclusiveLock
 
-/* They are session locks: they have to outlast a rollback, and must not go into a prepared transaction. */
+/*
+ * There is one lock for each bit of LocalTables.  They are session locks, because they must survive the
+ * origin's rollback and must not be transferred to a prepared transaction.
+ */
 static LocalTables held = 0;
 static LOCKMODE held_mode = NoLock;
 static bool outlasts_rollback = false;
-
-/* ---------------------------------------------------------------- the locks */
 
 static LOCKTAG commit_lock(int bit)
 {
 	LOCKTAG tag;
 
+	Assert(bit >= 0);
+	Assert(bit < LOCAL_TABLE_BITS);
+
 	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, bit, LOCK_SERIALIZABLE_COMMIT);
 	return tag;
 }
 
-static void release(void)
+static void release_commit_locks(void)
 {
+	Assert(held == 0 || held_mode != NoLock);
+
 	for (; held != 0; held &= held - 1)
 	{
 		LOCKTAG tag = commit_lock(pg_rightmost_one_pos64(held));
@@ -209,10 +224,12 @@ static void release(void)
 	}
 }
 
-/* Everybody takes them in the same order, so there is no deadlock. */
-static void acquire(LocalTables tables, LOCKMODE mode)
+/* All backends take the locks in the same order, so they cannot deadlock on them. */
+static void acquire_commit_locks(LocalTables tables, LOCKMODE mode)
 {
-	release();
+	Assert(mode == MODE_OF_COMMAND || mode == MODE_OF_LOCAL_COMMIT);
+
+	release_commit_locks();
 	held_mode = mode;
 	for (; tables != 0; tables &= tables - 1)
 	{
@@ -224,22 +241,30 @@ static void acquire(LocalTables tables, LOCKMODE mode)
 	}
 }
 
-pg_noreturn static void refuse(const char *what)
+pg_noreturn static void refuse_stale_reads(const char *what)
 {
 	ereport(
 		ERROR,
 		(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("could not commit because of concurrent changes"),
-		 errdetail("Another transaction has changed %s that this one has read. Nothing was changed.", what),
-		 errhint("Try again from BEGIN on.")));
+		 errdetail("Another transaction changed %s that this transaction read. Nothing was changed.", what),
+		 errhint("Retry the transaction.")));
 }
 
 /* ---------------------------------------------------------------- writers of replicated tables */
 
-/* Whether a transaction that is committed or prepared has overwritten what this one has read. */
+/*
+ * Returns whether a committed or prepared transaction has overwritten something that this one has read.
+ *
+ * SSI records that as an outgoing rw-conflict, or as a flag if the writer has been summarized, but offers no
+ * function to ask for it.  ShareSerializableXact() exists for parallel query and returns our own
+ * SERIALIZABLEXACT, whose conflict list is protected by SerializableXactHashLock.
+ */
 static bool has_stale_reads(void)
 {
 	SERIALIZABLEXACT *own = ShareSerializableXact();
 	bool stale;
+
+	Assert(IsolationIsSerializable());
 
 	if (own == InvalidSerializableXact)
 		return false;
@@ -261,29 +286,36 @@ void serializable_before_submit(bool rolls_back)
 {
 	if (!IsolationIsSerializable() || reads_local_tables() == 0)
 		return;
-	acquire(reads_local_tables(), MODE_OF_COMMAND);
+	acquire_commit_locks(reads_local_tables(), MODE_OF_COMMAND);
 	if (has_stale_reads())
-		refuse("rows");
+		refuse_stale_reads("rows");
 	PreCommit_CheckForSerializationFailure();
 	if (!rolls_back)
 		return;
-	/* If the command has no effect after all, others may fail needlessly, which SSI allows. */
+	/*
+	 * Tell SSI that the transaction has committed.  Its predicate locks then outlive the rollback, which
+	 * finds no serializable transaction left to clean up.  If the command has no effect after all, others may
+	 * fail needlessly, which SSI allows.
+	 */
 	ReleasePredicateLocks(true, false);
 	outlasts_rollback = true;
 }
 
 void serializable_after_submit(void)
 {
-	release();
+	release_commit_locks();
 	reads_forget();
 }
 
 /* ---------------------------------------------------------------- writers of local tables */
 
+/* Raises 40001 if apply has changed one of the tables since the transaction took its snapshot. */
 static void check_replicated_tables(const List *tables)
 {
 	uint64 snapshot_slot;
 	ListCell *cell;
+
+	Assert(tables != NIL);
 
 	PushActiveSnapshot(GetTransactionSnapshot());
 	snapshot_slot = store_applied_slot();
@@ -295,15 +327,16 @@ static void check_replicated_tables(const List *tables)
 		TableState state;
 
 		if (name == NULL || !table_state_read(name, &state) || state.changed > snapshot_slot)
-			refuse("a replicated table");
+			refuse_stale_reads("a replicated table");
 	}
 	PopActiveSnapshot();
 }
 
 /*
- * Apply can still overwrite these tables before the local changes become visible, for a prepared transaction much later.  A third
- * transaction that saw the overwrite but not these changes would close a cycle.  So SSI is told that the overwrite has happened,
- * and fails those who miss the changes.
+ * Apply can still overwrite the replicated tables that were read before the local changes become visible,
+ * which for a prepared transaction may be much later.  A third transaction that saw the overwrite but not the
+ * local changes would close a cycle.  So we set the flag by which SSI records a conflict out to a committed
+ * transaction, and SSI then cancels transactions that miss the local changes.
  */
 static void assume_overwritten(void)
 {
@@ -321,7 +354,7 @@ static void before_local_commit(void)
 	if (!IsolationIsSerializable() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
 		!OidIsValid(replicated_schema()) || !local_effects_has_changes())
 		return;
-	acquire(local_effects_changed_tables(), MODE_OF_LOCAL_COMMIT);
+	acquire_commit_locks(local_effects_changed_tables(), MODE_OF_LOCAL_COMMIT);
 	if (reads_replicated_tables() == NIL)
 		return;
 	check_replicated_tables(reads_replicated_tables());
@@ -330,12 +363,13 @@ static void before_local_commit(void)
 
 void serializable_xact_event(XactEvent event)
 {
+	/* The commit locks are kept across the origin's rollback, and released when the next transaction ends. */
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
 		before_local_commit();
 	else if (outlasts_rollback)
 		outlasts_rollback = false;
 	else
-		release();
+		release_commit_locks();
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 		reads_forget();
 }

@@ -1,6 +1,4 @@
-/*
- * serializable.h - W25: SERIALIZABLE across replicated tables and a node's own.
- */
+/* serializable.h - SERIALIZABLE isolation across replicated and local tables (W25). */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
 
@@ -20,15 +18,16 @@ extern void read_set_note_utility(const Node *command);
 
 /* Returns a precondition (struct operation) for each replicated table that was read.  Needs an active snapshot. */
 extern List *read_set_checks(void);
-/* Adds them to the command of a transaction that has read replicated tables and changed none. */
+/* Adds those preconditions to the command of a transaction that read replicated tables and changed none. */
 extern void read_set_add_checks(WriteSet *change);
 
 /*
- * Before a transaction's command is submitted: 40001 if what it has read of this node's own tables is out of date.  rolls_back
- * says that the local transaction is about to be rolled back, and the command submitted in the next one.
+ * Called before a command is submitted.  Raises 40001 if what the transaction has read from local tables is
+ * out of date.  With rolls_back, the local transaction is about to be rolled back, and the command is
+ * submitted in the next one.
  */
 extern void serializable_before_submit(bool rolls_back);
-/* The command has taken effect, and the local transaction that made it is still open. */
+/* Called when the command has taken effect and the local transaction that built it is still open. */
 extern void serializable_after_submit(void);
 
 /* Called by hooks.c. */

@@ -1,5 +1,8 @@
 /*
- * two_phase.c - commits a transaction of this server together with a command of the cluster.
+ * two_phase.c - commits a local transaction atomically with writes to the key-value store.
+ *
+ * This is the backend's part of the protocol that two_phase.h describes.  From the moment it has chosen a
+ * name, any error hands the transaction over to the resolver (two_phase_resolver.c).
  */
 #include "postgres.h"
 
@@ -14,7 +17,6 @@
 #include "storage/lock.h"
 #include "tcop/pquery.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
 
@@ -33,9 +35,8 @@
 /* ---------------------------------------------------------------- names of prepared transactions */
 
 /*
- * Names of prepared transactions that wait for a command of the cluster, and who cares for them.
- *
- * A lock says it, which goes with its session whatever ends that.
+ * A backend holds a session lock on the name for as long as it is responsible for the prepared transaction.
+ * The lock goes away however the session ends, which tells the resolver that it may take over.
  */
 
 void prepared_make_name(char name[PREPARED_NAME_MAX])
@@ -48,7 +49,7 @@ void prepared_make_name(char name[PREPARED_NAME_MAX])
 			 (unsigned long long) random[0], (unsigned long long) random[1]);
 }
 
-static LOCKTAG lock_of(const char *name)
+static LOCKTAG name_lock_tag(const char *name)
 {
 	uint64 hash = hash_bytes_extended((const unsigned char *) name, (int) strlen(name), 0);
 	LOCKTAG tag;
@@ -59,67 +60,79 @@ static LOCKTAG lock_of(const char *name)
 
 void prepared_hold(const char *name)
 {
-	LOCKTAG tag = lock_of(name);
+	LOCKTAG tag = name_lock_tag(name);
 
 	(void) LockAcquire(&tag, ExclusiveLock, true, false);
 }
 
 void prepared_release(const char *name)
 {
-	LOCKTAG tag = lock_of(name);
+	LOCKTAG tag = name_lock_tag(name);
 
 	(void) LockRelease(&tag, ExclusiveLock, true);
 }
 
 bool prepared_is_held(const char *name)
 {
-	LOCKTAG tag = lock_of(name);
+	LOCKTAG tag = name_lock_tag(name);
 
 	return LockAcquire(&tag, ExclusiveLock, true, true) == LOCKACQUIRE_NOT_AVAIL;
 }
 
-/* So many records of sessions that have ended are left before a worker removes them. */
+/* ---------------------------------------------------------------- handing over to the resolver */
+
+/* The resolver is started after this many sessions have ended and left a commit record behind. */
 #define RECORDS_LEFT 100
 
-/* What this session prepares and finishes; empty: nothing. */
+/* The name of the transaction that this session is committing, or an empty string. */
 static char held[PREPARED_NAME_MAX];
-/* Its last one that was committed, whose record is still there; empty: none. */
+/* The name of the last one that it committed, whose commit record still exists, or an empty string. */
 static char last_committed[PREPARED_NAME_MAX];
 
-/* ---------------------------------------------------------------- the session's part ends */
-
-static void ask_worker(void)
+static void request_resolver(void)
 {
 	pg_atomic_write_u32(&paxos_shared->settle_asked, 1);
 	shmem_wake_apply();
 }
 
-/* After an error, or the end of the session: the worker looks whether something is prepared, and goes on with it. */
-static void leave_to_worker(void)
+/* After an abort, the resolver checks whether the transaction was prepared, and finishes it if so. */
+static void leave_to_resolver(void)
 {
+	Assert(held[0] != '\0');
+
 	prepared_release(held);
 	held[0] = '\0';
-	ask_worker();
+	request_resolver();
 }
 
-static void on_exit_of_session(int code, Datum argument)
+static void on_session_exit(int code, Datum argument)
 {
 	if (last_committed[0] != '\0' &&
 		pg_atomic_add_fetch_u32(&paxos_shared->commit_records_left, 1) % RECORDS_LEFT == 0)
-		ask_worker();
+		request_resolver();
 }
 
-/* While a transaction is being prepared: the relations that it has locked, and those of them that apply writes. */
+/* ---------------------------------------------------------------- locks of the prepared transaction */
+
+/* During PREPARE, the relations that the transaction has locked, and those of them that apply writes. */
 static List *locked = NIL;
 static List *locked_of_apply = NIL;
 
+/* Decides which locks release_locks() will give up.  This needs catalog access, so it is done in advance. */
 static void note_locks(void)
 {
 	Oid store = get_namespace_oid(PAXOSKV_SCHEMA, true);
 	ResourceOwner owner = CurrentResourceOwner;
 	ListCell *cell;
 
-	/* A lock can be released only through its owner, and the portal of COMMIT outlives the others. */
+	Assert(ActivePortal != NULL);
+	Assert(locked_of_apply == NIL);
+
+	/*
+	 * LockRelease() only releases a lock of the current resource owner.  Other portals pass their locks to
+	 * the transaction when PREPARE closes them, but the portal that runs COMMIT stays open, so its locks are
+	 * reassigned here.
+	 */
 	CurrentResourceOwner = ActivePortal->resowner;
 	LockReassignCurrentOwner(NULL, 0);
 	CurrentResourceOwner = owner;
@@ -137,9 +150,11 @@ static void note_locks(void)
 }
 
 /*
- * W24.  A prepared transaction keeps its locks, and this one waits for apply.  So it must not hold one that apply needs for DDL,
- * nor one that a VACUUM FULL queues for with apply behind it.  It has finished reading, and has changed nothing that apply
- * writes.  By now its cursors are closed, and all locks belong to the transaction itself.
+ * A prepared transaction keeps its locks, and this one waits for apply.  So it must not hold a lock that
+ * apply needs for DDL, nor one that a VACUUM FULL could queue for with apply behind it (W24).
+ *
+ * Releasing locks early is safe at XACT_EVENT_PRE_PREPARE.  Deferred triggers have fired and cursors are
+ * closed, so the transaction will read nothing more, and it has changed no table that apply writes.
  */
 static void release_locks(void)
 {
@@ -154,34 +169,36 @@ void two_phase_xact_event(XactEvent event)
 		release_locks();
 	locked = locked_of_apply = NIL;
 	if (event == XACT_EVENT_ABORT && held[0] != '\0')
-		leave_to_worker();
+		leave_to_resolver();
 }
 
-/* From now on the end of the transaction, whatever that is, finds what this session holds. */
-static void hold(void)
+/* ---------------------------------------------------------------- committing */
+
+/* Chooses the name and takes responsibility for it.  From here on, an abort hands it to the resolver. */
+static void reserve_name(void)
 {
 	static bool exit_registered = false;
 
+	Assert(held[0] == '\0');
+
 	if (!exit_registered)
-		before_shmem_exit(on_exit_of_session, 0);
+		before_shmem_exit(on_session_exit, 0);
 	exit_registered = true;
 	prepared_make_name(held);
 	prepared_hold(held);
 }
 
-/* ---------------------------------------------------------------- both halves */
-
 void two_phase_check(void)
 {
 	if (max_prepared_xacts > 0)
 		return;
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-		 errmsg("a transaction that changed other tables cannot write keys"),
-		 errdetail("It has to be prepared first, and max_prepared_transactions is 0. Nothing was changed."),
-		 errhint("Set max_prepared_transactions to the number of connections that do this, and restart the "
-				 "server; or write the keys in a transaction of their own.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot write keys in a transaction that changed local tables"),
+			 errdetail("This requires two-phase commit, but max_prepared_transactions is 0. Nothing was "
+					   "changed."),
+			 errhint("Set max_prepared_transactions to the number of connections that run such "
+					 "transactions and restart the server, or write the keys in a separate transaction.")));
 }
 
 static void add_record(WriteSet *change, uint8 kind, const char *name)
@@ -198,7 +215,7 @@ static void add_record(WriteSet *change, uint8 kind, const char *name)
 	write_set_add(change, &record, 1);
 }
 
-/* Whether a column has a type that is not built in: it may be a replicated one, or be made of one. */
+/* Returns whether a column has a type that is not built in, and so may be or contain a replicated type. */
 static bool has_user_type(Oid table)
 {
 	Relation relation = relation_open(table, NoLock);
@@ -226,8 +243,9 @@ static bool may_block_ddl(void)
 }
 
 /*
- * W24.  ALTER DOMAIN needs the local tables that use the domain.  With this check the command is told at once that DDL has
- * overtaken it (W18), and the transaction is rolled back.
+ * ALTER DOMAIN needs locks on the local tables that use the domain, which the prepared transaction keeps.
+ * With a check of the schema version in the command, apply reports "no effect" before it runs such DDL (W18),
+ * and the transaction is rolled back instead of blocking it (W24).
  */
 static void add_definition_check(WriteSet *change)
 {
@@ -236,27 +254,41 @@ static void add_definition_check(WriteSet *change)
 	if (!OidIsValid(replicated_schema()) || !may_block_ddl())
 		return;
 	check = write_set_ddl_check();
-	/* Before the first definition there is nothing to wait for, and not all nodes need know such a check. */
+	/* Before the first DDL there is nothing to block, and some nodes may not understand the check. */
 	if (check.definition != 0)
 		write_set_add(change, &check.operation, 1);
 }
 
+/*
+ * Runs PREPARE TRANSACTION from inside COMMIT, and starts a new transaction as roll_back() in commit.c does.
+ */
 static void prepare(const char *name)
 {
+	Assert(IsTransactionBlock());
+	Assert(!IsSubTransaction());
+
 	joined_forget();
 	if (!PrepareTransactionBlock(name))
-		elog(ERROR, "the transaction could not be prepared");
+		elog(ERROR, "could not prepare transaction");
 	CommitTransactionCommand();
 	StartTransactionCommand();
-	XactReadOnly = false; /* the block was not, whatever the default is */
+	/* The block was read-write, even if default_transaction_read_only is on. */
+	XactReadOnly = false;
 }
 
-/* False: it has no effect and never will; *error says why if it is an error.  What is unknown is raised. */
+/*
+ * Submits the command with the name as its request ID, and returns whether it took effect.  An error is
+ * caught and returned in *error, so that the caller can still finish the prepared transaction.  Unless that
+ * error is 40003, false means that the command will never take effect.
+ */
 static bool submit(const char *name, const WriteSet *change, ErrorData **error)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	volatile bool done = false;
+
+	Assert(!IsTransactionBlock());
+	Assert(*error == NULL);
 
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
@@ -286,8 +318,8 @@ static bool submit(const char *name, const WriteSet *change, ErrorData **error)
 	return done;
 }
 
-/* As the server itself: a role that the transaction had by SET LOCAL has ended with it. */
-static void finish(const char *name, bool done)
+/* Finishes the transaction as a superuser, because its owner may be a role that SET LOCAL had chosen. */
+static void finish_prepared(const char *name, bool done)
 {
 	Oid user;
 	int context;
@@ -303,7 +335,10 @@ void two_phase_commit(WriteSet *change)
 	ErrorData *error = NULL;
 	bool done;
 
-	hold();
+	Assert(change->n_rows == 0);
+	Assert(max_prepared_xacts > 0);
+
+	reserve_name();
 	note_locks();
 	add_definition_check(change);
 	add_record(change, OPERATION_PUT, held);
@@ -311,9 +346,10 @@ void two_phase_commit(WriteSet *change)
 		add_record(change, OPERATION_DELETE, last_committed);
 	prepare(held);
 	done = submit(held, change, &error);
+	/* If the outcome is unknown, the transaction must stay prepared until the resolver has found it out. */
 	if (error != NULL && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
 		ReThrowError(error);
-	finish(held, done);
+	finish_prepared(held, done);
 	if (done)
 		strlcpy(last_committed, held, sizeof(last_committed));
 	prepared_release(held);

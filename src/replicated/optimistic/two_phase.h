@@ -1,12 +1,13 @@
 /*
- * two_phase.h - transactions that changed this server's own tables, and wrote keys that wait for their COMMIT.
+ * two_phase.h - two-phase commit of a transaction that changed local tables and has pending writes to keys.
  *
- * The transaction is prepared (as by PREPARE TRANSACTION); the keys' command is submitted, with the prepared transaction's
- * name as its request id, and with a commit record: a row of that name (COMMITS_PARTITION).  Then the transaction is committed, or
- * rolled back if that had no effect.  What a crash leaves prepared is settled by a worker: it gives the request id up, and looks
- * whether there is a commit record.
+ * The local transaction is prepared, as by PREPARE TRANSACTION.  The writes are then submitted with its name
+ * as their request ID, together with a commit record: a key of that name in COMMITS_PARTITION.  The
+ * transaction is committed if the command takes effect, and rolled back otherwise.  If a crash leaves it
+ * prepared, the resolver fences the request ID and then looks for the commit record.
  *
- * A record has no use once its transaction has ended.  The session's next one removes it, or the worker.
+ * A record is useless once its transaction has ended.  The session's next such commit deletes it, or else the
+ * resolver does.
  */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_TWO_PHASE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_TWO_PHASE_H
@@ -18,9 +19,10 @@
 #include "replicated/write_set.h"
 #include "shared/workers.h"
 
+/* Commits the current transaction block together with "change".  Raises 40001 on a conflict. */
 extern void two_phase_commit(WriteSet *change);
 
-/* Before it: 55000 where this server prepares no transactions. */
+/* Raises 55000 if prepared transactions are disabled.  Call it before two_phase_commit(). */
 extern void two_phase_check(void);
 
 /* Called by hooks.c. */
@@ -28,19 +30,15 @@ extern void two_phase_xact_event(XactEvent event);
 
 /* ---------------------------------------------------------------- names of prepared transactions */
 
-/*
- * Names of prepared transactions that wait for a command of the cluster, and who cares for them.
- */
-
 #define PREPARED_NAME_MAX 64
 
-/* A new one, unique in the cluster. */
+/* Generates a name that is unique in the cluster. */
 extern void prepared_make_name(char name[PREPARED_NAME_MAX]);
 
-/* This session cares for it, until it releases it or ends. */
+/* Makes this session responsible for the transaction, until it releases the name or ends. */
 extern void prepared_hold(const char *name);
 extern void prepared_release(const char *name);
-/* Whether another session does; if not, this one does now. */
+/* Returns true if another session holds the name.  Otherwise this session holds it from now on. */
 extern bool prepared_is_held(const char *name);
 
 #endif /* PAXOSKV_REPLICATED_OPTIMISTIC_TWO_PHASE_H */

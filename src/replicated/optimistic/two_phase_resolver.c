@@ -1,8 +1,10 @@
 /*
- * two_phase_resolver.c - settles what a crash or a lost majority has left prepared (two_phase.h).
+ * two_phase_resolver.c - a background worker that finishes transactions left prepared by a crash or a lost
+ * majority (see two_phase.h).
  *
- * It gives up what was not submitted: then that never will be.  A commit record says of all others whether their keys were
- * written.  It goes on until nothing is left prepared, and then removes records that have no use any more.
+ * It fences each transaction's request ID, so that a command that has not been applied yet never will be
+ * (O4).  After that, the commit record tells whether the keys were written.  When no transaction is left, the
+ * worker deletes obsolete commit records and exits.
  */
 #include "postgres.h"
 
@@ -31,20 +33,23 @@
 
 #define RETRY_MS 1000
 
-/* So many records are removed in one command. */
+/* The maximum number of commit records that one command deletes. */
 #define RECORDS_MAX 1000
 
-/* What is prepared is looked at after the snapshot of the records is made: so the transaction of a record has ended. */
 static const char *const prepared_query =
 	"SELECT gid FROM pg_catalog.pg_prepared_xacts "
 	"WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database() "
 	"AND pg_catalog.starts_with(gid, '" PREPARED_PREFIX "')";
+/*
+ * pg_prepared_xacts is read after the query's snapshot was taken.  A transaction is prepared before its
+ * record is written, so if the record is visible and the transaction is not listed, it has ended.
+ */
 static const char *const records_query =
 	"SELECT key FROM paxoskv.kv WHERE partition OPERATOR(pg_catalog.=) '" COMMITS_PARTITION "' "
 	"AND pg_catalog.starts_with(key, $1) " /* this node's */
 	"AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) key) LIMIT $2";
 
-/* The names that it finds, in the context. */
+/* Runs one of the queries in its own transaction, and returns the names, allocated in "context". */
 static List *find_names(const char *query, MemoryContext context)
 {
 	Oid types[2] = {TEXTOID, INT4OID};
@@ -72,7 +77,10 @@ static List *find_names(const char *query, MemoryContext context)
 
 /* ---------------------------------------------------------------- one transaction */
 
-/* The table is open before there is a snapshot: one from before a table of another node came would not show that one's rows. */
+/*
+ * The table is locked before the MVCC snapshot is taken.  If the loader replaced its contents in between, an
+ * older MVCC snapshot would not see the new rows.
+ */
 static bool has_record(const char *name)
 {
 	Relation table = store_open_table("kv");
@@ -91,7 +99,7 @@ static void settle(const char *name)
 	bool committed;
 
 	worker_begin_transaction("settling a prepared transaction");
-	/* A record that is here already settles it without apply, which may be waiting for this very transaction. */
+	/* An existing record decides without apply, which may be waiting for this very transaction. */
 	committed = has_record(name);
 	if (!committed)
 	{
@@ -100,13 +108,13 @@ static void settle(const char *name)
 		committed = has_record(name);
 	}
 	FinishPreparedTransaction(name, committed);
-	ereport(LOG, (errmsg("paxoskv has %s the prepared transaction \"%s\"",
-						 committed ? "committed" : "rolled back", name),
-				  errdetail("Its session had ended before it knew what became of the keys that it wrote.")));
+	ereport(LOG,
+			(errmsg("paxoskv %s prepared transaction \"%s\"", committed ? "committed" : "rolled back", name),
+			 errdetail("Its session had not learned whether the transaction's writes to keys took effect.")));
 	worker_end_transaction();
 }
 
-/* False: it has to be tried again. */
+/* Returns false if the transaction has to be tried again.  One that its session still holds is skipped. */
 static bool try_to_settle(const char *name)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -141,6 +149,8 @@ static void remove_records(const List *names)
 	uint32 n = 0;
 	ListCell *cell;
 
+	Assert(list_length(names) <= RECORDS_MAX);
+
 	foreach (cell, names)
 		operations[n++] = (struct operation){.kind = OPERATION_DELETE,
 											 .partition = COMMITS_PARTITION,
@@ -153,7 +163,7 @@ static void remove_records(const List *names)
 	worker_end_transaction();
 }
 
-/* ---------------------------------------------------------------- all of it */
+/* ---------------------------------------------------------------- main loop */
 
 void paxoskv_settle_main(Datum arg)
 {
@@ -180,7 +190,7 @@ void paxoskv_settle_main(Datum arg)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
-	/* without a majority that is an error, and the next run does it */
+	/* Without a majority this fails, and the next run of the worker deletes the records. */
 	remove_records(find_names(records_query, context));
 	proc_exit(0);
 }
