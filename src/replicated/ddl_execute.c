@@ -544,7 +544,7 @@ static DdlEffects run_definition(const Definition *definition, const struct ddl_
 	complete_relations(effects.relations, change.before);
 	if (IsA(statement, ViewStmt) || IsA(statement, AlterTableStmt))
 		enforce_row_security_in_views();
-	/* Rows may have been applied until the tables were locked. */
+	/* During a trial, apply may have written rows until the tables were locked, so take a new snapshot. */
 	PushActiveSnapshot(GetLatestSnapshot());
 	table_shapes_update(&change, hash);
 	if (effects.rewritten)

@@ -1,4 +1,6 @@
-/* ddl_execute.h - runs DDL in schema "replicated" so that it has the same result on every node. */
+/*
+ * ddl_execute.h - runs DDL in schema "replicated" so that it has the same result on every node.
+ */
 #ifndef PAXOSKV_REPLICATED_DDL_EXECUTE_H
 #define PAXOSKV_REPLICATED_DDL_EXECUTE_H
 

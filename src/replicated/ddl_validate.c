@@ -168,9 +168,7 @@ static void check_new_type(const AlterTableStmt *alter, const AlterTableCmd *com
 	check_values(using, "a USING expression", recomputes);
 }
 
-/*
- * A relation that is not a sequence, or a type that a sequence cannot have, is left to PostgreSQL's errors.
- */
+/* A relation that is not a sequence, or a type that a sequence cannot have, is left to PostgreSQL's errors. */
 static bool narrows_sequence(Oid sequence, const TypeName *name)
 {
 	Oid type = LookupTypeNameOid(NULL, name, true);
@@ -419,9 +417,7 @@ static const char *dropped_schema(const DropStmt *drop, Node *object)
 	return at >= 0 ? strVal(list_nth(names, at)) : NULL;
 }
 
-/*
- * IF EXISTS skips a schema that this node lacks, so check_names() never sees it.  Another node may have it.
- */
+/* IF EXISTS skips a schema that this node lacks, so check_names() never sees it.  Another node may have it. */
 static void check_targets(const Node *statement)
 {
 	ListCell *cell;
@@ -782,9 +778,7 @@ static void check_names(void)
 					   "Remove the reference, or drop the temporary relation first.");
 }
 
-/*
- * Version 0.3.0 adds its share to a sequence's start without an overflow check, and its apply worker stops.
- */
+/* Version 0.3.0 adds its share to a sequence's start without an overflow check, and its apply worker stops. */
 static void check_sequence_for_format_1(Oid sequence)
 {
 	HeapTuple tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));

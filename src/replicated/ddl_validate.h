@@ -77,7 +77,7 @@ extern const char *find_local_collation(const char *sql);
 
 /*
  * Checks the dependencies that the trial has recorded, and raises 0A000 for one on an object that is neither
- * built in nor replicated (W11). "tables" lists the relations that it touched.  Returns the function that it
+ * built in nor replicated (W11).  "tables" lists the relations that it touched.  Returns the function that it
  * created or replaced, or InvalidOid.
  */
 extern Oid dependencies_check(const List *tables);

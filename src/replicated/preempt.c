@@ -270,9 +270,10 @@ static void roll_back_idle_transaction(void)
 }
 
 /*
- * COMMIT releases its rows before apply writes them (W2), so another session of this node can take one in between.  That is an
- * ordinary conflict, which must not cost it its connection.  PostgreSQL runs no extension code in a backend that waits for its
- * client, so a transaction that may hold rows does the waiting here, where it can be rolled back.
+ * COMMIT releases its rows before apply writes them (W2), so another session of this node can lock one in
+ * between.  That is an ordinary conflict and must not cost that session its connection.  But PostgreSQL runs
+ * no extension code in a backend that waits for its client.  So a transaction that may hold rows waits here
+ * instead, inside the call that sends ReadyForQuery, where no statement is running and it can be rolled back.
  */
 static void wait_while_idle(void)
 {

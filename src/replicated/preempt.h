@@ -29,7 +29,7 @@ extern void preempt_expect_sequences(const List *sequences);
 extern void preempt_register_table(Oid table);
 
 /*
- * Called before each statement.  Raises 40001 if the transaction was rolled back while it was idle. "command"
+ * Called before each statement.  Raises 40001 if the transaction was rolled back while it was idle.  "command"
  * is NULL except for a utility statement.
  */
 extern void preempt_check_statement(const Node *command);

@@ -75,9 +75,7 @@ static int compare_numbers(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
-/*
- * If all remembered writes are newer than "base", an older one may have been forgotten, so report a conflict.
- */
+/* If all remembered writes are newer than "base", an older one may have been forgotten, so report a conflict. */
 bool recent_writes_conflict(uint64 base, uint64 *hashes, int n)
 {
 	Assert(recent.loaded);

@@ -423,12 +423,15 @@ static void remember_definition(Replay *replay, bool done)
 
 void replay_skip_ddl(ReplayTarget target, uint64 slot)
 {
-	/* Zeroed but for the length of a row without columns, these are the inputs of a statement that has computed nothing. */
+	/*
+	 * These are the inputs of a statement that has computed nothing: zeros, except for the length of an empty
+	 * row.
+	 */
 	char inputs[DDL_INPUTS_HEAD_BYTES + ROW_HEADER_BYTES] = {[8] = ROW_HEADER_BYTES};
 	Replay replay = {.target = target, .definition = {.slot = slot, .inputs_length = sizeof(inputs)}};
 	bool is_format_2;
 
-	/* Without an earlier definition there is no command to outdate, and there may be no table to store this one in. */
+	/* Before the first DDL there is no command to invalidate, and the history table may not exist. */
 	if (definition_newest_with_format(&is_format_2) == 0)
 		return;
 	replay.definition.inputs = is_format_2 ? inputs : NULL;

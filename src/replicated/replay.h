@@ -71,7 +71,7 @@ extern void replay_end(Replay *replay);
 extern bool foreign_keys_concern(Relation table);
 
 /*
- * Checks the foreign keys of a changed row in both directions, and raises 23503 on a violation (W6). "old" is
+ * Checks the foreign keys of a changed row in both directions, and raises 23503 on a violation (W6).  "old" is
  * NULL for an insert, and "new" for a delete.
  */
 extern void foreign_keys_check(Relation table, TupleTableSlot *old, TupleTableSlot *new);

@@ -105,9 +105,7 @@ static bool is_constraint_violation(int sqlstate)
 	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION;
 }
 
-/*
- * These errors mean that a value is too long for an index, cannot be converted, or is rejected by a function.
- */
+/* These errors mean that a value is too long for an index, cannot be converted, or is rejected by a function. */
 static bool is_of_value(int sqlstate)
 {
 	int category = ERRCODE_TO_CATEGORY(sqlstate);

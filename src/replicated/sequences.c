@@ -168,9 +168,7 @@ static bool loses_usual_share(const struct paxos_config *config, uint32 node_id)
 	return false;
 }
 
-/*
- * Members whose usual share is taken, such as 17 beside 1, get the free shares from the top, in order of ID.
- */
+/* Members whose usual share is taken, such as 17 beside 1, get the free shares from the top, in order of ID. */
 static uint32 own_share(void)
 {
 	struct paxos_config config;
@@ -307,8 +305,9 @@ static SequenceCopy *open_copy(Oid sequence)
 /* ---------------------------------------------------------------- moving a copy */
 
 /*
- * The place in this node's blocks that corresponds to an offset in anybody's.  Nothing stops nextval() at the end of a block, so
- * a copy moves on to its next block when half of this one is used, which leaves the other half to do that in.
+ * Maps an offset in any node's block to the same position in this node's.  Nothing stops nextval() at the end
+ * of a block, so a copy moves to its next block when half of the current one is used.  The other half is the
+ * margin for doing so in time.
  */
 static uint64 in_own_block(const SequenceCopy *copy, uint64 offset)
 {

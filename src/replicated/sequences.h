@@ -47,9 +47,7 @@ extern int64 sequence_next(Oid sequence);
 extern void sequence_align(Oid sequence);
 /* Aligns the copy, and advances it to the position of another node's copy. */
 extern void sequence_advance_to(Oid sequence, int64 next);
-/*
- * Aligns the copy, and advances it past a used value.  A value far ahead cannot use up over half the range.
- */
+/* Aligns the copy, and advances it past a used value.  A value far ahead cannot use up over half the range. */
 extern void sequence_advance_past(Oid sequence, int64 number);
 
 /* The same for many rows of a table with these columns: note each row, then advance once.  old: what the row replaces, or NULL. */

@@ -29,9 +29,7 @@
 /* No built-in type is stored in more than this many times the bytes of its text. */
 #define STORED_PER_TEXT_BYTE_MAX 16
 
-/*
- * The transaction's totals.  Each subtransaction that adds to them has a copy, which its rollback discards.
- */
+/* The transaction's totals.  Each subtransaction that adds to them has a copy, which its rollback discards. */
 typedef struct Totals
 {
 	SubTransactionId subtransaction;

@@ -76,9 +76,7 @@ static bool is_lock_of_created(const LOCKTAG *tag, Oid next)
 		   !list_member_oid(created.existing, object);
 }
 
-/*
- * Releases the locks on objects whose OIDs were assigned during the load.  The comparison of OIDs is modular.
- */
+/* Releases the locks on objects whose OIDs were assigned during the load.  The comparison of OIDs is modular. */
 static void unlock_created(void)
 {
 	LockData *locks = GetLockStatusData();

@@ -59,9 +59,7 @@ typedef struct ReplicatedTable
 	bool needs_settings; /* its text depends on replicated_pin_settings() */
 } ReplicatedTable;
 
-/*
- * Returns the schema's OID, or InvalidOid if it does not belong to the extension or this is another database.
- */
+/* Returns the schema's OID, or InvalidOid if it does not belong to the extension or this is another database. */
 extern Oid replicated_schema(void);
 extern bool replicated_is_table(Oid relation);
 /* Returns the OIDs of the schema's relations of that relkind, or of all if it is 0. */

@@ -22,9 +22,7 @@ typedef struct TableState
 	const bytea *added; /* a row of the values that columns were added with (W23), or NULL */
 } TableState;
 
-/*
- * Reads with the active snapshot.  Returns false, and a zeroed state with that name, if there is no such row.
- */
+/* Reads with the active snapshot.  Returns false, and a zeroed state with that name, if there is no such row. */
 extern bool table_state_read(const char *name, TableState *state);
 extern void table_state_write(const TableState *state);
 extern void table_state_delete(const char *name);

@@ -56,9 +56,7 @@ typedef struct TouchedTable
 	bool all_unique;   /* one of them has an expression or predicate */
 } TouchedTable;
 
-/*
- * The operations are collected in three lists, because apply removes old rows before it adds new ones (W5).
- */
+/* The operations are collected in three lists, because apply removes old rows before it adds new ones (W5). */
 typedef struct Collected
 {
 	DdlCheck check;

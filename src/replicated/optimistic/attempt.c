@@ -206,9 +206,7 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	MemoryContextSwitchTo(context);
 	joined_begin();
 	running = true;
-	/*
-	 * Compress as apply does, so that a value too long for an index fails here and not as a conflict there.
-	 */
+	/* Compress as apply does, so that a value too long for an index fails here and not as a conflict there. */
 	if (default_toast_compression != TOAST_PGLZ_COMPRESSION)
 		(void) set_config_option("default_toast_compression", "pglz", PGC_USERSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);

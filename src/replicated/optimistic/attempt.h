@@ -1,4 +1,6 @@
-/* attempt.h - runs SQL, rolls it back, and submits its changes to replicated tables as one command (W2). */
+/*
+ * attempt.h - runs SQL, rolls it back, and submits its changes to replicated tables as one command (W2).
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_ATTEMPT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_ATTEMPT_H
 
@@ -14,9 +16,7 @@ typedef struct Attempt
 	 */
 	void (*run)(void *argument);
 	void *argument;
-	/*
-	 * All statements share one snapshot, so that a concurrent update causes a retry and is not overwritten.
-	 */
+	/* All statements share one snapshot, so that a concurrent update causes a retry and is not overwritten. */
 	bool one_snapshot;
 	/* The enclosing statement holds locks on the tables, so it must fail when DDL needs them (W18). */
 	bool keeps_locks;

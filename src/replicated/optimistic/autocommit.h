@@ -1,4 +1,6 @@
-/* autocommit.h - statements that change replicated tables outside a transaction block. */
+/*
+ * autocommit.h - statements that change replicated tables outside a transaction block.
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_AUTOCOMMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_AUTOCOMMIT_H
 
@@ -13,9 +15,7 @@ extern bool autocommit_handles_query(const QueryDesc *query);
 /* Runs such a statement in place of ExecutorRun(). */
 extern void autocommit_run_query(QueryDesc *query);
 
-/*
- * Records that such a statement, or a COPY, took effect in the given slot; 0 means that it changed nothing.
- */
+/* Records that such a statement, or a COPY, took effect in the given slot; 0 means that it changed nothing. */
 extern void autocommit_note_effect(uint64 slot);
 /* Raises 0A000 if the client's next statement would not see what an earlier one in its pipeline wrote. */
 extern void autocommit_check_snapshot(void);

@@ -1,4 +1,6 @@
-/* commit.h - COMMIT of a transaction block that changed replicated tables or has pending writes to keys. */
+/*
+ * commit.h - COMMIT of a transaction block that changed replicated tables or has pending writes to keys.
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_COMMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_COMMIT_H
 
@@ -11,9 +13,7 @@
 
 /* Returns whether a top-level command is the COMMIT of such a block. */
 extern bool commit_is_replicated(const PlannedStmt *command);
-/*
- * Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict.
- */
+/* Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict. */
 extern void commit_run(void);
 
 /* Raises the 40001 of a COMMIT whose command had no effect. */

@@ -159,7 +159,7 @@ static bool choose_format(void)
 }
 
 /*
- * Submits the statement. "applied" is a slot that this node had applied before the trial; if rows travel with
+ * Submits the statement.  "applied" is a slot that this node had applied before the trial; if rows travel with
  * the statement, the command checks that their tables have not changed since.
  */
 static ClientResult submit(const DdlCall *call, const Trial *trial, struct operation check, uint64 applied)

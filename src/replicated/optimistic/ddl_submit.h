@@ -1,4 +1,6 @@
-/* ddl_submit.h - submits DDL on schema "replicated" to the log. */
+/*
+ * ddl_submit.h - submits DDL on schema "replicated" to the log.
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_DDL_SUBMIT_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_DDL_SUBMIT_H
 
@@ -31,7 +33,7 @@ extern void ddl_switch_format(void);
 /* ---------------------------------------------------------------- plain DDL statements */
 
 /*
- * Returns whether a top-level command is DDL that paxoskv.replicate_definitions sends to all nodes. "text" is
+ * Returns whether a top-level command is DDL that paxoskv.replicate_definitions sends to all nodes.  "text" is
  * the client's query string, which may contain other statements.
  */
 extern bool ddl_is_replicated(const PlannedStmt *command, const char *text);

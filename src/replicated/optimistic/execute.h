@@ -1,4 +1,6 @@
-/* execute.h - paxos_execute(), which runs SQL on replicated tables as one transaction. */
+/*
+ * execute.h - paxos_execute(), which runs SQL on replicated tables as one transaction.
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
 
@@ -20,7 +22,7 @@ typedef struct TextParameters
 
 /*
  * Runs SQL as one transaction, retrying it after conflicts, and returns the result object of paxos_execute().
- * Raises 22023 if the SQL needs more parameters than are given. "parameters" may be NULL.
+ * Raises 22023 if the SQL needs more parameters than are given.  "parameters" may be NULL.
  */
 extern Jsonb *execute_replicated(const char *sql, const TextParameters *parameters, TextArgument request_id);
 
@@ -30,13 +32,9 @@ extern Jsonb *execute_replicated(const char *sql, const TextParameters *paramete
 
 typedef struct ReturnedRows ReturnedRows;
 
-/*
- * Allocates in the current context.  With as_text, the array is also kept as text and must fit in a command.
- */
+/* Allocates in the current context.  With as_text, the array is also kept as text and must fit in a command. */
 extern ReturnedRows *returned_create(bool as_text);
-/*
- * The receiver keeps the rows of the last statement that returns any, and raises 54000 if they are too large.
- */
+/* The receiver keeps the rows of the last statement that returns any, and raises 54000 if they are too large. */
 extern DestReceiver *returned_receiver(ReturnedRows *rows);
 extern void returned_discard(ReturnedRows *rows);
 /* Sets the row count to "processed", unless the statement returned rows. */

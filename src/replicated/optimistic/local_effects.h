@@ -1,4 +1,6 @@
-/* local_effects.h - finds the effects of a transaction that the origin's rollback would lose (W9). */
+/*
+ * local_effects.h - finds the effects of a transaction that the origin's rollback would lose (W9).
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_LOCAL_EFFECTS_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_LOCAL_EFFECTS_H
 

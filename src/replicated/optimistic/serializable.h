@@ -1,4 +1,6 @@
-/* serializable.h - SERIALIZABLE isolation across replicated and local tables (W25). */
+/*
+ * serializable.h - SERIALIZABLE isolation across replicated and local tables (W25).
+ */
 #ifndef PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
 #define PAXOSKV_REPLICATED_OPTIMISTIC_SERIALIZABLE_H
 

@@ -259,9 +259,7 @@ static void add_definition_check(WriteSet *change)
 		write_set_add(change, &check.operation, 1);
 }
 
-/*
- * Runs PREPARE TRANSACTION from inside COMMIT, and starts a new transaction as roll_back() in commit.c does.
- */
+/* Runs PREPARE TRANSACTION from inside COMMIT, and starts a new transaction as roll_back() in commit.c does. */
 static void prepare(const char *name)
 {
 	Assert(IsTransactionBlock());

@@ -109,7 +109,8 @@ static void settle(const char *name)
 	}
 	FinishPreparedTransaction(name, committed);
 	ereport(LOG,
-			(errmsg("paxoskv %s prepared transaction \"%s\"", committed ? "committed" : "rolled back", name),
+			(errmsg("paxoskv has %s the prepared transaction \"%s\"", committed ? "committed" : "rolled back",
+					name),
 			 errdetail("Its session had not learned whether the transaction's writes to keys took effect.")));
 	worker_end_transaction();
 }
