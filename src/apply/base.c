@@ -35,7 +35,7 @@ static uint64 highest_revision(Relation table)
 		if (created < 1 || created > revision || revision > (int64) PAXOS_BASE_SLOT_MAX)
 			ereport(ERROR,
 					(errcode(ERRCODE_DATA_EXCEPTION),
-					 errmsg("rows were copied in that cannot be part of the state: revisions %lld and %lld",
+					 errmsg("invalid rows were loaded before cluster formation: revisions %lld and %lld",
 							(long long) created, (long long) revision)));
 		highest = Max(highest, revision);
 	}
@@ -56,10 +56,9 @@ static void check_empty(const char *name)
 	ExecDropSingleTupleTableSlot(slot);
 	table_close(table, AccessShareLock);
 	if (found)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_DATA_EXCEPTION),
-			 errmsg("rows were copied in that cannot be part of the state: paxoskv.%s is not empty", name)));
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_EXCEPTION),
+				 errmsg("invalid rows were loaded before cluster formation: paxoskv.%s is not empty", name)));
 }
 
 void base_read(struct paxos_base *base, Recount *recount, uint64 *loads)
@@ -76,7 +75,7 @@ void base_read(struct paxos_base *base, Recount *recount, uint64 *loads)
 	recount_tables(recount);
 	if (recount->result.differs)
 		ereport(ERROR, (errcode(ERRCODE_DATA_EXCEPTION),
-						errmsg("rows were copied in that cannot be part of the state: %.*s",
+						errmsg("invalid rows were loaded before cluster formation: %.*s",
 							   (int) strlen(recount->detail) - 1, recount->detail)));
 	check_empty("requests");
 	check_empty("void_numbers");

@@ -135,9 +135,9 @@ static const char *check_operations(const struct paxos_entry *entry)
 		return "the command cannot be decoded";
 	if (!IS_VALID_TIMESTAMP(reader.header.origin_time_us -
 							(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY))
-		return "its time is out of range";
+		return "the command's timestamp is out of range";
 	if (!pg_verify_mbstr(PG_UTF8, reader.request_id, (int) reader.request_id_length, true))
-		return "a request id is not valid UTF8";
+		return "a request ID is not valid UTF8";
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (!is_text(operation.partition, operation.partition_length) ||
 			!has_form(operation_key_form(&operation), operation.key, operation.key_length) ||
@@ -153,7 +153,7 @@ static const char *check_fence(const struct paxos_entry *entry)
 	if (fence_decode(entry, &fence) != DECODE_OK)
 		return "the fence cannot be decoded";
 	if (!pg_verify_mbstr(PG_UTF8, fence.request_id, (int) fence.request_id_length, true))
-		return "a request id is not valid UTF8";
+		return "a request ID is not valid UTF8";
 	return NULL;
 }
 
@@ -170,7 +170,7 @@ static const char *check_entry(const struct paxos_entry *entry)
 		return check_operations(entry);
 	if (header.kind == ENTRY_FENCE)
 		return check_fence(entry);
-	return "it is of a kind that this version does not execute";
+	return "the entry is of a kind that this version of paxoskv cannot apply";
 }
 
 int apply_check(const ApplyEntry *entries, int n, const char **what)
@@ -374,7 +374,7 @@ static struct command_reader open_command(const ApplyEntry *entry)
 	struct command_reader reader;
 
 	if (command_open(&reader, &entry->entry) != DECODE_OK)
-		elog(ERROR, "entry of slot %llu cannot be decoded", (unsigned long long) entry->slot);
+		elog(ERROR, "could not decode the entry of slot %llu", (unsigned long long) entry->slot);
 	return reader;
 }
 
@@ -693,7 +693,7 @@ static void fold_fence(Fold *fold, const ApplyEntry *entry)
 	struct fence fence;
 
 	if (fence_decode(&entry->entry, &fence) != DECODE_OK)
-		elog(ERROR, "entry of slot %llu cannot be decoded", (unsigned long long) entry->slot);
+		elog(ERROR, "could not decode the entry of slot %llu", (unsigned long long) entry->slot);
 	if (fence.session != 0)
 	{
 		if (session_void_number(&state->sessions, fence.session, fence.number))
@@ -796,7 +796,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 		struct entry_header header;
 
 		if (!entry_decode_header(&entries[i].entry, &header))
-			elog(ERROR, "entry of slot %llu cannot be decoded", (unsigned long long) entries[i].slot);
+			elog(ERROR, "could not decode the entry of slot %llu", (unsigned long long) entries[i].slot);
 		if (verdict == SESSION_OPENED)
 			keep_closed_sessions(state);
 		if (verdict == SESSION_APPLY)

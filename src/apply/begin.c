@@ -34,7 +34,7 @@ static void read_state(ApplyWorker *apply)
 {
 	ApplyState state;
 
-	apply_begin_transaction("reading how far the log is applied");
+	apply_begin_transaction("reading the applied position");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	SPI_connect();
 	store_prepare();
@@ -63,7 +63,7 @@ static void read_members(ApplyWorker *apply)
 	memset(&apply->declared, 0, sizeof(apply->declared));
 	PG_TRY();
 	{
-		apply_begin_transaction("reading which nodes are wanted");
+		apply_begin_transaction("reading the requested membership");
 		PushActiveSnapshot(GetTransactionSnapshot());
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
@@ -87,12 +87,12 @@ static void report_unreadable(ApplyWorker *apply, const ErrorData *error)
 	/* an older version's tables lack what a newer library asks for */
 	if (error->sqlerrcode == ERRCODE_UNDEFINED_COLUMN || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE)
 		advice = " If the library was updated, run ALTER EXTENSION " PAXOSKV_EXTENSION " UPDATE.";
-	snprintf(detail, sizeof(detail), "Apply cannot begin: %s.%s", error->message, advice);
+	snprintf(detail, sizeof(detail), "Apply cannot start: %s.%s", error->message, advice);
 	apply_report(apply, STATE_UNREADABLE, table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES, detail);
 	if (apply_is_reminder_due(apply))
 		ereport(LOG,
 				(errcode(error->sqlerrcode),
-				 errmsg("paxoskv apply cannot read its tables and tries again: %s", error->message),
+				 errmsg("paxoskv apply could not read its tables and will retry: %s", error->message),
 				 error->detail ? errdetail_internal("%s", error->detail) : 0,
 				 errhint("If the library was updated, run ALTER EXTENSION %s UPDATE.", PAXOSKV_EXTENSION)));
 }
@@ -157,17 +157,15 @@ static void report_base_error(ApplyWorker *apply, ErrorData *error)
 	char detail[512];
 
 	apply->base_known = false;
-	snprintf(detail, sizeof(detail), "It is not known what the cluster is to begin with: %s.",
-			 error->message);
+	snprintf(detail, sizeof(detail), "Could not determine the cluster's initial data: %s.", error->message);
 	apply_report(apply, BASE_UNREADABLE, false, detail);
 	if (apply_is_reminder_due(apply))
-		ereport(
-			LOG,
-			(errcode(error->sqlerrcode),
-			 errmsg("paxoskv cannot tell what the cluster is to begin with: %s", error->message),
-			 error->sqlerrcode == ERRCODE_DATA_EXCEPTION
-				 ? errhint("DROP EXTENSION paxoskv drops these rows; create it again, and restore a dump.")
-				 : 0));
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv could not determine the cluster's initial data: %s", error->message),
+					  error->sqlerrcode == ERRCODE_DATA_EXCEPTION
+						  ? errhint("Run DROP EXTENSION paxoskv to discard these rows, and then restore a "
+									"dump as described in docs/operating/backup.md.")
+						  : 0));
 }
 
 static bool base_is_old(ApplyWorker *apply)
@@ -189,7 +187,7 @@ static void look_at_base(ApplyWorker *apply)
 	{
 		Recount recount;
 
-		apply_begin_transaction("reading what the cluster is to begin with");
+		apply_begin_transaction("reading the cluster's initial data");
 		PushActiveSnapshot(GetTransactionSnapshot());
 		base_read(&apply->base, &recount, &apply->base_loads);
 		PopActiveSnapshot();

@@ -153,7 +153,7 @@ static bool append_name(StringInfo names, const LockData *all, const LockInstanc
 static void break_deadlock(int pid)
 {
 	ereport(LOG,
-			(errmsg("paxoskv cancels the statement of process %d to break a deadlock", pid),
+			(errmsg("paxoskv is canceling the statement of process %d to break a deadlock", pid),
 			 errdetail("Apply waits for the process, which waits for a prepared transaction that waits for "
 					   "apply.")));
 	(void) kill(pid, SIGINT);

@@ -61,7 +61,7 @@ static void look_for_database(ApplyWorker *apply)
 	while (!OidIsValid(oid = find_database()))
 	{
 		if (!said)
-			ereport(LOG, (errmsg("paxoskv waits for database \"%s\" to be created", paxoskv_database)));
+			ereport(LOG, (errmsg("paxoskv is waiting for database \"%s\" to be created", paxoskv_database)));
 		said = true;
 		apply_report(apply, DATABASE_MISSING, false, detail);
 		apply_wait(APPLY_MISSING_POLL_MS);
@@ -149,22 +149,22 @@ void apply_wait_for_extension(ApplyWorker *apply)
 
 	if (GetDatabaseEncoding() != PG_UTF8)
 	{
-		snprintf(detail, sizeof(detail), "Database \"%s\" is not UTF8.", paxoskv_database);
-		ereport(LOG, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("paxoskv needs a database in UTF8"),
-					  errdetail("%s", detail)));
+		snprintf(detail, sizeof(detail), "Database \"%s\" does not have encoding UTF8.", paxoskv_database);
+		ereport(LOG, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					  errmsg("paxoskv requires a database with encoding UTF8"), errdetail("%s", detail)));
 		apply_report(apply, DATABASE_MISSING, true, detail);
 		for (;;)
 			apply_wait(-1);
 	}
-	snprintf(detail, sizeof(detail), "Extension paxoskv is not created in database \"%s\".",
+	snprintf(detail, sizeof(detail), "Extension paxoskv has not been created in database \"%s\".",
 			 paxoskv_database);
 	while (!OidIsValid(apply->extension = apply_find_extension()))
 	{
 		if (!said)
 		{
-			ereport(LOG, (errmsg("paxoskv waits for its extension to be created in database \"%s\"",
+			ereport(LOG, (errmsg("paxoskv is waiting for its extension to be created in database \"%s\"",
 								 paxoskv_database),
-						  errhint("CREATE EXTENSION paxoskv, there.")));
+						  errhint("Run CREATE EXTENSION paxoskv in that database.")));
 			apply_report(apply, EXTENSION_MISSING, false, detail);
 		}
 		said = true;

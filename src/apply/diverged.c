@@ -17,7 +17,7 @@ static void store_diverged(ApplyWorker *apply, const char *why)
 
 	PG_TRY();
 	{
-		apply_begin_transaction("storing why nothing more is applied");
+		apply_begin_transaction("recording why apply has stopped");
 		PushActiveSnapshot(GetTransactionSnapshot());
 		store_write_diverged(why);
 		PopActiveSnapshot();
@@ -30,7 +30,7 @@ static void store_diverged(ApplyWorker *apply, const char *why)
 
 		if (apply_is_reminder_due(apply))
 			ereport(LOG, (errcode(error->sqlerrcode),
-						  errmsg("paxoskv cannot store now why apply has stopped: %s", error->message)));
+						  errmsg("paxoskv could not record why apply has stopped: %s", error->message)));
 		FreeErrorData(error);
 	}
 	PG_END_TRY();
@@ -55,11 +55,11 @@ static void stay_stopped(ApplyWorker *apply)
 	char why[DIVERGENCE_MAX];
 
 	explain(why);
-	ereport(LOG,
-			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("paxoskv apply has stopped: the rows of this node are not the cluster's"),
-			 errdetail("%s", why),
-			 errhint("Reads and writes are refused here, the other nodes go on. %s", state_board_advice())));
+	ereport(LOG, (errcode(ERRCODE_DATA_CORRUPTED),
+				  errmsg("paxoskv apply has stopped: this node's data has diverged from the cluster"),
+				  errdetail("%s", why),
+				  errhint("This node rejects reads and writes; the other nodes continue. %s",
+						  state_board_advice())));
 	apply_report(apply, DATABASE_READY, true, why);
 	for (uint64 tried_ms = 0; !apply_is_hold_asked();)
 	{

@@ -44,7 +44,7 @@ uint32 members_operations(const struct paxos_entry *entry, struct paxos_config *
 	char *value;
 
 	if (stop_sign_decode(entry, next) != DECODE_OK)
-		elog(ERROR, "a stop sign cannot be decoded");
+		elog(ERROR, "could not decode a stop sign");
 	if (next->same_members)
 		return 0;
 	value = palloc(2 * (Size) length);

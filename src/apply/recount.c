@@ -151,8 +151,8 @@ static void note_bad_row(Recount *recount, TupleTableSlot *slot, const char *tab
 	recount->result.differs = true;
 	if (detail[0] != '\0')
 		return;
-	used =
-		(size_t) snprintf(detail, RECOUNT_DETAIL_MAX, "A row of paxoskv.%s is not as it was written:", table);
+	used = (size_t) snprintf(detail, RECOUNT_DETAIL_MAX,
+							 "A row of paxoskv.%s differs from what was written:", table);
 	for (int i = 1; i <= n_columns && !slot->tts_isnull[i - 1] && used < RECOUNT_DETAIL_MAX - 120; i++)
 	{
 		uint32 length;
@@ -196,7 +196,7 @@ static uint64 recount_table(Recount *recount, const char *name, int n_columns, i
 
 	if (RelationGetDescr(table)->natts != n_columns)
 		ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH),
-						errmsg("table \"paxoskv.%s\" does not have the columns it was made with", name)));
+						errmsg("table \"paxoskv.%s\" does not have the expected columns", name)));
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{
 		struct state_hash hash = {0, 0};
@@ -267,7 +267,7 @@ static void recount_replicated(Recount *recount, const List *tables)
 				table_state_write(&(TableState){kept.name, found.rows, found.hash, kept.changed, kept.added});
 			if (recount->detail[0] == '\0')
 				snprintf(recount->detail, RECOUNT_DETAIL_MAX,
-						 "The rows of replicated.%s are not as they were written.", name);
+						 "The rows of replicated.%s differ from what was written.", name);
 		}
 		replicated_close(table);
 	}

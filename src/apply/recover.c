@@ -45,7 +45,7 @@ static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, con
 
 	if (!entry_decode_header(&entry.entry, &header) || !entry_is_numbered(header.kind))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the entry of slot %llu is not a client's command and cannot be given up",
+						errmsg("cannot skip the entry of slot %llu, because it is not a client command",
 							   (unsigned long long) entry.slot)));
 	initStringInfo(&text);
 	appendStringInfo(&text, "command s%llu-%llu", (unsigned long long) header.session,
@@ -140,9 +140,9 @@ bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const c
 	MemoryContextSwitchTo(context);
 	if (result.step == RECOVERY_DONE)
 	{
-		ereport(LOG, (errmsg("paxoskv has made this node's state the cluster's, after slot %llu",
+		ereport(LOG, (errmsg("paxoskv recovered the cluster from this node's state after slot %llu",
 							 (unsigned long long) result.applied),
-					  entry != NULL ? errdetail("It has given up %s.", result.text) : 0));
+					  entry != NULL ? errdetail("Recovery skipped %s.", result.text) : 0));
 		apply_begin(apply);
 		apply_forget_divergence();
 	}

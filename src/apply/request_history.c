@@ -74,7 +74,7 @@ static Datum present(uint64 row, int number)
 	Datum value = column(row, number, &is_null);
 
 	if (is_null)
-		elog(ERROR, "column %d of what the store remembers is null", number);
+		elog(ERROR, "unexpected null in column %d of the request history", number);
 	return value;
 }
 
@@ -133,7 +133,7 @@ static void drop_oldest_request(ApplyState *state)
 	Datum values[1] = {Int64GetDatum((int64) state->newest_dropped)};
 
 	if (store_plan_run(&plans[FIND_OLDEST_REQUEST], values, NULL, SPI_OK_SELECT) != 1)
-		elog(ERROR, "the store remembers fewer request ids than it counts");
+		elog(ERROR, "paxoskv.requests has fewer rows than paxoskv.state records");
 	state->newest_dropped = (uint64) DatumGetInt64(present(0, 2));
 	subtract_hash(state, store_hash_of(present(0, 3)));
 	state->request_count--;

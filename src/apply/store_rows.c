@@ -61,7 +61,7 @@ static OpenTable open_table(const char *name, int n_columns)
 				(errcode(ERRCODE_UNDEFINED_TABLE), errmsg("relation \"paxoskv.%s\" does not exist", name)));
 	if (RelationGetDescr(table.relation)->natts != n_columns)
 		ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH),
-						errmsg("table \"paxoskv.%s\" does not have the columns it was made with", name)));
+						errmsg("table \"paxoskv.%s\" does not have the expected columns", name)));
 	table.executor = CreateExecutorState();
 	table.result = makeNode(ResultRelInfo);
 	InitResultRelInfo(table.result, table.relation, 0, NULL, 0);
@@ -188,7 +188,7 @@ static Datum column(TupleTableSlot *slot, int number)
 	Datum value = slot_getattr(slot, number, &is_null);
 
 	if (is_null)
-		elog(ERROR, "column %d of a row of the store is null", number);
+		elog(ERROR, "unexpected null in column %d of a row of the store", number);
 	return value;
 }
 
@@ -231,7 +231,7 @@ const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *lengt
 	text *value;
 
 	if (!table_tuple_fetch_row_version(open->table.relation, &place, GetActiveSnapshot(), open->lookup.found))
-		elog(ERROR, "a row of the store is not where it was found");
+		elog(ERROR, "could not refetch a row of the store");
 	value = DatumGetTextPCopy(column(open->lookup.found, KV_VALUE));
 	ExecClearTuple(open->lookup.found);
 	*length = VARSIZE(value) - VARHDRSZ;
@@ -319,7 +319,7 @@ static OpenTable open_state(ItemPointer place)
 	TupleTableSlot *old = table_slot_create(table.relation, NULL);
 
 	if (!find_state(table.relation, place, old))
-		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE), errmsg("paxoskv.state has lost its row")));
+		ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE), errmsg("the row of paxoskv.state is missing")));
 	*place = old->tts_tid;
 	ExecCopySlot(table.slot, old);
 	ExecDropSingleTupleTableSlot(old);

@@ -62,7 +62,7 @@ static Datum column(uint64 row, int number)
 	Datum value = SPI_getbinval(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, number, &is_null);
 
 	if (is_null)
-		elog(ERROR, "column %d of the store's tables is null", number);
+		elog(ERROR, "unexpected null in column %d of the store's tables", number);
 	return value;
 }
 
@@ -80,8 +80,8 @@ static void read_config(struct paxos_config *config)
 	bytea *bytes = DatumGetByteaPP(column(0, 10));
 
 	if (!config_decode(config, (const uint8 *) VARDATA_ANY(bytes), (uint32) VARSIZE_ANY_EXHDR(bytes)))
-		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-						errmsg("paxoskv.state has a configuration that cannot be read")));
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("paxoskv.state contains an invalid configuration")));
 }
 
 bool store_read_state(ApplyState *state)
@@ -93,8 +93,8 @@ bool store_read_state(ApplyState *state)
 		return false;
 	store_id = DatumGetByteaPP(column(0, 1));
 	if (VARSIZE_ANY_EXHDR(store_id) != sizeof(state->store_id))
-		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-						errmsg("paxoskv.state has a store id that cannot be read")));
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("paxoskv.state contains an invalid store ID")));
 	memcpy(&state->store_id, VARDATA_ANY(store_id), sizeof(state->store_id));
 	state->applied = (uint64) DatumGetInt64(column(0, 2));
 	state->hash = store_hash_of(column(0, 3));

@@ -55,7 +55,7 @@ static void count_what_is_there(ApplyWorker *apply, ApplyState *state)
 	base_read(&base, &recount, &loads);
 	if (!base_fits(&base, &apply->config.base))
 		ereport(ERROR, (errcode(ERRCODE_DATA_EXCEPTION),
-						errmsg("the rows in database \"%s\" are not those that the cluster began with; if "
+						errmsg("the rows in database \"%s\" do not match the cluster's initial data; if "
 							   "paxoskv.database was changed, change it back",
 							   paxoskv_database)));
 	state->hash = recount.result.found.hash;
@@ -100,14 +100,14 @@ static void remind(ApplyWorker *apply, uint64 slot, const ErrorData *error)
 {
 	char detail[512];
 
-	snprintf(detail, sizeof(detail), "Apply waits at slot %llu: %s.", (unsigned long long) slot,
+	snprintf(detail, sizeof(detail), "Apply is waiting at slot %llu: %s.", (unsigned long long) slot,
 			 error->message);
 	if (!apply->stopped)
 		apply_report(apply, DATABASE_READY, false, detail);
 	if (!apply_is_reminder_due(apply))
 		return;
 	ereport(LOG, (errcode(error->sqlerrcode),
-				  errmsg("paxoskv cannot apply slot %llu now and tries again: %s", (unsigned long long) slot,
+				  errmsg("paxoskv could not apply slot %llu and will retry: %s", (unsigned long long) slot,
 						 error->message),
 				  error->detail ? errdetail_internal("%s", error->detail) : 0));
 }
@@ -119,7 +119,7 @@ static BatchOutcome judge_error(ApplyWorker *apply, uint64 slot, const ErrorData
 	/* Its tables are gone: this life began with others. */
 	if (kind != TABLE_ERROR_PASSES && apply_find_extension() != apply->extension)
 	{
-		ereport(LOG, (errmsg("paxoskv apply worker starts anew: %s", error->message)));
+		ereport(LOG, (errmsg("paxoskv apply worker is restarting: %s", error->message)));
 		proc_exit(1);
 	}
 	if (kind == TABLE_ERROR_STAYS)
@@ -191,20 +191,16 @@ static void stop_at(ApplyWorker *apply, const ApplyEntry *entry, const char *why
 
 	snprintf(detail, sizeof(detail), "Apply has stopped at slot %llu: %s.", (unsigned long long) slot, why);
 	if (log_limit_pass(&apply->stopping, clock_ms(), NULL))
-		ereport(
-			LOG,
-			(errcode(ERRCODE_DATA_EXCEPTION),
-			 errmsg("paxoskv apply has stopped at slot %llu: %s", (unsigned long long) slot, why),
-			 of_tables
-				 ? errhint("Nothing is skipped, and the slot is tried again every %d seconds. Fix the cause, "
-						   "unless this node's "
-						   "tables cannot be read. " RESYNC_ADVICE,
-						   STOPPED_RETRY_MS / 1000)
-				 : errhint(
-					   "Nothing is skipped, and the slot is tried again every %d seconds. Fix the cause; a "
-					   "later version "
-					   "may know this entry. If all nodes have stopped, call paxos_recover() on one of them.",
-					   STOPPED_RETRY_MS / 1000)));
+		ereport(LOG, (errcode(ERRCODE_DATA_EXCEPTION),
+					  errmsg("paxoskv apply has stopped at slot %llu: %s", (unsigned long long) slot, why),
+					  of_tables
+						  ? errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
+									"cause; resync only if this node's tables are unreadable. " RESYNC_ADVICE,
+									STOPPED_RETRY_MS / 1000)
+						  : errhint("Nothing is skipped; the slot is retried every %d seconds. Fix the "
+									"cause; the entry may require a newer version of paxoskv. If all nodes "
+									"have stopped, call paxos_recover() on one of them.",
+									STOPPED_RETRY_MS / 1000)));
 	apply->stopped = true;
 	apply_report(apply, DATABASE_READY, true, detail);
 	while (!apply_is_hold_asked() && !apply_is_recovery_asked() && apply_wait_until(until))
@@ -325,7 +321,7 @@ static bool prepare_segments(ApplyWorker *apply)
 	if (plog_prepare_piece(directory, file_ops_posix(), &options, &apply->preparation, &more, &error) !=
 			PLOG_OK &&
 		log_limit_pass(&apply->preparing, clock_ms(), NULL))
-		ereport(LOG, (errmsg("paxoskv could not prepare segments of the log: %s", error.message)));
+		ereport(LOG, (errmsg("paxoskv could not preallocate log segments: %s", error.message)));
 	apply->prepared = !more;
 	apply->prepared_at_log_bytes = log_bytes;
 	return more;

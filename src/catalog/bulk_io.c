@@ -43,9 +43,8 @@ static Relation open_table(const SnapshotTable *table, LOCKMODE lock)
 	Relation relation = table_open(store_relation_id(table->name), lock);
 
 	if (RelationGetDescr(relation)->natts != table->n_columns)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATATYPE_MISMATCH),
-				 errmsg("table \"paxoskv.%s\" does not have the columns it was made with", table->name)));
+		ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH),
+						errmsg("table \"paxoskv.%s\" does not have the expected columns", table->name)));
 	return relation;
 }
 
@@ -150,7 +149,7 @@ void snapshot_row_append(StringInfo to, const SnapshotTable *table, const Snapsh
 pg_noreturn static void refuse_row(const SnapshotTable *table)
 {
 	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-					errmsg("a row of paxoskv.%s came that can be none", table->name)));
+					errmsg("snapshot contains an invalid row of paxoskv.%s", table->name)));
 }
 
 static Datum read_bytes(const SnapshotTable *table, const uint8 **at, const uint8 *end, uint32 length)

@@ -142,8 +142,8 @@ struct state_hash store_hash_of(Datum datum)
 	bytea *bytes = DatumGetByteaPP(datum);
 
 	if (VARSIZE_ANY_EXHDR(bytes) != 16)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("a hash in the store's tables has not 16 bytes")));
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+						errmsg("a hash in the store's tables is not 16 bytes long")));
 	return state_hash_from_bytes((uint8_t *) VARDATA_ANY(bytes));
 }
 
@@ -187,7 +187,7 @@ void store_sessions_of(struct session_table *table, Datum datum)
 	if (length < 5 || p[0] != SESSIONS_VERSION || get_u32(p + 1) > SESSION_TABLE_MAX ||
 		length != 5 + (Size) get_u32(p + 1) * SESSION_BYTES)
 		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("paxoskv.state has sessions that cannot be read")));
+				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("paxoskv.state contains invalid session data")));
 	table->n = get_u32(p + 1);
 	p += 5;
 	for (uint32 i = 0; i < table->n; i++, p += SESSION_BYTES)

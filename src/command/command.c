@@ -167,7 +167,7 @@ static enum decode_result tables_check(const struct operation *operation, const 
 		(operation->key_length > 0) != shapes[operation->kind].has_key ||
 		(operation->partition_length > 0) != shapes[operation->kind].has_partition ||
 		!has_valid_operand(operation) || operation->branch != BRANCH_ALWAYS)
-		return decode_malformed(what, "an operation on a replicated table has not the parts that it needs");
+		return decode_malformed(what, "an operation on a replicated table lacks required fields");
 	if (operation->kind == OPERATION_STATEMENT && operation->key_length != STATEMENT_DIGEST_BYTES)
 		return decode_malformed(what, "a statement's digest has the wrong length");
 	if (operation->precondition == PRECONDITION_ROW && !row_is_whole(operation->key, operation->key_length))
@@ -184,10 +184,10 @@ static enum decode_result slot_check(const struct operation *operation, const ch
 		operation->value_kind != VALUE_NONE || operation->value_length != 0 || operation->key_length != 0 ||
 		(operation->operand_length != PRECONDITION_SLOT_BYTES && !operation_is_of_format_2(operation)) ||
 		(operation->partition_length > 0) != (operation->precondition == PRECONDITION_TABLE))
-		return decode_malformed(what, "a check of replicated tables has not the parts that it needs");
+		return decode_malformed(what, "a check of replicated tables lacks required fields");
 	if (operation_is_of_format_2(operation) &&
 		((uint8_t) operation->operand[PRECONDITION_BASE_FLAGS_AT] & ~BASE_SKIPS_FOREIGN_KEYS) != 0)
-		return decode_unknown(what, "the command has a flag that this version of paxoskv does not know");
+		return decode_unknown(what, "the command has a flag that this version of paxoskv does not support");
 	return DECODE_OK;
 }
 
@@ -198,13 +198,13 @@ static enum decode_result precondition_check(const struct operation *operation, 
 
 	if (operation->precondition > PRECONDITION_CREATE_REVISION)
 		return decode_unknown(what,
-							  "the command has a precondition that this version of paxoskv does not know");
+							  "the command has a precondition that this version of paxoskv does not support");
 	if (compares && operation->operand_length == 0)
 		return decode_malformed(what, "a precondition has nothing to compare with");
 	if (compares && ((uint8_t) operation->operand[0] < COMPARE_EQUAL ||
 					 (uint8_t) operation->operand[0] > COMPARE_GREATER))
 		return decode_unknown(what,
-							  "the command has a comparison that this version of paxoskv does not know");
+							  "the command has a comparison that this version of paxoskv does not support");
 	if (operation->precondition > PRECONDITION_VALUE &&
 		operation->operand_length != PRECONDITION_NUMBER_BYTES)
 		return decode_malformed(what, "a precondition's number has the wrong length");
@@ -229,12 +229,12 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return slot_check(operation, what);
 	if (operation->kind < OPERATION_PUT || operation->kind > OPERATION_CHECK)
 		return decode_unknown(
-			what, "the command has a kind of operation that this version of paxoskv does not know");
+			what, "the command has a kind of operation that this version of paxoskv does not support");
 	if (operation->value_kind > VALUE_TEXT)
-		return decode_unknown(what,
-							  "the command has a kind of value that this version of paxoskv does not know");
+		return decode_unknown(
+			what, "the command has a kind of value that this version of paxoskv does not support");
 	if (operation->branch > BRANCH_ELSE)
-		return decode_unknown(what, "the command has a branch that this version of paxoskv does not know");
+		return decode_unknown(what, "the command has a branch that this version of paxoskv does not support");
 
 	if ((uint32_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX)
 		return decode_malformed(what, "an operation's partition and key are too long");
@@ -243,11 +243,11 @@ static enum decode_result operation_check(const struct operation *operation, con
 	if (operation->kind != OPERATION_PUT && operation->value_kind != VALUE_NONE)
 		return decode_malformed(what, "an operation other than a put has a value");
 	if (operation->value_kind == VALUE_NONE && operation->value_length != 0)
-		return decode_malformed(what, "an operation has the bytes of a value but no value");
+		return decode_malformed(what, "an operation has value bytes but no value type");
 	if (operation->kind == OPERATION_CLEAR && operation->key_length != 0)
-		return decode_malformed(what, "the clearing of a partition has a key");
+		return decode_malformed(what, "an operation that clears a partition has a key");
 	if (operation->kind == OPERATION_CLEAR_ALL && operation->partition_length != 0)
-		return decode_malformed(what, "the clearing of everything has a partition");
+		return decode_malformed(what, "an operation that clears all partitions names a partition");
 	return precondition_check(operation, what);
 }
 
@@ -288,16 +288,17 @@ static enum decode_result reader_next(struct command_reader *reader, struct oper
 	if (reader->remaining == 0)
 	{
 		if (reader->next != reader->end)
-			return decode_malformed(what, "the command has bytes behind its last operation");
+			return decode_malformed(what, "the command has trailing bytes after its last operation");
 		return DECODE_END;
 	}
 	if (!get_operation(reader, operation, &length))
-		return decode_malformed(what, "an operation's lengths do not agree with the command's");
+		return decode_malformed(what, "an operation's lengths do not match the command's length");
 	result = operation_check(operation, what);
 	if (result != DECODE_OK)
 		return result;
 	if (operation_is_of_tables(operation) && (reader->header.features & ENTRY_FEATURE_TABLES) == 0)
-		return decode_malformed(what, "an operation on a replicated table stands in an entry that has none");
+		return decode_malformed(what,
+								"an operation on a replicated table is in an entry without that feature");
 	if (operation_is_of_format_2(operation) && (reader->header.features & ENTRY_FEATURE_TABLES_2) == 0)
 		return decode_malformed(what, "an operation of table format 2 is in an entry without that feature");
 	reader->next += OPERATION_LENGTH_BYTES + length;

@@ -91,13 +91,12 @@ static void report_same(ConsensusWorker *consensus)
 	board->logs.same_from = c->same_from;
 	board->logs.older_unknown = older_unknown;
 	LWLockRelease(paxos_shared->status_lock);
-	ereport(LOG,
-			(errmsg("paxoskv: this node's log agrees with the others' from slot %llu on",
-					(unsigned long long) c->same_from),
-			 older_unknown
-				 ? errdetail("What was chosen before is no longer in all of them, and cannot be compared.")
-				 : 0,
-			 errhint("%s", state_board_advice())));
+	ereport(LOG, (errmsg("paxoskv: this node's log matches the other nodes' logs from slot %llu on",
+						 (unsigned long long) c->same_from),
+				  older_unknown
+					  ? errdetail("Earlier entries have been trimmed on some nodes and cannot be compared.")
+					  : 0,
+				  errhint("%s", state_board_advice())));
 }
 
 /* ---------------------------------------------------------------- node after node */

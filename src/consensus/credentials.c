@@ -53,8 +53,8 @@ static int run_command(const char *command, char *passphrase, int size)
 	pipe = OpenPipeStream(line.data, "r");
 	if (pipe == NULL || fgets(passphrase, size, pipe) == NULL)
 		ereport(LOG, (errcode(ERRCODE_CONFIG_FILE_ERROR),
-					  errmsg("paxoskv: the command for the key's passphrase gave none"),
-					  errdetail("Command \"%s\".", command)));
+					  errmsg("paxoskv: the passphrase command for the TLS key returned no passphrase"),
+					  errdetail("The command was \"%s\".", command)));
 	if (pipe != NULL)
 		(void) ClosePipeStream(pipe);
 	return pg_strip_crlf(passphrase);
@@ -140,14 +140,13 @@ void credentials_require(ConsensusWorker *consensus)
 		consensus_stay_dormant(
 			consensus, "dormant", ADMIT_DORMANT, ERRCODE_CONFIG_FILE_ERROR,
 			"paxoskv.secret_file cannot be used", trouble,
-			"It must be a file that belongs to the server's user, with mode 0600, or to root and the "
-			"server's "
-			"group, with mode 0640 or 0440 (of a mounted secret: where the mount is defined). Mend that, and "
-			"the node goes on by itself.");
+			"The file must be owned by the server's user with mode 0600, or by root and the server's group "
+			"with mode 0640 or 0440. For a mounted secret, set this in the mount's definition. The node "
+			"resumes automatically once the file is fixed.");
 	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_CONFIG_FILE_ERROR,
-						   "the certificate for TLS cannot be used", trouble,
-						   "Mend the file, or the setting paxoskv.tls_... that names it and reload the "
-						   "configuration; the node goes on by itself.");
+						   "the TLS certificate cannot be used", trouble,
+						   "Fix the file, or correct the paxoskv.tls_* setting that names it and reload the "
+						   "configuration. The node then resumes automatically.");
 }
 
 /* ---------------------------------------------------------------- with a reload */
@@ -158,9 +157,10 @@ void credentials_report(ConsensusWorker *consensus, const char *trouble)
 	strlcpy(consensus->credentials_trouble, trouble == NULL ? "" : trouble,
 			sizeof(consensus->credentials_trouble));
 	if (trouble != NULL)
-		ereport(LOG, (errcode(ERRCODE_CONFIG_FILE_ERROR),
-					  errmsg("paxoskv: the secret and the certificate stay as they were before the reload"),
-					  errdetail("%s", trouble), errhint("Mend that, and reload the configuration again.")));
+		ereport(LOG,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("paxoskv: the secret and the TLS certificate were not reloaded"),
+				 errdetail("%s", trouble), errhint("Fix the problem, and reload the configuration again.")));
 }
 
 void credentials_reload(ConsensusWorker *consensus)
@@ -185,15 +185,17 @@ void credentials_reload(ConsensusWorker *consensus)
 static void warn(int64 left)
 {
 	if (left > 0)
-		ereport(WARNING, (errmsg("paxoskv: this node's certificate ends in %d days", (int) (left / DAY_S)),
-						  errdetail("That is the earliest end in its chain; it may be a CA's."),
-						  errhint("Put a new one in its place, and reload the configuration.")));
-	else
 		ereport(
 			WARNING,
-			(errmsg("paxoskv: this node's certificate has expired"),
-			 errdetail("It or a CA in its chain has. Existing connections continue; new ones are refused."),
-			 errhint("Put a new one in its place, and reload the configuration.")));
+			(errmsg("paxoskv: this node's certificate expires in %d days", (int) (left / DAY_S)),
+			 errdetail(
+				 "This is the earliest expiration date in the certificate chain; it may be that of a CA."),
+			 errhint("Install a new certificate, and reload the configuration.")));
+	else
+		ereport(WARNING, (errmsg("paxoskv: this node's certificate has expired"),
+						  errdetail("The certificate or a CA in its chain has expired. Existing connections "
+									"continue; new ones are refused."),
+						  errhint("Install a new certificate, and reload the configuration.")));
 }
 
 /* An expired CRL makes this node refuse all others, just as an expired certificate would. */

@@ -21,20 +21,22 @@ static void report_damage(ConsensusWorker *consensus)
 		ereport(
 			LOG,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("paxoskv log is damaged in %s", consensus->state.damage_place),
-			 errdetail("Entries that cannot be read: %llu, the first in slot %llu, the last in slot %llu.  "
-					   "All else is whole through slot %llu.",
+			 errmsg("paxoskv log is corrupt in %s", consensus->state.damage_place),
+			 errdetail("Unreadable entries: %llu, the first in slot %llu, the last in slot %llu. All others "
+					   "are intact through slot %llu.",
 					   (unsigned long long) missing, (unsigned long long) holes->at[0].first,
 					   (unsigned long long) holes->at[holes->n - 1].last, (unsigned long long) holes->end),
-			 errhint("They are fetched from the other nodes; look after this server's disk.")));
+			 errhint(
+				 "The entries are fetched from the other nodes automatically. Check this server's disk.")));
 		return;
 	}
 	ereport(LOG, (errcode(ERRCODE_DATA_CORRUPTED),
-				  errmsg("paxoskv log is damaged in %s", consensus->state.damage_place),
-				  errdetail("It is whole through slot %llu; written was up to slot %llu.",
+				  errmsg("paxoskv log is corrupt in %s", consensus->state.damage_place),
+				  errdetail("The log is intact through slot %llu, but was written up to slot %llu.",
 							(unsigned long long) consensus->state.paxos.end,
 							(unsigned long long) Max(damage->named_slot, consensus->state.paxos.end)),
-				  errhint("The other nodes replace what is missing; look after this server's disk.")));
+				  errhint("The missing entries are fetched from the other nodes automatically. Check this "
+						  "server's disk.")));
 }
 
 /* D7: known slots alone, all of which are applied. */
@@ -66,7 +68,7 @@ void damage_settle(ConsensusWorker *consensus)
 	{
 		if (plog_forgive_doubt(consensus->log, &consensus->state, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
-		ereport(LOG, (errmsg("paxoskv log: a tail whose sync had not completed is cut off behind slot %llu",
+		ereport(LOG, (errmsg("paxoskv log: discarded an incompletely synced tail after slot %llu",
 							 (unsigned long long) end)));
 		return;
 	}
@@ -76,8 +78,9 @@ void damage_settle(ConsensusWorker *consensus)
 			 (unsigned long long) (consensus->state.paxos.holes.n > 0 ? end + 1
 																	  : Max(damage->named_slot, end + 1)),
 			 consensus->state.damage_place);
-	consensus_stay_dormant(
-		consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the log is damaged", detail,
-		"No other node has a copy. Restore the log directory, or drop and create the extension "
-		"with a new one and load the table again.");
+	consensus_stay_dormant(consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the log is corrupt",
+						   detail,
+						   "No other node has a copy. Dump this database with pg_dump and restore it into a "
+						   "new cluster, as described in docs/operating/backup.md. Keep the log directory, "
+						   "because the dump lacks any writes that were not applied.");
 }

@@ -40,45 +40,47 @@ static void refuse_rows_of_others(ConsensusWorker *consensus, const struct paxos
 	others = paxos_shared->report.has_state && !paxos_id_equal(&table->cluster_id, &joined->cluster_id);
 	LWLockRelease(paxos_shared->status_lock);
 	if (others)
-		consensus_stay_dormant(
-			consensus, "outsider", ADMIT_OUTSIDER, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-			"the database has the rows of another cluster",
-			"A server that joins gets the rows of its cluster in their place.",
-			"If nobody needs them: DROP EXTENSION paxoskv CASCADE, create it again, and restart the server.");
+		consensus_stay_dormant(consensus, "outsider", ADMIT_OUTSIDER,
+							   ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+							   "the database contains the data of another cluster",
+							   "Joining would replace that data with a snapshot of the cluster being joined.",
+							   "If the data is no longer needed, run DROP EXTENSION paxoskv CASCADE, create "
+							   "the extension again, and restart the server.");
 }
 
 static void refuse_foreign_database(ConsensusWorker *consensus)
 {
-	consensus_stay_dormant(
-		consensus, "outsider", ADMIT_OUTSIDER, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-		"the database follows another log directory",
-		"The log directory is new, or from another server; what this node promised is not in it, "
-		"so it must not vote.",
-		"Put the old log directory back (paxoskv.log_directory). If it is lost, " JOIN_ANEW);
+	consensus_stay_dormant(consensus, "outsider", ADMIT_OUTSIDER, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "the database belongs to a different log directory",
+						   "The log directory is new or comes from another server. It lacks this node's "
+						   "promises, so the node must not vote.",
+						   "Move the original log directory back to paxoskv.log_directory; never use a "
+						   "backup of it. If it is lost, " JOIN_ANEW);
 }
 
 static void refuse_database_ahead(ConsensusWorker *consensus, uint64 applied)
 {
 	char detail[200];
 
-	snprintf(detail, sizeof(detail), "The database has applied slot %llu, the log ends at slot %llu.",
+	snprintf(detail, sizeof(detail), "The database has applied slot %llu, but the log ends at slot %llu.",
 			 (unsigned long long) applied, (unsigned long long) consensus->state.paxos.end);
 	consensus_stay_dormant(consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED,
-						   "the log ends before what the database has applied", detail,
-						   "The log directory is an old copy, or it has lost its end. Put the right one "
-						   "back. If that is lost, " JOIN_ANEW);
+						   "the database is ahead of the log", detail,
+						   "The log directory is an old copy or has been truncated. Move the original one "
+						   "back; never use a backup of it. If it is lost, " JOIN_ANEW);
 }
 
 static void refuse_log_ahead(ConsensusWorker *consensus, uint64 applied, uint64 first_slot)
 {
 	char detail[200];
 
-	snprintf(detail, sizeof(detail), "The database has applied slot %llu, the log begins at slot %llu.",
+	snprintf(detail, sizeof(detail), "The database has applied slot %llu, but the log begins at slot %llu.",
 			 (unsigned long long) applied, (unsigned long long) first_slot);
 	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "the log begins behind what the database has applied", detail,
+						   "the database is older than the start of the log", detail,
 						   "If paxoskv.database was changed, change it back and restart the server. "
-						   "Otherwise " JOIN_ANEW);
+						   "Otherwise restore a more recent base backup of the database. Keep the log "
+						   "directory, because no other node has the writes in it.");
 }
 
 /* T5: the database holds the table that the log said was being installed; what was left to do is done. */
@@ -96,8 +98,7 @@ static void finish_restore(ConsensusWorker *consensus, uint64 slot)
 	code = plog_trim(consensus->log, slot + 1, &error);
 	if (code != PLOG_OK && code != PLOG_NO_SPACE)
 		consensus_log_failed(consensus, &error);
-	ereport(LOG, (errmsg("paxoskv has finished loading another node's rows as of slot %llu",
-						 (unsigned long long) slot)));
+	ereport(LOG, (errmsg("paxoskv finished loading a snapshot as of slot %llu", (unsigned long long) slot)));
 	plog_refresh_state(consensus->log, &consensus->state);
 	if (consensus->core == NULL)
 		return;
@@ -119,8 +120,9 @@ static void check_older_database(ConsensusWorker *consensus, uint64 applied)
 
 	if (formation_alone(&consensus->formation))
 		refuse_log_ahead(consensus, applied, first_slot);
-	ereport(LOG, (errmsg("paxoskv: the database is older than the log: it gets its rows from another node"),
-				  errdetail("It has applied slot %llu, the log begins at slot %llu.",
+	ereport(LOG, (errmsg("paxoskv: the database is older than the start of the log and needs a snapshot from "
+						 "another node"),
+				  errdetail("The database has applied slot %llu, but the log begins at slot %llu.",
 							(unsigned long long) applied, (unsigned long long) first_slot)));
 }
 

@@ -31,9 +31,9 @@ static void report(const struct paxos_config *config)
 {
 	char *nodes = describe_nodes(config);
 
-	ereport(LOG, (errmsg("paxoskv: epoch %llu has begun behind slot %llu: nodes %s",
+	ereport(LOG, (errmsg("paxoskv: epoch %llu started after slot %llu: nodes %s",
 						 (unsigned long long) config->epoch, (unsigned long long) config->start, nodes),
-				  config->reason[0] != '\0' ? errdetail("What has changed: %s.", config->reason) : 0));
+				  config->reason[0] != '\0' ? errdetail("Reason: %s.", config->reason) : 0));
 	pfree(nodes);
 }
 
@@ -81,7 +81,7 @@ void epoch_stay_removed(ConsensusWorker *consensus)
 	MembersView *view = &paxos_shared->members.view;
 	char detail[200];
 
-	snprintf(detail, sizeof(detail), "The other nodes have gone on without it, from epoch %llu on.",
+	snprintf(detail, sizeof(detail), "The cluster has continued without this node since epoch %llu.",
 			 (unsigned long long) consensus->formation.proposal.epoch);
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	view->config = consensus->formation.proposal;
@@ -90,11 +90,10 @@ void epoch_stay_removed(ConsensusWorker *consensus)
 												.store_id = view->config.members[i].store_id};
 	view->released = true;
 	LWLockRelease(paxos_shared->status_lock);
-	consensus_stay_dormant(
-		consensus, "removed", ADMIT_REMOVED, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-		"this node was removed from the cluster", detail,
-		"Nobody needs its log any more. To let the server join again, stop it, remove its log directory, set "
-		"paxoskv.join, start it, and call paxos_add_node() on a member.");
+	consensus_stay_dormant(consensus, "removed", ADMIT_REMOVED, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "this node was removed from the cluster", detail,
+						   "Its log is no longer needed. To rejoin, stop the server, remove its log "
+						   "directory, set paxoskv.join, start it, and call paxos_add_node() on a member.");
 }
 
 /* C10, C11: said durably, so that this store never takes part again. */

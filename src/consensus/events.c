@@ -8,12 +8,11 @@
 
 static void on_shut_out(ConsensusWorker *consensus)
 {
-	consensus_stay_dormant(
-		consensus, "fenced", ADMIT_SHUT_OUT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-		"another run of this node is alive",
-		"Two servers use the same node id and log, one of them a copy of the other; or this "
-		"one was put back to what it was before its last start.",
-		"Stop both, and keep neither log. Then " JOIN_ANEW);
+	consensus_stay_dormant(consensus, "fenced", ADMIT_SHUT_OUT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "another instance of this node is running",
+						   "Either two servers are using the same node ID and copies of the same log, or "
+						   "this server was rolled back to a state before its last start.",
+						   "Stop both servers, and do not use either log again. Then " JOIN_ANEW);
 }
 
 /* F6 */
@@ -24,18 +23,16 @@ static void on_forgot(ConsensusWorker *consensus, uint64 slot, uint32 teller)
 	char detail[300];
 	char hint[300 + PAXOS_ADDRESS_MAX];
 
-	snprintf(
-		detail, sizeof(detail),
-		"Its log went through slot %llu, as node %u remembers, and is an older copy now: an image of the "
-		"machine or its disk was put back, or the disk lost what it had confirmed.",
-		(unsigned long long) slot, teller);
-	snprintf(
-		hint, sizeof(hint),
-		"Remove this server's log directory, set paxoskv.join to the address of another node, restart it, "
-		"and call there: SELECT paxos_replace_node(%u, %u, '%s').",
-		id, id, config->members[config_find(config, id)].address);
+	snprintf(detail, sizeof(detail),
+			 "This log once reached slot %llu, according to node %u, but is now an older copy. Either the "
+			 "machine or its disk was rolled back to an image, or the disk lost synced writes.",
+			 (unsigned long long) slot, teller);
+	snprintf(hint, sizeof(hint),
+			 "Move this server's log directory aside, set paxoskv.join to the address of another node, "
+			 "restart this server, and run on that node: SELECT paxos_replace_node(%u, %u, '%s').",
+			 id, id, config->members[config_find(config, id)].address);
 	consensus_stay_dormant(consensus, "fenced", ADMIT_FORGOT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "this node has forgotten what it acknowledged", detail, hint);
+						   "this node's log has lost acknowledged entries", detail, hint);
 }
 
 static void on_unrecoverable(ConsensusWorker *consensus, uint64 slot)
@@ -44,14 +41,18 @@ static void on_unrecoverable(ConsensusWorker *consensus, uint64 slot)
 	char detail[300];
 
 	if (plog_place(consensus->log, slot, place))
-		snprintf(detail, sizeof(detail), "Slot %llu is damaged on every node that held it, here in %s.",
+		snprintf(detail, sizeof(detail),
+				 "Slot %llu is corrupt on every node that stored it; on this node, in %s.",
 				 (unsigned long long) slot, place);
 	else
-		snprintf(detail, sizeof(detail), "Slot %llu is damaged on every node that held it.",
+		snprintf(detail, sizeof(detail), "Slot %llu is corrupt on every node that stored it.",
 				 (unsigned long long) slot);
-	consensus_stay_dormant(consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED,
-						   "the cluster's log cannot be recovered", detail,
-						   "Restore the nodes' log directories, or form a new cluster from the table.");
+	consensus_stay_dormant(
+		consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the cluster's log cannot be recovered",
+		detail,
+		"Run pg_dump on the node with the highest applied_slot and restore the dump into a new cluster, as "
+		"described in docs/operating/backup.md. Keep all log directories, because the dump lacks any writes "
+		"that were not applied. Never restore a log directory from a backup.");
 }
 
 static void on_event(ConsensusWorker *consensus, const struct paxos_event *event)

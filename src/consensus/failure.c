@@ -10,8 +10,8 @@
 void consensus_log_rotted(const struct plog_error *error)
 {
 	ereport(LOG, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("paxoskv log failed: %s", error->message),
-				  errdetail("The worker ends; when it starts again it looks through the whole log and has "
-							"the other nodes replace what is damaged.")));
+				  errdetail("The worker exits. After restarting, it checks the whole log and fetches corrupt "
+							"entries from the other nodes.")));
 	proc_exit(1);
 }
 
@@ -21,16 +21,15 @@ void consensus_log_failed(ConsensusWorker *consensus, const struct plog_error *e
 	if (plog_lacks_space(error))
 	{
 		ereport(LOG, (errcode(ERRCODE_DISK_FULL), errmsg("paxoskv log failed: %s", error->message),
-					  errdetail("The worker ends; when it starts again it waits until there is space.")));
+					  errdetail("The worker exits. After restarting, it waits for free disk space.")));
 		proc_exit(1);
 	}
 	shmem_count_fatal_exit(error->message);
 	if (error->code == PLOG_CORRUPT)
 		consensus_log_rotted(error);
 	ereport(LOG, (errcode(ERRCODE_IO_ERROR), errmsg("paxoskv log failed: %s", error->message),
-				  errdetail(
-					  "Nothing is retried after a failed write or sync; the worker ends and recovers the log "
-					  "when it starts again.")));
+				  errdetail("A failed write or sync is never retried. The worker exits, and recovers the log "
+							"after restarting.")));
 	proc_exit(1);
 }
 
@@ -49,12 +48,11 @@ void consensus_assert_failed(ConsensusWorker *consensus, const char *condition, 
 				consensus->last_inputs[(consensus->n_inputs - 1 - i) % lengthof(consensus->last_inputs)],
 				sizeof(inputs));
 	}
-	snprintf(why, sizeof(why), "condition \"%s\" does not hold (%s:%d)", condition, file, line);
+	snprintf(why, sizeof(why), "assertion \"%s\" failed (%s:%d)", condition, file, line);
 	shmem_count_fatal_exit(why);
 	ereport(LOG, (errcode(ERRCODE_INTERNAL_ERROR),
-				  errmsg("paxoskv consensus worker: condition \"%s\" does not hold (%s:%d)", condition, file,
-						 line),
+				  errmsg("paxoskv consensus worker: assertion \"%s\" failed (%s:%d)", condition, file, line),
 				  errdetail("Last inputs, newest first: %s.", inputs),
-				  errhint("The worker ends without sending anything and starts again.")));
+				  errhint("The worker exits without sending further messages, and restarts.")));
 	proc_exit(1);
 }

@@ -14,7 +14,7 @@
 #include "consensus/consensus.h"
 #include "shared/settings.h"
 
-#define PUT_BACK "Put the old log directory back"
+#define PUT_BACK "Move the original log directory back"
 #define OR_JOIN "If it is lost, " JOIN_ANEW
 
 /* The apply worker reads it from the tables.  False: it follows none. */
@@ -54,7 +54,7 @@ static void append_quoted(StringInfo text, const char *path)
 pg_noreturn static void refuse(ConsensusWorker *consensus, const char *detail, const char *hint)
 {
 	consensus_stay_dormant(consensus, "outsider", ADMIT_OUTSIDER, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "the database follows another log directory", detail, hint);
+						   "the database belongs to a different log directory", detail, hint);
 }
 
 /* With the command that moves it; from: the old place, as a shell takes it. */
@@ -84,15 +84,18 @@ static void refuse_missing(ConsensusWorker *consensus, const LogPlace *place)
 	}
 	if (strcmp(place->directory, consensus->log_directory) == 0)
 	{
-		appendStringInfoString(&detail, ", where it was last.");
+		appendStringInfoString(&detail, ", its last known location.");
 		refuse(consensus, detail.data,
-			   PUT_BACK ". If pg_upgrade has made another server of this one, that has it. " OR_JOIN);
+			   PUT_BACK "; never use a backup of it. If this server was upgraded with pg_upgrade, the new "
+						"server has the log. " OR_JOIN);
 	}
 	appendStringInfo(&detail, "; it was last in \"%s\"", place->directory);
 	if (plog_is_used(place->directory, file_ops_posix()))
 	{
-		appendStringInfoString(&detail, ", where another server uses it.");
-		refuse(consensus, detail.data, "A copy of a node is none. To make it one, " JOIN_ANEW);
+		appendStringInfoString(&detail, ", where another server is using it.");
+		refuse(consensus, detail.data,
+			   "A copy of a node cannot take part in the cluster. To replace the original node with this "
+			   "server, stop the original, " JOIN_ANEW);
 	}
 	appendStringInfoChar(&detail, '.');
 	append_quoted(&from, place->directory);
@@ -107,8 +110,8 @@ static bool take_over(ConsensusWorker *consensus, const struct paxos_id *store_i
 		plog_move(place->directory, consensus->log_directory, file_ops_posix(), store_id, &error);
 
 	if (code == PLOG_OK)
-		ereport(LOG, (errmsg("paxoskv has moved its log here from the server that pg_upgrade has read"),
-					  errdetail("It was in \"%s\", and is in \"%s\" now.", place->directory,
+		ereport(LOG, (errmsg("paxoskv moved its log from the old data directory after pg_upgrade"),
+					  errdetail("The log was moved from \"%s\" to \"%s\".", place->directory,
 								consensus->log_directory)));
 	else if (code == PLOG_LOCKED)
 	{
@@ -117,10 +120,10 @@ static bool take_over(ConsensusWorker *consensus, const struct paxos_id *store_i
 		snprintf(detail, sizeof(detail), "%s.", error.message);
 		consensus_begin_sentence(detail);
 		refuse(consensus, detail,
-			   "Stop the old server for good, then restart this one: it takes the log over.");
+			   "Shut down the old server permanently, then restart this one, which takes over the log.");
 	}
 	else
-		ereport(LOG, (errmsg("paxoskv could not take its log over from the server that pg_upgrade has read"),
+		ereport(LOG, (errmsg("paxoskv could not move its log from the old data directory after pg_upgrade"),
 					  errdetail("%s.", error.message)));
 	return code == PLOG_OK;
 }

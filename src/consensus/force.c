@@ -61,24 +61,26 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 
 	refusal[0] = '\0';
 	if (consensus->core == NULL)
-		strlcpy(refusal, "This node is in no cluster.", size);
+		strlcpy(refusal, "This node is not an active member of a cluster.", size);
 	else if (majority_answers(consensus) || consensus->status.forming_view)
-		strlcpy(refusal, "This node reaches a majority of the nodes: paxos_remove_node() removes lost ones.",
+		strlcpy(refusal,
+				"This node can reach a majority of the nodes. Use paxos_remove_node() to remove lost nodes.",
 				size);
 	else if (consensus->no_quorum_since_ms == 0 ||
 			 consensus->now_ms < consensus->no_quorum_since_ms + OUTAGE_MS)
 		snprintf(refusal, size,
-				 "A majority was there until a moment ago; after %d seconds without one, call again.",
+				 "A majority was reachable a moment ago. Retry after %d seconds without a majority.",
 				 OUTAGE_MS / 1000);
 	else if (consensus->status.damage.damaged || consensus->status.behind != 0 || consensus->loading ||
 			 consensus->admission == ADMIT_DIVERGED || consensus->admission == ADMIT_APPLY_STOPPED)
-		strlcpy(refusal, "This node's own log or rows are not whole.", size);
+		strlcpy(refusal, "This node's own log or data is incomplete or corrupt.", size);
 	else if (consensus_is_leaving(consensus))
 		strlcpy(refusal, "This node was removed from the cluster.", size);
 	else if (consensus->status.changing && consensus->status.chosen >= consensus->status.end)
-		strlcpy(refusal, "This node's epoch has just ended; call again.", size);
+		strlcpy(refusal, "This node's epoch has just ended. Retry the call.", size);
 	else if ((better = find_better_survivor(consensus)) != 0)
-		snprintf(refusal, size, "Node %u answers and has more of what was written: run it there.", better);
+		snprintf(refusal, size,
+				 "Node %u is reachable and has more recent data. Call the function on that node.", better);
 }
 
 /* ---------------------------------------------------------------- doing it */
@@ -134,9 +136,9 @@ static void begin_new_cluster(ConsensusWorker *consensus, uint64 asked, const ch
 	sync_all(consensus);
 	if (is_withdrawn())
 	{
-		ereport(LOG, (errmsg("paxoskv: node %d begins no new cluster, as the call for it was given up",
+		ereport(LOG, (errmsg("paxoskv: node %d did not force a new cluster, because the call was canceled",
 							 paxoskv_node_id)));
-		answer(asked, "Nobody waited for it.", NULL);
+		answer(asked, "The call was canceled.", NULL);
 		return;
 	}
 	status_refresh(consensus, true);
@@ -144,9 +146,10 @@ static void begin_new_cluster(ConsensusWorker *consensus, uint64 asked, const ch
 	if (plog_set_config(consensus->log, blob, config_blob(&config, false, blob, sizeof(blob)), &error) !=
 		PLOG_OK)
 		consensus_log_failed(consensus, &error);
-	ereport(LOG, (errmsg("paxoskv: node %d begins a new cluster alone, with what it has through slot %llu",
-						 paxoskv_node_id, (unsigned long long) config.start),
-				  errdetail("Reason: %s.", reason)));
+	ereport(LOG,
+			(errmsg("paxoskv: node %d is forcing a new single-node cluster with its log through slot %llu",
+					paxoskv_node_id, (unsigned long long) config.start),
+			 errdetail("Reason: %s.", reason)));
 	answer(asked, "", &config.cluster_id);
 	proc_exit(1);
 }

@@ -59,13 +59,13 @@ static void refuse_peers_of_one(ConsensusWorker *consensus)
 	if (formation_activated(&consensus->formation) == NULL || !formation_alone(&consensus->formation) ||
 		consensus->formation.proposal.epoch > 1 || paxoskv_settings_peers(peers) == 1)
 		return;
-	snprintf(detail, sizeof(detail), "Node %d has formed a cluster of one; paxoskv.peers now names others.",
+	snprintf(detail, sizeof(detail),
+			 "Node %d has formed a single-node cluster, but paxoskv.peers now lists other nodes.",
 			 paxoskv_node_id);
 	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "paxoskv.peers cannot widen a cluster that has formed", detail,
-						   "Unset paxoskv.peers and restart the server; paxos_add_node() then adds other "
-						   "nodes, which are started "
-						   "with paxoskv.join.");
+						   "paxoskv.peers cannot add nodes to an existing cluster", detail,
+						   "Unset paxoskv.peers and restart the server. Then start the other nodes with "
+						   "paxoskv.join, and add them with paxos_add_node().");
 }
 
 /*
@@ -79,12 +79,11 @@ static void refuse_to_be_alone_by_mistake(ConsensusWorker *consensus)
 	if (signs == NULL)
 		return;
 	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-						   "paxoskv.peers names no nodes, and other settings are for one of several",
+						   "paxoskv.peers lists no nodes, but other settings suggest a multi-node cluster",
 						   psprintf("%s.", signs),
 						   psprintf("Set paxoskv.peers to the list of all nodes, or paxoskv.join to the "
-									"address of one that this server "
-									"is to join, and restart the server. If it is to be a cluster of one, "
-									"name it alone there: paxoskv.peers = '%d=localhost:7432'.",
+									"address of a member, and restart the server. For a single-node cluster, "
+									"list only this node: paxoskv.peers = '%d=localhost:7432'.",
 									paxoskv_node_id));
 }
 
@@ -105,8 +104,8 @@ void formation_start(ConsensusWorker *consensus)
 						consensus->state.config_length, consensus->now_ms))
 		consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED,
 							   "the configuration in the log's metadata cannot be read",
-							   "It was written by a later version, or it is damaged.",
-							   "Start the version that wrote it. If the log is damaged, " JOIN_ANEW);
+							   "It was written by a newer version of paxoskv, or it is corrupt.",
+							   "Start the version that wrote it. If the log is corrupt, " JOIN_ANEW);
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	paxos_shared->agreed = consensus->formation.have_proposal;
 	LWLockRelease(paxos_shared->status_lock);

@@ -13,21 +13,21 @@ static const char *formation_trouble_text(enum formation_trouble trouble)
 		case FORMATION_FINE:
 			return "";
 		case FORMATION_NOT_HEARD:
-			return "not heard of yet";
+			return "no contact yet";
 		case FORMATION_LISTS_DIFFER:
 			return "its paxoskv.peers differs";
 		case FORMATION_OTHER_STORE:
-			return "its cluster knows this node id with another log directory";
+			return "its cluster has a different log directory registered for this node ID";
 		case FORMATION_ACKNOWLEDGED_ANOTHER:
-			return "it has agreed to another cluster";
+			return "it has agreed to form a different cluster";
 		case FORMATION_OTHER_CLUSTER:
-			return "it belongs to a cluster that does not know this node";
+			return "it belongs to a cluster that does not include this node";
 		case FORMATION_NOT_READY:
 			return "its database is not ready";
 		case FORMATION_BASES_DIFFER:
-			return "its rows are not the same as here";
+			return "its initial data differs from this node's";
 	}
-	return "unknown trouble";
+	return "unknown problem";
 }
 
 /* How two lists of nodes differ, for the first difference found; "" where they don't. */
@@ -76,15 +76,16 @@ void formation_describe_settings(ConsensusWorker *consensus, char *text, size_t 
 		describe_difference(difference, sizeof(difference), ours, n_ours, "in the cluster", members,
 							config->n_members);
 	if (difference[0] != '\0')
-		snprintf(text, size, "paxoskv.peers differs from what the cluster formed with, and has no effect%s.",
+		snprintf(text, size,
+				 "paxoskv.peers differs from the list that the cluster was formed with, and has no effect%s.",
 				 difference);
 	else if (config != NULL && config->epoch == 1 && config->n_members == 1 && paxoskv_peers[0] == '\0' &&
 			 paxoskv_join[0] != '\0')
 		snprintf(text, size,
-				 "paxoskv.join has no effect: this server has formed a cluster of its own. To have it join "
-				 "another one, stop it and remove its log directory.");
+				 "paxoskv.join has no effect, because this server has formed its own cluster. To join "
+				 "another one, back up any data you need, stop the server, and remove its log directory.");
 	else if (paxoskv_settings_unknown()[0] != '\0')
-		snprintf(text, size, "There is no setting %s.", paxoskv_settings_unknown());
+		snprintf(text, size, "Unrecognized setting %s.", paxoskv_settings_unknown());
 }
 
 /* F5: what each would begin with. */
@@ -138,7 +139,7 @@ void formation_describe(ConsensusWorker *consensus, char *text, size_t size)
 		return;
 	if (formation->state == FORMATION_OUTSIDER)
 	{
-		strlcpy(text, "The cluster has formed with another log directory under this node's id.", size);
+		strlcpy(text, "The cluster was formed with a different log directory for this node ID.", size);
 		return;
 	}
 	for (uint32 i = 0; i < formation->options.n_peers; i++)

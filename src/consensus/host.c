@@ -34,7 +34,7 @@ static bool read_entry(void *context, uint64_t slot, struct paxos_entry *entry)
 	if (slot < plog_first_slot(consensus->log))
 	{
 		if (log_limit_pass(&limit, consensus->now_ms, NULL))
-			elog(WARNING, "paxoskv: slot %llu was asked for, the log begins at slot %llu",
+			elog(WARNING, "paxoskv: slot %llu was requested, but the log begins at slot %llu",
 				 (unsigned long long) slot, (unsigned long long) plog_first_slot(consensus->log));
 		return false;
 	}

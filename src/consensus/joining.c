@@ -71,7 +71,7 @@ void joining_step(ConsensusWorker *consensus)
 		joining->reached_ms = consensus->now_ms;
 	if (found != NULL && consensus->now_ms >= joining->reached_ms + LOST_MS)
 	{
-		ereport(LOG, (errmsg("paxoskv: no node of the cluster answers any more; looking for it anew")));
+		ereport(LOG, (errmsg("paxoskv: lost contact with all nodes of the cluster; restarting the join")));
 		proc_exit(1);
 	}
 	consensus->status_due = true;
@@ -92,13 +92,14 @@ static void describe_call(ConsensusWorker *consensus, const struct paxos_config 
 	own_address_guess(address);
 	if (config_keeps(found, id))
 		snprintf(text, size,
-				 "The cluster knows node %u with another log directory. If that is lost, call on a member: "
-				 "SELECT paxos_replace_node(%u, %u, '%s').",
+				 "The cluster has a different log directory registered for node %u. If that directory is "
+				 "lost, run on a member: SELECT paxos_replace_node(%u, %u, '%s').",
 				 id, id, id, address);
 	else
-		snprintf(text, size,
-				 "This node is no member of the cluster yet. Call on one: SELECT paxos_add_node(%u, '%s').",
-				 id, address);
+		snprintf(
+			text, size,
+			"This node is not a member of the cluster yet. Run on a member: SELECT paxos_add_node(%u, '%s').",
+			id, address);
 }
 
 void joining_describe(ConsensusWorker *consensus, char *text, size_t size)
@@ -109,7 +110,7 @@ void joining_describe(ConsensusWorker *consensus, char *text, size_t size)
 	if (found != NULL)
 		describe_call(consensus, found, text, size);
 	else if (consensus->transport != NULL && transport_seed_error(consensus->transport, error))
-		snprintf(text, size, "No node of the cluster was reached yet (%s).", error);
+		snprintf(text, size, "No node of the cluster has been reached yet (%s).", error);
 	else
 		strlcpy(text, "No node of the cluster has answered yet.", size);
 }

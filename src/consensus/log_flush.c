@@ -41,10 +41,11 @@ static void note_space(ConsensusWorker *consensus, enum plog_code code, const st
 	if (full == consensus->log_full)
 		return;
 	if (full)
-		ereport(LOG, (errcode(ERRCODE_DISK_FULL), errmsg("paxoskv log has no space: %s", error->message),
-					  errdetail("This node accepts nothing until there is space again.")));
+		ereport(LOG,
+				(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv log is out of disk space: %s", error->message),
+				 errdetail("This node accepts no new entries until space is available.")));
 	else
-		ereport(LOG, (errmsg("paxoskv log has space again")));
+		ereport(LOG, (errmsg("paxoskv log has disk space again")));
 	consensus->log_full = full;
 	tell_accepting(consensus);
 }
@@ -54,13 +55,11 @@ static void warn_of_slow_sync(ConsensusWorker *consensus, uint64 took_ms)
 	if (took_ms <= (uint64) paxoskv_election_timeout / 5 ||
 		!log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
 		return;
-	ereport(
-		WARNING,
-		(errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
-		 errdetail("This node's clients waited as long. Above %llu ms (half of paxoskv.election_timeout) it "
-				   "does not lead.",
-				   (unsigned long long) overdue_after_ms()),
-		 errhint("Look after the disk of paxoskv.log_directory.")));
+	ereport(WARNING, (errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
+					  errdetail("This node's clients were delayed as long. Above %llu ms (half of "
+								"paxoskv.election_timeout), the node gives up leadership.",
+								(unsigned long long) overdue_after_ms()),
+					  errhint("Check the disk that holds paxoskv.log_directory.")));
 }
 
 static void begin_sync(ConsensusWorker *consensus)

@@ -205,7 +205,7 @@ static void look(ConsensusWorker *consensus)
 
 static void propose(ConsensusWorker *consensus, const struct paxos_config *next)
 {
-	ereport(LOG, (errmsg("paxoskv: changing the cluster's members: %s", next->reason)));
+	ereport(LOG, (errmsg("paxoskv: changing cluster membership: %s", next->reason)));
 	host_note_input(consensus, "change");
 	paxos_change(consensus->core, next);
 	host_pump_writes(consensus);
@@ -318,13 +318,13 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 		case WAIT_CALL:
 			snprintf(wait->text, sizeof(wait->text),
 					 "%san empty server with paxoskv.node_id = %u and paxoskv.join",
-					 listens ? "" : "paxoskv.listen to be set on this one, and ", wait->node_id);
+					 listens ? "" : "paxoskv.listen to be set on this node, and ", wait->node_id);
 			break;
 		case WAIT_COPY:
-			strlcpy(wait->text, "a copy of the rows", sizeof(wait->text));
+			strlcpy(wait->text, "a copy of the data", sizeof(wait->text));
 			break;
 		case WAIT_OTHERS:
-			strlcpy(wait->text, "the other nodes that are to vote", sizeof(wait->text));
+			strlcpy(wait->text, "the other new voters", sizeof(wait->text));
 			break;
 		case WAIT_MAJORITY:
 			list_absent(view, wait->node_id, absent, sizeof(absent));
@@ -335,7 +335,7 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u", plan_too_old(view));
 			break;
 		case WAIT_ROOM:
-			snprintf(wait->text, sizeof(wait->text), "a place: a cluster has %d nodes at most",
+			snprintf(wait->text, sizeof(wait->text), "a free place: a cluster can have at most %d nodes",
 					 PAXOS_MAX_MEMBERS);
 			break;
 	}

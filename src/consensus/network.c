@@ -139,7 +139,7 @@ void network_start(ConsensusWorker *consensus)
 	credentials_require(consensus);
 	if (!create_transport(consensus, error))
 		consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-							   "cannot reach other nodes", error, NULL);
+							   "could not set up connections to other nodes", error, NULL);
 }
 
 void network_reload(ConsensusWorker *consensus)

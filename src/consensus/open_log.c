@@ -96,8 +96,9 @@ static void wait_for_space(ConsensusWorker *consensus, const struct plog_error *
 
 	consensus->now_ms = clock_ms();
 	if (log_limit_pass(&limit, consensus->now_ms, NULL))
-		ereport(LOG, (errcode(ERRCODE_DISK_FULL), errmsg("paxoskv log has no space: %s", error->message),
-					  errdetail("The log is opened once there is space again.")));
+		ereport(LOG,
+				(errcode(ERRCODE_DISK_FULL), errmsg("paxoskv log is out of disk space: %s", error->message),
+				 errdetail("The log will be opened when space is available.")));
 	publish_start("The log's disk is full.");
 	wait_to_open(consensus, ADMIT_DISK_FULL);
 }
@@ -145,15 +146,14 @@ pg_noreturn static void refuse_copy(ConsensusWorker *consensus)
 	char detail[MAXPGPATH + 128];
 
 	snprintf(detail, sizeof(detail),
-			 "Directory \"%s\" was copied, and a copy may lack what this node has acknowledged since.",
+			 "Directory \"%s\" was copied, and may lack entries that this node acknowledged later.",
 			 consensus->log_directory);
 	pg_atomic_write_u32(&paxos_shared->log_origin, LOG_COPIED);
 	consensus->reason_is_over = is_adopted;
-	consensus_stay_dormant(
-		consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, "its log is a copy",
-		detail,
-		"If the server was down when it was copied, and the original was never used since and "
-		"never will be, call paxos_adopt_log(). Otherwise " JOIN_ANEW);
+	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "the log directory is a copy", detail,
+						   "If the server was stopped during the copy, and the original has not been used "
+						   "since and never will be, call paxos_adopt_log(). Otherwise " JOIN_ANEW);
 }
 
 pg_noreturn static void log_assert_failed(const char *condition, const char *file, int line)
@@ -208,14 +208,15 @@ void open_log(ConsensusWorker *consensus)
 						  "Stop the other server that uses this log directory.");
 	if (code == PLOG_CORRUPT)
 		log_error_dormant(consensus, &error, ERRCODE_DATA_CORRUPTED,
-						  "Put the right log directory back. If that is lost, " JOIN_ANEW);
+						  "Move the original log directory back; never use a backup of it. If it is lost or "
+						  "corrupt, " JOIN_ANEW);
 	if (code != PLOG_OK)
 		log_error_dormant(consensus, &error, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, NULL);
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	paxos_shared->store_id = consensus->state.store_id;
 	LWLockRelease(paxos_shared->status_lock);
 	if (consensus->state.tail_bytes_cut > 0)
-		ereport(LOG, (errmsg("paxoskv log: %llu torn bytes cut off behind slot %llu",
+		ereport(LOG, (errmsg("paxoskv log: discarded %llu bytes of a torn write after slot %llu",
 							 (unsigned long long) consensus->state.tail_bytes_cut,
 							 (unsigned long long) consensus->state.paxos.end)));
 }

@@ -52,9 +52,9 @@ static void say_leader(ConsensusWorker *consensus)
 	if (consensus->status.leader_id != (uint32) paxoskv_node_id)
 		snprintf(who, sizeof(who), "node %u", consensus->status.leader_id);
 	if (consensus->reports->leader_changes > 1)
-		snprintf(changes, sizeof(changes), "; %u changes since the last such line",
+		snprintf(changes, sizeof(changes), "; %u changes since the last report",
 				 consensus->reports->leader_changes);
-	ereport(LOG, (errmsg("paxoskv: the leader is %s now (ballot %llu.%u.%u%s)", who,
+	ereport(LOG, (errmsg("paxoskv: the leader is now %s (ballot %llu.%u.%u%s)", who,
 						 (unsigned long long) consensus->reports->leader_ballot.round,
 						 consensus->reports->leader_ballot.priority,
 						 consensus->reports->leader_ballot.node_id, changes)));
@@ -89,9 +89,9 @@ static void say_majority_lost(ConsensusWorker *consensus)
 	ereport(
 		LOG,
 		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-		 errmsg("paxoskv: this node has not reached a majority of the nodes for %s", duration),
-		 errdetail("Writes and reads are refused here, but for reads with consistency \"local\"."),
-		 errhint("View paxoskv.nodes shows which nodes are connected, and what is wrong with the others.")));
+		 errmsg("paxoskv: this node has been unable to reach a majority of the nodes for %s", duration),
+		 errdetail("This node rejects all writes, and all reads except those with consistency \"local\"."),
+		 errhint("The view paxoskv.nodes shows which nodes are connected, and why the others are not.")));
 }
 
 static void report_majority(ConsensusWorker *consensus, bool lost)
@@ -103,8 +103,8 @@ static void report_majority(ConsensusWorker *consensus, bool lost)
 	{
 		log_limit_duration(consensus->now_ms - consensus->reports->majority_lost_ms, duration);
 		if (consensus->reports->majority_said_lost)
-			ereport(LOG,
-					(errmsg("paxoskv: this node reaches a majority of the nodes again, after %s", duration)));
+			ereport(LOG, (errmsg("paxoskv: this node can reach a majority of the nodes again after %s",
+								 duration)));
 		consensus->reports->majority_said_lost = false;
 		consensus->reports->majority_lost_ms = 0;
 		return;
@@ -171,22 +171,22 @@ static void report_unformed(ConsensusWorker *consensus)
 	if (consensus->admission == ADMIT_JOINING)
 	{
 		joining_describe(consensus, detail, sizeof(detail));
-		ereport(LOG, (errmsg("paxoskv: this server waits to become a member of the cluster"),
+		ereport(LOG, (errmsg("paxoskv: this server is waiting to be added to the cluster"),
 					  errdetail("%s", detail)));
 		return;
 	}
 	formation_describe(consensus, detail, sizeof(detail));
 	if (detail[0] == '\0')
-		strlcpy(detail, "All nodes have been heard, and not all have agreed yet.", sizeof(detail));
+		strlcpy(detail, "All nodes have been contacted, but not all have agreed yet.", sizeof(detail));
 	if (consensus->reports->unformed.outsider)
 		ereport(LOG, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					  errmsg("paxoskv: this server is not a member of the cluster"), errdetail("%s", detail),
-					  errhint("Put its old log directory back.")));
+					  errhint("Move its original log directory back; never use a backup of it. If it is "
+							  "lost, replace the node with paxos_replace_node().")));
 	else
-		ereport(
-			LOG,
-			(errmsg("paxoskv: the cluster has not formed yet"), errdetail("%s", detail),
-			 errhint("A cluster forms once all nodes of paxoskv.peers are up, with the same list on each.")));
+		ereport(LOG,
+				(errmsg("paxoskv: the cluster has not formed yet"), errdetail("%s", detail),
+				 errhint("A cluster forms once all nodes in paxoskv.peers are running with the same list.")));
 }
 
 /* Said once each start: who wrote it believes that it counts. */
@@ -196,11 +196,10 @@ static void report_settings(ConsensusWorker *consensus)
 
 	formation_describe_settings(consensus, text, sizeof(text));
 	if (text[0] != '\0')
-		ereport(LOG,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv: a setting has no effect"),
-				 errdetail("%s", text),
-				 errhint("Write it as it should be, and restart the server. paxos_set_nodes() changes the "
-						 "members of a cluster that has formed.")));
+		ereport(LOG, (errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv: a setting has no effect"),
+					  errdetail("%s", text),
+					  errhint("Correct the setting, and restart the server. To change the members of an "
+							  "existing cluster, use paxos_set_nodes().")));
 }
 
 void report_member(ConsensusWorker *consensus)

@@ -310,7 +310,7 @@ static bool propose(ConsensusWorker *consensus, Request *request)
 	consensus->last_number = paxos_propose(consensus->core, shmem_request_data(request), request->length);
 	host_pump_writes(consensus);
 	if (consensus->last_number != number)
-		elog(FATAL, "command was numbered %llu where %llu was next",
+		elog(FATAL, "command was assigned number %llu, expected %llu",
 			 (unsigned long long) consensus->last_number, (unsigned long long) number);
 	pg_atomic_fetch_add_u64(&paxos_shared->commands, 1);
 	return true;

@@ -83,9 +83,9 @@ bool snapshot_start_worker(ConsensusWorker *consensus, SnapshotRole role, Backgr
 	MemoryContextSwitchTo(context);
 	if (*worker == NULL && log_limit_pass(&consensus->jobs->no_worker[role], consensus->now_ms, NULL))
 		ereport(WARNING, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-						  errmsg("paxoskv cannot %s now: all background workers are in use",
-								 role == SNAPSHOT_SENDING ? "send its rows" : "load another node's rows"),
-						  errhint("A higher max_worker_processes makes room.")));
+						  errmsg("paxoskv could not %s: all background workers are in use",
+								 role == SNAPSHOT_SENDING ? "send a snapshot" : "load a snapshot"),
+						  errhint("You might need to increase max_worker_processes.")));
 	return *worker != NULL;
 }
 

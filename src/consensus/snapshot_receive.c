@@ -64,8 +64,8 @@ struct Receiver
 	struct log_limit troubles;
 };
 
-static const char no_source[] =
-	"No other node is connected that has applied as much, and whose rows are not in doubt.";
+static const char no_source[] = "No connected node has applied at least as much as this one and has data "
+								"that is not suspected of divergence.";
 
 /* ---------------------------------------------------------------- whoever asked for it */
 
@@ -230,9 +230,11 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 	if (reason != consensus->receiver->reason)
 		strlcpy(consensus->receiver->reason, reason, sizeof(consensus->receiver->reason));
 	if (log_limit_pass(&consensus->receiver->troubles, consensus->now_ms, NULL))
-		ereport(LOG, (errmsg("paxoskv could not load the rows of node %u: %s", consensus->receiver->source,
-							 reason),
-					  own_fault ? errdetail("The next attempt reads nothing of this node's own rows.") : 0));
+		ereport(LOG,
+				(errmsg("paxoskv could not load a snapshot from node %u: %s", consensus->receiver->source,
+						reason),
+				 own_fault ? errdetail("The next attempt will replace this node's rows without reading them.")
+						   : 0));
 	transport_stream_close(consensus->transport, STREAM_DIALED);
 	metrics_count_transfer(SNAPSHOT_RECEIVING, false, pg_atomic_read_u64(&side->bytes_done));
 	snapshot_end_job(side);
@@ -329,7 +331,7 @@ static void dial(ConsensusWorker *consensus)
 	side_of(SNAPSHOT_RECEIVING)->replace = consensus->receiver->replace;
 	go_to(consensus, RECEIVE_DIALING);
 	if (!transport_stream_dial(consensus->transport, source))
-		fail(consensus, "it is not connected any more");
+		fail(consensus, "the node is no longer connected");
 }
 
 void receive_stream_open(ConsensusWorker *consensus)
@@ -342,7 +344,7 @@ void receive_stream_open(ConsensusWorker *consensus)
 	pg_atomic_write_u32(&side_of(SNAPSHOT_RECEIVING)->phase, SNAPSHOT_STARTING);
 	go_to(consensus, RECEIVE_LOADING);
 	if (!transport_stream_send(consensus->transport, STREAM_DIALED, request, sizeof(request)))
-		fail(consensus, "it could not be asked");
+		fail(consensus, "could not send the request");
 	else if (!snapshot_start_worker(consensus, SNAPSHOT_RECEIVING, &consensus->receiver->worker))
 		fail(consensus, "all background workers are in use on this node");
 }
@@ -354,7 +356,7 @@ static void announce_loading(ConsensusWorker *consensus)
 	ereport(LOG,
 			(errmsg("paxoskv has loaded the rows of node %u as of slot %llu", consensus->receiver->source,
 					(unsigned long long) side->restored.slot),
-			 errdetail("%llu rows came, in %.1f seconds.",
+			 errdetail("The snapshot had %llu rows and took %.1f seconds.",
 					   (unsigned long long) pg_atomic_read_u64(&unconstify(SnapshotSide *, side)->rows_done),
 					   (double) (GetCurrentTimestamp() - side->started) / 1000000)));
 }
@@ -426,11 +428,14 @@ static void lost_worker(ConsensusWorker *consensus)
 {
 	if (consensus->receiver->step != RECEIVE_RESTORING)
 	{
-		fail(consensus, "the worker that loaded them was ended");
+		fail(consensus, "the snapshot receiver was terminated");
 		return;
 	}
 	/* Committed or not: the next life finds out by what the apply worker reads. */
-	ereport(LOG, (errmsg("paxoskv consensus worker starts anew: a worker was ended while it committed")));
+	ereport(
+		LOG,
+		(errmsg(
+			"paxoskv consensus worker is restarting: the snapshot receiver was terminated during commit")));
 	proc_exit(1);
 }
 
@@ -448,7 +453,7 @@ static void check_progress(ConsensusWorker *consensus, SnapshotSide *side)
 		consensus->receiver->progress_ms = consensus->now_ms;
 	}
 	else if (consensus->now_ms >= consensus->receiver->progress_ms + STALL_MS)
-		fail(consensus, "nothing came for half a minute");
+		fail(consensus, "no data received for 30 seconds");
 }
 
 static void watch_worker(ConsensusWorker *consensus)

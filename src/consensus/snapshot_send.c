@@ -46,7 +46,7 @@ static void end_sending(ConsensusWorker *consensus)
 static void say_trouble(ConsensusWorker *consensus, const char *reason)
 {
 	if (log_limit_pass(&consensus->sender->troubles, consensus->now_ms, NULL))
-		ereport(LOG, (errmsg("paxoskv could not send its rows to node %u: %s", consensus->sender->receiver,
+		ereport(LOG, (errmsg("paxoskv could not send a snapshot to node %u: %s", consensus->sender->receiver,
 							 reason)));
 }
 
@@ -70,19 +70,19 @@ static void take_request(ConsensusWorker *consensus, const uint8 *bytes, uint32 
 	uint64 slot;
 
 	if (!snapshot_get_request(bytes, length, &slot))
-		refuse_sending(consensus, "what it was asked is not known to this version");
+		refuse_sending(consensus, "the request is not supported by the sender's version");
 	else if (pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
-		refuse_sending(consensus, "its rows are not the cluster's");
+		refuse_sending(consensus, "the sender's data has diverged from the cluster");
 	else if (!snapshot_database_is_ready() || pg_atomic_read_u32(&shared_snapshot()->hold) != 0 ||
 			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot)
-		refuse_sending(consensus, "it has not applied as much");
+		refuse_sending(consensus, "the sender has not applied the requested slot");
 	else if (!snapshot_start_worker(consensus, SNAPSHOT_SENDING, &consensus->sender->worker))
-		refuse_sending(consensus, "all its background workers are in use");
+		refuse_sending(consensus, "all background workers are in use on the sender");
 	else
 	{
 		consensus->sender->step = SEND_READING;
 		consensus->sender->progress_ms = consensus->now_ms;
-		ereport(LOG, (errmsg("paxoskv sends its rows to node %u", consensus->sender->receiver)));
+		ereport(LOG, (errmsg("paxoskv is sending a snapshot to node %u", consensus->sender->receiver)));
 	}
 }
 
@@ -133,7 +133,7 @@ void send_step(ConsensusWorker *consensus)
 		consensus->sender->step = SEND_LAST;
 	else if (stopped)
 	{
-		say_trouble(consensus, "the worker that read them was ended");
+		say_trouble(consensus, "the snapshot sender was terminated");
 		end_sending(consensus);
 		return;
 	}

@@ -184,7 +184,7 @@ void state_describe_trouble(uint32 node_id, char *text, size_t size)
 			snprintf(text, size, "it has acknowledged writes that other nodes lost, in slots %llu to %llu",
 					 (unsigned long long) lost->first, (unsigned long long) lost->last);
 		else if (node->diverged)
-			strlcpy(text, "its rows are not the cluster's", size);
+			strlcpy(text, "its data has diverged from the cluster", size);
 	}
 }
 
@@ -228,10 +228,10 @@ static void diverge_by_recount(ConsensusWorker *consensus, const Recount *recoun
 {
 	char why[DIVERGENCE_MAX] = "";
 
-	append(why, sizeof(why), "The rows were changed behind the log's back: at slot %llu they have ",
+	append(why, sizeof(why), "Rows were changed outside of the log: at slot %llu the tables have ",
 		   (unsigned long long) recount->result.kept.slot);
 	append_state(why, sizeof(why), &recount->result.found);
-	append(why, sizeof(why), ", what was applied has ");
+	append(why, sizeof(why), ", but the applied commands produce ");
 	append_state(why, sizeof(why), &recount->result.kept);
 	append(why, sizeof(why), ".%s%s", recount->detail[0] != '\0' ? " " : "", recount->detail);
 	diverge(consensus, why);
@@ -281,9 +281,9 @@ static enum state_verdict judge(ConsensusWorker *consensus, const struct state_p
 	verdict = state_judge(own, voters, n_voters, n_lost);
 	text[0] = '\0';
 	if (verdict == STATE_MINORITY)
-		append(text, size, "A majority of the nodes has another state than this one. ");
+		append(text, size, "This node's state differs from that of a majority of the nodes. ");
 	if (verdict == STATE_NO_MAJORITY)
-		append(text, size, "No state can have a majority of the nodes. ");
+		append(text, size, "No state can be shared by a majority of the nodes. ");
 	if (verdict != STATE_AGREES)
 		describe(consensus, text, size, own->slot, those);
 	return verdict;
@@ -313,8 +313,8 @@ static bool compare(ConsensusWorker *consensus)
 	if (worst >= STATE_MINORITY)
 		diverge(consensus, why);
 	if (worst == STATE_UNDECIDED && !consensus->exchange->difference_warned)
-		ereport(WARNING, (errmsg("paxoskv: the states of two nodes differ"), errdetail("%s", why),
-						  errhint("Which of them is wrong is known once more nodes are heard of.")));
+		ereport(WARNING, (errmsg("paxoskv: the state hashes of two nodes differ"), errdetail("%s", why),
+						  errhint("Bring the other nodes online to determine which one has diverged.")));
 	consensus->exchange->difference_warned = worst == STATE_UNDECIDED;
 	return worst != STATE_AGREES;
 }
@@ -400,8 +400,8 @@ static void start_recount(ConsensusWorker *consensus)
 		return;
 	consensus->exchange->warned_ms = consensus->now_ms;
 	ereport(WARNING, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-					  errmsg("paxoskv cannot recount its rows now: all background workers are in use"),
-					  errhint("A higher max_worker_processes makes room.")));
+					  errmsg("paxoskv could not recompute the state hash: all background workers are in use"),
+					  errhint("You might need to increase max_worker_processes.")));
 }
 
 /* Its answers go out with the next message, to this node's own backends at once. */
@@ -591,7 +591,7 @@ static void notice_recovery(ConsensusWorker *consensus)
 	applies = report->database == DATABASE_READY && report->has_state && !report->stopped;
 	LWLockRelease(paxos_shared->status_lock);
 	if (applies && !consensus->loading && recoveries < most_recoveries())
-		diverge(consensus, "paxos_recover() was called on another node, whose state replaces this one's.");
+		diverge(consensus, "paxos_recover() was called on another node, whose state replaces this node's.");
 	if (recoveries != consensus->exchange->recoveries)
 		state_forget_recount(consensus);
 	consensus->exchange->recoveries = recoveries;

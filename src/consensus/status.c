@@ -102,9 +102,9 @@ static void warn_of_slow_rounds(ConsensusWorker *consensus)
 		return;
 	ereport(WARNING, (errmsg("paxoskv: a heartbeat to another node took %llu ms",
 							 (unsigned long long) consensus->status.round_trip_max_ms),
-					  errdetail("Half of paxoskv.election_timeout, %llu ms, is all that it should take.",
+					  errdetail("A heartbeat should take at most %llu ms (half of paxoskv.election_timeout).",
 								(unsigned long long) limit_ms),
-					  errhint("If this goes on, set a longer paxoskv.election_timeout on all nodes.")));
+					  errhint("If this persists, increase paxoskv.election_timeout on all nodes.")));
 }
 
 static void report_healed(ConsensusWorker *consensus)
@@ -112,7 +112,7 @@ static void report_healed(ConsensusWorker *consensus)
 	if (!consensus->damage_reported || consensus->status.damage.damaged)
 		return;
 	consensus->damage_reported = false;
-	ereport(LOG, (errmsg("paxoskv log is whole again through slot %llu",
+	ereport(LOG, (errmsg("paxoskv log has been repaired through slot %llu",
 						 (unsigned long long) consensus->status.end)));
 }
 
@@ -205,9 +205,9 @@ static void fill_peer(ConsensusWorker *consensus, MemberStatus *node, const stru
 	node->bytes_behind = consensus->status.role == PAXOS_LEADER ? bytes_lacked(consensus, peer) : -1;
 	node->last_heard_at = wall_clock(consensus, peer->last_heard_ms);
 	if (peer->damaged)
-		strlcpy(node->trouble, "its log is damaged", sizeof(node->trouble));
+		strlcpy(node->trouble, "its log is corrupt", sizeof(node->trouble));
 	else if (peer->forgot)
-		strlcpy(node->trouble, "its log is an older copy, and has forgotten what it acknowledged",
+		strlcpy(node->trouble, "its log is an older copy and has lost acknowledged entries",
 				sizeof(node->trouble));
 	else if (consensus->transport != NULL)
 		(void) transport_peer_error(consensus->transport, peer->node_id, node->trouble);
@@ -307,7 +307,7 @@ void status_list_dormant_nodes(ConsensusWorker *consensus, NodeStatus *status)
 		if (node->self)
 			strlcpy(node->trouble, status->detail, sizeof(node->trouble));
 		else
-			strlcpy(node->trouble, "this node is dormant, and connects to no other one",
+			strlcpy(node->trouble, "this node is dormant and does not connect to other nodes",
 					sizeof(node->trouble));
 	}
 }
@@ -319,7 +319,8 @@ static void fill_detail(ConsensusWorker *consensus, NodeStatus *status)
 		joining_describe(consensus, status->detail, sizeof(status->detail));
 	else if (consensus_is_leaving(consensus))
 		strlcpy(status->detail,
-				"Keep its log until a majority of the nodes that stay has gone on without it.",
+				"This node is leaving. Keep its log until a majority of the remaining nodes has continued "
+				"without it.",
 				sizeof(status->detail));
 	else
 		formation_describe(consensus, status->detail, sizeof(status->detail));
@@ -329,12 +330,13 @@ static void fill_detail(ConsensusWorker *consensus, NodeStatus *status)
 		strlcpy(status->detail, "The log is not trimmed, because fsync is or was off.",
 				sizeof(status->detail));
 	if (status->detail[0] == '\0' && consensus->loading_from != 0)
-		snprintf(status->detail, sizeof(status->detail), "The rows of node %u are being loaded.",
+		snprintf(status->detail, sizeof(status->detail), "A snapshot from node %u is being loaded.",
 				 consensus->loading_from);
 	else if (status->detail[0] == '\0' && !consensus->loading && consensus->status.behind != 0)
-		snprintf(status->detail, sizeof(status->detail),
-				 "This node lacks what the other nodes' logs no longer hold, up to slot %llu.",
-				 (unsigned long long) consensus->status.behind);
+		snprintf(
+			status->detail, sizeof(status->detail),
+			"This node needs a snapshot, because the other nodes have trimmed their logs through slot %llu.",
+			(unsigned long long) consensus->status.behind);
 	if (status->detail[0] == '\0' && consensus->transport != NULL)
 	{
 		struct transport_status transport;
@@ -344,8 +346,7 @@ static void fill_detail(ConsensusWorker *consensus, NodeStatus *status)
 	}
 	if (status->detail[0] == '\0' && consensus->credentials_trouble[0] != '\0')
 		snprintf(status->detail, sizeof(status->detail),
-				 "The secret and the certificate stay as they were before the last reload. %s",
-				 consensus->credentials_trouble);
+				 "The secret and the TLS certificate were not reloaded. %s", consensus->credentials_trouble);
 	if (status->detail[0] == '\0' && consensus->crl_ends_soon)
 		strlcpy(status->detail, "A certificate revocation list expires soon, or has expired.",
 				sizeof(status->detail));

@@ -138,10 +138,11 @@ static void report_fsync(ConsensusWorker *consensus)
 	if (consensus->trim_prevented)
 		return;
 	consensus->trim_prevented = true;
-	ereport(LOG, (errmsg("paxoskv log is not trimmed, because fsync is or was off"),
-				  errdetail("The database may lose in a crash what it has applied, and the log alone would "
-							"have it."),
-				  errhint("Turn fsync on and restart the server.")));
+	ereport(
+		LOG,
+		(errmsg("paxoskv log is not trimmed, because fsync is or was off"),
+		 errdetail("A crash could lose applied writes from the database, leaving the log as the only copy."),
+		 errhint("Turn fsync on and restart the server.")));
 }
 
 /*
@@ -197,20 +198,22 @@ static void trim_past_missing(ConsensusWorker *consensus)
 	uint64 through = consensus->status.missing_through;
 
 	if (pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0 && formation_alone(&consensus->formation))
-		consensus_stay_dormant(
-			consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the log is damaged",
-			"What cannot be read is in the table, but not surely on its disk, because fsync is or "
-			"was off.",
-			"Turn fsync on, restart the server, and look after its disk.");
+		consensus_stay_dormant(consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED,
+							   "the log is corrupt",
+							   "The unreadable entries have been applied, but might not be durable, because "
+							   "fsync is or was off.",
+							   "Turn fsync on, restart the server, and check its disk.");
 	if (durably_applied(consensus) < through)
 	{
 		shmem_ask_for_flush();
 		return;
 	}
-	ereport(LOG,
-			(errmsg("paxoskv log begins behind slot %llu now, because no node has a copy of what is damaged",
-					(unsigned long long) through),
-			 errdetail("The table holds what was in it.")));
+	ereport(
+		LOG,
+		(errmsg(
+			 "paxoskv log was trimmed through slot %llu, because no node has a copy of the corrupt entries",
+			 (unsigned long long) through),
+		 errdetail("The trimmed entries have already been applied to the database.")));
 	(void) begin_with(consensus, through + 1);
 	status_refresh(consensus, true);
 }
@@ -240,9 +243,9 @@ static void outgrow_damage(ConsensusWorker *consensus)
 	code = plog_trim(consensus->log, slot + 1, &error);
 	if (code != PLOG_OK && code != PLOG_NO_SPACE) /* it begins there all the same, as above */
 		consensus_log_failed(consensus, &error);
-	ereport(LOG, (errmsg("paxoskv log begins behind slot %llu now, because it is damaged before",
+	ereport(LOG, (errmsg("paxoskv log was trimmed through slot %llu to discard corrupt entries",
 						 (unsigned long long) slot),
-				  errdetail("The table holds what was in it.")));
+				  errdetail("The trimmed entries have already been applied to the database.")));
 	host_note_input(consensus, "outgrown");
 	paxos_trimmed(consensus->core, slot + 1);
 	host_pump_writes(consensus);

@@ -42,7 +42,7 @@ void watermarks_save(ConsensusWorker *consensus)
 	{
 		errno = -result;
 		if (log_limit_pass(&v->failures, consensus->now_ms, NULL))
-			ereport(LOG, (errmsg("paxoskv could not write what it knows of the other nodes' logs: %m")));
+			ereport(LOG, (errmsg("paxoskv could not save the log positions of the other nodes: %m")));
 		return;
 	}
 	memcpy(v->kept, now, sizeof(now));
@@ -53,13 +53,12 @@ static void report_refused(ConsensusWorker *consensus, uint32 node_id)
 {
 	int place = config_find(&consensus->config, node_id);
 
-	ereport(
-		LOG,
-		(errmsg("paxoskv: node %u has forgotten what it acknowledged, and is not heard any more", node_id),
-		 errdetail("Its log ends before what it told this node: it is an older copy."),
-		 errhint("Remove that server's log directory, set paxoskv.join there, restart it, and call here: "
-				 "SELECT paxos_replace_node(%u, %u, '%s').",
-				 node_id, node_id, place < 0 ? "host:port" : consensus->config.members[place].address)));
+	ereport(LOG,
+			(errmsg("paxoskv: node %u has lost acknowledged log entries and is now ignored", node_id),
+			 errdetail("Its log ends before the position that it reported earlier, so it is an older copy."),
+			 errhint("On that server, move the log directory aside, set paxoskv.join, and restart. Then run "
+					 "here: SELECT paxos_replace_node(%u, %u, '%s').",
+					 node_id, node_id, place < 0 ? "host:port" : consensus->config.members[place].address)));
 }
 
 void watermarks_step(ConsensusWorker *consensus)

@@ -88,13 +88,12 @@ static void stop_if_it_fails_again_and_again(ConsensusWorker *consensus)
 
 	if (!shmem_too_many_fatal_exits(why, sizeof(why)))
 		return;
-	snprintf(detail, sizeof(detail), "The last time: %s.", why);
+	snprintf(detail, sizeof(detail), "Last failure: %s.", why);
 	consensus->reason_is_over = may_try_again;
-	consensus_stay_dormant(
-		consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-		"it failed three times within ten minutes", detail,
-		"Mend the cause and restart the server, or wait: ten minutes after the first failure "
-		"it tries again by itself.");
+	consensus_stay_dormant(consensus, "dormant", ADMIT_DORMANT, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+						   "the worker failed three times within ten minutes", detail,
+						   "Fix the cause and restart the server. Otherwise the worker retries automatically "
+						   "ten minutes after the first failure.");
 }
 
 static ConsensusWorker *start(void)

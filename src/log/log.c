@@ -14,14 +14,11 @@
 #include <unistd.h>
 
 static const char readme[] =
-	"This directory is the durable log of one node of a paxoskv cluster: what the node has promised to and\n"
-	"accepted from the others.  The node's database alone can't replace it.\n"
-	"\n"
-	"Do not delete, edit, copy or restore anything here, not even while the server is down.  A node that "
-	"has\n"
-	"lost its log, or runs with an older copy of it, has forgotten its promises; it can make the cluster "
-	"lose\n"
-	"acknowledged writes.  A node whose log is lost is replaced by a new node with a new id.\n";
+	"This directory is the durable log of one node of a paxoskv cluster.  It records what the node has\n"
+	"promised to its peers and accepted from them.  The node's database cannot replace it.\n\n"
+	"Do not delete, edit, copy or restore anything here, even while the server is stopped.  A node that\n"
+	"loses its log, or runs with an older copy of it, forgets its promises and can make the cluster lose\n"
+	"acknowledged writes.  If the log is lost, replace the node with paxos_replace_node().\n";
 
 /* ---------------------------------------------------------------- the directory and its lock */
 
@@ -145,7 +142,7 @@ static enum plog_code check_unused(struct plog *log, const struct log_names *nam
 	}
 	if (used)
 		return log_fail(error, PLOG_CORRUPT, 0,
-						"directory \"%s\" holds a log that was written to, and metadata of before that",
+						"directory \"%s\" contains a log whose metadata is older than its segments",
 						log->directory);
 	return PLOG_OK;
 }
@@ -211,8 +208,8 @@ static enum plog_code recover_existing(struct plog *log, const struct log_names 
 	enum plog_code code;
 
 	if (names->count == 0)
-		return log_fail(error, PLOG_CORRUPT, 0,
-						"directory \"%s\" holds the metadata of a log, but no segment file", log->directory);
+		return log_fail(error, PLOG_CORRUPT, 0, "directory \"%s\" contains log metadata, but no segment file",
+						log->directory);
 	/* First, so that the new segment's checksums are bound to a run that no other attempt had. */
 	log->metadata.run++;
 	code = log_metadata_write(log, error);
@@ -245,12 +242,12 @@ static enum plog_code find_or_create(struct plog *log, const struct paxos_id *ne
 	if (code == PLOG_OK && !found && names.count > 0)
 		code = log_fail(
 			error, PLOG_CORRUPT, 0,
-			"directory \"%s\" holds segments of a log, but \"metadata.1\" and \"metadata.2\" are missing",
+			"directory \"%s\" contains log segments, but \"metadata.1\" and \"metadata.2\" are missing",
 			log->directory);
 	if (code == PLOG_OK && found && !log->options.adopt_copy && log_is_copy(log))
 		code = log_fail(error, PLOG_COPY, 0, "log directory \"%s\" is a copy", log->directory);
 	if (code == PLOG_OK && !found && names.strange)
-		code = log_fail(error, PLOG_NOT_EMPTY, 0, "directory \"%s\" holds something else than a log",
+		code = log_fail(error, PLOG_NOT_EMPTY, 0, "directory \"%s\" is not empty and does not contain a log",
 						log->directory);
 	if (code == PLOG_OK)
 		code = log_remove_leftovers(log, error);
@@ -360,7 +357,7 @@ enum plog_code plog_open(struct plog **log, const char *directory, const struct 
 	if (error == NULL)
 		error = &unwanted;
 	if (strlen(directory) >= PLOG_PATH_MAX)
-		return log_fail(error, PLOG_IO, ENAMETOOLONG, "log directory \"%.200s...\" has too long a name",
+		return log_fail(error, PLOG_IO, ENAMETOOLONG, "log directory name \"%.200s...\" is too long",
 						directory);
 	made = log_new(directory, ops);
 	if (made == NULL)

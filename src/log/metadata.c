@@ -62,9 +62,8 @@ static enum plog_code read_copy(struct plog *log, int which, bool *there, struct
 		return PLOG_OK;
 	verdict = format_get_metadata(block, copy);
 	if (verdict == FORMAT_UNKNOWN)
-		return log_fail(error, PLOG_UNKNOWN, 0,
-						"file \"%s/%s\" has a format version that this release does not know", log->directory,
-						names[which]);
+		return log_fail(error, PLOG_UNKNOWN, 0, "file \"%s/%s\" has an unsupported format version",
+						log->directory, names[which]);
 	log->metadata_good[which] = verdict == FORMAT_GOOD;
 	return PLOG_OK;
 }
@@ -86,8 +85,8 @@ enum plog_code log_metadata_read(struct plog *log, bool *found, struct plog_erro
 		if (log->metadata_good[which] && any_good &&
 			memcmp(copy.store_id.bytes, log->metadata.store_id.bytes, sizeof copy.store_id.bytes) != 0)
 			return log_fail(error, PLOG_CORRUPT, 0,
-							"files \"%s\" and \"%s\" in directory \"%s\" are of different stores", names[0],
-							names[1], log->directory);
+							"files \"%s\" and \"%s\" in directory \"%s\" belong to different stores",
+							names[0], names[1], log->directory);
 		if (log->metadata_good[which])
 		{
 			merge(&log->metadata, &copy, !any_good);
@@ -96,7 +95,7 @@ enum plog_code log_metadata_read(struct plog *log, bool *found, struct plog_erro
 	}
 	if (*found && !any_good)
 		return log_fail(error, PLOG_CORRUPT, 0,
-						"both copies of the metadata, \"%s/%s\" and \"%s/%s\", are damaged", log->directory,
+						"both copies of the metadata, \"%s/%s\" and \"%s/%s\", are corrupt", log->directory,
 						names[0], log->directory, names[1]);
 	return PLOG_OK;
 }

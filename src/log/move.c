@@ -59,7 +59,8 @@ static enum plog_code check_store(struct plog *log, const struct paxos_id *store
 	enum plog_code code = log_metadata_read(log, &found, error);
 
 	if (code == PLOG_OK && (!found || memcmp(&log->metadata.store_id, store_id, sizeof *store_id) != 0))
-		code = log_fail(error, PLOG_NOT_EMPTY, 0, "directory \"%s\" holds another log", log->directory);
+		code =
+			log_fail(error, PLOG_NOT_EMPTY, 0, "directory \"%s\" contains a different log", log->directory);
 	return code;
 }
 

@@ -36,7 +36,7 @@ static enum plog_code unreadable(const struct plog *log, const struct log_segmen
 								 uint64_t offset, struct plog_error *error)
 {
 	return log_fail(error, PLOG_CORRUPT, 0,
-					"the record of slot %" PRIu64 " in file \"%s/%s\", offset %" PRIu64 ", is damaged", slot,
+					"the record of slot %" PRIu64 " in file \"%s/%s\", offset %" PRIu64 ", is corrupt", slot,
 					log->directory, segment->name, offset);
 }
 

@@ -40,7 +40,7 @@ enum plog_code recovery_build_chain(struct recovery *r, const struct log_names *
 	log_segment_name(number, name);
 	if (number == 0 || number > SEGMENT_NUMBER_MAX)
 		return log_fail(r->error, PLOG_CORRUPT, 0,
-						"file \"%s/%s\" is not of this log, whose segments are numbered from 1",
+						"file \"%s/%s\" does not belong to this log, whose segments are numbered from 1",
 						log->directory, name);
 	log->next_number = number + 1;
 	while (number != 0 && number_listed(names, number))
@@ -60,7 +60,7 @@ enum plog_code recovery_build_chain(struct recovery *r, const struct log_names *
 		log_at_work(log, 0, r->scan.total);
 		if (!segment->bad && segment->header.previous.segment >= number)
 			return log_fail(r->error, PLOG_CORRUPT, 0,
-							"file \"%s/%s\" continues from a segment that is not before it", log->directory,
+							"file \"%s/%s\" continues a segment that does not precede it", log->directory,
 							segment->name);
 		number = segment->bad ? number_below(names, number) : segment->header.previous.segment;
 	}

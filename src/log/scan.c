@@ -156,10 +156,10 @@ const uint8_t *scan_record(struct scan *scan, struct log_segment *segment, uint6
 		return NULL;
 	if (record->type == 0 || record->type >= PLOG_RECORD_TYPES || record->version != 1)
 	{
-		*code = log_fail(scan->error, PLOG_UNKNOWN, 0,
-						 "a record in file \"%s/%s\", offset %" PRIu64
-						 ", is of type %u, version %u, which this release does not know",
-						 scan->log->directory, segment->name, offset, record->type, record->version);
+		*code =
+			log_fail(scan->error, PLOG_UNKNOWN, 0,
+					 "a record in file \"%s/%s\", offset %" PRIu64 ", has unsupported type %u, version %u",
+					 scan->log->directory, segment->name, offset, record->type, record->version);
 		return NULL;
 	}
 	return bytes;

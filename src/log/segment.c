@@ -193,7 +193,7 @@ static enum plog_code sort_prepared(struct plog *log, struct plog_error *error)
 		else
 			done = log->ops->unlink(log->ops->context, path);
 		if (done < 0)
-			return log_fail_io(log, error, done, "sort out", list.names[i]);
+			return log_fail_io(log, error, done, "clean up", list.names[i]);
 	}
 	return PLOG_OK;
 }
@@ -273,7 +273,7 @@ static enum plog_code read_header(struct plog *log, struct log_segment *segment,
 	int64_t size = log->ops->size(log->ops->context, segment->handle);
 
 	if (size < 0)
-		return log_fail_io(log, error, size, "measure", segment->name);
+		return log_fail_io(log, error, size, "stat", segment->name);
 	for (int copy = 0; copy < 2; copy++)
 	{
 		int64_t got =
@@ -284,8 +284,7 @@ static enum plog_code read_header(struct plog *log, struct log_segment *segment,
 			return log_fail_io(log, error, got, "read", segment->name);
 		verdict = got == PLOG_BLOCK ? format_get_header(block, &segment->header) : FORMAT_BAD;
 		if (verdict == FORMAT_UNKNOWN)
-			return log_fail(error, PLOG_UNKNOWN, 0,
-							"file \"%s/%s\" has a format version that this release does not know",
+			return log_fail(error, PLOG_UNKNOWN, 0, "file \"%s/%s\" has an unsupported format version",
 							log->directory, segment->name);
 		if (verdict == FORMAT_BAD || segment->header.identity.segment != number)
 			continue;
@@ -427,11 +426,11 @@ static enum plog_code make_file(struct plog *log, uint64_t size, struct log_segm
 	{
 		log->ops->unlink(log->ops->context, path);
 		return log_fail(error, PLOG_NO_SPACE, (int) -result,
-						"could not make a log segment of %" PRIu64
+						"could not create a log segment of %" PRIu64
 						" bytes in directory \"%s\": no space left",
 						size, log->directory);
 	}
-	return log_fail_io(log, error, result, "make", segment->name);
+	return log_fail_io(log, error, result, "create", segment->name);
 }
 
 static enum plog_code write_headers(struct plog *log, struct log_segment *segment, struct plog_error *error)

@@ -96,7 +96,7 @@ enum plog_code log_fail_hole(const struct plog *log, uint64_t slot, struct plog_
 
 	return log_fail(error, PLOG_CORRUPT, 0,
 					"the record of slot %" PRIu64 " in file \"%s/segment.%016" PRIx64 "\", offset %" PRIu64
-					", is damaged",
+					", is corrupt",
 					slot, log->directory, place.segment, place.offset);
 }
 

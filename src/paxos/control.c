@@ -44,9 +44,9 @@ static enum decode_result open_session_get(const struct paxos_entry *entry, stru
 	if (header.kind != ENTRY_OPEN_SESSION)
 		return decode_unknown(what, "the entry does not open a session");
 	if (header.body_length != OPEN_SESSION_BODY_BYTES)
-		return decode_malformed(what, "the opening of a session has the wrong length");
+		return decode_malformed(what, "a session-opening entry has the wrong length");
 	if (header.session != 0 || header.number != 0)
-		return decode_malformed(what, "the opening of a session is numbered in a session");
+		return decode_malformed(what, "a session-opening entry has a session or command number");
 	body = entry->bytes + ENTRY_HEADER_BYTES;
 	open->node_id = get_u32(body);
 	memcpy(open->store_id.bytes, body + 4, sizeof(open->store_id.bytes));
@@ -98,14 +98,14 @@ static enum decode_result fence_get(const struct paxos_entry *entry, struct fenc
 		return decode_unknown(what, "the entry is not a fence");
 	body = entry->bytes + ENTRY_HEADER_BYTES;
 	if (header.body_length < FENCE_FIXED_BYTES || header.body_length - FENCE_FIXED_BYTES != body[16])
-		return decode_malformed(what, "the fence's length does not agree with its request id");
+		return decode_malformed(what, "the fence's length does not match its request ID");
 	fence->session = get_u64(body);
 	fence->number = get_u64(body + 8);
 	fence->request_id = (const char *) body + FENCE_FIXED_BYTES;
 	fence->request_id_length = body[16];
 	if ((fence->session != 0) == (fence->request_id_length != 0) ||
 		(fence->session != 0) != (fence->number != 0))
-		return decode_malformed(what, "the fence names neither a number nor a request id, or both");
+		return decode_malformed(what, "the fence must have either a number or a request ID");
 	return DECODE_OK;
 }
 
@@ -145,8 +145,8 @@ static enum decode_result stop_sign_get(const struct paxos_entry *entry, struct 
 	if (header.kind != ENTRY_STOP_SIGN)
 		return decode_unknown(what, "the entry is not a stop sign");
 	if (!config_decode(next, entry->bytes + ENTRY_HEADER_BYTES, header.body_length))
-		return decode_unknown(what,
-							  "the stop sign has a configuration that this version of paxoskv does not know");
+		return decode_unknown(
+			what, "the stop sign has a configuration that this version of paxoskv does not support");
 	return DECODE_OK;
 }
 
@@ -188,6 +188,7 @@ enum decode_result control_check(const struct paxos_entry *entry, const struct e
 		case ENTRY_FENCE:
 			return fence_get(entry, &fence, what);
 		default:
-			return decode_unknown(what, "the entry is of a kind that this version of paxoskv does not know");
+			return decode_unknown(what,
+								  "the entry is of a kind that this version of paxoskv does not support");
 	}
 }

@@ -65,13 +65,14 @@ enum decode_result entry_check_header(const struct paxos_entry *entry, struct en
 {
 	*what = "";
 	if (!entry_decode_header(entry, header))
-		return decode_malformed(what, "the entry's length does not agree with its header");
+		return decode_malformed(what, "the entry's length does not match its header");
 	if (header->version != ENTRY_VERSION)
-		return decode_unknown(what, "the entry has a version that this version of paxoskv does not know");
+		return decode_unknown(what, "the entry has a version that this version of paxoskv does not support");
 	if ((header->features & ~ENTRY_FEATURES_KNOWN) != 0)
-		return decode_unknown(what, "the entry needs a feature that this version of paxoskv does not have");
+		return decode_unknown(what,
+							  "the entry needs a feature that this version of paxoskv does not support");
 	if (get_u32(entry->bytes + AT_ZERO) != 0)
 		return decode_unknown(what,
-							  "the entry's header has a field that this version of paxoskv does not know");
+							  "the entry's header has a field that this version of paxoskv does not support");
 	return DECODE_OK;
 }

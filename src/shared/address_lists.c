@@ -47,9 +47,9 @@ static const char *skip_blanks(const char *p)
 static const char *address_trouble(const char *address)
 {
 	if (strpbrk(address, "=;") != NULL)
-		return "two nodes are separated by a comma";
+		return "nodes must be separated by commas";
 	if (address[0] != '[' && strchr(address, ':') != strrchr(address, ':'))
-		return "an IPv6 address is written in brackets, as [::1]:7432";
+		return "an IPv6 address must be in brackets, as in [::1]:7432";
 	if (strlen(address) > PAXOS_ADDRESS_MAX)
 		return "its address is too long";
 	return "its address is not of the form host:port";
@@ -80,7 +80,7 @@ static const char *parse_peer(const char *item, struct formation_peer *peer)
 	id = strtoul(item, &end, 10);
 	address = skip_blanks(end);
 	if (!isdigit((unsigned char) item[0]) || errno != 0 || *address != '=' || id < 1 || id > INT_MAX)
-		return "it does not begin with a node id and \"=\"";
+		return "it does not begin with a node ID and \"=\"";
 	address = skip_blanks(address + 1);
 	if (!paxoskv_settings_parse_address(address, peer->address))
 		return address_trouble(address);
@@ -116,7 +116,7 @@ static int parse_peers(const char *list, struct formation_peer *peers, char *ite
 		if (*why == NULL && n == PAXOS_MAX_MEMBERS)
 			*why = "there are too many nodes";
 		if (*why == NULL && !insert_peer(peers, n, &peer))
-			*why = "its node id is named twice";
+			*why = "its node ID is listed twice";
 		if (*why != NULL)
 			return -1;
 		n++;
@@ -182,7 +182,7 @@ bool address_list_check_peers(char **newval, void **extra, GucSource source)
 	if (parse_peers(*newval, peers, item, sizeof(item), &why) >= 0)
 		return true;
 	GUC_check_errdetail("Item \"%s\": %s.", item, why);
-	GUC_check_errhint("Write it as '1=host:port,2=host:port,3=host:port', at most %d nodes.",
+	GUC_check_errhint("Use the form '1=host:port,2=host:port,3=host:port', with at most %d nodes.",
 					  PAXOS_MAX_MEMBERS);
 	return false;
 }
@@ -197,7 +197,7 @@ bool address_list_check_listen(char **newval, void **extra, GucSource source)
 	{
 		if (++n > TRANSPORT_MAX_LISTEN)
 		{
-			GUC_check_errdetail("At most %d addresses can be listened on.", TRANSPORT_MAX_LISTEN);
+			GUC_check_errdetail("At most %d listen addresses are allowed.", TRANSPORT_MAX_LISTEN);
 			return false;
 		}
 		if (strlen(item) > PAXOS_ADDRESS_MAX || !transport_address_valid(item, true))
@@ -219,14 +219,15 @@ bool address_list_check_join(char **newval, void **extra, GucSource source)
 	{
 		if (++n > TRANSPORT_MAX_SEEDS)
 		{
-			GUC_check_errdetail("At most %d addresses can be named; a name may stand for many nodes.",
-								TRANSPORT_MAX_SEEDS);
+			GUC_check_errdetail(
+				"At most %d addresses are allowed; one host name can resolve to several nodes.",
+				TRANSPORT_MAX_SEEDS);
 			return false;
 		}
 		if (transport_address_valid(item, false))
 			continue;
 		GUC_check_errdetail("\"%s\": %s.", item, address_trouble(item));
-		GUC_check_errhint("Write the addresses of one or several nodes of the cluster, as 'host:port'.");
+		GUC_check_errhint("List one or more members of the cluster, in the form 'host:port'.");
 		return false;
 	}
 	return true;

@@ -177,7 +177,7 @@ static bool reader_begin(FeedReader *reader, uint64 *consumed, uint64 written)
 	reader->length = header[1];
 	if (reader->slot != reader->next_slot || reader->length > PAXOS_MAX_ENTRY_BYTES)
 		elog(ERROR,
-			 "stream of chosen entries is out of step: slot %llu of %llu bytes where slot %llu was due",
+			 "stream of chosen entries is out of sequence: got slot %llu of %llu bytes, expected slot %llu",
 			 (unsigned long long) reader->slot, (unsigned long long) reader->length,
 			 (unsigned long long) reader->next_slot);
 	reader->received = 0;

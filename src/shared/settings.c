@@ -102,7 +102,7 @@ static bool check_cluster_name(char **newval, void **extra, GucSource source)
 
 	if (length == 0 || length > 63)
 	{
-		GUC_check_errdetail("A cluster's name has 1 to 63 bytes.");
+		GUC_check_errdetail("The cluster name must be 1 to 63 bytes long.");
 		return false;
 	}
 	return true;
@@ -112,7 +112,7 @@ static bool check_database(char **newval, void **extra, GucSource source)
 {
 	if ((*newval)[0] == '\0' || strlen(*newval) >= NAMEDATALEN)
 	{
-		GUC_check_errdetail("A database's name has 1 to %d bytes.", NAMEDATALEN - 1);
+		GUC_check_errdetail("The database name must be 1 to %d bytes long.", NAMEDATALEN - 1);
 		return false;
 	}
 	return true;
@@ -135,8 +135,8 @@ static bool check_in_transaction(int *newval, void **extra, GucSource source)
 		return true;
 	GUC_check_errcode(ERRCODE_INSUFFICIENT_PRIVILEGE);
 	GUC_check_errmsg("permission denied to set parameter \"%s\" to \"allow\"", name);
-	GUC_check_errdetail("Every role may set it to \"error\", and reset it.");
-	GUC_check_errhint("A superuser can permit it: GRANT SET ON PARAMETER %s TO ...", name);
+	GUC_check_errdetail("Any role can set it to \"error\" or reset it.");
+	GUC_check_errhint("A superuser can allow this with GRANT SET ON PARAMETER %s TO ...", name);
 	return false;
 }
 
@@ -151,7 +151,7 @@ static void require_taken(const char *name, const char *given, bool taken)
 	if (given != NULL && !taken)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("invalid value for parameter \"%s\": \"%s\"", name, given),
-						errhint("The line before says what is wrong with it.")));
+						errhint("See the preceding log message for the reason.")));
 }
 
 /* What the configuration file says, before the setting is defined; NULL: nothing.  palloc'd. */
@@ -221,26 +221,32 @@ static void define_rate(const char *name, const char *text, double *variable)
 
 static void define_cluster_settings(void)
 {
-	define_int("paxoskv.node_id", "This node's number in the cluster.", &paxoskv_node_id, 1, 1, INT_MAX,
-			   PGC_POSTMASTER, 0);
-	define_string("paxoskv.peers", "The nodes of the first configuration: '1=host:port,2=host:port,...'.",
+	define_int("paxoskv.node_id", "Sets this node's unique ID in the cluster.", &paxoskv_node_id, 1, 1,
+			   INT_MAX, PGC_POSTMASTER, 0);
+	define_string("paxoskv.peers",
+				  "Lists the initial members of the cluster, as '1=host:port,2=host:port,...'.",
 				  &paxoskv_peers, "", 0, address_list_check_peers);
 	define_string_at(PGC_SIGHUP, "paxoskv.listen",
-					 "Where other nodes reach this one; empty: its own entry in paxoskv.peers.",
+					 "Sets the addresses to listen on for other nodes; if empty, this node's entry in "
+					 "paxoskv.peers is used.",
 					 &paxoskv_listen, "", 0, address_list_check_listen);
-	define_string("paxoskv.join", "Addresses of a cluster that an empty server is to join: 'host:port,...'.",
+	define_string("paxoskv.join",
+				  "Lists members of the cluster that an empty server should join, as 'host:port,...'.",
 				  &paxoskv_join, "", 0, address_list_check_join);
-	define_string("paxoskv.cluster_name", "The cluster's name, the same on all nodes.", &paxoskv_cluster_name,
+	define_string("paxoskv.cluster_name",
+				  "Sets the name of the cluster, which must be the same on all nodes.", &paxoskv_cluster_name,
 				  "paxoskv", 0, check_cluster_name);
-	define_string("paxoskv.database", "The database that holds the store.", &paxoskv_database, "postgres", 0,
-				  check_database);
-	define_string_at(PGC_SIGHUP, "paxoskv.secret_file", "File with the secret that the nodes share.",
-					 &paxoskv_secret_file, "", GUC_SUPERUSER_ONLY, NULL);
+	define_string("paxoskv.database", "Sets the database that holds the key-value store.", &paxoskv_database,
+				  "postgres", 0, check_database);
+	define_string_at(PGC_SIGHUP, "paxoskv.secret_file",
+					 "Location of the file with the secret shared by all nodes.", &paxoskv_secret_file, "",
+					 GUC_SUPERUSER_ONLY, NULL);
 	define_string("paxoskv.log_directory",
-				  "Directory of the log; empty: paxoskv/pgsql_tmp_log in the data directory.",
+				  "Sets the directory of the consensus log; if empty, paxoskv/pgsql_tmp_log in the data "
+				  "directory is used.",
 				  &paxoskv_log_directory, "", GUC_SUPERUSER_ONLY, NULL);
-	define_int("paxoskv.priority", "Which node leads, if several could: the highest.", &paxoskv_priority, 0,
-			   0, 1000, PGC_POSTMASTER, 0);
+	define_int("paxoskv.priority", "Sets this node's priority in leader elections; the highest wins.",
+			   &paxoskv_priority, 0, 0, 1000, PGC_POSTMASTER, 0);
 }
 
 static void define_tls_file(const char *name, const char *text, char **variable)
@@ -250,57 +256,69 @@ static void define_tls_file(const char *name, const char *text, char **variable)
 
 static void define_tls_settings(void)
 {
-	define_enum(PGC_SIGHUP, "paxoskv.tls", "Whether nodes speak TLS with each other.", NULL, &tls, TLS_OFF,
+	define_enum(PGC_SIGHUP, "paxoskv.tls", "Controls the use of TLS between nodes.", NULL, &tls, TLS_OFF,
 				tls_options, NULL);
-	define_tls_file("paxoskv.tls_cert_file", "File with this node's certificate; empty: ssl_cert_file.",
+	define_tls_file("paxoskv.tls_cert_file",
+					"Location of this node's certificate file; if empty, ssl_cert_file is used.",
 					&tls_cert_file);
-	define_tls_file("paxoskv.tls_key_file", "File with its key; empty: ssl_key_file.", &tls_key_file);
-	define_tls_file("paxoskv.tls_ca_file",
-					"File with the CAs that sign the nodes' certificates; empty: ssl_ca_file.", &tls_ca_file);
-	define_tls_file("paxoskv.tls_crl_file", "File with their revocation lists; empty: ssl_crl_file.",
+	define_tls_file("paxoskv.tls_key_file",
+					"Location of this node's private key file; if empty, ssl_key_file is used.",
+					&tls_key_file);
+	define_tls_file(
+		"paxoskv.tls_ca_file",
+		"Location of the file with the CAs that sign node certificates; if empty, ssl_ca_file is used.",
+		&tls_ca_file);
+	define_tls_file("paxoskv.tls_crl_file",
+					"Location of the certificate revocation list file; if empty, ssl_crl_file is used.",
 					&tls_crl_file);
-	define_tls_file("paxoskv.tls_passphrase_command",
-					"Command that gives the key's passphrase; empty: ssl_passphrase_command.",
-					&tls_passphrase_command);
-	define_string_at(
-		PGC_SIGHUP, "paxoskv.tls_common_name",
-		"What the common name in a node's certificate must fit; empty: it must name the node's host.",
-		&tls_common_name, "", 0, NULL);
-	define_string_at(PGC_SIGHUP, "paxoskv.tls_ciphers", "Ciphers for TLS 1.2; empty: ssl_ciphers.",
-					 &tls_ciphers, "", 0, NULL);
+	define_tls_file(
+		"paxoskv.tls_passphrase_command",
+		"Command to obtain the passphrase of the private key; if empty, ssl_passphrase_command is used.",
+		&tls_passphrase_command);
+	define_string_at(PGC_SIGHUP, "paxoskv.tls_common_name",
+					 "Sets a pattern for the common name in node certificates; if empty, a certificate must "
+					 "match the node's host name.",
+					 &tls_common_name, "", 0, NULL);
+	define_string_at(PGC_SIGHUP, "paxoskv.tls_ciphers",
+					 "Sets the allowed ciphers for TLS 1.2; if empty, ssl_ciphers is used.", &tls_ciphers, "",
+					 0, NULL);
 	define_enum(PGC_SIGHUP, "paxoskv.tls_min_protocol_version",
-				"The oldest version of TLS that is spoken; empty: ssl_min_protocol_version.", NULL,
+				"Sets the minimum TLS protocol version; if empty, ssl_min_protocol_version is used.", NULL,
 				&tls_min_protocol_version, 0, tls_protocol_options, NULL);
 	define_enum(PGC_SIGHUP, "paxoskv.tls_max_protocol_version",
-				"The newest version of TLS that is spoken; empty: ssl_max_protocol_version.", NULL,
+				"Sets the maximum TLS protocol version; if empty, ssl_max_protocol_version is used.", NULL,
 				&tls_max_protocol_version, 0, tls_protocol_options, NULL);
 }
 
 static void define_size_and_time_settings(void)
 {
 	define_int("paxoskv.heartbeat_interval",
-			   "Time after which a node asks again for what another one has not answered.",
+			   "Sets the time to wait before retrying an unanswered message to another node.",
 			   &paxoskv_heartbeat_interval, 100, 5, 60000, PGC_POSTMASTER, GUC_UNIT_MS);
-	define_int("paxoskv.election_timeout", "Time without a leader after which another one takes over.",
+	define_int("paxoskv.election_timeout",
+			   "Sets the time without contact with the leader after which a new one is elected.",
 			   &paxoskv_election_timeout, 1000, 50, 600000, PGC_POSTMASTER, GUC_UNIT_MS);
-	define_int("paxoskv.max_command_size", "The largest command that this node's clients may submit.",
+	define_int("paxoskv.max_command_size", "Sets the maximum size of a command submitted on this node.",
 			   &paxoskv_max_command_size, 4 * 1024 * 1024, 8 * 1024, MAX_COMMAND_SIZE_MAX, PGC_POSTMASTER,
 			   GUC_UNIT_BYTE);
-	define_int("paxoskv.queue_size", "Commands and reads that can be under way at once.", &paxoskv_queue_size,
-			   1024, 16, 65536, PGC_POSTMASTER, 0);
-	define_int("paxoskv.segment_size", "Size of a segment file of the log.", &paxoskv_segment_size,
+	define_int("paxoskv.queue_size", "Sets the maximum number of commands and reads in flight.",
+			   &paxoskv_queue_size, 1024, 16, 65536, PGC_POSTMASTER, 0);
+	define_int("paxoskv.segment_size", "Sets the size of a log segment file.", &paxoskv_segment_size,
 			   16 * 1024 * 1024, 1024 * 1024, 1024 * 1024 * 1024, PGC_POSTMASTER, GUC_UNIT_BYTE);
-	define_int("paxoskv.log_retention", "How much of the log is kept for nodes that were away.",
+	define_int("paxoskv.log_retention", "Sets the amount of log to keep for lagging nodes.",
 			   &paxoskv_log_retention, 1024, 16, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB);
 	define_int("paxoskv.verify_interval",
-			   "Time between two recounts of this node's rows, and two readings of its old log; 0: none.",
+			   "Sets the time between checks of this node's state hash and log; 0 disables the checks.",
 			   &paxoskv_verify_interval, 24 * 60 * 60, 0, 365 * 24 * 60 * 60, PGC_SIGHUP, GUC_UNIT_S);
-	define_int("paxoskv.max_leases", "This node begins no lease while the cluster has so many.",
+	define_int("paxoskv.max_leases",
+			   "Sets the number of leases in the cluster at which this node stops creating new ones.",
 			   &paxoskv_max_leases, 100000, 1, 1000000, PGC_SIGHUP, 0);
-	define_int("paxoskv.watch_buffer", "Memory for the latest changes of keys, for paxos_watch(); 0: none.",
+	define_int("paxoskv.watch_buffer",
+			   "Sets the memory for recent key changes, used by paxos_watch(); 0 disables watches.",
 			   &paxoskv_watch_buffer, 32 * 1024, 0, 512 * 1024, PGC_POSTMASTER, GUC_UNIT_KB);
-	define_int("paxoskv.commit_timeout", "How long a command or read waits for its outcome.",
-			   &paxoskv_commit_timeout, 5000, 1, INT_MAX, PGC_USERSET, GUC_UNIT_MS);
+	define_int("paxoskv.commit_timeout",
+			   "Sets the maximum time that a command or read waits for its outcome.", &paxoskv_commit_timeout,
+			   5000, 1, INT_MAX, PGC_USERSET, GUC_UNIT_MS);
 }
 
 /*
@@ -330,22 +348,24 @@ void paxoskv_settings_define(void)
 	define_cluster_settings();
 	define_tls_settings();
 	define_size_and_time_settings();
-	define_enum(PGC_USERSET, "paxoskv.read_consistency", "What a read sees, if its call does not say.", NULL,
+	define_enum(PGC_USERSET, "paxoskv.read_consistency", "Sets the default consistency level of reads.", NULL,
 				&paxoskv_read_consistency, READ_LINEARIZABLE, read_consistency_options, NULL);
-	define_enum(
-		PGC_USERSET, "paxoskv.in_transaction", "What a write does that is called in a transaction block.",
-		"\"allow\": it takes effect when it returns, whatever becomes of the transaction; \"error\": it is "
-		"refused; \"join\": it takes effect with COMMIT, or not at all.",
-		&paxoskv_in_transaction, IN_TRANSACTION_ALLOW, in_transaction_options, check_in_transaction);
+	define_enum(PGC_USERSET, "paxoskv.in_transaction",
+				"Sets the behavior of key-value writes inside a transaction block.",
+				"With \"allow\", a write takes effect immediately, even if the transaction rolls back. With "
+				"\"error\", it is rejected. With \"join\", it takes effect at COMMIT or not at all.",
+				&paxoskv_in_transaction, IN_TRANSACTION_ALLOW, in_transaction_options, check_in_transaction);
 	define_bool(PGC_USERSET, "paxoskv.replicate_definitions",
-				"Whether CREATE, ALTER and DROP in schema \"replicated\" are done on all nodes, or refused.",
+				"Replicates DDL in schema \"replicated\" to all nodes instead of rejecting it.",
 				&paxoskv_replicate_definitions, false);
-	define_rate("paxoskv.fail_rate", "For tests: share of requests that this acceptor ignores.",
+	define_rate("paxoskv.fail_rate",
+				"Sets the fraction of consensus requests that this node ignores, for testing.",
 				&paxoskv_fail_rate);
-	define_rate("paxoskv.drop_rate", "For tests: share of messages to other nodes that vanish.",
+	define_rate("paxoskv.drop_rate",
+				"Sets the fraction of messages to other nodes that are dropped, for testing.",
 				&paxoskv_drop_rate);
-	define_int("paxoskv.delay", "For tests: how late messages to other nodes leave.", &paxoskv_delay, 0, 0,
-			   60000, PGC_SIGHUP, GUC_UNIT_MS | GUC_NOT_IN_SAMPLE);
+	define_int("paxoskv.delay", "Sets a delay for messages to other nodes, for testing.", &paxoskv_delay, 0,
+			   0, 60000, PGC_SIGHUP, GUC_UNIT_MS | GUC_NOT_IN_SAMPLE);
 	find_unknown_settings();
 	MarkGUCPrefixReserved("paxoskv");
 }
@@ -363,31 +383,32 @@ void paxoskv_settings_check(void)
 	for (int i = 0; i < n_peers; i++)
 		named |= peers[i].node_id == (uint32_t) paxoskv_node_id;
 	if (!named)
-		ereport(ERROR,
-				(errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv.peers does not name this node"),
-				 errdetail("paxoskv.node_id is %d, paxoskv.peers is \"%s\".", paxoskv_node_id, paxoskv_peers),
-				 errhint("Give paxoskv.node_id its own number on each node, and paxoskv.peers the same list "
-						 "on all of them.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv.peers does not include this node"),
+			 errdetail("paxoskv.node_id is %d, but paxoskv.peers is \"%s\".", paxoskv_node_id, paxoskv_peers),
+			 errhint(
+				 "Set a unique paxoskv.node_id on each node, and the same paxoskv.peers on all of them.")));
 	if (paxoskv_join[0] != '\0' && n_listen == 0)
-		ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv.join needs paxoskv.listen"),
-						errdetail("The nodes of the cluster have to reach this one."),
+		ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR), errmsg("paxoskv.join requires paxoskv.listen"),
+						errdetail("The members of the cluster must be able to connect to this node."),
 						errhint("Set paxoskv.listen, for example to '*:7432'.")));
 	if (paxoskv_heartbeat_interval > paxoskv_election_timeout / 2)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("paxoskv.heartbeat_interval must be at most half of paxoskv.election_timeout"),
-				 errhint("Set paxoskv.heartbeat_interval lower, or paxoskv.election_timeout higher.")));
+				 errhint("Decrease paxoskv.heartbeat_interval or increase paxoskv.election_timeout.")));
 	/* A cluster of one listens for nobody, whatever address stands behind its number. */
 	if (paxoskv_secret_file[0] != '\0' || tls == TLS_REQUIRE || (n_peers == 1 && paxoskv_listen[0] == '\0'))
 		return;
 	for (int i = 0; i < n_listen; i++)
 		if (!transport_is_loopback(listen[i]))
-			ereport(ERROR,
-					(errcode(ERRCODE_CONFIG_FILE_ERROR),
-					 errmsg("paxoskv does not listen on \"%s\" without a secret", listen[i]),
-					 errdetail("Whoever reaches that address could take part in the cluster."),
-					 errhint("Set paxoskv.secret_file to a file with the same secret on all nodes, readable "
-							 "by the server's user alone; or set paxoskv.tls to \"require\".")));
+			ereport(ERROR, (errcode(ERRCODE_CONFIG_FILE_ERROR),
+							errmsg("paxoskv cannot listen on \"%s\" without a secret", listen[i]),
+							errdetail("Anyone who can reach that address could take part in the cluster."),
+							errhint("Set paxoskv.secret_file to a file that has the same secret on all nodes "
+									"and is readable only by the server's user, or set paxoskv.tls to "
+									"\"require\" and configure a CA.")));
 }
 
 char *paxoskv_settings_expect_others(void)
@@ -401,7 +422,7 @@ char *paxoskv_settings_expect_others(void)
 		return NULL;
 	initStringInfo(&signs);
 	if (unknown_settings[0] != '\0')
-		appendStringInfo(&signs, "There is no setting %s, ", unknown_settings);
+		appendStringInfo(&signs, "Unrecognized setting %s, ", unknown_settings);
 	if (paxoskv_peers[0] != '\0')
 		appendStringInfo(&signs, "paxoskv.peers is \"%s\", ", paxoskv_peers);
 	if (paxoskv_node_id != 1)

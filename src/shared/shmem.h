@@ -80,8 +80,8 @@ typedef enum RequestOutcome
 
 /* The way back into a cluster for a server that can't use its log: the end of a hint. */
 #define JOIN_ANEW                                                                                            \
-	"remove this server's log directory, set paxoskv.join to the address of another node, restart it, and "  \
-	"call paxos_replace_node() there."
+	"move this server's log directory aside, set paxoskv.join to the address of another node, restart this " \
+	"server, and call paxos_replace_node() on that node."
 
 /* Why commands and reads are refused now, as the consensus worker sees it. */
 typedef enum Admission

@@ -50,18 +50,16 @@ char *state_board_advice(void)
 	logs = paxos_shared->state.logs;
 	LWLockRelease(paxos_shared->status_lock);
 	if (logs.lost.first != 0)
-		return psprintf(
-			"Keep this node's data and log, and do not call paxos_resync() here: it would discard "
-			"what was lost elsewhere. First compare what paxos_log(%llu) shows here and on node %u, "
-			"decide what is right, and write that again there.",
-			(unsigned long long) logs.lost.first, logs.node_id);
+		return psprintf("Keep this node's data and log, and do not call paxos_resync() here: it would "
+						"discard the writes that the other nodes lost. First compare the output of "
+						"paxos_log(%llu) here and on node %u, and repeat the missing writes on that node.",
+						(unsigned long long) logs.lost.first, logs.node_id);
 	if (logs.same_from != 0 && logs.older_unknown)
-		return psprintf(RESYNC_ADVICE
-						" The logs agree from slot %llu on, and older writes can't be compared.",
+		return psprintf(RESYNC_ADVICE " The logs match from slot %llu on; older writes cannot be compared.",
 						(unsigned long long) logs.same_from);
 	if (logs.same_from != 0)
 		return pstrdup(RESYNC_ADVICE);
 	return pstrdup(
-		"Do not call paxos_resync() on this node before it has compared its log with the others': "
-		"the server's log will say what came of it. If all nodes have stopped, see paxos_recover().");
+		"Do not call paxos_resync() on this node until it has compared its log with the other nodes' logs; "
+		"the server log will show the result. If all nodes have stopped, see paxos_recover().");
 }

@@ -132,8 +132,8 @@ extern void state_board_explain(char text[DIVERGENCE_MAX]);
 /* Takes back what that has written, in an earlier life.  status_lock is held. */
 extern void state_board_recall(const char *text);
 #define RESYNC_ADVICE                                                                                        \
-	"On this node, paxos_resync() takes the rows of another one, and saves those that it replaces in "       \
-	"paxoskv.displaced_rows. If all nodes have stopped, call paxos_recover() on one of them."
+	"Calling paxos_resync() on this node loads a snapshot from another node, and saves the rows that it "    \
+	"replaces in paxoskv.displaced_rows. If all nodes have stopped, call paxos_recover() on one of them."
 
 /* What to do on this node then; palloc'd. */
 extern char *state_board_advice(void);

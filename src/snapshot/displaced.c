@@ -121,7 +121,8 @@ void displaced_end(void)
 	n = run(psprintf("INSERT INTO paxoskv.displaced_rows SELECT now(), " UINT64_FORMAT
 					 ", relation, data::json FROM " OLD_ROWS,
 					 slot));
-	ereport(LOG, (errmsg("paxoskv saves %llu rows that the snapshot replaces in table paxoskv.displaced_rows",
-						 (unsigned long long) n),
-				  errhint("Check whether the cluster should have any of them, and then drop the table.")));
+	ereport(LOG,
+			(errmsg("paxoskv is saving %llu rows replaced by the snapshot in table paxoskv.displaced_rows",
+					(unsigned long long) n),
+			 errhint("Check whether the cluster needs any of these rows, and then drop the table.")));
 }

@@ -104,17 +104,17 @@ static void read_chunk(void)
 		rest_from_work();
 	snapshot_read(&worker, header, sizeof(header));
 	if (!snapshot_get_chunk(header, &in.chunk))
-		refuse_stream("what came is no chunk of a table");
+		refuse_stream("received an invalid snapshot chunk");
 	make_room(in.chunk.length);
 	snapshot_read(&worker, in.bytes, in.chunk.length);
 	if (!snapshot_chunk_is_whole(&in.chunk, in.bytes))
-		refuse_stream("a chunk of the table came damaged");
+		refuse_stream("checksum mismatch in a snapshot chunk");
 	pg_atomic_fetch_add_u64(&worker.side->bytes_done, in.chunk.length);
 	in.at = in.bytes;
 	INSTR_TIME_SET_CURRENT(in.since);
 	if (in.chunk.kind == CHUNK_ERROR)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the other node sends no table: %.*s", (int) Min(in.chunk.length, 160),
+						errmsg("the other node cannot send a snapshot: %.*s", (int) Min(in.chunk.length, 160),
 							   (const char *) in.bytes)));
 }
 
@@ -146,9 +146,9 @@ static void read_header(void)
 	bytes = MemoryContextAlloc(TopMemoryContext, in.chunk.length + 1);
 	memcpy(bytes, in.bytes, in.chunk.length);
 	if (in.chunk.kind != CHUNK_HEADER || !snapshot_get_header(bytes, in.chunk.length, &in.header))
-		refuse_stream("the table came without a header of this version");
+		refuse_stream("snapshot header is missing or has an unsupported version");
 	if (in.header.slot < worker.side->wanted)
-		refuse_stream("the table that came is older than this node's");
+		refuse_stream("snapshot is older than this node's state");
 	pg_atomic_write_u64(&worker.side->slot, in.header.slot);
 	pg_atomic_write_u64(&worker.side->rows_total, in.header.rows);
 	pg_atomic_write_u64(&worker.side->bytes_total, in.header.disk_bytes);
@@ -180,10 +180,10 @@ static void check_end(void)
 {
 	in.taking = true;
 	if (in.chunk.kind != CHUNK_END || in.chunk.length != 8 * SNAPSHOT_TABLES)
-		refuse_stream("the table came without an end");
+		refuse_stream("snapshot has no valid end marker");
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
 		if (get_u64(in.bytes + 8 * i) != in.rows[i])
-			refuse_stream("the table came with another number of rows than was sent");
+			refuse_stream("snapshot row count does not match the number of rows sent");
 	in.taking = false;
 	pg_atomic_write_u64(&worker.side->rows_done, in.rows[SNAPSHOT_KV]);
 	snapshot_worker_step(&worker, STEP_RECEIVED);
@@ -348,11 +348,10 @@ static void verify(void)
 	recount_tables(&recount);
 	PopActiveSnapshot();
 	if (recount.result.differs)
-		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-						errmsg("the table that came has not the state hash that came with it"),
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("snapshot does not match its state hash"),
 						recount.detail[0] != '\0' ? errdetail_internal("%s", recount.detail) : 0));
 	if (in.rows[SNAPSHOT_REQUESTS] != in.header.request_count)
-		refuse_stream("the table came with another number of request ids than its state has");
+		refuse_stream("number of request IDs in the snapshot does not match its header");
 }
 
 static const struct session *own_session(const struct session_table *sessions)
@@ -392,7 +391,7 @@ static void load(void)
 	wait_for_hold();
 	read_header();
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
-	worker_begin_transaction("loading the rows of another node");
+	worker_begin_transaction("loading a snapshot");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_sessions(sessions);
 	saves_old_rows = displaced_begin();
@@ -424,7 +423,7 @@ static void load(void)
 		.last_number = session != NULL ? session->last_number : 0,
 	};
 	if (!config_decode(&worker.side->config, in.header.config, in.header.config_length))
-		refuse_stream("the table came with a configuration that this version does not know");
+		refuse_stream("snapshot has an unsupported cluster configuration");
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COMMITTING);
 	snapshot_worker_step(&worker, STEP_READY);
 	while (pg_atomic_read_u32(&worker.side->step) != STEP_GRANTED)

@@ -68,7 +68,7 @@ static void fill_header(SnapshotHeader *header, const Datum *values, const bool 
 {
 	if (!nulls[STATE_DIVERGED - 1])
 		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("the rows of this node are not the cluster's")));
+				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node's data has diverged from the cluster")));
 	header->version = replicated_snapshot_version();
 	header->slot = (uint64) DatumGetInt64(values[STATE_APPLIED_SLOT - 1]);
 	header->hash = store_hash_of(values[STATE_HASH - 1]);
@@ -79,7 +79,7 @@ static void fill_header(SnapshotHeader *header, const Datum *values, const bool 
 	header->config = bytes_of(values[STATE_CONFIG - 1], &header->config_length);
 	header->sessions = bytes_of(values[STATE_SESSIONS - 1], &header->sessions_length);
 	if (header->config_length > FORMATION_BLOB_MAX || header->sessions_length > SNAPSHOT_SESSIONS_MAX)
-		elog(ERROR, "the store's state is larger than can be sent");
+		elog(ERROR, "session state is too large for a snapshot");
 }
 
 static void send_header(void)
@@ -151,7 +151,7 @@ static void send_all(void)
 {
 	uint8 counts[8 * SNAPSHOT_TABLES];
 
-	worker_begin_transaction("sending the rows to another node");
+	worker_begin_transaction("sending a snapshot");
 	XactIsoLevel = XACT_REPEATABLE_READ;
 	XactReadOnly = true;
 	PushActiveSnapshot(GetTransactionSnapshot());

@@ -30,7 +30,7 @@ static void say_hello(struct connection *c, uint32_t node_id, enum handshake_pur
 
 	if (getrandom(challenge, sizeof(challenge), GRND_NONBLOCK) != (ssize_t) sizeof(challenge))
 	{
-		connection_close(c, false, "no random bytes for the handshake");
+		connection_close(c, false, "could not generate random bytes for the handshake");
 		return;
 	}
 	handshake_begin(&c->handshake, &c->t->self, node_id, purpose, challenge);
@@ -38,7 +38,7 @@ static void say_hello(struct connection *c, uint32_t node_id, enum handshake_pur
 		return;
 	c->handshake.binding_length = HANDSHAKE_BINDING_BYTES;
 	if (!tls_binding(c->tls, c->handshake.binding))
-		connection_close(c, false, "TLS gave nothing to bind the proof to");
+		connection_close(c, false, "could not get TLS channel binding data");
 }
 
 /* The hosts at which a node is known here, of which its certificate names one; a guest's is not known. */
@@ -235,7 +235,7 @@ static bool send_proof(struct connection *c)
 
 	if (length > 0 && queue_payload(c, proof, length))
 		return true;
-	connection_close(c, false, "could not make a proof for the handshake");
+	connection_close(c, false, "could not compute the handshake proof");
 	return false;
 }
 
@@ -294,7 +294,7 @@ static void open_connection(struct connection *c, struct peer *p)
 		return;
 	if (!connection_grow(c))
 	{
-		connection_close(c, false, "out of memory for its messages");
+		connection_close(c, false, "out of memory for message buffers");
 		return;
 	}
 	if (c->limited)
@@ -389,10 +389,10 @@ static void take_reject(struct connection *c, const struct frame *frame)
 		if (c->dialed)
 			p->backoff_ms = REFUSED_MS;
 		if (code == REFUSE_OTHER_NODE && p->kind == PEER_SEED)
-			peer_refusal(c->t, p, code, "the node at %s is of a version that lets no other node join",
+			peer_refusal(c->t, p, code, "the node at %s runs a version that does not support joining",
 						 c->where);
 		else if (code != REFUSE_DUPLICATE)
-			peer_refusal(c->t, p, code, "the node at %s refuses this one: %s", c->where, text);
+			peer_refusal(c->t, p, code, "the node at %s refused this node: %s", c->where, text);
 	}
 	connection_close(c, false, NULL);
 }
@@ -410,5 +410,5 @@ void admission_frame(struct connection *c, const struct frame *frame)
 	else if (c->state != CONNECTION_OPEN)
 		refuse(c, REFUSE_MALFORMED);
 	else
-		connection_close(c, false, "sent a handshake's message a second time");
+		connection_close(c, false, "sent a duplicate handshake message");
 }

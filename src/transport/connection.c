@@ -369,7 +369,7 @@ void connection_failed(struct connection *c, int error)
 	char reason[TRANSPORT_ERROR_MAX];
 
 	snprintf(reason, sizeof(reason), "%s %s: %s",
-			 c->state == CONNECTION_CONNECTING ? "could not connect to" : "the connection with", c->where,
+			 c->state == CONNECTION_CONNECTING ? "could not connect to" : "lost the connection to", c->where,
 			 strerror(error));
 	connection_close(c, reset, reason);
 }
@@ -507,15 +507,14 @@ void connection_tick(struct connection *c)
 			return;
 		if (c->state != CONNECTION_CLOSING && !c->dialed)
 			c->t->refused++;
-		snprintf(reason, sizeof(reason), "%s: no %s in time", c->where,
+		snprintf(reason, sizeof(reason), "%s: %s timed out", c->where,
 				 c->state == CONNECTION_CONNECTING ? "connection" : "handshake");
 		connection_close(c, false, reason);
 		return;
 	}
 	if (clear_until(c) <= now)
 	{
-		snprintf(reason, sizeof(reason), "%s speaks clear text, and paxoskv.tls is \"require\" now",
-				 c->where);
+		snprintf(reason, sizeof(reason), "%s uses plaintext, but paxoskv.tls is now \"require\"", c->where);
 		connection_close(c, false, reason);
 		return;
 	}

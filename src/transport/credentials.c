@@ -75,7 +75,8 @@ bool transport_set_credentials(struct transport *t, const uint8_t *secret, uint3
 	if (secret != NULL && (copy = malloc(secret_length)) == NULL)
 		trouble = "Out of memory.";
 	else if (!prove(secret, tls->mode, context) && listens_to_strangers(t))
-		trouble = "Listening beyond loopback needs a secret, or TLS that is required, with a CA.";
+		trouble =
+			"Listening on a non-loopback address requires a secret, or paxoskv.tls = require with a CA.";
 	if (trouble == NULL && !same(t, secret, secret_length, tls->mode, context))
 	{
 		if (secret != NULL)

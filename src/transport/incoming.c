@@ -23,7 +23,7 @@ static bool take_stream_frame(struct connection *c, const struct frame *frame)
 {
 	if (frame->flags != (FRAME_BULK | FRAME_WHOLE))
 	{
-		connection_close(c, false, "sent what is no part of a stream");
+		connection_close(c, false, "sent an unexpected frame on a snapshot connection");
 		return true;
 	}
 	if (stream_take(c, frame->payload, frame->length))
@@ -54,7 +54,7 @@ static bool take_frame(struct connection *c, const struct frame *frame)
 	}
 	if (c->state != CONNECTION_OPEN)
 	{
-		connection_close(c, false, "sent a message before the handshake was done");
+		connection_close(c, false, "sent a message before completing the handshake");
 		return true;
 	}
 	if (frame->flags & FRAME_PING)
@@ -77,10 +77,10 @@ static bool take_frame(struct connection *c, const struct frame *frame)
 		case FRAME_INCOMPLETE:
 			break;
 		case FRAME_BAD:
-			connection_close(c, false, "sent frames out of turn, or a message above the limit");
+			connection_close(c, false, "sent out-of-order frames or an oversized message");
 			break;
 		case FRAME_MEMORY:
-			connection_close(c, false, "out of memory for its message");
+			connection_close(c, false, "out of memory for an incoming message");
 			break;
 	}
 	return true;
@@ -110,9 +110,9 @@ static void take_frames(struct connection *c, size_t *needed)
 			{
 				c->t->refused++;
 				transport_log_limited(c->t, &c->t->strangers,
-									  "refused a connection from %s: no handshake of a node", c->where);
+									  "refused a connection from %s: not a paxoskv handshake", c->where);
 			}
-			connection_close(c, false, "sent bytes that are no frame, or a damaged one");
+			connection_close(c, false, "sent an invalid or corrupt frame");
 			return;
 		}
 		if (!take_frame(c, &frame))
@@ -179,7 +179,7 @@ static void read_all(struct connection *c)
 
 		if (in == NULL)
 		{
-			connection_close(c, false, "out of memory for its frame");
+			connection_close(c, false, "out of memory for an incoming frame");
 			return;
 		}
 		c->in = in;
@@ -250,7 +250,7 @@ void incoming_event(struct connection *c, uint32_t events)
 	if (c->state == CONNECTION_SECURING)
 		return;
 	if (c->paused && (events & (EPOLLERR | EPOLLHUP)))
-		connection_close(c, true, "its end was closed");
+		connection_close(c, true, "the peer closed the connection");
 	if (c->state != CONNECTION_DEAD && !c->paused && (events & (EPOLLIN | EPOLLERR | EPOLLHUP)))
 		read_all(c);
 }

@@ -38,7 +38,7 @@ void listener_close(struct listener *l)
 
 static void say_error(struct transport *t, struct listener *l, const char *why)
 {
-	snprintf(l->error, sizeof(l->error), "could not listen at %.150s: %.70s", l->address, why);
+	snprintf(l->error, sizeof(l->error), "could not listen on %.150s: %.70s", l->address, why);
 	transport_log_limited(t, &l->limit, "%s", l->error);
 }
 
@@ -58,7 +58,7 @@ static const char *bind_one(struct transport *t, struct listener *l, const struc
 
 	errno = 0;
 	if (!credentials_prove(t) && !address_is_loopback(address))
-		return "beyond loopback a secret is needed (paxoskv.secret_file)";
+		return "a non-loopback address requires a secret (paxoskv.secret_file)";
 	fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return strerror(errno);
@@ -121,7 +121,7 @@ static void bind_all(struct transport *t, struct listener *l, const struct addre
 	l->bound = true;
 	l->error[0] = '\0';
 	/* The addresses, because a name may lead to loopback on its own machine. */
-	transport_log(t, TRANSPORT_LOG, "listening for other nodes at %s (%s)", l->address, bound);
+	transport_log(t, TRANSPORT_LOG, "listening for other nodes on %s (%s)", l->address, bound);
 }
 
 void listener_tick(struct transport *t, struct listener *l)
@@ -147,7 +147,7 @@ void listener_tick(struct transport *t, struct listener *l)
 	l->resolve_began_ms = t->now_ms;
 	l->resolving = resolver_ask(t->resolver, &parts, l->resolve_token);
 	if (!l->resolving)
-		failed(t, l, "the name could not be asked for");
+		failed(t, l, "could not start name resolution");
 }
 
 void listener_answer(struct transport *t, struct listener *l, const struct resolver_answer *answer)
@@ -176,7 +176,7 @@ static void evict_oldest(struct transport *t)
 	if (oldest == NULL)
 		return;
 	t->refused++;
-	transport_log_limited(t, &t->strangers, "too many connections without a handshake; closed that of %s",
+	transport_log_limited(t, &t->strangers, "too many pending handshakes; closed the connection from %s",
 						  oldest->where);
 	connection_close(oldest, false, NULL);
 }

@@ -188,5 +188,5 @@ void messages_take(struct connection *c, struct peer *from, const uint8_t *bytes
 	good = deliver(t, d);
 	t->in_callback = false;
 	if (!good)
-		refuse(c, from, "sent an impossible message");
+		refuse(c, from, "sent an invalid message");
 }

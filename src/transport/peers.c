@@ -101,7 +101,7 @@ void peer_error(struct transport *t, struct peer *p, const char *format, ...)
 		transport_log_limited(t, &p->errors, "node %u has not been reached yet: %s", p->node_id,
 							  p->status.last_error);
 	else
-		transport_log_limited(t, &p->errors, "node %u has been out of reach for %s: %s", p->node_id, away,
+		transport_log_limited(t, &p->errors, "node %u has been unreachable for %s: %s", p->node_id, away,
 							  p->status.last_error);
 }
 
@@ -163,8 +163,8 @@ static void say_connected(struct transport *t, struct peer *p, const struct conn
 	if (p->status.connections == 1)
 		transport_log_limited(t, &p->changes, "connected to node %u (%s)", p->node_id, c->where);
 	else
-		transport_log_limited(t, &p->changes, "connected to node %u (%s) again, after %s without it",
-							  p->node_id, c->where, away);
+		transport_log_limited(t, &p->changes, "reconnected to node %u (%s) after %s", p->node_id, c->where,
+							  away);
 }
 
 /* Nothing breaks by it, but a leader is replaced only when the slowest node misses it too. */
@@ -173,21 +173,20 @@ static void compare_timeouts(struct transport *t, struct peer *p, uint32_t their
 	uint32_t ours = t->self.election_timeout_ms;
 
 	if (ours != 0 && theirs != 0 && ours != theirs)
-		transport_log_limited(
-			t, &p->timeouts,
-			"node %u has another paxoskv.election_timeout (%u ms, here %u ms): set the same on all nodes",
-			p->node_id, theirs, ours);
+		transport_log_limited(t, &p->timeouts,
+							  "node %u has a different paxoskv.election_timeout (%u ms, here %u ms); use the "
+							  "same value on all nodes",
+							  p->node_id, theirs, ours);
 }
 
 /* F1: the node of that id, and not the member. */
 static void say_stranger(struct transport *t, struct peer *p)
 {
 	if (p->hello.joins)
-		peer_refusal(t, p, REFUSE_OTHER_STORE, "it is an empty server that asks to join as node %u",
-					 p->node_id);
+		peer_refusal(t, p, REFUSE_OTHER_STORE, "it is an empty server asking to join as node %u", p->node_id);
 	else
 		peer_refusal(t, p, REFUSE_OTHER_STORE,
-					 "it is an outsider: its log directory is not the one that the cluster knows as node %u",
+					 "it is an outsider: its log directory is not the one registered for node %u",
 					 p->node_id);
 }
 
@@ -340,7 +339,7 @@ static void peer_tick(struct transport *t, struct peer *p)
 			return;
 		case ROUTE_END:
 			if (p->status.last_error[0] == '\0' && !route_is_known(&p->route))
-				peer_error(t, p, "no address of %s is known", route_address(&p->route));
+				peer_error(t, p, "no address is known for %s", route_address(&p->route));
 			schedule_dial(t, p);
 			return;
 		case ROUTE_TRY:

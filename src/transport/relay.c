@@ -86,7 +86,8 @@ static void say_way(struct transport *t, struct peer *p)
 	if (p->via == p->via_said || t->now_ms < p->settled_ms + SAY_AFTER_MS)
 		return;
 	p->via_said = p->via;
-	transport_log_limited(t, &p->ways, "node %u is spoken with by way of node %u", p->node_id, p->via);
+	transport_log_limited(t, &p->ways, "messages for node %u are relayed through node %u", p->node_id,
+						  p->via);
 }
 
 static void find_way(struct transport *t, struct peer *p)

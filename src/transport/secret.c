@@ -18,10 +18,10 @@ const char *secret_file_trouble(const struct stat *st)
 	if (S_ISDIR(st->st_mode))
 		return "it is a directory";
 	if (!S_ISREG(st->st_mode))
-		return "it is no ordinary file";
+		return "it is not a regular file";
 	if (st->st_uid == 0)
 		forbidden = S_IWGRP | S_IXGRP | S_IRWXO;
-	return (st->st_mode & forbidden) != 0 ? "others than its owner may read or write it" : NULL;
+	return (st->st_mode & forbidden) != 0 ? "it has group or world access" : NULL;
 }
 
 /* The same in every locale. */
@@ -152,5 +152,5 @@ const char *secret_read(const char *path, uint8_t secret[TRANSPORT_SECRET_MAX + 
 		(*length)--;
 	if (*length > TRANSPORT_SECRET_MAX)
 		return "it is longer than 4,096 bytes";
-	return secret_list(secret, *length, list) == 0 ? "it is empty, or has only comments" : NULL;
+	return secret_list(secret, *length, list) == 0 ? "it is empty or contains only comments" : NULL;
 }

@@ -108,8 +108,8 @@ static void answered_no_tls(struct connection *c, bool closed)
 {
 	if (c->t->tls_mode == TLS_REQUIRE)
 		failed(c, closed
-					  ? "it closed the connection: it is stopping, or speaks clear text (paxoskv.tls there)"
-					  : "it speaks clear text (paxoskv.tls there)");
+					  ? "it closed the connection: it is stopping, or uses plaintext (check its paxoskv.tls)"
+					  : "it uses plaintext (check its paxoskv.tls)");
 	else
 		dial_clear(c);
 }
@@ -124,7 +124,7 @@ static void accept_first(struct connection *c, bool speaks_tls)
 	{
 		/* No refusal, for all that is known: who prefers TLS goes on without it. */
 		transport_log_limited(c->t, &c->t->strangers,
-							  "the node at %s asked for TLS, which is off here (paxoskv.tls)", c->where);
+							  "the node at %s requested TLS, but paxoskv.tls is off on this node", c->where);
 		connection_close(c, false, NULL);
 	}
 }

@@ -42,7 +42,7 @@ static bool is_open(const struct stream *s)
 
 static void set_reason(struct stream *s, const char *reason)
 {
-	snprintf(s->reason, sizeof(s->reason), "%s", reason != NULL ? reason : "it was refused");
+	snprintf(s->reason, sizeof(s->reason), "%s", reason != NULL ? reason : "the connection was refused");
 }
 
 static void end(struct stream *s, const char *reason)
@@ -83,7 +83,7 @@ enum handshake_refusal stream_admit(struct connection *c, struct peer *p)
 		return REFUSE_BUSY;
 	/* It came back sooner than the old one's end was noticed. */
 	if (s->connection != NULL)
-		connection_close(s->connection, false, "the other side began anew");
+		connection_close(s->connection, false, "the peer restarted the transfer");
 	streams_announce(t);
 	if (s->ended) /* the host is yet to hear of the last one */
 		return REFUSE_BUSY;
@@ -148,7 +148,7 @@ static void dial(struct transport *t, struct stream *s)
 		end(s, reason);
 	}
 	else if (t->now_ms >= s->give_up_ms)
-		end(s, "its name could not be resolved in time");
+		end(s, "name resolution timed out");
 }
 
 /* Its route is set. */
@@ -157,7 +157,7 @@ static void begin_dialing(struct transport *t, struct stream *s, uint32_t node_i
 	s->node_id = node_id;
 	s->dialing = true;
 	s->give_up_ms = t->now_ms + t->options.handshake_timeout_ms;
-	set_reason(s, "no address of it is known");
+	set_reason(s, "no address is known for the node");
 	dial(t, s);
 }
 

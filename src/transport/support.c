@@ -31,7 +31,7 @@ void transport_log_limited(struct transport *t, struct log_limit *limit, const c
 	vsnprintf(text, sizeof(text), format, arguments);
 	va_end(arguments);
 	if (suppressed > 0)
-		transport_log(t, TRANSPORT_LOG, "%s (%u similar since the last such line)", text, suppressed);
+		transport_log(t, TRANSPORT_LOG, "%s (%u similar messages suppressed)", text, suppressed);
 	else
 		transport_log(t, TRANSPORT_LOG, "%s", text);
 }

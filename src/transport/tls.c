@@ -232,7 +232,7 @@ static const char *reason(void)
 		{
 			case SSL_R_UNSUPPORTED_PROTOCOL:
 			case SSL_R_TLSV1_ALERT_PROTOCOL_VERSION:
-				return "no version of TLS in common (paxoskv.tls_min_protocol_version)";
+				return "no TLS version in common (paxoskv.tls_min_protocol_version)";
 			case SSL_R_NO_SHARED_CIPHER:
 			case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE:
 				return "no cipher in common (paxoskv.tls_ciphers)";

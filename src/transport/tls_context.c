@@ -59,7 +59,7 @@ static bool fail_at(char error[TLS_ERROR_MAX], const char *path)
 {
 	const char *text = ERR_reason_error_string(ERR_peek_error());
 
-	return fail(error, "File \"%.160s\": %.60s.", path, text != NULL ? text : "OpenSSL can't use it");
+	return fail(error, "File \"%.160s\": %.60s.", path, text != NULL ? text : "OpenSSL cannot use it");
 }
 
 /* ---------------------------------------------------------------- whether anything has changed */
@@ -83,7 +83,7 @@ static const char *key_trouble(const struct stat *st)
 	const char *trouble = secret_file_trouble(st);
 
 	if (trouble == NULL && st->st_uid != 0 && st->st_uid != geteuid())
-		trouble = "it belongs neither to the server's user nor to root";
+		trouble = "it is not owned by the server's user or root";
 	return trouble;
 }
 
@@ -101,7 +101,7 @@ static bool digest_file(EVP_MD_CTX *digest, const char *path, bool is_key, char 
 	if (fd < 0 || fstat(fd, &st) != 0)
 		trouble = strerror(errno);
 	else if (!S_ISREG(st.st_mode))
-		trouble = "it is no ordinary file";
+		trouble = "it is not a regular file";
 	else if (is_key)
 		trouble = key_trouble(&st);
 	if (trouble == NULL && !digest_bytes(digest, fd))
@@ -255,7 +255,7 @@ static bool load_key(SSL_CTX *ssl, const struct tls_options *o, char error[TLS_E
 	bool good;
 
 	if (o->cert_file[0] == '\0' || o->key_file[0] == '\0')
-		return fail(error, "No certificate is set, or no key.");
+		return fail(error, "No certificate file or no key file is configured.");
 	if (SSL_CTX_use_certificate_chain_file(ssl, o->cert_file) != 1)
 		return fail_at(error, o->cert_file);
 	SSL_CTX_set_default_passwd_cb(ssl, ask_passphrase);
@@ -266,7 +266,7 @@ static bool load_key(SSL_CTX *ssl, const struct tls_options *o, char error[TLS_E
 		return fail_at(error, o->key_file);
 	/* A key of another kind is taken, and then has no certificate. */
 	if (!good || SSL_CTX_check_private_key(ssl) != 1)
-		return fail(error, "The key in \"%.100s\" is not that of the certificate in \"%.100s\".", o->key_file,
+		return fail(error, "The key in \"%.100s\" does not match the certificate in \"%.100s\".", o->key_file,
 					o->cert_file);
 	return true;
 }
@@ -338,9 +338,8 @@ static bool load_ca(struct tls_context *context, const struct tls_options *o, ch
 	if (o->crl_file[0] == '\0' && o->crl_dir[0] == '\0')
 		return true;
 	if (!keeps_chains)
-		return fail(
-			error,
-			"With revocation lists, either all intermediate CAs in the CA file need their roots, or none.");
+		return fail(error, "With revocation lists, the CA file must contain the roots of either all of its "
+						   "intermediate CAs or none.");
 	if (o->crl_file[0] != '\0' && X509_STORE_load_locations(store, o->crl_file, NULL) != 1)
 		return fail_at(error, o->crl_file);
 	snprintf(context->crls.directory, sizeof(context->crls.directory), "%s", o->crl_dir);
@@ -355,11 +354,11 @@ static bool set_protocols(SSL_CTX *ssl, const struct tls_options *o, char error[
 	int most = o->max_protocol[0] == '\0' || strcmp(o->max_protocol, "TLSv1.3") == 0 ? 0 : TLS1_2_VERSION;
 
 	if (most != 0 && least > most)
-		return fail(error, "The highest version of TLS is lower than the lowest one.");
+		return fail(error, "The maximum TLS version is lower than the minimum.");
 	if (SSL_CTX_set_min_proto_version(ssl, least) != 1 || SSL_CTX_set_max_proto_version(ssl, most) != 1)
-		return fail(error, "OpenSSL doesn't offer these versions of TLS.");
+		return fail(error, "OpenSSL does not support the configured TLS versions.");
 	if (o->ciphers[0] != '\0' && SSL_CTX_set_cipher_list(ssl, o->ciphers) != 1)
-		return fail(error, "OpenSSL knows none of the ciphers \"%.160s\".", o->ciphers);
+		return fail(error, "OpenSSL supports none of the ciphers \"%.160s\".", o->ciphers);
 	return true;
 }
 

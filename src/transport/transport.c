@@ -37,7 +37,7 @@ static void default_options(struct transport_options *o)
 static const char *check_options(const struct transport_options *o)
 {
 	if (o->node_id == 0 || paxos_id_is_none(&o->store_id))
-		return "a node id and a store id are needed";
+		return "a node ID and a store ID are required";
 	if (memchr(o->cluster_name, '\0', sizeof(o->cluster_name)) == NULL)
 		return "the cluster name is too long";
 	if (o->secret != NULL && o->secret_length == 0)
@@ -52,17 +52,17 @@ static const char *check_options(const struct transport_options *o)
 	for (uint32_t i = 0; i < o->n_listen; i++)
 	{
 		if (!transport_address_valid(o->listen[i], true))
-			return "an address to listen at is not host:port";
+			return "a listen address is not of the form host:port";
 	}
 	for (uint32_t i = 0; i < o->n_peers; i++)
 	{
 		if (!transport_address_valid(o->peers[i].address, false))
-			return "a peer's address is not host:port";
+			return "a peer's address is not of the form host:port";
 	}
 	for (uint32_t i = 0; i < o->n_seeds; i++)
 	{
 		if (!transport_address_valid(o->seeds[i], false))
-			return "an address to join at is not host:port";
+			return "a join address is not of the form host:port";
 	}
 	return NULL;
 }
@@ -283,7 +283,7 @@ bool transport_peer_error(const struct transport *t, uint32_t node_id, char erro
 
 	if (p != NULL && p->via != 0)
 	{
-		snprintf(error, TRANSPORT_ERROR_MAX, "spoken with by way of node %u%s%.200s", p->via,
+		snprintf(error, TRANSPORT_ERROR_MAX, "relayed through node %u%s%.200s", p->via,
 				 p->status.last_error[0] != '\0' ? ": " : "", p->status.last_error);
 		return true;
 	}
@@ -292,7 +292,7 @@ bool transport_peer_error(const struct transport *t, uint32_t node_id, char erro
 	if (p->refusal[0] == '\0' || strcmp(p->refusal, p->status.last_error) == 0)
 		memcpy(error, p->status.last_error, TRANSPORT_ERROR_MAX);
 	else
-		snprintf(error, TRANSPORT_ERROR_MAX, "%.120s; before that: %.120s", p->status.last_error, p->refusal);
+		snprintf(error, TRANSPORT_ERROR_MAX, "%.120s; previously: %.120s", p->status.last_error, p->refusal);
 	return true;
 }
 

@@ -57,8 +57,7 @@ static void explain_table(FILE *out, const struct operation *operation)
 	static const char *const kinds[] = {"insert into", "update", "delete from", "define", "answer"};
 
 	if (operation->kind == OPERATION_CHECK)
-		fputs(operation->precondition == PRECONDITION_TABLE ? "if unchanged" : "if nothing is defined anew",
-			  out);
+		fputs(operation->precondition == PRECONDITION_TABLE ? "if unchanged" : "if no DDL has run", out);
 	else
 		fputs(kinds[operation->kind - OPERATION_ROW_INSERT], out);
 	if (operation->partition_length > 0)
@@ -83,7 +82,7 @@ static void explain_precondition(FILE *out, uint8_t precondition)
 {
 	static const char *const names[] = {"",
 										"if absent",
-										"if there",
+										"if present",
 										"if its value is as expected",
 										"if its revision is as expected",
 										"if its create revision is as expected"};
@@ -143,8 +142,7 @@ static void explain_command(FILE *out, const struct paxos_entry *entry)
 		}
 	}
 	if (result != DECODE_END)
-		fprintf(out, " (%s)",
-				result == DECODE_UNKNOWN ? "of a kind that this release does not know" : "malformed");
+		fprintf(out, " (%s)", result == DECODE_UNKNOWN ? "unsupported by this release" : "malformed");
 }
 
 static void explain_session(FILE *out, const struct paxos_entry *entry)
@@ -178,7 +176,7 @@ static void explain_entry(FILE *out, const struct paxos_entry *entry)
 
 	if (!entry_decode_header(entry, &header))
 	{
-		fputs("what can't be an entry", out);
+		fputs("invalid entry", out);
 		return;
 	}
 	fputs(header.kind < sizeof kinds / sizeof kinds[0] ? kinds[header.kind] : "?", out);
@@ -214,32 +212,32 @@ void explain_record(FILE *out, const struct plog_record *record, const uint8_t *
 			break;
 		case PLOG_RECORD_INSTALL:
 			fprintf(out,
-					"install: cuts behind slot %" PRIu64 ", takes what is staged through slot %" PRIu64
-					", ballot ",
+					"install: truncates after slot %" PRIu64
+					", adopts the staged entries through slot %" PRIu64 ", ballot ",
 					record->base, record->end);
 			explain_ballot(out, record->ballot);
 			break;
 		case PLOG_RECORD_DAMAGED:
 			fprintf(out,
-					"damaged%s: whole through slot %" PRIu64 ", slots from %" PRIu64
-					" on were written behind that, ",
+					"damaged%s: intact through slot %" PRIu64 ", later slots were written from %" PRIu64
+					" on, ",
 					record->flags & PLOG_FLAG_DOUBTFUL ? " or torn" : "", record->base, record->slot);
 			fprintf(out, "up to slot %" PRIu64 " at ballot ", record->end);
 			explain_ballot(out, record->ballot);
 			break;
 		case PLOG_RECORD_FORGIVEN:
-			fputs("gives a doubtful tail up", out);
+			fputs("discards a possibly torn tail", out);
 			break;
 		case PLOG_RECORD_BEGIN:
 			fprintf(out, "the log begins at slot %" PRIu64, record->slot);
 			break;
 		case PLOG_RECORD_RESTORING:
 			if (record->slot == 0)
-				fputs("the snapshot is given up", out);
+				fputs("the snapshot is abandoned", out);
 			else
 				fprintf(out, "the database is about to hold a snapshot as of slot %" PRIu64, record->slot);
 			break;
 		default:
-			fprintf(out, "a record of type %u, which this release does not know", record->type);
+			fprintf(out, "a record of type %u, which this release does not support", record->type);
 	}
 }

@@ -27,20 +27,17 @@
 #define IN_USE_PAUSE_MS 100
 
 static const char usage[] =
-	"paxoskv-log lists, verifies and explains the log of a paxoskv node.  It changes nothing.\n"
-	"\n"
+	"paxoskv-log lists, verifies and explains the log of a paxoskv node.  It never modifies the log.\n\n"
 	"Usage:\n"
 	"  paxoskv-log list DIRECTORY\n"
-	"      the node's identity and promise, the cluster's members, and each segment file\n"
+	"      print the node's identity and promise, the cluster's members, and each segment file\n"
 	"  paxoskv-log verify DIRECTORY\n"
-	"      what the next start would make of it, and every record read once\n"
+	"      check every record, and report what recovery would do at the next start\n"
 	"  paxoskv-log show DIRECTORY [FIRST_SLOT [LAST_SLOT]]\n"
-	"      its records in order, in words; with slots, only the entries of those\n"
-	"\n"
+	"      describe the records in order; with a slot range, only the entries in it\n\n"
 	"DIRECTORY is paxoskv.log_directory (by default paxoskv/pgsql_tmp_log in the data directory).\n"
-	"While the server runs, the end of the log is in the making and may seem torn.\n"
-	"\n"
-	"Exit status: 0 the log is whole, 1 it is damaged, 2 it could not be examined.\n";
+	"While the server is running, the end of the log is still being written and may appear torn.\n\n"
+	"Exit status: 0 if the log is intact, 1 if it is corrupt, 2 if it could not be examined.\n";
 
 void complain(const char *format, ...)
 {
@@ -72,13 +69,13 @@ static bool check_directory(const char *directory)
 	segment_numbers_list(&numbers, directory);
 	snprintf(path, sizeof path, "%s/metadata.1", directory);
 	if (numbers.count == 0 && access(path, F_OK) != 0)
-		complain("directory \"%s\" does not hold a log", directory);
+		complain("directory \"%s\" does not contain a log", directory);
 	free(numbers.numbers);
 	snprintf(path, sizeof path, "%s/lock", directory);
 	handle = open(path, O_RDONLY | O_CLOEXEC);
 	in_use = handle >= 0 && flock(handle, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 	if (in_use)
-		fputs("paxoskv-log: a server has this log open; its end may be in the making\n", stderr);
+		fputs("paxoskv-log: a server has this log open; its end may still be changing\n", stderr);
 	if (handle >= 0)
 		close(handle);
 	return in_use;
@@ -497,7 +494,7 @@ static uint64_t slot_argument(const char *text)
 	errno = 0;
 	value = strtoull(text, &end, 10);
 	if (errno != 0 || *end != '\0' || end == text || text[0] == '-' || value == 0)
-		complain("\"%s\" is not a slot; slots are whole numbers from 1", text);
+		complain("invalid slot \"%s\": must be a positive integer", text);
 	return value;
 }
 
@@ -523,7 +520,7 @@ int main(int argc, char **argv)
 	if (strcmp(command, "verify") == 0)
 		return run_verify(argv[2], in_use);
 	if (strcmp(command, "show") != 0)
-		complain("there is no command \"%s\"; --help lists them", command);
+		complain("unrecognized command \"%s\"; try --help", command);
 	if (argc > 3)
 		first = slot_argument(argv[3]);
 	if (argc == 4)

@@ -80,7 +80,7 @@ void segment_file_read(struct segment_file *file, const char *directory, uint64_
 	file->number = number;
 	snprintf(path, sizeof path, "%s/segment.%016" PRIx64, directory, number);
 	if (stat(path, &status) == 0 && !S_ISREG(status.st_mode))
-		complain("\"%s\" is not a file", path);
+		complain("\"%s\" is not a regular file", path);
 	handle = disk->open(disk->context, path, false, true);
 	if (handle < 0)
 		complain("could not open file \"%s\": %s", path, strerror(-handle));
