@@ -55,11 +55,11 @@ static void stay_stopped(ApplyWorker *apply)
 	char why[DIVERGENCE_MAX];
 
 	explain(why);
-	ereport(LOG, (errcode(ERRCODE_DATA_CORRUPTED),
-				  errmsg("paxoskv apply has stopped: this node's data has diverged from the cluster"),
-				  errdetail("%s", why),
-				  errhint("This node rejects reads and writes; the other nodes continue. %s",
-						  state_board_advice())));
+	ereport(
+		LOG,
+		(errcode(ERRCODE_DATA_CORRUPTED),
+		 errmsg("paxoskv apply has stopped: this node has diverged from the cluster"), errdetail("%s", why),
+		 errhint("This node rejects reads and writes; the other nodes continue. %s", state_board_advice())));
 	apply_report(apply, DATABASE_READY, true, why);
 	for (uint64 tried_ms = 0; !apply_is_hold_asked();)
 	{

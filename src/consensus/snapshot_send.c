@@ -72,7 +72,7 @@ static void take_request(ConsensusWorker *consensus, const uint8 *bytes, uint32 
 	if (!snapshot_get_request(bytes, length, &slot))
 		refuse_sending(consensus, "the request is not supported by the sender's version");
 	else if (pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
-		refuse_sending(consensus, "the sender's data has diverged from the cluster");
+		refuse_sending(consensus, "the sender has diverged from the cluster");
 	else if (!snapshot_database_is_ready() || pg_atomic_read_u32(&shared_snapshot()->hold) != 0 ||
 			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot)
 		refuse_sending(consensus, "the sender has not applied the requested slot");

@@ -184,7 +184,7 @@ void state_describe_trouble(uint32 node_id, char *text, size_t size)
 			snprintf(text, size, "it has acknowledged writes that other nodes lost, in slots %llu to %llu",
 					 (unsigned long long) lost->first, (unsigned long long) lost->last);
 		else if (node->diverged)
-			strlcpy(text, "its data has diverged from the cluster", size);
+			strlcpy(text, "it has diverged from the cluster", size);
 	}
 }
 

@@ -67,8 +67,7 @@ static const uint8 *bytes_of(Datum datum, uint32 *length)
 static void fill_header(SnapshotHeader *header, const Datum *values, const bool *nulls)
 {
 	if (!nulls[STATE_DIVERGED - 1])
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node's data has diverged from the cluster")));
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node has diverged from the cluster")));
 	header->version = replicated_snapshot_version();
 	header->slot = (uint64) DatumGetInt64(values[STATE_APPLIED_SLOT - 1]);
 	header->hash = store_hash_of(values[STATE_HASH - 1]);
