@@ -51,7 +51,7 @@ TextArgument sql_text_argument(FunctionCallInfo fcinfo, int position, const char
 	if (PG_ARGISNULL(position))
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name),
-				 strcmp(name, "value") == 0 ? errhint("paxos_delete() removes a key.") : 0));
+				 strcmp(name, "value") == 0 ? errhint("Use paxos_delete() to remove a key.") : 0));
 	return sql_text_of_datum(PG_GETARG_DATUM(position));
 }
 
@@ -69,8 +69,8 @@ TextArgument *sql_text_array_argument(FunctionCallInfo fcinfo, int position, con
 	if (ARR_NDIM(array) > 1)
 		ereport(ERROR, (errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
 						errmsg("parameter \"%s\" must be a one-dimensional array", name),
-						errdetail("It has %d dimensions.", ARR_NDIM(array)),
-						errhint("Write one as ARRAY['a', 'b'] or '{a,b}'.")));
+						errdetail("The array has %d dimensions.", ARR_NDIM(array)),
+						errhint("Use the form ARRAY['a', 'b'] or '{a,b}'.")));
 	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &elements, &nulls, n);
 	texts = palloc(sizeof(TextArgument) * Max(*n, 1));
 	for (int i = 0; i < *n; i++)
@@ -82,7 +82,7 @@ TextArgument *sql_text_array_argument(FunctionCallInfo fcinfo, int position, con
 				 errmsg("parameter \"%s\" must not contain nulls", name),
 				 errdetail("Element %d is null.", i + 1),
 				 errhint(
-					 "array_agg(...) FILTER (WHERE ... IS NOT NULL) and array_remove() leave nulls out.")));
+					 "Remove nulls with array_remove() or array_agg(...) FILTER (WHERE ... IS NOT NULL).")));
 		texts[i] = sql_text_of_datum(elements[i]);
 	}
 	return texts;
@@ -98,18 +98,18 @@ TextArgument sql_request_id_argument(FunctionCallInfo fcinfo, int position)
 		return id;
 	id = sql_text_of_datum(PG_GETARG_DATUM(position));
 	if (id.length == 0)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("request id must not be empty"),
-						errhint("Leave \"request_id\" out or pass NULL for none.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("request ID must not be empty"),
+						errhint("To write without a request ID, omit \"request_id\" or pass NULL.")));
 	if (id.length > COMMAND_REQUEST_ID_MAX)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("request id is too long"),
-						errdetail("It has %u bytes, and may have %d.", id.length, COMMAND_REQUEST_ID_MAX),
-						errhint("A UUID is long enough.")));
-	if (parse_command_name(id.data, id.length, &session, &number))
 		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("request id \"%.*s\" has the form of a command's name", (int) id.length, id.data),
-				 errhint("Names of the form s<session>-<number> are given by the cluster; choose another "
-						 "one, such as a UUID.")));
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("request ID is too long"),
+				 errdetail("It is %u bytes long, and the maximum is %d.", id.length, COMMAND_REQUEST_ID_MAX),
+				 errhint("Use a shorter ID, such as a UUID.")));
+	if (parse_command_name(id.data, id.length, &session, &number))
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("request ID \"%.*s\" is reserved", (int) id.length, id.data),
+						errhint("The cluster assigns names of the form s<session>-<number> to commands. Use "
+								"another ID, such as a UUID.")));
 	return id;
 }
 
@@ -137,13 +137,12 @@ void sql_check_partition(TextArgument partition)
 {
 	if (partition.length == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("partition must not be empty"),
-						errhint("The partition that is used where none is given is 'default'.")));
+						errhint("The default partition is named 'default'.")));
 	if (partition.length >= COMMAND_KEY_BYTES_MAX)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("partition is too long"),
-			 errdetail("It has %u bytes; partition and key together may have %d, and a key has at least one.",
-					   partition.length, COMMAND_KEY_BYTES_MAX)));
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("partition is too long"),
+						errdetail("It is %u bytes long. Partition and key together are limited to %d bytes, "
+								  "and the key must not be empty.",
+								  partition.length, COMMAND_KEY_BYTES_MAX)));
 }
 
 void sql_check_key(TextArgument partition, TextArgument key)
@@ -152,10 +151,11 @@ void sql_check_key(TextArgument partition, TextArgument key)
 	if (key.length == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("key must not be empty")));
 	if ((uint64) partition.length + key.length > COMMAND_KEY_BYTES_MAX)
-		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("key is too long"),
-						errdetail("Partition (%u bytes) and key (%u bytes) together may have %d bytes.",
-								  partition.length, key.length, COMMAND_KEY_BYTES_MAX),
-						errhint("Put what is long into the value, or use a digest of it as the key.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("key is too long"),
+				 errdetail("Partition (%u bytes) and key (%u bytes) together exceed the maximum of %d bytes.",
+						   partition.length, key.length, COMMAND_KEY_BYTES_MAX),
+				 errhint("Store long data in the value, or use a hash of it as the key.")));
 }
 
 void sql_operation_set_partition(struct operation *operation, TextArgument partition)
@@ -296,7 +296,7 @@ TextArgument sql_any_argument(FunctionCallInfo fcinfo, int position, const char 
 	if (is_null)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name),
-				 errdetail("The cast from type %s to text gives null.", format_type_be(type))));
+				 errdetail("The cast from type %s to text returned null.", format_type_be(type))));
 	return sql_text_of_datum(text);
 }
 

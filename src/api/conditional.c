@@ -114,10 +114,10 @@ static Datum put_if_revision(FunctionCallInfo fcinfo, ValueArgument value_argume
 	operation = put_of(fcinfo, value_argument, 2, &request_id);
 	expected = PG_ARGISNULL(1) ? 0 : PG_GETARG_INT64(1);
 	if (expected < 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("parameter \"%s\" must not be negative", "expected"),
-				 errhint("A revision is what paxos_put() returned; 0 or NULL says that the key is absent.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("parameter \"%s\" must not be negative", "expected"),
+						errhint("Pass a revision that a write returned, or 0 or NULL to require that the key "
+								"does not exist.")));
 	condition_set_number(&operation, PRECONDITION_REVISION, COMPARE_EQUAL, (uint64) expected, operand);
 	PG_RETURN_BOOL(sql_submit_operations(&operation, 1, request_id).succeeded);
 }

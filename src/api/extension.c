@@ -36,7 +36,7 @@ static void warn_not_preloaded(void)
 {
 	ereport(WARNING,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("paxoskv is not preloaded, so that nothing of it works yet"),
+			 errmsg("paxoskv will not work until it is preloaded"),
 			 errhint("Add it to shared_preload_libraries in postgresql.conf and restart the server.")));
 }
 
@@ -45,11 +45,10 @@ static void warn_other_database(void)
 {
 	ereport(WARNING,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("the functions of paxoskv do not work in this database"),
-			 errdetail(
-				 "The store is in database \"%s\" (paxoskv.database). Here, table paxoskv.kv is an ordinary "
-				 "table that a restored dump can fill, and nothing in it is replicated.",
-				 paxoskv_database),
+			 errmsg("paxoskv functions do not work in this database"),
+			 errdetail("The store is in database \"%s\" (paxoskv.database). In this database, paxoskv.kv is "
+					   "not replicated, and only serves as a target for restoring a dump.",
+					   paxoskv_database),
 			 errhint("Connect to database \"%s\" to use the store.", paxoskv_database)));
 }
 
@@ -57,12 +56,11 @@ static void warn_other_database(void)
 static void check_encoding(void)
 {
 	if (GetDatabaseEncoding() != PG_UTF8)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("paxoskv needs a database in encoding UTF8"),
-				 errdetail("This one is in %s.", GetDatabaseEncodingName()),
-				 errhint("CREATE DATABASE name ENCODING 'UTF8' TEMPLATE template0 makes one; name it in "
-						 "paxoskv.database.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("paxoskv requires a database with encoding UTF8"),
+						errdetail("This database has encoding %s.", GetDatabaseEncodingName()),
+						errhint("Create one with CREATE DATABASE name ENCODING 'UTF8' TEMPLATE template0, "
+								"and set paxoskv.database to its name.")));
 }
 
 /* Called at the end of the install script. */

@@ -47,11 +47,12 @@ static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 	ms = interval->time / 1000 +
 		 (interval->day + (int64) interval->month * DAYS_PER_MONTH) * SECS_PER_DAY * 1000;
 	if (ms < least || ms > (int64) 100 * 366 * SECS_PER_DAY * 1000)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("a lease cannot have that ttl"),
-						errdetail("It must be %lld ms or more, three times paxoskv.election_timeout, and 100 "
-								  "years at most.",
-								  (long long) least),
-						errhint("NULL stands for as long as the connection lives.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("lease TTL is out of range"),
+				 errdetail(
+					 "The TTL must be between %lld ms (three times paxoskv.election_timeout) and 100 years.",
+					 (long long) least),
+				 errhint("Pass NULL for a lease that lasts as long as the connection.")));
 	return (uint64) ms;
 }
 
@@ -161,7 +162,7 @@ static TextArgument lock_name_argument(FunctionCallInfo fcinfo)
 
 	if (name.length == 0 || name.length > LEASE_LOCK_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("parameter \"%s\" must have 1 to %d bytes", "name", LEASE_LOCK_MAX)));
+						errmsg("parameter \"%s\" must be 1 to %d bytes long", "name", LEASE_LOCK_MAX)));
 	return name;
 }
 
@@ -182,7 +183,7 @@ Datum paxos_lock(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_lock()"),
-				 errdetail("Its snapshot would be from before the lock was free."),
+				 errdetail("The transaction's snapshot would predate the acquisition of the lock."),
 				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_lock()")));
 	return acquire(fcinfo, true);
 }

@@ -41,9 +41,8 @@ static void begin_cursor(FunctionCallInfo fcinfo, FuncCallContext *call)
 	LogCursor *cursor;
 
 	if (!PG_ARGISNULL(0) && first_slot < 1)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("first_slot must be at least 1"),
-				 errhint("Leave it out or pass NULL to begin with the first slot that the log still has.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("first_slot must be at least 1"),
+						errhint("Omit it or pass NULL to start at the oldest slot in the log.")));
 	if (!PG_ARGISNULL(1) && max_rows < 1)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("max_rows must be at least 1"),
 						errhint("Pass NULL for no limit.")));
@@ -65,10 +64,8 @@ static void begin_cursor(FunctionCallInfo fcinfo, FuncCallContext *call)
 /* Who asks for slots that are trimmed is told so; who asks for what there is gets just that. */
 static void tell_trimmed(uint64 first_slot)
 {
-	ereport(
-		NOTICE,
-		(errmsg("this node's log begins at slot %llu", (unsigned long long) first_slot),
-		 errdetail("What was before it is applied and trimmed: table paxoskv.kv holds what came of it.")));
+	ereport(NOTICE, (errmsg("this node's log begins at slot %llu", (unsigned long long) first_slot),
+					 errdetail("Earlier entries have been applied and trimmed.")));
 }
 
 /* Slots before the log's first one are trimmed: a cursor begins behind them. */

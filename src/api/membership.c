@@ -40,8 +40,8 @@ static uint32 node_argument(FunctionCallInfo fcinfo, int position, const char *n
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
 	id = PG_GETARG_INT32(position);
 	if (id < 1)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("%d is no node id", id),
-						errhint("A node's id is its paxoskv.node_id, from 1 on.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid node ID: %d", id),
+						errhint("A node's ID is its paxoskv.node_id, which is at least 1.")));
 	return (uint32) id;
 }
 
@@ -51,8 +51,8 @@ static void address_argument(FunctionCallInfo fcinfo, int position, char address
 	char *given = pnstrdup(text.data, text.length);
 
 	if (!paxoskv_settings_parse_address(given, address))
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("\"%s\" is no address", given),
-						errhint("Write it as 'host:port', where the port is that of paxoskv.listen.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid address: \"%s\"", given),
+						errhint("Use the form 'host:port', with the port of paxoskv.listen.")));
 }
 
 /* Without line breaks, as the log and a view show it. */
@@ -67,7 +67,7 @@ static void reason_argument(FunctionCallInfo fcinfo, int position, const char *n
 	text = sql_text_of_datum(PG_GETARG_DATUM(position));
 	if (text.length == 0 || text.length > PAXOS_REASON_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("parameter \"%s\" must have 1 to %d bytes", name, PAXOS_REASON_MAX),
+						errmsg("parameter \"%s\" must be 1 to %d bytes long", name, PAXOS_REASON_MAX),
 						errhint("It is written to the log and kept in view paxoskv.configurations.")));
 	for (uint32 i = 0; i < text.length; i++)
 		reason[i] = (unsigned char) text.data[i] < ' ' ? ' ' : text.data[i];
@@ -93,7 +93,7 @@ static void check_known(const MembersView *view, uint32 node_id)
 	if (find_member(view, node_id) == NULL && !is_wanted(view, node_id))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the cluster has no node %u", node_id),
-				 errhint("View paxoskv.nodes shows its nodes.")));
+				 errhint("See paxoskv.nodes for the cluster's nodes.")));
 }
 
 /* The old disk goes in the step in which the new one comes (G3), and nobody would be left to vote. */
@@ -104,8 +104,8 @@ static void check_not_only_voter(const MembersView *view, const struct paxos_mem
 			return;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("the only node that votes cannot be replaced under its own id"),
-			 errdetail("Nothing was changed."), errhint("Give the new server another paxoskv.node_id.")));
+			 errmsg("cannot replace the only voting node under the same ID"),
+			 errdetail("Nothing was changed."), errhint("Give the new server a different paxoskv.node_id.")));
 }
 
 /* Where others reach a member is changed by a call that says so. */
@@ -114,11 +114,10 @@ static void check_not_elsewhere(const MembersView *view, uint32 node_id, const c
 	const struct paxos_member *member = find_member(view, node_id);
 
 	if (member != NULL && is_wanted(view, node_id) && strcmp(member->address, address) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("node %u is a member already, at \"%s\"", node_id, member->address),
-				 errhint("paxos_move_node() changes its address, paxos_replace_node() gives its place to "
-						 "an empty server.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("node %u is already a member, with address \"%s\"", node_id, member->address),
+						errhint("Use paxos_move_node() to change its address, or paxos_replace_node() to "
+								"replace it with an empty server.")));
 }
 
 static bool declares(const MembersChange *change, uint32 node_id)
@@ -153,12 +152,11 @@ static void check_address_free(const MembersChange *change, const MembersView *v
 	uint32 owner = find_owner(change, view, address);
 
 	if (owner != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("address \"%s\" is that of node %u", address, owner),
-				 errdetail("Nothing was changed."),
-				 errhint("Each node has an address of its own. Views paxoskv.nodes and paxoskv.changes "
-						 "show the nodes.")));
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("address \"%s\" is already used by node %u", address, owner),
+						errdetail("Nothing was changed."),
+						errhint("Each node needs a distinct address. See paxoskv.nodes and paxoskv.changes "
+								"for those in use.")));
 }
 
 static void check_number(const MembersChange *change, const MembersView *view)
@@ -179,7 +177,7 @@ static void check_number(const MembersChange *change, const MembersView *view)
 	if (n > PAXOS_MAX_MEMBERS)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("a cluster cannot have more than %d nodes", PAXOS_MAX_MEMBERS),
-						errhint("Five bear the loss of two.")));
+						errhint("Five nodes are enough to tolerate two failures.")));
 }
 
 static void check_may_change(const char *function_name)
@@ -313,13 +311,14 @@ Datum paxos_move_node(PG_FUNCTION_ARGS)
 	place = config_find(&view->config, node->node_id);
 	if (place >= 0 && view->servers[place].address[0] != '\0' &&
 		strcmp(view->servers[place].address, node->address) != 0)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("node %u says that it is reached at \"%s\"", node->node_id, view->servers[place].address),
-			 errdetail("That is its own entry in its paxoskv.peers, which counts. Nothing was changed."),
-			 errhint("Correct the setting on node %u and restart it: the others hear of it.",
-					 node->node_id)));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u advertises a different address, \"%s\"", node->node_id,
+						view->servers[place].address),
+				 errdetail("A node's own entry in its paxoskv.peers takes precedence. Nothing was changed."),
+				 errhint("Correct the setting on node %u and restart it. The other nodes learn the new "
+						 "address automatically.",
+						 node->node_id)));
 	return change_members(change, view, request_id);
 }
 
@@ -336,7 +335,7 @@ static void declare_listed(MembersChange *change, const char *list)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						n < 0 ? errmsg("invalid list of nodes: item \"%s\": %s", item, why)
 							  : errmsg("the list of nodes is empty"),
-						errhint("Write it as paxoskv.peers: '1=host:port,2=host:port,3=host:port'.")));
+						errhint("Use the format of paxoskv.peers: '1=host:port,2=host:port,3=host:port'.")));
 	for (int i = 0; i < n; i++)
 	{
 		struct declared_node *node = &change->declared.nodes[change->declared.n++];
@@ -369,9 +368,10 @@ static uint32 seconds_argument(FunctionCallInfo fcinfo, int position)
 	seconds = (double) interval->time / USECS_PER_SEC +
 			  ((double) interval->day + (double) interval->month * DAYS_PER_MONTH) * SECS_PER_DAY;
 	if (seconds < 10 || seconds > 100.0 * 365 * SECS_PER_DAY)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("parameter \"%s\" must be 10 seconds or more", "replace_lost_after"),
-						errhint("NULL stands for never.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("parameter \"%s\" must be between 10 seconds and 100 years", "replace_lost_after"),
+				 errhint("Pass NULL to disable automatic replacement.")));
 	return (uint32) seconds;
 }
 

@@ -46,7 +46,7 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 						errmsg("parameter \"%s\" must not be null", "give_up")));
 	if (id.length == 0 || id.length > COMMAND_REQUEST_ID_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("request id must have 1 to %d bytes", COMMAND_REQUEST_ID_MAX)));
+						errmsg("request ID must be 1 to %d bytes long", COMMAND_REQUEST_ID_MAX)));
 	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
 		elog(ERROR, "paxos_outcome() does not return a row");
 	client_require_database();

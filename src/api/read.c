@@ -119,11 +119,13 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 static void check_new_snapshots(const char *function_name)
 {
 	if (IsolationUsesXactSnapshot())
-		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", function_name),
-				 errdetail("Its queries all see the snapshot that this call itself fixes, which is too old."),
-				 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+			 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", function_name),
+			 errdetail(
+				 "Later queries would use the transaction's snapshot, which is taken before the wait ends."),
+			 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
 }
 
 /* The slot reached. */
@@ -147,7 +149,7 @@ Datum paxos_wait(PG_FUNCTION_ARGS)
 	revision = PG_GETARG_INT64(0);
 	if (revision < 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("revision must not be negative"),
-						errhint("Pass what a write returned, or revision from paxos_get_row().")));
+						errhint("Pass a revision that a write or paxos_get_row() returned.")));
 	client_require_database();
 	check_new_snapshots("paxos_wait()");
 	PG_RETURN_INT64((int64) client_wait_for_applied((uint64) revision));

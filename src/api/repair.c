@@ -31,19 +31,18 @@ static uint64 slot_argument(FunctionCallInfo fcinfo)
 	slot = PG_GETARG_INT64(0);
 	if (slot < 1)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("slot must be at least 1"),
-						errhint("Without a slot the nodes are compared as they are now.")));
+						errhint("Omit the slot to compare the current state of the nodes.")));
 	return (uint64) slot;
 }
 
 static void warn_of_silence(const ClientVerified *node)
 {
-	ereport(WARNING,
-			(errmsg("node %u has not said what its rows are", node->node_id),
-			 node->connected ? errdetail("It did not answer within paxoskv.commit_timeout.")
-							 : errdetail("It is not connected."),
-			 node->connected ? errhint("With many rows it takes longer: SET paxoskv.commit_timeout to more. "
-									   "If that does not help, its server's log says why.")
-							 : 0));
+	ereport(WARNING, (errmsg("could not verify node %u", node->node_id),
+					  node->connected ? errdetail("It did not answer within paxoskv.commit_timeout.")
+									  : errdetail("It is not connected."),
+					  node->connected ? errhint("Raise paxoskv.commit_timeout if there are many rows. If "
+												"that does not help, check that node's server log.")
+									  : 0));
 }
 
 static void add_node(RowBuilder *row, const ClientVerified *node)
@@ -104,12 +103,11 @@ PG_FUNCTION_INFO_V1(paxoskv_read_snapshot_progress);
 static void check_not_in_transaction(void)
 {
 	if (IsTransactionBlock())
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-			 errmsg("paxos_resync() cannot run inside a transaction block"),
-			 errdetail("It may have to wait until no transaction has the rows in use, this one included."),
-			 errhint("Call it outside of a transaction block.")));
+		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+						errmsg("paxos_resync() cannot run inside a transaction block"),
+						errdetail("It may have to wait for all transactions that use the replicated data, "
+								  "including this one."),
+						errhint("Call it outside a transaction block.")));
 }
 
 Datum paxos_resync(PG_FUNCTION_ARGS)
@@ -248,23 +246,23 @@ static Objection objection_of(const Members *members, const NodeState *node, boo
 {
 	if (!node->connected || !node->heard)
 		return force ? (Objection){0}
-					 : (Objection){
-						   psprintf("Node %u is not reachable, and may have applied what this node has not.",
-									node->node_id),
-						   "Start that node. If it is lost, use force => true."};
+					 : (Objection){psprintf("Node %u is not reachable, and may have applied commands that "
+											"this node has not.",
+											node->node_id),
+								   "Start that node. If it is lost, use force => true."};
 	if (node->table_support == TABLES_UNREPORTED)
 		return (Objection){psprintf("Node %u runs a version before 0.4.0.", node->node_id),
 						   "Upgrade that node first."};
 	if (node->recoveries > members->recoveries)
-		return (Objection){psprintf("Node %u has been recovered already.", node->node_id),
-						   "This node takes its snapshot automatically. If that node stops again, call "
+		return (Objection){psprintf("Node %u has already been recovered.", node->node_id),
+						   "This node loads a snapshot from it automatically. If that node stops again, call "
 						   "paxos_recover() there."};
 	if (!node->stopped && !node->diverged)
 		return (Objection){psprintf("Node %u has not stopped.", node->node_id),
 						   "Fix the cause on this node, or call paxos_resync() here."};
 	if (!members->diverged && state_points_last(&node->points) > members->applied)
 		return (Objection){
-			psprintf("Node %u has applied the command that this node has stopped at.", node->node_id),
+			psprintf("Node %u has applied the command at which this node stopped.", node->node_id),
 			"Call paxos_recover() on that node."};
 	return (Objection){0};
 }
@@ -298,11 +296,11 @@ static void check_caller(void)
 	if (!superuser())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for paxos_recover()"),
-				 errdetail("Only superusers may decide which node's state is the cluster's.")));
+				 errdetail("Only superusers may choose the node from which the cluster is recovered.")));
 	if (IsTransactionBlock())
 		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 						errmsg("paxos_recover() cannot run inside a transaction block"),
-						errhint("Call it outside of a transaction block.")));
+						errhint("Call it outside a transaction block.")));
 	SET_LOCKTAG_ADVISORY(one_at_a_time, MyDatabaseId, 0, 0, RECOVERY_LOCK);
 	(void) LockAcquire(&one_at_a_time, ExclusiveLock, false, false);
 }
@@ -412,18 +410,18 @@ Datum paxos_recover(PG_FUNCTION_ARGS)
 		RecoveryBoard result = ask_apply(members);
 
 		if (result.step == RECOVERY_INTERRUPTED)
-			ereport(
-				ERROR,
-				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-				 errmsg("the apply worker exited during paxos_recover()"),
-				 errhint("The server log says what was given up. Call it again if the node stays stopped.")));
+			ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+							errmsg("the apply worker exited during paxos_recover()"),
+							errhint("See the server log for any commands that were given up. Call it again "
+									"if the node remains stopped.")));
 		if (result.step != RECOVERY_DONE && members->recoveries == at_first->recoveries)
-			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-							errmsg("cannot recover the cluster from this node"),
-							errdetail("%s.", result.step == RECOVERY_FAILED ? result.text
-																			: "Apply has resumed meanwhile"),
-							errhint("Nothing was given up. If this node's tables cannot be read, call it on "
-									"another node.")));
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot recover the cluster from this node"),
+					 errdetail("%s.", result.step == RECOVERY_FAILED ? result.text
+																	 : "Apply has resumed in the meantime"),
+					 errhint("Nothing was given up. If this node's tables cannot be read, call it on "
+							 "another node.")));
 		if (result.step != RECOVERY_DONE)
 			break;
 		if (result.slot != 0)
@@ -431,8 +429,8 @@ Datum paxos_recover(PG_FUNCTION_ARGS)
 	} while (stops_before(chosen, members) && find_objection(members, force).detail == NULL);
 	look(members);
 	if (members->stopped)
-		ereport(WARNING,
-				(errmsg("apply has stopped again on this node"), errhint("paxos_status() says why.")));
+		ereport(WARNING, (errmsg("apply has stopped again on this node"),
+						  errhint("See column \"detail\" of paxos_status() for the cause.")));
 	report_other_nodes(fcinfo, at_first);
 	PG_RETURN_NULL();
 }

@@ -27,10 +27,9 @@ PG_FUNCTION_INFO_V1(paxos_dump_tables);
 static void check_isolation(void)
 {
 	if (IsolationUsesXactSnapshot())
-		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("paxos_execute() cannot run under REPEATABLE READ or SERIALIZABLE"),
-				 errhint("Change the rows by ordinary statements there; COMMIT makes it so on all nodes.")));
+		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+						errmsg("paxos_execute() cannot run under REPEATABLE READ or SERIALIZABLE"),
+						errhint("Use ordinary statements instead. Their changes are replicated at COMMIT.")));
 }
 
 Datum paxos_execute(PG_FUNCTION_ARGS)

@@ -124,6 +124,6 @@ void sql_check_key_value(TupleDesc descriptor)
 {
 	if (!sql_is_key_value(descriptor))
 		ereport(ERROR, (errcode(ERRCODE_DATATYPE_MISMATCH),
-						errmsg("type \"%s.key_value\" is not as the extension made it", PAXOSKV_SCHEMA),
-						errhint("Undo what ALTER TYPE has changed.")));
+						errmsg("type \"%s.key_value\" has been altered", PAXOSKV_SCHEMA),
+						errhint("Revert the changes made with ALTER TYPE.")));
 }

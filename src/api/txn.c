@@ -84,12 +84,10 @@ pg_noreturn static void invalid(const char *path, const char *detail);
 
 static void invalid(const char *path, const char *detail)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid transaction at \"%s\"", path),
-		 errdetail("%s", detail),
-		 errhint("A check is like {\"key\": \"a\", \"value\": \"1\"}, an operation like {\"op\": \"put\", "
-				 "\"key\": \"a\", \"value\": \"2\"}.")));
+	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid transaction at \"%s\"", path),
+					errdetail("%s", detail),
+					errhint("A check looks like {\"key\": \"a\", \"value\": \"1\"}, and an operation like "
+							"{\"op\": \"put\", \"key\": \"a\", \"value\": \"2\"}.")));
 }
 
 /* Errors of checks that do not know of JSON say in which element they met what they refuse. */
@@ -158,8 +156,7 @@ static TextArgument value_member(const Element *element)
 	if (value->type == jbvString)
 		return string_member(element, MEMBER_VALUE);
 	if (value->type == jbvNull)
-		invalid(path_of(element, "value"),
-				"It must not be null; a key without a value is one that does not exist.");
+		invalid(path_of(element, "value"), "It must not be null, because every existing key has a value.");
 	if (value->type == jbvBinary)
 		text = JsonbToCString(NULL, value->val.binary.data, value->val.binary.len);
 	else if (value->type == jbvNumeric)
@@ -182,7 +179,7 @@ static uint64 revision_member(const Element *element, Member member)
 	number = strtoi64(text, &end, 10);
 	if (value->type != jbvNumeric || *end != '\0' || errno != 0 || number < 0)
 		invalid(path_of(element, member_names[member]),
-				"It must be a whole number from 0 to 9223372036854775807.");
+				"It must be an integer from 0 to 9223372036854775807.");
 	return (uint64) number;
 }
 
@@ -234,7 +231,8 @@ static void set_precondition(struct operation *operation, const Element *element
 
 		if (value->type != jbvBool)
 			invalid(path_of(element, "exists"), "It must be true or false.");
-		refuse_members(element, MEMBER_COMPARE, MEMBER_COMPARE, "\"exists\" is not compared.");
+		refuse_members(element, MEMBER_COMPARE, MEMBER_COMPARE,
+					   "\"compare\" cannot be used with \"exists\".");
 		operation->precondition = value->val.boolean ? PRECONDITION_EXISTS : PRECONDITION_ABSENT;
 	}
 	else if (member == MEMBER_VALUE)
@@ -257,13 +255,13 @@ static void set_lease_check(struct operation *operation, const Element *element)
 	TextArgument lock = {"", 0};
 	Lease lease;
 
-	refuse_members(element, MEMBER_KEY, MEMBER_COMPARE, "A check of a lease or a lock is of nothing else.");
+	refuse_members(element, MEMBER_KEY, MEMBER_COMPARE, "A lease or lock check cannot also test a key.");
 	if (element->given[MEMBER_TOKEN] != is_lock || element->given[MEMBER_LEASE] == is_lock)
-		invalid(path_of(element, NULL), "It has either \"lease\", or \"lock\" and \"token\".");
+		invalid(path_of(element, NULL), "It must have either \"lease\", or both \"lock\" and \"token\".");
 	if (is_lock)
 		lock = string_member(element, MEMBER_LOCK);
 	if (is_lock && (lock.length == 0 || lock.length > LEASE_LOCK_MAX))
-		invalid(path_of(element, "lock"), "No lock has such a name.");
+		invalid(path_of(element, "lock"), "The lock name is empty or too long.");
 	(void) lease_set_check(operation, revision_member(element, is_lock ? MEMBER_TOKEN : MEMBER_LEASE),
 						   lock.data, lock.length, &lease);
 }
@@ -272,7 +270,7 @@ static void set_check(struct operation *operation, Element *element)
 {
 	int tested = -1;
 
-	refuse_members(element, MEMBER_OP, MEMBER_OP, "A check is no operation.");
+	refuse_members(element, MEMBER_OP, MEMBER_OP, "\"op\" is not allowed in a check.");
 	if (element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK] || element->given[MEMBER_TOKEN])
 	{
 		set_lease_check(operation, element);
@@ -285,12 +283,12 @@ static void set_check(struct operation *operation, Element *element)
 		if (!element->given[member])
 			continue;
 		if (tested >= 0)
-			invalid(path_of(element, NULL), "It tests more than one thing; write a check for each.");
+			invalid(path_of(element, NULL), "It has more than one condition; each needs a separate check.");
 		tested = member;
 	}
 	if (tested < 0)
 		invalid(path_of(element, NULL),
-				"It has none of \"value\", \"revision\", \"create_revision\" and \"exists\".");
+				"It must have one of \"value\", \"revision\", \"create_revision\" and \"exists\".");
 	set_precondition(operation, element, (Member) tested);
 }
 
@@ -309,16 +307,16 @@ static void set_operation(struct operation *operation, Element *element)
 		operation->kind = OPERATION_DELETE;
 	else
 		invalid(path_of(element, "op"), "It must be \"put\", \"delete\" or \"get\".");
-	refuse_members(element, MEMBER_REVISION, MEMBER_COMPARE, "Conditions stand in \"checks\".");
-	refuse_members(element, MEMBER_LOCK, MEMBER_TOKEN, "Conditions stand in \"checks\".");
+	refuse_members(element, MEMBER_REVISION, MEMBER_COMPARE, "Conditions belong in \"checks\".");
+	refuse_members(element, MEMBER_LOCK, MEMBER_TOKEN, "Conditions belong in \"checks\".");
 	if (operation->kind != OPERATION_PUT || element->list != LIST_THEN)
-		refuse_members(element, MEMBER_LEASE, MEMBER_LEASE, "Only a put of \"then_do\" has a lease.");
+		refuse_members(element, MEMBER_LEASE, MEMBER_LEASE, "Only a put in \"then_do\" can have a lease.");
 	operation->branch = element->list == LIST_THEN ? BRANCH_THEN : BRANCH_ELSE;
 	set_names(operation, element);
 	if (operation->kind != OPERATION_PUT)
-		refuse_members(element, MEMBER_VALUE, MEMBER_VALUE, "Only a put has a value.");
+		refuse_members(element, MEMBER_VALUE, MEMBER_VALUE, "Only a put can have a value.");
 	else if (!element->given[MEMBER_VALUE])
-		invalid(path_of(element, NULL), "A put has a \"value\".");
+		invalid(path_of(element, NULL), "A put requires a \"value\".");
 	else
 		sql_operation_set_value(operation, value_member(element));
 }
@@ -347,7 +345,7 @@ static void add_list(Transaction *transaction, int list, Jsonb *json)
 			ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 							errmsg("too many operations in one transaction"),
 							errdetail("The limit is %d, checks included.", COMMAND_OPERATIONS_MAX),
-							errhint("Do it in several; paxos_batch() puts many keys in one step.")));
+							errhint("Split the transaction, or use paxos_batch() to write many keys.")));
 		operation = &transaction->operations[transaction->n++];
 		element->list = list;
 		element->place = (int) i;
@@ -468,10 +466,10 @@ static ClientResult submit(Transaction *transaction, Jsonb *lists[N_LISTS], Text
 	LeaseRequest request;
 
 	if (transaction->n_leased > 0 && joins)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("%s cannot take part in a transaction", "a put under a lease"),
-				 errhint("Call it outside of the transaction; paxos_lease_put() takes effect at once.")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("%s cannot take part in a transaction", "a put under a lease"),
+						errhint("Call it outside the transaction, or use paxos_lease_put(), which takes "
+								"effect immediately.")));
 	if (transaction->n_leased == 0 && (!transaction->checks_lease || request_id.length == 0 || joins))
 		return sql_submit_operations(transaction->operations, transaction->n, request_id);
 	request = lease_request(request_id.data, request_id.length, request_id.length > 0 ? text_of(lists) : "");
@@ -492,7 +490,7 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 		if (PG_ARGISNULL(i))
 			ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 							errmsg("parameter \"%s\" must not be null", list_names[i]),
-							errhint("Pass '[]' for none.")));
+							errhint("Pass '[]' for an empty list.")));
 		lists[i] = PG_GETARG_JSONB_P(i);
 		transaction.room += JB_ROOT_COUNT(lists[i]);
 	}
@@ -506,7 +504,7 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 		add_list(&transaction, i, lists[i]);
 	if (transaction.n == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
-						errhint("Name at least one check or operation.")));
+						errhint("Specify at least one check or operation.")));
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

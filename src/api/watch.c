@@ -193,13 +193,12 @@ static void check_state(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_watch()"),
-				 errdetail("Its snapshot would hold VACUUM back for as long as it waits."),
+				 errdetail("The transaction's snapshot would hold back VACUUM during the wait."),
 				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_watch()")));
 	if (watch_ring() == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node keeps no changes to watch"), errdetail("paxoskv.watch_buffer is 0."),
-				 errhint("Set it to some megabytes, and restart the server.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("watches are disabled on this node"), errdetail("paxoskv.watch_buffer is 0."),
+						errhint("Set it to a few megabytes and restart the server.")));
 }
 
 static uint64 deadline_of(FunctionCallInfo fcinfo)
@@ -228,9 +227,9 @@ static void wait_for_read(ReadLevel level, int64 after)
 		return;
 	if (level == READ_LINEARIZABLE)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("revision %lld is not one of this cluster yet", (long long) after),
+						errmsg("revision %lld does not exist yet in this cluster", (long long) after),
 						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),
-						errhint("Begin anew, with NULL.")));
+						errhint("Pass NULL to restart the watch from the current state.")));
 	(void) client_wait_for_applied((uint64) after);
 }
 

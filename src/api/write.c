@@ -189,8 +189,9 @@ static uint64 sql_submit_batch(TextArgument partition, const TextArgument *keys,
 
 	if (n_operations > COMMAND_OPERATIONS_MAX)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many keys in one batch"),
-						errdetail("It has %u; the limit is %d.", n_operations, COMMAND_OPERATIONS_MAX),
-						errhint("Split the batch; each part is then all or nothing by itself.")));
+						errdetail("The batch has %u keys, and the limit is %d.", n_operations,
+								  COMMAND_OPERATIONS_MAX),
+						errhint("Split the batch. Each part is then atomic, but the whole is not.")));
 	return sql_submit_operations(operations, n_operations, request_id).revision;
 }
 
@@ -204,9 +205,10 @@ static bool skips_own_partition(TextArgument partition)
 		!is_leases_partition(partition.data, partition.length) &&
 		!is_commits_partition(partition.data, partition.length))
 		return false;
-	ereport(WARNING, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-					  errmsg("partition \"%.*s\" belongs to paxoskv", (int) partition.length, partition.data),
-					  errdetail("The batch was not written.")));
+	ereport(WARNING,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("partition \"%.*s\" is reserved for paxoskv", (int) partition.length, partition.data),
+			 errdetail("The batch was not written.")));
 	return true;
 }
 
@@ -280,7 +282,7 @@ static void refuse_null(TextArgument key)
 			 errmsg("parameter \"%s\" must not contain nulls", "pairs"),
 			 errdetail("The value of key \"%.*s\" is null.", pg_mbcliplen(key.data, (int) key.length, 64),
 					   key.data),
-			 errhint("Leave the key out, as jsonb_strip_nulls() does, or write the string \"null\".")));
+			 errhint("Remove the key, for example with jsonb_strip_nulls(), or use the string \"null\".")));
 }
 
 static void add_pair(Pairs *pairs, Datum key, Datum value, bool value_is_null)
@@ -315,7 +317,7 @@ static void call_for_rows(Oid function, Datum argument, ReturnSetInfo *result)
 	result->returnMode = SFRM_ValuePerCall;
 	(void) FunctionCallInvoke(call);
 	if (result->returnMode != SFRM_Materialize || result->setResult == NULL)
-		elog(ERROR, "function %u gave no rows", function);
+		elog(ERROR, "function %u did not return a result set", function);
 }
 
 static Pairs take_apart(Oid each_text, Datum object)
@@ -346,8 +348,8 @@ static void check_object(PGFunction type_of, Datum json)
 	if (strcmp(type, "object") != 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("parameter \"%s\" must be a JSON object", "pairs"),
-						errdetail("At \"%s\" there is a value of type %s.", "pairs", type),
-						errhint("Its keys are the keys to write, its values their values.")));
+						errdetail("The value of \"%s\" has JSON type %s.", "pairs", type),
+						errhint("Pass an object that maps each key to its value.")));
 }
 
 /* NULL for an empty object: nothing is written, so there is no revision. */

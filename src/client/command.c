@@ -80,11 +80,11 @@ static void check_write_allowed(void)
 	PreventCommandIfParallelMode("a paxoskv write");
 	PreventCommandDuringRecovery("a paxoskv write");
 	if (paxoskv_in_transaction == IN_TRANSACTION_ERROR && compat_in_transaction_block())
-		ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-						errmsg("a paxoskv write cannot run inside a transaction block"),
-						errdetail("It would take effect at once, whatever became of the transaction, and "
-								  "paxoskv.in_transaction is \"error\"."),
-						errhint("Call it outside of a transaction block.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("a paxoskv write cannot run inside a transaction block"),
+				 errdetail("The write could not be rolled back, and paxoskv.in_transaction is \"error\"."),
+				 errhint("Call it outside a transaction block.")));
 }
 
 /* Whether the slot alone says all that the command's caller is told. */
@@ -141,9 +141,9 @@ static uint32 checked_size(const Submission *submission)
 	size = command_size(submission->request_id_length, submission->operations, submission->n_operations);
 	if (size == 0 || size > (size_t) paxoskv_max_command_size)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the command is too large"),
-						size == 0 ? errdetail("It exceeds what a command can hold.")
-								  : errdetail("It has %zu bytes, paxoskv.max_command_size is %d.", size,
-											  paxoskv_max_command_size),
+						size == 0 ? errdetail("It exceeds the limits of the command format.")
+								  : errdetail("Its size is %zu bytes, but paxoskv.max_command_size is %d.",
+											  size, paxoskv_max_command_size),
 						errhint(COMMAND_TOO_LARGE_HINT)));
 	return (uint32) size;
 }
@@ -202,7 +202,7 @@ static void take_details(const Request *request, ClientResult *result)
 		memcpy(copy, request->details, length);
 	if (!taken)
 		client_raise_result_lost(request->session, request->number, request->slot,
-								 "there is no memory for what its operations read");
+								 "there is not enough memory for its results");
 	result->details = copy;
 	result->details_length = length;
 }
@@ -267,9 +267,8 @@ static void check_result(const Submission *submission, const Request *request)
 	if (!request->details_lost && slot_is_the_result(submission->operations, submission->n_operations))
 		return;
 	client_raise_result_lost(request->session, request->number, request->slot,
-							 request->details_lost
-								 ? "what its operations read is too large to be handed over"
-								 : "the apply worker ended before it could say what it did");
+							 request->details_lost ? "its results are too large to return"
+												   : "the apply worker exited before reporting the result");
 }
 
 /* W18: whether a new definition keeps it from effect; not that of one itself. */
@@ -371,17 +370,17 @@ static void check_leases(const struct operation *operation)
 	if (operation->kind != OPERATION_CHECK &&
 		is_leases_partition(operation->partition, operation->partition_length))
 		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-						errmsg("partition \"%s\" belongs to paxoskv", LEASES_PARTITION),
-						errdetail("It has the leases and the locks."),
-						errhint("paxos_lease(), paxos_lock() and the functions beside them change it.")));
+						errmsg("partition \"%s\" is reserved for paxoskv", LEASES_PARTITION),
+						errdetail("It stores leases and locks."),
+						errhint("Use paxos_lease(), paxos_lock() and the related functions.")));
 }
 
 static void check_commits(const struct operation *operation)
 {
 	if (is_commits_partition(operation->partition, operation->partition_length))
 		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-						errmsg("partition \"%s\" belongs to paxoskv", COMMITS_PARTITION),
-						errdetail("It says which prepared transactions have written their keys."),
+						errmsg("partition \"%s\" is reserved for paxoskv", COMMITS_PARTITION),
+						errdetail("It records which prepared transactions have written their keys."),
 						errhint("Use another partition.")));
 }
 
@@ -396,9 +395,9 @@ void client_check_partition(const struct operation *operation)
 	if (!is_members_partition(operation->partition, operation->partition_length))
 		return;
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-					errmsg("partition \"%s\" belongs to paxoskv", MEMBERS_PARTITION),
-					errdetail("It says which nodes the cluster has."),
-					errhint("paxos_add_node(), paxos_remove_node() and paxos_set_nodes() change it.")));
+					errmsg("partition \"%s\" is reserved for paxoskv", MEMBERS_PARTITION),
+					errdetail("It stores the cluster's membership."),
+					errhint("Use paxos_add_node(), paxos_remove_node() or paxos_set_nodes().")));
 }
 
 ClientResult command_submit(const struct operation *operations, uint32 n_operations, const char *request_id,

@@ -24,15 +24,14 @@ const char *client_explain_refusal(Refused refused)
 		case REFUSED_COMMAND:
 			return "The command was not applied and will not be.";
 		case REFUSED_ATTEMPT:
-			return "This attempt was not applied and will not be; an earlier one with its request id may "
-				   "have "
-				   "been.";
+			return "This attempt was not applied and will not be; an earlier one with the same request ID "
+				   "may have been.";
 		case REFUSED_TRIM:
 			return "The log was not trimmed.";
 		case REFUSED_READ:
 			break;
 	}
-	return "Nothing was read; it is safe to try again.";
+	return "Nothing was read; it is safe to retry.";
 }
 
 void client_require_preloaded(void)
@@ -68,20 +67,19 @@ void client_require_database(void)
 	if (paxos_shared == NULL || client_in_store_database())
 		return;
 	current = get_database_name(MyDatabaseId);
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("paxoskv does not work in database \"%s\"", current ? current : "?"),
-			 errdetail("The replicated table is in database \"%s\" (paxoskv.database).", paxoskv_database),
-			 errhint("Connect to database \"%s\".", paxoskv_database)));
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("paxoskv does not work in database \"%s\"", current ? current : "?"),
+					errdetail("The store is in database \"%s\" (paxoskv.database).", paxoskv_database),
+					errhint("Connect to database \"%s\".", paxoskv_database)));
 }
 
 void client_require_primary(void)
 {
 	if (RecoveryInProgress())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("a standby confirms no reads"),
-				 errdetail("Its paxoskv workers are dormant until it is promoted."),
-				 errhint("Read with consistency 'local', or on a node of the cluster.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot perform this operation on a standby"),
+						errdetail("The paxoskv workers are dormant until the standby is promoted."),
+						errhint("Connect to a node of the cluster, or read with consistency 'local'.")));
 }
 
 /* 55000 with what the workers say of it; their own hint, if there is one, is the better one. */
@@ -111,18 +109,18 @@ void client_refuse(Refused refused, Admission admission)
 			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 							errmsg("this node cannot reach a majority of the nodes"),
 							errdetail("%s", client_explain_refusal(refused)),
-							errhint("View paxoskv.nodes shows which nodes are connected.")));
+							errhint("See paxoskv.nodes for which nodes are connected.")));
 			break;
 		case ADMIT_APPLY_BEHIND:
 			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 							errmsg("this node is too far behind in applying commands"),
 							errdetail("%s", client_explain_refusal(refused)),
-							errhint("Try again later, or on another node.")));
+							errhint("Retry later, or on another node.")));
 			break;
 		case ADMIT_DISK_FULL:
 			ereport(ERROR, (errcode(ERRCODE_DISK_FULL), errmsg("the disk of this node's paxoskv log is full"),
 							errdetail("%s", client_explain_refusal(refused)),
-							errhint("Free space on it; another node may still take commands.")));
+							errhint("Free space on that disk, or retry on another node.")));
 			break;
 		case ADMIT_UNFORMED:
 			refuse_state(
@@ -131,33 +129,33 @@ void client_refuse(Refused refused, Admission admission)
 			break;
 		case ADMIT_JOINING:
 			refuse_state(refused, "this server is not a member of the cluster yet",
-						 "Use a node of the cluster until it is one.");
+						 "Use another node until this server has joined.");
 			break;
 		case ADMIT_OUTSIDER:
 			refuse_state(refused, "this server is not a member of the cluster",
-						 "Put its old log directory back. If that is lost, " JOIN_ANEW);
+						 "Put its original log directory back. If that is lost, " JOIN_ANEW);
 			break;
 		case ADMIT_REMOVED:
 			refuse_state(
 				refused, "this node was removed from the cluster",
-				"Use another node. Here, reads with consistency 'local' show the rows as they were.");
+				"Use another node. Reads with consistency 'local' still return this node's old data.");
 			break;
 		case ADMIT_SHUT_OUT:
-			refuse_state(refused, "another run of this node is alive",
+			refuse_state(refused, "another instance of this node is running",
 						 "Stop both servers, and keep neither log. Then " JOIN_ANEW);
 			break;
 		case ADMIT_FORGOT:
-			refuse_state(refused, "this node has forgotten what it acknowledged", "Use another node.");
+			refuse_state(refused, "this node's log has lost acknowledged entries", "Use another node.");
 			break;
 		case ADMIT_APPLY_STOPPED:
-			refuse_state(refused, "apply has stopped on this node", "The server's log says why.");
+			refuse_state(refused, "apply has stopped on this node", "See the server log for the cause.");
 			break;
 		case ADMIT_DIVERGED:
-			refuse_state(refused, "the rows of this node are not the cluster's",
+			refuse_state(refused, "this node has diverged from the cluster",
 						 psprintf("Use another node. %s", state_board_advice()));
 			break;
 		default:
-			refuse_state(refused, "the paxoskv worker is dormant", "The server's log says why.");
+			refuse_state(refused, "the paxoskv worker is dormant", "See the server log for the cause.");
 	}
 	pg_unreachable();
 }
@@ -174,17 +172,19 @@ void client_refuse_late(Refused refused)
 	if (admission == ADMIT_STARTING)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("paxoskv is still starting on this node"),
-				 errdetail("%s", client_explain_refusal(refused)), errhint("Try again.")));
+				 errdetail("%s", client_explain_refusal(refused)), errhint("Retry the call.")));
 	if (refused == REFUSED_TRIM)
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-				 errmsg("the log was not trimmed within paxoskv.commit_timeout"),
-				 errdetail("It may be, in a moment: nothing that is needed goes."), errhint("Try again.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+			 errmsg("the log was not trimmed within paxoskv.commit_timeout"),
+			 errdetail("Trimming may still complete. It only discards entries that are no longer needed."),
+			 errhint("Retry the call.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-			 refused != REFUSED_READ ? errmsg("no leader took the command within paxoskv.commit_timeout")
+			 refused != REFUSED_READ ? errmsg("no leader accepted the command within paxoskv.commit_timeout")
 									 : errmsg("the read was not confirmed within paxoskv.commit_timeout"),
-			 errdetail("%s", client_explain_refusal(refused)), errhint("Try again.")));
+			 errdetail("%s", client_explain_refusal(refused)), errhint("Retry the call.")));
 }
 
 void client_refuse_full(Refused refused, bool for_bytes)
@@ -193,14 +193,14 @@ void client_refuse_full(Refused refused, bool for_bytes)
 	if (for_bytes)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-				 errmsg("there was no room for the command's bytes within paxoskv.commit_timeout"),
+				 errmsg("could not allocate shared memory for the command within paxoskv.commit_timeout"),
 				 errdetail("Large commands share %llu MB of memory. %s",
 						   (unsigned long long) (arena_bytes() >> 20), client_explain_refusal(refused)),
-				 errhint("Try again later, or write less at once.")));
+				 errhint("Retry later, or write less data at a time.")));
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-					errmsg("the queue of commands and reads was full for paxoskv.commit_timeout"),
+					errmsg("the request queue stayed full for paxoskv.commit_timeout"),
 					errdetail("%s", client_explain_refusal(refused)),
-					errhint("Try again later; paxoskv.queue_size sets how many can be under way.")));
+					errhint("Retry later, or raise paxoskv.queue_size.")));
 	pg_unreachable();
 }
 
@@ -209,12 +209,10 @@ void client_refuse_overloaded(Refused refused, bool for_bytes, uint64 waited_ms)
 	call_note_refusal(for_bytes ? REFUSAL_MEMORY_FULL : REFUSAL_QUEUE_FULL);
 	ereport(
 		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-		 errmsg("this node has more calls than it can serve in time"),
-		 errdetail(
-			 "Others have waited for their turn for %llu ms, more than half of paxoskv.commit_timeout. %s",
-			 (unsigned long long) waited_ms, client_explain_refusal(refused)),
-		 errhint("Try again later, or raise paxoskv.commit_timeout to wait longer.")));
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("this node is overloaded"),
+		 errdetail("Other calls have been queued for %llu ms, more than half of paxoskv.commit_timeout. %s",
+				   (unsigned long long) waited_ms, client_explain_refusal(refused)),
+		 errhint("Retry later, or raise paxoskv.commit_timeout to wait longer.")));
 	pg_unreachable();
 }
 
@@ -222,7 +220,7 @@ void client_check_command_bytes(uint64 bytes)
 {
 	if (bytes > (uint64) paxoskv_max_command_size)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the command is too large"),
-						errdetail("It has at least %llu bytes, paxoskv.max_command_size is %d.",
+						errdetail("Its size is at least %llu bytes, but paxoskv.max_command_size is %d.",
 								  (unsigned long long) bytes, paxoskv_max_command_size),
 						errhint(COMMAND_TOO_LARGE_HINT)));
 }
@@ -244,7 +242,7 @@ static const char *name_of(Request *request)
 
 	command_name(request->session, request->number, name);
 	if (request->has_request_id)
-		return psprintf("%s (request id \"%.*s\")", name, (int) request_id_length_of(request),
+		return psprintf("%s (request ID \"%.*s\")", name, (int) request_id_length_of(request),
 						request_id_of(request));
 	return pstrdup(name);
 }
@@ -275,21 +273,19 @@ void client_raise_unknown(Request *request, const char *why)
 	pg_read_barrier();
 	will_be_applied = slot != 0 && !request->has_request_id && !request->may_be_void;
 	if (will_be_applied)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-				 errmsg("the command is chosen and not yet applied on this node"),
-				 errdetail("Command %s was chosen in slot %llu and will be applied. %s", name_of(request),
-						   (unsigned long long) slot, why),
-				 errhint("Do not repeat it. It is applied here once applied_slot in paxos_status() has "
-						 "reached slot %llu.",
-						 (unsigned long long) slot)));
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-			 errmsg("the outcome of the command is unknown"),
-			 errdetail("Command %s may be applied or not. %s", name_of(request), why),
-			 errhint("SELECT * FROM paxos_outcome(%s) tells what became of it; with give_up => true it is "
-					 "not applied later than that.",
-					 question_of(request))));
+		ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+						errmsg("the command is chosen but not yet applied on this node"),
+						errdetail("Command %s was chosen in slot %llu and will be applied. %s",
+								  name_of(request), (unsigned long long) slot, why),
+						errhint("Do not repeat it. It is visible on this node once applied_slot in "
+								"paxos_status() reaches slot %llu.",
+								(unsigned long long) slot)));
+	ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+					errmsg("the outcome of the command is unknown"),
+					errdetail("Command %s may or may not be applied. %s", name_of(request), why),
+					errhint("SELECT * FROM paxos_outcome(%s) reports the outcome. Add give_up => true to "
+							"ensure that the command is not applied later.",
+							question_of(request))));
 	pg_unreachable();
 }
 
@@ -297,9 +293,9 @@ void client_raise_conflict(const char *request_id, uint32 length)
 {
 	call_note_refusal(REFUSAL_REQUEST_ID);
 	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					errmsg("request id \"%.*s\" belongs to another command", (int) length, request_id),
+					errmsg("request ID \"%.*s\" belongs to another command", (int) length, request_id),
 					errdetail("This command was not applied."),
-					errhint("Use a new request id for each command, and the same one only to repeat it.")));
+					errhint("Use a new request ID for each command, and reuse it only for retries.")));
 	pg_unreachable();
 }
 
@@ -311,18 +307,19 @@ void client_raise_given_up(void)
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("the command was given up"),
 			 errdetail("This attempt was not applied and will not be: paxos_outcome() was called for it "
 					   "with give_up => true."),
-			 errhint("To do it all the same, use a new request id.")));
+			 errhint("To run the command anyway, use a new request ID.")));
 	pg_unreachable();
 }
 
 void client_raise_too_old(Request *request)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg("the command came too late"),
-			 errdetail("Command %s was not applied: so many later request ids came before it that an earlier "
-					   "copy of it may have been applied and forgotten.",
+			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+			 errmsg("the command arrived too late to be deduplicated"),
+			 errdetail("Command %s was not applied, but an earlier attempt may have been: so many newer "
+					   "request IDs were recorded that its ID may have expired.",
 					   name_of(request)),
-			 errhint("Read what it should have changed; to repeat it, use a new request id.")));
+			 errhint("Read the data to see whether it took effect. To run it again, use a new request ID.")));
 	pg_unreachable();
 }
 
@@ -333,9 +330,9 @@ void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const 
 	command_name(session, number, name);
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-			 errmsg("the command was applied, its result was not kept"),
+			 errmsg("the command was applied, but its result is not available"),
 			 errdetail("Command %s was applied in slot %llu; %s.", name, (unsigned long long) slot, why),
-			 errhint("Do not repeat it; a read shows what is there now.")));
+			 errhint("Do not repeat it. Read the data to see its current state.")));
 	pg_unreachable();
 }
 
@@ -343,10 +340,10 @@ void client_raise_result_forgotten(uint64 slot)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-			 errmsg("the command was applied, its result was not kept"),
-			 errdetail("It was applied in slot %llu; what its operations read is too large to be remembered.",
+			 errmsg("the command was applied, but its result is not available"),
+			 errdetail("It was applied in slot %llu; its results were too large to be stored for retries.",
 					   (unsigned long long) slot),
-			 errhint("Do not repeat it; a read shows what is there now.")));
+			 errhint("Do not repeat it. Read the data to see its current state.")));
 	pg_unreachable();
 }
 
@@ -360,7 +357,7 @@ void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const ch
 		command_name(session, number, name + 1);
 	}
 	ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
-					errmsg("the statement was cancelled after its command was applied"),
+					errmsg("the statement was canceled after its command was applied"),
 					errdetail("Command%s was applied in slot %llu. %s", name, (unsigned long long) slot, why),
 					errhint("Do not repeat it.")));
 	pg_unreachable();
@@ -371,18 +368,16 @@ void client_refuse_not_applied(uint64 slot)
 	bool is_chosen = slot <= pg_atomic_read_u64(&paxos_shared->chosen_slot);
 
 	call_note_refusal(REFUSAL_TIMEOUT);
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-		 errmsg("slot %llu was not applied on this node within paxoskv.commit_timeout",
-				(unsigned long long) slot),
-		 errdetail("This node has applied through slot %llu. Nothing was changed; it is safe to try again.",
-				   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot)),
-		 is_chosen
-			 ? errhint("Something may hold a lock on paxoskv.kv; detail in paxos_status() says what apply "
-					   "waits for.")
-			 : errhint("This node does not know of a write in that slot: there is none yet, or this "
-					   "node has not heard of it.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+			 errmsg("slot %llu was not applied on this node within paxoskv.commit_timeout",
+					(unsigned long long) slot),
+			 errdetail("This node has applied through slot %llu. Nothing was changed; it is safe to retry.",
+					   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot)),
+			 is_chosen ? errhint("Another session may hold a lock on paxoskv.kv. Column \"detail\" of "
+								 "paxos_status() shows what apply is waiting for.")
+					   : errhint("Check the revision. Either no write has it yet, or this node has not "
+								 "received that write.")));
 	pg_unreachable();
 }
 

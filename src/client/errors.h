@@ -1,5 +1,5 @@
 /*
- * errors.h - what a backend's client is told when a command or a read did not go well (docs/reference/sql.md, docs/reference/messages.md).
+ * errors.h - what a backend's client is told when a command or a read did not go well (docs/reference/sqlstates.md, docs/reference/messages.md).
  *
  * "Refused" always means: certainly not applied, which is said of this attempt.  "Unknown" (40003) always means: it
  * may have been, or may yet be.
@@ -42,7 +42,7 @@ pg_noreturn extern void client_refuse_overloaded(Refused refused, bool for_bytes
 /* 54000 if a command that is still being put together, and will have at least so many bytes, is too large. */
 extern void client_check_command_bytes(uint64 bytes);
 #define COMMAND_TOO_LARGE_HINT                                                                               \
-	"Divide it, or set paxoskv.max_command_size higher, up to 8 MB, and restart the server."
+	"Split it, or raise paxoskv.max_command_size (up to 8 MB) and restart the server."
 
 /* 40003 for a numbered command; why: a sentence. */
 pg_noreturn extern void client_raise_unknown(Request *request, const char *why);

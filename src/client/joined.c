@@ -171,8 +171,9 @@ static void check_room(const struct operation *operation)
 	client_check_command_bytes(joined.bytes + bytes_of(operation));
 	if (joined.n >= COMMAND_OPERATIONS_MAX)
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the command is too large"),
-						errdetail("A transaction can read and write keys %d times.", COMMAND_OPERATIONS_MAX),
-						errhint("Write them in several transactions.")));
+						errdetail("A transaction is limited to %d reads and writes of keys.",
+								  COMMAND_OPERATIONS_MAX),
+						errhint("Split the work into several transactions.")));
 }
 
 static const struct operation *wait_for_commit(const struct operation *operation)
@@ -246,12 +247,12 @@ static bool is_written(const struct operation *operation)
 static void check_operation(const struct operation *operation)
 {
 	if (operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL)
-		refuse("a clear", "Call it outside of the transaction.");
+		refuse("paxos_clear() or paxos_clear_all()", "Call it outside the transaction.");
 	if ((operation->precondition == PRECONDITION_REVISION ||
 		 operation->precondition == PRECONDITION_CREATE_REVISION) &&
 		is_written(operation))
 		refuse("a condition on the revision of a key that the transaction has written",
-			   "It gets its revision by the COMMIT.");
+			   "Compare the value instead. The key's new revision is not assigned until COMMIT.");
 }
 
 static void append_detail(StringInfo details, const struct operation *operation, const SeenKey *seen)
@@ -295,7 +296,8 @@ ClientResult joined_add(const struct operation *operations, uint32 n_operations,
 	StringInfoData details;
 
 	if (request_id_length > 0)
-		refuse("a write with a request id", "Leave the id out: COMMIT says what became of the transaction.");
+		refuse("a write with a request ID",
+			   "Omit the request ID. COMMIT reports the outcome of the transaction.");
 	if (joined.seen == NULL)
 		see_anew();
 	for (uint32 i = 0; i < n_operations; i++)
@@ -318,8 +320,8 @@ ClientResult joined_add(const struct operation *operations, uint32 n_operations,
 void joined_xact_event(XactEvent event)
 {
 	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && joined.n > 0)
-		refuse("a write to a key that waits for COMMIT",
-			   "End the transaction by COMMIT itself, and not in a procedure.");
+		refuse("a deferred key write",
+			   "End the transaction with a top-level COMMIT, not inside a procedure.");
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 		memset(&joined, 0, sizeof(joined));
 }

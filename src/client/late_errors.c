@@ -17,7 +17,7 @@
 #include "client/frontend.h"
 #include "client/late_errors.h"
 
-#define LATE_HINT "Do not repeat it; a read shows what is there now."
+#define LATE_HINT "Do not repeat it. Read the data to see its current state."
 
 /* The progress of a statement whose whole effect is one applied command. */
 typedef enum StatementState
@@ -71,9 +71,8 @@ static bool is_late(int sqlstate)
 static char *late_detail(void)
 {
 	return psprintf(applied.completed
-						? "A write that was sent in the same message or pipeline was applied before that, in "
-						  "slot %llu."
-						: "The statement's change was applied before that, in slot %llu.",
+						? "A write in the same message or pipeline had already been applied, in slot %llu."
+						: "The statement's change had already been applied, in slot %llu.",
 					(unsigned long long) applied.slot);
 }
 

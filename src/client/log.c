@@ -94,16 +94,18 @@ static void check_trimming(void)
 	request_check_not_diverged(REQUEST_TRIM, false);
 	if (!enableFsync || pg_atomic_read_u32(&paxos_shared->fsync_was_off) != 0)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the log cannot be trimmed, because fsync is or was off"),
-						errdetail("The database may lose in a crash what it has applied, and the log alone "
-								  "would have it."),
+						errmsg("cannot trim the log because fsync is or was off"),
+						errdetail("A crash could lose applied commands from the database, leaving the log as "
+								  "their only copy."),
 						errhint("Turn fsync on and restart the server.")));
 	client_status(&status);
 	if (strcmp(status.role, "damaged") == 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the log cannot be trimmed, because it is damaged"),
-						errdetail("What is left of it stays as it is until the other nodes have healed it."),
-						errhint("paxos_status() shows role \"damaged\" until then; try again later.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot trim the log because it is damaged"),
+				 errdetail(
+					 "The remaining entries are kept until the log has been repaired from the other nodes."),
+				 errhint("Retry when paxos_status() no longer shows role \"damaged\".")));
 }
 
 uint64 client_trim(void)
@@ -126,9 +128,8 @@ void client_adopt_log(void)
 	client_require_primary();
 	if (!pg_atomic_compare_exchange_u32(&paxos_shared->log_origin, &origin, LOG_ADOPTED) &&
 		origin != LOG_ADOPTED)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server's log is no copy"),
-				 errdetail("There is nothing to adopt: paxos_status() shows what this node does.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("this server's log is not a copy"), errdetail("There is nothing to adopt.")));
 	shmem_wake_consensus();
 	while (pg_atomic_read_u32(&paxos_shared->log_origin) == LOG_ADOPTED)
 	{

@@ -137,7 +137,7 @@ static void check_versions(const MembersView *view)
 			continue;
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u runs a version that cannot change the cluster's members", server->node_id),
+				 errmsg("node %u runs a version that does not support membership changes", server->node_id),
 				 errdetail("Nothing was changed."), errhint("Upgrade node %u first.", server->node_id)));
 	}
 }
@@ -187,13 +187,15 @@ static void check_majority(const MembersChange *change, const MembersView *view)
 		return;
 	if (n_voters == 0)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the last node of a cluster cannot be removed"),
-						errdetail("Nothing was changed."), errhint("Add another one first.")));
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("the nodes that would be left have no majority that answers"),
-			 errdetail("Of %u only %u do; not: %s. Nothing was changed.", n_voters, n_live, absent.data),
-			 errhint("Start node %u, or call paxos_remove_node() with a \"force_reason\".", missing)));
+						errmsg("cannot remove the last node of a cluster"), errdetail("Nothing was changed."),
+						errhint("Add another node first.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+		 errmsg("the remaining nodes would have no reachable majority"),
+		 errdetail("Of %u remaining voters, only %u can be reached (unreachable: %s). Nothing was changed.",
+				   n_voters, n_live, absent.data),
+		 errhint("Start node %u, or call paxos_remove_node() with a \"force_reason\".", missing)));
 }
 
 /* ---------------------------------------------------------------- declaring */
@@ -256,8 +258,8 @@ static void add_detail(void *arg)
 	int category = ERRCODE_TO_CATEGORY(geterrcode());
 
 	if (category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING)
-		errdetail("What was declared is agreed on in slot %llu, and goes on. View paxoskv.changes shows how "
-				  "far it is.",
+		errdetail("The membership change was recorded in slot %llu and continues. View paxoskv.changes shows "
+				  "its progress.",
 				  (unsigned long long) *slot);
 }
 
@@ -275,13 +277,14 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 	if (clock_ms() < begun_ms + NOTICE_MS || wait->wait == WAIT_STEP || strcmp(said, wait->text) == 0)
 		return;
 	strlcpy(said, wait->text, MEMBER_TEXT_MAX);
-	ereport(NOTICE,
-			(errmsg("node %u waits for %s", wait->node_id, wait->text),
-			 wait->wait == WAIT_CALL
-				 ? errdetail("A server that was a node before is empty once its log directory is removed. "
-							 "One of another cluster also needs its extension dropped and created again.")
-				 : 0,
-			 errhint("To cancel the statement ends this wait alone; the change goes on.")));
+	ereport(
+		NOTICE,
+		(errmsg("node %u is waiting for %s", wait->node_id, wait->text),
+		 wait->wait == WAIT_CALL
+			 ? errdetail("A former node counts as empty once its log directory is removed. If it belonged to "
+						 "another cluster, its extension must also be dropped and created again.")
+			 : 0,
+		 errhint("Canceling the statement ends the wait, but the change continues.")));
 }
 
 /* C10: one that removes itself waits until it is released, and hears no more after that. */
@@ -363,10 +366,10 @@ static void check_others_reached(const MembersChange *change, const MembersView 
 		if (node->node_id != (uint32) paxoskv_node_id && !is_so(node, &view->config))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node has left the cluster before the change is complete"),
-					 errdetail("Node %u is not as it was declared yet. The change goes on.", node->node_id),
-					 errhint("Repeat the call on a node that stays, and stop no other server until it has "
-							 "returned.")));
+					 errmsg("this node left the cluster before the membership change completed"),
+					 errdetail("The change to node %u is still pending, and continues.", node->node_id),
+					 errhint("Repeat the call on a remaining node, and do not stop any other server until it "
+							 "returns.")));
 	}
 }
 
@@ -376,10 +379,10 @@ static void check_reached(const MembersChange *change, const MembersView *view)
 	for (uint32 i = 0; i < change->declared.n; i++)
 		if (!is_so(&change->declared.nodes[i], &view->config))
 			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-							errmsg("another call has changed what is wanted of node %u",
+							errmsg("the membership change for node %u was superseded by another call",
 								   change->declared.nodes[i].node_id),
-							errdetail("What this one had declared counts no more."),
-							errhint("View paxoskv.configurations shows what has become of it.")));
+							errdetail("The change that this call requested for that node no longer applies."),
+							errhint("See paxoskv.configurations for the resulting membership.")));
 }
 
 /* J1: of nodes that are yet to come. */
@@ -489,9 +492,11 @@ static uint32 choose_leader(const MembersView *view, uint32 leader_id)
 
 	if (node_id != 0)
 		return node_id;
-	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("no other node can lead now"),
-					errdetail("None answers and has all that the leader has. Nothing was changed."),
-					errhint("View paxoskv.nodes shows how far each is.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("no other node can become the leader now"),
+		 errdetail("No other voter is both reachable and caught up with the leader. Nothing was changed."),
+		 errhint("See paxoskv.nodes for the state and lag of each node.")));
 }
 
 static void check_target(const MembersView *view, uint32 node_id)
@@ -500,15 +505,15 @@ static void check_target(const MembersView *view, uint32 node_id)
 
 	if (place < 0 || view->config.members[place].learner)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("node %u does not vote in this cluster", node_id),
-						errhint("View paxoskv.nodes shows the cluster's nodes.")));
+						errmsg("node %u is not a voting member of this cluster", node_id),
+						errhint("See paxoskv.nodes for the cluster's nodes.")));
 	if (!can_lead(view, place))
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("node %u cannot lead now", node_id),
-			 errdetail("%s Nothing was changed.",
-					   view->servers[place].live ? "It lacks what the leader has." : "It does not answer."),
-			 errhint("Try again when view paxoskv.nodes shows that it has caught up.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the leader now", node_id),
+						errdetail("%s Nothing was changed.", view->servers[place].live
+																 ? "It is lagging behind the leader."
+																 : "It is not reachable."),
+						errhint("Retry when paxoskv.nodes shows that it has caught up.")));
 }
 
 /* It counts for the present epoch alone; where that has passed without it, nothing happens later. */
@@ -577,8 +582,8 @@ uint32 client_transfer_leader(uint32 node_id)
 		return node_id;
 	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					errmsg("node %u did not become the leader within paxoskv.commit_timeout", node_id),
-					errdetail("It will not, by this call."),
-					errhint("View paxoskv.nodes shows whether it answers, and how far it is.")));
+					errdetail("The transfer request was withdrawn."),
+					errhint("See paxoskv.nodes for the state and lag of each node.")));
 }
 
 /* ---------------------------------------------------------------- a new cluster */
@@ -635,9 +640,10 @@ static void check_goes_on(void)
 	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
 
 	if (admission == ADMIT_DORMANT || admission == ADMIT_APPLY_STOPPED || admission == ADMIT_DIVERGED)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the new cluster has begun, and this node does not serve it"),
-						errhint("Column \"detail\" of paxos_status() and the server's log say why.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the new cluster was started, but this node cannot serve requests"),
+				 errhint("See column \"detail\" of paxos_status() and the server log for the cause.")));
 }
 
 static void wait_for_answer(uint64 number, char refusal[MEMBER_TEXT_MAX], struct paxos_id *cluster_id)
@@ -673,7 +679,7 @@ struct paxos_id client_force_new_cluster(const char *reason)
 	ConditionVariableCancelSleep();
 	if (refusal[0] != '\0')
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("this node cannot begin a new cluster"), errdetail("%s", refusal),
-						errhint("View paxoskv.nodes shows which nodes answer, and how far each is.")));
+						errmsg("cannot start a new cluster from this node"), errdetail("%s", refusal),
+						errhint("See paxoskv.nodes for the state and lag of each node.")));
 	return cluster_id;
 }

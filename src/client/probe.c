@@ -75,15 +75,15 @@ static const char *wrong_setting(enum handshake_refusal refusal)
 	switch (refusal)
 	{
 		case REFUSE_CLUSTER_NAME:
-			return "Its paxoskv.cluster_name is another one.";
+			return "It has a different paxoskv.cluster_name.";
 		case REFUSE_SECRET_MISSING:
 		case REFUSE_SECRET_UNEXPECTED:
-			return "It has a paxoskv.secret_file and this node has none, or the other way round.";
+			return "Only one of the two servers has a paxoskv.secret_file.";
 		case REFUSE_OTHER_NODE:
 		case REFUSE_OWN_ID:
-			return "Its paxoskv.node_id is another one.";
+			return "It has a different paxoskv.node_id.";
 		case REFUSE_UNKNOWN_NODE:
-			return "It does not ask to join: paxoskv.join is not set there.";
+			return "It does not have paxoskv.join set.";
 		default:
 			return NULL;
 	}
@@ -94,19 +94,21 @@ void client_probe_server(const struct declared_node *node)
 	enum handshake_refusal refusal = probe(node, TURN_MS).refusal;
 
 	if (refusal == REFUSE_CLUSTER_ID)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the server at \"%s\" is not empty", node->address),
-				 errdetail("It belongs to another cluster of the same name. Nothing was changed."),
-				 errhint("Check the address. If it is right and nobody needs the rows there: stop that "
-						 "server, remove its log directory, set paxoskv.join, and start it. Then DROP "
-						 "EXTENSION paxoskv there, create it again, restart it, and repeat this call.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the server at \"%s\" is not empty", node->address),
+			 errdetail("It belongs to another cluster of the same name. Nothing was changed."),
+			 errhint(
+				 "Check the address. If it is correct and that server's data is no longer needed, stop the "
+				 "server, remove its log directory, set paxoskv.join, and start it. Then run DROP EXTENSION "
+				 "paxoskv there, create the extension again, restart the server, and repeat this call.")));
 	if (wrong_setting(refusal) != NULL)
-		ereport(NOTICE,
-				(errmsg("the server at \"%s\" cannot become node %u as it is", node->address, node->node_id),
-				 errdetail("%s", wrong_setting(refusal)),
-				 errhint("Check the address. This call waits until an empty server with the right settings "
-						 "calls the cluster.")));
+		ereport(NOTICE, (errmsg("the server at \"%s\" is not configured to join as node %u", node->address,
+								node->node_id),
+						 errdetail("%s", wrong_setting(refusal)),
+						 errhint("Check the address. This call waits until an empty server with the correct "
+								 "settings contacts the cluster.")));
 }
 
 void client_probe_member(const struct declared_node *node)

@@ -43,7 +43,7 @@ static void notice_removed(void)
 		return;
 	told = true;
 	ereport(NOTICE, (errmsg("this node was removed from the cluster"),
-					 errdetail("Its rows are as of slot %llu.",
+					 errdetail("Its data is as of slot %llu.",
 							   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot))));
 }
 

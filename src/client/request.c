@@ -299,7 +299,7 @@ static void check_outcome(Request *request)
 		case OUTCOME_REFUSED:
 			client_refuse(refused_as(request->kind, request->has_request_id), request->admission);
 		case OUTCOME_UNKNOWN:
-			client_raise_unknown(request, "The worker that had taken it has ended.");
+			client_raise_unknown(request, "The worker that was processing it has exited.");
 		case OUTCOME_CONFLICT:
 			client_raise_conflict(request_id_of(request), request_id_length_of(request));
 		case OUTCOME_GIVEN_UP:
@@ -309,7 +309,7 @@ static void check_outcome(Request *request)
 		case OUTCOME_NONE:
 			break;
 	}
-	elog(ERROR, "request is done without an outcome");
+	elog(ERROR, "request completed without an outcome");
 }
 
 void request_run(Request *request, uint64 deadline)

@@ -64,9 +64,11 @@ uint64 client_resync(void)
 	}
 	ConditionVariableCancelSleep();
 	if (!ok)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the rows of another node could not be loaded"), errdetail("%s", refusal),
-						errhint("This node's rows are as they were. View paxoskv.nodes shows the others.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("could not load a snapshot from another node"), errdetail("%s", refusal),
+			 errhint("This node's data is unchanged. See paxoskv.nodes for the state of the other nodes.")));
 	return slot;
 }
 

@@ -22,8 +22,7 @@ static void describe_missing_worker(NodeStatus *status)
 	if (!no_consensus && !no_apply)
 		return;
 	snprintf(status->detail, sizeof(status->detail),
-			 "The %s worker is not running; if that goes on, the server's log says why, or "
-			 "max_worker_processes is too low.",
+			 "The %s worker is not running. If this persists, check the server log and max_worker_processes.",
 			 no_consensus ? "consensus" : "apply");
 }
 

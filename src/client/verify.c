@@ -33,10 +33,11 @@ static uint64 chosen_here(uint64 slot)
 		Max(pg_atomic_read_u64(&paxos_shared->chosen_slot), pg_atomic_read_u64(&paxos_shared->applied_slot));
 
 	if (slot > chosen)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						errmsg("slot %llu is not known to be chosen", (unsigned long long) slot),
-						errdetail("This node knows of slots through %llu.", (unsigned long long) chosen),
-						errhint("paxos_wait() waits for the slot of a write made on another node.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("slot %llu is not known to be chosen", (unsigned long long) slot),
+				 errdetail("The last chosen slot known to this node is %llu.", (unsigned long long) chosen),
+				 errhint("Use paxos_wait() to wait for a write that was made on another node.")));
 	return slot == 0 ? chosen : slot;
 }
 

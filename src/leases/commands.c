@@ -344,9 +344,10 @@ void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
 	if (n > KEYS_MAX)
-		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-						errmsg("too many keys go with lease %llu", (unsigned long long) lease->number),
-						errdetail("The limit is %d.", KEYS_MAX), errhint("Use another lease for more.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("too many keys are attached to lease %llu", (unsigned long long) lease->number),
+				 errdetail("The limit is %d.", KEYS_MAX), errhint("Attach further keys to another lease.")));
 }
 
 void lease_change_append(LeaseChange *change, const struct operation *operation)
@@ -414,10 +415,10 @@ static void check_nodes(void)
 	if (unable != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u has not said that it knows leases", unable),
-				 errdetail("It has an older version of paxoskv, or it has not been connected since this "
-						   "node started. No lease would run out while it leads."),
-				 errhint("Upgrade it, bring it back, or remove it by paxos_remove_node(); then try again.")));
+				 errmsg("node %u is not known to support leases", unable),
+				 errdetail("It runs an older version of paxoskv, or has not connected since this node "
+						   "started. Leases would not expire while an older version is the leader."),
+				 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
 }
 
 /*

@@ -193,10 +193,10 @@ void lease_hold(const char *lease, LeaseHold hold)
 		watch_over_client();
 	if (!add_hold(lease, hold))
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-						errmsg("connections to this node have taken too many leases"),
-						errdetail("The limit is %d locks and leases without a ttl. Nothing was written.",
+						errmsg("too many leases are held by connections to this node"),
+						errdetail("The limit is %d locks and leases without a TTL. Nothing was written.",
 								  LEASE_HOLDS_MAX),
-						errhint("End some of them, or connect to another node.")));
+						errhint("Release some of them, or connect to another node.")));
 }
 
 void lease_hold_confirm(const char *lease, uint64 number)

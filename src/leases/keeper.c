@@ -225,11 +225,13 @@ static void end_cut_off(LeaseWorker *worker)
 	worker->cut_off_ms = renewed;
 	n = lease_end_holders();
 	if (n > 0)
-		ereport(LOG,
-				(errmsg("paxoskv ends %d connections whose leases could not be kept alive", n),
-				 errdetail("This node has reached no majority for %d election timeouts, or stood still.",
-						   CUT_OFF_AFTER),
-				 errhint("Others may have their locks now. The clients should connect to another node.")));
+		ereport(
+			LOG,
+			(errmsg("paxoskv is terminating %d connections whose leases could not be renewed", n),
+			 errdetail("This node could not reach a majority, or was stalled, for %d election timeouts.",
+					   CUT_OFF_AFTER),
+			 errhint(
+				 "Other clients may now hold their locks. The clients should reconnect to another node.")));
 }
 
 /* Runs between end_cut_off() and the next turn: a holder whose lease ended during a pause must be terminated first (K8). */
@@ -367,7 +369,7 @@ static void end_those(LeaseWorker *worker)
 static void do_turn(LeaseWorker *worker)
 {
 	worker->has_more = false;
-	worker_begin_transaction("looking after leases");
+	worker_begin_transaction("maintaining leases");
 	known_follow(&worker->known);
 	renew_node(worker);
 	end_those(worker);
@@ -397,9 +399,8 @@ static void try_turn(LeaseWorker *worker)
 			worker->chosen_ms = worker->asked_ms;
 		worker->asked_ms = 0;
 		if (log_limit_pass(&worker->errors, clock_ms(), NULL))
-			ereport(LOG,
-					(errcode(error->sqlerrcode),
-					 errmsg("paxoskv cannot look after leases now and tries again: %s", error->message)));
+			ereport(LOG, (errcode(error->sqlerrcode),
+						  errmsg("paxoskv could not maintain leases and will retry: %s", error->message)));
 		FreeErrorData(error);
 	}
 	PG_END_TRY();

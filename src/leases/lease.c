@@ -36,8 +36,8 @@ void lease_raise_ended(int64 number)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("lease %lld does not exist", (long long) number),
-			 errdetail("It has ended, or never was. Nothing was written."),
-			 errhint("Take a new one, and see what has become of what this one stood for.")));
+			 errdetail("It has ended or never existed. Nothing was written."),
+			 errhint("Create a new lease, and assume that the keys and locks of this one are gone.")));
 }
 
 /* ---------------------------------------------------------------- how many */
@@ -73,11 +73,11 @@ static uint64 count_near_limit(void)
 static void check_room(uint64 n)
 {
 	if (n >= (uint64) paxoskv_max_leases)
-		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("there are too many leases"),
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many leases"),
 						errdetail("The cluster has %llu, and paxoskv.max_leases is %d. Nothing was written.",
 								  (unsigned long long) n, paxoskv_max_leases),
-						errhint("End those that are not needed (view paxoskv.leases), let keys share one, or "
-								"raise the limit.")));
+						errhint("End unused leases (see paxoskv.leases), share one lease among several keys, "
+								"or raise the limit.")));
 }
 
 /* ---------------------------------------------------------------- its life */
@@ -108,9 +108,9 @@ static void wait_for_worker(void)
 	{
 		if (clock_ms() >= until)
 			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-							errmsg("the lease keeper of this node does not run"),
-							errdetail("Nobody would keep the lease alive, so it ends again."),
-							errhint("Raise max_worker_processes and restart the server, or give a ttl.")));
+							errmsg("the lease keeper is not running on this node"),
+							errdetail("The lease could not be renewed without it, and is being ended."),
+							errhint("Raise max_worker_processes and restart the server, or specify a TTL.")));
 		lease_nap(10);
 	}
 }

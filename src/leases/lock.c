@@ -125,12 +125,12 @@ static void wait_for_turn(Lock *lock)
 	if (lock->place.number != number)
 		lease_raise_ended((int64) number);
 	if (lock->first != number)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-			 errmsg("lock \"%.*s\" was not free in time", (int) lock->name.length, lock->name.data),
-			 errdetail("The limit is lock_timeout, %d ms. The place in its queue is given up.", LockTimeout),
-			 errhint("View paxoskv.locks shows who has it.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("could not acquire lock \"%.*s\" within lock_timeout", (int) lock->name.length,
+						lock->name.data),
+				 errdetail("The timeout is %d ms. This session has left the lock's queue.", LockTimeout),
+				 errhint("See paxoskv.locks for the current holder.")));
 }
 
 /* ---------------------------------------------------------------- having it */

@@ -77,7 +77,7 @@ static void begin_row_scan(CustomScanState *node, EState *estate, int flags)
 	state->call = ExecInitFunctionResultSet(call, node->ss.ps.ps_ExprContext, &node->ss.ps);
 	function = find_function(state->call->func.fn_addr);
 	if (function == NULL)
-		elog(ERROR, "function %u is none that gives rows of the store", state->call->func.fn_oid);
+		elog(ERROR, "function %u does not return rows of the store", state->call->func.fn_oid);
 	state->read_query = function->read_query;
 	(void) note_parameters((Node *) call, state);
 	state->n_columns = list_length(plan->custom_scan_tlist);

@@ -123,11 +123,11 @@ List *protect_tables(void)
 
 /* ---------------------------------------------------------------- errors */
 
-#define WHY_PROTECTED "Its contents follow from the replicated log and must be the same on all nodes."
+#define WHY_PROTECTED "Its contents are derived from the replicated log and must be the same on all nodes."
 
 /* For whoever did not mean this table, but all of them. */
 #define LEAVE_OUT                                                                                            \
-	" What goes over all tables can leave out schema " PAXOSKV_SCHEMA                                        \
+	" Tools that process all tables should skip schema " PAXOSKV_SCHEMA                                      \
 	" (pg_repack: --exclude-extension=" PAXOSKV_EXTENSION ")."
 
 static char *table_name(Oid relation)
@@ -146,8 +146,8 @@ void protect_refuse_rows(Oid relation)
 		 errdetail(WHY_PROTECTED),
 		 client_in_store_database()
 			 ? errhint("Use paxos_put(), paxos_batch(), paxos_delete(), paxos_clear() or paxos_clear_all().")
-			 : errhint("This database is a copy of the store's. Copy the rows into a table of your own, or "
-					   "drop the extension here.")));
+			 : errhint("This database is a copy of the store's database. Copy the rows into a table of your "
+					   "own, or drop the extension here.")));
 }
 
 void protect_refuse_copy(Oid relation)
@@ -155,8 +155,8 @@ void protect_refuse_copy(Oid relation)
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 			 errmsg("cannot change rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
-			 errdetail("A superuser may load a dump into servers whose cluster has not formed yet. This one "
-					   "belongs to a cluster, or has agreed to one."),
+			 errdetail("A superuser can load a dump only before the server's cluster has formed. This server "
+					   "already belongs to a cluster, or has agreed to form one."),
 			 errhint("Restore the dump on each server of a new cluster before it forms, or copy its rows "
 					 "into a table of "
 					 "your own and write them with paxos_batch().")));
@@ -164,10 +164,11 @@ void protect_refuse_copy(Oid relation)
 
 void protect_refuse_row_locks(Oid relation)
 {
-	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-					errmsg("cannot lock rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
-					errdetail("The apply worker would have to wait, and with it every write on this node."),
-					errhint("Leave out FOR UPDATE or FOR SHARE; a foreign key cannot refer to this table.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("cannot lock rows of table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
+			 errdetail("Row locks would block the apply worker, and with it every write on this node."),
+			 errhint("Remove FOR UPDATE or FOR SHARE. Foreign keys cannot reference this table.")));
 }
 
 void protect_refuse_definition(Oid relation)
@@ -175,16 +176,16 @@ void protect_refuse_definition(Oid relation)
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 					errmsg("cannot change table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
 					errdetail(WHY_PROTECTED),
-					errhint("Make a table or a view of your own beside it; only ALTER EXTENSION ... UPDATE "
-							"changes this one." LEAVE_OUT)));
+					errhint("Create a table or view of your own instead. Only ALTER EXTENSION ... UPDATE can "
+							"change this table." LEAVE_OUT)));
 }
 
 void protect_refuse_drop(Oid relation)
 {
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 					errmsg("cannot drop table \"%s.%s\"", PAXOSKV_SCHEMA, table_name(relation)),
-					errdetail("The apply worker writes the replicated rows there."),
-					errhint("DROP EXTENSION %s drops it, on a server that is not a member of a cluster.",
+					errdetail("The apply worker stores replicated data in it."),
+					errhint("Use DROP EXTENSION %s, once this server is no longer a member of a cluster.",
 							PAXOSKV_EXTENSION)));
 }
 
@@ -194,12 +195,12 @@ void protect_refuse_table_lock(Oid relation, const char *command)
 		ERROR,
 		(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 		 errmsg("cannot run %s on table \"%s.%s\" here", command, PAXOSKV_SCHEMA, table_name(relation)),
-		 errdetail("The apply worker would have to wait for the end of this transaction, and a write in it "
-				   "for the apply worker."),
+		 errdetail("The lock would block the apply worker until this transaction ends, so a write in the "
+				   "transaction would deadlock."),
 		 strncmp(command, "LOCK", 4) == 0
 			 ? errhint("LOCK TABLE up to SHARE UPDATE EXCLUSIVE MODE is allowed." LEAVE_OUT)
-			 : errhint("Run it as a command of its own, outside of a transaction block and of "
-					   "functions." LEAVE_OUT)));
+			 : errhint(
+				   "Run it as a separate statement, outside any transaction block or function." LEAVE_OUT)));
 }
 
 /* ---------------------------------------------------------------- plans */
@@ -234,7 +235,7 @@ void protect_check_plan(const PlannedStmt *plan)
 		else
 			protect_refuse_replicated(
 				"FOR UPDATE or FOR SHARE",
-				"Leave it out: COMMIT fails with 40001 where others have changed the same rows; under "
-				"SERIALIZABLE also where they have changed what the transaction has read.");
+				"Remove the clause. COMMIT fails with 40001 if another transaction has changed the same rows "
+				"or, under SERIALIZABLE, rows that this transaction has read.");
 	}
 }

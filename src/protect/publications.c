@@ -45,9 +45,9 @@ static void refuse_subscribed(Oid relation)
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 			 errmsg("a subscription cannot write to table \"%s.%s\"",
 					get_namespace_name(get_rel_namespace(relation)), get_rel_name(relation)),
-			 errdetail("Its contents follow from the replicated log and must be the same on all nodes."),
-			 errhint("Leave the table out of the publication. If CREATE SUBSCRIPTION made a replication slot "
-					 "on the publisher, drop it there.")));
+			 errdetail("Its contents are derived from the replicated log and must be the same on all nodes."),
+			 errhint("Remove the table from the publication. If CREATE SUBSCRIPTION created a replication "
+					 "slot on the publisher, drop it there.")));
 }
 
 static void check_subscriptions(void)
@@ -106,9 +106,9 @@ static void check_published(const Publication *publication, Relation table)
 				PAXOSKV_SCHEMA, RelationGetRelationName(table)),
 		 by_filter
 			 ? errdetail("Its WHERE clause uses a column that is not part of the table's replica identity.")
-			 : errdetail("Its column list does not have all columns of the table's replica identity."),
-		 errhint("Use no other columns than %s in a WHERE clause, and name them in a column list; or publish "
-				 "inserts alone, by WITH (publish = 'insert').",
+			 : errdetail("Its column list does not cover the table's replica identity."),
+		 errhint("Use only %s in a WHERE clause, and include them in any column list. Alternatively, publish "
+				 "only inserts, using WITH (publish = 'insert').",
 				 identity_columns(table))));
 }
 

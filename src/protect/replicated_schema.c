@@ -32,39 +32,36 @@
 static const char *how_to_define(void)
 {
 	if (creating_extension)
-		return "An extension is each node's own: add SCHEMA public to CREATE EXTENSION.";
+		return "Extensions are not replicated. Add SCHEMA public to CREATE EXTENSION.";
 	/* A client's own statement would have been replicated if it were of a kind that can be. */
 	if (paxoskv_replicate_definitions && statement_nesting <= 1)
 		return "Create it in another schema, on each node that needs it. " WHAT_CAN_BE_DEFINED;
 	if (paxoskv_replicate_definitions)
-		return "Send it as a statement of its own, and not from a function; or use paxos_define(), "
-			   "which says what can be defined.";
+		return "Run it as a top-level statement, not from a function, or use paxos_define().";
 	return "Use paxos_define(), or SET paxoskv.replicate_definitions = on.";
 }
 
 pg_noreturn static void refuse_defining(void)
 {
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-					errmsg("cannot define anything in schema \"%s\" on one node", REPLICATED_SCHEMA),
-					errdetail("It is the same on all nodes."), errhint("%s", how_to_define())));
+					errmsg("cannot run DDL in schema \"%s\" on one node only", REPLICATED_SCHEMA),
+					errdetail("The schema must be the same on all nodes."), errhint("%s", how_to_define())));
 }
 
 pg_noreturn static void refuse_outside(void)
 {
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-		 errmsg("paxos_define() changes nothing outside of schema \"%s\"", REPLICATED_SCHEMA),
-		 errdetail("Only that is the same on all nodes."),
-		 errhint("Without a schema, names mean what is there. What depends on it in other schemas, such as a "
-				 "view, is to be dropped on each node first.")));
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("paxos_define() cannot change objects outside schema \"%s\"", REPLICATED_SCHEMA),
+					errdetail("Only that schema is replicated."),
+					errhint("Unqualified names refer to that schema. Dependent objects in other schemas, "
+							"such as views, must first be dropped on each node.")));
 }
 
 void protect_refuse_replicated(const char *what, const char *instead)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("cannot use %s on replicated tables", what),
-			 errdetail("It would concern this node alone, whose apply worker would have to wait."),
+			 errdetail("It would affect only this node, and would block its apply worker."),
 			 errhint("%s", instead)));
 }
 
@@ -137,8 +134,8 @@ void protect_check_own_column(Oid table, int column)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-			 errmsg("cannot drop %s together with what is replicated", getObjectDescription(&address, false)),
-			 errdetail("It depends on something in schema \"%s\", and only this node has its values.",
+			 errmsg("cannot drop %s along with a replicated object", getObjectDescription(&address, false)),
+			 errdetail("It depends on an object in schema \"%s\", and its values exist only on this node.",
 					   REPLICATED_SCHEMA),
-			 errhint("Give the column another type, or drop it.")));
+			 errhint("Change the column's type, or drop the column.")));
 }

@@ -77,16 +77,15 @@ static void refuse_while_member(const char *action, const char *what, const char
 	if (!client_is_member())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot %s %s \"%s\" yet", action, what, name),
-				 errdetail("paxoskv is starting, and does not know whether this server is a member of a "
-						   "cluster, which would keep its rows there."),
-				 errhint("Try again in a moment. If it goes on, see detail in paxos_status().")));
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot %s %s \"%s\"", action, what, name),
-		 errdetail("This server is a member of a paxoskv cluster, which keeps its rows there."),
-		 errhint("To leave the cluster for good, remove paxoskv from shared_preload_libraries, restart the "
-				 "server, and delete its log (paxoskv.log_directory); then repeat the command. Where other "
-				 "nodes go on, call paxos_remove_node() first.")));
+				 errdetail("paxoskv is still starting, and has not determined whether this server is a "
+						   "member of a cluster."),
+				 errhint("Retry in a moment. If this persists, see column \"detail\" of paxos_status().")));
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot %s %s \"%s\"", action, what, name),
+			 errdetail("This server is a member of a paxoskv cluster, whose data depends on it."),
+			 errhint("If the other nodes are to continue, call paxos_remove_node() first. Then, to discard "
+					 "this server's data permanently, remove paxoskv from shared_preload_libraries, restart "
+					 "the server, delete its log (paxoskv.log_directory), and repeat the command.")));
 }
 
 static void check_database_use(const char *action, const char *name)
@@ -162,10 +161,9 @@ static void check_drop(const DropStmt *drop)
 /* Taking a table out of the extension would take the protection away; so would a new name of the schema. */
 static void refuse_extension_change(const char *what, const char *name)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("cannot change %s \"%s\"", what, name),
-			 errdetail("Its tables hold what follows from the replicated log, and are found by name."),
-			 errhint("Leave what the extension made as it is; only ALTER EXTENSION ... UPDATE changes it.")));
+	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("cannot change %s \"%s\"", what, name),
+					errdetail("Its tables hold replicated data, and paxoskv looks them up by name."),
+					errhint("Only ALTER EXTENSION ... UPDATE can change the extension's objects.")));
 }
 
 static void check_rename(const RenameStmt *rename)
@@ -192,7 +190,7 @@ static void check_truncate(const TruncateStmt *truncate)
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
 		if (replicated_is_table(relation))
-			protect_refuse_replicated("TRUNCATE", "Use DELETE, in parts if there are many rows.");
+			protect_refuse_replicated("TRUNCATE", "Use DELETE, in batches if there are many rows.");
 	}
 }
 
@@ -272,7 +270,8 @@ static void check_lock_of(Oid relation, LockWalk *walk)
 	if (protect_keeps_state(relation))
 		protect_refuse_table_lock(relation, lock_command(walk->mode));
 	if (replicated_is_table(relation))
-		protect_refuse_replicated(lock_command(walk->mode), "Leave it out, and use SERIALIZABLE if need be.");
+		protect_refuse_replicated(lock_command(walk->mode),
+								  "Remove the LOCK statement, and use SERIALIZABLE if necessary.");
 	if (get_rel_relkind(relation) != RELKIND_VIEW || list_member_oid(walk->views, relation))
 		return;
 	walk->views = lappend_oid(walk->views, relation);
@@ -305,7 +304,7 @@ static void check_rewrite(const RangeVar *name, const char *command, bool is_top
 		return;
 	if (is_replicated && IsInTransactionBlock(is_top_level))
 		protect_refuse_replicated(psprintf("%s in a transaction block", command),
-								  "Call it outside of a transaction block.");
+								  "Call it outside a transaction block.");
 	if (IsInTransactionBlock(is_top_level))
 		protect_refuse_table_lock(relation, command);
 	MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
@@ -337,10 +336,9 @@ static void check_reindex(const ReindexStmt *reindex, bool is_top_level)
 			ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot use REINDEX CONCURRENTLY on replicated tables"),
-			 errdetail("Where it is interrupted it leaves an index behind, which other nodes do not have."),
-			 errhint("Use REINDEX without CONCURRENTLY, on one node after the other: it holds up this node "
-					 "alone. "
-					 "Other schemas can be named one by one.")));
+			 errdetail("If interrupted, it would leave behind an index that the other nodes do not have."),
+			 errhint("Use REINDEX without CONCURRENTLY, one node at a time; it blocks only that node. Other "
+					 "schemas can be reindexed concurrently by name.")));
 	check_rewrite(reindex->relation, "REINDEX", is_top_level);
 }
 
@@ -375,10 +373,10 @@ static void check_statistics(const CreateStatsStmt *statistics)
 
 		if (protect_is_protected(relation))
 			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-							errmsg("cannot create statistics of an expression on table \"%s.%s\"",
-								   PAXOSKV_SCHEMA, get_rel_name(relation)),
+							errmsg("cannot create expression statistics on table \"%s.%s\"", PAXOSKV_SCHEMA,
+								   get_rel_name(relation)),
 							errdetail("The apply worker would have to compute the expression."),
-							errhint("Name columns alone.")));
+							errhint("Specify only columns.")));
 	}
 }
 
@@ -396,10 +394,9 @@ static void check_role(const AlterRoleStmt *alter)
 			ereport(
 				ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("permission denied to alter role"),
-				 errdetail(
-					 "The bootstrap superuser must have the SUPERUSER attribute: the workers of paxoskv "
-					 "have its rights."),
-				 errhint("ALTER ROLE ... NOLOGIN keeps everybody from using it, and is no harm to them.")));
+				 errdetail("The bootstrap superuser must have the SUPERUSER attribute, because the paxoskv "
+						   "workers run as that role."),
+				 errhint("Use ALTER ROLE ... NOLOGIN to prevent logins. It does not affect the workers.")));
 	}
 }
 
