@@ -9,51 +9,49 @@
 
 const struct option_info options[N_OPTIONS] = {
 	[OPTION_HOST] = {"host", 'h', "HOST[,HOST...]",
-					 "the nodes to ask, or a directory of sockets; HOST:PORT names a port, too"},
+					 "server hosts or socket directories; HOST:PORT is also accepted"},
 	[OPTION_PORT] = {"port", 'p', "PORT[,PORT...]",
-					 "PostgreSQL's port there; one for all, or one for each host"},
-	[OPTION_USERNAME] = {"username", 'U', "NAME", "the role to log in as"},
+					 "PostgreSQL port, either one for all hosts or one per host"},
+	[OPTION_USERNAME] = {"username", 'U', "NAME", "database user name"},
 	[OPTION_DBNAME] = {"dbname", 'd', "DATABASE",
-					   "the store's database (postgres), or a connection string or URI"},
-	[OPTION_NO_PASSWORD] = {"no-password", 'w', NULL, "never ask for a password"},
-	[OPTION_PASSWORD] = {"password", 'W', NULL, "ask for a password at once"},
-	[OPTION_TIMEOUT] = {"timeout", 'T', "SECONDS", "how long to try, at all nodes together (10)"},
-	[OPTION_JSON] = {"json", 'j', NULL, "a JSON object a row, each on a line"},
-	[OPTION_CSV] = {"csv", 0, NULL, "comma-separated values, with a header"},
-	[OPTION_NO_ALIGN] = {"no-align", 'A', NULL, "columns with | between them, not aligned"},
-	[OPTION_TUPLES_ONLY] = {"tuples-only", 't', NULL, "rows alone, without header and count"},
-	[OPTION_EXPANDED] = {"expanded", 'x', NULL, "a line a column"},
-	[OPTION_FIELD_SEPARATOR] = {"field-separator", 'F', "TEXT", "in place of | with -A"},
+					   "database name (default: postgres), connection string or URI"},
+	[OPTION_NO_PASSWORD] = {"no-password", 'w', NULL, "never prompt for a password"},
+	[OPTION_PASSWORD] = {"password", 'W', NULL, "force a password prompt"},
+	[OPTION_TIMEOUT] = {"timeout", 'T', "SECONDS",
+						"total time to keep retrying, across all hosts (default: 10)"},
+	[OPTION_JSON] = {"json", 'j', NULL, "print one JSON object per row and line"},
+	[OPTION_CSV] = {"csv", 0, NULL, "print comma-separated values, with a header"},
+	[OPTION_NO_ALIGN] = {"no-align", 'A', NULL, "print unaligned columns, separated by |"},
+	[OPTION_TUPLES_ONLY] = {"tuples-only", 't', NULL, "print rows only, without header and row count"},
+	[OPTION_EXPANDED] = {"expanded", 'x', NULL, "print each column on its own line"},
+	[OPTION_FIELD_SEPARATOR] = {"field-separator", 'F', "TEXT", "field separator for -A (default: |)"},
 	[OPTION_RECORD_SEPARATOR_ZERO] = {"record-separator-zero", '0', NULL,
-									  "a zero byte in place of each newline between rows, with -A"},
-	[OPTION_QUIET] = {"quiet", 'q', NULL, "errors and answers only, no notices"},
-	[OPTION_HELP] = {"help", '?', NULL, "help, of a command if one is named"},
-	[OPTION_VERSION] = {"version", 'V', NULL, "the program's version"},
-	[OPTION_PARTITION] = {"partition", 0, "NAME", "the partition of the keys (default)"},
-	[OPTION_CONSISTENCY] = {"consistency", 0, "LEVEL",
-							"linearizable, leader or local: what a read is sure to see"},
-	[OPTION_PREFIX] = {"prefix", 0, "TEXT", "the keys that begin with TEXT; all keys if it is empty"},
-	[OPTION_FROM] = {"from", 0, "KEY", "the keys from this one on"},
-	[OPTION_TO] = {"to", 0, "KEY", "the keys before this one"},
-	[OPTION_LIMIT] = {"limit", 0, "N", "at most N rows"},
-	[OPTION_KEYS_ONLY] = {"keys-only", 0, NULL, "keys without their values"},
-	[OPTION_COUNT_ONLY] = {"count-only", 0, NULL, "only how many there are"},
-	[OPTION_LONG] = {"long", 'l', NULL, "all columns"},
-	[OPTION_NO_NEWLINE] = {"no-newline", 'n', NULL, "the value's own bytes, with no newline behind them"},
-	[OPTION_IF_ABSENT] = {"if-absent", 0, NULL, "only if there is no such key"},
-	[OPTION_IF_PRESENT] = {"if-present", 0, NULL, "only if the key is there"},
-	[OPTION_IF_VALUE] = {"if-value", 0, "VALUE", "only if this is the key's value"},
+									  "separate rows with a zero byte, for -A"},
+	[OPTION_QUIET] = {"quiet", 'q', NULL, "suppress notices"},
+	[OPTION_HELP] = {"help", '?', NULL, "show help, for a command if one is given"},
+	[OPTION_VERSION] = {"version", 'V', NULL, "show the version"},
+	[OPTION_PARTITION] = {"partition", 0, "NAME", "partition of the keys (default: \"default\")"},
+	[OPTION_CONSISTENCY] = {"consistency", 0, "LEVEL", "read consistency: linearizable, leader or local"},
+	[OPTION_PREFIX] = {"prefix", 0, "TEXT", "keys that begin with TEXT, or all keys if it is empty"},
+	[OPTION_FROM] = {"from", 0, "KEY", "start of the key range (inclusive)"},
+	[OPTION_TO] = {"to", 0, "KEY", "end of the key range (exclusive)"},
+	[OPTION_LIMIT] = {"limit", 0, "N", "print at most N rows"},
+	[OPTION_KEYS_ONLY] = {"keys-only", 0, NULL, "print keys without their values"},
+	[OPTION_COUNT_ONLY] = {"count-only", 0, NULL, "print only the number of keys"},
+	[OPTION_LONG] = {"long", 'l', NULL, "print all columns"},
+	[OPTION_NO_NEWLINE] = {"no-newline", 'n', NULL, "do not print a newline after the value"},
+	[OPTION_IF_ABSENT] = {"if-absent", 0, NULL, "only if the key does not exist"},
+	[OPTION_IF_PRESENT] = {"if-present", 0, NULL, "only if the key exists"},
+	[OPTION_IF_VALUE] = {"if-value", 0, "VALUE", "only if the key has this value"},
 	[OPTION_IF_REVISION] = {"if-revision", 0, "N",
-							"only if this is the key's revision; 0: there is no such key"},
-	[OPTION_REQUEST_ID] = {"request-id", 0, "ID",
-						   "a name for this write: under it a repeated call has no second effect"},
-	[OPTION_GIVE_UP] = {"give-up", 0, NULL, "see to it that the write is not applied later either"},
+							"only if the key has this revision (0: it does not exist)"},
+	[OPTION_REQUEST_ID] = {"request-id", 0, "ID", "request ID that makes repeating this call idempotent"},
+	[OPTION_GIVE_UP] = {"give-up", 0, NULL, "ensure that a write not yet applied never will be"},
 	[OPTION_FORCE_REASON] = {"force-reason", 0, "TEXT",
-							 "although the nodes that are left have no majority that answers"},
-	[OPTION_REPLACE_LOST_AFTER] =
-		{"replace-lost-after", 0, "INTERVAL",
-		 "an empty server may take a node's place when that was silent for so long"},
-	[OPTION_LEASE] = {"lease", 0, "N", "the key is deleted when this lease ends"},
+							 "proceed even if the remaining nodes have no reachable majority"},
+	[OPTION_REPLACE_LOST_AFTER] = {"replace-lost-after", 0, "INTERVAL",
+								   "let an empty server replace a node that has been silent this long"},
+	[OPTION_LEASE] = {"lease", 0, "N", "delete the key when this lease ends"},
 };
 
 /* What getopt returns for an option; above all letters. */
@@ -94,20 +92,20 @@ static void explain_mistake(int found, const char *word)
 	const char *name = is_long ? options[optopt - LONG_BASE].name : word;
 
 	if (found == ':' && is_long)
-		complain("option --%s needs an argument%s", name,
-				 optopt == LONG_BASE + OPTION_PREFIX ? "\nHINT:  The prefix follows it: --prefix flags/"
-													 : "");
+		complain("option --%s requires an argument%s", name,
+				 optopt == LONG_BASE + OPTION_PREFIX
+					 ? "\nHINT:  Give the prefix after the option: --prefix flags/"
+					 : "");
 	else if (found == ':')
-		complain("option -%c needs an argument%s", optopt,
-				 optopt == 'h' ? "; help is \"paxosctl help\" or --help" : "");
+		complain("option -%c requires an argument%s", optopt,
+				 optopt == 'h' ? "; for help, use \"paxosctl help\" or --help" : "");
 	else if (is_long)
 		complain("option --%s takes no argument", name);
 	else if (optopt != 0)
-		complain("there is no option -%c\nHINT:  Write -- before a key or value that begins with a dash.",
-				 optopt);
+		complain("unknown option -%c\nHINT:  Put -- before a key or value that begins with a dash.", optopt);
 	else
-		complain("there is no option %s, or several begin like that\n"
-				 "HINT:  Write -- before a key or value that begins with a dash.",
+		complain("unknown or ambiguous option %s\n"
+				 "HINT:  Put -- before a key or value that begins with a dash.",
 				 word);
 }
 

@@ -68,9 +68,9 @@ static enum verdict judge(const PGresult *result, const PGconn *server)
 /* What an older release doesn't have is no mistake of the user's. */
 static char *explain_old_release(const struct connection *connection, const char *detail)
 {
-	return format_text("paxoskv %s on this server does not have what this command needs\n"
+	return format_text("paxoskv %s on this server does not support this command\n"
 					   "DETAIL:  %s\n"
-					   "HINT:  Install a newer paxoskv there, then ALTER EXTENSION paxoskv UPDATE.",
+					   "HINT:  Install a newer paxoskv there, then run ALTER EXTENSION paxoskv UPDATE.",
 					   connection->version, detail);
 }
 
@@ -132,7 +132,7 @@ static enum verdict leave_late(struct attempts *attempts, bool interrupted)
 	if (!interrupted)
 		connection_cancel(attempts->connection);
 	connection_leave_late(attempts->connection,
-						  interrupted ? "the statement was cancelled" : "no answer in time");
+						  interrupted ? "the statement was canceled" : "timed out waiting for a response");
 	return LOST;
 }
 
@@ -284,22 +284,23 @@ static void say_what_is_known(const struct attempts *attempts, enum verdict verd
 	const struct statement *statement = attempts->statement;
 
 	if (statement->effect == EFFECT_MEMBERS && status == EXIT_UNKNOWN)
-		complain("nobody waits for the change any more, and it goes on if it had begun\n"
-				 "HINT:  \"paxosctl members\" shows what is under way.  To declare the opposite undoes it.");
-	else if (status == EXIT_UNKNOWN && statement->own_id)
 		complain(
-			"it is not known whether the write was applied, now or by an earlier call with its request id\n"
-			"HINT:  Repeat the call: that has no second effect.");
+			"stopped waiting for the membership change, which continues if it had started\n"
+			"HINT:  \"paxosctl members\" shows pending changes. To cancel one, request the inverse change.");
+	else if (status == EXIT_UNKNOWN && statement->own_id)
+		complain("it is not known whether the write was applied, now or by an earlier call with the same "
+				 "request ID\n"
+				 "HINT:  Repeat the call. The request ID makes it idempotent.");
 	else if (status == EXIT_UNKNOWN && statement->effect == EFFECT_WRITE)
 		complain("it is not known whether the write was applied\n"
-				 "HINT:  When a majority of the nodes answers again, this tells: paxosctl outcome %s",
+				 "HINT:  Once a majority of the nodes is reachable, run: paxosctl outcome %s",
 				 statement->request_id);
 	else if (status == EXIT_UNKNOWN)
-		complain("it is not known whether that was done");
+		complain("it is not known whether the command took effect");
 	else if (statement->effect != EFFECT_NONE && (attempts->uncertain || verdict == STOPPED))
 		complain("nothing was changed, and will not be");
 	else if (verdict == STOPPED)
-		complain("cancelled");
+		complain("canceled");
 }
 
 /* No node has answered, or one has refused.  Returns what that means; EXIT_DONE with the result if it was done after all. */

@@ -25,112 +25,112 @@
 const struct command commands[] = {
 	{"get", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE), COMPLETE_KEYS,
-	 "a key's value, or a table of many keys",
-	 "One key's value is printed alone, with a newline behind it unless --no-newline is\n"
-	 "given. Without such a key the exit status is 1. --json, --csv, --expanded and\n"
-	 "--long print its row.\n"
+	 "print a key's value, or list a range of keys",
+	 "For one key, prints the value followed by a newline, unless --no-newline is given.\n"
+	 "The exit status is 1 if the key does not exist. --json, --csv, --expanded and\n"
+	 "--long print the row instead.\n"
 	 "\n"
-	 "Of many keys all rows are as they were at one moment, in bytewise order. --json,\n"
-	 "--csv and --no-align print them as they come.",
+	 "A range of keys is read from a single snapshot, in bytewise order. --json, --csv\n"
+	 "and --no-align stream the rows.",
 	 run_get},
 	{"put", "KEY [VALUE]", 1, 2, WRITES | CONDITIONS | ONE(OPTION_LEASE), COMPLETE_KEYS,
-	 "sets a key, and prints the revision that it has now",
-	 "Without VALUE it is what comes on standard input, just as it is, with a newline at\n"
-	 "its end if there is one:\n"
+	 "set a key and print its new revision",
+	 "Without VALUE, stores standard input unchanged, including any trailing newline:\n"
 	 "\n"
 	 "    paxosctl put config <config.json\n"
 	 "    paxosctl get --no-newline config >config.json\n"
 	 "\n"
-	 "If a condition does not hold, nothing is printed and the exit status is 1.",
+	 "If a condition is false, nothing is printed and the exit status is 1.",
 	 run_put},
 	{"delete", "KEY", 1, 1, WRITES | CONDITIONS, COMPLETE_KEYS,
-	 "deletes a key, and prints how many that were: 1 or 0",
-	 "The exit status is 1 if there was no such key, or a condition does not hold.", run_delete},
+	 "delete a key and print the number deleted (1 or 0)",
+	 "The exit status is 1 if the key did not exist or a condition was false.", run_delete},
 	{"clear", "PARTITION", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "deletes all keys of a partition, and prints how many there were", NULL, run_clear},
+	 "delete all keys of a partition and print their number", NULL, run_clear},
 	{"txn", "CHECKS THEN [ELSE]", 2, 3, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "checks several keys and does one of two lists of operations, at once",
-	 "The lists are JSON, as paxos_txn() has them, and so is the answer. The exit status is\n"
-	 "1 if a check does not hold and ELSE was done.\n"
+	 "check several keys and run one of two lists of operations, atomically",
+	 "The lists and the result are JSON, as for paxos_txn(). The exit status is 1 if a\n"
+	 "check was false, in which case ELSE was run.\n"
 	 "\n"
 	 "    paxosctl txn '[{\"key\": \"a\", \"exists\": false}]' \\\n"
 	 "        '[{\"op\": \"put\", \"key\": \"a\", \"value\": 1}]' '[{\"op\": \"get\", \"key\": \"a\"}]'",
 	 run_txn},
 	{"outcome", "REQUEST-ID", 1, 1, ONE(OPTION_GIVE_UP), COMPLETE_NOTHING,
-	 "what became of a write: applied, not applied or unknown",
-	 "The exit status is 0, 1 or 3 then, and 2 if nobody could be asked.", run_outcome},
+	 "report the outcome of a write: applied, not applied or unknown",
+	 "The exit status is 0, 1 or 3 respectively, or 2 if no node could answer.", run_outcome},
 	{"watch", "[PREFIX] [-- PROGRAM...]", 0, WORDS_MAX, ONE(OPTION_PARTITION), COMPLETE_KEYS,
-	 "what there is and each change from then on, a line each",
-	 "A line is \"put KEY VALUE\", \"delete KEY\" or \"clear\": forget all. Control characters\n"
-	 "are shown as \\n, \\r, \\t or \\xNN. --json, --csv and --no-align print the rows of\n"
-	 "paxos_watch(), whatever bytes keys and values have.\n"
+	 "print the current keys and then each change, one per line",
+	 "Each line is \"put KEY VALUE\", \"delete KEY\" or \"clear\" (discard all keys seen so far).\n"
+	 "Control characters are shown as \\n, \\r, \\t or \\xNN. --json, --csv and --no-align\n"
+	 "print the rows of paxos_watch() instead; programs should use --json.\n"
 	 "\n"
-	 "PROGRAM is run for each of them instead, one after the other, with $PAXOS_EVENT (put,\n"
-	 "delete or clear), $PAXOS_KEY and the value on its standard input. The first event is\n"
+	 "If PROGRAM is given, it is run for each event in turn, with $PAXOS_EVENT (put, delete\n"
+	 "or clear) and $PAXOS_KEY set, and the value on standard input. The first event is\n"
 	 "always \"clear\", and longer keys match the prefix too, so check both variables:\n"
 	 "\n"
-	 "    paxosctl watch config -- sh -c '[ \"$PAXOS_EVENT $PAXOS_KEY\" = \"put config\" ] || exit 0; "
-	 "cat >/etc/app.conf.new && mv /etc/app.conf.new /etc/app.conf && systemctl reload app'",
+	 "    paxosctl watch config -- sh -c '[ \"$PAXOS_EVENT $PAXOS_KEY\" = \"put config\" ] || exit 0; cat "
+	 ">/etc/app.conf.new && mv /etc/app.conf.new /etc/app.conf && systemctl reload app'",
 	 run_watch},
 	{"lock", "NAME -- PROGRAM...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
-	 "runs a program while nobody else in the cluster has that lock",
-	 "It waits until the lock is free. The program finds its token in $PAXOS_TOKEN, and is\n"
-	 "ended if the lock is lost: the exit status is 3 then, and the program's own otherwise.\n"
+	 "run a program while holding a cluster-wide lock",
+	 "Waits for the lock and passes its fencing token in $PAXOS_TOKEN. The exit status is\n"
+	 "the program's. If the lock is lost, the program is terminated and the status is 3.\n"
 	 "\n"
-	 "The program's descendants end with it. Processes that are still running a second\n"
-	 "after it exits are terminated before the lock is released, and so is everything\n"
-	 "if paxosctl is killed.",
+	 "The lock also covers the program's descendants. Any that are still running a second\n"
+	 "after it exits are terminated before the lock is released. If paxosctl is killed,\n"
+	 "the program and all its descendants are terminated.",
 	 run_lock},
-	{"lease", "TTL", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "begins a lease, and prints its number: keys can be put under it",
-	 "It ends when nobody keeps it alive for that long, and its keys are deleted then:\n"
+	{"lease", "TTL", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING, "create a lease and print its number",
+	 "The lease expires, and its keys are deleted, unless it is renewed within TTL:\n"
 	 "\n"
 	 "    paxosctl put --lease $(paxosctl lease '1 day') flags/sale on",
 	 run_lease},
-	{"keep-alive", "LEASE", 1, 1, 0, COMPLETE_NOTHING, "keeps a lease alive, and prints for how long", NULL,
+	{"keep-alive", "LEASE", 1, 1, 0, COMPLETE_NOTHING, "renew a lease and print its remaining time", NULL,
 	 run_keep_alive},
 	{"end", "LEASE", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "ends a lease, and prints how many there were: 1 or 0", NULL, run_end},
-	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
-	 "what each node that is named by --host says of itself", NULL, run_status},
-	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "the cluster's nodes as one of them sees them",
+	 "end a lease and print the number ended (1 or 0)", NULL, run_end},
+	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
+	 NULL, run_status},
+	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",
 	 NULL, run_nodes},
-	{"members", "", 0, 0, 0, COMPLETE_NOTHING,
-	 "who belongs to the cluster, and the changes that are under way", NULL, run_members},
+	{"members", "", 0, 0, 0, COMPLETE_NOTHING, "list the members and any pending membership changes", NULL,
+	 run_members},
 	{"members add", "NODE-ID ADDRESS", 2, 2, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "takes in an empty server, and waits until it votes",
-	 "ADDRESS is where the other nodes reach it: HOST:PORT of paxoskv.listen.\n"
+	 "add an empty server and wait until it is a voter",
+	 "ADDRESS is the HOST:PORT at which the other nodes reach its paxoskv.listen port.\n"
 	 "\n"
-	 "All changes of members print the epoch in which they are done. Ctrl-C ends the\n"
-	 "wait and not the change; the exit status is 3 then.",
+	 "Every membership change prints the epoch in which it completed. Ctrl-C ends the\n"
+	 "wait, with exit status 3, but the change continues.",
 	 run_members_add},
 	{"members remove", "NODE-ID", 1, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_FORCE_REASON), COMPLETE_NODES,
-	 "takes a node out, and waits until nobody needs its log", NULL, run_members_remove},
+	 "remove a node and wait until its log is no longer needed", NULL, run_members_remove},
 	{"members replace", "OLD-ID NEW-ID ADDRESS", 3, 3, ONE(OPTION_REQUEST_ID), COMPLETE_NODES,
-	 "puts an empty server in the place of a node",
-	 "The ids may be the same: then the server has an empty disk in place of a lost one.",
+	 "replace a node with an empty server", "The two IDs can be equal, for example after the loss of a disk.",
 	 run_members_replace},
 	{"members move", "NODE-ID ADDRESS", 2, 2, ONE(OPTION_REQUEST_ID), COMPLETE_NODES,
-	 "says where the others reach a node from now on", NULL, run_members_move},
+	 "change a node's address", NULL, run_members_move},
 	{"members set", "ID=ADDRESS,...", 1, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_REPLACE_LOST_AFTER),
-	 COMPLETE_NOTHING, "all members at once; who is not in the list goes", NULL, run_members_set},
-	{"members history", "", 0, 0, 0, COMPLETE_NOTHING, "the last 100 changes", NULL, run_members_history},
-	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES,
-	 "has another node lead, and prints which one does", NULL, run_transfer_leader},
+	 COMPLETE_NOTHING, "set the whole member list, removing nodes that are not in it", NULL, run_members_set},
+	{"members history", "", 0, 0, 0, COMPLETE_NOTHING, "list the last 100 membership changes", NULL,
+	 run_members_history},
+	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
+	 NULL, run_transfer_leader},
 	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG), COMPLETE_NOTHING,
-	 "the newest 20 commands of the log, or those from a slot on", NULL, run_log},
-	{"verify", "", 0, 0, 0, COMPLETE_NOTHING, "has every node recount its rows, and compares them",
-	 "The exit status is 1 if a node's rows are not the cluster's, and 3 if one could not\nbe compared.",
-	 run_verify},
-	{"trim", "", 0, 0, 0, COMPLETE_NOTHING,
-	 "frees the disk of one node's log, and prints the first slot that is left", NULL, run_trim},
-	{"resync", "", 0, 0, 0, COMPLETE_NOTHING, "takes another node's rows in place of this one's",
-	 "For a node whose rows are not the cluster's. What its HINT says comes first.", run_resync},
-	{"snapshots", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "tables on their way from or to a node", NULL,
-	 run_snapshots},
-	{"help", "[COMMAND]", 0, 2, 0, COMPLETE_COMMANDS, "these commands, or more about one", NULL, run_help},
-	{"completion", "bash | zsh", 1, 1, 0, COMPLETE_NOTHING, "the shell's part of completion by Tab",
-	 "In ~/.bashrc or ~/.zshrc, unless a package brought it:\n"
+	 "show the last 20 log entries, or those starting at SLOT", NULL, run_log},
+	{"verify", "", 0, 0, 0, COMPLETE_NOTHING,
+	 "recompute the state hash on every node and compare the results",
+	 "The exit status is 1 if a node has diverged, and 3 if a node could not be verified.", run_verify},
+	{"trim", "", 0, 0, 0, COMPLETE_NOTHING, "trim one node's log and print its new first slot", NULL,
+	 run_trim},
+	{"resync", "", 0, 0, 0, COMPLETE_NOTHING, "replace one node's data with a snapshot from another node",
+	 "Use this on a node that has diverged. Follow the HINT of that node's error first:\n"
+	 "the node may hold the only copy of acknowledged writes.",
+	 run_resync},
+	{"snapshots", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
+	 "show the snapshots that a node is sending or receiving", NULL, run_snapshots},
+	{"help", "[COMMAND]", 0, 2, 0, COMPLETE_COMMANDS, "list the commands, or describe one", NULL, run_help},
+	{"completion", "bash | zsh", 1, 1, 0, COMPLETE_NOTHING, "print a tab completion script for the shell",
+	 "Unless a package has installed the script, add this to ~/.bashrc or ~/.zshrc:\n"
 	 "\n"
 	 "    source <(paxosctl completion bash)",
 	 run_completion},
@@ -189,7 +189,7 @@ static bool check(const struct command *command, const struct arguments *argumen
 	{
 		if (arguments->option[i] == NULL || (command->options & ONE(i)) != 0)
 			continue;
-		complain("%s does not know --%s\nHINT:  paxosctl help %s", command->name, options[i].name,
+		complain("%s does not accept --%s\nHINT:  See \"paxosctl help %s\".", command->name, options[i].name,
 				 command->name);
 		return false;
 	}
@@ -198,7 +198,7 @@ static bool check(const struct command *command, const struct arguments *argumen
 	complain("usage: paxosctl %s%s%s", command->name, command->arguments[0] != '\0' ? " " : "",
 			 command->arguments);
 	if (arguments->count > command->most && command->most > 0)
-		complain("there are %d arguments; what has a space in it needs quotes", arguments->count);
+		complain("too many arguments (%d); quote any argument that contains spaces", arguments->count);
 	return false;
 }
 
@@ -213,9 +213,9 @@ enum exit_status command_run(struct session *session, const struct arguments *ar
 	{
 		const char *meant = similar(arguments->words[0]);
 
-		complain("there is no command \"%s\"\nHINT:  \"paxosctl help%s%s\" %s.", arguments->words[0],
+		complain("unknown command \"%s\"\nHINT:  \"paxosctl help%s%s\" %s.", arguments->words[0],
 				 meant != NULL ? " " : "", meant != NULL ? meant : "",
-				 meant != NULL ? "has a similar one" : "lists them");
+				 meant != NULL ? "describes a similar command" : "lists the commands");
 		return EXIT_NOT_DONE;
 	}
 	if (arguments->option[OPTION_HELP] != NULL)

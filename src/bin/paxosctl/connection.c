@@ -66,7 +66,7 @@ static bool add_dbname(struct settings *settings, const char *text)
 	parsed = PQconninfoParse(text, &error);
 	if (parsed == NULL)
 	{
-		complain("the connection string of --dbname is wrong: %s", error != NULL ? error : "out of memory");
+		complain("invalid connection string in --dbname: %s", error != NULL ? error : "out of memory");
 		PQfreemem(error);
 		return false;
 	}
@@ -164,7 +164,8 @@ static bool list_nodes(struct connection *connection)
 	if ((hosts.count > 0 && addresses.count > 0 && hosts.count != addresses.count) ||
 		(ports.count > 1 && ports.count != n))
 	{
-		complain("%d ports and %d addresses don't match %d hosts", ports.count, addresses.count, hosts.count);
+		complain("could not match %d ports and %d addresses to %d hosts", ports.count, addresses.count,
+				 hosts.count);
 		return false;
 	}
 	connection->nodes = resize(NULL, (size_t) n * sizeof *connection->nodes);
@@ -398,7 +399,7 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 			return REACH_INTERRUPTED;
 		if (wake == WAKE_LATE)
 		{
-			connection_leave_late(connection, "no answer to the attempt to connect");
+			connection_leave_late(connection, "timed out while connecting");
 			return REACH_NO;
 		}
 		if (PQstatus(connection->server) == CONNECTION_OK)
@@ -434,12 +435,11 @@ static char *explain_absence(const PGresult *row)
 	const char *here = PQgetvalue(row, 0, 3);
 
 	if (store[0] != '\0' && strcmp(store, here) != 0)
-		return format_text("extension paxoskv is not in database \"%s\"\n"
-						   "HINT:  The store of this server is in another one: --dbname '%s'",
+		return format_text("extension paxoskv is not installed in database \"%s\"\n"
+						   "HINT:  This server's store is in another database. Use --dbname '%s'",
 						   here, store);
-	return format_text("extension paxoskv is not in database \"%s\"\n"
-					   "HINT:  Name the store's database by --dbname, or create the extension there: CREATE "
-					   "EXTENSION paxoskv",
+	return format_text("extension paxoskv is not installed in database \"%s\"\n"
+					   "HINT:  Specify the store's database with --dbname, or run CREATE EXTENSION paxoskv.",
 					   here);
 }
 
@@ -454,7 +454,7 @@ static enum reach identify(struct connection *connection, int64_t until)
 	if (wake == WAKE_INTERRUPTED)
 		return REACH_INTERRUPTED;
 	if (wake == WAKE_LATE)
-		connection_leave_late(connection, "no answer from the server");
+		connection_leave_late(connection, "timed out waiting for the server");
 	else if (PQresultStatus(row) != PGRES_TUPLES_OK)
 		connection_leave(connection, trouble_text(row, connection->server));
 	else if (PQgetisnull(row, 0, 0))

@@ -56,27 +56,26 @@ static void print_commands(const char *first)
 			(first != NULL && (strncmp(name, first, length) != 0 || name[length] != ' ')))
 			continue;
 		if (first != NULL && found++ == 0)
-			puts("\nThere are also:");
+			puts("\nSubcommands:");
 		printf("  %-16s %s\n", name, commands[i].summary);
 	}
 }
 
 static void print_summary(void)
 {
-	puts("paxosctl reads and changes the store that paxoskv keeps on several PostgreSQL servers.\n"
+	puts("paxosctl is the command-line client for paxoskv.\n"
 		 "\n"
 		 "Usage:\n"
 		 "  paxosctl [OPTION]... COMMAND [ARGUMENT]...\n"
-		 "  paxosctl [OPTION]...                        a prompt for the same commands\n"
+		 "  paxosctl [OPTION]...                        start an interactive prompt\n"
 		 "\n"
-		 "Commands (\"paxosctl help COMMAND\" has more about each):");
+		 "Commands (see \"paxosctl help COMMAND\" for details):");
 	print_commands(NULL);
 
-	puts("\nOptions of all commands:");
+	puts("\nGeneral options:");
 	print_options(OPTIONS_OF_ALL);
-	puts("\n"
-		 "Exit status: 0 done; 1 the answer is no: no such key, or a condition that does not hold;\n"
-		 "2 certainly not done; 3 it is not known whether it was done.");
+	puts("\nExit status: 0 success; 1 the key does not exist, or a condition was false;\n"
+		 "2 error, and the write was not applied; 3 the outcome is unknown.");
 }
 
 enum exit_status run_help(struct session *session, const struct arguments *arguments)
@@ -86,7 +85,7 @@ enum exit_status run_help(struct session *session, const struct arguments *argum
 
 	if (arguments->count > 0 && command == NULL)
 	{
-		complain("there is no command \"%s\"\nHINT:  \"paxosctl help\" lists them.", arguments->words[0]);
+		complain("unknown command \"%s\"\nHINT:  \"paxosctl help\" lists the commands.", arguments->words[0]);
 		return EXIT_NOT_DONE;
 	}
 	if (command == NULL || command->summary == NULL)
@@ -101,7 +100,7 @@ enum exit_status run_help(struct session *session, const struct arguments *argum
 		printf("\n%s\n", command->help);
 	print_commands(command->name);
 	if (command->options != 0)
-		puts("\nOptions (\"paxosctl help\" has those of all commands):");
+		puts("\nOptions (see \"paxosctl help\" for the general options):");
 	print_options(command->options);
 	return EXIT_DONE;
 }
@@ -223,7 +222,7 @@ enum exit_status run_completion(struct session *session, const struct arguments 
 
 	if (strcmp(shell, "bash") != 0 && strcmp(shell, "zsh") != 0)
 	{
-		complain("there is completion for bash and zsh, and none for \"%s\"", shell);
+		complain("unsupported shell \"%s\": completion is available for bash and zsh", shell);
 		return EXIT_NOT_DONE;
 	}
 	fputs(strcmp(shell, "bash") == 0 ? completion_bash : completion_zsh, stdout);

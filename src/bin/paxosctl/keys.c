@@ -40,7 +40,7 @@ static enum exit_status get_one(struct session *session, const struct arguments 
 
 	if (row != NULL && PQntuples(row) == 0)
 	{
-		remark("there is no key \"%s\"", arguments->words[0]);
+		remark("key \"%s\" does not exist", arguments->words[0]);
 		status = EXIT_NOT_SO;
 	}
 	else if (row != NULL)
@@ -100,8 +100,9 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 
 	if ((arguments->count > 0) + prefix + bounds != 1)
 	{
-		complain("get wants one of these: a key, --prefix, or --from and --to\n"
-				 "HINT:  --prefix flags/ gets the keys that begin so, and --prefix '' all keys.");
+		complain("get requires exactly one of: a key, --prefix, or --from and --to\n"
+				 "HINT:  --prefix flags/ lists the keys that begin with \"flags/\", and --prefix '' lists "
+				 "all keys.");
 		return EXIT_NOT_DONE;
 	}
 	if (arguments->option[OPTION_LIMIT] != NULL && !check_number(arguments->option[OPTION_LIMIT], "--limit"))
@@ -122,7 +123,7 @@ static char *read_value(void)
 	ssize_t got;
 
 	if (isatty(STDIN_FILENO))
-		remark("the value comes from the terminal, until Ctrl-D");
+		remark("reading the value from the terminal; end it with Ctrl-D");
 	do
 	{
 		if (length + 1 >= room)
@@ -132,14 +133,14 @@ static char *read_value(void)
 	} while (got > 0 && length <= VALUE_MAX);
 	value[length] = '\0';
 	if (got < 0 && errno == EINTR)
-		complain("cancelled");
+		complain("canceled");
 	else if (got < 0)
 		complain("could not read the value from standard input: %s", strerror(errno));
 	else if (length > VALUE_MAX)
-		complain("the value on standard input is too long\nDETAIL:  A command has at most 8 MB.");
+		complain("the value on standard input is too long\nDETAIL:  A command is limited to 8 MB.");
 	else if (strlen(value) != length)
-		complain("the value on standard input has a zero byte, and values are text\n"
-				 "HINT:  Store it as text, such as base64 makes: base64 FILE | paxosctl put KEY");
+		complain("the value on standard input contains a zero byte\n"
+				 "HINT:  Values are text. Encode binary data, for example: base64 FILE | paxosctl put KEY");
 	else
 		return value;
 	free(value);
@@ -174,9 +175,9 @@ static int condition_of(const struct arguments *arguments)
 			continue;
 		if (found < N_CONDITIONS)
 		{
-			complain(
-				"--%s and --%s can't both be the condition\nHINT:  \"paxosctl txn\" checks several things.",
-				options[conditions[found].option].name, options[conditions[i].option].name);
+			complain("--%s and --%s cannot be used together\n"
+					 "HINT:  Use \"paxosctl txn\" for several conditions.",
+					 options[conditions[found].option].name, options[conditions[i].option].name);
 			return -1;
 		}
 		found = i;
@@ -226,7 +227,7 @@ static enum exit_status write_key(struct session *session, const struct argument
 	free(text);
 	if (*row != NULL && PQntuples(*row) == 0)
 	{
-		remark("the condition does not hold%s, so nothing was changed",
+		remark("the condition is false%s, so nothing was changed",
 			   arguments->option[OPTION_LEASE] != NULL ? ", or the lease has ended" : "");
 		status = EXIT_NOT_SO;
 	}
@@ -247,7 +248,7 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 
 	if (arguments->count < 2 && session->at_prompt)
 	{
-		complain("put wants a key and a value here");
+		complain("put requires a key and a value at the prompt or in a script");
 		return EXIT_NOT_DONE;
 	}
 	if (lease != NULL && !check_number(lease, "--lease"))

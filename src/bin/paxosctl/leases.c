@@ -64,7 +64,7 @@ static void tell(const PGresult *events, int row, char *const *program)
 	}
 	child = child_start(program, variables, value);
 	if (child > 0 && child_wait(child, &status) && status != 0)
-		remark("\"%s\" has ended with %d", program[0], status);
+		remark("\"%s\" exited with status %d", program[0], status);
 }
 
 /* An answer is one "idle", or events. */
@@ -100,7 +100,7 @@ enum exit_status run_watch(struct session *session, const struct arguments *argu
 
 	if (n_words > 1)
 	{
-		complain("watch takes one prefix\nHINT:  A program to run stands behind --.");
+		complain("watch takes one prefix\nHINT:  Put -- before the program to run.");
 		return EXIT_NOT_DONE;
 	}
 	table = table_of_events(session, arguments);

@@ -120,7 +120,7 @@ static enum exit_status report_end(const struct lock *lock, const char *program,
 		complain("lock \"%s\" was ended while \"%s\" was running%s", lock->name, program,
 				 result.end == PROGRAM_LOST_LOCK ? ", so the program was terminated" : "");
 	else if (result.end == PROGRAM_LOST_LOCK)
-		complain("the connection that had the lock is lost, so \"%s\" was ended", program);
+		complain("the connection that held the lock was lost, so \"%s\" was terminated", program);
 	else
 	{
 		if (result.end == PROGRAM_LEFT_PROCESSES)

@@ -52,14 +52,14 @@ static enum exit_status change(struct session *session, const struct arguments *
 
 enum exit_status run_members_add(struct session *session, const struct arguments *arguments)
 {
-	if (!check_number(arguments->words[0], "a node's id"))
+	if (!check_number(arguments->words[0], "a node ID"))
 		return EXIT_NOT_DONE;
 	return change(session, arguments, "paxos_add_node($2::integer, $3, $1)", NULL);
 }
 
 enum exit_status run_members_remove(struct session *session, const struct arguments *arguments)
 {
-	if (!check_number(arguments->words[0], "a node's id"))
+	if (!check_number(arguments->words[0], "a node ID"))
 		return EXIT_NOT_DONE;
 	return change(session, arguments, "paxos_remove_node($2::integer, $3, $1)",
 				  arguments->option[OPTION_FORCE_REASON]);
@@ -67,15 +67,14 @@ enum exit_status run_members_remove(struct session *session, const struct argume
 
 enum exit_status run_members_replace(struct session *session, const struct arguments *arguments)
 {
-	if (!check_number(arguments->words[0], "a node's id") ||
-		!check_number(arguments->words[1], "a node's id"))
+	if (!check_number(arguments->words[0], "a node ID") || !check_number(arguments->words[1], "a node ID"))
 		return EXIT_NOT_DONE;
 	return change(session, arguments, "paxos_replace_node($2::integer, $3::integer, $4, $1)", NULL);
 }
 
 enum exit_status run_members_move(struct session *session, const struct arguments *arguments)
 {
-	if (!check_number(arguments->words[0], "a node's id"))
+	if (!check_number(arguments->words[0], "a node ID"))
 		return EXIT_NOT_DONE;
 	return change(session, arguments, "paxos_move_node($2::integer, $3, $1)", NULL);
 }
@@ -93,7 +92,7 @@ enum exit_status run_transfer_leader(struct session *session, const struct argum
 		.query = {"SELECT @paxos_transfer_leader($1::integer) AS leader_id", {node}, 1},
 		.effect = EFFECT_ONCE};
 
-	if (node != NULL && !check_number(node, "a node's id"))
+	if (node != NULL && !check_number(node, "a node ID"))
 		return EXIT_NOT_DONE;
 	return request_value(session, arguments, &transfer);
 }

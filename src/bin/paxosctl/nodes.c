@@ -138,8 +138,8 @@ static enum exit_status do_here(struct session *session, const struct arguments 
 
 	if (session->connection.n_nodes > 1)
 	{
-		complain(
-			"this is done to one node, and several are named\nHINT:  Name the one that you mean by --host.");
+		complain("this command acts on one node, but several hosts were given\n"
+				 "HINT:  Specify a single host with --host.");
 		return EXIT_NOT_DONE;
 	}
 	return request_value(session, arguments, &statement);

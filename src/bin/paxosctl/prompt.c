@@ -29,7 +29,7 @@ static bool stays_connected(const struct arguments *line)
 	{
 		if (line->option[i] == NULL)
 			continue;
-		complain("--%s is for the command line that begins paxosctl", options[i].name);
+		complain("--%s can only be given when starting paxosctl", options[i].name);
 		return false;
 	}
 	return true;
@@ -46,7 +46,7 @@ static enum exit_status run_line(struct session *session, const struct arguments
 	for (int i = 0; i < line.words.count; i++)
 		texts_add(&argv, copy_text(line.words.item[i]));
 	if (line.quote != '\0')
-		complain("a quote is not closed");
+		complain("unterminated quoted string");
 	else if (arguments_parse(&own, argv.count, argv.item, true) && stays_connected(&own))
 	{
 		for (int i = 0; i < N_OPTIONS; i++)
@@ -95,7 +95,7 @@ static enum exit_status run_typed(struct session *session, const struct argument
 
 	session_of_tab = session;
 	editor_open(complete_at_prompt, history);
-	puts("\"help\" lists the commands, and Ctrl-D ends this.");
+	puts("Type \"help\" for a list of commands, or Ctrl-D to quit.");
 	while ((line = read_typed()) != NULL && !is_end(line))
 	{
 		if (line[strspn(line, " \t")] != '\0')
@@ -127,7 +127,7 @@ static enum exit_status run_script(struct session *session, const struct argumen
 			continue;
 		status = run_line(session, arguments, text);
 		if (status >= EXIT_NOT_DONE)
-			complain("that was line %d; those behind it are not run", number);
+			complain("stopped at line %d; the remaining lines were not run", number);
 	}
 	free(line);
 	return status >= EXIT_NOT_DONE ? status : EXIT_DONE;

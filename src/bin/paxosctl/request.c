@@ -25,7 +25,7 @@ int64_t timeout_of(const struct arguments *arguments)
 	seconds = strtod(text, &end);
 	if (end == text || *end != '\0' || !(seconds > 0 && seconds <= TIMEOUT_MAX_S))
 	{
-		complain("--timeout is a number of seconds above 0, and not \"%s\"", text);
+		complain("--timeout must be a positive number of seconds, at most 86400, not \"%s\"", text);
 		return -1;
 	}
 	return (int64_t) (seconds * 1000) + 1;
@@ -39,7 +39,7 @@ bool check_number(const char *text, const char *what)
 		if (strtoll(text, NULL, 10) >= 0 && errno == 0)
 			return true;
 	}
-	complain("%s is a whole number, and not \"%s\"", what, text);
+	complain("%s must be a non-negative integer, not \"%s\"", what, text);
 	return false;
 }
 
@@ -54,7 +54,7 @@ const char *request_name(struct statement *statement, const struct arguments *ar
 		return statement->request_id;
 	if (getentropy(random, sizeof random) != 0)
 	{
-		complain("the system has no random numbers: %s", strerror(errno));
+		complain("could not generate a random request ID: %s", strerror(errno));
 		exit(EXIT_NOT_DONE);
 	}
 	for (size_t i = 0; i < sizeof random; i++)
