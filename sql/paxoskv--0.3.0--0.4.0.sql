@@ -26,7 +26,7 @@ AS 'MODULE_PATHNAME', 'paxos_recover'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_recover(boolean) IS
-	'when all nodes have stopped: makes this node''s state the cluster''s, and returns what that gives up';
+	'recovers a cluster whose nodes have all stopped applying, using this node''s state, and returns what is given up';
 REVOKE ALL ON FUNCTION @extschema@.paxos_recover(boolean) FROM PUBLIC;
 
 -- ---------------------------------------------------------------- replicated tables
@@ -63,12 +63,12 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxoskv_restore_ddl'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON COLUMN paxoskv.definitions.inputs IS 'the clock and the column values of the node where the statement was issued';
-COMMENT ON COLUMN paxoskv.table_state.added IS 'the values that its last columns were added with, which its hash leaves out';
-COMMENT ON TABLE paxoskv.recent_writes IS 'the replicated rows that were updated or deleted last, for conflict detection';
+COMMENT ON COLUMN paxoskv.definitions.inputs IS 'timestamp and column values from the node that issued the statement';
+COMMENT ON COLUMN paxoskv.table_state.added IS 'values with which trailing columns were added; excluded from the hash';
+COMMENT ON TABLE paxoskv.recent_writes IS 'recently updated or deleted replicated rows, for conflict detection';
 COMMENT ON COLUMN paxoskv.recent_writes.slot IS 'slot of the newest entry';
 COMMENT ON COLUMN paxoskv.recent_writes.entries IS 'slot and hash of each replaced row';
-COMMENT ON TABLE paxoskv.dumped_definitions IS 'after a restore by pg_dump: the DDL history of the cluster that was dumped';
+COMMENT ON TABLE paxoskv.dumped_definitions IS 'DDL history of the source cluster, after restoring a dump';
 COMMENT ON COLUMN paxoskv.dumped_definitions.slot IS 'as in paxoskv.definitions';
 COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.definitions';
 COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.definitions';
@@ -92,3 +92,293 @@ BEGIN
 	END LOOP;
 END
 $$;
+
+-- ---------------------------------------------------------------- reworded comments
+
+-- ALTER EXTENSION UPDATE does not take this one from the control file.
+COMMENT ON EXTENSION paxoskv IS 'highly available keys, locks and tables, replicated with Multi-Paxos';
+
+COMMENT ON SCHEMA paxoskv IS 'the key-value store, internal tables and monitoring views of paxoskv';
+COMMENT ON TABLE paxoskv.kv IS 'keys and values of all partitions; written only by the apply worker';
+COMMENT ON COLUMN paxoskv.kv.partition IS 'namespace of the key';
+COMMENT ON COLUMN paxoskv.kv.key IS 'key, unique within its partition; compared bytewise regardless of collation';
+COMMENT ON COLUMN paxoskv.kv.value IS 'current value of the key';
+COMMENT ON COLUMN paxoskv.kv.value_kind IS 'type of the value (1 = text)';
+COMMENT ON COLUMN paxoskv.kv.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
+COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, included in the state hash';
+COMMENT ON TABLE paxoskv.state IS 'apply progress of this node; updated in the same transaction as the data';
+COMMENT ON COLUMN paxoskv.state.only_row IS 'always true; limits the table to one row';
+COMMENT ON COLUMN paxoskv.state.store_id IS
+	'ID of the log directory that this database belongs to; any other log is rejected';
+COMMENT ON COLUMN paxoskv.state.applied_slot IS 'last slot applied';
+COMMENT ON COLUMN paxoskv.state.state_hash IS 'hash of all replicated rows; equal on all nodes at the same slot';
+COMMENT ON COLUMN paxoskv.state.config IS 'cluster membership, encoded';
+COMMENT ON COLUMN paxoskv.state.sessions IS 'open proposer sessions and their applied commands, encoded';
+COMMENT ON COLUMN paxoskv.state.request_count IS 'number of stored request IDs';
+COMMENT ON COLUMN paxoskv.state.newest_dropped IS 'slot of the most recently expired request ID';
+COMMENT ON COLUMN paxoskv.state.diverged IS 'why this node has diverged and stopped applying; NULL if it has not';
+COMMENT ON TABLE paxoskv.log_place IS 'location of this server''s log, so that it can be found after pg_upgrade';
+COMMENT ON COLUMN paxoskv.log_place.only_row IS 'always true; limits the table to one row';
+COMMENT ON COLUMN paxoskv.log_place.store_id IS 'ID of the log directory, as in paxoskv.state';
+COMMENT ON COLUMN paxoskv.log_place.directory IS 'path of the log directory';
+COMMENT ON COLUMN paxoskv.log_place.system_identifier IS 'system identifier of the server that used this path';
+COMMENT ON TABLE paxoskv.requests IS 'recent request IDs and their original results; query with paxos_outcome()';
+COMMENT ON COLUMN paxoskv.requests.request_id IS 'request ID supplied by the client';
+COMMENT ON COLUMN paxoskv.requests.kind IS '1 = applied, 2 = given up, 3 = given up after older IDs had expired';
+COMMENT ON COLUMN paxoskv.requests.digest IS 'digest of the command; a different command with the same ID is rejected';
+COMMENT ON COLUMN paxoskv.requests.rows_removed IS 'number of rows deleted';
+COMMENT ON COLUMN paxoskv.requests.details IS 'results of the operations, encoded';
+COMMENT ON COLUMN paxoskv.requests.details_lost IS 'whether the results were too large to store';
+COMMENT ON COLUMN paxoskv.requests.hash IS 'hash of the row, included in the state hash';
+COMMENT ON TABLE paxoskv.void_numbers IS 'command numbers that were not applied and never will be';
+COMMENT ON COLUMN paxoskv.void_numbers.session IS 'slot that opened the session';
+COMMENT ON COLUMN paxoskv.void_numbers.number IS 'number of the command within its session';
+COMMENT ON TABLE paxoskv.closed_sessions IS 'last applied command number of each closed session';
+COMMENT ON COLUMN paxoskv.closed_sessions.session IS 'slot that opened the session';
+COMMENT ON COLUMN paxoskv.closed_sessions.node_id IS 'node that owned the session';
+COMMENT ON COLUMN paxoskv.closed_sessions.last_number IS 'last command number applied';
+COMMENT ON COLUMN paxoskv.key_value.partition IS 'namespace of the key';
+COMMENT ON COLUMN paxoskv.key_value.key IS 'key, unique within its partition';
+COMMENT ON COLUMN paxoskv.key_value.value IS 'current value of the key';
+COMMENT ON COLUMN paxoskv.key_value.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
+COMMENT ON FUNCTION @extschema@.paxos_put(text, text, text, text) IS
+	'sets a key and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_put(text, anyelement, text, text) IS
+	'sets a key to a value of any type, cast to text, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_put(text, "char", text, text) IS
+	'sets a key to a "char" value, cast to text, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_delete(text, text, text) IS
+	'deletes a key and returns true if it existed; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_clear(text, text) IS
+	'deletes all keys of a partition and returns their number; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_clear_all(text, text) IS
+	'deletes all keys of all partitions, if cluster_name matches, and returns their number; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_batch(text[], text[], text, text) IS
+	'sets many keys atomically and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_batch_json(jsonb, text, text) IS
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_batch_json(json, text, text) IS
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_batch_json(text, text, text) IS
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_insert(text, text, text, text) IS
+	'sets a key if it does not exist, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_update(text, text, text, text) IS
+	'sets a key if it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_cas(text, text, text, text, text) IS
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_cas_revision(text, bigint, text, text, text) IS
+	'compare-and-swap: sets a key if it has the expected revision (0: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON DOMAIN paxoskv.key_text IS 'key argument of the functions that accept values of any type';
+COMMENT ON FUNCTION @extschema@.paxos_insert(paxoskv.key_text, anyelement, text, text) IS
+	'sets a key if it does not exist, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_update(paxoskv.key_text, anyelement, text, text) IS
+	'sets a key if it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_cas(paxoskv.key_text, anycompatible, anyelement, text, text) IS
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_cas(paxoskv.key_text, anyelement, text, text, text) IS
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_cas_revision(paxoskv.key_text, bigint, anyelement, text, text) IS
+	'compare-and-swap: sets a key if it has the expected revision (0: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_txn(jsonb, jsonb, jsonb, text) IS
+	'checks several keys and runs one of two lists of operations, atomically; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_outcome(text, boolean) IS
+	'reports the outcome for a request ID or command name: applied, not applied or unknown; give_up prevents it from being applied later';
+COMMENT ON FUNCTION @extschema@.paxos_get(text, text, text) IS
+	'returns the value of a key, or NULL if it does not exist; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_get_row(text, text, text) IS
+	'returns the row of a key, if it exists; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_get_many(text[], text, text) IS
+	'returns the rows of the listed keys that exist, in bytewise order; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_range(text, text, bigint, text, text) IS
+	'returns the rows from start_key up to but excluding end_key, in bytewise order; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_prefix(text, bigint, text, text) IS
+	'returns the rows whose keys begin with prefix, in bytewise order; ignores the transaction''s snapshot';
+COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
+	'waits until plain queries on this node see all earlier writes, and returns the slot reached';
+COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
+	'waits until plain queries on this node see the given revision, and returns the slot reached';
+COMMENT ON FUNCTION @extschema@.paxos_adopt_log() IS
+	'accepts a copied log directory as this node''s log; safe only if it was moved while the server was stopped and the original is never used again';
+COMMENT ON FUNCTION @extschema@.paxos_add_node(integer, text, text) IS
+	'adds an empty server that was started with paxoskv.join, and returns the epoch in which it becomes a voter';
+COMMENT ON FUNCTION @extschema@.paxos_remove_node(integer, text, text) IS
+	'removes a node, waits until its log is no longer needed, and returns the new epoch';
+COMMENT ON FUNCTION @extschema@.paxos_replace_node(integer, integer, text, text) IS
+	'replaces a node with an empty server, under the same or a new ID';
+COMMENT ON FUNCTION @extschema@.paxos_move_node(integer, text, text) IS 'changes the address of a node';
+COMMENT ON FUNCTION @extschema@.paxos_set_nodes(text, interval, text) IS
+	'sets the whole member list, in the format of paxoskv.peers, and the delay after which an empty server may replace a lost node';
+COMMENT ON FUNCTION @extschema@.paxos_transfer_leader(integer) IS
+	'transfers leadership to the given node, or to the best candidate, and returns the new leader';
+COMMENT ON FUNCTION @extschema@.paxos_force_new_cluster(text, text) IS
+	'starts a new one-node cluster after the permanent loss of a majority; writes that only the lost nodes had are gone';
+COMMENT ON FUNCTION @extschema@.paxos_status() IS
+	'returns this node''s role, leader, progress and current problem, if any; works in every state';
+COMMENT ON FUNCTION @extschema@.paxos_log(bigint, bigint) IS
+	'returns the chosen entries of this node''s log, one row per operation';
+COMMENT ON FUNCTION @extschema@.paxos_trim() IS
+	'discards log entries that this node and all connected nodes have applied, and returns the new first slot';
+COMMENT ON FUNCTION @extschema@.paxos_verify(bigint) IS
+	'recomputes the state hash on all nodes and reports whether each agrees; a node that has diverged stops applying';
+COMMENT ON FUNCTION @extschema@.paxos_resync() IS
+	'replaces this node''s data with a snapshot from another node, and returns the snapshot''s slot';
+COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'the connection columns of view paxoskv.nodes for one node';
+COMMENT ON VIEW paxoskv.data IS
+	'keys of the default partition as applied on this node; call paxos_sync() first to see the latest writes';
+COMMENT ON COLUMN paxoskv.data.key IS 'key; compared bytewise regardless of collation';
+COMMENT ON COLUMN paxoskv.data.value IS 'current value of the key';
+COMMENT ON COLUMN paxoskv.data.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
+COMMENT ON VIEW paxoskv.nodes IS 'the cluster''s nodes, as seen by this node';
+COMMENT ON COLUMN paxoskv.nodes.node_id IS 'node ID (paxoskv.node_id)';
+COMMENT ON COLUMN paxoskv.nodes.address IS 'address at which other nodes reach it';
+COMMENT ON COLUMN paxoskv.nodes.voter IS 'whether it counts toward a majority';
+COMMENT ON COLUMN paxoskv.nodes.connected IS 'whether this node can currently communicate with it';
+COMMENT ON COLUMN paxoskv.nodes.applied_slot IS 'last slot that it reported as applied';
+COMMENT ON COLUMN paxoskv.nodes.lag_slots IS 'number of chosen slots that it has not applied; NULL if unknown';
+COMMENT ON COLUMN paxoskv.nodes.lag_bytes IS
+	'bytes of log that it has not received; NULL if unknown (only the leader knows)';
+COMMENT ON COLUMN paxoskv.nodes.last_heard_at IS 'when this node last heard from it';
+COMMENT ON COLUMN paxoskv.nodes.trouble IS 'its current problem, or why it prevents cluster formation; NULL if none';
+COMMENT ON COLUMN paxoskv.nodes.epoch IS 'configuration epoch that it last reported';
+COMMENT ON COLUMN paxoskv.nodes.state IS 'voter, copying (a learner that is catching up) or leaving';
+COMMENT ON COLUMN paxoskv.nodes.encrypted IS 'whether the connection uses TLS; NULL if not connected';
+COMMENT ON COLUMN paxoskv.nodes.protocol IS 'TLS version; NULL for plaintext';
+COMMENT ON COLUMN paxoskv.nodes.certificate_ends_at IS 'expiry time of its certificate; NULL if it presented none';
+COMMENT ON VIEW paxoskv.changes IS 'pending membership changes, as seen by this node';
+COMMENT ON COLUMN paxoskv.changes.node_id IS 'node ID (paxoskv.node_id)';
+COMMENT ON COLUMN paxoskv.changes.wanted IS 'true if the node is to be a member, false if it is being removed';
+COMMENT ON COLUMN paxoskv.changes.waits_for IS 'what the change is waiting for';
+COMMENT ON COLUMN paxoskv.changes.lag_bytes IS
+	'bytes of log that the node has not applied; NULL if it needs a snapshot first';
+COMMENT ON COLUMN paxoskv.changes.since IS 'when this node first saw the change waiting';
+COMMENT ON VIEW paxoskv.configurations IS 'the last 100 membership changes';
+COMMENT ON COLUMN paxoskv.configurations.epoch IS 'configuration number; starts at 1 and increases with each change';
+COMMENT ON COLUMN paxoskv.configurations.slot IS 'slot of the entry that created the configuration';
+COMMENT ON COLUMN paxoskv.configurations.voters IS 'voting nodes, in the format of paxoskv.peers';
+COMMENT ON COLUMN paxoskv.configurations.copying IS 'learners, which are catching up and do not vote yet';
+COMMENT ON COLUMN paxoskv.configurations.reason IS 'description of the change';
+COMMENT ON VIEW paxoskv.stat_log IS 'range, size and checksum scans of this node''s log';
+COMMENT ON COLUMN paxoskv.stat_log.first_slot IS 'oldest slot in the log';
+COMMENT ON COLUMN paxoskv.stat_log.last_slot IS 'newest slot in the log';
+COMMENT ON COLUMN paxoskv.stat_log.log_bytes IS 'size of the log, excluding preallocated files';
+COMMENT ON COLUMN paxoskv.stat_log.scrub_slot IS 'position of the running checksum scan; NULL if none is running';
+COMMENT ON COLUMN paxoskv.stat_log.last_scrub_at IS
+	'when a checksum scan, at startup or later, last found the log intact or repaired';
+COMMENT ON VIEW paxoskv.snapshot_progress IS 'snapshots that this node is sending or receiving';
+COMMENT ON COLUMN paxoskv.snapshot_progress.pid IS 'process that reads or loads the rows; NULL if it is not running';
+COMMENT ON COLUMN paxoskv.snapshot_progress.phase IS 'current phase of the transfer';
+COMMENT ON COLUMN paxoskv.snapshot_progress.slot IS 'slot of the snapshot; NULL if not yet known';
+COMMENT ON COLUMN paxoskv.snapshot_progress.rows_total IS 'number of rows of paxoskv.kv to transfer';
+COMMENT ON COLUMN paxoskv.snapshot_progress.rows_done IS 'number of rows transferred';
+COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_total IS
+	'estimated bytes to transfer, from the table''s size on the sender';
+COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_done IS 'bytes transferred';
+COMMENT ON COLUMN paxoskv.snapshot_progress.started_at IS 'when the transfer started';
+COMMENT ON FUNCTION paxoskv.read_stat_node() IS 'the columns of view paxoskv.stat_node that paxos_status() lacks';
+COMMENT ON FUNCTION @extschema@.paxos_stat_reset() IS
+	'resets this node''s counters of calls, refusals, syncs and transfers, but not those of paxos_status()';
+COMMENT ON VIEW paxoskv.stat_node IS 'monitoring statistics of this node';
+COMMENT ON COLUMN paxoskv.stat_node.cluster_name IS 'cluster name (paxoskv.cluster_name)';
+COMMENT ON COLUMN paxoskv.stat_node.node_id IS 'node ID (paxoskv.node_id)';
+COMMENT ON COLUMN paxoskv.stat_node.leader_id IS 'current leader; NULL if none is known';
+COMMENT ON COLUMN paxoskv.stat_node.quorum IS 'whether this node can reach a majority';
+COMMENT ON COLUMN paxoskv.stat_node.detail IS 'current problem; NULL if none';
+COMMENT ON COLUMN paxoskv.stat_node.chosen_slot IS 'last slot known to be chosen';
+COMMENT ON COLUMN paxoskv.stat_node.applied_slot IS 'last slot applied';
+COMMENT ON COLUMN paxoskv.stat_node.elections IS 'number of times this node ran for leader since its worker started';
+COMMENT ON COLUMN paxoskv.stat_node.commands IS 'number of commands from this node''s clients since the server started';
+COMMENT ON COLUMN paxoskv.stat_node.log_bytes IS 'size of the log';
+COMMENT ON COLUMN paxoskv.stat_node.log_disk_bytes IS 'size of the disk that holds the log';
+COMMENT ON COLUMN paxoskv.stat_node.log_disk_free_bytes IS 'free space on the disk that holds the log';
+COMMENT ON COLUMN paxoskv.stat_node.data_disk_bytes IS 'size of the disk that holds the data directory';
+COMMENT ON COLUMN paxoskv.stat_node.data_disk_free_bytes IS 'free space on the disk that holds the data directory';
+COMMENT ON COLUMN paxoskv.stat_node.requests IS 'number of commands and reads in progress';
+COMMENT ON COLUMN paxoskv.stat_node.queue_size IS
+	'maximum number of commands and reads in progress (paxoskv.queue_size)';
+COMMENT ON COLUMN paxoskv.stat_node.connections IS 'number of client connections';
+COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'maximum number of client connections';
+COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2';
+COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS
+	'when stat_calls, stat_refusals, stat_syncs and stat_transfers were last reset';
+COMMENT ON VIEW paxoskv.stat_calls IS 'count and latency of client calls on this node, by kind and outcome';
+COMMENT ON COLUMN paxoskv.stat_calls.kind IS 'kind of call, such as put, batch or read_linearizable';
+COMMENT ON COLUMN paxoskv.stat_calls.outcome IS 'done, not_done (and never will be) or unknown (SQLSTATE 40003)';
+COMMENT ON COLUMN paxoskv.stat_calls.calls IS 'number of calls';
+COMMENT ON COLUMN paxoskv.stat_calls.seconds IS 'total duration; for reads, the time until this node could answer';
+COMMENT ON COLUMN paxoskv.stat_calls.bounds IS 'upper bounds of the latency histogram, in seconds';
+COMMENT ON COLUMN paxoskv.stat_calls.buckets IS 'cumulative histogram: buckets[i] calls took at most bounds[i] seconds';
+COMMENT ON VIEW paxoskv.stat_refusals IS 'calls rejected by this node, by reason';
+COMMENT ON COLUMN paxoskv.stat_refusals.reason IS 'reason for the rejection; see docs/operating/troubleshooting.md';
+COMMENT ON COLUMN paxoskv.stat_refusals.calls IS 'number of calls rejected';
+COMMENT ON COLUMN paxoskv.stat_refusals.now IS 'whether this node currently rejects all writes for this reason';
+COMMENT ON VIEW paxoskv.stat_syncs IS 'count and latency of syncs of this node''s log';
+COMMENT ON COLUMN paxoskv.stat_syncs.syncs IS 'number of syncs';
+COMMENT ON COLUMN paxoskv.stat_syncs.seconds IS 'total duration';
+COMMENT ON COLUMN paxoskv.stat_syncs.bounds IS 'upper bounds of the latency histogram, in seconds';
+COMMENT ON COLUMN paxoskv.stat_syncs.buckets IS 'cumulative histogram: buckets[i] syncs took at most bounds[i] seconds';
+COMMENT ON VIEW paxoskv.stat_transfers IS 'snapshots sent and received by this node';
+COMMENT ON COLUMN paxoskv.stat_transfers.done IS 'number of completed transfers';
+COMMENT ON COLUMN paxoskv.stat_transfers.failed IS 'number of failed transfers; they are retried automatically';
+COMMENT ON COLUMN paxoskv.stat_transfers.bytes IS 'bytes transferred, including failed transfers';
+COMMENT ON COLUMN paxoskv.stat_table.live_rows IS 'estimated number of live rows';
+COMMENT ON COLUMN paxoskv.stat_table.dead_rows IS 'estimated number of dead rows awaiting VACUUM';
+COMMENT ON COLUMN paxoskv.stat_table.table_bytes IS
+	'size of the table without TOAST and indexes, as of the last VACUUM or ANALYZE';
+COMMENT ON COLUMN paxoskv.stat_table.toast_bytes IS 'size of its TOAST table, which holds long values';
+COMMENT ON COLUMN paxoskv.stat_table.needed_bytes IS
+	'estimated table_bytes after a rewrite; NULL until the table has been analyzed';
+COMMENT ON COLUMN paxoskv.stat_table.last_vacuum IS 'time of the last VACUUM or autovacuum';
+COMMENT ON VIEW paxoskv.stat_vacuum_holders IS 'what prevents VACUUM from removing dead rows in this database';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.name IS 'PID of the session, or name of the transaction, slot or standby';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.transactions IS
+	'age, in transactions, of the oldest transaction ID that it holds back';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.since IS 'when its transaction began; NULL if unknown';
+COMMENT ON TABLE paxoskv.definitions IS 'history of replicated DDL statements';
+COMMENT ON COLUMN paxoskv.definitions.sql IS
+	'text of the statement; empty if existing rows prevented it from taking effect';
+COMMENT ON TABLE paxoskv.table_state IS 'row count, hash and revision of each replicated table';
+COMMENT ON COLUMN paxoskv.table_state.name IS 'name of the table in schema replicated';
+COMMENT ON COLUMN paxoskv.table_state.rows IS 'number of rows';
+COMMENT ON COLUMN paxoskv.table_state.hash IS 'sum of the row hashes, included in the state hash';
+COMMENT ON COLUMN paxoskv.table_state.changed IS 'slot of the last DML or DDL that changed the table';
+COMMENT ON COLUMN paxoskv.tables.name IS 'name of the table in schema replicated';
+COMMENT ON COLUMN paxoskv.tables.rows IS 'number of rows';
+COMMENT ON COLUMN paxoskv.tables.revision IS 'slot of the last DML or DDL that changed the table';
+COMMENT ON COLUMN paxoskv.tables.bytes IS 'size on this node''s disk, including indexes';
+COMMENT ON FUNCTION paxoskv.capture() IS
+	'trigger function of replicated tables; records the rows that a transaction changes';
+COMMENT ON FUNCTION @extschema@.paxos_define(text, text) IS
+	'runs a DDL statement in schema replicated on all nodes, and returns its revision';
+COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS
+	'runs SQL on replicated tables as one transaction; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) IS
+	'returns the changes to keys after a revision, waiting for the first; pass the last "seen" to the next call';
+COMMENT ON FUNCTION @extschema@.paxos_lease(interval, text) IS
+	'creates a lease that expires unless it is renewed within ttl; without ttl, it lasts as long as the connection';
+COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS 'renews a lease and returns its guaranteed remaining time';
+COMMENT ON FUNCTION @extschema@.paxos_end_lease(bigint, text) IS
+	'ends a lease, deletes its keys, and returns true if it existed';
+COMMENT ON FUNCTION @extschema@.paxos_lock(text, interval) IS
+	'waits for a cluster-wide exclusive lock and returns its fencing token';
+COMMENT ON FUNCTION @extschema@.paxos_try_lock(text, interval) IS
+	'acquires a lock if it is free and returns its fencing token, or NULL otherwise';
+COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
+	'releases a lock and returns true if this connection had acquired it';
+COMMENT ON VIEW paxoskv.leases IS 'active leases';
+COMMENT ON COLUMN paxoskv.leases.lease IS 'lease number, as returned by paxos_lease()';
+COMMENT ON COLUMN paxoskv.leases.ttl IS 'minimum lifetime after each renewal';
+COMMENT ON COLUMN paxoskv.leases.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
+COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease belongs to one';
+COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that were attached to the lease';
+COMMENT ON COLUMN paxoskv.leases.renewed_at IS
+	'time of the last renewal, by the renewing node''s clock; leases tied to connections are renewed per node';
+COMMENT ON VIEW paxoskv.locks IS 'holders of and waiters for cluster-wide locks';
+COMMENT ON COLUMN paxoskv.locks.name IS 'lock name, as passed to paxos_lock()';
+COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; also a lease number';
+COMMENT ON COLUMN paxoskv.locks.held IS 'true for the holder, false for a waiter';
+COMMENT ON COLUMN paxoskv.locks.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
+COMMENT ON COLUMN paxoskv.locks.ttl IS 'minimum lifetime after each renewal';

@@ -7,7 +7,7 @@
 
 CREATE SCHEMA paxoskv;
 
-COMMENT ON SCHEMA paxoskv IS 'paxoskv: the replicated table and the views of its cluster';
+COMMENT ON SCHEMA paxoskv IS 'the key-value store, internal tables and monitoring views of paxoskv';
 
 -- ---------------------------------------------------------------- tables
 
@@ -36,15 +36,16 @@ CREATE UNIQUE INDEX kv_key ON paxoskv.kv
 
 ALTER TABLE paxoskv.kv REPLICA IDENTITY USING INDEX kv_key;
 
-COMMENT ON TABLE paxoskv.kv IS 'the replicated rows of all partitions; only the apply worker writes here';
-COMMENT ON COLUMN paxoskv.kv.partition IS 'the keyspace that the key belongs to';
-COMMENT ON COLUMN paxoskv.kv.key IS 'unique in its partition; compared bytewise, whatever the database''s collation';
-COMMENT ON COLUMN paxoskv.kv.value IS 'what was last put there';
-COMMENT ON COLUMN paxoskv.kv.value_kind IS '1: text';
+COMMENT ON TABLE paxoskv.kv IS 'keys and values of all partitions; written only by the apply worker';
+COMMENT ON COLUMN paxoskv.kv.partition IS 'namespace of the key';
+COMMENT ON COLUMN paxoskv.kv.key IS 'key, unique within its partition; compared bytewise regardless of collation';
+COMMENT ON COLUMN paxoskv.kv.value IS 'current value of the key';
+COMMENT ON COLUMN paxoskv.kv.value_kind IS 'type of the value (1 = text)';
 COMMENT ON COLUMN paxoskv.kv.revision IS 'slot of the command that last changed the key';
 COMMENT ON COLUMN paxoskv.kv.create_revision IS 'slot of the command that created the key';
-COMMENT ON COLUMN paxoskv.kv.written_at IS 'clock of the node that the last change came from';
-COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, a part of the state hash';
+COMMENT ON COLUMN paxoskv.kv.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
+COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, included in the state hash';
 
 -- What pg_dump takes along: the rows, and nothing of what makes this server a node of its cluster.
 SELECT pg_catalog.pg_extension_config_dump(
@@ -67,18 +68,19 @@ CREATE TABLE paxoskv.state (
 	vacuum_truncate = off
 );
 
-COMMENT ON TABLE paxoskv.state IS 'how far the log is applied here; changed with the rows, in one transaction';
+COMMENT ON TABLE paxoskv.state IS 'apply progress of this node; updated in the same transaction as the data';
 
-COMMENT ON COLUMN paxoskv.state.only_row IS 'true: there is one row at most';
-COMMENT ON COLUMN paxoskv.state.store_id IS 'the log directory that this database follows; another one''s log is refused';
-COMMENT ON COLUMN paxoskv.state.applied_slot IS 'through which slot the log is applied';
-COMMENT ON COLUMN paxoskv.state.state_hash IS 'hash of all replicated rows: equal on all nodes at an equal slot';
+COMMENT ON COLUMN paxoskv.state.only_row IS 'always true; limits the table to one row';
+COMMENT ON COLUMN paxoskv.state.store_id IS
+	'ID of the log directory that this database belongs to; any other log is rejected';
+COMMENT ON COLUMN paxoskv.state.applied_slot IS 'last slot applied';
+COMMENT ON COLUMN paxoskv.state.state_hash IS 'hash of all replicated rows; equal on all nodes at the same slot';
 COMMENT ON COLUMN paxoskv.state.row_count IS 'number of replicated rows';
-COMMENT ON COLUMN paxoskv.state.config IS 'the cluster''s members, encoded';
-COMMENT ON COLUMN paxoskv.state.sessions IS 'sessions that are open and what was applied of each, encoded';
-COMMENT ON COLUMN paxoskv.state.request_count IS 'how many request ids are remembered';
-COMMENT ON COLUMN paxoskv.state.newest_dropped IS 'slot of the newest request id that was forgotten';
-COMMENT ON COLUMN paxoskv.state.diverged IS 'why this node applies nothing more: its rows are not the cluster''s';
+COMMENT ON COLUMN paxoskv.state.config IS 'cluster membership, encoded';
+COMMENT ON COLUMN paxoskv.state.sessions IS 'open proposer sessions and their applied commands, encoded';
+COMMENT ON COLUMN paxoskv.state.request_count IS 'number of stored request IDs';
+COMMENT ON COLUMN paxoskv.state.newest_dropped IS 'slot of the most recently expired request ID';
+COMMENT ON COLUMN paxoskv.state.diverged IS 'why this node has diverged and stopped applying; NULL if it has not';
 
 -- Where this server has its log, for another one that pg_upgrade makes of it.
 CREATE TABLE paxoskv.log_place (
@@ -88,11 +90,11 @@ CREATE TABLE paxoskv.log_place (
 	system_identifier bigint NOT NULL
 );
 
-COMMENT ON TABLE paxoskv.log_place IS 'where this server has its log: a server that pg_upgrade makes of it takes it from there';
-COMMENT ON COLUMN paxoskv.log_place.only_row IS 'true: there is one row at most';
-COMMENT ON COLUMN paxoskv.log_place.store_id IS 'the log directory''s id, as in paxoskv.state';
-COMMENT ON COLUMN paxoskv.log_place.directory IS 'its path';
-COMMENT ON COLUMN paxoskv.log_place.system_identifier IS 'of the server that had it there';
+COMMENT ON TABLE paxoskv.log_place IS 'location of this server''s log, so that it can be found after pg_upgrade';
+COMMENT ON COLUMN paxoskv.log_place.only_row IS 'always true; limits the table to one row';
+COMMENT ON COLUMN paxoskv.log_place.store_id IS 'ID of the log directory, as in paxoskv.state';
+COMMENT ON COLUMN paxoskv.log_place.directory IS 'path of the log directory';
+COMMENT ON COLUMN paxoskv.log_place.system_identifier IS 'system identifier of the server that used this path';
 
 -- What is remembered of request ids, given-up numbers and closed sessions; replicated, as the rows are.
 CREATE TABLE paxoskv.requests (
@@ -122,23 +124,23 @@ CREATE TABLE paxoskv.closed_sessions (
 	last_number bigint NOT NULL
 );
 
-COMMENT ON TABLE paxoskv.requests IS 'the last request ids with their first results: ask paxos_outcome()';
-COMMENT ON COLUMN paxoskv.requests.request_id IS 'as the caller gave it';
-COMMENT ON COLUMN paxoskv.requests.kind IS '1: applied, 2: given up, 3: given up when older ids had been forgotten';
+COMMENT ON TABLE paxoskv.requests IS 'recent request IDs and their original results; query with paxos_outcome()';
+COMMENT ON COLUMN paxoskv.requests.request_id IS 'request ID supplied by the client';
+COMMENT ON COLUMN paxoskv.requests.kind IS '1 = applied, 2 = given up, 3 = given up after older IDs had expired';
 COMMENT ON COLUMN paxoskv.requests.slot IS 'slot of the command, or of the fence that gave it up';
-COMMENT ON COLUMN paxoskv.requests.digest IS 'of the command: another one under the same id is refused';
+COMMENT ON COLUMN paxoskv.requests.digest IS 'digest of the command; a different command with the same ID is rejected';
 COMMENT ON COLUMN paxoskv.requests.succeeded IS 'whether the command''s condition held';
-COMMENT ON COLUMN paxoskv.requests.rows_removed IS 'how many rows it removed';
-COMMENT ON COLUMN paxoskv.requests.details IS 'what its operations gave, encoded';
-COMMENT ON COLUMN paxoskv.requests.details_lost IS 'they were too large to be remembered';
-COMMENT ON COLUMN paxoskv.requests.hash IS 'hash of the row, a part of the state hash';
-COMMENT ON TABLE paxoskv.void_numbers IS 'numbers of commands that have no effect and never will';
-COMMENT ON COLUMN paxoskv.void_numbers.session IS 'slot of the session''s beginning';
-COMMENT ON COLUMN paxoskv.void_numbers.number IS 'the command''s number in its session';
-COMMENT ON TABLE paxoskv.closed_sessions IS 'the last number that took effect in sessions that have ended';
-COMMENT ON COLUMN paxoskv.closed_sessions.session IS 'slot of the session''s beginning';
-COMMENT ON COLUMN paxoskv.closed_sessions.node_id IS 'the node whose session it was';
-COMMENT ON COLUMN paxoskv.closed_sessions.last_number IS 'the last number that took effect';
+COMMENT ON COLUMN paxoskv.requests.rows_removed IS 'number of rows deleted';
+COMMENT ON COLUMN paxoskv.requests.details IS 'results of the operations, encoded';
+COMMENT ON COLUMN paxoskv.requests.details_lost IS 'whether the results were too large to store';
+COMMENT ON COLUMN paxoskv.requests.hash IS 'hash of the row, included in the state hash';
+COMMENT ON TABLE paxoskv.void_numbers IS 'command numbers that were not applied and never will be';
+COMMENT ON COLUMN paxoskv.void_numbers.session IS 'slot that opened the session';
+COMMENT ON COLUMN paxoskv.void_numbers.number IS 'number of the command within its session';
+COMMENT ON TABLE paxoskv.closed_sessions IS 'last applied command number of each closed session';
+COMMENT ON COLUMN paxoskv.closed_sessions.session IS 'slot that opened the session';
+COMMENT ON COLUMN paxoskv.closed_sessions.node_id IS 'node that owned the session';
+COMMENT ON COLUMN paxoskv.closed_sessions.last_number IS 'last command number applied';
 
 -- ---------------------------------------------------------------- the type of a row
 
@@ -152,12 +154,13 @@ CREATE TYPE paxoskv.key_value AS (
 );
 
 COMMENT ON TYPE paxoskv.key_value IS 'one key with its value and revisions';
-COMMENT ON COLUMN paxoskv.key_value.partition IS 'the keyspace that the key belongs to';
-COMMENT ON COLUMN paxoskv.key_value.key IS 'unique in its partition';
-COMMENT ON COLUMN paxoskv.key_value.value IS 'what was last put there';
+COMMENT ON COLUMN paxoskv.key_value.partition IS 'namespace of the key';
+COMMENT ON COLUMN paxoskv.key_value.key IS 'key, unique within its partition';
+COMMENT ON COLUMN paxoskv.key_value.value IS 'current value of the key';
 COMMENT ON COLUMN paxoskv.key_value.revision IS 'slot of the command that last changed the key';
 COMMENT ON COLUMN paxoskv.key_value.create_revision IS 'slot of the command that created the key';
-COMMENT ON COLUMN paxoskv.key_value.written_at IS 'clock of the node that the last change came from: for people to read';
+COMMENT ON COLUMN paxoskv.key_value.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
 
 -- ---------------------------------------------------------------- writes
 
@@ -296,48 +299,48 @@ AS 'MODULE_PATHNAME', 'paxos_outcome'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_put(text, text, text, text) IS
-	'sets a key on all nodes and returns its revision; takes effect when it returns, whatever the transaction does';
+	'sets a key and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_put(text, anyelement, text, text) IS
-	'sets a key to the text of any value; takes effect when it returns, whatever the transaction does';
+	'sets a key to a value of any type, cast to text, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_put(text, "char", text, text) IS
-	'sets a key to the text of a "char"; takes effect when it returns, whatever the transaction does';
+	'sets a key to a "char" value, cast to text, and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_delete(text, text, text) IS
-	'deletes a key, true if it was there; takes effect when it returns, whatever the transaction does';
+	'deletes a key and returns true if it existed; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_clear(text, text) IS
-	'deletes all keys of a partition and returns how many; takes effect when it returns, whatever the transaction does';
+	'deletes all keys of a partition and returns their number; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_clear_all(text, text) IS
-	'deletes all keys of the cluster named so and returns how many; takes effect when it returns, whatever the transaction does';
+	'deletes all keys of all partitions, if cluster_name matches, and returns their number; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_batch(text[], text[], text, text) IS
-	'sets many keys in one step, all or nothing, and returns their revision; takes effect when it returns, whatever the transaction does';
+	'sets many keys atomically and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_batch_json(jsonb, text, text) IS
-	'sets the keys of a JSON object to its values in one step, all or nothing, and returns their revision; takes effect when it returns, whatever the transaction does';
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_batch_json(json, text, text) IS
-	'sets the keys of a JSON object to its values in one step, all or nothing, and returns their revision; takes effect when it returns, whatever the transaction does';
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_batch_json(text, text, text) IS
-	'sets the keys of a JSON object to its values in one step, all or nothing, and returns their revision; takes effect when it returns, whatever the transaction does';
+	'sets many keys atomically from a JSON object and returns their revision; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_insert(text, text, text, text) IS
-	'sets a key that is absent, true if it was; takes effect when it returns, whatever the transaction does';
+	'sets a key if it does not exist, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_update(text, text, text, text) IS
-	'sets a key that is there, true if it was; takes effect when it returns, whatever the transaction does';
+	'sets a key if it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_cas(text, text, text, text, text) IS
-	'sets a key whose value is as expected (NULL: absent), true if it was; takes effect when it returns, whatever the transaction does';
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_cas_revision(text, bigint, text, text, text) IS
-	'sets a key whose revision is as expected (0: absent), true if it was; takes effect when it returns, whatever the transaction does';
-COMMENT ON DOMAIN paxoskv.key_text IS 'a key, where a function takes values of any type';
+	'compare-and-swap: sets a key if it has the expected revision (0: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON DOMAIN paxoskv.key_text IS 'key argument of the functions that accept values of any type';
 COMMENT ON FUNCTION @extschema@.paxos_insert(paxoskv.key_text, anyelement, text, text) IS
-	'sets a key that is absent to the text of any value, true if it was; takes effect when it returns, whatever the transaction does';
+	'sets a key if it does not exist, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_update(paxoskv.key_text, anyelement, text, text) IS
-	'sets a key that is there to the text of any value, true if it was; takes effect when it returns, whatever the transaction does';
+	'sets a key if it exists, and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_cas(paxoskv.key_text, anycompatible, anyelement, text, text) IS
-	'sets a key whose value is the text of the expected one (NULL: absent), true if it was; takes effect when it returns, whatever the transaction does';
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_cas(paxoskv.key_text, anyelement, text, text, text) IS
-	'sets a key whose value is the text of the expected one (NULL: absent), true if it was; takes effect when it returns, whatever the transaction does';
+	'compare-and-swap: sets a key if it has the expected value (NULL: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_cas_revision(paxoskv.key_text, bigint, anyelement, text, text) IS
-	'sets a key whose revision is as expected (0: absent) to the text of any value, true if it was; takes effect when it returns, whatever the transaction does';
+	'compare-and-swap: sets a key if it has the expected revision (0: no such key), and returns whether it was set; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_txn(jsonb, jsonb, jsonb, text) IS
-	'checks several keys and does one of two lists of operations, all in one step; takes effect when it returns, whatever the transaction does';
+	'checks several keys and runs one of two lists of operations, atomically; by default takes effect immediately and is not undone by ROLLBACK';
 COMMENT ON FUNCTION @extschema@.paxos_outcome(text, boolean) IS
-	'what became of a request id or a command''s name: applied, not applied or unknown; give_up settles it';
+	'reports the outcome for a request ID or command name: applied, not applied or unknown; give_up prevents it from being applied later';
 
 -- ---------------------------------------------------------------- reads
 
@@ -383,19 +386,19 @@ AS 'MODULE_PATHNAME', 'paxos_wait'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_get(text, text, text) IS
-	'the value of a key, NULL if it is absent; sees what other sessions wrote up to now, whatever the transaction''s snapshot';
+	'returns the value of a key, or NULL if it does not exist; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_get_row(text, text, text) IS
-	'the row of a key, none if it is absent; sees what other sessions wrote up to now, whatever the transaction''s snapshot';
+	'returns the row of a key, if it exists; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_get_many(text[], text, text) IS
-	'the rows of some keys in bytewise key order, absent ones left out; sees what other sessions wrote up to now, whatever the transaction''s snapshot';
+	'returns the rows of the listed keys that exist, in bytewise order; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_range(text, text, bigint, text, text) IS
-	'the rows from start_key on and before end_key in bytewise key order, as they are when it begins, whatever the transaction''s snapshot';
+	'returns the rows from start_key up to but excluding end_key, in bytewise order; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_prefix(text, bigint, text, text) IS
-	'the rows whose keys begin with prefix in bytewise key order, as they are when it begins, whatever the transaction''s snapshot';
+	'returns the rows whose keys begin with prefix, in bytewise order; ignores the transaction''s snapshot';
 COMMENT ON FUNCTION @extschema@.paxos_sync(text) IS
-	'waits until plain queries here see all that was written before, and returns the slot reached';
+	'waits until plain queries on this node see all earlier writes, and returns the slot reached';
 COMMENT ON FUNCTION @extschema@.paxos_wait(bigint) IS
-	'waits until plain queries here see the write of that revision, made on any node, and returns the slot reached';
+	'waits until plain queries on this node see the given revision, and returns the slot reached';
 
 -- ---------------------------------------------------------------- status
 
@@ -559,21 +562,20 @@ AS 'MODULE_PATHNAME', 'paxoskv_read_configuration'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_adopt_log() IS
-	'makes a copy of the log directory this node''s log, where that was moved while the server was down and never used since';
+	'accepts a copied log directory as this node''s log; safe only if it was moved while the server was stopped and the original is never used again';
 COMMENT ON FUNCTION @extschema@.paxos_add_node(integer, text, text) IS
-	'adds an empty server that was started with paxoskv.join, and returns the epoch in which it votes';
+	'adds an empty server that was started with paxoskv.join, and returns the epoch in which it becomes a voter';
 COMMENT ON FUNCTION @extschema@.paxos_remove_node(integer, text, text) IS
-	'removes a node; when it returns, the epoch since which it is gone, nobody needs its log any more';
+	'removes a node, waits until its log is no longer needed, and returns the new epoch';
 COMMENT ON FUNCTION @extschema@.paxos_replace_node(integer, integer, text, text) IS
-	'puts an empty server in the place of a node, under the same id or another one';
-COMMENT ON FUNCTION @extschema@.paxos_move_node(integer, text, text) IS
-	'tells the others where a node is reached from now on';
+	'replaces a node with an empty server, under the same or a new ID';
+COMMENT ON FUNCTION @extschema@.paxos_move_node(integer, text, text) IS 'changes the address of a node';
 COMMENT ON FUNCTION @extschema@.paxos_set_nodes(text, interval, text) IS
-	'says which nodes the cluster is to have, as paxoskv.peers does, and after how long an empty server may take a lost one''s place';
+	'sets the whole member list, in the format of paxoskv.peers, and the delay after which an empty server may replace a lost node';
 COMMENT ON FUNCTION @extschema@.paxos_transfer_leader(integer) IS
-	'has another node lead, the best placed one if none is named, and returns who leads';
+	'transfers leadership to the given node, or to the best candidate, and returns the new leader';
 COMMENT ON FUNCTION @extschema@.paxos_force_new_cluster(text, text) IS
-	'begins a new cluster with this node alone, where a majority is lost for good; what only the lost nodes had is gone';
+	'starts a new one-node cluster after the permanent loss of a majority; writes that only the lost nodes had are gone';
 COMMENT ON FUNCTION paxoskv.read_changes() IS 'the rows of view paxoskv.changes';
 COMMENT ON FUNCTION paxoskv.read_configuration(text) IS 'a row of view paxoskv.configurations';
 
@@ -603,19 +605,19 @@ AS 'MODULE_PATHNAME', 'paxoskv_read_snapshot_progress'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
 
 COMMENT ON FUNCTION @extschema@.paxos_status() IS
-	'one row: what this node is, who leads, how far it is, and in detail what is wrong, if anything is; works in every state of the node';
+	'returns this node''s role, leader, progress and current problem, if any; works in every state';
 COMMENT ON FUNCTION @extschema@.paxos_log(bigint, bigint) IS
-	'the chosen entries of this node''s log, one row for each operation';
+	'returns the chosen entries of this node''s log, one row per operation';
 COMMENT ON FUNCTION @extschema@.paxos_trim() IS
-	'has this node''s log begin behind what its table and those of the connected nodes hold, and returns the first slot that it has then';
+	'discards log entries that this node and all connected nodes have applied, and returns the new first slot';
 COMMENT ON FUNCTION @extschema@.paxos_verify(bigint) IS
-	'recomputes the state hash from the rows on all nodes and says whose is not the cluster''s: such a node stops applying';
+	'recomputes the state hash on all nodes and reports whether each agrees; a node that has diverged stops applying';
 COMMENT ON FUNCTION @extschema@.paxos_resync() IS
-	'takes the rows of another node in place of this one''s, where they are not the cluster''s; returns the slot that they are as of';
+	'replaces this node''s data with a snapshot from another node, and returns the snapshot''s slot';
 COMMENT ON FUNCTION paxoskv.read_stat_log() IS 'the row of view paxoskv.stat_log';
 COMMENT ON FUNCTION paxoskv.read_snapshot_progress() IS 'the rows of view paxoskv.snapshot_progress';
 COMMENT ON FUNCTION paxoskv.read_nodes() IS 'the rows of view paxoskv.nodes';
-COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'what view paxoskv.nodes says of the connection with a node';
+COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'the connection columns of view paxoskv.nodes for one node';
 
 -- ---------------------------------------------------------------- views
 
@@ -626,47 +628,50 @@ FROM paxoskv.kv
 WHERE kv.partition OPERATOR(pg_catalog.=) 'default'::pg_catalog.text;
 
 COMMENT ON VIEW paxoskv.data IS
-	'the keys of the default partition, as this node has applied them: call paxos_sync() before a query that must see the latest';
-COMMENT ON COLUMN paxoskv.data.key IS 'unique; compared bytewise, whatever the database''s collation';
-COMMENT ON COLUMN paxoskv.data.value IS 'what was last put there';
+	'keys of the default partition as applied on this node; call paxos_sync() first to see the latest writes';
+COMMENT ON COLUMN paxoskv.data.key IS 'key; compared bytewise regardless of collation';
+COMMENT ON COLUMN paxoskv.data.value IS 'current value of the key';
 COMMENT ON COLUMN paxoskv.data.revision IS 'slot of the command that last changed the key';
 COMMENT ON COLUMN paxoskv.data.create_revision IS 'slot of the command that created the key';
-COMMENT ON COLUMN paxoskv.data.written_at IS 'clock of the node that the last change came from: for people to read';
+COMMENT ON COLUMN paxoskv.data.written_at IS
+	'time of the last change, by the clock of the writing node; informational only';
 
 CREATE VIEW paxoskv.nodes AS
 SELECT n.node_id, n.address, n.voter, n.leader, n.connected, n.self, n.applied_slot, n.lag_slots, n.lag_bytes,
 	n.last_heard_at, n.trouble, m.epoch, m.state, m.encrypted, m.protocol, m.certificate_ends_at
 FROM paxoskv.read_nodes() AS n CROSS JOIN LATERAL paxoskv.read_member(n.node_id) AS m;
 
-COMMENT ON VIEW paxoskv.nodes IS 'the cluster''s nodes, as this one sees them';
-COMMENT ON COLUMN paxoskv.nodes.node_id IS 'its paxoskv.node_id';
-COMMENT ON COLUMN paxoskv.nodes.address IS 'where the others reach it';
-COMMENT ON COLUMN paxoskv.nodes.voter IS 'whether it counts for a majority';
+COMMENT ON VIEW paxoskv.nodes IS 'the cluster''s nodes, as seen by this node';
+COMMENT ON COLUMN paxoskv.nodes.node_id IS 'node ID (paxoskv.node_id)';
+COMMENT ON COLUMN paxoskv.nodes.address IS 'address at which other nodes reach it';
+COMMENT ON COLUMN paxoskv.nodes.voter IS 'whether it counts toward a majority';
 COMMENT ON COLUMN paxoskv.nodes.leader IS 'whether this node follows it as the leader';
-COMMENT ON COLUMN paxoskv.nodes.connected IS 'whether this node can speak with it now';
+COMMENT ON COLUMN paxoskv.nodes.connected IS 'whether this node can currently communicate with it';
 COMMENT ON COLUMN paxoskv.nodes.self IS 'whether it is this node';
-COMMENT ON COLUMN paxoskv.nodes.applied_slot IS 'through which slot its database has the log, as last heard';
-COMMENT ON COLUMN paxoskv.nodes.lag_slots IS 'how many chosen slots its database does not have yet; NULL: not known';
-COMMENT ON COLUMN paxoskv.nodes.lag_bytes IS 'how many bytes of the log it does not have yet; NULL: not known, only the leader knows';
-COMMENT ON COLUMN paxoskv.nodes.last_heard_at IS 'when this node last heard of it';
-COMMENT ON COLUMN paxoskv.nodes.trouble IS 'what is wrong with it, or stands in the way of forming the cluster; NULL: nothing';
-COMMENT ON COLUMN paxoskv.nodes.epoch IS 'the configuration that it is in, as last heard';
-COMMENT ON COLUMN paxoskv.nodes.state IS 'voter, copying (it gets the rows and does not vote yet) or leaving';
-COMMENT ON COLUMN paxoskv.nodes.encrypted IS 'whether this node speaks TLS with it; NULL: there is no connection';
-COMMENT ON COLUMN paxoskv.nodes.protocol IS 'the version of TLS; NULL: clear text';
-COMMENT ON COLUMN paxoskv.nodes.certificate_ends_at IS 'until when its certificate is valid; NULL: it has shown none';
+COMMENT ON COLUMN paxoskv.nodes.applied_slot IS 'last slot that it reported as applied';
+COMMENT ON COLUMN paxoskv.nodes.lag_slots IS 'number of chosen slots that it has not applied; NULL if unknown';
+COMMENT ON COLUMN paxoskv.nodes.lag_bytes IS
+	'bytes of log that it has not received; NULL if unknown (only the leader knows)';
+COMMENT ON COLUMN paxoskv.nodes.last_heard_at IS 'when this node last heard from it';
+COMMENT ON COLUMN paxoskv.nodes.trouble IS 'its current problem, or why it prevents cluster formation; NULL if none';
+COMMENT ON COLUMN paxoskv.nodes.epoch IS 'configuration epoch that it last reported';
+COMMENT ON COLUMN paxoskv.nodes.state IS 'voter, copying (a learner that is catching up) or leaving';
+COMMENT ON COLUMN paxoskv.nodes.encrypted IS 'whether the connection uses TLS; NULL if not connected';
+COMMENT ON COLUMN paxoskv.nodes.protocol IS 'TLS version; NULL for plaintext';
+COMMENT ON COLUMN paxoskv.nodes.certificate_ends_at IS 'expiry time of its certificate; NULL if it presented none';
 
 CREATE VIEW paxoskv.changes AS
 SELECT c.node_id, c.wanted, c.state, c.waits_for, c.lag_bytes, c.since
 FROM paxoskv.read_changes() AS c;
 
-COMMENT ON VIEW paxoskv.changes IS 'the nodes that are not as they were declared, and what that waits for; as this node sees it';
-COMMENT ON COLUMN paxoskv.changes.node_id IS 'its paxoskv.node_id';
-COMMENT ON COLUMN paxoskv.changes.wanted IS 'whether the cluster is to have it';
+COMMENT ON VIEW paxoskv.changes IS 'pending membership changes, as seen by this node';
+COMMENT ON COLUMN paxoskv.changes.node_id IS 'node ID (paxoskv.node_id)';
+COMMENT ON COLUMN paxoskv.changes.wanted IS 'true if the node is to be a member, false if it is being removed';
 COMMENT ON COLUMN paxoskv.changes.state IS 'absent, copying or voter';
-COMMENT ON COLUMN paxoskv.changes.waits_for IS 'what has to happen next';
-COMMENT ON COLUMN paxoskv.changes.lag_bytes IS 'how many bytes of the log its database does not have yet; NULL: it needs the rows first';
-COMMENT ON COLUMN paxoskv.changes.since IS 'since when this node sees it wait';
+COMMENT ON COLUMN paxoskv.changes.waits_for IS 'what the change is waiting for';
+COMMENT ON COLUMN paxoskv.changes.lag_bytes IS
+	'bytes of log that the node has not applied; NULL if it needs a snapshot first';
+COMMENT ON COLUMN paxoskv.changes.since IS 'when this node first saw the change waiting';
 
 CREATE VIEW paxoskv.configurations WITH (security_barrier) AS
 SELECT c.epoch, c.slot, c.voters, c.copying, c.reason
@@ -674,39 +679,41 @@ FROM paxoskv.kv CROSS JOIN LATERAL paxoskv.read_configuration(kv.value) AS c
 WHERE kv.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND kv.key OPERATOR(pg_catalog.>=) 'epoch/'::pg_catalog.text AND kv.key OPERATOR(pg_catalog.<) 'epoch0'::pg_catalog.text;
 
-COMMENT ON VIEW paxoskv.configurations IS 'the last 100 changes of the cluster''s nodes';
-COMMENT ON COLUMN paxoskv.configurations.epoch IS 'rises with each change; the cluster began with 1';
-COMMENT ON COLUMN paxoskv.configurations.slot IS 'slot of the entry that made it';
-COMMENT ON COLUMN paxoskv.configurations.voters IS 'the nodes that vote, as paxoskv.peers writes them';
-COMMENT ON COLUMN paxoskv.configurations.copying IS 'those that get the rows and do not vote yet';
-COMMENT ON COLUMN paxoskv.configurations.reason IS 'what has changed';
+COMMENT ON VIEW paxoskv.configurations IS 'the last 100 membership changes';
+COMMENT ON COLUMN paxoskv.configurations.epoch IS 'configuration number; starts at 1 and increases with each change';
+COMMENT ON COLUMN paxoskv.configurations.slot IS 'slot of the entry that created the configuration';
+COMMENT ON COLUMN paxoskv.configurations.voters IS 'voting nodes, in the format of paxoskv.peers';
+COMMENT ON COLUMN paxoskv.configurations.copying IS 'learners, which are catching up and do not vote yet';
+COMMENT ON COLUMN paxoskv.configurations.reason IS 'description of the change';
 
 CREATE VIEW paxoskv.stat_log AS
 SELECT s.first_slot, s.last_slot, s.log_bytes, s.scrub_slot, s.last_scrub_at
 FROM paxoskv.read_stat_log() AS s;
 
-COMMENT ON VIEW paxoskv.stat_log IS 'this node''s log';
-COMMENT ON COLUMN paxoskv.stat_log.first_slot IS 'the first slot that it still has';
-COMMENT ON COLUMN paxoskv.stat_log.last_slot IS 'the last one';
-COMMENT ON COLUMN paxoskv.stat_log.log_bytes IS 'size of its files, without those kept ready';
-COMMENT ON COLUMN paxoskv.stat_log.scrub_slot IS 'it is being read through again, from this slot on; NULL: it is not';
-COMMENT ON COLUMN paxoskv.stat_log.last_scrub_at IS 'when it was last read through, by a start or after it, and found whole or mended';
+COMMENT ON VIEW paxoskv.stat_log IS 'range, size and checksum scans of this node''s log';
+COMMENT ON COLUMN paxoskv.stat_log.first_slot IS 'oldest slot in the log';
+COMMENT ON COLUMN paxoskv.stat_log.last_slot IS 'newest slot in the log';
+COMMENT ON COLUMN paxoskv.stat_log.log_bytes IS 'size of the log, excluding preallocated files';
+COMMENT ON COLUMN paxoskv.stat_log.scrub_slot IS 'position of the running checksum scan; NULL if none is running';
+COMMENT ON COLUMN paxoskv.stat_log.last_scrub_at IS
+	'when a checksum scan, at startup or later, last found the log intact or repaired';
 
 CREATE VIEW paxoskv.snapshot_progress AS
 SELECT s.pid, s.role, s.node_id, s.phase, s.slot, s.rows_total, s.rows_done, s.bytes_total, s.bytes_done, s.started_at
 FROM paxoskv.read_snapshot_progress() AS s;
 
-COMMENT ON VIEW paxoskv.snapshot_progress IS 'tables on their way from this node to another one, or from another one to it';
-COMMENT ON COLUMN paxoskv.snapshot_progress.pid IS 'the process that reads or loads the rows; NULL: not yet, or no longer';
+COMMENT ON VIEW paxoskv.snapshot_progress IS 'snapshots that this node is sending or receiving';
+COMMENT ON COLUMN paxoskv.snapshot_progress.pid IS 'process that reads or loads the rows; NULL if it is not running';
 COMMENT ON COLUMN paxoskv.snapshot_progress.role IS 'sending or receiving';
 COMMENT ON COLUMN paxoskv.snapshot_progress.node_id IS 'the other node';
-COMMENT ON COLUMN paxoskv.snapshot_progress.phase IS 'what it is doing';
-COMMENT ON COLUMN paxoskv.snapshot_progress.slot IS 'as of which slot the rows are; NULL: not yet known';
-COMMENT ON COLUMN paxoskv.snapshot_progress.rows_total IS 'rows of paxoskv.kv to be sent';
-COMMENT ON COLUMN paxoskv.snapshot_progress.rows_done IS 'how many of them were';
-COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_total IS 'size of the table on the sender''s disk: an estimate of the bytes to be sent';
-COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_done IS 'how many were';
-COMMENT ON COLUMN paxoskv.snapshot_progress.started_at IS 'when it began';
+COMMENT ON COLUMN paxoskv.snapshot_progress.phase IS 'current phase of the transfer';
+COMMENT ON COLUMN paxoskv.snapshot_progress.slot IS 'slot of the snapshot; NULL if not yet known';
+COMMENT ON COLUMN paxoskv.snapshot_progress.rows_total IS 'number of rows of paxoskv.kv to transfer';
+COMMENT ON COLUMN paxoskv.snapshot_progress.rows_done IS 'number of rows transferred';
+COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_total IS
+	'estimated bytes to transfer, from the table''s size on the sender';
+COMMENT ON COLUMN paxoskv.snapshot_progress.bytes_done IS 'bytes transferred';
+COMMENT ON COLUMN paxoskv.snapshot_progress.started_at IS 'when the transfer started';
 
 -- ---------------------------------------------------------------- rights
 
@@ -817,9 +824,9 @@ COMMENT ON FUNCTION paxoskv.read_stat_calls() IS 'the rows of view paxoskv.stat_
 COMMENT ON FUNCTION paxoskv.read_stat_refusals() IS 'the rows of view paxoskv.stat_refusals';
 COMMENT ON FUNCTION paxoskv.read_stat_syncs() IS 'the row of view paxoskv.stat_syncs';
 COMMENT ON FUNCTION paxoskv.read_stat_transfers() IS 'the rows of view paxoskv.stat_transfers';
-COMMENT ON FUNCTION paxoskv.read_stat_node() IS 'what view paxoskv.stat_node has beside paxos_status()';
+COMMENT ON FUNCTION paxoskv.read_stat_node() IS 'the columns of view paxoskv.stat_node that paxos_status() lacks';
 COMMENT ON FUNCTION @extschema@.paxos_stat_reset() IS
-	'has this node count calls, refusals, syncs and transfers from 0 on; what paxos_status() has goes on';
+	'resets this node''s counters of calls, refusals, syncs and transfers, but not those of paxos_status()';
 
 CREATE VIEW paxoskv.stat_node AS
 SELECT s.cluster_name, s.node_id, s.role, s.leader_id, s.quorum, s.detail, s.chosen_slot, s.applied_slot, s.elections, s.commands,
@@ -834,65 +841,67 @@ CROSS JOIN (
 	FROM pg_catalog.pg_stat_activity) AS a
 LEFT JOIN paxoskv.read_stat_node() AS n ON true;
 
-COMMENT ON VIEW paxoskv.stat_node IS 'this node in numbers, for monitoring';
-COMMENT ON COLUMN paxoskv.stat_node.cluster_name IS 'its paxoskv.cluster_name';
-COMMENT ON COLUMN paxoskv.stat_node.node_id IS 'its paxoskv.node_id';
+COMMENT ON VIEW paxoskv.stat_node IS 'monitoring statistics of this node';
+COMMENT ON COLUMN paxoskv.stat_node.cluster_name IS 'cluster name (paxoskv.cluster_name)';
+COMMENT ON COLUMN paxoskv.stat_node.node_id IS 'node ID (paxoskv.node_id)';
 COMMENT ON COLUMN paxoskv.stat_node.role IS 'as in paxos_status()';
-COMMENT ON COLUMN paxoskv.stat_node.leader_id IS 'the node that it follows; NULL: it knows no leader';
-COMMENT ON COLUMN paxoskv.stat_node.quorum IS 'whether it reaches a majority';
-COMMENT ON COLUMN paxoskv.stat_node.detail IS 'what is wrong; NULL: nothing';
-COMMENT ON COLUMN paxoskv.stat_node.chosen_slot IS 'through which slot it knows the log to be chosen';
-COMMENT ON COLUMN paxoskv.stat_node.applied_slot IS 'through which slot its table has it';
-COMMENT ON COLUMN paxoskv.stat_node.elections IS 'how often it stood for leader since its worker started';
-COMMENT ON COLUMN paxoskv.stat_node.commands IS 'commands of its clients since the server started';
-COMMENT ON COLUMN paxoskv.stat_node.log_bytes IS 'size of its log';
-COMMENT ON COLUMN paxoskv.stat_node.log_disk_bytes IS 'size of the disk that has the log';
-COMMENT ON COLUMN paxoskv.stat_node.log_disk_free_bytes IS 'what is free there';
-COMMENT ON COLUMN paxoskv.stat_node.data_disk_bytes IS 'size of the disk that has the data directory';
-COMMENT ON COLUMN paxoskv.stat_node.data_disk_free_bytes IS 'what is free there';
-COMMENT ON COLUMN paxoskv.stat_node.requests IS 'commands and reads under way';
-COMMENT ON COLUMN paxoskv.stat_node.queue_size IS 'how many can be: paxoskv.queue_size';
-COMMENT ON COLUMN paxoskv.stat_node.connections IS 'clients that are connected with the server';
-COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'how many can be';
-COMMENT ON COLUMN paxoskv.stat_node.workers IS 'which of the consensus and the apply worker run: 2 when all is well';
-COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS 'since when stat_calls, stat_refusals, stat_syncs and stat_transfers count';
+COMMENT ON COLUMN paxoskv.stat_node.leader_id IS 'current leader; NULL if none is known';
+COMMENT ON COLUMN paxoskv.stat_node.quorum IS 'whether this node can reach a majority';
+COMMENT ON COLUMN paxoskv.stat_node.detail IS 'current problem; NULL if none';
+COMMENT ON COLUMN paxoskv.stat_node.chosen_slot IS 'last slot known to be chosen';
+COMMENT ON COLUMN paxoskv.stat_node.applied_slot IS 'last slot applied';
+COMMENT ON COLUMN paxoskv.stat_node.elections IS 'number of times this node ran for leader since its worker started';
+COMMENT ON COLUMN paxoskv.stat_node.commands IS 'number of commands from this node''s clients since the server started';
+COMMENT ON COLUMN paxoskv.stat_node.log_bytes IS 'size of the log';
+COMMENT ON COLUMN paxoskv.stat_node.log_disk_bytes IS 'size of the disk that holds the log';
+COMMENT ON COLUMN paxoskv.stat_node.log_disk_free_bytes IS 'free space on the disk that holds the log';
+COMMENT ON COLUMN paxoskv.stat_node.data_disk_bytes IS 'size of the disk that holds the data directory';
+COMMENT ON COLUMN paxoskv.stat_node.data_disk_free_bytes IS 'free space on the disk that holds the data directory';
+COMMENT ON COLUMN paxoskv.stat_node.requests IS 'number of commands and reads in progress';
+COMMENT ON COLUMN paxoskv.stat_node.queue_size IS
+	'maximum number of commands and reads in progress (paxoskv.queue_size)';
+COMMENT ON COLUMN paxoskv.stat_node.connections IS 'number of client connections';
+COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'maximum number of client connections';
+COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2';
+COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS
+	'when stat_calls, stat_refusals, stat_syncs and stat_transfers were last reset';
 
 CREATE VIEW paxoskv.stat_calls AS
 SELECT c.kind, c.outcome, c.calls, c.seconds, c.bounds, c.buckets FROM paxoskv.read_stat_calls() AS c;
 
-COMMENT ON VIEW paxoskv.stat_calls IS 'calls of this node''s clients by what they did and what came of them, with their times';
-COMMENT ON COLUMN paxoskv.stat_calls.kind IS 'what was called: put, batch, read_linearizable and so on';
-COMMENT ON COLUMN paxoskv.stat_calls.outcome IS 'done; not_done, and never will be; unknown: SQLSTATE 40003';
-COMMENT ON COLUMN paxoskv.stat_calls.calls IS 'how many';
-COMMENT ON COLUMN paxoskv.stat_calls.seconds IS 'what they took together; of a read the wait until this node could answer it';
-COMMENT ON COLUMN paxoskv.stat_calls.bounds IS 'seconds';
-COMMENT ON COLUMN paxoskv.stat_calls.buckets IS 'how many calls took at most so long as the bound at the same place';
+COMMENT ON VIEW paxoskv.stat_calls IS 'count and latency of client calls on this node, by kind and outcome';
+COMMENT ON COLUMN paxoskv.stat_calls.kind IS 'kind of call, such as put, batch or read_linearizable';
+COMMENT ON COLUMN paxoskv.stat_calls.outcome IS 'done, not_done (and never will be) or unknown (SQLSTATE 40003)';
+COMMENT ON COLUMN paxoskv.stat_calls.calls IS 'number of calls';
+COMMENT ON COLUMN paxoskv.stat_calls.seconds IS 'total duration; for reads, the time until this node could answer';
+COMMENT ON COLUMN paxoskv.stat_calls.bounds IS 'upper bounds of the latency histogram, in seconds';
+COMMENT ON COLUMN paxoskv.stat_calls.buckets IS 'cumulative histogram: buckets[i] calls took at most bounds[i] seconds';
 
 CREATE VIEW paxoskv.stat_refusals AS
 SELECT r.reason, r.calls, r.now FROM paxoskv.read_stat_refusals() AS r;
 
-COMMENT ON VIEW paxoskv.stat_refusals IS 'why calls were not done on this node';
-COMMENT ON COLUMN paxoskv.stat_refusals.reason IS 'docs/operating/monitoring.md explains each';
-COMMENT ON COLUMN paxoskv.stat_refusals.calls IS 'how many calls ended so';
-COMMENT ON COLUMN paxoskv.stat_refusals.now IS 'whether this node refuses all writes for that reason now';
+COMMENT ON VIEW paxoskv.stat_refusals IS 'calls rejected by this node, by reason';
+COMMENT ON COLUMN paxoskv.stat_refusals.reason IS 'reason for the rejection; see docs/operating/troubleshooting.md';
+COMMENT ON COLUMN paxoskv.stat_refusals.calls IS 'number of calls rejected';
+COMMENT ON COLUMN paxoskv.stat_refusals.now IS 'whether this node currently rejects all writes for this reason';
 
 CREATE VIEW paxoskv.stat_syncs AS
 SELECT s.syncs, s.seconds, s.bounds, s.buckets FROM paxoskv.read_stat_syncs() AS s;
 
-COMMENT ON VIEW paxoskv.stat_syncs IS 'syncs of this node''s log, with their times';
-COMMENT ON COLUMN paxoskv.stat_syncs.syncs IS 'how many';
-COMMENT ON COLUMN paxoskv.stat_syncs.seconds IS 'what they took together';
-COMMENT ON COLUMN paxoskv.stat_syncs.bounds IS 'seconds';
-COMMENT ON COLUMN paxoskv.stat_syncs.buckets IS 'how many syncs took at most so long as the bound at the same place';
+COMMENT ON VIEW paxoskv.stat_syncs IS 'count and latency of syncs of this node''s log';
+COMMENT ON COLUMN paxoskv.stat_syncs.syncs IS 'number of syncs';
+COMMENT ON COLUMN paxoskv.stat_syncs.seconds IS 'total duration';
+COMMENT ON COLUMN paxoskv.stat_syncs.bounds IS 'upper bounds of the latency histogram, in seconds';
+COMMENT ON COLUMN paxoskv.stat_syncs.buckets IS 'cumulative histogram: buckets[i] syncs took at most bounds[i] seconds';
 
 CREATE VIEW paxoskv.stat_transfers AS
 SELECT t.role, t.done, t.failed, t.bytes FROM paxoskv.read_stat_transfers() AS t;
 
-COMMENT ON VIEW paxoskv.stat_transfers IS 'whole tables that went from this node to another one, or came to it';
+COMMENT ON VIEW paxoskv.stat_transfers IS 'snapshots sent and received by this node';
 COMMENT ON COLUMN paxoskv.stat_transfers.role IS 'sending or receiving';
-COMMENT ON COLUMN paxoskv.stat_transfers.done IS 'how many';
-COMMENT ON COLUMN paxoskv.stat_transfers.failed IS 'how many were broken off; the next attempt is made by itself';
-COMMENT ON COLUMN paxoskv.stat_transfers.bytes IS 'what was sent or received, also by those';
+COMMENT ON COLUMN paxoskv.stat_transfers.done IS 'number of completed transfers';
+COMMENT ON COLUMN paxoskv.stat_transfers.failed IS 'number of failed transfers; they are retried automatically';
+COMMENT ON COLUMN paxoskv.stat_transfers.bytes IS 'bytes transferred, including failed transfers';
 
 -- All of it as the last VACUUM or ANALYZE saw it, but for the counts of rows: that needs no lock.
 CREATE VIEW paxoskv.stat_table AS
@@ -919,14 +928,15 @@ CROSS JOIN (
 WHERE c.oid OPERATOR(pg_catalog.=) 'paxoskv.kv'::pg_catalog.regclass;
 
 COMMENT ON VIEW paxoskv.stat_table IS 'size and bloat of paxoskv.kv on this node';
-COMMENT ON COLUMN paxoskv.stat_table.live_rows IS 'rows, as PostgreSQL counts them';
-COMMENT ON COLUMN paxoskv.stat_table.dead_rows IS 'versions of rows that VACUUM has to remove yet';
-COMMENT ON COLUMN paxoskv.stat_table.table_bytes IS 'size of the table without what is beside it, as of the last VACUUM or ANALYZE';
-COMMENT ON COLUMN paxoskv.stat_table.toast_bytes IS 'size of the long values, which are stored beside it';
+COMMENT ON COLUMN paxoskv.stat_table.live_rows IS 'estimated number of live rows';
+COMMENT ON COLUMN paxoskv.stat_table.dead_rows IS 'estimated number of dead rows awaiting VACUUM';
+COMMENT ON COLUMN paxoskv.stat_table.table_bytes IS
+	'size of the table without TOAST and indexes, as of the last VACUUM or ANALYZE';
+COMMENT ON COLUMN paxoskv.stat_table.toast_bytes IS 'size of its TOAST table, which holds long values';
 COMMENT ON COLUMN paxoskv.stat_table.index_bytes IS 'size of its index';
 COMMENT ON COLUMN paxoskv.stat_table.needed_bytes IS
-	'what table_bytes would be if the table were written anew, estimated; NULL: it was not analyzed yet';
-COMMENT ON COLUMN paxoskv.stat_table.last_vacuum IS 'when VACUUM was last there, by itself or called';
+	'estimated table_bytes after a rewrite; NULL until the table has been analyzed';
+COMMENT ON COLUMN paxoskv.stat_table.last_vacuum IS 'time of the last VACUUM or autovacuum';
 
 CREATE VIEW paxoskv.stat_vacuum_holders AS
 SELECT 'session'::pg_catalog.text AS holder, a.pid::pg_catalog.text AS name,
@@ -949,11 +959,12 @@ SELECT 'standby', r.application_name, pg_catalog.age(r.backend_xmin), NULL
 FROM pg_catalog.pg_stat_replication AS r
 WHERE r.backend_xmin IS NOT NULL;
 
-COMMENT ON VIEW paxoskv.stat_vacuum_holders IS 'what keeps VACUUM from removing old versions of rows in this database';
+COMMENT ON VIEW paxoskv.stat_vacuum_holders IS 'what prevents VACUUM from removing dead rows in this database';
 COMMENT ON COLUMN paxoskv.stat_vacuum_holders.holder IS 'session, prepared_transaction, replication_slot or standby';
-COMMENT ON COLUMN paxoskv.stat_vacuum_holders.name IS 'the session''s pid, or the name of the other';
-COMMENT ON COLUMN paxoskv.stat_vacuum_holders.transactions IS 'how many transactions began since the oldest one that it may need to see';
-COMMENT ON COLUMN paxoskv.stat_vacuum_holders.since IS 'when its transaction began; NULL: not known';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.name IS 'PID of the session, or name of the transaction, slot or standby';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.transactions IS
+	'age, in transactions, of the oldest transaction ID that it holds back';
+COMMENT ON COLUMN paxoskv.stat_vacuum_holders.since IS 'when its transaction began; NULL if unknown';
 
 REVOKE ALL ON paxoskv.stat_node, paxoskv.stat_calls, paxoskv.stat_refusals, paxoskv.stat_syncs, paxoskv.stat_transfers,
 	paxoskv.stat_table, paxoskv.stat_vacuum_holders FROM PUBLIC;
@@ -971,7 +982,7 @@ AS 'MODULE_PATHNAME', 'paxos_recover'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_recover(boolean) IS
-	'when all nodes have stopped: makes this node''s state the cluster''s, and returns what that gives up';
+	'recovers a cluster whose nodes have all stopped applying, using this node''s state, and returns what is given up';
 REVOKE ALL ON FUNCTION @extschema@.paxos_recover(boolean) FROM PUBLIC;
 
 -- ---------------------------------------------------------------- replicated tables
@@ -984,7 +995,7 @@ BEGIN
 		REVOKE ALL ON SCHEMA replicated FROM PUBLIC;
 		COMMENT ON SCHEMA replicated IS 'tables that are the same on all nodes: paxos_define() makes them';
 	ELSE
-		RAISE WARNING 'schema "replicated" exists, so that there are no replicated tables'
+		RAISE WARNING 'schema "replicated" already exists, so replicated tables are unavailable'
 			USING HINT = 'Rename it with ALTER SCHEMA. paxoskv then creates its own schema automatically.';
 	END IF;
 END
@@ -1007,14 +1018,15 @@ CREATE TABLE paxoskv.table_state (
 	vacuum_truncate = off
 );
 
-COMMENT ON TABLE paxoskv.definitions IS 'what paxos_define() has defined, in its order';
+COMMENT ON TABLE paxoskv.definitions IS 'history of replicated DDL statements';
 COMMENT ON COLUMN paxoskv.definitions.slot IS 'slot of the command';
-COMMENT ON COLUMN paxoskv.definitions.sql IS 'its text; empty where rows were in the way of it';
-COMMENT ON TABLE paxoskv.table_state IS 'what is known of each replicated table beside its rows';
-COMMENT ON COLUMN paxoskv.table_state.name IS 'in schema replicated';
-COMMENT ON COLUMN paxoskv.table_state.rows IS 'how many it has';
-COMMENT ON COLUMN paxoskv.table_state.hash IS 'the sum of their hashes, a part of the state hash';
-COMMENT ON COLUMN paxoskv.table_state.changed IS 'slot of the command that last changed a row or the definition';
+COMMENT ON COLUMN paxoskv.definitions.sql IS
+	'text of the statement; empty if existing rows prevented it from taking effect';
+COMMENT ON TABLE paxoskv.table_state IS 'row count, hash and revision of each replicated table';
+COMMENT ON COLUMN paxoskv.table_state.name IS 'name of the table in schema replicated';
+COMMENT ON COLUMN paxoskv.table_state.rows IS 'number of rows';
+COMMENT ON COLUMN paxoskv.table_state.hash IS 'sum of the row hashes, included in the state hash';
+COMMENT ON COLUMN paxoskv.table_state.changed IS 'slot of the last DML or DDL that changed the table';
 
 CREATE VIEW paxoskv.tables AS
 SELECT t.name, t.rows, t.changed AS revision,
@@ -1025,10 +1037,10 @@ SELECT t.name, t.rows, t.changed AS revision,
 FROM paxoskv.table_state AS t;
 
 COMMENT ON VIEW paxoskv.tables IS 'the replicated tables';
-COMMENT ON COLUMN paxoskv.tables.name IS 'in schema replicated';
-COMMENT ON COLUMN paxoskv.tables.rows IS 'how many it has';
-COMMENT ON COLUMN paxoskv.tables.revision IS 'slot of the command that last changed a row or the definition';
-COMMENT ON COLUMN paxoskv.tables.bytes IS 'on this node''s disk, with indexes';
+COMMENT ON COLUMN paxoskv.tables.name IS 'name of the table in schema replicated';
+COMMENT ON COLUMN paxoskv.tables.rows IS 'number of rows';
+COMMENT ON COLUMN paxoskv.tables.revision IS 'slot of the last DML or DDL that changed the table';
+COMMENT ON COLUMN paxoskv.tables.bytes IS 'size on this node''s disk, including indexes';
 
 CREATE FUNCTION paxoskv.capture()
 RETURNS trigger
@@ -1046,11 +1058,12 @@ RETURNS jsonb
 AS 'MODULE_PATHNAME', 'paxos_execute'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON FUNCTION paxoskv.capture() IS 'the trigger of replicated tables: notes which rows a transaction changes';
+COMMENT ON FUNCTION paxoskv.capture() IS
+	'trigger function of replicated tables; records the rows that a transaction changes';
 COMMENT ON FUNCTION @extschema@.paxos_define(text, text) IS
-	'defines something in schema replicated on all nodes, and returns the revision';
+	'runs a DDL statement in schema replicated on all nodes, and returns its revision';
 COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS
-	'runs SQL that changes replicated tables, all or nothing; takes effect when it returns, whatever the transaction does';
+	'runs SQL on replicated tables as one transaction; takes effect immediately and is not undone by ROLLBACK';
 
 REVOKE ALL ON paxoskv.definitions, paxoskv.table_state, paxoskv.tables FROM PUBLIC;
 REVOKE ALL ON FUNCTION
@@ -1090,12 +1103,12 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxoskv_restore_ddl'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-COMMENT ON COLUMN paxoskv.definitions.inputs IS 'the clock and the column values of the node where the statement was issued';
-COMMENT ON COLUMN paxoskv.table_state.added IS 'the values that its last columns were added with, which its hash leaves out';
-COMMENT ON TABLE paxoskv.recent_writes IS 'the replicated rows that were updated or deleted last, for conflict detection';
+COMMENT ON COLUMN paxoskv.definitions.inputs IS 'timestamp and column values from the node that issued the statement';
+COMMENT ON COLUMN paxoskv.table_state.added IS 'values with which trailing columns were added; excluded from the hash';
+COMMENT ON TABLE paxoskv.recent_writes IS 'recently updated or deleted replicated rows, for conflict detection';
 COMMENT ON COLUMN paxoskv.recent_writes.slot IS 'slot of the newest entry';
 COMMENT ON COLUMN paxoskv.recent_writes.entries IS 'slot and hash of each replaced row';
-COMMENT ON TABLE paxoskv.dumped_definitions IS 'after a restore by pg_dump: the DDL history of the cluster that was dumped';
+COMMENT ON TABLE paxoskv.dumped_definitions IS 'DDL history of the source cluster, after restoring a dump';
 COMMENT ON COLUMN paxoskv.dumped_definitions.slot IS 'as in paxoskv.definitions';
 COMMENT ON COLUMN paxoskv.dumped_definitions.sql IS 'as in paxoskv.definitions';
 COMMENT ON COLUMN paxoskv.dumped_definitions.inputs IS 'as in paxoskv.definitions';
@@ -1116,7 +1129,7 @@ AS 'MODULE_PATHNAME', 'paxos_watch'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) IS
-	'what has happened to keys since a revision, as soon as there is something: ask again with the last "seen"';
+	'returns the changes to keys after a revision, waiting for the first; pass the last "seen" to the next call';
 
 REVOKE ALL ON FUNCTION @extschema@.paxos_watch(bigint, text, interval, text, text) FROM PUBLIC;
 
@@ -1159,19 +1172,18 @@ AS 'MODULE_PATHNAME', 'paxos_unlock'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION @extschema@.paxos_lease(interval, text) IS
-	'begins a lease, which ends when nobody keeps it alive for that long; without a ttl it lives as long as the connection';
+	'creates a lease that expires unless it is renewed within ttl; without ttl, it lasts as long as the connection';
 COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, text, text, text) IS
 	'sets a key that is deleted when the lease ends, and returns its revision';
-COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS
-	'keeps a lease alive, and returns how long it lasts at least from now on';
+COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS 'renews a lease and returns its guaranteed remaining time';
 COMMENT ON FUNCTION @extschema@.paxos_end_lease(bigint, text) IS
-	'ends a lease and deletes its keys, true if it was there';
+	'ends a lease, deletes its keys, and returns true if it existed';
 COMMENT ON FUNCTION @extschema@.paxos_lock(text, interval) IS
-	'waits for a lock that one connection of the whole cluster can have, and returns its token, which rises';
+	'waits for a cluster-wide exclusive lock and returns its fencing token';
 COMMENT ON FUNCTION @extschema@.paxos_try_lock(text, interval) IS
-	'takes a lock if it is free and returns its token, else NULL';
+	'acquires a lock if it is free and returns its fencing token, or NULL otherwise';
 COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
-	'gives a lock back, true if this connection had it';
+	'releases a lock and returns true if this connection had acquired it';
 
 -- command/leases.h says what the rows are made of.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS
@@ -1198,19 +1210,20 @@ SELECT l.lock AS name, l.lease AS token,
 FROM paxoskv.leases AS l
 WHERE l.lock IS NOT NULL;
 
-COMMENT ON VIEW paxoskv.leases IS 'the leases that have not ended';
-COMMENT ON COLUMN paxoskv.leases.lease IS 'its number, as paxos_lease() gave it';
-COMMENT ON COLUMN paxoskv.leases.ttl IS 'how long it lasts at least after each sign of life';
-COMMENT ON COLUMN paxoskv.leases.node_id IS 'the node whose connection it lives with; NULL: it lives by its ttl';
-COMMENT ON COLUMN paxoskv.leases.lock IS 'the lock that it is for';
-COMMENT ON COLUMN paxoskv.leases.keys IS 'how many keys were put under it';
-COMMENT ON COLUMN paxoskv.leases.renewed_at IS 'its last sign of life, by the clock of the node that it came from; that of a connection is its node''s';
-COMMENT ON VIEW paxoskv.locks IS 'who has which lock, and who waits for it';
-COMMENT ON COLUMN paxoskv.locks.name IS 'as paxos_lock() was given it';
-COMMENT ON COLUMN paxoskv.locks.token IS 'rises from holder to holder; a lease';
-COMMENT ON COLUMN paxoskv.locks.held IS 'true: has it; false: waits';
-COMMENT ON COLUMN paxoskv.locks.node_id IS 'the node whose connection it lives with; NULL: it lives by its ttl';
-COMMENT ON COLUMN paxoskv.locks.ttl IS 'how long it lasts at least after each sign of life';
+COMMENT ON VIEW paxoskv.leases IS 'active leases';
+COMMENT ON COLUMN paxoskv.leases.lease IS 'lease number, as returned by paxos_lease()';
+COMMENT ON COLUMN paxoskv.leases.ttl IS 'minimum lifetime after each renewal';
+COMMENT ON COLUMN paxoskv.leases.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
+COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease belongs to one';
+COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that were attached to the lease';
+COMMENT ON COLUMN paxoskv.leases.renewed_at IS
+	'time of the last renewal, by the renewing node''s clock; leases tied to connections are renewed per node';
+COMMENT ON VIEW paxoskv.locks IS 'holders of and waiters for cluster-wide locks';
+COMMENT ON COLUMN paxoskv.locks.name IS 'lock name, as passed to paxos_lock()';
+COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with each holder; also a lease number';
+COMMENT ON COLUMN paxoskv.locks.held IS 'true for the holder, false for a waiter';
+COMMENT ON COLUMN paxoskv.locks.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
+COMMENT ON COLUMN paxoskv.locks.ttl IS 'minimum lifetime after each renewal';
 
 REVOKE ALL ON paxoskv.leases, paxoskv.locks FROM PUBLIC;
 REVOKE ALL ON FUNCTION
