@@ -65,7 +65,7 @@ static void begin_cursor(FunctionCallInfo fcinfo, FuncCallContext *call)
 static void tell_trimmed(uint64 first_slot)
 {
 	ereport(NOTICE, (errmsg("this node's log begins at slot %llu", (unsigned long long) first_slot),
-					 errdetail("Earlier entries have been applied and trimmed.")));
+					 errdetail("Earlier entries have been applied to table paxoskv.kv and trimmed.")));
 }
 
 /* Slots before the log's first one are trimmed: a cursor begins behind them. */
