@@ -1,8 +1,9 @@
 /*
  * client.h - what a backend asks of the workers: submit a command, wait for a read, look at status and log.
  *
- * Every function here waits interruptibly and raises its errors itself (docs/reference/sqlstates.md lists them): what was refused is
- * certainly not applied, and 40003 means that it may have been.  Callers check only their own arguments.
+ * Every function here waits interruptibly and raises its errors itself (docs/reference/sqlstates.md lists
+ * them): what was refused is certainly not applied, and 40003 means that it may have been.  Callers check
+ * only their own arguments.
  *
  * What commands, conditions, names and entries are made of comes with it from the core: data and no more.
  */
