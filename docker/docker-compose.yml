@@ -1,16 +1,16 @@
-# A cluster of three nodes, or of five:
+# A paxoskv cluster of three or five nodes.  Run these commands here or in the repository's root, whose .env names this file:
 #
-#   docker compose up -d --build                        from the repository's root (.env names this file) or from here
-#   COMPOSE_PROFILES=five docker compose up -d --build  five; a cluster that began with three is told of the others by
-#                                                       make compose, or by paxos_set_nodes()
-#   docker exec -it paxoskv-node1 psql                  psql on a node
-#   docker compose down                                 data stays in the volumes; with --volumes it is deleted; of
-#                                                       five, COMPOSE_PROFILES=five in front of this, too
+#   docker compose up -d --build                        start three nodes
+#   COMPOSE_PROFILES=five docker compose up -d --build  start five; to grow an existing cluster, use make compose instead,
+#                                                       or call paxos_set_nodes() afterwards
+#   docker exec -it paxoskv-node1 psql                  run psql on a node
+#   docker compose down                                 stop the cluster and keep its data (--volumes deletes it); with five
+#                                                       nodes, set COMPOSE_PROFILES=five here too
 #
-# From the host nodes 1 to 5 are at 127.0.0.1, ports 5441 to 5445 (PAXOSKV_PORTS=544); nothing else is published.  The
-# superuser's password is POSTGRES_PASSWORD from the environment or, if there is none, made on first use, as the nodes'
-# shared secret is: docker exec paxoskv-node1 cat /run/paxoskv/password.  Nodes speak TLS with each other and with clients,
-# by certificates of a CA that is made on first use: /run/paxoskv/ca.crt there.
+# Nodes 1 to 5 are published on 127.0.0.1, ports 5441 to 5445 (PAXOSKV_PORTS=544); no other port is.  The superuser password is
+# POSTGRES_PASSWORD from the environment.  If that is unset, one is generated on first use, like the nodes' shared secret:
+# docker exec paxoskv-node1 cat /run/paxoskv/password.  Nodes use TLS with each other and with clients.  Their certificates
+# are signed by a CA that is also generated on first use: /run/paxoskv/ca.crt in each container.
 #
 # Works with Compose 1.29 (docker-compose) and 2.
 
@@ -25,7 +25,7 @@ x-node: &node
       PG_MAJOR: ${PAXOSKV_DOCKER_MAJOR:-17}
   restart: unless-stopped
   stop_grace_period: 1m
-  # parallel queries of your own tables; the store needs nothing here
+  # For parallel queries on your own tables; paxoskv itself does not need it.
   shm_size: 128m
   healthcheck:
     test: ["CMD", "health"]
@@ -110,13 +110,13 @@ services:
       clients:
       peers: {aliases: [node5.peers]}
 
-# The nodes talk to each other on a network of their own, which leads nowhere else.
+# The nodes talk to each other on a separate network with no external access.
 networks:
   clients:
   peers:
     internal: true
 
-# shared: the nodes' secret, their CA, the password, and which nodes the cluster began with.
+# The volume "shared" holds the nodes' secret, the CA, the superuser password and the list of initial members.
 volumes:
   shared:
   node1-data:
