@@ -9,7 +9,7 @@ paxoskv:
       paxoskv_node_id: 3
   vars:
     paxoskv_cluster_name: flags
-    # where `make deb` has put the packages
+    # The output directory of `make deb`
     paxoskv_packages: "{{ playbook_dir }}/../../build/deb"
     paxoskv_clients:
       - 10.0.0.0/24

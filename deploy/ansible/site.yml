@@ -1,10 +1,10 @@
 ---
 # ansible-playbook -i INVENTORY deploy/ansible/site.yml
-- name: A paxoskv cluster
+- name: Set up a paxoskv cluster
   hosts: paxoskv
   become: true
   gather_subset: [min]
-  # Who fails keeps the others from going on: they might be needed.
+  # Stop on all hosts if one fails, because the others may be needed for a majority.
   any_errors_fatal: true
   roles:
     - paxoskv

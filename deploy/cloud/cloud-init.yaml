@@ -1,17 +1,17 @@
 #cloud-config
-# Three new virtual machines with Debian 12 or 13, or Ubuntu 24.04, become a paxoskv cluster: docs/operating/ansible.md.  The same file
-# for all three.  Put your own values into the lines that end with "# yours".
+# Sets up a paxoskv cluster on three new virtual machines with Debian 12 or 13 or Ubuntu 24.04; see docs/operating/ansible.md.
+# Use the same file for all three.  Fill in your own values on the lines that end with "# yours".
 write_files:
   - path: /etc/paxoskv/cluster
     owner: root:root
     permissions: "0600"
     content: |
       repository='https://example.org/paxoskv.git'                              # yours
-      # the machines' private addresses
+      # The machines' private addresses
       nodes='1=10.0.0.11:7432,2=10.0.0.12:7432,3=10.0.0.13:7432'                # yours
-      # who may connect to PostgreSQL
+      # The networks that may connect to PostgreSQL
       clients='10.0.0.0/24'                                                     # yours
-      # openssl rand -hex 32
+      # The nodes' shared secret; generate it with: openssl rand -hex 32
       secret=''                                                                 # yours
 package_update: true
 packages: [git, make, ansible-core, ufw]

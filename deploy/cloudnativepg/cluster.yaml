@@ -1,5 +1,5 @@
-# One node of a paxoskv cluster of three.  Make two more of it, with 2 and 3 for kv-1 and its node_id.  Before that, make the
-# secret and the certificate that all three have:
+# One node of a three-node paxoskv cluster.  Make two copies, with the names kv-2 and kv-3 and the node IDs 2 and 3.  First
+# create the secret and the certificate that all three share:
 #
 #   openssl req -x509 -newkey rsa:3072 -nodes -days 3650 -subj /CN=kv -keyout tls.key -out tls.crt \
 #     -addext subjectAltName=DNS:kv-1-node,DNS:kv-2-node,DNS:kv-3-node
@@ -9,7 +9,7 @@ kind: Cluster
 metadata:
   name: kv-1
 spec:
-  # A standby of a node can't take its place: the other two nodes do.
+  # A standby cannot take over as a paxoskv node.  The other two nodes provide the redundancy.
   instances: 1
   imageName: YOUR-POSTGRESQL-18-IMAGE
   storage:
@@ -33,7 +33,7 @@ spec:
       paxoskv.database: app
       paxoskv.secret_file: /projected/nodes
       paxoskv.tls: require
-      # Not the operator's certificates: each Cluster has a CA of its own, so the nodes would refuse each other.
+      # Do not use the operator's certificates: each Cluster has its own CA, so the nodes would reject each other.
       paxoskv.tls_cert_file: /projected/tls.crt
       paxoskv.tls_key_file: /projected/tls.key
       paxoskv.tls_ca_file: /projected/tls.crt
@@ -48,7 +48,7 @@ spec:
     labels:
       paxoskv: kv
 ---
-# Its address for the other nodes, who have to find it before it is ready.
+# The address for the other nodes, which must reach this one before it is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,7 +1,7 @@
-# Three PostgreSQL servers that hold one key-value store together: docs/operating/kubernetes.md.  Made from the chart by
-# deploy/kubernetes/make; change that, and not this file.
+# A three-node paxoskv cluster; see docs/operating/kubernetes.md.  deploy/kubernetes/make generates this file from the Helm
+# chart, so make permanent changes there.
 #
-# Push the image somewhere first, and name it below.  Make the Secret once, and never again:
+# First push the image to a registry, and set its name below.  Create the Secret only once, and never regenerate it:
 #
 #   kubectl create secret generic paxoskv --from-literal=password="$(openssl rand -hex 16)" \
 #     --from-literal=nodes="$(openssl rand -hex 32)"
@@ -31,7 +31,7 @@ spec:
       ports:
         - port: nodes
 ---
-# Who drains machines takes one node at a time.
+# A drain evicts only one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -54,7 +54,7 @@ metadata:
     app.kubernetes.io/name: paxoskv
     app.kubernetes.io/instance: "paxoskv"
 ---
-# The pods may ask how many of them there are to be, and nothing else.
+# The pods may read the StatefulSet's replica count, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -83,7 +83,7 @@ subjects:
   - kind: ServiceAccount
     name: paxoskv
 ---
-# For clients: the nodes that are ready.
+# For clients: routes to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -101,7 +101,7 @@ spec:
       port: 5432
       targetPort: postgresql
 ---
-# For the nodes, which have to find each other before any of them is ready.
+# For the nodes, which must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -133,9 +133,9 @@ metadata:
 spec:
   serviceName: paxoskv-nodes
   replicas: 3
-  # No node is ready before a majority is there.  So they start together, after an outage of all, too.
+  # No node is ready until a majority is running, so the pods must start in parallel, including after a full outage.
   podManagementPolicy: Parallel
-  # Updates go one by one all the same.
+  # Updates still replace one pod at a time.
   updateStrategy:
     type: RollingUpdate
   minReadySeconds: 10
@@ -151,7 +151,7 @@ spec:
     spec:
       serviceAccountName: paxoskv
       automountServiceAccountToken: true
-      # They would be variables PAXOSKV_..., which are taken for settings.
+      # Service links would add PAXOSKV_... variables, which the entrypoint would mistake for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 180
       affinity:
@@ -204,11 +204,11 @@ spec:
               value: "paxoskv"
             - name: PAXOSKV_NODE_ID
               value: ordinal
-            # Those that form the cluster, however many there are later.
+            # The initial members.  Scaling does not change this list.
             - name: PAXOSKV_PEERS
               value: 1=paxoskv-0.paxoskv-nodes.$(NAMESPACE).svc:7432,2=paxoskv-1.paxoskv-nodes.$(NAMESPACE).svc:7432,3=paxoskv-2.paxoskv-nodes.$(NAMESPACE).svc:7432
-            # Where a server with empty volumes asks for a cluster that there is already: the pods that are always nodes, by the names
-            # that their certificates have.
+            # A server with empty volumes looks for an existing cluster at these addresses.  These pods are always members, and the
+            # names match their certificates.
             - name: PAXOSKV_JOIN
               value: paxoskv-0.paxoskv-nodes.$(NAMESPACE).svc:7432,paxoskv-1.paxoskv-nodes.$(NAMESPACE).svc:7432,paxoskv-2.paxoskv-nodes.$(NAMESPACE).svc:7432
             - name: PAXOSKV_REPLACE_LOST_AFTER
@@ -222,14 +222,14 @@ spec:
               containerPort: 5432
             - name: nodes
               containerPort: 7432
-          # The first start makes the database, and a later one may have much to recover.
+          # The first start initializes the database, and a later one may need a long crash recovery.
           startupProbe:
             exec:
               command: [health, live]
             periodSeconds: 5
             timeoutSeconds: 10
             failureThreshold: 360
-          # A node without a majority is not ready.  Nothing is wrong with it, and a restart would make it worse.
+          # A node that cannot reach a majority is unready but still live: restarting it would only prolong the outage.
           readinessProbe:
             exec:
               command: [health, ready]
@@ -243,8 +243,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # A pod that goes for good leaves the cluster first.  While another node is away, this one stays.  Then the server
-            # stops, and a leader hands over before.
+            # On a scale-down, the pod leaves the cluster first.  Otherwise it waits until the others have a majority without it.
+            # A leader then transfers leadership as the server shuts down.
             preStop:
               exec:
                 command: [members, spare, "120"]

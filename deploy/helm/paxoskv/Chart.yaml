@@ -1,6 +1,6 @@
 apiVersion: v2
 name: paxoskv
-description: PostgreSQL servers that hold one key-value store together, each write on a majority's disks
+description: A highly available, strongly consistent PostgreSQL cluster for keys, locks and replicated tables
 type: application
 version: 0.4.0
 appVersion: 0.4.0

@@ -1,4 +1,4 @@
-# The image of docker/Dockerfile, in a registry that your cluster pulls from.
+# The image built from docker/Dockerfile, in a registry that your Kubernetes cluster can pull from.
 image:
   repository: paxoskv
   tag: "17"
@@ -7,41 +7,41 @@ imagePullSecrets: []
 
 # Three to nine pods.  The first three form the cluster.
 replicas: 3
-# The cluster's nodes follow that number, also after kubectl scale.  The pods get a service account that may read it.
-# Otherwise `members COUNT` changes the nodes: docs/operating/kubernetes.md.
+# If true, membership follows the replica count, even after kubectl scale, and the pods get a service account to read it.
+# If false, change the membership with `members COUNT`; see docs/operating/kubernetes.md.
 followReplicas: true
 
-# What nodes compare when they connect; the release's name if empty.
+# Nodes accept only peers with the same cluster name.  Defaults to the release name.
 clusterName: ""
-# The superuser, and the database that the store lives in.
+# The superuser name, and the database that holds the store.
 user: postgres
 database: postgres
 
-# The superuser's password and the nodes' shared secret.  Made at random, or taken from here, and never changed or deleted by
-# the chart; or in a Secret of your own with the keys `password` and `nodes`.  Whoever renders the chart without asking the
-# cluster (helm template, Argo CD) names one of his own.
+# The superuser password and the nodes' shared secret.  The chart creates a Secret from these values, or from random ones if
+# they are empty, and never changes or deletes it.  To use your own Secret, with the keys `password` and `nodes`, set
+# `existing`.  Do so if the chart is rendered without access to the cluster (helm template, Argo CD).
 secret:
   existing: ""
   password: ""
   nodes: ""
 
-# Between the nodes, and for clients.  Without a Secret each node makes a certificate of its own, and the shared secret proves
-# who it is.  A Secret has tls.crt, tls.key and ca.crt, as cert-manager writes them, for *.NAME-nodes.NAMESPACE.svc
+# TLS between nodes and for clients.  By default, nodes use self-signed certificates and authenticate by the shared secret.
+# To use a CA, name a Secret with tls.crt, tls.key and ca.crt (cert-manager's format), issued for *.NAME-nodes.NAMESPACE.svc.
 tls:
   mode: require
   secret: ""
 
-# Settings of paxoskv without their prefix (commit_timeout: 10s), and of PostgreSQL (work_mem: 16MB).  null takes one back.
+# paxoskv settings without their prefix (commit_timeout: 10s), and PostgreSQL settings (work_mem: 16MB).  null removes one.
 settings: {}
 postgresql: {}
-# A ConfigMap or Secret with scripts for the first start, as in the official image.
+# A ConfigMap or Secret with initialization scripts, as in the official PostgreSQL image.
 initConfigMap: ""
 initSecret: ""
 
-# A member whose volumes are gone comes back with empty ones when the old ones were silent for that long.
+# A pod that has lost its volumes replaces its old member once that member has been unreachable for this long.
 replaceLostAfter: 10 minutes
 
-# The log is synced with each write, and wants a fast disk.  storageClass: "" is the cluster's default.
+# Every write waits for an fsync of the log, so give it a fast disk.  An empty storageClass selects the default class.
 storage:
   data:
     size: 10Gi
@@ -50,7 +50,8 @@ storage:
     size: 5Gi
     storageClass: ""
 
-# required: never two nodes on one machine, whose loss would be that of a majority.  preferred: for trying out on fewer.
+# required: one pod per machine, so that a single machine failure cannot take out a majority.
+# preferred: pods may share a machine, for test clusters.
 antiAffinity: required
 affinity: {}
 nodeSelector: {}
@@ -68,7 +69,7 @@ resources:
   limits:
     memory: 1Gi
 
-# A pod that is to stop waits that long for the others to be well without it.
+# How many seconds a terminating pod waits for the other nodes to have a healthy majority without it.
 patience: 120
 
 service:
@@ -76,7 +77,7 @@ service:
   port: 5432
   annotations: {}
 
-# Lets only the nodes reach the nodes' port, and everybody PostgreSQL's.
+# Restricts the peer port to the cluster's own pods.  The PostgreSQL port stays open to all.
 networkPolicy: true
 
 podAnnotations: {}

@@ -1,4 +1,4 @@
-# Who drains machines takes one node at a time.
+# A drain evicts only one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

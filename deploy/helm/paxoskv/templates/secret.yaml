@@ -2,10 +2,9 @@
 {{- $name := include "paxoskv.name" . }}
 {{- $there := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 {{- if and .Release.IsUpgrade (not $there) (not (and .Values.secret.password .Values.secret.nodes)) }}
-{{- fail (printf "the Secret %s is not there, and a new one would not fit the servers: name yours as secret.existing" $name) }}
+{{- fail (printf "Secret %s was not found, and a new one would not match the existing servers: set secret.existing to the name of yours" $name) }}
 {{- end }}
-# Another secret would lock the nodes out from each other.  So this one can't be changed, and outlives the release as the
-# volumes do.
+# Nodes with different secrets reject each other, so this Secret is immutable.  Like the volumes, it outlives the release.
 apiVersion: v1
 kind: Secret
 metadata:

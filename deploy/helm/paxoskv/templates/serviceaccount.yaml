@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "paxoskv.selector" . | nindent 4 }}
 ---
-# The pods may ask how many of them there are to be, and nothing else.
+# The pods may read the StatefulSet's replica count, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

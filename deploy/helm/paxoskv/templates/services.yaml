@@ -1,5 +1,5 @@
 {{- $name := include "paxoskv.name" . }}
-# For clients: the nodes that are ready.
+# For clients: routes to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,7 +19,7 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: postgresql
 ---
-# For the nodes, which have to find each other before any of them is ready.
+# For the nodes, which must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -9,9 +9,9 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  # No node is ready before a majority is there.  So they start together, after an outage of all, too.
+  # No node is ready until a majority is running, so the pods must start in parallel, including after a full outage.
   podManagementPolicy: Parallel
-  # Updates go one by one all the same.
+  # Updates still replace one pod at a time.
   updateStrategy:
     type: RollingUpdate
   minReadySeconds: 10
@@ -34,7 +34,7 @@ spec:
       serviceAccountName: {{ $name }}
       {{- end }}
       automountServiceAccountToken: {{ .Values.followReplicas }}
-      # They would be variables PAXOSKV_..., which are taken for settings.
+      # Service links would add PAXOSKV_... variables, which the entrypoint would mistake for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add .Values.patience 60 }}
       {{- with .Values.imagePullSecrets }}
@@ -131,11 +131,11 @@ spec:
               value: {{ .Values.clusterName | default .Release.Name | include "paxoskv.text" | quote }}
             - name: PAXOSKV_NODE_ID
               value: ordinal
-            # Those that form the cluster, however many there are later.
+            # The initial members.  Scaling does not change this list.
             - name: PAXOSKV_PEERS
               value: 1={{ include "paxoskv.address" (dict "root" . "ordinal" 0) }},2={{ include "paxoskv.address" (dict "root" . "ordinal" 1) }},3={{ include "paxoskv.address" (dict "root" . "ordinal" 2) }}
-            # Where a server with empty volumes asks for a cluster that there is already: the pods that are always nodes, by the names
-            # that their certificates have.
+            # A server with empty volumes looks for an existing cluster at these addresses.  These pods are always members, and the
+            # names match their certificates.
             - name: PAXOSKV_JOIN
               value: {{ include "paxoskv.address" (dict "root" . "ordinal" 0) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 1) }},{{ include "paxoskv.address" (dict "root" . "ordinal" 2) }}
             - name: PAXOSKV_REPLACE_LOST_AFTER
@@ -165,14 +165,14 @@ spec:
               containerPort: 5432
             - name: nodes
               containerPort: 7432
-          # The first start makes the database, and a later one may have much to recover.
+          # The first start initializes the database, and a later one may need a long crash recovery.
           startupProbe:
             exec:
               command: [health, live]
             periodSeconds: 5
             timeoutSeconds: 10
             failureThreshold: 360
-          # A node without a majority is not ready.  Nothing is wrong with it, and a restart would make it worse.
+          # A node that cannot reach a majority is unready but still live: restarting it would only prolong the outage.
           readinessProbe:
             exec:
               command: [health, ready]
@@ -186,8 +186,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # A pod that goes for good leaves the cluster first.  While another node is away, this one stays.  Then the server
-            # stops, and a leader hands over before.
+            # On a scale-down, the pod leaves the cluster first.  Otherwise it waits until the others have a majority without it.
+            # A leader then transfers leadership as the server shuts down.
             preStop:
               exec:
                 command: [members, spare, "{{ .Values.patience }}"]

@@ -1,47 +1,48 @@
 ---
-# The servers of one cluster are one group of the inventory.  Each needs a paxoskv_node_id of its own, which it keeps.
+# The inventory group that contains the cluster's servers.  Each needs a unique, permanent paxoskv_node_id.
 paxoskv_group: paxoskv
-# Where the other nodes reach this one
+# The address and port at which the other nodes reach this one.
 paxoskv_address: "{{ inventory_hostname }}"
 paxoskv_port: 7432
 
-# PostgreSQL's major version; empty: the one that the server has, or else the release's own.
+# The PostgreSQL major version.  If empty, the installed version is used, or else the distribution's default.
 paxoskv_postgresql_version: ""
-# The server among those of that version, as pg_lsclusters shows it
+# The name of the PostgreSQL instance, as shown by pg_lsclusters.
 paxoskv_postgresql_cluster: main
 
-# The directory with the packages that `make deb` has made, on the machine that runs Ansible.  Empty: apt knows the package.
+# The directory on the control node that holds the packages built by `make deb`.  If empty, paxoskv is installed from apt.
 paxoskv_packages: ""
 
-# Nodes with different names refuse each other, so the role changes none: docs/operating/membership.md, "Renaming a cluster".
+# Nodes with different cluster names reject each other, so the role refuses to change the name.  See "Renaming a cluster" in
+# docs/operating/membership.md.
 paxoskv_cluster_name: paxoskv
-# The database that holds the store.  It is made if it is not there.
+# The database that holds the store.  It is created if it does not exist.
 paxoskv_database: postgres
 
-# The nodes' shared secret.  Empty: the one that they have, or a new one.  Another one is given in two steps: first
-# "NEW\nOLD", then "NEW".
+# The nodes' shared secret.  If empty, the existing secret is kept, or one is generated.  To rotate it, run the role twice:
+# first with "NEW\nOLD", then with "NEW".
 paxoskv_secret: ""
 paxoskv_secret_file: /etc/postgresql/paxoskv.secret
 
-# Between the nodes.  Where PostgreSQL has no certificate, as after a plain installation on Debian it has, give it one before.
+# TLS between nodes.  PostgreSQL must already have a certificate; a default Debian installation does.
 paxoskv_tls: require
 
-# More settings of paxoskv, without their prefix, and of PostgreSQL
+# Additional paxoskv settings (without the "paxoskv." prefix) and PostgreSQL settings.
 paxoskv_settings: {}
 paxoskv_postgresql_settings: {}
 
-# Networks that programs connect from, by TLS and password
+# Networks from which clients may connect, with TLS and a password.
 paxoskv_clients: []
 
-# How many seconds a server waits for the others to be well before it restarts, and then for itself to be
+# Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120
 
-# Also newer minor releases of PostgreSQL, and of paxoskv where apt knows it
+# Whether to install newer PostgreSQL minor releases, and a newer paxoskv if it is installed from apt.
 paxoskv_upgrade: false
 
-# Whether an empty server may take the place of a member with its id, whose disk is lost for good
+# Whether an empty server may replace the member with the same ID.  Set this only if that member's disk is permanently lost.
 paxoskv_replace_lost: false
 
-# Where a server is set up by itself (deploy/cloud): the nodes that form the cluster, "1=db1:7432,2=db2:7432,3=db3:7432".
-# Otherwise the inventory says it.
+# The initial members, such as "1=db1:7432,2=db2:7432,3=db3:7432", if each server runs the role on its own (deploy/cloud).
+# If empty, they are taken from the inventory.
 paxoskv_nodes: ""

@@ -2,7 +2,7 @@
 galaxy_info:
   role_name: paxoskv
   author: the paxoskv developers
-  description: PostgreSQL servers that hold one key-value store together
+  description: A highly available PostgreSQL cluster for keys, locks and replicated tables
   license: PostgreSQL
   min_ansible_version: "2.14"
   platforms:

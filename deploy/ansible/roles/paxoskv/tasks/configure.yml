@@ -1,5 +1,5 @@
 ---
-- name: Look for nodes that there are
+- name: Read the settings of existing nodes
   ansible.builtin.command: grep -hs '^paxoskv\.' {{ (paxoskv_directory ~ '/conf.d/paxoskv.conf') | quote }}
   loop: "{{ groups[paxoskv_group] | default([inventory_hostname]) }}"
   delegate_to: "{{ item }}"
@@ -9,7 +9,7 @@
   changed_when: false
   failed_when: false
 
-- name: Say who the nodes are
+- name: Build the list of nodes
   ansible.builtin.set_fact:
     paxoskv_own_settings: >-
       {{ paxoskv_found_settings.results | selectattr('item', 'equalto', inventory_hostname) | map(attribute='stdout')
@@ -22,18 +22,18 @@
       {{ hostvars[host].paxoskv_node_id }}={{ hostvars[host].paxoskv_address | default(host) }}:{{ paxoskv_port }}
       {% endfor %}
 
-- name: See that each node has an id of its own
+- name: Check that node IDs are unique
   ansible.builtin.assert:
     that:
       - paxoskv_ids | unique | length == paxoskv_ids | length
       - paxoskv_node_id | string in paxoskv_ids
-    fail_msg: "each server needs a paxoskv_node_id of its own, and here they are {{ paxoskv_all_nodes }}"
+    fail_msg: "each server needs a unique paxoskv_node_id that is in the list of nodes: {{ paxoskv_all_nodes }}"
     quiet: true
   vars:
     paxoskv_ids: "{{ paxoskv_all_nodes.split(',') | map('split', '=') | map('first') | list }}"
 
 # Who formed the cluster keeps that list.  A server that comes later, or anew, joins.
-- name: Choose who forms the cluster
+- name: Decide whether to form or join a cluster
   ansible.builtin.set_fact:
     paxoskv_first_nodes: >-
       {{ (paxoskv_own_settings | regex_search("paxoskv\.peers = '([^']*)'", '\1') or ['']) | first
@@ -44,12 +44,12 @@
          | join(',') }}
 
 # With other ones the first node that restarts would be refused by the others, and stay out.
-- name: See that it stays the node that it is
+- name: Check that the node ID and cluster name are unchanged
   ansible.builtin.assert:
     that: not paxoskv_own_settings or paxoskv_is == paxoskv_would_be
     fail_msg: >-
-      paxoskv_node_id and paxoskv_cluster_name must stay as they are in {{ paxoskv_directory }}/conf.d/paxoskv.conf:
-      {{ paxoskv_is | join(', ') }}
+      paxoskv_node_id and paxoskv_cluster_name cannot be changed; the current values in
+      {{ paxoskv_directory }}/conf.d/paxoskv.conf are: {{ paxoskv_is | join(', ') }}
     quiet: true
   vars:
     paxoskv_libraries: ""
@@ -58,13 +58,13 @@
     paxoskv_would_be: >-
       {{ lookup('ansible.builtin.template', 'paxoskv.conf.j2').splitlines() | select('match', paxoskv_identity) | list }}
 
-- name: Ask which libraries other settings load
+- name: Read the existing shared_preload_libraries
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['libraries'] }}"
   register: paxoskv_preloaded
   changed_when: false
 
-- name: Write the settings' file
+- name: Write paxoskv.conf
   ansible.builtin.template:
     src: paxoskv.conf.j2
     dest: "{{ paxoskv_directory }}/conf.d/paxoskv.conf"
@@ -76,7 +76,7 @@
       {{ (paxoskv_preloaded.stdout | split(',') | map('trim')
           | select | reject('equalto', 'paxoskv') | list + ['paxoskv']) | join(', ') }}
 
-- name: Let programs in
+- name: Allow client connections in pg_hba.conf
   ansible.builtin.blockinfile:
     path: "{{ paxoskv_directory }}/pg_hba.conf"
     marker: "# {mark} paxoskv's clients"

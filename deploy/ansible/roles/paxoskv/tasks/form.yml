@@ -1,27 +1,27 @@
 ---
-- name: Make database and extension
+- name: Create the database, and create or update the extension
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['store'] }}"
   register: paxoskv_store
   changed_when: paxoskv_store.stdout | trim | length > 0
 
 # A server that is set up by itself has nobody to wait for.
-- name: Wait until it serves, or says what is missing
+- name: Wait until the node is available or ready to join
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['state'] }}"
   register: paxoskv_state
   changed_when: false
   when: not paxoskv_nodes
 
-- name: See that no disk was lost
+- name: Check that the node has not lost its disk
   ansible.builtin.assert:
     that: paxoskv_state.stdout | default('') | trim != 'lost' or paxoskv_replace_lost | bool
     fail_msg: >-
-      the cluster knows node {{ paxoskv_node_id }} with another disk. If that is lost for good, run this with
+      node {{ paxoskv_node_id }} is already a member, with a different disk. If that disk is permanently lost, rerun with
       -e paxoskv_replace_lost=true
     quiet: true
 
-- name: Make it a member
+- name: Add the node to the cluster
   ansible.builtin.command:
     argv: >-
       {{ paxoskv_do + ['add' if paxoskv_state.stdout | trim == 'new' else 'replace', paxoskv_node_id | string,

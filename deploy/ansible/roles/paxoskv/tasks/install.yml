@@ -1,22 +1,22 @@
 ---
-- name: Look for servers
+- name: List existing PostgreSQL instances
   ansible.builtin.command: pg_lsclusters -h
   register: paxoskv_servers
   changed_when: false
   failed_when: false
 
-- name: Read apt's lists
+- name: Update the apt cache
   ansible.builtin.apt:
     update_cache: true
     cache_valid_time: 3600
   changed_when: false
 
-- name: Ask for the release's PostgreSQL
+- name: Look up the distribution's default PostgreSQL version
   ansible.builtin.command: apt-cache depends postgresql
   register: paxoskv_release
   changed_when: false
 
-- name: Choose the version
+- name: Choose the PostgreSQL version
   ansible.builtin.set_fact:
     paxoskv_version: >-
       {{ paxoskv_postgresql_version | string
@@ -24,13 +24,13 @@
              | selectattr(1, 'equalto', paxoskv_postgresql_cluster) | map('first') | list | last | default(''))
          or (paxoskv_release.stdout | regex_search('Depends: postgresql-([0-9]+)', '\1') | first) }}
 
-- name: See that paxoskv works with it
+- name: Check that the PostgreSQL version is supported
   ansible.builtin.assert:
     that: paxoskv_version is version('15', '>=')
-    fail_msg: paxoskv needs PostgreSQL 15 or later, and this is {{ paxoskv_version }}
+    fail_msg: paxoskv requires PostgreSQL 15 or later, not {{ paxoskv_version }}
     quiet: true
 
-- name: Make needrestart's directory, also where that is installed later
+- name: Create needrestart's configuration directory, in case it is installed later
   ansible.builtin.file:
     path: /etc/needrestart/conf.d
     state: directory
@@ -58,14 +58,14 @@
       {{ query('ansible.builtin.fileglob', paxoskv_packages ~ '/paxoskv-client_*.deb') | sort | last | default('') }}
   when: paxoskv_packages | length > 0
 
-- name: See that the extension's is there
+- name: Check that the extension package exists
   ansible.builtin.assert:
     that: paxoskv_package | length > 0
-    fail_msg: "{{ paxoskv_packages }} has no package of paxoskv for PostgreSQL {{ paxoskv_version }}; make deb makes one"
+    fail_msg: "{{ paxoskv_packages }} has no paxoskv package for PostgreSQL {{ paxoskv_version }}; build one with make deb"
     quiet: true
   when: paxoskv_packages | length > 0
 
-- name: Bring the packages
+- name: Copy the packages to the server
   ansible.builtin.copy:
     src: "{{ item }}"
     dest: /var/cache/paxoskv/
@@ -85,7 +85,7 @@
     NEEDRESTART_SUSPEND: "1"
 
 # Installing makes one, but not where the programs were there before: `make deb` leaves a machine so.
-- name: Make a server where there is none
+- name: Create a PostgreSQL instance if none exists
   ansible.builtin.command:
     argv: [pg_createcluster, --locale, C.UTF-8, "{{ paxoskv_version }}", "{{ paxoskv_postgresql_cluster }}"]
     creates: "{{ paxoskv_directory }}/postgresql.conf"
@@ -100,7 +100,7 @@
   environment:
     NEEDRESTART_SUSPEND: "1"
 
-- name: Bring the role's program
+- name: Install the role's helper script
   ansible.builtin.copy:
     src: node
     dest: "{{ paxoskv_program | dirname }}/"

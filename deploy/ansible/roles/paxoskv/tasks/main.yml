@@ -2,10 +2,10 @@
 - name: Install PostgreSQL and paxoskv
   ansible.builtin.import_tasks: install.yml
 
-- name: Give all nodes one secret
+- name: Distribute the shared secret
   ansible.builtin.import_tasks: secret.yml
 
-- name: Write the settings
+- name: Configure the servers
   ansible.builtin.import_tasks: configure.yml
 
 # Before the first restart, which would wait for them.
@@ -16,12 +16,12 @@
   changed_when: paxoskv_start.stdout | trim | length > 0
 
 # One after the other, and each only while the others are a majority without it.
-- name: Restart the server if that is due
+- name: Restart the servers one at a time, if necessary
   ansible.builtin.command:
     argv: "{{ paxoskv_do + ['restart'] }}"
   throttle: 1
   register: paxoskv_restart
   changed_when: paxoskv_restart.stdout | trim | length > 0
 
-- name: Make the nodes one cluster
+- name: Form the cluster
   ansible.builtin.import_tasks: form.yml

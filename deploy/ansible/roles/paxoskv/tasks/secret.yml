@@ -1,5 +1,5 @@
 ---
-- name: Look for the secret that the nodes have
+- name: Read the existing secret
   ansible.builtin.slurp:
     src: "{{ paxoskv_secret_file }}"
   loop: "{{ groups[paxoskv_group] | default([inventory_hostname]) }}"
@@ -10,7 +10,7 @@
   failed_when: false
   no_log: true
 
-- name: Take it, or make one
+- name: Choose or generate the secret
   ansible.builtin.set_fact:
     paxoskv_present_secret: "{{ paxoskv_present }}"
     paxoskv_wanted_secret: >-
@@ -24,18 +24,18 @@
   no_log: true
 
 # Nodes without a secret in common refuse each other.
-- name: See that it fits the one that they have
+- name: Check that the secret is compatible with the existing one
   ansible.builtin.assert:
     that: >-
       not paxoskv_present_secret
       or paxoskv_present_secret.splitlines() | intersect(paxoskv_wanted_secret.splitlines()) | length > 0
     fail_msg: >-
-      paxoskv_secret has no line of the secret that the nodes have. Write the new one above the old one ("NEW\nOLD") first,
-      and run this again with the new one alone.
+      paxoskv_secret has no line in common with the nodes' current secret. To rotate it, run first with the new secret above
+      the old one ("NEW\nOLD"), and then with only the new one.
     quiet: true
   run_once: true
 
-- name: Write it
+- name: Write the secret file
   ansible.builtin.copy:
     dest: "{{ paxoskv_secret_file }}"
     content: "{{ paxoskv_wanted_secret | trim }}\n"
