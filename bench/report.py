@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Prints what bench/compare measured, names what falls short, and draws it: bench/report.py build/compare.csv
+"""Prints and plots the results of bench/compare, and lists missed goals.  Usage: bench/report.py build/compare.csv
 
-A figure is the median of its rounds, with their lowest and highest.  A ratio is taken within each round.
+Each figure is the median of the rounds, with their minimum and maximum.  Ratios are computed within each round.
 """
 
 import csv
