@@ -23,12 +23,12 @@ pgtree:
 	@tools/install-deps build
 	@tools/pgtree
 
-#: make demo           three servers agree, lose their leader and go on; they stay up to play with
+#: make demo           start three servers, kill the leader and keep writing; the cluster stays up afterwards
 demo:
 	@tools/demo
 
-#: make check          the tests, a line a layer; also alone: make check-unit, -scenario, -sim, -regress, -tap;
-#:                     and what takes longer or needs more: make check-tools, -named, -explore, -mutants, -fuzz,
+#: make check          run the tests; to run one layer: make check-unit, -scenario, -sim, -regress, -tap;
+#:                     slower layers, or those with more dependencies: make check-tools, -named, -explore, -mutants, -fuzz,
 #:                     -drivers, -cost, -monitoring, -deploy
 check:
 	@tools/check
@@ -79,7 +79,7 @@ sim-determinism:
 lint:
 	@tools/lint
 
-#: make format         let clang-format put the C files into shape
+#: make format         format the C files with clang-format
 format:
 	@tools/format
 
@@ -98,11 +98,11 @@ dist:
 bench:
 	@bench/compare
 
-#: make compose        three nodes in containers; brings Docker's engine and Compose where they are missing (README.md)
+#: make compose        three nodes in containers; installs Docker and Compose if they are missing (docker/README.md)
 compose:
 	@tools/compose up
 
-#: make compose-down   stop them; what was stored is kept (tools/compose down --volumes deletes it)
+#: make compose-down   stop the containers and keep the data (tools/compose down --volumes deletes it)
 compose-down:
 	@tools/compose down
 

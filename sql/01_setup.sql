@@ -91,7 +91,7 @@ JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'paxoskv';
 -- each write says when it takes effect
 SELECT p.proname, pg_get_function_identity_arguments(p.oid) AS arguments
 FROM pg_proc p
-WHERE obj_description(p.oid, 'pg_proc') LIKE '%takes effect when it returns, whatever the transaction does'
+WHERE obj_description(p.oid, 'pg_proc') LIKE '%takes effect immediately and is not undone by ROLLBACK'
 ORDER BY p.proname, pg_get_function_identity_arguments(p.oid) COLLATE "C";
 
 -- the table, as designed

@@ -47,6 +47,6 @@ DEALLOCATE without_comment;
 -- every function that writes says when that takes effect
 SELECT count(*) > 10 AS many,
 	count(*) FILTER (WHERE obj_description(oid, 'pg_proc')
-		NOT LIKE '%takes effect when it returns, whatever the transaction does') AS silent
+		NOT LIKE '%takes effect immediately and is not undone by ROLLBACK') AS silent
 FROM pg_proc
 WHERE proname ~ '^paxos_(put|delete|clear|clear_all|batch|batch_json|insert|update|cas|cas_revision|txn)$';

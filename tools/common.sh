@@ -26,8 +26,8 @@ die()
 
 # What another user (root, mostly) built here would end a build with a compiler's "Permission denied", far from the cause.
 for path in "$build" "$build"/{lock,extension,check,unit,sim}; do
-	[ ! -e "$path" ] || [ -w "$path" ] || die "$path belongs to $(stat -c %U "$path"), who ran something here before" \
-		"This makes it yours: sudo chown -R $(id -un) '$build'"
+	[ ! -e "$path" ] || [ -w "$path" ] || die "$path is not writable: it is owned by $(stat -c %U "$path")" \
+		"To take ownership, run: sudo chown -R $(id -un) '$build'"
 done
 
 # The Debian or Ubuntu release's own major, so that an added repository with newer ones changes nothing.
@@ -84,8 +84,8 @@ as_server()
 server_dir()
 {
 	local dir
-	dir=$(mktemp -d "${PAXOSKV_TMPDIR:-/var/tmp}/$1") || die "can't make a directory in ${PAXOSKV_TMPDIR:-/var/tmp}" \
-		"PAXOSKV_TMPDIR names another place for the servers' files."
+	dir=$(mktemp -d "${PAXOSKV_TMPDIR:-/var/tmp}/$1") || die "could not create a directory in ${PAXOSKV_TMPDIR:-/var/tmp}" \
+		"Set PAXOSKV_TMPDIR to another location for the servers' files."
 	chmod 755 "$dir"
 	[ "$(id -u)" -ne 0 ] || chown "$server_user:$server_group" "$dir"
 	printf '%s\n' "$dir"

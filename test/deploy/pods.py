@@ -195,7 +195,7 @@ def without_api(pods: StatefulSet) -> None:
     """Five pods, and Kubernetes does not answer."""
     pods.docker("stop", "-t", "0", f"{pods.project}-api")
     done = pods.run_in(4, "members", "follow")
-    test("a pod that can't know whether it goes for good waits", done.returncode == 1 and "does not say" in done.stdout,
+    test("a pod that can't know whether it goes for good waits", done.returncode == 1 and "could not get the replica count" in done.stdout,
          done.stdout, done.stderr)
     started = pods.sql(4, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
     test("... as long as it is told to, which its server does not notice", pods.run_in(4, "members", "spare", "2").returncode == 0 and

@@ -141,7 +141,7 @@ static void chain_that_runs_backwards(void)
 	struct scene scene = open_scene(1, 32768, 0);
 
 	change_header(&scene, HEADER_PREVIOUS, 1, 8);
-	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "not before it"),
+	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "does not precede it"),
 	   "a segment that continues from itself: %s", scene.model->error.message);
 	close_scene(&scene);
 }
@@ -669,7 +669,7 @@ static void metadata_of_before_the_log(void)
 	model_close(scene.model);
 	change_field(scene.disk, "/log/metadata.1", 0, METADATA_RUN, 0, 8);
 	change_field(scene.disk, "/log/metadata.2", 0, METADATA_RUN, 0, 8);
-	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "written to"), "metadata older than the log: %s",
+	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "metadata is older"), "metadata older than the log: %s",
 	   scene.model->error.message);
 	change_header(&scene, HEADER_DATA, 1, 8);
 	ok(reopen_killed(&scene) == PLOG_CORRUPT, "also where the log's header is lost");

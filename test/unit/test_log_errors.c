@@ -275,7 +275,7 @@ static bool code_fits(int with, bool opened, enum plog_code code, const char *me
 		return true;
 	/* No room is nobody's death, as long as it is for a file that is still being made. */
 	return full && code == PLOG_NO_SPACE &&
-		   (strstr(message, "make a log segment") != NULL || strstr(message, "prepar") != NULL);
+		   (strstr(message, "create a log segment") != NULL || strstr(message, "prepar") != NULL);
 }
 
 struct tally

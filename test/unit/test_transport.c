@@ -132,12 +132,12 @@ static void refusals(void)
 	b = options_of(2, 2);
 	a.secret = b.secret = (const uint8_t *) "pear";
 	a.secret_length = 4, b.secret_length = 3;
-	refused_pair(&a, &b, "has another secret", "the secrets differ", "wrong secret");
+	refused_pair(&a, &b, "has a different secret", "the secrets differ", "wrong secret");
 	b.secret = NULL;
 	refused_pair(&a, &b, "has no secret", "a secret is required", "a secret on one side");
 	a.secret = NULL;
 	strcpy(b.cluster_name, "vegetables");
-	refused_pair(&a, &b, "another paxoskv.cluster_name", "cluster names differ", "another cluster's name");
+	refused_pair(&a, &b, "different paxoskv.cluster_name", "cluster names differ", "another cluster's name");
 	b = options_of(2, 2);
 	a.n_peers = 1;
 	start(0, &a);
@@ -373,7 +373,7 @@ static void strangers(void)
 	ok(send(fds[0], header, sizeof(header), MSG_NOSIGNAL) == sizeof(header) && UNTIL(closed(fds[0])),
 	   "a frame of 2 GB is cut off at its header");
 	close(fds[0]);
-	ok(lines_with(&hosts[0], "no handshake of a node") == 1, "one line in the log for both");
+	ok(lines_with(&hosts[0], "not a paxoskv handshake") == 1, "one line in the log for both");
 	for (int i = 0; i < 100; i++)
 	{
 		fds[i] = dial_raw(ports[0]);

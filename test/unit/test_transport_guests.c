@@ -121,7 +121,7 @@ static void a_later_epoch(void)
 	stop(3);
 	start(3, &o);
 	transport_set_members(hosts[3].t, &config);
-	ok(UNTIL(lines_with(&hosts[3], "cluster ids differ") > 0), "one of another cluster is refused");
+	ok(UNTIL(lines_with(&hosts[3], "cluster IDs differ") > 0), "one of another cluster is refused");
 	stop_all();
 }
 
@@ -144,7 +144,7 @@ static void too_many_guests(void)
 			UNTIL(transport_connected(hosts[2].t, 1));
 		guests[i] = hosts[2].t;
 	}
-	ok(UNTIL(lines_with(&hosts[2], "too many nodes are connected that are no members") > 0),
+	ok(UNTIL(lines_with(&hosts[2], "too many non-members are connected") > 0),
 	   "the ninth guest is refused");
 	is_u64(transport_guests(hosts[0].t, list), 8, "eight are there");
 	ok(hosts[0].disconnects == 0 && transport_connected(hosts[0].t, 2), "the member is undisturbed");
@@ -173,7 +173,7 @@ static void empty_nodes_meet(void)
 	ok(guest_of(0, 2).joins && guest_of(1, 1).joins, "as guests");
 	run_for(300);
 	ok(all_connected(2) && status_of(0, 2).node_id == 0, "and stay");
-	is_u64(lines_with(&hosts[0], "this node itself") + lines_with(&hosts[0], "its own"), 0,
+	is_u64(lines_with(&hosts[0], "this node itself") + lines_with(&hosts[0], "own address"), 0,
 		   "that a seed is the node itself is no trouble");
 	stop(1);
 	ok(UNTIL(!transport_connected(hosts[0].t, 2)), "one goes");

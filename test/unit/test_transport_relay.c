@@ -169,10 +169,10 @@ static void by_way_of_another(void)
 	   "each node is told of both others");
 	ok(status_of(0, 2).via == 3 && status_of(1, 1).via == 3 && status_of(0, 3).via == 0, "by way of node 3");
 	ok(all_connected(3), "that counts as connected");
-	ok(transport_peer_error(hosts[0].t, 2, error) && strstr(error, "by way of node 3") != NULL,
+	ok(transport_peer_error(hosts[0].t, 2, error) && strstr(error, "through node 3") != NULL,
 	   "and is said: %s", error);
 	values_pass();
-	ok(UNTIL_BEATING(lines_with(&hosts[0], "node 2 is spoken with by way of node 3") == 1),
+	ok(UNTIL_BEATING(lines_with(&hosts[0], "node 2 are relayed through node 3") == 1),
 	   "the log says so when it has lasted");
 	ok(!transport_stream_dial(hosts[0].t, 2), "a stream needs a connection");
 	set_cut(1, 2, false);

@@ -89,7 +89,7 @@ static void files(void)
 	is_refused("none", strerror(ENOENT));
 	is_refused(".", "a directory");
 	ok(mkfifo("pipe", 0600) == 0, "a pipe that nobody writes to");
-	is_refused("pipe", "no ordinary file");
+	is_refused("pipe", "not a regular file");
 	write_file("empty", "");
 	is_refused("empty", "it is empty");
 	write_file("blank", "\xEF\xBB\xBF \n\n");
@@ -102,7 +102,7 @@ static void files(void)
 	write_file("long", text);
 	ok(reads("long", text) == NULL, "the longest one");
 	chmod("plain", 0644);
-	is_refused("plain", "others than its owner");
+	is_refused("plain", "group or world access");
 	if (system("rm -r \"$PWD\"") != 0)
 		abort();
 }

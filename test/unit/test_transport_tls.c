@@ -177,7 +177,7 @@ static void who_speaks(void)
 	ok(UNTIL(connected_by("TLSv1.3")) && passes_a_message(), "... and TLS with who requires it");
 	stop_all();
 	start_both(named, named);
-	ok(UNTIL(says(0, "for another name") || connected_by("TLSv1.3")) && !connected_by("TLSv1.3"),
+	ok(UNTIL(says(0, "its host name") || connected_by("TLSv1.3")) && !connected_by("TLSv1.3"),
 	   "a common name that does not fit");
 	stop_all();
 	named.certificate = "elsewhere";
@@ -207,24 +207,24 @@ static void who_is_refused(void)
 	struct settings crl = good;
 
 	bad.certificate = "expired";
-	refused(good, bad, "a certificate that has expired", "this node's certificate has expired", "expired");
-	refused(bad, good, "this node's certificate has expired", "a certificate that has expired",
+	refused(good, bad, "an expired certificate", "this node's certificate has expired", "expired");
+	refused(bad, good, "this node's certificate has expired", "an expired certificate",
 			"... the other way");
 	bad.certificate = "early";
-	refused(good, bad, "not valid yet", "not valid yet", "not valid yet");
+	refused(good, bad, "not yet valid", "not yet valid", "not yet valid");
 	bad.certificate = "stranger";
-	refused(good, bad, "no CA in paxoskv.tls_ca_file has signed", "no CA in paxoskv.tls_ca_file there",
+	refused(good, bad, "by a CA in paxoskv.tls_ca_file", "by a CA in the refusing node's",
 			"another CA");
 	bad.certificate = "elsewhere";
-	refused(good, bad, "for another name", "for another name", "another name");
+	refused(good, bad, "its host name", "its host name", "another name");
 	bad.certificate = "node2";
 	crl.crl = "revoked";
-	refused(crl, bad, "is revoked", "is revoked", "revoked");
-	refused(good, clear, "speaks clear text", "TLS is required", "clear text");
+	refused(crl, bad, "a revoked certificate", "is revoked", "revoked");
+	refused(good, clear, "uses plaintext", "TLS is required", "clear text");
 	good.min_protocol = "TLSv1.3";
 	bad.certificate = "node";
 	bad.max_protocol = "TLSv1.2";
-	refused(good, bad, "no version of TLS in common", "no version of TLS in common", "an old version");
+	refused(good, bad, "no TLS version in common", "no TLS version in common", "an old version");
 }
 
 static void cannot_start(struct settings s, const char *words, const char *what)
@@ -257,11 +257,11 @@ static void files(void)
 	cannot_start(s, "broken.crt", "a CA that is none");
 	s.ca = "ca";
 	chmod(path(name, "node", "key"), 0644);
-	cannot_start(s, "others than its owner", "a key that others can read");
+	cannot_start(s, "group or world access", "a key that others can read");
 	chmod(name, 0600);
 	s.min_protocol = "TLSv1.3";
 	s.max_protocol = "TLSv1.2";
-	cannot_start(s, "highest version", "versions that exclude each other");
+	cannot_start(s, "maximum TLS version", "versions that exclude each other");
 }
 
 /* From clear text to TLS, another secret and another CA, each node by node: messages pass all the while. */

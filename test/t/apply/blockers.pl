@@ -34,7 +34,7 @@ sub outcome { my $answer = $_[0]->await($cluster->patience); return $answer ? $a
 sub detail
 {
 	my $detail;
-	$cluster->wait_for('apply to wait', sub { ($detail = $cluster->status(1, 'detail')) =~ /Apply waits/ });
+	$cluster->wait_for('apply to wait', sub { ($detail = $cluster->status(1, 'detail')) =~ /Apply is waiting/ });
 	return $detail;
 }
 

@@ -74,7 +74,7 @@ sub log_lines
 	return scalar @lines;
 }
 
-my $stopped = 'paxoskv apply has stopped: the rows of this node are not the cluster';
+my $stopped = 'paxoskv apply has stopped: this node has diverged from the cluster';
 
 # ---------------------------------------------------------------- all is well
 
@@ -140,14 +140,14 @@ sub is_refused
 	{
 		my $answer = $cluster->try(2, $statement);
 		is($answer->{state}, '55000', "$when: $statement is refused");
-		like($answer->{err}, qr/the rows of this node are not the cluster's.*behind the log's back.*k7/s, 'and says why');
+		like($answer->{err}, qr/this node has diverged from the cluster.*outside of the log.*k7/s, 'and says why');
 	}
 	is($cluster->get(2, 'k7', 'local'), 'forged', "$when: a local read shows what is there");
 	cmp_ok($cluster->status(2, 'applied_slot'), '<', $slot, "$when: nothing more is applied");
 	$cluster->wait_for("$when: the status of node 2",
-		sub { $cluster->status(2, 'detail') =~ /A row of paxoskv.kv is not as it was written: "default" "k7"/ });
+		sub { $cluster->status(2, 'detail') =~ /A row of paxoskv.kv differs from what was written: "default" "k7"/ });
 	$cluster->wait_for("$when: nodes of node 1",
-		sub { $cluster->query(1, q{SELECT trouble FROM paxoskv.nodes WHERE node_id = 2}) =~ /rows are not the cluster's/ });
+		sub { $cluster->query(1, q{SELECT trouble FROM paxoskv.nodes WHERE node_id = 2}) =~ /it has diverged from the cluster/ });
 	return;
 }
 
@@ -177,7 +177,7 @@ $cluster->node(3)->append_conf('postgresql.conf', "paxoskv.verify_interval = '1s
 $cluster->node(3)->reload;
 $cluster->wait_for('node 3 to recount its rows', sub { log_lines(3, $stopped) });
 $cluster->wait_for('node 3 to say why',
-	sub { $cluster->status(3, 'detail') =~ /A row of paxoskv.kv is not as it was written: "default" "k8"/ });
+	sub { $cluster->status(3, 'detail') =~ /A row of paxoskv.kv differs from what was written: "default" "k8"/ });
 pass('a row whose hash is not its own is found now and then');
 $cluster->node(3)->append_conf('postgresql.conf', "paxoskv.verify_interval = '1d'\n");
 make_anew(3);
@@ -188,7 +188,7 @@ is_one_state(verify(3), 'afterwards');
 behind_its_back(3, q{DELETE FROM paxoskv.kv WHERE key = 'k9'},
 	q{UPDATE paxoskv.state SET row_count = row_count - 1, state_hash = decode(md5('nothing'), 'hex')});
 $cluster->wait_for('that node 3 stops', sub { log_lines(3, $stopped) == 2 });
-$cluster->wait_for('node 3 to say why', sub { $cluster->status(3, 'detail') =~ /^A majority of the nodes has another state than this one/ });
+$cluster->wait_for('node 3 to say why', sub { $cluster->status(3, 'detail') =~ /^This node's state differs from that of a majority of the nodes/ });
 pass('it is in the minority');
 $cluster->put(1, 'still', 'here');
 is($cluster->get(2, 'still'), 'here', 'the others go on');
@@ -221,9 +221,9 @@ $alone->node(1)->safe_psql('postgres', "COPY paxoskv.kv FROM '$file'");
 $alone->put(1, 'first', 'command');
 my $full = $alone->try(1, q{SET paxoskv.commit_timeout = '5s'; SELECT * FROM paxos_verify()});
 is($full->{out}, '1||||', 'without a place for a recount nothing is known');
-like($full->{err}, qr/WARNING: .*node 1 has not said what its rows are/, '... which is said');
+like($full->{err}, qr/WARNING: .*could not verify node 1/, '... which is said');
 $alone->wait_for('the log to say why',
-	sub { slurp_file($alone->node(1)->logfile) =~ /paxoskv cannot recount its rows now: all background workers are in use/ });
+	sub { slurp_file($alone->node(1)->logfile) =~ /paxoskv could not recompute the state hash: all background workers are in use/ });
 $alone->node(1)->append_conf('postgresql.conf', "max_worker_processes = 5\n");
 $alone->node(1)->restart;
 $alone->put(1, 'second', 'command');

@@ -47,15 +47,15 @@ hold_by_vacuum_full($id, $holder, $blocker);
 # long enough to be chosen in
 my $put = $cluster->try($id, "SET paxoskv.commit_timeout = '10s'; SELECT paxos_put('key', 'third')");
 is($put->{state}, '40003', 'apply waits: a put on this node is 40003');
-like($put->{err}, qr/the command is chosen and not yet applied on this node/, '... as one that is chosen');
+like($put->{err}, qr/the command is chosen but not yet applied on this node/, '... as one that is chosen');
 my ($slot) = $put->{err} =~ /DETAIL:  Command s\d+-\d+ was chosen in slot (\d+) and will be applied\./;
 ok(defined $slot, '... with its slot in the detail: ' . ($slot // ''));
-like($put->{err}, qr/HINT:  Do not repeat it\. It is applied here once applied_slot .* has reached slot \d+\./, '... and what not to do');
+like($put->{err}, qr/HINT:  Do not repeat it\. It is visible on this node once applied_slot .* reaches slot \d+\./, '... and what not to do');
 cmp_ok($put->{seconds}, '>', 9.5, '... not before its deadline');
 
 my $get = $cluster->try($id, "SET paxoskv.commit_timeout = '10s'; SELECT paxos_get('key')");
 is($get->{state}, '53000', 'a linearizable read there is refused');
-like($get->{err}, qr/slot \d+ was not applied on this node .*safe to try again/s, '... and can be repeated');
+like($get->{err}, qr/slot \d+ was not applied on this node .*safe to retry/s, '... and can be repeated');
 is($cluster->get($other, 'key'), 'third', 'another node has applied the put');
 $cluster->put($other, 'elsewhere', 'goes on');
 is($cluster->get($leader, 'elsewhere'), 'goes on', '... and takes others');

@@ -47,11 +47,11 @@ sub on_clone
 
 my $copy = $cluster->wait_for('the copy to refuse a put', sub {
 		my $put = on_clone("SELECT paxos_put('by copy', 'no')");
-		return $put->{state} eq '55000' && $put->{err} =~ /Its log is a copy\. Directory/ ? $put : undef;
+		return $put->{state} eq '55000' && $put->{err} =~ /The log directory is a copy\. Directory/ ? $put : undef;
 	});
-like($copy->{err}, qr/HINT:  If the server was down .* call paxos_adopt_log\(\)\. Otherwise remove/, 'a copy is found out');
+like($copy->{err}, qr/HINT:  If the server was stopped .* call paxos_adopt_log\(\)\. Otherwise move/, 'a copy is found out');
 is($cluster->get($twin, 'original'), 'goes on', '... and the original does not notice');
-like($cluster->try($twin, 'SELECT paxos_adopt_log()')->{err}, qr/this server's log is no copy/, '... which is none');
+like($cluster->try($twin, 'SELECT paxos_adopt_log()')->{err}, qr/this server's log is not a copy/, '... which is none');
 is(on_clone('SELECT paxos_adopt_log()')->{state}, '00000', 'somebody vouches for the copy, wrongly');
 
 my %refusals = (
@@ -61,7 +61,7 @@ for my $who (sort keys %refusals)
 {
 	my $put = $cluster->wait_for("$who to refuse a put", sub {
 			my $try = $refusals{$who}->();
-			return $try->{state} eq '55000' && $try->{err} =~ /another run of this node is alive/ ? $try : undef;
+			return $try->{state} eq '55000' && $try->{err} =~ /another instance of this node is running/ ? $try : undef;
 		});
 	like($put->{err}, qr/DETAIL:  .*not applied and will not be/, "$who is fenced: a put is refused, and not applied");
 	like($put->{err}, qr/HINT:  Stop both.*paxos_replace_node/, '... with the way back in');

@@ -77,7 +77,7 @@ works('postgres', 'ALTER DATABASE staging RENAME TO renamed', 'the copy gets ano
 is($cluster->get(1, 'color'), 'red', '... and the store is where it was');
 serve_database('renamed');
 $cluster->wait_for('apply to stop', sub { (tried('renamed', 'SELECT detail FROM paxos_status()')->{out} // '') =~ /Apply has stopped/ });
-refused('renamed', $_, '55000', qr/not as it was written: "default" "color"/)
+refused('renamed', $_, '55000', qr/differs from what was written: "default" "color"/)
   for "SELECT paxos_get('color')", "SELECT paxos_put('color', 'green')";
 refused('postgres', 'DELETE FROM paxoskv.kv', '42501', qr/cannot change rows/);
 
@@ -86,8 +86,8 @@ serve_database('postgres');
 $cluster->wait_for('the store', sub { $cluster->try(1, "SELECT paxos_put('color', 'green')")->{ok} });
 works('renamed', "UPDATE paxoskv.kv SET value = 'red' WHERE key = 'color'", 'the copy is as it was when it was dumped');
 serve_database('renamed');
-$cluster->wait_for('apply to stop', sub { (tried('renamed', 'SELECT detail FROM paxos_status()')->{out} // '') =~ /not those/ });
-refused('renamed', "SELECT paxos_get('color')", '55000', qr/not those/);
+$cluster->wait_for('apply to stop', sub { (tried('renamed', 'SELECT detail FROM paxos_status()')->{out} // '') =~ /do not match the cluster's initial data/ });
+refused('renamed', "SELECT paxos_get('color')", '55000', qr/do not match the cluster's initial data/);
 serve_database('postgres');
 $cluster->wait_for('the store', sub { $cluster->try(1, 'SELECT paxos_sync()')->{ok} });
 is($cluster->query(1, $rows), 'color=green tenant=acme', 'named again, the store\'s database is the store');

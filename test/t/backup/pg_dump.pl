@@ -66,13 +66,13 @@ my $trouble = sub { my ($of, $at) = @_; $new->query($at, "SELECT trouble FROM pa
 $new->wait_for('node 1 to wait for node 3', sub { $trouble->(3, 1) eq 'its database is not ready' });
 pass('a node without the extension is waited for');
 $new->create_extension(3);
-$new->wait_for('the difference to be known', sub { $trouble->(3, 1) eq "its rows are not the same as here (there none, here up to revision $highest)" });
+$new->wait_for('the difference to be known', sub { $trouble->(3, 1) eq "its initial data differs from this node's (there none, here up to revision $highest)" });
 pass('one without the rows, too: it says how they differ');
-$new->wait_for('the other side to know it', sub { $trouble->(1, 3) eq "its rows are not the same as here (here none, there up to revision $highest)" });
+$new->wait_for('the other side to know it', sub { $trouble->(1, 3) eq "its initial data differs from this node's (here none, there up to revision $highest)" });
 my $try;
 $new->wait_for('a put to be refused until then, with the reason', sub {
 		$try = $new->try(3, "SELECT paxos_put('early', 'no')");
-		return $try->{err} =~ /the cluster has not formed.*Node 1 at .*: its rows are not the same as here/s;
+		return $try->{err} =~ /the cluster has not formed.*Node 1 at .*: its initial data differs from this node's/s;
 	});
 is($try->{state}, '55000', '... a put is refused until then');
 # Node 1's worker ends as the cluster has formed, before its log could say that it begins behind the rows.

@@ -59,7 +59,7 @@ for my $read ("paxos_get('streamed')", "paxos_get('streamed', consistency => 'le
 {
 	my $try = on_standby("SELECT $read");
 	is($try->{state}, '55000', "... $read is 55000");
-	like($try->{err}, qr/HINT:  Read with consistency 'local', or on a node of the cluster/, '... with a way to read');
+	like($try->{err}, qr/HINT:  Connect to a node of the cluster, or read with consistency 'local'/, '... with a way to read');
 }
 is(on_standby('SELECT paxos_trim()')->{state}, '25006', '... trims no log');
 is(on_standby('SELECT role FROM paxos_status()')->{out}, 'dormant', '... says that it is dormant');
@@ -73,7 +73,7 @@ my $put = $cluster->wait_for('the promoted standby to refuse a put', sub {
 		my $try = on_standby("SELECT paxos_put('standby', 'no')");
 		return $try->{state} eq '55000' && $try->{err} =~ /not a member/ ? $try : undef;
 	});
-like($put->{err}, qr/DETAIL:  .*database follows another log directory/, 'promoted: it is not its primary, and says so');
+like($put->{err}, qr/DETAIL:  .*database belongs to a different log directory/, 'promoted: it is not its primary, and says so');
 like($put->{err}, qr/HINT:  .*paxos_replace_node/, '... with the way in');
 is(on_standby('SELECT role FROM paxos_status()')->{out}, 'outsider', '... as its status does');
 is(on_standby("SELECT paxos_get('streamed', consistency => 'local')")->{out}, 'to the standby', '... it reads locally');

@@ -59,8 +59,8 @@ $member->set_recovery_mode;
 $cluster->start(3);
 my $put;
 $cluster->wait_for('it to be refused', sub { ($put = $cluster->try(3, q{SELECT paxos_put('a', 'b')}))->{err} =~ /not a member/ });
-like($put->{err}, qr/DETAIL:  .*database follows another log directory/, 'without its log it is no member, and says so');
-like($put->{err}, qr/HINT:  Put the old log directory back/, '... and what to do');
+like($put->{err}, qr/DETAIL:  .*database belongs to a different log directory/, 'without its log it is no member, and says so');
+like($put->{err}, qr/HINT:  Move the original log directory back/, '... and what to do');
 is($cluster->get(3, 'second', 'local') . '|' . $cluster->get(3, 'third', 'local'), 'before|', '... it has the rows of that moment');
 $cluster->stop(3);
 my $place = 'paxoskv/pgsql_tmp_log';
@@ -68,7 +68,7 @@ move("$data.old/$place", "$data/$place") or die "$data.old/$place: $!";
 my $from = -s $member->logfile;
 $cluster->start(3);
 is_whole(3, 'third', 'recovered to a moment, its log put back');
-unlike(substr(slurp_file($member->logfile), $from), qr/older than the log/, '... by its log alone');
+unlike(substr(slurp_file($member->logfile), $from), qr/older than the start of the log/, '... by its log alone');
 
 # ---------------------------------------------------------------- pg_rewind, the log outside of the data directory
 

@@ -53,7 +53,7 @@ $cluster->put(1, 'replayed', 'after the backup');
 $cluster->wait_until_equal;
 put_back();
 is_whole('replayed', 'put back beside its log');
-unlike(slurp_file($member->logfile), qr/older than the log/, '... by its log alone');
+unlike(slurp_file($member->logfile), qr/older than the start of the log/, '... by its log alone');
 
 $cluster->put(3, 'fetched', 'after the backup');
 $cluster->wait_until_equal;
@@ -64,7 +64,7 @@ $cluster->wait_for('the log to begin later', sub {
 	});
 put_back();
 is_whole('fetched', "put back where the log doesn't reach");
-like(slurp_file($member->logfile), qr/the database is older than the log: it gets its rows from another node/, "... with another's rows");
+like(slurp_file($member->logfile), qr/the database is older than the start of the log and needs a snapshot from another node/, "... with another's rows");
 
 # ---------------------------------------------------------------- pg_rewind
 
@@ -90,7 +90,7 @@ my $put = $cluster->wait_for('the rewound node to refuse a put', sub {
 		my $try = $cluster->try(1, "SELECT paxos_put('rewound', 'no')");
 		return $try->{state} eq '55000' && $try->{err} =~ /not a member/ ? $try : undef;
 	});
-like($put->{err}, qr/DETAIL:  .*database follows another log directory/, '... it is no member any more, and says so');
+like($put->{err}, qr/DETAIL:  .*database belongs to a different log directory/, '... it is no member any more, and says so');
 like($put->{err}, qr/HINT:  .*paxos_replace_node/, '... with the way in');
 is($cluster->status(1, 'role'), 'outsider', '... as its status does');
 is($cluster->get(1, 'by 3', 'local'), 'before the backup', '... it reads locally');

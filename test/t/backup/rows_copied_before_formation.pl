@@ -29,15 +29,15 @@ sub refused
 			$put = $cluster->try(1, "SELECT paxos_put('k', 'new')");
 			return $put->{state} eq '55000' && $put->{err} =~ $why;
 		});
-	like($put->{err}, qr/DETAIL:  It is not known what the cluster is to begin with: .*not applied and will not be/, "$what: a put is refused");
+	like($put->{err}, qr/DETAIL:  Could not determine the cluster's initial data: .*not applied and will not be/, "$what: a put is refused");
 	$cluster->wait_for("the status to say why: $what", sub { $cluster->status(1, 'detail') =~ $why });
 	is($cluster->status(1, 'role'), 'unformed', '... no cluster forms');
 	return;
 }
 
 copy_in(1, 1);
-refused(qr/A row of paxoskv\.kv is not as it was written: "default" "k"/, 'a wrong hash');
-$cluster->wait_for('the log to have the way out', sub { slurp_file($node->logfile) =~ /HINT:  DROP EXTENSION paxoskv drops these rows/ });
+refused(qr/A row of paxoskv\.kv differs from what was written: "default" "k"/, 'a wrong hash');
+$cluster->wait_for('the log to have the way out', sub { slurp_file($node->logfile) =~ /HINT:  Run DROP EXTENSION paxoskv to discard these rows/ });
 $cluster->query(1, 'DROP EXTENSION paxoskv');
 $cluster->create_extension(1);
 

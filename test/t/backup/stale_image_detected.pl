@@ -39,19 +39,19 @@ $cluster->start($witness);
 $cluster->start($imaged);
 $cluster->wait_for('the old image to be told', sub { $cluster->status($imaged, 'role') eq 'fenced' });
 like($cluster->status($imaged, 'detail'),
-	qr/^This node has forgotten what it acknowledged\. Its log went through slot \d+, as node $witness remembers/,
+	qr/^This node's log has lost acknowledged entries\. This log once reached slot \d+, according to node $witness/,
 	'an image of a member that is put back says what it is');
 my $put = $cluster->try($imaged, "SELECT paxos_put('by image', 'no')");
 is($put->{state}, '55000', '... refuses a write');
-like($put->{err}, qr/forgotten what it acknowledged.*not applied and will not be.*paxos_replace_node\($imaged, $imaged, '[^']+'\)/s,
+like($put->{err}, qr/lost acknowledged entries.*not applied and will not be.*paxos_replace_node\($imaged, $imaged, '[^']+'\)/s,
 	'... and says how it becomes a member again');
 is($cluster->get($imaged, 'before', 'local'), 'in the image', '... its rows can still be read');
 ok($cluster->refuses($witness), 'it is no majority with the node that remembers');
 is($cluster->query($witness, "SELECT trouble FROM paxoskv.nodes WHERE node_id = $imaged"),
-	'its log is an older copy, and has forgotten what it acknowledged', '... which says why');
+	'its log is an older copy and has lost acknowledged entries', '... which says why');
 $cluster->wait_for('a line in its log', sub {
 		slurp_file($cluster->node($witness)->logfile) =~
-			/node $imaged has forgotten what it acknowledged, and is not heard any more/;
+			/node $imaged has lost acknowledged log entries and is now ignored/;
 	});
 
 $cluster->start($leader);

@@ -105,7 +105,7 @@ like($get->{err},
 	'its clients are told, and not to take the rows of another node');
 my $log = slurp_file($cluster->node($witness)->logfile);
 like($log, qr/WARNING:  paxoskv: acknowledged writes were lost/, 'its log says it');
-unlike($log, qr/takes the rows of another one/, '... and does not advise to take the rows of another node');
+unlike($log, qr/loads a snapshot from another node/, '... and does not advise to take the rows of another node');
 is($cluster->get($witness, 'lost 1', 'local'), 'acknowledged', 'its rows can be read');
 
 $cluster->stop($_) for $cluster->ids;

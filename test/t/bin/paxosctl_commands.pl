@@ -38,7 +38,7 @@ sub check
 chomp(my $revision = out('put', 'apple', 'green'));
 is($cluster->query(2, "SELECT value, revision FROM paxos_get_row('apple')"), "green|$revision", 'put prints the revision');
 check('get', [ 'get', 'apple' ], 0, "green\n", qr/^$/);
-check('get of an absent key', [ 'get', 'nokey' ], 1, '', qr/^paxosctl: there is no key "nokey"$/);
+check('get of an absent key', [ 'get', 'nokey' ], 1, '', qr/^paxosctl: key "nokey" does not exist$/);
 check('... quietly', [ '-q', 'get', 'nokey' ], 1, '', qr/^$/);
 for my $key ("it's", 'a "b"', ' ', "two\nlines", "\$x `y`", '%s\\n', "caf\xc3\xa9", '-- x', "'; DROP TABLE x; --")
 {
@@ -46,7 +46,7 @@ for my $key ("it's", 'a "b"', ' ', "two\nlines", "\$x `y`", '%s\\n', "caf\xc3\xa
 	is(out('get', '--no-newline', '--', $key), $key, 'a key and value ' . encode_json([$key]));
 }
 check("etcdctl's order of words", [ 'get', 'flags/', '--prefix', @$_ ], 2, '', qr/HINT:.*--prefix flags\//) for [], ['--csv'];
-check('a key like an option', [ 'put', '-5', 'x' ], 2, '', qr/no option -5\nHINT:  Write -- before/);
+check('a key like an option', [ 'put', '-5', 'x' ], 2, '', qr/unknown option -5\nHINT:  Put -- before/);
 check('... behind --', [ 'put', '--', '-5', '-x' ], 0, qr/^\d+$/);
 check('an empty value', [ 'put', 'empty', '' ], 0, qr/^\d+$/);
 check('... is there', [ 'get', 'empty' ], 0, "\n");
@@ -70,7 +70,7 @@ check('... of what is not there', [ 'delete', 'empty' ], 1, "0\n");
 # ---------------------------------------------------------------- conditions
 
 check('put if absent', [ 'put', '--if-absent', 'lock', 'me' ], 0, qr/^\d+$/);
-check('... which it is no more', [ 'put', '--if-absent', 'lock', 'you' ], 1, '', qr/condition does not hold/);
+check('... which it is no more', [ 'put', '--if-absent', 'lock', 'you' ], 1, '', qr/condition is false/);
 chomp($revision = out('get', '--json', 'lock') =~ s/.*"revision": (\d+).*/$1/sr);
 check('put if it has this revision', [ 'put', '--if-revision', $revision, 'lock', 'me again' ], 0, qr/^\d+$/);
 check('... which it has no more', [ 'put', '--if-revision', $revision, 'lock', 'you' ], 1, '');
@@ -99,8 +99,8 @@ is(scalar(@rows), $cluster->query(1, 'SELECT count(*) FROM paxoskv.data'), 'JSON
 is((grep { $_->{key} eq "two\nlines" } @rows)[0]{value}, "two\nlines", '... and values as they are');
 like($rows[0]{revision}, qr/^\d+$/, '... and numbers');
 check('a row of one key', [ 'get', 'apple', '-x' ], 0, qr/^key +\| apple$/m);
-check('an empty prefix and a key', [ 'get', 'apple', '--prefix', '' ], 2, '', qr/get wants one of these/);
-check('a limit that is no number', [ 'get', '--prefix', '', '--limit', '1e3' ], 2, '', qr/--limit is a whole number, and not "1e3"/);
+check('an empty prefix and a key', [ 'get', 'apple', '--prefix', '' ], 2, '', qr/get requires exactly one of/);
+check('a limit that is no number', [ 'get', '--prefix', '', '--limit', '1e3' ], 2, '', qr/--limit must be a non-negative integer, not "1e3"/);
 check('another partition', [ 'put', '--partition', 'other', 'apple', 'red' ], 0, qr/^\d+$/);
 check('... is another one', [ 'get', '--partition', 'other', 'apple', '--consistency', 'local' ], 0, "red\n");
 check('... and is cleared', [ 'clear', 'other' ], 0, "1\n");
@@ -144,19 +144,19 @@ check('verify', ['verify'], 0, qr/\| t\n.*\| t\n.*\| t\n/s);
 check('the log', [ 'log', '--limit', 3 ], 0, qr/ fence +\| .*/);
 check('the log from a slot on', [ 'log', '1', '--limit', 1, '-At' ], 0, qr/^1\|noop/);
 check('snapshots', ['snapshots'], 0, qr/\(0 rows\)/);
-check('trim, with several nodes', ['trim'], 2, '', qr/HINT:  Name the one that you mean by --host/);
+check('trim, with several nodes', ['trim'], 2, '', qr/HINT:  Specify a single host with --host/);
 check('a leader', [ 'transfer-leader', 2 ], 0, "2\n");
-check('a node that is none', [ 'members', 'remove', 'x' ], 2, '', qr/whole number, and not "x"/);
+check('a node that is none', [ 'members', 'remove', 'x' ], 2, '', qr/non-negative integer, not "x"/);
 check('a node that is not there', [ 'members', 'remove', 9 ], 2, '', qr/9/);
 my $one = PaxosKV::Ctl->new($cluster, 1);
 is(($one->run('trim'))[0], 0, 'trim of one node');
 
 # ---------------------------------------------------------------- mistakes, and servers that are none
 
-check('no such command', ['del'], 2, '', qr/no command "del"\nHINT:.*help delete/);
+check('no such command', ['del'], 2, '', qr/unknown command "del"\nHINT:.*help delete/);
 check('too much', [ 'put', 'a', 'b', 'c' ], 2, '', qr/usage: paxosctl put KEY \[VALUE\]/);
-check('an option of another command', [ 'get', 'a', '--if-absent' ], 2, '', qr/get does not know --if-absent/);
-check('a database without it', [ '-d', 'template1', 'get', 'a' ], 2, '', qr/not in database "template1"\nHINT:  .*--dbname 'postgres'/);
+check('an option of another command', [ 'get', 'a', '--if-absent' ], 2, '', qr/get does not accept --if-absent/);
+check('a database without it', [ '-d', 'template1', 'get', 'a' ], 2, '', qr/not installed in database "template1"\nHINT:  .*--dbname 'postgres'/);
 check('a role that may not', [ '-U', 'nobody else', '-w', 'get', 'a' ], 2, '', qr/nobody else/);
 {
 	local $ENV{PGOPTIONS} = '-c default_transaction_read_only=on';
@@ -189,6 +189,6 @@ SKIP:
 	is(($there->run('put', 'apple', 'old'))[0], 0, 'a server of 0.2.0 takes a put');
 	($status, $out, $err) = $there->run('members', 'remove', '1');
 	is($status, 2, '... and can not change its members');
-	like($err, qr/paxoskv 0\.2\.0 on this server does not have what this command needs\nDETAIL:.*paxos_remove_node.*\nHINT:/, '... which it says');
+	like($err, qr/paxoskv 0\.2\.0 on this server does not support this command\nDETAIL:.*paxos_remove_node.*\nHINT:/, '... which it says');
 }
 done_testing();

@@ -75,7 +75,7 @@ my $begun = time;
 is("$status$err", 0, 'the first node hangs: the next one is asked');
 cmp_ok(time - $begun, '<', 12, '... after some seconds');
 ($status, $out, $err) = $first->run('--timeout', 1, 'put', 'hangs', 'never');
-like("$status $err", qr/^2 .*no answer/, 'the only node hangs before a put has left: not done');
+like("$status $err", qr/^2 .*timed out (?:waiting for|while connecting)/, 'the only node hangs before a put has left: not done');
 $cluster->resume(1);
 $cluster->wait_until_formed;
 is($cluster->get(2, 'hangs'), '', '... and it was not');

@@ -46,7 +46,7 @@ $cluster->wait_for('the change to be declared', sub { ($ctl->run('members', '-At
 $run->{handle}->signal('INT');
 ($status, $out, $err) = PaxosKV::Ctl::finish($run);
 is($status, 3, 'Ctrl-C while a change is under way: unknown');
-like($err, qr/it goes on if it had begun\nHINT:.*paxosctl members/, '... which says that it goes on');
+like($err, qr/which continues if it had started\nHINT:.*paxosctl members/, '... which says that it goes on');
 like(($ctl->run('members', '-At'))[1], qr/^5\|/m, '... as it does');
 ($status, $out, $err) = $ctl->run('members', 'remove', '5');
 is("$status$err", 0, 'until the opposite is declared');

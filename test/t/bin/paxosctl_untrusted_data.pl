@@ -50,7 +50,7 @@ for my $locale ('C', 'C.UTF-8')
 		like($screen, qr/\A(?!.*(?:[\r\e\x7f]|\xc2\x9b)).*delete b.*$euro/s, "... a terminal gets escapes from @$arguments" =~ s/[\e\n]/?/gr);
 	}
 }
-like(($ctl->run('get', "\e[2J"))[2], qr/no key "\\x1B\[2J"/, 'a message escapes an argument');
+like(($ctl->run('get', "\e[2J"))[2], qr/key "\\x1B\[2J" does not exist/, 'a message escapes an argument');
 like(($ctl->run('lease', "\e[2J\nHINT:  forged"))[2], qr/"\\x1B\[2J\\nHINT:  forged"/, '... and what the server quotes');
 
 # ---------------------------------------------------------------- functions, operators and types

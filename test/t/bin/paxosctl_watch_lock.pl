@@ -47,7 +47,7 @@ pass('watch goes on at another node, and tells nothing twice');
 my @postmasters = map { ($cluster->pids($_))[0] } 2, 3;
 kill 'STOP', @postmasters;
 $watch->{handle}->signal('INT');
-my $ended = eval { $cluster->wait_for('the end of the watch', sub { $watch->{handle}->pump_nb; $watch->{err} =~ /cancelled/ }) };
+my $ended = eval { $cluster->wait_for('the end of the watch', sub { $watch->{handle}->pump_nb; $watch->{err} =~ /canceled/ }) };
 kill 'CONT', @postmasters;
 ok($ended, 'Ctrl-C ends it, also where an answer is faster') or $watch->{handle}->signal('KILL');
 PaxosKV::Ctl::finish($watch);
@@ -127,7 +127,7 @@ wait_for_text($holder, 'runs');
 $cluster->query($_, q{SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 18}) for $cluster->ids;
 my ($status, undef, $err) = PaxosKV::Ctl::finish($holder);
 is($status, 3, 'a program is ended when its lock is lost');
-like($err, qr/connection that had the lock is lost/, '... and it says so');
+like($err, qr/connection that held the lock was lost/, '... and it says so');
 
 # A script whose worker has left its session and ignores SIGTERM.  Returns the run and the PIDs of the worker and the supervisor.
 sub start_job

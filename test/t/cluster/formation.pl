@@ -10,7 +10,7 @@ use Test::More;
 # ---------------------------------------------------------------- a member is missing
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, start => 0);
-my $missing = "Node 3 at 127.0.0.1:" . $cluster->peer_port(3) . ": not heard of yet";
+my $missing = "Node 3 at 127.0.0.1:" . $cluster->peer_port(3) . ": no contact yet";
 my $why = 'could not connect to 127.0.0.1:' . $cluster->peer_port(3) . ': Connection refused';
 for my $id (1, 2)
 {
@@ -38,7 +38,7 @@ for my $id (1, 2)
 	$cluster->wait_for("the status of node $id to say why", sub { $cluster->status($id, 'detail') =~ /\Q$missing ($why)\E/ });
 	$cluster->wait_for("paxoskv.nodes of node $id to name node 3, and no other", sub {
 			$cluster->query($id, "SELECT string_agg(node_id || ' ' || trouble, ',') FROM paxoskv.nodes WHERE trouble <> ''") eq
-			  "3 not heard of yet ($why)";
+			  "3 no contact yet ($why)";
 		});
 	pass('... and why, as paxoskv.nodes does, which names no other');
 }
@@ -99,7 +99,7 @@ is($cluster->get(3, 'later'), 'all three vote', 'another list after formation ch
 is($cluster->query(2, 'SELECT count(*) FROM paxoskv.nodes WHERE voter'), 3, '... there are three voters still');
 is($cluster->status(2, 'cluster_id'), (keys %cluster_ids)[0], '... of the same cluster');
 $cluster->wait_until_equal;
-my $ignored = qr/paxoskv\.peers differs from what the cluster formed with, and has no effect \(entry 3: here 0=nothing, in the cluster 3=/;
+my $ignored = qr/paxoskv\.peers differs from the list that the cluster was formed with, and has no effect \(entry 3: here 0=nothing, in the cluster 3=/;
 $cluster->wait_for('the status to say so', sub { $cluster->status(2, 'detail') =~ $ignored });
 pass('... and the node says in its status that the list has no effect');
 like(slurp_file($cluster->node(2)->logfile), qr/a setting has no effect\n.*DETAIL:  $ignored/, '... and in its log');
@@ -119,7 +119,7 @@ $cluster->wait_for('it to have started', sub { $cluster->status(3, 'role') ne 's
 $cluster->query(3, 'DROP EXTENSION paxoskv');
 $cluster->query(3, 'CREATE EXTENSION paxoskv');
 $cluster->node(3)->restart;
-my $outsider = 'it is an outsider: its log directory is not the one that the cluster knows as node 3';
+my $outsider = 'it is an outsider: its log directory is not the one registered for node 3';
 
 sub wait_for_trouble
 {
@@ -137,7 +137,7 @@ for my $id (1, 2)
 $cluster->stop(3);
 for my $id (1, 2)
 {
-	wait_for_trouble($id, qr/^f\|could not connect to .*: Connection refused; before that: $outsider$/);
+	wait_for_trouble($id, qr/^f\|could not connect to .*: Connection refused; previously: $outsider$/);
 	pass("... and, once it is down, node $id knows both");
 }
 

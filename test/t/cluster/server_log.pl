@@ -35,7 +35,7 @@ for my $id ($cluster->ids)
 	$offset{$id} = 0;
 	$cluster->start($id);
 	# before there is one
-	wait_for_line($cluster, $id, qr/waits for its extension/);
+	wait_for_line($cluster, $id, qr/is waiting for its extension/);
 }
 $cluster->create_extension($_) for $cluster->ids;
 my $leader = $cluster->wait_until_formed;
@@ -45,7 +45,7 @@ for my $id ($cluster->ids)
 {
 	is(scalar lines($cluster, $id, qr/this is node $id of cluster "\Q$cluster->{name}\E" \(nodes 1, 2, 3\)/),
 		1, "node $id says what it is a member of");
-	is(scalar lines($cluster, $id, qr/waits for its extension to be created in database "postgres"/), 1,
+	is(scalar lines($cluster, $id, qr/is waiting for its extension to be created in database "postgres"/), 1,
 		'... and had said that it waited for the extension');
 }
 
@@ -59,7 +59,7 @@ for my $id (@others)
 	$cluster->wait_for("node $id to log who leads at last", sub {
 			my $next = $cluster->wait_for_leader(not => $leader);
 			my $who = $id == $next ? 'this node' : "node $next";
-			return ((lines($cluster, $id, qr/the leader is/))[-1] // '') =~ /the leader is $who now \(ballot \d+\.\d+\.$next[;)]/;
+			return ((lines($cluster, $id, qr/the leader is/))[-1] // '') =~ /the leader is now $who \(ballot \d+\.\d+\.$next[;)]/;
 		});
 	# two candidates may come one after the other; where even more do, they are summed up
 	cmp_ok(scalar lines($cluster, $id, qr/the leader is/), '<=', 4, "the leader killed: node $id says who leads, and little else");
@@ -94,7 +94,7 @@ $cluster->start($leader);
 $cluster->wait_until_formed;
 for my $id (@others)
 {
-	wait_for_line($cluster, $id, qr/connected to node $leader .* again, after \d+ s without it/);
+	wait_for_line($cluster, $id, qr/reconnected to node $leader .* after \d+ s/);
 	is(scalar lines($cluster, $id, qr/connected to node $leader/), 1, "it is back: node $id says it once");
 	# the view is renewed each second
 	$cluster->wait_for("node $id to find nothing wrong with node $leader", sub {
@@ -109,11 +109,11 @@ $leader = $cluster->wait_until_formed;
 my ($lonely, @gone) = $cluster->ids;
 begin($cluster);
 $cluster->stop($_, 'immediate') for @gone;
-wait_for_line($cluster, $lonely, qr/this node has not reached a majority of the nodes for \d+ s/);
+wait_for_line($cluster, $lonely, qr/this node has been unable to reach a majority of the nodes for \d+ s/);
 is($cluster->try($lonely, "SELECT paxos_put('a', 'b')")->{state}, '53000', 'two of three gone: writes are refused');
-is(scalar lines($cluster, $lonely, qr/has not reached a majority/), 1, '... and the log says once that there is no majority');
+is(scalar lines($cluster, $lonely, qr/has been unable to reach a majority/), 1, '... and the log says once that there is no majority');
 $cluster->start($gone[0]);
-wait_for_line($cluster, $lonely, qr/this node reaches a majority of the nodes again, after \d+ s/);
+wait_for_line($cluster, $lonely, qr/this node can reach a majority of the nodes again after \d+ s/);
 is(scalar lines($cluster, $lonely, qr/a majority of the nodes again/), 1, '... and once that there is one again');
 $cluster->stop($_) for $cluster->up_ids;
 

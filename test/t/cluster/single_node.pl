@@ -62,13 +62,13 @@ $node->append_conf('postgresql.conf',
 $node->restart;
 my $refused = $cluster->wait_for('a refusal', sub {
 		my $try = $cluster->try(1, "SELECT paxos_put('widened', 'no')");
-		return $try->{state} eq '55000' && $try->{err} =~ /formed a cluster of one/ ? $try : undef;
+		return $try->{state} eq '55000' && $try->{err} =~ /formed a single-node cluster/ ? $try : undef;
 	});
-like($refused->{err}, qr/DETAIL:  .*Node 1 has formed a cluster of one; paxoskv\.peers now names others/,
+like($refused->{err}, qr/DETAIL:  .*Node 1 has formed a single-node cluster, but paxoskv\.peers now lists other nodes/,
 	'peers set on a cluster of one: refused, and says why');
-like($refused->{err}, qr/HINT:  Unset paxoskv\.peers and restart the server; paxos_add_node\(\) then adds other nodes/,
+like($refused->{err}, qr/HINT:  Unset paxoskv\.peers and restart the server\. Then start the other nodes .* add them with paxos_add_node\(\)/,
 	'... with the way out');
-like(slurp_file($node->logfile), qr/worker is dormant: paxoskv\.peers cannot widen a cluster that has formed/,
+like(slurp_file($node->logfile), qr/worker is dormant: paxoskv\.peers cannot add nodes to an existing cluster/,
 	'... in the log too');
 is($cluster->get(1, 'apple', 'local'), 'green', '... local reads go on');
 $node->append_conf('postgresql.conf', "paxoskv.peers = ''\n");

@@ -30,13 +30,13 @@ is($cluster->try(1, 'CREATE EXTENSION paxoskv')->{state}, '00000', 'a server wit
 # ---------------------------------------------------------------- what is telling
 
 my @mistakes = (
-	[ "paxoskv.peer = '1=db1:7432,2=db2:7432'", qr/There is no setting paxoskv\.peer\./ ],
+	[ "paxoskv.peer = '1=db1:7432,2=db2:7432'", qr/Unrecognized setting paxoskv\.peer\./ ],
 	[ "paxoskv.node_id = 4", qr/paxoskv\.node_id is 4\./ ],
 	[ "paxoskv.secret_file = '$secret'", qr/paxoskv\.secret_file is set\./ ],
 	[ "paxoskv.listen = '127.0.0.1:$port'", qr/paxoskv\.listen is set\./ ],
 	[ "paxoskv.peers = ','", qr/paxoskv\.peers is ","\./ ],
 	[ "paxoskv.Peer = 'x'\npaxoskv.node_id = 4\npaxoskv.secret_file = '$secret'",
-		qr/There is no setting paxoskv\.Peer, paxoskv\.node_id is 4, paxoskv\.secret_file is set\./ ]);
+		qr/Unrecognized setting paxoskv\.Peer, paxoskv\.node_id is 4, paxoskv\.secret_file is set\./ ]);
 for my $case (@mistakes)
 {
 	my ($settings, $detail) = @$case;
@@ -45,10 +45,10 @@ for my $case (@mistakes)
 	restart_with($settings);
 	my $put = $cluster->wait_for('a refusal', sub {
 			my $try = $cluster->try(1, "SELECT paxos_put('apple', 'green')");
-			return $try->{state} eq '55000' && $try->{err} =~ /names no nodes/ ? $try : $try->{ok} ? $try : undef;
+			return $try->{state} eq '55000' && $try->{err} =~ /lists no nodes/ ? $try : $try->{ok} ? $try : undef;
 		});
 	$settings =~ s/\n/, /g;
-	like($put->{err}, qr/DETAIL:  .*paxoskv\.peers names no nodes, and other settings are for one of several\. $detail/,
+	like($put->{err}, qr/DETAIL:  .*paxoskv\.peers lists no nodes, but other settings suggest a multi-node cluster\. $detail/,
 		"$settings: no store of its own, and why");
 	like($put->{err}, qr/HINT:  .*paxoskv\.peers = '$id=localhost:7432'/, '... with the way out');
 }
@@ -61,7 +61,7 @@ is($cluster->get(1, 'apple'), 'green', 'named alone in paxoskv.peers it is a clu
 restart_with("paxoskv.node_id = 4\npaxoskv.secret_file = '$secret'\npaxoskv.peer = 'x'");
 $cluster->wait_for('a put', sub { $cluster->try(1, "SELECT paxos_put('apple', 'red')")->{ok} });
 is($cluster->get(1, 'apple'), 'red', 'one that has formed goes on, whatever its settings say');
-$cluster->wait_for('its status to name the mistake', sub { $cluster->status(1, 'detail') eq 'There is no setting paxoskv.peer.' });
-like(slurp_file($node->logfile), qr/a setting has no effect\n.*DETAIL:  There is no setting paxoskv\.peer\./, '... and names the mistake');
+$cluster->wait_for('its status to name the mistake', sub { $cluster->status(1, 'detail') eq 'Unrecognized setting paxoskv.peer.' });
+like(slurp_file($node->logfile), qr/a setting has no effect\n.*DETAIL:  Unrecognized setting paxoskv\.peer\./, '... and names the mistake');
 
 done_testing();

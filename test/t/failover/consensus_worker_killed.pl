@@ -38,7 +38,7 @@ sub check_session
 		my $answer = $client->await($cluster->patience);
 		ok($answer, "$what: a put of the old session comes to an end long before its deadline");
 		is($answer->{state}, '40003', '... as unknown');
-		my ($name) = "@{ $answer->{rows} }" =~ /Command (s\d+-\d+) may be applied or not/;
+		my ($name) = "@{ $answer->{rows} }" =~ /Command (s\d+-\d+) may or may not be applied/;
 		push @names, $name;
 		like($name // '', qr/^s\Q$old\E-\d+$/, '... by its name in the old session: ' . ($name // 'none'));
 		is($client->ask('SELECT 1')->{state}, '00000', '... and its connection lives on');

@@ -38,10 +38,10 @@ for my $case ('leader', 'follower')
 	my $put = $cluster->try($survivor, "$long SELECT paxos_put('$case late', 'never')");
 	is($put->{state}, '53000', "$case left: once it knows, a put is refused at once");
 	like($put->{err}, qr/DETAIL:  The command was not applied and will not be\./, '... and says that it is not applied');
-	like($put->{err}, qr/HINT:  View paxoskv\.nodes shows/, '... and where to look');
+	like($put->{err}, qr/HINT:  See paxoskv\.nodes for/, '... and where to look');
 	my $get = $cluster->try($survivor, "$long SELECT paxos_get('$case before')");
 	is($get->{state}, '53000', "$case left: a linearizable read is refused at once");
-	like($get->{err}, qr/safe to try again/, '... as one that can be repeated');
+	like($get->{err}, qr/safe to retry/, '... as one that can be repeated');
 	is($cluster->try($survivor, "$long SELECT paxos_sync()")->{state}, '53000', "$case left: so is paxos_sync()");
 	is($cluster->try($survivor, "SELECT paxos_get('$case before', consistency => 'local')")->{out}, 'all were there',
 		"$case left: a local read works");

@@ -23,7 +23,7 @@ sub wait_for_way
 	{
 		my ($id, $to) = @$_;
 		$cluster->wait_for("node $id to speak with node $to by way of node $via",
-			sub { trouble($id, $to) =~ /^true spoken with by way of node $via\b/ });
+			sub { trouble($id, $to) =~ /^true relayed through node $via\b/ });
 	}
 	return;
 }

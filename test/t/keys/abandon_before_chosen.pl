@@ -23,7 +23,7 @@ is($cluster->query($other, "SELECT outcome FROM paxos_outcome('s$session-$next',
 my $put;
 $cluster->wait_for('a put that is taken', sub { ($put = $cluster->try($id, "SELECT paxos_put('key', 'second')"))->{state} ne '53000' });
 is($put->{state}, '40003', 'the command of that number, chosen and not yet applied here: unknown');
-like($put->{err}, qr/Command s$session-$next may be applied or not\./, '... as it is');
+like($put->{err}, qr/Command s$session-$next may or may not be applied\./, '... as it is');
 unlike($put->{err}, qr/will be applied/, '... and not promised');
 kill CONT => $apply;
 is($cluster->get($id, 'key'), 'first', 'it had no effect');

@@ -85,7 +85,7 @@ sub end_them
 		like($victim->{text}, qr/terminating connection due to $server_message{$victim->{how}}/,
 			"$victim->{how} before hand-off: the server's own message") unless $expected;
 		like($victim->{text}, qr/DETAIL:  The command was not applied and will not be\./, '... with what is certain');
-		unlike($victim->{text}, qr/may be applied/, '... and no doubt about the command');
+		unlike($victim->{text}, qr/may (?:or may not )?be applied/, '... and no doubt about the command');
 	}
 	CORE::kill('CONT', $worker);
 	$cluster->wait_for("node $id to take puts", sub { $cluster->try($id, "SELECT paxos_put('probe', '1')")->{ok} });
@@ -110,7 +110,7 @@ sub end_them
 	{
 		is($victim->{answer}{state}, '40003', "$victim->{how} after hand-off: 40003") unless $server_message{ $victim->{how} };
 		like($victim->{text}, qr/outcome of the command is unknown/, "$victim->{how} after hand-off: said to be unknown");
-		my ($said) = $victim->{text} =~ /DETAIL:  Command (s\d+-\d+) may be applied or not\./;
+		my ($said) = $victim->{text} =~ /DETAIL:  Command (s\d+-\d+) may or may not be applied\./;
 		ok($said && $said =~ /^s\Q$session\E-\d+$/ && !$names{$said}++, '... with its own name in the detail: ' . ($said // ''));
 		my $asked = $said // '';
 		like($victim->{text}, qr/HINT: .*paxos_outcome\('$asked'\)/, '... and in the hint');

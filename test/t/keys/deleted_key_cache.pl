@@ -58,7 +58,7 @@ $dump->ask('COMMIT');
 $cluster->wait_until_equal;
 my $end_hold = $cluster->hold_table(2, 'paxoskv.state');
 $cluster->query(1, q{SELECT paxos_delete('lock')});
-$cluster->wait_for('apply to give up once', sub { slurp_file($cluster->node(2)->logfile) =~ /cannot apply slot/ });
+$cluster->wait_for('apply to give up once', sub { slurp_file($cluster->node(2)->logfile) =~ /could not apply slot/ });
 $end_hold->();
 is(rows_of(2, 'lock'), 0, 'a delete whose first transaction was aborted is done by the second');
 

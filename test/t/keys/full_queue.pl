@@ -19,7 +19,7 @@ sub is_refused_at_once
 	my $put;
 	$cluster->wait_for("$what to be refused at once", sub {
 			$put = $cluster->try($id, "SET paxoskv.commit_timeout = '200ms'; SELECT paxos_put('impatient', $value)");
-			return $put->{err} =~ /more calls than it can serve in time/;
+			return $put->{err} =~ /this node is overloaded/;
 		});
 	is($put->{state}, '53000', "$what is refused at once behind a line that stands still");
 	like($put->{err}, qr/was not applied and will not be/, '... and not in doubt');

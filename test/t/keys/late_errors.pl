@@ -85,7 +85,7 @@ for my $case (
 {
 	my ($where, $function, @messages) = @$case;
 	my $answer = interrupted(connection(), $function, @messages);
-	like("$answer->{state} $answer->{detail}", qr/^40003 .*applied before that, in slot \d+/, "$function() $where");
+	like("$answer->{state} $answer->{detail}", qr/^40003 .*already been applied, in slot \d+/, "$function() $where");
 }
 is(connection(lock_timeout => '10ms')->ask(query("SELECT paxos_put('a', ''), pg_advisory_xact_lock(1)"))->{state}, '40003', 'lock_timeout');
 

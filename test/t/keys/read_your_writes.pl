@@ -59,7 +59,7 @@ sub wait_in_vain
 wait_in_vain($next + 1000000, '2s');
 is($try->{state}, '53000', 'a slot that never comes: 53000');
 cmp_ok($try->{seconds}, '>', 1.9, '... at the deadline');
-like($try->{err}, qr/Nothing was changed; it is safe to try again\..*HINT:  This node does not know of a write in that slot/s,
+like($try->{err}, qr/Nothing was changed; it is safe to retry\..*HINT:  Check the revision\. Either no write has it yet/s,
 	'... and says that it knows of none');
 
 # ---------------------------------------------------------------- a node whose apply stands still
@@ -69,7 +69,7 @@ my $behind = $cluster->put($leader, 'behind', 'there');
 $cluster->wait_for('the write to be chosen there', sub { $cluster->status($reader, 'chosen_slot') >= $behind });
 wait_in_vain($behind, '2s');
 is($try->{state}, '53000', 'apply waits for a lock: 53000');
-like($try->{err}, qr/slot $behind was not applied .*HINT:  Something may hold a lock on paxoskv\.kv/s, '... and says what may be');
+like($try->{err}, qr/slot $behind was not applied .*HINT:  Another session may hold a lock on paxoskv\.kv/s, '... and says what may be');
 is($cluster->query($reader, "SELECT paxos_wait($next) >= $next"), 't', '... what was applied before is not waited for');
 $client{$reader}->send("SELECT paxos_wait($behind)");
 $release->();

@@ -66,12 +66,12 @@ sub lose
 }
 my $lost = lose("SELECT paxos_put('pear', 'yellow', request_id => 'lost 1')");
 is($lost->{state}, '40003', 'a put that nobody else takes: unknown') or diag $lost->{err};
-like($lost->{err}, qr/Command s\d+-\d+ \(request id "lost 1"\) may be applied or not\./, '... named by number and id');
+like($lost->{err}, qr/Command s\d+-\d+ \(request ID "lost 1"\) may or may not be applied\./, '... named by number and id');
 like($lost->{err}, qr/SELECT \* FROM paxos_outcome\('lost 1'\)/, '... with what to ask');
 $cluster->wait_for('the node to know that it is alone', sub { $cluster->refuses($alone) });
 my $repeated = $cluster->try($alone, "SELECT paxos_put('pear', 'yellow', request_id => 'lost 1')");
 is($repeated->{state}, '53000', 'a repeated call is refused once the node knows that it is alone');
-like($repeated->{err}, qr/DETAIL:  This attempt was not applied and will not be; an earlier one with its request id may have been\./,
+like($repeated->{err}, qr/DETAIL:  This attempt was not applied and will not be; an earlier one with the same request ID may have been\./,
 	'... which it says of itself, not of the first one');
 my ($name) = $lost->{err} =~ /Command (s\d+-\d+) /;
 is($cluster->try($alone, "SELECT * FROM paxos_outcome('lost 1')")->{state}, '53000', 'without a quorum nobody can tell');

@@ -272,6 +272,6 @@ $large->comes_to_show(1, $count, '0|0', '... and all its keys go');
 my $alone = PaxosKV::Cluster->new(nodes => 1, conf => "max_worker_processes = 3\n");
 my $answer = $alone->try(1, q{SET paxoskv.commit_timeout = '3s'; SELECT paxos_lease()});
 is($answer->{state}, '55000', 'no connection gets a lease that nobody would keep alive');
-like($answer->{err}, qr/lease keeper of this node does not run/, '... and is told so');
+like($answer->{err}, qr/lease keeper is not running on this node/, '... and is told so');
 like($alone->query(1, q{SELECT paxos_lease('1 h')}), qr/^\d+$/, 'one with a ttl works');
 done_testing();

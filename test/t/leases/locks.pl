@@ -138,7 +138,7 @@ is($answer->{state}, '00000', 'another one has the lock of a holder that was cut
 my ($token, $granted) = split ' ', $answer->{value};
 cmp_ok($token, '>', $old, '... with a higher token');
 # by the node's own log, as it may be seen later
-my ($ended) = slurp_file($cluster->node($far)->logfile) =~ /^(\S+ \S+ \S+) .*paxoskv ends 1 connections whose leases/m;
+my ($ended) = slurp_file($cluster->node($far)->logfile) =~ /^(\S+ \S+ \S+) .*paxoskv is terminating 1 connections whose leases/m;
 ok($ended, '... whose connection has been ended') or die "node $far has ended nothing\n";
 cmp_ok($cluster->query($near, "SELECT extract(epoch FROM timestamptz '$ended')"), '<=', $granted, '... before that');
 is($holder->ask('SELECT 1')->{state}, 'lost', '... as its client finds');

@@ -52,7 +52,7 @@ CREATE TEMP TABLE kept (partition text, key text, value text);
 \\copy kept FROM '$directory/kv.copy'
 SELECT partition, paxos_batch(array_agg(key), array_agg(value), partition) FROM kept WHERE key !~ '^wide' GROUP BY partition ORDER BY 1;
 SQL
-like($old->{err}, qr/WARNING: .*"paxoskv:cluster" belongs to paxoskv/, 'the recipe of 0.2.0 skips those with a warning');
+like($old->{err}, qr/WARNING: .*"paxoskv:cluster" is reserved for paxoskv/, 'the recipe of 0.2.0 skips those with a warning');
 like($old->{out}, qr/^paxoskv:cluster\|\n.*^zzz\|\d+$/ms, '... and goes on');
 
 done_testing();

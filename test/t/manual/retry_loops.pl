@@ -64,7 +64,7 @@ sub was_unknown
 	my ($key) = @_;
 	my $ids = $cluster->query(2, "SELECT string_agg(request_id, '|') FROM paxos_log(max_rows => NULL) WHERE key = '$key'");
 	my $said = slurp_file($cluster->node(1)->logfile);
-	return scalar(() = $said =~ /the outcome of the command is unknown\n.*\(request id "(?:$ids)"\)/g);
+	return scalar(() = $said =~ /the outcome of the command is unknown\n.*\(request ID "(?:$ids)"\)/g);
 }
 
 check_all_answered(begin('first', @ids), 'all are up');

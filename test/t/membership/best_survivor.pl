@@ -26,7 +26,7 @@ sub force
 		});
 }
 
-like(force($less)->{err}, qr/Node $more answers and has more/, 'who has less is refused, and told where to go');
+like(force($less)->{err}, qr/Node $more is reachable and has more recent data/, 'who has less is refused, and told where to go');
 ok(force($more)->{ok}, 'there a new cluster begins');
 isnt($cluster->status($more, 'cluster_id'), $old_id, '... under another id');
 is($cluster->get($more, 'fig'), 'blue', '... with the last write');

@@ -25,7 +25,7 @@ $cluster->wait_until_equal;
 $cluster->fault($_, 'sync hold /segment') for 2, 3;
 $cluster->wait_for('the majority to be missed',
 	sub { $cluster->try(1, q{SET paxoskv.commit_timeout = '1s'; SELECT paxos_put('a', 'b')}); $cluster->refuses(1) });
-like(force($cluster, 1)->{err}, qr/reaches a majority/, 'no new cluster where a majority answers whose disks stall');
+like(force($cluster, 1)->{err}, qr/can reach a majority/, 'no new cluster where a majority answers whose disks stall');
 $cluster->kill($_) for $cluster->ids;
 
 # ---- the survivor was about to leave
@@ -41,7 +41,7 @@ $caller->send("SELECT paxos_remove_node($leader)");
 $cluster->wait_for('the removal to be declared', sub { $cluster->query($others[0], 'SELECT count(*) FROM paxoskv.changes') });
 $cluster->pause($_) for @others;
 $end_hold->();
-$cluster->wait_for('the leader to propose its own removal', sub { slurp_file($cluster->node($leader)->logfile) =~ /changing the cluster's members/ });
+$cluster->wait_for('the leader to propose its own removal', sub { slurp_file($cluster->node($leader)->logfile) =~ /changing cluster membership/ });
 $cluster->kill($_) for @others;
 
 # ---- a call that is given up
@@ -57,8 +57,8 @@ $cluster->wait_for('the call to wait, and be canceled',
 	sub { $cluster->query($leader, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'") });
 is(($cluster->answers_of($admin))[0]{state}, '57014', 'a call is canceled while the worker stands still');
 kill 'CONT', $worker;
-my $said = $cluster->wait_for('the worker to find it', sub { (slurp_file($cluster->node($leader)->logfile) =~ /begins (a|no) new cluster/)[0] });
-is($said, 'no', '... and is not carried out afterwards');
+my $said = $cluster->wait_for('the worker to find it', sub { (slurp_file($cluster->node($leader)->logfile) =~ /(is forcing|did not force) a new (?:single-node )?cluster/)[0] });
+is($said, 'did not force', '... and is not carried out afterwards');
 
 $cluster->wait_for('the survivor to begin a new cluster', sub { force($cluster, $leader)->{ok} });
 $cluster->put($leader, 'plum', 'red');

@@ -66,7 +66,7 @@ sub check_rows
 
 my @stages = (
 	[ 'when it was just asked', undef ],
-	[ 'when it proposes the change', "changing the cluster's members" ],
+	[ 'when it proposes the change', "changing cluster membership" ],
 	[ 'when the next epoch has begun', 'paxoskv: epoch' ]);
 
 # Node 1 leads, and dies; "then" vote in the end.
@@ -108,7 +108,7 @@ my @release = map { $cluster->hold_table($_, 'paxoskv.closed_sessions') } 1 .. 3
 my $writers = begin_writing(1 .. 3);
 my $client = $cluster->patient_client(1);
 $client->send("SELECT paxos_add_node(5, '$address')");
-$cluster->wait_for('node 5 to copy', sub { $cluster->try(5, 'SELECT detail FROM paxos_status()')->{out} =~ /are being loaded/ });
+$cluster->wait_for('node 5 to copy', sub { $cluster->try(5, 'SELECT detail FROM paxos_status()')->{out} =~ /A snapshot from node \d+ is being loaded/ });
 $writers->run(1);
 is($cluster->query(1, 'SELECT state FROM paxoskv.nodes WHERE node_id = 5'), 'copying', 'a node that has no rows yet does not vote');
 $cluster->kill(5);

@@ -27,7 +27,7 @@ $cluster->wait_until_equal;
 
 my $refused = $cluster->try(1, q{SELECT paxos_force_new_cluster('cluster1', 'by a slip')});
 is($refused->{state}, '55000', 'no new cluster where a majority answers');
-like($refused->{err}, qr/reaches a majority/, 'which is the reason');
+like($refused->{err}, qr/can reach a majority/, 'which is the reason');
 is($cluster->try(1, q{SELECT paxos_force_new_cluster('another', 'x')})->{state}, '22023', 'nor of another name');
 
 # ---- two are lost

@@ -43,7 +43,7 @@ $cluster->query(3, "SELECT paxos_add_node(1, '$address{1}')");
 $address{5} = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
 sub set_nodes { return "SELECT paxos_set_nodes('" . join(',', map { "$_=$address{$_}" } @_) . "')"; }
 $cluster->wait_for('node 1 to serve', sub { $cluster->try(1, 'SELECT paxos_sync()')->{ok} });
-like($cluster->answer(1, set_nodes(2 .. 5))->{err}, qr/55000: this node has left the cluster before the change is complete\nDETAIL:  Node 5/,
+like($cluster->answer(1, set_nodes(2 .. 5))->{err}, qr/55000: this node left the cluster before the membership change completed\nDETAIL:  The change to node 5/,
 	'a node that leaves does not say that all is done while another one is still to come');
 $cluster->forget_node(1);
 $cluster->query(2, set_nodes(2, 3));

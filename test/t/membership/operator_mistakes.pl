@@ -35,7 +35,7 @@ sub lose_log
 $cluster->put(1, 'apple', 'green');
 $cluster->query(1, "ALTER SYSTEM SET paxoskv.listen = '*:$port'");
 $cluster->query(1, 'SELECT pg_reload_conf()');
-$cluster->wait_for('the node to say that a secret is missing', sub { $cluster->status(1, 'detail') =~ /needs a secret/ });
+$cluster->wait_for('the node to say that a secret is missing', sub { $cluster->status(1, 'detail') =~ /requires a secret/ });
 $cluster->put(1, 'apple', 'red');
 pass('a server that cannot begin to listen goes on serving');
 $cluster->query(1, 'ALTER SYSTEM RESET paxoskv.listen');
@@ -63,7 +63,7 @@ $cluster->wait_for('the wait to end with its client', sub {
 		$cluster->query(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_add_node(8%'}) eq '0';
 	});
 $cluster->query(1, 'SELECT paxos_remove_node(8)');
-refused(1, q{SELECT paxos_replace_node(2, 3, '127.0.0.1:9')}, '22023', qr/node 3 is a member already/);
+refused(1, q{SELECT paxos_replace_node(2, 3, '127.0.0.1:9')}, '22023', qr/node 3 is already a member/);
 
 # ---- a server that was removed comes back with its old database
 
@@ -90,7 +90,7 @@ $cluster->wait_for('a new cluster, once the outage is no short one',
 	sub { $cluster->try(1, qq{SELECT paxos_force_new_cluster('$cluster->{name}', E'it''s "burnt"\\n')})->{ok} });
 lose_log(2);
 $cluster->wait_for('the old node to keep its rows',
-	sub { $cluster->status(2, 'detail') =~ /the database has the rows of another cluster/i });
+	sub { $cluster->status(2, 'detail') =~ /the database contains the data of another cluster/i });
 is($cluster->get(2, 'pear', 'local'), 'yellow', 'rows of another cluster stay until somebody drops them');
 $cluster->query(2, 'DROP EXTENSION paxoskv');
 $cluster->create_extension(2);

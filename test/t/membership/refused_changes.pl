@@ -11,23 +11,23 @@ my $cluster = PaxosKV::Cluster->new(nodes => 1);
 
 # [ statement, SQLSTATE, a part of the message ]
 my @refused = (
-	[ q{SELECT paxos_add_node(0, 'db2:7432')}, '22023', 'no node id' ],
+	[ q{SELECT paxos_add_node(0, 'db2:7432')}, '22023', 'invalid node ID' ],
 	[ q{SELECT paxos_add_node(NULL, 'db2:7432')}, '22004', 'must not be null' ],
-	[ q{SELECT paxos_add_node(2, 'db2')}, '22023', 'is no address' ],
-	[ q{SELECT paxos_add_node(2, 'db''2:7432; DROP TABLE x')}, '22023', 'is no address' ],
+	[ q{SELECT paxos_add_node(2, 'db2')}, '22023', 'invalid address' ],
+	[ q{SELECT paxos_add_node(2, 'db''2:7432; DROP TABLE x')}, '22023', 'invalid address' ],
 	[ q{SELECT paxos_remove_node(7)}, '22023', 'has no node 7' ],
 	[ q{SELECT paxos_remove_node(1)}, '55000', 'last node' ],
 	[ q{SET statement_timeout = '20s'; SELECT paxos_remove_node(1, 'all the same')}, '55000', 'last node' ],
-	[ q{SELECT paxos_remove_node(1, '')}, '22023', 'must have 1 to' ],
+	[ q{SELECT paxos_remove_node(1, '')}, '22023', 'must be 1 to' ],
 	[ q{SELECT paxos_replace_node(7, 8, 'db8:7432')}, '22023', 'has no node 7' ],
 	[ q{SELECT paxos_set_nodes('')}, '22023', 'is empty' ],
-	[ q{SELECT paxos_set_nodes('1=a:1,1=b:1')}, '22023', 'named twice' ],
-	[ q{SELECT paxos_set_nodes('1=a:1,2=b:1', '1 second')}, '22023', 'must be 10 seconds' ],
-	[ q{SELECT paxos_transfer_leader(2)}, '22023', 'does not vote' ],
-	[ q{SELECT paxos_transfer_leader()}, '55000', 'no other node can lead' ],
-	[ q{SELECT paxos_force_new_cluster('cluster1', 'because')}, '55000', 'reaches a majority' ],
-	[ q{SELECT paxos_put('node/2', 'in', 'paxoskv:cluster')}, '42501', 'belongs to paxoskv' ],
-	[ q{SELECT paxos_clear('paxoskv:cluster')}, '42501', 'belongs to paxoskv' ],
+	[ q{SELECT paxos_set_nodes('1=a:1,1=b:1')}, '22023', 'listed twice' ],
+	[ q{SELECT paxos_set_nodes('1=a:1,2=b:1', '1 second')}, '22023', 'must be between 10 seconds' ],
+	[ q{SELECT paxos_transfer_leader(2)}, '22023', 'is not a voting member' ],
+	[ q{SELECT paxos_transfer_leader()}, '55000', 'no other node can become the leader' ],
+	[ q{SELECT paxos_force_new_cluster('cluster1', 'because')}, '55000', 'can reach a majority' ],
+	[ q{SELECT paxos_put('node/2', 'in', 'paxoskv:cluster')}, '42501', 'is reserved for paxoskv' ],
+	[ q{SELECT paxos_clear('paxoskv:cluster')}, '42501', 'is reserved for paxoskv' ],
 	[ q{BEGIN READ ONLY; SELECT paxos_add_node(2, 'db2:7432')}, '25006', 'read-only' ],
 );
 for (@refused)
@@ -88,7 +88,7 @@ sub try_to_add
 			return $answer->{err} =~ $expected && $answer;
 		});
 }
-like(try_to_add(5, qr/cannot become node 5/)->{err}, qr/DETAIL:  Its paxoskv.node_id is another one/, 'a notice names a wrong id');
+like(try_to_add(5, qr/not configured to join as node 5/)->{err}, qr/DETAIL:  It has a different paxoskv.node_id/, 'a notice names a wrong id');
 my $not_empty = try_to_add(4, qr/server at "\Q$taken\E" is not empty/);
 is($not_empty->{state}, '55000', 'a server of another cluster is refused');
 like($not_empty->{err}, qr/HINT: .*remove its log directory/, '... with the way out');

@@ -30,14 +30,14 @@ $cluster->wait_for('a leader to hand over at a smart shutdown', sub {
 		return $after > $before;
 	});
 $cluster->wait_until_formed;
-like(join('', map { slurp_file($cluster->node($_)->logfile) } $cluster->ids), qr/What has changed: node \d leads, as node \d shuts down/, 'a smart shutdown of the leader hands over');
+like(join('', map { slurp_file($cluster->node($_)->logfile) } $cluster->ids), qr/Reason: node \d leads, as node \d shuts down/, 'a smart shutdown of the leader hands over');
 
 # ---- refusals
 
 $cluster->wait_until_connected(2);
 my $moved = $cluster->answer(2, "SELECT paxos_move_node(3, '" . unused_address() . "')");
 is($moved->{state}, '55000', 'a node that tells its own address is not moved by a call');
-like($moved->{err}, qr/node 3 says that it is reached at "127\.0\.0\.1:@{[ $cluster->peer_port(3) ]}"/, '... and that is the reason');
+like($moved->{err}, qr/node 3 advertises a different address, "127\.0\.0\.1:@{[ $cluster->peer_port(3) ]}"/, '... and that is the reason');
 
 $address{$_} = unused_address() for 4 .. 10;
 my $client = $cluster->patient_client(2);
@@ -45,13 +45,13 @@ my $pid = $cluster->ask($client, 'SELECT pg_backend_pid()')->{value};
 $cluster->ask($client, 'SET log_min_messages = notice');
 $client->send(set_nodes(1 .. 9));
 $cluster->wait_for('the call to wait for six more nodes',
-	sub { slurp_file($cluster->node(2)->logfile) =~ /NOTICE:  node \d waits for an empty server/ });
+	sub { slurp_file($cluster->node(2)->logfile) =~ /NOTICE:  node \d is waiting for an empty server/ });
 my $tenth = $cluster->answer(2, "SELECT paxos_add_node(10, '$address{10}')");
 is($tenth->{state}, '22023', 'a tenth node is refused');
 like($tenth->{err}, qr/cannot have more than 9 nodes/, '... as one too many');
 $cluster->query(2, "SELECT pg_cancel_backend($pid)");
 my ($cancelled) = $cluster->answers_of($client);
-like("@{ $cancelled->{rows} }", qr/agreed on in slot \d+, and goes on/, 'a cancelled wait says that the change goes on');
+like("@{ $cancelled->{rows} }", qr/recorded in slot \d+ and continues/, 'a cancelled wait says that the change goes on');
 $cluster->query(2, set_nodes(1 .. 3));
 
 # ---- the leader dies
@@ -100,13 +100,13 @@ for my $id (4, 5)
 {
 	my $refused = $cluster->wait_for("node $id to be missed", sub {
 			my $answer = $cluster->try(2, "SET paxoskv.commit_timeout = '2s'; SELECT paxos_transfer_leader($id)");
-			return $answer->{err} =~ /node $id cannot lead now\nDETAIL:  It does not answer/ && $answer;
+			return $answer->{err} =~ /node $id cannot become the leader now\nDETAIL:  It is not reachable/ && $answer;
 		});
 	is($refused->{state}, '55000', "node $id is away, and can't be made to lead");
 }
 my $too_few = $cluster->answer(2, 'SELECT paxos_remove_node(1)');
 is($too_few->{state}, '55000', 'a third one is not removed meanwhile');
-like($too_few->{err}, qr/DETAIL: .*not: .*4, 5\. Nothing was changed\.\nHINT:  Start node 5, or .*force_reason/, '... with the way out');
+like($too_few->{err}, qr/DETAIL: .*unreachable: .*4, 5\)\. Nothing was changed\.\nHINT:  Start node 5, or .*force_reason/, '... with the way out');
 
 # ---- a node that was removed
 
@@ -115,6 +115,6 @@ $cluster->wait_until_formed;
 $cluster->wait_for('two nodes to be removed', sub { $cluster->try(2, set_nodes(1 .. 3))->{ok} });
 $cluster->wait_for('node 4 to know it', sub { $cluster->status(4, 'role') eq 'removed' });
 like($cluster->try(4, q{SELECT paxos_get('apple', consistency => 'local')})->{err},
-	qr/NOTICE: .*this node was removed from the cluster\nDETAIL:  Its rows are as of slot \d+/, 'its local reads say how old they are');
+	qr/NOTICE: .*this node was removed from the cluster\nDETAIL:  Its data is as of slot \d+/, 'its local reads say how old they are');
 
 done_testing();

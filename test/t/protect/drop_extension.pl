@@ -14,7 +14,7 @@ my $cluster = PaxosKV::Cluster->new(nodes => 1, start => 0, conf => "paxoskv.dat
 my $node = $cluster->node(1);
 $cluster->start(1);
 $cluster->wait_for('the apply worker to miss its database',
-	sub { slurp_file($node->logfile) =~ /paxoskv waits for database "store" to be created/ });
+	sub { slurp_file($node->logfile) =~ /paxoskv is waiting for database "store" to be created/ });
 pass('without its database the server runs, and says what it waits for');
 $node->safe_psql('postgres', 'CREATE DATABASE other');
 my $create = $cluster->try(1, 'CREATE EXTENSION paxoskv', database => 'other');
@@ -39,7 +39,7 @@ for my $case ([ 'DROP DATABASE store', 'postgres' ], [ 'DROP DATABASE store WITH
 	my $try = $cluster->try(1, $statement, database => $database);
 	is($try->{state}, '55006', "$statement: refused");
 	# not after PostgreSQL's own wait for the database's other sessions
-	like($try->{err}, qr/HINT:  To leave the cluster for good, remove paxoskv from shared_preload_libraries/,
+	like($try->{err}, qr/HINT:  If the other nodes are to continue, call paxos_remove_node\(\) first\. .* permanently, remove paxoskv from shared_preload_libraries/,
 		'... at once, with the way to leave');
 }
 is(in_store("SELECT paxos_put('second', 'put')")->{state}, '00000', 'puts go on');
@@ -63,7 +63,7 @@ $cluster->stop(1);
 my $offset = -s $node->logfile;
 $cluster->start(1);
 $cluster->wait_for('the apply worker to miss its database again',
-	sub { slurp_file($node->logfile, $offset) =~ /waits for database "store"/ });
+	sub { slurp_file($node->logfile, $offset) =~ /is waiting for database "store"/ });
 is($cluster->try(1, 'ALTER DATABASE shop RENAME TO store')->{state}, '00000', 'the database comes back by its name');
 is(in_store('CREATE EXTENSION paxoskv')->{state}, '00000', '... with a new extension');
 $cluster->wait_for('a put', sub { in_store("SELECT paxos_put('new', 'cluster')")->{ok} });

@@ -59,7 +59,7 @@ for my $statement ('REINDEX TABLE %s', 'LOCK TABLE %s', 'ALTER TABLE %s ENABLE R
 {
 	my $answer = $cluster->try(1, sprintf($loop, '', $statement));
 	is($answer->{state}, '42501', "a loop over all tables with $statement is refused");
-	like($answer->{err}, qr/HINT: .* leave out schema paxoskv/, '... and told what to leave out');
+	like($answer->{err}, qr/HINT: .* skip schema paxoskv/, '... and told what to leave out');
 	is($cluster->try(1, sprintf($loop, ", 'paxoskv'", $statement))->{state}, '00000', '... which helps');
 }
 

@@ -177,7 +177,7 @@ $node->append_conf('postgresql.conf', "max_worker_processes = 0\n");
 $node->restart;
 is($cluster->status(1, 'role'), 'starting', 'without workers it is starting forever');
 refused('DROP EXTENSION paxoskv CASCADE', '55006', '... and the extension stays');
-like($cluster->try(1, 'DROP EXTENSION paxoskv')->{err}, qr/paxoskv is starting/, '... for that reason');
+like($cluster->try(1, 'DROP EXTENSION paxoskv')->{err}, qr/paxoskv is still starting/, '... for that reason');
 refused('DROP DATABASE postgres', '55006', '... as does the database', database => 'template1');
 refused("COPY paxoskv.kv FROM '$copied'", '42501', '... and the rows are as they are');
 $node->append_conf('postgresql.conf', "max_worker_processes = 8\n");

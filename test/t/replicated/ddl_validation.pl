@@ -103,7 +103,7 @@ subtest 'a function that each node runs' => sub {
 	define(q{CREATE FUNCTION by_node() RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('paxoskv.node_id'); END$$},
 		'ALTER TABLE items ADD a int DEFAULT by_node()');
 	everywhere('SELECT a FROM replicated.items', 1, "that of a default runs on the origin alone");
-	not_defined('function in C', q{CREATE FUNCTION in_c() RETURNS trigger LANGUAGE c AS 'paxoskv', 'paxoskv_capture'});
+	not_defined('function written in C', q{CREATE FUNCTION in_c() RETURNS trigger LANGUAGE c AS 'paxoskv', 'paxoskv_capture'});
 	define('CREATE TABLE sums (id int PRIMARY KEY CHECK (by_block(id) > 0), a int DEFAULT by_block(2), b int GENERATED ALWAYS AS (by_block(id)) STORED)');
 	not_defined('function', 'ALTER TABLE sums ALTER b SET EXPRESSION AS (by_block(a))') if $major >= 17;
 	$cluster->query(1, 'INSERT INTO replicated.sums VALUES (1)');
@@ -111,7 +111,7 @@ subtest 'a function that each node runs' => sub {
 
 	define('CREATE FUNCTION half(n int) RETURNS int IMMUTABLE RETURN n / 2', 'CREATE FUNCTION quarter(n int) RETURNS int IMMUTABLE RETURN half(half(n))',
 		'CREATE UNIQUE INDEX ON items (quarter(id))');
-	not_defined('another body', 'CREATE OR REPLACE FUNCTION half(n int) RETURNS int IMMUTABLE RETURN n / 3');
+	not_defined('change to function', 'CREATE OR REPLACE FUNCTION half(n int) RETURNS int IMMUTABLE RETURN n / 3');
 	refused('INSERT INTO replicated.items VALUES (2)', '23505', 'quarter');
 };
 

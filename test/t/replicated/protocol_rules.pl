@@ -105,7 +105,7 @@ for my $round (1 .. @losers)
 	everywhere('SELECT count(*), min(n), sum(n) FROM replicated.pairs', (3 * $round + 1) . "|0|$round", '... those around it have, in one batch or not');
 	everywhere(sprintf($is_direct, "${round}1"), $stays_direct, '... and the next one takes a subtransaction only if something was written in vain');
 }
-unlike(slurp_file($cluster->node($_)->logfile), qr/cannot apply slot|apply has stopped/, "node $_ does not complain of it") for $cluster->ids;
+unlike(slurp_file($cluster->node($_)->logfile), qr/could not apply slot|apply has stopped/, "node $_ does not complain of it") for $cluster->ids;
 
 # ---------------------------------------------------------------- W12: texts mean the same everywhere
 

@@ -75,7 +75,7 @@ for my $id (1, 2)
 my @releases = map { $cluster->hold_table($_, 'paxoskv.void_numbers') } 1, 2;
 $cluster->start(3);
 $cluster->wait_for('the sender to wait', sub {
-		grep { $cluster->query($_, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE 'sending the rows%'}) } 1, 2;
+		grep { $cluster->query($_, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE 'sending a snapshot%'}) } 1, 2;
 	});
 define('ALTER TABLE owners ADD COLUMN town text');
 $cluster->wait_until_equal(1, 2);
@@ -99,7 +99,7 @@ $cluster->wait_for('node 2 to stop', sub {
 		$cluster->query(1, 'SELECT count(*) FROM paxos_verify()');
 		return $cluster->try(2, 'SELECT paxos_sync()')->{state} eq '55000';
 	});
-like($cluster->status(2, 'detail'), qr/The rows of replicated\.\w+ are not as they were written/, 'it says which table differs');
+like($cluster->status(2, 'detail'), qr/The rows of replicated\.\w+ differ from what was written/, 'it says which table differs');
 cmp_ok($cluster->query(2, 'SELECT paxos_resync()'), '>', 1, 'paxos_resync()');
 is($cluster->query(2, q{SELECT count(*) FROM replicated.items WHERE text = 'forged'}), 0, 'the forged row is gone');
 all_agree('after paxos_resync()');

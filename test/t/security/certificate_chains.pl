@@ -42,7 +42,7 @@ $cluster->comes_to_show(1, 'SELECT detail FROM paxos_status()', 'A certificate r
 
 $certificates->revoke($crls, ca => 'issuing', names => ['node2'], days => 9);
 $cluster->node(2)->restart;
-$cluster->comes_to_show(1, "SELECT ($trouble) LIKE '%certificate that is revoked%'", 't', 'a CRL in ssl_crl_dir takes effect without a reload');
+$cluster->comes_to_show(1, "SELECT ($trouble) LIKE '%has a revoked certificate%'", 't', 'a CRL in ssl_crl_dir takes effect without a reload');
 
 $certificates->revoke($crls, ca => 'issuing', names => [], days => 9);
 $certificates->revoke($crls, ca => 'root', names => ['issuing'], days => 9);
@@ -54,7 +54,7 @@ $certificates->sign('other_issuing', ca => 'other_root');
 $certificates->bundle('mixed.crt', 'root.crt', 'issuing.crt', 'other_issuing.crt');
 $cluster->node(1)->append_conf('postgresql.conf', "paxoskv.tls_ca_file = '" . $certificates->file('mixed.crt') . "'");
 $cluster->node(1)->reload;
-$cluster->wait_for('the refusal', sub { slurp_file($cluster->node(1)->logfile) =~ /either all intermediate CAs/ });
+$cluster->wait_for('the refusal', sub { slurp_file($cluster->node(1)->logfile) =~ /either all of its intermediate CAs/ });
 pass('a CA without its root is refused where it would undo that');
 
 done_testing();

@@ -147,9 +147,9 @@ my ($odd) = grep { $_ != $leader } @ids;
 my $node = $cluster->node($odd);
 my $wrong = $cluster->write_secret(PostgreSQL::Test::Utils::tempdir() . '/wrong.secret', 'pear');
 my %refusals = (
-	"'$wrong'" => qr/has another secret \(paxoskv\.secret_file\)|the secrets differ/,
+	"'$wrong'" => qr/has a different secret \(paxoskv\.secret_file\)|the secrets differ/,
 	# whichever of the two dialled the other says it
-	"''" => qr/has (?:no|a) secret, and this node has (?:one|none)|a secret is required|refusing node has no secret/);
+	"''" => qr/has (?:no|a) secret, but this node has (?:one|none)|a secret is required|refusing node has no secret/);
 for my $file (sort keys %refusals)
 {
 	my %offset = map { $_ => -s $cluster->node($_)->logfile } @ids;
@@ -186,6 +186,6 @@ my $put = $cluster->wait_for('the refusal of the file',
 		my $try = $cluster->try($odd, "SET paxoskv.commit_timeout = '1s'; SELECT paxos_put('a', 'b')");
 		return $try->{state} eq '55000' ? $try : undef;
 	});
-like($put->{err}, qr/others than its owner may read or write it/, 'a secret that others may read is not used');
+like($put->{err}, qr/it has group or world access/, 'a secret that others may read is not used');
 
 done_testing();

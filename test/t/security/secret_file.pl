@@ -30,7 +30,7 @@ is($cluster->get(1, 'with'), 'the same secret', 'a link to a file with a byte-or
 
 mkfifo("$directory/pipe", 0600) or die "pipe: $!";
 $cluster->write_secret("$directory/blank", ' ');
-my %refused = (pipe => qr/it is no ordinary file/, blank => qr/it is empty/, missing => qr/No such file/);
+my %refused = (pipe => qr/it is not a regular file/, blank => qr/it is empty/, missing => qr/No such file/);
 for my $name (sort keys %refused)
 {
 	restart_with("$directory/$name");
@@ -39,7 +39,7 @@ for my $name (sort keys %refused)
 			return $try->{state} eq '55000' && $try->{err} =~ /secret_file/ ? $try : undef;
 		});
 	like($put->{err}, qr/DETAIL:  .*File "\Q$directory\E\/$name": $refused{$name}/, "$name: DETAIL says what is wrong");
-	like($put->{err}, qr/HINT:  It must be a file that belongs to .* goes on by itself\./, '... HINT says what to do');
+	like($put->{err}, qr/HINT:  The file must be owned by .* resumes automatically once the file is fixed\./, '... HINT says what to do');
 	is($cluster->get(3, 'with', 'local'), 'the same secret', '... local reads go on');
 }
 
@@ -48,7 +48,7 @@ $cluster->wait_for('the node to be dormant', sub { $cluster->status(3, 'detail')
 like($cluster->query(3, 'SELECT count(*), max(trouble) FILTER (WHERE self) FROM paxoskv.nodes'), qr/^3\|paxoskv\.secret_file cannot be used/,
 	'paxoskv.nodes lists the nodes, and says what is wrong');
 chmod 0644, $cluster->write_secret("$directory/late", 'apple');
-$cluster->wait_for('the new reason', sub { $cluster->status(3, 'detail') =~ /others than its owner/ });
+$cluster->wait_for('the new reason', sub { $cluster->status(3, 'detail') =~ /it has group or world access/ });
 pass('the status follows when the file has another problem');
 
 $node->append_conf('postgresql.conf', "paxoskv.secret_file = '$directory/notepad'");
@@ -60,8 +60,8 @@ is($cluster->get(3, 'with'), 'the same secret', 'mended, the node takes part aga
 my $offset = -s $node->logfile;
 $node->append_conf('postgresql.conf', "paxoskv.secret_file = '$directory/blank'");
 $node->reload;
-$cluster->wait_for('the status to say so', sub { $cluster->status(3, 'detail') =~ /stay as they were .*blank": it is empty/ });
-like(slurp_file($node->logfile, $offset), qr/stay as they were before the reload/, 'a reload with an empty file: log and status say so');
+$cluster->wait_for('the status to say so', sub { $cluster->status(3, 'detail') =~ /were not reloaded.*blank": it is empty/ });
+like(slurp_file($node->logfile, $offset), qr/were not reloaded/, 'a reload with an empty file: log and status say so');
 is($cluster->query(3, 'SELECT bool_and(connected) FROM paxoskv.nodes'), 't', '... the node goes on with the secret that it had');
 $cluster->write_secret("$directory/blank", 'apple');
 $node->reload;

@@ -50,7 +50,7 @@ $alone->wait_for('the status to say what is wrong', sub { $alone->status(1, 'det
 is($alone->get(1, 'apple'), 'green', 'a server that can use no secret is not reached, and goes on alone');
 $alone->node(1)->append_conf('postgresql.conf', "paxoskv.secret_file = ''\n");
 $alone->node(1)->reload;
-$alone->wait_for('the log to say where it listens', sub { slurp_file($alone->node(1)->logfile) =~ /listening for other nodes at 127\.0\.0\.1:$port/ });
+$alone->wait_for('the log to say where it listens', sub { slurp_file($alone->node(1)->logfile) =~ /listening for other nodes on 127\.0\.0\.1:$port/ });
 pass('mended, it listens');
 
 done_testing();

@@ -60,17 +60,17 @@ sub log_ends { return { map { $_ => -s $cluster->node($_)->logfile } @ids }; }
 
 # What the others say of it, and what the node hears.
 my @refused = (
-	[ expired => 'has a certificate that has expired', 'this node\'s certificate has expired' ],
-	[ early => 'has a certificate that is not valid yet', 'this node\'s certificate is not valid yet' ],
-	[ elsewhere => 'has a certificate for another name than its address has', 'this node\'s certificate is for another name than its address has' ],
-	[ stranger => 'has a certificate that no CA in paxoskv.tls_ca_file has signed', 'no CA in paxoskv.tls_ca_file there has signed this node\'s certificate' ]);
+	[ expired => 'has an expired certificate', 'this node\'s certificate has expired' ],
+	[ early => 'has a certificate that is not yet valid', 'this node\'s certificate is not yet valid' ],
+	[ elsewhere => 'has a certificate that does not match its host name', 'this node\'s certificate does not match its host name' ],
+	[ stranger => 'has a certificate that is not signed by a CA in paxoskv.tls_ca_file', 'this node\'s certificate is not signed by a CA in the refusing node\'s paxoskv.tls_ca_file' ]);
 for (@refused)
 {
 	my ($name, $theirs, $ours) = @$_;
 	my $from = log_ends();
 	configure($odd, certificate($name));
 	$node->reload;
-	$cluster->wait_for("a refusal of the certificate \"$name\"", sub { log_since($odd, $from) =~ /refuses this one: \Q$ours\E\n/ });
+	$cluster->wait_for("a refusal of the certificate \"$name\"", sub { log_since($odd, $from) =~ /refused this node: \Q$ours\E\n/ });
 	pass("$name: the node hears why");
 	$cluster->wait_for('the others to say why', sub { log_since($other, $from) =~ /node $odd: refused the node at [\d.:]+: it \Q$theirs\E\n/ });
 	pass('... the others say why');
@@ -79,7 +79,7 @@ for (@refused)
 $cluster->put($odd, 'apple', 'red');
 $node->restart;
 $cluster->wait_for('the view to say why', sub {
-		$cluster->query($other, "SELECT trouble FROM paxoskv.nodes WHERE node_id = $odd AND NOT connected") =~ /no CA in paxoskv.tls_ca_file has signed/;
+		$cluster->query($other, "SELECT trouble FROM paxoskv.nodes WHERE node_id = $odd AND NOT connected") =~ /not signed by a CA in paxoskv.tls_ca_file/;
 	});
 pass('restarted, the node is refused, and paxoskv.nodes says why');
 is($cluster->get($odd, 'apple', 'local'), 'red', '... it reads locally');
@@ -88,7 +88,7 @@ my $from = log_ends();
 $node->reload;
 $cluster->wait_until_formed;
 pass('with a good certificate it is let in without a restart');
-$cluster->wait_for('a word of the certificate that ends soon', sub { log_since($odd, $from) =~ /WARNING: .*this node's certificate ends in 8 days/ });
+$cluster->wait_for('a word of the certificate that ends soon', sub { log_since($odd, $from) =~ /WARNING: .*this node's certificate expires in 8 days/ });
 $cluster->wait_for('the view to have it, too', sub {
 		$cluster->query($other, "SELECT node_id FROM paxoskv.nodes WHERE certificate_ends_at < now() + interval '30 days'") eq $odd;
 	});
@@ -99,8 +99,8 @@ pass('a certificate that ends soon is in the log and in the view');
 chmod 0644, $certificates->file('stranger.key');
 my %broken = (
 	'none.crt' => [ qr/none\.crt": No such file/, tls_cert_file => $certificates->file('none.crt') ],
-	'another key' => [ qr/early\.key" is not that of the certificate in/, tls_cert_file => $file{'server.crt'}, tls_key_file => $certificates->file('early.key') ],
-	'a key for all' => [ qr/stranger\.key": others than its owner may read/, certificate('stranger') ],
+	'another key' => [ qr/early\.key" does not match the certificate in/, tls_cert_file => $file{'server.crt'}, tls_key_file => $certificates->file('early.key') ],
+	'a key for all' => [ qr/stranger\.key": it has group or world access/, certificate('stranger') ],
 	'a CA that is none' => [ qr/index\.txt": ./, tls_ca_file => $certificates->file('index.txt') ]);
 for my $what (sort keys %broken)
 {
@@ -108,16 +108,16 @@ for my $what (sort keys %broken)
 	$from = log_ends();
 	configure($odd, certificate('server'), tls_ca_file => '', %settings);
 	$node->reload;
-	$cluster->wait_for("$what to be refused", sub { log_since($odd, $from) =~ /stay as they were before the reload/ });
+	$cluster->wait_for("$what to be refused", sub { log_since($odd, $from) =~ /were not reloaded/ });
 	like(log_since($odd, $from), qr/DETAIL:  .*$detail/, "$what: a reload changes nothing, and the log says why");
-	$cluster->wait_for('the status to say so', sub { $cluster->status($odd, 'detail') =~ /stay as they were before the last reload\. .*$detail/ });
+	$cluster->wait_for('the status to say so', sub { $cluster->status($odd, 'detail') =~ /were not reloaded\. .*$detail/ });
 }
 $node->restart;
 my $try = $cluster->wait_for('the refusal to start with them', sub {
 		my $put = $cluster->try($odd, "SELECT paxos_put('a', 'b')");
 		return $put->{state} eq '55000' ? $put : undef;
 	});
-like($try->{err}, qr/certificate for TLS cannot be used/, 'a node that starts with them takes no part, and says why');
+like($try->{err}, qr/TLS certificate cannot be used/, 'a node that starts with them takes no part, and says why');
 configure($odd, certificate('server'), tls_ca_file => '');
 $node->reload;
 $cluster->wait_until_formed;
@@ -128,9 +128,9 @@ is($cluster->status($odd, 'detail'), '', 'mended, it goes on by itself');
 $from = log_ends();
 configure($odd, tls => 'off');
 $node->restart;
-$cluster->wait_for('a refusal of clear text', sub { log_since($odd, $from) =~ /refuses this one: TLS is required \(paxoskv\.tls\)|asked for TLS, which is off here/ });
+$cluster->wait_for('a refusal of clear text', sub { log_since($odd, $from) =~ /refused this node: TLS is required \(paxoskv\.tls\)|requested TLS, but paxoskv\.tls is off/ });
 $cluster->wait_for('the others to say so', sub {
-		log_since($other, $from) =~ /speaks clear text, and this node takes TLS alone|failed: it .*speaks clear text/;
+		log_since($other, $from) =~ /uses plaintext, but this node requires TLS|failed: it .*uses plaintext/;
 	});
 pass('clear text is refused where TLS is required, and both sides say so');
 configure($odd, tls => 'require');

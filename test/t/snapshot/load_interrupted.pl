@@ -140,7 +140,7 @@ goes_on('a server killed before the commit');
 
 # ---------------------------------------------------------------- after the commit
 
-my $finished = q(paxoskv has finished loading another node's rows);
+my $finished = q(paxoskv finished loading a snapshot);
 is(log_lines($finished), 0, 'until here nothing was left to be finished');
 bring_to_commit();
 CORE::kill('STOP', $cluster->worker_pid(3, 'consensus'));
@@ -154,19 +154,19 @@ goes_on('a server killed after the commit');
 
 # ---------------------------------------------------------------- its disk is full
 
-sub loads_begun { return scalar(() = map { slurp_file($cluster->node($_)->logfile) =~ /paxoskv sends its rows to node 3/g } 1, 2); }
+sub loads_begun { return scalar(() = map { slurp_file($cluster->node($_)->logfile) =~ /paxoskv is sending a snapshot to node 3/g } 1, 2); }
 
 leave_behind();
 # more than the old files have room for
 $cluster->query(1, "SELECT paxos_put('large', repeat('x', 2000000))");
-my ($begun, $failed) = (loads_begun(), log_lines('could not load the rows of node \d'));
+my ($begun, $failed) = (loads_begun(), log_lines('could not load a snapshot from node \d'));
 $disk->fill;
 $cluster->start(3);
 $cluster->wait_for('several attempts', sub { loads_begun() >= $begun + 3 });
 is(rows(), $generation - 1 . ', 500', "where the database's disk is full it has the old rows");
 $cluster->wait_for('it to say why',
-	sub { log_lines('could not load the rows of node \d: could not extend file .*: No space left on device') >= 1 });
-cmp_ok(log_lines('could not load the rows of node \d') - $failed, '<=', 2, '... once, or again after a minute');
+	sub { log_lines('could not load a snapshot from node \d: could not extend file .*: No space left on device') >= 1 });
+cmp_ok(log_lines('could not load a snapshot from node \d') - $failed, '<=', 2, '... once, or again after a minute');
 is($cluster->try(3, q{SELECT paxos_put('a', 'b')})->{state}, '53000', '... its clients are refused');
 ok($cluster->put(1, 'meanwhile', 'yes'), '... the others go on');
 $disk->empty;

@@ -55,7 +55,7 @@ $cluster->wait_for('another consensus worker', sub { my $now = $cluster->worker_
 $cluster->fault(3);
 my ($answer) = $cluster->answers_of($client);
 is($answer->{state}, '00000', 'paxos_resync() is answered by the next life');
-$cluster->wait_for('it to find what was committed', sub { log_lines(3, q(finished loading another node's rows)) == 1 });
+$cluster->wait_for('it to find what was committed', sub { log_lines(3, q(finished loading a snapshot)) == 1 });
 $cluster->wait_until_formed;
 $cluster->put(3, 'after', 'yes');
 all_agree('a consensus worker ended while a table was committed');

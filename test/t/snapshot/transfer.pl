@@ -146,7 +146,7 @@ pass('puts go on, on the others');
 # ---------------------------------------------------------------- its worker is ended half way
 
 $cluster->query(3, q{SELECT pg_terminate_backend(pid) FROM paxoskv.snapshot_progress});
-$cluster->wait_for('it to be noticed', sub { log_lines(3, 'could not load the rows of node \d: the worker that loaded them was ended') });
+$cluster->wait_for('it to be noticed', sub { log_lines(3, 'could not load a snapshot from node \d: the snapshot receiver was terminated') });
 $cluster->wait_for('the sender to end, though it waits for a lock', sub { progress($source, 'pid IS NULL', 'sending') ne 'f' });
 $cluster->wait_for('node 3 to begin anew by itself', sub { is_half_way(3) });
 is($cluster->get(3, 'g1', 'local'), 'old', 'when its worker was ended half way it has the old rows, and begins anew');
@@ -212,7 +212,7 @@ my $stopped = $cluster->try(2, q{SELECT paxos_get('g7')});
 like($stopped->{err}, qr/HINT:  .*paxos_resync\(\)/, 'a node with other rows says what to do');
 $cluster->wait_for('its log to be compared', sub {
 		return $cluster->try(2, q{SELECT paxos_get('g7')})->{err} =~
-			/HINT:  .*takes the rows of another one, .* The logs agree from slot \d+ on, and older writes can't be compared\./;
+			/HINT:  .*loads a snapshot from another node, .* The logs match from slot \d+ on; older writes cannot be compared\./;
 	});
 $cluster->stop(2);
 $cluster->start(2);
@@ -237,7 +237,7 @@ behind_its_back(2, q{UPDATE pg_index SET indisready = false WHERE indexrelid = '
 $cluster->wait_until_formed;
 $cluster->wait_until_connected(2);
 is($cluster->query(2, q{SELECT paxos_resync() > 0}), 't', 'a row that no index leads to');
-is(log_lines(2, 'could not load .*: the table that came has not the state hash'), 1, '... is found before anything counts');
+is(log_lines(2, 'could not load .*: snapshot does not match its state hash'), 1, '... is found before anything counts');
 all_agree('and gone in the end');
 
 is($cluster->query(2, q{SELECT paxos_resync() > 0}), 't', 'where nothing is wrong it does no harm');
@@ -254,7 +254,7 @@ $cluster->create_extension(2);
 wait_for_load(2, $loads + 1);
 $cluster->wait_until_formed;
 is($cluster->query(2, 'SELECT count(*) FROM paxoskv.kv'), $rows, 'a database made anew gets its rows again');
-is(log_lines(2, 'the database is older than the log|log begins behind'), 0, 'without being refused');
+is(log_lines(2, 'the database is older than the start of the log|log was trimmed through'), 0, 'without being refused');
 all_agree('after that');
 
 # ---------------------------------------------------------------- where nobody can
@@ -267,7 +267,7 @@ $cluster->wait_until_connected(2);
 my $full = $cluster->try(2, 'SELECT paxos_resync()');
 is($full->{state}, '55000', 'without a place for a worker');
 like($full->{err}, qr/DETAIL:  Node \d: all background workers are in use on this node\./, '... it is said');
-cmp_ok(log_lines(2, q(paxoskv cannot load another node's rows now: all background workers are in use)), '<=', 2, '... once in the log');
+cmp_ok(log_lines(2, q(paxoskv could not load a snapshot: all background workers are in use)), '<=', 2, '... once in the log');
 $cluster->put(2, 'full', 'x');
 is($cluster->get(2, 'full'), 'x', '... and the node goes on as before');
 
@@ -275,7 +275,7 @@ $cluster->stop($_) for 1, 3;
 $cluster->wait_for('node 2 to know', sub { $cluster->refuses(2) });
 my $nobody = $cluster->try(2, 'SELECT paxos_resync()');
 is($nobody->{state}, '55000', 'without another node there is none to take rows from');
-like($nobody->{err}, qr/DETAIL:  No other node is connected/, '... as it says');
+like($nobody->{err}, qr/DETAIL:  No connected node has applied/, '... as it says');
 is($cluster->get(2, 'g7', 'local'), 'new', '... and the rows stay');
 
 my $alone = PaxosKV::Cluster->new(nodes => 1);

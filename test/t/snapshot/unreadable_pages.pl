@@ -90,9 +90,9 @@ my ($answer) = $cluster->answers_of($client);
 is($answer->{state}, '00000', 'paxos_resync() heals them') or diag(join "\n", @{ $answer->{rows} });
 is($earlier->ask('SELECT count(*) FROM paxoskv.kv')->{value}, 2001, '... who had a snapshot before it sees rows, not an empty table');
 $earlier->ask('COMMIT');
-my @said = log_of() =~ /(could not load the rows of node \d: invalid page .*)/g;
+my @said = log_of() =~ /(could not load a snapshot from node \d: invalid page .*)/g;
 is(scalar @said, 1, '... having said once why') or diag("@said");
-like(log_of(), qr/DETAIL:  The next attempt reads nothing of this node's own rows\./, '... and what comes of it');
+like(log_of(), qr/DETAIL:  The next attempt will replace this node's rows without reading them\./, '... and what comes of it');
 is_whole('old', 'after paxos_resync()');
 is($cluster->query(3, q{SELECT indisvalid AND indisready AND indisreplident FROM pg_index WHERE indexrelid = 'paxoskv.kv_key'::regclass}), 't',
 	'the index is what it was');

@@ -51,7 +51,7 @@ $cluster->wait_until_equal;
 $cluster->put($id, 'afterwards', 'goes on');
 is($cluster->get($id, 'meanwhile'), 'something', 'a log of which nothing is whole begins behind what the table holds');
 my $said = PostgreSQL::Test::Utils::slurp_file($cluster->node($id)->logfile, $from);
-like($said, qr/paxoskv log begins behind slot \d+ now/, '... which the node says');
+like($said, qr/paxoskv log was trimmed through slot \d+/, '... which the node says');
 unlike($said, qr/has loaded the rows of node/, '... and no rows are fetched for that');
 
 done_testing();

@@ -79,11 +79,11 @@ $cluster->wait_for('node 1 to lead', sub {
 		return 0;
 	});
 $log_disk->fill;
-put_large_until('the log to be full', sub { log_of(1) =~ /paxoskv log has no space/ });
+put_large_until('the log to be full', sub { log_of(1) =~ /paxoskv log is out of disk space/ });
 pass('the log of the leader is full');
 my $put;
 $cluster->wait_for('53100', sub { ($put = $cluster->try(1, "SELECT paxos_put('full', 'no')"))->{state} eq '53100' });
-like($put->{err}, qr/the disk of this node's paxoskv log is full.*not applied and will not be.*HINT:  Free space on it/s,
+like($put->{err}, qr/the disk of this node's paxoskv log is full.*not applied and will not be.*HINT:  Free space on that disk/s,
 	'a put there is refused: 53100');
 $cluster->wait_for('another leader', sub { grep { $cluster->status($_, 'role') eq 'leader' } 2, 3 });
 ok($writers->run_until_done(2, 3), '... another one leads, puts through the others go on');
@@ -96,14 +96,14 @@ my %states = %{ $writers->states(1) };
 is_deeply([ grep { !/^(00000|40003|53000|53100)$/ } keys %states ], [], "... its clients were told honestly: @{[ %states ]}");
 $log_disk->empty;
 goes_on('space on the log again');
-like(log_of(1), qr/paxoskv log has space again/, '... says so');
+like(log_of(1), qr/paxoskv log has disk space again/, '... says so');
 is($cluster->get(2, 'full'), '', '... what it refused is nowhere');
 
 # ---------------------------------------------------------------- killed and started while the log's disk is full
 
-my $said = () = log_of(1) =~ /paxoskv log has no space/g;
+my $said = () = log_of(1) =~ /paxoskv log is out of disk space/g;
 $log_disk->fill;
-put_large_until('the log to be full again', sub { (() = log_of(1) =~ /paxoskv log has no space/g) > $said });
+put_large_until('the log to be full again', sub { (() = log_of(1) =~ /paxoskv log is out of disk space/g) > $said });
 $cluster->kill(1);
 ok($writers->run_until_done(2, 3), 'killed while its disk is full: the others go on');
 $cluster->start(1);
@@ -119,7 +119,7 @@ is($cluster->get(2, 'full'), '', '... and what it refused is nowhere');
 my ($client, $slot) = $cluster->client(1);
 $table_disk->fill;
 my $why = '';
-put_large_until('apply to wait', sub { ($why = $cluster->status(1, 'detail')) =~ /^Apply waits at slot \d+: could not extend file/ });
+put_large_until('apply to wait', sub { ($why = $cluster->status(1, 'detail')) =~ /^Apply is waiting at slot \d+: could not extend file/ });
 like($why, qr/No space left on device/, "the database's disk is full: apply waits, and says why");
 # refused where the majority was out of reach for a moment
 $cluster->wait_for('a put that is taken',
@@ -131,7 +131,7 @@ is($cluster->try(1, "SELECT paxos_get('chosen')")->{state}, '53000', '... a line
 isnt($cluster->get(1, 'large 1', 'local'), '', '... a local one works');
 ok($writers->run_until_done(2, 3), '... the others go on');
 ok($cluster->query(1, 'SELECT chosen_slot > applied_slot FROM paxos_status()') eq 't', '... its log goes on, too');
-like(log_of(1), qr/paxoskv cannot apply slot \d+ now and tries again: could not extend file/, '... its log says so');
+like(log_of(1), qr/paxoskv could not apply slot \d+ and will retry: could not extend file/, '... its log says so');
 $cluster->query(2, "SELECT paxos_put('large ' || i % 50, repeat('y', 200000) || i) FROM generate_series(1, 60) AS i");
 sub next_transaction { return $cluster->query(1, 'SELECT pg_snapshot_xmax(pg_current_snapshot())'); }
 my $begun = next_transaction();

@@ -22,7 +22,7 @@ sub count_in_log { my ($node, $text) = @_; return scalar(() = slurp_file($node->
 # ---------------------------------------------------------------- overwriting needs space
 
 # four times: a disk that fails three times within ten minutes keeps its node out
-my $waits = qr/paxoskv log has no space: could not \w+ file "\S+": No space left on device/;
+my $waits = qr/paxoskv log is out of disk space: could not \w+ file "\S+": No space left on device/;
 for my $call ('write', 'sync', 'write', 'sync')
 {
 	my $id = $cluster->wait_for_leader;

@@ -61,7 +61,7 @@ my $put = $cluster->try($follower, "SELECT paxos_put('dormant', 'no')");
 is($put->{state}, '55000', '... refuses puts');
 like($put->{err}, qr/DETAIL:  .*failed three times within ten minutes.*not applied and will not be/, '... says why');
 like($put->{err}, qr/DETAIL:  .*could not sync file .*Input\/output error/, '... what failed');
-like($put->{err}, qr/HINT:  Mend the cause and restart the server, or wait/, '... and what to do');
+like($put->{err}, qr/HINT:  Fix the cause and restart the server\. Otherwise the worker retries/, '... and what to do');
 is($cluster->try($follower, 'SELECT 1')->{ok}, 1, '... its server serves everything else');
 ok($writers->run_until_done($leader, $third), '... the others go on');
 $cluster->fault($follower);

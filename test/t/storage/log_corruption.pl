@@ -98,7 +98,7 @@ sub start_all
 	$cluster->start($_) for @ids;
 	$cluster->wait_until_formed;
 	$cluster->wait_for("node $_ to be whole again",
-		sub { slurp_file($cluster->node($_)->logfile, $from{$_}) =~ /paxoskv log is whole again through slot \d+/ })
+		sub { slurp_file($cluster->node($_)->logfile, $from{$_}) =~ /paxoskv log has been repaired through slot \d+/ })
 	  for @damaged;
 	return map { $_ => slurp_file($cluster->node($_)->logfile, $from{$_}) } @ids;
 }
@@ -120,7 +120,7 @@ my %said = start_all(@ids);
 for my $id (@ids)
 {
 	my ($first) = (undef, @slots[ 0, 0, 1 ])[$id];
-	like($said{$id}, qr/paxoskv log is damaged in segment\.\w+, offset \d+\n.*Entries that cannot be read: [23], the first in slot $first, /,
+	like($said{$id}, qr/paxoskv log is corrupt in segment\.\w+, offset \d+\n.*Unreadable entries: [23], the first in slot $first, /,
 		"node $id says which of its records are damaged");
 }
 all_there('apple', 6);
@@ -129,10 +129,10 @@ $cluster->wait_until_equal;
 
 # What is put back stays, and so does a metadata file that was written again.
 stop_all();
-unlike(scalar(run_verify($_)), qr/damaged|DAMAGED/i, "the log of node $_ is whole") for @ids;
+unlike(scalar(run_verify($_)), qr/damaged|\bcorrupt\b/i, "the log of node $_ is whole") for @ids;
 change(directory(1) . '/metadata.2', 60);
 %said = start_all();
-unlike($said{$_}, qr/damaged/, "node $_ finds nothing damaged") for @ids;
+unlike($said{$_}, qr/damaged|\bcorrupt\b/, "node $_ finds nothing damaged") for @ids;
 all_there('apple', 6);
 
 sub run_verify
@@ -149,7 +149,7 @@ stop_all(@slots);
 zero_record($_, $slots[1]) for @ids;
 %said = start_all(@ids);
 # as that slot alone is missing, or as it was damaged when another epoch began
-like($said{$_}, qr/paxoskv log begins behind slot \d+ now, because (?:no node has a copy of what is damaged|it is damaged before)/, "node $_ needs it no more")
+like($said{$_}, qr/paxoskv log was trimmed through slot \d+(?:, because no node has a copy of the| to discard) corrupt entries/, "node $_ needs it no more")
   for @ids;
 all_there('pear', 3);
 all_there('apple', 6);
@@ -161,7 +161,7 @@ my $from = -s $cluster->node(3)->logfile;
 $cluster->start(3);
 my $detail = $cluster->wait_for('node 3 to say why it does not start',
 	sub { my $text = $cluster->status(3, 'detail'); return $text =~ /metadata/ ? $text : undef; });
-like($detail, qr{both copies of the metadata, "\S+/metadata\.1" and "\S+/metadata\.2", are damaged}i, 'both metadata files are named');
+like($detail, qr{both copies of the metadata, "\S+/metadata\.1" and "\S+/metadata\.2", are corrupt}i, 'both metadata files are named');
 $cluster->wait_for('the log to name them, too', sub { slurp_file($cluster->node(3)->logfile, $from) =~ /both copies of the metadata/i });
 my $put = $cluster->try(3, "SELECT paxos_put('no', 'no')");
 is($put->{state}, '55000', 'it refuses writes');
@@ -178,7 +178,7 @@ flip(1, $slots[1], 100);
 $from = -s $one->node(1)->logfile;
 $one->start(1);
 $one->wait_for('the log to begin behind it',
-	sub { slurp_file($one->node(1)->logfile, $from) =~ /paxoskv log is whole again/ });
+	sub { slurp_file($one->node(1)->logfile, $from) =~ /paxoskv log has been repaired/ });
 all_there('plum', 3);
 $one->put(1, 'more', 'of it');
 is($one->get(1, 'more'), 'of it', 'a cluster of one goes on');

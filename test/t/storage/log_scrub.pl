@@ -41,9 +41,9 @@ for my $id ($cluster->ids)
 	$cluster->node($id)->reload;
 }
 $cluster->wait_for('the rot to be mended',
-	sub { slurp_file($cluster->node(2)->logfile, $from) =~ /paxoskv log is whole again/ });
+	sub { slurp_file($cluster->node(2)->logfile, $from) =~ /paxoskv log has been repaired/ });
 my $said = slurp_file($cluster->node(2)->logfile, $from);
-like($said, qr/paxoskv log failed: the record of slot \d+ in file "\S+segment\.\w+", offset \d+, is damaged/, 'it is found, file and slot named');
+like($said, qr/paxoskv log failed: the record of slot \d+ in file "\S+segment\.\w+", offset \d+, is corrupt/, 'it is found, file and slot named');
 cmp_ok($cluster->status(2, 'run'), '>', $run, '... the worker began a new life');
 for my $id ($cluster->ids)
 {

@@ -89,7 +89,7 @@ for my $step (1 .. $#trees)
 			my @role = ('psql', '-XAt', '-h', $old->host, '-p', $port, '-d', 'postgres', '-c', 'SELECT role FROM paxos_status()');
 			$cluster->wait_for('the old server to have the log', sub { (run_command(\@role))[0] =~ /leader|follower/ });
 			$cluster->start($id);
-			like(refusal($cluster, $id), qr/is in use by another process.*HINT:  Stop the old server for good/s, '... waits for the old one to stop');
+			like(refusal($cluster, $id), qr/is in use by another process.*HINT:  Shut down the old server permanently/s, '... waits for the old one to stop');
 			system_or_bail("$trees[0]{bin}/pg_ctl", '-D', $old->data_dir, '-w', 'stop');
 			$cluster->stop($id);
 		}
@@ -120,7 +120,7 @@ SKIP:
 	$alone->put(1, 'apple', 'green');
 	my ($old) = run_pg_upgrade($alone, 1, { %{ $trees[-1] }, bin => "$released/bin" }, $trees[-1], '');
 	$alone->start(1);
-	my ($command) = refusal($alone, 1) =~ /HINT:  Put the old log directory back: stop this server, run (mv .*), and start it again\./;
+	my ($command) = refusal($alone, 1) =~ /HINT:  Move the original log directory back: stop this server, run (mv .*), and start it again\./;
 	ok(defined $command, 'a server that does not know where its log is says what to move') || diag(refusal($alone, 1));
 	$alone->stop(1);
 	my $data = $old->data_dir;

@@ -219,7 +219,7 @@ for my $id (@order)
 		$cluster->query($id, 'ALTER EXTENSION paxoskv UPDATE');
 		my $refused = $cluster->try($id, q{SELECT paxos_lock('report')});
 		is($refused->{state}, '55000', '... which gives no lock while others know none');
-		like($refused->{err}, qr/node [$order[1]$order[2]] has not said that it knows leases/, '... and names one');
+		like($refused->{err}, qr/node [$order[1]$order[2]] is not known to support leases/, '... and names one');
 		is($cluster->try($id, q{SELECT paxos_txn('[{"lease": 7}]', '[]', '[]', request_id => 'of a lease')})->{state},
 			'55000', '... nor sends them a command about leases that they could not apply');
 	}
