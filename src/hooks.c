@@ -22,8 +22,7 @@
 #include "api/extension.h"
 #include "apply/deleted_keys.h"
 #include "client/client.h"
-#include "client/frontend.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/late_errors.h"
 #include "hooks.h"
 #include "planner/planner.h"
@@ -298,7 +297,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 static void on_xact_event(XactEvent event, void *argument)
 {
 	preempt_xact_event(event);
-	joined_xact_event(event);
+	deferred_writes_xact_event(event);
 	capture_xact_event(event);
 	two_phase_xact_event(event);
 	serializable_xact_event(event);
@@ -313,7 +312,7 @@ static void on_xact_event(XactEvent event, void *argument)
 
 static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)
 {
-	joined_subxact_event(event, id);
+	deferred_writes_subxact_event(event, id);
 	capture_subxact_event(event, id);
 	local_effects_subxact_event(event, id);
 	size_limits_subxact_event(event, id);

@@ -174,7 +174,7 @@ Datum paxoskv_read_snapshot_progress(PG_FUNCTION_ARGS)
  * paxos_recover(): the way out when every node has stopped (T6).
  *
  * It checks that no member is still serving, has this node's apply worker carry on from its own state, and reports what that gives
- * up.  The other nodes notice the recovery and take a snapshot by themselves (consensus/state.c).
+ * up.  The other nodes notice the recovery and take a snapshot by themselves (consensus/compare_state.c).
  */
 
 PG_FUNCTION_INFO_V1(paxos_recover);

@@ -12,7 +12,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "replicated/optimistic/ddl_submit.h"
-#include "replicated/optimistic/execute.h"
+#include "replicated/optimistic/paxos_execute.h"
 #include "replicated/snapshot.h"
 
 PG_FUNCTION_INFO_V1(paxos_execute);

@@ -18,7 +18,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
-#include "client/calls.h"
+#include "client/call_stats.h"
 #include "client/client.h"
 #include "client/errors.h"
 #include "shared/metrics.h"

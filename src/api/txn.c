@@ -16,7 +16,7 @@
 #include "utils/timestamp.h"
 
 #include "api/arguments.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "leases/commands.h"
 
 PG_FUNCTION_INFO_V1(paxos_txn);
@@ -462,7 +462,7 @@ static const char *text_of(Jsonb *lists[N_LISTS])
 
 static ClientResult submit(Transaction *transaction, Jsonb *lists[N_LISTS], TextArgument request_id)
 {
-	bool joins = joined_is_wanted();
+	bool joins = deferred_writes_is_wanted();
 	LeaseRequest request;
 
 	if (transaction->n_leased > 0 && joins)

@@ -19,7 +19,7 @@
 
 #include "pg_compat.h"
 #include "api/arguments.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "command/leases.h"
 #include "command/members.h"
 

@@ -3,11 +3,11 @@
  * what it applies with.
  *
  *	 apply/worker.c	   start, batches, loop
- *	 apply/begin.c	   what the tables have, and what the cluster begins with (F5)
+ *	 apply/startup.c	   what the tables have, and what the cluster begins with (F5)
  *	 apply/database.c  the way to the tables: database and extension
- *	 apply/log_place.c where the log is, for a server that pg_upgrade makes of this one
+ *	 apply/log_location.c where the log is, for a server that pg_upgrade makes of this one
  *	 apply/diverged.c  rows that are not the cluster's (T3)
- *	 apply/recover.c   the way out when all nodes have stopped (T6)
+ *	 apply/force_state.c   the way out when all nodes have stopped (T6)
  *	 apply/results.c   the backends whose commands were applied
  *	 apply/wait.c	   waiting, and saying what for
  */
@@ -95,7 +95,7 @@ extern void apply_override_settings(void);
 extern Oid apply_find_extension(void);
 extern void apply_wait_for_extension(ApplyWorker *apply);
 
-/* ---- apply/log_place.c; in a transaction with a snapshot */
+/* ---- apply/log_location.c; in a transaction with a snapshot */
 
 /* Where the log of that id was last. */
 extern void log_place_read(const struct paxos_id *store_id, LogPlace *place);
@@ -111,7 +111,7 @@ extern void apply_forget_divergence(void);
 /* What an earlier life stored holds in this one. */
 extern void apply_publish_divergence(ApplyWorker *apply);
 
-/* ---- apply/recover.c */
+/* ---- apply/force_state.c */
 
 extern bool apply_is_recovery_asked(void);
 /*
@@ -120,7 +120,7 @@ extern bool apply_is_recovery_asked(void);
  */
 extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why);
 
-/* ---- apply/base.c */
+/* ---- apply/initial_rows.c */
 
 /*
  * Reads it, in a transaction with a snapshot; waits (lock_timeout) until nobody is loading rows.  An error where the
@@ -128,7 +128,7 @@ extern bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, 
  */
 extern void base_read(struct paxos_base *base, Recount *recount, uint64 *loads);
 
-/* ---- apply/begin.c */
+/* ---- apply/startup.c */
 
 /* Reads what the tables have, waits for a cluster, asks for what comes next. */
 extern void apply_begin(ApplyWorker *apply);

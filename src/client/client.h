@@ -68,7 +68,7 @@ extern bool client_next_detail(const ClientResult *result, uint32 *at, ClientDet
 extern ClientResult client_submit(const struct operation *operations, uint32 n_operations,
 								  const char *request_id, uint32 request_id_length);
 
-/* The same at once, also where writes wait for their transaction (joined.h). */
+/* The same at once, also where writes wait for their transaction (deferred_writes.h). */
 extern ClientResult client_submit_now(const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length);
 
@@ -206,5 +206,18 @@ extern bool client_in_store_database(void);
 extern void client_require_database(void);
 /* Refuses writes that could only fail later: read-only transaction, standby, parallel worker (25006, 25000). */
 extern void client_check_may_write(const char *function_name);
+
+/* ---------------------------------------------------------------- statement nesting */
+
+/* The depth of nested statements, as in functions, DO and EXECUTE.  Only hooks.c changes this and the next variable. */
+extern int statement_nesting;
+/* The outermost statement is EXECUTE, so the statement that it runs counts as the client's own. */
+extern bool statement_is_execute;
+
+/* Whether a statement with so many others around it is the client's own. */
+static inline bool statement_is_top_level(int outer)
+{
+	return outer == 0 || (outer == 1 && statement_is_execute);
+}
 
 #endif /* PAXOSKV_CLIENT_CLIENT_H */

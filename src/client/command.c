@@ -11,16 +11,19 @@
 #include "utils/timestamp.h"
 
 #include "base/bytes.h"
-#include "client/calls.h"
+#include "client/call_stats.h"
 #include "client/client.h"
 #include "client/command.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/late_errors.h"
 #include "client/request.h"
 #include "client/request_history.h"
 #include "command/leases.h"
 #include "command/members.h"
 #include "shared/settings.h"
+
+int statement_nesting = 0;
+bool statement_is_execute = false;
 
 /* ---------------------------------------------------------------- cancelled too late */
 
@@ -418,14 +421,14 @@ ClientResult client_submit_now(const struct operation *operations, uint32 n_oper
 ClientResult client_submit(const struct operation *operations, uint32 n_operations, const char *request_id,
 						   uint32 request_id_length)
 {
-	if (!joined_is_wanted())
+	if (!deferred_writes_is_wanted())
 		return client_submit_now(operations, n_operations, request_id, request_id_length);
 	client_require_preloaded();
 	check_write_allowed();
 	client_require_database();
 	for (uint32 i = 0; i < n_operations; i++)
 		client_check_partition(&operations[i]);
-	return joined_add(operations, n_operations, request_id_length);
+	return deferred_writes_add(operations, n_operations, request_id_length);
 }
 
 bool client_is_remembered(const struct operation *operations, uint32 n_operations, const char *request_id,

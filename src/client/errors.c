@@ -9,7 +9,7 @@
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 
-#include "client/calls.h"
+#include "client/call_stats.h"
 #include "client/client.h"
 #include "client/command.h"
 #include "client/errors.h"

@@ -14,7 +14,7 @@
 #include "utils/timeout.h"
 
 #include "pg_compat.h"
-#include "client/frontend.h"
+#include "client/replies.h"
 #include "client/late_errors.h"
 
 #define LATE_HINT "Do not repeat it. Read the data to see its current state."

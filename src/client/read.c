@@ -6,7 +6,7 @@
 #include "storage/ipc.h"
 
 #include "pg_compat.h"
-#include "client/calls.h"
+#include "client/call_stats.h"
 #include "client/client.h"
 #include "client/request.h"
 

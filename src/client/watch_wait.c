@@ -20,7 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "client/frontend.h"
+#include "client/client.h"
 #include "client/watch_wait.h"
 #include "shared/clock.h"
 #include "shared/watch.h"

@@ -6,7 +6,7 @@
  * has them, and its rows must not go before somebody has looked at them.
  *
  * The other nodes are asked one after the other for hashes of what is chosen, from where both logs begin, a few hundred at
- * a time and with rests between, so that their clients notice nothing.  The messages are those of state.c.
+ * a time and with rests between, so that their clients notice nothing.  The messages are those of compare_state.c.
  */
 #include "postgres.h"
 

@@ -11,7 +11,7 @@
  *	 probe.c			a look at a server that is to be added (J1)
  *	 handover.c			a leader that shuts down or is stuck transfers leadership (G7)
  *	 members.c			from the nodes that there are to those that are wanted (G)
- *	 dismissal.c		a node that is no longer listed learns of its removal (C10)
+ *	 removal_notice.c		a node that is no longer listed learns of its removal (C10)
  *	 epoch.c			from one configuration to the next, and out of the cluster (C)
  *	 formation.c		from an empty log to a core (F)
  *	 network.c			the transport, as the settings say
@@ -26,7 +26,7 @@
  *	 report.c			what the server's log is told of the cluster
  *	 formation_text.c	why the cluster has not formed, in words
  *	 scrub.c			the log's old segments are read again now and then
- *	 state.c			state hashes, told and compared (T3)
+ *	 compare_state.c			state hashes, told and compared (T3)
  *	 compare_logs.c		where they differ: whether the logs do, too
  *	 requests.c			what backends asked for
  *	 watermarks.c			how far the others' logs went, from life to life (F6)
@@ -35,7 +35,7 @@
  *	 failure.c			what ends the worker
  *	 joining.c			an empty server asks to become a member (J)
  *	 own_address.c		where others reach this node
- *	 ending.c			the end that the server asks for
+ *	 shutdown.c			the end that the server asks for
  *	 support.c			memory, chance
  */
 #ifndef PAXOSKV_CONSENSUS_CONSENSUS_H
@@ -148,7 +148,7 @@ typedef struct ConsensusWorker
 	struct Joining *joining;
 	struct Trimming *trim;
 	struct Scrubbing *scrub;
-	struct StateExchange *exchange;   /* state.c */
+	struct StateExchange *exchange;   /* compare_state.c */
 	struct LogComparison *comparison; /* compare_logs.c */
 	struct Reports *reports;
 	struct Watermarks *watermarks;
@@ -302,7 +302,7 @@ extern void force_step(ConsensusWorker *consensus);
 /* Whether this is a new cluster whose table does not know it yet. */
 extern bool force_wants_stop_sign(ConsensusWorker *consensus);
 
-/* ---- consensus/ending.c */
+/* ---- consensus/shutdown.c */
 
 /* From now on the end is asked for, and the loop sees to it. */
 extern void ending_wait_for_loop(void);
@@ -317,7 +317,7 @@ extern void ending_leave_loop(void);
 extern void handover_step(ConsensusWorker *consensus);
 extern uint64 handover_next_deadline(ConsensusWorker *consensus);
 
-/* ---- consensus/dismissal.c */
+/* ---- consensus/removal_notice.c */
 
 extern void dismissal_hear(ConsensusWorker *consensus, const struct formation_message *message);
 extern void dismissal_step(ConsensusWorker *consensus);
@@ -389,7 +389,7 @@ extern void requests_answer_trims(ConsensusWorker *consensus, uint32 n, uint64 f
 /* When there is more to do for reads or log requests, whatever comes; UINT64_MAX: never. */
 extern uint64 requests_next_deadline(ConsensusWorker *consensus);
 
-/* ---- consensus/state.c */
+/* ---- consensus/compare_state.c */
 
 extern void state_start(ConsensusWorker *consensus);
 /* What is due: comparing, telling, recounting. */

@@ -2,7 +2,7 @@
  * find_log.c - there is no log where this server is to have it: a new one is made only for a database that follows none.
  *
  * pg_upgrade leaves the log in the old server's data directory, which its delete_old_cluster.sh removes.  The database knows
- * where that was (apply/log_place.c), and the new server takes the log over at its first start.  A copy of a data directory
+ * where that was (apply/log_location.c), and the new server takes the log over at its first start.  A copy of a data directory
  * knows it, too, and must leave the log to its server: that has the copy's system identifier, which pg_upgrade changes.
  */
 #include "postgres.h"

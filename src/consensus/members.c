@@ -2,7 +2,7 @@
  * members.c - PROTOCOL G: from the nodes that there are to those that are wanted.
  *
  * Every node looks at what administrators declared and at what it hears of the others, and says what is in the way; who
- * leads takes the next step (command/plan.c).
+ * leads takes the next step (command/reconfiguration.c).
  */
 #include "postgres.h"
 

@@ -8,7 +8,7 @@
  * recovery.c   what a start finds          log.c       open, close, trim, configuration
  * scrub.c      old records read again      move.c      a log that lies elsewhere
  * scan.c       what a start reads          watermarks.c the peers' watermarks
- * birth.c      whether these are the files that the log was written to
+ * copy_detection.c      whether these are the files that the log was written to
  */
 #ifndef PAXOSKV_LOG_INTERNAL_H
 #define PAXOSKV_LOG_INTERNAL_H
@@ -292,7 +292,7 @@ enum plog_code log_metadata_read(struct plog *log, bool *found, struct plog_erro
 /* Writes and syncs both, one after the other, a bad one first (B4); makes those that are not there. */
 enum plog_code log_metadata_write(struct plog *log, struct plog_error *error);
 
-/* ---------------------------------------------------------------- birth.c */
+/* ---------------------------------------------------------------- copy_detection.c */
 
 /* Whether the files are a copy, as far as can be told; the metadata are read. */
 bool log_is_copy(const struct plog *log);

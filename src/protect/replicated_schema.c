@@ -18,7 +18,6 @@
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
-#include "client/frontend.h"
 #include "protect/protect.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/ddl_validate.h"

@@ -22,7 +22,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "client/frontend.h"
+#include "client/replies.h"
 #include "client/relation_locks.h"
 #include "client/request.h"
 #include "replicated/preempt.h"

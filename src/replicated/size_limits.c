@@ -19,8 +19,8 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
+#include "client/client.h"
 #include "client/errors.h"
-#include "client/frontend.h"
 #include "command/command.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/size_limits.h"

@@ -23,7 +23,7 @@
 
 #include "pg_compat.h"
 #include "base/bytes.h"
-#include "catalog/bulk_io.h"
+#include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
 #include "command/ddl_inputs.h"
 #include "command/row.h"

@@ -8,7 +8,7 @@
  *	 consensus/snapshot.h  who gets a table from whom, and when; bytes between sockets and rings
  *	 snapshot/send.c	   the worker that reads the table
  *	 snapshot/load.c	   the worker that makes this node's table that one
- *	 catalog/bulk_io.c   rows there and back: as bytes, and in a table, in the order of its keys
+ *	 catalog/snapshot_rows.c   rows there and back: as bytes, and in a table, in the order of its keys
  *	 files	   new files for tables whose own can't be used
  *	 snapshot_format.c	   the bytes
  *

@@ -10,7 +10,7 @@
  *	 'H' once, first: 4 version, 8 slot, 16 state hash, 8 rows of paxoskv.kv, 8 request ids, 8 slot of the newest id that
  *		 was dropped, 8 bytes on the sender's disk, 4 length and bytes of the configuration (formation.h), 4 length and
  *		 bytes of the sessions (catalog/store_tables.c)
- *	 'R' any number: rows of the table with that number (catalog/bulk_io.c has them in their order), one after the other
+ *	 'R' any number: rows of the table with that number (catalog/snapshot_rows.c has them in their order), one after the other
  *		 in the order of the keys; a chunk ends with the row that makes it larger than 48 kB.  A text or bytea is 4 length
  *		 (2^32 - 1: null) and
  *		 its bytes; a number, a boolean or a time is 8.

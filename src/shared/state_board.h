@@ -3,7 +3,7 @@
  *
  *	 the apply worker	points of its own state; stops when "diverged" is set
  *	 a recount worker	what it counted
- *	 consensus worker	asks, tells and hears (consensus/state.c), and sets "diverged"
+ *	 consensus worker	asks, tells and hears (consensus/compare_state.c), and sets "diverged"
  *	 a backend			asks a question, waits for answers (client/verify.c)
  *
  * Where states differ, the consensus worker compares the logs, too (consensus/compare_logs.c): what to do depends on it.

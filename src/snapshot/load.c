@@ -27,7 +27,7 @@
 #include "pg_compat.h"
 #include "apply/recount.h"
 #include "base/bytes.h"
-#include "catalog/bulk_io.h"
+#include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
 #include "replicated/snapshot.h"
 #include "shared/settings.h"
@@ -35,7 +35,7 @@
 #include "shared/snapshot.h"
 #include "shared/snapshot_format.h"
 #include "shared/workers.h"
-#include "snapshot/displaced.h"
+#include "snapshot/displaced_rows.h"
 
 /* A payload's memory beyond that is given back. */
 #define KEPT_BYTES (1u << 20)

@@ -18,7 +18,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
-#include "catalog/bulk_io.h"
+#include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
 #include "replicated/snapshot.h"
 #include "shared/shmem.h"

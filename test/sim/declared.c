@@ -1,5 +1,5 @@
 /*
- * declared.c - PROTOCOL G: an administrator declares the nodes, and every leader takes the steps of command/plan.c towards them.
+ * declared.c - PROTOCOL G: an administrator declares the nodes, and every leader takes the steps of command/reconfiguration.c towards them.
  *
  * While faults strike, the administrator changes its mind all the time, also in the middle of a change.  When all is healed it
  * only does what the manual says: it replaces lost disks, and empties servers that are wanted again.  L7: then the voters come to be

@@ -669,8 +669,8 @@ static void metadata_of_before_the_log(void)
 	model_close(scene.model);
 	change_field(scene.disk, "/log/metadata.1", 0, METADATA_RUN, 0, 8);
 	change_field(scene.disk, "/log/metadata.2", 0, METADATA_RUN, 0, 8);
-	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "metadata is older"), "metadata older than the log: %s",
-	   scene.model->error.message);
+	ok(reopen_killed(&scene) == PLOG_CORRUPT && says(&scene, "metadata is older"),
+	   "metadata older than the log: %s", scene.model->error.message);
 	change_header(&scene, HEADER_DATA, 1, 8);
 	ok(reopen_killed(&scene) == PLOG_CORRUPT, "also where the log's header is lost");
 	change_header(&scene, HEADER_VERSION, 2, 4);

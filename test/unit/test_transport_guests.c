@@ -144,8 +144,7 @@ static void too_many_guests(void)
 			UNTIL(transport_connected(hosts[2].t, 1));
 		guests[i] = hosts[2].t;
 	}
-	ok(UNTIL(lines_with(&hosts[2], "too many non-members are connected") > 0),
-	   "the ninth guest is refused");
+	ok(UNTIL(lines_with(&hosts[2], "too many non-members are connected") > 0), "the ninth guest is refused");
 	is_u64(transport_guests(hosts[0].t, list), 8, "eight are there");
 	ok(hosts[0].disconnects == 0 && transport_connected(hosts[0].t, 2), "the member is undisturbed");
 	transport_destroy(guests[0]);

@@ -208,13 +208,11 @@ static void who_is_refused(void)
 
 	bad.certificate = "expired";
 	refused(good, bad, "an expired certificate", "this node's certificate has expired", "expired");
-	refused(bad, good, "this node's certificate has expired", "an expired certificate",
-			"... the other way");
+	refused(bad, good, "this node's certificate has expired", "an expired certificate", "... the other way");
 	bad.certificate = "early";
 	refused(good, bad, "not yet valid", "not yet valid", "not yet valid");
 	bad.certificate = "stranger";
-	refused(good, bad, "by a CA in paxoskv.tls_ca_file", "by a CA in the refusing node's",
-			"another CA");
+	refused(good, bad, "by a CA in paxoskv.tls_ca_file", "by a CA in the refusing node's", "another CA");
 	bad.certificate = "elsewhere";
 	refused(good, bad, "its host name", "its host name", "another name");
 	bad.certificate = "node2";

@@ -22,7 +22,7 @@
 
 #include "pg_compat.h"
 #include "client/client.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/relation_locks.h"
 #include "replicated/capture.h"
 #include "replicated/optimistic/attempt.h"
@@ -168,7 +168,7 @@ static bool is_retryable(int sqlstate)
 static void add_writes(WriteSet *change, uint32 first)
 {
 	uint32 n;
-	const struct operation *operations = joined_operations(&n);
+	const struct operation *operations = deferred_writes_operations(&n);
 
 	write_set_add(change, operations + first, n - first);
 }
@@ -201,10 +201,10 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	Assert(*error == NULL);
 
 	(void) capture_notes(&first_note);
-	(void) joined_operations(&first_write);
+	(void) deferred_writes_operations(&first_write);
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
-	joined_begin();
+	deferred_writes_begin();
 	running = true;
 	/* Compress as apply does, so that a value too long for an index fails here and not as a conflict there. */
 	if (default_toast_compression != TOAST_PGLZ_COMPRESSION)
@@ -233,7 +233,7 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	}
 	PG_END_TRY();
 	running = false;
-	joined_end();
+	deferred_writes_end();
 	XactIsoLevel = isolation;
 	RollbackAndReleaseCurrentSubTransaction();
 	preempt_keep_tables(tables);

@@ -16,7 +16,7 @@
 #include "utils/snapmgr.h"
 
 #include "client/command.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/late_errors.h"
 #include "client/relation_locks.h"
 #include "replicated/capture.h"
@@ -37,7 +37,7 @@ static bool has_change(void)
 	int n_notes;
 
 	(void) capture_notes(&n_notes);
-	(void) joined_operations(&n_writes);
+	(void) deferred_writes_operations(&n_writes);
 	return n_notes > 0 || n_writes > 0;
 }
 
@@ -70,7 +70,7 @@ static WriteSet take_change(void)
 	if (change.n_rows == 0)
 		read_set_add_checks(&change);
 	PopActiveSnapshot();
-	writes = joined_operations(&n_writes);
+	writes = deferred_writes_operations(&n_writes);
 	write_set_add(&change, writes, n_writes);
 	return change;
 }

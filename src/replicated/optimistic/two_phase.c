@@ -22,7 +22,7 @@
 
 #include "catalog/store_tables.h"
 #include "client/command.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/late_errors.h"
 #include "client/relation_locks.h"
 #include "replicated/optimistic/commit.h"
@@ -265,7 +265,7 @@ static void prepare(const char *name)
 	Assert(IsTransactionBlock());
 	Assert(!IsSubTransaction());
 
-	joined_forget();
+	deferred_writes_forget();
 	if (!PrepareTransactionBlock(name))
 		elog(ERROR, "could not prepare transaction");
 	CommitTransactionCommand();

@@ -25,7 +25,7 @@
 #include "pg_compat.h"
 #include "catalog/store_tables.h"
 #include "client/command.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "client/request_history.h"
 #include "replicated/optimistic/two_phase.h"
 #include "shared/settings.h"
@@ -109,8 +109,7 @@ static void settle(const char *name)
 	}
 	FinishPreparedTransaction(name, committed);
 	ereport(LOG,
-			(errmsg("paxoskv has %s the prepared transaction \"%s\"", committed ? "committed" : "rolled back",
-					name),
+			(errmsg("paxoskv %s prepared transaction \"%s\"", committed ? "committed" : "rolled back", name),
 			 errdetail("Its session had not learned whether the transaction's writes to keys took effect.")));
 	worker_end_transaction();
 }

@@ -1,5 +1,5 @@
 /*
- * displaced.c - compares a stopped node's rows before and after a snapshot is loaded, and saves what the snapshot lacks.
+ * displaced_rows.c - compares a stopped node's rows before and after a snapshot is loaded, and saves what the snapshot lacks.
  */
 #include "postgres.h"
 
@@ -13,7 +13,7 @@
 #include "catalog/store_tables.h"
 #include "replicated/table.h"
 #include "shared/shmem.h"
-#include "snapshot/displaced.h"
+#include "snapshot/displaced_rows.h"
 
 /* Temporary tables come first in every search_path, and the loader runs users' DDL: no user should choose this name. */
 #define OLD_ROWS "pg_temp.\"paxoskv: rows before the snapshot\""

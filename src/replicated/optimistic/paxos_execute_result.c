@@ -1,5 +1,5 @@
 /*
- * execute_result.c - builds the jsonb result of paxos_execute(), using memory proportional to its size.
+ * paxos_execute_result.c - builds the jsonb result of paxos_execute(), using memory proportional to its size.
  *
  * PostgreSQL builds a jsonb value from a tree of all its parts, which takes about 400 bytes for a row of one
  * integer.  So each row is converted separately, and the containers around the rows are laid out here, in
@@ -15,7 +15,7 @@
 
 #include "pg_compat.h"
 #include "client/errors.h"
-#include "replicated/optimistic/execute.h"
+#include "replicated/optimistic/paxos_execute.h"
 
 /* The size limit of the result as jsonb.  It is in memory twice while it is being assembled. */
 #define RETURNED_BYTES_MAX (64 << 20)

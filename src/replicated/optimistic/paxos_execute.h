@@ -1,8 +1,8 @@
 /*
- * execute.h - paxos_execute(), which runs SQL on replicated tables as one transaction.
+ * paxos_execute.h - paxos_execute(), which runs SQL on replicated tables as one transaction.
  */
-#ifndef PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
-#define PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H
+#ifndef PAXOSKV_REPLICATED_OPTIMISTIC_PAXOS_EXECUTE_H
+#define PAXOSKV_REPLICATED_OPTIMISTIC_PAXOS_EXECUTE_H
 
 #include "postgres.h"
 
@@ -26,7 +26,7 @@ typedef struct TextParameters
  */
 extern Jsonb *execute_replicated(const char *sql, const TextParameters *parameters, TextArgument request_id);
 
-/* ---------------------------------------------------------------- execute_result.c */
+/* ---------------------------------------------------------------- paxos_execute_result.c */
 
 /* The rows that a statement returns, collected as a JSON array. */
 
@@ -47,4 +47,4 @@ extern ReturnedRows *returned_from_text(const char *members);
 /* Returns an object with the keys "rows", "returned" and "revision".  A revision of 0 becomes null. */
 extern Jsonb *returned_as_jsonb(const ReturnedRows *rows, uint64 revision);
 
-#endif /* PAXOSKV_REPLICATED_OPTIMISTIC_EXECUTE_H */
+#endif /* PAXOSKV_REPLICATED_OPTIMISTIC_PAXOS_EXECUTE_H */

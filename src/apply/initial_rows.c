@@ -1,5 +1,5 @@
 /*
- * base.c - F5: what the table holds before its cluster's first command: rows that a superuser copied in, from a
+ * initial_rows.c - F5: what the table holds before its cluster's first command: rows that a superuser copied in, from a
  * dump for example.  The cluster begins with them as if they had been chosen, up to the highest revision among them.
  */
 #include "postgres.h"

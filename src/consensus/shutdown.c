@@ -1,5 +1,5 @@
 /*
- * ending.c - the end of this worker, when the server asks for it: its loop may have something to do before.
+ * shutdown.c - the end of this worker, when the server asks for it: its loop may have something to do before.
  */
 #include "postgres.h"
 

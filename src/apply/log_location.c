@@ -1,5 +1,5 @@
 /*
- * log_place.c - where this server has its log, kept in the database.
+ * log_location.c - where this server has its log, kept in the database.
  *
  * pg_upgrade takes the tables along into a new server, and not the log, which by default lies in the old server's data
  * directory: by this the new one finds it (consensus/find_log.c).

@@ -1,5 +1,5 @@
 /*
- * calls.h - how long a backend's call took and what came of it, counted for monitoring (shared/metrics.h).
+ * call_stats.h - how long a backend's call took and what came of it, counted for monitoring (shared/metrics.h).
  *
  *	 call = call_begins(kind);
  *	 PG_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
@@ -7,8 +7,8 @@
  *	 PG_END_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
  *	 call_done(&call);
  */
-#ifndef PAXOSKV_CLIENT_CALLS_H
-#define PAXOSKV_CLIENT_CALLS_H
+#ifndef PAXOSKV_CLIENT_CALL_STATS_H
+#define PAXOSKV_CLIENT_CALL_STATS_H
 
 #include "postgres.h"
 
@@ -34,4 +34,4 @@ extern Refusal call_refusal_of(Admission admission);
 /* By what the command does. */
 extern CallKind call_kind_of(const struct operation *operations, uint32 n_operations);
 
-#endif /* PAXOSKV_CLIENT_CALLS_H */
+#endif /* PAXOSKV_CLIENT_CALL_STATS_H */

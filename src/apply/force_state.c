@@ -1,5 +1,5 @@
 /*
- * recover.c - T6, the apply worker's half: makes this node's state the cluster's, when every node has stopped.
+ * force_state.c - T6, the apply worker's half: makes this node's state the cluster's, when every node has stopped.
  *
  * One durable transaction gives up the command that apply has stopped at, or accepts the rows as they are, and counts the
  * recovery.  The count is a row of the store's own partition, so it reaches the other nodes with the snapshot that they then take.

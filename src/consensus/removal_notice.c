@@ -1,5 +1,5 @@
 /*
- * dismissal.c - C10: tells a node that it has been removed, after the configuration has ceased to list it.
+ * removal_notice.c - C10: tells a node that it has been removed, after the configuration has ceased to list it.
  *
  * A leaving node is listed only while it answers or nothing else changes.  One that was down or cut off for longer calls the
  * members as a guest.  They send it their configuration, and it releases itself when it is not in there.

@@ -1,11 +1,11 @@
 /*
- * calls.c - how long a backend's call took and what came of it, counted for monitoring.
+ * call_stats.c - how long a backend's call took and what came of it, counted for monitoring.
  */
 #include "postgres.h"
 
 #include "utils/elog.h"
 
-#include "client/calls.h"
+#include "client/call_stats.h"
 
 /* Of the call that is under way. */
 static Refusal noted = REFUSAL_OTHER;

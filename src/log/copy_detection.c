@@ -1,5 +1,5 @@
 /*
- * birth.c - D1: a log knows its own files, so that a copy of them is no log: it may lack what the node acknowledged since.
+ * copy_detection.c - D1: a log knows its own files, so that a copy of them is no log: it may lack what the node acknowledged since.
  *
  * "metadata.birth" says when it was made itself, as its file system has it.  A file that is renamed keeps its time of
  * birth, and a copy gets one of its own, whatever copied it.  Device and inode would say no more: the number of a device

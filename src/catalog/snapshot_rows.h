@@ -1,9 +1,9 @@
 /*
- * bulk_io.h - rows of the store's tables in the order of their keys, as bytes and back (snapshot_format.h), and
+ * snapshot_rows.h - rows of the store's tables in the order of their keys, as bytes and back (snapshot_format.h), and
  * put into a table in large steps.
  */
-#ifndef PAXOSKV_CATALOG_BULK_IO_H
-#define PAXOSKV_CATALOG_BULK_IO_H
+#ifndef PAXOSKV_CATALOG_SNAPSHOT_ROWS_H
+#define PAXOSKV_CATALOG_SNAPSHOT_ROWS_H
 
 #include "postgres.h"
 
@@ -116,4 +116,4 @@ extern Relation snapshot_rewrite_begin(Relation table);
  */
 extern void snapshot_rewrite_finish(void (*wait)(void));
 
-#endif /* PAXOSKV_CATALOG_BULK_IO_H */
+#endif /* PAXOSKV_CATALOG_SNAPSHOT_ROWS_H */

@@ -1,5 +1,5 @@
 /*
- * state.c - T3: tells the other members what this node's state is, hears theirs, compares, and has it
+ * compare_state.c - T3: tells the other members what this node's state is, hears theirs, compares, and has it
  * recounted when somebody asks, and now and then.
  *
  * Beside the core and not part of it: nothing here changes what is chosen.  A node whose state is found not to be the

@@ -1,5 +1,5 @@
 /*
- * frontend.c - observes the protocol messages that a backend sends to its client, and counts nested statements.
+ * replies.c - observes the protocol messages that a backend sends to its client.
  */
 #include "postgres.h"
 
@@ -10,7 +10,7 @@
 #include "storage/sinval.h"
 
 #include "pg_compat.h"
-#include "client/frontend.h"
+#include "client/replies.h"
 
 static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
@@ -87,8 +87,3 @@ bool replies_wait_for_client(void)
 	ResetLatch(MyLatch);
 	return false;
 }
-
-/* ---------------------------------------------------------------- statement nesting */
-
-int statement_nesting = 0;
-bool statement_is_execute = false;

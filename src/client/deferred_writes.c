@@ -1,5 +1,5 @@
 /*
- * joined.c - writes to keys that wait for their transaction's COMMIT.
+ * deferred_writes.c - writes to keys that wait for their transaction's COMMIT.
  */
 #include "postgres.h"
 
@@ -19,7 +19,7 @@
 #include "base/bytes.h"
 #include "catalog/store_tables.h"
 #include "client/errors.h"
-#include "client/joined.h"
+#include "client/deferred_writes.h"
 #include "command/members.h"
 #include "shared/settings.h"
 
@@ -44,29 +44,29 @@ static struct
 	int depth;
 } joined;
 
-bool joined_is_wanted(void)
+bool deferred_writes_is_wanted(void)
 {
 	return joined.depth > 0 ||
 		   (paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block());
 }
 
-void joined_begin(void)
+void deferred_writes_begin(void)
 {
 	joined.depth++;
 }
 
-void joined_end(void)
+void deferred_writes_end(void)
 {
 	joined.depth--;
 }
 
-const struct operation *joined_operations(uint32 *n)
+const struct operation *deferred_writes_operations(uint32 *n)
 {
 	*n = joined.n;
 	return joined.operations;
 }
 
-void joined_forget(void)
+void deferred_writes_forget(void)
 {
 	joined.n = 0;
 	joined.bytes = 0;
@@ -290,7 +290,8 @@ static void do_operation(const struct operation *operation, ClientResult *result
 	see_write(wait_for_commit(&plain));
 }
 
-ClientResult joined_add(const struct operation *operations, uint32 n_operations, uint32 request_id_length)
+ClientResult deferred_writes_add(const struct operation *operations, uint32 n_operations,
+								 uint32 request_id_length)
 {
 	ClientResult result = {.succeeded = true};
 	StringInfoData details;
@@ -317,7 +318,7 @@ ClientResult joined_add(const struct operation *operations, uint32 n_operations,
 
 /* ---------------------------------------------------------------- the end of a transaction */
 
-void joined_xact_event(XactEvent event)
+void deferred_writes_xact_event(XactEvent event)
 {
 	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && joined.n > 0)
 		refuse("a deferred key write",
@@ -326,7 +327,7 @@ void joined_xact_event(XactEvent event)
 		memset(&joined, 0, sizeof(joined));
 }
 
-void joined_subxact_event(SubXactEvent event, SubTransactionId id)
+void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;

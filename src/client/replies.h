@@ -1,11 +1,11 @@
 /*
- * frontend.h - observes the protocol messages that a backend sends to its client.
+ * replies.h - observes the protocol messages that a backend sends to its client.
  *
  * PostgreSQL has no hook for "the client has its answer", nor one that sees every error.  It does send all messages through
  * a table of functions that can be replaced, PqCommMethods.  Only sessions that write through paxoskv replace it.
  */
-#ifndef PAXOSKV_CLIENT_FRONTEND_H
-#define PAXOSKV_CLIENT_FRONTEND_H
+#ifndef PAXOSKV_CLIENT_REPLIES_H
+#define PAXOSKV_CLIENT_REPLIES_H
 
 #include "postgres.h"
 
@@ -32,17 +32,4 @@ extern void replies_set_listener(ReplyListener listener);
  */
 extern bool replies_wait_for_client(void);
 
-/* ---------------------------------------------------------------- statement nesting */
-
-/* The depth of nested statements, as in functions, DO and EXECUTE.  Only hooks.c changes this and the next variable. */
-extern int statement_nesting;
-/* The outermost statement is EXECUTE, so the statement that it runs counts as the client's own. */
-extern bool statement_is_execute;
-
-/* Whether a statement with so many others around it is the client's own. */
-static inline bool statement_is_top_level(int outer)
-{
-	return outer == 0 || (outer == 1 && statement_is_execute);
-}
-
-#endif /* PAXOSKV_CLIENT_FRONTEND_H */
+#endif /* PAXOSKV_CLIENT_REPLIES_H */

@@ -1,5 +1,5 @@
 /*
- * bulk_io.c - rows of the store's tables: in order, as bytes, and into a table many at a time.
+ * snapshot_rows.c - rows of the store's tables: in order, as bytes, and into a table many at a time.
  *
  * By the tables' own functions, as apply/store_rows.c does it: a statement for each batch of rows would copy them thrice.
  */
@@ -21,7 +21,7 @@
 
 #include "pg_compat.h"
 #include "base/bytes.h"
-#include "catalog/bulk_io.h"
+#include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
 
 #define NULL_LENGTH UINT32_MAX

@@ -1,5 +1,5 @@
 /*
- * plan.c - PROTOCOL G2 to G5: from the configuration there is to the nodes that are wanted, one step at a time.
+ * reconfiguration.c - PROTOCOL G2 to G5: from the configuration there is to the nodes that are wanted, one step at a time.
  *
  * Servers that are wanted and have come become learners first; learners that have what the others have get votes; who is
  * not wanted goes.  A step is computed anew from what there is, so whoever leads finishes what another began.

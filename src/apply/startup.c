@@ -1,5 +1,5 @@
 /*
- * begin.c - how the apply worker begins, in a new life or after another's rows were loaded: with what the tables
+ * startup.c - how the apply worker begins, in a new life or after another's rows were loaded: with what the tables
  * have, and before the first command with what the cluster agrees to begin with.
  */
 #include "postgres.h"

@@ -1,5 +1,5 @@
 /*
- * execute.c - paxos_execute(), which runs SQL on replicated tables as one transaction and retries it on
+ * paxos_execute.c - paxos_execute(), which runs SQL on replicated tables as one transaction and retries it on
  * conflict.
  *
  * The SQL runs through SPI inside an attempt (attempt.c).  With a request ID, the result is stored with the
@@ -24,7 +24,7 @@
 #include "client/client.h"
 #include "client/errors.h"
 #include "replicated/optimistic/attempt.h"
-#include "replicated/optimistic/execute.h"
+#include "replicated/optimistic/paxos_execute.h"
 
 /* ---------------------------------------------------------------- parameters */
 
