@@ -96,6 +96,8 @@ static void on_executor_start(QueryDesc *query, int flags)
 		protect_check_plan(query->plannedstmt);
 	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		read_set_note_plan(query->plannedstmt);
+	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
+		local_effects_note_statement(true);
 	next_executor_start(query, flags);
 	if (query->plannedstmt->resultRelations != NIL && !am_replay_worker())
 		size_limits_watch_executor(query->estate);
@@ -173,6 +175,7 @@ static void on_executor_finish(QueryDesc *query)
 	}
 	PG_END_TRY();
 	statement_nesting--;
+	local_effects_note_statement(false);
 }
 
 /* ---------------------------------------------------------------- DDL and other utility commands */
@@ -285,6 +288,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	local_effects_note_utility(statement->utilityStmt);
 	call.statement = grant_name_all_overloads(statement);
 	run_utility(&call);
+	local_effects_note_statement(false);
 	protect_check_replication(change);
 }
 
@@ -316,6 +320,7 @@ static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransac
 	capture_subxact_event(event, id);
 	local_effects_subxact_event(event, id);
 	size_limits_subxact_event(event, id);
+	preempt_subxact_event(event);
 }
 
 static void on_emit_log(ErrorData *error)

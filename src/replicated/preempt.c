@@ -122,6 +122,8 @@ static volatile sig_atomic_t yield_requested = false;
 static volatile sig_atomic_t n_requests = 0;
 /* True while the session waits for its client in wait_while_idle(). */
 static volatile sig_atomic_t idle = false;
+/* A subtransaction is committing, which can reallocate its parent's list of XIDs. */
+static volatile sig_atomic_t in_subcommit = false;
 /* The transaction was rolled back while it was idle, and the client has yet to end its block. */
 static bool rolled_back = false;
 
@@ -147,8 +149,8 @@ static bool waits_for_row(void)
 
 /*
  * Returns whether the XID belongs to this transaction.  The signal may arrive while the transaction's own
- * list of subtransactions is being reallocated, so the fixed array in PGPROC is used unless it has
- * overflowed.
+ * list of subtransactions is being reallocated, so the fixed array in PGPROC is tried first.  If that has
+ * overflowed and the list is in flux, the next tick of the timer decides.
  */
 static bool is_own_xid(TransactionId xid)
 {
@@ -157,7 +159,12 @@ static bool is_own_xid(TransactionId xid)
 	for (int i = 0; i < MyProc->subxidStatus.count; i++)
 		if (MyProc->subxids.xids[i] == xid)
 			return true;
-	return MyProc->subxidStatus.overflowed && TransactionIdIsCurrentTransactionId(xid);
+	return MyProc->subxidStatus.overflowed && !in_subcommit && TransactionIdIsCurrentTransactionId(xid);
+}
+
+void preempt_subxact_event(SubXactEvent event)
+{
+	in_subcommit = event == SUBXACT_EVENT_PRE_COMMIT_SUB;
 }
 
 static bool blocks_apply(void)

@@ -54,5 +54,6 @@ pg_noreturn extern void preempt_raise(void);
 
 /* Called by hooks.c. */
 extern void preempt_xact_event(XactEvent event);
+extern void preempt_subxact_event(SubXactEvent event);
 
 #endif /* PAXOSKV_REPLICATED_PREEMPT_H */

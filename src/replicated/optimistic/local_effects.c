@@ -45,10 +45,16 @@ typedef struct Note
 
 static Note *noted = NULL;
 
+/* The transaction may have written something while track_counts was off, whatever the setting is now. */
+static bool has_uncounted_writes = false;
+
 void local_effects_xact_event(XactEvent event)
 {
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+	{
 		noted = NULL;
+		has_uncounted_writes = false;
+	}
 }
 
 static bool is_noted(void)
@@ -118,6 +124,17 @@ void local_effects_note_utility(const Node *command)
 		default:
 			break;
 	}
+}
+
+void local_effects_note_statement(bool will_write)
+{
+	if (!pgstat_track_counts && (will_write || TransactionIdIsValid(GetTopTransactionIdIfAny())))
+		has_uncounted_writes = true;
+}
+
+static bool counts_are_complete(void)
+{
+	return pgstat_track_counts && !has_uncounted_writes;
 }
 
 pg_noreturn static void refuse_local_effect(const char *what)
@@ -218,12 +235,12 @@ static const char *find_local_effect(void)
 bool local_effects_has_changes(void)
 {
 	return TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		   (!pgstat_track_counts || find_local_effect() != NULL);
+		   (!counts_are_complete() || find_local_effect() != NULL);
 }
 
 LocalTables local_effects_changed_tables(void)
 {
-	LocalTables tables = pgstat_track_counts ? 0 : ALL_LOCAL_TABLES;
+	LocalTables tables = counts_are_complete() ? 0 : ALL_LOCAL_TABLES;
 
 	for (PgStat_TableXactStatus *counts =
 			 pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel())->first;
@@ -240,7 +257,7 @@ bool local_effects_has_new_dependencies(void)
 		 counts != NULL; counts = counts->next)
 		if (counts->parent->compat_table_id == DependRelationId)
 			return true;
-	return !pgstat_track_counts;
+	return !counts_are_complete();
 }
 
 void local_effects_check(void)
@@ -249,12 +266,12 @@ void local_effects_check(void)
 
 	if (lost != NULL)
 		refuse_local_effect(lost);
-	if (!pgstat_track_counts)
+	if (!counts_are_complete())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot modify replicated tables while track_counts is off"),
 				 errdetail("The setting is needed to detect changes to local tables. Nothing was changed."),
-				 errhint("Set track_counts to on.")));
+				 errhint("Set track_counts to on before the transaction's first write.")));
 }
 
 /* ---------------------------------------------------------------- session settings */

@@ -37,6 +37,12 @@ extern bool local_effects_has_new_dependencies(void);
 /* Raises 0A000 if rolling back the current (sub)transaction would lose a local effect. */
 extern void local_effects_check(void);
 
+/*
+ * Called by hooks.c before a plan that writes, and after each statement.  A transaction can turn track_counts off and on again, as
+ * can a function's SET clause, so its value at COMMIT does not show that all writes were counted.
+ */
+extern void local_effects_note_statement(bool will_write);
+
 /* Called by hooks.c. */
 extern void local_effects_xact_event(XactEvent event);
 extern void local_effects_subxact_event(SubXactEvent event, SubTransactionId id);
