@@ -43,16 +43,19 @@ for my $id ($cluster->ids)
 }
 $cluster->wait_until_formed;
 
-sub upgrade
+# Restarts a node with the given installation; undef is the current version.
+sub restart_with
 {
-	my ($id) = @_;
+	my ($id, $install_path) = @_;
 	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = undef;
+	$cluster->node($id)->{_install_path} = $install_path;
 	$cluster->start($id);
 	$cluster->wait_until_formed;
 	$cluster->wait_until_connected($id);
 	return;
 }
+
+sub upgrade { return restart_with($_[0], undef); }
 
 my $round = 0;
 
@@ -78,6 +81,15 @@ sub is_format_2 { return run_sql($cluster, 1, 'SELECT bool_or(inputs IS NOT NULL
 define($cluster, 'CREATE TABLE items (id bigserial PRIMARY KEY, code int UNIQUE, x xml, q tsquery)',
 	'CREATE TABLE events (id int PRIMARY KEY, n int)', 'CREATE INDEX ON events USING brin (id int4_minmax_multi_ops, n)');
 work('all nodes of 0.3.0');
+
+# Until the extension is updated, the cluster can go back, with what the new version has written to its logs and tables.
+upgrade($_) for $cluster->ids;
+work('new libraries with the old extension');
+$cluster->query(1, q{SELECT paxos_lease_put(paxos_lease('1 day'), 'written by', '0.4.0')});
+restart_with($_, "$released/pg") for $cluster->ids;
+work('downgraded');
+is($cluster->get(2, 'written by'), '0.4.0', '... with its keys and leases');
+
 upgrade(1);
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
 work('one node upgraded');
