@@ -46,7 +46,7 @@ var (
 	canceled atomic.Int64 // operations that ended with 57014
 )
 
-// outcomeOf judges as docs/using/clients.md tells programs to: what is not known to be refused may take effect.
+// outcomeOf judges as docs/using/retries.md tells programs to: what is not known to be refused may take effect.
 func outcomeOf(err error) outcome {
 	var refusal *pgconn.PgError
 	if err == nil {

@@ -5,7 +5,7 @@
  * A slot is chosen when a quorum durably held it at one ballot; since logs have no holes, that is the
  * quorum-th longest log ever durable at the ballot.
  *
- * Which of FAULTS' invariants is judged where:
+ * Where each invariant of README.md is checked:
  *
  *	 S1	 choose()						 S2	 oracle_put()
  *	 S3	 take_ballot(), check_owner()	 S4	 image_apply(), check_promise(), check_accepted(), recovered.c

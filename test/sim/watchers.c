@@ -1,5 +1,5 @@
 /*
- * watchers.c - clients that keep a copy of some keys, by the loop of docs/using/leases.md.
+ * watchers.c - clients that keep a copy of some keys, by the loop of docs/using/watches.md.
  *
  * Every node has the real ring (shared/watch.c), a small one, and answers by shared/watch_answer.c.  Every client is a watcher:
  * it asks whenever one of its reads is served, as paxos_watch() begins with a read (H4).  Now and then its connection breaks

@@ -56,7 +56,7 @@ sub behind_its_back
 	return;
 }
 
-# As docs/reference/sql.md says.
+# As docs/operating/disaster-recovery.md says.
 sub make_anew
 {
 	my ($id) = @_;

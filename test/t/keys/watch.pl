@@ -12,7 +12,7 @@ use Time::HiRes qw(time);
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "paxoskv.watch_buffer = '64kB'\n");
 
-# The loop of docs/using/leases.md: one turn.  $copy: { after, keys }.
+# The loop of docs/using/watches.md: one turn.  $copy: { after, keys }.
 sub turn
 {
 	my ($id, $copy, $prefix, $wait) = @_;
