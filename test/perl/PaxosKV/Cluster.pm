@@ -78,7 +78,8 @@ sub write_secret
 	return $file;
 }
 
-# init makes a server fast and unsafe; here it has to survive kill -9 and come back by itself.
+# init() makes a server fast and unsafe; here it has to survive kill -9 and restart automatically.  Shared buffers and log
+# segments are small, because every start initializes them.
 sub common_settings
 {
 	my ($self, $id) = @_;
@@ -86,7 +87,9 @@ sub common_settings
 fsync = on
 restart_after_crash = on
 dynamic_shared_memory_type = mmap
+shared_buffers = '32MB'
 shared_preload_libraries = 'paxoskv'
+paxoskv.segment_size = '2MB'
 paxoskv.node_id = $id
 paxoskv.cluster_name = '$self->{name}'
 SETTINGS
