@@ -21,12 +21,12 @@ my @message_fields = (
 	[ c => 'COLUMN NAME' ], [ d => 'DATATYPE NAME' ], [ n => 'CONSTRAINT NAME' ]);
 
 # The statements of a script, as psql would send them one by one.  Returns nothing for a script that needs psql itself: one
-# with a meta-command, a variable, COPY, or syntax that this simple scanner does not know.
+# with a meta-command, a variable, COPY, LISTEN, or syntax that this simple scanner does not know.
 sub split_script
 {
 	my ($script) = @_;
 	my ($depth, @statements) = (0, '');
-	return if $script =~ /\b(?:COPY|ATOMIC|standard_conforming_strings)\b/i;
+	return if $script =~ /\b(?:COPY|LISTEN|ATOMIC|standard_conforming_strings)\b/i;
 	while ($script =~ /\G( [eE]'(?:[^'\\]++|''|\\.)*+' | '[^']*+' | "[^"]*+" | (\$(?:[a-zA-Z_]\w*)?\$).*?\2 | \w[\w\$]*+ | \s++ | :: | -- | \/\* | :[a-zA-Z_'"] | . )/gsx)
 	{
 		my $token = $1;
