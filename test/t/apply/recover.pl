@@ -13,7 +13,9 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3);
 sub wait_for_stop
 {
 	my (@ids) = @_;
-	$cluster->wait_for("node $_ to stop", sub { $cluster->try($_, 'SELECT paxos_sync()')->{state} eq '55000' }) for @ids;
+	# A call that is already waiting when apply stops waits until its timeout.
+	my $sync = q{SET paxoskv.commit_timeout = '500ms'; SELECT paxos_sync()};
+	$cluster->wait_for("node $_ to stop", sub { $cluster->try($_, $sync)->{state} eq '55000' }) for @ids;
 	return;
 }
 
@@ -89,6 +91,7 @@ subtest 'commands that stop every node' => sub {
 	kill 'STOP', $cluster->worker_pid(3, 'apply');
 	$cluster->query(3, 'ALTER EVENT TRIGGER bug DISABLE');
 	$cluster->kill(3);
+	$cluster->wait_for('node 1 to lose node 3', sub { $cluster->query(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3') eq 'f' });
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
 	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, a DDL statement, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
