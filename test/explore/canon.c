@@ -21,8 +21,8 @@
  */
 static void forget_times(struct paxos *p)
 {
-	const struct patience patience = {.since_ms = NOW,
-									  .ms = 1}; /* any tick is longer than what it has grown to */
+	const struct backoff backoff = {.since_ms = NOW,
+									.ms = 1}; /* any tick is longer than what it has grown to */
 	uint64_t gap_age;
 
 	for (uint32_t i = 0; i < p->n_peers; i++)
@@ -40,9 +40,9 @@ static void forget_times(struct paxos *p)
 	p->round_end_ms = NOW + 1; /* a round is 1 ms (node.c), without jitter */
 	p->random = 0;             /* jitter only */
 	p->progress_ms = p->connected_ms = p->read_round_ms = NOW;
-	p->adoption.patience = p->adoption.active ? patience : (struct patience){0};
-	p->proposer.patience = p->proposer.open_backoff = patience;
-	p->reader.patience = p->reader.asked ? patience : (struct patience){0};
+	p->adoption.backoff = p->adoption.active ? backoff : (struct backoff){0};
+	p->proposer.backoff = p->proposer.open_backoff = backoff;
+	p->reader.backoff = p->reader.asked ? backoff : (struct backoff){0};
 	p->woke_ms = 0;
 	p->now_ms = NOW;
 }
@@ -208,7 +208,7 @@ static void clean_adoption(struct paxos *p)
 	a->through = old.through;
 	a->after = old.after;
 	a->owe_pull = old.owe_pull;
-	a->patience = old.patience;
+	a->backoff = old.backoff;
 }
 
 /* Rings begin at 0; what is behind their end is zero. */

@@ -81,7 +81,7 @@ struct node
 	struct log durable; /* on it */
 	uint64_t chosen;
 	uint64_t applied;
-	struct paxos_watermark vouched[PAXOS_MAX_MEMBERS]; /* of the others, as the last life left it */
+	struct paxos_watermark watermarks[PAXOS_MAX_MEMBERS]; /* of the others, as the last life left it */
 	uint32_t n_watermarks;
 };
 
@@ -536,7 +536,7 @@ static void start(uint32_t id, const struct paxos_damage *damage)
 		state.damage = *damage;
 	node->memory = malloc(paxos_memory_size(&options));
 	node->core = paxos_create(node->memory, &node->log.config, &options, &host, &state, now_ms);
-	paxos_recall(node->core, node->watermark, node->n_watermarks);
+	paxos_recall(node->core, node->watermarks, node->n_watermarks);
 	node->up = true;
 	node->held = false;
 	for (uint32_t other = 1; other <= n_nodes; other++)
@@ -563,7 +563,7 @@ static void disconnect(uint32_t a, uint32_t b, bool reset)
 static void crash(uint32_t id)
 {
 	nodes[id].up = false;
-	nodes[id].n_watermarks = paxos_watermarks(nodes[id].core, nodes[id].watermark);
+	nodes[id].n_watermarks = paxos_watermarks(nodes[id].core, nodes[id].watermarks);
 	free(nodes[id].memory);
 	for (uint32_t other = 1; other <= n_nodes; other++)
 		disconnect(id, other, true);

@@ -379,7 +379,7 @@ void node_begin(struct world *w, struct node *n, const struct paxos_config *conf
 				   (unsigned) state.end);
 	n->core_memory = malloc(paxos_memory_size(&options));
 	n->core = paxos_create(n->core_memory, &n->config, &options, &host, &state, node_clock_ms(w, n));
-	paxos_recall(n->core, n->watermark, n->n_watermarks);
+	paxos_recall(n->core, n->watermarks, n->n_watermarks);
 	n->state = NODE_RUNNING;
 	w->disturbed_at = w->now;
 	n->first_slot = state.first_slot;
@@ -497,7 +497,7 @@ void node_init(struct world *w, uint32_t id)
 static void release(struct node *n)
 {
 	if (n->core != NULL)
-		n->n_watermarks = paxos_watermarks(n->core, n->watermark);
+		n->n_watermarks = paxos_watermarks(n->core, n->watermarks);
 	plog_close(n->log);
 	free(n->core_memory);
 	free(n->numbered);

@@ -242,7 +242,7 @@ static void test_log_that_grows(void)
 static void deadline_is_ahead(const char *what)
 {
 	drop_messages();
-	ok(paxos_next_deadline(core) > now_ms(), what);
+	ok(paxos_next_deadline(core) > now_ms(), "%s", what);
 }
 
 static void test_trimmed_while_it_rests(void)
