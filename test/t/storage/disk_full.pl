@@ -61,6 +61,19 @@ sub put_large_until
 	die "$what did not happen\n" . $cluster->describe;
 }
 
+# Puts through node 1 until one is refused with 53100; returns its key and answer.  Each attempt has its own key, because an
+# earlier one may end with an unknown outcome, and be applied.
+my $attempts = 0;
+sub put_until_refused
+{
+	my ($key, $put);
+	$cluster->wait_for('a put to be refused with 53100', sub {
+			$key = 'full ' . ++$attempts;
+			return ($put = $cluster->try(1, "SELECT paxos_put('$key', 'no')"))->{state} eq '53100';
+		});
+	return ($key, $put);
+}
+
 sub goes_on
 {
 	my ($what) = @_;
@@ -81,8 +94,7 @@ $cluster->wait_for('node 1 to lead', sub {
 $log_disk->fill;
 put_large_until('the log to be full', sub { log_of(1) =~ /paxoskv log is out of disk space/ });
 pass('the log of the leader is full');
-my $put;
-$cluster->wait_for('53100', sub { ($put = $cluster->try(1, "SELECT paxos_put('full', 'no')"))->{state} eq '53100' });
+my ($refused, $put) = put_until_refused();
 like($put->{err}, qr/the disk of this node's paxoskv log is full.*not applied and will not be.*HINT:  Free space on that disk/s,
 	'a put there is refused: 53100');
 $cluster->wait_for('another leader', sub { grep { $cluster->status($_, 'role') eq 'leader' } 2, 3 });
@@ -97,7 +109,7 @@ is_deeply([ grep { !/^(00000|40003|53000|53100)$/ } keys %states ], [], "... its
 $log_disk->empty;
 goes_on('space on the log again');
 like(log_of(1), qr/paxoskv log has disk space again/, '... says so');
-is($cluster->get(2, 'full'), '', '... what it refused is nowhere');
+is($cluster->get(2, $refused), '', '... what it refused is nowhere');
 
 # ---------------------------------------------------------------- killed and started while the log's disk is full
 
@@ -107,12 +119,12 @@ put_large_until('the log to be full again', sub { (() = log_of(1) =~ /paxoskv lo
 $cluster->kill(1);
 ok($writers->run_until_done(2, 3), 'killed while its disk is full: the others go on');
 $cluster->start(1);
-$cluster->wait_for('53100 after the start', sub { $cluster->try(1, "SELECT paxos_put('full', 'no')")->{state} eq '53100' });
+($refused) = put_until_refused();
 pass('... started, it refuses puts: 53100');
 ok($cluster->try(1, "SELECT paxos_get('large 1', consistency => 'local')")->{ok}, '... reads locally');
 $log_disk->empty;
 goes_on('... with space again');
-is($cluster->get(2, 'full'), '', '... and what it refused is nowhere');
+is($cluster->get(2, $refused), '', '... and what it refused is nowhere');
 
 # ---------------------------------------------------------------- the database's disk
 
