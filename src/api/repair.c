@@ -371,6 +371,19 @@ static bool stops_before(uint64 slot, Members *members)
 	return members->applied < slot;
 }
 
+/* The consensus worker admits requests by its own, slightly older view: the caller's next one must not be refused. */
+static void wait_for_admission(Members *members)
+{
+	for (look(members); !members->stopped && !members->diverged; look(members))
+	{
+		Admission admission = pg_atomic_read_u32(&paxos_shared->admission);
+
+		if (admission != ADMIT_APPLY_STOPPED && admission != ADMIT_DIVERGED)
+			return;
+		pause_briefly();
+	}
+}
+
 /* ---------------------------------------------------------------- all of it */
 
 static void report_other_nodes(FunctionCallInfo fcinfo, const Members *members)
@@ -427,7 +440,7 @@ Datum paxos_recover(PG_FUNCTION_ARGS)
 		if (result.slot != 0)
 			add_result(fcinfo, result.origin, result.slot, result.text);
 	} while (stops_before(chosen, members) && find_objection(members, force).detail == NULL);
-	look(members);
+	wait_for_admission(members);
 	if (members->stopped)
 		ereport(WARNING, (errmsg("apply has stopped again on this node"),
 						  errhint("See column \"detail\" of paxos_status() for the cause.")));
