@@ -14,6 +14,9 @@ my $old_id = $cluster->status($more, 'cluster_id');
 $cluster->kill($less);
 $cluster->put($more, 'fig', 'blue');
 $cluster->kill($_) for $leader, @lost;
+
+# The survivor may have been elected while the others were dying, and as a leader it would bring the returning node up to date.
+$cluster->wait_for("node $more to lose its majority", sub { $cluster->status($more, "NOT quorum AND role = 'follower'") eq 't' });
 $cluster->start($less);
 
 # What a node says once the outage is no short one.
