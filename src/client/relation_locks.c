@@ -3,9 +3,11 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
+#include "storage/proc.h"
 #include "utils/resowner.h"
 
 #include "pg_compat.h"
@@ -55,4 +57,38 @@ List *locks_relations(void)
 	}
 	pfree(all->locks);
 	return relations;
+}
+
+/*
+ * The only way to stop waiting for a lock is an error, hence the subtransaction.  A lock is taken under the caller's resource
+ * owner, so it survives the rollback.  LockTimeout is assigned directly: the lock manager reads the variable when it starts to
+ * wait, and the user's value is back before any SQL can see it.
+ */
+ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int timeout_ms)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	int users_timeout = LockTimeout;
+	ErrorData *volatile error = NULL;
+
+	BeginInternalSubTransaction(NULL);
+	CurrentResourceOwner = owner;
+	LockTimeout = timeout_ms;
+	PG_TRY();
+	{
+		wait(argument);
+		CHECK_FOR_INTERRUPTS(); /* the timeout may have expired just as the lock was granted */
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	LockTimeout = users_timeout;
+	RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	return error;
 }

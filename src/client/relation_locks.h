@@ -27,4 +27,7 @@ extern void locks_release(const List *relations, LOCKMODE mode);
 /* Whether this transaction has locked it in that mode or a stronger one. */
 extern bool locks_held(Oid relation, LOCKMODE weakest);
 
+/* Calls wait(argument), which waits for a lock, with that lock_timeout.  Returns its error, or NULL; the transaction goes on. */
+extern ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int timeout_ms);
+
 #endif /* PAXOSKV_CLIENT_RELATION_LOCKS_H */

@@ -7,16 +7,24 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
 
 #include "pg_compat.h"
+#include "client/relation_locks.h"
 #include "client/request.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/waiters.h"
+
+/* How often a writer of replicated tables checks whether apply is queued for a table, and how long it then waits for apply. */
+#define OVERTAKE_INTERVAL_MS 40
+#define OVERTAKE_WAIT_MS 10
 
 /* ---------------------------------------------------------------- before submitting */
 
@@ -224,12 +232,72 @@ static void add_detail(void *arg)
 		errdetail("%s", client_explain_refusal(refused_as(request->kind, request->has_request_id)));
 }
 
+/* Returns apply's transaction if it is waiting for a table in a mode that the table's writers share.  This is only a hint. */
+static bool find_queued_apply(VirtualTransactionId *transaction)
+{
+	int procno = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
+	const volatile PGPROC *apply = procno != NO_PROC ? GetPGProcByNumber(procno) : NULL;
+
+	if (apply == NULL || apply->waitLock == NULL || apply->waitLockMode > RowExclusiveLock)
+		return false;
+	GET_VXID_FROM_PGPROC(*transaction, *apply);
+	return VirtualTransactionIdIsValid(*transaction);
+}
+
+static bool ends_only_lock_wait(int sqlstate)
+{
+	return sqlstate == ERRCODE_LOCK_NOT_AVAILABLE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED;
+}
+
+/* An error_context_callback.  A FATAL error cannot be caught, and must not suggest that a chosen command has failed. */
+static void mark_as_unknown(void *argument)
+{
+	if (ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_OPERATOR_INTERVENTION && !is_without_effect(argument))
+		errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+}
+
+static void wait_for_transaction(void *transaction)
+{
+	(void) VirtualXactLock(*(VirtualTransactionId *) transaction, true);
+}
+
+/*
+ * An autocommit statement keeps its table locks while it waits for apply.  If DDL or VACUUM FULL queues for such a table, apply
+ * queues behind that, and the three wait for each other (W24).  PostgreSQL resolves such a cycle without aborting anybody, by moving
+ * apply ahead in the queue, but only if its deadlock detector sees all the waits.  So this backend briefly waits for apply's
+ * transaction as a lock, with a deadlock_timeout short enough for the detector to run.
+ */
+static void let_apply_overtake(Request *request)
+{
+	ErrorContextCallback callback = {error_context_stack, mark_as_unknown, request};
+	int users_timeout = DeadlockTimeout;
+	bool users_logging = log_lock_waits;
+	VirtualTransactionId transaction;
+	ErrorData *error;
+
+	if (pg_atomic_read_u64(&request->chosen_slot) == 0 || !IsTransactionState() ||
+		!find_queued_apply(&transaction))
+		return;
+	DeadlockTimeout = 1;
+	log_lock_waits = false;
+	error_context_stack = &callback;
+	error = locks_wait_briefly(wait_for_transaction, &transaction, OVERTAKE_WAIT_MS);
+	error_context_stack = callback.previous;
+	log_lock_waits = users_logging;
+	DeadlockTimeout = users_timeout;
+	if (error != NULL && !ends_only_lock_wait(error->sqlerrcode))
+		ReThrowError(error);
+	if (error != NULL)
+		FreeErrorData(error);
+	SetLatch(MyLatch); /* the lock wait may have consumed the wakeup for the answer */
+}
+
 /*
  * An interrupt's error is raised as it is if the request could be withdrawn.  If it could not, the command may be
  * applied, and the error becomes 40003.  The end of the connection can't be caught: the client gets the 40003 first, and
  * the connection ends right after it.
  */
-static void check_command_interrupts(Request *request)
+static void check_command_interrupts(Request *request, bool may_overtake)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ErrorContextCallback callback = {error_context_stack, add_detail, request};
@@ -242,6 +310,8 @@ static void check_command_interrupts(Request *request)
 		error_context_stack = &callback;
 		CHECK_FOR_INTERRUPTS();
 		error_context_stack = callback.previous;
+		if (may_overtake)
+			let_apply_overtake(request);
 	}
 	PG_CATCH();
 	{
@@ -268,22 +338,27 @@ static bool give_up(Request *request)
 static void wait_until_done(Request *request, uint64 deadline)
 {
 	long at_first = request_time_left(deadline);
+	long next_check_ms = OVERTAKE_INTERVAL_MS;
 
 	for (;;)
 	{
+		bool is_check_due = request->of_tables && at_first - request_time_left(deadline) >= next_check_ms;
 		long left;
 
 		ResetLatch(MyLatch);
 		if (shmem_request_state(request) == REQUEST_DONE)
 			return;
 		if (request->kind == REQUEST_COMMAND)
-			check_command_interrupts(request);
+			check_command_interrupts(request, is_check_due);
 		else
 			CHECK_FOR_INTERRUPTS();
 		left = request_time_left(deadline);
 		if (left <= 0 && give_up(request))
 			return;
-		answers_await((uint64) (at_first - left), left);
+		if (is_check_due)
+			next_check_ms = at_first - left + OVERTAKE_INTERVAL_MS;
+		answers_await((uint64) (at_first - left),
+					  request->of_tables ? Min(left, OVERTAKE_INTERVAL_MS) : left);
 	}
 }
 

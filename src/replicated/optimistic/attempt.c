@@ -62,41 +62,19 @@ static LOCKTAG turn_lock_tag(uint64 row, PrivateLock kind)
 	return tag;
 }
 
-/*
- * Waits up to TURN_WAIT_MS for a lock, and returns whether it was granted.
- *
- * The only way to stop waiting for a lock is an error, hence the subtransaction.  The lock is taken under the
- * caller's resource owner, so it survives the rollback.  LockTimeout is assigned directly: the lock manager
- * reads the variable when it starts to wait, and the user's value is back before any SQL can see it.
- */
-static bool acquire_with_timeout(const LOCKTAG *tag)
+static void acquire_exclusive(void *tag)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	int users_timeout = LockTimeout;
-	ErrorData *volatile error = NULL;
+	(void) LockAcquire(tag, ExclusiveLock, false, false);
+}
+
+/* Waits up to TURN_WAIT_MS for a lock, and returns whether it was granted. */
+static bool acquire_with_timeout(LOCKTAG *tag)
+{
+	ErrorData *error;
 
 	Assert(!compat_lock_is_held(tag, ExclusiveLock));
 
-	BeginInternalSubTransaction(NULL);
-	CurrentResourceOwner = owner;
-	LockTimeout = TURN_WAIT_MS;
-	PG_TRY();
-	{
-		(void) LockAcquire(tag, ExclusiveLock, false, false);
-		CHECK_FOR_INTERRUPTS(); /* the timeout may have expired just as the lock was granted */
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-	}
-	PG_END_TRY();
-	LockTimeout = users_timeout;
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
+	error = locks_wait_briefly(acquire_exclusive, tag, TURN_WAIT_MS);
 	if (error != NULL && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
 		ReThrowError(error);
 	return compat_lock_is_held(tag, ExclusiveLock);

@@ -76,6 +76,32 @@ subtest 'the status names who is in the way' => sub {
 	outcome($vacuum);
 };
 
+subtest 'apply overtakes a statement that is queued behind a writer' => sub {
+	for my $statement ('VACUUM FULL replicated.stock', 'REINDEX TABLE replicated.stock')
+	{
+		kill 'STOP', $apply;
+		my $writer = submitted(session(), 'UPDATE replicated.stock SET n = n WHERE id = 5');
+		my $queued = blocked(session(), $statement);
+		kill 'CONT', $apply;
+		is(outcome($writer) . ' ' . outcome($queued), '00000 00000', "both the writer and $statement succeed");
+	}
+};
+
+subtest 'a writer that is interrupted while it waits for apply as a lock' => sub {
+	my $end_hold = $cluster->hold_table(1, 'paxoskv.kv');
+	my $put = submitted(session(), "SELECT paxos_put('holds', 'apply')");
+	for my $case ([ 'pg_cancel_backend', 4 ], [ 'pg_terminate_backend', 5 ])
+	{
+		my ($function, $row) = @$case;
+		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), "UPDATE replicated.stock SET n = n WHERE id = $row");
+		my $interrupt = "SELECT $function(pid) FROM pg_stat_activity WHERE pid = $writer->{backend} AND wait_event = 'virtualxid'";
+		$cluster->wait_for('its lock wait', sub { $cluster->query(1, $interrupt) eq 't' });
+		like(join(' ', @{ $writer->await($cluster->patience)->{rows} }), qr/(ERROR|FATAL):  40003/, "$function() leaves the outcome unknown");
+	}
+	$end_hold->();
+	outcome($put);
+};
+
 subtest 'a commit in two phases holds nothing that apply needs' => sub {
 	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TABLE replicated.stock', 'SAVEPOINT s',
 		'TABLE paxoskv.data', 'INSERT INTO own VALUES (1)', "SELECT paxos_put('joined', 'key')");

@@ -132,10 +132,7 @@ my @writers = map { { id => $_, row => $_ } } $cluster->ids;
 sub write_on
 {
 	my ($client) = @_;
-	# DDL can wait for a writer that waits for apply, which is queued behind the DDL.  Only the writer's timeout ends that, so
-	# writers keep the server's default.
-	local $ENV{PGOPTIONS} = '-c paxoskv.commit_timeout=5s';
-	$client->{psql} //= $cluster->client($client->{id});
+	$client->{psql} //= $cluster->patient_client($client->{id});
 	$client->{psql}->send("UPDATE replicated.counters SET n = n + 1 WHERE id = $client->{row}") if !$client->{psql}->is_waiting;
 	my $answer = $client->{psql}->await(0.02) // return;
 	my $state = $answer->{state};
