@@ -3,6 +3,7 @@
 SELECT paxos_define('CREATE TABLE events (id int PRIMARY KEY)') > 0 AS defined;
 CREATE TABLE notes (id int);
 CREATE FUNCTION add_note() RETURNS void SET track_counts = off LANGUAGE sql AS 'INSERT INTO notes VALUES (1)';
+CREATE FUNCTION add_object() RETURNS boolean SET track_counts = off LANGUAGE plpgsql AS 'BEGIN RETURN lo_create(0) > 0; END';
 \set VERBOSITY terse
 
 -- Local writes are found in the statistics, so a transaction is refused if any of its writes were not counted.
@@ -35,8 +36,17 @@ SELECT add_note();
 INSERT INTO replicated.events VALUES (5);
 COMMIT;
 
--- Turning the setting on before the first write is enough.
+BEGIN;
+SELECT add_object();
+INSERT INTO replicated.events VALUES (10);
+COMMIT;
+
+-- Turning the setting on before the first write is enough, whatever earlier transactions did.
 SET track_counts = off;
+BEGIN;
+INSERT INTO notes VALUES (1);
+SELECT 1 / 0;
+ROLLBACK;
 BEGIN;
 SET LOCAL track_counts = on;
 INSERT INTO replicated.events VALUES (6);
@@ -49,6 +59,6 @@ WITH added AS (INSERT INTO replicated.events SELECT max(id) + 1 FROM replicated.
 SELECT id FROM replicated.events ORDER BY id;
 SELECT count(*) FROM notes;
 
-DROP FUNCTION add_note();
+DROP FUNCTION add_note(), add_object();
 DROP TABLE notes;
 SELECT paxos_define('DROP TABLE events') > 0 AS dropped;

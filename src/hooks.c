@@ -192,7 +192,10 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
 		ddl_note_schema(object);
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP)
+	{
 		protect_check_definition(access, catalog, object, column, argument);
+		local_effects_note_statement(true);
+	}
 }
 
 /* The arguments of ProcessUtility_hook. */
@@ -287,6 +290,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	read_set_note_utility(statement->utilityStmt);
 	local_effects_note_utility(statement->utilityStmt);
 	call.statement = grant_name_all_overloads(statement);
+	local_effects_note_statement(false);
 	run_utility(&call);
 	local_effects_note_statement(false);
 	protect_check_replication(change);

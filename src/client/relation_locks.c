@@ -9,6 +9,7 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "utils/resowner.h"
+#include "utils/timeout.h"
 
 #include "pg_compat.h"
 #include "client/relation_locks.h"
@@ -69,6 +70,7 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	int users_timeout = LockTimeout;
+	bool had_statement_timeout = get_timeout_active(STATEMENT_TIMEOUT);
 	ErrorData *volatile error = NULL;
 
 	BeginInternalSubTransaction(NULL);
@@ -90,5 +92,9 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
+	/* If both timeouts expire together, PostgreSQL reports only the earlier one, so the statement's has to fire again. */
+	if (had_statement_timeout && error != NULL && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE &&
+		!get_timeout_active(STATEMENT_TIMEOUT) && !QueryCancelPending)
+		enable_timeout_after(STATEMENT_TIMEOUT, 1);
 	return error;
 }

@@ -24,6 +24,7 @@
 
 /* How often a writer of replicated tables checks whether apply is queued for a table, and how long it then waits for apply. */
 #define OVERTAKE_INTERVAL_MS 40
+#define OVERTAKE_INTERVAL_MAX_MS 640
 #define OVERTAKE_WAIT_MS 10
 
 /* ---------------------------------------------------------------- before submitting */
@@ -249,11 +250,20 @@ static bool ends_only_lock_wait(int sqlstate)
 	return sqlstate == ERRCODE_LOCK_NOT_AVAILABLE || sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED;
 }
 
-/* An error_context_callback.  A FATAL error cannot be caught, and must not suggest that a chosen command has failed. */
+/*
+ * An error_context_callback.  A FATAL error, such as termination or transaction_timeout, cannot be caught, and must not suggest
+ * that a chosen command has failed.
+ */
 static void mark_as_unknown(void *argument)
 {
-	if (ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_OPERATOR_INTERVENTION && !is_without_effect(argument))
-		errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	int sqlstate = geterrcode();
+	int category = ERRCODE_TO_CATEGORY(sqlstate);
+
+	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING ||
+		ends_only_lock_wait(sqlstate) || is_without_effect(argument))
+		return;
+	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	errdetail("The transaction's changes were submitted to the cluster, and may or may not be applied.");
 }
 
 static void wait_for_transaction(void *transaction)
@@ -266,8 +276,10 @@ static void wait_for_transaction(void *transaction)
  * queues behind that, and the three wait for each other (W24).  PostgreSQL resolves such a cycle without aborting anybody, by moving
  * apply ahead in the queue, but only if its deadlock detector sees all the waits.  So this backend briefly waits for apply's
  * transaction as a lock, with a deadlock_timeout short enough for the detector to run.
+ *
+ * Returns false if it has waited and apply is still in the same transaction.
  */
-static void let_apply_overtake(Request *request)
+static bool let_apply_overtake(Request *request)
 {
 	ErrorContextCallback callback = {error_context_stack, mark_as_unknown, request};
 	int users_timeout = DeadlockTimeout;
@@ -277,7 +289,7 @@ static void let_apply_overtake(Request *request)
 
 	if (pg_atomic_read_u64(&request->chosen_slot) == 0 || !IsTransactionState() ||
 		!find_queued_apply(&transaction))
-		return;
+		return true;
 	DeadlockTimeout = 1;
 	log_lock_waits = false;
 	error_context_stack = &callback;
@@ -287,9 +299,29 @@ static void let_apply_overtake(Request *request)
 	DeadlockTimeout = users_timeout;
 	if (error != NULL && !ends_only_lock_wait(error->sqlerrcode))
 		ReThrowError(error);
-	if (error != NULL)
-		FreeErrorData(error);
 	SetLatch(MyLatch); /* the lock wait may have consumed the wakeup for the answer */
+	if (error == NULL)
+		return true;
+	FreeErrorData(error);
+	return false;
+}
+
+typedef struct OvertakeSchedule
+{
+	uint64 due_ms;
+	uint64 interval_ms;
+} OvertakeSchedule;
+
+/* The deadlock detector locks the whole lock table, so attempts that do not help become rarer. */
+static void overtake_if_due(Request *request, OvertakeSchedule *schedule)
+{
+	if (clock_ms() < schedule->due_ms)
+		return;
+	if (let_apply_overtake(request))
+		schedule->interval_ms = OVERTAKE_INTERVAL_MS;
+	else
+		schedule->interval_ms = Min(2 * schedule->interval_ms, OVERTAKE_INTERVAL_MAX_MS);
+	schedule->due_ms = clock_ms() + schedule->interval_ms;
 }
 
 /*
@@ -297,7 +329,7 @@ static void let_apply_overtake(Request *request)
  * applied, and the error becomes 40003.  The end of the connection can't be caught: the client gets the 40003 first, and
  * the connection ends right after it.
  */
-static void check_command_interrupts(Request *request, bool may_overtake)
+static void check_command_interrupts(Request *request, OvertakeSchedule *overtake)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ErrorContextCallback callback = {error_context_stack, add_detail, request};
@@ -310,8 +342,8 @@ static void check_command_interrupts(Request *request, bool may_overtake)
 		error_context_stack = &callback;
 		CHECK_FOR_INTERRUPTS();
 		error_context_stack = callback.previous;
-		if (may_overtake)
-			let_apply_overtake(request);
+		if (overtake != NULL)
+			overtake_if_due(request, overtake);
 	}
 	PG_CATCH();
 	{
@@ -338,25 +370,24 @@ static bool give_up(Request *request)
 static void wait_until_done(Request *request, uint64 deadline)
 {
 	long at_first = request_time_left(deadline);
-	long next_check_ms = OVERTAKE_INTERVAL_MS;
+	OvertakeSchedule overtake = {.interval_ms = OVERTAKE_INTERVAL_MS};
 
+	if (request->of_tables)
+		overtake.due_ms = clock_ms() + OVERTAKE_INTERVAL_MS;
 	for (;;)
 	{
-		bool is_check_due = request->of_tables && at_first - request_time_left(deadline) >= next_check_ms;
 		long left;
 
 		ResetLatch(MyLatch);
 		if (shmem_request_state(request) == REQUEST_DONE)
 			return;
 		if (request->kind == REQUEST_COMMAND)
-			check_command_interrupts(request, is_check_due);
+			check_command_interrupts(request, request->of_tables ? &overtake : NULL);
 		else
 			CHECK_FOR_INTERRUPTS();
 		left = request_time_left(deadline);
 		if (left <= 0 && give_up(request))
 			return;
-		if (is_check_due)
-			next_check_ms = at_first - left + OVERTAKE_INTERVAL_MS;
 		answers_await((uint64) (at_first - left),
 					  request->of_tables ? Min(left, OVERTAKE_INTERVAL_MS) : left);
 	}

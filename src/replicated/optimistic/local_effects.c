@@ -128,7 +128,8 @@ void local_effects_note_utility(const Node *command)
 
 void local_effects_note_statement(bool will_write)
 {
-	if (!pgstat_track_counts && (will_write || TransactionIdIsValid(GetTopTransactionIdIfAny())))
+	if (!pgstat_track_counts && IsTransactionState() &&
+		(will_write || TransactionIdIsValid(GetTopTransactionIdIfAny())))
 		has_uncounted_writes = true;
 }
 

@@ -38,7 +38,7 @@ extern bool local_effects_has_new_dependencies(void);
 extern void local_effects_check(void);
 
 /*
- * Called by hooks.c before a plan that writes, and after each statement.  A transaction can turn track_counts off and on again, as
+ * Called by hooks.c before a plan or catalog change, and around each statement.  A transaction can turn track_counts off and on again, as
  * can a function's SET clause, so its value at COMMIT does not show that all writes were counted.
  */
 extern void local_effects_note_statement(bool will_write);

@@ -204,12 +204,12 @@ sub run_by_psql
 sub only_observes
 {
 	my ($statement) = @_;
-	return $statement =~ /^SELECT\b.*\bFROM (?:paxos_status\(\)|paxoskv\.\w+|pg_stat_activity|pg_locks)/s
+	return $statement =~ /^SELECT\b.*\bFROM (?:paxos_status\(\)|paxoskv\.\w++(?!\s*\()|pg_stat_activity|pg_locks)/s
 	  && $statement =~ s/'[^']*'//gr !~ /\b(?:paxos_(?!status)|pg_)\w+\(/;
 }
 
-# Within wait_for(), such statements share one session per node, which saves a backend per poll.  If that session fails, the
-# server may have restarted, so a new session decides.
+# Within wait_for(), such statements share one session per node, which saves a backend per poll.  If that session has ended,
+# the server may have restarted, so a new session decides.
 sub poll
 {
 	my ($self, $node, $database, $seconds, $statement) = @_;
@@ -218,7 +218,8 @@ sub poll
 	my $session = $reused // PaxosKV::Session->new($node, $database);
 	my $result = $session->run($seconds, $statement);
 	$self->{pollers}{$key} = $session if $result->{ok};
-	return $result->{ok} || $result->{timed_out} || !$reused ? $result : $self->poll($node, $database, $seconds, $statement);
+	return $result if $result->{ok} || $result->{timed_out} || !$reused || $result->{err} =~ /^ERROR:/m;
+	return $self->poll($node, $database, $seconds, $statement);
 }
 
 # As try(), for what is not to be refused for the moment: on a busy machine the leader may change and the majority be out of
