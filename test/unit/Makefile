@@ -74,6 +74,7 @@ run-transport run-others:
 	@for test in $(notdir $^); do \
 		if $(BUILD)/$$test > $(BUILD)/$$test.out 2>&1; then \
 			printf '%-28s ok (%s checks)\n' $$test $$(grep -c '^ok ' $(BUILD)/$$test.out); \
+			grep '^# skipped' $(BUILD)/$$test.out; \
 		else \
 			printf '%-28s FAILED, all of its output is in %s\n' $$test $(BUILD)/$$test.out; \
 			grep -A2 -v '^ok ' $(BUILD)/$$test.out | tail -n 60; \

@@ -8,7 +8,6 @@
 #include "transport/transport.h"
 
 #include <dlfcn.h>
-#include <linux/filter.h>
 #include <netdb.h>
 #include <poll.h>
 #include <string.h>
@@ -19,6 +18,7 @@
 #include <unistd.h>
 
 #include "free_port.h"
+#include "packet_filter.h"
 #include "unit.h"
 
 #define N_NODES 2
@@ -40,18 +40,6 @@ static uint16_t ports[N_NODES];
 static bool black_out;
 static unsigned dials; /* sockets made */
 
-static void set_filter(int fd, bool drop)
-{
-	struct sock_filter nothing = BPF_STMT(BPF_RET | BPF_K, 0);
-	struct sock_fprog program = {1, &nothing};
-
-	/* What is no socket, or has no filter, doesn't mind. */
-	if (drop)
-		(void) setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
-	else
-		(void) setsockopt(fd, SOL_SOCKET, SO_DETACH_FILTER, &program, sizeof(program));
-}
-
 static void set_black_out(bool on)
 {
 	struct rlimit limit;
@@ -59,7 +47,7 @@ static void set_black_out(bool on)
 	black_out = on;
 	getrlimit(RLIMIT_NOFILE, &limit);
 	for (int fd = 3; fd < 1024 && fd < (int) limit.rlim_cur; fd++)
-		set_filter(fd, on);
+		packet_filter_set(fd, on);
 }
 
 int socket(int domain, int type, int protocol)
@@ -68,7 +56,7 @@ int socket(int domain, int type, int protocol)
 
 	dials++;
 	if (fd >= 0 && black_out)
-		set_filter(fd, true);
+		packet_filter_set(fd, true);
 	return fd;
 }
 
@@ -306,6 +294,8 @@ static void silent_resolver_in_outage(void)
 
 int main(void)
 {
+	if (!packet_filter_init())
+		return 0;
 	silent_resolver();
 	silent_resolver_in_outage();
 	all_packets_lost();

@@ -6,7 +6,6 @@
  */
 #include "transport/transport.h"
 
-#include <linux/filter.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include <unistd.h>
 
 #include "transport/internal.h"
+#include "packet_filter.h"
 #include "transport_hosts.h"
 #include "unit.h"
 
@@ -31,15 +31,6 @@ static struct
 	uint32_t to;
 } dialed[MAX_HANDLES];
 
-static void set_filter(int fd, bool drop)
-{
-	struct sock_filter nothing = BPF_STMT(BPF_RET | BPF_K, 0);
-	struct sock_fprog program = {1, &nothing};
-
-	/* One that has no filter doesn't mind. */
-	(void) setsockopt(fd, SOL_SOCKET, drop ? SO_ATTACH_FILTER : SO_DETACH_FILTER, &program, sizeof(program));
-}
-
 int connect(int fd, const struct sockaddr *address, socklen_t length)
 {
 	uint16_t port = ntohs(((const struct sockaddr_in *) address)->sin_port);
@@ -51,7 +42,7 @@ int connect(int fd, const struct sockaddr *address, socklen_t length)
 		dialed[fd].from = (uint32_t) polled + 1;
 		dialed[fd].to = i + 1;
 		if (cut[polled + 1][i + 1])
-			set_filter(fd, true);
+			packet_filter_set(fd, true);
 	}
 	return (int) syscall(SYS_connect, fd, address, length);
 }
@@ -78,11 +69,11 @@ static void set_cut(uint32_t a, uint32_t b, bool on)
 		if (port == 0 || !((from == a && to == b) || (from == b && to == a)) ||
 			port_of(fd, getpeername) != ports[to - 1])
 			continue;
-		set_filter(fd, on);
+		packet_filter_set(fd, on);
 		for (int other = 3; other < MAX_HANDLES; other++)
 		{
 			if (port_of(other, getpeername) == port)
-				set_filter(other, on);
+				packet_filter_set(other, on);
 		}
 	}
 }
@@ -277,6 +268,8 @@ static void in_anothers_name(void)
 
 int main(void)
 {
+	if (!packet_filter_init())
+		return 0;
 	by_way_of_another();
 	the_relay_dies();
 	one_hop();
