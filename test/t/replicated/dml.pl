@@ -202,7 +202,7 @@ refused(1, q{SELECT paxos_define('CREATE TABLE t (a int PRIMARY KEY, b public.sh
 refused(1, q{SELECT paxos_define('CREATE TABLE t (LIKE public.only_here)')}, '0A000', qr/in another schema/, '... columns of such a table');
 refused(1, q{SELECT paxos_define('ALTER TABLE seats ALTER person TYPE int USING public.only_here(person)')}, '0A000', qr/calls a local function/, '... a function');
 define('ALTER TABLE seats ALTER seat TYPE bigint USING seat + 0');
-refused(1, q{SELECT paxos_define('CREATE POLICY p ON seats TO postgres USING (true)')}, '0A000', qr/policy for specific roles/, '... a role');
+refused(1, q{SELECT paxos_define('CREATE POLICY p ON seats TO pg_monitor USING (true)')}, '0A000', qr/policy for specific roles/, '... a role');
 refused(1, q{SELECT paxos_define('CREATE TABLE t (a timestamptz PRIMARY KEY CHECK (a < now()))')}, '0A000', qr/replicate mutable constraint/, 'a constraint that nodes would judge at other times');
 refused(1, q{SELECT paxos_define('CREATE UNIQUE INDEX ON seats (lower(person))')}, '0A000', qr/unique index that depends on the database's locale/, 'a unique index that nodes with other locales would judge differently');
 refused(1, q{SELECT paxos_define('CREATE UNIQUE INDEX ON seats (plain(person))')}, '0A000', qr/depends on the database's locale/, '... by a function of its own');

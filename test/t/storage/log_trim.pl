@@ -258,7 +258,7 @@ $node->restart;
 my $refused = $one->try(1, 'SELECT paxos_trim()');
 is($refused->{state}, '55000', 'with fsync = off nothing is trimmed');
 like($refused->{err}, qr/because fsync is or was off/, '... which is said');
-my $first = $one->status(1, 'first_slot');
+my $first = $one->wait_for('the status after the restart', sub { $one->status(1, 'first_slot') });
 $one->query(1, "SELECT count(paxos_put('unsafe ' || i, repeat('x', 200000))) FROM generate_series(1, 120) AS i");
 $one->wait_for('the log to be too long', sub { $one->status(1, 'detail') =~ /log is not trimmed, because fsync/ });
 is($one->status(1, 'first_slot'), $first, '... however long the log');
