@@ -49,9 +49,7 @@ static void begin_cursor(FunctionCallInfo fcinfo, FuncCallContext *call)
 	client_require_database();
 
 	caller = MemoryContextSwitchTo(call->multi_call_memory_ctx);
-	if (get_call_result_type(fcinfo, NULL, &call->tuple_desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
-	call->tuple_desc = BlessTupleDesc(call->tuple_desc);
+	call->tuple_desc = sql_result_type(fcinfo);
 	cursor = palloc0(sizeof(LogCursor));
 	cursor->memory = AllocSetContextCreate(CurrentMemoryContext, "paxos_log entry", ALLOCSET_DEFAULT_SIZES);
 	cursor->next_slot = (uint64) first_slot;

@@ -4,7 +4,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
@@ -482,13 +481,8 @@ Datum paxoskv_read_configuration(PG_FUNCTION_ARGS)
 	struct paxos_config config;
 	StringInfoData voters;
 	StringInfoData learners;
-	TupleDesc descriptor;
-	Datum values[CONFIGURATION_COLUMNS];
-	bool nulls[CONFIGURATION_COLUMNS];
-	RowBuilder row = {values, nulls, 0};
+	RowBuilder row = row_begin(CONFIGURATION_COLUMNS);
 
-	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	if (!config_decode(&config, bytes, (uint32) hex_decode(text.data, text.length, (char *) bytes)))
 		PG_RETURN_NULL();
 	initStringInfo(&voters);
@@ -500,6 +494,5 @@ Datum paxoskv_read_configuration(PG_FUNCTION_ARGS)
 	row_add_text_or_null(&row, voters.data);
 	row_add_text_or_null(&row, learners.data);
 	row_add_text_or_null(&row, config.reason);
-	Assert(row.n == CONFIGURATION_COLUMNS);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+	return row_as_result(&row, fcinfo);
 }

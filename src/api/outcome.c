@@ -3,13 +3,12 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "fmgr.h"
-#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
 #include "api/arguments.h"
+#include "api/result.h"
 #include "client/request_history.h"
 
 PG_FUNCTION_INFO_V1(paxos_outcome);
@@ -35,11 +34,9 @@ static void give_up(TextArgument id)
 Datum paxos_outcome(PG_FUNCTION_ARGS)
 {
 	TextArgument id = sql_text_argument(fcinfo, 0, "request_id");
-	TupleDesc descriptor;
 	ClientOutcome outcome;
 	uint64 revision;
-	Datum values[2];
-	bool nulls[2] = {false, false};
+	RowBuilder row = row_begin(2);
 
 	if (PG_ARGISNULL(1))
 		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
@@ -47,8 +44,6 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 	if (id.length == 0 || id.length > COMMAND_REQUEST_ID_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("request ID must be 1 to %d bytes long", COMMAND_REQUEST_ID_MAX)));
-	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "paxos_outcome() does not return a row");
 	client_require_database();
 	if (PG_GETARG_BOOL(1))
 	{
@@ -57,8 +52,7 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 	}
 	client_wait_for_read(READ_LINEARIZABLE);
 	outcome = client_outcome(id.data, id.length, &revision);
-	values[0] = CStringGetTextDatum(outcome_names[outcome]);
-	values[1] = Int64GetDatum((int64) revision);
-	nulls[1] = revision == 0;
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+	row_add_text_or_null(&row, outcome_names[outcome]);
+	row_add_int64_or_null(&row, revision);
+	return row_as_result(&row, fcinfo);
 }

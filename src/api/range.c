@@ -218,10 +218,8 @@ static void open_cursor(FunctionCallInfo fcinfo, FuncCallContext *call, RowQuery
 	MemoryContext caller = MemoryContextSwitchTo(call->multi_call_memory_ctx);
 	RowCursor *cursor = palloc(sizeof(RowCursor));
 
-	if (get_call_result_type(fcinfo, NULL, &call->tuple_desc) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
+	call->tuple_desc = sql_result_type(fcinfo);
 	sql_check_key_value(call->tuple_desc);
-	call->tuple_desc = BlessTupleDesc(call->tuple_desc);
 	cursor->values = palloc0(call->tuple_desc->natts * sizeof(Datum));
 	cursor->nulls = palloc(call->tuple_desc->natts * sizeof(bool));
 	memset(cursor->nulls, true, call->tuple_desc->natts * sizeof(bool));

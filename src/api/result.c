@@ -3,10 +3,34 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "funcapi.h"
 #include "utils/builtins.h"
 
 #include "api/result.h"
 #include "catalog/store_tables.h"
+
+TupleDesc sql_result_type(FunctionCallInfo fcinfo)
+{
+	TupleDesc descriptor;
+
+	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
+		elog(ERROR, "return type must be a row type");
+	return BlessTupleDesc(descriptor);
+}
+
+RowBuilder row_begin(int n_columns)
+{
+	return (RowBuilder){palloc(n_columns * sizeof(Datum)), palloc(n_columns * sizeof(bool)), 0};
+}
+
+Datum row_as_result(const RowBuilder *row, FunctionCallInfo fcinfo)
+{
+	TupleDesc descriptor = sql_result_type(fcinfo);
+
+	Assert(row->n == descriptor->natts);
+	return HeapTupleGetDatum(heap_form_tuple(descriptor, row->values, row->nulls));
+}
 
 static void row_add(RowBuilder *row, Datum value)
 {

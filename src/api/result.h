@@ -9,49 +9,54 @@
 #include "access/attnum.h"
 #include "access/tupdesc.h"
 #include "catalog/pg_type.h"
+#include "fmgr.h"
 
 #include "client/client.h"
 
-/* A row being filled, column by column. */
+/* A row that is filled in one column at a time. */
 typedef struct RowBuilder
 {
 	Datum *values;
 	bool *nulls;
-	int n; /* columns filled */
+	int n; /* number of columns filled so far */
 } RowBuilder;
+
+/* Returns the blessed descriptor of the composite type that the called function returns. */
+extern TupleDesc sql_result_type(FunctionCallInfo fcinfo);
+
+/* A function that returns a single row allocates it, adds every column, and returns row_as_result(). */
+extern RowBuilder row_begin(int n_columns);
+extern Datum row_as_result(const RowBuilder *row, FunctionCallInfo fcinfo);
 
 extern void row_add_null(RowBuilder *row);
 extern void row_add_bool(RowBuilder *row, bool value);
 extern void row_add_int32(RowBuilder *row, uint32 value);
 extern void row_add_int64(RowBuilder *row, uint64 value);
-/* NULL where the value is 0: none. */
+/* These add NULL if the value is 0. */
 extern void row_add_int32_or_null(RowBuilder *row, uint32 value);
 extern void row_add_int64_or_null(RowBuilder *row, uint64 value);
-/* NULL where the text is empty. */
+/* Adds NULL if the string is empty. */
 extern void row_add_text_or_null(RowBuilder *row, const char *value);
 extern void row_add_bytes_as_text(RowBuilder *row, const char *bytes, uint32 length);
-/* 'round.priority.node', which sorts by eye; NULL for none. */
+/* Adds 'round.priority.node', with the most significant field first, or NULL for the zero ballot. */
 extern void row_add_ballot(RowBuilder *row, struct paxos_ballot ballot);
-/* 32 hexadecimal digits; NULL where all bytes are zero. */
+/* Adds 32 hexadecimal digits, or NULL if all bytes are zero. */
 extern void row_add_id(RowBuilder *row, struct paxos_id id);
-extern char *show_hex(const uint8 *bytes, int n); /* palloc'd */
+extern char *show_hex(const uint8 *bytes, int n); /* the result is palloc'd */
 extern void row_add_hex(RowBuilder *row, const uint8 *bytes, int n);
 
 /* ---------------------------------------------------------------- type paxoskv.key_value */
 
-/*
- * The composite type paxoskv.key_value, which reads give.
- */
-
+/* The read functions return rows of this composite type. */
 #define KEY_VALUE_COLUMNS 6
 
-/* What column of paxoskv.kv each column shows, and its type. */
+/* For each attribute, the column of paxoskv.kv that it comes from, and its type. */
 extern const AttrNumber key_value_columns[KEY_VALUE_COLUMNS];
 extern const Oid key_value_types[KEY_VALUE_COLUMNS];
 
 /*
- * Somebody may have altered the type: columns of his own behind ours are harmless, and null.  Ours must not be
- * misread: sql_is_key_value() is false then, sql_check_key_value() raises 42804.
+ * The type may have been changed with ALTER TYPE.  Attributes added after ours are harmless, and are returned as NULL.
+ * If one of ours has changed, sql_is_key_value() returns false and sql_check_key_value() raises 42804.
  */
 extern bool sql_is_key_value(TupleDesc descriptor);
 extern void sql_check_key_value(TupleDesc descriptor);

@@ -8,7 +8,6 @@
 
 #include <sys/statvfs.h>
 
-#include "access/htup_details.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -222,13 +221,8 @@ PG_FUNCTION_INFO_V1(paxoskv_read_stat_log);
 Datum paxoskv_read_stat_log(PG_FUNCTION_ARGS)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	TupleDesc descriptor;
-	Datum values[STAT_LOG_COLUMNS];
-	bool nulls[STAT_LOG_COLUMNS];
-	RowBuilder row = {values, nulls, 0};
+	RowBuilder row = row_begin(STAT_LOG_COLUMNS);
 
-	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	client_status(status);
 	row_add_int64(&row, status->first_slot);
 	row_add_int64(&row, status->last_slot);
@@ -238,6 +232,5 @@ Datum paxoskv_read_stat_log(PG_FUNCTION_ARGS)
 		row_add_int64(&row, (uint64) status->scrubbed_at); /* a timestamptz is an int64 */
 	else
 		row_add_null(&row);
-	Assert(row.n == STAT_LOG_COLUMNS);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+	return row_as_result(&row, fcinfo);
 }

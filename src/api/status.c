@@ -122,20 +122,14 @@ Datum paxos_status_sql(PG_FUNCTION_ARGS)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	AppliedState state;
 	bool has_state;
-	TupleDesc descriptor;
-	Datum values[STATUS_COLUMNS];
-	bool nulls[STATUS_COLUMNS];
-	RowBuilder row = {values, nulls, 0};
+	RowBuilder row = row_begin(STATUS_COLUMNS);
 
-	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	client_require_database();
 	/* The table first: what it has applied was chosen, and published, before. */
 	has_state = read_applied_state(&state);
 	client_status(status);
 	add_status(&row, status, has_state ? &state : NULL);
-	Assert(row.n == STATUS_COLUMNS);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+	return row_as_result(&row, fcinfo);
 }
 
 static void add_node(RowBuilder *row, const MemberStatus *node, uint64 chosen_slot)
@@ -207,13 +201,8 @@ Datum paxoskv_read_member(PG_FUNCTION_ARGS)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberStatus *node = NULL;
-	TupleDesc descriptor;
-	Datum values[MEMBER_COLUMNS];
-	bool nulls[MEMBER_COLUMNS];
-	RowBuilder row = {values, nulls, 0};
+	RowBuilder row = row_begin(MEMBER_COLUMNS);
 
-	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
-		elog(ERROR, "return type must be a row type");
 	client_status(status);
 	for (int i = 0; i < status->n_nodes; i++)
 		if (!PG_ARGISNULL(0) && status->nodes[i].node_id == (uint32) PG_GETARG_INT32(0))
@@ -221,6 +210,5 @@ Datum paxoskv_read_member(PG_FUNCTION_ARGS)
 	row_add_int64_or_null(&row, node == NULL ? 0 : node->epoch);
 	row_add_text_or_null(&row, node == NULL ? "" : node->state);
 	add_connection(&row, node);
-	Assert(row.n == MEMBER_COLUMNS);
-	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
+	return row_as_result(&row, fcinfo);
 }

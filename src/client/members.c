@@ -9,6 +9,7 @@
 #include "storage/ipc.h"
 #include "utils/elog.h"
 
+#include "pg_compat.h"
 #include "client/members.h"
 #include "client/probe.h"
 #include "client/request.h"
@@ -48,6 +49,15 @@ static struct operation delete_row(const char *key)
 }
 
 /* ---------------------------------------------------------------- looking */
+
+void client_sleep_on_members(uint64 deadline)
+{
+	long left = request_time_left(deadline);
+
+	if (left > 0)
+		(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, left,
+										   compat_wait_event("PaxoskvMembers"));
+}
 
 void client_copy_members(MembersView *view)
 {
@@ -91,7 +101,7 @@ static void wait_for_view(MembersView *view)
 	{
 		if (request_time_left(deadline) <= 0)
 			client_refuse_late(REFUSED_COMMAND);
-		request_sleep_on_members(clock_ms() + LOOK_MS);
+		client_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 }
@@ -326,7 +336,7 @@ static void wait_until_so(const MembersChange *change, uint64 slot, MembersView 
 		if (admission != ADMIT_REMOVED || !is_removed(change, (uint32) paxoskv_node_id))
 			request_check_answered_in(REFUSED_READ, admission);
 		check_client_is_there();
-		request_sleep_on_members(clock_ms() + LOOK_MS);
+		client_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 	error_context_stack = callback.previous;
@@ -480,7 +490,7 @@ static void wait_for_candidate(MembersView *view, uint32 node_id, uint32 leader_
 
 		if (node_id == 0 ? find_leader(view, leader_id) != 0 : place < 0 || can_lead(view, place))
 			break;
-		request_sleep_on_members(clock_ms() + LOOK_MS);
+		client_sleep_on_members(clock_ms() + LOOK_MS);
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
@@ -547,7 +557,7 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, uint64 deadline)
 	while (present_leader() != node_id && !is_over(view, epoch) && request_time_left(deadline) > 0)
 	{
 		request_check_answered(REFUSED_READ);
-		request_sleep_on_members(clock_ms() + LOOK_MS);
+		client_sleep_on_members(clock_ms() + LOOK_MS);
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
@@ -653,7 +663,7 @@ static void wait_for_answer(uint64 number, char refusal[MEMBER_TEXT_MAX], struct
 		while (!is_answered(number, refusal, cluster_id))
 		{
 			request_check_answered(REFUSED_COMMAND);
-			request_sleep_on_members(clock_ms() + LOOK_MS);
+			client_sleep_on_members(clock_ms() + LOOK_MS);
 		}
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(stop_asking, (Datum) 0);
@@ -674,7 +684,7 @@ struct paxos_id client_force_new_cluster(const char *reason)
 	while (refusal[0] == '\0' && !leads_cluster(&cluster_id))
 	{
 		check_goes_on();
-		request_sleep_on_members(clock_ms() + LOOK_MS);
+		client_sleep_on_members(clock_ms() + LOOK_MS);
 	}
 	ConditionVariableCancelSleep();
 	if (refusal[0] != '\0')

@@ -18,6 +18,8 @@ typedef struct MembersChange
 
 /* What the workers last said, without waiting; no members where they say nothing. */
 extern void client_copy_members(MembersView *view);
+/* Sleeps until the consensus worker updates its view of the members, or until the deadline. */
+extern void client_sleep_on_members(uint64 deadline);
 /* X7: a member that has not said that it has all of these features; 0: there is none. */
 extern uint32 client_member_without(uint64 features);
 

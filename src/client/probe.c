@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "client/members.h"
 #include "client/probe.h"
 #include "client/request.h"
 #include "shared/clock.h"
@@ -60,11 +61,11 @@ static ProbeAnswer probe(const struct declared_node *node, uint64 answer_ms)
 
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while ((number = ask(node)) == 0 && clock_ms() < until_ms)
-		request_sleep_on_members(Min(until_ms, clock_ms() + TURN_MS / 4));
+		client_sleep_on_members(Min(until_ms, clock_ms() + TURN_MS / 4));
 	until_ms = Min(until_ms, clock_ms() + answer_ms);
 	shmem_wake_consensus();
 	while (number != 0 && !is_answered(number, &answer) && clock_ms() < until_ms)
-		request_sleep_on_members(until_ms);
+		client_sleep_on_members(until_ms);
 	ConditionVariableCancelSleep();
 	return answer;
 }

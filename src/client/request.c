@@ -81,15 +81,6 @@ long request_time_left(uint64 deadline)
 	return now >= deadline ? 0 : (long) (deadline - now);
 }
 
-void request_sleep_on_members(uint64 deadline)
-{
-	long left = request_time_left(deadline);
-
-	if (left > 0)
-		(void) ConditionVariableTimedSleep(&paxos_shared->members.changed_cv, left,
-										   compat_wait_event("PaxoskvMembers"));
-}
-
 /* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
 static void leave_line(int code, Datum arg)
 {
@@ -222,14 +213,20 @@ pg_noreturn static void raise_too_late(Request *request, const char *why)
 	client_raise_unknown(request, why);
 }
 
-/* An error_context_callback: what ends the wait, or the connection, before the hand-over says that it came in time. */
+/* Context callbacks also run for notices and warnings.  This tells whether the message being reported is an error. */
+static bool is_reporting_error(void)
+{
+	int category = ERRCODE_TO_CATEGORY(geterrcode());
+
+	return category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING;
+}
+
+/* An error_context_callback.  If an error ends the wait and the command has no effect, the DETAIL says so. */
 static void add_detail(void *arg)
 {
 	Request *request = arg;
-	int category = ERRCODE_TO_CATEGORY(geterrcode());
 
-	if (category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING &&
-		is_without_effect(request))
+	if (is_reporting_error() && is_without_effect(request))
 		errdetail("%s", client_explain_refusal(refused_as(request->kind, request->has_request_id)));
 }
 
@@ -256,11 +253,7 @@ static bool ends_only_lock_wait(int sqlstate)
  */
 static void mark_as_unknown(void *argument)
 {
-	int sqlstate = geterrcode();
-	int category = ERRCODE_TO_CATEGORY(sqlstate);
-
-	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING ||
-		ends_only_lock_wait(sqlstate) || is_without_effect(argument))
+	if (!is_reporting_error() || ends_only_lock_wait(geterrcode()) || is_without_effect(argument))
 		return;
 	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	errdetail("The transaction's changes were submitted to the cluster, and may or may not be applied.");

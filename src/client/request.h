@@ -26,8 +26,6 @@ extern void request_check_answered_in(Refused refused, Admission admission);
 /* paxoskv.commit_timeout from now, by a clock that nobody sets; and the milliseconds left until then, 0: none. */
 extern uint64 request_deadline(void);
 extern long request_time_left(uint64 deadline);
-/* Sleeps until the consensus worker updates its view of the members, or until the deadline. */
-extern void request_sleep_on_members(uint64 deadline);
 
 /* Waits for a place; length: of its data.  53000 at the deadline. */
 extern Request *request_allocate(RequestKind kind, bool has_request_id, uint32 length, uint64 deadline);
