@@ -1,7 +1,8 @@
 /*
  * write.c - the SQL functions that change the store: put, delete, clear, clear_all, batch.
  *
- * Each makes one command, and takes effect when it returns, whatever becomes of the transaction around it.
+ * Each call submits one command.  Unless the write is deferred until commit (client/deferred_writes.h), it has taken effect
+ * when the call returns, even if the enclosing transaction rolls back.
  */
 #include "postgres.h"
 
@@ -58,7 +59,7 @@ static Datum put_argument(FunctionCallInfo fcinfo, ValueArgument value_argument)
 	partition = sql_text_argument(fcinfo, 2, "partition");
 	request_id = sql_request_id_argument(fcinfo, 3);
 	revision = put(partition, key, value, request_id);
-	if (revision == 0) /* it waits for its transaction */
+	if (revision == 0) /* the write is deferred until commit */
 		PG_RETURN_NULL();
 	PG_RETURN_INT64((int64) revision);
 }
@@ -106,7 +107,7 @@ Datum paxos_clear(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
 }
 
-/* The cluster's name is asked for so that nobody empties a store that he took for another. */
+/* Requiring the cluster's name guards against clearing the wrong cluster by mistake. */
 Datum paxos_clear_all(PG_FUNCTION_ARGS)
 {
 	struct operation operation = {.kind = OPERATION_CLEAR_ALL};
@@ -121,7 +122,7 @@ Datum paxos_clear_all(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
 }
 
-/* Where a key of a batch stands among its operations. */
+/* A hash table entry that maps a key of a batch to the index of its operation. */
 typedef struct BatchKey
 {
 	TextArgument key;
@@ -143,7 +144,7 @@ static int match_batch_keys(const void *a, const void *b, Size size)
 	return x->length == y->length ? memcmp(x->data, y->data, x->length) : 1;
 }
 
-/* One put a key, the last value of each; gives their number. */
+/* Builds one put per distinct key, with the last value given for it.  Returns the number of operations. */
 static uint32 fill_batch(struct operation *operations, TextArgument partition, const TextArgument *keys,
 						 const TextArgument *values, int n)
 {
@@ -177,8 +178,8 @@ static uint32 fill_batch(struct operation *operations, TextArgument partition, c
 }
 
 /*
- * Puts n keys (at least one) of a partition, the last value of each, and returns the revision.  Checks the keys, and
- * that there are no more than a command holds (54000).
+ * Writes n keys (at least one) to a partition and returns the revision.  If a key is repeated, its last value wins.
+ * Validates the keys, and raises 54000 if they do not fit in one command.
  */
 static uint64 sql_submit_batch(TextArgument partition, const TextArgument *keys, const TextArgument *values,
 							   int n, TextArgument request_id)
@@ -197,7 +198,7 @@ static uint64 sql_submit_batch(TextArgument partition, const TextArgument *keys,
 
 /*
  * The backup recipe of version 0.2.0 copies all of paxoskv.kv, and restores each partition with paxos_batch().  Since 0.3.0 the
- * table also has rows of the cluster itself, which must not come back.  An error would end such a restore half-way.
+ * table also holds the cluster's metadata, which must not be restored.  An error would abort the restore halfway, so only warn.
  */
 static bool skips_own_partition(TextArgument partition)
 {
@@ -212,7 +213,7 @@ static bool skips_own_partition(TextArgument partition)
 	return true;
 }
 
-/* NULL for an empty batch: nothing is written, so there is no revision. */
+/* Returns NULL for an empty batch, because nothing is written and so there is no revision. */
 Datum paxos_batch(PG_FUNCTION_ARGS)
 {
 	TextArgument *keys;
@@ -244,18 +245,17 @@ Datum paxos_batch(PG_FUNCTION_ARGS)
 /* ---------------------------------------------------------------- paxos_batch_json() */
 
 /*
- * paxos_batch_json(): the members of a JSON object put in one command.
+ * paxos_batch_json() writes the members of a JSON object in one command.
  *
- * A member that is a string is stored as its text, any other as its JSON: of jsonb as jsonb prints it, of json and
- * text as it is written there; null is refused.  PostgreSQL's own json_each_text() and jsonb_each_text() take the
- * object apart.
+ * Strings are stored unquoted, and null is rejected.  Other values are stored as JSON, which is normalized for jsonb
+ * input and verbatim for json and text.  PostgreSQL's json_each_text() and jsonb_each_text() do the parsing.
  */
 
 PG_FUNCTION_INFO_V1(paxos_batch_json_jsonb);
 PG_FUNCTION_INFO_V1(paxos_batch_json_json);
 PG_FUNCTION_INFO_V1(paxos_batch_json_text);
 
-/* Keys and values in the object's order, n of each; a key may be there more than once. */
+/* The object's n keys and values, in order.  Keys can be repeated. */
 typedef struct Pairs
 {
 	TextArgument *keys;
@@ -274,7 +274,7 @@ static void *grow(void *array, int capacity)
 	return repalloc_huge(array, sizeof(TextArgument) * (Size) capacity);
 }
 
-/* JSON's null has no text of its own, and may mean absence as well as the word. */
+/* A JSON null is ambiguous: it could mean either no value or the string "null". */
 static void refuse_null(TextArgument key)
 {
 	ereport(ERROR,
@@ -300,7 +300,7 @@ static void add_pair(Pairs *pairs, Datum key, Datum value, bool value_is_null)
 	pairs->n++;
 }
 
-/* Calls a set-returning function of one argument as FROM does. */
+/* Calls a set-returning function with one argument in materialize mode, as a FROM clause would. */
 static void call_for_rows(Oid function, Datum argument, ReturnSetInfo *result)
 {
 	LOCAL_FCINFO(call, 1);
@@ -352,7 +352,7 @@ static void check_object(PGFunction type_of, Datum json)
 						errhint("Pass an object that maps each key to its value.")));
 }
 
-/* NULL for an empty object: nothing is written, so there is no revision. */
+/* Returns NULL for an empty object, because nothing is written and so there is no revision. */
 static Datum batch_json(FunctionCallInfo fcinfo, PGFunction to_json, PGFunction type_of, Oid each_text)
 {
 	TextArgument partition;

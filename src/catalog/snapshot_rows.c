@@ -1,7 +1,7 @@
 /*
- * snapshot_rows.c - rows of the store's tables: in order, as bytes, and into a table many at a time.
+ * snapshot_rows.c - scans, serializes and bulk-loads the rows of the store's tables, for snapshots.
  *
- * By the tables' own functions, as apply/store_rows.c does it: a statement for each batch of rows would copy them thrice.
+ * Like apply/store_rows.c, this uses the table access methods directly.  Going through SQL would copy each row three times.
  */
 #include "postgres.h"
 
@@ -26,7 +26,10 @@
 
 #define NULL_LENGTH UINT32_MAX
 
-/* Letters for what is in a column; '.' in "nullable": it is never null. */
+/*
+ * The two strings have one character per column.  The first gives the type: 'v' for varlena, '2', '4' or '8' for an integer of
+ * that size, 'b' for boolean and 't' for timestamptz.  In the second, 'n' marks a nullable column.
+ */
 const SnapshotTable snapshot_tables[SNAPSHOT_TABLES] = {
 	[SNAPSHOT_KV] = {"kv", "kv_key", KV_COLUMNS, 2, "vvv288tv", "..n....."},
 	[SNAPSHOT_REQUESTS] = {"requests", "requests_pkey", REQUEST_COLUMNS, 1, "v28vb8vbv", "......n.."},
@@ -75,7 +78,7 @@ void snapshot_scan_end(SnapshotScan *scan)
 	table_close(scan->relation, AccessShareLock);
 }
 
-/* ---------------------------------------------------------------- bytes */
+/* ---------------------------------------------------------------- serialization */
 
 static int64 number_of(char letter, Datum value)
 {
@@ -92,7 +95,7 @@ static int64 number_of(char letter, Datum value)
 	}
 }
 
-/* False: it is no value of that column. */
+/* Returns false if the number is out of range for the column's type. */
 static bool datum_of(char letter, int64 number, Datum *value)
 {
 	switch (letter)
@@ -256,8 +259,8 @@ void snapshot_writer_begin(SnapshotWriter *writer, const SnapshotTable *table)
 }
 
 /*
- * Rows are frozen: whoever waits for the lock under which the files take the old ones' place, with a snapshot of before
- * the commit, is to see them and not an empty table.  Where the transaction fails the files go.
+ * The rows are inserted frozen.  A query that waits for the lock during the file swap has an MVCC snapshot from before our
+ * commit, and would otherwise see an empty table.  If the transaction aborts, the new files are removed.
  */
 void snapshot_writer_begin_anew(SnapshotWriter *writer, const SnapshotTable *table)
 {
@@ -359,23 +362,23 @@ void snapshot_writer_end(SnapshotWriter *writer)
 /* ---------------------------------------------------------------- replacing the files of a table */
 
 /*
- * New files for the store's tables (T5), where what is in the old ones can't be used: as REFRESH
- * MATERIALIZED VIEW does it.
+ * If the contents of the store's tables are unusable, we load new heaps and swap them in (T5), as REFRESH MATERIALIZED VIEW
+ * does.
  *
- * Nothing of the old files is read, whatever is in them, and the indexes are made from the new rows.  Queries go on with
- * the old rows meanwhile; they wait while the indexes are made and the rows are recounted, from when this has the tables'
- * locks until it commits, or gives up.
+ * The old files are never read, so corruption in them does no harm, and the indexes are rebuilt from the new rows.  Queries
+ * see the old rows during the load.  They block from the time we lock the tables until we commit or abort, which covers the
+ * index builds and the recount.
  */
 
-/* For so long it waits until nobody has a lock at all; then it queues, and who comes later waits behind it. */
+/* How long to poll for the locks before joining the lock queue, which blocks new queries. */
 #define PATIENCE_MS 10000
-/* The tables of rows and that of the state. */
+/* The tables in a snapshot, plus paxoskv.state. */
 #define REWRITES_MAX (SNAPSHOT_TABLES + 1)
 
 static struct
 {
 	Oid table;
-	Oid files; /* a table by itself, until they change places */
+	Oid files; /* the transient table that owns the new files until the swap */
 	char persistence;
 } rewrites[REWRITES_MAX];
 static int n_rewrites = 0;
@@ -394,7 +397,7 @@ Relation snapshot_rewrite_begin(Relation table)
 	return table_open(files, AccessExclusiveLock);
 }
 
-/* All of them or none: who reads several does not meet some that are locked. */
+/* Locks all the tables or none, so that a query that reads several is not blocked while we wait for the rest. */
 static bool try_to_lock(void)
 {
 	for (int i = 0; i < n_rewrites; i++)

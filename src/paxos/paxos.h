@@ -2,7 +2,7 @@
  * paxos.h - the consensus core: the one public header of src/paxos/'s protocol.
  *
  * The core is one node of a Multi-Paxos cluster, stepped by its host.  It is pure: no I/O, no clock, no
- * allocation after paxos_create(), no PostgreSQL.  The PostgreSQL worker and the simulator host the very
+ * allocation, no PostgreSQL.  The PostgreSQL worker and the simulator host the very
  * same code.  Rules are cited by name (B3, X2, D7); docs/internals/protocol.md has them.
  *
  * How a host drives it:
@@ -19,7 +19,8 @@
  * nothing and leave at once, so that followers write while the leader does.
  *
  * Messages are made when they are pulled, from state, not queued: what is owed to a peer is at most one of
- * each kind, so memory is bounded (paxos_create() allocates all of it) whatever peers do or fail to do.
+ * each kind, so whatever peers do or fail to do, the core needs only the memory that the host passes to
+ * paxos_create().
  *
  * Ownership: bytes passed in (entries of a message, a command) must stay valid until paxos_next_write()
  * has returned false; a command's bytes until PAXOS_EVENT_RESOLVED or the core is destroyed (X2).  What a
@@ -622,7 +623,7 @@ struct paxos;
 
 /* ---------------------------------------------------------------- calls */
 
-/* Bytes that paxos_create() will ask of its memory: all that the core ever uses. */
+/* The size of the memory that the caller must pass to paxos_create().  The core uses no other. */
 size_t paxos_memory_size(const struct paxos_options *options);
 
 /*

@@ -1,24 +1,25 @@
 /*
- * coalesce.h - delays messages that a later one is likely to make redundant.  Pure.
+ * coalesce.h - delays messages that a later one is likely to make redundant.  It does no I/O.
  *
- * In a stream of commands, the next Accept carries what a Chosen would have said.  In a stream of reads, the fastest quorum
- * answers a round before the other nodes do.  Each such message would wake a node for nothing.  So a node that has received one
- * in this millisecond gets only the newest, in the next.  To the protocol this is a network that delays and drops messages.
+ * Under a stream of commands, the next Accept carries the same information as a Chosen.  Under a stream of reads, the fastest
+ * quorum completes a round without the other nodes.  Such messages would wake a node needlessly, so once a node has been sent
+ * one, further ones are held until the next millisecond and only the newest is sent.  To the protocol, this looks like a
+ * network that delays and drops messages.
  */
 #ifndef PAXOSKV_TRANSPORT_COALESCE_H
 #define PAXOSKV_TRANSPORT_COALESCE_H
 
 #include "paxos/paxos.h"
 
-/* For so long after its last command or read a node is taken to have clients, who wait for what is chosen. */
+/* For this long after its last command or read, a node is assumed to have clients waiting, so no Chosen for it is delayed. */
 #define COALESCE_CLIENTS_MS 1000
 
-/* One kind of message to one node. */
+/* The state of one message type for one peer. */
 struct coalesce_held
 {
-	uint64_t next_ms; /* from then on the next one leaves at once */
+	uint64_t next_ms; /* from this time on, the next message is sent immediately */
 	bool waits;
-	struct paxos_message message; /* it has no entries */
+	struct paxos_message message; /* never carries entries */
 };
 
 struct coalesce_peer
@@ -29,28 +30,28 @@ struct coalesce_peer
 	uint64_t chosen_told;
 	uint64_t clients_until_ms;
 	uint64_t round_answered;
-	bool spare; /* a quorum has answered the last read round without it */
+	bool spare; /* the last read round reached a quorum without this peer */
 };
 
-/* All zero: it holds nothing back. */
+/* A zero-initialized coalescer delays nothing. */
 struct coalescer
 {
 	uint64_t epoch;
 	uint32_t n_peers;
 	struct coalesce_peer peers[PAXOS_MAX_MEMBERS];
-	uint32_t answers_needed; /* for a read round, beside the leader's own */
-	uint64_t round;          /* the last one that was sent */
+	uint32_t answers_needed; /* replies that a read round needs, not counting the leader */
+	uint64_t round;          /* the last read round sent */
 };
 
-/* Begins anew, and forgets what it held. */
+/* Reinitializes the coalescer for a configuration, discarding any held messages. */
 void coalesce_reset(struct coalescer *t, const struct paxos_config *config);
-/* Every message that comes in. */
+/* Must be called for every incoming message. */
 void coalesce_incoming(struct coalescer *t, const struct paxos_message *m, uint64_t now_ms);
-/* Every message that is to leave.  True: not now, it has kept a copy. */
+/* Must be called for every outgoing message.  Returns true if it has kept a copy, in which case the caller must not send it. */
 bool coalesce_outgoing(struct coalescer *t, const struct paxos_message *m, uint64_t now_ms);
-/* One that is due at that time, valid until the next call; NULL: none is. */
+/* Returns a held message that is now due, or NULL.  The result is valid until the next call. */
 const struct paxos_message *coalesce_next(struct coalescer *t, uint64_t now_ms);
-/* UINT64_MAX: it holds nothing. */
+/* Returns the time at which the next held message is due, or UINT64_MAX if there is none. */
 uint64_t coalesce_deadline(const struct coalescer *t);
 
 #endif /* PAXOSKV_TRANSPORT_COALESCE_H */

@@ -41,8 +41,8 @@ def main() -> None:
     good = shows("names the new leader", "Leader", leader_dead, {'{leader="2"}': 2})
     good &= shows("names none that only dead nodes follow", "Leader", majority_dead, {})
     good &= shows("has no dead leader", "Role of each node", leader_dead, {'{node_id="2"}': 3, '{node_id="3"}': 2})
-    good &= shows("counts the living", "Nodes heard", majority_dead, {"{}": 1})
-    good &= shows("says 0 when there are no numbers", "Nodes heard", [], {"{}": 0})
+    good &= shows("counts the living", "Nodes reporting", majority_dead, {"{}": 1})
+    good &= shows("says 0 when there are no numbers", "Nodes reporting", [], {"{}": 0})
     sys.exit(not good)
 
 

@@ -1,5 +1,5 @@
 /*
- * arguments.c - see arguments.h.
+ * arguments.c - the table of paxosctl's options, and command-line parsing with getopt_long().
  */
 #include <getopt.h>
 #include <string.h>
@@ -54,18 +54,18 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_LEASE] = {"lease", 0, "N", "delete the key when this lease ends"},
 };
 
-/* What getopt returns for an option; above all letters. */
+/* For a long option, getopt returns LONG_BASE plus the option's ID, which cannot collide with a letter. */
 #define LONG_BASE 1000
 
 static void make_tables(struct option *table, char *letters)
 {
-	*letters++ = ':'; /* getopt says nothing itself */
+	*letters++ = ':'; /* suppress getopt's own error messages */
 	for (int i = 0; i < N_OPTIONS; i++)
 	{
 		int has = options[i].argument != NULL ? required_argument : no_argument;
 
 		table[i] = (struct option){options[i].name, has, NULL, LONG_BASE + i};
-		/* "?" is what getopt returns for a mistake, too: is_help() knows it */
+		/* getopt also returns '?' for errors, so arguments_parse() handles -? separately. */
 		if (options[i].letter == 0 || options[i].letter == '?')
 			continue;
 		*letters++ = options[i].letter;
@@ -109,7 +109,7 @@ static void explain_mistake(int found, const char *word)
 				 word);
 }
 
-/* getopt moves the words, so this comes before. */
+/* Counts the arguments after "--".  This must run before getopt, which permutes argv. */
 static int count_behind(int argc, char **argv)
 {
 	for (int i = 1; i < argc; i++)
@@ -128,7 +128,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char **argv, bool lo
 
 	make_tables(table, letters);
 	arguments->behind = count_behind(argc, argv);
-	optind = 0; /* glibc: begin anew */
+	optind = 0; /* makes glibc reinitialize its parser */
 	while ((found = getopt_long(argc, argv, letters, table, NULL)) != -1)
 	{
 		int option = found >= LONG_BASE ? found - LONG_BASE : find_letter(found);
