@@ -284,8 +284,13 @@ my %stubborn = (
 	'behind an error that a savepoint has caught' => [ sub { $_[0]->ask($_) for 'SAVEPOINT a', 'SELECT 1 / 0', 'ROLLBACK TO a'; return; } ],
 	'whose client takes no more of its answer' => [ sub {
 			my ($client) = @_;
-			$client->send(q{SELECT repeat('x', 1000000) FROM generate_series(1, 100)});
+			my $backend = $client->ask('SELECT pg_backend_pid()')->{value};
+			# The gate ensures that psql is stopped after it has sent the query, and before it can read the result.
+			my $go_on = send_to_gate($client, q{SELECT repeat('x', 1000000) FROM generate_series(1, 100) WHERE GATE});
 			kill 'STOP', $client->{pid};
+			$go_on->();
+			$cluster->wait_for('the backend to block on its client',
+				sub { $cluster->query(2, "SELECT wait_event FROM pg_stat_activity WHERE pid = $backend") eq 'ClientWrite' });
 			return;
 		}, sub { kill 'CONT', $_[0]{pid}; return; } ]);
 for my $how (sort keys %stubborn)
