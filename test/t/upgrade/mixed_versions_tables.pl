@@ -85,10 +85,12 @@ work('all nodes of 0.3.0');
 # Until the extension is updated, the cluster can go back, with what the new version has written to its logs and tables.
 upgrade($_) for $cluster->ids;
 work('new libraries with the old extension');
-$cluster->query(1, q{SELECT paxos_lease_put(paxos_lease('1 day'), 'written by', '0.4.0')});
+my $lease = $cluster->query(1, q{SELECT paxos_lease('1 day')});
+$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', '0.4.0')");
 restart_with($_, "$released/pg") for $cluster->ids;
 work('downgraded');
-is($cluster->get(2, 'written by'), '0.4.0', '... with its keys and leases');
+is($cluster->get(2, 'written by'), '0.4.0', '... with its keys');
+is($cluster->query(2, "SELECT ttl = '1 day', keys FROM paxoskv.leases WHERE lease = $lease"), 't|1', '... and its leases');
 
 upgrade(1);
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
