@@ -62,6 +62,9 @@ cmp_ok(scalar @functions, '>', 20, 'the extension has its functions');
 
 my $signatures = $document{'docs/reference/sql.md'};
 $signatures =~ s/\n {5,}/ /g;
+# A table declares the recurring parameters once, and the signatures name them in brackets.
+my %recurring = map { /^(\w+)/ => $_ } $signatures =~ /^\| `(\w+ text DEFAULT .*?)` \|/mg;
+$signatures =~ s{(?: \[(, )|\[)([a-z_, ]+)\]\)}{($1 // '') . join(', ', map { $recurring{$_} // $_ } split /, /, $2) . ')'}ge;
 my %documented = map { $_ => 1 } $signatures =~ /^    (paxos_\w+\(.*?\) → .*)$/mg;
 my ($status) = grep { /^paxos_status\(/ } @functions;
 for my $function (grep { $_ ne $status } @functions)
