@@ -1118,6 +1118,75 @@ COMMENT ON FUNCTION paxoskv.restore_ddl(text, timestamptz) IS 'paxos_define() as
 REVOKE ALL ON paxoskv.recent_writes, paxoskv.dumped_definitions FROM PUBLIC;
 REVOKE ALL ON FUNCTION @extschema@.paxos_dump_tables(), paxoskv.restore_ddl(text, timestamptz) FROM PUBLIC;
 
+-- ---------------------------------------------------------------- replicated schemas (primary mode)
+
+-- None of these tables is dumped: a restored database has ordinary schemas, which can be replicated again.
+CREATE TABLE paxoskv.replicated_objects (
+	kind "char" NOT NULL,
+	name name NOT NULL,
+	PRIMARY KEY (kind, name)
+);
+
+CREATE TABLE paxoskv.schema_history (
+	number bigint PRIMARY KEY,
+	step bytea NOT NULL
+);
+
+CREATE TABLE paxoskv.replay_queue (
+	slot bigint PRIMARY KEY,
+	term bigint NOT NULL,
+	previous bigint NOT NULL,
+	is_last boolean NOT NULL,
+	steps bytea NOT NULL
+) WITH (
+	vacuum_truncate = off,
+	toast.vacuum_truncate = off
+);
+ALTER TABLE paxoskv.replay_queue ALTER steps SET STORAGE EXTERNAL;
+
+CREATE VIEW paxoskv.schemas WITH (security_barrier) AS
+SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_catalog.=) 's';
+
+CREATE FUNCTION @extschema@.paxos_replicate(schema name, definitions text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_replicate'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_stop_replicating(schema name)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_stop_replicating'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_transfer_primary(node_id integer)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_transfer_primary'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON TABLE paxoskv.replicated_objects IS 'schemas, roles and extensions that are replicated through the primary';
+COMMENT ON COLUMN paxoskv.replicated_objects.kind IS 's = schema, r = role, e = extension';
+COMMENT ON COLUMN paxoskv.replicated_objects.name IS 'name of the object';
+COMMENT ON TABLE paxoskv.schema_history IS 'DDL from which a new node rebuilds the replicated schemas and roles';
+COMMENT ON COLUMN paxoskv.schema_history.number IS 'position in the history';
+COMMENT ON COLUMN paxoskv.schema_history.step IS 'the statement and its environment, encoded; may contain password verifiers';
+COMMENT ON TABLE paxoskv.replay_queue IS 'committed transactions of the primary that this node has not replayed yet';
+COMMENT ON COLUMN paxoskv.replay_queue.slot IS 'slot of this part of a transaction';
+COMMENT ON COLUMN paxoskv.replay_queue.term IS 'term in which it was submitted';
+COMMENT ON COLUMN paxoskv.replay_queue.previous IS 'slot of the previous part of the transaction, or 0';
+COMMENT ON COLUMN paxoskv.replay_queue.is_last IS 'whether the transaction takes effect with this part';
+COMMENT ON COLUMN paxoskv.replay_queue.steps IS 'the changes, encoded';
+COMMENT ON VIEW paxoskv.schemas IS 'schemas that are replicated through the primary';
+COMMENT ON COLUMN paxoskv.schemas.name IS 'name of the schema';
+COMMENT ON FUNCTION @extschema@.paxos_replicate(name, text) IS
+	'replicates a schema through the primary, and returns the term; the first call makes this node the primary';
+COMMENT ON FUNCTION @extschema@.paxos_stop_replicating(name) IS
+	'stops replicating a schema, or all if it is NULL; each node keeps its copy';
+COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer) IS 'makes another node the primary, and returns its term';
+
+REVOKE ALL ON paxoskv.replicated_objects, paxoskv.schema_history, paxoskv.replay_queue, paxoskv.schemas FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_stop_replicating(name),
+	@extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
+GRANT SELECT ON paxoskv.schemas TO pg_monitor;
+
 -- ---------------------------------------------------------------- watching keys
 
 CREATE FUNCTION @extschema@.paxos_watch(

@@ -36,6 +36,9 @@
 #include "replicated/optimistic/serializable.h"
 #include "replicated/optimistic/two_phase.h"
 #include "replicated/preempt.h"
+#include "replicated/primary/commit.h"
+#include "replicated/primary/replay.h"
+#include "replicated/primary/statements.h"
 #include "replicated/size_limits.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
@@ -95,7 +98,10 @@ static void on_executor_start(QueryDesc *query, int flags)
 		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		protect_check_plan(query->plannedstmt);
 	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
+	{
 		read_set_note_plan(query->plannedstmt);
+		primary_executor_start(query);
+	}
 	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		local_effects_note_statement(true);
 	next_executor_start(query, flags);
@@ -141,7 +147,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	{
 		if (is_autocommit)
 			autocommit_run_query(query);
-		else
+		else if (!replay_skips_query(query))
 			next_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARGUMENT);
 	}
 	PG_CATCH();
@@ -152,6 +158,8 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	}
 	PG_END_TRY();
 	statement_nesting--;
+	if (statement_nesting == 0 && query->operation == CMD_SELECT)
+		primary_statement_end(false);
 	if (statement_nesting == 0 && count != 0 && client_commands_applied() != applied)
 		late_errors_suspend(query->estate->es_query_cxt);
 }
@@ -176,6 +184,8 @@ static void on_executor_finish(QueryDesc *query)
 	PG_END_TRY();
 	statement_nesting--;
 	local_effects_note_statement(false);
+	if (statement_nesting == 0 && query->operation != CMD_SELECT)
+		primary_statement_end(true);
 }
 
 /* ---------------------------------------------------------------- DDL and other utility commands */
@@ -186,6 +196,7 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		next_object_access(access, catalog, object, column, argument);
 	if (access == OAT_TRUNCATE && protect_keeps_state(object))
 		protect_refuse_rows(object);
+	primary_object_access(access, catalog, object, column, argument);
 	if (access == OAT_FUNCTION_EXECUTE)
 		local_effects_note_function(object);
 	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */
@@ -234,7 +245,7 @@ static void dispatch(UtilityCall *call)
 {
 	bool is_top_level = call->context == PROCESS_UTILITY_TOPLEVEL;
 
-	if (is_top_level && commit_is_replicated(call->statement))
+	if (is_top_level && !primary_commit_is_needed() && commit_is_replicated(call->statement))
 		commit_run();
 	else if (is_top_level && ddl_is_replicated(call->statement, call->text))
 		ddl_run_replicated(call->statement, call->text);
@@ -243,7 +254,7 @@ static void dispatch(UtilityCall *call)
 	else
 	{
 		protect_check_local_utility(call->statement);
-		call_next(call);
+		primary_utility(call->statement, call->text, call->context, call_next, call);
 	}
 }
 
@@ -294,6 +305,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	run_utility(&call);
 	local_effects_note_statement(false);
 	protect_check_replication(change);
+	if (statement_nesting == 0)
+		primary_statement_end(true);
 }
 
 /* ---------------------------------------------------------------- transactions and errors */
@@ -305,6 +318,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 static void on_xact_event(XactEvent event, void *argument)
 {
 	preempt_xact_event(event);
+	primary_xact_event(event);
 	deferred_writes_xact_event(event);
 	capture_xact_event(event);
 	two_phase_xact_event(event);
@@ -322,6 +336,7 @@ static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransac
 {
 	deferred_writes_subxact_event(event, id);
 	capture_subxact_event(event, id);
+	primary_subxact_event(event, id); /* after capture, because it may bring notes back */
 	local_effects_subxact_event(event, id);
 	size_limits_subxact_event(event, id);
 	preempt_subxact_event(event);

@@ -106,9 +106,15 @@ static inline const char *compat_end_of_connection(void)
 						 : NIL)
 #define compat_insert_index_tuples(result, slot, executor, update)                                           \
 	ExecInsertIndexTuples(result, slot, executor, update, false, NULL, NIL, false)
+#define compat_index_tuples_unchecked(result, slot, executor, update)                                        \
+	((update) != TU_None                                                                                     \
+		 ? ExecInsertIndexTuples(result, slot, executor, false, true, NULL, NIL, (update) == TU_Summarizing) \
+		 : NIL)
 #else
 #define compat_update_index_tuples(result, slot, executor, update)                                           \
 	((update) ? ExecInsertIndexTuples(result, slot, executor, false, false, NULL, NIL) : NIL)
+#define compat_index_tuples_unchecked(result, slot, executor, update)                                        \
+	((update) ? ExecInsertIndexTuples(result, slot, executor, false, true, NULL, NIL) : NIL)
 #define CompatUpdateIndexes bool
 #define COMPAT_ALL_INDEXES true
 #define COMPAT_NO_INDEXES false
@@ -237,6 +243,13 @@ static inline bool compat_in_transaction_block(void)
 #else
 #define compat_lacks_identity(publication, table)                                                            \
 	pub_collist_contains_invalid_column((publication)->oid, table, NIL, false)
+#endif
+
+/* Whether a PGPROC is that of a client's session.  Before 18 this includes autovacuum workers. */
+#if PG_VERSION_NUM >= 180000
+#define compat_is_client_backend(proc) ((proc)->isRegularBackend)
+#else
+#define compat_is_client_backend(proc) (!(proc)->isBackgroundWorker)
 #endif
 
 /* The last parameter of ExecutorRun(), which 18 no longer has. */

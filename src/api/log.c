@@ -127,6 +127,8 @@ static const char *operation_kind_name(uint8 kind)
 			return "statement";
 		case OPERATION_SEQUENCE:
 			return "sequence";
+		case OPERATION_STEPS:
+			return "transaction";
 		default:
 			return "unknown";
 	}
@@ -158,7 +160,7 @@ static void add_record(RowBuilder *row, const char *bytes, uint32 length)
 static void add_contents(RowBuilder *row, const struct operation *operation)
 {
 	bool has_key = operation->kind != OPERATION_CLEAR && operation->kind != OPERATION_CLEAR_ALL &&
-				   operation->kind != OPERATION_STATEMENT &&
+				   operation->kind != OPERATION_STATEMENT && operation->kind != OPERATION_STEPS &&
 				   (operation->key_length > 0 || !operation_is_of_tables(operation));
 
 	if (operation->precondition == PRECONDITION_ROW)
@@ -169,7 +171,8 @@ static void add_contents(RowBuilder *row, const struct operation *operation)
 		row_add_null(row);
 	if (operation->value_kind == VALUE_ROW)
 		add_record(row, operation->value, operation->value_length);
-	else if (operation->value_kind != VALUE_NONE)
+	else if (operation->value_kind != VALUE_NONE &&
+			 operation->value_kind != VALUE_STEPS) /* may hold passwords */
 		row_add_bytes_as_text(row, operation->value, operation->value_length);
 	else
 		row_add_null(row);

@@ -21,6 +21,7 @@
 #include "catalog/store_tables.h"
 #include "shared/absent_cache.h"
 #include "shared/tid_cache.h"
+#include "replicated/primary/statements.h"
 
 PG_FUNCTION_INFO_V1(paxos_get);
 PG_FUNCTION_INFO_V1(paxos_get_row);
@@ -132,10 +133,14 @@ static void check_new_snapshots(const char *function_name)
 Datum paxos_sync(PG_FUNCTION_ARGS)
 {
 	ReadLevel level = sql_consistency_argument(fcinfo, 0);
+	uint64 slot;
 
 	client_require_database();
 	check_new_snapshots("paxos_sync()");
-	PG_RETURN_INT64((int64) client_wait_for_read(level));
+	slot = client_wait_for_read(level);
+	if (level != READ_LOCAL)
+		primary_wait_for_replay(slot);
+	PG_RETURN_INT64((int64) slot);
 }
 
 /* The slot reached. */

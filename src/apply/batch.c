@@ -12,6 +12,7 @@
 
 #include "apply/apply.h"
 #include "apply/events.h"
+#include "apply/steps.h"
 #include "base/bytes.h"
 #include "command/condition.h"
 #include "command/row.h"
@@ -333,13 +334,15 @@ static int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct opera
 
 /*
  * All of a store, but for its own partition: what is declared of the nodes is no user's data.  In the first epoch an older
- * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6).
+ * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6), nor in primary mode.
  */
 static StoreClear what_is_cleared(const ApplyState *state, const struct operation *operation)
 {
 	if (operation->kind == OPERATION_CLEAR)
 		return CLEAR_PARTITION;
-	return state->config.epoch > 1 || recoveries_read() > 0 ? CLEAR_ALL_BUT_MEMBERS : CLEAR_ALL;
+	if (state->config.epoch > 1 || recoveries_read() > 0 || steps_term_exists())
+		return CLEAR_ALL_BUT_MEMBERS;
+	return CLEAR_ALL;
 }
 
 static bool is_cleared(StoreClear what, const struct operation *operation, const ApplyRow *row)
@@ -352,11 +355,12 @@ static bool is_cleared(StoreClear what, const struct operation *operation, const
 
 static int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
 {
-	StoreClear what = what_is_cleared(fold->state, operation);
+	StoreClear what;
 	struct state_hash sum;
 	int64 removed;
 
 	write_rows(fold);
+	what = what_is_cleared(fold->state, operation);
 	removed = store_clear(what, operation->partition, operation->partition_length, &sum);
 	fold->state->hash = state_hash_subtract(fold->state->hash, sum);
 	fold->state->rows -= removed;
@@ -485,7 +489,7 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 {
 	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
-	if (operation->kind != OPERATION_GET)
+	if (operation->kind != OPERATION_GET && !steps_note_key(operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
 	switch (operation->kind)
@@ -498,6 +502,9 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 		case OPERATION_CLEAR:
 		case OPERATION_CLEAR_ALL:
 			return fold_clear(fold, entry, operation);
+		case OPERATION_STEPS:
+			steps_enqueue(entry->slot, operation);
+			return 0;
 		case OPERATION_GET:
 			return find_row(fold, operation)->exists ? 1 : 0;
 		default:
@@ -540,7 +547,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 static bool has_key(const struct operation *operation)
 {
 	return !operation_is_of_tables(operation) && operation->kind != OPERATION_CLEAR &&
-		   operation->kind != OPERATION_CLEAR_ALL;
+		   operation->kind != OPERATION_CLEAR_ALL && operation->kind != OPERATION_STEPS;
 }
 
 static bool is_definition(const ApplyEntry *entry)
@@ -642,7 +649,7 @@ static bool is_made_anew(const ApplyEntry *entry)
 	struct command_reader reader = open_command(entry);
 	struct operation operation;
 
-	if ((reader.header.features & ENTRY_FEATURE_TABLES) == 0)
+	if ((reader.header.features & (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_STEPS)) == 0)
 		return false;
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (operation.branch == BRANCH_ELSE)

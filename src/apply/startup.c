@@ -11,6 +11,7 @@
 
 #include "apply/deleted_keys.h"
 #include "apply/flush.h"
+#include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
 #include "replicated/format_support.h"
@@ -67,8 +68,11 @@ static void read_members(ApplyWorker *apply)
 		PushActiveSnapshot(GetTransactionSnapshot());
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
+		steps_read_all(apply->state.applied);
 		PopActiveSnapshot();
 		worker_end_transaction();
+		steps_publish();
+		steps_wake_replay();
 	}
 	PG_CATCH();
 	{

@@ -21,6 +21,7 @@
 #include "apply/deleted_keys.h"
 #include "apply/events.h"
 #include "apply/flush.h"
+#include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
 #include "log/log.h"
@@ -83,6 +84,7 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	n_results =
 		apply_fold(entries, n, paxos_shared->map_session, state, apply->results, apply->details_context);
 	store_write_state(state);
+	steps_read_term();
 	if (!apply->log_place_noted)
 		apply->log_place_noted = log_place_write(&state->store_id);
 	if (state->members_changed)
@@ -166,7 +168,9 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply_no_longer_waits(apply);
 	}
 	events_publish(state.applied);
+	steps_publish();
 	apply_publish_results(apply, apply->results, n_results);
+	steps_wake_replay();
 	events_wake();
 	if (state.members_changed)
 		apply_publish_members(apply);

@@ -5,9 +5,11 @@
 #include "postgres.h"
 
 #include "access/stratnum.h"
+#include "access/table.h"
 #include "access/tableam.h"
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -88,4 +90,28 @@ static bool find_by_index(Lookup *lookup, const LookupKey *key)
 bool lookup_row(Lookup *lookup, const LookupKey *key)
 {
 	return find_at_guess(lookup, key) || find_by_index(lookup, key);
+}
+
+char *lookup_text(const char *partition, const char *key, uint64 *revision)
+{
+	LookupKey wanted = {.partition = partition,
+						.partition_length = (uint32) strlen(partition),
+						.key = key,
+						.key_length = (uint32) strlen(key)};
+	Relation table = store_open_table("kv");
+	Lookup lookup = lookup_begin(table);
+	char *value = NULL;
+	bool is_null;
+
+	*revision = 0;
+	if (find_by_index(&lookup, &wanted))
+	{
+		Datum datum = slot_getattr(lookup.found, KV_VALUE, &is_null);
+
+		value = is_null ? pstrdup("") : TextDatumGetCString(datum);
+		*revision = DatumGetUInt64(slot_getattr(lookup.found, KV_REVISION, &is_null));
+	}
+	lookup_end(&lookup);
+	table_close(table, AccessShareLock);
+	return value;
 }

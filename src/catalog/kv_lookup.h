@@ -35,4 +35,7 @@ extern Lookup lookup_begin(Relation table);
 extern bool lookup_row(Lookup *lookup, const LookupKey *key);
 extern void lookup_end(Lookup *lookup);
 
+/* Returns a palloc'd copy of one key's value, and its revision; NULL and 0 if the key does not exist. */
+extern char *lookup_text(const char *partition, const char *key, uint64 *revision);
+
 #endif /* PAXOSKV_CATALOG_KV_LOOKUP_H */

@@ -21,6 +21,7 @@
 #include "command/leases.h"
 #include "command/members.h"
 #include "shared/settings.h"
+#include "shared/workers.h"
 
 int statement_nesting = 0;
 bool statement_is_execute = false;
@@ -79,6 +80,10 @@ void client_raise_cancelled_late(MemoryContext context)
 
 static void check_write_allowed(void)
 {
+	/* The command has been submitted on the primary already, if an index function or a default submits one. */
+	if (worker_kind == WORKER_SCHEMA_REPLAY)
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+						errmsg("cannot execute a paxoskv write during replay")));
 	PreventCommandIfReadOnly("a paxoskv write");
 	PreventCommandIfParallelMode("a paxoskv write");
 	PreventCommandDuringRecovery("a paxoskv write");
@@ -429,6 +434,72 @@ ClientResult client_submit(const struct operation *operations, uint32 n_operatio
 	for (uint32 i = 0; i < n_operations; i++)
 		client_check_partition(&operations[i]);
 	return deferred_writes_add(operations, n_operations, request_id_length);
+}
+
+static CommandFate fate_of(Request *request)
+{
+	if (shmem_request_move(request, REQUEST_SUBMITTED, REQUEST_WITHDRAWN))
+		return FATE_REFUSED;
+	if (shmem_request_state(request) != REQUEST_DONE)
+		return request_is_chosen(request) ? FATE_CHOSEN : FATE_UNKNOWN;
+	switch (request->outcome)
+	{
+		case OUTCOME_OK:
+			return request->succeeded ? FATE_APPLIED : FATE_FAILED;
+		case OUTCOME_REFUSED:
+			return FATE_REFUSED;
+		case OUTCOME_CONFLICT:
+		case OUTCOME_TOO_OLD:
+			return FATE_ID_USED;
+		case OUTCOME_GIVEN_UP:
+			return request->has_request_id ? FATE_ID_USED : FATE_REFUSED;
+		default:
+			return FATE_UNKNOWN;
+	}
+}
+
+static bool is_temporary_refusal(void)
+{
+	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+
+	return admission == ADMIT_NO_QUORUM || admission == ADMIT_APPLY_BEHIND;
+}
+
+CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
+								   const char *request_id, const CommandWatch *watch, uint64 *slot)
+{
+	Submission submission = {.operations = operations,
+							 .n_operations = n_operations,
+							 .request_id = request_id,
+							 .request_id_length = (uint32) strlen(request_id)};
+	bool has_request_id = submission.request_id_length > 0;
+	uint32 size = checked_size(&submission);
+	struct remembered remembered;
+	volatile CommandFate fate = FATE_UNKNOWN;
+	Request *request;
+
+	if (has_request_id &&
+		client_look_up_request(request_id, submission.request_id_length, &remembered, &submission.stamp))
+		return FATE_ID_USED;
+	if (is_temporary_refusal())
+		return FATE_REFUSED;
+	request_check_admission(REQUEST_COMMAND, has_request_id);
+	request = request_allocate(REQUEST_COMMAND, has_request_id, size, request_deadline());
+	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
+	{
+		encode(&submission, shmem_request_data(request));
+		request->of_tables = false;
+		HOLD_INTERRUPTS();
+		if (watch->before_submit != NULL)
+			watch->before_submit(watch->argument);
+		request_run_while(request, watch->keep_waiting, watch->argument);
+		fate = fate_of(request);
+		*slot = request->slot;
+		RESUME_INTERRUPTS();
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
+	request_release(0, PointerGetDatum(request));
+	return fate;
 }
 
 bool client_is_remembered(const struct operation *operations, uint32 n_operations, const char *request_id,

@@ -10,6 +10,33 @@
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,
 								   const char *request_id, uint32 request_id_length);
 
+/* What became of a command whose submitter decides how long to wait. */
+typedef enum CommandFate
+{
+	FATE_APPLIED,
+	FATE_FAILED,  /* no effect: a precondition did not hold */
+	FATE_ID_USED, /* no effect: its request ID belongs to another command, or was given up */
+	FATE_REFUSED, /* no effect: it was withdrawn, or the cluster cannot take it at the moment */
+	FATE_CHOSEN,  /* it is in the log, but the wait ended before it was applied */
+	FATE_UNKNOWN
+} CommandFate;
+
+typedef struct CommandWatch
+{
+	/* Called, unless NULL, right before the command is handed over.  No error is raised after that. */
+	void (*before_submit)(void *argument);
+	/* Called every few milliseconds, with interrupts held. */
+	bool (*keep_waiting)(bool is_chosen, void *argument);
+	void *argument;
+} CommandWatch;
+
+/*
+ * Submits a command, and waits without regard to interrupts or paxoskv.commit_timeout.  An error means that it was not
+ * submitted.  An empty request ID means none.  *slot is set for FATE_APPLIED.
+ */
+extern CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
+										  const char *request_id, const CommandWatch *watch, uint64 *slot);
+
 /* What the session has had applied since client_commands_applied() was so many leaves nothing if the statement is cancelled. */
 extern void command_discount(uint64 applied);
 

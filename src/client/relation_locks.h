@@ -15,7 +15,9 @@ typedef enum PrivateLock
 	LOCK_TURN = 16,
 	LOCK_PREPARED = 17,
 	LOCK_TURN_SUBMITTING = 30,
-	LOCK_SERIALIZABLE_COMMIT = 31
+	LOCK_SERIALIZABLE_COMMIT = 31,
+	LOCK_SCHEMA_DDL = 32,
+	LOCK_SCHEMA_REPLAY = 33
 } PrivateLock;
 
 /* The relations, other than system catalogs, that this backend has locked; possibly with duplicates.  Not cheap. */

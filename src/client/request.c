@@ -26,6 +26,8 @@
 #define OVERTAKE_INTERVAL_MS 40
 #define OVERTAKE_INTERVAL_MAX_MS 640
 #define OVERTAKE_WAIT_MS 10
+/* Nothing wakes a backend when its command is chosen, so request_run_while() polls for that. */
+#define WATCHED_POLL_MS 10
 
 /* ---------------------------------------------------------------- before submitting */
 
@@ -416,6 +418,29 @@ void request_run(Request *request, uint64 deadline)
 	shmem_request_submit(request);
 	wait_until_done(request, deadline);
 	check_outcome(request);
+}
+
+bool request_is_chosen(Request *request)
+{
+	bool is_chosen = pg_atomic_read_u64(&request->chosen_slot) != 0;
+
+	pg_read_barrier();
+	return is_chosen && !request->has_request_id && !request->may_be_void;
+}
+
+void request_run_while(Request *request, bool (*keep_waiting)(bool is_chosen, void *argument), void *argument)
+{
+	uint64 begun_ms = clock_ms();
+
+	shmem_request_submit(request);
+	for (;;)
+	{
+		ResetLatch(MyLatch);
+		if (shmem_request_state(request) == REQUEST_DONE ||
+			!keep_waiting(request_is_chosen(request), argument))
+			return;
+		answers_await(clock_ms() - begun_ms, WATCHED_POLL_MS);
+	}
 }
 
 uint64 request_slot(RequestKind kind, bool leader_only, uint64 deadline)

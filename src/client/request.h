@@ -31,6 +31,11 @@ extern long request_time_left(uint64 deadline);
 extern Request *request_allocate(RequestKind kind, bool has_request_id, uint32 length, uint64 deadline);
 /* Submits it and waits until it is done; raises what was refused or is unknown. */
 extern void request_run(Request *request, uint64 deadline);
+/* Submits it, and waits until it is done or keep_waiting() returns false.  Raises nothing; the caller holds interrupts. */
+extern void request_run_while(Request *request, bool (*keep_waiting)(bool is_chosen, void *argument),
+							  void *argument);
+/* Whether the command is known to be in the log and certain to be executed. */
+extern bool request_is_chosen(Request *request);
 /* Whether a request that is done was a change of replicated tables that had no effect. */
 extern bool request_has_lost_conflict(const Request *request);
 /* Whether a session of this node has submitted a change of replicated tables that is chosen and not applied yet. */

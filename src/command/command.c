@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "command/ddl_inputs.h"
 #include "command/row.h"
+#include "command/steps.h"
 
 /* An operation's fixed part: its length, then kinds and lengths of its four strings. */
 #define OPERATION_LENGTH_BYTES 4
@@ -95,6 +96,8 @@ void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t or
 			header.features |= ENTRY_FEATURE_TABLES;
 		if (operation_is_of_format_2(&operations[i]))
 			header.features |= ENTRY_FEATURE_TABLES_2;
+		if (operations[i].kind == OPERATION_STEPS)
+			header.features |= ENTRY_FEATURE_STEPS;
 	}
 	header.body_length = (uint32_t) (at - bytes - ENTRY_HEADER_BYTES);
 	entry_encode_header(bytes, &header);
@@ -191,6 +194,18 @@ static enum decode_result slot_check(const struct operation *operation, const ch
 	return DECODE_OK;
 }
 
+/* The steps themselves are checked only when they are replayed, so that a bad one cannot stop apply. */
+static enum decode_result steps_check(const struct operation *operation, const char **what)
+{
+	if (operation->value_kind != VALUE_STEPS || operation->precondition != PRECONDITION_NONE ||
+		operation->branch != BRANCH_ALWAYS || operation->partition_length != 0 ||
+		operation->key_length != STEPS_KEY_BYTES || operation->operand_length != 0)
+		return decode_malformed(what, "a part of a transaction lacks required fields");
+	if ((steps_key_decode(operation->key).flags & ~STEPS_LAST) != 0)
+		return decode_unknown(what, "the command has a flag that this version of paxoskv does not support");
+	return DECODE_OK;
+}
+
 /* What a precondition needs, and where one may stand. */
 static enum decode_result precondition_check(const struct operation *operation, const char **what)
 {
@@ -223,6 +238,8 @@ static enum decode_result precondition_check(const struct operation *operation, 
 /* Whether an operation means something that apply can do. */
 static enum decode_result operation_check(const struct operation *operation, const char **what)
 {
+	if (operation->kind == OPERATION_STEPS)
+		return steps_check(operation, what);
 	if (operation->kind >= OPERATION_ROW_INSERT && operation->kind <= OPERATION_SEQUENCE)
 		return tables_check(operation, what);
 	if (operation->precondition == PRECONDITION_DEFINITION || operation->precondition == PRECONDITION_TABLE)
@@ -301,6 +318,9 @@ static enum decode_result reader_next(struct command_reader *reader, struct oper
 								"an operation on a replicated table is in an entry without that feature");
 	if (operation_is_of_format_2(operation) && (reader->header.features & ENTRY_FEATURE_TABLES_2) == 0)
 		return decode_malformed(what, "an operation of table format 2 is in an entry without that feature");
+	if (operation->kind == OPERATION_STEPS &&
+		((reader->header.features & ENTRY_FEATURE_STEPS) == 0 || reader->remaining != 1))
+		return decode_malformed(what, "a part of a transaction is misplaced in its entry");
 	reader->next += OPERATION_LENGTH_BYTES + length;
 	reader->remaining--;
 	return DECODE_OK;

@@ -43,7 +43,9 @@ enum operation_kind
 		14, /* value: DDL, alone in its command but for checks; format 2: operand, ddl_inputs.h */
 	OPERATION_STATEMENT = 15, /* with a request id: key: digest of what was asked (W14); value: the answer */
 	OPERATION_SEQUENCE =
-		16 /* format 2: partition: a sequence; operand: 8 a number that it has returned (W13) */
+		16, /* format 2: partition: a sequence; operand: 8 a number that it has returned (W13) */
+	/* of primary mode */
+	OPERATION_STEPS = 17 /* key and value: see steps.h; needs ENTRY_FEATURE_STEPS */
 };
 
 enum operation_value_kind
@@ -51,7 +53,8 @@ enum operation_value_kind
 	VALUE_NONE = 0, /* no value: delete, clear */
 	VALUE_TEXT = 1,
 	VALUE_ROW = 2,
-	VALUE_SQL = 3
+	VALUE_SQL = 3,
+	VALUE_STEPS = 4
 };
 
 /* condition.h says when one holds. */
@@ -125,7 +128,8 @@ struct operation
 /* Whether it is one on replicated tables. */
 static inline bool operation_is_of_tables(const struct operation *operation)
 {
-	return operation->kind >= OPERATION_ROW_INSERT || operation->precondition >= PRECONDITION_ROW;
+	return (operation->kind >= OPERATION_ROW_INSERT && operation->kind != OPERATION_STEPS) ||
+		   operation->precondition >= PRECONDITION_ROW;
 }
 
 static inline bool operation_is_of_format_2(const struct operation *operation)
@@ -148,11 +152,14 @@ static inline enum field_form operation_key_form(const struct operation *operati
 {
 	if (operation->precondition == PRECONDITION_ROW)
 		return FORM_ROW;
-	return operation->kind == OPERATION_STATEMENT ? FORM_BYTES : FORM_TEXT;
+	return operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_STEPS ? FORM_BYTES
+																						: FORM_TEXT;
 }
 
 static inline enum field_form operation_value_form(const struct operation *operation)
 {
+	if (operation->value_kind == VALUE_STEPS)
+		return FORM_BYTES;
 	return operation->value_kind == VALUE_ROW ? FORM_ROW : FORM_TEXT;
 }
 

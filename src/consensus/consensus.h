@@ -58,7 +58,7 @@
 /* X7: every kind and feature of this version. */
 #define NODE_FEATURES                                                                                        \
 	(FEATURE_MEMBERS | FEATURE_TABLES | FEATURE_LEASES | FEATURE_LATE_BASE | FEATURE_DISMISSAL |             \
-	 FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+	 FEATURE_PRIMARY | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue
@@ -472,5 +472,10 @@ extern void report_start(ConsensusWorker *consensus);
 extern void report_cluster(ConsensusWorker *consensus, bool majority_lost);
 /* Once, when the core is there. */
 extern void report_member(ConsensusWorker *consensus);
+
+/* ---- primary_workers.c */
+
+extern void primary_workers_step(ConsensusWorker *consensus);
+extern uint64 primary_workers_next_deadline(ConsensusWorker *consensus);
 
 #endif /* PAXOSKV_CONSENSUS_CONSENSUS_H */

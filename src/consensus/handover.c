@@ -7,10 +7,12 @@
 #include "postgres.h"
 
 #include "consensus/consensus.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 /* The server waits for this worker: no longer than an election would take, and in any case not for longer than that. */
 #define HANDOVER_MS 1000
+#define RELEASE_TERM_MS 500
 
 /* In election timeouts. */
 #define STUCK_AFTER 3
@@ -70,6 +72,16 @@ static bool is_done(ConsensusWorker *consensus)
 	return consensus->status.role != PAXOS_LEADER && consensus->status.leader_id != 0;
 }
 
+/* The term keeper has been asked to exit too, and needs the log to release this node's term first. */
+static bool is_releasing_term(const ConsensusWorker *consensus)
+{
+	static uint64 release_until_ms = 0;
+
+	if (release_until_ms == 0)
+		release_until_ms = consensus->now_ms + RELEASE_TERM_MS;
+	return consensus->now_ms < release_until_ms && primary_worker_is_running(PRIMARY_KEEPER);
+}
+
 void handover_step(ConsensusWorker *consensus)
 {
 	if (!ending_is_asked())
@@ -77,6 +89,8 @@ void handover_step(ConsensusWorker *consensus)
 		hand_over_if_stuck(consensus);
 		return;
 	}
+	if (until_ms == 0 && is_releasing_term(consensus))
+		return;
 	if (until_ms == 0)
 	{
 		until_ms = consensus->now_ms + Min(HANDOVER_MS, (uint64) paxoskv_election_timeout);

@@ -20,6 +20,7 @@
 #include "client/members.h"
 #include "client/request_history.h"
 #include "leases/commands.h"
+#include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 
@@ -230,14 +231,7 @@ void lease_change_place(LeaseChange *change, const Lease *lease)
 
 uint64 lease_clock_ms(void)
 {
-	struct timespec now;
-
-#ifdef CLOCK_BOOTTIME
-	clock_gettime(CLOCK_BOOTTIME, &now);
-#else
-	clock_gettime(CLOCK_MONOTONIC, &now);
-#endif
-	return (uint64) now.tv_sec * 1000 + (uint64) now.tv_nsec / 1000000;
+	return boot_clock_ms();
 }
 
 void lease_change_renew_node(LeaseChange *change)

@@ -27,7 +27,8 @@
 /* Feature bits: an entry has those that its reader must know. */
 #define ENTRY_FEATURE_TABLES 4u    /* rows and definitions of replicated tables (command/command.h) */
 #define ENTRY_FEATURE_TABLES_2 16u /* with the bit above: table format 2 */
-#define ENTRY_FEATURES_KNOWN (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2)
+#define ENTRY_FEATURE_STEPS 32u    /* a transaction of the primary (command/steps.h) */
+#define ENTRY_FEATURES_KNOWN (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS)
 
 enum entry_kind
 {

@@ -89,6 +89,7 @@ struct paxos_entry
 /* X7: what a node's version can do, as bits. */
 #define FEATURE_MEMBERS 1u     /* the members of a cluster can change (section C) */
 #define FEATURE_TABLES 4u      /* it applies commands on replicated tables (section W) */
+#define FEATURE_PRIMARY 16u    /* it supports primary mode (section M) */
 #define FEATURE_LATE_BASE 64u  /* it accepts a base whose slot lies beyond the revisions of its rows (F5) */
 #define FEATURE_DISMISSAL 128u /* it releases itself when sent a later configuration without it (C10) */
 /* It runs definitions as that major version of PostgreSQL does, 16 to 63; any before 16 counts as 15. */

@@ -21,6 +21,7 @@
 #include "protect/protect.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/ddl_validate.h"
+#include "replicated/primary/objects.h"
 #include "replicated/table.h"
 #include "shared/settings.h"
 #include "shared/snapshot.h"
@@ -129,12 +130,12 @@ void protect_check_own_column(Oid table, int column)
 {
 	const ObjectAddress address = {.classId = RelationRelationId, .objectId = table, .objectSubId = column};
 
-	if (am_replay_worker() && get_rel_namespace(table) != replicated_schema())
+	if (worker_kind != WORKER_OTHER && get_rel_namespace(table) != replicated_schema() &&
+		!relation_is_replicated(table) && get_rel_persistence(table) != RELPERSISTENCE_TEMP)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
 			 errmsg("cannot drop %s along with a replicated object", getObjectDescription(&address, false)),
-			 errdetail("It depends on an object in schema \"%s\", and its values exist only on this node.",
-					   REPLICATED_SCHEMA),
+			 errdetail("It depends on a replicated object, and its values exist only on this node."),
 			 errhint("Change the column's type, or drop the column.")));
 }

@@ -30,12 +30,8 @@ PG_FUNCTION_INFO_V1(paxoskv_capture);
 /* An array of up to this many notes is kept for the next transaction. */
 #define ROOM_KEPT 1024
 
-static struct
-{
-	RowNote *notes;
-	int n;
-	int room;
-} captured;
+static RowNotes captured;
+RowNotes primary_notes;
 
 const RowNote *capture_notes(int *n)
 {
@@ -45,22 +41,25 @@ const RowNote *capture_notes(int *n)
 
 /* ---------------------------------------------------------------- the capture trigger */
 
-static void add_note(const RowNote *note)
+void notes_add(RowNotes *list, const RowNote *note)
 {
-	Assert(captured.n <= captured.room);
+	Assert(list->n <= list->room);
 	Assert(ItemPointerIsValid(&note->old) || ItemPointerIsValid(&note->new));
 
-	if (captured.n == captured.room)
+	if (list->n == list->room)
 	{
-		int room = Max(captured.room * 2, ROOM_KEPT);
+		int room = (int) Min(Max((int64) list->room * 2, ROOM_KEPT), PG_INT32_MAX);
 
-		if (captured.notes == NULL)
-			captured.notes = MemoryContextAlloc(TopMemoryContext, room * sizeof(RowNote));
+		if (room == list->room)
+			ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+							errmsg("statement changes too many replicated rows")));
+		if (list->notes == NULL)
+			list->notes = MemoryContextAlloc(TopMemoryContext, room * sizeof(RowNote));
 		else
-			captured.notes = repalloc_huge(captured.notes, room * sizeof(RowNote));
-		captured.room = room;
+			list->notes = repalloc_huge(list->notes, room * sizeof(RowNote));
+		list->room = room;
 	}
-	captured.notes[captured.n++] = *note;
+	list->notes[list->n++] = *note;
 }
 
 Datum paxoskv_capture(PG_FUNCTION_ARGS)
@@ -82,7 +81,7 @@ Datum paxoskv_capture(PG_FUNCTION_ARGS)
 		note.old = trigger->tg_trigtuple->t_self;
 	if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
 		note.new = trigger->tg_newtuple->t_self;
-	add_note(&note);
+	notes_add(trigger->tg_trigger->tgisinternal ? &primary_notes : &captured, &note);
 	return PointerGetDatum(NULL);
 }
 
@@ -102,33 +101,39 @@ static void refuse_to_commit(void)
 			 errhint("Enclose the statement in BEGIN and COMMIT.")));
 }
 
-static void forget_all(void)
+static void forget_all(RowNotes *list)
 {
-	captured.n = 0;
-	if (captured.room <= ROOM_KEPT)
+	list->n = 0;
+	if (list->room <= ROOM_KEPT)
 		return;
-	pfree(captured.notes);
-	captured.notes = NULL;
-	captured.room = 0;
+	pfree(list->notes);
+	list->notes = NULL;
+	list->room = 0;
 }
 
 void capture_xact_event(XactEvent event)
 {
-	if (captured.n == 0)
-		return;
-	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+	if (captured.n > 0 && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE))
 		refuse_to_commit();
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-		forget_all();
+	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
+		return;
+	forget_all(&captured);
+	forget_all(&primary_notes);
 }
 
 /* Subtransaction IDs only increase, so the notes of an aborted one and its children are the last ones. */
+static void discard_from(RowNotes *list, SubTransactionId id)
+{
+	while (list->n > 0 && list->notes[list->n - 1].subtransaction >= id)
+		list->n--;
+}
+
 void capture_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;
-	while (captured.n > 0 && captured.notes[captured.n - 1].subtransaction >= id)
-		captured.n--;
+	discard_from(&captured, id);
+	discard_from(&primary_notes, id);
 }
 
 /* ---------------------------------------------------------------- deferred triggers */

@@ -22,6 +22,20 @@ typedef struct RowNote
 	SubTransactionId subtransaction;
 } RowNote;
 
+typedef struct RowNotes
+{
+	RowNote *notes;
+	int n;
+	int room;
+} RowNotes;
+
+/*
+ * The notes for tables of primary mode, whose trigger is an internal one.  These changes do commit locally, and
+ * primary/send_rows.c consumes the notes.  The rest of this header is about schema "replicated".
+ */
+extern RowNotes primary_notes;
+extern void notes_add(RowNotes *list, const RowNote *note);
+
 /* Returns the notes of the current transaction.  The array is valid until the next one is added. */
 extern const RowNote *capture_notes(int *n);
 

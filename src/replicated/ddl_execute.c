@@ -113,7 +113,7 @@ bool added_columns_append(StringInfo to, const Node *statement, Oid id, AttrNumb
 						  AddedValues which)
 {
 	List *clauses = OidIsValid(id) ? added_columns(statement) : NIL;
-	ReplicatedTable *table = clauses != NIL ? replicated_open_id(id, AccessShareLock) : NULL;
+	ReplicatedTable *table = clauses != NIL ? replicated_open_keyless(id, AccessShareLock) : NULL;
 	uint8 count[ROW_HEADER_BYTES];
 	bool replaces = false;
 	ListCell *cell;
@@ -380,7 +380,7 @@ static List *touched_relations(void)
  * and asserts IsParallelWorker(), so we pose as one for that call, which does nothing but assign them.  The
  * caller must restore the real times, also after an error.
  */
-static void set_clock(TimestampTz transaction, TimestampTz statement)
+void ddl_set_clock(TimestampTz transaction, TimestampTz statement)
 {
 	int number = ParallelWorkerNumber;
 
@@ -587,7 +587,7 @@ DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash)
 	PG_TRY();
 	{
 		if (definition->inputs != NULL)
-			set_clock(inputs.clock_us, inputs.clock_us);
+			ddl_set_clock(inputs.clock_us, inputs.clock_us);
 		if (definition->sql[0] == '\0')
 			switch_format();
 		else
@@ -596,7 +596,7 @@ DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash)
 	PG_FINALLY();
 	{
 		running = false;
-		set_clock(transaction_start, statement_start);
+		ddl_set_clock(transaction_start, statement_start);
 	}
 	PG_END_TRY();
 	AtEOXact_GUC(true, settings);

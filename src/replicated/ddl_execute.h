@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/attnum.h"
+#include "datatype/timestamp.h"
 #include "lib/stringinfo.h"
 #include "nodes/nodes.h"
 #include "nodes/parsenodes.h"
@@ -36,6 +37,9 @@ extern DdlEffects ddl_execute(const Definition *definition, struct state_hash *h
 
 /* Returns whether this process is inside ddl_execute(), the only place where the schema may change (W17). */
 extern bool ddl_is_executing(void);
+
+/* Sets the times that now() and statement_timestamp() return.  The caller must restore them, also after an error. */
+extern void ddl_set_clock(TimestampTz transaction, TimestampTz statement);
 
 /* Sets the settings under which DDL is parsed and run.  Pass the result to replicated_unpin_settings(). */
 extern int ddl_pin_settings(void);

@@ -198,7 +198,7 @@ static bool find_row(ChangedTable *t, const struct operation *operation)
 	IndexScanDesc scan;
 	bool found;
 
-	replicated_read_key(t->table, operation->key, values);
+	replicated_read_key(t->table, operation->key, values, NULL);
 	for (int i = 0; i < t->table->n_keys; i++)
 		t->keys[i].sk_argument = values[i];
 	scan = compat_index_beginscan(t->table->relation, t->index, GetActiveSnapshot(), t->table->n_keys);

@@ -218,6 +218,30 @@ void replicated_append_row(StringInfo to, const ReplicatedTable *table, TupleTab
 			append_value(to, &table->columns[i], slot, false);
 }
 
+/* Compares the stored bytes, so a value that has been compressed differently counts as changed. */
+bool replicated_value_is_same(const ReplicatedColumn *column, TupleTableSlot *slot, TupleTableSlot *old)
+{
+	Form_pg_attribute attribute = TupleDescAttr(slot->tts_tupleDescriptor, column->number - 1);
+	bool is_null;
+	bool was_null;
+	Datum value = slot_getattr(slot, column->number, &is_null);
+	Datum before = slot_getattr(old, column->number, &was_null);
+
+	return is_null == was_null &&
+		   (is_null || datumIsEqual(value, before, attribute->attbyval, attribute->attlen));
+}
+
+void replicated_append_changes(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
+							   TupleTableSlot *old)
+{
+	append_count(to, table->n_columns);
+	for (int i = 0; i < table->n_columns; i++)
+		if (old != NULL && replicated_value_is_same(&table->columns[i], slot, old))
+			append_column(to, ROW_UNCHANGED, NULL, 0);
+		else
+			append_value(to, &table->columns[i], slot, false);
+}
+
 void replicated_append_key(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot)
 {
 	append_count(to, table->n_keys);
@@ -398,7 +422,7 @@ char *replicated_checked_text(const ReplicatedTable *table, ReplicatedColumn *co
 	return text;
 }
 
-void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values)
+void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values, bool *nulls)
 {
 	struct row_reader reader = row_open(bytes);
 
@@ -408,8 +432,10 @@ void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum 
 	{
 		struct row_column from = row_next(&reader);
 
-		if (from.format != ROW_TEXT)
+		if (from.format != ROW_TEXT && (from.format != ROW_NULL || nulls == NULL))
 			refuse_columns(table);
-		values[i] = value_of(&table->columns[table->keys[i]], from);
+		if (nulls != NULL)
+			nulls[i] = from.format == ROW_NULL;
+		values[i] = from.format == ROW_TEXT ? value_of(&table->columns[table->keys[i]], from) : (Datum) 0;
 	}
 }

@@ -34,6 +34,7 @@ void row_writer_open(RowWriter *writer, ReplicatedTable *table)
 	writer->stored = table_slot_create(table->relation, NULL);
 	writer->new = MakeSingleTupleTableSlot(RelationGetDescr(table->relation), &TTSOpsVirtual);
 	writer->indexes_stored_form = true;
+	writer->checks_constraints = true;
 }
 
 void row_writer_close(RowWriter *writer)
@@ -83,7 +84,10 @@ bool row_may_be_toasted(const TupleTableSlot *slot)
 static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIndexes which)
 {
 	row_writer_in_index = true;
-	list_free(compat_update_index_tuples(writer->result, slot, writer->executor, which));
+	if (writer->checks_constraints)
+		list_free(compat_update_index_tuples(writer->result, slot, writer->executor, which));
+	else
+		list_free(compat_index_tuples_unchecked(writer->result, slot, writer->executor, which));
 	row_writer_in_index = false;
 	ResetPerTupleExprContext(writer->executor);
 }
@@ -206,6 +210,7 @@ static void copy_rows(Relation from, Oid id)
 void rewrite_table(Oid table, bool with_rows)
 {
 	Relation old = table_open(table, AccessExclusiveLock);
+	char persistence = old->rd_rel->relpersistence;
 	Oid new;
 
 	if (RelationGetNumberOfBlocks(old) == 0)
@@ -213,12 +218,11 @@ void rewrite_table(Oid table, bool with_rows)
 		table_close(old, NoLock);
 		return;
 	}
-	new = make_new_heap(table, old->rd_rel->reltablespace, old->rd_rel->relam, RELPERSISTENCE_PERMANENT,
+	new = make_new_heap(table, old->rd_rel->reltablespace, old->rd_rel->relam, persistence,
 						AccessExclusiveLock);
 	if (with_rows)
 		copy_rows(old, new);
 	table_close(old, NoLock);
-	finish_heap_swap(table, new, false, false, true, true, RecentXmin, ReadNextMultiXactId(),
-					 RELPERSISTENCE_PERMANENT);
+	finish_heap_swap(table, new, false, false, true, true, RecentXmin, ReadNextMultiXactId(), persistence);
 	CommandCounterIncrement();
 }

@@ -27,6 +27,8 @@ typedef struct RowWriter
 	 * format 1 turn this off, because they have to fail where version 0.3.0 does.
 	 */
 	bool indexes_stored_form;
+	/* Whether unique and exclusion constraints are enforced.  Rows that the primary has committed may violate them in passing. */
+	bool checks_constraints;
 } RowWriter;
 
 /*

@@ -35,6 +35,10 @@ typedef struct ChunkReader
  */
 extern void replicated_load(ChunkReader reader, uint32 version, bool rebuild);
 
+/* Releases the locks on objects created since the first call, which would otherwise fill the server's lock table. */
+extern void snapshot_begin_creating(List *existing_relations);
+extern void snapshot_unlock_created(void);
+
 /* ---- dump.c */
 
 /* Writes a psql script that restores the tables into a materialized result set, one statement per row. */

@@ -66,6 +66,12 @@ static struct
 	List *existing; /* older relations, which may be in that range after wraparound */
 } created;
 
+void snapshot_begin_creating(List *existing)
+{
+	created.existing = existing;
+	created.first = GetNewObjectId();
+}
+
 static bool is_lock_of_created(const LOCKTAG *tag, Oid next)
 {
 	Oid object = tag->locktag_type == LOCKTAG_RELATION ? tag->locktag_field2
@@ -77,7 +83,7 @@ static bool is_lock_of_created(const LOCKTAG *tag, Oid next)
 }
 
 /* Releases the locks on objects whose OIDs were assigned during the load.  The comparison of OIDs is modular. */
-static void unlock_created(void)
+void snapshot_unlock_created(void)
 {
 	LockData *locks = GetLockStatusData();
 	Oid next = GetNewObjectId();
@@ -227,7 +233,7 @@ static void run_missing(const List *incoming, int known)
 		definition_remember(definition);
 		CommandCounterIncrement();
 		UpdateActiveSnapshotCommandId();
-		unlock_created();
+		snapshot_unlock_created();
 		MemoryContextSwitchTo(outer);
 		MemoryContextReset(context);
 	}
@@ -387,8 +393,7 @@ void replicated_load(ChunkReader reader, uint32 version, bool rebuild)
 	if (!OidIsValid(replicated_schema()))
 		return;
 	replicated_deepen_stack();
-	created.existing = replicated_relations(0);
-	created.first = GetNewObjectId();
+	snapshot_begin_creating(replicated_relations(0));
 	PushCopiedSnapshot(GetActiveSnapshot());
 	load_definitions(rebuild);
 	/* Rows need the pinned settings, and index functions need the search_path that they were created with. */
@@ -398,7 +403,7 @@ void replicated_load(ChunkReader reader, uint32 version, bool rebuild)
 		TableState state = read_table_header();
 
 		load_rows(&state, !rebuild && rows_match(&state));
-		unlock_created();
+		snapshot_unlock_created();
 	}
 	for (; chunk_kind() == CHUNK_SEQUENCE; input.next())
 		load_sequence();

@@ -9,6 +9,7 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
@@ -151,12 +152,14 @@ static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 	fmgr_info(input, &column->input);
 }
 
-static void fill_keys(ReplicatedTable *table)
+bool replicated_index_is_plain(Relation index)
 {
-	Relation index = index_open(table->primary_key, AccessShareLock);
+	return index->rd_rel->relam == BTREE_AM_OID && index->rd_index->indisvalid &&
+		   RelationGetIndexExpressions(index) == NIL && RelationGetIndexPredicate(index) == NIL;
+}
 
-	Assert(OidIsValid(table->primary_key));
-
+void replicated_use_key(ReplicatedTable *table, Relation index)
+{
 	table->n_keys = IndexRelationGetNumberOfKeyAttributes(index);
 	table->keys = palloc((Size) table->n_keys * sizeof(int));
 	for (int i = 0; i < table->n_keys; i++)
@@ -166,15 +169,30 @@ static void fill_keys(ReplicatedTable *table)
 				table->keys[i] = j;
 				table->columns[j].is_key = true;
 			}
-	index_close(index, AccessShareLock);
 }
 
-ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
+ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock)
 {
 	ReplicatedTable *table = palloc0(sizeof(*table));
 	TupleDesc columns;
 
 	table->relation = table_open(relation, lock);
+	columns = RelationGetDescr(table->relation);
+	table->columns = palloc0((Size) columns->natts * sizeof(ReplicatedColumn));
+	for (int i = 0; i < columns->natts; i++)
+		if (!TupleDescAttr(columns, i)->attisdropped)
+		{
+			fill_column(&table->columns[table->n_columns++], TupleDescAttr(columns, i));
+			table->needs_settings |= needs_settings(TupleDescAttr(columns, i)->atttypid);
+		}
+	return table;
+}
+
+ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
+{
+	ReplicatedTable *table = replicated_open_keyless(relation, lock);
+	Relation index;
+
 	table->primary_key = compat_primary_key(table->relation);
 	if (!OidIsValid(table->primary_key))
 		ereport(ERROR,
@@ -184,15 +202,9 @@ ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock)
 				 errdetail("Nodes identify a row by its primary key."),
 				 errhint("Add a primary key, such as id bigserial PRIMARY KEY. To change a primary key, drop "
 						 "it and add the new one in a single ALTER TABLE.")));
-	columns = RelationGetDescr(table->relation);
-	table->columns = palloc0((Size) columns->natts * sizeof(ReplicatedColumn));
-	for (int i = 0; i < columns->natts; i++)
-		if (!TupleDescAttr(columns, i)->attisdropped)
-		{
-			fill_column(&table->columns[table->n_columns++], TupleDescAttr(columns, i));
-			table->needs_settings |= needs_settings(TupleDescAttr(columns, i)->atttypid);
-		}
-	fill_keys(table);
+	index = index_open(table->primary_key, AccessShareLock);
+	replicated_use_key(table, index);
+	index_close(index, AccessShareLock);
 	return table;
 }
 
@@ -221,7 +233,7 @@ void replicated_close(ReplicatedTable *table)
 static const char *const pinned_settings[][2] = {
 	{"array_nulls", "on"},       {"bytea_output", "hex"},       {"datestyle", "ISO, YMD"},
 	{"extra_float_digits", "1"}, {"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
-	{"timezone", "UTC"},         {"xmloption", "content"},
+	{"timezone", "UTC"},         {"xmloption", "content"},      {"lc_monetary", "C"},
 };
 
 /* The stack that the origin may use to parse a row, and what workers get if the system allows it. */

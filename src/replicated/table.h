@@ -70,6 +70,11 @@ extern List *replicated_tables(void);
 /* Raises 42P01 if there is no such table.  Both functions raise 0A000 if it has no primary key. */
 extern ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock);
 extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
+/* Opens any table or materialized view, and leaves the choice of its key to replicated_use_key(). */
+extern ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock);
+/* Whether rows can be looked up in the index: it is a valid B-tree without expressions or a predicate. */
+extern bool replicated_index_is_plain(Relation index);
+extern void replicated_use_key(ReplicatedTable *table, Relation index);
 extern void replicated_close(ReplicatedTable *table);
 
 /* Pins the settings in a new GUC nesting level, which is returned, or for the life of the process. */
@@ -90,6 +95,11 @@ extern void replicated_limit_stack(void);
  */
 extern void replicated_append_row(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
 								  TupleTableSlot *unchanged_from);
+/* The same, but marks every value as unchanged that is the same in "old", unless that is NULL. */
+extern void replicated_append_changes(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
+									  TupleTableSlot *old);
+extern bool replicated_value_is_same(const ReplicatedColumn *column, TupleTableSlot *slot,
+									 TupleTableSlot *old);
 extern void replicated_append_key(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot);
 
 /* Parses a row into a virtual slot, allocating in the current context.  Unchanged values come from "old". */
@@ -102,8 +112,8 @@ extern void replicated_read_row(const ReplicatedTable *table, const char *bytes,
 extern void replicated_check_row(const ReplicatedTable *table, const char *bytes);
 /* Raises 54000 if a row of that many bytes cannot be sent to a joining node. */
 extern void replicated_check_size(const ReplicatedTable *table, int bytes);
-/* Parses a key into "values", in the order of the primary key's columns. */
-extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values);
+/* Parses a key into "values", in the order of the key's columns.  Nulls are an error if "nulls" is NULL. */
+extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values, bool *nulls);
 
 typedef struct RowHashes
 {

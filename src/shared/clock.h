@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include <time.h>
+
 #include "portability/instr_time.h"
 
 static inline uint64 clock_ms(void)
@@ -14,6 +16,19 @@ static inline uint64 clock_ms(void)
 
 	INSTR_TIME_SET_CURRENT(now);
 	return (uint64) INSTR_TIME_GET_MILLISEC(now) + 1;
+}
+
+/* A clock that also advances while the machine is suspended, for deciding whether a lease has expired. */
+static inline uint64 boot_clock_ms(void)
+{
+	struct timespec now;
+
+#ifdef CLOCK_BOOTTIME
+	clock_gettime(CLOCK_BOOTTIME, &now);
+#else
+	clock_gettime(CLOCK_MONOTONIC, &now);
+#endif
+	return (uint64) now.tv_sec * 1000 + (uint64) now.tv_nsec / 1000000;
 }
 
 #endif /* PAXOSKV_SHARED_CLOCK_H */

@@ -17,6 +17,7 @@
 
 #include "pg_compat.h"
 #include "transport/transport.h"
+#include "command/command.h"
 #include "shared/address_lists.h"
 #include "shared/settings.h"
 
@@ -48,6 +49,11 @@ int paxoskv_watch_buffer = 32 * 1024;
 int paxoskv_read_consistency = READ_LINEARIZABLE;
 int paxoskv_in_transaction = IN_TRANSACTION_ALLOW;
 bool paxoskv_replicate_definitions = false;
+int paxoskv_new_objects = NEW_OBJECTS_REPLICATED;
+char *paxoskv_transaction_id = "";
+char *paxoskv_sql_address = "";
+int paxoskv_primary_timeout = 2000;
+int paxoskv_max_apply_delay = 30000;
 double paxoskv_fail_rate = 0;
 double paxoskv_drop_rate = 0;
 int paxoskv_delay = 0;
@@ -69,6 +75,12 @@ static const struct config_enum_entry read_consistency_options[] = {
 	{"linearizable", READ_LINEARIZABLE, false},
 	{"leader", READ_LEADER, false},
 	{"local", READ_LOCAL, false},
+	{NULL, 0, false},
+};
+
+static const struct config_enum_entry new_objects_options[] = {
+	{"replicated", NEW_OBJECTS_REPLICATED, false},
+	{"local", NEW_OBJECTS_LOCAL, false},
 	{NULL, 0, false},
 };
 
@@ -321,6 +333,42 @@ static void define_size_and_time_settings(void)
 			   5000, 1, INT_MAX, PGC_USERSET, GUC_UNIT_MS);
 }
 
+static bool check_sql_address(char **value, void **extra, GucSource source)
+{
+	char address[PAXOS_ADDRESS_MAX + 1];
+
+	GUC_check_errdetail("The address must have the form \"host:port\".");
+	return (*value)[0] == '\0' || paxoskv_settings_parse_address(*value, address);
+}
+
+static bool check_transaction_id(char **value, void **extra, GucSource source)
+{
+	GUC_check_errdetail("A transaction ID can be at most %d bytes long.", COMMAND_REQUEST_ID_MAX);
+	return strlen(*value) <= COMMAND_REQUEST_ID_MAX;
+}
+
+static void define_primary_mode_settings(void)
+{
+	define_string_at(
+		PGC_SIGHUP, "paxoskv.sql_address",
+		"Sets the address to which other nodes relay sessions; if empty, this node's host in the "
+		"cluster's configuration and the server's port are used.",
+		&paxoskv_sql_address, "", 0, check_sql_address);
+	define_int("paxoskv.primary_timeout", "Sets the time after which a silent primary is replaced.",
+			   &paxoskv_primary_timeout, 2000, 250, 600000, PGC_SIGHUP, GUC_UNIT_MS);
+	define_int(
+		"paxoskv.max_apply_delay",
+		"Sets the maximum time that a query on a secondary may block replay; -1 allows waiting forever.",
+		&paxoskv_max_apply_delay, 30000, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS);
+	define_enum(PGC_SUSET, "paxoskv.new_objects",
+				"Sets whether new schemas, roles and extensions are replicated or local to this node.",
+				"This has no effect until a schema has been replicated with paxos_replicate().",
+				&paxoskv_new_objects, NEW_OBJECTS_REPLICATED, new_objects_options, NULL);
+	define_string_at(PGC_USERSET, "paxoskv.transaction_id",
+					 "Sets a request ID for the transaction's COMMIT, which paxos_outcome() can look up.",
+					 &paxoskv_transaction_id, "", GUC_NOT_IN_SAMPLE, check_transaction_id);
+}
+
 /*
  * What stands under our prefix and is no setting: a typing error, or of another version.  PostgreSQL removes it next, with
  * a warning.  All that the server was started with is there by now, whether from a file or the command line.
@@ -348,6 +396,7 @@ void paxoskv_settings_define(void)
 	define_cluster_settings();
 	define_tls_settings();
 	define_size_and_time_settings();
+	define_primary_mode_settings();
 	define_enum(PGC_USERSET, "paxoskv.read_consistency", "Sets the default consistency level of reads.", NULL,
 				&paxoskv_read_consistency, READ_LINEARIZABLE, read_consistency_options, NULL);
 	define_enum(PGC_USERSET, "paxoskv.in_transaction",

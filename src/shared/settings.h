@@ -26,6 +26,12 @@ typedef enum InTransaction
 	IN_TRANSACTION_JOIN
 } InTransaction;
 
+typedef enum NewObjects
+{
+	NEW_OBJECTS_REPLICATED,
+	NEW_OBJECTS_LOCAL
+} NewObjects;
+
 /* Fixed while the server runs. */
 extern int paxoskv_node_id;
 extern char *paxoskv_peers;
@@ -48,8 +54,13 @@ extern int paxoskv_commit_timeout;   /* ms */
 extern int paxoskv_read_consistency; /* a ReadLevel */
 extern int paxoskv_in_transaction;   /* an InTransaction */
 extern bool paxoskv_replicate_definitions;
+extern int paxoskv_new_objects; /* a NewObjects */
+extern char *paxoskv_transaction_id;
 
 /* With a reload. */
+extern char *paxoskv_sql_address;
+extern int paxoskv_primary_timeout; /* ms */
+extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
 extern char *paxoskv_secret_file;
 extern int paxoskv_verify_interval; /* s */
 extern int paxoskv_log_retention;   /* MB */

@@ -12,6 +12,7 @@
 #include "shared/absent_cache.h"
 #include "shared/arena.h"
 #include "shared/lease_holds.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/tid_cache.h"
@@ -20,7 +21,7 @@
 
 #define FEED_BYTES (8u << 20)
 #define TRANCHE_NAME "paxoskv"
-#define N_LWLOCKS 4
+#define N_LWLOCKS 5
 
 PaxosShared *paxos_shared = NULL;
 
@@ -63,6 +64,7 @@ static Size shared_size(void)
 void shmem_request_space(void)
 {
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
+	RequestAddinShmemSpace(primary_board_size());
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
 
@@ -169,6 +171,7 @@ void shmem_startup(void)
 	absent_attach(absent_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
+	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);
 }

@@ -56,7 +56,7 @@ bool snapshot_get_chunk(const uint8 bytes[SNAPSHOT_CHUNK_HEADER_BYTES], Snapshot
 	chunk->crc = get_u32(bytes + 4);
 	chunk->length = get_u64(bytes + 8);
 	return bytes[2] == 0 && bytes[3] == 0 && chunk->length <= SNAPSHOT_CHUNK_MAX && chunk->kind != 0 &&
-		   strchr("HRDdTASWEX", (int) chunk->kind) != NULL;
+		   strchr("HRDdTASWPQEX", (int) chunk->kind) != NULL;
 }
 
 bool snapshot_chunk_is_whole(const SnapshotChunk *chunk, const uint8 *payload)

@@ -22,6 +22,8 @@
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
  *	 'S' in version 3, after the tables: a sequence: 8 the next number of the sender's copy, its name
  *	 'W' in version 3, after those: recent writes (replicated/recent_writes.h)
+ *	 'P' in any version, once primary mode is in use: a piece of the steps that rebuild its schemas (command/steps.h)
+ *	 'Q' after those: a row of the replay queue: 8 slot, 8 term, 8 slot of the previous part, 1 is last, the steps
  *	 'E' once, last: 8 number of rows of each table
  *	 'X' instead of any of them: a text that says why there is no more
  *
@@ -62,6 +64,8 @@ typedef enum SnapshotChunkKind
 	CHUNK_ADDED = 'A',
 	CHUNK_SEQUENCE = 'S',
 	CHUNK_WRITES = 'W',
+	CHUNK_STEPS = 'P',
+	CHUNK_QUEUED = 'Q',
 	CHUNK_END = 'E',
 	CHUNK_ERROR = 'X'
 } SnapshotChunkKind;

@@ -60,6 +60,18 @@ bool workers_start_settle(void)
 	return RegisterDynamicBackgroundWorker(&worker, NULL);
 }
 
+bool workers_start_primary(PrimaryWorker kind)
+{
+	static const char *const workers[PRIMARY_WORKERS][2] = {
+		[PRIMARY_KEEPER] = {"paxoskv term keeper", "paxoskv_term_keeper_main"},
+		[PRIMARY_REPLAY] = {"paxoskv replay worker", "paxoskv_replay_main"},
+		[PRIMARY_CHECKER] = {"paxoskv schema checker", "paxoskv_checker_main"},
+	};
+	BackgroundWorker worker = worker_of(workers[kind][0], workers[kind][1], BGW_NEVER_RESTART);
+
+	return RegisterDynamicBackgroundWorker(&worker, NULL);
+}
+
 BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job)
 {
 	bool sends = role == SNAPSHOT_SENDING;

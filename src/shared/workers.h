@@ -8,6 +8,7 @@
 
 #include "postmaster/bgworker.h"
 
+#include "shared/primary_board.h"
 #include "shared/snapshot.h"
 
 /* Registers the static workers; in _PG_init while preloading. */
@@ -54,6 +55,12 @@ extern bool workers_start_settle(void);
 #define PREPARED_PREFIX "paxoskv:"
 extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
 
+/* Starts a worker of primary mode.  Returns false if no background worker slot is free. */
+extern bool workers_start_primary(PrimaryWorker worker);
+extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
+
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);
 
@@ -61,7 +68,8 @@ typedef enum WorkerKind
 {
 	WORKER_OTHER, /* any other process, backends included */
 	WORKER_APPLY,
-	WORKER_SNAPSHOT_LOADER
+	WORKER_SNAPSHOT_LOADER,
+	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of the two above */
 } WorkerKind;
 
 /* Set by the worker's main function. */

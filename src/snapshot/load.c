@@ -29,6 +29,7 @@
 #include "base/bytes.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
+#include "replicated/primary/snapshot.h"
 #include "replicated/snapshot.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -404,6 +405,7 @@ static void load(void)
 	}
 	replicated_load((ChunkReader){snapshot_chunk, snapshot_next_chunk}, in.header.version,
 					worker.side->replace);
+	primary_snapshot_load((ChunkReader){snapshot_chunk, snapshot_next_chunk});
 	check_end();
 	replace_state();
 	if (worker.side->replace)

@@ -20,6 +20,7 @@
 #include "base/bytes.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
+#include "replicated/primary/snapshot.h"
 #include "replicated/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
@@ -149,10 +150,12 @@ static uint64 send_table(int number)
 static void send_all(void)
 {
 	uint8 counts[8 * SNAPSHOT_TABLES];
+	List *relations;
 
 	worker_begin_transaction("sending a snapshot");
 	XactIsoLevel = XACT_REPEATABLE_READ;
 	XactReadOnly = true;
+	relations = primary_snapshot_lock();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
 	send_header();
@@ -160,6 +163,7 @@ static void send_all(void)
 		put_u64(counts + 8 * i, send_table(i));
 	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
 		replicated_send(snapshot_send_chunk);
+	primary_snapshot_send(snapshot_send_chunk, relations);
 	snapshot_send_chunk(CHUNK_END, 0, counts, sizeof(counts));
 	PopActiveSnapshot();
 	CommitTransactionCommand();

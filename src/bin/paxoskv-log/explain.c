@@ -54,7 +54,8 @@ static void explain_row(FILE *out, const char *bytes, uint32_t length)
 /* An operation on replicated tables. */
 static void explain_table(FILE *out, const struct operation *operation)
 {
-	static const char *const kinds[] = {"insert into", "update", "delete from", "define", "answer"};
+	static const char *const kinds[] = {"insert into", "update", "delete from",
+										"define",      "answer", "advance"};
 
 	if (operation->kind == OPERATION_CHECK)
 		fputs(operation->precondition == PRECONDITION_TABLE ? "if unchanged" : "if no DDL has run", out);
@@ -96,6 +97,12 @@ static void explain_operation(FILE *out, const struct operation *operation)
 	static const char *const kinds[] = {"?", "put", "delete", "clear", "clear all", "get", "check"};
 	static const char *const branches[] = {"", "then ", "else "};
 
+	/* The steps are not shown, because they may contain password verifiers. */
+	if (operation->kind == OPERATION_STEPS)
+	{
+		fprintf(out, "%u bytes of a transaction of the primary", (unsigned) operation->value_length);
+		return;
+	}
 	if (operation_is_of_tables(operation))
 	{
 		explain_table(out, operation);

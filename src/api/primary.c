@@ -1,0 +1,45 @@
+/*
+ * primary.c - the SQL functions of primary mode: paxos_replicate(), paxos_stop_replicating() and paxos_transfer_primary().
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "utils/builtins.h"
+
+#include "pg_compat.h"
+#include "client/errors.h"
+#include "replicated/primary/replicate.h"
+#include "replicated/primary/term.h"
+
+PG_FUNCTION_INFO_V1(paxos_replicate);
+PG_FUNCTION_INFO_V1(paxos_stop_replicating);
+PG_FUNCTION_INFO_V1(paxos_transfer_primary);
+
+static void check_call(FunctionCallInfo fcinfo, const char *function, const char *required_parameter)
+{
+	client_require_preloaded();
+	client_require_database();
+	client_check_may_write(function);
+	if (required_parameter != NULL && PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", required_parameter)));
+}
+
+Datum paxos_replicate(PG_FUNCTION_ARGS)
+{
+	check_call(fcinfo, "paxos_replicate()", "schema");
+	PG_RETURN_INT64((int64) replicate_schema(NameStr(*PG_GETARG_NAME(0)),
+											 PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1))));
+}
+
+Datum paxos_stop_replicating(PG_FUNCTION_ARGS)
+{
+	check_call(fcinfo, "paxos_stop_replicating()", NULL);
+	PG_RETURN_INT64((int64) replicate_stop(PG_ARGISNULL(0) ? NULL : NameStr(*PG_GETARG_NAME(0))));
+}
+
+Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
+{
+	check_call(fcinfo, "paxos_transfer_primary()", "node_id");
+	PG_RETURN_INT64((int64) term_transfer((uint32) PG_GETARG_INT32(0)));
+}

@@ -1,0 +1,133 @@
+/*
+ * steps.c - queues the primary's transactions for replay, and publishes the term.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "utils/snapmgr.h"
+
+#include "apply/steps.h"
+#include "catalog/kv_lookup.h"
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "command/members.h"
+#include "command/steps.h"
+#include "shared/primary_board.h"
+
+/* What the current transaction has done.  If it aborts, the same entries are applied again, so nothing needs to be undone. */
+static struct
+{
+	uint64 queued_slot;
+	bool keys_changed;
+	bool has_view;
+	TermView view;
+} batch;
+
+void steps_enqueue(uint64 slot, const struct operation *operation)
+{
+	struct steps_key key = steps_key_decode(operation->key);
+	Relation queue = replay_queue_open(RowExclusiveLock);
+	QueuedPart part = {.slot = slot,
+					   .term = key.term,
+					   .previous = key.previous,
+					   .is_last = (key.flags & STEPS_LAST) != 0,
+					   .steps = store_bytes_datum(operation->value, operation->value_length)};
+
+	replay_queue_insert(queue, &part);
+	pfree(DatumGetPointer(part.steps));
+	table_close(queue, NoLock);
+	if (part.is_last)
+		batch.queued_slot = slot;
+}
+
+bool steps_note_key(const struct operation *operation)
+{
+	size_t length = strlen(PRIMARY_KEY_PREFIX);
+
+	if (!is_members_partition(operation->partition, operation->partition_length) ||
+		operation->key_length < length || memcmp(operation->key, PRIMARY_KEY_PREFIX, length) != 0)
+		return false;
+	batch.keys_changed = true;
+	return true;
+}
+
+static char *read_key(const char *key, uint64 *revision)
+{
+	char *value;
+
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetLatestSnapshot());
+	value = lookup_text(MEMBERS_PARTITION, key, revision);
+	PopActiveSnapshot();
+	return value;
+}
+
+bool steps_term_exists(void)
+{
+	uint64 revision;
+
+	return read_key(PRIMARY_KEY_TERM, &revision) != NULL;
+}
+
+static TermView read_view(void)
+{
+	TermView view = {0};
+	uint64 revision;
+	char *value = read_key(PRIMARY_KEY_TERM, &view.term);
+
+	if (value == NULL)
+		return view;
+	view.primary_id = (uint32) strtoul(value, &value, 10);
+	view.successor = (uint32) strtoul(value, NULL, 10);
+	if ((value = read_key(PRIMARY_KEY_ALIVE, &view.alive)) != NULL)
+		view.timeout_ms = (uint32) strtoul(value, NULL, 10);
+	if ((value = read_key(PRIMARY_KEY_SUCCESSOR, &revision)) != NULL && revision > view.term)
+		view.successor = (uint32) strtoul(value, NULL, 10);
+	if ((value = read_key(psprintf(PRIMARY_KEY_NODE "%u", view.primary_id), &revision)) != NULL)
+		strlcpy(view.address, value, Min(strcspn(value, "\n") + 1, sizeof(view.address)));
+	return view;
+}
+
+void steps_read_term(void)
+{
+	if (!batch.keys_changed)
+		return;
+	batch.view = read_view();
+	batch.has_view = true;
+}
+
+void steps_read_all(uint64 applied)
+{
+	Relation queue;
+	QueueScan scan;
+	QueuedPart part;
+
+	batch.keys_changed = true;
+	steps_read_term();
+	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
+		return;
+	queue = replay_queue_open(AccessShareLock);
+	scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
+	if (replay_queue_next(&scan, &part) || batch.view.term != 0)
+		batch.queued_slot = applied;
+	replay_queue_end(&scan);
+	table_close(queue, AccessShareLock);
+}
+
+void steps_publish(void)
+{
+	if (batch.queued_slot != 0)
+		pg_atomic_write_u64(&primary_board->queued_slot, batch.queued_slot);
+	if (batch.has_view)
+		primary_publish_view(&batch.view);
+	pg_write_barrier();
+	memset(&batch, 0, sizeof(batch));
+}
+
+/* On the primary, backends take their own transactions out of the queue. */
+void steps_wake_replay(void)
+{
+	if (pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_backlog())
+		primary_wake(PRIMARY_REPLAY);
+}

@@ -1,0 +1,29 @@
+/*
+ * steps.h - apply's part of primary mode: it queues the primary's transactions for replay, and publishes the term.
+ *
+ * Apply never touches the schemas themselves, so nothing that happens there can delay keys.
+ */
+#ifndef PAXOSKV_APPLY_STEPS_H
+#define PAXOSKV_APPLY_STEPS_H
+
+#include "postgres.h"
+
+#include "command/command.h"
+
+/* These run in a transaction with an active snapshot. */
+extern void steps_enqueue(uint64 slot, const struct operation *operation);
+/* Returns whether the operation is on one of primary mode's keys, and remembers that these must be read again. */
+extern bool steps_note_key(const struct operation *operation);
+/* Whether primary mode is in use, according to the rows that have been written so far. */
+extern bool steps_term_exists(void);
+/* Reads the keys if they have changed. */
+extern void steps_read_term(void);
+/* Reads the keys and the queue when apply starts, or resumes after a snapshot. */
+extern void steps_read_all(uint64 applied);
+
+/* After the commit and before the applied slot is published: publishes what the transaction has queued and read. */
+extern void steps_publish(void);
+/* After the applied slot has been published. */
+extern void steps_wake_replay(void);
+
+#endif /* PAXOSKV_APPLY_STEPS_H */

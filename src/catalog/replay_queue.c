@@ -1,0 +1,110 @@
+/*
+ * replay_queue.c - reads and writes table paxoskv.replay_queue.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+
+enum
+{
+	QUEUE_SLOT = 1,
+	QUEUE_TERM,
+	QUEUE_PREVIOUS,
+	QUEUE_IS_LAST,
+	QUEUE_STEPS,
+	QUEUE_COLUMNS = QUEUE_STEPS
+};
+
+Relation replay_queue_open(LOCKMODE mode)
+{
+	return table_open(store_relation_id(REPLAY_QUEUE), mode);
+}
+
+void replay_queue_insert(Relation queue, const QueuedPart *part)
+{
+	Datum values[QUEUE_COLUMNS] = {UInt64GetDatum(part->slot), UInt64GetDatum(part->term),
+								   UInt64GetDatum(part->previous), BoolGetDatum(part->is_last), part->steps};
+	bool nulls[QUEUE_COLUMNS] = {false};
+	HeapTuple tuple = heap_form_tuple(RelationGetDescr(queue), values, nulls);
+
+	CatalogTupleInsert(queue, tuple);
+	heap_freetuple(tuple);
+}
+
+static QueueScan begin_scan(Relation queue, StrategyNumber strategy, uint64 slot, Snapshot snapshot)
+{
+	QueueScan scan = {.table = queue, .index = index_open(RelationGetReplicaIndex(queue), AccessShareLock)};
+	ScanKeyData key;
+
+	ScanKeyInit(&key, QUEUE_SLOT, strategy, strategy == BTEqualStrategyNumber ? F_INT8EQ : F_INT8GE,
+				UInt64GetDatum(slot));
+	scan.scan = systable_beginscan_ordered(queue, scan.index, snapshot, 1, &key);
+	return scan;
+}
+
+QueueScan replay_queue_scan(Relation queue, uint64 first_slot, Snapshot snapshot)
+{
+	return begin_scan(queue, BTGreaterEqualStrategyNumber, first_slot, snapshot);
+}
+
+bool replay_queue_next(QueueScan *scan, QueuedPart *part)
+{
+	HeapTuple tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	Datum values[QUEUE_COLUMNS];
+	bool nulls[QUEUE_COLUMNS];
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	heap_deform_tuple(tuple, RelationGetDescr(scan->table), values, nulls);
+	*part = (QueuedPart){.slot = DatumGetUInt64(values[QUEUE_SLOT - 1]),
+						 .term = DatumGetUInt64(values[QUEUE_TERM - 1]),
+						 .previous = DatumGetUInt64(values[QUEUE_PREVIOUS - 1]),
+						 .is_last = DatumGetBool(values[QUEUE_IS_LAST - 1]),
+						 .steps = values[QUEUE_STEPS - 1],
+						 .tid = tuple->t_self};
+	return true;
+}
+
+void replay_queue_end(QueueScan *scan)
+{
+	systable_endscan_ordered(scan->scan);
+	index_close(scan->index, NoLock);
+}
+
+/* SnapshotSelf, because apply has inserted the rows after the snapshot of a committing transaction was taken. */
+void replay_queue_remove(Relation queue, uint64 last_slot)
+{
+	for (uint64 slot = last_slot; slot != 0;)
+	{
+		QueueScan scan = begin_scan(queue, BTEqualStrategyNumber, slot, SnapshotSelf);
+		QueuedPart part;
+
+		if (!replay_queue_next(&scan, &part))
+			ereport(ERROR,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg_internal("slot " UINT64_FORMAT " is missing from the replay queue", slot)));
+		simple_heap_delete(queue, &part.tid);
+		replay_queue_end(&scan);
+		slot = part.previous;
+	}
+}
+
+void replay_queue_sweep(Relation queue, uint64 term, uint64 slot)
+{
+	QueueScan scan = replay_queue_scan(queue, 0, SnapshotSelf);
+	QueuedPart part;
+
+	while (replay_queue_next(&scan, &part) && (part.term < term || part.slot <= slot))
+		if (!part.is_last)
+			simple_heap_delete(queue, &part.tid);
+	replay_queue_end(&scan);
+}

@@ -1,0 +1,50 @@
+/*
+ * replay_queue.h - table paxoskv.replay_queue: the primary's transactions that are chosen but not yet in this node's tables (M5).
+ *
+ * Apply inserts a row for each part.  The transaction that puts the steps into the tables deletes the rows: the primary's own
+ * backend, or else the replay worker.  So under any MVCC snapshot, and after any crash, the tables plus the queue equal the log
+ * up to the applied slot.
+ */
+#ifndef PAXOSKV_CATALOG_REPLAY_QUEUE_H
+#define PAXOSKV_CATALOG_REPLAY_QUEUE_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "storage/itemptr.h"
+#include "utils/relcache.h"
+
+#define REPLAY_QUEUE "replay_queue"
+
+typedef struct QueuedPart
+{
+	uint64 slot;
+	uint64 term;
+	uint64 previous; /* slot of the transaction's previous part, or 0 */
+	bool is_last;
+	Datum steps; /* a bytea, possibly toasted; valid until the scan moves */
+	ItemPointerData tid;
+} QueuedPart;
+
+typedef struct QueueScan
+{
+	Relation table;
+	Relation index;
+	SysScanDesc scan;
+} QueueScan;
+
+/* The caller closes the table. */
+extern Relation replay_queue_open(LOCKMODE mode);
+extern void replay_queue_insert(Relation queue, const QueuedPart *part);
+
+/* Scans the parts from that slot on, in order. */
+extern QueueScan replay_queue_scan(Relation queue, uint64 first_slot, Snapshot snapshot);
+extern bool replay_queue_next(QueueScan *scan, QueuedPart *part);
+extern void replay_queue_end(QueueScan *scan);
+
+/* Deletes all parts of the transaction that ends in that slot. */
+extern void replay_queue_remove(Relation queue, uint64 last_slot);
+/* Deletes the parts of unfinished transactions that are in an earlier term or not after that slot. */
+extern void replay_queue_sweep(Relation queue, uint64 term, uint64 slot);
+
+#endif /* PAXOSKV_CATALOG_REPLAY_QUEUE_H */

@@ -1,0 +1,92 @@
+/*
+ * steps.h - a transaction of the primary as bytes (section M of docs/internals/protocol.md).  Pure.
+ *
+ * A transaction is a stream of steps, each {1 kind, 4 length, payload}.  The stream is cut into parts at arbitrary bytes, and
+ * each part is the value of an OPERATION_STEPS, whose key is
+ *
+ *	 8 term, 8 number of the transaction in that term, 8 slot of the previous part (0: none), 1 flags
+ *
+ * The transaction takes effect with the part that has STEPS_LAST.  All integers are little-endian.
+ *
+ * Unless stated otherwise, a payload is a list of text fields in the format of a row (row.h).
+ */
+#ifndef PAXOSKV_COMMAND_STEPS_H
+#define PAXOSKV_COMMAND_STEPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/bytes.h"
+
+#define STEP_HEADER_BYTES 5
+#define STEP_HASH_BYTES 16
+
+enum step_kind
+{
+	/*
+	 * Selects the table of the row steps that follow: schema, name, checksum of the column names, "unique" or "hashed", and then
+	 * the zero-based position of each key column.  Deletions come first, then updates, then insertions.
+	 */
+	STEP_TABLE = 'T',
+	STEP_DELETE = 'D', /* the old row's hash, if the table is "hashed"; then its key, as a row */
+	STEP_UPDATE = 'U', /* 4 length of the key, the key, the new row; only if the table is "unique" */
+	STEP_INSERT = 'I', /* the row */
+
+	STEP_EMPTY = 'E', /* schema, name, "t" or "f" for relispopulated */
+	STEP_SEQUENCE =
+		'Q', /* schema, name, last value, "t" or "f" for is_called, "t" if it may move backwards */
+
+	/* The next three make up the DDL history. */
+	STEP_DDL = 'S',    /* enum ddl_field, and then pairs of a setting's name and value */
+	STEP_OBJECT = 'O', /* an action, a kind, a name and a new name (replicated/primary/objects.h) */
+	STEP_SETTINGS =
+		'G', /* a role or null, "t" if for this database only, and the settings as a text[] or null */
+
+	STEP_NEW_HISTORY = 'H', /* no fields: discards the DDL history */
+	STEP_HISTORY = 'h',     /* the payload is a whole step, which is added to the history but not run */
+	STEP_COPY_NEEDED =
+		'C',          /* a schema's name: its rows are not in the log, so the node must load a snapshot */
+	STEP_SWEEP = 'W', /* a slot: parts up to it belong to transactions that have ended */
+	STEP_CHECK = 'K'  /* no fields: every node hashes its tables as of this command */
+};
+
+enum ddl_field
+{
+	DDL_SQL,
+	DDL_ROLE,           /* current_user */
+	DDL_SESSION_ROLE,   /* session_user */
+	DDL_BOOTSTRAP_ROLE, /* the name of the primary's bootstrap superuser */
+	DDL_TRANSACTION_TIME,
+	DDL_STATEMENT_TIME,
+	DDL_RESULT,       /* the name that CREATE INDEX chose, or the bound that a partition got; else null */
+	DDL_ADDED_VALUES, /* null, or a row: the values that ADD COLUMN gave to existing rows (ddl_inputs.h) */
+	DDL_FIELDS
+};
+
+#define STEPS_KEY_BYTES 25
+#define STEPS_LAST 1u
+
+struct steps_key
+{
+	uint64_t term;
+	uint64_t transaction;
+	uint64_t previous;
+	uint8_t flags;
+};
+
+static inline void steps_key_encode(uint8_t bytes[STEPS_KEY_BYTES], const struct steps_key *key)
+{
+	put_u64(bytes, key->term);
+	put_u64(bytes + 8, key->transaction);
+	put_u64(bytes + 16, key->previous);
+	bytes[24] = key->flags;
+}
+
+static inline struct steps_key steps_key_decode(const char *key)
+{
+	const uint8_t *bytes = (const uint8_t *) key;
+
+	return (struct steps_key){get_u64(bytes), get_u64(bytes + 8), get_u64(bytes + 16), bytes[24]};
+}
+
+#endif /* PAXOSKV_COMMAND_STEPS_H */

@@ -1,0 +1,41 @@
+/*
+ * primary_workers.c - starts the workers of primary mode, which take background worker slots only on clusters that use it.
+ *
+ * The consensus worker does this because it never waits for a lock or for the database.
+ */
+#include "postgres.h"
+
+#include "consensus/consensus.h"
+#include "shared/primary_board.h"
+#include "shared/workers.h"
+
+/* A worker has this long to start before another one is launched.  A duplicate exits at once. */
+#define LAUNCH_INTERVAL_MS 1000
+
+static uint64 next_launch_ms = 0;
+
+static bool is_worker_missing(void)
+{
+	return primary_is_in_use() &&
+		   (!primary_worker_is_running(PRIMARY_KEEPER) || !primary_worker_is_running(PRIMARY_REPLAY));
+}
+
+void primary_workers_step(ConsensusWorker *consensus)
+{
+	static struct log_limit failures;
+
+	if (consensus->now_ms < next_launch_ms || !is_worker_missing() || ending_is_asked())
+		return;
+	next_launch_ms = consensus->now_ms + LAUNCH_INTERVAL_MS;
+	for (PrimaryWorker worker = PRIMARY_KEEPER; worker <= PRIMARY_REPLAY; worker++)
+		if (!primary_worker_is_running(worker) && !workers_start_primary(worker) &&
+			log_limit_pass(&failures, consensus->now_ms, NULL))
+			ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+						  errmsg("paxoskv could not start the workers for replicated schemas"),
+						  errhint("Increase max_worker_processes.")));
+}
+
+uint64 primary_workers_next_deadline(ConsensusWorker *consensus)
+{
+	return is_worker_missing() && !ending_is_asked() ? next_launch_ms : UINT64_MAX;
+}

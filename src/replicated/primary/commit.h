@@ -1,0 +1,22 @@
+/*
+ * commit.h - commits a transaction on the primary: its steps go through the log, and then it commits locally (M4 to M7).
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_COMMIT_H
+#define PAXOSKV_REPLICATED_PRIMARY_COMMIT_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+
+/* Whether the transaction will submit a command of its own at COMMIT, which then carries its deferred writes to keys too. */
+extern bool primary_commit_is_needed(void);
+/* The transaction has changed something that only the WAL protects, so synchronous_commit must apply to it. */
+extern void primary_commit_note_local_change(void);
+/* Returns the slot of the last transaction that this process has committed. */
+extern uint64 primary_commit_last_slot(void);
+
+/* Called by hooks.c, for all of primary mode. */
+extern void primary_xact_event(XactEvent event);
+extern void primary_subxact_event(SubXactEvent event, SubTransactionId id);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_COMMIT_H */

@@ -1,0 +1,22 @@
+/*
+ * ddl_capture.h - runs DDL in a database with replicated schemas, and records what other nodes have to replay (M11 to M15).
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_DDL_CAPTURE_H
+#define PAXOSKV_REPLICATED_PRIMARY_DDL_CAPTURE_H
+
+#include "postgres.h"
+
+#include "nodes/plannodes.h"
+
+#include "replicated/primary/ddl_effects.h"
+
+extern void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument);
+/* For TRUNCATE and REFRESH MATERIALIZED VIEW, which are replicated as the contents that they leave. */
+extern void ddl_capture_refill(const Node *statement, RunStatement run, void *argument);
+
+/* Raises 0A000 if the other nodes could not have this replicated object, because of what it depends on or where it is stored. */
+extern void ddl_check_replicable(Oid catalog, Oid object);
+/* Returns the roles (OIDs) that the statement names. */
+extern List *ddl_named_roles(Node *statement);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_DDL_CAPTURE_H */

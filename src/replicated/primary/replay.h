@@ -1,0 +1,71 @@
+/*
+ * replay.h - runs the primary's steps on another node: for the replay worker, and for the snapshot loader.
+ *
+ * Nothing is judged here.  The primary's locks and constraints have settled every conflict, so a step that fails means that this
+ * node differs from the primary.
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_REPLAY_H
+#define PAXOSKV_REPLICATED_PRIMARY_REPLAY_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "lib/stringinfo.h"
+
+#include "replicated/primary/spool.h"
+
+/* ---- replay_steps.c */
+
+typedef struct StepReplay
+{
+	StringInfoData pending; /* the beginning of a step that continues in the next piece */
+	MemoryContext step_memory;
+	bool is_snapshot;
+	/* What the steps have asked for. */
+	bool has_ddl;
+	bool wants_check;
+	uint64 sweep_slot;
+} StepReplay;
+
+/* Needs a transaction, and pinned settings.  The stream may be fed in pieces that are cut anywhere. */
+extern void replay_begin(StepReplay *replay, bool is_snapshot);
+extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
+/* A transaction's steps are complete. */
+extern void replay_end_stream(StepReplay *replay);
+extern void replay_finish(StepReplay *replay);
+
+/* The SQLSTATE of the error that a STEP_COPY_NEEDED raises.  It never reaches a client. */
+#define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
+
+/* Called by hooks.c: returns true if it has skipped the query that validates a foreign key (M14). */
+extern bool replay_skips_query(QueryDesc *query);
+
+/* Makes the schemas ordinary ones on this node. */
+extern void replay_stop_replicating(const char *schema);
+/* Drops everything in a replicated schema, and the schema too unless paxoskv's functions are in it. */
+extern void replay_drop_schema(const char *schema);
+
+/* ---- replay_rows.c */
+
+typedef struct Identity
+{
+	Oid user;
+	int security;
+	int settings;
+} Identity;
+
+/* M16: users' code runs as that role, and whatever it sets is taken back. */
+extern Identity replay_become(Oid role);
+extern void replay_restore(Identity identity);
+
+extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);
+
+extern void replay_rows_begin(void);
+extern void replay_select_table(const List *fields);
+extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
+/* Ends the steps of the selected table, if any. */
+extern void replay_leave_table(void);
+/* Closes all tables, which DDL requires. */
+extern void replay_close_tables(void);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_REPLAY_H */

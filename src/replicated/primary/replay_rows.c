@@ -1,0 +1,443 @@
+/*
+ * replay_rows.c - replays the row steps of the primary's transactions (M10).
+ *
+ * No trigger, default or constraint is evaluated.  The functions of indexes do run, as the table's owner.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "command/row.h"
+#include "replicated/primary/replay.h"
+#include "replicated/primary/send_rows.h"
+#include "replicated/row_writer.h"
+
+#define OPEN_TABLES_MAX 64
+
+enum
+{
+	TABLE_SCHEMA,
+	TABLE_NAME,
+	TABLE_CHECKSUM,
+	TABLE_KEY_KIND,
+	TABLE_FIRST_KEY
+};
+
+typedef struct Target
+{
+	ReplicatedTable *table;
+	RowWriter writer;
+	uint32 checksum;
+	bool runs_functions; /* it has an index with an expression or a predicate */
+	Relation index;      /* on the key columns, or NULL */
+	bool has_unique_key;
+} Target;
+
+/* Tables stay open from one transaction of a batch to the next. */
+static struct
+{
+	MemoryContext memory;
+	List *targets;
+	Target *selected;
+	Identity identity;
+	/* Hashes of the rows to delete from the selected table, which has no key. */
+	struct state_hash *doomed;
+	Size n_doomed;
+	Size doomed_room;
+} rows;
+
+/* ---------------------------------------------------------------- privileges */
+
+Identity replay_become(Oid role)
+{
+	Identity identity = {.settings = NewGUCNestLevel()};
+
+	GetUserIdAndSecContext(&identity.user, &identity.security);
+	SetUserIdAndSecContext(role,
+						   identity.security | SECURITY_RESTRICTED_OPERATION | SECURITY_LOCAL_USERID_CHANGE);
+	return identity;
+}
+
+void replay_restore(Identity identity)
+{
+	AtEOXact_GUC(false, identity.settings);
+	SetUserIdAndSecContext(identity.user, identity.security);
+}
+
+/*
+ * An index function may call others by unqualified names.  The writer's own search_path is not used, because it would let the
+ * writer choose code that runs as the owner.
+ */
+static void set_search_path(const char *schema)
+{
+	StringInfoData path;
+	ListCell *cell;
+
+	initStringInfo(&path);
+	appendStringInfo(&path, "%s, public", quote_identifier(schema));
+	foreach (cell, objects_names(LISTED_SCHEMA))
+		appendStringInfo(&path, ", %s", quote_identifier(lfirst(cell)));
+	(void) set_config_option("search_path", path.data, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
+}
+
+/* ---------------------------------------------------------------- tables */
+
+Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock)
+{
+	Oid relation;
+
+	if (schema == NULL || name == NULL)
+		step_refuse_malformed();
+	relation = RangeVarGetRelid(makeRangeVar(pstrdup(schema), pstrdup(name), -1), lock, false);
+	if (!relation_is_replicated(relation))
+		step_refuse_malformed();
+	return relation;
+}
+
+void replay_rows_begin(void)
+{
+	memset(&rows, 0, sizeof(rows));
+	rows.memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv replay tables", ALLOCSET_DEFAULT_SIZES);
+}
+
+static Target *open_target(Oid id)
+{
+	Target *target;
+	ListCell *cell;
+
+	foreach (cell, rows.targets)
+		if (RelationGetRelid(((Target *) lfirst(cell))->table->relation) == id)
+			return lfirst(cell);
+	target = palloc0(sizeof(*target));
+	target->table = replicated_open_keyless(id, NoLock);
+	target->table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
+	target->checksum = columns_checksum(target->table);
+	row_writer_open(&target->writer, target->table);
+	target->writer.checks_constraints = false;
+	for (int i = 0; i < target->writer.result->ri_NumIndices; i++)
+	{
+		const IndexInfo *index = target->writer.result->ri_IndexRelationInfo[i];
+
+		target->runs_functions |= index->ii_Expressions != NIL || index->ii_Predicate != NIL;
+	}
+	rows.targets = lappend(rows.targets, target);
+	return target;
+}
+
+static bool is_on_key(const ReplicatedTable *table, Relation index)
+{
+	if (IndexRelationGetNumberOfKeyAttributes(index) != table->n_keys || !replicated_index_is_plain(index))
+		return false;
+	for (int i = 0; i < table->n_keys; i++)
+		if (index->rd_index->indkey.values[i] != table->columns[table->keys[i]].number)
+			return false;
+	return true;
+}
+
+/* The primary names columns and not an index, because indexes can be created, renamed and dropped beside open transactions. */
+static void use_key(Target *target, const List *fields)
+{
+	ReplicatedTable *table = target->table;
+	const ResultRelInfo *result = target->writer.result;
+
+	table->n_keys = list_length(fields) - TABLE_FIRST_KEY;
+	if (table->n_keys > INDEX_MAX_KEYS)
+		step_refuse_malformed();
+	for (int i = 0; i < table->n_keys; i++)
+	{
+		table->keys[i] = pg_strtoint32(list_nth(fields, TABLE_FIRST_KEY + i));
+		if (table->keys[i] < 0 || table->keys[i] >= table->n_columns)
+			step_refuse_malformed();
+	}
+	target->has_unique_key = strcmp(list_nth(fields, TABLE_KEY_KIND), "unique") == 0;
+	target->index = NULL;
+	for (int i = 0; i < result->ri_NumIndices && target->index == NULL; i++)
+		if (is_on_key(table, result->ri_IndexRelationDescs[i]))
+			target->index = result->ri_IndexRelationDescs[i];
+}
+
+void replay_select_table(const List *fields)
+{
+	MemoryContext context;
+	Target *target;
+	Oid id;
+
+	replay_leave_table();
+	if (list_length(rows.targets) == OPEN_TABLES_MAX)
+		replay_close_tables();
+	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
+		step_refuse_malformed();
+	id = replay_find_relation(list_nth(fields, TABLE_SCHEMA), list_nth(fields, TABLE_NAME), RowExclusiveLock);
+	/* Even preparing an index evaluates the constant parts of its expressions. */
+	rows.identity = replay_become(relation_owner(id));
+	context = MemoryContextSwitchTo(rows.memory);
+	target = open_target(id);
+	MemoryContextSwitchTo(context);
+	if (target->checksum != strtoul(list_nth(fields, TABLE_CHECKSUM), NULL, 10))
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
+	use_key(target, fields);
+	if (target->runs_functions)
+		set_search_path(list_nth(fields, TABLE_SCHEMA));
+	rows.selected = target;
+}
+
+/* ---------------------------------------------------------------- finding old rows */
+
+typedef struct OldRow
+{
+	const char *key;
+	uint32 key_length;
+	struct state_hash hash; /* unless the key is unique */
+} OldRow;
+
+pg_noreturn static void refuse_missing_row(const Target *target)
+{
+	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+					errmsg("a row of table \"%s\" that the primary has changed is missing or different here",
+						   RelationGetRelationName(target->table->relation))));
+}
+
+/* An index's equality may be looser than identity, as with a case-insensitive collation, so the key's text is compared too. */
+static bool is_wanted_row(Target *target, const OldRow *wanted)
+{
+	StringInfoData key;
+	struct state_hash hash;
+	bool is_same;
+
+	if (!target->has_unique_key)
+	{
+		hash = replicated_row_hashes(target->table, target->writer.old, NULL).whole;
+		return hash.low == wanted->hash.low && hash.high == wanted->hash.high;
+	}
+	initStringInfo(&key);
+	replicated_append_key(&key, target->table, target->writer.old);
+	is_same =
+		(uint32) key.len == wanted->key_length && memcmp(key.data, wanted->key, wanted->key_length) == 0;
+	pfree(key.data);
+	return is_same;
+}
+
+/* SnapshotSelf, so that of two identical rows the one that was just deleted is not found again. */
+static bool find_by_index(Target *target, const OldRow *wanted)
+{
+	Relation index = target->index;
+	int n = target->table->n_keys;
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	Datum values[INDEX_MAX_KEYS];
+	bool nulls[INDEX_MAX_KEYS];
+	IndexScanDesc scan;
+	bool found = false;
+
+	replicated_read_key(target->table, wanted->key, values, nulls);
+	for (int i = 0; i < n; i++)
+	{
+		Oid type = index->rd_opcintype[i];
+		Oid equal = get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber);
+
+		ScanKeyEntryInitialize(&keys[i], nulls[i] ? SK_ISNULL | SK_SEARCHNULL : 0, (AttrNumber) (i + 1),
+							   BTEqualStrategyNumber, InvalidOid, index->rd_indcollation[i],
+							   get_opcode(equal), values[i]);
+	}
+	scan = compat_index_beginscan(target->table->relation, index, SnapshotSelf, n);
+	index_rescan(scan, keys, n, NULL, 0);
+	while (!found && index_getnext_slot(scan, ForwardScanDirection, target->writer.old))
+		found = is_wanted_row(target, wanted);
+	index_endscan(scan);
+	return found;
+}
+
+/* Only while the primary has an index that this node has not built yet, or has dropped already. */
+static bool find_by_scan(Target *target, const OldRow *wanted)
+{
+	TableScanDesc scan = table_beginscan(target->table->relation, SnapshotSelf, 0, NULL);
+	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	bool found = false;
+
+	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, target->writer.old))
+	{
+		MemoryContext context = MemoryContextSwitchTo(memory);
+
+		found = is_wanted_row(target, wanted);
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(memory);
+	}
+	if (found)
+		ExecMaterializeSlot(target->writer.old);
+	table_endscan(scan);
+	return found;
+}
+
+static void find_old_row(Target *target, const OldRow *wanted)
+{
+	if (!row_is_whole(wanted->key, wanted->key_length))
+		step_refuse_malformed();
+	if (!(target->index != NULL ? find_by_index(target, wanted) : find_by_scan(target, wanted)))
+		refuse_missing_row(target);
+}
+
+/* ---------------------------------------------------------------- tables without a key */
+
+static int compare_hashes(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct state_hash));
+}
+
+static void doom_row(struct state_hash hash)
+{
+	if (rows.n_doomed == rows.doomed_room)
+	{
+		Size room = Max(2 * rows.doomed_room, 64);
+
+		rows.doomed = rows.doomed == NULL ? MemoryContextAlloc(rows.memory, room * sizeof(hash))
+										  : repalloc_huge(rows.doomed, room * sizeof(hash));
+		rows.doomed_room = room;
+	}
+	rows.doomed[rows.n_doomed++] = hash;
+}
+
+/* Returns whether a row with this hash is still to be deleted.  "taken" counts, at the first of equal hashes, those that were. */
+static bool take_doomed(struct state_hash hash, uint32 *taken)
+{
+	Size first = 0;
+
+	for (Size end = rows.n_doomed; first < end;)
+	{
+		Size middle = first + (end - first) / 2;
+
+		if (compare_hashes(&rows.doomed[middle], &hash) < 0)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	if (first == rows.n_doomed || first + taken[first] == rows.n_doomed ||
+		compare_hashes(&rows.doomed[first + taken[first]], &hash) != 0)
+		return false;
+	taken[first]++;
+	return true;
+}
+
+static void delete_doomed(Target *target)
+{
+	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	uint32 *taken = palloc_extended(rows.n_doomed * sizeof(uint32), MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO);
+	TableScanDesc scan = table_beginscan(target->table->relation, GetActiveSnapshot(), 0, NULL);
+	TupleTableSlot *row = target->writer.old;
+	Size left = rows.n_doomed;
+
+	qsort(rows.doomed, rows.n_doomed, sizeof(struct state_hash), compare_hashes);
+	while (left > 0 && table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		MemoryContext context = MemoryContextSwitchTo(memory);
+
+		CHECK_FOR_INTERRUPTS();
+		if (take_doomed(replicated_row_hashes(target->table, row, NULL).whole, taken))
+		{
+			simple_table_tuple_delete(target->table->relation, &row->tts_tid, GetActiveSnapshot());
+			left--;
+		}
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(memory);
+	}
+	ExecClearTuple(row);
+	table_endscan(scan);
+	pfree(taken);
+	MemoryContextDelete(memory);
+	if (left > 0)
+		refuse_missing_row(target);
+	rows.n_doomed = 0;
+}
+
+/* ---------------------------------------------------------------- steps */
+
+static void replay_delete(Target *target, const char *payload, uint32 length)
+{
+	OldRow wanted = {.key = payload, .key_length = length};
+
+	if (!target->has_unique_key)
+	{
+		if (length < STEP_HASH_BYTES)
+			step_refuse_malformed();
+		wanted = (OldRow){payload + STEP_HASH_BYTES, length - STEP_HASH_BYTES,
+						  state_hash_from_bytes((const uint8 *) payload)};
+	}
+	if (!target->has_unique_key && target->index == NULL)
+	{
+		doom_row(wanted.hash);
+		return;
+	}
+	find_old_row(target, &wanted);
+	simple_table_tuple_delete(target->table->relation, &target->writer.old->tts_tid, GetActiveSnapshot());
+}
+
+static void replay_update(Target *target, const char *payload, uint32 length)
+{
+	OldRow wanted = {.key = payload + 4, .key_length = length >= 4 ? get_u32((const uint8 *) payload) : 0};
+
+	if (!target->has_unique_key || length < 4 || wanted.key_length > length - 4 ||
+		!row_is_whole(wanted.key + wanted.key_length, length - 4 - wanted.key_length))
+		step_refuse_malformed();
+	find_old_row(target, &wanted);
+	row_writer_index_new(&target->writer, row_writer_update(&target->writer, wanted.key + wanted.key_length));
+}
+
+void replay_row(enum step_kind kind, const char *payload, uint32 length)
+{
+	Target *target = rows.selected;
+
+	if (target == NULL || (kind == STEP_INSERT && !row_is_whole(payload, length)))
+		step_refuse_malformed();
+	if (kind != STEP_DELETE && rows.n_doomed > 0)
+		delete_doomed(target);
+	if (kind == STEP_DELETE)
+		replay_delete(target, payload, length);
+	else if (kind == STEP_UPDATE)
+		replay_update(target, payload, length);
+	else
+		row_writer_insert(&target->writer, payload);
+	/* The slots point into memory that is reset after each step. */
+	ExecClearTuple(target->writer.new);
+	ExecClearTuple(target->writer.old);
+}
+
+void replay_leave_table(void)
+{
+	if (rows.selected == NULL)
+		return;
+	if (rows.n_doomed > 0)
+		delete_doomed(rows.selected);
+	rows.selected = NULL;
+	replay_restore(rows.identity);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
+void replay_close_tables(void)
+{
+	ListCell *cell;
+
+	replay_leave_table();
+	foreach (cell, rows.targets)
+	{
+		Target *target = lfirst(cell);
+
+		row_writer_close(&target->writer);
+		replicated_close(target->table);
+	}
+	MemoryContextReset(rows.memory);
+	rows.targets = NIL;
+	rows.doomed = NULL;
+	rows.doomed_room = 0;
+}

@@ -1,0 +1,505 @@
+/*
+ * replay_steps.c - cuts a stream into steps, and replays those that are not rows: DDL, the list of objects, and sequences.
+ */
+#include "postgres.h"
+
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_enum.h"
+#include "catalog/pg_namespace.h"
+#include "commands/dbcommands.h"
+#include "commands/extension.h"
+#include "commands/matview.h"
+#include "access/table.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "parser/parser.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/store_tables.h"
+#include "command/row.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/primary/ddl_effects.h"
+#include "replicated/primary/ddl_target.h"
+#include "replicated/primary/replay.h"
+#include "replicated/primary/roles.h"
+#include "replicated/primary/sequences.h"
+#include "replicated/row_writer.h"
+#include "replicated/snapshot.h"
+
+static bool is_replaying_ddl = false;
+
+static bool is_true(const char *field)
+{
+	return field != NULL && strcmp(field, "t") == 0;
+}
+
+static int64 number_of(const char *field)
+{
+	if (field == NULL)
+		step_refuse_malformed();
+	return pg_strtoint64(field);
+}
+
+/* ---------------------------------------------------------------- adapting a statement to this node */
+
+static char *local_role_name(char *name, const List *fields)
+{
+	if (strcmp(name, list_nth(fields, DDL_BOOTSTRAP_ROLE)) == 0)
+		return GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
+	return name;
+}
+
+/* The session's user, the bootstrap superuser and the database may have other names here. */
+static void adapt_names(Node *statement, const List *fields)
+{
+	ListCell *cell;
+
+	foreach (cell, statement_roles(statement))
+	{
+		RoleSpec *role = lfirst(cell);
+
+		if (role->roletype == ROLESPEC_SESSION_USER)
+			*role = (RoleSpec){T_RoleSpec, ROLESPEC_CSTRING, list_nth(fields, DDL_SESSION_ROLE), -1};
+		if (role->roletype == ROLESPEC_CSTRING)
+			role->rolename = local_role_name(role->rolename, fields);
+	}
+	if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_DATABASE)
+		((GrantStmt *) statement)->objects = list_make1(makeString(get_database_name(MyDatabaseId)));
+	if (IsA(statement, AlterOwnerStmt) && ((AlterOwnerStmt *) statement)->objectType == OBJECT_DATABASE)
+		((AlterOwnerStmt *) statement)->object = (Node *) makeString(get_database_name(MyDatabaseId));
+	if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_DATABASE)
+		((CommentStmt *) statement)->object = (Node *) makeString(get_database_name(MyDatabaseId));
+}
+
+static PartitionBoundSpec *parse_bound(const char *bound)
+{
+	int settings = NewGUCNestLevel();
+	RawStmt *raw;
+
+	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+							 true, 0, false);
+	raw = linitial(raw_parser(psprintf("CREATE TABLE p PARTITION OF t %s", bound), RAW_PARSE_DEFAULT));
+	AtEOXact_GUC(true, settings);
+	return castNode(CreateStmt, raw->stmt)->partbound;
+}
+
+/* M14: the primary has validated the constraints.  They are still marked as valid, which "initially_valid" decides. */
+static void adapt_alter_table(AlterTableStmt *alter, const char *result)
+{
+	ListCell *cell;
+
+	foreach (cell, alter->cmds)
+	{
+		AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype == AT_AddConstraint)
+			castNode(Constraint, command->def)->skip_validation = true;
+		if (command->subtype == AT_AttachPartition && result != NULL)
+			castNode(PartitionCmd, command->def)->bound = parse_bound(result);
+	}
+}
+
+/* If the primary crashed at the end of CREATE INDEX CONCURRENTLY, it has an invalid index of that name, and now replays the step. */
+static void adapt_index(IndexStmt *index, char *name)
+{
+	Oid table = RangeVarGetRelid(index->relation, ShareLock, false);
+	ObjectAddress leftover = {.classId = RelationRelationId};
+
+	index->concurrent = false;
+	if (name == NULL)
+		return;
+	index->idxname = name;
+	leftover.objectId = get_relname_relid(name, get_rel_namespace(table));
+	if (get_rel_relkind(leftover.objectId) == RELKIND_INDEX && !get_index_isvalid(leftover.objectId))
+		performDeletion(&leftover, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+}
+
+/* This node's position may lie outside the new bounds.  The primary's follows at the end of the transaction. */
+static void adapt_sequence(AlterSeqStmt *alter)
+{
+	bool has_bounds = false;
+	ListCell *cell;
+
+	foreach (cell, alter->options)
+	{
+		const char *option = lfirst_node(DefElem, cell)->defname;
+
+		if (strcmp(option, "restart") == 0)
+			return;
+		has_bounds |= strcmp(option, "minvalue") == 0 || strcmp(option, "maxvalue") == 0;
+	}
+	if (has_bounds)
+		alter->options = lappend(alter->options, makeDefElem("restart", NULL, -1));
+}
+
+static void adapt_statement(Node *statement, const List *fields)
+{
+	char *result = list_nth(fields, DDL_RESULT);
+
+	adapt_names(statement, fields);
+	if (IsA(statement, AlterTableStmt))
+		adapt_alter_table((AlterTableStmt *) statement, result);
+	else if (IsA(statement, IndexStmt))
+		adapt_index((IndexStmt *) statement, result);
+	else if (IsA(statement, AlterSeqStmt))
+		adapt_sequence((AlterSeqStmt *) statement);
+	else if (IsA(statement, CreateStmt) && result != NULL)
+		((CreateStmt *) statement)->partbound = parse_bound(result);
+	else if (IsA(statement, CreateTableAsStmt))
+		((CreateTableAsStmt *) statement)->into->skipData = true;
+	else if (IsA(statement, DropStmt))
+	{
+		DropStmt *drop = (DropStmt *) statement;
+
+		/* The primary may have had an invalid index that no other node has, and this node may have local views. */
+		drop->missing_ok |= drop->removeType == OBJECT_INDEX;
+		drop->behavior = DROP_CASCADE;
+		drop->concurrent = false;
+	}
+}
+
+/* ---------------------------------------------------------------- DDL */
+
+bool replay_skips_query(QueryDesc *query)
+{
+	static const char prefix[] = "SELECT fk.";
+
+	/* RI_Initial_Check() builds this query.  It would fail if the referenced table has been emptied for a rewrite. */
+	if (!is_replaying_ddl || creating_extension || query->sourceText == NULL ||
+		strncmp(query->sourceText, prefix, strlen(prefix)) != 0)
+		return false;
+	query->dest->rStartup(query->dest, query->operation, query->tupDesc);
+	query->dest->rShutdown(query->dest);
+	return true;
+}
+
+static void run_raw(Node *statement, const char *sql)
+{
+	RawStmt raw = {.type = T_RawStmt, .stmt = statement};
+	ListCell *cell;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach (cell,
+			 pg_plan_queries(pg_analyze_and_rewrite_fixedparams(&raw, sql, NULL, 0, NULL), sql, 0, NULL))
+		ProcessUtility(lfirst(cell), sql, false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+	PopActiveSnapshot();
+	CommandCounterIncrement();
+}
+
+typedef struct DdlStep
+{
+	const List *fields;
+	Oid table;
+} DdlStep;
+
+static char *decode_added_values(const char *hex)
+{
+	char *values = palloc(strlen(hex) / 2 + 1);
+
+	if (!row_is_whole(values, (uint32) hex_decode(hex, strlen(hex), values)))
+		step_refuse_malformed();
+	return values;
+}
+
+static void run_ddl(void *argument)
+{
+	DdlStep *step = argument;
+	const char *sql = list_nth(step->fields, DDL_SQL);
+	const char *added = list_nth(step->fields, DDL_ADDED_VALUES);
+	List *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
+	Node *statement;
+	Node *defaults;
+
+	if (list_length(parsed) != 1)
+		step_refuse_malformed();
+	statement = linitial_node(RawStmt, parsed)->stmt;
+	adapt_statement(statement, step->fields);
+	step->table = IsA(statement, AlterTableStmt) ? statement_relation(statement) : InvalidOid;
+	defaults = added != NULL ? added_columns_substitute(statement, decode_added_values(added)) : NULL;
+	run_raw(statement, sql);
+	if (defaults != NULL)
+		run_raw(defaults, sql);
+}
+
+static void describe_ddl(void *sql)
+{
+	/* A role's statement contains its password verifier. */
+	if (strncmp(sql, "ALTER ROLE ", strlen("ALTER ROLE ")) != 0)
+		errcontext("replay of statement: %.*s", pg_mbcliplen(sql, (int) strlen(sql), 300),
+				   (const char *) sql);
+}
+
+static void set_settings(const List *fields)
+{
+	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)
+		(void) set_config_option(list_nth(fields, i), list_nth(fields, i + 1), PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true,
+							 0, false);
+	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
+}
+
+static void replay_ddl(const List *fields)
+{
+	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
+	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
+	ErrorContextCallback callback = {error_context_stack, describe_ddl, list_nth(fields, DDL_SQL)};
+	StatementEffects effects = {.memory = CurrentMemoryContext};
+	int settings = NewGUCNestLevel();
+	DdlStep step = {.fields = fields};
+	Identity identity;
+
+	for (int i = 0; i < list_length(fields); i++)
+		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
+			step_refuse_malformed();
+	set_settings(fields);
+	identity = replay_become(get_role_oid(local_role_name(list_nth(fields, DDL_ROLE), fields), false));
+	PG_TRY();
+	{
+		error_context_stack = &callback;
+		is_replaying_ddl = true;
+		ddl_set_clock(number_of(list_nth(fields, DDL_TRANSACTION_TIME)),
+					  number_of(list_nth(fields, DDL_STATEMENT_TIME)));
+		effects_observe(&effects, run_ddl, &step);
+	}
+	PG_FINALLY();
+	{
+		is_replaying_ddl = false;
+		ddl_set_clock(transaction_start, statement_start);
+	}
+	PG_END_TRY();
+	replay_restore(identity);
+	AtEOXact_GUC(false, settings);
+	effects_ensure_triggers(&effects, step.table);
+}
+
+/* ---------------------------------------------------------------- the list of replicated objects */
+
+void replay_stop_replicating(const char *schema)
+{
+	ListCell *cell;
+
+	foreach (cell, relations_of_schema(get_namespace_oid(schema, false), RELKIND_RELATION))
+		capture_trigger_drop(lfirst_oid(cell));
+}
+
+/* One call drops all objects, because some can only be dropped along with their table or extension. */
+void replay_drop_schema(const char *name)
+{
+	ObjectAddress schema = {NamespaceRelationId, get_namespace_oid(name, true), 0};
+	ObjectAddresses *contents = new_object_addresses();
+	ListCell *cell;
+
+	if (!OidIsValid(schema.objectId))
+		return;
+	foreach (cell, objects_in_schema(schema.objectId))
+		add_exact_object_address(lfirst(cell), contents);
+	if (schema.objectId != extension_schema(get_extension_oid(PAXOSKV_EXTENSION, false)))
+		add_exact_object_address(&schema, contents);
+	performMultipleDeletions(contents, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+	CommandCounterIncrement();
+}
+
+/* This node's own objects are never dropped to make room. */
+static void adopt_schema(const char *name)
+{
+	Oid schema = get_namespace_oid(name, true);
+
+	if (!OidIsValid(schema))
+		run_sql(psprintf("CREATE SCHEMA %s", quote_identifier(name)));
+	else if (objects_in_schema(schema) != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_SCHEMA),
+				 errmsg("schema \"%s\" is replicated, but this node has its own objects in it, such as %s",
+						name, getObjectDescription(linitial(objects_in_schema(schema)), false))));
+	privileges_reset_for_schema(name);
+}
+
+static void replay_object(const StepReplay *replay, const List *fields)
+{
+	const char *name = lthird(fields);
+	ListAction action;
+	ListedKind kind;
+
+	if (linitial(fields) == NULL || lsecond(fields) == NULL || name == NULL)
+		step_refuse_malformed();
+	action = (ListAction) * (const char *) linitial(fields);
+	kind = (ListedKind) * (const char *) lsecond(fields);
+	if (action == LIST_RENAME && lfourth(fields) == NULL)
+		step_refuse_malformed();
+	if (kind == LISTED_ROLE && action == LIST_ADOPT)
+		role_replay_adopt(name);
+	else if (kind == LISTED_ROLE && action == LIST_RENAME)
+		role_replay_rename(name, lfourth(fields));
+	else if (kind == LISTED_ROLE && action == LIST_REMOVE)
+		role_replay_drop(name);
+	else if (kind == LISTED_SCHEMA && action == LIST_ADOPT)
+		adopt_schema(name);
+	else if (kind == LISTED_SCHEMA && action == LIST_STOP && replay->is_snapshot)
+		replay_drop_schema(name); /* the history has rebuilt it, but the snapshot has no rows for it */
+	else if (kind == LISTED_SCHEMA && action == LIST_STOP)
+		replay_stop_replicating(name);
+	objects_change(action, kind, name, lfourth(fields));
+}
+
+/* ---------------------------------------------------------------- other steps */
+
+static void replay_empty(const List *fields)
+{
+	Oid id = replay_find_relation(linitial(fields), lsecond(fields), AccessExclusiveLock);
+	Relation table;
+
+	rewrite_table(id, false);
+	table = table_open(id, NoLock);
+	if (table->rd_rel->relkind == RELKIND_MATVIEW)
+		SetMatViewPopulatedState(table, is_true(lthird(fields)));
+	table_close(table, NoLock);
+}
+
+static void replay_sequence(const List *fields)
+{
+	sequence_replay_position(replay_find_relation(linitial(fields), lsecond(fields), RowExclusiveLock),
+							 number_of(lthird(fields)), is_true(lfourth(fields)),
+							 is_true(list_nth(fields, 4)));
+}
+
+static void replay_history_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	if (kind == STEP_NEW_HISTORY)
+		history_clear();
+	else if (kind == STEP_HISTORY)
+		history_append(payload, length);
+	else
+		history_append(payload - STEP_HEADER_BYTES, STEP_HEADER_BYTES + length);
+	if (kind == STEP_DDL)
+		replay_ddl(step_fields(payload, length, DDL_FIELDS));
+	else if (kind == STEP_OBJECT)
+		replay_object(replay, step_fields(payload, length, 4));
+	else if (kind == STEP_SETTINGS)
+	{
+		List *fields = step_fields(payload, length, 3);
+
+		role_replay_settings(linitial(fields), is_true(lsecond(fields)), lthird(fields));
+	}
+	if (!replay->is_snapshot)
+		return;
+	/* The whole history runs in one transaction; see run_definition() in replicated/snapshot_load.c. */
+	AtEOXact_Enum();
+	snapshot_unlock_created();
+}
+
+static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	replay_close_tables();
+	replay->has_ddl = true;
+	if (kind == STEP_EMPTY)
+		replay_empty(step_fields(payload, length, 3));
+	else
+	{
+		(void) ddl_lock(ExclusiveLock, true);
+		replay_history_step(replay, kind, payload, length);
+	}
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
+static void replay_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	if (kind == STEP_DELETE || kind == STEP_UPDATE || kind == STEP_INSERT)
+	{
+		replay_row(kind, payload, length);
+		return;
+	}
+	replay_leave_table();
+	if (kind == STEP_TABLE)
+		replay_select_table(step_fields(payload, length, 0));
+	else if (kind == STEP_SEQUENCE)
+		replay_sequence(step_fields(payload, length, 5));
+	else if (kind == STEP_CHECK)
+		replay->wants_check = true;
+	else if (kind == STEP_SWEEP)
+		replay->sweep_slot = (uint64) number_of(linitial(step_fields(payload, length, 1)));
+	else if (kind == STEP_COPY_NEEDED)
+		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
+						errmsg("the existing rows of schema \"%s\" have to be copied from the primary",
+							   (char *) linitial(step_fields(payload, length, 1)))));
+	else if (kind == STEP_EMPTY || kind == STEP_DDL || kind == STEP_OBJECT || kind == STEP_SETTINGS ||
+			 kind == STEP_NEW_HISTORY || kind == STEP_HISTORY)
+		replay_exclusive_step(replay, kind, payload, length);
+	else
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("transaction of the primary contains a step that this version of paxoskv does "
+							   "not support")));
+}
+
+/* ---------------------------------------------------------------- the stream */
+
+void replay_begin(StepReplay *replay, bool is_snapshot)
+{
+	*replay = (StepReplay){.is_snapshot = is_snapshot};
+	replay->step_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv step", ALLOCSET_DEFAULT_SIZES);
+	initStringInfo(&replay->pending);
+	replay_rows_begin();
+	PushCopiedSnapshot(GetLatestSnapshot());
+}
+
+/* Replays the whole steps at the beginning of the bytes, and returns their length. */
+static Size replay_whole_steps(StepReplay *replay, const char *bytes, Size length)
+{
+	Size done = 0;
+
+	while (length - done >= STEP_HEADER_BYTES)
+	{
+		const char *step = bytes + done;
+		uint32 payload_length = get_u32((const uint8 *) step + 1);
+		MemoryContext context;
+
+		if (payload_length > length - done - STEP_HEADER_BYTES)
+			break;
+		CHECK_FOR_INTERRUPTS();
+		context = MemoryContextSwitchTo(replay->step_memory);
+		replay_step(replay, (enum step_kind) step[0], step + STEP_HEADER_BYTES, payload_length);
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(replay->step_memory);
+		done += STEP_HEADER_BYTES + payload_length;
+	}
+	return done;
+}
+
+void replay_feed(StepReplay *replay, const char *bytes, Size length)
+{
+	StringInfo pending = &replay->pending;
+	Size done;
+
+	appendBinaryStringInfo(pending, bytes, (int) length);
+	done = replay_whole_steps(replay, pending->data, (Size) pending->len);
+	if (done == 0)
+		return;
+	pending->len -= (int) done;
+	memmove(pending->data, pending->data + done, (Size) pending->len);
+}
+
+void replay_end_stream(StepReplay *replay)
+{
+	if (replay->pending.len > 0)
+		step_refuse_malformed();
+	replay_leave_table();
+}
+
+void replay_finish(StepReplay *replay)
+{
+	replay_close_tables();
+	PopActiveSnapshot();
+}

@@ -1,0 +1,373 @@
+/*
+ * replay_worker.c - the background worker that moves transactions from the replay queue into the tables (M5, M6).
+ *
+ * It runs apart from the apply worker, so that a long index build or a step that fails delays no key, lock or lease.  It rests while
+ * this node is the primary.  When the node has won a term, the worker first drains the queue, and then lets sessions write.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/log_limit.h"
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "replicated/primary/checker.h"
+#include "replicated/primary/replay.h"
+#include "replicated/primary/snapshot.h"
+#include "replicated/primary/term.h"
+#include "replicated/row_writer.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+#define BATCH_TRANSACTIONS 256
+/* After a batch that has emptied the queue, more transactions are let to gather, as a commit costs more than replaying one. */
+#define GATHER_US 2000
+#define IDLE_MS 1000
+#define WRITERS_POLL_MS 10
+#define RETRY_FIRST_MS 100
+#define RETRY_MAX_MS 10000
+/* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
+#define COPY_FIRST_MS 10000
+#define COPY_MAX_MS (60 * 60 * 1000)
+
+typedef struct ReplayWorker
+{
+	uint64 position; /* no transaction in the queue ends at or before this slot */
+	uint32 loads;    /* the board's count when "position" was last valid */
+	uint64 swept_term;
+	int batch_limit;
+	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
+	uint64 pause_ms;
+	uint64 copy_ms; /* when to ask for a snapshot; 0 while replay works */
+	uint64 copy_pause_ms;
+	struct log_limit errors;
+} ReplayWorker;
+
+/* ---------------------------------------------------------------- one transaction */
+
+static void feed_part(StepReplay *replay, const QueuedPart *part)
+{
+	bytea *steps = DatumGetByteaPP(part->steps);
+
+	replay_feed(replay, VARDATA_ANY(steps), VARSIZE_ANY_EXHDR(steps));
+	if ((Pointer) steps != DatumGetPointer(part->steps))
+		pfree(steps);
+}
+
+/* Returns the slot of the part before it.  Feeds the part to "replay" unless that is NULL. */
+static uint64 visit_part(Relation queue, uint64 slot, StepReplay *replay)
+{
+	QueueScan scan = replay_queue_scan(queue, slot, SnapshotSelf);
+	QueuedPart part;
+
+	if (!replay_queue_next(&scan, &part) || part.slot != slot)
+		step_refuse_malformed();
+	if (replay != NULL)
+		feed_part(replay, &part);
+	replay_queue_end(&scan);
+	return part.previous;
+}
+
+static void replay_transaction(StepReplay *replay, Relation queue, const QueuedPart *last)
+{
+	List *slots = NIL;
+
+	for (uint64 slot = last->previous; slot != 0; slot = visit_part(queue, slot, NULL))
+		slots = lappend(slots, memcpy(palloc(sizeof(slot)), &slot, sizeof(slot)));
+	for (int i = list_length(slots) - 1; i >= 0; i--)
+		(void) visit_part(queue, *(uint64 *) list_nth(slots, i), replay);
+	feed_part(replay, last);
+	replay_end_stream(replay);
+	replay_queue_remove(queue, last->slot);
+	if (replay->sweep_slot != 0)
+		replay_queue_sweep(queue, 0, replay->sweep_slot);
+	replay->sweep_slot = 0;
+}
+
+/* ---------------------------------------------------------------- one batch */
+
+static void publish_position(uint64 slot)
+{
+	pg_atomic_write_u64(&primary_board->replayed_slot, slot);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+}
+
+/* Takes the lock that excludes the snapshot loader. */
+static void begin_transaction(ReplayWorker *worker, const char *activity)
+{
+	uint32 loads;
+
+	worker_begin_transaction(activity);
+	primary_snapshot_exclude_loader();
+	loads = pg_atomic_read_u32(&primary_board->loads);
+	if (loads != worker->loads)
+		worker->position = 0;
+	worker->loads = loads;
+}
+
+/* DDL ends its batch, because a new enum label cannot be used before it is committed.  Returns whether the queue is drained. */
+static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *position)
+{
+	Relation queue = replay_queue_open(RowExclusiveLock);
+	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+	QueueScan scan = replay_queue_scan(queue, *position + 1, snapshot);
+	bool is_drained = false;
+	QueuedPart part;
+
+	for (int n = 0; n < worker->batch_limit && !replay->has_ddl && !replay->wants_check && !is_drained;)
+	{
+		is_drained = !replay_queue_next(&scan, &part);
+		if (is_drained || !part.is_last)
+			continue;
+		replay_transaction(replay, queue, &part);
+		*position = part.slot;
+		n++;
+	}
+	replay_queue_end(&scan);
+	UnregisterSnapshot(snapshot);
+	table_close(queue, NoLock);
+	return is_drained;
+}
+
+/* Parts of an earlier term that are left when the queue is drained will never get their last part. */
+static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
+{
+	Relation queue = replay_queue_open(RowExclusiveLock);
+
+	replay_queue_sweep(queue, term, 0);
+	table_close(queue, NoLock);
+}
+
+/* Returns whether the queue is drained. */
+static bool replay_batch(ReplayWorker *worker)
+{
+	uint64 term = pg_atomic_read_u64(&primary_board->term);
+	uint64 position;
+	uint64 queued;
+	StepReplay replay;
+	bool is_drained;
+
+	begin_transaction(worker, "replaying the primary's transactions");
+	position = worker->position;
+	/* Read before the snapshot is taken, which therefore sees everything up to it. */
+	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	pg_read_barrier();
+	replay_begin(&replay, false);
+	is_drained = replay_queued(worker, &replay, &position);
+	if (is_drained && term != worker->swept_term)
+		sweep_earlier_terms(worker, term);
+	replay_finish(&replay);
+	worker_end_transaction();
+	worker->position = position;
+	if (is_drained)
+		worker->swept_term = term;
+	if (replay.wants_check)
+		checker_start_at(position);
+	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads)
+		publish_position(is_drained ? Max(queued, position) : position);
+	return is_drained;
+}
+
+/* ---------------------------------------------------------------- becoming the primary */
+
+/* pg_upgrade drops internal triggers.  Unlogged tables start empty, as after a crash, because their rows are not replicated. */
+static void prepare_tables(void)
+{
+	ListCell *cell;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach (cell, objects_relations())
+	{
+		Oid id = lfirst_oid(cell);
+
+		capture_trigger_ensure(id);
+		if (get_rel_relkind(id) == RELKIND_RELATION && get_rel_persistence(id) == RELPERSISTENCE_UNLOGGED)
+			rewrite_table(id, false);
+	}
+	PopActiveSnapshot();
+}
+
+static void activate(ReplayWorker *worker, uint64 term)
+{
+	begin_transaction(worker, "preparing to become the primary");
+	prepare_tables();
+	worker_end_transaction();
+	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
+	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
+	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
+	{
+		pg_atomic_write_u64(&primary_board->active_term, 0);
+		return;
+	}
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
+}
+
+/* ---------------------------------------------------------------- errors */
+
+static void set_status(bool is_stopped, const char *error)
+{
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	strlcpy(primary_board->replay_error, error, sizeof(primary_board->replay_error));
+	LWLockRelease(primary_board->lock);
+	pg_atomic_write_u32(&primary_board->replay_stopped, is_stopped);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+}
+
+/* As paxos_resync() does, but without waiting. */
+static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
+{
+	uint64 now = clock_ms();
+
+	if (worker->copy_ms == 0)
+		worker->copy_ms = is_urgent ? now : now + COPY_FIRST_MS;
+	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0)
+		return;
+	worker->copy_pause_ms =
+		Min(Max(2 * worker->copy_pause_ms, is_urgent ? RETRY_MAX_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
+	worker->copy_ms = now + worker->copy_pause_ms;
+	ereport(LOG, (errmsg("paxoskv is requesting a snapshot from another node, because replay has stopped")));
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	paxos_shared->snapshot.asked++;
+	LWLockRelease(paxos_shared->status_lock);
+	shmem_wake_consensus();
+}
+
+static void handle_error(ReplayWorker *worker, const ErrorData *error)
+{
+	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+
+	/* The transactions before the one that fails can still be replayed. */
+	if (worker->batch_limit > 1)
+	{
+		worker->batch_limit = 1;
+		return;
+	}
+	set_status(is_stopped, psprintf("Replay %s after slot " UINT64_FORMAT ": %s.",
+									is_stopped ? "has stopped" : "is waiting",
+									pg_atomic_read_u64(&primary_board->replayed_slot), error->message));
+	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
+		ereport(
+			LOG,
+			(errcode(error->sqlerrcode),
+			 errmsg("paxoskv could not replay a transaction of the primary and will retry: %s",
+					error->message),
+			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+			 error->context != NULL ? errcontext("%s", error->context) : 0,
+			 is_stopped
+				 ? errhint("This node keeps serving keys, but cannot become the primary. Unless the cause "
+						   "is fixed, it loads a snapshot from another node.")
+				 : 0));
+	worker->pause_ms = Min(Max(2 * worker->pause_ms, RETRY_FIRST_MS), RETRY_MAX_MS);
+	worker->retry_ms = clock_ms() + worker->pause_ms;
+	if (is_stopped)
+		ask_for_copy_if_due(worker, error->sqlerrcode == ERRCODE_COPY_NEEDED);
+}
+
+static void note_success(ReplayWorker *worker)
+{
+	worker->batch_limit = Min(2 * worker->batch_limit, BATCH_TRANSACTIONS);
+	if (worker->pause_ms == 0 && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+		return;
+	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
+	worker->errors = (struct log_limit){0};
+	set_status(false, "");
+}
+
+/* ---------------------------------------------------------------- main loop */
+
+/* Returns how long to sleep. */
+static long take_turn(ReplayWorker *worker)
+{
+	/* Read first: every transaction of earlier terms is in the queue by the time that a term is claimed. */
+	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+
+	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
+		return IDLE_MS;
+	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
+	if (primary_has_writers())
+		return WRITERS_POLL_MS;
+	if (checker_has_found_divergence())
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+						errmsg("this node's replicated tables differ from the primary's")));
+	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
+		return IDLE_MS;
+	if (!replay_batch(worker))
+	{
+		note_success(worker);
+		return 0;
+	}
+	if (claimed != 0)
+		activate(worker, claimed);
+	note_success(worker);
+	primary_wake(PRIMARY_KEEPER);
+	pg_usleep(GATHER_US);
+	return 0;
+}
+
+static long try_turn(ReplayWorker *worker)
+{
+	MemoryContext context = CurrentMemoryContext;
+	volatile long sleep_ms = 0;
+
+	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads && clock_ms() < worker->retry_ms)
+		return RETRY_FIRST_MS;
+	PG_TRY();
+	{
+		sleep_ms = take_turn(worker);
+	}
+	PG_CATCH();
+	{
+		worker->loads = pg_atomic_read_u32(&primary_board->loads);
+		worker->position = 0;
+		handle_error(worker, worker_abort_transaction(context));
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	return sleep_ms;
+}
+
+void paxoskv_replay_main(Datum arg)
+{
+	static const WorkerSetting settings[] = {{"synchronous_commit", "off"}};
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "paxoskv replay", ALLOCSET_DEFAULT_SIZES);
+	ReplayWorker worker = {.batch_limit = BATCH_TRANSACTIONS};
+
+	pqsignal(SIGTERM, die);
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	BackgroundWorkerUnblockSignals();
+	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	if (!primary_worker_attach(PRIMARY_REPLAY))
+		return;
+	worker_kind = WORKER_SCHEMA_REPLAY;
+	worker_override_settings(settings, lengthof(settings));
+	MemoryContextSwitchTo(context);
+	replicated_pin_settings_for_life();
+	while (primary_is_in_use())
+	{
+		long sleep_ms;
+
+		ResetLatch(MyLatch);
+		QueryCancelPending = false;
+		CHECK_FOR_INTERRUPTS();
+		if (worker_reload_settings())
+			worker.retry_ms = 0;
+		sleep_ms = try_turn(&worker);
+		MemoryContextReset(context);
+		(void) pgstat_report_stat(false);
+		if (sleep_ms > 0)
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, sleep_ms,
+							 compat_wait_event("PaxoskvReplay"));
+	}
+}

@@ -1,0 +1,14 @@
+/*
+ * replicate.h - puts a schema under primary mode, and takes it out again.  Both take effect when the transaction commits.
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_REPLICATE_H
+#define PAXOSKV_REPLICATED_PRIMARY_REPLICATE_H
+
+#include "postgres.h"
+
+/* "dump" is the output of pg_dump --schema-only, or NULL if the schema is empty.  Returns the term. */
+extern uint64 replicate_schema(const char *schema, const char *dump);
+/* NULL stops all schemas.  Returns the term. */
+extern uint64 replicate_stop(const char *schema);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_REPLICATE_H */

@@ -1,0 +1,333 @@
+/*
+ * statements.c - primary mode's view of a session's statements.
+ *
+ * This runs for every statement of the server, so each entry point first checks whether any schema is replicated.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_largeobject.h"
+#include "commands/defrem.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "parser/parsetree.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "client/request.h"
+#include "replicated/primary/commit.h"
+#include "replicated/primary/ddl_capture.h"
+#include "replicated/primary/ddl_target.h"
+#include "replicated/primary/send_rows.h"
+#include "replicated/primary/sequences.h"
+#include "replicated/primary/statements.h"
+#include "replicated/primary/term.h"
+#include "shared/workers.h"
+
+#define POLL_MS 20
+
+/* The transaction in which this session has last waited for replay, and whether that wait succeeded. */
+static struct
+{
+	TimestampTz statement_start;
+	TimestampTz transaction_start;
+	bool is_stale;
+} last_wait;
+
+/* ---------------------------------------------------------------- reads on a secondary (M21) */
+
+static bool is_replayed(uint64 slot)
+{
+	return pg_atomic_read_u64(&primary_board->replayed_slot) >= slot || primary_active_term() != 0;
+}
+
+/* Returns false if replay has stopped, or has not got there within paxoskv.commit_timeout. */
+static bool wait_for_replay(uint64 applied)
+{
+	uint64 slot = Min(applied, pg_atomic_read_u64(&primary_board->queued_slot));
+	uint64 deadline = request_deadline();
+
+	while (!is_replayed(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0 &&
+		   request_time_left(deadline) > 0)
+		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
+										   compat_wait_event("PaxoskvReplay"));
+	ConditionVariableCancelSleep();
+	return is_replayed(slot);
+}
+
+pg_noreturn static void refuse_stale_read(void)
+{
+	char error[sizeof(primary_board->replay_error)];
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	strlcpy(error, primary_board->replay_error, sizeof(error));
+	LWLockRelease(primary_board->lock);
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+		 errmsg("this node has not yet replayed the primary's latest transactions"),
+		 error[0] != '\0' && superuser() ? errdetail("%s", error) : 0,
+		 errhint(
+			 "Retry, use another node, or set paxoskv.read_consistency to \"local\" to read stale data.")));
+}
+
+void primary_wait_for_replay(uint64 slot)
+{
+	if (!wait_for_replay(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+		refuse_stale_read();
+}
+
+static bool needs_wait(void)
+{
+	return paxoskv_read_consistency != READ_LOCAL && worker_kind == WORKER_OTHER &&
+		   primary_active_term() == 0 && !RecoveryInProgress();
+}
+
+static bool catch_up(void)
+{
+	bool is_fresh = wait_for_replay(client_wait_for_read((ReadLevel) paxoskv_read_consistency));
+
+	last_wait.statement_start = GetCurrentStatementStartTimestamp();
+	last_wait.transaction_start = GetCurrentTransactionStartTimestamp();
+	last_wait.is_stale = !is_fresh;
+	return is_fresh;
+}
+
+/*
+ * A transaction snapshot is taken before we know what will be read, so the wait has to come first.  If replay is behind, only a
+ * later read of a replicated table fails.
+ */
+static void wait_before_transaction_snapshot(void)
+{
+	if (IsolationUsesXactSnapshot() && !FirstSnapshotSet && needs_wait() &&
+		last_wait.transaction_start != GetCurrentTransactionStartTimestamp() &&
+		pg_atomic_read_u32(&paxos_shared->admission) == ADMIT)
+		(void) catch_up();
+}
+
+static void renew_active_snapshot(void)
+{
+	bool is_portal_snapshot = ActivePortal != NULL && ActivePortal->portalSnapshot == GetActiveSnapshot();
+
+	PopActiveSnapshot();
+	PushCopiedSnapshot(GetLatestSnapshot());
+	if (is_portal_snapshot)
+		ActivePortal->portalSnapshot = GetActiveSnapshot();
+}
+
+/* Under READ COMMITTED, the first query of each of the client's statements waits, and then gets a new snapshot. */
+static void wait_before_query(QueryDesc *query)
+{
+	bool has_waited = IsolationUsesXactSnapshot()
+						  ? last_wait.transaction_start == GetCurrentTransactionStartTimestamp()
+						  : last_wait.statement_start == GetCurrentStatementStartTimestamp();
+
+	if (has_waited ? last_wait.is_stale : !catch_up())
+		refuse_stale_read();
+	if (has_waited || IsInParallelMode() || (IsolationUsesXactSnapshot() && IsTransactionBlock()) ||
+		!ActiveSnapshotSet() || query->snapshot != GetActiveSnapshot())
+		return;
+	renew_active_snapshot();
+	UnregisterSnapshot(query->snapshot);
+	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+}
+
+/* ---------------------------------------------------------------- queries */
+
+/* An identity column calls no function that we could see. */
+static bool may_have_identity_column(Oid id)
+{
+	Relation relation = table_open(id, NoLock);
+	bool found = false;
+
+	for (int i = 0; i < RelationGetNumberOfAttributes(relation); i++)
+		found |= TupleDescAttr(RelationGetDescr(relation), i)->attidentity != '\0';
+	table_close(relation, NoLock);
+	return found;
+}
+
+static void begin_write(const char *what)
+{
+	/* An extension's script does run on secondaries.  The rows of its tables are replaced afterwards. */
+	if (worker_kind != WORKER_SCHEMA_REPLAY || !creating_extension)
+		(void) term_begin_write(what);
+}
+
+static void note_target(Oid relation)
+{
+	if (!relation_is_replicated(relation))
+	{
+		if (get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT)
+			primary_commit_note_local_change();
+		return;
+	}
+	begin_write("change a replicated table");
+	if (may_have_identity_column(relation))
+		moved_sequences_expect();
+}
+
+static bool reads_replicated(const PlannedStmt *plan)
+{
+	ListCell *cell;
+
+	foreach (cell, plan->rtable)
+		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_RELATION &&
+			relation_is_replicated(lfirst_node(RangeTblEntry, cell)->relid))
+			return true;
+	return false;
+}
+
+void primary_executor_start(QueryDesc *query)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+	ListCell *cell;
+
+	term_check_session();
+	if (IsParallelWorker() || am_replay_worker() || !objects_are_replicated())
+		return;
+	foreach (cell, plan->resultRelations)
+		note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
+	foreach (cell, plan->rowMarks)
+	{
+		const PlanRowMark *mark = lfirst(cell);
+
+		if (RowMarkRequiresRowShareLock(mark->markType) &&
+			relation_is_replicated(rt_fetch(mark->rti, plan->rtable)->relid))
+			begin_write("lock rows of a replicated table");
+	}
+	if (needs_wait() && reads_replicated(plan))
+		wait_before_query(query);
+}
+
+void primary_statement_end(bool is_finished)
+{
+	if (worker_kind != WORKER_OTHER || IsParallelWorker() || !IsTransactionState())
+		return;
+	moved_sequences_publish();
+	if (is_finished)
+		send_changes_if_many();
+}
+
+/* ---------------------------------------------------------------- utility statements */
+
+static void check_new_database_object(const char *what)
+{
+	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
+				 errdetail("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database),
+				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
+						 "\"local\".")));
+}
+
+static void check_copy(const CopyStmt *copy)
+{
+	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
+
+	if (copy->is_from && relation_is_replicated(relation))
+	{
+		begin_write("change a replicated table");
+		moved_sequences_expect();
+	}
+	else if (copy->is_from)
+		primary_commit_note_local_change();
+	else if (relation_is_replicated(relation) && needs_wait() && !IsolationUsesXactSnapshot())
+	{
+		if (!catch_up())
+			refuse_stale_read();
+		renew_active_snapshot();
+	}
+}
+
+static void check_lock(const LockStmt *lock)
+{
+	ListCell *cell;
+
+	foreach (cell, lock->relations)
+		if (lock->mode > AccessShareLock &&
+			relation_is_replicated(RangeVarGetRelid(lfirst(cell), NoLock, true)))
+			begin_write("lock a replicated table");
+}
+
+static void check_explain(const ExplainStmt *explain)
+{
+	const Query *query = (const Query *) explain->query;
+	ListCell *cell;
+
+	if (!IsA(query, Query) || query->utilityStmt == NULL || !IsA(query->utilityStmt, CreateTableAsStmt))
+		return;
+	foreach (cell, explain->options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, "analyze") == 0 && defGetBoolean(lfirst(cell)) &&
+			statement_placement(query->utilityStmt) == PLACED_REPLICATED)
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+							errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
+							errhint("Explain the query alone, or create a temporary table.")));
+}
+
+static void check_other_statement(const Node *statement)
+{
+	if (IsA(statement, CopyStmt))
+		check_copy((const CopyStmt *) statement);
+	else if (IsA(statement, LockStmt))
+		check_lock((const LockStmt *) statement);
+	else if (IsA(statement, ExplainStmt))
+		check_explain((const ExplainStmt *) statement);
+	else if (IsA(statement, ClusterStmt)) /* it moves rows */
+		send_changes(statement_nesting <= 1);
+}
+
+static bool is_captured_elsewhere(ProcessUtilityContext context)
+{
+	return context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || worker_kind != WORKER_OTHER;
+}
+
+void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
+					 RunStatement run, void *argument)
+{
+	const Node *statement = plan->utilityStmt;
+	bool starts_transaction = (IsA(statement, TransactionStmt) &&
+							   ((const TransactionStmt *) statement)->kind <= TRANS_STMT_START) ||
+							  IsA(statement, VariableSetStmt);
+
+	term_check_session();
+	/* ROLLBACK may run in an aborted transaction, where catalogs cannot be read. */
+	if (is_captured_elsewhere(context) || (IsA(statement, TransactionStmt) && !starts_transaction))
+	{
+		run(argument);
+		return;
+	}
+	if (IsA(statement, CreatedbStmt))
+		check_new_database_object("a new database");
+	if (statement_is_about_roles(statement) && !client_in_store_database())
+		check_new_database_object("a change to roles that is made in another database");
+	if (!objects_are_replicated())
+		run(argument);
+	else if (statement_is_ddl(statement))
+		ddl_capture(plan, text, run, argument);
+	else if (IsA(statement, TruncateStmt) || IsA(statement, RefreshMatViewStmt))
+		ddl_capture_refill(statement, run, argument);
+	else
+	{
+		check_other_statement(statement);
+		run(argument);
+		if (starts_transaction)
+			wait_before_transaction_snapshot();
+	}
+}
+
+void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	effects_note_access(access, catalog, object, column, argument);
+	if (worker_kind != WORKER_OTHER)
+		return;
+	if (access == OAT_FUNCTION_EXECUTE)
+		moved_sequences_note_function(object);
+	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
+		check_new_database_object("a large object");
+}

@@ -1,0 +1,26 @@
+/*
+ * statements.h - primary mode's view of a session's statements: writes need the term, and reads on a secondary wait for replay.
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_STATEMENTS_H
+#define PAXOSKV_REPLICATED_PRIMARY_STATEMENTS_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "tcop/utility.h"
+
+#include "replicated/primary/ddl_effects.h"
+
+/* Called by hooks.c. */
+extern void primary_executor_start(QueryDesc *query);
+extern void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
+							RunStatement run, void *argument);
+extern void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column,
+								  void *argument);
+/* A top-level statement has run, or has returned a batch of rows. */
+extern void primary_statement_end(bool is_finished);
+
+/* For paxos_sync(): waits until replay has reached a slot that is already applied.  Returns at once if replay has stopped. */
+extern void primary_wait_for_replay(uint64 slot);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_STATEMENTS_H */

@@ -1,0 +1,185 @@
+/*
+ * primary_board.c - the state of primary mode in shared memory.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+
+#include "pg_compat.h"
+#include "shared/clock.h"
+#include "shared/primary_board.h"
+#include "shared/shmem.h"
+
+PrimaryBoard *primary_board = NULL;
+
+Size primary_board_size(void)
+{
+	return add_size(offsetof(PrimaryBoard, backends), mul_size(MaxBackends, sizeof(PrimaryBackend)));
+}
+
+static void initialize(PrimaryBoard *board, LWLock *lock)
+{
+	memset(board, 0, primary_board_size());
+	board->lock = lock;
+	pg_atomic_init_u64(&board->term, 0);
+	pg_atomic_init_u32(&board->is_loaded, 0);
+	pg_atomic_init_u64(&board->claimed_term, 0);
+	pg_atomic_init_u64(&board->active_term, 0);
+	pg_atomic_init_u64(&board->valid_until_ms, 0);
+	pg_atomic_init_u32(&board->is_draining, 0);
+	pg_atomic_init_u32(&board->is_wanted, 0);
+	pg_atomic_init_u32(&board->has_abandoned_parts, 0);
+	pg_atomic_init_u64(&board->transactions, 0);
+	pg_atomic_init_u64(&board->queued_slot, 0);
+	pg_atomic_init_u64(&board->replayed_slot, 0);
+	pg_atomic_init_u32(&board->loads, 0);
+	pg_atomic_init_u32(&board->replay_stopped, 0);
+	for (int i = 0; i < PRIMARY_WORKERS; i++)
+		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
+	ConditionVariableInit(&board->changed_cv);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_init_u32(&board->backends[i].pid, 0);
+		pg_atomic_init_u32(&board->backends[i].is_writing, 0);
+		pg_atomic_init_u32(&board->backends[i].has_parts, 0);
+		pg_atomic_init_u32(&board->backends[i].xid, InvalidTransactionId);
+	}
+}
+
+void primary_board_attach(LWLock *lock)
+{
+	bool found;
+
+	primary_board = ShmemInitStruct("paxoskv primary mode", primary_board_size(), &found);
+	if (!found)
+		initialize(primary_board, lock);
+}
+
+PrimaryBackend *primary_own_backend(void)
+{
+	Assert(compat_my_procno() < MaxBackends);
+
+	return &primary_board->backends[compat_my_procno()];
+}
+
+/* ---------------------------------------------------------------- the term */
+
+TermView primary_read_view(void)
+{
+	TermView view;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	view = primary_board->view;
+	LWLockRelease(primary_board->lock);
+	return view;
+}
+
+void primary_publish_view(const TermView *view)
+{
+	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+	bool is_new_term;
+
+	if (claimed != 0 && view->term > claimed)
+		primary_end_term();
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	is_new_term = view->term != primary_board->view.term;
+	primary_board->view = *view;
+	pg_atomic_write_u64(&primary_board->term, view->term);
+	pg_atomic_write_u32(&primary_board->is_loaded, 1);
+	LWLockRelease(primary_board->lock);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+	primary_wake(PRIMARY_KEEPER);
+	if (is_new_term)
+		shmem_wake_consensus(); /* which starts the workers */
+}
+
+uint64 primary_active_term(void)
+{
+	uint64 term = pg_atomic_read_u64(&primary_board->active_term);
+
+	if (term == 0 || term != pg_atomic_read_u64(&primary_board->claimed_term))
+		return 0;
+	return boot_clock_ms() < pg_atomic_read_u64(&primary_board->valid_until_ms) ? term : 0;
+}
+
+/*
+ * A session registers before it checks the term, and we reset the term before we look for sessions, so either it sees the end
+ * or we see it.  Both exchanges are full barriers.
+ */
+void primary_end_term(void)
+{
+	uint64 claimed = pg_atomic_exchange_u64(&primary_board->claimed_term, 0);
+
+	if (pg_atomic_exchange_u64(&primary_board->active_term, 0) == 0 && claimed == 0)
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pid_t pid = (pid_t) pg_atomic_read_u32(&primary_board->backends[i].pid);
+
+		if (pid != 0 && pid != MyProcPid)
+			(void) kill(pid, SIGTERM);
+	}
+	primary_wake(PRIMARY_KEEPER);
+	primary_wake(PRIMARY_REPLAY);
+}
+
+bool primary_has_writers(void)
+{
+	pg_memory_barrier();
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].is_writing) != 0)
+			return true;
+	return false;
+}
+
+bool primary_has_backlog(void)
+{
+	return pg_atomic_read_u64(&primary_board->queued_slot) >
+		   pg_atomic_read_u64(&primary_board->replayed_slot);
+}
+
+bool primary_is_in_use(void)
+{
+	return pg_atomic_read_u64(&primary_board->term) != 0 ||
+		   pg_atomic_read_u32(&primary_board->is_wanted) != 0 || primary_has_backlog();
+}
+
+/* ---------------------------------------------------------------- workers */
+
+static void detach_worker(int code, Datum worker)
+{
+	pg_atomic_write_u32(&primary_board->workers[DatumGetInt32(worker)], (uint32) NO_PROC);
+	shmem_wake_consensus();
+}
+
+bool primary_worker_attach(PrimaryWorker worker)
+{
+	uint32 nobody = (uint32) NO_PROC;
+
+	if (!pg_atomic_compare_exchange_u32(&primary_board->workers[worker], &nobody,
+										(uint32) compat_my_procno()))
+		return false;
+	before_shmem_exit(detach_worker, Int32GetDatum(worker));
+	return true;
+}
+
+bool primary_worker_is_running(PrimaryWorker worker)
+{
+	return (int) pg_atomic_read_u32(&primary_board->workers[worker]) != NO_PROC;
+}
+
+bool primary_worker_has_pid(PrimaryWorker worker, int pid)
+{
+	int procno = (int) pg_atomic_read_u32(&primary_board->workers[worker]);
+
+	return procno != NO_PROC && GetPGProcByNumber(procno)->pid == pid;
+}
+
+void primary_wake(PrimaryWorker worker)
+{
+	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->workers[worker]));
+}

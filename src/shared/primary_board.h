@@ -1,0 +1,142 @@
+/*
+ * primary_board.h - the state of primary mode in shared memory: who holds the term, whether this node may write, and how far
+ * replay has come.  Section M of docs/internals/protocol.md has the rules, and src/replicated/primary/README.md the overview.
+ *
+ *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/steps.c)
+ *	 the term keeper	 claims, renews and releases this node's term (replicated/primary/term_keeper.c)
+ *	 the replay worker	 replays other primaries' transactions, and then activates a term that the keeper has claimed
+ *	 backends			 register while they write, so that the end of a term can wait for them
+ */
+#ifndef PAXOSKV_SHARED_PRIMARY_BOARD_H
+#define PAXOSKV_SHARED_PRIMARY_BOARD_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+#include "storage/condition_variable.h"
+#include "storage/lwlock.h"
+
+#include "paxos/paxos.h"
+
+/*
+ * The keys of primary mode, in MEMBERS_PARTITION.
+ *
+ *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
+ *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
+ *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
+ *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions.
+ *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.
+ */
+#define PRIMARY_KEY_PREFIX "primary/"
+#define PRIMARY_KEY_TERM "primary/term"
+#define PRIMARY_KEY_ALIVE "primary/alive"
+#define PRIMARY_KEY_SUCCESSOR "primary/successor"
+#define PRIMARY_KEY_NODE "primary/node/"
+#define PRIMARY_KEY_CHECK "primary/check/"
+
+/* The keys as this node has applied them. */
+typedef struct TermView
+{
+	uint64 term;       /* 0: primary mode is not in use, or the tables have not been read yet */
+	uint32 primary_id; /* 0: the term is vacant */
+	uint32 successor;  /* the node that is asked to take over, or 0 */
+	uint64 alive;      /* revision of the last renewal */
+	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
+	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
+} TermView;
+
+/* One for each PGPROC, written only by its process. */
+typedef struct PrimaryBackend
+{
+	pg_atomic_uint32 pid;        /* nonzero if the session must end with the term (M3) */
+	pg_atomic_uint32 is_writing; /* its transaction may hold rows or locks of replicated tables */
+	pg_atomic_uint32 has_parts;  /* its transaction has submitted parts (M20) */
+	pg_atomic_uint32 xid;        /* nonzero while its command may have been submitted (M7) */
+} PrimaryBackend;
+
+typedef enum PrimaryWorker
+{
+	PRIMARY_KEEPER,
+	PRIMARY_REPLAY,
+	PRIMARY_CHECKER,
+	PRIMARY_WORKERS
+} PrimaryWorker;
+
+#define MOVED_SEQUENCES_MAX 512
+
+/* Sequences that have advanced since a command last carried them (M19). */
+typedef struct MovedSequences
+{
+	uint64 moves;      /* counts all additions */
+	uint64 overflowed; /* "moves" when an addition last found no room, or 0 */
+	int n;
+	struct
+	{
+		Oid sequence;
+		uint64 move;
+	} entries[MOVED_SEQUENCES_MAX];
+} MovedSequences;
+
+typedef struct PrimaryBoard
+{
+	LWLock *lock; /* protects "view", "replay_error" and "sequences" */
+	TermView view;
+	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
+	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
+
+	/* The term that this node's keeper has won, or 0.  Anybody may reset it, through primary_end_term(). */
+	pg_atomic_uint64 claimed_term;
+	/* The same, once replay has caught up and sessions may write. */
+	pg_atomic_uint64 active_term;
+	pg_atomic_uint64 valid_until_ms; /* by boot_clock_ms(); written by the keeper */
+	pg_atomic_uint32
+		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */
+	pg_atomic_uint32 is_wanted; /* calls of paxos_replicate() that are waiting for the first term */
+	pg_atomic_uint32 has_abandoned_parts;
+	pg_atomic_uint64 transactions; /* numbers the commits */
+
+	pg_atomic_uint64 queued_slot;   /* apply: no transaction in the queue ends after this slot */
+	pg_atomic_uint64 replayed_slot; /* replay: the tables hold every command through this slot */
+	pg_atomic_uint32 loads;         /* the snapshot loader adds one before it replaces the queue */
+	pg_atomic_uint32 replay_stopped;
+	char replay_error[512]; /* why replay is stopped or retrying, or "" */
+
+	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
+	MovedSequences sequences;
+
+	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */
+	ConditionVariable changed_cv;
+	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
+} PrimaryBoard;
+
+/* NULL unless the library is preloaded. */
+extern PrimaryBoard *primary_board;
+
+extern Size primary_board_size(void);
+extern void primary_board_attach(LWLock *lock);
+
+extern PrimaryBackend *primary_own_backend(void);
+
+extern TermView primary_read_view(void);
+extern void primary_publish_view(const TermView *view);
+
+/* Returns the term in which this node's sessions may write, or 0 if there is none or its lease has expired. */
+extern uint64 primary_active_term(void);
+/* Stops new writes, and terminates the sessions that are bound to the term (M3).  Any process may call it. */
+extern void primary_end_term(void);
+/* Whether any transaction is registered as writing. */
+extern bool primary_has_writers(void);
+
+/* Whether the queue may hold transactions that replay has not seen. */
+extern bool primary_has_backlog(void);
+
+/* Whether the workers of primary mode are needed. */
+extern bool primary_is_in_use(void);
+
+/* Registers the calling worker, or returns false if another process already has that role. */
+extern bool primary_worker_attach(PrimaryWorker worker);
+extern bool primary_worker_is_running(PrimaryWorker worker);
+extern bool primary_worker_has_pid(PrimaryWorker worker, int pid);
+extern void primary_wake(PrimaryWorker worker);
+
+#endif /* PAXOSKV_SHARED_PRIMARY_BOARD_H */

@@ -1,0 +1,112 @@
+package PaxosKV::Primary;
+
+# A cluster in primary mode: schema public is replicated, and role "app" may create objects in it.
+#
+#   my $cluster = PaxosKV::Primary->new;
+#   $cluster->as_app('CREATE TABLE t (a int)');    # on the current primary
+#   $cluster->is_same_everywhere('after CREATE TABLE');
+
+use strict;
+use warnings;
+
+use parent 'PaxosKV::Cluster';
+
+use IPC::Run;
+use Test::More;
+
+# The options are those of PaxosKV::Cluster, and replicate => 0 leaves the first paxos_replicate() to the test.  The primary's
+# timeout is long unless a test sets it, because eight test files share two cores.
+sub new
+{
+	my ($class, %options) = @_;
+	$options{conf} = "paxoskv.primary_timeout = '20s'\nmax_worker_processes = 12\n" . ($options{conf} // '');
+	my $self = $class->SUPER::new(%options);
+	return $self if !($options{replicate} // 1);
+	$self->query(
+		$self->{nodes} > 1 ? $self->wait_for_leader : 1, q{
+		SELECT paxos_replicate('public');
+		CREATE ROLE app LOGIN;
+		GRANT CREATE ON DATABASE postgres TO app;
+		GRANT ALL ON SCHEMA public TO app});
+	return $self;
+}
+
+# Returns the ID of the node that holds the term according to node $id, or 0 if the term is vacant.
+sub term_holder
+{
+	my ($self, $id) = @_;
+	my $answer =
+	  $self->try($id, "SELECT value FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key = 'primary/term'");
+	return $answer->{ok} && $answer->{out} =~ /^(\d+)/ ? $1 : 0;
+}
+
+# primary(not => ID): waits until all running nodes agree on a running primary, and returns its ID.
+sub primary
+{
+	my ($self, %options) = @_;
+	my $primary;
+	$self->wait_for(
+		'a primary',
+		sub {
+			my %holders = map { $self->term_holder($_) => 1 } $self->up_ids;
+			($primary) = keys %holders;
+			return keys %holders == 1 && $primary != ($options{not} // 0) && grep { $_ == $primary } $self->up_ids;
+		});
+	return $primary;
+}
+
+sub secondaries
+{
+	my ($self) = @_;
+	my $primary = $self->primary;
+	return grep { $_ != $primary } $self->up_ids;
+}
+
+# These run a script on the primary as role "app".  The first has to succeed, and returns the output.
+sub as_app { my ($self, $sql) = @_; return $self->query($self->primary, "SET SESSION AUTHORIZATION app;\n$sql"); }
+sub try_as_app { my ($self, $sql) = @_; return $self->try($self->primary, "SET SESSION AUTHORIZATION app;\n$sql"); }
+
+# Returns the node's schemas, rows, sequences and replicated roles as text, with the rows of each table sorted.
+sub contents
+{
+	my ($self, $id) = @_;
+	my $node = $self->node($id);
+	my $schemas = $self->query($id, 'SELECT paxos_sync() > 0; SELECT name FROM paxoskv.schemas ORDER BY 1');
+	my (undef, @schemas) = split /\n/, $schemas;
+	my @command = ($node->installed_command('pg_dump'), '--no-unlogged-table-data', '-d', $node->connstr('postgres'));
+	IPC::Run::run([ @command, map { ('-n', '"' . s/"/""/gr . '"') } @schemas ? @schemas : 'public' ], '>', \my $dump)
+	  or die "pg_dump failed on node $id";
+	$dump =~ s/^\\(un)?restrict .*\n//mg;
+	$dump =~ s/^(COPY [^\n]* FROM stdin;\n)(.*?)^(\\\.)$/$1 . join('', sort split m{^}m, $2) . $3/gems;
+	return $dump . $self->query(
+		$id, q{
+		SELECT to_jsonb(a) - 'oid', (SELECT array_agg(roleid::regrole::text || admin_option ORDER BY roleid::regrole::text)
+				FROM pg_auth_members WHERE member = a.oid),
+			(SELECT array_agg(setconfig::text ORDER BY setdatabase) FROM pg_db_role_setting WHERE setrole = a.oid)
+		FROM pg_authid AS a JOIN paxoskv.replicated_objects AS o ON o.kind = 'r' AND o.name = a.rolname ORDER BY a.rolname;
+		SELECT kind, name FROM paxoskv.replicated_objects ORDER BY 1, 2;
+		SELECT count(*), md5(string_agg(step, '' ORDER BY number)) FROM paxoskv.schema_history});
+}
+
+sub first_difference
+{
+	my ($got, $expected) = @_;
+	my @got = split /\n/, $got;
+	my @expected = split /\n/, $expected;
+	my $line = 0;
+	$line++ while $line < @got && $line < @expected && $got[$line] eq $expected[$line];
+	return $line == @got && $line == @expected ? '' : sprintf 'line %d: "%.300s" instead of "%.300s"', $line + 1,
+	  $got[$line] // 'the end', $expected[$line] // 'the end';
+}
+
+# One check: every running secondary has what the primary has.
+sub is_same_everywhere
+{
+	my ($self, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $expected = $self->contents($self->primary);
+	my @differences = grep { !/: $/ } map { "node $_: " . first_difference($self->contents($_), $expected) } $self->secondaries;
+	return is(join("\n", @differences), '', "all nodes are the same $name");
+}
+
+1;

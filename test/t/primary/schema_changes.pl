@@ -1,0 +1,214 @@
+# DDL and rows of an ordinary role, in the combinations that migrations use, leave all nodes the same (M9 to M16).  At the end, a node
+# that rebuilds everything from a snapshot is the same too.
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new;
+my ($secondary) = $cluster->secondaries;
+
+sub replicates
+{
+	my ($name, $sql) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$cluster->as_app($sql);
+	return $cluster->is_same_everywhere("after $name");
+}
+
+replicates('rows with all kinds of keys', <<'SQL');
+CREATE TABLE keyed (id serial PRIMARY KEY, rank int UNIQUE DEFERRABLE, body text, at timestamptz DEFAULT clock_timestamp());
+INSERT INTO keyed (rank, body) SELECT i, repeat(md5(i::text), i * 40) FROM generate_series(1, 20) AS i;
+UPDATE keyed SET rank = 21 - rank;
+UPDATE keyed SET id = id + 100 WHERE id > 15;
+DELETE FROM keyed WHERE id = 3;
+INSERT INTO keyed (id, rank) VALUES (1, 99) ON CONFLICT (id) DO UPDATE SET body = 'upserted';
+CREATE TABLE keyless (a int, b json, c money, d xml, e float8);
+INSERT INTO keyless SELECT i % 3, '{ "x" : 1 }', 1.5, '<a/>', 0.1 + 0.2::float8 FROM generate_series(1, 9) AS i;
+DELETE FROM keyless WHERE ctid IN (SELECT ctid FROM keyless WHERE a = 0 LIMIT 2);
+UPDATE keyless SET a = NULL WHERE ctid IN (SELECT ctid FROM keyless WHERE a = 1 LIMIT 2);
+CREATE INDEX ON keyless (a);
+UPDATE keyless SET e = 'NaN' WHERE ctid IN (SELECT ctid FROM keyless WHERE a IS NULL OR a = 2 LIMIT 4);
+CREATE TABLE "odd ""name""" ("a b" int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS ("a b" * 2) STORED);
+INSERT INTO "odd ""name""" DEFAULT VALUES;
+SQL
+
+replicates('DDL and rows in one transaction, with savepoints', <<'SQL');
+BEGIN;
+CREATE TABLE migrated (id int PRIMARY KEY, name text);
+INSERT INTO migrated VALUES (1, 'kept'), (2, 'changed');
+SAVEPOINT a;
+ALTER TABLE migrated ADD COLUMN lost int;
+INSERT INTO migrated VALUES (3, 'rolled back');
+ROLLBACK TO a;
+UPDATE migrated SET name = 'twice' WHERE id = 2;
+ALTER TABLE migrated RENAME TO renamed;
+SAVEPOINT b;
+TRUNCATE renamed;
+ROLLBACK TO b;
+DELETE FROM renamed WHERE id = 1;
+INSERT INTO renamed VALUES (1, 'again');
+ALTER TABLE renamed DROP COLUMN name, ADD COLUMN name text DEFAULT 'new';
+COMMIT;
+DO $$ BEGIN
+	FOR i IN 1..3 LOOP
+		BEGIN
+			EXECUTE format('CREATE TABLE looped_%s AS SELECT random() AS r', i);
+			PERFORM 1 / (i - 2);
+		EXCEPTION WHEN division_by_zero THEN NULL;
+		END;
+	END LOOP;
+END $$;
+SQL
+
+replicates('statements that compute values', <<'SQL');
+SET timezone = 'Asia/Tokyo';
+SET datestyle = 'SQL, DMY';
+ALTER TABLE keyed ADD COLUMN added timestamptz DEFAULT now(), ADD COLUMN pid int DEFAULT pg_backend_pid();
+ALTER TABLE keyed ADD COLUMN token uuid DEFAULT gen_random_uuid();
+ALTER TABLE keyed ADD COLUMN frozen timestamptz DEFAULT 'now', ADD COLUMN day date DEFAULT '01/02/2020';
+ALTER TABLE renamed ADD COLUMN n bigserial;
+CREATE TABLE child (id int REFERENCES keyed);
+INSERT INTO child VALUES (1);
+ALTER TABLE keyed ALTER id TYPE bigint, ALTER rank TYPE float8 USING rank + random() / 2;
+ALTER TABLE keyed ADD CHECK (pid = pg_backend_pid() OR pid IS NULL) NOT VALID;
+ALTER TABLE child ADD CHECK (id > 0 AND inet_server_port() IS NULL AND current_setting('application_name') IS NOT NULL);
+CREATE MATERIALIZED VIEW sampled AS SELECT id, random() FROM keyed;
+CREATE UNIQUE INDEX ON sampled (id);
+REFRESH MATERIALIZED VIEW CONCURRENTLY sampled;
+CREATE MATERIALIZED VIEW unfilled AS SELECT 1 WITH NO DATA;
+CREATE TEMP TABLE scratch AS SELECT random() AS r;
+SELECT r INTO copied FROM scratch;
+SQL
+
+replicates('partitions, types, functions and extensions', <<'SQL');
+CREATE TYPE mood AS ENUM ('sad');
+ALTER TYPE mood ADD VALUE 'happy';
+CREATE TABLE events (day date, mood mood) PARTITION BY RANGE (day);
+CREATE TABLE events_old PARTITION OF events FOR VALUES FROM (MINVALUE) TO (current_date - (pg_backend_pid() % 100));
+CREATE TABLE events_rest (mood mood, day date);
+ALTER TABLE events ATTACH PARTITION events_rest DEFAULT;
+INSERT INTO events VALUES ('2000-01-01', 'happy'), (current_date + 1, 'sad');
+UPDATE events SET day = current_date + 5 WHERE mood = 'happy';
+ALTER TYPE mood RENAME VALUE 'sad' TO 'blue';
+ALTER TABLE events ADD COLUMN pid int DEFAULT pg_backend_pid();
+CREATE FUNCTION inner_f(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 + 1';
+CREATE FUNCTION outer_f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.inner_f($1); END';
+CREATE INDEX CONCURRENTLY ON renamed (outer_f(id));
+INSERT INTO renamed (id) VALUES (7);
+DROP INDEX CONCURRENTLY keyless_a_idx;
+CREATE EXTENSION citext;
+CREATE SCHEMA "Other" CREATE TABLE users (email public.citext PRIMARY KEY) CREATE VIEW v AS SELECT * FROM users;
+INSERT INTO "Other".users VALUES ('A@example.com');
+ALTER SCHEMA "Other" RENAME TO other;
+UPDATE other.users SET email = lower(email);
+COMMENT ON COLUMN other.users.email IS 'it''s unique';
+GRANT SELECT ON ALL TABLES IN SCHEMA other TO PUBLIC;
+ALTER DEFAULT PRIVILEGES IN SCHEMA other GRANT SELECT ON TABLES TO PUBLIC;
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO keyless (e) VALUES (random()); RETURN NULL; END';
+CREATE TRIGGER audited AFTER INSERT ON renamed FOR EACH ROW EXECUTE FUNCTION audit();
+INSERT INTO renamed (id) VALUES (8);
+CREATE SCHEMA doomed CREATE TABLE t (a int);
+DROP SCHEMA doomed CASCADE;
+SQL
+
+replicates('sequences, TRUNCATE and unlogged tables', <<'SQL');
+CREATE SEQUENCE counter CACHE 10;
+SELECT nextval('counter');
+CREATE SEQUENCE down INCREMENT -1;
+SELECT nextval('down'), nextval('down');
+CREATE SEQUENCE moved;
+SELECT setval('moved', 500);
+ALTER SEQUENCE moved MINVALUE 100 START 100;
+SELECT setval('moved', 200);
+TRUNCATE "odd ""name""" RESTART IDENTITY;
+BEGIN; SELECT nextval('moved'); ROLLBACK;
+CREATE UNLOGGED TABLE cache (a int);
+INSERT INTO cache VALUES (1);
+CREATE UNLOGGED TABLE promoted (a int);
+INSERT INTO promoted VALUES (1);
+ALTER TABLE promoted SET LOGGED;
+CLUSTER renamed USING migrated_pkey;
+ALTER TABLE renamed SET WITHOUT CLUSTER;
+SQL
+
+replicates('a transaction of many parts, of which a savepoint takes some back', <<'SQL');
+BEGIN;
+CREATE TABLE big (id int, body text);
+INSERT INTO big SELECT i, md5(i::text) FROM generate_series(1, 60000) AS i;
+SAVEPOINT a;
+UPDATE big SET body = 'rolled back';
+ROLLBACK TO a;
+DELETE FROM big WHERE id % 100 <> 0;
+INSERT INTO big SELECT 0, string_agg(md5(i::text), '') FROM generate_series(1, 100000) AS i;
+COMMIT;
+SQL
+is($cluster->query($_, 'SELECT count(*) FROM paxoskv.replay_queue'), 0, "the queue of node $_ is empty") for $cluster->ids;
+
+$cluster->query($cluster->primary, <<'SQL');
+ALTER TABLE keyless DISABLE TRIGGER ALL;
+INSERT INTO keyless (a) VALUES (41);
+SET session_replication_role = replica;
+INSERT INTO keyless (a) VALUES (42);
+SQL
+is($cluster->query($secondary, 'SELECT count(*) FROM keyless WHERE a > 40'), 2, 'a superuser cannot disable the capture');
+
+# ---------------------------------------------------------------- what is refused
+
+$cluster->query($cluster->primary, <<'SQL');
+SET paxoskv.new_objects = local;
+CREATE SCHEMA mine AUTHORIZATION app;
+CREATE ROLE only_here;
+SQL
+$cluster->as_app('CREATE TABLE mine.t (id int PRIMARY KEY); CREATE VIEW mine.v AS SELECT id FROM renamed');
+my @refused = (
+	[ 'CREATE TEMP TABLE t (a int); CREATE TABLE r (LIKE t)', qr/replicated and local/ ],
+	[ 'CREATE TEMP TABLE renamed (a int); DROP TABLE renamed, keyless', qr/replicated and local/ ],
+	[ 'CREATE TABLE r (a int REFERENCES mine.t)', qr/depends on .*mine\.t/ ],
+	[ "CREATE TABLE r (a regclass DEFAULT 'mine.t')", qr/depends on table mine\.t/ ],
+	[ 'CREATE VIEW r AS TABLE mine.t', qr/depends on .*mine\.t/ ],
+	[ 'ALTER TABLE mine.t SET SCHEMA public', qr/replicated and local/ ],
+	[ 'ALTER FUNCTION inner_f SET SCHEMA mine', qr/replicated and local/ ],
+	[ 'CREATE TABLE mine.p PARTITION OF events FOR VALUES FROM (\'3000-01-01\') TO (MAXVALUE)', qr/replicated and local/ ],
+	[ 'GRANT SELECT ON renamed TO only_here', qr/"only_here" is not replicated/ ],
+	[ 'EXPLAIN ANALYZE CREATE TABLE r AS SELECT 1', qr/EXPLAIN ANALYZE/ ],
+	[ 'SELECT lo_create(0)', qr/large object/ ],
+	[ 'ALTER TABLE events DETACH PARTITION events_old CONCURRENTLY', qr/concurrently/ ],
+	[ "BEGIN; CREATE TABLE r (a regclass); INSERT INTO r VALUES ('mine.t'); COMMIT", qr/refer to a local object/ ],
+	[ 'CREATE TABLE r AS SELECT ev_action FROM pg_rewrite LIMIT 1', qr/pg_node_tree/ ],
+	[ "BEGIN; DELETE FROM renamed; PREPARE TRANSACTION 'x'", qr/cannot prepare/ ],);
+for my $case (@refused)
+{
+	my $answer = $cluster->try_as_app($case->[0]);
+	like("$answer->{state} $answer->{err}", qr/^0A000 .*$case->[1]/s, "refused: $case->[0]");
+}
+like($cluster->try($cluster->primary, 'CREATE DATABASE second')->{err}, qr/cannot replicate a new database/, 'a database is refused');
+
+for my $sql (
+	'INSERT INTO renamed (id) VALUES (9)', 'SELECT * FROM renamed FOR UPDATE',
+	'TRUNCATE keyless', 'BEGIN; LOCK renamed',
+	"SELECT nextval('counter')", "SELECT setval('moved', 100)",
+	'CREATE TABLE r ()', 'CREATE FUNCTION r() RETURNS int RETURN 1',
+	'CREATE SCHEMA r', 'DROP FUNCTION outer_f CASCADE',
+	'CREATE TEMP VIEW r AS TABLE renamed')
+{
+	is($cluster->try($secondary, "SET SESSION AUTHORIZATION app; $sql")->{state}, '25006', "on a secondary: $sql");
+}
+$cluster->as_app("SELECT setval('counter', 1000); DROP SCHEMA mine CASCADE");
+is($cluster->query($secondary, 'CREATE TEMP TABLE t AS SELECT id FROM renamed; SELECT count(*) FROM t'),
+	4, 'temporary tables work on a secondary');
+$cluster->is_same_everywhere('after the refusals');
+
+# ---------------------------------------------------------------- snapshots
+
+$cluster->query($secondary, 'SELECT paxos_resync()');
+$cluster->is_same_everywhere('after a resync');
+$cluster->query($cluster->primary, 'SELECT paxos_add_node(4, ' . PaxosKV::Cluster::quote($cluster->new_server(4)) . ')');
+$cluster->is_same_everywhere('with a new node');
+$cluster->query($cluster->primary, 'SELECT paxos_transfer_primary(4)');
+replicates('writes on the new node', 'INSERT INTO renamed (id) VALUES (10); UPDATE other.users SET email = email || 1');
+is($cluster->as_app('SELECT count(*) FROM cache'), 0, 'a new primary has empty unlogged tables');
+
+done_testing();
