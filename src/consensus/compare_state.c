@@ -116,7 +116,10 @@ static void publish_members(ConsensusWorker *consensus)
 			consensus->exchange->askers[i].asked_slot = board->question_slot;
 		}
 		else if (!node->connected)
+		{
+			node->stopped = false; /* It may be applying again when it returns. */
 			consensus->exchange->askers[i].asked = 0;
+		}
 	}
 	LWLockRelease(paxos_shared->status_lock);
 }

@@ -47,6 +47,8 @@ static void on_disconnected(void *context, uint32_t node_id, bool reset)
 	ConsensusWorker *consensus = context;
 
 	consensus->status_due = true;
+	/* paxos_recover() must not take that node's last report for current, so update the state board at once. */
+	pg_atomic_fetch_add_u64(&paxos_shared->state.changes, 1);
 	if (consensus->core == NULL)
 		return;
 	host_note_input(consensus, "disconnected");
