@@ -340,7 +340,7 @@ static ApplyWorker *start(void)
 	ApplyWorker *apply = MemoryContextAllocZero(TopMemoryContext, sizeof(*apply));
 
 	pqsignal(SIGTERM, die);
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	worker_handle_reloads();
 	BackgroundWorkerUnblockSignals();
 	worker_kind = WORKER_APPLY;
 	flush_forget();

@@ -10,7 +10,6 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
@@ -102,7 +101,7 @@ static ConsensusWorker *start(void)
 
 	pqsignal(SIGTERM, die);
 	pqsignal(SIGINT, SIG_IGN); /* it runs no statement that a cancel could be meant for */
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	worker_handle_reloads();
 	BackgroundWorkerUnblockSignals();
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	worker_is_idle();

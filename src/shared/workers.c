@@ -118,6 +118,16 @@ void worker_override_settings(const WorkerSetting *own, int n)
 	override_settings(own, n);
 }
 
+/*
+ * PostgreSQL ignores SIGHUP in a new background worker until the worker installs a handler.  A reload since the fork would be
+ * lost, leaving the worker with the old settings for good, so it reads the files once itself.
+ */
+void worker_handle_reloads(void)
+{
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	ProcessConfigFile(PGC_SIGHUP);
+}
+
 bool worker_reload_settings(void)
 {
 	if (!ConfigReloadPending)

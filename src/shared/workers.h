@@ -25,6 +25,9 @@ typedef const char *const WorkerSetting[2];
  */
 extern void worker_override_settings(const WorkerSetting *own, int n);
 
+/* Installs the SIGHUP handler.  A long-lived worker calls it before it unblocks signals. */
+extern void worker_handle_reloads(void);
+
 /* Reads the configuration files again if that was asked for; whether it was. */
 extern bool worker_reload_settings(void);
 
