@@ -10,7 +10,7 @@
 #include "client/client.h"
 #include "client/request.h"
 
-/* Waits until this node has applied through slot; returns where it is. */
+/* Waits until this node has applied through slot, unless apply stops first; returns where it is. */
 static uint64 wait_applied(uint64 slot, uint64 deadline)
 {
 	PaxosShared *shared = paxos_shared;
@@ -22,7 +22,13 @@ static uint64 wait_applied(uint64 slot, uint64 deadline)
 	while ((applied = pg_atomic_read_u64(&shared->applied_slot)) < slot)
 	{
 		long left = request_time_left(deadline);
+		Admission admission = (Admission) pg_atomic_read_u32(&shared->admission);
 
+		if (admission == ADMIT_APPLY_STOPPED || admission == ADMIT_DIVERGED)
+		{
+			ConditionVariableCancelSleep();
+			client_refuse(REFUSED_READ, admission);
+		}
 		if (left <= 0)
 		{
 			ConditionVariableCancelSleep();

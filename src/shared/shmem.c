@@ -363,6 +363,7 @@ void shmem_ask_for_flush(void)
 void shmem_wake_waiting(void)
 {
 	ConditionVariableBroadcast(&paxos_shared->request_cv);
+	ConditionVariableBroadcast(&paxos_shared->applied_cv);
 	waiters_wake_all(FULL_ARENA);
 }
 

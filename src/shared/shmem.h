@@ -331,7 +331,7 @@ typedef enum Full
  * caller has seen that length fits the arena at all.
  */
 extern Request *shmem_request_allocate(uint32 length, Full *full);
-/* Those who wait for a place look again, and whether they are admitted at all. */
+/* Those who wait for a place or for apply look again, and whether they are admitted at all. */
 extern void shmem_wake_waiting(void);
 /* SUBMITTED, with a hold for the consensus worker, and wakes it. */
 extern void shmem_request_submit(Request *request);

@@ -13,7 +13,7 @@ my $cluster = PaxosKV::Cluster->new(nodes => 3);
 sub wait_for_stop
 {
 	my (@ids) = @_;
-	# A call that is already waiting when apply stops waits until its timeout.
+	# On 0.3.0, a call that is already waiting when apply stops waits until its timeout.
 	my $sync = q{SET paxoskv.commit_timeout = '500ms'; SELECT paxos_sync()};
 	$cluster->wait_for("node $_ to stop", sub { $cluster->try($_, $sync)->{state} eq '55000' }) for @ids;
 	return;
@@ -83,7 +83,11 @@ subtest 'commands that stop every node' => sub {
 		$clients[$i]->send($statements[$i]);
 		$cluster->wait_for('a command to be chosen', sub { $cluster->status(1, 'chosen_slot') > $slot + $i });
 	}
+	my $reader = $cluster->patient_client(2);
+	$reader->send("SELECT paxos_wait($slot + 1)");
+	$cluster->wait_for('a reader to wait', sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_wait%' AND wait_event_type = 'Extension'}) });
 	kill 'CONT', $apply;
+	is($reader->await($cluster->patience)->{state}, '55000', 'a read that is waiting when apply stops is refused');
 	wait_for_stop(1, 2, 3);
 	is($clients[2]->await($cluster->patience)->{state}, '40001', 'a row that the DDL has outdated is refused');
 
