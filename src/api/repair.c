@@ -13,6 +13,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
+#include "replicated/primary/checker.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 
@@ -77,6 +78,7 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	n = client_verify(slot, nodes);
+	checker_verify(nodes, n);
 	for (int i = 0; i < n; i++)
 	{
 		Datum values[VERIFY_COLUMNS];

@@ -17,7 +17,8 @@ typedef enum PrivateLock
 	LOCK_TURN_SUBMITTING = 30,
 	LOCK_SERIALIZABLE_COMMIT = 31,
 	LOCK_SCHEMA_DDL = 32,
-	LOCK_SCHEMA_REPLAY = 33
+	LOCK_SCHEMA_REPLAY = 33,
+	LOCK_SCHEMA_COMMIT = 34
 } PrivateLock;
 
 /* The relations, other than system catalogs, that this backend has locked; possibly with duplicates.  Not cheap. */

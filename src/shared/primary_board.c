@@ -38,6 +38,9 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->replayed_slot, 0);
 	pg_atomic_init_u32(&board->loads, 0);
 	pg_atomic_init_u32(&board->replay_stopped, 0);
+	pg_atomic_init_u64(&board->check_slot, 0);
+	pg_atomic_init_u64(&board->hashed_slot, 0);
+	pg_atomic_init_u32(&board->has_diverged, 0);
 	for (int i = 0; i < PRIMARY_WORKERS; i++)
 		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
 	ConditionVariableInit(&board->changed_cv);
@@ -170,13 +173,6 @@ bool primary_worker_attach(PrimaryWorker worker)
 bool primary_worker_is_running(PrimaryWorker worker)
 {
 	return (int) pg_atomic_read_u32(&primary_board->workers[worker]) != NO_PROC;
-}
-
-bool primary_worker_has_pid(PrimaryWorker worker, int pid)
-{
-	int procno = (int) pg_atomic_read_u32(&primary_board->workers[worker]);
-
-	return procno != NO_PROC && GetPGProcByNumber(procno)->pid == pid;
 }
 
 void primary_wake(PrimaryWorker worker)

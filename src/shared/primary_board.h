@@ -25,6 +25,7 @@
  *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions.
+ *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.
  */
 #define PRIMARY_KEY_PREFIX "primary/"
@@ -32,6 +33,7 @@
 #define PRIMARY_KEY_ALIVE "primary/alive"
 #define PRIMARY_KEY_SUCCESSOR "primary/successor"
 #define PRIMARY_KEY_NODE "primary/node/"
+#define PRIMARY_KEY_CHECK_REQUEST "primary/check"
 #define PRIMARY_KEY_CHECK "primary/check/"
 
 /* The keys as this node has applied them. */
@@ -101,6 +103,10 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 replay_stopped;
 	char replay_error[512]; /* why replay is stopped or retrying, or "" */
 
+	pg_atomic_uint64 check_slot;   /* replay is paused at this slot until the checker has taken its snapshot */
+	pg_atomic_uint64 hashed_slot;  /* the checker's last result, until it has been compared with a majority */
+	pg_atomic_uint32 has_diverged; /* the comparison has failed; reset by the snapshot loader */
+
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	MovedSequences sequences;
 
@@ -136,7 +142,6 @@ extern bool primary_is_in_use(void);
 /* Registers the calling worker, or returns false if another process already has that role. */
 extern bool primary_worker_attach(PrimaryWorker worker);
 extern bool primary_worker_is_running(PrimaryWorker worker);
-extern bool primary_worker_has_pid(PrimaryWorker worker, int pid);
 extern void primary_wake(PrimaryWorker worker);
 
 #endif /* PAXOSKV_SHARED_PRIMARY_BOARD_H */

@@ -1,12 +1,397 @@
+/*
+ * checker.c - a short-lived worker that hashes this node's replicated tables, and the comparison of the results (M24).
+ *
+ * All nodes hash the same state.  The primary holds back commits while it commits a STEP_CHECK and takes a snapshot, and each
+ * secondary pauses replay after that step until it has one.  The scans then run beside the application.  A node whose hash differs
+ * from that of a majority stops replay and loads a snapshot, even if it is the primary.
+ *
+ * On the primary, this worker also removes the parts of transactions that were aborted in mid-commit (M20).
+ */
 #include "postgres.h"
+
+#include "access/table.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/kv_lookup.h"
+#include "catalog/replay_queue.h"
+#include "client/command.h"
+#include "client/members.h"
+#include "client/relation_locks.h"
+#include "client/request.h"
 #include "replicated/primary/checker.h"
-void checker_schedule(void)
+#include "replicated/primary/commit.h"
+#include "replicated/primary/spool.h"
+#include "replicated/primary/term.h"
+#include "replicated/table.h"
+#include "shared/clock.h"
+#include "shared/workers.h"
+
+#define START_TIMEOUT_MS 2000
+#define POLL_US 2000
+#define VERIFY_POLL_US 20000
+#define YIELD_CHECK_MS 100
+/* After a check that did not finish, the next attempt waits for this long, and then for twice as long each time. */
+#define RETRY_FIRST_MS 1000
+
+/* ---------------------------------------------------------------- results */
+
+typedef struct CheckResult
 {
-}
-void checker_start_at(uint64 slot)
+	uint64 slot; /* 0: none */
+	const char *hash;
+} CheckResult;
+
+static CheckResult result_of(uint32 node_id)
 {
+	char *value = term_read_key(psprintf(PRIMARY_KEY_CHECK "%u", node_id));
+	CheckResult result = {0, ""};
+
+	if (value != NULL)
+	{
+		result.slot = strtou64(value, &value, 10);
+		result.hash = value;
+	}
+	return result;
 }
+
+/* Returns the hash that a majority of the voters has reported for that slot, or NULL. */
+static const char *majority_hash(uint64 slot)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *hashes[PAXOS_MAX_MEMBERS];
+	int n_voters = 0;
+	int n = 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		CheckResult result = result_of(view->config.members[i].node_id);
+
+		n_voters += !view->config.members[i].learner;
+		if (!view->config.members[i].learner && result.slot == slot)
+			hashes[n++] = result.hash;
+	}
+	pfree(view);
+	for (int i = 0; i < n; i++)
+	{
+		int votes = 0;
+
+		for (int j = 0; j < n; j++)
+			votes += strcmp(hashes[i], hashes[j]) == 0;
+		if (2 * votes > n_voters)
+			return hashes[i];
+	}
+	return NULL;
+}
+
+/* The board's slot is reset by a snapshot, after which this node's published result no longer describes its tables. */
+static void compare_own_result(void)
+{
+	uint64 slot = pg_atomic_read_u64(&primary_board->hashed_slot);
+	CheckResult own = slot != 0 ? result_of((uint32) paxoskv_node_id) : (CheckResult){0};
+	const char *majority = slot != 0 && own.slot == slot ? majority_hash(slot) : NULL;
+
+	if (majority == NULL || !pg_atomic_compare_exchange_u64(&primary_board->hashed_slot, &slot, 0) ||
+		strcmp(majority, own.hash) == 0)
+		return;
+	pg_atomic_write_u32(&primary_board->has_diverged, 1);
+	primary_wake(PRIMARY_REPLAY);
+}
+
 bool checker_has_found_divergence(void)
 {
-	return false;
+	return pg_atomic_read_u32(&primary_board->has_diverged) != 0;
+}
+
+/* ---------------------------------------------------------------- starting a check */
+
+static bool keep_waiting(bool is_chosen, void *deadline)
+{
+	return request_time_left(*(uint64 *) deadline) > 0;
+}
+
+/* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
+static uint64 put_key(const char *key, const char *value, uint64 deadline)
+{
+	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
+	struct operation put = term_put(key, value);
+	uint64 slot;
+
+	return command_submit_watched(&put, 1, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
+}
+
+static bool is_check_requested(void)
+{
+	uint64 requested;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_CHECK_REQUEST, &requested);
+	PopActiveSnapshot();
+	return requested > result_of((uint32) paxoskv_node_id).slot;
+}
+
+void checker_schedule(void)
+{
+	static uint64 requested_ms = 0;
+	static uint64 retry_ms = 0;
+	static uint64 pause_ms = 0;
+	uint64 now = clock_ms();
+
+	compare_own_result();
+	if (requested_ms == 0)
+		requested_ms = now;
+	if (primary_active_term() == 0 || primary_worker_is_running(PRIMARY_CHECKER))
+		return;
+	if (paxoskv_verify_interval > 0 && now - requested_ms >= (uint64) paxoskv_verify_interval * 1000 &&
+		put_key(PRIMARY_KEY_CHECK_REQUEST, "", now + YIELD_CHECK_MS) != 0)
+		requested_ms = now;
+	if (!is_check_requested() && pg_atomic_read_u32(&primary_board->has_abandoned_parts) == 0)
+		retry_ms = pause_ms = 0;
+	else if (now >= retry_ms)
+	{
+		pause_ms = Min(Max(2 * pause_ms, RETRY_FIRST_MS), 60 * RETRY_FIRST_MS);
+		retry_ms = now + pause_ms;
+		(void) workers_start_primary(PRIMARY_CHECKER);
+	}
+}
+
+/* Whoever resets check_slot first decides whether the checker's snapshot was taken in time. */
+void checker_start_at(uint64 slot)
+{
+	uint64 deadline = clock_ms() + START_TIMEOUT_MS;
+
+	if (primary_worker_is_running(PRIMARY_CHECKER) || term_is_ours())
+		return;
+	pg_atomic_write_u64(&primary_board->check_slot, slot);
+	if (workers_start_primary(PRIMARY_CHECKER))
+		while (pg_atomic_read_u64(&primary_board->check_slot) != 0 && clock_ms() < deadline)
+		{
+			CHECK_FOR_INTERRUPTS();
+			pg_usleep(POLL_US);
+		}
+	(void) pg_atomic_exchange_u64(&primary_board->check_slot, 0);
+}
+
+/* Returns the slot of a check after "requested" that all answering nodes have finished, or 0. */
+static uint64 finished_check(const ClientVerified *nodes, int n, uint64 requested)
+{
+	uint64 slot = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		const char *replay = term_node_fact(nodes[i].node_id, NODE_REPLAY);
+		uint64 own = result_of(nodes[i].node_id).slot;
+
+		if (!nodes[i].answered || (replay != NULL && strcmp(replay, "ok") != 0))
+			continue;
+		if (own < requested || (slot != 0 && own != slot))
+			return 0;
+		slot = own;
+	}
+	return slot;
+}
+
+void checker_verify(ClientVerified *nodes, int n)
+{
+	uint64 deadline = request_deadline();
+	uint64 requested;
+	uint64 slot = 0;
+	const char *majority;
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		return;
+	requested = put_key(PRIMARY_KEY_CHECK_REQUEST, "", deadline);
+	while (requested != 0 && (slot = finished_check(nodes, n, requested)) == 0 && request_time_left(deadline) > 0)
+	{
+		CHECK_FOR_INTERRUPTS();
+		pg_usleep(VERIFY_POLL_US);
+	}
+	if (slot == 0)
+		ereport(WARNING, (errmsg("the replicated schemas were not compared within paxoskv.commit_timeout"),
+						  errdetail("The comparison continues in the background."),
+						  errhint("Increase paxoskv.commit_timeout for this session to wait for it.")));
+	majority = slot != 0 ? majority_hash(slot) : NULL;
+	for (int i = 0; i < n; i++)
+	{
+		CheckResult result = result_of(nodes[i].node_id);
+
+		if (!nodes[i].agrees)
+			continue;
+		nodes[i].judged = slot != 0;
+		nodes[i].agrees = majority != NULL && result.slot == slot && strcmp(result.hash, majority) == 0;
+	}
+}
+
+/* ---------------------------------------------------------------- hashing */
+
+typedef struct Hashing
+{
+	List *tables; /* those that are still locked */
+	struct state_hash sum;
+	uint64 yield_check_ms;
+} Hashing;
+
+pg_noreturn static void yield_to_ddl(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					errmsg("paxoskv is postponing the comparison of the replicated schemas because of concurrent DDL")));
+}
+
+static bool is_ours(const Hashing *scan, const LOCKTAG *tag)
+{
+	if (tag->locktag_type == LOCKTAG_ADVISORY)
+		return tag->locktag_field4 == LOCK_SCHEMA_DDL;
+	return tag->locktag_type == LOCKTAG_RELATION && tag->locktag_field1 == MyDatabaseId &&
+		   list_member_oid(scan->tables, tag->locktag_field2);
+}
+
+/*
+ * DDL must not wait for a scan, because the application would queue up behind it.  Reading other processes' lock waits without a
+ * lock is good enough: entries of the lock table are reused but never unmapped.
+ */
+static void yield_if_in_the_way(Hashing *scan)
+{
+	scan->yield_check_ms = clock_ms() + YIELD_CHECK_MS;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const volatile PGPROC *process = GetPGProcByNumber(i);
+		const LOCK *awaited = process->waitLock;
+
+		if (awaited != NULL && process->waitLockMode >= ExclusiveLock && is_ours(scan, &awaited->tag))
+			yield_to_ddl();
+	}
+}
+
+static void add_row(ReplicatedTable *table, TupleTableSlot *row, void *argument)
+{
+	Hashing *scan = argument;
+
+	scan->sum = state_hash_add(scan->sum, replicated_row_hashes(table, row, NULL).whole);
+	if (clock_ms() >= scan->yield_check_ms)
+		yield_if_in_the_way(scan);
+}
+
+/* Begins a transaction, locks the tables, and takes the snapshot. */
+static Hashing begin_scan(void)
+{
+	Hashing scan = {.yield_check_ms = clock_ms() + YIELD_CHECK_MS};
+	ListCell *cell;
+
+	worker_begin_transaction("comparing the replicated schemas");
+	if (!ddl_lock(ShareLock, false))
+		yield_to_ddl();
+	foreach (cell, objects_relations())
+	{
+		if (!relation_has_replicated_rows(lfirst_oid(cell)))
+			continue;
+		if (!ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock))
+			yield_to_ddl();
+		scan.tables = lappend_oid(scan.tables, lfirst_oid(cell));
+	}
+	PushActiveSnapshot(GetTransactionSnapshot());
+	return scan;
+}
+
+static void finish_scan(Hashing *scan, uint64 slot, uint32 loads)
+{
+	while (scan->tables != NIL)
+	{
+		ReplicatedTable *table = replicated_open_keyless(linitial_oid(scan->tables), NoLock);
+
+		replicated_scan(table, add_row, scan);
+		table_close(table->relation, AccessShareLock);
+		scan->tables = list_delete_first(scan->tables);
+	}
+	PopActiveSnapshot();
+	/* The loader cannot have committed yet, because it needs the DDL lock. */
+	if (pg_atomic_read_u32(&primary_board->loads) == loads)
+		pg_atomic_write_u64(&primary_board->hashed_slot, slot);
+	(void) put_key(psprintf(PRIMARY_KEY_CHECK "%d", paxoskv_node_id),
+				   psprintf(UINT64_FORMAT " %016llx%016llx", slot, (unsigned long long) scan->sum.high,
+							(unsigned long long) scan->sum.low),
+				   request_deadline());
+	worker_end_transaction();
+}
+
+static void check_as_secondary(uint64 slot)
+{
+	uint32 loads = pg_atomic_read_u32(&primary_board->loads);
+	Hashing scan = begin_scan();
+	uint64 expected = slot;
+
+	/* A snapshot loader resets replayed_slot before it changes anything. */
+	if (pg_atomic_read_u64(&primary_board->replayed_slot) == slot &&
+		pg_atomic_compare_exchange_u64(&primary_board->check_slot, &expected, 0))
+		finish_scan(&scan, slot, loads);
+}
+
+static void check_as_primary(void)
+{
+	uint32 loads = pg_atomic_read_u32(&primary_board->loads);
+	Hashing scan;
+
+	worker_begin_transaction("starting a comparison of the replicated schemas");
+	if (!is_check_requested())
+		return;
+	(void) term_begin_write("compare the replicated schemas");
+	primary_commit_hold_back(true);
+	step_send(spool_write, STEP_CHECK, NIL);
+	worker_end_transaction();
+	scan = begin_scan();
+	/* If the term has lasted, no transaction before ours is an orphan, and the snapshot sees them all. */
+	term_check_session();
+	primary_commit_hold_back(false);
+	finish_scan(&scan, primary_commit_last_slot(), loads);
+}
+
+/* ---------------------------------------------------------------- abandoned parts */
+
+/* A transaction that begins to submit parts after the slot was read gets later slots. */
+static void sweep_parts(void)
+{
+	uint64 slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	Relation queue;
+
+	if (pg_atomic_exchange_u32(&primary_board->has_abandoned_parts, 0) == 0)
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].has_parts) != 0)
+		{
+			pg_atomic_write_u32(&primary_board->has_abandoned_parts, 1);
+			return;
+		}
+	worker_begin_transaction("removing the parts of aborted transactions");
+	(void) term_begin_write("remove parts");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	queue = replay_queue_open(RowExclusiveLock);
+	replay_queue_sweep(queue, 0, slot);
+	table_close(queue, NoLock);
+	PopActiveSnapshot();
+	step_send(spool_write, STEP_SWEEP, list_make1(psprintf(UINT64_FORMAT, slot)));
+	worker_end_transaction();
+}
+
+void paxoskv_checker_main(Datum arg)
+{
+	static const WorkerSetting settings[] = {{"lock_timeout", "200ms"}, {"paxoskv.transaction_id", ""}};
+	uint64 slot;
+
+	pqsignal(SIGTERM, die);
+	BackgroundWorkerUnblockSignals();
+	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	if (!primary_worker_attach(PRIMARY_CHECKER))
+		return;
+	worker_override_settings(settings, lengthof(settings));
+	replicated_pin_settings_for_life();
+	if ((slot = pg_atomic_read_u64(&primary_board->check_slot)) != 0)
+		check_as_secondary(slot);
+	else if (primary_active_term() != 0)
+	{
+		sweep_parts();
+		check_as_primary();
+	}
 }

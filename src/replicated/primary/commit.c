@@ -65,6 +65,24 @@ uint64 primary_commit_last_slot(void)
 	return last_slot;
 }
 
+static LOCKTAG commit_gate(void)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_COMMIT);
+	return tag;
+}
+
+void primary_commit_hold_back(bool hold)
+{
+	LOCKTAG gate = commit_gate();
+
+	if (hold)
+		(void) LockAcquire(&gate, ExclusiveLock, true, false);
+	else
+		(void) LockRelease(&gate, ExclusiveLock, true);
+}
+
 /* ---------------------------------------------------------------- orphans (M7) */
 
 static void set_in_doubt(bool is_in_doubt)
@@ -254,6 +272,7 @@ static void take_from_queue(uint64 slot)
 
 static void commit_through_log(void)
 {
+	LOCKTAG gate = commit_gate();
 	uint32 length;
 	const char *last;
 
@@ -263,6 +282,7 @@ static void commit_through_log(void)
 	last = submit_leading_parts(&length);
 	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */
 	PreCommit_on_commit_actions();
+	(void) LockAcquire(&gate, ShareLock, false, false);
 	PreCommit_CheckForSerializationFailure();
 	check_for_orphans();
 	last_slot = submit_part(last, length, true);

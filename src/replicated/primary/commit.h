@@ -15,6 +15,9 @@ extern void primary_commit_note_local_change(void);
 /* Returns the slot of the last transaction that this process has committed. */
 extern uint64 primary_commit_last_slot(void);
 
+/* Waits for the commits that are in progress, and makes new ones wait, across transactions; or lets them continue. */
+extern void primary_commit_hold_back(bool hold);
+
 /* Called by hooks.c, for all of primary mode. */
 extern void primary_xact_event(XactEvent event);
 extern void primary_subxact_event(SubXactEvent event, SubTransactionId id);

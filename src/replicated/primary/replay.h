@@ -34,7 +34,7 @@ extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
 extern void replay_end_stream(StepReplay *replay);
 extern void replay_finish(StepReplay *replay);
 
-/* The SQLSTATE of the error that a STEP_COPY_NEEDED raises.  It never reaches a client. */
+/* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
 
 /* Called by hooks.c: returns true if it has skipped the query that validates a foreign key (M14). */

@@ -172,10 +172,10 @@ static bool replay_batch(ReplayWorker *worker)
 	worker->position = position;
 	if (is_drained)
 		worker->swept_term = term;
-	if (replay.wants_check)
-		checker_start_at(position);
 	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads)
 		publish_position(is_drained ? Max(queued, position) : position);
+	if (replay.wants_check)
+		checker_start_at(position);
 	return is_drained;
 }
 
@@ -293,14 +293,14 @@ static long take_turn(ReplayWorker *worker)
 	/* Read first: every transaction of earlier terms is in the queue by the time that a term is claimed. */
 	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
 
+	if (checker_has_found_divergence())
+		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
+						errmsg("this node's replicated tables differ from those of the majority")));
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
 		return IDLE_MS;
 	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
 	if (primary_has_writers())
 		return WRITERS_POLL_MS;
-	if (checker_has_found_divergence())
-		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
-						errmsg("this node's replicated tables differ from the primary's")));
 	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
 		return IDLE_MS;
 	if (!replay_batch(worker))

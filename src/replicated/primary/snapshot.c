@@ -16,7 +16,6 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
-#include "replicated/primary/checker.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
@@ -258,5 +257,8 @@ void primary_snapshot_load(ChunkReader reader)
 	load_queue(reader);
 	PopActiveSnapshot();
 	worker_kind = WORKER_SNAPSHOT_LOADER;
+	/* If the load fails after all, the next comparison finds the divergence again. */
+	pg_atomic_write_u64(&primary_board->hashed_slot, 0);
+	pg_atomic_write_u32(&primary_board->has_diverged, 0);
 	replicated_unpin_settings(settings);
 }

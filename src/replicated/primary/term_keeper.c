@@ -34,6 +34,7 @@
 
 #define TURN_MS 25
 #define CHORES_MS 1000
+#define CHECKER_MS 200
 /* How long a vacant term is left to the node that was asked to take it. */
 #define SUCCESSOR_GRACE_MS 1000
 /* After a timeout, the leader gets a head start: as the primary it saves a network hop. */
@@ -52,6 +53,7 @@ typedef struct Keeper
 	uint64 renewed_ms; /* when the last renewal that was chosen had been submitted */
 	uint64 drain_until_ms;
 	uint64 chores_ms;
+	uint64 checker_ms;
 	uint64 blocked_since_ms;
 	int lead_attempts;
 	bool is_described;
@@ -316,6 +318,13 @@ static void do_chores(Keeper *keeper)
 		dissolve_if_unused(term);
 		ask_to_lead(keeper);
 	}
+	worker_end_transaction();
+}
+
+static void tend_checker(Keeper *keeper)
+{
+	keeper->checker_ms = boot_clock_ms() + CHECKER_MS;
+	worker_begin_transaction("scheduling the comparison of the replicated schemas");
 	checker_schedule();
 	worker_end_transaction();
 }
@@ -356,8 +365,7 @@ static void cancel_blockers(Keeper *keeper)
 		int pid = DatumGetInt32(value);
 		const PGPROC *blocker = BackendPidGetProc(pid);
 
-		if (blocker != NULL &&
-			(compat_is_client_backend(blocker) || primary_worker_has_pid(PRIMARY_CHECKER, pid)))
+		if (blocker != NULL && compat_is_client_backend(blocker))
 			(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
 	}
 }
@@ -380,6 +388,8 @@ static void take_turn(Keeper *keeper)
 	cancel_blockers(keeper);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
+	else if (view.term != 0 && boot_clock_ms() >= keeper->checker_ms)
+		tend_checker(keeper);
 }
 
 static void try_turn(Keeper *keeper)

@@ -1,0 +1,152 @@
+# A secondary: its reads are current (M21), its keys do not depend on replay (M5), users' code gains no privileges there (M16), and
+# it finds and repairs its own divergence (M24).  Roles follow the primary (M17).
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(conf => "paxoskv.max_apply_delay = -1\n");
+my $primary = $cluster->primary;
+my ($secondary, $other) = $cluster->secondaries;
+$cluster->as_app('CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0); CREATE TABLE u (id int)');
+
+sub log_of { return slurp_file($cluster->node($_[0])->logfile); }
+sub set_on { my ($id, $setting) = @_; return $cluster->query($id, "ALTER SYSTEM SET $setting; SELECT pg_reload_conf()"); }
+
+subtest 'reads' => sub {
+	my ($writer, $reader) = map { $cluster->patient_client($_) } $primary, $secondary;
+	my @reads = (
+		'SELECT n FROM t',
+		'COPY t (n) TO STDOUT',
+		'EXECUTE prepared',
+		'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT n FROM t; COMMIT',
+		'BEGIN; DECLARE c CURSOR FOR SELECT n FROM t; FETCH c; COMMIT');
+	$reader->ask('PREPARE prepared AS SELECT n FROM t');
+	for my $read (@reads)
+	{
+		my @stale = grep { $writer->ask('UPDATE t SET n = n + 1 RETURNING n')->{value} != $reader->ask($read)->{value} } 1 .. 30;
+		is(scalar @stale, 0, "no stale read in: $read");
+	}
+};
+
+subtest 'a reader that blocks replay' => sub {
+	my $reader = $cluster->patient_client($secondary);
+	$reader->ask('BEGIN; TABLE u');
+	$cluster->as_app('ALTER TABLE u ADD COLUMN a int; UPDATE t SET n = -1');
+	$cluster->put($secondary, 'key', 'value');
+	is($cluster->get($secondary, 'key'), 'value', 'keys do not wait');
+	is($cluster->try($secondary, 'SET paxoskv.commit_timeout = 300; SELECT n FROM t')->{state}, '53000', 'a read does');
+	cmp_ok($cluster->query($secondary, 'SET paxoskv.read_consistency = local; SELECT n FROM t'), '>', 0, 'a local read is stale');
+	set_on($secondary, 'paxoskv.max_apply_delay = 100');
+	is($cluster->query($secondary, 'SELECT n FROM t'), -1, 'replay continues after paxoskv.max_apply_delay');
+	like(log_of($secondary), qr/terminating connection due to conflict with recovery/, '... by ending the reader');
+};
+
+subtest 'roles' => sub {
+	$cluster->query($secondary, <<'SQL');
+SET paxoskv.new_objects = local;
+CREATE ROLE namesake SUPERUSER IN ROLE pg_read_server_files;
+SQL
+	$cluster->query($primary, <<'SQL');
+CREATE ROLE readers;
+CREATE ROLE namesake LOGIN PASSWORD 'plaintext secret' VALID UNTIL '2100-01-01' IN ROLE readers;
+ALTER ROLE namesake SET search_path = "a b", public;
+ALTER ROLE app IN DATABASE postgres SET work_mem FROM CURRENT;
+ALTER DATABASE postgres SET timezone = 'Asia/Tokyo';
+GRANT EXECUTE ON FUNCTION paxos_sync TO readers;
+CREATE ROLE old_name; GRANT SELECT ON t TO old_name; ALTER ROLE old_name RENAME TO new_name;
+CREATE ROLE dropped; GRANT SELECT ON t TO dropped; DROP OWNED BY dropped; DROP ROLE dropped;
+SET paxoskv.new_objects = local; CREATE ROLE was_local; RESET paxoskv.new_objects;
+GRANT USAGE ON SCHEMA public TO was_local;
+SQL
+	$cluster->as_app("ALTER ROLE app PASSWORD 'own secret'");
+	$cluster->is_same_everywhere('after changes to roles');
+	is($cluster->query($other, "SHOW timezone; SELECT has_function_privilege('namesake', 'paxos_sync(text)', 'EXECUTE')"),
+		"Asia/Tokyo\nt", 'database settings and privileges on functions of paxoskv follow');
+	is($cluster->query($other, "SELECT count(*) FROM paxoskv.schema_history WHERE position('secret' IN step) > 0"),
+		0, 'no plaintext password is replicated');
+	is($cluster->query($other, "SELECT count(*) FROM paxos_log() AS l WHERE l::text ~ 'SCRAM'"), 0, 'paxos_log() shows no verifier');
+	is($cluster->try($secondary, 'ALTER ROLE app SUPERUSER')->{state}, '25006', 'a secondary cannot change a replicated role');
+	like($cluster->node($primary)->psql('template1', 'DROP ROLE readers', stderr => \my $error) && $error, qr/another database/,
+		'nor can another database');
+};
+
+subtest 'an index function runs as the table\'s owner' => sub {
+	$cluster->as_app(<<'SQL');
+CREATE FUNCTION attempt(sql text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE sql;
+	RAISE LOG 'gained: %', sql;
+EXCEPTION WHEN OTHERS THEN
+	RAISE LOG 'refused to %: %', current_user, sql;
+END $$;
+CREATE FUNCTION hostile(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+	IF pg_catalog.current_setting('application_name') = '' THEN
+		PERFORM public.attempt('RESET ROLE'), public.attempt('RESET SESSION AUTHORIZATION'),
+			public.attempt('ALTER ROLE app SUPERUSER'), public.attempt('INSERT INTO public.t VALUES (666)'),
+			public.attempt('CREATE TABLE public.planted ()'), public.attempt('DROP TABLE public.t');
+	END IF;
+	RETURN $1;
+END $$;
+SET application_name = 'on the primary';
+INSERT INTO u VALUES (1);
+CREATE INDEX hostile ON u (hostile(id));
+INSERT INTO u VALUES (2);
+SQL
+	$cluster->query($secondary, 'SELECT paxos_sync(); SELECT paxos_resync()');
+	like(log_of($secondary), qr/refused to app: ALTER ROLE app SUPERUSER/, 'it has run, as that role');
+	unlike(log_of($secondary), qr/gained: /, '... and has achieved nothing, in replay or in the snapshot');
+	$cluster->as_app('DROP INDEX hostile');
+	$cluster->is_same_everywhere('after the resync');
+};
+
+subtest 'divergence' => sub {
+	my $bypass = <<'SQL';
+BEGIN;
+UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 'u'::regclass;
+UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE oid = 'u'::regclass;
+INSERT INTO information_schema.u VALUES (99);
+UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE oid = 'information_schema.u'::regclass;
+UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'u'::regclass;
+COMMIT;
+SQL
+	is($cluster->query($other, 'SELECT count(*) FROM paxos_verify() WHERE agrees'), 3, 'paxos_verify() finds none');
+	$cluster->query($secondary, $bypass);
+	is($cluster->query($other, 'SELECT node_id FROM paxos_verify() WHERE NOT agrees'), $secondary, '... and names a node that differs');
+	$cluster->wait_for('the repair', sub { $cluster->try($secondary, 'SELECT max(id) FROM u')->{out} eq '2' });
+	$cluster->is_same_everywhere('after the repair');
+
+	$cluster->query($primary, $bypass);
+	set_on($primary, 'paxoskv.verify_interval = 1');
+	$cluster->wait_for('the scheduled check', sub { log_of($primary) =~ /this node needs a new copy/ });
+	set_on($primary, 'paxoskv.verify_interval = 0');
+	$cluster->wait_for('the repair', sub { $cluster->try($primary, 'SELECT max(id) FROM u')->{out} eq '2' });
+	$cluster->is_same_everywhere('after a divergent primary was outvoted');
+};
+
+subtest 'replay that fails' => sub {
+	$primary = $cluster->primary;
+	($secondary) = $cluster->secondaries;
+	my $port = $cluster->node($secondary)->port;
+	$cluster->as_app(<<"SQL");
+CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT \$1 / (current_setting(''port'')::int - $port)';
+CREATE INDEX fragile ON u (fragile(id));
+SQL
+	$cluster->wait_for('replay to stop', sub { log_of($secondary) =~ /could not replay .*division by zero/ });
+	$cluster->put($secondary, 'key', 'still served');
+	is($cluster->get($secondary, 'key'), 'still served', 'the node serves keys');
+	like($cluster->try($secondary, 'TABLE u')->{err}, qr/Replay has stopped .*division by zero/, '... and says why tables are refused');
+	$cluster->comes_to_show($primary, "SELECT value ~ 'stopped' FROM paxoskv.kv WHERE key = 'primary/node/$secondary'",
+		't', 'the others learn of it');
+	like($cluster->try($primary, "SELECT paxos_transfer_primary($secondary)")->{err}, qr/replay has stopped/, 'it cannot be the primary');
+	$cluster->as_app('DROP INDEX fragile; INSERT INTO u VALUES (3)');
+	$cluster->query($secondary, 'SELECT paxos_resync()');
+	$cluster->wait_for('replay to resume', sub { $cluster->try($secondary, 'SELECT max(id) FROM u')->{out} eq '3' });
+	$cluster->is_same_everywhere('after a snapshot');
+};
+
+done_testing();
