@@ -27,6 +27,7 @@
 #include "hooks.h"
 #include "planner/planner.h"
 #include "protect/protect.h"
+#include "relay/relay.h"
 #include "replicated/capture.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/optimistic/autocommit.h"
@@ -46,6 +47,7 @@
 /* The hooks that other extensions had installed, or NULL. */
 static shmem_request_hook_type next_shmem_request = NULL;
 static shmem_startup_hook_type next_shmem_startup = NULL;
+static ClientAuthentication_hook_type next_authentication = NULL;
 static set_rel_pathlist_hook_type next_rel_pathlist = NULL;
 static object_access_hook_type next_object_access = NULL;
 static emit_log_hook_type next_emit_log = NULL;
@@ -71,6 +73,16 @@ static void on_shmem_startup(void)
 	if (next_shmem_startup != NULL)
 		next_shmem_startup();
 	shmem_startup();
+}
+
+/* ---------------------------------------------------------------- logins */
+
+static void on_authentication(Port *port, int status)
+{
+	if (next_authentication != NULL)
+		next_authentication(port, status);
+	if (status == STATUS_OK)
+		relay_client_authenticated(port);
 }
 
 /* ---------------------------------------------------------------- planner */
@@ -317,6 +329,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
  */
 static void on_xact_event(XactEvent event, void *argument)
 {
+	relay_xact_event(event);
 	preempt_xact_event(event);
 	primary_xact_event(event);
 	deferred_writes_xact_event(event);
@@ -357,6 +370,9 @@ void hooks_install(void)
 	shmem_request_hook = on_shmem_request;
 	next_shmem_startup = shmem_startup_hook;
 	shmem_startup_hook = on_shmem_startup;
+
+	next_authentication = ClientAuthentication_hook;
+	ClientAuthentication_hook = on_authentication;
 
 	next_planner = planner_hook ? planner_hook : standard_planner;
 	planner_hook = on_planner;

@@ -263,4 +263,21 @@ static inline bool compat_in_transaction_block(void)
 #define COMPAT_EXECUTE_ONCE , true
 #endif
 
+/* Appends this backend's cancel key to a message; for who includes libpq/pqformat.h.  18 has longer keys. */
+#if PG_VERSION_NUM >= 180000
+#define compat_send_cancel_key(message) pq_sendbytes(message, MyCancelKey, MyCancelKeyLength)
+#else
+#define compat_send_cancel_key(message) pq_sendint32(message, MyCancelKey)
+#endif
+
+/* The identity that authentication has established, which 16 shows as system_user; for who includes libpq/libpq-be.h. */
+#if PG_VERSION_NUM >= 160000
+#define compat_authenticated_identity(port) (MyClientConnectionInfo.authn_id)
+#define compat_set_authenticated_identity(port, identity, method)                                            \
+	(MyClientConnectionInfo.authn_id = (identity), MyClientConnectionInfo.auth_method = (method))
+#else
+#define compat_authenticated_identity(port) ((port)->authn_id)
+#define compat_set_authenticated_identity(port, identity, method) ((port)->authn_id = (identity))
+#endif
+
 #endif /* PAXOSKV_PG_COMPAT_H */

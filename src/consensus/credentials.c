@@ -6,8 +6,7 @@
 
 #include <time.h>
 
-#include "common/string.h"
-#include "storage/fd.h"
+#include "utils/timestamp.h"
 
 #include "consensus/consensus.h"
 #include "shared/settings.h"
@@ -34,32 +33,6 @@ struct Credentials
 
 static bool may_ask = false; /* nobody waits for this node */
 
-/* The first line that the command writes; its length. */
-static int run_command(const char *command, char *passphrase, int size)
-{
-	StringInfoData line;
-	FILE *pipe;
-
-	initStringInfo(&line);
-	for (const char *p = command; *p != '\0'; p++)
-	{
-		if (p[0] == '%' && p[1] == 'p')
-			appendStringInfoString(&line, "Enter PEM pass phrase:");
-		else
-			appendStringInfoChar(&line, *p);
-		p += p[0] == '%' && (p[1] == 'p' || p[1] == '%');
-	}
-	passphrase[0] = '\0';
-	pipe = OpenPipeStream(line.data, "r");
-	if (pipe == NULL || fgets(passphrase, size, pipe) == NULL)
-		ereport(LOG, (errcode(ERRCODE_CONFIG_FILE_ERROR),
-					  errmsg("paxoskv: the passphrase command for the TLS key returned no passphrase"),
-					  errdetail("The command was \"%s\".", command)));
-	if (pipe != NULL)
-		(void) ClosePipeStream(pipe);
-	return pg_strip_crlf(passphrase);
-}
-
 /*
  * As PostgreSQL asks for that of its own key.  The command runs before others can wait for this node, once for each reading
  * of the settings; a reload later on takes the passphrase that it gave then.
@@ -74,7 +47,7 @@ static int ask_passphrase(char *buffer, int size)
 	if (may_ask && asked != PgReloadTime && command[0] != '\0')
 	{
 		asked = PgReloadTime;
-		length = run_command(command, passphrase, sizeof(passphrase));
+		length = paxoskv_settings_run_passphrase_command(passphrase, sizeof(passphrase));
 	}
 	length = Min(length, size);
 	memcpy(buffer, passphrase, length);

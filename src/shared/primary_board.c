@@ -44,6 +44,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	for (int i = 0; i < PRIMARY_WORKERS; i++)
 		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
 	ConditionVariableInit(&board->changed_cv);
+	ConditionVariableInit(&board->new_term_cv);
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		pg_atomic_init_u32(&board->backends[i].pid, 0);
@@ -96,8 +97,10 @@ void primary_publish_view(const TermView *view)
 	LWLockRelease(primary_board->lock);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 	primary_wake(PRIMARY_KEEPER);
-	if (is_new_term)
-		shmem_wake_consensus(); /* which starts the workers */
+	if (!is_new_term)
+		return;
+	shmem_wake_consensus(); /* which starts the workers */
+	ConditionVariableBroadcast(&primary_board->new_term_cv);
 }
 
 uint64 primary_active_term(void)

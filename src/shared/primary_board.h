@@ -112,6 +112,8 @@ typedef struct PrimaryBoard
 
 	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */
 	ConditionVariable changed_cv;
+	/* Broadcast only when the term changes, because every relaying backend waits for it. */
+	ConditionVariable new_term_cv;
 	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
 } PrimaryBoard;
 

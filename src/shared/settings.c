@@ -5,15 +5,18 @@
 
 #include <limits.h>
 
-#include "mb/pg_wchar.h"
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "catalog/pg_parameter_acl.h"
+#include "common/string.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "storage/fd.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
+#include "utils/varlena.h"
 
 #include "pg_compat.h"
 #include "transport/transport.h"
@@ -51,6 +54,8 @@ int paxoskv_in_transaction = IN_TRANSACTION_ALLOW;
 bool paxoskv_replicate_definitions = false;
 int paxoskv_new_objects = NEW_OBJECTS_REPLICATED;
 char *paxoskv_transaction_id = "";
+bool paxoskv_relay = true;
+char *paxoskv_relay_roles = "";
 char *paxoskv_sql_address = "";
 int paxoskv_primary_timeout = 2000;
 int paxoskv_max_apply_delay = 30000;
@@ -347,8 +352,25 @@ static bool check_transaction_id(char **value, void **extra, GucSource source)
 	return strlen(*value) <= COMMAND_REQUEST_ID_MAX;
 }
 
+static bool check_relay_roles(char **value, void **extra, GucSource source)
+{
+	char *copy = pstrdup(*value);
+	List *roles;
+	bool is_valid = SplitGUCList(copy, ',', &roles);
+
+	GUC_check_errdetail("List syntax is invalid.");
+	list_free(roles);
+	pfree(copy);
+	return is_valid;
+}
+
 static void define_primary_mode_settings(void)
 {
+	define_string_at(PGC_SIGHUP, "paxoskv.relay_roles", "Lists the roles whose sessions run on the primary.",
+					 &paxoskv_relay_roles, "", GUC_LIST_INPUT, check_relay_roles);
+	DefineCustomBoolVariable("paxoskv.relay", "Allows this session to be relayed to the primary.", NULL,
+							 &paxoskv_relay, true, PGC_BACKEND, GUC_DISALLOW_IN_FILE | GUC_NOT_IN_SAMPLE,
+							 NULL, NULL, NULL);
 	define_string_at(
 		PGC_SIGHUP, "paxoskv.sql_address",
 		"Sets the address to which other nodes relay sessions; if empty, this node's host in the "
@@ -517,6 +539,34 @@ void paxoskv_settings_tls(struct tls_options *to)
 const char *paxoskv_settings_passphrase_command(void)
 {
 	return own_or_postgres("paxoskv.tls_passphrase_command", "ssl_passphrase_command");
+}
+
+int paxoskv_settings_run_passphrase_command(char *passphrase, int size)
+{
+	const char *command = paxoskv_settings_passphrase_command();
+	StringInfoData line;
+	FILE *pipe;
+
+	if (command[0] == '\0')
+		return 0;
+	initStringInfo(&line);
+	for (const char *p = command; *p != '\0'; p++)
+	{
+		if (p[0] == '%' && p[1] == 'p')
+			appendStringInfoString(&line, "Enter PEM pass phrase:");
+		else
+			appendStringInfoChar(&line, *p);
+		p += p[0] == '%' && (p[1] == 'p' || p[1] == '%');
+	}
+	passphrase[0] = '\0';
+	pipe = OpenPipeStream(line.data, "r");
+	if (pipe == NULL || fgets(passphrase, size, pipe) == NULL)
+		ereport(LOG, (errcode(ERRCODE_CONFIG_FILE_ERROR),
+					  errmsg("paxoskv: the passphrase command for the TLS key returned no passphrase"),
+					  errdetail("The command was \"%s\".", command)));
+	if (pipe != NULL)
+		(void) ClosePipeStream(pipe);
+	return pg_strip_crlf(passphrase);
 }
 
 void paxoskv_settings_log_directory(char directory[MAXPGPATH])

@@ -56,8 +56,10 @@ extern int paxoskv_in_transaction;   /* an InTransaction */
 extern bool paxoskv_replicate_definitions;
 extern int paxoskv_new_objects; /* a NewObjects */
 extern char *paxoskv_transaction_id;
+extern bool paxoskv_relay;
 
 /* With a reload. */
+extern char *paxoskv_relay_roles;
 extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */
 extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
@@ -100,6 +102,8 @@ extern int paxoskv_settings_listen(char addresses[][PAXOS_ADDRESS_MAX + 1], int 
  */
 extern void paxoskv_settings_tls(struct tls_options *tls);
 extern const char *paxoskv_settings_passphrase_command(void);
+/* Runs that command, and returns the length of the first line that it writes; 0 if there is no command. */
+extern int paxoskv_settings_run_passphrase_command(char *passphrase, int size);
 
 /* Likewise of any such list; -1: item and *why say what is wrong. */
 extern int paxoskv_settings_parse_peers(const char *list, struct formation_peer peers[PAXOS_MAX_MEMBERS],

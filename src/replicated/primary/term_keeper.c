@@ -27,6 +27,7 @@
 #include "replicated/primary/checker.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/objects.h"
+#include "replicated/primary/relay_role.h"
 #include "replicated/primary/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
@@ -312,7 +313,7 @@ static void do_chores(Keeper *keeper)
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
 	worker_begin_transaction("maintaining the primary's term");
 	describe_node(keeper);
-	/* relay */
+	relay_role_maintain();
 	if (term != 0)
 	{
 		dissolve_if_unused(term);

@@ -33,15 +33,27 @@ sub new
 {
 	my ($class, $node, %settings) = @_;
 	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "connect: $!\n";
-	my $self = bless { socket => $socket }, $class;
+	my $self = bless { socket => $socket, path => $socket->peerpath }, $class;
 	%settings = (user => scalar getpwuid($<), database => 'postgres', 'paxoskv.commit_timeout' => '180s', %settings);
-	$self->ask(message('', pack('n2', 3, 0) . join('', map { "$_\0" } %settings) . "\0"));
+	$self->{login} = $self->ask(message('', pack('n2', 3, 0) . join('', map { "$_\0" } %settings) . "\0"));
 	return $self;
 }
 
 sub pid { return $_[0]{pid}; }
+# The answer to the startup packet.
+sub login { return $_[0]{login}; }
 sub send { my ($self, @messages) = @_; print { $self->{socket} } @messages; return; }
 sub ask { my ($self, @messages) = @_; $self->send(@messages); return $self->await; }
+
+# Sends a cancel request, and waits until the server has processed it.
+sub cancel
+{
+	my ($self) = @_;
+	my $socket = IO::Socket::UNIX->new(Peer => $self->{path}) or die "connect: $!\n";
+	print $socket message('', pack('n2', 1234, 5678) . $self->{key});
+	read $socket, my $nothing, 1;
+	return;
+}
 
 # What the server says up to the next ReadyForQuery, or until it closes the connection.
 sub await
@@ -53,7 +65,7 @@ sub await
 		my ($type, $length) = unpack 'a N', $head;
 		read $self->{socket}, my $body, $length - 4;
 		return \%answer if $type eq 'Z';
-		$self->{pid} = unpack 'N', $body if $type eq 'K';
+		@$self{qw(pid key)} = (unpack('N', $body), $body) if $type eq 'K';
 		push @{ $answer{values} }, unpack 'x2 N/a', $body if $type eq 'D';
 		next if $type ne 'E';
 		my %fields = map { substr($_, 0, 1) => substr $_, 1 } split /\0/, $body;

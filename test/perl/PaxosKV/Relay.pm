@@ -1,0 +1,92 @@
+package PaxosKV::Relay;
+
+# A PaxosKV::Cluster in primary mode whose nodes relay the sessions of role "app" and of the members of "apps".  Node 1 is the
+# primary, and stays so however busy the machine is.
+#
+#   my $cluster = PaxosKV::Relay->new(nodes => 2);
+#   is($cluster->login(2, 'user=app password=apple'), 'app on 1');
+
+use strict;
+use warnings;
+
+use parent 'PaxosKV::Cluster';
+
+use IPC::Run;
+use PaxosKV::Wire;
+
+use constant ROLE => 'paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes';
+
+sub new
+{
+	my ($class, %options) = @_;
+	my $self = $class->SUPER::new(%options, conf => <<SETTINGS . ($options{conf} // ''));
+listen_addresses = '127.0.0.1'
+paxoskv.relay_roles = 'app, +apps'
+paxoskv.primary_timeout = '120s'
+SETTINGS
+	$self->query(1, "SELECT paxos_replicate('public')");
+	$self->change("CREATE ROLE app LOGIN PASSWORD 'apple'; CREATE ROLE apps; GRANT ALL ON SCHEMA public TO app");
+	$self->wait_for("the relay role on node $_", sub { $self->query($_, "SELECT to_regrole('${\ROLE}')") }) for $self->ids;
+	return $self;
+}
+
+# Runs statements on node 1, and waits until the other nodes have replayed them.
+sub change
+{
+	my ($self, $script) = @_;
+	my $mark = 'replayed_' . ++$self->{changes};
+	$self->query(1, "$script; CREATE TABLE public.$mark ()");
+	for my $id ($self->up_ids)
+	{
+		$self->wait_for("replay on node $id", sub { $self->query($id, "SELECT to_regclass('public.$mark')") });
+	}
+	return;
+}
+
+# Reloads the configuration, and waits until new sessions have it.
+sub reload
+{
+	my ($self, $id) = @_;
+	my $before = $self->query($id, 'SELECT pg_conf_load_time()');
+	kill 'HUP', ($self->node($id)->pid_file)[0];
+	$self->wait_for("node $id to reload", sub { $self->query($id, 'SELECT pg_conf_load_time()') ne $before });
+	return;
+}
+
+sub configure
+{
+	my ($self, $id, $settings) = @_;
+	$self->node($id)->append_conf('postgresql.conf', $settings);
+	return $self->reload($id);
+}
+
+# Replaces pg_hba.conf.  The test's own superuser keeps its access.
+sub set_hba
+{
+	my ($self, $id, @lines) = @_;
+	PaxosKV::Cluster::write_lines($self->node($id)->data_dir . '/pg_hba.conf', 'local all ' . getpwuid($<) . ' trust', @lines);
+	return $self->reload($id);
+}
+
+# Runs psql over TCP, unless the connection string names a host.  Returns its output, followed by its error messages.  By
+# default it shows the session's user and node.
+sub login
+{
+	my ($self, $id, $connection, $script) = @_;
+	my $node = $self->node($id);
+	my ($out, $err) = ('', '');
+	$script //= "SELECT session_user || ' on ' || current_setting('paxoskv.node_id')";
+	my @command = ($node->installed_command('psql'), '-XAtqw', '-d', "host=127.0.0.1 port=${\$node->port} dbname=postgres $connection");
+	# psql may have exited before the script is written to it.
+	eval { IPC::Run::run(\@command, \$script, \$out, \$err, IPC::Run::timeout($self->patience)); 1 } or $@ =~ /Broken pipe/ or die $@;
+	return "$out$err" =~ s/\n\z//r;
+}
+
+# A PaxosKV::Wire session of role "app".
+sub wire
+{
+	my ($self, $id, %settings) = @_;
+	return PaxosKV::Wire->new($self->node($id), user => 'app', %settings);
+}
+
+1;
