@@ -64,6 +64,11 @@ static bool wants_input(const Stream *stream)
 	return is_empty(stream) && !stream->has_ended;
 }
 
+static bool can_read(const Stream *stream)
+{
+	return stream->is_readable && wants_input(stream);
+}
+
 static bool is_between_messages(const Stream *stream)
 {
 	return is_empty(stream) && stream->header_bytes == 0 && stream->missing_bytes == 0;
@@ -127,7 +132,7 @@ static void copy_up(Relay *relay)
 	Stream *up = &relay->up;
 	ssize_t n = 1;
 
-	if (up->is_readable && wants_input(up))
+	if (can_read(up))
 	{
 		fill(up, client_result(secure_read(MyProcPort, up->bytes, BUFFER_BYTES)));
 		relay->client_has_left = up->has_ended;
@@ -157,7 +162,7 @@ static void copy_down(Relay *relay)
 	Stream *down = &relay->down;
 	ssize_t n = 1;
 
-	if (down->is_readable && wants_input(down))
+	if (can_read(down))
 		fill(down, link_read(relay->link, down->bytes, BUFFER_BYTES));
 	while (!is_empty(down) && (n = client_result(secure_write(MyProcPort, down->bytes + down->begin,
 															  down->end - down->begin))) > 0)
@@ -252,6 +257,7 @@ void forward_session(Link *link)
 	if (pq_flush() != 0)
 		proc_exit(0);
 	take_buffered_input(&relay->up);
+	/* TLS may hold the rest of a record, which the socket would not signal. */
 	relay->up.is_readable = relay->down.is_readable = true;
 	SetLatch(MyLatch);
 	for (;;)
@@ -270,7 +276,7 @@ void forward_session(Link *link)
 			relay->end_ms = clock_ms() + LAST_REPLIES_MS;
 		if (relay->down.has_ended || (relay->end_ms != 0 && clock_ms() >= relay->end_ms))
 			end_session(relay);
-		if (!QueryCancelPending)
+		if (!QueryCancelPending && !can_read(&relay->up) && !can_read(&relay->down))
 			wait_for_events(relay);
 	}
 }

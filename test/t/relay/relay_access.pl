@@ -8,6 +8,7 @@ use Digest::MD5 qw(md5);
 use IO::Socket::INET;
 use PaxosKV::Certificates;
 use PaxosKV::Relay;
+use PaxosKV::Wire qw(query);
 use POSIX ();
 use Test::More;
 
@@ -72,6 +73,16 @@ SKIP:
 }
 is($cluster->login(2, "$app sslmode=require", "SELECT repeat('x', 3000000) = '${\('x' x 3000000)}', repeat('y', 3000000)"),
 	't|' . 'y' x 3000000, 'large messages over TLS');
+
+{
+	# The server reads half of this TLS record together with the startup packet, and OpenSSL keeps the rest.
+	$cluster->set_hba(2, 'host all all 127.0.0.1/32 trust');
+	my $input = PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0app\0database\0postgres\0\0")
+	  . query("SELECT 'length ' || length('" . 'x' x 12000 . "')") . PaxosKV::Wire::message('X', '');
+	my @command = (qw(openssl s_client -quiet -starttls postgres -connect), '127.0.0.1:' . $cluster->node(2)->port);
+	IPC::Run::run(\@command, \$input, \my $output, \my $errors, IPC::Run::timeout($cluster->patience));
+	like($output, qr/length 12000/, 'a long query that arrives together with the startup packet');
+}
 
 $cluster->change("SET password_encryption = md5; CREATE ROLE legacy LOGIN PASSWORD 'plum' IN ROLE apps");
 $cluster->set_hba(2, 'host all all 127.0.0.1/32 md5');
@@ -154,6 +165,14 @@ $cluster->configure(1, "paxoskv.relay_roles = 'app, +apps, twin'");
 $cluster->query(1, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN SUPERUSER');
 $cluster->query(2, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN');
 like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 2/, 'a local role does not become its namesake');
+
+{
+	# Node 2's bootstrap superuser gets the name of the primary's local role.
+	my $admin = PaxosKV::Wire->new($cluster->node(2));
+	$admin->ask(query("UPDATE pg_authid SET rolname = 'renamed' WHERE rolname = 'twin'; UPDATE pg_authid SET rolname = 'twin' WHERE oid = 10"));
+	like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 1/, '... nor does a bootstrap superuser');
+	$admin->ask(query("UPDATE pg_authid SET rolname = '$superuser' WHERE oid = 10"));
+}
 
 is( $cluster->login(2, $app, 'RESET ROLE; RESET SESSION AUTHORIZATION; DISCARD ALL; SELECT session_user, current_user'),
 	'app|app', 'the session has no other identity to return to');
