@@ -94,8 +94,8 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32
 		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */
 	pg_atomic_uint32 is_wanted; /* calls of paxos_replicate() that are waiting for the first term */
-	pg_atomic_uint32 has_abandoned_parts;
-	pg_atomic_uint64 transactions; /* numbers the commits */
+	pg_atomic_uint32 needs_cleanup; /* a term has begun, or a transaction has abandoned its parts */
+	pg_atomic_uint64 transactions;  /* numbers the commits */
 
 	pg_atomic_uint64 queued_slot;   /* apply: no transaction in the queue ends after this slot */
 	pg_atomic_uint64 replayed_slot; /* replay: the tables hold every command through this slot */
@@ -103,8 +103,8 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 replay_stopped;
 	char replay_error[512]; /* why replay is stopped or retrying, or "" */
 
-	pg_atomic_uint64 check_slot;   /* replay is paused at this slot until the checker has taken its snapshot */
-	pg_atomic_uint64 hashed_slot;  /* the checker's last result, until it has been compared with a majority */
+	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
+	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
 	pg_atomic_uint32 has_diverged; /* the comparison has failed; reset by the snapshot loader */
 
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */

@@ -5,7 +5,8 @@
  * secondary pauses replay after that step until it has one.  The scans then run beside the application.  A node whose hash differs
  * from that of a majority stops replay and loads a snapshot, even if it is the primary.
  *
- * On the primary, this worker also removes the parts of transactions that were aborted in mid-commit (M20).
+ * On the primary, this worker also removes the parts of transactions that were aborted in mid-commit (M20), and aligns the
+ * sequences, which a crash or a deposed primary may have left ahead on some node.
  */
 #include "postgres.h"
 
@@ -24,6 +25,7 @@
 #include "client/request.h"
 #include "replicated/primary/checker.h"
 #include "replicated/primary/commit.h"
+#include "replicated/primary/sequences.h"
 #include "replicated/primary/spool.h"
 #include "replicated/primary/term.h"
 #include "replicated/table.h"
@@ -149,7 +151,7 @@ void checker_schedule(void)
 	if (paxoskv_verify_interval > 0 && now - requested_ms >= (uint64) paxoskv_verify_interval * 1000 &&
 		put_key(PRIMARY_KEY_CHECK_REQUEST, "", now + YIELD_CHECK_MS) != 0)
 		requested_ms = now;
-	if (!is_check_requested() && pg_atomic_read_u32(&primary_board->has_abandoned_parts) == 0)
+	if (!is_check_requested() && pg_atomic_read_u32(&primary_board->needs_cleanup) == 0)
 		retry_ms = pause_ms = 0;
 	else if (now >= retry_ms)
 	{
@@ -205,7 +207,8 @@ void checker_verify(ClientVerified *nodes, int n)
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
 		return;
 	requested = put_key(PRIMARY_KEY_CHECK_REQUEST, "", deadline);
-	while (requested != 0 && (slot = finished_check(nodes, n, requested)) == 0 && request_time_left(deadline) > 0)
+	while (requested != 0 && (slot = finished_check(nodes, n, requested)) == 0 &&
+		   request_time_left(deadline) > 0)
 	{
 		CHECK_FOR_INTERRUPTS();
 		pg_usleep(VERIFY_POLL_US);
@@ -237,8 +240,10 @@ typedef struct Hashing
 
 pg_noreturn static void yield_to_ddl(void)
 {
-	ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-					errmsg("paxoskv is postponing the comparison of the replicated schemas because of concurrent DDL")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+		 errmsg("paxoskv is postponing the comparison of the replicated schemas because of concurrent DDL")));
 }
 
 static bool is_ours(const Hashing *scan, const LOCKTAG *tag)
@@ -348,30 +353,31 @@ static void check_as_primary(void)
 	finish_scan(&scan, primary_commit_last_slot(), loads);
 }
 
-/* ---------------------------------------------------------------- abandoned parts */
+/* ---------------------------------------------------------------- cleanup */
 
 /* A transaction that begins to submit parts after the slot was read gets later slots. */
-static void sweep_parts(void)
+static void clean_up(void)
 {
 	uint64 slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	Relation queue;
 
-	if (pg_atomic_exchange_u32(&primary_board->has_abandoned_parts, 0) == 0)
+	if (pg_atomic_exchange_u32(&primary_board->needs_cleanup, 0) == 0)
 		return;
 	for (int i = 0; i < MaxBackends; i++)
 		if (pg_atomic_read_u32(&primary_board->backends[i].has_parts) != 0)
 		{
-			pg_atomic_write_u32(&primary_board->has_abandoned_parts, 1);
+			pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
 			return;
 		}
-	worker_begin_transaction("removing the parts of aborted transactions");
-	(void) term_begin_write("remove parts");
+	worker_begin_transaction("cleaning up after aborted transactions");
+	(void) term_begin_write("clean up");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	queue = replay_queue_open(RowExclusiveLock);
 	replay_queue_sweep(queue, 0, slot);
 	table_close(queue, NoLock);
 	PopActiveSnapshot();
 	step_send(spool_write, STEP_SWEEP, list_make1(psprintf(UINT64_FORMAT, slot)));
+	sequences_send_all();
 	worker_end_transaction();
 }
 
@@ -391,7 +397,7 @@ void paxoskv_checker_main(Datum arg)
 		check_as_secondary(slot);
 	else if (primary_active_term() != 0)
 	{
-		sweep_parts();
+		clean_up();
 		check_as_primary();
 	}
 }

@@ -341,7 +341,7 @@ static void end_transaction(bool is_commit)
 		ProcDiePending = InterruptPending = true;
 	}
 	if (!is_commit && pg_atomic_read_u32(&own->has_parts) != 0)
-		pg_atomic_write_u32(&primary_board->has_abandoned_parts, 1);
+		pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
 	pg_memory_barrier();
 	pg_atomic_write_u32(&own->xid, InvalidTransactionId);
 	pg_atomic_write_u32(&own->has_parts, 0);

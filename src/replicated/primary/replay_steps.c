@@ -192,7 +192,10 @@ static void run_raw(Node *statement, const char *sql)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach (cell,
 			 pg_plan_queries(pg_analyze_and_rewrite_fixedparams(&raw, sql, NULL, 0, NULL), sql, 0, NULL))
+	{
+		replay_expects_statement = true;
 		ProcessUtility(lfirst(cell), sql, false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+	}
 	PopActiveSnapshot();
 	CommandCounterIncrement();
 }
@@ -451,6 +454,7 @@ void replay_begin(StepReplay *replay, bool is_snapshot)
 	*replay = (StepReplay){.is_snapshot = is_snapshot};
 	replay->step_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv step", ALLOCSET_DEFAULT_SIZES);
 	initStringInfo(&replay->pending);
+	replay_expects_statement = false;
 	replay_rows_begin();
 	PushCopiedSnapshot(GetLatestSnapshot());
 }

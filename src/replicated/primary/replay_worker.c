@@ -10,7 +10,6 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
@@ -203,6 +202,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 	begin_transaction(worker, "preparing to become the primary");
 	prepare_tables();
 	worker_end_transaction();
+	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
 	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
 	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
 	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
@@ -222,6 +222,7 @@ static void set_status(bool is_stopped, const char *error)
 	strlcpy(primary_board->replay_error, error, sizeof(primary_board->replay_error));
 	LWLockRelease(primary_board->lock);
 	pg_atomic_write_u32(&primary_board->replay_stopped, is_stopped);
+	primary_wake(PRIMARY_KEEPER);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
@@ -345,7 +346,7 @@ void paxoskv_replay_main(Datum arg)
 	ReplayWorker worker = {.batch_limit = BATCH_TRANSACTIONS};
 
 	pqsignal(SIGTERM, die);
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	worker_handle_reloads();
 	BackgroundWorkerUnblockSignals();
 	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
 	if (!primary_worker_attach(PRIMARY_REPLAY))

@@ -217,9 +217,12 @@ void privileges_record_for_schema(const char *schema)
 
 /* ---------------------------------------------------------------- replay */
 
+bool replay_expects_statement = false;
+
 void run_sql(const char *sql)
 {
 	SPI_connect();
+	replay_expects_statement = true;
 	if (SPI_execute(sql, false, 0) < 0)
 		elog(ERROR, "could not run \"%s\"", sql);
 	SPI_finish();

@@ -43,6 +43,9 @@ extern void role_replay_settings(const char *name, bool for_this_database, const
 extern void privileges_reset_for_schema(const char *schema);
 extern void privileges_reset_defaults(void);
 
+/* Set right before replay runs a utility statement, and reset by the utility hook, which refuses all others. */
+extern bool replay_expects_statement;
+
 /* Runs one statement as the current user. */
 extern void run_sql(const char *sql);
 

@@ -263,6 +263,20 @@ void moved_sequences_send(void)
 		send_of_other_session(lfirst_oid(cell));
 }
 
+void sequences_send_all(void)
+{
+	ListCell *cell;
+
+	foreach (cell, list_copy(list_all_sequences()))
+	{
+		Oid id = lfirst_oid(cell);
+
+		if (relation_is_replicated(id) && ConditionalLockRelationOid(id, ShareLock) &&
+			get_rel_relkind(id) == RELKIND_SEQUENCE && relation_is_replicated(id))
+			sequence_send_position(spool_write, id, true);
+	}
+}
+
 /* An entry stays until a command that carries it has taken effect, because other commits may overtake that command. */
 void moved_sequences_confirm(void)
 {

@@ -19,6 +19,8 @@ extern void moved_sequences_send(void);
 extern void moved_sequences_confirm(void);
 extern void moved_sequences_xact_event(XactEvent event);
 
+/* Spools the position of every replicated sequence.  Waits for no lock. */
+extern void sequences_send_all(void);
 extern void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back);
 extern void sequence_replay_position(Oid sequence, int64 value, bool is_called, bool may_move_back);
 

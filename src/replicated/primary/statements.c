@@ -24,6 +24,7 @@
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/statements.h"
@@ -282,22 +283,32 @@ static void check_other_statement(const Node *statement)
 		send_changes(statement_nesting <= 1);
 }
 
-static bool is_captured_elsewhere(ProcessUtilityContext context)
+/* Users' functions can run during replay.  What they changed would be changed on this node alone (M16). */
+static void check_statement_in_replay(const Node *statement)
 {
-	return context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || worker_kind != WORKER_OTHER;
+	bool is_expected = replay_expects_statement;
+
+	replay_expects_statement = false;
+	if (!is_expected && !IsA(statement, VariableSetStmt) && !IsA(statement, VariableShowStmt) &&
+		!IsA(statement, DoStmt) && !IsA(statement, CallStmt))
+		(void) term_begin_write("run a utility statement in a function");
 }
 
 void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
 					 RunStatement run, void *argument)
 {
 	const Node *statement = plan->utilityStmt;
+	bool is_part_of_other = context == PROCESS_UTILITY_SUBCOMMAND || creating_extension;
 	bool starts_transaction = (IsA(statement, TransactionStmt) &&
 							   ((const TransactionStmt *) statement)->kind <= TRANS_STMT_START) ||
 							  IsA(statement, VariableSetStmt);
 
 	term_check_session();
+	if (worker_kind == WORKER_SCHEMA_REPLAY && !is_part_of_other)
+		check_statement_in_replay(statement);
 	/* ROLLBACK may run in an aborted transaction, where catalogs cannot be read. */
-	if (is_captured_elsewhere(context) || (IsA(statement, TransactionStmt) && !starts_transaction))
+	if (is_part_of_other || worker_kind != WORKER_OTHER ||
+		(IsA(statement, TransactionStmt) && !starts_transaction))
 	{
 		run(argument);
 		return;
@@ -324,7 +335,7 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	effects_note_access(access, catalog, object, column, argument);
-	if (worker_kind != WORKER_OTHER)
+	if (am_replay_worker() || (worker_kind == WORKER_SCHEMA_REPLAY && creating_extension))
 		return;
 	if (access == OAT_FUNCTION_EXECUTE)
 		moved_sequences_note_function(object);

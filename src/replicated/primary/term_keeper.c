@@ -9,8 +9,8 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
-#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
@@ -350,6 +350,9 @@ static void cancel_blockers(Keeper *keeper)
 	uint64 now = boot_clock_ms();
 	bool is_urgent =
 		term_is_ours() || keeper->view.primary_id == 0 || now - keeper->changed_ms >= keeper->view.timeout_ms;
+	/* Given this, the iterator needs no catalog, and so no transaction. */
+	ArrayMetaState integers = {
+		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
 	ArrayIterator pids;
 	Datum value;
 	bool is_null;
@@ -360,7 +363,7 @@ static void cancel_blockers(Keeper *keeper)
 										  now - keeper->blocked_since_ms < (uint64) paxoskv_max_apply_delay)))
 		return;
 	pids = array_create_iterator(
-		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker->pid))), 0, NULL);
+		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker->pid))), 0, &integers);
 	while (array_iterate(pids, &value, &is_null))
 	{
 		int pid = DatumGetInt32(value);
@@ -437,7 +440,7 @@ void paxoskv_term_keeper_main(Datum arg)
 
 	pqsignal(SIGTERM, request_exit);
 	pqsignal(SIGINT, StatementCancelHandler);
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
+	worker_handle_reloads();
 	BackgroundWorkerUnblockSignals();
 	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
 	if (!primary_worker_attach(PRIMARY_KEEPER))

@@ -104,6 +104,8 @@ sub is_same_everywhere
 {
 	my ($self, $name) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	# A new primary aligns the sequences in the background, before it answers this.
+	$self->query($self->primary, 'SELECT paxos_verify()');
 	my $expected = $self->contents($self->primary);
 	my @differences = grep { !/: $/ } map { "node $_: " . first_difference($self->contents($_), $expected) } $self->secondaries;
 	return is(join("\n", @differences), '', "all nodes are the same $name");

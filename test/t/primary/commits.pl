@@ -141,9 +141,53 @@ subtest 'a primary that is cut off' => sub {
 	isnt($cluster->try($old, 'SET paxoskv.commit_timeout = 200; SELECT * FROM accounts')->{state},
 		'00000', 'the old primary serves no stale read');
 	$cluster->cut;
-	$cluster->query($_, 'ALTER SYSTEM RESET paxoskv.primary_timeout; SELECT pg_reload_conf()') for $cluster->ids;
 	$cluster->is_same_everywhere('after the partition');
-	is(notes($old, 'in doubt'), 0, 'a command that arrives after its term has no effect');
+	my $outcome = $cluster->query($other, "SELECT outcome FROM paxos_outcome('in doubt', give_up => true)");
+	is(notes($old, 'in doubt'), $outcome eq 'applied' ? 1 : 0, "the transaction ID tells its fate: $outcome");
+};
+
+subtest 'a command that arrives after its term' => sub {
+	my $old = $cluster->primary;
+	my ($other) = $cluster->secondaries;
+	my $writer = client_of($old);
+	my $pid = $writer->ask("BEGIN; INSERT INTO journal (note) VALUES ('late'); SELECT pg_backend_pid()")->{value};
+	my $commits = "SELECT count(*) FROM paxos_log(NULL, 100000) WHERE node_id = $old AND kind = 'transaction'";
+	my $keeper = $cluster->query($old, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+	my $consensus = $cluster->worker_pid($old, 'consensus');
+	my $before = $cluster->query($other, $commits);
+
+	# The command waits for the consensus worker, and the backend, which is stopped too, cannot withdraw it.
+	kill 'STOP', $consensus;
+	$writer->send('COMMIT');
+	wait_until_waiting($old, $pid, 'Extension');
+	kill 'STOP', $pid, $keeper;
+	$cluster->wait_for('a new primary', sub { my $id = $cluster->term_holder($other); $id != 0 && $id != $old });
+	kill 'CONT', $consensus;
+	$cluster->wait_for('the command to be chosen', sub { $cluster->query($other, $commits) > $before });
+	kill 'CONT', $pid, $keeper;
+	isnt($writer->await->{state}, '00000', 'is not acknowledged');
+	$cluster->query($_, 'ALTER SYSTEM RESET paxoskv.primary_timeout; SELECT pg_reload_conf()') for $cluster->ids;
+	is(join('', map { notes($_, 'late') } $cluster->ids), '000', '... and has no effect');
+};
+
+subtest 'an orphan' => sub {
+	my $old = $cluster->primary;
+	my $writer = client_of($old);
+	my $pid = $writer->ask('SELECT pg_backend_pid()')->{value};
+	my $term = term($old);
+	my $apply = $cluster->worker_pid($old, 'apply');
+
+	# Ending the term from outside is the only way to abort a transaction that was submitted.
+	kill 'STOP', $apply;
+	$writer->send("INSERT INTO journal (note) VALUES ('orphan')");
+	my ($other) = $cluster->secondaries;
+	$cluster->wait_for('the replay on another node', sub { notes($other, 'orphan') == 1 });
+	$cluster->query($old, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+	like($writer->await->{state}, qr/^(40003|lost)$/, 'is not reported as failed');
+	kill 'CONT', $apply;
+	$cluster->wait_for('a new term', sub { term($old) > $term });
+	is(notes($old, 'orphan'), 1, '... and is replayed on its own node');
+	$cluster->is_same_everywhere('after the orphan');
 };
 
 subtest 'switchover' => sub {

@@ -68,14 +68,15 @@ SQL
 		"Asia/Tokyo\nt", 'database settings and privileges on functions of paxoskv follow');
 	is($cluster->query($other, "SELECT count(*) FROM paxoskv.schema_history WHERE position('secret' IN step) > 0"),
 		0, 'no plaintext password is replicated');
-	is($cluster->query($other, "SELECT count(*) FROM paxos_log() AS l WHERE l::text ~ 'SCRAM'"), 0, 'paxos_log() shows no verifier');
+	is($cluster->query($other, "SELECT count(*) FROM paxos_log(NULL, 100000) AS l WHERE l::text ~ 'SCRAM'"), 0, 'paxos_log() shows no verifier');
 	is($cluster->try($secondary, 'ALTER ROLE app SUPERUSER')->{state}, '25006', 'a secondary cannot change a replicated role');
-	like($cluster->node($primary)->psql('template1', 'DROP ROLE readers', stderr => \my $error) && $error, qr/another database/,
-		'nor can another database');
+	$cluster->node($primary)->psql('template1', 'DROP ROLE readers', stderr => \my $error);
+	like($error, qr/another database/, 'nor can another database');
 };
 
 subtest 'an index function runs as the table\'s owner' => sub {
 	$cluster->as_app(<<'SQL');
+CREATE SEQUENCE s;
 CREATE FUNCTION attempt(sql text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
 	EXECUTE sql;
@@ -88,7 +89,8 @@ BEGIN
 	IF pg_catalog.current_setting('application_name') = '' THEN
 		PERFORM public.attempt('RESET ROLE'), public.attempt('RESET SESSION AUTHORIZATION'),
 			public.attempt('ALTER ROLE app SUPERUSER'), public.attempt('INSERT INTO public.t VALUES (666)'),
-			public.attempt('CREATE TABLE public.planted ()'), public.attempt('DROP TABLE public.t');
+			public.attempt('CREATE TABLE public.planted ()'), public.attempt('TRUNCATE public.t'),
+			public.attempt('SELECT pg_catalog.setval(''public.s'', 1)');
 	END IF;
 	RETURN $1;
 END $$;
@@ -99,7 +101,7 @@ INSERT INTO u VALUES (2);
 SQL
 	$cluster->query($secondary, 'SELECT paxos_sync(); SELECT paxos_resync()');
 	like(log_of($secondary), qr/refused to app: ALTER ROLE app SUPERUSER/, 'it has run, as that role');
-	unlike(log_of($secondary), qr/gained: /, '... and has achieved nothing, in replay or in the snapshot');
+	is(join(', ', log_of($secondary) =~ /LOG:  gained: (.*)/g), '', '... and has achieved nothing, in replay or in the snapshot');
 	$cluster->as_app('DROP INDEX hostile');
 	$cluster->is_same_everywhere('after the resync');
 };
@@ -122,7 +124,7 @@ SQL
 
 	$cluster->query($primary, $bypass);
 	set_on($primary, 'paxoskv.verify_interval = 1');
-	$cluster->wait_for('the scheduled check', sub { log_of($primary) =~ /this node needs a new copy/ });
+	$cluster->wait_for('the scheduled check', sub { log_of($primary) =~ /differ from those of the majority/ });
 	set_on($primary, 'paxoskv.verify_interval = 0');
 	$cluster->wait_for('the repair', sub { $cluster->try($primary, 'SELECT max(id) FROM u')->{out} eq '2' });
 	$cluster->is_same_everywhere('after a divergent primary was outvoted');
