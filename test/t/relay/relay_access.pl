@@ -75,7 +75,7 @@ is($cluster->login(2, "$app sslmode=require", "SELECT repeat('x', 3000000) = '${
 	't|' . 'y' x 3000000, 'large messages over TLS');
 
 {
-	# The server reads half of this TLS record together with the startup packet, and OpenSSL keeps the rest.
+	# The server reads part of the query together with the startup packet.  The rest is in the socket, or buffered by OpenSSL.
 	$cluster->set_hba(2, 'host all all 127.0.0.1/32 trust');
 	my $input = PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0app\0database\0postgres\0\0")
 	  . query("SELECT 'length ' || length('" . 'x' x 12000 . "')") . PaxosKV::Wire::message('X', '');
@@ -96,7 +96,11 @@ is($cluster->login(2, "user=app sslcert=$file{'app.crt'} sslkey=$file{'app.key'}
 like($cluster->login(2, "user=app sslcert=$file{'other.crt'} sslkey=$file{'other.key'}"),
 	qr/certificate authentication failed/, "cert: another role's certificate");
 
+SKIP:
 {
+	skip 'the server was built without LDAP', 2
+	  if $cluster->query(2, "SELECT setting FROM pg_config WHERE name = 'CONFIGURE'") !~ /--with-ldap/;
+
 	# An LDAP server that answers a simple bind.
 	my $ldap = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 5) or die "listen: $!";
 	my $stop = start_mock(sub {
