@@ -51,6 +51,8 @@ static ClientAuthentication_hook_type next_authentication = NULL;
 static set_rel_pathlist_hook_type next_rel_pathlist = NULL;
 static object_access_hook_type next_object_access = NULL;
 static emit_log_hook_type next_emit_log = NULL;
+static needs_fmgr_hook_type next_needs_fmgr = NULL;
+static fmgr_hook_type next_fmgr = NULL;
 
 /* Another extension's hook, or else PostgreSQL's standard function. */
 static planner_hook_type next_planner = NULL;
@@ -200,6 +202,20 @@ static void on_executor_finish(QueryDesc *query)
 		primary_statement_end(true);
 }
 
+/* ---------------------------------------------------------------- function calls */
+
+static bool on_needs_fmgr(Oid function)
+{
+	return replay_confines_function(function) || (next_needs_fmgr != NULL && next_needs_fmgr(function));
+}
+
+static void on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *private)
+{
+	replay_confine_function(event, function);
+	if (next_fmgr != NULL)
+		next_fmgr(event, function, private);
+}
+
 /* ---------------------------------------------------------------- DDL and other utility commands */
 
 static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
@@ -331,11 +347,14 @@ static void on_xact_event(XactEvent event, void *argument)
 {
 	relay_xact_event(event);
 	preempt_xact_event(event);
-	primary_xact_event(event);
-	deferred_writes_xact_event(event);
+	primary_check_xact_event(event);
+	if (event != XACT_EVENT_PRE_COMMIT || !primary_commit_is_needed())
+		deferred_writes_xact_event(event);
 	capture_xact_event(event);
 	two_phase_xact_event(event);
 	serializable_xact_event(event);
+	/* This one submits the transaction, after which nothing may refuse it (M4). */
+	primary_xact_event(event);
 
 	/* These only act once the outcome is final. */
 	autocommit_xact_event(event);
@@ -391,6 +410,11 @@ void hooks_install(void)
 	ProcessUtility_hook = on_utility;
 	next_object_access = object_access_hook;
 	object_access_hook = on_object_access;
+
+	next_needs_fmgr = needs_fmgr_hook;
+	needs_fmgr_hook = on_needs_fmgr;
+	next_fmgr = fmgr_hook;
+	fmgr_hook = on_fmgr;
 
 	RegisterXactCallback(on_xact_event, NULL);
 	RegisterSubXactCallback(on_subxact_event, NULL);

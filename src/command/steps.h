@@ -45,7 +45,7 @@ enum step_kind
 	STEP_NEW_HISTORY = 'H', /* no fields: discards the DDL history */
 	STEP_HISTORY = 'h',     /* the payload is a whole step, which is added to the history but not run */
 	STEP_COPY_NEEDED =
-		'C',          /* a schema's name: its rows are not in the log, so the node must load a snapshot */
+		'C',          /* a schema, and the one node that has its rows; all others must load a snapshot */
 	STEP_SWEEP = 'W', /* a slot: parts up to it belong to transactions that have ended */
 	STEP_CHECK = 'K'  /* no fields: every node hashes its tables as of this command */
 };
@@ -58,7 +58,7 @@ enum ddl_field
 	DDL_BOOTSTRAP_ROLE, /* the name of the primary's bootstrap superuser */
 	DDL_TRANSACTION_TIME,
 	DDL_STATEMENT_TIME,
-	DDL_RESULT,       /* the name that CREATE INDEX chose, or the bound that a partition got; else null */
+	DDL_RESULT, /* the name that an index got, the bound that a partition got, "rewritten" for ALTER TABLE, or null */
 	DDL_ADDED_VALUES, /* null, or a row: the values that ADD COLUMN gave to existing rows (ddl_inputs.h) */
 	DDL_FIELDS
 };

@@ -90,6 +90,7 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
+	pg_atomic_uint64 active_since;   /* a TimestampTz */
 	pg_atomic_uint64 valid_until_ms; /* by boot_clock_ms(); written by the keeper */
 	pg_atomic_uint32
 		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */

@@ -2,8 +2,9 @@
  * checker.c - a short-lived worker that hashes this node's replicated tables, and the comparison of the results (M24).
  *
  * All nodes hash the same state.  The primary holds back commits while it commits a STEP_CHECK and takes a snapshot, and each
- * secondary pauses replay after that step until it has one.  The scans then run beside the application.  A node whose hash differs
- * from that of a majority stops replay and loads a snapshot, even if it is the primary.
+ * secondary pauses replay after that step until it has one.  The scans then run beside the application.  A secondary that differs
+ * from both the primary and the majority stops replay and loads a snapshot.  The primary is never outvoted: secondaries replay the
+ * same steps, so they are no independent witnesses, and the primary may have the only copy of an acknowledged row.
  *
  * On the primary, this worker also removes the parts of transactions that were aborted in mid-commit (M20), and aligns the
  * sequences, which a crash or a deposed primary may have left ahead on some node.
@@ -96,9 +97,20 @@ static void compare_own_result(void)
 	uint64 slot = pg_atomic_read_u64(&primary_board->hashed_slot);
 	CheckResult own = slot != 0 ? result_of((uint32) paxoskv_node_id) : (CheckResult){0};
 	const char *majority = slot != 0 && own.slot == slot ? majority_hash(slot) : NULL;
+	CheckResult primary = majority != NULL ? result_of(primary_read_view().primary_id) : (CheckResult){0};
 
-	if (majority == NULL || !pg_atomic_compare_exchange_u64(&primary_board->hashed_slot, &slot, 0) ||
-		strcmp(majority, own.hash) == 0)
+	if (majority == NULL || primary.slot != slot ||
+		!pg_atomic_compare_exchange_u64(&primary_board->hashed_slot, &slot, 0))
+		return;
+	if (strcmp(majority, primary.hash) != 0)
+		ereport(
+			WARNING,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg(
+				 "paxoskv has found that the primary's replicated tables differ from those of the majority"),
+			 errhint("Dump both copies, and compare them. Then call paxos_resync() on each node whose copy "
+					 "is wrong.")));
+	if (strcmp(majority, primary.hash) != 0 || strcmp(majority, own.hash) == 0)
 		return;
 	pg_atomic_write_u32(&primary_board->has_diverged, 1);
 	primary_wake(PRIMARY_REPLAY);

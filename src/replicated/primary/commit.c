@@ -11,6 +11,7 @@
 
 #include "access/table.h"
 #include "access/transam.h"
+#include "catalog/namespace.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
 #include "storage/predicate.h"
@@ -85,6 +86,20 @@ void primary_commit_hold_back(bool hold)
 
 /* ---------------------------------------------------------------- orphans (M7) */
 
+/* Whatever fails after the submission, such as a full NOTIFY queue, must not tell the client that nothing was changed. */
+static void report_as_unknown(void *argument)
+{
+	int category = ERRCODE_TO_CATEGORY(geterrcode());
+
+	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING)
+		return;
+	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	errdetail("The transaction was submitted to the cluster, and may or may not be committed.");
+}
+
+/* On the stack from the verdict until XACT_EVENT_COMMIT.  An error unwinds the stack by itself. */
+static ErrorContextCallback late_error_callback = {.callback = report_as_unknown};
+
 static void set_in_doubt(bool is_in_doubt)
 {
 	xact.is_in_doubt = is_in_doubt;
@@ -112,18 +127,21 @@ static void check_for_orphans(void)
 
 /* ---------------------------------------------------------------- submitting */
 
-/* Apply may be waiting for a table of schema "replicated" that this transaction has only read. */
+/* Apply may be queued behind DDL or VACUUM FULL on one of its tables, which this transaction has only read. */
 static void release_locks_that_block_apply(void)
 {
+	Oid store_schema = get_namespace_oid(PAXOSKV_SCHEMA, true);
 	List *relations = NIL;
 	ListCell *cell;
 
 	xact.has_released_locks = true;
-	if (!OidIsValid(replicated_schema()))
-		return;
 	foreach (cell, locks_relations())
-		if (get_rel_namespace(lfirst_oid(cell)) == replicated_schema())
+	{
+		Oid schema = get_rel_namespace(lfirst_oid(cell));
+
+		if (OidIsValid(schema) && (schema == replicated_schema() || schema == store_schema))
 			relations = lappend_oid(relations, lfirst_oid(cell));
+	}
 	locks_release(relations, AccessShareLock);
 }
 
@@ -286,6 +304,8 @@ static void commit_through_log(void)
 	PreCommit_CheckForSerializationFailure();
 	check_for_orphans();
 	last_slot = submit_part(last, length, true);
+	late_error_callback.previous = error_context_stack;
+	error_context_stack = &late_error_callback;
 	take_from_queue(last_slot);
 	moved_sequences_confirm();
 	deferred_writes_forget();
@@ -300,15 +320,7 @@ static void commit_through_log(void)
 static void pre_commit(void)
 {
 	uint32 n_keys;
-	int n_optimistic_notes;
 
-	send_changes(true);
-	moved_sequences_send();
-	if (term_of_transaction() == 0)
-		return;
-	(void) capture_notes(&n_optimistic_notes);
-	if (n_optimistic_notes > 0)
-		refuse_both_modes();
 	(void) deferred_writes_operations(&n_keys);
 	if (spool_length() > 0 || n_keys > 0)
 		commit_through_log();
@@ -316,20 +328,31 @@ static void pre_commit(void)
 		spool_close();
 }
 
-static void pre_prepare(void)
+void primary_check_xact_event(XactEvent event)
 {
+	int n_optimistic_notes;
+
+	if (worker_kind != WORKER_OTHER || (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE))
+		return;
 	send_changes(true);
 	moved_sequences_send();
-	if (term_of_transaction() != 0)
+	if (term_of_transaction() == 0)
+		return;
+	if (event == XACT_EVENT_PRE_PREPARE)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot prepare a transaction that has changed or locked replicated objects"),
 						errhint("Use COMMIT instead.")));
+	(void) capture_notes(&n_optimistic_notes);
+	if (n_optimistic_notes > 0)
+		refuse_both_modes();
 }
 
 static void end_transaction(bool is_commit)
 {
 	PrimaryBackend *own = primary_own_backend();
 
+	if (error_context_stack == &late_error_callback)
+		error_context_stack = late_error_callback.previous;
 	if (xact.skips_wal_flush)
 		synchronous_commit = xact.synchronous_commit;
 	if (xact.is_in_doubt && !is_commit)
@@ -358,12 +381,8 @@ static void end_transaction(bool is_commit)
 
 void primary_xact_event(XactEvent event)
 {
-	if (worker_kind != WORKER_OTHER)
-		primary_notes.n = 0;
-	else if (event == XACT_EVENT_PRE_COMMIT)
+	if (event == XACT_EVENT_PRE_COMMIT && term_of_transaction() != 0)
 		pre_commit();
-	else if (event == XACT_EVENT_PRE_PREPARE)
-		pre_prepare();
 	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
 		return;
 	if (term_of_transaction() != 0)

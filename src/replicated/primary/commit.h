@@ -19,6 +19,7 @@ extern uint64 primary_commit_last_slot(void);
 extern void primary_commit_hold_back(bool hold);
 
 /* Called by hooks.c, for all of primary mode. */
+extern void primary_check_xact_event(XactEvent event);
 extern void primary_xact_event(XactEvent event);
 extern void primary_subxact_event(SubXactEvent event, SubTransactionId id);
 

@@ -179,17 +179,21 @@ static void check_local_object(const ObjectAddress *address)
 	}
 }
 
-/* A failed CREATE INDEX CONCURRENTLY leaves such an index on the primary alone. */
+void refuse_invalid_index(Oid index)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot change invalid index \"%s\"", get_rel_name(index)),
+			 errdetail("It exists only on this node."), errhint("Drop the index, and create it again.")));
+}
+
 static void check_not_invalid_index(const TouchedObject *touched)
 {
 	Oid id = touched->address.objectId;
 
 	if (touched->address.classId == RelationRelationId && get_rel_relkind(id) == RELKIND_INDEX &&
 		!get_index_isvalid(id))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot change invalid index \"%s\"", get_rel_name(id)),
-				 errdetail("It exists only on this node."), errhint("Drop the index, and create it again.")));
+		refuse_invalid_index(id);
 }
 
 /* ---------------------------------------------------------------- local or replicated */
@@ -368,7 +372,7 @@ static char *computed_result(const Ddl *ddl)
 	if (command != NULL && command->subtype == AT_AttachPartition)
 		return describe_relation(PARTITION_BOUND,
 								 RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
-	return NULL;
+	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
 }
 
 /* A partitioned table stores no values, so they are read from the first table that has got the columns without a rewrite. */
@@ -488,6 +492,7 @@ static void check_replicable(const Ddl *ddl)
 				 errmsg("cannot replicate DDL that runs inside another DDL statement"),
 				 errhint("Run it separately instead of from an event trigger, a default or a query.")));
 	term_check_members(NULL);
+	statement_check_sources(ddl->statement);
 	foreach (cell, ddl->effects.touched)
 	{
 		const TouchedObject *touched = lfirst(cell);

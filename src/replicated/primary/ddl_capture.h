@@ -8,6 +8,7 @@
 
 #include "nodes/plannodes.h"
 
+#include "pg_compat.h"
 #include "replicated/primary/ddl_effects.h"
 
 extern void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument);
@@ -16,6 +17,8 @@ extern void ddl_capture_refill(const Node *statement, RunStatement run, void *ar
 
 /* Raises 0A000 if the other nodes could not have this replicated object, because of what it depends on or where it is stored. */
 extern void ddl_check_replicable(Oid catalog, Oid object);
+/* A failed CREATE INDEX CONCURRENTLY leaves an invalid index on the primary alone. */
+pg_noreturn extern void refuse_invalid_index(Oid index);
 /* Returns the roles (OIDs) that the statement names. */
 extern List *ddl_named_roles(Node *statement);
 

@@ -238,15 +238,37 @@ static Placements place_new_relation(const RangeVar *name)
 
 /* ---------------------------------------------------------------- placements of statements */
 
-static Placement place_create_table(const CreateStmt *create)
+/* LIKE and %TYPE leave no dependency behind, which could be checked afterwards. */
+static bool copies_local_definition(const Node *node)
 {
-	Placements placements = place_new_relation(create->relation);
+	const List *children = NIL;
 	ListCell *cell;
 
-	foreach (cell, create->tableElts)
-		if (HAS(placements, PLACED_REPLICATED) && IsA(lfirst(cell), TableLikeClause))
-			placements |= place_relation(lfirst_node(TableLikeClause, cell)->relation);
-	return only_placement(placements);
+	if (node == NULL)
+		return false;
+	if (IsA(node, TableLikeClause))
+		return HAS(place_relation(((const TableLikeClause *) node)->relation), PLACED_LOCAL);
+	if (IsA(node, TypeName) && ((const TypeName *) node)->pct_type)
+		return HAS(place_object(OBJECT_COLUMN, (Node *) ((const TypeName *) node)->names), PLACED_LOCAL);
+	if (IsA(node, FunctionParameter))
+		return copies_local_definition((const Node *) ((const FunctionParameter *) node)->argType);
+	if (IsA(node, CreateStmt))
+		children = ((const CreateStmt *) node)->tableElts;
+	else if (IsA(node, CreateSchemaStmt))
+		children = ((const CreateSchemaStmt *) node)->schemaElts;
+	else if (IsA(node, CreateFunctionStmt))
+		children = lappend(list_copy(((const CreateFunctionStmt *) node)->parameters),
+						   ((const CreateFunctionStmt *) node)->returnType);
+	foreach (cell, children)
+		if (copies_local_definition(lfirst(cell)))
+			return true;
+	return false;
+}
+
+void statement_check_sources(const Node *statement)
+{
+	if (copies_local_definition(statement))
+		refuse_mixed_statement();
 }
 
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
@@ -408,7 +430,7 @@ Placement statement_placement(Node *statement)
 	switch (nodeTag(statement))
 	{
 		case T_CreateStmt:
-			return place_create_table((CreateStmt *) statement);
+			return only_placement(place_new_relation(((CreateStmt *) statement)->relation));
 		case T_CreateTableAsStmt:
 			return only_placement(place_new_relation(((CreateTableAsStmt *) statement)->into->rel));
 		case T_CreateSeqStmt:

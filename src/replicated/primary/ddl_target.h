@@ -22,6 +22,9 @@ extern bool statement_is_about_roles(const Node *statement);
  */
 extern Placement statement_placement(Node *statement);
 
+/* Raises 0A000 if the statement, which is replicated, copies something from a local relation. */
+extern void statement_check_sources(const Node *statement);
+
 /* Returns the relation that the statement changes, or InvalidOid.  No lock is taken. */
 extern Oid statement_relation(const Node *statement);
 /* Returns the statement's RoleSpec nodes, which the caller may modify. */

@@ -115,6 +115,7 @@ static void load_cache(void)
 		cache.memory =
 			AllocSetContextCreate(TopMemoryContext, "paxoskv replicated objects", ALLOCSET_SMALL_SIZES);
 		CacheRegisterSyscacheCallback(NAMESPACEOID, invalidate, (Datum) 0);
+		CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, invalidate, (Datum) 0);
 		CacheRegisterRelcacheCallback(invalidate_relation, (Datum) 0);
 	}
 	while (!cache.is_valid)
@@ -129,6 +130,12 @@ static void load_cache(void)
 			read_list();
 		cache.is_valid = cache.invalidations == invalidations;
 	}
+}
+
+uint64 objects_invalidations(void)
+{
+	load_cache();
+	return cache.invalidations;
 }
 
 bool objects_are_replicated(void)

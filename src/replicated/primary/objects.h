@@ -43,6 +43,8 @@ extern bool relation_is_replicated(Oid relation);
 
 extern Placement object_placement(Oid catalog, Oid object);
 
+/* Changes whenever the list, a schema or a role membership may have changed. */
+extern uint64 objects_invalidations(void);
 extern bool objects_contain(ListedKind kind, const char *name);
 extern List *objects_names(ListedKind kind);
 /* Changes the list on this node, and nothing else.  "new_name" is only for LIST_RENAME. */

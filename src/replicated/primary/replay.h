@@ -21,6 +21,7 @@ typedef struct StepReplay
 	StringInfoData pending; /* the beginning of a step that continues in the next piece */
 	MemoryContext step_memory;
 	bool is_snapshot;
+	List *schemas_aside; /* String nodes: this node's own schemas that are in the history's way */
 	/* What the steps have asked for. */
 	bool has_ddl;
 	bool wants_check;
@@ -39,6 +40,10 @@ extern void replay_finish(StepReplay *replay);
 
 /* Called by hooks.c: returns true if it has skipped the query that validates a foreign key (M14). */
 extern bool replay_skips_query(QueryDesc *query);
+
+/* Called by hooks.c, as needs_fmgr_hook and fmgr_hook: an ordinary role's function never runs as a superuser in replayed DDL. */
+extern bool replay_confines_function(Oid function);
+extern void replay_confine_function(FmgrHookEventType event, const FmgrInfo *function);
 
 /* Makes the schemas ordinary ones on this node. */
 extern void replay_stop_replicating(const char *schema);
@@ -59,6 +64,8 @@ extern Identity replay_become(Oid role);
 extern void replay_restore(Identity identity);
 
 extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);
+
+extern void replay_empty_table(Oid table);
 
 extern void replay_rows_begin(void);
 extern void replay_select_table(const List *fields);

@@ -6,16 +6,20 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "command/row.h"
 #include "replicated/primary/replay.h"
@@ -38,8 +42,7 @@ typedef struct Target
 	ReplicatedTable *table;
 	RowWriter writer;
 	uint32 checksum;
-	bool runs_functions; /* it has an index with an expression or a predicate */
-	Relation index;      /* on the key columns, or NULL */
+	Relation index; /* on the key columns, or NULL */
 	bool has_unique_key;
 } Target;
 
@@ -74,21 +77,86 @@ void replay_restore(Identity identity)
 	SetUserIdAndSecContext(identity.user, identity.security);
 }
 
+/* The schemas in which only roles that have the privileges of role $1 can create objects. */
+#define TRUSTED_SCHEMAS                                                                                      \
+	"SELECT nspname FROM pg_namespace WHERE NOT EXISTS (SELECT FROM (SELECT nspowner UNION SELECT grantee "  \
+	"FROM aclexplode(nspacl) WHERE privilege_type = 'CREATE') AS c (creator) WHERE CASE creator WHEN 0 "     \
+	"THEN true "                                                                                             \
+	"WHEN 'pg_database_owner'::regrole THEN NOT pg_has_role((SELECT datdba FROM pg_database "                \
+	"WHERE datname = current_database()), $1::oid, 'MEMBER') ELSE NOT pg_has_role(creator, $1::oid, "        \
+	"'MEMBER') END) "                                                                                        \
+	"ORDER BY nspname <> 'public', nspname"
+
 /*
- * An index function may call others by unqualified names.  The writer's own search_path is not used, because it would let the
- * writer choose code that runs as the owner.
+ * An index function may call others by unqualified names.  Neither the writer's search_path nor a schema in which others can create
+ * functions is used, because either would let them choose code that runs as the table's owner.
  */
-static void set_search_path(const char *schema)
+static const char *search_path_of_owner(Oid owner)
 {
-	StringInfoData path;
+	static char *path = NULL;
+	static Oid path_owner = InvalidOid;
+	static uint64 path_invalidations = 0;
+	uint64 invalidations = objects_invalidations();
+	StringInfoData text;
 	ListCell *cell;
 
-	initStringInfo(&path);
-	appendStringInfo(&path, "%s, public", quote_identifier(schema));
-	foreach (cell, objects_names(LISTED_SCHEMA))
-		appendStringInfo(&path, ", %s", quote_identifier(lfirst(cell)));
-	(void) set_config_option("search_path", path.data, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-							 false);
+	if (path != NULL && path_owner == owner && path_invalidations == invalidations)
+		return path;
+	initStringInfo(&text);
+	appendStringInfoString(&text, "pg_catalog");
+	foreach (cell, catalog_query(TRUSTED_SCHEMAS, psprintf("%u", owner)))
+		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
+			appendStringInfo(&text, ", %s", quote_identifier(lfirst(cell)));
+	if (path != NULL)
+		pfree(path);
+	path = NULL;
+	path = MemoryContextStrdup(TopMemoryContext, text.data);
+	path_owner = owner;
+	path_invalidations = invalidations;
+	return path;
+}
+
+static bool has_computed_index(Oid id)
+{
+	Relation table = table_open(id, NoLock);
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, RelationGetIndexList(table))
+	{
+		HeapTuple index = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(cell)));
+
+		if (!HeapTupleIsValid(index))
+			continue;
+		found |= !heap_attisnull(index, Anum_pg_index_indexprs, NULL) ||
+				 !heap_attisnull(index, Anum_pg_index_indpred, NULL);
+		ReleaseSysCache(index);
+	}
+	table_close(table, NoLock);
+	return found;
+}
+
+/* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
+static Identity become_owner(Oid table)
+{
+	Oid owner = relation_owner(table);
+	const char *path = has_computed_index(table) ? search_path_of_owner(owner) : NULL;
+	Identity identity = replay_become(owner);
+
+	if (path != NULL)
+		(void) set_config_option("search_path", path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 false);
+	return identity;
+}
+
+void replay_empty_table(Oid table)
+{
+	Identity identity;
+
+	LockRelationOid(table, AccessExclusiveLock);
+	identity = become_owner(table);
+	rewrite_table(table, false);
+	replay_restore(identity);
 }
 
 /* ---------------------------------------------------------------- tables */
@@ -126,12 +194,6 @@ static Target *open_target(Oid id)
 	target->checksum = columns_checksum(target->table);
 	row_writer_open(&target->writer, target->table);
 	target->writer.checks_constraints = false;
-	for (int i = 0; i < target->writer.result->ri_NumIndices; i++)
-	{
-		const IndexInfo *index = target->writer.result->ri_IndexRelationInfo[i];
-
-		target->runs_functions |= index->ii_Expressions != NIL || index->ii_Predicate != NIL;
-	}
 	rows.targets = lappend(rows.targets, target);
 	return target;
 }
@@ -180,8 +242,7 @@ void replay_select_table(const List *fields)
 	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
 		step_refuse_malformed();
 	id = replay_find_relation(list_nth(fields, TABLE_SCHEMA), list_nth(fields, TABLE_NAME), RowExclusiveLock);
-	/* Even preparing an index evaluates the constant parts of its expressions. */
-	rows.identity = replay_become(relation_owner(id));
+	rows.identity = become_owner(id);
 	context = MemoryContextSwitchTo(rows.memory);
 	target = open_target(id);
 	MemoryContextSwitchTo(context);
@@ -189,8 +250,6 @@ void replay_select_table(const List *fields)
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
 						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
 	use_key(target, fields);
-	if (target->runs_functions)
-		set_search_path(list_nth(fields, TABLE_SCHEMA));
 	rows.selected = target;
 }
 

@@ -8,10 +8,12 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "commands/matview.h"
 #include "access/table.h"
+#include "commands/schemacmds.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -25,7 +27,9 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
+#include "base/crc32c.h"
 #include "catalog/store_tables.h"
 #include "command/row.h"
 #include "replicated/ddl_execute.h"
@@ -34,8 +38,8 @@
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/sequences.h"
-#include "replicated/row_writer.h"
 #include "replicated/snapshot.h"
+#include "shared/settings.h"
 
 static bool is_replaying_ddl = false;
 
@@ -94,6 +98,24 @@ static PartitionBoundSpec *parse_bound(const char *bound)
 	return castNode(CreateStmt, raw->stmt)->partbound;
 }
 
+static void skip_validation(const List *constraints)
+{
+	ListCell *cell;
+
+	foreach (cell, constraints)
+		if (lfirst_node(Constraint, cell)->contype == CONSTR_CHECK)
+			lfirst_node(Constraint, cell)->skip_validation = true;
+}
+
+static Node *null_literal(void)
+{
+	A_Const *literal = makeNode(A_Const);
+
+	literal->isnull = true;
+	literal->location = -1;
+	return (Node *) literal;
+}
+
 /* M14: the primary has validated the constraints.  They are still marked as valid, which "initially_valid" decides. */
 static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 {
@@ -105,6 +127,12 @@ static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 
 		if (command->subtype == AT_AddConstraint)
 			castNode(Constraint, command->def)->skip_validation = true;
+		if (command->subtype == AT_AddColumn)
+			skip_validation(castNode(ColumnDef, command->def)->constraints);
+		/* The table has been emptied, and the expression may use objects that only the primary has. */
+		if (command->subtype == AT_AlterColumnType && result != NULL &&
+			castNode(ColumnDef, command->def)->raw_default != NULL)
+			castNode(ColumnDef, command->def)->raw_default = null_literal();
 		if (command->subtype == AT_AttachPartition && result != NULL)
 			castNode(PartitionCmd, command->def)->bound = parse_bound(result);
 	}
@@ -143,6 +171,24 @@ static void adapt_sequence(AlterSeqStmt *alter)
 		alter->options = lappend(alter->options, makeDefElem("restart", NULL, -1));
 }
 
+/* Only a superuser may attach a setting to a function if the setting's library is not loaded, as it was on the primary. */
+static void load_libraries_of_settings(const List *options)
+{
+	ListCell *cell;
+	ListCell *library;
+
+	foreach (cell, options)
+	{
+		const VariableSetStmt *set = (const VariableSetStmt *) lfirst_node(DefElem, cell)->arg;
+
+		if (set != NULL && IsA(set, VariableSetStmt) && set->name != NULL && strchr(set->name, '.') != NULL)
+			foreach (library, catalog_query("SELECT DISTINCT probin FROM pg_proc "
+											"WHERE probin = '$libdir/' || split_part($1, '.', 1)",
+											set->name))
+				load_file(lfirst(library), false);
+	}
+}
+
 static void adapt_statement(Node *statement, const List *fields)
 {
 	char *result = list_nth(fields, DDL_RESULT);
@@ -152,6 +198,10 @@ static void adapt_statement(Node *statement, const List *fields)
 		adapt_alter_table((AlterTableStmt *) statement, result);
 	else if (IsA(statement, IndexStmt))
 		adapt_index((IndexStmt *) statement, result);
+	else if (IsA(statement, CreateFunctionStmt))
+		load_libraries_of_settings(((CreateFunctionStmt *) statement)->options);
+	else if (IsA(statement, AlterFunctionStmt))
+		load_libraries_of_settings(((AlterFunctionStmt *) statement)->actions);
 	else if (IsA(statement, AlterSeqStmt))
 		adapt_sequence((AlterSeqStmt *) statement);
 	else if (IsA(statement, CreateStmt) && result != NULL)
@@ -182,6 +232,41 @@ bool replay_skips_query(QueryDesc *query)
 	query->dest->rStartup(query->dest, query->operation, query->tupDesc);
 	query->dest->rShutdown(query->dest);
 	return true;
+}
+
+/* M16: a dump runs as a superuser, and PostgreSQL evaluates constant calls of users' functions even for an empty table. */
+static Oid unprivileged_owner(Oid function)
+{
+	HeapTuple tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Oid owner = HeapTupleIsValid(tuple) ? ((Form_pg_proc) GETSTRUCT(tuple))->proowner : BOOTSTRAP_SUPERUSERID;
+
+	if (HeapTupleIsValid(tuple))
+		ReleaseSysCache(tuple);
+	return superuser_arg(owner) ? InvalidOid : owner;
+}
+
+bool replay_confines_function(Oid function)
+{
+	return is_replaying_ddl && superuser() && OidIsValid(unprivileged_owner(function));
+}
+
+/* Calls nest, but only the outermost one is made as a superuser, so one saved identity is enough. */
+void replay_confine_function(FmgrHookEventType event, const FmgrInfo *function)
+{
+	static int depth = 0;
+	static Oid caller;
+	static int security;
+
+	if (event == FHET_START && depth > 0)
+		depth++;
+	else if (event == FHET_START && replay_confines_function(function->fn_oid))
+	{
+		GetUserIdAndSecContext(&caller, &security);
+		SetUserIdAndSecContext(unprivileged_owner(function->fn_oid), security);
+		depth = 1;
+	}
+	else if (event != FHET_START && depth > 0 && --depth == 0)
+		SetUserIdAndSecContext(caller, security);
 }
 
 static void run_raw(Node *statement, const char *sql)
@@ -330,9 +415,43 @@ static void adopt_schema(const char *name)
 	privileges_reset_for_schema(name);
 }
 
-static void replay_object(const StepReplay *replay, const List *fields)
+/*
+ * The history may create a schema that was stopped later, and of which this node has kept its copy.  That copy is moved out of
+ * the way until the history gets to the stop.
+ */
+static char *name_aside(const char *name)
 {
-	const char *name = lthird(fields);
+	return psprintf("paxoskv_aside_%08x", crc32c(0, name, strlen(name)));
+}
+
+static void set_schema_aside(StepReplay *replay, const char *name)
+{
+	Oid schema = get_namespace_oid(name, true);
+	MemoryContext context;
+
+	if (!OidIsValid(schema) || objects_contain(LISTED_SCHEMA, name) || objects_in_schema(schema) == NIL)
+		return;
+	(void) RenameSchema(name, name_aside(name));
+	CommandCounterIncrement();
+	context = MemoryContextSwitchTo(MemoryContextGetParent(replay->step_memory));
+	replay->schemas_aside = lappend(replay->schemas_aside, makeString(pstrdup(name)));
+	MemoryContextSwitchTo(context);
+}
+
+/* The history has rebuilt the schema, but the snapshot has no rows for it. */
+static void drop_stopped_schema(StepReplay *replay, char *name)
+{
+	replay_drop_schema(name);
+	if (!list_member(replay->schemas_aside, makeString(name)))
+		return;
+	(void) RenameSchema(name_aside(name), name);
+	CommandCounterIncrement();
+	replay->schemas_aside = list_delete(replay->schemas_aside, makeString(name));
+}
+
+static void replay_object(StepReplay *replay, const List *fields)
+{
+	char *name = lthird(fields);
 	ListAction action;
 	ListedKind kind;
 
@@ -342,8 +461,10 @@ static void replay_object(const StepReplay *replay, const List *fields)
 	kind = (ListedKind) * (const char *) lsecond(fields);
 	if (action == LIST_RENAME && lfourth(fields) == NULL)
 		step_refuse_malformed();
-	if (kind == LISTED_ROLE && action == LIST_ADOPT)
-		role_replay_adopt(name);
+	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD) && replay->is_snapshot)
+		set_schema_aside(replay, name);
+	if (kind == LISTED_ROLE && (action == LIST_ADOPT || action == LIST_ADD))
+		role_replay_adopt(name, action == LIST_ADOPT);
 	else if (kind == LISTED_ROLE && action == LIST_RENAME)
 		role_replay_rename(name, lfourth(fields));
 	else if (kind == LISTED_ROLE && action == LIST_REMOVE)
@@ -351,7 +472,7 @@ static void replay_object(const StepReplay *replay, const List *fields)
 	else if (kind == LISTED_SCHEMA && action == LIST_ADOPT)
 		adopt_schema(name);
 	else if (kind == LISTED_SCHEMA && action == LIST_STOP && replay->is_snapshot)
-		replay_drop_schema(name); /* the history has rebuilt it, but the snapshot has no rows for it */
+		drop_stopped_schema(replay, name);
 	else if (kind == LISTED_SCHEMA && action == LIST_STOP)
 		replay_stop_replicating(name);
 	objects_change(action, kind, name, lfourth(fields));
@@ -364,7 +485,7 @@ static void replay_empty(const List *fields)
 	Oid id = replay_find_relation(linitial(fields), lsecond(fields), AccessExclusiveLock);
 	Relation table;
 
-	rewrite_table(id, false);
+	replay_empty_table(id);
 	table = table_open(id, NoLock);
 	if (table->rd_rel->relkind == RELKIND_MATVIEW)
 		SetMatViewPopulatedState(table, is_true(lthird(fields)));
@@ -378,12 +499,44 @@ static void replay_sequence(const List *fields)
 							 is_true(list_nth(fields, 4)));
 }
 
+/* The node that has the rows gets here if it has lost its own commit in a crash.  All other nodes depend on it. */
+static void replay_adoption(const List *fields)
+{
+	const char *name = linitial(fields);
+	Oid schema = name != NULL ? get_namespace_oid(name, true) : InvalidOid;
+	ListCell *cell;
+
+	if (number_of(lsecond(fields)) != paxoskv_node_id || !OidIsValid(schema) ||
+		objects_in_schema(schema) == NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_COPY_NEEDED),
+				 errmsg("the existing rows of schema \"%s\" have to be copied from the primary", name)));
+	(void) ddl_lock(ExclusiveLock, true);
+	objects_change(LIST_ADOPT, LISTED_SCHEMA, name, NULL);
+	foreach (cell, relations_of_schema(schema, RELKIND_RELATION))
+		capture_trigger_ensure(lfirst_oid(cell));
+}
+
+/* The objects exist already, so only the list and the history change. */
+static void replay_passive_step(const char *step, uint32 length)
+{
+	List *fields;
+
+	history_append(step, length);
+	if (length < STEP_HEADER_BYTES || step[0] != STEP_OBJECT)
+		return;
+	fields = step_fields(step + STEP_HEADER_BYTES, length - STEP_HEADER_BYTES, 4);
+	if (lsecond(fields) == NULL || lthird(fields) == NULL)
+		step_refuse_malformed();
+	objects_change(LIST_ADD, (ListedKind) * (const char *) lsecond(fields), lthird(fields), NULL);
+}
+
 static void replay_history_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
 {
 	if (kind == STEP_NEW_HISTORY)
 		history_clear();
 	else if (kind == STEP_HISTORY)
-		history_append(payload, length);
+		replay_passive_step(payload, length);
 	else
 		history_append(payload - STEP_HEADER_BYTES, STEP_HEADER_BYTES + length);
 	if (kind == STEP_DDL)
@@ -435,9 +588,7 @@ static void replay_step(StepReplay *replay, enum step_kind kind, const char *pay
 	else if (kind == STEP_SWEEP)
 		replay->sweep_slot = (uint64) number_of(linitial(step_fields(payload, length, 1)));
 	else if (kind == STEP_COPY_NEEDED)
-		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
-						errmsg("the existing rows of schema \"%s\" have to be copied from the primary",
-							   (char *) linitial(step_fields(payload, length, 1)))));
+		replay_adoption(step_fields(payload, length, 2));
 	else if (kind == STEP_EMPTY || kind == STEP_DDL || kind == STEP_OBJECT || kind == STEP_SETTINGS ||
 			 kind == STEP_NEW_HISTORY || kind == STEP_HISTORY)
 		replay_exclusive_step(replay, kind, payload, length);
@@ -504,6 +655,10 @@ void replay_end_stream(StepReplay *replay)
 
 void replay_finish(StepReplay *replay)
 {
+	if (replay->schemas_aside != NIL)
+		ereport(ERROR, (errcode(ERRCODE_DUPLICATE_SCHEMA),
+						errmsg("schema \"%s\" is replicated, but this node has its own objects in it",
+							   strVal(linitial(replay->schemas_aside)))));
 	replay_close_tables();
 	PopActiveSnapshot();
 }

@@ -16,6 +16,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 #include "base/log_limit.h"
 #include "catalog/replay_queue.h"
@@ -24,7 +25,7 @@
 #include "replicated/primary/replay.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/primary/term.h"
-#include "replicated/row_writer.h"
+#include "replicated/table.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
@@ -45,6 +46,7 @@ typedef struct ReplayWorker
 	uint64 position; /* no transaction in the queue ends at or before this slot */
 	uint32 loads;    /* the board's count when "position" was last valid */
 	uint64 swept_term;
+	bool has_no_unlogged_rows;
 	int batch_limit;
 	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
 	uint64 pause_ms;
@@ -181,10 +183,11 @@ static bool replay_batch(ReplayWorker *worker)
 /* ---------------------------------------------------------------- becoming the primary */
 
 /* pg_upgrade drops internal triggers.  Unlogged tables start empty, as after a crash, because their rows are not replicated. */
-static void prepare_tables(void)
+static void prepare_tables(ReplayWorker *worker)
 {
 	ListCell *cell;
 
+	begin_transaction(worker, "preparing the replicated tables");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	foreach (cell, objects_relations())
 	{
@@ -192,17 +195,19 @@ static void prepare_tables(void)
 
 		capture_trigger_ensure(id);
 		if (get_rel_relkind(id) == RELKIND_RELATION && get_rel_persistence(id) == RELPERSISTENCE_UNLOGGED)
-			rewrite_table(id, false);
+			replay_empty_table(id);
 	}
 	PopActiveSnapshot();
+	worker_end_transaction();
+	worker->has_no_unlogged_rows = true;
 }
 
 static void activate(ReplayWorker *worker, uint64 term)
 {
-	begin_transaction(worker, "preparing to become the primary");
-	prepare_tables();
-	worker_end_transaction();
+	prepare_tables(worker);
+	worker->has_no_unlogged_rows = false;
 	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
+	pg_atomic_write_u64(&primary_board->active_since, (uint64) GetCurrentTimestamp());
 	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
 	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
 	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
@@ -304,6 +309,9 @@ static long take_turn(ReplayWorker *worker)
 		return WRITERS_POLL_MS;
 	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
 		return IDLE_MS;
+	/* A former primary's rows in unlogged tables could make DDL fail. */
+	if (!worker->has_no_unlogged_rows)
+		prepare_tables(worker);
 	if (!replay_batch(worker))
 	{
 		note_success(worker);

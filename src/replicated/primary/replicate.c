@@ -10,6 +10,7 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -25,6 +26,7 @@
 #include "client/members.h"
 #include "client/request.h"
 #include "replicated/format_support.h"
+#include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
 #include "replicated/primary/replay.h"
@@ -92,6 +94,13 @@ static void check_object(const ObjectAddress *object)
 	ListCell *cell;
 
 	ddl_check_replicable(object->classId, object->objectId);
+	if (object->classId == RelationRelationId)
+		foreach (cell, find_inheritance_children(object->objectId, NoLock))
+			if (!relation_is_replicated(lfirst_oid(cell)))
+				ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+								errmsg("cannot replicate table \"%s\" without its partition or child \"%s\"",
+									   get_rel_name(object->objectId), get_rel_name(lfirst_oid(cell))),
+								errhint("Move them into the same schema.")));
 	foreach (cell, dependents_of(object->classId, object->objectId))
 	{
 		const ObjectAddress *dependent = &((Dependency *) lfirst(cell))->object;
@@ -371,17 +380,25 @@ static void adopt(const char *name, const char *text, bool is_new)
 	ListCell *cell;
 
 	list_here(name);
+	capture_tables(schema);
 	replaces_history = check_dump(dump, name, is_new);
 	foreach (cell, objects_in_schema(schema))
 		check_object(lfirst(cell));
 	if (is_new)
-		step_send(spool_write, STEP_COPY_NEEDED, list_make1(unconstify(char *, name)));
+		step_send(spool_write, STEP_COPY_NEEDED,
+				  list_make2(unconstify(char *, name), psprintf("%d", paxoskv_node_id)));
+	else
+		roles_replicate(roles_in_use(), false);
+	/* No other node has the rows yet. */
+	primary_commit_note_local_change();
 	history_is_passive = true;
 	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : list_make1(unconstify(char *, name)),
 				   replaces_history);
 	record_dump(dump);
 	history_is_passive = false;
-	capture_tables(schema);
+	if (is_new && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
+		ereport(WARNING, (errmsg("the database has large objects, which are not replicated"),
+						  errhint("Store them in bytea columns instead.")));
 }
 
 uint64 replicate_schema(const char *name, const char *dump)
@@ -399,6 +416,8 @@ uint64 replicate_schema(const char *name, const char *dump)
 	term_claim_first();
 	term = term_begin_write("call paxos_replicate()");
 	schema = find_schema(name);
+	/* Waits for the transactions that are creating objects in it. */
+	LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);
 	is_first = !objects_are_replicated();
 	is_new = !objects_contain(LISTED_SCHEMA, name);
 	term_check_members(NULL);

@@ -134,7 +134,8 @@ void roles_replicate(const List *roles, bool again)
 	initStringInfo(&array);
 	foreach (cell, found)
 	{
-		history_record_object(LIST_ADOPT, LISTED_ROLE, GetUserNameFromId(lfirst_oid(cell), false), NULL);
+		history_record_object(superuser() ? LIST_ADOPT : LIST_ADD, LISTED_ROLE,
+							  GetUserNameFromId(lfirst_oid(cell), false), NULL);
 		role_record_attributes(lfirst_oid(cell));
 		role_record_settings(lfirst_oid(cell), false);
 		role_record_settings(lfirst_oid(cell), true);
@@ -238,7 +239,7 @@ static void run_generated(const char *query, const char *argument)
 }
 
 /* A namesake must not keep privileges that the primary's role lacks, or the primary's DDL would run with them. */
-void role_replay_adopt(const char *name)
+void role_replay_adopt(const char *name, bool may_take_over)
 {
 	Oid role = get_role_oid(name, true);
 
@@ -246,6 +247,12 @@ void role_replay_adopt(const char *name)
 		ereport(ERROR,
 				(errcode(ERRCODE_RESERVED_NAME),
 				 errmsg("replicated role \"%s\" has the name of this node's bootstrap superuser", name)));
+	/* Only a superuser may take over a local role, with all that it owns. */
+	if (OidIsValid(role) && !may_take_over && !objects_contain(LISTED_ROLE, name))
+	{
+		run_sql(psprintf("ALTER ROLE %s RENAME TO paxoskv_replaced_%u", quote_identifier(name), role));
+		role = InvalidOid;
+	}
 	if (!OidIsValid(role))
 		run_sql(psprintf("CREATE ROLE %s", quote_identifier(name)));
 	else if (!objects_contain(LISTED_ROLE, name))

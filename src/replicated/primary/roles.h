@@ -35,7 +35,7 @@ extern void history_record_sql(const char *sql, const char *role);
 
 /* ---- on other nodes */
 
-extern void role_replay_adopt(const char *name);
+extern void role_replay_adopt(const char *name, bool may_take_over);
 extern void role_replay_rename(const char *name, const char *new_name);
 extern void role_replay_drop(const char *name);
 extern void role_replay_settings(const char *name, bool for_this_database, const char *settings);

@@ -463,7 +463,6 @@ static int take_notes(const List *postponed)
 	return n - kept;
 }
 
-/* Type output functions run no triggers, so the list does not grow over the taken notes while they are in use. */
 static void send_taken_notes(RowNote *notes, int n)
 {
 	MemoryContext row_memory =
@@ -497,6 +496,7 @@ void send_changes(bool all_triggers_fired)
 {
 	MemoryContext memory;
 	MemoryContext context;
+	bool was_read_only = XactReadOnly;
 	int n;
 
 	if (primary_notes.n == 0)
@@ -505,7 +505,13 @@ void send_changes(bool all_triggers_fired)
 	context = MemoryContextSwitchTo(memory);
 	n = take_notes(all_triggers_fired ? NIL : tables_with_pending_triggers());
 	PushActiveSnapshot(GetTransactionSnapshot());
+	/*
+	 * Checking a value can run a user's function, in a domain's constraint.  If that wrote rows, their notes would overwrite the
+	 * taken ones.  An abort restores the flag.
+	 */
+	XactReadOnly = true;
 	send_taken_notes(primary_notes.notes + primary_notes.n, n);
+	XactReadOnly = was_read_only;
 	PopActiveSnapshot();
 	MemoryContextSwitchTo(context);
 	MemoryContextDelete(memory);
@@ -542,6 +548,7 @@ void send_all_rows(StepSink sink, Oid id)
 void send_contents(Oid table)
 {
 	int settings = replicated_pin_settings();
+	bool was_read_only = XactReadOnly;
 	int kept = 0;
 
 	/* These were made by the current statement: earlier ones were sent before it began. */
@@ -551,7 +558,9 @@ void send_contents(Oid table)
 	primary_notes.n = kept;
 	replicated_limit_stack();
 	PushActiveSnapshot(GetLatestSnapshot());
+	XactReadOnly = true;
 	send_all_rows(spool_write, table);
+	XactReadOnly = was_read_only;
 	PopActiveSnapshot();
 	replicated_unpin_settings(settings);
 }

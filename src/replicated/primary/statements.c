@@ -7,6 +7,7 @@
 
 #include "access/parallel.h"
 #include "access/table.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
@@ -15,7 +16,6 @@
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "storage/proc.h"
-#include "tcop/pquery.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -112,14 +112,56 @@ static void wait_before_transaction_snapshot(void)
 		(void) catch_up();
 }
 
-static void renew_active_snapshot(void)
+static TransactionId *copy_xids(const TransactionId *xids, Size n)
 {
-	bool is_portal_snapshot = ActivePortal != NULL && ActivePortal->portalSnapshot == GetActiveSnapshot();
+	return n == 0 ? NULL
+				  : memcpy(MemoryContextAlloc(TopTransactionContext, n * sizeof(*xids)), xids,
+						   n * sizeof(*xids));
+}
 
-	PopActiveSnapshot();
-	PushCopiedSnapshot(GetLatestSnapshot());
-	if (is_portal_snapshot)
-		ActivePortal->portalSnapshot = GetActiveSnapshot();
+/*
+ * Makes a statement's snapshot see what has been committed until now.  The portal and the snapshot stack point to it, so it is
+ * changed in place.  Its xmin stays, as snapshots are ordered by it, and an older one is still a valid lower bound.
+ */
+static void renew_snapshot(Snapshot snapshot)
+{
+	Snapshot latest;
+
+	if (snapshot == NULL || snapshot->snapshot_type != SNAPSHOT_MVCC || !snapshot->copied ||
+		IsInParallelMode())
+		return;
+	latest = GetLatestSnapshot();
+	snapshot->xip = copy_xids(latest->xip, latest->xcnt);
+	snapshot->subxip = copy_xids(latest->subxip, latest->suboverflowed ? 0 : (Size) latest->subxcnt);
+	snapshot->xcnt = latest->xcnt;
+	snapshot->subxcnt = latest->suboverflowed ? 0 : latest->subxcnt;
+	snapshot->suboverflowed = latest->suboverflowed;
+	snapshot->xmax = latest->xmax;
+}
+
+static bool has_transaction_snapshot(void)
+{
+	return IsolationUsesXactSnapshot() && IsTransactionBlock();
+}
+
+/* A statement that began while this node was catching up must not run on the primary with the snapshot that it took then. */
+static void check_snapshot_is_of_term(QueryDesc *query)
+{
+	static uint64 seen_term = 0;
+	uint64 term = pg_atomic_read_u64(&primary_board->active_term);
+
+	if (term == 0 || term == seen_term)
+		return;
+	if (!has_transaction_snapshot())
+		renew_snapshot(query->snapshot);
+	else if (GetCurrentTransactionStartTimestamp() <=
+			 (TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access because this node has just become the primary"),
+						errhint("Retry the transaction.")));
+	if (GetCurrentTransactionStartTimestamp() >
+		(TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
+		seen_term = term;
 }
 
 /* Under READ COMMITTED, the first query of each of the client's statements waits, and then gets a new snapshot. */
@@ -131,12 +173,8 @@ static void wait_before_query(QueryDesc *query)
 
 	if (has_waited ? last_wait.is_stale : !catch_up())
 		refuse_stale_read();
-	if (has_waited || IsInParallelMode() || (IsolationUsesXactSnapshot() && IsTransactionBlock()) ||
-		!ActiveSnapshotSet() || query->snapshot != GetActiveSnapshot())
-		return;
-	renew_active_snapshot();
-	UnregisterSnapshot(query->snapshot);
-	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	if (!has_waited && !has_transaction_snapshot())
+		renew_snapshot(query->snapshot);
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -202,8 +240,11 @@ void primary_executor_start(QueryDesc *query)
 			relation_is_replicated(rt_fetch(mark->rti, plan->rtable)->relid))
 			begin_write("lock rows of a replicated table");
 	}
-	if (needs_wait() && reads_replicated(plan))
+	if (!reads_replicated(plan))
+		return;
+	if (needs_wait())
 		wait_before_query(query);
+	check_snapshot_is_of_term(query);
 }
 
 void primary_statement_end(bool is_finished)
@@ -242,7 +283,7 @@ static void check_copy(const CopyStmt *copy)
 	{
 		if (!catch_up())
 			refuse_stale_read();
-		renew_active_snapshot();
+		renew_snapshot(GetActiveSnapshot());
 	}
 }
 
@@ -271,6 +312,22 @@ static void check_explain(const ExplainStmt *explain)
 							errhint("Explain the query alone, or create a temporary table.")));
 }
 
+/* REINDEX would make such an index valid on this node, and on no other. */
+static void check_reindex(const ReindexStmt *reindex)
+{
+	Oid named = reindex->relation != NULL ? RangeVarGetRelid(reindex->relation, NoLock, true) : InvalidOid;
+	ListCell *cell;
+
+	foreach (cell, catalog_query("SELECT indexrelid FROM pg_index WHERE NOT indisvalid", NULL))
+	{
+		Oid index = (Oid) strtoul(lfirst(cell), NULL, 10);
+
+		if (get_rel_relkind(index) == RELKIND_INDEX && relation_is_replicated(index) &&
+			(reindex->relation == NULL || named == index || named == IndexGetRelation(index, true)))
+			refuse_invalid_index(index);
+	}
+}
+
 static void check_other_statement(const Node *statement)
 {
 	if (IsA(statement, CopyStmt))
@@ -279,6 +336,8 @@ static void check_other_statement(const Node *statement)
 		check_lock((const LockStmt *) statement);
 	else if (IsA(statement, ExplainStmt))
 		check_explain((const ExplainStmt *) statement);
+	else if (IsA(statement, ReindexStmt))
+		check_reindex((const ReindexStmt *) statement);
 	else if (IsA(statement, ClusterStmt)) /* it moves rows */
 		send_changes(statement_nesting <= 1);
 }
@@ -317,6 +376,10 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		check_new_database_object("a new database");
 	if (statement_is_about_roles(statement) && !client_in_store_database())
 		check_new_database_object("a change to roles that is made in another database");
+	/* The first paxos_replicate() has to wait for DDL that nobody has captured. */
+	if (!objects_are_replicated() && statement_is_ddl(statement) && client_in_store_database() &&
+		!RecoveryInProgress())
+		(void) ddl_lock(ShareLock, true);
 	if (!objects_are_replicated())
 		run(argument);
 	else if (statement_is_ddl(statement))

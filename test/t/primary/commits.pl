@@ -79,6 +79,10 @@ subtest 'keys join a transaction' => sub {
 	is($cluster->query($secondary, 'INSERT INTO replicated.everywhere VALUES (1) RETURNING id'),
 		1, 'schema "replicated" is still writable on a secondary');
 	my $term = term($primary);
+	$one->ask("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE replicated.everywhere; INSERT INTO journal (note) VALUES ('stale')");
+	$cluster->query($primary, 'DELETE FROM replicated.everywhere');
+	my $state = $one->ask('COMMIT')->{state};
+	is("$state " . notes($secondary, 'stale'), '40001 0', 'a conflict in that schema fails the COMMIT before it is submitted');
 	$cluster->query($primary, "SELECT paxos_clear_all(current_setting('paxoskv.cluster_name'))");
 	is(term($primary), $term, 'paxos_clear_all() leaves the term alone');
 };

@@ -70,6 +70,8 @@ ALTER TABLE keyed ADD COLUMN added timestamptz DEFAULT now(), ADD COLUMN pid int
 ALTER TABLE keyed ADD COLUMN token uuid DEFAULT gen_random_uuid();
 ALTER TABLE keyed ADD COLUMN frozen timestamptz DEFAULT 'now', ADD COLUMN day date DEFAULT '01/02/2020';
 ALTER TABLE renamed ADD COLUMN n bigserial;
+CREATE FUNCTION pg_temp.convert(bigint) RETURNS numeric RETURN $1 / 2.0;
+ALTER TABLE renamed ALTER n TYPE numeric USING pg_temp.convert(n);
 CREATE TABLE child (id int REFERENCES keyed);
 INSERT INTO child VALUES (1);
 ALTER TABLE keyed ALTER id TYPE bigint, ALTER rank TYPE float8 USING rank + random() / 2;
@@ -100,6 +102,9 @@ CREATE INDEX CONCURRENTLY ON renamed (outer_f(id));
 INSERT INTO renamed (id) VALUES (7);
 DROP INDEX CONCURRENTLY keyless_a_idx;
 CREATE EXTENSION citext;
+CREATE EXTENSION pg_trgm;
+SELECT similarity('a', 'b');
+CREATE FUNCTION fuzzy() RETURNS int SET pg_trgm.similarity_threshold = 0.5 RETURN 1;
 CREATE SCHEMA "Other" CREATE TABLE users (email public.citext PRIMARY KEY) CREATE VIEW v AS SELECT * FROM users;
 INSERT INTO "Other".users VALUES ('A@example.com');
 ALTER SCHEMA "Other" RENAME TO other;
@@ -166,6 +171,8 @@ $cluster->as_app('CREATE TABLE mine.t (id int PRIMARY KEY); CREATE VIEW mine.v A
 my @refused = (
 	[ 'CREATE TEMP TABLE t (a int); CREATE TABLE r (LIKE t)', qr/replicated and local/ ],
 	[ 'CREATE TEMP TABLE renamed (a int); DROP TABLE renamed, keyless', qr/replicated and local/ ],
+	[ 'CREATE FUNCTION r(mine.t.id%TYPE) RETURNS int RETURN 1', qr/replicated and local/ ],
+	[ 'CREATE SCHEMA r CREATE TABLE t (LIKE mine.t)', qr/replicated and local/ ],
 	[ 'CREATE TABLE r (a int REFERENCES mine.t)', qr/depends on .*mine\.t/ ],
 	[ "CREATE TABLE r (a regclass DEFAULT 'mine.t')", qr/depends on table mine\.t/ ],
 	[ 'CREATE VIEW r AS TABLE mine.t', qr/depends on .*mine\.t/ ],
@@ -184,6 +191,15 @@ for my $case (@refused)
 	my $answer = $cluster->try_as_app($case->[0]);
 	like("$answer->{state} $answer->{err}", qr/^0A000 .*$case->[1]/s, "refused: $case->[0]");
 }
+$cluster->try_as_app('CREATE UNIQUE INDEX CONCURRENTLY unfinished ON big ((id * 0))');
+like($cluster->try_as_app('REINDEX TABLE big')->{err}, qr/invalid index "unfinished"/, 'an invalid index cannot be made valid');
+$cluster->as_app('DROP INDEX unfinished');
+$cluster->as_app(<<'SQL');
+CREATE FUNCTION writes() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.keyless DEFAULT VALUES; RETURN true; END';
+CREATE DOMAIN noisy AS int CHECK (writes());
+CREATE TABLE with_domain (a noisy[]);
+SQL
+is($cluster->try_as_app("INSERT INTO with_domain VALUES ('{1}')")->{state}, '25006', 'no rows are written while a COMMIT reads its rows');
 like($cluster->try($cluster->primary, 'CREATE DATABASE second')->{err}, qr/cannot replicate a new database/, 'a database is refused');
 
 for my $sql (
@@ -203,7 +219,11 @@ $cluster->is_same_everywhere('after the refusals');
 
 # ---------------------------------------------------------------- snapshots
 
+$cluster->as_app('CREATE SCHEMA former CREATE TABLE t (a int); INSERT INTO former.t VALUES (1)');
+$cluster->query($cluster->primary, "SELECT paxos_stop_replicating('former')");
+$cluster->query($secondary, 'SELECT paxos_sync(); INSERT INTO former.t VALUES (2)');
 $cluster->query($secondary, 'SELECT paxos_resync()');
+is($cluster->query($secondary, 'SELECT sum(a) FROM former.t'), 3, 'a snapshot leaves a schema alone that is no longer replicated');
 $cluster->is_same_everywhere('after a resync');
 $cluster->query($cluster->primary, 'SELECT paxos_add_node(4, ' . PaxosKV::Cluster::quote($cluster->new_server(4)) . ')');
 $cluster->is_same_everywhere('with a new node');

@@ -22,9 +22,14 @@ subtest 'reads' => sub {
 		'SELECT n FROM t',
 		'COPY t (n) TO STDOUT',
 		'EXECUTE prepared',
+		'SELECT recovers()',
 		'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT n FROM t; COMMIT',
 		'BEGIN; DECLARE c CURSOR FOR SELECT n FROM t; FETCH c; COMMIT');
 	$reader->ask('PREPARE prepared AS SELECT n FROM t');
+	$cluster->as_app(<<'SQL');
+CREATE FUNCTION recovers() RETURNS int STABLE LANGUAGE plpgsql AS
+	'BEGIN PERFORM FROM t; RAISE division_by_zero; EXCEPTION WHEN OTHERS THEN RETURN (SELECT n FROM t); END';
+SQL
 	for my $read (@reads)
 	{
 		my @stale = grep { $writer->ask('UPDATE t SET n = n + 1 RETURNING n')->{value} != $reader->ask($read)->{value} } 1 .. 30;
@@ -106,6 +111,27 @@ SQL
 	$cluster->is_same_everywhere('after the resync');
 };
 
+subtest 'other roles cannot choose what runs as the owner' => sub {
+	$cluster->query($primary, <<'SQL');
+CREATE SCHEMA vault;
+CREATE FUNCTION vault.fold(varchar) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN lower($1); END';
+CREATE TABLE vault.names (name varchar);
+CREATE INDEX ON vault.names (vault.fold(name));
+SQL
+	$cluster->as_app(<<'SQL');
+CREATE FUNCTION lower(varchar) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE LOG 'planted has run'; RETURN ''; END $$;
+SQL
+	$cluster->query($primary, "SET search_path = ''; INSERT INTO vault.names VALUES ('A')");
+	$cluster->query($secondary, 'SELECT paxos_sync()');
+	unlike(log_of($secondary), qr/LOG:  planted has run/, 'by a function in their own schema');
+	$cluster->query($primary, 'DROP SCHEMA vault CASCADE; DROP FUNCTION lower(varchar)');
+
+	$cluster->query($secondary, "SET paxoskv.new_objects = local; CREATE ROLE backup LOGIN; CREATE SCHEMA kept AUTHORIZATION backup");
+	$cluster->query($primary, 'CREATE ROLE manager CREATEROLE; SET ROLE manager; CREATE ROLE backup LOGIN');
+	is($cluster->query($secondary, "SELECT paxos_sync() > 0; SELECT has_schema_privilege('backup', 'kept', 'USAGE')"),
+		"t\nf", 'CREATEROLE does not take over a local role');
+};
+
 subtest 'divergence' => sub {
 	my $bypass = <<'SQL';
 BEGIN;
@@ -126,8 +152,10 @@ SQL
 	set_on($primary, 'paxoskv.verify_interval = 1');
 	$cluster->wait_for('the scheduled check', sub { log_of($primary) =~ /differ from those of the majority/ });
 	set_on($primary, 'paxoskv.verify_interval = 0');
+	is($cluster->query($primary, 'SELECT max(id) FROM u'), 99, 'the primary is not outvoted');
+	$cluster->query($primary, 'SELECT paxos_resync()');
 	$cluster->wait_for('the repair', sub { $cluster->try($primary, 'SELECT max(id) FROM u')->{out} eq '2' });
-	$cluster->is_same_everywhere('after a divergent primary was outvoted');
+	$cluster->is_same_everywhere('after the primary has loaded a snapshot');
 };
 
 subtest 'replay that fails' => sub {
