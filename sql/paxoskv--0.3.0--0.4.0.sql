@@ -127,6 +127,11 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_replicate'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_replicate(schemas name[], definitions text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_replicate_many'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 CREATE FUNCTION @extschema@.paxos_stop_replicating(schema name)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_stop_replicating'
@@ -153,14 +158,52 @@ COMMENT ON VIEW paxoskv.schemas IS 'schemas that are replicated through the prim
 COMMENT ON COLUMN paxoskv.schemas.name IS 'name of the schema';
 COMMENT ON FUNCTION @extschema@.paxos_replicate(name, text) IS
 	'replicates a schema through the primary, and returns the term; the first call makes this node the primary';
+COMMENT ON FUNCTION @extschema@.paxos_replicate(name[], text) IS 'replicates several schemas, which may depend on each other';
 COMMENT ON FUNCTION @extschema@.paxos_stop_replicating(name) IS
 	'stops replicating a schema, or all if it is NULL; each node keeps its copy';
 COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer) IS 'makes another node the primary, and returns its term';
 
 REVOKE ALL ON paxoskv.replicated_objects, paxoskv.schema_history, paxoskv.replay_queue, paxoskv.schemas FROM PUBLIC;
-REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_stop_replicating(name),
-	@extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_replicate(name[], text),
+	@extschema@.paxos_stop_replicating(name), @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
 GRANT SELECT ON paxoskv.schemas TO pg_monitor;
+
+-- ---------------------------------------------------------------- status of primary mode
+
+-- Two functions get more result columns.  CREATE OR REPLACE cannot add any, and DROP would lose the functions' privileges and
+-- fail if a user's view calls them.  Such a view copes with columns added at the end, as it does for a table.
+UPDATE pg_catalog.pg_proc SET
+	proargnames = proargnames OPERATOR(pg_catalog.||) '{primary_id, term, replay_lag, replay_error}'::pg_catalog.text[],
+	proallargtypes = proallargtypes OPERATOR(pg_catalog.||) '{integer, bigint, bigint, pg_catalog.text}'::pg_catalog.regtype[]::pg_catalog.oid[],
+	proargmodes = proargmodes OPERATOR(pg_catalog.||) '{o, o, o, o}'::pg_catalog."char"[],
+	prosrc = 'paxos_status_0_4'
+WHERE proname = 'paxos_status' AND pronargs = 0 AND
+	pronamespace = (SELECT extnamespace FROM pg_catalog.pg_extension WHERE extname = 'paxoskv');
+
+UPDATE pg_catalog.pg_proc SET
+	proargnames = proargnames OPERATOR(pg_catalog.||) '{is_primary}'::pg_catalog.text[],
+	proallargtypes = proallargtypes OPERATOR(pg_catalog.||) '{boolean}'::pg_catalog.regtype[]::pg_catalog.oid[],
+	proargmodes = proargmodes OPERATOR(pg_catalog.||) '{o}'::pg_catalog."char"[]
+WHERE oid = 'paxoskv.read_stat_node()'::pg_catalog.regprocedure::pg_catalog.oid;
+
+CREATE OR REPLACE VIEW paxoskv.stat_node AS
+SELECT s.cluster_name, s.node_id, s.role, s.leader_id, s.quorum, s.detail, s.chosen_slot, s.applied_slot, s.elections, s.commands,
+	s.log_bytes, n.log_disk_bytes, n.log_disk_free_bytes, n.data_disk_bytes, n.data_disk_free_bytes, n.requests, n.queue_size,
+	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, a.workers, n.stats_reset,
+	n.is_primary, s.term, s.replay_lag, s.replay_error
+FROM @extschema@.paxos_status() AS s
+CROSS JOIN (
+	SELECT pg_catalog.count(*) FILTER (WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'::pg_catalog.text) AS connections,
+		pg_catalog.count(*) FILTER (
+			WHERE backend_type OPERATOR(pg_catalog.=) 'paxoskv consensus worker'::pg_catalog.text
+				OR backend_type OPERATOR(pg_catalog.=) 'paxoskv apply worker'::pg_catalog.text) AS workers
+	FROM pg_catalog.pg_stat_activity) AS a
+LEFT JOIN paxoskv.read_stat_node() AS n ON true;
+
+COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node accepts writes to replicated schemas';
+COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL if no schema is replicated';
+COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'number of slots by which the replicated schemas trail apply on this node';
+COMMENT ON COLUMN paxoskv.stat_node.replay_error IS 'why replay has stopped or is waiting; NULL if it works';
 
 -- ---------------------------------------------------------------- reworded comments
 

@@ -424,9 +424,13 @@ CREATE FUNCTION @extschema@.paxos_status(
 	OUT elections bigint,
 	OUT commands bigint,
 	OUT syncs bigint,
-	OUT detail text)
+	OUT detail text,
+	OUT primary_id integer,
+	OUT term bigint,
+	OUT replay_lag bigint,
+	OUT replay_error text)
 RETURNS record
-AS 'MODULE_PATHNAME', 'paxos_status_sql'
+AS 'MODULE_PATHNAME', 'paxos_status_0_4'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 CREATE FUNCTION @extschema@.paxos_log(
@@ -810,7 +814,8 @@ CREATE FUNCTION paxoskv.read_stat_node(
 	OUT log_disk_free_bytes bigint,
 	OUT data_disk_bytes bigint,
 	OUT data_disk_free_bytes bigint,
-	OUT stats_reset timestamptz)
+	OUT stats_reset timestamptz,
+	OUT is_primary boolean)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'paxoskv_read_stat_node'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 1;
@@ -831,7 +836,8 @@ COMMENT ON FUNCTION @extschema@.paxos_stat_reset() IS
 CREATE VIEW paxoskv.stat_node AS
 SELECT s.cluster_name, s.node_id, s.role, s.leader_id, s.quorum, s.detail, s.chosen_slot, s.applied_slot, s.elections, s.commands,
 	s.log_bytes, n.log_disk_bytes, n.log_disk_free_bytes, n.data_disk_bytes, n.data_disk_free_bytes, n.requests, n.queue_size,
-	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, a.workers, n.stats_reset
+	a.connections, pg_catalog.current_setting('max_connections')::pg_catalog.int4 AS max_connections, a.workers, n.stats_reset,
+	n.is_primary, s.term, s.replay_lag, s.replay_error
 FROM @extschema@.paxos_status() AS s
 CROSS JOIN (
 	SELECT pg_catalog.count(*) FILTER (WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'::pg_catalog.text) AS connections,
@@ -865,6 +871,10 @@ COMMENT ON COLUMN paxoskv.stat_node.max_connections IS 'maximum number of client
 COMMENT ON COLUMN paxoskv.stat_node.workers IS 'number of consensus and apply workers running; normally 2';
 COMMENT ON COLUMN paxoskv.stat_node.stats_reset IS
 	'when stat_calls, stat_refusals, stat_syncs and stat_transfers were last reset';
+COMMENT ON COLUMN paxoskv.stat_node.is_primary IS 'whether this node accepts writes to replicated schemas';
+COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL if no schema is replicated';
+COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'number of slots by which the replicated schemas trail apply on this node';
+COMMENT ON COLUMN paxoskv.stat_node.replay_error IS 'why replay has stopped or is waiting; NULL if it works';
 
 CREATE VIEW paxoskv.stat_calls AS
 SELECT c.kind, c.outcome, c.calls, c.seconds, c.bounds, c.buckets FROM paxoskv.read_stat_calls() AS c;
@@ -1152,6 +1162,11 @@ RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_replicate'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_replicate(schemas name[], definitions text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_replicate_many'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 CREATE FUNCTION @extschema@.paxos_stop_replicating(schema name)
 RETURNS bigint
 AS 'MODULE_PATHNAME', 'paxos_stop_replicating'
@@ -1178,13 +1193,14 @@ COMMENT ON VIEW paxoskv.schemas IS 'schemas that are replicated through the prim
 COMMENT ON COLUMN paxoskv.schemas.name IS 'name of the schema';
 COMMENT ON FUNCTION @extschema@.paxos_replicate(name, text) IS
 	'replicates a schema through the primary, and returns the term; the first call makes this node the primary';
+COMMENT ON FUNCTION @extschema@.paxos_replicate(name[], text) IS 'replicates several schemas, which may depend on each other';
 COMMENT ON FUNCTION @extschema@.paxos_stop_replicating(name) IS
 	'stops replicating a schema, or all if it is NULL; each node keeps its copy';
 COMMENT ON FUNCTION @extschema@.paxos_transfer_primary(integer) IS 'makes another node the primary, and returns its term';
 
 REVOKE ALL ON paxoskv.replicated_objects, paxoskv.schema_history, paxoskv.replay_queue, paxoskv.schemas FROM PUBLIC;
-REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_stop_replicating(name),
-	@extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxos_replicate(name[], text),
+	@extschema@.paxos_stop_replicating(name), @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
 GRANT SELECT ON paxoskv.schemas TO pg_monitor;
 
 -- ---------------------------------------------------------------- watching keys

@@ -3,7 +3,9 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "fmgr.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 
 #include "pg_compat.h"
@@ -12,6 +14,7 @@
 #include "replicated/primary/term.h"
 
 PG_FUNCTION_INFO_V1(paxos_replicate);
+PG_FUNCTION_INFO_V1(paxos_replicate_many);
 PG_FUNCTION_INFO_V1(paxos_stop_replicating);
 PG_FUNCTION_INFO_V1(paxos_transfer_primary);
 
@@ -25,11 +28,32 @@ static void check_call(FunctionCallInfo fcinfo, const char *function, const char
 						errmsg("parameter \"%s\" must not be null", required_parameter)));
 }
 
+static const char *dump_argument(FunctionCallInfo fcinfo)
+{
+	return PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1));
+}
+
 Datum paxos_replicate(PG_FUNCTION_ARGS)
 {
 	check_call(fcinfo, "paxos_replicate()", "schema");
-	PG_RETURN_INT64((int64) replicate_schema(NameStr(*PG_GETARG_NAME(0)),
-											 PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1))));
+	PG_RETURN_INT64(
+		(int64) replicate_schemas(list_make1(NameStr(*PG_GETARG_NAME(0))), dump_argument(fcinfo)));
+}
+
+Datum paxos_replicate_many(PG_FUNCTION_ARGS)
+{
+	List *schemas = NIL;
+	Datum *names;
+	int n;
+
+	check_call(fcinfo, "paxos_replicate()", "schemas");
+	deconstruct_array(PG_GETARG_ARRAYTYPE_P(0), NAMEOID, NAMEDATALEN, false, TYPALIGN_CHAR, &names, NULL, &n);
+	if (n == 0)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("parameter \"%s\" must not be empty", "schemas")));
+	for (int i = 0; i < n; i++)
+		schemas = lappend(schemas, NameStr(*DatumGetName(names[i])));
+	PG_RETURN_INT64((int64) replicate_schemas(schemas, dump_argument(fcinfo)));
 }
 
 Datum paxos_stop_replicating(PG_FUNCTION_ARGS)

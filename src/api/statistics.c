@@ -21,6 +21,7 @@
 #include "client/client.h"
 #include "client/errors.h"
 #include "shared/metrics.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 PG_FUNCTION_INFO_V1(paxoskv_read_stat_calls);
@@ -200,6 +201,9 @@ Datum paxoskv_read_stat_node(PG_FUNCTION_ARGS)
 		add_disk(&rows.row, log_directory);
 		add_disk(&rows.row, DataDir);
 		add_datum(&rows.row, TimestampTzGetDatum(metrics_reset_at()));
+		/* Column is_primary is missing until the extension is updated to 0.4.0. */
+		if (rows.row.n < rows.result->setDesc->natts)
+			row_add_bool(&rows.row, primary_active_term() != 0);
 		end_row(&rows);
 	}
 	PG_RETURN_NULL();

@@ -10,6 +10,7 @@
 #include "access/table.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -19,12 +20,14 @@
 #include "api/arguments.h"
 #include "api/result.h"
 #include "catalog/store_tables.h"
+#include "shared/primary_board.h"
 
 PG_FUNCTION_INFO_V1(paxos_status_sql);
+PG_FUNCTION_INFO_V1(paxos_status_0_4);
 PG_FUNCTION_INFO_V1(paxoskv_read_nodes);
 PG_FUNCTION_INFO_V1(paxoskv_read_member);
 
-#define STATUS_COLUMNS 22
+#define STATUS_COLUMNS 26
 #define NODE_COLUMNS 11
 #define MEMBER_COLUMNS 5
 
@@ -117,7 +120,39 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_text_or_null(row, status->detail);
 }
 
-Datum paxos_status_sql(PG_FUNCTION_ARGS)
+/* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
+static uint64 replay_lag(void)
+{
+	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 replayed = pg_atomic_read_u64(&primary_board->replayed_slot);
+
+	return pg_atomic_read_u64(&primary_board->active_term) == 0 && queued > replayed ? queued - replayed : 0;
+}
+
+/* Adds primary_id, term, replay_lag and replay_error. */
+static void add_primary_mode(RowBuilder *row)
+{
+	TermView view = primary_board != NULL ? primary_read_view() : (TermView){0};
+	char error[sizeof(primary_board->replay_error)];
+
+	row_add_int32_or_null(row, view.primary_id);
+	row_add_int64_or_null(row, view.term);
+	if (view.term == 0)
+	{
+		row_add_null(row);
+		row_add_null(row);
+		return;
+	}
+	row_add_int64(row, replay_lag());
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	strlcpy(error, primary_board->replay_error, sizeof(error));
+	LWLockRelease(primary_board->lock);
+	/* A long message may have been cut off inside a character. */
+	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
+	row_add_text_or_null(row, error);
+}
+
+static RowBuilder status_row(void)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	AppliedState state;
@@ -129,6 +164,23 @@ Datum paxos_status_sql(PG_FUNCTION_ARGS)
 	has_state = read_applied_state(&state);
 	client_status(status);
 	add_status(&row, status, has_state ? &state : NULL);
+	return row;
+}
+
+/* paxos_status() until the extension is updated to 0.4.0. */
+Datum paxos_status_sql(PG_FUNCTION_ARGS)
+{
+	RowBuilder row = status_row();
+
+	return row_as_result(&row, fcinfo);
+}
+
+/* This has a symbol of its own, so that an older library raises an error instead of returning too few columns. */
+Datum paxos_status_0_4(PG_FUNCTION_ARGS)
+{
+	RowBuilder row = status_row();
+
+	add_primary_mode(&row);
 	return row_as_result(&row, fcinfo);
 }
 

@@ -6,7 +6,7 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_extension.h"
@@ -14,13 +14,14 @@
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "parser/parser.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/resowner.h"
 
 #include "catalog/store_tables.h"
 #include "client/members.h"
@@ -28,15 +29,15 @@
 #include "replicated/format_support.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
-#include "replicated/primary/ddl_target.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/replicate.h"
 #include "replicated/primary/roles.h"
+#include "replicated/primary/schema_dump.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/term.h"
 #include "replicated/table.h"
+#include "shared/clock.h"
 
-#define DUMP_HINT "Use paxosctl replicate, which makes the dump and calls this function."
 #define MEMBERS_POLL_US 20000
 
 /* ---------------------------------------------------------------- what can be replicated */
@@ -110,177 +111,102 @@ static void check_object(const ObjectAddress *object)
 	}
 }
 
-/* ---------------------------------------------------------------- the dump */
+/* ---------------------------------------------------------------- locking tables under load */
 
-typedef struct DumpStatement
-{
-	Node *statement;
-	char *sql;
-} DumpStatement;
-
-/* Blanks out the psql commands with which pg_dump encloses its output, and a byte order mark. */
-static char *without_psql_commands(const char *dump)
-{
-	char *text = pstrdup(dump);
-
-	if (strncmp(text, "\xEF\xBB\xBF", 3) == 0)
-		memset(text, ' ', 3);
-	for (char *line = text; line != NULL; line = strchr(line, '\n'), line += line != NULL)
-		if (strncmp(line, "\\restrict ", strlen("\\restrict ")) == 0 ||
-			strncmp(line, "\\unrestrict ", strlen("\\unrestrict ")) == 0)
-			memset(line, ' ', strcspn(line, "\n"));
-	return text;
-}
-
-static List *parse_dump(const char *dump)
-{
-	char *text = without_psql_commands(dump);
-	int settings = NewGUCNestLevel();
-	List *statements = NIL;
-	ListCell *cell;
-
-	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-							 true, 0, false);
-	foreach (cell, raw_parser(text, RAW_PARSE_DEFAULT))
-	{
-		const RawStmt *raw = lfirst(cell);
-		DumpStatement *statement = palloc(sizeof(*statement));
-
-		statement->statement = raw->stmt;
-		statement->sql = raw->stmt_len > 0 ? pnstrdup(text + raw->stmt_location, raw->stmt_len)
-										   : pstrdup(text + raw->stmt_location);
-		statements = lappend(statements, statement);
-	}
-	AtEOXact_GUC(true, settings);
-	return statements;
-}
-
-static const RangeVar *created_relation(const Node *statement)
-{
-	if (IsA(statement, CreateStmt))
-		return ((const CreateStmt *) statement)->relation;
-	if (IsA(statement, CreateTableAsStmt))
-		return ((const CreateTableAsStmt *) statement)->into->rel;
-	return IsA(statement, ViewStmt) ? ((const ViewStmt *) statement)->view : NULL;
-}
-
-/* The dump of an inheriting or typed table omits columns; their order is then checked when the rows are loaded. */
-static bool has_same_columns(const CreateStmt *create, Oid table)
-{
-	ReplicatedTable *open = replicated_open_keyless(table, AccessShareLock);
-	bool is_same = true;
-	int n = 0;
-	ListCell *cell;
-
-	foreach (cell, create->tableElts)
-		if (IsA(lfirst(cell), ColumnDef))
-			is_same &= n < open->n_columns &&
-					   get_attnum(table, lfirst_node(ColumnDef, cell)->colname) == open->columns[n++].number;
-	replicated_close(open);
-	return (is_same && n == open->n_columns) || create->inhRelations != NIL || create->ofTypename != NULL;
-}
-
-pg_noreturn static void refuse_dump(const char *detail)
-{
-	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					errmsg("the dump does not match the replicated schemas"),
-					errdetail_internal("%s", detail), errhint(DUMP_HINT)));
-}
-
-/* Returns the tables and views that the dump creates.  This catches a stale or wrong dump, but not every difference. */
-static List *relations_of_dump(const List *dump)
+static List *relations_in(const List *schemas, char kind)
 {
 	List *relations = NIL;
 	ListCell *cell;
 
-	foreach (cell, dump)
-	{
-		const Node *statement = ((DumpStatement *) lfirst(cell))->statement;
-		const RangeVar *name = created_relation(statement);
-		Oid relation = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
-
-		if (IsA(statement, CopyStmt) || IsA(statement, InsertStmt))
-			refuse_dump("It contains data.");
-		if (IsA(statement, CreateSchemaStmt) &&
-			!objects_contain(LISTED_SCHEMA, ((const CreateSchemaStmt *) statement)->schemaname))
-			refuse_dump(
-				psprintf("It creates schema \"%s\".", ((const CreateSchemaStmt *) statement)->schemaname));
-		if (name == NULL)
-			continue;
-		if (!relation_is_replicated(relation))
-			refuse_dump(psprintf("It creates \"%s\", which is not in a replicated schema.", name->relname));
-		if (IsA(statement, CreateStmt) && !has_same_columns((const CreateStmt *) statement, relation))
-			refuse_dump(psprintf("Table \"%s\" has different columns.", name->relname));
-		relations = lappend_oid(relations, relation);
-	}
+	foreach (cell, schemas)
+		relations = list_concat(relations, relations_of_schema(get_namespace_oid(lfirst(cell), false), kind));
 	return relations;
 }
 
-/* Returns a table or view of the schema that the dump lacks, or InvalidOid. */
-static Oid find_omission(const char *schema, const List *dumped)
+static void set_timeout(const char *name, int64 ms)
 {
-	ListCell *cell;
-
-	foreach (cell, relations_of_schema(get_namespace_oid(schema, false), 0))
-		if (strchr("rpmv", get_rel_relkind(lfirst_oid(cell))) != NULL &&
-			!list_member_oid(dumped, lfirst_oid(cell)) &&
-			!OidIsValid(getExtensionOfObject(RelationRelationId, lfirst_oid(cell))))
-			return lfirst_oid(cell);
-	return InvalidOid;
+	(void) set_config_option(name, psprintf(INT64_FORMAT, Max(ms, 1)), PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
 }
 
-static bool mentions_schema(const List *dump, const char *schema)
+/*
+ * Locks all relations within the time given, or none.  Returns the one that was not available, or InvalidOid.  Our deadlock
+ * check runs early, because it is also what cancels autovacuum.
+ */
+static Oid try_lock_all(const List *relations, LOCKMODE mode, int64 time_ms)
 {
-	ListCell *cell;
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	int64 deadline = (int64) clock_ms() + time_ms;
+	volatile Oid busy = InvalidOid;
 
-	foreach (cell, dump)
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
 	{
-		const Node *statement = ((DumpStatement *) lfirst(cell))->statement;
+		int settings = NewGUCNestLevel();
+		ListCell *cell;
 
-		if (IsA(statement, CreateSchemaStmt) &&
-			strcmp(((const CreateSchemaStmt *) statement)->schemaname, schema) == 0)
-			return true;
-		if (created_relation(statement) != NULL && created_relation(statement)->schemaname != NULL &&
-			strcmp(created_relation(statement)->schemaname, schema) == 0)
-			return true;
+		set_timeout("deadlock_timeout", time_ms / 10);
+		foreach (cell, relations)
+		{
+			busy = lfirst_oid(cell);
+			set_timeout("lock_timeout", deadline - (int64) clock_ms());
+			LockRelationOid(busy, mode);
+		}
+		/* The timeout may have fired just as the last lock was granted. */
+		CHECK_FOR_INTERRUPTS();
+		busy = InvalidOid;
+		AtEOXact_GUC(true, settings);
+		ReleaseCurrentSubTransaction();
 	}
-	return false;
-}
-
-/* Schemas and extensions are created by steps of their own, and the rest is about the session or about one server. */
-static bool is_needed(const Node *statement)
-{
-	if (IsA(statement, CommentStmt) && ((const CommentStmt *) statement)->objtype == OBJECT_EXTENSION)
-		return false;
-	return statement_is_ddl(statement) && !IsA(statement, SelectStmt) && !IsA(statement, CreateSchemaStmt) &&
-		   !IsA(statement, CreateExtensionStmt) && !IsA(statement, SecLabelStmt);
-}
-
-/* pg_dump switches the session's user around privileges that were granted by somebody other than the owner. */
-static const char *follow_session_user(const Node *statement, const char *role)
-{
-	const VariableSetStmt *set = (const VariableSetStmt *) statement;
-
-	if (!IsA(statement, VariableSetStmt) || set->name == NULL ||
-		strcmp(set->name, "session_authorization") != 0)
-		return role;
-	return set->kind == VAR_SET_VALUE ? strVal(&linitial_node(A_Const, set->args)->val) : NULL;
-}
-
-static void record_dump(const List *dump)
-{
-	const char *role = NULL;
-	ListCell *cell;
-
-	foreach (cell, dump)
+	PG_CATCH();
 	{
-		const DumpStatement *statement = lfirst(cell);
+		ErrorData *error;
 
-		role = follow_session_user(statement->statement, role);
-		if (!is_needed(statement->statement) || statement_placement(statement->statement) == PLACED_LOCAL)
-			continue;
-		roles_replicate(ddl_named_roles(statement->statement), false);
-		history_record_sql(statement->sql, role);
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+		MemoryContextSwitchTo(context);
+		CurrentResourceOwner = owner;
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+			error->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED)
+			ReThrowError(error);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	return busy;
+}
+
+/*
+ * Simply locking one table after another would deadlock with the application, or stall it behind a long transaction.  So an
+ * attempt ends before the deadlock check of anybody who waits for us, and the application then runs for as long again.  The
+ * next attempt begins with the table that was busy, which soon yields the application's own lock order.
+ */
+static void lock_all(List *relations, LOCKMODE mode)
+{
+	uint64 start = clock_ms();
+	uint64 attempt_start = start;
+	Oid busy;
+
+	while (OidIsValid(busy = try_lock_all(relations, mode, DeadlockTimeout / 2)))
+	{
+		uint64 now = clock_ms();
+
+		if (LockTimeout > 0 && now - start >= (uint64) LockTimeout)
+			ereport(
+				ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("could not lock relation \"%s\" within lock_timeout", get_rel_name(busy)),
+				 errdetail(
+					 "Each attempt waits half of deadlock_timeout for the transactions that are using it."),
+				 errhint("Retry when long transactions have ended, or raise deadlock_timeout for this "
+						 "session.")));
+		relations = lcons_oid(busy, list_delete_oid(relations, busy));
+		pg_usleep((long) (now - attempt_start) * 1000);
+		CHECK_FOR_INTERRUPTS();
+		attempt_start = clock_ms();
 	}
 }
 
@@ -301,6 +227,7 @@ static void list_here(const char *name)
 						   get_extension_name(((ObjectAddress *) lfirst(cell))->objectId), NULL);
 }
 
+/* A new history needs all extensions, and any other only those of the new schemas. */
 static void record_extensions(const List *schemas, bool all)
 {
 	ListCell *cell;
@@ -310,7 +237,7 @@ static void record_extensions(const List *schemas, bool all)
 		const char *name = lfirst(cell);
 		char *schema = get_namespace_name(extension_schema(get_extension_oid(name, false)));
 
-		if (!objects_contain(LISTED_EXTENSION, name) || (!all && strcmp(schema, linitial(schemas)) != 0))
+		if (!objects_contain(LISTED_EXTENSION, name) || (!all && !names_contain(schemas, schema)))
 			continue;
 		term_check_members(name);
 		history_record_object(LIST_ADD, LISTED_EXTENSION, name, NULL);
@@ -343,98 +270,95 @@ static void record_schemas(const List *schemas, bool is_new_history)
 	record_extensions(schemas, is_new_history);
 }
 
-/* Returns whether the dump is one of all replicated schemas, and can therefore replace the history. */
-static bool check_dump(const List *dump, const char *name, bool is_new)
-{
-	List *dumped = relations_of_dump(dump);
-	bool is_complete = true;
-	ListCell *cell;
-
-	foreach (cell, objects_names(LISTED_SCHEMA))
-	{
-		Oid omission = find_omission(lfirst(cell), dumped);
-		bool is_included = strcmp(lfirst(cell), name) == 0 || !is_new || mentions_schema(dump, lfirst(cell));
-
-		if (is_included && OidIsValid(omission))
-			refuse_dump(psprintf("It lacks \"%s.%s\".", (char *) lfirst(cell), get_rel_name(omission)));
-		if (!is_included && objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
-			is_complete = false;
-	}
-	return is_complete;
-}
-
 /* Waits for the transactions that are writing, and holds off new ones until we commit. */
-static void capture_tables(Oid schema)
+static void capture_tables(const List *schemas)
 {
 	ListCell *cell;
 
-	foreach (cell, relations_of_schema(schema, RELKIND_RELATION))
+	lock_all(relations_in(schemas, RELKIND_RELATION), ShareRowExclusiveLock);
+	foreach (cell, relations_in(schemas, RELKIND_RELATION))
 		capture_trigger_ensure(lfirst_oid(cell));
 }
 
-static void adopt(const char *name, const char *text, bool is_new)
+static void adopt(const List *new_schemas, const char *text)
 {
-	Oid schema = get_namespace_oid(name, false);
-	List *dump = parse_dump(text);
+	List *dump = dump_parse(text);
 	bool replaces_history;
 	ListCell *cell;
+	ListCell *object;
 
-	list_here(name);
-	capture_tables(schema);
-	replaces_history = check_dump(dump, name, is_new);
-	foreach (cell, objects_in_schema(schema))
-		check_object(lfirst(cell));
-	if (is_new)
-		step_send(spool_write, STEP_COPY_NEEDED,
-				  list_make2(unconstify(char *, name), psprintf("%d", paxoskv_node_id)));
-	else
+	capture_tables(new_schemas);
+	replaces_history = dump_check(dump, new_schemas);
+	foreach (cell, new_schemas)
+	{
+		List *objects = objects_in_schema(get_namespace_oid(lfirst(cell), false));
+
+		foreach (object, objects)
+			check_object(lfirst(object));
+		if (objects != NIL)
+			step_send(spool_write, STEP_COPY_NEEDED,
+					  list_make2(lfirst(cell), psprintf("%d", paxoskv_node_id)));
+	}
+	if (new_schemas == NIL)
 		roles_replicate(roles_in_use(), false);
 	/* No other node has the rows yet. */
 	primary_commit_note_local_change();
 	history_is_passive = true;
-	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : list_make1(unconstify(char *, name)),
-				   replaces_history);
-	record_dump(dump);
+	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, replaces_history);
+	dump_record(dump, replaces_history);
 	history_is_passive = false;
-	if (is_new && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
+	if (new_schemas != NIL && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
 		ereport(WARNING, (errmsg("the database has large objects, which are not replicated"),
 						  errhint("Store them in bytea columns instead.")));
 }
 
-uint64 replicate_schema(const char *name, const char *dump)
+/* Returns whether the schema has objects, and raises an error if there is no dump of them. */
+static bool check_contents(const char *name, const char *dump)
 {
-	Oid schema;
+	List *objects = objects_in_schema(find_schema(name));
+
+	if (objects != NIL && dump == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("schema \"%s\" is not empty", name),
+				 errdetail("It contains %s. The other nodes need a dump of the schema to create its objects.",
+						   getObjectDescription(linitial(objects), false)),
+				 errhint(DUMP_HINT)));
+	return objects != NIL;
+}
+
+uint64 replicate_schemas(const List *names, const char *dump)
+{
+	List *new_schemas = NIL;
+	bool has_objects = false;
 	uint64 term;
 	bool is_first;
-	bool is_new;
+	ListCell *cell;
 
 	require_superuser("paxos_replicate()");
-	(void) find_schema(name);
+	foreach (cell, names)
+		(void) find_schema(lfirst(cell));
 	check_members();
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) ddl_lock(ExclusiveLock, true);
 	term_claim_first();
 	term = term_begin_write("call paxos_replicate()");
-	schema = find_schema(name);
-	/* Waits for the transactions that are creating objects in it. */
-	LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);
 	is_first = !objects_are_replicated();
-	is_new = !objects_contain(LISTED_SCHEMA, name);
 	term_check_members(NULL);
-	if (dump != NULL && (!is_new || objects_in_schema(schema) != NIL))
-		adopt(name, dump, is_new);
-	else if (is_new && objects_in_schema(schema) != NIL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("schema \"%s\" is not empty", name),
-				 errdetail("It contains %s. The other nodes need a dump of the schema to create its objects.",
-						   getObjectDescription(linitial(objects_in_schema(schema)), false)),
-				 errhint(DUMP_HINT)));
-	else if (is_new)
+	foreach (cell, names)
 	{
-		list_here(name);
-		record_schemas(list_make1(unconstify(char *, name)), is_first);
+		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
+			continue;
+		/* Waits for the transactions that are creating objects in it. */
+		LockDatabaseObject(NamespaceRelationId, find_schema(lfirst(cell)), 0, AccessExclusiveLock);
+		has_objects |= check_contents(lfirst(cell), dump);
+		list_here(lfirst(cell));
+		new_schemas = lappend(new_schemas, lfirst(cell));
 	}
+	if (has_objects || (new_schemas == NIL && dump != NULL))
+		adopt(new_schemas, dump);
+	else if (new_schemas != NIL)
+		record_schemas(new_schemas, is_first);
 	return term;
 }
 
@@ -462,6 +386,7 @@ static void stop_all(ListedKind kind)
 uint64 replicate_stop(const char *name)
 {
 	List *schemas;
+	List *relations;
 	uint64 term;
 	ListCell *cell;
 	ListCell *object;
@@ -477,10 +402,8 @@ uint64 replicate_stop(const char *name)
 	send_changes(statement_nesting <= 1);
 	schemas = name != NULL ? list_make1(unconstify(char *, name)) : objects_names(LISTED_SCHEMA);
 	/* Commits carry the positions of sequences by name, and must not do so after us. */
-	foreach (cell, schemas)
-		foreach (object, relations_of_schema(get_namespace_oid(lfirst(cell), false), 0))
-			if (strchr("Sm", get_rel_relkind(lfirst_oid(object))) != NULL)
-				LockRelationOid(lfirst_oid(object), ShareLock);
+	relations = list_concat(relations_in(schemas, RELKIND_RELATION), relations_in(schemas, RELKIND_MATVIEW));
+	lock_all(list_concat(relations, relations_in(schemas, RELKIND_SEQUENCE)), AccessExclusiveLock);
 	foreach (cell, schemas)
 		stop_schema(lfirst(cell));
 	foreach (cell, objects_names(LISTED_SCHEMA))

@@ -6,8 +6,10 @@
 
 #include "postgres.h"
 
-/* "dump" is the output of pg_dump --schema-only, or NULL if the schema is empty.  Returns the term. */
-extern uint64 replicate_schema(const char *schema, const char *dump);
+#include "nodes/pg_list.h"
+
+/* "names" has C strings.  "dump" is the output of pg_dump --schema-only, or NULL if they are empty.  Returns the term. */
+extern uint64 replicate_schemas(const List *names, const char *dump);
 /* NULL stops all schemas.  Returns the term. */
 extern uint64 replicate_stop(const char *schema);
 

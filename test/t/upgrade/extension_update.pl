@@ -116,6 +116,37 @@ for my $version (@earlier)
 	}
 }
 
+# ---------------------------------------------------------------- what users have built on paxos_status()
+
+for my $version (@earlier)
+{
+	create_extension($version);
+	$cluster->query(
+		1, q{
+		CREATE ROLE watcher;
+		GRANT EXECUTE ON FUNCTION paxos_status() TO watcher;
+		CREATE VIEW own_status AS SELECT * FROM paxos_status();
+		CREATE VIEW own_role AS SELECT (paxos_status()).role, to_jsonb(s) ->> 'node_id' AS id FROM paxos_status() AS s;
+		CREATE MATERIALIZED VIEW last_status AS SELECT * FROM paxos_status();
+		GRANT SELECT ON own_status TO watcher});
+	my $columns = 'SELECT count(*) FROM paxos_status() AS s, jsonb_object_keys(to_jsonb(s))';
+	my $session = $cluster->client(1);
+	is($session->ask($columns)->{value}, 22, "the new library serves paxos_status() of $version");
+	$cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
+	is($session->ask($columns)->{value}, 26, '... UPDATE adds columns, also for open sessions');
+	is($cluster->query(1, 'SET ROLE watcher; SELECT node_id, term IS NULL FROM paxos_status()'), '1|t', '... keeps privileges');
+	is( $cluster->query(
+			1, q{
+			REFRESH MATERIALIZED VIEW last_status;
+			SELECT s.role, r.*, l.role, (SELECT count(*) FROM jsonb_object_keys(to_jsonb(s)))
+			FROM own_status AS s, own_role AS r, last_status AS l}),
+		'unformed|unformed|1|unformed|22', "... and users' views work as before");
+	my $definition = $cluster->query(1, "SELECT pg_get_viewdef('own_status')");
+	is($cluster->try(1, "CREATE OR REPLACE VIEW own_status AS $definition")->{err}, '', '... and can be dumped and restored');
+	$cluster->query(1, 'DROP VIEW own_status, own_role; DROP MATERIALIZED VIEW last_status; DROP OWNED BY watcher; DROP ROLE watcher');
+	drop_extension();
+}
+
 # ---------------------------------------------------------------- a newer library, with which the server is started
 
 my $oldest = $earlier[0];
