@@ -52,6 +52,7 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_REPLACE_LOST_AFTER] = {"replace-lost-after", 0, "INTERVAL",
 								   "let an empty server replace a node that has been silent this long"},
 	[OPTION_LEASE] = {"lease", 0, "N", "delete the key when this lease ends"},
+	[OPTION_ALL] = {"all", 0, NULL, "all replicated schemas"},
 };
 
 /* For a long option, getopt returns LONG_BASE plus the option's ID, which cannot collide with a letter. */

@@ -236,7 +236,8 @@ static enum verdict try_all(struct attempts *attempts)
 
 		if (verdict == ANSWERED || verdict == REFUSED || verdict == STOPPED)
 			return verdict;
-		if (attempts->uncertain && attempts->statement->effect == EFFECT_ONCE)
+		if ((attempts->uncertain && attempts->statement->effect == EFFECT_ONCE) ||
+			attempts->statement->in_transaction)
 			return verdict;
 		in_vain = verdict == NOT_HERE ? in_vain + 1 : 0;
 		if ((in_vain >= n_nodes && !attempts->uncertain) || now_ms() >= attempts->until)

@@ -14,6 +14,7 @@ enum completion
 	COMPLETE_NOTHING,
 	COMPLETE_KEYS,
 	COMPLETE_NODES,
+	COMPLETE_SCHEMAS,
 	COMPLETE_COMMANDS
 };
 
@@ -74,6 +75,11 @@ enum exit_status run_members_move(struct session *session, const struct argument
 enum exit_status run_members_set(struct session *session, const struct arguments *arguments);
 enum exit_status run_members_history(struct session *session, const struct arguments *arguments);
 enum exit_status run_transfer_leader(struct session *session, const struct arguments *arguments);
+
+/* schemas.c: replicated schemas, and their primary */
+enum exit_status run_replicate(struct session *session, const struct arguments *arguments);
+enum exit_status run_stop_replicating(struct session *session, const struct arguments *arguments);
+enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments);
 
 /* help.c */
 enum exit_status run_help(struct session *session, const struct arguments *arguments);

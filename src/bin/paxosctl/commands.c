@@ -90,7 +90,7 @@ const struct command commands[] = {
 	{"end", "LEASE", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
 	 "end a lease and print the number ended (1 or 0)", NULL, run_end},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
-	 NULL, run_status},
+	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.", run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",
 	 NULL, run_nodes},
 	{"members", "", 0, 0, 0, COMPLETE_NOTHING, "list the members and any pending membership changes", NULL,
@@ -115,6 +115,27 @@ const struct command commands[] = {
 	 run_members_history},
 	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
 	 NULL, run_transfer_leader},
+	{"replicate", "SCHEMA...", 1, WORDS_MAX, 0, COMPLETE_SCHEMAS,
+	 "replicate schemas with their existing objects, and print the term",
+	 "Run this as a superuser on the primary. If there is none yet, the first host becomes\n"
+	 "the primary, so it must be the one that has the data. The command runs pg_dump,\n"
+	 "unless the schemas are empty. If they are already replicated, the dump replaces the\n"
+	 "DDL history.\n"
+	 "\n"
+	 "Writers are blocked for moments only. If long transactions keep the tables locked\n"
+	 "for all of --timeout, nothing is changed. Afterwards, the command waits until the\n"
+	 "other hosts have copied the rows, and warns about nodes that it could not confirm.",
+	 run_replicate},
+	{"stop-replicating", "SCHEMA | --all", 0, 1, ONE(OPTION_ALL), COMPLETE_SCHEMAS,
+	 "stop replicating a schema, and print the term",
+	 "Each node keeps its copy as ordinary tables, which diverge from then on. Point the\n"
+	 "application at the primary first.",
+	 run_stop_replicating},
+	{"transfer-primary", "NODE-ID", 1, 1, 0, COMPLETE_NODES,
+	 "make another node the primary and print its term",
+	 "Open transactions get paxoskv.commit_timeout to finish. Then the old primary ends\n"
+	 "the sessions that have written to replicated schemas or were relayed to it.",
+	 run_transfer_primary},
 	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG), COMPLETE_NOTHING,
 	 "show the last 20 log entries, or those starting at SLOT", NULL, run_log},
 	{"verify", "", 0, 0, 0, COMPLETE_NOTHING,

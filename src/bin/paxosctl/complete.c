@@ -87,6 +87,9 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 								1,
 								NULL,
 								NULL};
+	const struct query schemas = {
+		.text = "SELECT nspname FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.!~)"
+				" '^(pg_.*|information_schema|paxoskv|replicated)$' ORDER BY 1"};
 
 	if (command->completion == COMPLETE_COMMANDS)
 		offer_commands(candidates, before->count > 1 ? before->words[1] : NULL, partial);
@@ -94,6 +97,8 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 		offer_answers(candidates, session, &keys, partial);
 	else if (command->completion == COMPLETE_NODES)
 		offer_answers(candidates, session, &nodes, partial);
+	else if (command->completion == COMPLETE_SCHEMAS)
+		offer_answers(candidates, session, &schemas, partial);
 }
 
 /* What an option's argument may be, where that is known. */

@@ -366,6 +366,26 @@ static struct settings settings_for(const struct connection *connection)
 	return settings;
 }
 
+char *connection_string(const struct connection *connection)
+{
+	struct settings settings = settings_for(connection);
+	char *text = copy_text("");
+
+	for (int i = 0; i < settings.count; i++)
+	{
+		char *shorter = text;
+		char *value;
+
+		if (settings.value[i] == NULL || strstr(settings.keyword[i], "password") != NULL)
+			continue;
+		value = escape_quotes(settings.value[i], '\'');
+		text = format_text("%s%s='%s' ", shorter, settings.keyword[i], value);
+		free(value);
+		free(shorter);
+	}
+	return text;
+}
+
 /* Its own time out, not libpq's: libpq's call would not end by Ctrl-C. */
 static enum wake handshake(PGconn *server, int64_t until)
 {

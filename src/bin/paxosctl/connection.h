@@ -60,6 +60,9 @@ enum reach
 /* Connects to the node that is next, unless that is so already. */
 enum reach connection_open(struct connection *connection, int64_t until);
 
+/* Returns a connection string for the current node, without passwords, for a program's command line.  The caller frees it. */
+char *connection_string(const struct connection *connection);
+
 /* Replaces each "@" in a statement with the extension's schema.  The caller frees the result. */
 char *connection_qualify(const struct connection *connection, const char *text);
 

@@ -57,7 +57,7 @@ static void print_commands(const char *first)
 			continue;
 		if (first != NULL && found++ == 0)
 			puts("\nSubcommands:");
-		printf("  %-16s %s\n", name, commands[i].summary);
+		printf("  %-17s %s\n", name, commands[i].summary);
 	}
 }
 

@@ -52,6 +52,21 @@ char *format_text(const char *format, ...)
 	return require_memory(text);
 }
 
+char *escape_quotes(const char *text, char quote)
+{
+	char *escaped = resize(NULL, 2 * strlen(text) + 1);
+	char *end = escaped;
+
+	for (; *text != '\0'; text++)
+	{
+		if (*text == '\\' || *text == quote)
+			*end++ = '\\';
+		*end++ = *text;
+	}
+	*end = '\0';
+	return escaped;
+}
+
 void texts_add(struct texts *texts, char *text)
 {
 	texts->item = resize(texts->item, (size_t) (texts->count + 2) * sizeof *texts->item);

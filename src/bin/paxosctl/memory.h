@@ -14,6 +14,8 @@ void *resize(void *old, size_t bytes);
 char *copy_text(const char *text);
 char *copy_bytes(const char *bytes, size_t length);
 char *format_text(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Returns a copy with a backslash before each backslash and each such quote. */
+char *escape_quotes(const char *text, char quote);
 
 /* A growing list of strings that it owns, with a NULL behind the last. */
 struct texts

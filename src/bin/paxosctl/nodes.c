@@ -39,27 +39,65 @@ enum exit_status run_snapshots(struct session *session, const struct arguments *
 /* ---------------------------------------------------------------- status: of each node that is named */
 
 /* Appends the row of one to that of another; they may come from nodes of different releases. */
-static void append_row(PGresult *all, const PGresult *row)
+static void append_row(PGresult *all, const PGresult *rows, int row)
 {
 	int at = PQntuples(all);
 
 	for (int column = 0; column < PQnfields(all); column++)
 	{
-		int from = PQfnumber(row, PQfname(all, column));
-		bool is_null = from < 0 || PQgetisnull(row, 0, from);
+		int from = PQfnumber(rows, PQfname(all, column));
+		bool is_null = from < 0 || PQgetisnull(rows, row, from);
 
-		PQsetvalue(all, at, column, is_null ? NULL : PQgetvalue(row, 0, from),
-				   is_null ? -1 : PQgetlength(row, 0, from));
+		PQsetvalue(all, at, column, is_null ? NULL : PQgetvalue(rows, row, from),
+				   is_null ? -1 : PQgetlength(rows, row, from));
 	}
+}
+
+/* Adds the columns of primary mode only if it is in use, so the output for other clusters stays as released. */
+static PGresult *summarize(const PGresult *all, bool has_primary)
+{
+	static const char *const names[] = {"node_id",     "role",         "leader_id",   "quorum",
+										"chosen_slot", "applied_slot", "row_count",   "detail",
+										"primary_id",  "replay_lag",   "replay_error"};
+	PGresAttDesc columns[sizeof names / sizeof names[0]];
+	PGresult *summary = require_memory(PQcopyResult(all, 0));
+	int n = 0;
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+	{
+		int from = PQfnumber(all, names[i]);
+
+		if (from < 0 || (!has_primary && strcmp(names[i], "primary_id") == 0))
+			break;
+		columns[n++] = (PGresAttDesc){.name = PQfname(all, from),
+									  .typid = PQftype(all, from),
+									  .typlen = PQfsize(all, from),
+									  .atttypmod = -1};
+	}
+	PQsetResultAttrs(summary, n, columns);
+	for (int row = 0; row < PQntuples(all); row++)
+		append_row(summary, all, row);
+	return summary;
+}
+
+static void print_status(const struct arguments *arguments, const struct connection *connection,
+						 const PGresult *all)
+{
+	int term = PQfnumber(all, "term");
+	bool has_primary = false;
+	PGresult *summary;
+
+	for (int row = 0; row < PQntuples(all) && term >= 0; row++)
+		has_primary |= !PQgetisnull(all, row, term);
+	summary = summarize(all, has_primary);
+	print_table(arguments, connection, arguments->option[OPTION_LONG] ? all : summary);
+	PQclear(summary);
 }
 
 enum exit_status run_status(struct session *session, const struct arguments *arguments)
 {
-	static const char some[] =
-		"node_id, role, leader_id, quorum, chosen_slot, applied_slot, row_count, detail";
+	const struct statement statement = {.query = {.text = "SELECT * FROM @paxos_status()"}};
 	struct connection *connection = &session->connection;
-	char *text = format_text("SELECT %s FROM @paxos_status()", arguments->option[OPTION_LONG] ? "*" : some);
-	const struct statement statement = {.query = {.text = text}};
 	enum exit_status worst = EXIT_DONE;
 	PGresult *all = NULL;
 
@@ -74,14 +112,13 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 		if (row != NULL && all == NULL)
 			all = PQcopyResult(row, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
 		else if (row != NULL)
-			append_row(all, row);
+			append_row(all, row, 0);
 		PQclear(row);
 	}
 	connection_pin(connection, -1);
 	if (all != NULL)
-		print_table(arguments, connection, all);
+		print_status(arguments, connection, all);
 	PQclear(all);
-	free(text);
 	return worst;
 }
 

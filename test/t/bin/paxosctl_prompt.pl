@@ -49,7 +49,7 @@ type_until('... and gets Ctrl-C', "\cC", qr/paxosctl> $/);
 SKIP:
 {
 	skip 'neither readline nor libedit', 3 if !-e "$home/.paxosctl_history";
-	type_until('Tab completes a command', "tran\t", qr/transfer-leader $/);
+	type_until('Tab completes a command', "transfer-l\t", qr/transfer-leader $/);
 	type_until('... a key', "\cUget flags/t\t", qr/flags\/two\\ words $/);
 	type_until('... which is one', "\n", qr/value of flags\/two words\r?\n.*paxosctl> $/s);
 }

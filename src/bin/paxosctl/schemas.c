@@ -1,0 +1,387 @@
+/*
+ * schemas.c - commands about replicated schemas and their primary.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "child.h"
+#include "command.h"
+#include "memory.h"
+#include "output.h"
+#include "request.h"
+#include "say.h"
+
+#define IS " OPERATOR(pg_catalog.=) "
+#define POLL_MS 250
+/* How long the copies may make no progress, unless --timeout is given.  A node pauses between its requests for a snapshot. */
+#define STALL_MS 60000
+
+/* One run of "replicate". */
+typedef struct Adoption
+{
+	struct session *session;
+	const struct arguments *arguments;
+	char *names;             /* the arguments, as an SQL array */
+	int primary;             /* index of its host */
+	enum exit_status status; /* of the last statement */
+} Adoption;
+
+static char *array_of(char *const *words, int count)
+{
+	char *array = copy_text("{");
+
+	for (int i = 0; i < count; i++)
+	{
+		char *shorter = array;
+		char *element = escape_quotes(words[i], '"');
+
+		array = format_text("%s\"%s\"%c", shorter, element, i + 1 < count ? ',' : '}');
+		free(element);
+		free(shorter);
+	}
+	return array;
+}
+
+/* ---------------------------------------------------------------- the dump */
+
+/* In pg_dump's patterns, double quotes switch off case folding and wildcards. */
+static char *schema_option(const char *name)
+{
+	char *option = resize(NULL, 2 * strlen(name) + sizeof "--schema=\"\"");
+	char *end = stpcpy(option, "--schema=\"");
+
+	for (; *name != '\0'; name++)
+	{
+		if (*name == '"')
+			*end++ = '"';
+		*end++ = *name;
+	}
+	strcpy(end, "\"");
+	return option;
+}
+
+static bool run_pg_dump(const Adoption *adoption, const PGresult *schemas, FILE *output)
+{
+	static const char *const fixed[] = {"pg_dump",   "--schema-only",     "--no-password",
+										"--no-sync", "--no-publications", "--no-tablespaces"};
+	const struct connection *connection = &adoption->session->connection;
+	const char *password = PQpass(connection->server);
+	const struct variable variables[] = {{password[0] != '\0' ? "PGPASSWORD" : NULL, password}, {0}};
+	struct texts words = {0};
+	pid_t child;
+	int status;
+
+	for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++)
+		texts_add(&words, copy_text(fixed[i]));
+	texts_add(&words, format_text("--encoding=%s", pg_encoding_to_char(connection->encoding)));
+	texts_add(&words, format_text("--lock-wait-timeout=%" PRId64, timeout_of(adoption->arguments)));
+	texts_add(&words, format_text("--file=/dev/fd/%d", fileno(output)));
+	for (int row = 0; row < PQntuples(schemas); row++)
+		texts_add(&words, schema_option(PQgetvalue(schemas, row, 0)));
+	texts_add(&words, copy_text("--dbname"));
+	texts_add(&words, connection_string(connection));
+	child = child_start(words.item, variables, NULL);
+	texts_free(&words);
+	return child > 0 && child_wait(child, &status) && status == 0;
+}
+
+static char *read_file(FILE *file)
+{
+	struct stat about;
+	char *text;
+
+	rewind(file);
+	if (fstat(fileno(file), &about) != 0)
+		return NULL;
+	text = resize(NULL, (size_t) about.st_size + 1);
+	text[about.st_size] = '\0';
+	if (fread(text, 1, (size_t) about.st_size, file) == (size_t) about.st_size)
+		return text;
+	free(text);
+	return NULL;
+}
+
+/* Returns the DDL of the schemas in the first column, or NULL after reporting an error. */
+static char *dump_schemas(const Adoption *adoption, const PGresult *schemas)
+{
+	FILE *file = tmpfile();
+	char *dump = NULL;
+
+	if (file != NULL && !run_pg_dump(adoption, schemas, file))
+		complain("could not dump the schemas, so nothing was changed\n"
+				 "HINT:  PATH must have a pg_dump that is at least as new as the server.");
+	else if (file == NULL || (dump = read_file(file)) == NULL)
+		complain("could not use a temporary file: %s", strerror(errno));
+	if (file != NULL)
+		fclose(file);
+	return dump;
+}
+
+/* ---------------------------------------------------------------- the transaction on the primary */
+
+/* Without a primary, only the first host will do: another one would replicate its own, empty schema. */
+static bool pin_primary(Adoption *adoption)
+{
+	const struct statement question = {.query = {.text = "SELECT term IS NULL, primary_id" IS
+														 "node_id, primary_id"
+														 " FROM @paxos_status()"}};
+	struct connection *connection = &adoption->session->connection;
+	long primary_id = -1;
+
+	for (int i = 0; i < connection->n_nodes; i++)
+	{
+		PGresult *row;
+		bool is_found;
+
+		connection_pin(connection, i);
+		row = request(adoption->session, adoption->arguments, &question, &adoption->status);
+		if (row == NULL && interrupt_came())
+			break;
+		if (row == NULL)
+			continue;
+		is_found = PQgetvalue(row, 0, 1)[0] == 't' || (i == 0 && PQgetvalue(row, 0, 0)[0] == 't');
+		primary_id = atol(PQgetvalue(row, 0, 2));
+		PQclear(row);
+		adoption->primary = i;
+		if (is_found)
+			return true;
+	}
+	if (primary_id > 0)
+		complain(
+			"could not find the primary among the given hosts\nHINT:  Add the host of node %ld to --host.",
+			primary_id);
+	else if (primary_id == 0)
+		complain("the cluster has no primary at present\n"
+				 "HINT:  If no schema is replicated yet, the first host must be the one that has the data.");
+	adoption->status = EXIT_NOT_DONE;
+	return false;
+}
+
+static PGresult *fetch(Adoption *adoption, struct query query, enum effect effect)
+{
+	const struct statement statement = {
+		.query = query, .effect = effect, .no_limit = true, .in_transaction = true};
+
+	return request(adoption->session, adoption->arguments, &statement, &adoption->status);
+}
+
+static bool execute(Adoption *adoption, struct query query, enum effect effect)
+{
+	PQclear(fetch(adoption, query, effect));
+	return adoption->status == EXIT_DONE;
+}
+
+/* On a schema that is already replicated, paxos_replicate() only takes the DDL lock, which keeps the dump from going stale. */
+static bool begin(Adoption *adoption)
+{
+	static const char settings[] = "SELECT pg_catalog.set_config('lock_timeout', $1, true),"
+								   " pg_catalog.set_config('statement_timeout', '0', true),"
+								   " pg_catalog.set_config('idle_in_transaction_session_timeout', '0', true)";
+	static const char lock[] =
+		"SELECT @paxos_replicate(name, NULL::pg_catalog.text) FROM paxoskv.schemas LIMIT 1";
+	char timeout[32];
+
+	snprintf(timeout, sizeof timeout, "%" PRId64, timeout_of(adoption->arguments));
+	return execute(adoption, (struct query){.text = "BEGIN ISOLATION LEVEL READ COMMITTED"}, EFFECT_NONE) &&
+		   execute(adoption, (struct query){.text = settings, .values = {timeout}, .count = 1},
+				   EFFECT_NONE) &&
+		   execute(adoption, (struct query){.text = lock}, EFFECT_NONE);
+}
+
+/* The replicated and the named schemas.  The second column tells whether a named one is replicated or has objects. */
+static const char schemas_to_dump[] =
+	"SELECT n.nspname, n.nspname" IS "ANY ($1::pg_catalog.name[]) AND (s.name IS NOT NULL OR EXISTS ("
+	"  SELECT FROM pg_catalog.pg_depend AS d WHERE d.refclassid" IS "n.tableoid AND d.refobjid" IS "n.oid"
+	"  AND NOT d.objid" IS "x.oid AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend AS m"
+	"   WHERE m.classid" IS "d.classid AND m.objid" IS "d.objid AND m.refobjid" IS "x.oid)))"
+	" FROM pg_catalog.pg_namespace AS n JOIN pg_catalog.pg_extension AS x ON x.extname" IS "'paxoskv'"
+	" LEFT JOIN paxoskv.schemas AS s ON s.name" IS "n.nspname"
+	" WHERE s.name IS NOT NULL OR n.nspname" IS "ANY ($1::pg_catalog.name[])";
+
+/* Leaves *dump NULL if none is needed.  Returns false after reporting an error. */
+static bool dump_if_needed(Adoption *adoption, char **dump)
+{
+	PGresult *schemas =
+		fetch(adoption, (struct query){.text = schemas_to_dump, .values = {adoption->names}, .count = 1},
+			  EFFECT_NONE);
+	bool is_needed = false;
+
+	for (int row = 0; row < PQntuples(schemas); row++)
+		is_needed |= PQgetvalue(schemas, row, 1)[0] == 't';
+	if (is_needed && (*dump = dump_schemas(adoption, schemas)) == NULL)
+		adoption->status = EXIT_NOT_DONE;
+	PQclear(schemas);
+	return adoption->status == EXIT_DONE;
+}
+
+/* Prints the term.  Returns whether the other nodes may have rows to copy. */
+static bool replicate(Adoption *adoption)
+{
+	static const char call[] = "SELECT @paxos_replicate($1::pg_catalog.name[], $2) AS term";
+	PGresult *term = NULL;
+	char *dump = NULL;
+	bool has_dump;
+
+	if (begin(adoption) && dump_if_needed(adoption, &dump))
+		term = fetch(adoption, (struct query){.text = call, .values = {adoption->names, dump}, .count = 2},
+					 EFFECT_NONE);
+	if (term != NULL && execute(adoption, (struct query){.text = "COMMIT"}, EFFECT_ONCE))
+		print_value(adoption->arguments, &adoption->session->connection, term);
+	else
+		connection_leave(&adoption->session->connection, NULL); /* This rolls back. */
+	has_dump = dump != NULL;
+	PQclear(term);
+	free(dump);
+	return has_dump && adoption->status == EXIT_DONE;
+}
+
+/* ---------------------------------------------------------------- waiting for the copies */
+
+/* What is known about one of the given hosts. */
+typedef struct Copy
+{
+	long node_id; /* 0 until the host has answered */
+	bool is_complete;
+	bool is_unreachable;
+	int64_t bytes; /* the most that it has received of any snapshot */
+	char *error;   /* its replay_error */
+} Copy;
+
+/* Returns whether the node has made progress. */
+static bool poll_copy(const Adoption *adoption, int host, Copy *copy)
+{
+	static const char text[] =
+		"SELECT node_id, replay_error IS NULL AND "
+		"pg_catalog.arraycontains(ARRAY(SELECT name FROM paxoskv.schemas), $1::pg_catalog.name[]),"
+		" (SELECT pg_catalog.max(bytes_done) FROM paxoskv.snapshot_progress), replay_error FROM "
+		"@paxos_status()";
+	const struct statement question = {.query = {.text = text, .values = {adoption->names}, .count = 1}};
+	int64_t before = copy->bytes;
+	enum exit_status status;
+	PGresult *row;
+
+	connection_pin(&adoption->session->connection, host);
+	row = request(adoption->session, adoption->arguments, &question, &status);
+	copy->is_unreachable = row == NULL;
+	if (row == NULL)
+		return false;
+	copy->node_id = atol(PQgetvalue(row, 0, 0));
+	copy->is_complete = PQgetvalue(row, 0, 1)[0] == 't';
+	if (atoll(PQgetvalue(row, 0, 2)) > before)
+		copy->bytes = atoll(PQgetvalue(row, 0, 2));
+	free(copy->error);
+	copy->error = copy_text(PQgetvalue(row, 0, 3));
+	PQclear(row);
+	return copy->is_complete || copy->bytes > before;
+}
+
+static void poll_copies(const Adoption *adoption, Copy *copies)
+{
+	const struct arguments *arguments = adoption->arguments;
+	int64_t stall_ms = arguments->option[OPTION_TIMEOUT] != NULL ? timeout_of(arguments) : STALL_MS;
+	int64_t until = now_ms() + stall_ms;
+	bool is_pending;
+
+	do
+	{
+		is_pending = false;
+		for (int i = 0; i < adoption->session->connection.n_nodes; i++)
+		{
+			if (i == adoption->primary || copies[i].is_complete || copies[i].is_unreachable)
+				continue;
+			if (poll_copy(adoption, i, &copies[i]))
+				until = now_ms() + stall_ms;
+			is_pending |= !copies[i].is_complete && !copies[i].is_unreachable;
+		}
+	} while (is_pending && now_ms() < until && wait_until(-1, 0, now_ms() + POLL_MS) != WAKE_INTERRUPTED);
+}
+
+static void report_copy(long node_id, const Copy *copies, int n_copies)
+{
+	const Copy *copy = copies;
+
+	while (copy < copies + n_copies && copy->node_id != node_id)
+		copy++;
+	if (copy == copies + n_copies)
+		complain("WARNING:  the existing rows may not be redundant yet: node %ld was not asked, or did not "
+				 "answer\n"
+				 "HINT:  It has them once its view paxoskv.schemas lists the schemas.",
+				 node_id);
+	else if (!copy->is_complete)
+		complain("WARNING:  the existing rows are not yet redundant on node %ld%s%s\n"
+				 "HINT:  It keeps trying to copy them. See \"paxosctl snapshots\" and the server log on that "
+				 "node.",
+				 node_id, copy->error[0] != '\0' ? "\nDETAIL:  " : "", copy->error);
+}
+
+static void wait_for_copies(const Adoption *adoption)
+{
+	const struct statement question = {
+		.query = {.text = "SELECT node_id FROM paxoskv.nodes WHERE NOT self ORDER BY 1"}};
+	int n_copies = adoption->session->connection.n_nodes;
+	Copy *copies = require_memory(calloc((size_t) n_copies, sizeof(Copy)));
+	enum exit_status status;
+	PGresult *others = request(adoption->session, adoption->arguments, &question, &status);
+
+	if (others == NULL)
+		complain("WARNING:  could not check whether the existing rows are redundant yet");
+	else if (PQntuples(others) == 0)
+		complain("WARNING:  the existing rows are not yet redundant, because the cluster has no other node\n"
+				 "HINT:  Add two nodes with \"paxosctl members add\".");
+	else
+		poll_copies(adoption, copies);
+	for (int row = 0; row < PQntuples(others); row++)
+		report_copy(atol(PQgetvalue(others, row, 0)), copies, n_copies);
+	for (int i = 0; i < n_copies; i++)
+		free(copies[i].error);
+	free(copies);
+	PQclear(others);
+}
+
+/* ---------------------------------------------------------------- commands */
+
+enum exit_status run_replicate(struct session *session, const struct arguments *arguments)
+{
+	Adoption adoption = {.session = session, .arguments = arguments};
+
+	adoption.names = array_of(arguments->words, arguments->count);
+	if (pin_primary(&adoption) && replicate(&adoption))
+		wait_for_copies(&adoption);
+	connection_pin(&session->connection, -1);
+	free(adoption.names);
+	return adoption.status;
+}
+
+enum exit_status run_stop_replicating(struct session *session, const struct arguments *arguments)
+{
+	static const char text[] = "SELECT @paxos_stop_replicating($1::pg_catalog.name) AS term"
+							   " FROM pg_catalog.set_config('lock_timeout', $2, true)";
+	const char *schema = arguments->count > 0 ? arguments->words[0] : NULL;
+	char timeout[32];
+	const struct statement stop = {
+		.query = {text, {schema, timeout}, 2}, .effect = EFFECT_ONCE, .no_limit = true};
+
+	if ((schema != NULL) == (arguments->option[OPTION_ALL] != NULL))
+	{
+		complain("usage: paxosctl stop-replicating SCHEMA | --all");
+		return EXIT_NOT_DONE;
+	}
+	snprintf(timeout, sizeof timeout, "%" PRId64, timeout_of(arguments));
+	return request_value(session, arguments, &stop);
+}
+
+enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments)
+{
+	const struct statement transfer = {
+		.query = {"SELECT @paxos_transfer_primary($1::integer) AS term", {arguments->words[0]}, 1},
+		.effect = EFFECT_ONCE,
+		.no_limit = true};
+
+	if (!check_number(arguments->words[0], "a node ID"))
+		return EXIT_NOT_DONE;
+	return request_value(session, arguments, &transfer);
+}
