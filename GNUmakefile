@@ -23,7 +23,7 @@ pgtree:
 	@tools/install-deps build
 	@tools/pgtree
 
-#: make demo           start three servers, kill the leader and keep writing; the cluster stays up afterwards
+#: make demo           start three servers, kill one under load and keep writing; the cluster stays up afterwards
 demo:
 	@tools/demo
 
