@@ -134,7 +134,7 @@ for my $command (@commands)
 	my ($code, $text) = $ctl->run('help', split / /, $command);
 	ok($code eq '0' && $text =~ /^paxosctl \Q$command\E/, "help $command");
 	like($manual, qr/^\.SS "\Q$command\E[ "]/m, '... is in the manual');
-	$options{$_} = 1 for $text =~ /^ {6}--([a-z-]+)|^  -., --([a-z-]+)/mg ? $text =~ /--([a-z]+(?:-[a-z]+)*)/g : ();
+	$options{$_} = 1 for $text =~ /^ {6}--([a-z-]+)|^  -., --([a-z-]+)/m ? $text =~ /--([a-z]+(?:-[a-z]+)*)/g : ();
 }
 delete $options{help};
 like($manual, qr/^(?:\\fB-.\\fR, )?\\fB--\Q$_\E\\fR/m, "option --$_ is in the manual") for sort keys %options;
