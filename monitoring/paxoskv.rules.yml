@@ -21,6 +21,16 @@ groups:
           summary: 'No node of cluster {{ $labels.cluster_name }} can reach a majority, so writes are rejected'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-majority
 
+      - alert: PaxoskvNoPrimary
+        expr: |
+          max by (cluster_name) (
+            paxoskv_schemas_is_primary * (time() - paxoskv_node_read_timestamp_seconds < bool 60)) == 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} has no primary, so writes to its replicated schemas are rejected'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-primary
+
       - alert: PaxoskvClusterSilent
         expr: |
           time() - max by (cluster_name) (last_over_time(paxoskv_node_read_timestamp_seconds[12h])) > 120
@@ -118,6 +128,22 @@ groups:
         annotations:
           summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is lagging by {{ $value }} slots'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#apply-is-lagging-or-has-stopped
+
+      - alert: PaxoskvReplayStopped
+        expr: paxoskv_schemas_replay_error == 1
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Replay has stopped on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }}, so it cannot become the primary; see replay_error in paxos_status()'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#replay-is-lagging-or-has-stopped
+
+      - alert: PaxoskvReplayLag
+        expr: paxoskv_schemas_replay_lag_slots > 1000 unless paxoskv_schemas_replay_error == 1
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Replay on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} is lagging by {{ $value }} slots, which would delay a failover to it'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#replay-is-lagging-or-has-stopped
 
       - alert: PaxoskvElections
         expr: sum by (cluster_name) (increase(paxoskv_node_elections_total[10m])) > 20

@@ -121,6 +121,21 @@ paxoskv_certificate:
     - peer_id: {usage: LABEL, description: "Owner of the certificate"}
     - end_timestamp_seconds: {usage: GAUGE, description: "Expiry time of the certificate"}
 
+# This has no row until a schema is replicated.
+paxoskv_schemas:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error
+    FROM paxoskv.stat_node
+    WHERE term IS NOT NULL
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - is_primary: {usage: GAUGE, description: "1 if this node accepts writes to the replicated schemas"}
+    - term: {usage: GAUGE, description: "Term of the primary"}
+    - replay_lag_slots: {usage: GAUGE, description: "Slots by which the replicated schemas trail apply"}
+    - replay_error: {usage: GAUGE, description: "1 if replay has stopped or is retrying after an error"}
+
 paxoskv_transfer:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, role AS direction,

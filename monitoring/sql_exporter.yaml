@@ -101,6 +101,16 @@ jobs:
             n.node_id::text AS peer_id, extract(epoch FROM certificate_ends_at) AS end_timestamp_seconds
           FROM paxoskv.nodes AS n
           WHERE certificate_ends_at IS NOT NULL
+      - name: paxoskv_schemas
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id]
+        values: [is_primary, term, replay_lag_slots, replay_error]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error
+          FROM paxoskv.stat_node
+          WHERE term IS NOT NULL
       - name: paxoskv_transfer
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id, direction]

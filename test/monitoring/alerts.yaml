@@ -32,6 +32,10 @@ node_dormant:
   fires: [PaxoskvNodeTakesNoPart]
 no_room:
   fires: [PaxoskvNoRoom]
+replay_blocked:
+  fires: [PaxoskvReplayLag]
+replay_stopped:
+  fires: [PaxoskvReplayStopped, PaxoskvNoPrimary]
 # the alert looks back for ten minutes
 leaders_stall:
   fires: [PaxoskvElections]
@@ -46,6 +50,17 @@ all_dead:
     - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x5 300x10'}
     - {series: 'paxoskv_node_quorum{cluster_name="a", node_id="1"}', values: '1x15'}
     - {series: 'paxoskv_node_leader_id{cluster_name="a", node_id="1"}', values: '1x15'}
+
+# sql_exporter still reports the dead node as the primary
+primary_dead:
+  fires: [PaxoskvNoPrimary, PaxoskvNodeSilent]
+  stays: [PaxoskvNoPrimary, PaxoskvNodeSilent]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x5 300x9'}
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="2"}', values: '0+60x15'}
+    - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="1"}', values: '1x15'}
+    - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="2"}', values: '0x15'}
 
 # two of three disks, which are those of log and data at once
 shared_disks_full:
