@@ -10,7 +10,9 @@ use PaxosKV::Primary;
 use Test::More;
 
 my $cluster = PaxosKV::Primary->new(
-	nodes => 1, grows => 1, start => 0, replicate => 0, node_conf => { 1 => "shared_preload_libraries = ''\n" });
+	nodes => 1, grows => 1, start => 0, replicate => 0,
+	conf => "paxoskv.relay_roles = 'app'\nlisten_addresses = '127.0.0.1'\n");
+$cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $cluster->start(1);
 
 # The two schemas depend on each other.
@@ -149,7 +151,9 @@ for my $id (2, 3)
 	is($status, 0, "node $id is added under load") or diag $err;
 	wait_for_commits(@loads);
 }
-is(errors(@loads), '', 'the application has seen no error');
+push @loads, start_load(3, 6);
+wait_for_commits(@loads);
+is(errors(@loads), '', 'the application has seen no error, and also works through a new node');
 
 $cluster->node(1)->append_conf('postgresql.conf', "paxoskv.primary_timeout = '3s'\n");
 $cluster->node(1)->reload;
