@@ -44,6 +44,7 @@ static void read_state(ApplyWorker *apply)
 	SPI_finish();
 	(void) table_support_publish();
 	recent_writes_forget();
+	steps_note_start(state.applied);
 	PopActiveSnapshot();
 	worker_end_transaction();
 	apply->state = state;
@@ -68,7 +69,7 @@ static void read_members(ApplyWorker *apply)
 		PushActiveSnapshot(GetTransactionSnapshot());
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
-		steps_read_all(apply->state.applied);
+		steps_read_all();
 		PopActiveSnapshot();
 		worker_end_transaction();
 		steps_publish();

@@ -5,6 +5,8 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "storage/bufmgr.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "apply/steps.h"
@@ -97,21 +99,22 @@ void steps_read_term(void)
 	batch.has_view = true;
 }
 
-void steps_read_all(uint64 applied)
+void steps_read_all(void)
 {
-	Relation queue;
-	QueueScan scan;
-	QueuedPart part;
-
 	batch.keys_changed = true;
 	steps_read_term();
+}
+
+void steps_note_start(uint64 applied)
+{
+	Relation queue;
+
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
+	/* No page is read, so that damage to this table cannot keep apply from starting. */
 	queue = replay_queue_open(AccessShareLock);
-	scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
-	if (replay_queue_next(&scan, &part) || batch.view.term != 0)
-		batch.queued_slot = applied;
-	replay_queue_end(&scan);
+	if (RelationGetNumberOfBlocks(queue) > 0)
+		(void) pg_atomic_exchange_u64(&primary_board->queued_slot, applied);
 	table_close(queue, AccessShareLock);
 }
 

@@ -18,8 +18,10 @@ extern bool steps_note_key(const struct operation *operation);
 extern bool steps_term_exists(void);
 /* Reads the keys if they have changed. */
 extern void steps_read_term(void);
-/* Reads the keys and the queue when apply starts, or resumes after a snapshot. */
-extern void steps_read_all(uint64 applied);
+/* Reads the keys when apply starts, or resumes after a snapshot. */
+extern void steps_read_all(void);
+/* Likewise, but before the applied slot is published: a reader that sees that slot must know that it may be in the queue. */
+extern void steps_note_start(uint64 applied);
 
 /* After the commit and before the applied slot is published: publishes what the transaction has queued and read. */
 extern void steps_publish(void);

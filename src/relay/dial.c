@@ -23,6 +23,8 @@
 
 /* How long one of a host's addresses is tried if it has another. */
 #define ADDRESS_TIMEOUT_MS 1000
+/* A login takes a few dozen messages.  A peer that has not proved itself must not keep us reading and allocating. */
+#define LOGIN_MESSAGES_MAX 200
 
 typedef struct Dial
 {
@@ -32,6 +34,7 @@ typedef struct Dial
 	char type;        /* of the last message received */
 	StringInfoData message;
 	bool has_unread_message;
+	int n_messages;
 } Dial;
 
 /* ---------------------------------------------------------------- errors */
@@ -97,6 +100,8 @@ static bool pass_on_error(Dial *dial)
 
 static bool receive(Dial *dial)
 {
+	if (++dial->n_messages > LOGIN_MESSAGES_MAX)
+		return link_fail(dial->link, "It has sent too many messages during the login.");
 	if (!dial->has_unread_message)
 		return link_receive(dial->link, &dial->type, &dial->message);
 	dial->has_unread_message = false;

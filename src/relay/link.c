@@ -21,7 +21,7 @@
 #define TERM_POLL_MS 20
 #define CANCEL_TIMEOUT_MS 5000
 /* Only the messages of a login are received one by one. */
-#define MESSAGE_MAX (1024 * 1024)
+#define MESSAGE_MAX (128 * 1024)
 
 bool link_fail(Link *link, const char *format, ...)
 {

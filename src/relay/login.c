@@ -113,6 +113,8 @@ static bool send_to_secondary(void *argument, const char *body, int length)
 
 static bool receive_from_secondary(void *argument, StringInfo body)
 {
+	/* PostgreSQL looks at interrupts only if a read blocks, which a peer can prevent. */
+	CHECK_FOR_INTERRUPTS();
 	initStringInfo(body);
 	pq_startmsgread();
 	return pq_getbyte() == RELAY_MESSAGE && pq_getmessage(body, PROOF_MESSAGE_MAX) == 0;
@@ -130,6 +132,11 @@ static Claim *authenticate_secondary(Port *port)
 		ereport(FATAL,
 				(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
 				 errmsg("role \"%s\" is reserved for relaying sessions to paxoskv.database", RELAY_ROLE)));
+	/* The exchange reads the node's credentials, which nobody should be able to cause where the relay is not in use. */
+	if (paxoskv_relay_roles[0] == '\0')
+		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+						errmsg("no role is in paxoskv.relay_roles on the primary, node %d", paxoskv_node_id),
+						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
 	port->guc_options = list_copy_tail(options, 2);
 	if (!proof_receive_claim(&channel, claim))
 		ereport(FATAL,
@@ -276,6 +283,9 @@ static void route_to_primary(void)
 			pause_ms = retry_ms;
 			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
 		}
+		/* Clients that give up and retry would otherwise fill all connection slots during a failover. */
+		if (!pq_check_connection())
+			proc_exit(0);
 		if (request_time_left(deadline) == 0)
 			ereport(FATAL,
 					(errcode(ERRCODE_CANNOT_CONNECT_NOW),

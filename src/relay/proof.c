@@ -198,7 +198,7 @@ static bool run_handshake(Exchange *exchange, struct tls *tls)
 		if (!receive_message(exchange, &message))
 			return false;
 		input = tls_input(tls, &length);
-		if ((size_t) message.len > length)
+		if (message.len == 0 || (size_t) message.len > length)
 			return refuse_peer(exchange, REFUSE_MALFORMED);
 		memcpy(input, message.data, message.len);
 		tls_put(tls, message.len);

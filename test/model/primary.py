@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 NODES = 3
 ROWS = 2
-EVENTS = 400
+EVENTS = 600
 
 BUGS = {
     "term_unchecked": "M1: apply queues a command of an earlier term",
@@ -138,7 +138,8 @@ class Model:
     # ---------------------------------------------------------------- terms, whose timing safety must not depend on
 
     def claim(self, node: Node) -> None:
-        if not node.claimed_term:
+        is_vacant = not any(other.claimed_term for other in self.nodes)
+        if not node.claimed_term and (is_vacant or self.random.random() < 0.1):
             node.claim = Command(node.database.term, self.nodes.index(node))
             self.in_flight.append(node.claim)
 
@@ -247,10 +248,10 @@ class Model:
             require(rows[command.row][command.length :][:1] == [command.item], "an acknowledged write is lost")
 
     def run(self) -> None:
-        faults = self.random.choice([0.2, 1, 3])
+        faults = self.random.choice([0.1, 0.5, 2])
         events: dict[Callable[[Node], None], float] = {
-            self.choose: 6, self.apply: 40, self.replay: 25, self.begin: 25, self.submit: 25, self.commit: 20,
-            self.draw_for_later: 8, self.give_up: 8, self.finish_abort: 6, self.flush: 2, self.claim: 1 + faults,
+            self.choose: 12, self.apply: 40, self.replay: 25, self.begin: 25, self.submit: 25, self.commit: 20,
+            self.draw_for_later: 8, self.give_up: 8, self.finish_abort: 6, self.flush: 2, self.claim: 4,
             self.abort: faults, self.end_term: faults / 2, self.crash: faults / 2, self.load_snapshot: faults / 2,
         }  # fmt: skip
         for event in self.random.choices(list(events), list(events.values()), k=EVENTS):

@@ -98,9 +98,12 @@ static void replay_transaction(StepReplay *replay, Relation queue, const QueuedP
 
 /* ---------------------------------------------------------------- one batch */
 
-static void publish_position(uint64 slot)
+/* The loader counts itself and then resets the position, so a position of the old tables cannot outlast that. */
+static void publish_position(const ReplayWorker *worker, uint64 slot)
 {
-	pg_atomic_write_u64(&primary_board->replayed_slot, slot);
+	(void) pg_atomic_exchange_u64(&primary_board->replayed_slot, slot);
+	if (pg_atomic_read_u32(&primary_board->loads) != worker->loads)
+		pg_atomic_write_u64(&primary_board->replayed_slot, 0);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
@@ -173,8 +176,7 @@ static bool replay_batch(ReplayWorker *worker)
 	worker->position = position;
 	if (is_drained)
 		worker->swept_term = term;
-	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads)
-		publish_position(is_drained ? Max(queued, position) : position);
+	publish_position(worker, is_drained ? Max(queued, position) : position);
 	if (replay.wants_check)
 		checker_start_at(position);
 	return is_drained;

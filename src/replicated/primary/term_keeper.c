@@ -57,6 +57,7 @@ typedef struct Keeper
 	uint64 checker_ms;
 	uint64 blocked_since_ms;
 	int lead_attempts;
+	unsigned int first_chore;
 	bool is_described;
 	bool described_as_stopped;
 	struct log_limit errors;
@@ -113,6 +114,19 @@ static bool is_voter(bool *leads)
 	return votes;
 }
 
+/* Once its removal is complete, the node could no longer release the term, and the others would wait for the timeout. */
+static bool is_leaving(void)
+{
+	const struct declared_node *node;
+	bool leaves;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	node = declared_find(&paxos_shared->members.declared, (uint32) paxoskv_node_id);
+	leaves = node != NULL && !node->wanted;
+	LWLockRelease(paxos_shared->status_lock);
+	return leaves;
+}
+
 static bool should_claim(const Keeper *keeper)
 {
 	const TermView *view = &keeper->view;
@@ -120,8 +134,8 @@ static bool should_claim(const Keeper *keeper)
 	uint32 self = (uint32) paxoskv_node_id;
 	bool leads;
 
-	if (is_being_replaced() || primary_has_backlog() || !primary_worker_is_running(PRIMARY_REPLAY) ||
-		!is_voter(&leads))
+	if (is_being_replaced() || is_leaving() || primary_has_backlog() ||
+		!primary_worker_is_running(PRIMARY_REPLAY) || !is_voter(&leads))
 		return false;
 	if (view->term == 0)
 		return pg_atomic_read_u32(&primary_board->is_wanted) != 0;
@@ -230,6 +244,8 @@ static void hold_term(Keeper *keeper, uint64 term)
 		end_term("another node has taken over");
 	else if (now >= pg_atomic_read_u64(&primary_board->valid_until_ms))
 		end_term("it could not be renewed in time");
+	else if (is_leaving())
+		release(term, 0, "this node is leaving the cluster");
 	else if (is_being_replaced())
 		release(term, 0, "this node needs a new copy of the data");
 	else if (now - keeper->changed_ms > STALLED_APPLY_TIMEOUTS * (uint64) paxoskv_primary_timeout)
@@ -267,15 +283,16 @@ static void describe_node(Keeper *keeper)
  * With no schema left, primary mode ends, and no session needs to.  A paxos_replicate() that is still running holds the DDL
  * lock.
  */
-static void dissolve_if_unused(uint64 term)
+static void dissolve_if_unused(Keeper *keeper)
 {
+	uint64 term = primary_active_term();
 	char operand[PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
 									 term_put(PRIMARY_KEY_TERM, NULL), term_put(PRIMARY_KEY_ALIVE, NULL),
 									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
 	uint64 slot;
 
-	if (objects_are_replicated() || !ddl_lock(ShareLock, false) || objects_are_replicated())
+	if (term == 0 || objects_are_replicated() || !ddl_lock(ShareLock, false) || objects_are_replicated())
 		return;
 	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) !=
 		FATE_APPLIED)
@@ -291,7 +308,7 @@ static void ask_to_lead(Keeper *keeper)
 	bool leads;
 
 	(void) is_voter(&leads);
-	if (leads || keeper->lead_attempts >= LEAD_ATTEMPTS)
+	if (leads || primary_active_term() == 0 || keeper->lead_attempts >= LEAD_ATTEMPTS)
 		return;
 	keeper->lead_attempts++;
 	paxoskv_commit_timeout = (int) lease_ms() / 4;
@@ -306,20 +323,25 @@ static void ask_to_lead(Keeper *keeper)
 	PG_END_TRY();
 }
 
+static void maintain_relay_role(Keeper *keeper)
+{
+	relay_role_maintain();
+}
+
 static void do_chores(Keeper *keeper)
 {
-	uint64 term = primary_active_term();
+	static void (*const chores[])(Keeper * keeper) = {describe_node, maintain_relay_role, dissolve_if_unused,
+													  ask_to_lead};
 
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
-	worker_begin_transaction("maintaining the primary's term");
-	describe_node(keeper);
-	relay_role_maintain();
-	if (term != 0)
+	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */
+	keeper->first_chore++;
+	for (int i = 0; i < (int) lengthof(chores); i++)
 	{
-		dissolve_if_unused(term);
-		ask_to_lead(keeper);
+		worker_begin_transaction("maintaining the primary's term");
+		chores[(keeper->first_chore + i) % lengthof(chores)](keeper);
+		worker_end_transaction();
 	}
-	worker_end_transaction();
 }
 
 static void tend_checker(Keeper *keeper)
