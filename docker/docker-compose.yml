@@ -12,6 +12,9 @@
 # docker exec paxoskv-node1 cat /run/paxoskv/password.  Nodes use TLS with each other and with clients.  Their certificates
 # are signed by a CA that is also generated on first use: /run/paxoskv/ca.crt in each container.
 #
+# On the network "clients", the name db resolves to all running nodes.  Once a schema is replicated, they relay the sessions of
+# PAXOSKV_RELAY_ROLES (default: app) to the primary.
+#
 # Works with Compose 1.29 (docker-compose) and 2.
 
 x-node: &node
@@ -42,6 +45,7 @@ x-environment: &environment
   PAXOSKV_CLUSTER_NAME: ${PAXOSKV_CLUSTER_NAME:-paxoskv}
   PAXOSKV_SHARED_DIR: /run/paxoskv
   PAXOSKV_TLS: ${PAXOSKV_TLS:-require}
+  PAXOSKV_RELAY_ROLES: ${PAXOSKV_RELAY_ROLES:-app}
   PAXOSKV_PEERS: 1=node1.peers:7432,2=node2.peers:7432,3=node3.peers:7432
   PAXOSKV_PROFILES: ${COMPOSE_PROFILES:-}
   PAXOSKV_EXTRA_PROFILE: five
@@ -57,7 +61,7 @@ services:
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}1:5432"]
     volumes: ["node1-data:/var/lib/postgresql/data", "node1-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:
-      clients:
+      clients: {aliases: [db]}
       peers: {aliases: [node1.peers]}
 
   node2:
@@ -69,7 +73,7 @@ services:
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}2:5432"]
     volumes: ["node2-data:/var/lib/postgresql/data", "node2-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:
-      clients:
+      clients: {aliases: [db]}
       peers: {aliases: [node2.peers]}
 
   node3:
@@ -81,7 +85,7 @@ services:
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}3:5432"]
     volumes: ["node3-data:/var/lib/postgresql/data", "node3-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:
-      clients:
+      clients: {aliases: [db]}
       peers: {aliases: [node3.peers]}
 
   node4:
@@ -94,7 +98,7 @@ services:
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}4:5432"]
     volumes: ["node4-data:/var/lib/postgresql/data", "node4-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:
-      clients:
+      clients: {aliases: [db]}
       peers: {aliases: [node4.peers]}
 
   node5:
@@ -107,7 +111,7 @@ services:
     ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}5:5432"]
     volumes: ["node5-data:/var/lib/postgresql/data", "node5-log:/var/lib/paxoskv", "shared:/run/paxoskv"]
     networks:
-      clients:
+      clients: {aliases: [db]}
       peers: {aliases: [node5.peers]}
 
 # The nodes talk to each other on a separate network with no external access.

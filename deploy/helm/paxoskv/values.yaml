@@ -32,6 +32,7 @@ tls:
   secret: ""
 
 # paxoskv settings without their prefix (commit_timeout: 10s), and PostgreSQL settings (work_mem: 16MB).  null removes one.
+# For an application on replicated schemas, list its roles (relay_roles: "app, +web"), so that it works through any pod.
 settings: {}
 postgresql: {}
 # A ConfigMap or Secret with initialization scripts, as in the official PostgreSQL image.

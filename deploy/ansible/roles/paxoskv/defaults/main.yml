@@ -33,6 +33,9 @@ paxoskv_postgresql_settings: {}
 
 # Networks from which clients may connect, with TLS and a password.
 paxoskv_clients: []
+# Roles whose sessions every node relays to the primary ("+group" for a group's members).  The nodes must be able to reach
+# each other's PostgreSQL port at paxoskv_address.
+paxoskv_relay_roles: []
 
 # Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120

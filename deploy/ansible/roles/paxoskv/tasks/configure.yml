@@ -85,3 +85,12 @@
       hostssl all all {{ network }} scram-sha-256
       {% endfor %}
     state: "{{ 'present' if paxoskv_clients else 'absent' }}"
+
+# This role grants nothing.  The nodes authenticate each other with their secret, as they do on paxoskv_port.
+- name: Allow relayed sessions in pg_hba.conf
+  ansible.builtin.blockinfile:
+    path: "{{ paxoskv_directory }}/pg_hba.conf"
+    marker: "# {mark} paxoskv's relay"
+    block: host all paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes all scram-sha-256
+    insertbefore: BOF
+    state: "{{ 'present' if paxoskv_relay_roles else 'absent' }}"
