@@ -17,6 +17,7 @@
 #include "libpq/crypt.h"
 #include "pgstat.h"
 #include "replication/walsender.h"
+#include "storage/ipc.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"

@@ -36,6 +36,7 @@
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/index_check.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/sequences.h"
@@ -179,12 +180,12 @@ static void check_local_object(const ObjectAddress *address)
 	}
 }
 
-void refuse_invalid_index(Oid index)
+void refuse_invalid_index(const char *name)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("cannot change invalid index \"%s\"", get_rel_name(index)),
-			 errdetail("It exists only on this node."), errhint("Drop the index, and create it again.")));
+			 errmsg("cannot change invalid index \"%s\"", name), errdetail("It exists only on this node."),
+			 errhint("Drop the index, and create it again.")));
 }
 
 static void check_not_invalid_index(const TouchedObject *touched)
@@ -193,7 +194,7 @@ static void check_not_invalid_index(const TouchedObject *touched)
 
 	if (touched->address.classId == RelationRelationId && get_rel_relkind(id) == RELKIND_INDEX &&
 		!get_index_isvalid(id))
-		refuse_invalid_index(id);
+		refuse_invalid_index(get_rel_name(id));
 }
 
 /* ---------------------------------------------------------------- local or replicated */
@@ -339,10 +340,11 @@ static void wait_for_affected_writers(const Ddl *ddl)
 	"FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0), "       \
 	"' WITH (' || array_to_string(reloptions, ', ') || ')') FROM pg_class AS c WHERE c.oid = $1::oid"
 #define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
+#define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
 
-static char *describe_relation(const char *query, Oid relation)
+static char *describe_object(const char *query, Oid object)
 {
-	List *values = catalog_query(query, psprintf("%u", relation));
+	List *values = catalog_query(query, psprintf("%u", object));
 
 	return values != NIL ? linitial(values) : NULL;
 }
@@ -367,11 +369,13 @@ static char *computed_result(const Ddl *ddl)
 
 	if (IsA(statement, IndexStmt))
 		return get_rel_name(first_new_relation(ddl, "iI"));
+	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
+		return describe_object(FUNCTION_SETTINGS, effects_function(&ddl->effects));
 	if (IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound != NULL)
-		return describe_relation(PARTITION_BOUND, first_new_relation(ddl, "rp"));
+		return describe_object(PARTITION_BOUND, first_new_relation(ddl, "rp"));
 	if (command != NULL && command->subtype == AT_AttachPartition)
-		return describe_relation(PARTITION_BOUND,
-								 RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
+		return describe_object(PARTITION_BOUND,
+							   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
 	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
 }
 
@@ -428,12 +432,12 @@ static void record_text(const Ddl *ddl)
 	const Node *statement = ddl->statement;
 	Oid created = IsA(statement, CreateTableAsStmt) ? first_new_relation(ddl, "r") : InvalidOid;
 	/* The query of CREATE TABLE AS may read anything, and its rows follow anyway. */
-	char *sql = OidIsValid(created) ? describe_relation(TABLE_DEFINITION, created) : ddl->sql;
+	char *sql = OidIsValid(created) ? describe_object(TABLE_DEFINITION, created) : ddl->sql;
 	List *fields;
 
 	/* The table was unlocked for a moment, and may have been renamed. */
 	if (ddl->is_concurrent && IsA(statement, IndexStmt))
-		sql = describe_relation("SELECT pg_get_indexdef($1::oid)", first_new_relation(ddl, "i"));
+		sql = describe_object("SELECT pg_get_indexdef($1::oid)", first_new_relation(ddl, "i"));
 	if (sql == NULL)
 		return;
 	fields =
@@ -493,6 +497,10 @@ static void check_replicable(const Ddl *ddl)
 				 errhint("Run it separately instead of from an event trigger, a default or a query.")));
 	term_check_members(NULL);
 	statement_check_sources(ddl->statement);
+	/* ALTER COLUMN ... TYPE has dropped it, and created a valid one in its place. */
+	if (ddl->effects.dropped_invalid_index != NULL && IsA(ddl->statement, AlterTableStmt) &&
+		OidIsValid(first_new_relation(ddl, "i")))
+		refuse_invalid_index(ddl->effects.dropped_invalid_index);
 	foreach (cell, ddl->effects.touched)
 	{
 		const TouchedObject *touched = lfirst(cell);
@@ -503,6 +511,9 @@ static void check_replicable(const Ddl *ddl)
 		if (!IsA(ddl->statement, DropStmt) && !IsA(ddl->statement, ReassignOwnedStmt))
 			check_not_invalid_index(touched);
 	}
+	foreach (cell, effects_objects(&ddl->effects, RelationRelationId, true))
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && relation_is_replicated(lfirst_oid(cell)))
+			index_check_sample(IndexGetRelation(lfirst_oid(cell), false));
 }
 
 static void record(Ddl *ddl)

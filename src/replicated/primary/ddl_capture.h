@@ -18,7 +18,7 @@ extern void ddl_capture_refill(const Node *statement, RunStatement run, void *ar
 /* Raises 0A000 if the other nodes could not have this replicated object, because of what it depends on or where it is stored. */
 extern void ddl_check_replicable(Oid catalog, Oid object);
 /* A failed CREATE INDEX CONCURRENTLY leaves an invalid index on the primary alone. */
-pg_noreturn extern void refuse_invalid_index(Oid index);
+pg_noreturn extern void refuse_invalid_index(const char *name);
 /* Returns the roles (OIDs) that the statement names. */
 extern List *ddl_named_roles(Node *statement);
 

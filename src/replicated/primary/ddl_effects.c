@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/index.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
@@ -12,14 +13,30 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
 #include "replicated/primary/ddl_effects.h"
 
 static StatementEffects *observed = NULL;
+
+/* Rebuilding a table's indexes marks them as valid, but other nodes do not have one that was invalid (M12). */
+static void keep_invalid(const List *indexes)
+{
+	ListCell *cell;
+
+	foreach (cell, indexes)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && get_index_isvalid(lfirst_oid(cell)))
+		{
+			index_set_state_flags(lfirst_oid(cell), INDEX_DROP_CLEAR_VALID);
+			CacheInvalidateRelcacheByRelid(IndexGetRelation(lfirst_oid(cell), false));
+			CommandCounterIncrement();
+		}
+}
 
 void effects_observe(StatementEffects *effects, RunStatement run, void *argument)
 {
@@ -36,6 +53,7 @@ void effects_observe(StatementEffects *effects, RunStatement run, void *argument
 	}
 	PG_END_TRY();
 	CommandCounterIncrement();
+	keep_invalid(effects->invalid_indexes);
 }
 
 bool effects_are_observed(void)
@@ -67,6 +85,22 @@ static void note_drop(Oid catalog, Oid object)
 		observed->dropped_extensions = lappend(observed->dropped_extensions, get_extension_name(object));
 	else if (catalog == AuthIdRelationId)
 		observed->dropped_roles = lappend(observed->dropped_roles, GetUserNameFromId(object, false));
+	else if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX &&
+			 !get_index_isvalid(object))
+		observed->dropped_invalid_index = get_rel_name(object);
+}
+
+static void note_invalid_indexes(Oid id)
+{
+	Relation table = RelationIdGetRelation(id);
+	ListCell *cell;
+
+	if (relation_is_replicated(id) && table->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		foreach (cell, RelationGetIndexList(table))
+			if (!get_index_isvalid(lfirst_oid(cell)))
+				observed->invalid_indexes =
+					list_append_unique_oid(observed->invalid_indexes, lfirst_oid(cell));
+	RelationClose(table);
 }
 
 /* The heap into which a table is rewritten names that table.  Its catalog row is not visible yet, but its relcache entry is. */
@@ -75,7 +109,10 @@ static void note_new_relation(Oid id)
 	Relation relation = RelationIdGetRelation(id);
 
 	if (OidIsValid(relation->rd_rel->relrewrite))
+	{
 		observed->rewritten = list_append_unique_oid(observed->rewritten, relation->rd_rel->relrewrite);
+		note_invalid_indexes(relation->rd_rel->relrewrite);
+	}
 	RelationClose(relation);
 }
 
@@ -106,7 +143,10 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 	if (access == OAT_DROP)
 		note_drop(catalog, object);
 	else if (access == OAT_TRUNCATE)
+	{
 		observed->truncated = list_append_unique_oid(observed->truncated, object);
+		note_invalid_indexes(object);
+	}
 	else if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
 		note_change(access, catalog, object, column, argument);
 	MemoryContextSwitchTo(context);
@@ -128,6 +168,15 @@ List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_ne
 			objects = list_append_unique_oid(objects, touched->address.objectId);
 	}
 	return objects;
+}
+
+Oid effects_function(const StatementEffects *effects)
+{
+	List *functions = effects_objects(effects, ProcedureRelationId, false);
+
+	if (list_length(functions) != 1)
+		elog(ERROR, "statement has changed %d functions instead of one", list_length(functions));
+	return linitial_oid(functions);
 }
 
 void effects_ensure_triggers(const StatementEffects *effects, Oid table)

@@ -22,13 +22,15 @@ typedef struct TouchedObject
 typedef struct StatementEffects
 {
 	MemoryContext memory;
-	List *touched;   /* TouchedObject: created or altered; some may be gone again */
-	List *rewritten; /* OIDs of tables that got a new heap */
-	List *truncated; /* OIDs */
+	List *touched;         /* TouchedObject: created or altered; some may be gone again */
+	List *rewritten;       /* OIDs of tables that got a new heap */
+	List *truncated;       /* OIDs */
+	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
 	/* Dropped objects cannot be looked up afterwards. */
 	bool drops_replicated;
 	bool drops_local;
-	List *dropped_schemas; /* names of replicated ones */
+	char *dropped_invalid_index; /* the name of a replicated one */
+	List *dropped_schemas;       /* names of replicated ones */
 	List *dropped_extensions;
 	List *dropped_roles;
 } StatementEffects;
@@ -39,6 +41,8 @@ extern void effects_observe(StatementEffects *effects, RunStatement run, void *a
 extern bool effects_are_observed(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
 extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
+/* Returns the function that CREATE FUNCTION or ALTER FUNCTION was about. */
+extern Oid effects_function(const StatementEffects *effects);
 /* Gives new tables their capture trigger, and enables it again after ALTER TABLE ... DISABLE TRIGGER ALL on "table". */
 extern void effects_ensure_triggers(const StatementEffects *effects, Oid table);
 

@@ -281,6 +281,8 @@ static Placement place_grant(GrantStmt *grant)
 		return PLACED_LOCAL;
 	placements =
 		place_objects(grant->targtype == ACL_TARGET_OBJECT ? grant->objtype : OBJECT_SCHEMA, grant->objects);
+	if (placements == PLACEMENT_BIT(PLACED_NOWHERE)) /* TOAST tables and their schema */
+		return PLACED_LOCAL;
 	if (grant->objtype == OBJECT_DATABASE && paxoskv_new_objects == NEW_OBJECTS_LOCAL)
 		return PLACED_LOCAL;
 	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_is_ours() &&

@@ -61,6 +61,8 @@ typedef struct Identity
 
 /* M16: users' code runs as that role, and whatever it sets is taken back. */
 extern Identity replay_become(Oid role);
+/* Also sets the search_path for the table's index functions. */
+extern Identity replay_become_owner(Oid table);
 extern void replay_restore(Identity identity);
 
 extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);

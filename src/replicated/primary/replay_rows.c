@@ -137,7 +137,7 @@ static bool has_computed_index(Oid id)
 }
 
 /* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
-static Identity become_owner(Oid table)
+Identity replay_become_owner(Oid table)
 {
 	Oid owner = relation_owner(table);
 	const char *path = has_computed_index(table) ? search_path_of_owner(owner) : NULL;
@@ -154,7 +154,7 @@ void replay_empty_table(Oid table)
 	Identity identity;
 
 	LockRelationOid(table, AccessExclusiveLock);
-	identity = become_owner(table);
+	identity = replay_become_owner(table);
 	rewrite_table(table, false);
 	replay_restore(identity);
 }
@@ -242,7 +242,7 @@ void replay_select_table(const List *fields)
 	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
 		step_refuse_malformed();
 	id = replay_find_relation(list_nth(fields, TABLE_SCHEMA), list_nth(fields, TABLE_NAME), RowExclusiveLock);
-	rows.identity = become_owner(id);
+	rows.identity = replay_become_owner(id);
 	context = MemoryContextSwitchTo(rows.memory);
 	target = open_target(id);
 	MemoryContextSwitchTo(context);

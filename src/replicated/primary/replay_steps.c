@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "catalog/dependency.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_enum.h"
@@ -22,6 +23,7 @@
 #include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -171,22 +173,32 @@ static void adapt_sequence(AlterSeqStmt *alter)
 		alter->options = lappend(alter->options, makeDefElem("restart", NULL, -1));
 }
 
-/* Only a superuser may attach a setting to a function if the setting's library is not loaded, as it was on the primary. */
-static void load_libraries_of_settings(const List *options)
+/*
+ * A function's settings are copied from the primary.  FROM CURRENT would mean something else here, a setting's library may not be
+ * loaded, and "role" cannot even be validated in a security-restricted operation.
+ */
+static void remove_function_settings(List **options)
 {
 	ListCell *cell;
-	ListCell *library;
 
-	foreach (cell, options)
-	{
-		const VariableSetStmt *set = (const VariableSetStmt *) lfirst_node(DefElem, cell)->arg;
+	foreach (cell, *options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0)
+			*options = foreach_delete_current(*options, cell);
+}
 
-		if (set != NULL && IsA(set, VariableSetStmt) && set->name != NULL && strchr(set->name, '.') != NULL)
-			foreach (library, catalog_query("SELECT DISTINCT probin FROM pg_proc "
-											"WHERE probin = '$libdir/' || split_part($1, '.', 1)",
-											set->name))
-				load_file(lfirst(library), false);
-	}
+static void store_function_settings(Oid function, char *settings)
+{
+	Relation catalog = table_open(ProcedureRelationId, RowExclusiveLock);
+	HeapTuple tuple = SearchSysCacheCopy1(PROCOID, ObjectIdGetDatum(function));
+	Datum value = OidInputFunctionCall(F_ARRAY_IN, settings, TEXTOID, -1);
+	bool is_null = strcmp(settings, "{}") == 0;
+	int column = Anum_pg_proc_proconfig;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for function %u", function);
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &value, &is_null);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
 }
 
 static void adapt_statement(Node *statement, const List *fields)
@@ -198,10 +210,10 @@ static void adapt_statement(Node *statement, const List *fields)
 		adapt_alter_table((AlterTableStmt *) statement, result);
 	else if (IsA(statement, IndexStmt))
 		adapt_index((IndexStmt *) statement, result);
-	else if (IsA(statement, CreateFunctionStmt))
-		load_libraries_of_settings(((CreateFunctionStmt *) statement)->options);
-	else if (IsA(statement, AlterFunctionStmt))
-		load_libraries_of_settings(((AlterFunctionStmt *) statement)->actions);
+	else if (IsA(statement, CreateFunctionStmt) && result != NULL)
+		remove_function_settings(&((CreateFunctionStmt *) statement)->options);
+	else if (IsA(statement, AlterFunctionStmt) && result != NULL)
+		remove_function_settings(&((AlterFunctionStmt *) statement)->actions);
 	else if (IsA(statement, AlterSeqStmt))
 		adapt_sequence((AlterSeqStmt *) statement);
 	else if (IsA(statement, CreateStmt) && result != NULL)
@@ -289,6 +301,7 @@ typedef struct DdlStep
 {
 	const List *fields;
 	Oid table;
+	char *function_settings;
 } DdlStep;
 
 static char *decode_added_values(const char *hex)
@@ -314,6 +327,8 @@ static void run_ddl(void *argument)
 	statement = linitial_node(RawStmt, parsed)->stmt;
 	adapt_statement(statement, step->fields);
 	step->table = IsA(statement, AlterTableStmt) ? statement_relation(statement) : InvalidOid;
+	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
+		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	defaults = added != NULL ? added_columns_substitute(statement, decode_added_values(added)) : NULL;
 	run_raw(statement, sql);
 	if (defaults != NULL)
@@ -371,6 +386,8 @@ static void replay_ddl(const List *fields)
 	replay_restore(identity);
 	AtEOXact_GUC(false, settings);
 	effects_ensure_triggers(&effects, step.table);
+	if (step.function_settings != NULL)
+		store_function_settings(effects_function(&effects), step.function_settings);
 }
 
 /* ---------------------------------------------------------------- the list of replicated objects */

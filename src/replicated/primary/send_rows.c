@@ -30,6 +30,7 @@
 
 #include "base/crc32c.h"
 #include "replicated/capture.h"
+#include "replicated/primary/index_check.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/term.h"
 
@@ -44,6 +45,7 @@ typedef struct Source
 	StepSink sink;
 	ReplicatedTable *table;
 	bool has_unique_key;
+	IndexCheck *index_check;
 	TupleTableSlot *old;
 	TupleTableSlot *new;
 	StringInfoData step;
@@ -126,6 +128,7 @@ static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows)
 	for (int i = 0; i < table->n_keys; i++)
 		fields = lappend(fields, psprintf("%d", table->keys[i]));
 	step_send(sink, STEP_TABLE, fields);
+	source.index_check = sink == spool_write ? index_check_begin(relation) : NULL;
 	source.old = table_slot_create(relation, NULL);
 	source.new = table_slot_create(relation, NULL);
 	initStringInfo(&source.step);
@@ -134,6 +137,7 @@ static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows)
 
 static void close_source(Source *source)
 {
+	index_check_end(source->index_check);
 	ExecDropSingleTupleTableSlot(source->old);
 	ExecDropSingleTupleTableSlot(source->new);
 	pfree(source->step.data);
@@ -193,6 +197,7 @@ static void append_new_row(Source *source, TupleTableSlot *row, TupleTableSlot *
 		return;
 	replicated_check_row(source->table, source->step.data + begin);
 	check_object_names(source->table, row);
+	index_check_row(source->index_check, row);
 }
 
 static void send_insert(ReplicatedTable *table, TupleTableSlot *row, void *argument)

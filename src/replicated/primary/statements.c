@@ -9,6 +9,7 @@
 #include "access/table.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "commands/defrem.h"
@@ -297,35 +298,71 @@ static void check_lock(const LockStmt *lock)
 			begin_write("lock a replicated table");
 }
 
+static bool has_option(const List *options, const char *name)
+{
+	ListCell *cell;
+
+	foreach (cell, options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0 && defGetBoolean(lfirst(cell)))
+			return true;
+	return false;
+}
+
 static void check_explain(const ExplainStmt *explain)
 {
 	const Query *query = (const Query *) explain->query;
-	ListCell *cell;
 
-	if (!IsA(query, Query) || query->utilityStmt == NULL || !IsA(query->utilityStmt, CreateTableAsStmt))
-		return;
-	foreach (cell, explain->options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "analyze") == 0 && defGetBoolean(lfirst(cell)) &&
-			statement_placement(query->utilityStmt) == PLACED_REPLICATED)
-			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-							errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
-							errhint("Explain the query alone, or create a temporary table.")));
+	if (IsA(query, Query) && query->utilityStmt != NULL && IsA(query->utilityStmt, CreateTableAsStmt) &&
+		has_option(explain->options, "analyze") &&
+		statement_placement(query->utilityStmt) == PLACED_REPLICATED)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
+						errhint("Explain the query alone, or create a temporary table.")));
 }
 
-/* REINDEX would make such an index valid on this node, and on no other. */
-static void check_reindex(const ReindexStmt *reindex)
+/* Rebuilding an invalid index would make it valid on this node, which alone has it.  InvalidOid stands for all relations. */
+static void check_rebuild(Oid relation)
 {
-	Oid named = reindex->relation != NULL ? RangeVarGetRelid(reindex->relation, NoLock, true) : InvalidOid;
 	ListCell *cell;
 
 	foreach (cell, catalog_query("SELECT indexrelid FROM pg_index WHERE NOT indisvalid", NULL))
 	{
 		Oid index = (Oid) strtoul(lfirst(cell), NULL, 10);
+		Oid table = IndexGetRelation(index, true);
 
 		if (get_rel_relkind(index) == RELKIND_INDEX && relation_is_replicated(index) &&
-			(reindex->relation == NULL || named == index || named == IndexGetRelation(index, true)))
-			refuse_invalid_index(index);
+			(!OidIsValid(relation) || relation == index || relation == table ||
+			 list_member_oid(get_partition_ancestors(index), relation) ||
+			 list_member_oid(get_partition_ancestors(table), relation)))
+			refuse_invalid_index(get_rel_name(index));
 	}
+}
+
+static void check_rebuild_of(const RangeVar *name)
+{
+	Oid relation = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (name == NULL || OidIsValid(relation))
+		check_rebuild(relation);
+}
+
+/* With CONCURRENTLY, PostgreSQL skips invalid indexes unless one is named. */
+static void check_reindex(const ReindexStmt *reindex)
+{
+	if (reindex->kind == REINDEX_OBJECT_INDEX || !has_option(reindex->params, "concurrently"))
+		check_rebuild_of(reindex->relation);
+}
+
+static void check_vacuum(const VacuumStmt *vacuum)
+{
+	ListCell *cell;
+
+	if (!has_option(vacuum->options, "full"))
+		return;
+	if (vacuum->rels == NIL)
+		check_rebuild(InvalidOid);
+	foreach (cell, vacuum->rels)
+		check_rebuild_of(lfirst_node(VacuumRelation, cell)->relation);
 }
 
 static void check_other_statement(const Node *statement)
@@ -338,8 +375,13 @@ static void check_other_statement(const Node *statement)
 		check_explain((const ExplainStmt *) statement);
 	else if (IsA(statement, ReindexStmt))
 		check_reindex((const ReindexStmt *) statement);
-	else if (IsA(statement, ClusterStmt)) /* it moves rows */
-		send_changes(statement_nesting <= 1);
+	else if (IsA(statement, VacuumStmt))
+		check_vacuum((const VacuumStmt *) statement);
+	else if (IsA(statement, ClusterStmt))
+	{
+		check_rebuild_of(((const ClusterStmt *) statement)->relation);
+		send_changes(statement_nesting <= 1); /* it moves rows */
+	}
 }
 
 /* Users' functions can run during replay.  What they changed would be changed on this node alone (M16). */

@@ -119,6 +119,14 @@ CREATE SCHEMA doomed CREATE TABLE t (a int);
 DROP SCHEMA doomed CASCADE;
 SQL
 
+replicates('functions with settings', <<'SQL');
+SET work_mem = '5MB';
+CREATE FUNCTION tuned() RETURNS int SET work_mem FROM CURRENT SET search_path FROM CURRENT RETURN 1;
+CREATE FUNCTION as_app() RETURNS int SET role = app RETURN 1;
+ALTER FUNCTION as_app RESET role STABLE;
+ALTER FUNCTION tuned SET role = app RESET search_path;
+SQL
+
 replicates('sequences, TRUNCATE and unlogged tables', <<'SQL');
 CREATE SEQUENCE counter CACHE 10;
 SELECT nextval('counter');
@@ -193,7 +201,31 @@ for my $case (@refused)
 }
 $cluster->try_as_app('CREATE UNIQUE INDEX CONCURRENTLY unfinished ON big ((id * 0))');
 like($cluster->try_as_app('REINDEX TABLE big')->{err}, qr/invalid index "unfinished"/, 'an invalid index cannot be made valid');
+$cluster->as_app('DROP INDEX unfinished; CREATE TABLE rebuilt AS SELECT 0 AS a');
+$cluster->try_as_app('CREATE INDEX CONCURRENTLY unfinished ON rebuilt ((1 / a))');
+$cluster->as_app('DELETE FROM rebuilt');
+like($cluster->try_as_app($_)->{err}, qr/invalid index "unfinished"/, "nor by $_")
+  for 'VACUUM FULL rebuilt', 'ALTER TABLE rebuilt ALTER a TYPE bigint';
+is($cluster->as_app("$_; SELECT indisvalid FROM pg_index WHERE indrelid = 'rebuilt'::regclass"), 'f', "it stays invalid after $_")
+  for 'REINDEX TABLE CONCURRENTLY rebuilt', 'TRUNCATE rebuilt', 'ALTER TABLE rebuilt ADD b serial';
 $cluster->as_app('DROP INDEX unfinished');
+
+# Replay does not search a schema in which everyone can create functions.
+$cluster->as_app(<<'SQL');
+CREATE SCHEMA open;
+GRANT CREATE ON SCHEMA open TO PUBLIC;
+CREATE FUNCTION open.helper(int) RETURNS int IMMUTABLE RETURN $1;
+SET search_path = public, open;
+CREATE FUNCTION unqualified(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT helper($1)';
+CREATE INDEX ON rebuilt (unqualified(a));
+SQL
+for my $sql ('INSERT INTO rebuilt VALUES (1)', 'CREATE INDEX ON renamed (id) WHERE unqualified(id) > 0')
+{
+	like($cluster->try_as_app("SET search_path = public, open; $sql")->{err},
+		qr/helper\(integer\) does not exist.*Qualify the names/s, "an index function that needs the writer's search_path: $sql");
+}
+$cluster->as_app('ALTER FUNCTION unqualified SET search_path = open; INSERT INTO rebuilt VALUES (1)');
+ok($cluster->try($cluster->primary, 'GRANT USAGE ON SCHEMA pg_toast TO app')->{ok}, 'privileges on TOAST tables are local');
 $cluster->as_app(<<'SQL');
 CREATE FUNCTION writes() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.keyless DEFAULT VALUES; RETURN true; END';
 CREATE DOMAIN noisy AS int CHECK (writes());

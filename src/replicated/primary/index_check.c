@@ -1,0 +1,173 @@
+/*
+ * index_check.c - on the primary, runs users' index functions as replay will run them.
+ *
+ * Replay runs them as the table's owner and without the writer's search_path (M16).  A function that works only for the writer would
+ * stop replay on every secondary, and no snapshot with that row could be loaded either.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "executor/executor.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "replicated/primary/index_check.h"
+#include "replicated/primary/replay.h"
+
+typedef struct CheckedIndex
+{
+	List *expressions;
+	Expr *predicate;
+	List *expression_states;
+	ExprState *predicate_state;
+} CheckedIndex;
+
+struct IndexCheck
+{
+	Relation table;
+	List *indexes;
+	EState *executor; /* NULL until the first row */
+	MemoryContext memory;
+};
+
+static bool is_interpreted(Oid function, void *unused)
+{
+	HeapTuple tuple =
+		function >= FirstNormalObjectId ? SearchSysCache1(PROCOID, ObjectIdGetDatum(function)) : NULL;
+	Oid language;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	language = ((Form_pg_proc) GETSTRUCT(tuple))->prolang;
+	ReleaseSysCache(tuple);
+	return language != INTERNALlanguageId && language != ClanguageId;
+}
+
+static bool calls_interpreted(Node *node, void *unused)
+{
+	return node != NULL && (check_functions_in_node(node, is_interpreted, NULL) ||
+							expression_tree_walker(node, calls_interpreted, NULL));
+}
+
+/* The relcache's copy will not do, because SQL functions in it were inlined with the writer's search_path. */
+static void *stored_expression(Oid index, AttrNumber column)
+{
+	HeapTuple tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+	bool is_null;
+	Datum value;
+	void *node;
+
+	if (!HeapTupleIsValid(tuple))
+		return NULL;
+	value = SysCacheGetAttr(INDEXRELID, tuple, column, &is_null);
+	node = is_null ? NULL : stringToNode(TextDatumGetCString(value));
+	ReleaseSysCache(tuple);
+	return node;
+}
+
+IndexCheck *index_check_begin(Relation table)
+{
+	IndexCheck check = {.table = table, .memory = CurrentMemoryContext};
+	ListCell *cell;
+
+	foreach (cell, RelationGetIndexList(table))
+	{
+		CheckedIndex index = {.expressions = stored_expression(lfirst_oid(cell), Anum_pg_index_indexprs),
+							  .predicate = stored_expression(lfirst_oid(cell), Anum_pg_index_indpred)};
+
+		if (calls_interpreted((Node *) index.expressions, NULL) ||
+			calls_interpreted((Node *) index.predicate, NULL))
+			check.indexes = lappend(check.indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
+	}
+	return check.indexes != NIL ? memcpy(palloc(sizeof(check)), &check, sizeof(check)) : NULL;
+}
+
+static void prepare(IndexCheck *check)
+{
+	MemoryContext context = MemoryContextSwitchTo(check->memory);
+	ListCell *cell;
+
+	check->executor = CreateExecutorState();
+	foreach (cell, check->indexes)
+	{
+		CheckedIndex *index = lfirst(cell);
+
+		index->expression_states = ExecPrepareExprList(index->expressions, check->executor);
+		index->predicate_state = ExecPrepareQual(make_ands_implicit(index->predicate), check->executor);
+	}
+	MemoryContextSwitchTo(context);
+}
+
+static void evaluate(const CheckedIndex *index, ExprContext *context)
+{
+	ListCell *cell;
+	bool is_null;
+
+	if (ExecQual(index->predicate_state, context))
+		foreach (cell, index->expression_states)
+			(void) ExecEvalExprSwitchContext(lfirst(cell), context, &is_null);
+}
+
+static void describe_check(void *table)
+{
+	errcontext("checking that other nodes can compute the indexes of table \"%s\"", (const char *) table);
+	if (ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+		errhint("Other nodes run index functions as the table's owner, without this session's search_path. "
+				"Qualify the names in the function, or give it a search_path with ALTER FUNCTION.");
+}
+
+void index_check_row(IndexCheck *check, TupleTableSlot *row)
+{
+	ErrorContextCallback callback = {.previous = error_context_stack, .callback = describe_check};
+	ExprContext *context;
+	Identity identity;
+	ListCell *cell;
+
+	if (check == NULL)
+		return;
+	identity = replay_become_owner(RelationGetRelid(check->table));
+	callback.arg = RelationGetRelationName(check->table);
+	error_context_stack = &callback;
+	if (check->executor == NULL)
+		prepare(check);
+	context = GetPerTupleExprContext(check->executor);
+	context->ecxt_scantuple = row;
+	foreach (cell, check->indexes)
+		evaluate(lfirst(cell), context);
+	ResetExprContext(context);
+	error_context_stack = callback.previous;
+	replay_restore(identity);
+}
+
+void index_check_end(IndexCheck *check)
+{
+	if (check != NULL && check->executor != NULL)
+		FreeExecutorState(check->executor);
+}
+
+void index_check_sample(Oid id)
+{
+	Relation table = table_open(id, AccessShareLock);
+	IndexCheck *check = index_check_begin(table);
+
+	if (check != NULL)
+	{
+		TupleTableSlot *row = table_slot_create(table, NULL);
+		TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+
+		if (table_scan_getnextslot(scan, ForwardScanDirection, row))
+			index_check_row(check, row);
+		index_check_end(check);
+		ExecDropSingleTupleTableSlot(row);
+		table_endscan(scan);
+	}
+	table_close(table, NoLock);
+}

@@ -1,0 +1,23 @@
+/*
+ * index_check.h - on the primary, runs users' index functions as replay will run them (M18).
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_INDEX_CHECK_H
+#define PAXOSKV_REPLICATED_PRIMARY_INDEX_CHECK_H
+
+#include "postgres.h"
+
+#include "executor/tuptable.h"
+#include "utils/relcache.h"
+
+typedef struct IndexCheck IndexCheck;
+
+/* Returns NULL if no index of the table calls a function that is written in SQL or a procedural language. */
+extern IndexCheck *index_check_begin(Relation table);
+/* Raises the error that would stop replay of the row.  This and the next function accept NULL. */
+extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
+extern void index_check_end(IndexCheck *check);
+
+/* Checks one existing row, if there is any. */
+extern void index_check_sample(Oid table);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_INDEX_CHECK_H */
