@@ -131,6 +131,8 @@ void steps_publish(void)
 /* On the primary, backends take their own transactions out of the queue. */
 void steps_wake_replay(void)
 {
-	if (pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_backlog())
+	pg_memory_barrier();
+	if (pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_backlog() &&
+		pg_atomic_read_u32(&primary_board->replay_gathers) == 0)
 		primary_wake(PRIMARY_REPLAY);
 }

@@ -38,6 +38,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->queued_slot, 0);
 	pg_atomic_init_u64(&board->replayed_slot, 0);
 	pg_atomic_init_u32(&board->loads, 0);
+	pg_atomic_init_u32(&board->replay_gathers, 0);
 	pg_atomic_init_u32(&board->replay_stopped, 0);
 	pg_atomic_init_u64(&board->check_slot, 0);
 	pg_atomic_init_u64(&board->hashed_slot, 0);

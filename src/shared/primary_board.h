@@ -98,9 +98,10 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 needs_cleanup; /* a term has begun, or a transaction has abandoned its parts */
 	pg_atomic_uint64 transactions;  /* numbers the commits */
 
-	pg_atomic_uint64 queued_slot;   /* apply: no transaction in the queue ends after this slot */
-	pg_atomic_uint64 replayed_slot; /* replay: the tables hold every command through this slot */
-	pg_atomic_uint32 loads;         /* the snapshot loader adds one before it replaces the queue */
+	pg_atomic_uint64 queued_slot;    /* apply: no transaction in the queue ends after this slot */
+	pg_atomic_uint64 replayed_slot;  /* replay: the tables hold every command through this slot */
+	pg_atomic_uint32 loads;          /* the snapshot loader adds one before it replaces the queue */
+	pg_atomic_uint32 replay_gathers; /* replay will look at the queue shortly, so apply need not wake it */
 	pg_atomic_uint32 replay_stopped;
 	char replay_error[512]; /* why replay is stopped or retrying, or "" */
 

@@ -4,6 +4,7 @@
 #include "command/command.h"
 #include "command/ddl_inputs.h"
 #include "command/row.h"
+#include "command/steps.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -423,7 +424,7 @@ static void test_format_2(void)
 		struct paxos_entry entry = command_of(&operations[i], 1, "");
 
 		expect(entry, DECODE_OK, "an operation of format 2");
-		is_u64(get_u16(buffer + 2), ENTRY_FEATURES_KNOWN, "has both features");
+		is_u64(get_u16(buffer + 2), ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2, "has both features");
 		put_u16(buffer + 2, ENTRY_FEATURE_TABLES);
 		expect(entry, DECODE_MALFORMED, "and needs the second");
 		operations[i].operand_length--;
@@ -491,6 +492,41 @@ static void test_malformed_tables(void)
 	expect_operation(operation, DECODE_UNKNOWN, "a kind that does not exist yet");
 }
 
+/* A part of a transaction of the primary. */
+static void test_steps(void)
+{
+	const struct steps_key key = {.term = 7, .transaction = 1ull << 40, .previous = 9, .flags = STEPS_LAST};
+	uint8_t bytes[STEPS_KEY_BYTES];
+	const struct operation part = {.kind = OPERATION_STEPS,
+								   .key = (const char *) bytes,
+								   .key_length = sizeof(bytes),
+								   .value_kind = VALUE_STEPS,
+								   .value = "\xff\0",
+								   .value_length = 2};
+	struct operation operations[] = {part, operation_of(OPERATION_PUT, "p", "k", "v")};
+	struct operation changed = part;
+	struct paxos_entry entry;
+	struct entry_header header;
+	struct steps_key decoded;
+	const char *what;
+
+	steps_key_encode(bytes, &key);
+	decoded = steps_key_decode(part.key);
+	ok(decoded.term == 7 && decoded.transaction == 1ull << 40 && decoded.previous == 9 &&
+		   decoded.flags == STEPS_LAST,
+	   "the key of a part reads back");
+	expect_operation(part, DECODE_OK, "a part with arbitrary bytes");
+	entry = command_of(operations, 1, "");
+	ok(entry_decode_header(&entry, &header) && header.features == ENTRY_FEATURE_STEPS,
+	   "its entry has the feature bit at which older versions stop");
+	entry = command_of(operations, 2, "");
+	ok(entry_check(&entry, &what) == DECODE_MALFORMED, "a part must be the last operation of its command");
+	changed.key_length--;
+	expect_operation(changed, DECODE_MALFORMED, "a part whose key is cut");
+	bytes[STEPS_KEY_BYTES - 1] = 2;
+	expect_operation(part, DECODE_UNKNOWN, "a part with an unknown flag");
+}
+
 /* Every prefix and every changed byte of a command must be read within its bounds: for the sanitizers. */
 static void test_bounds(void)
 {
@@ -537,6 +573,7 @@ int main(void)
 	test_ddl_inputs();
 	test_format_2();
 	test_added_columns();
+	test_steps();
 	test_bounds();
 	return done();
 }

@@ -31,8 +31,8 @@
 #include "shared/workers.h"
 
 #define BATCH_TRANSACTIONS 256
-/* After a batch that has emptied the queue, more transactions are let to gather, as a commit costs more than replaying one. */
-#define GATHER_US 2000
+/* A batch costs more than replaying a transaction, so the next one waits this long, unless a reader wakes the worker. */
+#define GATHER_MS 10
 #define IDLE_MS 1000
 #define WRITERS_POLL_MS 10
 #define RETRY_FIRST_MS 100
@@ -322,9 +322,11 @@ static long take_turn(ReplayWorker *worker)
 	if (claimed != 0)
 		activate(worker, claimed);
 	note_success(worker);
-	primary_wake(PRIMARY_KEEPER);
-	pg_usleep(GATHER_US);
-	return 0;
+	/* The keeper may be waiting for the backlog to end before it claims a vacant term. */
+	if (primary_read_view().primary_id == 0)
+		primary_wake(PRIMARY_KEEPER);
+	pg_atomic_write_u32(&primary_board->replay_gathers, 1);
+	return GATHER_MS;
 }
 
 static long try_turn(ReplayWorker *worker)
@@ -370,6 +372,7 @@ void paxoskv_replay_main(Datum arg)
 		long sleep_ms;
 
 		ResetLatch(MyLatch);
+		(void) pg_atomic_exchange_u32(&primary_board->replay_gathers, 0);
 		QueryCancelPending = false;
 		CHECK_FOR_INTERRUPTS();
 		if (worker_reload_settings())

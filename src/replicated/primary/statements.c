@@ -55,6 +55,8 @@ static bool wait_for_replay(uint64 applied)
 	uint64 slot = Min(applied, pg_atomic_read_u64(&primary_board->queued_slot));
 	uint64 deadline = request_deadline();
 
+	if (!is_replayed(slot))
+		primary_wake(PRIMARY_REPLAY);
 	while (!is_replayed(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0 &&
 		   request_time_left(deadline) > 0)
 		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,

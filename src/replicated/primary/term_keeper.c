@@ -409,6 +409,8 @@ static void take_turn(Keeper *keeper)
 	keeper->view = view;
 	if (term != 0)
 		hold_term(keeper, term);
+	else if (view.primary_id == 0 && primary_has_backlog())
+		primary_wake(PRIMARY_REPLAY);
 	else if (should_claim(keeper))
 		claim(keeper);
 	cancel_blockers(keeper);
