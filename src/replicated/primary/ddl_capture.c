@@ -13,6 +13,7 @@
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
@@ -132,7 +133,8 @@ static void check_dependencies(Oid catalog, Oid object)
 							errmsg("cannot replicate %s", getObjectDescription(&address, false)),
 							errdetail("It depends on %s, which exists only on this node.",
 									  getObjectDescription(&dependency->object, false)),
-							errhint("Replicate that object's schema first, or remove the dependency.")));
+							errhint("Use a local schema, remove the dependency, or first replicate that "
+									"object's schema if it has one.")));
 	}
 }
 
@@ -195,6 +197,30 @@ static void check_not_invalid_index(const TouchedObject *touched)
 	if (touched->address.classId == RelationRelationId && get_rel_relkind(id) == RELKIND_INDEX &&
 		!get_index_isvalid(id))
 		refuse_invalid_index(get_rel_name(id));
+}
+
+#define INVALID_PARTITIONS                                                                                   \
+	"SELECT oid FROM pg_class JOIN pg_index ON indexrelid = oid WHERE relkind = 'i' AND relispartition AND " \
+	"NOT indisvalid"
+
+/* A new partitioned index takes over matching indexes of the partitions, valid or not, and the hook does not report that. */
+static void check_attached_indexes(const Ddl *ddl)
+{
+	List *parents = lappend_oid(effects_objects(&ddl->effects, RelationRelationId, true), ddl->table);
+	char kind = get_rel_relkind(ddl->table);
+	ListCell *ancestor;
+	ListCell *cell;
+
+	if (kind != RELKIND_PARTITIONED_TABLE && kind != RELKIND_PARTITIONED_INDEX)
+		return;
+	foreach (cell, catalog_query(INVALID_PARTITIONS, NULL))
+	{
+		Oid index = (Oid) strtoul(lfirst(cell), NULL, 10);
+
+		foreach (ancestor, get_partition_ancestors(index))
+			if (list_member_oid(parents, lfirst_oid(ancestor)))
+				refuse_invalid_index(get_rel_name(index));
+	}
 }
 
 /* ---------------------------------------------------------------- local or replicated */
@@ -497,6 +523,7 @@ static void check_replicable(const Ddl *ddl)
 				 errhint("Run it separately instead of from an event trigger, a default or a query.")));
 	term_check_members(NULL);
 	statement_check_sources(ddl->statement);
+	check_attached_indexes(ddl);
 	/* ALTER COLUMN ... TYPE has dropped it, and created a valid one in its place. */
 	if (ddl->effects.dropped_invalid_index != NULL && IsA(ddl->statement, AlterTableStmt) &&
 		OidIsValid(first_new_relation(ddl, "i")))

@@ -1,6 +1,6 @@
 # PostgreSQL's own regression and isolation suites, run on a replicated schema through a secondary.  Only the tests in
-# postgres-suites.differences may differ from their expected output, replay never stops, and all nodes end up the same, including
-# one that joins afterwards.  test/postgres-suites/run downloads the suites and runs this file.
+# postgres-suites.differences may have other output than on a plain server, replay never stops, and all nodes end up the same,
+# including one that joins afterwards.  test/postgres-suites/run downloads the suites and runs this file.
 
 use strict;
 use warnings;
@@ -13,6 +13,16 @@ use Test::More;
 
 my $source = $ENV{PAXOSKV_TEST_SUITES_DIRECTORY} or plan skip_all => 'test/postgres-suites/run runs this test';
 my $programs = dirname(dirname(`pg_config --pgxs`)) . '/test';
+my $logs = $PostgreSQL::Test::Utils::log_path;
+my $settings = <<'SETTINGS';
+log_statement = none
+fsync = off
+shared_buffers = '128MB'
+max_connections = 40
+max_locks_per_transaction = 256
+max_worker_processes = 24
+wal_level = replica
+SETTINGS
 
 my %suites = (
 	regress => [ "$programs/regress/pg_regress", "--schedule=$source/regress/parallel_schedule", '--max-connections=1' ],
@@ -25,44 +35,62 @@ sub listed_differences
 	return map { /^$suite\s+(\S+)\s+\S/ ? ($1 => 1) : () } split /\n/, slurp_file(dirname(__FILE__) . '/postgres-suites.differences');
 }
 
+# Returns the names of the tests that pg_regress reports as failed.  Its files are in folder $name of the logs.
 sub run_suite
 {
-	my ($cluster, $suite, $id) = @_;
-	my $node = $cluster->node($id);
-	my $output = "$PostgreSQL::Test::Utils::log_path/$suite";
+	my ($node, $suite, $name) = @_;
+	my $output = "$logs/$name";
 	mkdir $output;
-	local $ENV{PG_ISOLATION_TIMEOUT} = local $ENV{PGISOLATIONTIMEOUT} = 20;
+	local $ENV{PGISOLATIONTIMEOUT} = 30;
+	local $ENV{LD_PRELOAD} = $suite eq 'isolation' ? "$source/backend_pid.so" : '';
 	IPC::Run::run(
-		[   @{ $suites{$suite} }, '--use-existing', '--bindir=', '--dbname=postgres', '--user=suite',
-			'--host=' . $node->host, '--port=' . $node->port, "--inputdir=$source/$suite",
+		[   @{ $suites{$suite} }, '--use-existing', '--bindir=' . ($ENV{PAXOSKV_TEST_PSQL_DIRECTORY} // ''),
+			'--dbname=postgres', '--user=suite', '--host=' . $node->host, '--port=' . $node->port, "--inputdir=$source/$suite",
 			"--outputdir=$output", "--dlpath=$source/regress"
 		],
-		'&>', \my $report);
+		'&>', "$output/report");
+	my $report = slurp_file("$output/report");
 	note $report;
 	my $total = () = $report =~ /^(?:test | {5}|(?:not )?ok ).*\d ms$/mg;
-	cmp_ok($total, '>', 100, "$suite: the suite has run");
+	cmp_ok($total, '>', 100, "$name: the suite has run");
 	return $report =~ /^(?:test)? +(\S+) +\.\.\. FAILED/mg, $report =~ /^not ok \d+ +[-+] (\S+)/mg;
+}
+
+# Some tests fail on any server here, because the database has another name or the suite is of another minor version.
+sub run_on_plain_server
+{
+	my ($suite) = @_;
+	my $node = PaxosKV::Node->new("plain_$suite");
+	$node->init;
+	$node->append_conf('postgresql.conf', $settings);
+	$node->start;
+	$node->safe_psql('postgres', 'CREATE ROLE suite LOGIN SUPERUSER');
+	run_suite($node, $suite, "$suite-plain");
+	$node->stop('immediate');
+	return;
+}
+
+sub differs_from_plain_server
+{
+	my ($suite, $test) = @_;
+	return slurp_file("$logs/$suite/results/$test.out") ne slurp_file("$logs/$suite-plain/results/$test.out");
 }
 
 for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
 {
-	my $cluster = PaxosKV::Primary->new(conf => <<'SETTINGS');
+	run_on_plain_server($suite);
+	my $cluster = PaxosKV::Primary->new(conf => $settings . <<'SETTINGS');
+listen_addresses = '127.0.0.1'
 paxoskv.relay_roles = 'suite'
 paxoskv.verify_interval = 0
-log_statement = none
-fsync = off
-shared_buffers = '128MB'
-max_connections = 40
-max_locks_per_transaction = 256
-max_worker_processes = 24
-wal_level = replica
 SETTINGS
 	$cluster->query($cluster->primary, 'CREATE ROLE suite LOGIN SUPERUSER; DROP OWNED BY app; DROP ROLE app');
 	my ($secondary) = $cluster->secondaries;
 	$cluster->query($secondary, 'SELECT paxos_sync()');
 	my %listed = listed_differences($suite);
-	my @failed = run_suite($cluster, $suite, $ENV{PAXOSKV_TEST_DIRECT} ? $cluster->primary : $secondary);
-	is(join(' ', grep { !$listed{$_} } @failed), '', "$suite: only listed tests differ");
+	my @differing = grep { differs_from_plain_server($suite, $_) } run_suite($cluster->node($secondary), $suite, $suite);
+	note "$suite: these tests differ: @differing";
+	is(join(' ', grep { !$listed{$_} } @differing), '', "$suite: only listed tests differ");
 
 	my @errors = map { slurp_file($cluster->node($_)->logfile) =~ /(could not replay .*(?:\n.*(?:DETAIL|CONTEXT): .*)*)/g } $cluster->ids;
 	is(join("\n", @errors), '', "$suite: replay has never failed") or next;

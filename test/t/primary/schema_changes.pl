@@ -209,6 +209,11 @@ like($cluster->try_as_app($_)->{err}, qr/invalid index "unfinished"/, "nor by $_
 is($cluster->as_app("$_; SELECT indisvalid FROM pg_index WHERE indrelid = 'rebuilt'::regclass"), 'f', "it stays invalid after $_")
   for 'REINDEX TABLE CONCURRENTLY rebuilt', 'TRUNCATE rebuilt', 'ALTER TABLE rebuilt ADD b serial';
 $cluster->as_app('DROP INDEX unfinished');
+$cluster->try_as_app('CREATE INDEX CONCURRENTLY unfinished ON events_rest ((1 / (pid - pid)))');
+like($cluster->try_as_app($_)->{err}, qr/invalid index "unfinished"/, "it cannot become a partition: $_")
+  for 'CREATE INDEX ON events ((1 / (pid - pid)))',
+  'BEGIN; CREATE INDEX whole ON ONLY events ((1 / (pid - pid))); ALTER INDEX whole ATTACH PARTITION unfinished';
+$cluster->as_app('DROP INDEX unfinished');
 
 # Replay does not search a schema in which everyone can create functions.
 $cluster->as_app(<<'SQL');
