@@ -94,6 +94,8 @@ SETTINGS
 
 	my @errors = map { slurp_file($cluster->node($_)->logfile) =~ /(could not replay .*(?:\n.*(?:DETAIL|CONTEXT): .*)*)/g } $cluster->ids;
 	is(join("\n", @errors), '', "$suite: replay has never failed") or next;
+	# The last numbers of these went to statements that failed, and only one that succeeds moves a sequence on other nodes (M19).
+	$cluster->query($cluster->primary, "SELECT nextval(to_regclass('clstr_tst_a_seq')), nextval(to_regclass('insert_seq'))");
 	$cluster->is_same_everywhere("after $suite");
 	$cluster->query($cluster->primary, 'SELECT paxos_add_node(4, ' . PaxosKV::Cluster::quote($cluster->new_server(4)) . ')');
 	$cluster->is_same_everywhere("with a node that has joined after $suite");
