@@ -7,8 +7,8 @@ APPS_STEPS='install configure alone'
 
 install()
 {
-	python_packages "Django==$version" 'psycopg[binary]==3.2.10'
 	python3 -m pip download --quiet --disable-pip-version-check --no-deps --no-binary Django "Django==$version"
+	python_packages "Django==$version" 'psycopg[binary]==3.2.10'
 	tar -C "$home" -xf ./[Dd]jango-$version.tar.gz --strip-components=1 --wildcards '*/tests'
 }
 
