@@ -39,6 +39,8 @@
 #define RETRY_MAX_MS 10000
 /* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
 #define COPY_FIRST_MS 10000
+/* If nothing else can help, the first request is made at once.  It fails if the only source is busy with another node. */
+#define COPY_URGENT_MS 1000
 #define COPY_MAX_MS (60 * 60 * 1000)
 
 typedef struct ReplayWorker
@@ -243,7 +245,7 @@ static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0)
 		return;
 	worker->copy_pause_ms =
-		Min(Max(2 * worker->copy_pause_ms, is_urgent ? RETRY_MAX_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
+		Min(Max(2 * worker->copy_pause_ms, is_urgent ? COPY_URGENT_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
 	worker->copy_ms = now + worker->copy_pause_ms;
 	ereport(LOG, (errmsg("paxoskv is requesting a snapshot from another node, because replay has stopped")));
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);

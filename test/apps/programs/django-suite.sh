@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Django's own tests of its database layer, from its source distribution.  They run once, through a secondary.
+# shellcheck source=test/apps/lib.sh
 . "$(dirname "$0")/../lib.sh"
 
 version=5.2.7

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Gitea (Go, xorm), a Git forge, on both nodes: issues in one repository, and comments on its first issue, by its API.
+# shellcheck source=test/apps/lib.sh
 . "$(dirname "$0")/../lib.sh"
 ready=/api/v1/version
 
