@@ -72,7 +72,7 @@ static void read_members(ApplyWorker *apply)
 		steps_read_all();
 		PopActiveSnapshot();
 		worker_end_transaction();
-		steps_publish();
+		steps_publish(apply->state.applied);
 		steps_wake_replay();
 	}
 	PG_CATCH();

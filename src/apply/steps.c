@@ -17,7 +17,7 @@
 #include "command/steps.h"
 #include "shared/primary_board.h"
 
-/* What the current transaction has done.  If it aborts, the same entries are applied again, so nothing needs to be undone. */
+/* What the transactions since the last steps_publish() have done, including those that aborted. */
 static struct
 {
 	uint64 queued_slot;
@@ -118,10 +118,11 @@ void steps_note_start(uint64 applied)
 	table_close(queue, AccessShareLock);
 }
 
-void steps_publish(void)
+void steps_publish(uint64 applied)
 {
+	/* An aborted transaction may have come further.  Replay would then report slots as done that are not yet in the queue. */
 	if (batch.queued_slot != 0)
-		pg_atomic_write_u64(&primary_board->queued_slot, batch.queued_slot);
+		pg_atomic_write_u64(&primary_board->queued_slot, Min(batch.queued_slot, applied));
 	if (batch.has_view)
 		primary_publish_view(&batch.view);
 	pg_write_barrier();

@@ -24,7 +24,7 @@ extern void steps_read_all(void);
 extern void steps_note_start(uint64 applied);
 
 /* After the commit and before the applied slot is published: publishes what the transaction has queued and read. */
-extern void steps_publish(void);
+extern void steps_publish(uint64 applied);
 /* After the applied slot has been published. */
 extern void steps_wake_replay(void);
 

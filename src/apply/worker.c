@@ -168,7 +168,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply_no_longer_waits(apply);
 	}
 	events_publish(state.applied);
-	steps_publish();
+	steps_publish(state.applied);
 	apply_publish_results(apply, apply->results, n_results);
 	steps_wake_replay();
 	events_wake();
