@@ -62,8 +62,12 @@ my $begun = time;
 my $apply = $cluster->worker_pid(1, 'apply');
 kill 'STOP', $apply;
 my @setters = map { $recipes->start($_, 'flag', 1, "flags/$_", 'on', '5 s') } qw(python go);
+# On a busy machine, the first lease can expire before the second program has started.
+my %leases;
 $cluster->wait_for('both to wait', sub {
-		$cluster->query(2, q{SELECT count(*) FROM paxoskv.leases WHERE ttl = '5 s'}) == 2 });
+		$leases{$_} = 1 for split /\n/, $cluster->query(2, q{SELECT lease FROM paxoskv.leases WHERE ttl = '5 s'});
+		keys %leases >= 2;
+	});
 $recipes->kill_node(1);
 $_->{handle}->finish for @setters;
 is(join(' ', map { $_->{handle}->result(0) } @setters), '0 0', 'flags are set though the server is killed') or diag map { $_->{err} } @setters;

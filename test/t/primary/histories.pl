@@ -58,14 +58,15 @@ sub start_operation
 	return if time < ($client->{not_before} // 0);
 	if (!$client->{psql})
 	{
-		my $node = $cluster->node($choices->pick($cluster->ids));
+		$client->{node_id} = $choices->pick($cluster->ids);
+		my $node = $cluster->node($client->{node_id});
 		$client->{psql} = PaxosKV::Psql->new(host => $node->host, port => $node->port, psql => $node->installed_command('psql'),
 			user => $client->{writes} ? 'app' : 'reader');
 	}
 	# New lists take over now and then, which keeps the answers short.
 	my $group = LISTS * int($last_item / APPENDS_PER_GROUP);
 	my @names = sort { $a <=> $b } map { $group + $_ } $choices->sample(2, 0 .. LISTS - 1);
-	my $operation = $client->{operation} = { names => \@names, $client->{writes} ? (item => ++$last_item) : () };
+	my $operation = $client->{operation} = { node_id => $client->{node_id}, names => \@names, $client->{writes} ? (item => ++$last_item) : () };
 	$client->{psql}->send($client->{writes}
 		? "SELECT append($names[0], $names[1], $operation->{item})"
 		: "SELECT coalesce((SELECT items FROM lists WHERE name = $names[0]), '{}')");
@@ -85,7 +86,9 @@ sub finish_operation
 		delete $client->{psql};
 		return;
 	}
-	$operation->{seen} = [ $answer->{value} =~ /\d+/g ];
+	# If the session is terminated right after the statement, psql prints that message before the result.
+	my ($list) = grep { /^\{/ } @{ $answer->{rows} } or die "no list in: @{ $answer->{rows} }";
+	$operation->{seen} = [ $list =~ /\d+/g ];
 	$last_acknowledged = $answer->{sent} if $client->{writes};
 	return;
 }
@@ -200,7 +203,9 @@ for my $operation (grep { $_->{seen} } @history)
 	my ($name, $seen) = ($operation->{names}[0], $operation->{seen});
 	my $known = max(0, map { $_->[1] } grep { $_->[0] < $operation->{sent} } @{ $acknowledged{$name} // [] });
 	push @{ $problems{'everybody has seen a prefix'} }, "@$seen" if grep { ($final{$name}[$_] // 0) != $seen->[$_] } 0 .. $#$seen;
-	push @{ $problems{'no read is stale'} }, "list $name" if @$seen < $known + ($operation->{item} ? 1 : 0);
+	push @{ $problems{'no read is stale'} },
+	  "node $operation->{node_id} had ${\ scalar @$seen} of $known items of list $name at $operation->{sent}"
+	  if @$seen < $known + ($operation->{item} ? 1 : 0);
 }
 
 my $writes = grep { $_->{seen} && $_->{item} } @history;
