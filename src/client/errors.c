@@ -13,6 +13,7 @@
 #include "client/client.h"
 #include "client/command.h"
 #include "client/errors.h"
+#include "client/request.h"
 #include "command/outcome.h"
 #include "shared/arena.h"
 #include "shared/settings.h"
@@ -267,11 +268,10 @@ bool command_will_be_applied(void)
 
 void client_raise_unknown(Request *request, const char *why)
 {
-	uint64 slot = pg_atomic_read_u64(&request->chosen_slot);
+	uint64 slot;
 
-	/* With a request id, or given up, it may have no effect even so. */
-	pg_read_barrier();
-	will_be_applied = slot != 0 && !request->has_request_id && !request->may_be_void;
+	will_be_applied = request_is_chosen(request);
+	slot = pg_atomic_read_u64(&request->chosen_slot);
 	if (will_be_applied)
 		ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 						errmsg("the command is chosen but not yet applied on this node"),

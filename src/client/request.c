@@ -424,6 +424,7 @@ bool request_is_chosen(Request *request)
 {
 	bool is_chosen = pg_atomic_read_u64(&request->chosen_slot) != 0;
 
+	/* A command that has a request ID, or that was given up, may have no effect even if it is chosen. */
 	pg_read_barrier();
 	return is_chosen && !request->has_request_id && !request->may_be_void;
 }
