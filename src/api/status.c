@@ -10,7 +10,6 @@
 #include "access/table.h"
 #include "fmgr.h"
 #include "funcapi.h"
-#include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -133,7 +132,6 @@ static uint64 replay_lag(void)
 static void add_primary_mode(RowBuilder *row)
 {
 	TermView view = primary_board != NULL ? primary_read_view() : (TermView){0};
-	char error[sizeof(primary_board->replay_error)];
 
 	row_add_int32_or_null(row, view.primary_id);
 	row_add_int64_or_null(row, view.term);
@@ -144,12 +142,7 @@ static void add_primary_mode(RowBuilder *row)
 		return;
 	}
 	row_add_int64(row, replay_lag());
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	strlcpy(error, primary_board->replay_error, sizeof(error));
-	LWLockRelease(primary_board->lock);
-	/* A long message may have been cut off inside a character. */
-	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
-	row_add_text_or_null(row, error);
+	row_add_text_or_null(row, primary_read_replay_error());
 }
 
 static RowBuilder status_row(void)

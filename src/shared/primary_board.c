@@ -5,6 +5,7 @@
 
 #include <signal.h>
 
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
@@ -148,6 +149,18 @@ bool primary_has_backlog(void)
 {
 	return pg_atomic_read_u64(&primary_board->queued_slot) >
 		   pg_atomic_read_u64(&primary_board->replayed_slot);
+}
+
+char *primary_read_replay_error(void)
+{
+	char *error = palloc(sizeof(primary_board->replay_error));
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	strlcpy(error, primary_board->replay_error, sizeof(primary_board->replay_error));
+	LWLockRelease(primary_board->lock);
+	/* A long message may have been truncated inside a character. */
+	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
+	return error;
 }
 
 bool primary_is_in_use(void)

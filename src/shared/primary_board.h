@@ -139,6 +139,8 @@ extern bool primary_has_writers(void);
 
 /* Whether the queue may hold transactions that replay has not seen. */
 extern bool primary_has_backlog(void);
+/* Returns a palloc'd copy of replay_error. */
+extern char *primary_read_replay_error(void);
 
 /* Whether the workers of primary mode are needed. */
 extern bool primary_is_in_use(void);

@@ -67,11 +67,8 @@ static bool wait_for_replay(uint64 applied)
 
 pg_noreturn static void refuse_stale_read(void)
 {
-	char error[sizeof(primary_board->replay_error)];
+	const char *error = primary_read_replay_error();
 
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	strlcpy(error, primary_board->replay_error, sizeof(error));
-	LWLockRelease(primary_board->lock);
 	ereport(
 		ERROR,
 		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
