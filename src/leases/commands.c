@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include <time.h>
-
 #include "access/htup_details.h"
 #include "access/stratnum.h"
 #include "access/table.h"
@@ -229,18 +227,13 @@ void lease_change_place(LeaseChange *change, const Lease *lease)
 					 (struct lease_terms){.ttl_ms = lease->terms.ttl_ms, .node_id = lease->terms.node_id});
 }
 
-uint64 lease_clock_ms(void)
-{
-	return boot_clock_ms();
-}
-
 void lease_change_renew_node(LeaseChange *change)
 {
 	char key[LEASE_KEY_MAX];
 	char value[32];
 
 	lease_node_key(key, (uint32) paxoskv_node_id);
-	snprintf(value, sizeof(value), "%llu", (unsigned long long) lease_clock_ms());
+	snprintf(value, sizeof(value), "%llu", (unsigned long long) boot_clock_ms());
 	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
 }
 

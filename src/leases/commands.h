@@ -113,9 +113,6 @@ extern bool lease_look_up(uint64 number, Lease *lease);
 extern bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
 							Lease *lease);
 
-/* A clock of this machine that goes on while it sleeps. */
-extern uint64 lease_clock_ms(void);
-
 /* ---------------------------------------------------------------- transactions with leases */
 
 /*

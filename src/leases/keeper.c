@@ -187,7 +187,7 @@ typedef struct LeaseWorker
 {
 	KnownLeases known;
 	struct lease_clock clock;
-	uint64 turn_ms;    /* lease_clock_ms() of the last turn */
+	uint64 turn_ms;    /* boot_clock_ms() of the last turn */
 	uint64 asked_ms;   /* when it asked to keep this node's connections alive; 0: it has its answer */
 	uint64 chosen_ms;  /* the last such time whose command was chosen */
 	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
@@ -212,7 +212,7 @@ static uint64 renewed_ms(const LeaseWorker *worker)
  */
 static void end_cut_off(LeaseWorker *worker)
 {
-	uint64 now = lease_clock_ms();
+	uint64 now = boot_clock_ms();
 	uint64 limit = CUT_OFF_AFTER * (uint64) paxoskv_election_timeout;
 	uint64 renewed = renewed_ms(worker);
 	bool paused = worker->turn_ms != 0 && now - worker->turn_ms > limit;
@@ -247,9 +247,9 @@ static void renew_node(LeaseWorker *worker)
 	LeaseChange change = {0};
 
 	if (!worker->has_holders ||
-		lease_clock_ms() < renewed_ms(worker) + RENEW_AFTER * (uint64) paxoskv_election_timeout)
+		boot_clock_ms() < renewed_ms(worker) + RENEW_AFTER * (uint64) paxoskv_election_timeout)
 		return;
-	worker->asked_ms = lease_clock_ms();
+	worker->asked_ms = boot_clock_ms();
 	lease_change_renew_node(&change);
 	(void) lease_change_submit(&change);
 	worker->chosen_ms = worker->asked_ms;
@@ -359,7 +359,7 @@ static void end_those(LeaseWorker *worker)
 	if (done || n == 1)
 		return;
 	/* one by one, not for so long that this node's own ones are not kept alive meanwhile */
-	for (int i = 0; i < n && lease_clock_ms() < worker->turn_ms + (uint64) paxoskv_election_timeout; i++)
+	for (int i = 0; i < n && boot_clock_ms() < worker->turn_ms + (uint64) paxoskv_election_timeout; i++)
 		(void) end_leases(worker, &ended[i], &run_out[i], 1);
 }
 
