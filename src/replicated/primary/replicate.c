@@ -180,9 +180,9 @@ static Oid try_lock_all(const List *relations, LOCKMODE mode, int64 time_ms)
 }
 
 /*
- * Simply locking one table after another would deadlock with the application, or stall it behind a long transaction.  So an
- * attempt ends before the deadlock check of anybody who waits for us, and the application then runs for as long again.  The
- * next attempt begins with the table that was busy, which soon yields the application's own lock order.
+ * Simply locking one table after another would deadlock with the application, or stall it behind a long transaction.  So each
+ * attempt times out before a session that is waiting for us runs its deadlock check, and we then sleep for as long as the attempt
+ * took.  The next attempt begins with the table that was busy, so the order converges on the application's own lock order.
  */
 static void lock_all(List *relations, LOCKMODE mode)
 {
