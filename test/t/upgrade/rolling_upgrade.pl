@@ -48,9 +48,19 @@ my @data = (
 	q{SELECT paxos_put('x', 'y', 'emptied'), paxos_clear('emptied')},
 	q{SELECT paxos_put('asked', 'once', request_id => 'put'), paxos_insert('asked', 'no', request_id => 'insert')},
 	q{SELECT paxos_txn('[]', '[{"op": "get", "key": "asked"}, {"op": "delete", "key": "none"}]', '[]', 'read')},
-	q{SELECT paxos_outcome('never', give_up => true)},
-	q{SELECT paxos_outcome('s' || session || '-' || (SELECT max(number) + 50 FROM paxos_log(max_rows => NULL) AS l WHERE l.session = s.session),
-		give_up => true) FROM paxos_status() AS s});
+	q{SELECT paxos_outcome('never', give_up => true)});
+
+sub write_data
+{
+	my ($cluster, $id) = @_;
+	my $unused_name = q{SELECT 's' || session || '-' || (SELECT max(number) + 50 FROM paxos_log(max_rows => NULL) AS l
+		WHERE l.session = s.session) FROM paxos_status() AS s};
+	$cluster->query($id, $_) for @data;
+	# paxos_status() is refreshed periodically, so right after the start it may not show the session yet.
+	$cluster->wait_for('the session to be shown', sub { $cluster->query($id, $unused_name) ne '' });
+	$cluster->query($id, "SELECT paxos_outcome(($unused_name), give_up => true)");
+	return;
+}
 
 # What an administrator and his programs have made of it: the README of 0.2.0, and what depends on the extension.
 my $own = <<'SQL';
@@ -106,7 +116,8 @@ my @calls = (
 my $alone = PaxosKV::Cluster->new(nodes => 1, name => 'alone', start => 0, secret => 0);
 start_released($alone);
 is($alone->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.2.0', 'a server of the released version');
-$alone->query(1, $_) for @data, $own;
+write_data($alone, 1);
+$alone->query(1, $own);
 $alone->stop(1);    # closes a session
 $alone->start(1);
 $alone->query(1, "SELECT paxos_put('after', 'a restart')");
@@ -202,7 +213,7 @@ $cluster->wait_until_formed;
 my $leader = $cluster->wait_for_leader;
 my @order = ((grep { $_ != $leader } $cluster->ids), $leader);    # as docs/operating/upgrading.md prescribes
 # through the one that is restarted first: a number of its session is given up ahead, and a command would come to have it
-$cluster->query($order[0], $_) for @data;
+write_data($cluster, $order[0]);
 $cluster->query($_, $own) for $cluster->ids;
 for my $id (@order)
 {
