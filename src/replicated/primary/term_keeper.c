@@ -9,21 +9,17 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
-#include "storage/procarray.h"
-#include "storage/procsignal.h"
 #include "tcop/tcopprot.h"
-#include "utils/array.h"
-#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "base/log_limit.h"
 #include "client/command.h"
 #include "client/members.h"
+#include "replicated/primary/blockers.h"
 #include "replicated/primary/checker.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/objects.h"
@@ -55,7 +51,6 @@ typedef struct Keeper
 	uint64 drain_until_ms;
 	uint64 chores_ms;
 	uint64 checker_ms;
-	uint64 blocked_since_ms;
 	int lead_attempts;
 	unsigned int first_chore;
 	bool is_described;
@@ -352,50 +347,6 @@ static void tend_checker(Keeper *keeper)
 	worker_end_transaction();
 }
 
-/* ---------------------------------------------------------------- readers that block replay (M21) */
-
-static PGPROC *blocked_worker(void)
-{
-	int procnos[] = {(int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
-					 (int) pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].procno)};
-
-	for (int i = 0; i < (int) lengthof(procnos); i++)
-		if (procnos[i] != NO_PROC && GetPGProcByNumber(procnos[i])->waitLock != NULL)
-			return GetPGProcByNumber(procnos[i]);
-	return NULL;
-}
-
-/* Blockers get the error that a hot standby gives its readers.  They get no time at all if the cluster is waiting for us. */
-static void cancel_blockers(Keeper *keeper)
-{
-	const PGPROC *worker = blocked_worker();
-	uint64 now = boot_clock_ms();
-	bool is_urgent =
-		term_is_ours() || keeper->view.primary_id == 0 || now - keeper->changed_ms >= keeper->view.timeout_ms;
-	/* Given this, the iterator needs no catalog, and so no transaction. */
-	ArrayMetaState integers = {
-		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
-	ArrayIterator pids;
-	Datum value;
-	bool is_null;
-
-	if (worker == NULL || keeper->blocked_since_ms == 0)
-		keeper->blocked_since_ms = worker == NULL ? 0 : now;
-	if (worker == NULL || (!is_urgent && (paxoskv_max_apply_delay < 0 ||
-										  now - keeper->blocked_since_ms < (uint64) paxoskv_max_apply_delay)))
-		return;
-	pids = array_create_iterator(
-		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker->pid))), 0, &integers);
-	while (array_iterate(pids, &value, &is_null))
-	{
-		int pid = DatumGetInt32(value);
-		const PGPROC *blocker = BackendPidGetProc(pid);
-
-		if (blocker != NULL && compat_is_client_backend(blocker))
-			(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
-	}
-}
-
 /* ---------------------------------------------------------------- main loop */
 
 static void take_turn(Keeper *keeper)
@@ -413,7 +364,7 @@ static void take_turn(Keeper *keeper)
 		primary_wake(PRIMARY_REPLAY);
 	else if (should_claim(keeper))
 		claim(keeper);
-	cancel_blockers(keeper);
+	blockers_cancel(&view, keeper->changed_ms);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
 	else if (view.term != 0 && boot_clock_ms() >= keeper->checker_ms)

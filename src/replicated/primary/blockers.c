@@ -1,0 +1,59 @@
+/*
+ * blockers.c - cancels the readers whose locks block replay or the loading of a snapshot (M21).
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "storage/procarray.h"
+#include "storage/procsignal.h"
+#include "utils/array.h"
+#include "utils/fmgrprotos.h"
+
+#include "replicated/primary/blockers.h"
+#include "replicated/primary/term.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+
+/* By boot_clock_ms(), or 0 if no worker is blocked. */
+static uint64 blocked_since_ms = 0;
+
+static PGPROC *blocked_worker(void)
+{
+	int procnos[] = {(int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
+					 (int) pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].procno)};
+
+	for (int i = 0; i < (int) lengthof(procnos); i++)
+		if (procnos[i] != NO_PROC && GetPGProcByNumber(procnos[i])->waitLock != NULL)
+			return GetPGProcByNumber(procnos[i]);
+	return NULL;
+}
+
+/* Blockers get the error that a hot standby gives its readers.  They get no time at all if the cluster is waiting for us. */
+void blockers_cancel(const TermView *view, uint64 changed_ms)
+{
+	const PGPROC *worker = blocked_worker();
+	uint64 now = boot_clock_ms();
+	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
+	/* Given this, the iterator needs no catalog, and so no transaction. */
+	ArrayMetaState integers = {
+		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
+	ArrayIterator pids;
+	Datum value;
+	bool is_null;
+
+	if (worker == NULL || blocked_since_ms == 0)
+		blocked_since_ms = worker == NULL ? 0 : now;
+	if (worker == NULL || (!is_urgent && (paxoskv_max_apply_delay < 0 ||
+										  now - blocked_since_ms < (uint64) paxoskv_max_apply_delay)))
+		return;
+	pids = array_create_iterator(
+		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker->pid))), 0, &integers);
+	while (array_iterate(pids, &value, &is_null))
+	{
+		int pid = DatumGetInt32(value);
+		const PGPROC *blocker = BackendPidGetProc(pid);
+
+		if (blocker != NULL && compat_is_client_backend(blocker))
+			(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
+	}
+}
