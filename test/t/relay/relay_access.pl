@@ -4,12 +4,22 @@
 use strict;
 use warnings;
 
+# An ident server needs port 113, and PAM reads only /etc/pam.d, so the test moves into namespaces of its own if it may.
+BEGIN
+{
+	my @unshare = qw(unshare --map-current-user --keep-caps --net --mount);
+	exec @unshare, 'env', 'PAXOSKV_TEST_UNSHARED=1', $^X, $0
+	  if !$ENV{PAXOSKV_TEST_UNSHARED} && system("@unshare sh -c 'mount -t tmpfs none /etc/pam.d && ip link set lo up' 2>/dev/null") == 0;
+	system(qw(ip link set lo up)) == 0 or die 'could not set up the loopback interface' if $ENV{PAXOSKV_TEST_UNSHARED};
+}
+
 use Digest::MD5 qw(md5);
 use IO::Socket::INET;
 use PaxosKV::Certificates;
 use PaxosKV::Relay;
 use PaxosKV::Wire qw(query);
 use POSIX ();
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $relay_role = PaxosKV::Relay::ROLE;
@@ -96,10 +106,81 @@ is($cluster->login(2, "user=app sslcert=$file{'app.crt'} sslkey=$file{'app.key'}
 like($cluster->login(2, "user=app sslcert=$file{'other.crt'} sslkey=$file{'other.key'}"),
 	qr/certificate authentication failed/, "cert: another role's certificate");
 
+$cluster->node(2)->append_conf('pg_ident.conf', 'outsiders other app');
+$cluster->set_hba(2, 'hostssl all all 127.0.0.1/32 cert map=outsiders');
+is($cluster->login(2, "user=app sslcert=$file{'other.crt'} sslkey=$file{'other.key'}"), 'app on 1', 'cert with a user map');
+
+my $build_options = $cluster->query(2, "SELECT setting FROM pg_config WHERE name = 'CONFIGURE'");
+my $no_namespaces = 'this needs user namespaces, and the programs unshare, mount and ip';
 SKIP:
 {
-	skip 'the server was built without LDAP', 2
-	  if $cluster->query(2, "SELECT setting FROM pg_config WHERE name = 'CONFIGURE'") !~ /--with-ldap/;
+	skip $no_namespaces, 5 if !$ENV{PAXOSKV_TEST_UNSHARED};
+
+	my $identd = IO::Socket::INET->new(LocalAddr => '127.0.0.1:113', Listen => 5) or die "listen: $!";
+	my $login_as = sub {
+		my ($system_user, $role) = @_;
+		my $stop = start_mock(sub {
+				my $server = $identd->accept;
+				print $server readline($server) =~ s/\r\n/ : USERID : UNIX : $system_user\r\n/r;
+			});
+		my $answer = $cluster->login(2, "user=$role");
+		$stop->();
+		return $answer;
+	};
+	$cluster->set_hba(2, 'host all all 127.0.0.1/32 ident');
+	is($login_as->('app', 'app'), 'app on 1', 'ident');
+	like($login_as->('other', 'app'), qr/Ident authentication failed/, 'ident: another system user');
+	$cluster->set_hba(2, 'host all all 127.0.0.1/32 ident map=outsiders');
+	is($login_as->('other', 'app'), 'app on 1', 'ident with a user map');
+	like($login_as->('other', 'legacy'), qr/Ident authentication failed/, '... a role that the map does not give');
+	like($login_as->('app', 'app'), qr/Ident authentication failed/, '... a system user that it does not list');
+}
+SKIP:
+{
+	skip $no_namespaces, 3 if !$ENV{PAXOSKV_TEST_UNSHARED};
+	skip 'the server was built without PAM', 3 if $build_options !~ /--with-pam/;
+
+	# The password is "lime" for all roles, and only app's account is valid.  This method has no user maps.
+	system_or_bail(qw(mount -t tmpfs none /etc/pam.d));
+	append_to_file('/etc/pam.d/relayed', <<'SERVICE');
+auth required pam_exec.so quiet expose_authtok /bin/grep -qxz lime
+account required pam_exec.so quiet /bin/sh -c [test $PAM_USER = app]
+SERVICE
+	$cluster->set_hba(2, 'host all all 127.0.0.1/32 pam pamservice=relayed');
+	is($cluster->login(2, 'user=app password=lime'), 'app on 1', 'pam');
+	like($cluster->login(2, $app), qr/PAM authentication failed/, 'pam: wrong password');
+	like($cluster->login(2, 'user=legacy password=lime'), qr/PAM authentication failed/, 'pam: an invalid account');
+}
+SKIP:
+{
+	skip 'OAuth needs PostgreSQL 18', 3 if $cluster->node(2)->pg_version < 18;
+
+	my $validator = PostgreSQL::Test::Utils::tempdir() . '/validator.so';
+	system_or_bail(qw(cc -shared -fPIC -I), `pg_config --includedir-server` =~ s/\n//r, '-o', $validator, $0 =~ s,[^/]*\z,oauth_validator.c,r);
+	$cluster->configure(2, "oauth_validator_libraries = '$validator'");
+
+	# libpq would ask an issuer for the token.  This returns the answer to the query, or the login's SQLSTATE.
+	my $login_with = sub {
+		my ($token, $role) = @_;
+		my $wire = bless { socket => IO::Socket::INET->new('127.0.0.1:' . $cluster->node(2)->port) }, 'PaxosKV::Wire';
+		$wire->send(PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0$role\0database\0postgres\0\0"),
+			PaxosKV::Wire::message('p', pack 'Z* N/a', 'OAUTHBEARER', "n,,\1auth=Bearer $token\1\1"));
+		# The server waits for the client to acknowledge a rejected token.
+		$wire->send(PaxosKV::Wire::message('p', "\1")) if $token !~ /^valid-/;
+		my $state = $wire->await->{state};
+		return $state if $state ne '00000';
+		return $wire->ask(query("SELECT concat_ws(' ', session_user, system_user, current_setting('paxoskv.node_id'))"))->{values}[0];
+	};
+	my $line = 'host all all 127.0.0.1/32 oauth issuer="https://127.0.0.1" scope=sql';
+	$cluster->set_hba(2, $line);
+	is($login_with->('valid-app', 'app'), 'app oauth:app 1', 'oauth');
+	is($login_with->('expired-app', 'app'), '28000', 'oauth: an invalid token');
+	$cluster->set_hba(2, "$line map=outsiders");
+	is($login_with->('valid-other', 'app'), 'app oauth:other 1', 'oauth with a user map');
+}
+SKIP:
+{
+	skip 'the server was built without LDAP', 2 if $build_options !~ /--with-ldap/;
 
 	# An LDAP server that answers a simple bind.
 	my $ldap = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 5) or die "listen: $!";
@@ -164,6 +245,8 @@ like($cluster->login(2, "$app replication=$_", 'IDENTIFY_SYSTEM'), qr/^$identifi
 $cluster->configure(2, "paxoskv.relay_roles = 'app, +apps, reader, twin'");
 like($cluster->login(2, 'user=reader password=fig'), qr/"reader" is not in paxoskv.relay_roles on the primary/,
 	'the primary accepts only the roles that it lists');
+$cluster->configure(1, "paxoskv.relay_roles = ''");
+like($cluster->login(2, $app), qr/no role is in paxoskv.relay_roles on the primary/, '... and begins no exchange if it lists none');
 $cluster->configure(1, "paxoskv.relay_roles = 'app, +apps, twin'");
 
 $cluster->query(1, 'SET paxoskv.new_objects = local; CREATE ROLE twin LOGIN SUPERUSER');

@@ -103,6 +103,31 @@ set_address($cluster->node(2)->port);
 like(login(), qr/Node 2 is not the node expected at this address/, 'an address that leads to another node');
 set_address($cluster->node(1)->port);
 
+# ---------------------------------------------------------------- a faulty server at the primary's address
+
+# The server declines TLS, sends the messages, and waits for the secondary to hang up.
+sub login_to_mock
+{
+	my (@messages) = @_;
+	my $pid = spawn(sub {
+			while (my $secondary = $listener->accept)
+			{
+				local $SIG{PIPE} = 'IGNORE';
+				print $secondary 'N', @messages;
+				1 while sysread $secondary, my $bytes, 65536;
+			}
+		});
+	set_address($listener->sockport);
+	my $answer = $cluster->login(2, "user=app options='-c paxoskv.commit_timeout=100ms'");
+	set_address($cluster->node(1)->port);
+	kill 'KILL', $pid;
+	waitpid $pid, 0;
+	return $answer;
+}
+
+like(login_to_mock((PaxosKV::Wire::message('N', "\0")) x 1000), qr/too many messages during the login/, 'a flood of notices');
+like(login_to_mock(PaxosKV::Wire::message('N', "\0" x 200_000)), qr/sent an invalid message/, 'an oversized message');
+
 # ---------------------------------------------------------------- TLS
 
 is(is_encrypted(), 'f', 'plaintext if the primary has ssl = off');
@@ -141,6 +166,9 @@ for my $mode (qw(prefer require))
 		$cluster->configure($id, "paxoskv.tls = $mode");
 		is(login(), 'app on 1', "paxoskv.tls = prefer on node $id") if $mode eq 'prefer';
 	}
+	next if $mode ne 'prefer';
+	# The hello of a node 1 that has a certificate, and then a message that would not advance the handshake.
+	like(login_to_mock(map { PaxosKV::Wire::message('r', $_) } pack('N C x32', 1, 3), ''), qr/Node 1 sent an invalid handshake/, 'an empty handshake message');
 }
 like(login(), qr/no pg_hba.conf entry .* SSL encryption/, 'paxoskv.tls = require does not fall back to plaintext');
 $cluster->set_hba(1, 'host all all 127.0.0.1/32 scram-sha-256');

@@ -140,5 +140,12 @@ $cluster->kill($primary);
 is($wire->await->{state}, '08006', 'a session whose primary has crashed');
 is($cluster->wire($survivor, 'paxoskv.commit_timeout' => '200ms')->login->{state}, '57P03', 'a login without a primary times out');
 is($cluster->login($survivor, $off), "app on $survivor", '... but can stay on its node');
+{
+	my $socket = IO::Socket::UNIX->new(Peer => $cluster->node($survivor)->host . '/.s.PGSQL.' . $cluster->node($survivor)->port);
+	print $socket PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0app\0database\0postgres\0paxoskv.commit_timeout\0001h\0application_name\0impatient\0\0");
+	wait_for_activity($survivor, "application_name = 'impatient'", 1);
+	close $socket;
+	ok(wait_for_activity($survivor, "application_name = 'impatient'", 0), 'a client that gives up waiting frees its connection slot');
+}
 
 done_testing();
