@@ -478,4 +478,10 @@ extern void report_member(ConsensusWorker *consensus);
 extern void primary_workers_step(ConsensusWorker *consensus);
 extern uint64 primary_workers_next_deadline(ConsensusWorker *consensus);
 
+/* ---- pulses.c */
+
+extern void pulses_step(ConsensusWorker *consensus);
+extern void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse);
+extern uint64 pulses_next_deadline(void);
+
 #endif /* PAXOSKV_CONSENSUS_CONSENSUS_H */

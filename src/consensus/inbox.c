@@ -61,6 +61,11 @@ static void on_state(void *context, const struct state_message *message)
 	state_heard(context, message);
 }
 
+static void on_pulse(void *context, const struct term_pulse *pulse)
+{
+	pulses_heard(context, pulse);
+}
+
 static void on_stream_open(void *context, enum transport_stream which, uint32_t node_id)
 {
 	snapshot_stream_open(context, which, node_id);
@@ -85,6 +90,7 @@ void inbox_poll(ConsensusWorker *consensus)
 		.on_connected = on_connected,
 		.on_disconnected = on_disconnected,
 		.on_state = on_state,
+		.on_pulse = on_pulse,
 		.on_stream_open = on_stream_open,
 		.on_stream_bytes = on_stream_bytes,
 		.on_stream_end = on_stream_end,

@@ -106,6 +106,20 @@ void primary_publish_view(const TermView *view)
 	ConditionVariableBroadcast(&primary_board->new_term_cv);
 }
 
+struct term_lease *primary_lock_lease(void)
+{
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	if (primary_board->lease.term != pg_atomic_read_u64(&primary_board->claimed_term))
+		term_lease_end(&primary_board->lease);
+	return &primary_board->lease;
+}
+
+void primary_unlock_lease(void)
+{
+	pg_atomic_write_u64(&primary_board->valid_until_ms, primary_board->lease.until_ms);
+	LWLockRelease(primary_board->lock);
+}
+
 uint64 primary_active_term(void)
 {
 	uint64 term = pg_atomic_read_u64(&primary_board->active_term);

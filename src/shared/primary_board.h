@@ -4,6 +4,7 @@
  *
  *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/steps.c)
  *	 the term keeper	 claims, renews and releases this node's term (replicated/primary/term_keeper.c)
+ *	 the consensus worker extends the lease by pulses (consensus/pulses.c)
  *	 the replay worker	 replays other primaries' transactions, and then activates a term that the keeper has claimed
  *	 backends			 register while they write, so that the end of a term can wait for them
  */
@@ -16,6 +17,7 @@
 #include "storage/condition_variable.h"
 #include "storage/lwlock.h"
 
+#include "command/term_lease.h"
 #include "paxos/paxos.h"
 
 /*
@@ -81,7 +83,7 @@ typedef struct MovedSequences
 
 typedef struct PrimaryBoard
 {
-	LWLock *lock; /* protects "view", "replay_error" and "sequences" */
+	LWLock *lock; /* protects "view", "lease", "replay_error" and "sequences" */
 	TermView view;
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
 	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
@@ -91,7 +93,8 @@ typedef struct PrimaryBoard
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
 	pg_atomic_uint64 active_since;   /* a TimestampTz */
-	pg_atomic_uint64 valid_until_ms; /* by boot_clock_ms(); written by the keeper */
+	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */
+	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32
 		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */
 	pg_atomic_uint32 is_wanted; /* calls of paxos_replicate() that are waiting for the first term */
@@ -129,6 +132,10 @@ extern PrimaryBackend *primary_own_backend(void);
 
 extern TermView primary_read_view(void);
 extern void primary_publish_view(const TermView *view);
+
+/* Gives exclusive access to the lease, which is ended first if its term has been.  Only the keeper begins one. */
+extern struct term_lease *primary_lock_lease(void);
+extern void primary_unlock_lease(void);
 
 /* Returns the term in which this node's sessions may write, or 0 if there is none or its lease has expired. */
 extern uint64 primary_active_term(void);

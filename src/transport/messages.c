@@ -109,6 +109,19 @@ bool transport_send_state(struct transport *t, const struct state_message *messa
 	return count_send(p, queue_encoded(c, p, 0, NULL, 0));
 }
 
+bool transport_send_pulse(struct transport *t, const struct term_pulse *pulse)
+{
+	struct peer *p = peer_find(t, pulse->to);
+	struct connection *c = p != NULL ? peer_way(p, t) : NULL;
+
+	if (p == NULL)
+		return false;
+	if (c == NULL || transport_chance(t, t->options.faults.drop_rate) ||
+		!wire_encode_pulse(pulse, &t->self.cluster_id, &t->encoded))
+		return count_send(p, false);
+	return count_send(p, queue_encoded(c, p, 0, NULL, 0));
+}
+
 /* Whether a message names its sender, this node and the cluster truly.  What was passed on comes of members only. */
 static bool message_belongs(const struct connection *c, const struct peer *from, const struct wire_decoded *d)
 {
@@ -123,6 +136,8 @@ static bool message_belongs(const struct connection *c, const struct peer *from,
 		return false;
 	if (d->kind == WIRE_STATE)
 		return d->state.from == from->node_id && d->state.to == t->options.node_id;
+	if (d->kind == WIRE_PULSE)
+		return d->pulse.from == from->node_id && d->pulse.to == t->options.node_id;
 	return d->message.from == from->node_id && d->message.to == t->options.node_id;
 }
 
@@ -146,8 +161,10 @@ static bool deliver(struct transport *t, const struct wire_decoded *d)
 		return callbacks->on_formation(callbacks->context, &d->formation);
 	if (d->kind == WIRE_MESSAGE)
 		return callbacks->on_message(callbacks->context, &d->message);
-	if (callbacks->on_state != NULL)
+	if (d->kind == WIRE_STATE && callbacks->on_state != NULL)
 		callbacks->on_state(callbacks->context, &d->state);
+	if (d->kind == WIRE_PULSE && callbacks->on_pulse != NULL)
+		callbacks->on_pulse(callbacks->context, &d->pulse);
 	return true;
 }
 

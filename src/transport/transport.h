@@ -26,6 +26,7 @@
 #ifndef PAXOSKV_TRANSPORT_TRANSPORT_H
 #define PAXOSKV_TRANSPORT_TRANSPORT_H
 
+#include "command/term_lease.h"
 #include "paxos/formation.h"
 #include "paxos/paxos.h"
 #include "transport/handshake.h"
@@ -118,6 +119,9 @@ struct transport_callbacks
 
 	/* A state message, from a member.  NULL: not wanted. */
 	void (*on_state)(void *context, const struct state_message *message);
+
+	/* A pulse or its echo, from a member.  NULL: not wanted. */
+	void (*on_pulse)(void *context, const struct term_pulse *pulse);
 
 	/*
 	 * A stream with that member is open; bytes of it, in order; it ended, and not by transport_stream_close().
@@ -297,8 +301,9 @@ bool transport_send(struct transport *t, const struct paxos_message *message);
 /* The same for formation messages, which go to outsiders too. */
 bool transport_send_formation(struct transport *t, const struct formation_message *message);
 
-/* The same for state messages. */
+/* The same for state messages, and for pulses. */
 bool transport_send_state(struct transport *t, const struct state_message *message);
+bool transport_send_pulse(struct transport *t, const struct term_pulse *pulse);
 
 /*
  * Dials a stream to a connected member; on_stream_open or on_stream_end follows.  False: it is not one, or there is

@@ -135,6 +135,24 @@ bool wire_encode_message(const struct paxos_message *message, const struct paxos
 	return true;
 }
 
+bool wire_encode_pulse(const struct term_pulse *pulse, const struct paxos_id *cluster_id,
+					   struct wire_encoded *out)
+{
+	Paxoskv__Pulse to = PAXOSKV__PULSE__INIT;
+
+	to.from = pulse->from;
+	to.to = pulse->to;
+	to.cluster_id = wire_put_id(cluster_id);
+	to.epoch = pulse->epoch;
+	to.term = pulse->term;
+	to.reading_ms = pulse->reading_ms;
+	to.is_echo = pulse->is_echo;
+	if (!wire_put_fixed(out, WIRE_PULSE, 0, paxoskv__pulse__get_packed_size(&to)))
+		return false;
+	paxoskv__pulse__pack(&to, out->head + WIRE_FIXED_BYTES);
+	return true;
+}
+
 /* ---------------------------------------------------------------- decode */
 
 static struct paxos_ballot get_ballot(const Paxoskv__Ballot *from)
@@ -207,6 +225,25 @@ static enum wire_result get_head(struct wire_decoded *d, const uint8_t *bytes, u
 	return WIRE_OK;
 }
 
+static enum wire_result get_pulse(struct wire_decoded *d, const uint8_t *bytes, uint32_t length)
+{
+	struct arena arena;
+	Paxoskv__Pulse *from;
+
+	arena_init(&arena, d->arena, sizeof(d->arena));
+	from = paxoskv__pulse__unpack(&arena.allocator, length, bytes);
+	if (from == NULL || !wire_get_id(&d->cluster_id, &from->cluster_id))
+		return WIRE_MALFORMED;
+	memset(&d->pulse, 0, sizeof(d->pulse));
+	d->pulse.from = from->from;
+	d->pulse.to = from->to;
+	d->pulse.epoch = from->epoch;
+	d->pulse.term = from->term;
+	d->pulse.reading_ms = from->reading_ms;
+	d->pulse.is_echo = from->is_echo;
+	return WIRE_OK;
+}
+
 static bool carries_entries(enum paxos_message_type type)
 {
 	return type == PAXOS_ACCEPT || type == PAXOS_SYNC || type == PAXOS_CHUNK || type == PAXOS_FORWARD ||
@@ -249,7 +286,7 @@ enum wire_result wire_decode(const uint8_t *bytes, uint64_t length, struct wire_
 
 	if (length < WIRE_FIXED_BYTES)
 		return WIRE_MALFORMED;
-	if (bytes[0] < WIRE_MESSAGE || bytes[0] > WIRE_STATE)
+	if ((bytes[0] < WIRE_MESSAGE || bytes[0] > WIRE_STATE) && bytes[0] != WIRE_PULSE)
 		return WIRE_UNKNOWN;
 	n_entries = get_u16(bytes + 2);
 	packed = get_u32(bytes + 4);
@@ -264,6 +301,8 @@ enum wire_result wire_decode(const uint8_t *bytes, uint64_t length, struct wire_
 		return wire_decode_formation(bytes + WIRE_FIXED_BYTES, packed, d);
 	if (d->kind == WIRE_STATE)
 		return wire_decode_state(bytes + WIRE_FIXED_BYTES, packed, d);
+	if (d->kind == WIRE_PULSE)
+		return get_pulse(d, bytes + WIRE_FIXED_BYTES, packed);
 	result = get_head(d, bytes + WIRE_FIXED_BYTES, packed);
 	if (result != WIRE_OK)
 		return result;

@@ -1,5 +1,5 @@
 /*
- * wire.h - the messages of the core, of formation and of state comparison as bytes, and back (docs/internals/wire.md).
+ * wire.h - the messages of the core, of formation and of state comparison, and pulses, as bytes, and back (docs/internals/wire.md).
  *
  * A message is a fixed head of 8 bytes, a protobuf part, and the entries as raw bytes, which are neither
  * copied nor looked into here.  Pure; decoding uses only the memory that it is given, whatever it reads.
@@ -7,6 +7,7 @@
 #ifndef PAXOSKV_TRANSPORT_WIRE_H
 #define PAXOSKV_TRANSPORT_WIRE_H
 
+#include "command/term_lease.h"
 #include "paxos/formation.h"
 #include "paxos/paxos.h"
 #include "transport/state_message.h"
@@ -25,7 +26,9 @@ enum wire_kind
 	WIRE_STATE = 3,
 	/* of the transport itself: wire_relay.h */
 	WIRE_LINKS = 4,
-	WIRE_RELAYED = 5
+	WIRE_RELAYED = 5,
+	/* of the host again */
+	WIRE_PULSE = 6
 };
 
 enum wire_result
@@ -47,10 +50,11 @@ struct wire_encoded
 struct wire_decoded
 {
 	enum wire_kind kind;
-	struct paxos_id cluster_id; /* WIRE_MESSAGE, WIRE_STATE */
+	struct paxos_id cluster_id; /* all but WIRE_FORMATION */
 	struct paxos_message message;
 	struct formation_message formation;
 	struct state_message state;
+	struct term_pulse pulse;
 	struct paxos_entry entries[PAXOS_MAX_BATCH];
 	_Alignas(16) uint8_t arena[WIRE_ARENA_BYTES];
 };
@@ -63,6 +67,8 @@ bool wire_encode_message(const struct paxos_message *message, const struct paxos
 						 struct wire_encoded *out);
 bool wire_encode_formation(const struct formation_message *message, struct wire_encoded *out);
 bool wire_encode_state(const struct state_message *message, const struct paxos_id *cluster_id,
+					   struct wire_encoded *out);
+bool wire_encode_pulse(const struct term_pulse *pulse, const struct paxos_id *cluster_id,
 					   struct wire_encoded *out);
 
 /* Decodes a whole message; d->message.entries point into bytes. */

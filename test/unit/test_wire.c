@@ -419,6 +419,24 @@ static void state(void)
 	free(bytes);
 }
 
+static void pulse(void)
+{
+	static const struct term_pulse echo = {1, 2, 3, UINT64_MAX, UINT64_MAX - 1, true};
+	struct paxos_id cluster = {{1, 2, 3}};
+	uint8_t *bytes;
+	unsigned taken = 0;
+
+	ok(wire_encode_pulse(&echo, &cluster, &encoded), "a pulse is encoded");
+	bytes = flatten(NULL, 0);
+	ok(wire_decode(bytes, encoded.length, &decoded) == WIRE_OK && decoded.kind == WIRE_PULSE &&
+		   paxos_id_equal(&decoded.cluster_id, &cluster) && memcmp(&echo, &decoded.pulse, sizeof(echo)) == 0,
+	   "and decoded as it was");
+	for (uint64_t length = 0; length < encoded.length; length++)
+		taken += wire_decode(bytes, length, &decoded) == WIRE_OK;
+	is_u64(taken, 0, "a truncated pulse is refused");
+	free(bytes);
+}
+
 static bool state_is_malformed(const Paxoskv__State *message)
 {
 	static uint8_t bytes[WIRE_FIXED_BYTES + WIRE_PROTOBUF_MAX] = {WIRE_STATE};
@@ -491,5 +509,6 @@ int main(void)
 	bad_formation();
 	state();
 	bad_state();
+	pulse();
 	return done();
 }

@@ -1,10 +1,8 @@
 /*
  * term_keeper.c - the background worker that claims, renews and releases this node's term (M2).
  *
- * The term is a lease.  The primary renews it five times per paxoskv.primary_timeout, and stops serving after 0.8 of that time
- * has passed since it submitted the last renewal that was chosen.  Another node claims the term a full timeout after it has seen
- * that renewal, by compare-and-swap.  Data never depends on this timing, because every command checks the term (M1); advisory
- * locks and the freshness of reads do.
+ * command/term_lease.c makes the decisions, and this worker gathers the facts and submits the commands.  Data never depends on
+ * their timing, because every command checks the term (M1); advisory locks and the freshness of reads do.
  */
 #include "postgres.h"
 
@@ -32,26 +30,15 @@
 #define TURN_MS 25
 #define CHORES_MS 1000
 #define CHECKER_MS 200
-/* How long a vacant term is left to the node that was asked to take it. */
-#define SUCCESSOR_GRACE_MS 1000
-/* After a timeout, the leader gets a head start: as the primary it saves a network hop. */
-#define FOLLOWER_DELAY_MS 100
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
-/* A primary whose apply worker has made no progress for this many timeouts gives up. */
-#define STALLED_APPLY_TIMEOUTS 10
-#define LEAD_ATTEMPTS 3
 
 /* All times are by boot_clock_ms(). */
 typedef struct Keeper
 {
-	TermView view;
-	uint64 changed_ms; /* when the term or its last renewal was seen to change */
-	uint64 renewed_ms; /* when the last renewal that was chosen had been submitted */
-	uint64 drain_until_ms;
+	struct term_keeper state;
 	uint64 chores_ms;
 	uint64 checker_ms;
-	int lead_attempts;
 	unsigned int first_chore;
 	bool is_described;
 	bool described_as_stopped;
@@ -84,10 +71,10 @@ static CommandFate submit(const struct operation *operations, uint32 n, Patience
 
 static uint64 lease_ms(void)
 {
-	return (uint64) paxoskv_primary_timeout * 4 / 5;
+	return term_lease_ms((uint32) paxoskv_primary_timeout);
 }
 
-/* ---------------------------------------------------------------- as a secondary */
+/* ---------------------------------------------------------------- the state of this node */
 
 static bool is_being_replaced(void)
 {
@@ -122,32 +109,33 @@ static bool is_leaving(void)
 	return leaves;
 }
 
-static bool should_claim(const Keeper *keeper)
+static struct term_facts gather_facts(const TermView *view)
 {
-	const TermView *view = &keeper->view;
-	uint64 unchanged_ms = boot_clock_ms() - keeper->changed_ms;
-	uint32 self = (uint32) paxoskv_node_id;
-	bool leads;
+	struct term_facts facts = {.keys = {.term = view->term,
+										.primary_id = view->primary_id,
+										.successor = view->successor,
+										.alive = view->alive,
+										.timeout_ms = view->timeout_ms},
+							   .node_id = (uint32) paxoskv_node_id,
+							   .is_leaving = is_leaving(),
+							   .needs_copy = is_being_replaced(),
+							   .has_backlog = primary_has_backlog(),
+							   .replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
+							   .wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
 
-	if (is_being_replaced() || is_leaving() || primary_has_backlog() ||
-		!primary_worker_is_running(PRIMARY_REPLAY) || !is_voter(&leads))
-		return false;
-	if (view->term == 0)
-		return pg_atomic_read_u32(&primary_board->is_wanted) != 0;
-	if (view->primary_id == 0)
-		return view->successor == 0 || view->successor == self || unchanged_ms >= SUCCESSOR_GRACE_MS;
-	/* Our own term has ended, and its sessions with it. */
-	if (view->primary_id == self)
-		return true;
-	return unchanged_ms >= view->timeout_ms + (leads ? 0 : FOLLOWER_DELAY_MS);
+	facts.is_voter = is_voter(&facts.leads);
+	facts.now_ms = boot_clock_ms();
+	return facts;
 }
+
+/* ---------------------------------------------------------------- as a secondary */
 
 static void claim(Keeper *keeper)
 {
 	char operands[2][PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {
-		term_check(PRIMARY_KEY_TERM, keeper->view.term, operands[0]),
-		term_check(PRIMARY_KEY_ALIVE, keeper->view.alive, operands[1]),
+		term_check(PRIMARY_KEY_TERM, keeper->state.keys.term, operands[0]),
+		term_check(PRIMARY_KEY_ALIVE, keeper->state.keys.alive, operands[1]),
 		term_put(PRIMARY_KEY_TERM, psprintf("%d", paxoskv_node_id)),
 		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
 	};
@@ -157,13 +145,12 @@ static void claim(Keeper *keeper)
 	if (submit(operations, lengthof(operations), (Patience){now + lease_ms() / 2, true}, &term) !=
 		FATE_APPLIED)
 		return;
-	keeper->renewed_ms = now;
-	keeper->drain_until_ms = 0;
-	keeper->lead_attempts = 0;
 	keeper->chores_ms = 0;
 	pg_atomic_write_u32(&primary_board->is_draining, 0);
-	pg_atomic_write_u64(&primary_board->valid_until_ms, now + lease_ms());
+	term_claimed(&keeper->state, primary_lock_lease(), term, now, (uint32) paxoskv_primary_timeout);
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
+	primary_unlock_lease();
+	shmem_wake_consensus();
 	primary_wake(PRIMARY_REPLAY);
 }
 
@@ -175,10 +162,13 @@ static void end_term(const char *reason)
 	ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s", reason)));
 }
 
-/*
- * A renewal counts as soon as it is chosen, if that is within the lease: no other node can have claimed the term yet, so its
- * check will succeed.  Thus a slow apply worker does not cause a failover.
- */
+/* Pulses may extend the lease meanwhile, but they stop after TERM_STALL_TIMEOUTS. */
+static bool keep_waiting_for_renewal(bool is_chosen, void *argument)
+{
+	return !is_chosen && !exit_is_requested && term_is_ours() &&
+		   boot_clock_ms() < pg_atomic_read_u64(&primary_board->valid_until_ms);
+}
+
 static void renew(Keeper *keeper, uint64 term)
 {
 	char operand[PRECONDITION_NUMBER_BYTES];
@@ -186,15 +176,21 @@ static void renew(Keeper *keeper, uint64 term)
 		term_check(PRIMARY_KEY_TERM, term, operand),
 		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
 	};
-	uint64 valid_until = pg_atomic_read_u64(&primary_board->valid_until_ms);
-	uint64 now = boot_clock_ms();
+	const CommandWatch watch = {.keep_waiting = keep_waiting_for_renewal};
+	uint32 timeout = (uint32) paxoskv_primary_timeout;
+	uint64 submitted = boot_clock_ms();
+	struct term_lease *lease;
+	CommandFate fate;
 	uint64 slot;
-	CommandFate fate = submit(operations, lengthof(operations), (Patience){valid_until, false}, &slot);
 
-	if ((fate != FATE_APPLIED && fate != FATE_CHOSEN) || boot_clock_ms() >= valid_until)
+	term_begin_renewal(primary_lock_lease(), submitted, timeout);
+	primary_unlock_lease();
+	fate = command_submit_watched(operations, lengthof(operations), "", &watch, &slot);
+	if (fate != FATE_APPLIED && fate != FATE_CHOSEN)
 		return;
-	keeper->renewed_ms = now;
-	pg_atomic_write_u64(&primary_board->valid_until_ms, now + lease_ms());
+	lease = primary_lock_lease();
+	term_renewed(&keeper->state, lease, submitted, timeout, boot_clock_ms());
+	primary_unlock_lease();
 }
 
 static bool has_bound_sessions(void)
@@ -224,31 +220,43 @@ static void release(uint64 term, uint32 successor, const char *reason)
 
 static void transfer(Keeper *keeper, uint64 term)
 {
-	if (keeper->drain_until_ms == 0)
-		keeper->drain_until_ms = boot_clock_ms() + (uint64) paxoskv_commit_timeout;
 	(void) pg_atomic_exchange_u32(&primary_board->is_draining, 1);
-	if (!primary_has_writers() || boot_clock_ms() >= keeper->drain_until_ms)
-		release(term, keeper->view.successor, "a transfer was requested");
+	if (term_is_drained(&keeper->state, boot_clock_ms(), (uint64) paxoskv_commit_timeout,
+						primary_has_writers()))
+		release(term, keeper->state.keys.successor, "a transfer was requested");
 }
 
-static void hold_term(Keeper *keeper, uint64 term)
+static void act(Keeper *keeper, enum term_action action, uint64 term)
 {
-	uint64 now = boot_clock_ms();
-
-	if (keeper->view.term != term)
-		end_term("another node has taken over");
-	else if (now >= pg_atomic_read_u64(&primary_board->valid_until_ms))
-		end_term("it could not be renewed in time");
-	else if (is_leaving())
-		release(term, 0, "this node is leaving the cluster");
-	else if (is_being_replaced())
-		release(term, 0, "this node needs a new copy of the data");
-	else if (now - keeper->changed_ms > STALLED_APPLY_TIMEOUTS * (uint64) paxoskv_primary_timeout)
-		end_term("the apply worker is not making progress");
-	else if (now >= keeper->renewed_ms + (uint64) paxoskv_primary_timeout / 5)
-		renew(keeper, term);
-	else if (keeper->view.successor != 0 && keeper->view.successor != (uint32) paxoskv_node_id)
-		transfer(keeper, term);
+	switch (action)
+	{
+		case TERM_WAIT:
+			break;
+		case TERM_CLAIM:
+			claim(keeper);
+			break;
+		case TERM_RENEW:
+			renew(keeper, term);
+			break;
+		case TERM_TRANSFER:
+			transfer(keeper, term);
+			break;
+		case TERM_RELEASE_LEAVING:
+			release(term, 0, "this node is leaving the cluster");
+			break;
+		case TERM_RELEASE_NEEDS_COPY:
+			release(term, 0, "this node needs a new copy of the data");
+			break;
+		case TERM_END_DEPOSED:
+			end_term("another node has taken over");
+			break;
+		case TERM_END_LAPSED:
+			end_term("it could not be renewed in time");
+			break;
+		case TERM_END_STALLED:
+			end_term("the log or the apply worker is not making progress");
+			break;
+	}
 }
 
 /* ---------------------------------------------------------------- chores, in a transaction */
@@ -303,9 +311,8 @@ static void ask_to_lead(Keeper *keeper)
 	bool leads;
 
 	(void) is_voter(&leads);
-	if (leads || primary_active_term() == 0 || keeper->lead_attempts >= LEAD_ATTEMPTS)
+	if (leads || primary_active_term() == 0 || !term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
 		return;
-	keeper->lead_attempts++;
 	paxoskv_commit_timeout = (int) lease_ms() / 4;
 	PG_TRY();
 	{
@@ -351,20 +358,18 @@ static void tend_checker(Keeper *keeper)
 
 static void take_turn(Keeper *keeper)
 {
-	/* In this order, because the view has reached a term before that is claimed. */
-	uint64 term = pg_atomic_read_u64(&primary_board->claimed_term);
 	TermView view = primary_read_view();
+	struct term_facts facts = gather_facts(&view);
+	struct term_lease *lease = primary_lock_lease();
+	enum term_action action = term_decide(&keeper->state, lease, &facts);
+	uint64 heard_ms = term_last_heard_ms(&keeper->state, lease);
+	uint64 term = lease->term;
 
-	if (view.term != keeper->view.term || view.alive != keeper->view.alive || keeper->changed_ms == 0)
-		keeper->changed_ms = boot_clock_ms();
-	keeper->view = view;
-	if (term != 0)
-		hold_term(keeper, term);
-	else if (view.primary_id == 0 && primary_has_backlog())
+	primary_unlock_lease();
+	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
 		primary_wake(PRIMARY_REPLAY);
-	else if (should_claim(keeper))
-		claim(keeper);
-	blockers_cancel(&view, keeper->changed_ms);
+	act(keeper, action, term);
+	blockers_cancel(&view, heard_ms);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
 	else if (view.term != 0 && boot_clock_ms() >= keeper->checker_ms)

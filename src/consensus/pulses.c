@@ -1,0 +1,69 @@
+/*
+ * pulses.c - sends and echoes the pulses that extend the primary's lease while renewals are late (M2).
+ *
+ * The consensus worker does this because it keeps running while a flush of the log stalls, and the term keeper may not.
+ */
+#include "postgres.h"
+
+#include "consensus/consensus.h"
+#include "shared/clock.h"
+#include "shared/primary_board.h"
+#include "shared/settings.h"
+
+static struct term_pulses pulses;
+
+/* The next step is due at due_ms, by boot_clock_ms(), or when the lease no longer ends at seen_until_ms. */
+static uint64 due_ms = UINT64_MAX;
+static uint64 seen_until_ms = 0;
+
+static void unlock_lease(const struct term_lease *lease, uint64 now)
+{
+	due_ms = term_pulses_due_ms(&pulses, lease, now);
+	seen_until_ms = lease->until_ms;
+	primary_unlock_lease();
+}
+
+void pulses_step(ConsensusWorker *consensus)
+{
+	struct term_pulse out[PAXOS_MAX_MEMBERS];
+	struct term_lease *lease;
+	uint64 now;
+	uint32 n;
+
+	if (consensus->core == NULL || (seen_until_ms == pg_atomic_read_u64(&primary_board->valid_until_ms) &&
+									(due_ms == UINT64_MAX || boot_clock_ms() < due_ms)))
+		return;
+	lease = primary_lock_lease();
+	now = boot_clock_ms();
+	n = term_send_pulses(&pulses, lease, &consensus->config, (uint32) paxoskv_node_id, now, out);
+	unlock_lease(lease, now);
+	for (uint32 i = 0; i < n && consensus->transport != NULL; i++)
+		(void) transport_send_pulse(consensus->transport, &out[i]);
+}
+
+void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse)
+{
+	struct term_lease *lease;
+	struct term_pulse echo;
+	bool has_echo;
+	uint64 now;
+
+	if (consensus->core == NULL)
+		return;
+	lease = primary_lock_lease();
+	now = boot_clock_ms();
+	has_echo = term_recv_pulse(&pulses, lease, &consensus->config, pulse, now, &echo);
+	unlock_lease(lease, now);
+	if (has_echo)
+		(void) transport_send_pulse(consensus->transport, &echo);
+}
+
+uint64 pulses_next_deadline(void)
+{
+	uint64 now;
+
+	if (due_ms == UINT64_MAX)
+		return UINT64_MAX;
+	now = boot_clock_ms();
+	return due_ms <= now ? 0 : clock_ms() + (due_ms - now);
+}

@@ -1,0 +1,146 @@
+/*
+ * test_term_lease.c - the decisions about the primary's term, one rule of M2 at a time.  Node 1 is the primary, node 2 a voter,
+ * and node 3 a learner.  The simulator's theme "primary" runs the same code under faults.
+ */
+#include "command/term_lease.h"
+
+#include <string.h>
+
+#include "unit.h"
+
+#define TIMEOUT_MS 2000
+#define TERM 7
+#define START_MS 10000
+
+static struct paxos_config config;
+static struct
+{
+	struct term_keeper keeper;
+	struct term_lease lease;
+	struct term_pulses pulses;
+} nodes[4];
+static struct term_pulse sent[PAXOS_MAX_MEMBERS];
+
+static enum term_action decide(uint32_t id, uint64_t now_ms)
+{
+	struct term_facts facts = {
+		.keys = {.term = TERM, .primary_id = 1, .alive = TERM, .timeout_ms = TIMEOUT_MS},
+		.now_ms = now_ms,
+		.node_id = id,
+		.is_voter = id != 3,
+		.leads = true,
+		.replay_runs = true};
+
+	return term_decide(&nodes[id].keeper, &nodes[id].lease, &facts);
+}
+
+static void start(void)
+{
+	config =
+		(struct paxos_config){.epoch = 1,
+							  .n_members = 3,
+							  .members = {{.node_id = 1}, {.node_id = 2}, {.node_id = 3, .learner = true}}};
+	memset(nodes, 0, sizeof(nodes));
+	term_claimed(&nodes[1].keeper, &nodes[1].lease, TERM, START_MS, TIMEOUT_MS);
+	for (uint32_t id = 1; id <= 3; id++)
+		(void) decide(id, START_MS);
+}
+
+static uint32_t send_pulses(uint64_t now_ms)
+{
+	return term_send_pulses(&nodes[1].pulses, &nodes[1].lease, &config, 1, now_ms, sent);
+}
+
+static bool receive(const struct term_pulse *pulse, uint64_t now_ms, struct term_pulse *echo)
+{
+	return term_recv_pulse(&nodes[pulse->to].pulses, &nodes[pulse->to].lease, &config, pulse, now_ms, echo);
+}
+
+static void echo(uint32_t index, uint64_t now_ms)
+{
+	struct term_pulse reply;
+	struct term_pulse none;
+
+	if (receive(&sent[index], now_ms, &reply))
+		(void) receive(&reply, now_ms, &none);
+}
+
+static uint64_t lease_end(void)
+{
+	return nodes[1].lease.until_ms - START_MS;
+}
+
+static void test_pulses(void)
+{
+	start();
+	is_u64(send_pulses(START_MS + 599), 0, "no pulse is sent while a renewal may be on time");
+	is_u64(send_pulses(START_MS + 600), 2, "then one goes to each other member");
+	echo(0, START_MS + 610);
+	is_u64(lease_end(), 1600, "the voters' echoes are not enough");
+	ok(send_pulses(START_MS + 700) == 1 && sent[0].to == 3, "the pulse is repeated for the learner");
+	echo(0, START_MS + 710);
+	is_u64(lease_end(), 2200, "with its echo, the lease counts from the first reading");
+	ok(decide(2, START_MS + 2609) == TERM_WAIT && decide(2, START_MS + 2610) == TERM_CLAIM,
+	   "a voter claims a timeout after the pulse");
+	ok(decide(3, START_MS + 9000) == TERM_WAIT, "a learner never does");
+
+	start();
+	config.members[2].leaving = true;
+	is_u64(send_pulses(START_MS + 600), 1, "a node that has been removed is not asked");
+	config.epoch++;
+	ok(!receive(&sent[0], START_MS + 610, &sent[1]), "a member in another epoch does not echo");
+
+	start();
+	for (uint64_t ms = 600; send_pulses(START_MS + ms) > 0; ms += 100)
+		(void) receive(&sent[0], START_MS + ms, &sent[2]);
+	ok(decide(2, START_MS + 2600) == TERM_CLAIM,
+	   "a primary that hears no echo delays its successor only once");
+}
+
+static void test_ends(void)
+{
+	uint64_t ms = 0;
+
+	start();
+	(void) send_pulses(START_MS + 600);
+	echo(0, START_MS + 1600);
+	echo(1, START_MS + 1600);
+	term_renewed(&nodes[1].keeper, &nodes[1].lease, START_MS + 400, TIMEOUT_MS, START_MS + 1600);
+	ok(decide(1, START_MS + 1600) == TERM_END_LAPSED, "neither echoes nor a renewal revive a lapsed lease");
+
+	start();
+	term_lease_end(&nodes[1].lease);
+	is_u64(send_pulses(START_MS + 600), 0, "a primary that has ended its term sends no pulse");
+
+	start();
+	for (; term_lease_is_valid(&nodes[1].lease, START_MS + ms) && ms < 100 * TIMEOUT_MS; ms += 50)
+		for (uint32_t n = send_pulses(START_MS + ms); n > 0; n--)
+			echo(n - 1, START_MS + ms);
+	ok(ms > TERM_STALL_TIMEOUTS * TIMEOUT_MS && ms < (TERM_STALL_TIMEOUTS + 1) * TIMEOUT_MS,
+	   "without a turn of the keeper, pulses keep the term for ten timeouts");
+
+	start();
+	term_begin_renewal(&nodes[1].lease, START_MS + 400, 250);
+	is_u64(lease_end(), 600, "a shorter timeout applies before its renewal is submitted");
+}
+
+static void test_leading(void)
+{
+	struct term_keeper *keeper = &nodes[1].keeper;
+	uint32_t attempts = 0;
+
+	start();
+	term_renewed(keeper, &nodes[1].lease, START_MS + 400, TIMEOUT_MS, START_MS + 1000);
+	ok(!term_should_ask_to_lead(keeper, START_MS + 5000), "the primary does not ask to lead a slow log");
+	for (int i = 0; i < 10; i++)
+		attempts += term_should_ask_to_lead(keeper, START_MS + 11000);
+	is_u64(attempts, 3, "later it asks three times");
+}
+
+int main(void)
+{
+	test_pulses();
+	test_ends();
+	test_leading();
+	return done();
+}
