@@ -39,6 +39,7 @@
 #include "replicated/preempt.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/replay.h"
+#include "replicated/primary/send_rows.h"
 #include "replicated/primary/statements.h"
 #include "replicated/size_limits.h"
 #include "shared/shmem.h"
@@ -416,6 +417,7 @@ void hooks_install(void)
 	next_fmgr = fmgr_hook;
 	fmgr_hook = on_fmgr;
 
+	primary_note_hook = send_rows_note;
 	RegisterXactCallback(on_xact_event, NULL);
 	RegisterSubXactCallback(on_subxact_event, NULL);
 	next_emit_log = emit_log_hook;

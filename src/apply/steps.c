@@ -34,7 +34,8 @@ void steps_enqueue(uint64 slot, const struct operation *operation)
 					   .term = key.term,
 					   .previous = key.previous,
 					   .is_last = (key.flags & STEPS_LAST) != 0,
-					   .steps = store_bytes_datum(operation->value, operation->value_length)};
+					   .steps = replay_queue_datum(operation->value, operation->value_length,
+												   (key.flags & STEPS_COMPRESSED) != 0)};
 
 	replay_queue_insert(queue, &part);
 	pfree(DatumGetPointer(part.steps));

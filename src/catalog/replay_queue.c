@@ -6,6 +6,7 @@
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/toast_internals.h"
 #include "catalog/indexing.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
@@ -13,6 +14,7 @@
 
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
+#include "command/steps.h"
 
 enum
 {
@@ -39,6 +41,47 @@ void replay_queue_insert(Relation queue, const QueuedPart *part)
 	CatalogTupleInsert(queue, tuple);
 	heap_freetuple(tuple);
 }
+
+/* ---------------------------------------------------------------- compression */
+
+char *replay_queue_compress(const char *bytes, uint32 *length)
+{
+	struct varlena *plain = (struct varlena *) DatumGetPointer(store_bytes_datum(bytes, *length));
+	struct varlena *compressed = lz4_compress_datum(plain);
+	char *value = NULL;
+
+	pfree(plain);
+	if (compressed == NULL)
+		return NULL;
+	/* The datum's header has room for the length, after its own. */
+	if (VARSIZE(compressed) - VARHDRSZ < *length / 8 * 7)
+	{
+		uint32 expanded = *length;
+
+		*length = VARSIZE(compressed) - VARHDRSZ;
+		value = memcpy(palloc(*length), VARDATA(compressed), *length);
+		put_u32((uint8 *) value, expanded);
+	}
+	pfree(compressed);
+	return value;
+}
+
+/* A compressed part becomes a compressed datum, so it is stored as it is, and expanded by whoever detoasts it. */
+Datum replay_queue_datum(const char *value, uint32 length, bool is_compressed)
+{
+	Datum datum = store_bytes_datum(value, length);
+
+	StaticAssertStmt(VARHDRSZ + STEPS_LENGTH_BYTES == VARHDRSZ_COMPRESSED, "the length must fill the header");
+	if (is_compressed)
+	{
+		SET_VARSIZE_COMPRESSED(DatumGetPointer(datum), VARHDRSZ + length);
+		TOAST_COMPRESS_SET_SIZE_AND_COMPRESS_METHOD(DatumGetPointer(datum), get_u32((const uint8 *) value),
+													TOAST_LZ4_COMPRESSION_ID);
+	}
+	return datum;
+}
+
+/* ---------------------------------------------------------------- reading and deleting */
 
 static QueueScan begin_scan(Relation queue, StrategyNumber strategy, uint64 slot, Snapshot snapshot)
 {

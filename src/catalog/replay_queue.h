@@ -37,6 +37,14 @@ typedef struct QueueScan
 extern Relation replay_queue_open(LOCKMODE mode);
 extern void replay_queue_insert(Relation queue, const QueuedPart *part);
 
+/*
+ * Returns the part in the format of STEPS_COMPRESSED, palloc'd, and updates its length; or NULL if that would save too little.
+ * PostgreSQL must have been built with LZ4.
+ */
+extern char *replay_queue_compress(const char *bytes, uint32 *length);
+/* Turns the value of an OPERATION_STEPS into the "steps" of a QueuedPart. */
+extern Datum replay_queue_datum(const char *value, uint32 length, bool is_compressed);
+
 /* Scans the parts from that slot on, in order. */
 extern QueueScan replay_queue_scan(Relation queue, uint64 first_slot, Snapshot snapshot);
 extern bool replay_queue_next(QueueScan *scan, QueuedPart *part);

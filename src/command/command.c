@@ -197,12 +197,22 @@ static enum decode_result slot_check(const struct operation *operation, const ch
 /* The steps themselves are checked only when they are replayed, so that a bad one cannot stop apply. */
 static enum decode_result steps_check(const struct operation *operation, const char **what)
 {
+	uint32_t expanded = 0;
+	uint8_t flags;
+
 	if (operation->value_kind != VALUE_STEPS || operation->precondition != PRECONDITION_NONE ||
 		operation->branch != BRANCH_ALWAYS || operation->partition_length != 0 ||
 		operation->key_length != STEPS_KEY_BYTES || operation->operand_length != 0)
 		return decode_malformed(what, "a part of a transaction lacks required fields");
-	if ((steps_key_decode(operation->key).flags & ~STEPS_LAST) != 0)
+	flags = steps_key_decode(operation->key).flags;
+	if ((flags & ~(STEPS_LAST | STEPS_COMPRESSED)) != 0)
 		return decode_unknown(what, "the command has a flag that this version of paxoskv does not support");
+	if ((flags & STEPS_COMPRESSED) == 0)
+		return DECODE_OK;
+	if (operation->value_length > STEPS_LENGTH_BYTES)
+		expanded = get_u32((const uint8_t *) operation->value);
+	if (expanded <= operation->value_length || expanded > STEPS_PART_BYTES_MAX)
+		return decode_malformed(what, "a compressed part of a transaction has an invalid length");
 	return DECODE_OK;
 }
 

@@ -6,7 +6,8 @@
  *
  *	 8 term, 8 number of the transaction in that term, 8 slot of the previous part (0: none), 1 flags
  *
- * The transaction takes effect with the part that has STEPS_LAST.  All integers are little-endian.
+ * The transaction takes effect with the part that has STEPS_LAST.  With STEPS_COMPRESSED, the value is {4 length of the part, an
+ * LZ4 block}, and is shorter than the part.  All integers are little-endian.
  *
  * Unless stated otherwise, a payload is a list of text fields in the format of a row (row.h).
  */
@@ -65,6 +66,9 @@ enum ddl_field
 
 #define STEPS_KEY_BYTES 25
 #define STEPS_LAST 1u
+#define STEPS_COMPRESSED 2u
+#define STEPS_LENGTH_BYTES 4
+#define STEPS_PART_BYTES_MAX (1024 * 1024)
 
 struct steps_key
 {

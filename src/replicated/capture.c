@@ -32,6 +32,7 @@ PG_FUNCTION_INFO_V1(paxoskv_capture);
 
 static RowNotes captured;
 RowNotes primary_notes;
+void (*primary_note_hook)(const RowNote *note) = NULL;
 
 const RowNote *capture_notes(int *n)
 {
@@ -81,7 +82,10 @@ Datum paxoskv_capture(PG_FUNCTION_ARGS)
 		note.old = trigger->tg_trigtuple->t_self;
 	if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
 		note.new = trigger->tg_newtuple->t_self;
-	notes_add(trigger->tg_trigger->tgisinternal ? &primary_notes : &captured, &note);
+	if (trigger->tg_trigger->tgisinternal)
+		primary_note_hook(&note);
+	else
+		notes_add(&captured, &note);
 	return PointerGetDatum(NULL);
 }
 

@@ -34,6 +34,8 @@ typedef struct RowNotes
  * primary/send_rows.c consumes the notes.  The rest of this header is about schema "replicated".
  */
 extern RowNotes primary_notes;
+/* Receives each new note of such a table.  Set by hooks.c. */
+extern void (*primary_note_hook)(const RowNote *note);
 extern void notes_add(RowNotes *list, const RowNote *note);
 
 /* Returns the notes of the current transaction.  The array is valid until the next one is added. */

@@ -337,11 +337,30 @@ void replicated_scan(ReplicatedTable *table, RowVisitor visit, void *argument)
 
 /* ---------------------------------------------------------------- bytes to rows */
 
+/* Whether the type is a string whose input function would store these bytes as they are, which it is slow to find out. */
+static bool is_stored_as_is(const ReplicatedColumn *column, struct row_column from)
+{
+	int64 room = column->modifier < VARHDRSZ ? PG_INT32_MAX : column->modifier - VARHDRSZ;
+	uint8 bits = 0;
+
+	if (column->is_text)
+		return from.length <= room;
+	if (column->input_type != BPCHAROID || from.length != room)
+		return false;
+	for (uint32 i = 0; i < from.length; i++)
+		bits |= (uint8) from.bytes[i];
+	return !IS_HIGHBIT_SET(bits);
+}
+
 static Datum value_of(ReplicatedColumn *column, struct row_column from)
 {
-	char *text = pnstrdup(from.bytes, from.length);
-	Datum value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);
+	char *text;
+	Datum value;
 
+	if (is_stored_as_is(column, from) && memchr(from.bytes, '\0', from.length) == NULL)
+		return store_bytes_datum(from.bytes, from.length);
+	text = pnstrdup(from.bytes, from.length);
+	value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);
 	pfree(text);
 	return value;
 }
@@ -390,7 +409,7 @@ static void check_value(const ReplicatedTable *table, ReplicatedColumn *column, 
 	char *text;
 
 	(void) pg_verify_mbstr(PG_UTF8, written.bytes, (int) written.length, false);
-	if (written.format != ROW_TEXT || column->is_plain)
+	if (written.format != ROW_TEXT || column->is_plain || is_stored_as_is(column, written))
 		return;
 	text = value_text(column, value_of(column, written));
 	if (strlen(text) != written.length || memcmp(text, written.bytes, written.length) != 0)

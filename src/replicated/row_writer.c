@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/heapam.h"
 #include "access/heaptoast.h"
 #include "access/htup_details.h"
 #include "access/multixact.h"
@@ -21,6 +22,18 @@
 #include "command/ddl_inputs.h"
 #include "replicated/row_writer.h"
 
+/* A run's first rows are inserted one by one, so that small transactions do not pay for its setup. */
+#define RUN_SINGLE_ROWS 64
+#define RUN_GROUP_ROWS 256
+
+typedef struct InsertRun
+{
+	int n_single;
+	int n_grouped;
+	BulkInsertState bulk;
+	TupleTableSlot *rows[RUN_GROUP_ROWS];
+} InsertRun;
+
 bool row_writer_in_index = false;
 
 void row_writer_open(RowWriter *writer, ReplicatedTable *table)
@@ -33,6 +46,7 @@ void row_writer_open(RowWriter *writer, ReplicatedTable *table)
 	writer->old = table_slot_create(table->relation, NULL);
 	writer->stored = table_slot_create(table->relation, NULL);
 	writer->new = MakeSingleTupleTableSlot(RelationGetDescr(table->relation), &TTSOpsVirtual);
+	writer->run = NULL;
 	writer->indexes_stored_form = true;
 	writer->checks_constraints = true;
 }
@@ -138,6 +152,69 @@ CompatUpdateIndexes row_writer_update(RowWriter *writer, const char *bytes)
 }
 
 /* ---------------------------------------------------------------- many rows */
+
+static void insert_group(RowWriter *writer)
+{
+	InsertRun *run = writer->run;
+
+	if (run->n_grouped > 0)
+		table_multi_insert(writer->table->relation, run->rows, run->n_grouped, GetCurrentCommandId(true), 0,
+						   run->bulk);
+	for (int i = 0; i < run->n_grouped; i++)
+	{
+		make_entries(writer, run->rows[i], COMPAT_ALL_INDEXES);
+		ExecClearTuple(run->rows[i]);
+	}
+	run->n_grouped = 0;
+}
+
+static void add_to_group(RowWriter *writer)
+{
+	MemoryContext context = MemoryContextSwitchTo(writer->executor->es_query_cxt);
+	InsertRun *run = writer->run;
+
+	if (run->bulk == NULL)
+		run->bulk = GetBulkInsertState();
+	if (run->rows[run->n_grouped] == NULL)
+		run->rows[run->n_grouped] = table_slot_create(writer->table->relation, NULL);
+	MemoryContextSwitchTo(context);
+	ExecCopySlot(run->rows[run->n_grouped++], writer->new);
+	if (run->n_grouped == RUN_GROUP_ROWS)
+		insert_group(writer);
+}
+
+void row_writer_append(RowWriter *writer, const char *bytes)
+{
+	if (writer->run == NULL)
+		writer->run = MemoryContextAllocZero(writer->executor->es_query_cxt, sizeof(InsertRun));
+	replicated_read_row(writer->table, bytes, NULL, writer->new);
+	/* A large row needs its index entries from its stored form, and a group of them would take much memory. */
+	if (writer->run->n_single == RUN_SINGLE_ROWS && !row_may_be_toasted(writer->new))
+	{
+		add_to_group(writer);
+		return;
+	}
+	writer->run->n_single = Min(writer->run->n_single + 1, RUN_SINGLE_ROWS);
+	insert_group(writer);
+	simple_table_tuple_insert(writer->table->relation, writer->new);
+	row_writer_index_new(writer, COMPAT_ALL_INDEXES);
+}
+
+void row_writer_flush(RowWriter *writer)
+{
+	InsertRun *run = writer->run;
+
+	if (run == NULL)
+		return;
+	run->n_single = 0;
+	if (run->bulk == NULL)
+		return;
+	insert_group(writer);
+	for (int i = 0; i < RUN_GROUP_ROWS && run->rows[i] != NULL; i++)
+		ExecDropSingleTupleTableSlot(run->rows[i]);
+	FreeBulkInsertState(run->bulk);
+	memset(run, 0, sizeof(*run));
+}
 
 void rows_insert_list(ReplicatedTable *table, const char *rows, uint32 length)
 {

@@ -22,6 +22,7 @@ typedef struct RowWriter
 	TupleTableSlot *old;    /* the caller puts the row here that an update replaces */
 	TupleTableSlot *new;    /* the row that was written last */
 	TupleTableSlot *stored; /* private */
+	struct InsertRun *run;  /* private */
 	/*
 	 * Whether a large row gets its index entries from its stored, compressed form, as CREATE INDEX does.  Only commands of table
 	 * format 1 turn this off, because they have to fail where version 0.3.0 does.
@@ -43,6 +44,12 @@ extern void row_writer_close(RowWriter *writer);
 extern void row_writer_unpin(RowWriter *writer, bool aborted);
 
 extern void row_writer_insert(RowWriter *writer, const char *bytes);
+/*
+ * Like row_writer_insert(), but a long run of rows is written in groups, as COPY does.  row_writer_flush() ends the run, and must
+ * come before any other use of the table.
+ */
+extern void row_writer_append(RowWriter *writer, const char *bytes);
+extern void row_writer_flush(RowWriter *writer);
 /* The new version has no index entries yet: pass the result to one of the next two functions. */
 extern CompatUpdateIndexes row_writer_update(RowWriter *writer, const char *bytes);
 extern void row_writer_index_new(RowWriter *writer, CompatUpdateIndexes which);

@@ -16,6 +16,7 @@
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "pgtime.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -273,6 +274,24 @@ int replicated_pin_settings(void)
 		(void) set_config_option(pinned_settings[i][0], pinned_settings[i][1], PGC_USERSET, PGC_S_SESSION,
 								 GUC_ACTION_SAVE, true, 0, false);
 	return level;
+}
+
+/* Changing DateStyle and search_path is expensive, and most sessions write these types just as the pinned settings do. */
+bool replicated_needs_pinning(const ReplicatedTable *table)
+{
+	long offset;
+
+	for (int i = 0; table->needs_settings && i < table->n_columns; i++)
+	{
+		Oid type = TupleDescAttr(RelationGetDescr(table->relation), table->columns[i].number - 1)->atttypid;
+		bool is_date = type == DATEOID || type == TIMESTAMPOID || type == TIMESTAMPTZOID;
+
+		if (is_date ? DateStyle != USE_ISO_DATES : needs_settings(type))
+			return true;
+		if (type == TIMESTAMPTZOID && !(pg_get_timezone_offset(session_timezone, &offset) && offset == 0))
+			return true;
+	}
+	return false;
 }
 
 void replicated_unpin_settings(int level)

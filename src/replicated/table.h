@@ -81,6 +81,8 @@ extern void replicated_close(ReplicatedTable *table);
 extern int replicated_pin_settings(void);
 extern void replicated_unpin_settings(int level);
 extern void replicated_pin_settings_for_life(void);
+/* Whether the session's current settings could give the table's rows another text than the pinned ones. */
+extern bool replicated_needs_pinning(const ReplicatedTable *table);
 
 /*
  * Parsing nested values, such as JSON, needs stack.  Workers permanently get more than the origin allows

@@ -523,7 +523,17 @@ static void test_steps(void)
 	ok(entry_check(&entry, &what) == DECODE_MALFORMED, "a part must be the last operation of its command");
 	changed.key_length--;
 	expect_operation(changed, DECODE_MALFORMED, "a part whose key is cut");
-	bytes[STEPS_KEY_BYTES - 1] = 2;
+	bytes[STEPS_KEY_BYTES - 1] = STEPS_COMPRESSED;
+	expect_operation(part, DECODE_MALFORMED, "a compressed part without a length");
+	changed = part;
+	changed.value_length = 5;
+	changed.value = "\x06\0\0\0x";
+	expect_operation(changed, DECODE_OK, "a compressed part");
+	changed.value = "\x05\0\0\0x";
+	expect_operation(changed, DECODE_MALFORMED, "a compressed part that saves nothing");
+	changed.value = "\x01\0\x10\0x";
+	expect_operation(changed, DECODE_MALFORMED, "a compressed part that expands to more than 1 MB");
+	bytes[STEPS_KEY_BYTES - 1] = 4;
 	expect_operation(part, DECODE_UNKNOWN, "a part with an unknown flag");
 }
 

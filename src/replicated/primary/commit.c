@@ -36,11 +36,14 @@
 #define RETRY_US 10000
 /* A commit that has waited this long checks whether its own locks are what holds up apply. */
 #define SLOW_COMMIT_MS 50
+/* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
+#define COMPRESSED_BYTES_MIN (32 * 1024)
 
 static struct
 {
 	struct steps_key key;
 	uint64 submitted_ms;
+	bool compresses;
 	bool has_local_changes;
 	bool has_released_locks;
 	bool is_in_doubt;      /* the last part may take effect */
@@ -150,7 +153,7 @@ static bool keep_waiting(bool is_chosen, void *argument)
 {
 	if (!xact.has_released_locks && clock_ms() > xact.submitted_ms + SLOW_COMMIT_MS)
 		release_locks_that_block_apply();
-	if (xact.key.flags != STEPS_LAST && (QueryCancelPending || ProcDiePending))
+	if ((xact.key.flags & STEPS_LAST) == 0 && (QueryCancelPending || ProcDiePending))
 		return false;
 	return primary_active_term() == xact.key.term;
 }
@@ -158,7 +161,7 @@ static bool keep_waiting(bool is_chosen, void *argument)
 static void before_submit(void *argument)
 {
 	xact.submitted_ms = clock_ms();
-	if (xact.key.flags != STEPS_LAST)
+	if ((xact.key.flags & STEPS_LAST) == 0)
 		return;
 	HOLD_INTERRUPTS();
 	xact.holds_interrupts = true;
@@ -231,8 +234,10 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 	struct operation *operations = palloc((n_keys + 2) * sizeof(struct operation));
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
+	char *compressed = xact.compresses ? replay_queue_compress(bytes, &length) : NULL;
+	uint64 slot;
 
-	xact.key.flags = is_last ? STEPS_LAST : 0;
+	xact.key.flags = (is_last ? STEPS_LAST : 0) | (compressed != NULL ? STEPS_COMPRESSED : 0);
 	steps_key_encode(key, &xact.key);
 	operations[0] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
 	for (uint32 i = 0; i < n_keys; i++)
@@ -241,9 +246,12 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 												.key = (const char *) key,
 												.key_length = sizeof(key),
 												.value_kind = VALUE_STEPS,
-												.value = bytes,
+												.value = compressed != NULL ? compressed : bytes,
 												.value_length = length};
-	return submit_command(operations, n_keys + 2, is_last ? paxoskv_transaction_id : "");
+	slot = submit_command(operations, n_keys + 2, is_last ? paxoskv_transaction_id : "");
+	if (compressed != NULL)
+		pfree(compressed);
+	return slot;
 }
 
 /* ---------------------------------------------------------------- committing */
@@ -296,6 +304,7 @@ static void commit_through_log(void)
 
 	xact.key = (struct steps_key){.term = term_of_transaction(),
 								  .transaction = pg_atomic_add_fetch_u64(&primary_board->transactions, 1)};
+	xact.compresses = spool_length() >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
 	(void) GetTopTransactionId();
 	last = submit_leading_parts(&length);
 	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */

@@ -40,6 +40,7 @@ enum
 typedef struct Target
 {
 	ReplicatedTable *table;
+	const char *schema;
 	RowWriter writer;
 	uint32 checksum;
 	Relation index; /* on the key columns, or NULL */
@@ -180,21 +181,35 @@ void replay_rows_begin(void)
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv replay tables", ALLOCSET_DEFAULT_SIZES);
 }
 
-static Target *open_target(Oid id)
+/* An open table keeps its name, because DDL closes all tables and others cannot get the lock. */
+static Target *find_open_target(const char *schema, const char *name)
 {
-	Target *target;
 	ListCell *cell;
 
 	foreach (cell, rows.targets)
-		if (RelationGetRelid(((Target *) lfirst(cell))->table->relation) == id)
-			return lfirst(cell);
-	target = palloc0(sizeof(*target));
+	{
+		Target *target = lfirst(cell);
+
+		if (strcmp(RelationGetRelationName(target->table->relation), name) == 0 &&
+			strcmp(target->schema, schema) == 0)
+			return target;
+	}
+	return NULL;
+}
+
+static Target *open_target(Oid id, const char *schema)
+{
+	MemoryContext context = MemoryContextSwitchTo(rows.memory);
+	Target *target = palloc0(sizeof(*target));
+
+	target->schema = pstrdup(schema);
 	target->table = replicated_open_keyless(id, NoLock);
 	target->table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
 	target->checksum = columns_checksum(target->table);
 	row_writer_open(&target->writer, target->table);
 	target->writer.checks_constraints = false;
 	rows.targets = lappend(rows.targets, target);
+	MemoryContextSwitchTo(context);
 	return target;
 }
 
@@ -232,7 +247,8 @@ static void use_key(Target *target, const List *fields)
 
 void replay_select_table(const List *fields)
 {
-	MemoryContext context;
+	const char *schema;
+	const char *name;
 	Target *target;
 	Oid id;
 
@@ -241,11 +257,14 @@ void replay_select_table(const List *fields)
 		replay_close_tables();
 	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
 		step_refuse_malformed();
-	id = replay_find_relation(list_nth(fields, TABLE_SCHEMA), list_nth(fields, TABLE_NAME), RowExclusiveLock);
+	schema = list_nth(fields, TABLE_SCHEMA);
+	name = list_nth(fields, TABLE_NAME);
+	target = find_open_target(schema, name);
+	id = target != NULL ? RelationGetRelid(target->table->relation)
+						: replay_find_relation(schema, name, RowExclusiveLock);
 	rows.identity = replay_become_owner(id);
-	context = MemoryContextSwitchTo(rows.memory);
-	target = open_target(id);
-	MemoryContextSwitchTo(context);
+	if (target == NULL)
+		target = open_target(id, schema);
 	if (target->checksum != strtoul(list_nth(fields, TABLE_CHECKSUM), NULL, 10))
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
 						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
@@ -460,12 +479,14 @@ void replay_row(enum step_kind kind, const char *payload, uint32 length)
 		step_refuse_malformed();
 	if (kind != STEP_DELETE && rows.n_doomed > 0)
 		delete_doomed(target);
+	if (kind != STEP_INSERT)
+		row_writer_flush(&target->writer);
 	if (kind == STEP_DELETE)
 		replay_delete(target, payload, length);
 	else if (kind == STEP_UPDATE)
 		replay_update(target, payload, length);
 	else
-		row_writer_insert(&target->writer, payload);
+		row_writer_append(&target->writer, payload);
 	/* The slots point into memory that is reset after each step. */
 	ExecClearTuple(target->writer.new);
 	ExecClearTuple(target->writer.old);
@@ -477,6 +498,7 @@ void replay_leave_table(void)
 		return;
 	if (rows.n_doomed > 0)
 		delete_doomed(rows.selected);
+	row_writer_flush(&rows.selected->writer);
 	rows.selected = NULL;
 	replay_restore(rows.identity);
 	CommandCounterIncrement();

@@ -485,7 +485,7 @@ static void send_taken_notes(RowNote *notes, int n)
 			continue;
 		(void) term_begin_write("change a replicated table");
 		table = replicated_open_keyless(notes[first].table, AccessShareLock);
-		if (table->needs_settings && settings == 0)
+		if (settings == 0 && replicated_needs_pinning(table))
 		{
 			settings = replicated_pin_settings();
 			replicated_limit_stack();
@@ -522,8 +522,33 @@ void send_changes(bool all_triggers_fired)
 	MemoryContextDelete(memory);
 }
 
+/* Of the current top-level statement. */
+static struct
+{
+	int n_inserted; /* rows, since the last update or deletion */
+	bool has_nested_changes;
+} statement;
+
+/*
+ * A bulk load is sent while its triggers are still firing, so that its notes do not grow with it.  That is safe as long as only the
+ * top-level statement itself has changed rows: its events fire in the order of its changes, so the notes so far describe a state
+ * that the tables were in.  A nested statement's events fire before those of earlier changes.
+ */
+void send_rows_note(const RowNote *note)
+{
+	notes_add(&primary_notes, note);
+	statement.has_nested_changes |= statement_nesting != 1;
+	statement.n_inserted = ItemPointerIsValid(&note->old) ? 0 : statement.n_inserted + 1;
+	if (statement.n_inserted < MANY_NOTES)
+		return;
+	statement.n_inserted = 0;
+	if (!statement.has_nested_changes)
+		send_changes(true);
+}
+
 void send_changes_if_many(void)
 {
+	memset(&statement, 0, sizeof(statement));
 	if (primary_notes.n >= MANY_NOTES)
 		send_changes(true);
 }

@@ -6,9 +6,12 @@
 
 #include "postgres.h"
 
+#include "replicated/capture.h"
 #include "replicated/primary/spool.h"
 #include "replicated/table.h"
 
+/* Called by the capture trigger. */
+extern void send_rows_note(const RowNote *note);
 /*
  * Spools the net change of each table since the last call.  Unless "all_triggers_fired", a table with pending trigger events is
  * left for a later call, because its notes may be incomplete.

@@ -19,7 +19,6 @@
 #include "replicated/primary/spool.h"
 #include "shared/settings.h"
 
-#define PART_BYTES_MAX (1024 * 1024)
 #define HISTORY_TABLE "schema_history"
 
 /* ---------------------------------------------------------------- building a step */
@@ -111,7 +110,7 @@ static struct
 /* A part leaves room in its command for the transaction's keys. */
 static uint64 part_bytes(void)
 {
-	return (uint64) Min(PART_BYTES_MAX, paxoskv_max_command_size / 4);
+	return (uint64) Min(STEPS_PART_BYTES_MAX, paxoskv_max_command_size / 4);
 }
 
 static void seek_file(uint64 position)

@@ -338,11 +338,17 @@ static char *own_sql_address(void)
 	"SELECT string_agg(format(' %s=%s ', name, default_version), '' ORDER BY name) FROM "                    \
 	"pg_available_extensions"
 
+#ifdef USE_LZ4
+#define OWN_COMPRESSION "lz4"
+#else
+#define OWN_COMPRESSION "none"
+#endif
+
 char *term_describe_node(void)
 {
 	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
 
-	return psprintf("%s\n%s\n%d\n%s\n%s", own_sql_address(), is_stopped ? "stopped" : "ok",
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION, own_sql_address(), is_stopped ? "stopped" : "ok",
 					PG_MAJORVERSION_NUM, (char *) linitial(catalog_query(OWN_LOCALE, NULL)),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)));
 }
@@ -391,4 +397,20 @@ void term_check_members(const char *extension)
 			check_extension(node_id, extension);
 	}
 	pfree(view);
+}
+
+bool term_members_have_lz4(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool have = strcmp(OWN_COMPRESSION, "lz4") == 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; have && i < view->config.n_members; i++)
+	{
+		const char *method = term_node_fact(view->config.members[i].node_id, NODE_COMPRESSION);
+
+		have = method == NULL || strcmp(method, "lz4") == 0;
+	}
+	pfree(view);
+	return have;
 }

@@ -50,7 +50,8 @@ typedef enum NodeFact
 	NODE_REPLAY,
 	NODE_MAJOR,
 	NODE_LOCALE,
-	NODE_EXTENSIONS
+	NODE_EXTENSIONS,
+	NODE_COMPRESSION
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */
@@ -59,5 +60,7 @@ extern char *term_node_fact(uint32 node_id, NodeFact fact);
 extern char *term_describe_node(void);
 /* M18: raises an error if some member could not replay DDL, or the creation of this extension (which may be NULL). */
 extern void term_check_members(const char *extension);
+/* Whether this node and all members that have described themselves were built with LZ4. */
+extern bool term_members_have_lz4(void);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_TERM_H */
