@@ -36,7 +36,7 @@ $(BUILD)/transport.a: $(TRANSPORT_OBJECTS)
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-$(TRANSPORT_OBJECTS): | $(WIRE).h
+$(TRANSPORT_OBJECTS) $(TRANSPORT_PROGRAMS:=.o): | $(WIRE).h
 $(BUILD)/src/transport/paxoskv.pb-c.o: override CFLAGS += -w
 $(WIRE).c: $(WIRE).h
 	@test -f $@ && touch $@

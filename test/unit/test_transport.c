@@ -50,6 +50,10 @@ static void three_nodes_speak(void)
 	ok(transport_send_state(hosts[2].t, &state) && UNTIL(status_of(1, 3).messages_refused == 1) &&
 		   hosts[1].states == 1,
 	   "one in another's name is refused");
+	ok(transport_send_pulse(hosts[2].t, &(struct term_pulse){.from = 1, .to = 2, .term = 7}) &&
+		   transport_send_pulse(hosts[2].t, &(struct term_pulse){.from = 3, .to = 2, .term = 7}) &&
+		   UNTIL(status_of(1, 3).messages_refused == 2 && hosts[1].pulses == 1),
+	   "a pulse arrives, but not one in another's name");
 	stop(2);
 	ok(UNTIL(hosts[0].resets == 1 && hosts[1].resets == 1), "the others learn at once that a node died");
 	stop_all();

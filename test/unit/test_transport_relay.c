@@ -144,6 +144,9 @@ static void values_pass(void)
 	ok(hosts[1].in_order && hosts[1].last_length == length && hosts[1].last_sum == sum(value, length),
 	   "in order, as it was sent");
 	ok(transport_send_state(hosts[1].t, &state) && UNTIL(hosts[0].states == 1), "state messages pass, too");
+	ok(transport_send_pulse(hosts[1].t, &(struct term_pulse){.from = 2, .to = 1, .term = 7}) &&
+		   UNTIL(hosts[0].pulses == 1),
+	   "and so do pulses");
 	free(value);
 }
 

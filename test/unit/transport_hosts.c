@@ -71,6 +71,11 @@ static void on_state(void *context, const struct state_message *m)
 	((struct host *) context)->states += m->asked == 7;
 }
 
+static void on_pulse(void *context, const struct term_pulse *pulse)
+{
+	((struct host *) context)->pulses += pulse->term == 7;
+}
+
 static void on_connected(void *context, uint32_t node_id)
 {
 	((struct host *) context)->connects++;
@@ -169,8 +174,8 @@ void start(int slot, const struct transport_options *options)
 	memset(h, 0, sizeof(*h));
 	h->in_order = h->answer = h->stream_in_order = true;
 	h->callbacks =
-		(struct transport_callbacks){h,        on_message,     on_formation,    on_connected, on_disconnected,
-									 on_state, on_stream_open, on_stream_bytes, on_stream_end};
+		(struct transport_callbacks){h,        on_message, on_formation,   on_connected,    on_disconnected,
+									 on_state, on_pulse,   on_stream_open, on_stream_bytes, on_stream_end};
 	h->t = transport_create(options, error);
 	if (h->t == NULL)
 		printf("# %s\n", error);

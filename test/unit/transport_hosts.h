@@ -21,6 +21,7 @@ struct host
 	unsigned heartbeats_before_accept;
 	unsigned formations;
 	unsigned states;
+	unsigned pulses;
 	unsigned connects;
 	unsigned disconnects;
 	unsigned resets;
