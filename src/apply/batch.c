@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "command/condition.h"
 #include "command/row.h"
+#include "replicated/primary/move.h"
 #include "replicated/replay.h"
 #include "shared/tid_cache.h"
 
@@ -524,6 +525,8 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	result->succeeded = command_succeeds(fold, entry, &detailed);
 	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
 		result->succeeded = replay_command(&fold->replay, entry->slot, &entry->entry);
+	if (result->succeeded && replay_has_released(&fold->replay))
+		move_apply();
 	if (detailed)
 		begin_details(fold, &reader, &details);
 	while (command_next(&reader, &operation) == DECODE_OK)

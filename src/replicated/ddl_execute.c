@@ -37,6 +37,7 @@
 #include "replicated/ddl_execute.h"
 #include "replicated/ddl_rehash.h"
 #include "replicated/format_support.h"
+#include "replicated/release.h"
 #include "replicated/row_writer.h"
 #include "replicated/sequences.h"
 #include "replicated/table.h"
@@ -264,36 +265,46 @@ List *ddl_lock_tables_and_push_snapshot(void)
 /* ---------------------------------------------------------------- parsing */
 
 /* The effect of DDL must not depend on the settings of the session or of the node. */
+static const char *const pinned_settings[][2] = {
+	{"search_path", REPLICATED_SCHEMA},
+	{"default_tablespace", ""},
+	{"default_table_access_method", "heap"},
+	{"default_toast_compression", "pglz"},
+	{"check_function_bodies", "off"},
+	{"session_replication_role", "replica"}, /* disables local event triggers */
+	/* These determine how the statement is parsed. */
+	{"backslash_quote", "on"},
+	{"timezone_abbreviations", "Default"},
+	{"array_nulls", "on"},
+	{"standard_conforming_strings", "on"},
+	{"transform_null_equals", "off"},
+	/* These determine how existing values are converted. */
+	{"bytea_output", "hex"},
+	{"datestyle", "ISO, YMD"},
+	{"extra_float_digits", "1"},
+	{"intervalstyle", "postgres"},
+	{"timezone", "UTC"},
+	{"xmlbinary", "base64"},
+	{"xmloption", "content"},
+};
+
 int ddl_pin_settings(void)
 {
-	static const char *const settings[][2] = {
-		{"search_path", REPLICATED_SCHEMA},
-		{"default_tablespace", ""},
-		{"default_table_access_method", "heap"},
-		{"default_toast_compression", "pglz"},
-		{"check_function_bodies", "off"},
-		{"session_replication_role", "replica"}, /* disables local event triggers */
-		/* These determine how the statement is parsed. */
-		{"backslash_quote", "on"},
-		{"timezone_abbreviations", "Default"},
-		{"array_nulls", "on"},
-		{"standard_conforming_strings", "on"},
-		{"transform_null_equals", "off"},
-		/* These determine how existing values are converted. */
-		{"bytea_output", "hex"},
-		{"datestyle", "ISO, YMD"},
-		{"extra_float_digits", "1"},
-		{"intervalstyle", "postgres"},
-		{"timezone", "UTC"},
-		{"xmlbinary", "base64"},
-		{"xmloption", "content"},
-	};
 	int level = NewGUCNestLevel();
 
-	for (int i = 0; i < (int) lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-								 true, 0, false);
+	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
+		(void) set_config_option(pinned_settings[i][0], pinned_settings[i][1], PGC_SUSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
 	return level;
+}
+
+List *ddl_pinned_settings(void)
+{
+	List *settings = NIL;
+
+	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
+		settings = lappend(lappend(settings, pstrdup(pinned_settings[i][0])), pstrdup(pinned_settings[i][1]));
+	return settings;
 }
 
 Node *ddl_parse(const char *sql)
@@ -590,6 +601,8 @@ DdlEffects ddl_execute(const Definition *definition, struct state_hash *hash)
 			ddl_set_clock(inputs.clock_us, inputs.clock_us);
 		if (definition->sql[0] == '\0')
 			switch_format();
+		else if (strcmp(definition->sql, RELEASE_SQL) == 0)
+			release_schema(hash);
 		else
 			effects = run_definition(definition, &inputs, hash);
 	}

@@ -26,6 +26,7 @@
 #include "command/ddl_inputs.h"
 #include "command/row.h"
 #include "replicated/ddl_execute.h"
+#include "replicated/release.h"
 #include "replicated/sequences.h"
 #include "replicated/snapshot.h"
 #include "replicated/table.h"
@@ -218,6 +219,7 @@ static void emit_rows(Dump *dump, Oid id)
 /* Locks the tables and pushes a snapshot that matches their schema version (W20). */
 static List *lock_tables(Oid schema)
 {
+	release_refuse("paxos_dump_tables()", "Use pg_dump instead.");
 	if (!OidIsValid(replicated_schema()))
 	{
 		PushActiveSnapshot(GetLatestSnapshot());

@@ -15,6 +15,7 @@
 #include "pg_compat.h"
 #include "catalog/store_tables.h"
 #include "replicated/format_support.h"
+#include "replicated/release.h"
 #include "replicated/table.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -28,7 +29,7 @@ static enum table_support find_support(void)
 {
 	if (!has_table("definitions"))
 		return TABLES_OLD_EXTENSION;
-	if (!OidIsValid(replicated_schema()))
+	if (!OidIsValid(replicated_schema()) && release_slot() == 0)
 		return TABLES_SCHEMA_TAKEN;
 	return has_table("recent_writes") ? TABLES_FORMAT_2 : TABLES_FORMAT_1;
 }

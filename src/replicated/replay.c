@@ -32,6 +32,7 @@
 #include "replicated/ddl_execute.h"
 #include "replicated/preempt.h"
 #include "replicated/recent_writes.h"
+#include "replicated/release.h"
 #include "replicated/replay.h"
 #include "replicated/row_writer.h"
 #include "replicated/sequences.h"
@@ -179,7 +180,7 @@ bool replay_check(Replay *replay, const struct operation *operation)
 	TableState stored;
 
 	if (operation->precondition == PRECONDITION_DEFINITION)
-		return *replay->target.definition == slot;
+		return *replay->target.definition == slot && release_slot() == 0;
 	open = find_open_table(replay, operation);
 	if (open != NULL)
 		return open->state.changed <= slot;
@@ -475,6 +476,11 @@ static bool apply_operations(Replay *replay, Command *command)
 	return true;
 }
 
+bool replay_has_released(const Replay *replay)
+{
+	return replay->defined && strcmp(replay->definition.sql, RELEASE_SQL) == 0;
+}
+
 /* Returns whether every node meets this error (W7).  The command has been rolled back by now. */
 static bool is_deterministic_error(const Replay *replay, const ErrorData *error)
 {
@@ -483,6 +489,8 @@ static bool is_deterministic_error(const Replay *replay, const ErrorData *error)
 
 	if (!replay->defined)
 		return row_error_is_deterministic(error, row_writer_in_index);
+	if (replay_has_released(replay))
+		return false;
 	settings = NewGUCNestLevel();
 	outwait_autovacuum();
 	verdict = ddl_error_is_deterministic(error, &replay->definition);

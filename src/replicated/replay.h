@@ -52,6 +52,8 @@ extern bool replay_check(Replay *replay, const struct operation *operation);
  * replay_wants_retry() says otherwise.
  */
 extern bool replay_command(Replay *replay, uint64 slot, const struct paxos_entry *entry);
+/* Whether the last command was the release of the schema (release.h). */
+extern bool replay_has_released(const Replay *replay);
 /*
  * DDL that an operator skips (T6) still invalidates older commands, whose clients may have been told so
  * (W18).

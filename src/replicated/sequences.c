@@ -444,6 +444,63 @@ static void note_used_number(SequenceCopy *copy, int64 number)
 		copy->passed = offset;
 }
 
+/* ---------------------------------------------------------------- becoming an ordinary sequence (M25) */
+
+char *sequence_uniting_sql(Oid sequence)
+{
+	FormData_pg_sequence form = properties_of(sequence);
+	int64 offset = usual_share((uint32) paxoskv_node_id);
+
+	if (form.seqincrement != SEQUENCE_SHARES)
+		return NULL;
+	return psprintf("ALTER SEQUENCE %s INCREMENT BY 1 START WITH " INT64_FORMAT,
+					quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)),
+					(uint64) form.seqstart - (uint64) form.seqmin >= (uint64) offset ? form.seqstart - offset
+																					 : form.seqmin);
+}
+
+/*
+ * Returns an offset beyond the values that any node has used.  This copy is already past those in rows, within its own share.
+ * Others are only announced from time to time, so they may be ahead by what a node can draw in between.
+ */
+static uint64 past_all_shares(const SequenceCopy *copy)
+{
+	uint64 round = copy->block * SEQUENCE_SHARES;
+	uint64 from_first = Max(copy->next, copy->first) - copy->first;
+	uint64 rounds;
+
+	if (is_interleaved(copy))
+		return sequence_shows_in_rows(copy->id)
+				   ? copy->next
+				   : copy->next + Min(BLOCK_STEPS_MAX / 2 * SEQUENCE_SHARES, (copy->limit - copy->next) / 2);
+	/* A copy moves to the next round in the middle of its block, and another node's may just have done so. */
+	rounds = from_first % copy->block < copy->block / 4 ? 1 : 2;
+	return offset_plus(copy, copy->first + from_first / round * round, rounds * round);
+}
+
+void sequence_unite(Oid sequence)
+{
+	const char *sql = sequence_uniting_sql(sequence);
+	SequenceCopy *copy;
+	uint64 next;
+
+	LockRelationOid(sequence, ShareRowExclusiveLock);
+	copy = open_copy(sequence);
+	if (!is_interleaved(copy) && copy->block == 0)
+		return;
+	next = copy->next == NO_OFFSET ? NO_OFFSET : past_all_shares(copy);
+	if (next == NO_OFFSET)
+		exhaust_copy(copy);
+	else
+		DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(number_at(copy, next)),
+							BoolGetDatum(false));
+	if (sql == NULL)
+		return;
+	SPI_connect();
+	SPI_execute(sql, false, 0);
+	SPI_finish();
+}
+
 /* ---------------------------------------------------------------- advancing */
 
 /*

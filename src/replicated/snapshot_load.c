@@ -30,6 +30,7 @@
 #include "replicated/ddl_execute.h"
 #include "replicated/format_support.h"
 #include "replicated/recent_writes.h"
+#include "replicated/release.h"
 #include "replicated/row_writer.h"
 #include "replicated/sequences.h"
 #include "replicated/snapshot.h"
@@ -240,12 +241,35 @@ static void run_missing(const List *incoming, int known)
 	MemoryContextDelete(context);
 }
 
+/* The schema belongs to primary mode, whose part of the snapshot follows. */
+static void replace_released_definitions(const List *incoming)
+{
+	ListCell *cell;
+
+	if (incoming == NIL || strcmp(((Definition *) linitial(incoming))->sql, RELEASE_SQL) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("schema \"%s\" has been moved to primary mode on this node, but not in the snapshot",
+						REPLICATED_SCHEMA),
+				 errhint("Replace this node with an empty one.")));
+	store_table_empty("definitions");
+	foreach (cell, incoming)
+		definition_remember(lfirst(cell));
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
 static void load_definitions(bool rebuild)
 {
 	List *own = definitions_read("definitions");
 	List *incoming = read_definitions();
 	int known = list_length(own);
 
+	if (release_slot() != 0)
+	{
+		replace_released_definitions(incoming);
+		return;
+	}
 	if (rebuild || !is_prefix(own, incoming))
 	{
 		empty_schema();
@@ -390,7 +414,7 @@ void replicated_load(ChunkReader reader, uint32 version, bool rebuild)
 	input = reader;
 	if (version != SNAPSHOT_VERSION)
 		table_support_require(version == SNAPSHOT_VERSION_WITH_FORMAT_2);
-	if (!OidIsValid(replicated_schema()))
+	if (!OidIsValid(replicated_schema()) && release_slot() == 0)
 		return;
 	replicated_deepen_stack();
 	snapshot_begin_creating(replicated_relations(0));

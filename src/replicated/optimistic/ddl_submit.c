@@ -33,6 +33,7 @@
 #include "replicated/format_support.h"
 #include "replicated/optimistic/ddl_submit.h"
 #include "replicated/optimistic/ddl_trial.h"
+#include "replicated/release.h"
 #include "replicated/table.h"
 #include "replicated/write_set.h"
 #include "shared/clock.h"
@@ -94,6 +95,7 @@ static void check_caller(void)
 						errdetail("The statement would wait for locks that the transaction itself holds."),
 						errhint("Call it outside a transaction block.")));
 	table_support_require(false);
+	release_refuse("paxos_define()", "Run the statement as ordinary DDL on the primary.");
 }
 
 /* ---------------------------------------------------------------- submitting */

@@ -26,6 +26,7 @@
 #include "client/request.h"
 #include "replicated/primary/checker.h"
 #include "replicated/primary/commit.h"
+#include "replicated/primary/move.h"
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/spool.h"
 #include "replicated/primary/term.h"
@@ -310,6 +311,9 @@ static Hashing begin_scan(void)
 		scan.tables = lappend_oid(scan.tables, lfirst_oid(cell));
 	}
 	PushActiveSnapshot(GetTransactionSnapshot());
+	/* Apply is ahead of replay, so the list may already have a schema that the primary's scan did not include. */
+	if (move_is_incomplete())
+		yield_to_ddl();
 	return scan;
 }
 

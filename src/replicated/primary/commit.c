@@ -34,6 +34,7 @@
 #include "shared/workers.h"
 
 #define RETRY_US 10000
+#define ADDED_OPERATIONS_MAX 2
 /* A commit that has waited this long checks whether its own locks are what holds up apply. */
 #define SLOW_COMMIT_MS 50
 /* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
@@ -43,6 +44,8 @@ static struct
 {
 	struct steps_key key;
 	uint64 submitted_ms;
+	struct operation added[ADDED_OPERATIONS_MAX];
+	uint32 n_added;
 	bool compresses;
 	bool has_local_changes;
 	bool has_released_locks;
@@ -62,6 +65,13 @@ bool primary_commit_is_needed(void)
 void primary_commit_note_local_change(void)
 {
 	xact.has_local_changes = true;
+}
+
+void primary_commit_add_operation(struct operation operation)
+{
+	if (xact.n_added == ADDED_OPERATIONS_MAX)
+		elog(ERROR, "too many operations were added to the transaction");
+	xact.added[xact.n_added++] = operation;
 }
 
 uint64 primary_commit_last_slot(void)
@@ -231,7 +241,8 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 {
 	uint32 n_keys = 0;
 	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
-	struct operation *operations = palloc((n_keys + 2) * sizeof(struct operation));
+	struct operation *operations = palloc((n_keys + xact.n_added + 2) * sizeof(struct operation));
+	uint32 n = 0;
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
 	char *compressed = xact.compresses ? replay_queue_compress(bytes, &length) : NULL;
@@ -239,16 +250,18 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 
 	xact.key.flags = (is_last ? STEPS_LAST : 0) | (compressed != NULL ? STEPS_COMPRESSED : 0);
 	steps_key_encode(key, &xact.key);
-	operations[0] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
+	operations[n++] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
+	for (uint32 i = 0; is_last && i < xact.n_added; i++)
+		operations[n++] = xact.added[i];
 	for (uint32 i = 0; i < n_keys; i++)
-		operations[1 + i] = keys[i];
-	operations[n_keys + 1] = (struct operation){.kind = OPERATION_STEPS,
-												.key = (const char *) key,
-												.key_length = sizeof(key),
-												.value_kind = VALUE_STEPS,
-												.value = compressed != NULL ? compressed : bytes,
-												.value_length = length};
-	slot = submit_command(operations, n_keys + 2, is_last ? paxoskv_transaction_id : "");
+		operations[n++] = keys[i];
+	operations[n++] = (struct operation){.kind = OPERATION_STEPS,
+										 .key = (const char *) key,
+										 .key_length = sizeof(key),
+										 .value_kind = VALUE_STEPS,
+										 .value = compressed != NULL ? compressed : bytes,
+										 .value_length = length};
+	slot = submit_command(operations, n, is_last ? paxoskv_transaction_id : "");
 	if (compressed != NULL)
 		pfree(compressed);
 	return slot;

@@ -8,10 +8,14 @@
 
 #include "access/xact.h"
 
+#include "command/command.h"
+
 /* Whether the transaction will submit a command of its own at COMMIT, which then carries its deferred writes to keys too. */
 extern bool primary_commit_is_needed(void);
 /* The transaction has changed something that only the WAL protects, so synchronous_commit must apply to it. */
 extern void primary_commit_note_local_change(void);
+/* Adds an operation to the transaction's command.  A rollback to a savepoint does not take it back. */
+extern void primary_commit_add_operation(struct operation operation);
 /* Returns the slot of the last transaction that this process has committed. */
 extern uint64 primary_commit_last_slot(void);
 

@@ -37,6 +37,7 @@
 #include "replicated/ddl_execute.h"
 #include "replicated/primary/ddl_effects.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/sequences.h"
@@ -478,7 +479,8 @@ static void replay_object(StepReplay *replay, const List *fields)
 	kind = (ListedKind) * (const char *) lsecond(fields);
 	if (action == LIST_RENAME && lfourth(fields) == NULL)
 		step_refuse_malformed();
-	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD) && replay->is_snapshot)
+	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD || action == LIST_MOVE) &&
+		replay->is_snapshot)
 		set_schema_aside(replay, name);
 	if (kind == LISTED_ROLE && (action == LIST_ADOPT || action == LIST_ADD))
 		role_replay_adopt(name, action == LIST_ADOPT);
@@ -486,12 +488,14 @@ static void replay_object(StepReplay *replay, const List *fields)
 		role_replay_rename(name, lfourth(fields));
 	else if (kind == LISTED_ROLE && action == LIST_REMOVE)
 		role_replay_drop(name);
-	else if (kind == LISTED_SCHEMA && action == LIST_ADOPT)
+	else if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || (action == LIST_MOVE && replay->is_snapshot)))
 		adopt_schema(name);
 	else if (kind == LISTED_SCHEMA && action == LIST_STOP && replay->is_snapshot)
 		drop_stopped_schema(replay, name);
 	else if (kind == LISTED_SCHEMA && action == LIST_STOP)
 		replay_stop_replicating(name);
+	if (action == LIST_MOVE)
+		move_replay();
 	objects_change(action, kind, name, lfourth(fields));
 }
 

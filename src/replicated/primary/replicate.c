@@ -29,6 +29,7 @@
 #include "replicated/format_support.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
+#include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/replicate.h"
 #include "replicated/primary/roles.h"
@@ -77,11 +78,6 @@ static Oid find_schema(const char *name)
 {
 	Oid schema = get_namespace_oid(name, false);
 
-	if (schema == replicated_schema())
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot replicate schema \"%s\" through a primary", name),
-						errdetail("It is already replicated, and is writable on every node."),
-						errhint("Copy its tables into another schema, and replicate that one.")));
 	if (strncmp(name, "pg_", 3) == 0 || strcmp(name, "information_schema") == 0 ||
 		strcmp(name, PAXOSKV_SCHEMA) == 0)
 		ereport(ERROR,
@@ -247,9 +243,9 @@ static void record_extensions(const List *schemas, bool all)
 	}
 }
 
-static void record_schemas(const List *schemas, bool is_new_history)
+static void record_schemas(const List *schemas, const List *more_roles, bool is_new_history)
 {
-	List *roles = roles_in_use();
+	List *roles = list_concat(roles_in_use(), more_roles);
 	ListCell *cell;
 
 	if (is_new_history)
@@ -304,7 +300,7 @@ static void adopt(const List *new_schemas, const char *text)
 	/* No other node has the rows yet. */
 	primary_commit_note_local_change();
 	history_is_passive = true;
-	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, replaces_history);
+	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, NIL, replaces_history);
 	dump_record(dump, replaces_history);
 	history_is_passive = false;
 	if (new_schemas != NIL && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
@@ -327,6 +323,23 @@ static bool check_contents(const char *name, const char *dump)
 	return objects != NIL;
 }
 
+/* Returns whether the call asks to move schema "replicated" to this mode. */
+static bool is_move(const List *names)
+{
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, names)
+		found |= find_schema(lfirst(cell)) == replicated_schema();
+	if (found && (list_length(names) > 1 || IsSubTransaction() || spool_length() > 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot move schema \"%s\" to primary mode together with other changes",
+						REPLICATED_SCHEMA),
+				 errhint("Call paxos_replicate() for this schema alone, in a transaction of its own.")));
+	return found;
+}
+
 uint64 replicate_schemas(const List *names, const char *dump)
 {
 	List *new_schemas = NIL;
@@ -336,8 +349,7 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	ListCell *cell;
 
 	require_superuser("paxos_replicate()");
-	foreach (cell, names)
-		(void) find_schema(lfirst(cell));
+	(void) is_move(names);
 	check_members();
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) ddl_lock(ExclusiveLock, true);
@@ -345,6 +357,13 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	term = term_begin_write("call paxos_replicate()");
 	is_first = !objects_are_replicated();
 	term_check_members(NULL);
+	/* Asked again, because another session may have moved it while we waited for the lock. */
+	if (is_move(names))
+	{
+		record_schemas(NIL, move_roles(), is_first);
+		move_record();
+		return term;
+	}
 	foreach (cell, names)
 	{
 		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
@@ -358,7 +377,7 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	if (has_objects || (new_schemas == NIL && dump != NULL))
 		adopt(new_schemas, dump);
 	else if (new_schemas != NIL)
-		record_schemas(new_schemas, is_first);
+		record_schemas(new_schemas, NIL, is_first);
 	return term;
 }
 

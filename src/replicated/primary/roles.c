@@ -23,8 +23,6 @@
 #include "replicated/primary/spool.h"
 
 #define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
-#define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
-#define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
 
 static Oid parse_oid(const char *text)
 {
@@ -33,19 +31,24 @@ static Oid parse_oid(const char *text)
 
 /* ---------------------------------------------------------------- recording */
 
-void history_record_sql(const char *sql, const char *role)
+void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings)
 {
 	char *bootstrap = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
-	char *now = psprintf(INT64_FORMAT, GetCurrentTransactionStartTimestamp());
+	char *now = psprintf(INT64_FORMAT, clock);
 	List *fields = list_make4(unconstify(char *, sql), role != NULL ? unconstify(char *, role) : bootstrap,
 							  bootstrap, bootstrap);
 
 	fields = list_concat(fields, list_make4(now, now, NULL, NULL));
-	history_record(STEP_DDL,
-				   list_concat(fields, list_make4("search_path", "", "standard_conforming_strings", "on")));
+	history_record(STEP_DDL, list_concat(fields, settings));
 }
 
-static void record_generated(const char *query, const char *argument)
+void history_record_sql(const char *sql, const char *role)
+{
+	history_record_sql_with(sql, role, GetCurrentTransactionStartTimestamp(),
+							list_make4("search_path", "", "standard_conforming_strings", "on"));
+}
+
+void history_record_generated(const char *query, const char *argument)
 {
 	ListCell *cell;
 
@@ -65,7 +68,7 @@ static void record_generated(const char *query, const char *argument)
 
 void role_record_attributes(Oid role)
 {
-	record_generated(ROLE_ATTRIBUTES, psprintf("%u", role));
+	history_record_generated(ROLE_ATTRIBUTES, psprintf("%u", role));
 }
 
 void role_record_settings(Oid role, bool for_this_database)
@@ -94,8 +97,7 @@ void role_record_settings(Oid role, bool for_this_database)
 #define DEFAULT_PRIVILEGES(condition)                                                                        \
 	"SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s ', defaclrole::regrole, "                         \
 	"' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace::text) || action "                            \
-	"FROM pg_default_acl AS d, LATERAL (SELECT CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN "     \
-	"'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS' WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' END) AS k (kind), " \
+	"FROM pg_default_acl AS d, LATERAL (SELECT " DEFAULT_PRIVILEGES_KIND ") AS k (kind), "                   \
 	"LATERAL (SELECT 0, format('REVOKE ALL ON %s FROM PUBLIC, %s', kind, defaclrole::regrole) UNION ALL "    \
 	"SELECT 1, format('GRANT %s ON %s TO %s%s', a.privilege_type, kind, " GRANTEE ", " GRANT_OPTION ") "     \
 	"FROM aclexplode(defaclacl) AS a) AS s (position, action) "                                              \
@@ -142,8 +144,9 @@ void roles_replicate(const List *roles, bool again)
 		appendStringInfo(&array, "%c%u", array.len == 0 ? '{' : ',', lfirst_oid(cell));
 	}
 	appendStringInfoChar(&array, '}');
-	record_generated(MEMBERSHIPS, array.data);
-	record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"), array.data);
+	history_record_generated(MEMBERSHIPS, array.data);
+	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
+							 array.data);
 }
 
 /* Replicating a role overwrites its namesakes on the other nodes, which is for a superuser to decide. */
@@ -198,21 +201,21 @@ List *roles_in_use(void)
 
 void privileges_record_for_database(void)
 {
-	record_generated(OWNER_AND_GRANTS("DATABASE",
-									  "SELECT datname, datdba, coalesce(datacl, acldefault('d', datdba)) "
-									  "FROM pg_database WHERE datname = current_database()"),
-					 NULL);
+	history_record_generated(
+		OWNER_AND_GRANTS("DATABASE", "SELECT datname, datdba, coalesce(datacl, acldefault('d', datdba)) "
+									 "FROM pg_database WHERE datname = current_database()"),
+		NULL);
 	role_record_settings(InvalidOid, true);
-	record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
-					 CppAsString2(BOOTSTRAP_SUPERUSERID));
+	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
+							 CppAsString2(BOOTSTRAP_SUPERUSERID));
 }
 
 void privileges_record_for_schema(const char *schema)
 {
-	record_generated(
+	history_record_generated(
 		OWNER_AND_GRANTS("SCHEMA", "SELECT nspname, nspowner, nspacl FROM pg_namespace WHERE nspname = $1"),
 		schema);
-	record_generated(
+	history_record_generated(
 		DEFAULT_PRIVILEGES("defaclnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1)"), schema);
 }
 
@@ -230,7 +233,7 @@ void run_sql(const char *sql)
 	CommandCounterIncrement();
 }
 
-static void run_generated(const char *query, const char *argument)
+void run_generated(const char *query, const char *argument)
 {
 	ListCell *cell;
 

@@ -8,7 +8,15 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
+
+/* Parts of queries that generate GRANT statements from "aclexplode() AS a" and from pg_default_acl. */
+#define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
+#define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
+#define DEFAULT_PRIVILEGES_KIND                                                                              \
+	"CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS' "         \
+	"WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' END"
 
 /* ---- on the primary, under the DDL lock */
 
@@ -32,6 +40,11 @@ extern void privileges_record_for_schema(const char *schema);
 
 /* Records a statement that other nodes run as their bootstrap superuser, with an empty search_path. */
 extern void history_record_sql(const char *sql, const char *role);
+/* The same with a clock, and with settings as names and values. */
+extern void history_record_sql_with(const char *sql, const char *role, TimestampTz clock,
+									const List *settings);
+/* Records each statement that a catalog query returns. */
+extern void history_record_generated(const char *query, const char *argument);
 
 /* ---- on other nodes */
 
@@ -48,5 +61,7 @@ extern bool replay_expects_statement;
 
 /* Runs one statement as the current user. */
 extern void run_sql(const char *sql);
+/* Runs each statement that a catalog query returns. */
+extern void run_generated(const char *query, const char *argument);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_ROLES_H */

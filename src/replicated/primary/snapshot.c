@@ -16,6 +16,7 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
+#include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
@@ -101,6 +102,10 @@ void primary_snapshot_send(ChunkWriter writer, const List *relations)
 	if (pg_atomic_read_u32(&primary_board->replay_stopped) != 0)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("replay has stopped on this node")));
+	if (move_is_incomplete())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node has not yet replayed the move of schema \"%s\"", REPLICATED_SCHEMA)));
 	send_chunk = writer;
 	initStringInfo(&unsent);
 	replicated_deepen_stack();

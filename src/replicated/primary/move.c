@@ -1,0 +1,181 @@
+/*
+ * move.c - moves schema "replicated" from the multi-writer mode to primary mode.
+ *
+ * All nodes have the same rows at the same slot, so one command does it.  Apply runs its first half, the release (../release.c),
+ * and starts to capture the tables.  Its second half is an ordinary transaction of the primary, which turns the schema's DDL into
+ * primary mode's history, and replaces each node's own grants with the primary's.  That transaction must lock none of the
+ * schema's objects, because it waits for apply, which locks them all.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "command/ddl_inputs.h"
+#include "command/row.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/primary/commit.h"
+#include "replicated/primary/move.h"
+#include "replicated/primary/roles.h"
+#include "replicated/primary/spool.h"
+#include "replicated/release.h"
+#include "replicated/sequences.h"
+#include "replicated/table.h"
+#include "replicated/table_state.h"
+#include "replicated/write_set.h"
+#include "shared/primary_board.h"
+
+#define THE_SCHEMA "'" REPLICATED_SCHEMA "'::regnamespace"
+
+/* ---------------------------------------------------------------- privileges */
+
+/* Revoking a privilege on a table also revokes it on the columns, so tables come first. */
+#define OBJECTS                                                                                              \
+	"(SELECT 1, CASE relkind WHEN 'S' THEN 'SEQUENCE ' ELSE 'TABLE ' END || oid::regclass, '', relowner, "   \
+	"relacl "                                                                                                \
+	"FROM pg_class WHERE relnamespace = " THE_SCHEMA " UNION ALL "                                           \
+	"SELECT 2, 'TABLE ' || c.oid::regclass, format(' (%I)', attname), relowner, attacl FROM pg_class AS c "  \
+	"JOIN pg_attribute ON attrelid = c.oid WHERE relnamespace = " THE_SCHEMA                                 \
+	" AND NOT attisdropped UNION ALL "                                                                       \
+	"SELECT 3, 'ROUTINE ' || oid::regprocedure, '', proowner, coalesce(proacl, acldefault('f', proowner)) "  \
+	"FROM pg_proc WHERE pronamespace = " THE_SCHEMA " UNION ALL "                                            \
+	"SELECT 4, 'TYPE ' || oid::regtype, '', typowner, coalesce(typacl, acldefault('T', typowner)) FROM "     \
+	"pg_type "                                                                                               \
+	"WHERE typnamespace = " THE_SCHEMA " AND (typtype IN ('d', 'e') OR typrelid IN "                         \
+	"(SELECT oid FROM pg_class WHERE relkind = 'c'))) AS o (position, object, columns, owner, acl)"
+#define PRIVILEGES OBJECTS ", aclexplode(acl) WITH ORDINALITY AS a WHERE a.grantee <> owner"
+
+#define GRANTEES                                                                                             \
+	"SELECT a.grantee FROM " PRIVILEGES                                                                      \
+	" UNION SELECT datdba FROM pg_database WHERE datname = current_database() "                              \
+	"UNION SELECT defaclrole FROM pg_default_acl WHERE defaclnamespace = " THE_SCHEMA " UNION "              \
+	"SELECT (aclexplode(acl)).grantee FROM (SELECT nspacl FROM pg_namespace WHERE oid = " THE_SCHEMA         \
+	" UNION ALL "                                                                                            \
+	"SELECT defaclacl FROM pg_default_acl WHERE defaclnamespace = " THE_SCHEMA " UNION ALL "                 \
+	"SELECT datacl FROM pg_database WHERE datname = current_database()) AS others (acl)"
+
+List *move_roles(void)
+{
+	List *roles = NIL;
+	ListCell *cell;
+
+	foreach (cell, catalog_query(GRANTEES, NULL))
+		roles = lappend_oid(roles, (Oid) strtoul(lfirst(cell), NULL, 10));
+	return roles;
+}
+
+/* On a node that builds the schema from the history, functions and types start with a privilege for PUBLIC. */
+static void record_privileges(void)
+{
+	history_record_generated(
+		"SELECT format('REVOKE ALL ON %s FROM PUBLIC', object) FROM " OBJECTS " WHERE position > 2", NULL);
+	history_record_generated(
+		"SELECT format('GRANT %s%s ON %s TO %s%s', a.privilege_type, columns, object, " GRANTEE
+		", " GRANT_OPTION ") FROM " PRIVILEGES " ORDER BY position, object, columns, a.ordinality",
+		NULL);
+	privileges_record_for_schema(REPLICATED_SCHEMA);
+}
+
+void move_replay(void)
+{
+	run_generated("SELECT DISTINCT format('REVOKE ALL ON %s FROM %s CASCADE', object, " GRANTEE
+				  ") FROM " PRIVILEGES,
+				  NULL);
+	run_generated("SELECT DISTINCT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA " REPLICATED_SCHEMA
+				  " REVOKE ALL ON %s FROM %s', "
+				  "defaclrole::regrole, " DEFAULT_PRIVILEGES_KIND ", " GRANTEE
+				  ") FROM pg_default_acl, aclexplode(defaclacl) AS a "
+				  "WHERE defaclnamespace = " THE_SCHEMA,
+				  NULL);
+	privileges_reset_for_schema(REPLICATED_SCHEMA);
+}
+
+/* ---------------------------------------------------------------- the DDL history */
+
+static void record_definition(const Definition *definition)
+{
+	struct ddl_inputs inputs = {.clock_us = GetCurrentTransactionStartTimestamp()};
+
+	if (definition->inputs != NULL)
+		(void) ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs);
+	if (definition->sql[0] != '\0')
+		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings());
+}
+
+/* The last two are what ddl_execute() and the release do to objects beyond their own DDL. */
+static void record_objects(void)
+{
+	ListCell *cell;
+
+	history_is_passive = true;
+	PushActiveSnapshot(GetLatestSnapshot());
+	foreach (cell, definitions_read("definitions"))
+		record_definition(lfirst(cell));
+	PopActiveSnapshot();
+	history_record_generated(
+		"SELECT format('ALTER VIEW %s SET (security_invoker = true)', oid::regclass) FROM pg_class "
+		"WHERE relnamespace = " THE_SCHEMA " AND 'security_invoker=true' = ANY (reloptions)",
+		NULL);
+	foreach (cell, replicated_relations(RELKIND_SEQUENCE))
+		if (sequence_uniting_sql(lfirst_oid(cell)) != NULL)
+			history_record_sql(sequence_uniting_sql(lfirst_oid(cell)), NULL);
+	history_is_passive = false;
+}
+
+void move_record(void)
+{
+	/* The inputs of a statement that has computed nothing: zeros, except for the length of an empty row. */
+	static const char inputs[DDL_INPUTS_HEAD_BYTES + ROW_HEADER_BYTES] = {[8] = ROW_HEADER_BYTES};
+	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+
+	/* The schema's version is read first, so that the command has no effect if DDL makes the history outdated. */
+	primary_commit_add_operation(write_set_ddl_check().operation);
+	MemoryContextSwitchTo(context);
+	primary_commit_add_operation((struct operation){.kind = OPERATION_DEFINE,
+													.value_kind = VALUE_SQL,
+													.value = RELEASE_SQL,
+													.value_length = strlen(RELEASE_SQL),
+													.operand = inputs,
+													.operand_length = sizeof(inputs)});
+	/* Not history_record_object(): apply lists the schema on this node too, and would wait for our row. */
+	history_record(STEP_OBJECT, list_make4(psprintf("%c", LIST_MOVE), psprintf("%c", LISTED_SCHEMA),
+										   REPLICATED_SCHEMA, NULL));
+	record_objects();
+	record_privileges();
+}
+
+/* ---------------------------------------------------------------- on every node */
+
+void move_apply(void)
+{
+	ListCell *cell;
+
+	objects_change(LIST_ADOPT, LISTED_SCHEMA, REPLICATED_SCHEMA, NULL);
+	foreach (cell, relations_of_schema(get_namespace_oid(REPLICATED_SCHEMA, false), RELKIND_RELATION))
+		capture_trigger_ensure(lfirst_oid(cell));
+	/* The nodes' sequences are at different positions, until the primary sends its own. */
+	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
+}
+
+bool move_is_incomplete(void)
+{
+	uint64 slot = release_slot();
+	Relation queue;
+	QueueScan scan;
+	QueuedPart part;
+	bool is_queued;
+
+	if (slot == 0)
+		return false;
+	queue = replay_queue_open(AccessShareLock);
+	scan = replay_queue_scan(queue, slot, GetActiveSnapshot());
+	is_queued = replay_queue_next(&scan, &part) && part.slot == slot;
+	replay_queue_end(&scan);
+	table_close(queue, AccessShareLock);
+	return is_queued;
+}
