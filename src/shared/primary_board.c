@@ -44,6 +44,10 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->check_slot, 0);
 	pg_atomic_init_u64(&board->hashed_slot, 0);
 	pg_atomic_init_u32(&board->has_diverged, 0);
+	pg_atomic_init_u32(&board->index_build.table, InvalidOid);
+	pg_atomic_init_u32(&board->index_build.is_unique, 0);
+	pg_atomic_init_u32(&board->index_build.is_awaited, 0);
+	pg_atomic_init_u32(&board->index_build.has_ended, 0);
 	for (int i = 0; i < PRIMARY_WORKERS; i++)
 		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
 	ConditionVariableInit(&board->changed_cv);
@@ -162,7 +166,8 @@ bool primary_has_writers(void)
 bool primary_has_backlog(void)
 {
 	return pg_atomic_read_u64(&primary_board->queued_slot) >
-		   pg_atomic_read_u64(&primary_board->replayed_slot);
+			   pg_atomic_read_u64(&primary_board->replayed_slot) ||
+		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0;
 }
 
 char *primary_read_replay_error(void)

@@ -63,6 +63,7 @@ typedef enum PrimaryWorker
 	PRIMARY_KEEPER,
 	PRIMARY_REPLAY,
 	PRIMARY_CHECKER,
+	PRIMARY_INDEX_BUILDER,
 	PRIMARY_WORKERS
 } PrimaryWorker;
 
@@ -80,6 +81,15 @@ typedef struct MovedSequences
 		uint64 move;
 	} entries[MOVED_SEQUENCES_MAX];
 } MovedSequences;
+
+/* The index that a worker builds beside replay (M26).  Only the replay worker writes this, except for has_ended. */
+typedef struct IndexBuild
+{
+	pg_atomic_uint32 table;      /* its OID, or InvalidOid if no index is pending */
+	pg_atomic_uint32 is_unique;  /* the node cannot be the primary without it */
+	pg_atomic_uint32 is_awaited; /* replay has come to a step that needs it */
+	pg_atomic_uint32 has_ended;  /* the builder has exited, with or without success */
+} IndexBuild;
 
 typedef struct PrimaryBoard
 {
@@ -114,6 +124,7 @@ typedef struct PrimaryBoard
 
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	MovedSequences sequences;
+	IndexBuild index_build;
 
 	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */
 	ConditionVariable changed_cv;
@@ -144,7 +155,7 @@ extern void primary_end_term(void);
 /* Whether any transaction is registered as writing. */
 extern bool primary_has_writers(void);
 
-/* Whether the queue may hold transactions that replay has not seen. */
+/* Whether the queue may hold transactions that replay has not seen, or a unique index is still being built. */
 extern bool primary_has_backlog(void);
 /* Returns a palloc'd copy of replay_error. */
 extern char *primary_read_replay_error(void);

@@ -66,6 +66,7 @@ bool workers_start_primary(PrimaryWorker kind)
 		[PRIMARY_KEEPER] = {"paxoskv term keeper", "paxoskv_term_keeper_main"},
 		[PRIMARY_REPLAY] = {"paxoskv replay worker", "paxoskv_replay_main"},
 		[PRIMARY_CHECKER] = {"paxoskv schema checker", "paxoskv_checker_main"},
+		[PRIMARY_INDEX_BUILDER] = {"paxoskv index builder", "paxoskv_index_builder_main"},
 	};
 	BackgroundWorker worker = worker_of(workers[kind][0], workers[kind][1], BGW_NEVER_RESTART);
 

@@ -63,6 +63,7 @@ extern bool workers_start_primary(PrimaryWorker worker);
 extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
 
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);

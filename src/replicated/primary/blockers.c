@@ -17,9 +17,23 @@
 /* By boot_clock_ms(), or 0 if no worker is blocked. */
 static uint64 blocked_since_ms = 0;
 
+/* A reader may hold up the index builder for as long as nothing waits for that.  A primary's sessions are never canceled. */
+static int awaited_index_builder(void)
+{
+	IndexBuild *build = &primary_board->index_build;
+	int procno = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_INDEX_BUILDER]);
+	int replay = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]);
+	bool is_awaited = pg_atomic_read_u32(&build->is_awaited) != 0 ||
+					  pg_atomic_read_u32(&build->is_unique) != 0 ||
+					  (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL);
+
+	return is_awaited && pg_atomic_read_u64(&primary_board->active_term) == 0 ? procno : NO_PROC;
+}
+
 static PGPROC *blocked_worker(void)
 {
-	int procnos[] = {(int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
+	int procnos[] = {awaited_index_builder(),
+					 (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
 					 (int) pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].procno)};
 
 	for (int i = 0; i < (int) lengthof(procnos); i++)

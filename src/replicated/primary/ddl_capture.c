@@ -37,6 +37,7 @@
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/index_check.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
@@ -365,6 +366,7 @@ static void wait_for_affected_writers(const Ddl *ddl)
 	"' COLLATE ' || nullif(attcollation, typcollation)::regcollation::text), ', ' ORDER BY attnum) "         \
 	"FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0), "       \
 	"' WITH (' || array_to_string(reloptions, ', ') || ')') FROM pg_class AS c WHERE c.oid = $1::oid"
+#define CONCURRENT_INDEX "SELECT regexp_replace(pg_get_indexdef($1::oid), 'INDEX', 'INDEX CONCURRENTLY')"
 #define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
 #define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
 
@@ -463,7 +465,7 @@ static void record_text(const Ddl *ddl)
 
 	/* The table was unlocked for a moment, and may have been renamed. */
 	if (ddl->is_concurrent && IsA(statement, IndexStmt))
-		sql = describe_object("SELECT pg_get_indexdef($1::oid)", first_new_relation(ddl, "i"));
+		sql = describe_object(CONCURRENT_INDEX, first_new_relation(ddl, "i"));
 	if (sql == NULL)
 		return;
 	fields =
@@ -592,6 +594,8 @@ static void prepare(Ddl *ddl)
 	ddl->named = statement_placement(ddl->statement);
 	if (ddl->named == PLACED_REPLICATED)
 		(void) term_begin_write(WHAT_IS_REFUSED);
+	if (ddl->named != PLACED_LOCAL && term_is_ours())
+		index_build_check_ddl();
 	if (ddl->named != PLACED_LOCAL && term_is_ours() && !ddl->is_concurrent)
 	{
 		ddl->holds_lock = ddl_lock(ExclusiveLock, true);

@@ -11,6 +11,7 @@
 
 #include "executor/execdesc.h"
 #include "lib/stringinfo.h"
+#include "utils/guc.h"
 
 #include "replicated/primary/spool.h"
 
@@ -34,6 +35,13 @@ extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
 /* A transaction's steps are complete. */
 extern void replay_end_stream(StepReplay *replay);
 extern void replay_finish(StepReplay *replay);
+
+/* These take the fields of a STEP_DDL. */
+extern void replay_ddl(const List *fields);
+extern void replay_set_settings(const List *fields, GucAction action);
+extern Oid replay_ddl_role(const List *fields);
+/* Drops the table's index of that name if it is invalid. */
+extern void replay_drop_invalid_index(Oid table, const char *name);
 
 /* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')

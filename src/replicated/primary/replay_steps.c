@@ -19,6 +19,7 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parser.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
@@ -37,6 +38,7 @@
 #include "replicated/ddl_execute.h"
 #include "replicated/primary/ddl_effects.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
@@ -141,19 +143,24 @@ static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 	}
 }
 
-/* If the primary crashed at the end of CREATE INDEX CONCURRENTLY, it has an invalid index of that name, and now replays the step. */
+void replay_drop_invalid_index(Oid table, const char *name)
+{
+	ObjectAddress index = {RelationRelationId, get_relname_relid(name, get_rel_namespace(table)), 0};
+
+	if (get_rel_relkind(index.objectId) != RELKIND_INDEX || get_index_isvalid(index.objectId))
+		return;
+	LockRelationOid(table, AccessExclusiveLock);
+	performDeletion(&index, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+}
+
+/* An interrupted CREATE INDEX CONCURRENTLY, as the primary or in the index builder, may have left an index of that name. */
 static void adapt_index(IndexStmt *index, char *name)
 {
-	Oid table = RangeVarGetRelid(index->relation, ShareLock, false);
-	ObjectAddress leftover = {.classId = RelationRelationId};
-
 	index->concurrent = false;
 	if (name == NULL)
 		return;
 	index->idxname = name;
-	leftover.objectId = get_relname_relid(name, get_rel_namespace(table));
-	if (get_rel_relkind(leftover.objectId) == RELKIND_INDEX && !get_index_isvalid(leftover.objectId))
-		performDeletion(&leftover, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	replay_drop_invalid_index(RangeVarGetRelid(index->relation, ShareLock, false), name);
 }
 
 /* This node's position may lie outside the new bounds.  The primary's follows at the end of the transaction. */
@@ -344,18 +351,22 @@ static void describe_ddl(void *sql)
 				   (const char *) sql);
 }
 
-static void set_settings(const List *fields)
+void replay_set_settings(const List *fields, GucAction action)
 {
 	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)
 		(void) set_config_option(list_nth(fields, i), list_nth(fields, i + 1), PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true,
-							 0, false);
-	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 action, true, 0, false);
+	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, action, true, 0,
 							 false);
+	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
 }
 
-static void replay_ddl(const List *fields)
+Oid replay_ddl_role(const List *fields)
+{
+	return get_role_oid(local_role_name(list_nth(fields, DDL_ROLE), fields), false);
+}
+
+void replay_ddl(const List *fields)
 {
 	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
 	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
@@ -368,8 +379,8 @@ static void replay_ddl(const List *fields)
 	for (int i = 0; i < list_length(fields); i++)
 		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
 			step_refuse_malformed();
-	set_settings(fields);
-	identity = replay_become(get_role_oid(local_role_name(list_nth(fields, DDL_ROLE), fields), false));
+	replay_set_settings(fields, GUC_ACTION_SAVE);
+	identity = replay_become(replay_ddl_role(fields));
 	PG_TRY();
 	{
 		error_context_stack = &callback;
@@ -501,11 +512,13 @@ static void replay_object(StepReplay *replay, const List *fields)
 
 /* ---------------------------------------------------------------- other steps */
 
-static void replay_empty(const List *fields)
+static void replay_empty(const StepReplay *replay, const List *fields)
 {
-	Oid id = replay_find_relation(linitial(fields), lsecond(fields), AccessExclusiveLock);
+	Oid id = replay_find_relation(linitial(fields), lsecond(fields), NoLock);
 	Relation table;
 
+	if (!replay->is_snapshot)
+		index_build_check_replay(id);
 	replay_empty_table(id);
 	table = table_open(id, NoLock);
 	if (table->rd_rel->relkind == RELKIND_MATVIEW)
@@ -561,7 +574,12 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 	else
 		history_append(payload - STEP_HEADER_BYTES, STEP_HEADER_BYTES + length);
 	if (kind == STEP_DDL)
-		replay_ddl(step_fields(payload, length, DDL_FIELDS));
+	{
+		List *fields = step_fields(payload, length, DDL_FIELDS);
+
+		if (replay->is_snapshot || !index_build_is_deferred(fields))
+			replay_ddl(fields);
+	}
 	else if (kind == STEP_OBJECT)
 		replay_object(replay, step_fields(payload, length, 4));
 	else if (kind == STEP_SETTINGS)
@@ -582,9 +600,11 @@ static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const
 	replay_close_tables();
 	replay->has_ddl = true;
 	if (kind == STEP_EMPTY)
-		replay_empty(step_fields(payload, length, 3));
+		replay_empty(replay, step_fields(payload, length, 3));
 	else
 	{
+		if (!replay->is_snapshot)
+			index_build_check_replay(InvalidOid);
 		(void) ddl_lock(ExclusiveLock, true);
 		replay_history_step(replay, kind, payload, length);
 	}

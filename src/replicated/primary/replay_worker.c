@@ -22,6 +22,7 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "replicated/primary/checker.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/primary/term.h"
@@ -35,6 +36,7 @@
 #define GATHER_MS 10
 #define IDLE_MS 1000
 #define WRITERS_POLL_MS 10
+#define INDEX_POLL_MS 50
 #define RETRY_FIRST_MS 100
 #define RETRY_MAX_MS 10000
 /* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
@@ -49,6 +51,7 @@ typedef struct ReplayWorker
 	uint32 loads;    /* the board's count when "position" was last valid */
 	uint64 swept_term;
 	bool has_no_unlogged_rows;
+	bool knows_index; /* the board says which index is pending */
 	int batch_limit;
 	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
 	uint64 pause_ms;
@@ -119,6 +122,9 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	loads = pg_atomic_read_u32(&primary_board->loads);
 	if (loads != worker->loads)
 		worker->position = 0;
+	if (loads != worker->loads || !worker->knows_index)
+		index_build_publish();
+	worker->knows_index = true;
 	worker->loads = loads;
 }
 
@@ -174,6 +180,8 @@ static bool replay_batch(ReplayWorker *worker)
 	if (is_drained && term != worker->swept_term)
 		sweep_earlier_terms(worker, term);
 	replay_finish(&replay);
+	if (replay.has_ddl)
+		index_build_publish();
 	worker_end_transaction();
 	worker->position = position;
 	if (is_drained)
@@ -182,6 +190,22 @@ static bool replay_batch(ReplayWorker *worker)
 	if (replay.wants_check)
 		checker_start_at(position);
 	return is_drained;
+}
+
+/* Returns whether an index is still pending.  Afterwards the board says so too. */
+static bool tend_index(ReplayWorker *worker)
+{
+	IndexBuild *build = &primary_board->index_build;
+
+	if (worker->knows_index &&
+		(pg_atomic_read_u32(&build->table) == InvalidOid || primary_worker_is_running(PRIMARY_INDEX_BUILDER)))
+		return pg_atomic_read_u32(&build->table) != InvalidOid;
+	worker->knows_index = false;
+	begin_transaction(worker, "looking for an index to build");
+	if (index_build_tend())
+		index_build_run_here();
+	worker_end_transaction();
+	return pg_atomic_read_u32(&build->table) != InvalidOid;
 }
 
 /* ---------------------------------------------------------------- becoming the primary */
@@ -264,6 +288,11 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		worker->batch_limit = 1;
 		return;
 	}
+	if (error->sqlerrcode == ERRCODE_INDEX_NEEDED)
+	{
+		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
+		return;
+	}
 	set_status(is_stopped, psprintf("Replay %s after slot " UINT64_FORMAT ": %s.",
 									is_stopped ? "has stopped" : "is waiting",
 									pg_atomic_read_u64(&primary_board->replayed_slot), error->message));
@@ -302,17 +331,21 @@ static long take_turn(ReplayWorker *worker)
 {
 	/* Read first: every transaction of earlier terms is in the queue by the time that a term is claimed. */
 	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+	bool is_building;
 
 	if (checker_has_found_divergence())
 		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
 						errmsg("this node's replicated tables differ from those of the majority")));
+	is_building = tend_index(worker);
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
 		return IDLE_MS;
+	if (is_building && pg_atomic_read_u32(&primary_board->index_build.is_awaited) != 0)
+		return INDEX_POLL_MS;
 	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
 	if (primary_has_writers())
 		return WRITERS_POLL_MS;
 	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
-		return IDLE_MS;
+		return is_building ? INDEX_POLL_MS : IDLE_MS;
 	/* A former primary's rows in unlogged tables could make DDL fail. */
 	if (!worker->has_no_unlogged_rows)
 		prepare_tables(worker);
@@ -321,7 +354,8 @@ static long take_turn(ReplayWorker *worker)
 		note_success(worker);
 		return 0;
 	}
-	if (claimed != 0)
+	/* Without its unique index, the table would accept duplicates. */
+	if (claimed != 0 && pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0)
 		activate(worker, claimed);
 	note_success(worker);
 	/* The keeper may be waiting for the backlog to end before it claims a vacant term. */
@@ -346,6 +380,7 @@ static long try_turn(ReplayWorker *worker)
 	{
 		worker->loads = pg_atomic_read_u32(&primary_board->loads);
 		worker->position = 0;
+		worker->knows_index = false;
 		handle_error(worker, worker_abort_transaction(context));
 	}
 	PG_END_TRY();

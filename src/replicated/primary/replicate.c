@@ -29,6 +29,7 @@
 #include "replicated/format_support.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/replicate.h"
@@ -355,6 +356,7 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	(void) ddl_lock(ExclusiveLock, true);
 	term_claim_first();
 	term = term_begin_write("call paxos_replicate()");
+	index_build_check_ddl();
 	is_first = !objects_are_replicated();
 	term_check_members(NULL);
 	/* Asked again, because another session may have moved it while we waited for the lock. */
@@ -417,6 +419,7 @@ uint64 replicate_stop(const char *name)
 									 : errmsg("no schema is replicated"),
 						errhint("View paxoskv.schemas lists the replicated schemas.")));
 	term = term_begin_write("call paxos_stop_replicating()");
+	index_build_check_ddl();
 	(void) ddl_lock(ExclusiveLock, true);
 	send_changes(statement_nesting <= 1);
 	schemas = name != NULL ? list_make1(unconstify(char *, name)) : objects_names(LISTED_SCHEMA);

@@ -16,6 +16,7 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/roles.h"
@@ -154,6 +155,7 @@ static void stop_all_writing(void)
 		pg_usleep(1000);
 	}
 	lock_replay(ExclusiveLock);
+	index_build_terminate();
 	pg_atomic_fetch_add_u32(&primary_board->loads, 1);
 	pg_atomic_write_u64(&primary_board->replayed_slot, 0);
 }

@@ -291,6 +291,29 @@ void history_send(StepSink sink)
 	table_close(table, AccessShareLock);
 }
 
+List *history_last_ddl(void)
+{
+	Relation table = store_open_table(HISTORY_TABLE);
+	Relation index;
+	SysScanDesc scan = scan_history(table, &index, SnapshotSelf);
+	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
+	List *fields = NIL;
+	bool is_null;
+
+	if (HeapTupleIsValid(last))
+	{
+		bytea *step = DatumGetByteaPCopy(heap_getattr(last, 2, RelationGetDescr(table), &is_null));
+		uint32 length = VARSIZE(step) - VARHDRSZ;
+
+		if (length >= STEP_HEADER_BYTES && VARDATA(step)[0] == STEP_DDL)
+			fields = step_fields(VARDATA(step) + STEP_HEADER_BYTES, length - STEP_HEADER_BYTES, DDL_FIELDS);
+	}
+	systable_endscan_ordered(scan);
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+	return fields;
+}
+
 void history_record(enum step_kind kind, const List *fields)
 {
 	StringInfo step = step_of_fields(kind, fields);

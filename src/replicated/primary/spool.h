@@ -58,5 +58,7 @@ extern void history_append(const char *step, Size length);
 extern void history_clear(void);
 /* Passes each step that the active snapshot sees to the sink, in order. */
 extern void history_send(StepSink sink);
+/* Returns the fields of the last step if that is a STEP_DDL, or else NIL.  Needs an active snapshot. */
+extern List *history_last_ddl(void);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_SPOOL_H */

@@ -1,0 +1,256 @@
+/*
+ * index_build.c - builds the index of a CREATE INDEX CONCURRENTLY beside replay, in a worker of its own.
+ *
+ * Replay only adds such a step to the DDL history, and goes on with the rows that follow.  Later DDL waits for the index, so only
+ * the last step of the history can be pending, and it is if its index is missing or invalid.  No other state has to survive a crash.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "parser/parse_utilcmd.h"
+#include "parser/parser.h"
+#include "storage/bufmgr.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "replicated/primary/index_build.h"
+#include "replicated/primary/replay.h"
+#include "replicated/primary/roles.h"
+#include "replicated/primary/snapshot.h"
+#include "replicated/primary/term.h"
+#include "replicated/table.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+/* A smaller table is indexed faster than a worker could wait for the node's readers. */
+#define DEFERRED_PAGES_MIN 1024
+#define START_TIMEOUT_MS 10000
+#define RETRY_MS 10000
+
+typedef struct PendingIndex
+{
+	const List *fields; /* of the step */
+	IndexStmt *statement;
+	Oid table;
+} PendingIndex;
+
+/* ---------------------------------------------------------------- which index */
+
+/* The primary has generated the text of such a step, so its beginning is known, and it needs no particular settings to be parsed. */
+static bool read_step(const List *fields, PendingIndex *index)
+{
+	static const char *const beginnings[] = {"CREATE INDEX CONCURRENTLY ",
+											 "CREATE UNIQUE INDEX CONCURRENTLY "};
+	const char *sql = list_nth(fields, DDL_SQL);
+	int settings;
+
+	if (sql == NULL || list_nth(fields, DDL_RESULT) == NULL ||
+		(strncmp(sql, beginnings[0], strlen(beginnings[0])) != 0 &&
+		 strncmp(sql, beginnings[1], strlen(beginnings[1])) != 0))
+		return false;
+	settings = NewGUCNestLevel();
+	replay_set_settings(fields, GUC_ACTION_SAVE);
+	index->fields = fields;
+	index->statement = castNode(IndexStmt, linitial_node(RawStmt, raw_parser(sql, RAW_PARSE_DEFAULT))->stmt);
+	index->table = RangeVarGetRelid(index->statement->relation, NoLock, true);
+	AtEOXact_GUC(true, settings);
+	return OidIsValid(index->table);
+}
+
+static bool find_pending(PendingIndex *index)
+{
+	const List *fields;
+	Oid built;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	fields = history_last_ddl();
+	PopActiveSnapshot();
+	if (fields == NIL || !read_step(fields, index))
+		return false;
+	built = get_relname_relid(index->statement->idxname, get_rel_namespace(index->table));
+	return !OidIsValid(built) || (get_rel_relkind(built) == RELKIND_INDEX && !get_index_isvalid(built));
+}
+
+bool index_build_is_deferred(const List *fields)
+{
+	PendingIndex index;
+	Relation table;
+	bool is_large;
+
+	if (!read_step(fields, &index))
+		return false;
+	table = table_open(index.table, AccessShareLock);
+	is_large = RelationGetNumberOfBlocks(table) >= DEFERRED_PAGES_MIN;
+	table_close(table, AccessShareLock);
+	return is_large;
+}
+
+/* ---------------------------------------------------------------- waiting for it */
+
+static Oid pending_table(void)
+{
+	return pg_atomic_read_u32(&primary_board->index_build.table);
+}
+
+void index_build_check_replay(Oid table)
+{
+	if (OidIsValid(pending_table()) && (!OidIsValid(table) || table == pending_table()))
+		ereport(ERROR, (errcode(ERRCODE_INDEX_NEEDED), errmsg_internal("an index has to be built first")));
+}
+
+void index_build_check_ddl(void)
+{
+	PendingIndex index;
+
+	if (OidIsValid(pending_table()) && find_pending(&index))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE),
+						errmsg("cannot run DDL while index \"%s\" is being built", index.statement->idxname),
+						errdetail("This node became the primary before it had finished building the index."),
+						errhint("Retry when the build has left view pg_stat_progress_create_index.")));
+}
+
+void index_build_terminate(void)
+{
+	int procno = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_INDEX_BUILDER]);
+	int pid = procno != NO_PROC ? GetPGProcByNumber(procno)->pid : 0;
+
+	if (pid != 0)
+		(void) kill(pid, SIGTERM);
+}
+
+/* ---------------------------------------------------------------- the replay worker's side */
+
+/* By clock_ms(), or 0 if no builder has been started for the pending index. */
+static uint64 started_ms = 0;
+
+void index_build_publish(void)
+{
+	IndexBuild *build = &primary_board->index_build;
+	PendingIndex index;
+	bool is_pending = find_pending(&index);
+
+	pg_atomic_write_u32(&build->table, is_pending ? index.table : InvalidOid);
+	pg_atomic_write_u32(&build->is_unique, is_pending && index.statement->unique);
+	if (is_pending)
+		return;
+	pg_atomic_write_u32(&build->is_awaited, 0);
+	started_ms = 0;
+}
+
+/* A plain build would block the application's writes, so a primary retries the builder instead. */
+bool index_build_tend(void)
+{
+	IndexBuild *build = &primary_board->index_build;
+	bool is_primary = pg_atomic_read_u64(&primary_board->active_term) != 0;
+	uint64 now = clock_ms();
+
+	if (!OidIsValid(pending_table()) || primary_worker_is_running(PRIMARY_INDEX_BUILDER))
+		return false;
+	if (started_ms != 0 && pg_atomic_read_u32(&build->has_ended) == 0 && now < started_ms + START_TIMEOUT_MS)
+		return false;
+	if (started_ms != 0 && (!is_primary || now < started_ms + RETRY_MS))
+		return !is_primary;
+	started_ms = now;
+	pg_atomic_write_u32(&build->has_ended, 0);
+	return !workers_start_primary(PRIMARY_INDEX_BUILDER) && !is_primary;
+}
+
+void index_build_run_here(void)
+{
+	PendingIndex index;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (find_pending(&index))
+	{
+		(void) ddl_lock(ExclusiveLock, true);
+		replay_ddl(index.fields);
+	}
+	PopActiveSnapshot();
+}
+
+/* ---------------------------------------------------------------- the builder */
+
+/* Reading a constant can call a user's function, through a domain's constraint, so this is done as the statement's role (M16). */
+static void analyze(PendingIndex *index)
+{
+	Identity identity;
+
+	LockRelationOid(index->table, AccessShareLock);
+	identity = replay_become(replay_ddl_role(index->fields));
+	index->statement = transformIndexStmt(index->table, index->statement, list_nth(index->fields, DDL_SQL));
+	replay_restore(identity);
+}
+
+/*
+ * The statement commits several times, so it cannot run in a security-restricted operation as other DDL does.  Once analyzed, it
+ * needs none: PostgreSQL itself switches to the table's owner and restricts it wherever it evaluates the index's functions.
+ */
+static void build(const PendingIndex *index)
+{
+	const char *sql = list_nth(index->fields, DDL_SQL);
+	PlannedStmt *plan = makeNode(PlannedStmt);
+
+	plan->commandType = CMD_UTILITY;
+	plan->utilityStmt = (Node *) index->statement;
+	plan->stmt_location = -1;
+	worker_begin_transaction(sql);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	MemoryContextSwitchTo(PortalContext);
+	replay_expects_statement = true;
+	ProcessUtility(plan, sql, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL, None_Receiver, NULL);
+	if (ActiveSnapshotSet())
+		PopActiveSnapshot();
+	worker_end_transaction();
+}
+
+static void report_end(int code, Datum argument)
+{
+	pg_atomic_write_u32(&primary_board->index_build.has_ended, 1);
+}
+
+/* An error ends the worker, and is logged.  The replay worker then sees that the index is still pending. */
+void paxoskv_index_builder_main(Datum arg)
+{
+	static const WorkerSetting settings[] = {{"synchronous_commit", "off"}};
+	PendingIndex index;
+	bool is_pending;
+
+	pqsignal(SIGTERM, die);
+	before_shmem_exit(report_end, (Datum) 0);
+	BackgroundWorkerUnblockSignals();
+	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	if (!primary_worker_attach(PRIMARY_INDEX_BUILDER))
+		return;
+	worker_kind = WORKER_SCHEMA_REPLAY;
+	worker_override_settings(settings, lengthof(settings));
+	replicated_deepen_stack();
+	PortalContext = AllocSetContextCreate(TopMemoryContext, "paxoskv index build", ALLOCSET_DEFAULT_SIZES);
+	worker_begin_transaction("preparing to build an index");
+	primary_snapshot_exclude_loader();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	MemoryContextSwitchTo(PortalContext);
+	if ((is_pending = find_pending(&index)))
+	{
+		replay_set_settings(index.fields, GUC_ACTION_SET);
+		replay_drop_invalid_index(index.table, index.statement->idxname);
+		analyze(&index);
+	}
+	PopActiveSnapshot();
+	worker_end_transaction();
+	if (is_pending)
+		build(&index);
+	primary_wake(PRIMARY_REPLAY);
+}

@@ -1,0 +1,34 @@
+/*
+ * index_build.h - builds the index of a CREATE INDEX CONCURRENTLY beside replay, in a worker of its own (M26).
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_INDEX_BUILD_H
+#define PAXOSKV_REPLICATED_PRIMARY_INDEX_BUILD_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* The SQLSTATE with which replay abandons a batch that needs the index.  It never reaches a client. */
+#define ERRCODE_INDEX_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '2')
+
+/* ---- in the replay worker */
+
+/* Whether the statement of this DDL step is left to the builder. */
+extern bool index_build_is_deferred(const List *fields);
+/* Raises ERRCODE_INDEX_NEEDED if an index is pending on this table, or on any if it is InvalidOid. */
+extern void index_build_check_replay(Oid table);
+
+/* Finds out whether an index is pending, and publishes that.  Needs a transaction. */
+extern void index_build_publish(void);
+/* Starts the builder if necessary.  Returns true if it has failed, and index_build_run_here() has to be called. */
+extern bool index_build_tend(void);
+extern void index_build_run_here(void);
+
+/* ---- elsewhere */
+
+/* Raises 55006 if a new primary is still building an index, which DDL might refer to. */
+extern void index_build_check_ddl(void);
+/* For the snapshot loader, whose locks the builder would wait for, and the other way around. */
+extern void index_build_terminate(void);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_INDEX_BUILD_H */
