@@ -26,7 +26,7 @@
  *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
  *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
- *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions.
+ *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression.
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.
  */
