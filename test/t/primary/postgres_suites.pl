@@ -28,11 +28,13 @@ my %suites = (
 	regress => [ "$programs/regress/pg_regress", "--schedule=$source/regress/parallel_schedule", '--max-connections=1' ],
 	isolation => [ "$programs/isolation/pg_isolation_regress", "--schedule=$source/isolation/isolation_schedule" ]);
 
-# Each line of the list is: suite, test, reason.
+# Each line of the list is: suite, test, range of major versions, reason.
 sub listed_differences
 {
 	my ($suite) = @_;
-	return map { /^$suite\s+(\S+)\s+\S/ ? ($1 => 1) : () } split /\n/, slurp_file(dirname(__FILE__) . '/postgres-suites.differences');
+	my ($major) = `pg_config --version` =~ /(\d+)/;
+	return map { /^$suite\s+(\S+)\s+(\d+)-(\d+)\s+\S/ && $2 <= $major && $major <= $3 ? ($1 => 1) : () }
+	  split /\n/, slurp_file(dirname(__FILE__) . '/postgres-suites.differences');
 }
 
 # Returns the names of the tests that pg_regress reports as failed.  Its files are in folder $name of the logs.
@@ -76,6 +78,13 @@ sub differs_from_plain_server
 	return slurp_file("$logs/$suite/results/$test.out") ne slurp_file("$logs/$suite-plain/results/$test.out");
 }
 
+sub failures
+{
+	my ($cluster) = @_;
+	my $failure = qr/could not replay |TRAP: |was terminated by signal /;
+	return join "\n", map { slurp_file($cluster->node($_)->logfile) =~ /($failure.*(?:\n.*(?:DETAIL|CONTEXT): .*)*)/g } $cluster->ids;
+}
+
 for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
 {
 	run_on_plain_server($suite);
@@ -89,16 +98,16 @@ SETTINGS
 	$cluster->query($secondary, 'SELECT paxos_sync()');
 	my %listed = listed_differences($suite);
 	my @differing = grep { differs_from_plain_server($suite, $_) } run_suite($cluster->node($secondary), $suite, $suite);
-	note "$suite: these tests differ: @differing";
+	note "$suite: " . @differing . " tests differ: @differing";
 	is(join(' ', grep { !$listed{$_} } @differing), '', "$suite: only listed tests differ");
 
-	my @errors = map { slurp_file($cluster->node($_)->logfile) =~ /(could not replay .*(?:\n.*(?:DETAIL|CONTEXT): .*)*)/g } $cluster->ids;
-	is(join("\n", @errors), '', "$suite: replay has never failed") or next;
+	is(failures($cluster), '', "$suite: replay has never failed, and no process has crashed") or next;
 	# The last numbers of these went to statements that failed, and only one that succeeds moves a sequence on other nodes (M19).
 	$cluster->query($cluster->primary, "SELECT nextval(to_regclass('clstr_tst_a_seq')), nextval(to_regclass('insert_seq'))");
 	$cluster->is_same_everywhere("after $suite");
 	$cluster->query($cluster->primary, 'SELECT paxos_add_node(4, ' . PaxosKV::Cluster::quote($cluster->new_server(4)) . ')');
 	$cluster->is_same_everywhere("with a node that has joined after $suite");
+	is(failures($cluster), '', "$suite: nothing has failed during the join");
 	$cluster->stop($_, 'immediate') for $cluster->ids;
 }
 
