@@ -3,6 +3,9 @@
  */
 #include "postgres.h"
 
+/* The server's headers would need those of GSSAPI, which may not be installed. */
+#undef ENABLE_GSS
+
 #include "fmgr.h"
 #include "libpq/oauth.h"
 

@@ -4,12 +4,13 @@
 use strict;
 use warnings;
 
-# An ident server needs port 113, and PAM reads only /etc/pam.d, so the test moves into namespaces of its own if it may.
+# An ident server needs port 113, and PAM reads only /etc/pam.d, so the test moves into namespaces of its own if it may.  "perl -c"
+# runs this block too.
 BEGIN
 {
 	my @unshare = qw(unshare --map-current-user --keep-caps --net --mount);
 	exec @unshare, 'env', 'PAXOSKV_TEST_UNSHARED=1', $^X, $0
-	  if !$ENV{PAXOSKV_TEST_UNSHARED} && system("@unshare sh -c 'mount -t tmpfs none /etc/pam.d && ip link set lo up' 2>/dev/null") == 0;
+	  if !$^C && !$ENV{PAXOSKV_TEST_UNSHARED} && system("@unshare sh -c 'mount -t tmpfs none /etc/pam.d && ip link set lo up' 2>/dev/null") == 0;
 	system(qw(ip link set lo up)) == 0 or die 'could not set up the loopback interface' if $ENV{PAXOSKV_TEST_UNSHARED};
 }
 
