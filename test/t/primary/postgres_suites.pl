@@ -98,7 +98,7 @@ SETTINGS
 	$cluster->query($secondary, 'SELECT paxos_sync()');
 	my %listed = listed_differences($suite);
 	my @differing = grep { differs_from_plain_server($suite, $_) } run_suite($cluster->node($secondary), $suite, $suite);
-	note "$suite: " . @differing . " tests differ: @differing";
+	diag "$suite: " . @differing . " tests differ: @differing";
 	is(join(' ', grep { !$listed{$_} } @differing), '', "$suite: only listed tests differ");
 
 	is(failures($cluster), '', "$suite: replay has never failed, and no process has crashed") or next;
