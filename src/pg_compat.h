@@ -135,6 +135,15 @@ static inline const char *compat_end_of_connection(void)
 	index_beginscan(table, index, snapshot, n_keys, 0)
 #endif
 
+/* Builds an index from an analyzed statement, without checking privileges. */
+#if PG_VERSION_NUM >= 160000
+#define compat_define_index(table, statement)                                                                \
+	DefineIndex(table, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false, true, false, true)
+#else
+#define compat_define_index(table, statement)                                                                \
+	DefineIndex(table, statement, InvalidOid, InvalidOid, InvalidOid, false, false, true, false, true)
+#endif
+
 /* Whether this transaction holds just that lock. */
 #if PG_VERSION_NUM >= 170000
 #define compat_lock_is_held(tag, mode) LockHeldByMe(tag, mode, false)

@@ -478,6 +478,7 @@ static uint64 past_all_shares(const SequenceCopy *copy)
 	return offset_plus(copy, copy->first + from_first / round * round, rounds * round);
 }
 
+/* RESTART, unlike setval(), is rolled back if apply has to try again, so that each attempt starts from the same position. */
 void sequence_unite(Oid sequence)
 {
 	const char *sql = sequence_uniting_sql(sequence);
@@ -489,16 +490,16 @@ void sequence_unite(Oid sequence)
 	if (!is_interleaved(copy) && copy->block == 0)
 		return;
 	next = copy->next == NO_OFFSET ? NO_OFFSET : past_all_shares(copy);
+	SPI_connect();
+	if (sql != NULL)
+		SPI_execute(sql, false, 0);
+	SPI_execute(psprintf("ALTER SEQUENCE %s RESTART WITH " INT64_FORMAT,
+						 quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)),
+						 number_at(copy, Min(next, copy->limit))),
+				false, 0);
+	SPI_finish();
 	if (next == NO_OFFSET)
 		exhaust_copy(copy);
-	else
-		DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(number_at(copy, next)),
-							BoolGetDatum(false));
-	if (sql == NULL)
-		return;
-	SPI_connect();
-	SPI_execute(sql, false, 0);
-	SPI_finish();
 }
 
 /* ---------------------------------------------------------------- advancing */

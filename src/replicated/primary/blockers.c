@@ -30,38 +30,30 @@ static int awaited_index_builder(void)
 	return is_awaited && pg_atomic_read_u64(&primary_board->active_term) == 0 ? procno : NO_PROC;
 }
 
-static PGPROC *blocked_worker(void)
+static List *blocked_workers(void)
 {
 	int procnos[] = {awaited_index_builder(),
 					 (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
 					 (int) pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].procno)};
+	List *pids = NIL;
 
 	for (int i = 0; i < (int) lengthof(procnos); i++)
 		if (procnos[i] != NO_PROC && GetPGProcByNumber(procnos[i])->waitLock != NULL)
-			return GetPGProcByNumber(procnos[i]);
-	return NULL;
+			pids = lappend_int(pids, GetPGProcByNumber(procnos[i])->pid);
+	return pids;
 }
 
-/* Blockers get the error that a hot standby gives its readers.  They get no time at all if the cluster is waiting for us. */
-void blockers_cancel(const TermView *view, uint64 changed_ms)
+/* They get the error that a hot standby gives its readers. */
+static void cancel_blockers_of(int worker)
 {
-	const PGPROC *worker = blocked_worker();
-	uint64 now = boot_clock_ms();
-	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
 	/* Given this, the iterator needs no catalog, and so no transaction. */
 	ArrayMetaState integers = {
 		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
-	ArrayIterator pids;
+	ArrayIterator pids = array_create_iterator(
+		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker))), 0, &integers);
 	Datum value;
 	bool is_null;
 
-	if (worker == NULL || blocked_since_ms == 0)
-		blocked_since_ms = worker == NULL ? 0 : now;
-	if (worker == NULL || (!is_urgent && (paxoskv_max_apply_delay < 0 ||
-										  now - blocked_since_ms < (uint64) paxoskv_max_apply_delay)))
-		return;
-	pids = array_create_iterator(
-		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker->pid))), 0, &integers);
 	while (array_iterate(pids, &value, &is_null))
 	{
 		int pid = DatumGetInt32(value);
@@ -70,4 +62,20 @@ void blockers_cancel(const TermView *view, uint64 changed_ms)
 		if (blocker != NULL && compat_is_client_backend(blocker))
 			(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
 	}
+}
+
+/* Blockers get no time at all if the cluster is waiting for us. */
+void blockers_cancel(const TermView *view, uint64 changed_ms)
+{
+	const List *workers = blocked_workers();
+	uint64 now = boot_clock_ms();
+	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
+	ListCell *cell;
+
+	if (workers == NIL || blocked_since_ms == 0)
+		blocked_since_ms = workers == NIL ? 0 : now;
+	if (is_urgent ||
+		(paxoskv_max_apply_delay >= 0 && now - blocked_since_ms >= (uint64) paxoskv_max_apply_delay))
+		foreach (cell, workers)
+			cancel_blockers_of(lfirst_int(cell));
 }

@@ -34,7 +34,6 @@
 #include "shared/workers.h"
 
 #define RETRY_US 10000
-#define ADDED_OPERATIONS_MAX 2
 /* A commit that has waited this long checks whether its own locks are what holds up apply. */
 #define SLOW_COMMIT_MS 50
 /* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
@@ -44,8 +43,7 @@ static struct
 {
 	struct steps_key key;
 	uint64 submitted_ms;
-	struct operation added[ADDED_OPERATIONS_MAX];
-	uint32 n_added;
+	const CommitExtension *extension;
 	bool compresses;
 	bool has_local_changes;
 	bool has_released_locks;
@@ -67,11 +65,9 @@ void primary_commit_note_local_change(void)
 	xact.has_local_changes = true;
 }
 
-void primary_commit_add_operation(struct operation operation)
+void primary_commit_extend(const CommitExtension *extension)
 {
-	if (xact.n_added == ADDED_OPERATIONS_MAX)
-		elog(ERROR, "too many operations were added to the transaction");
-	xact.added[xact.n_added++] = operation;
+	xact.extension = extension;
 }
 
 uint64 primary_commit_last_slot(void)
@@ -239,9 +235,10 @@ static uint64 submit_command(struct operation *operations, uint32 n, const char 
 
 static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 {
+	uint32 n_added = is_last && xact.extension != NULL ? lengthof(xact.extension->operations) : 0;
 	uint32 n_keys = 0;
 	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
-	struct operation *operations = palloc((n_keys + xact.n_added + 2) * sizeof(struct operation));
+	struct operation *operations = palloc((n_keys + n_added + 2) * sizeof(struct operation));
 	uint32 n = 0;
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
@@ -251,8 +248,8 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 	xact.key.flags = (is_last ? STEPS_LAST : 0) | (compressed != NULL ? STEPS_COMPRESSED : 0);
 	steps_key_encode(key, &xact.key);
 	operations[n++] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
-	for (uint32 i = 0; is_last && i < xact.n_added; i++)
-		operations[n++] = xact.added[i];
+	for (uint32 i = 0; i < n_added; i++)
+		operations[n++] = xact.extension->operations[i];
 	for (uint32 i = 0; i < n_keys; i++)
 		operations[n++] = keys[i];
 	operations[n++] = (struct operation){.kind = OPERATION_STEPS,
@@ -343,6 +340,8 @@ static void pre_commit(void)
 {
 	uint32 n_keys;
 
+	if (xact.extension != NULL)
+		xact.extension->check();
 	(void) deferred_writes_operations(&n_keys);
 	if (spool_length() > 0 || n_keys > 0)
 		commit_through_log();

@@ -14,8 +14,17 @@
 extern bool primary_commit_is_needed(void);
 /* The transaction has changed something that only the WAL protects, so synchronous_commit must apply to it. */
 extern void primary_commit_note_local_change(void);
-/* Adds an operation to the transaction's command.  A rollback to a savepoint does not take it back. */
-extern void primary_commit_add_operation(struct operation operation);
+
+/* What the move of schema "replicated" adds to its transaction's commit. */
+typedef struct CommitExtension
+{
+	void (*check)(void); /* called before anything is submitted */
+	struct operation operations[2];
+} CommitExtension;
+
+/* The extension must last until the transaction ends.  A rollback to a savepoint does not take it back. */
+extern void primary_commit_extend(const CommitExtension *extension);
+
 /* Returns the slot of the last transaction that this process has committed. */
 extern uint64 primary_commit_last_slot(void);
 

@@ -419,7 +419,6 @@ static char *added_values(const Ddl *ddl)
 		Oid table = touched->address.objectId;
 		int settings;
 		bool replaces;
-		char *hex;
 
 		if (!touched->is_new || touched->address.objectSubId == 0 ||
 			get_rel_relkind(table) != RELKIND_RELATION || list_member_oid(ddl->effects.rewritten, table))
@@ -429,9 +428,7 @@ static char *added_values(const Ddl *ddl)
 		replaces = added_columns_append(&values, ddl->statement, table,
 										(AttrNumber) touched->address.objectSubId, ADDED_STORED);
 		replicated_unpin_settings(settings);
-		hex = palloc0(2 * (Size) values.len + 1);
-		(void) hex_encode(values.data, (size_t) values.len, hex);
-		return replaces ? hex : NULL;
+		return replaces ? step_hex(values.data, (Size) values.len) : NULL;
 	}
 	return NULL;
 }

@@ -10,6 +10,7 @@
 
 #include "access/table.h"
 #include "catalog/namespace.h"
+#include "commands/defrem.h"
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
 #include "parser/parser.h"
@@ -18,7 +19,6 @@
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
-#include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -27,7 +27,6 @@
 
 #include "replicated/primary/index_build.h"
 #include "replicated/primary/replay.h"
-#include "replicated/primary/roles.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/primary/term.h"
 #include "replicated/table.h"
@@ -39,6 +38,7 @@
 #define DEFERRED_PAGES_MIN 1024
 #define START_TIMEOUT_MS 10000
 #define RETRY_MS 10000
+#define LEFTOVER_TIMEOUT "500ms"
 
 typedef struct PendingIndex
 {
@@ -105,10 +105,22 @@ static Oid pending_table(void)
 	return pg_atomic_read_u32(&primary_board->index_build.table);
 }
 
+/* A flag and not a SQLSTATE, which any index function could raise. */
+static bool is_needed = false;
+
 void index_build_check_replay(Oid table)
 {
-	if (OidIsValid(pending_table()) && (!OidIsValid(table) || table == pending_table()))
-		ereport(ERROR, (errcode(ERRCODE_INDEX_NEEDED), errmsg_internal("an index has to be built first")));
+	is_needed = OidIsValid(pending_table()) && (!OidIsValid(table) || table == pending_table());
+	if (is_needed)
+		elog(ERROR, "an index has to be built first");
+}
+
+bool index_build_was_needed(void)
+{
+	bool was_needed = is_needed;
+
+	is_needed = false;
+	return was_needed;
 }
 
 void index_build_check_ddl(void)
@@ -119,7 +131,8 @@ void index_build_check_ddl(void)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE),
 						errmsg("cannot run DDL while index \"%s\" is being built", index.statement->idxname),
 						errdetail("This node became the primary before it had finished building the index."),
-						errhint("Retry when the build has left view pg_stat_progress_create_index.")));
+						errhint("Retry when the build has left view pg_stat_progress_create_index. If the "
+								"server log shows that it keeps failing, call paxos_transfer_primary().")));
 }
 
 void index_build_terminate(void)
@@ -195,22 +208,16 @@ static void analyze(PendingIndex *index)
 }
 
 /*
- * The statement commits several times, so it cannot run in a security-restricted operation as other DDL does.  Once analyzed, it
- * needs none: PostgreSQL itself switches to the table's owner and restricts it wherever it evaluates the index's functions.
+ * The build commits several times, so it cannot run in a security-restricted operation as other DDL does.  It needs none:
+ * PostgreSQL switches to the table's owner and restricts it wherever it evaluates the index's functions.  ProcessUtility() is not
+ * used, because it would fire event triggers as a superuser, with the search_path that the statement's role has chosen.
  */
-static void build(const PendingIndex *index)
+static void build(const PendingIndex *index, MemoryContext memory)
 {
-	const char *sql = list_nth(index->fields, DDL_SQL);
-	PlannedStmt *plan = makeNode(PlannedStmt);
-
-	plan->commandType = CMD_UTILITY;
-	plan->utilityStmt = (Node *) index->statement;
-	plan->stmt_location = -1;
-	worker_begin_transaction(sql);
+	worker_begin_transaction(list_nth(index->fields, DDL_SQL));
 	PushActiveSnapshot(GetTransactionSnapshot());
-	MemoryContextSwitchTo(PortalContext);
-	replay_expects_statement = true;
-	ProcessUtility(plan, sql, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL, None_Receiver, NULL);
+	MemoryContextSwitchTo(memory);
+	(void) compat_define_index(index->table, index->statement);
 	if (ActiveSnapshotSet())
 		PopActiveSnapshot();
 	worker_end_transaction();
@@ -225,6 +232,8 @@ static void report_end(int code, Datum argument)
 void paxoskv_index_builder_main(Datum arg)
 {
 	static const WorkerSetting settings[] = {{"synchronous_commit", "off"}};
+	MemoryContext memory =
+		AllocSetContextCreate(TopMemoryContext, "paxoskv index build", ALLOCSET_DEFAULT_SIZES);
 	PendingIndex index;
 	bool is_pending;
 
@@ -237,11 +246,13 @@ void paxoskv_index_builder_main(Datum arg)
 	worker_kind = WORKER_SCHEMA_REPLAY;
 	worker_override_settings(settings, lengthof(settings));
 	replicated_deepen_stack();
-	PortalContext = AllocSetContextCreate(TopMemoryContext, "paxoskv index build", ALLOCSET_DEFAULT_SIZES);
 	worker_begin_transaction("preparing to build an index");
 	primary_snapshot_exclude_loader();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	MemoryContextSwitchTo(PortalContext);
+	/* The application, replay and the snapshot loader would all queue behind a long wait for dropping a leftover index. */
+	(void) set_config_option("lock_timeout", LEFTOVER_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
+							 true, 0, false);
+	MemoryContextSwitchTo(memory);
 	if ((is_pending = find_pending(&index)))
 	{
 		replay_set_settings(index.fields, GUC_ACTION_SET);
@@ -251,6 +262,6 @@ void paxoskv_index_builder_main(Datum arg)
 	PopActiveSnapshot();
 	worker_end_transaction();
 	if (is_pending)
-		build(&index);
+		build(&index, memory);
 	primary_wake(PRIMARY_REPLAY);
 }

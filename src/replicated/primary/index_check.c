@@ -21,6 +21,7 @@
 
 #include "replicated/primary/index_check.h"
 #include "replicated/primary/replay.h"
+#include "replicated/table.h"
 
 typedef struct CheckedIndex
 {
@@ -36,6 +37,7 @@ struct IndexCheck
 	List *indexes;
 	EState *executor; /* NULL until the first row */
 	MemoryContext memory;
+	int settings; /* pinned as in replay */
 };
 
 static bool is_interpreted(Oid function, void *unused)
@@ -87,7 +89,11 @@ IndexCheck *index_check_begin(Relation table)
 			calls_interpreted((Node *) index.predicate, NULL))
 			check.indexes = lappend(check.indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
 	}
-	return check.indexes != NIL ? memcpy(palloc(sizeof(check)), &check, sizeof(check)) : NULL;
+	if (check.indexes == NIL)
+		return NULL;
+	check.settings = replicated_pin_settings();
+	replicated_limit_stack();
+	return memcpy(palloc(sizeof(check)), &check, sizeof(check));
 }
 
 static void prepare(IndexCheck *check)
@@ -149,8 +155,11 @@ void index_check_row(IndexCheck *check, TupleTableSlot *row)
 
 void index_check_end(IndexCheck *check)
 {
-	if (check != NULL && check->executor != NULL)
+	if (check == NULL)
+		return;
+	if (check->executor != NULL)
 		FreeExecutorState(check->executor);
+	replicated_unpin_settings(check->settings);
 }
 
 void index_check_sample(Oid id)

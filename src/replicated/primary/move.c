@@ -16,6 +16,7 @@
 
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
+#include "client/relation_locks.h"
 #include "command/ddl_inputs.h"
 #include "command/row.h"
 #include "replicated/ddl_execute.h"
@@ -69,11 +70,17 @@ List *move_roles(void)
 	return roles;
 }
 
-/* On a node that builds the schema from the history, functions and types start with a privilege for PUBLIC. */
+/* Not history_record_object(): apply lists the schema on this node too, and would wait for our row. */
+static void record_action(ListAction action)
+{
+	history_record(STEP_OBJECT, list_make4(psprintf("%c", action), psprintf("%c", LISTED_SCHEMA),
+										   REPLICATED_SCHEMA, NULL));
+}
+
+/* A node that has built the objects from the history revokes too, because they have got default privileges there. */
 static void record_privileges(void)
 {
-	history_record_generated(
-		"SELECT format('REVOKE ALL ON %s FROM PUBLIC', object) FROM " OBJECTS " WHERE position > 2", NULL);
+	record_action(LIST_MOVE);
 	history_record_generated(
 		"SELECT format('GRANT %s%s ON %s TO %s%s', a.privilege_type, columns, object, " GRANTEE
 		", " GRANT_OPTION ") FROM " PRIVILEGES " ORDER BY position, object, columns, a.ordinality",
@@ -100,11 +107,13 @@ void move_replay(void)
 static void record_definition(const Definition *definition)
 {
 	struct ddl_inputs inputs = {.clock_us = GetCurrentTransactionStartTimestamp()};
+	char *added_values = NULL;
 
-	if (definition->inputs != NULL)
-		(void) ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs);
+	if (definition->inputs != NULL &&
+		ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs))
+		added_values = step_hex(inputs.added_values, inputs.kept_length - DDL_INPUTS_HEAD_BYTES);
 	if (definition->sql[0] != '\0')
-		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings());
+		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings(), added_values);
 }
 
 /* The last two are what ddl_execute() and the release do to objects beyond their own DDL. */
@@ -113,6 +122,7 @@ static void record_objects(void)
 	ListCell *cell;
 
 	history_is_passive = true;
+	record_action(LIST_ADOPT);
 	PushActiveSnapshot(GetLatestSnapshot());
 	foreach (cell, definitions_read("definitions"))
 		record_definition(lfirst(cell));
@@ -127,26 +137,52 @@ static void record_objects(void)
 	history_is_passive = false;
 }
 
+/* The command ID with which the move ended.  Any later write increases it. */
+static CommandId recorded_through;
+
+void move_refuse_company(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot move schema \"%s\" to primary mode together with other changes",
+						   REPLICATED_SCHEMA),
+					errhint("Call paxos_replicate() for this schema alone, in a transaction of its own.")));
+}
+
+/* The transaction would not see the schema as replicated, so its other changes could not be captured, and might block apply. */
+static void check_commit(void)
+{
+	ListCell *cell;
+
+	CommandCounterIncrement();
+	if (GetCurrentCommandId(false) != recorded_through)
+		move_refuse_company();
+	foreach (cell, replicated_relations(0))
+		if (locks_held(lfirst_oid(cell), RowShareLock))
+			move_refuse_company();
+}
+
 void move_record(void)
 {
 	/* The inputs of a statement that has computed nothing: zeros, except for the length of an empty row. */
 	static const char inputs[DDL_INPUTS_HEAD_BYTES + ROW_HEADER_BYTES] = {[8] = ROW_HEADER_BYTES};
 	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+	CommitExtension *extension = palloc(sizeof(*extension));
 
 	/* The schema's version is read first, so that the command has no effect if DDL makes the history outdated. */
-	primary_commit_add_operation(write_set_ddl_check().operation);
+	*extension = (CommitExtension){.check = check_commit,
+								   .operations = {write_set_ddl_check().operation,
+												  {.kind = OPERATION_DEFINE,
+												   .value_kind = VALUE_SQL,
+												   .value = RELEASE_SQL,
+												   .value_length = strlen(RELEASE_SQL),
+												   .operand = inputs,
+												   .operand_length = sizeof(inputs)}}};
 	MemoryContextSwitchTo(context);
-	primary_commit_add_operation((struct operation){.kind = OPERATION_DEFINE,
-													.value_kind = VALUE_SQL,
-													.value = RELEASE_SQL,
-													.value_length = strlen(RELEASE_SQL),
-													.operand = inputs,
-													.operand_length = sizeof(inputs)});
-	/* Not history_record_object(): apply lists the schema on this node too, and would wait for our row. */
-	history_record(STEP_OBJECT, list_make4(psprintf("%c", LIST_MOVE), psprintf("%c", LISTED_SCHEMA),
-										   REPLICATED_SCHEMA, NULL));
+	primary_commit_extend(extension);
 	record_objects();
 	record_privileges();
+	CommandCounterIncrement();
+	recorded_through = GetCurrentCommandId(false);
 }
 
 /* ---------------------------------------------------------------- on every node */

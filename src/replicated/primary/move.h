@@ -8,10 +8,14 @@
 
 #include "nodes/pg_list.h"
 
+#include "pg_compat.h"
+
 /* Returns the OIDs of the roles that have to be replicated before move_record(). */
 extern List *move_roles(void);
 /* On the primary, under the DDL lock: makes this transaction the move. */
 extern void move_record(void);
+/* Raises the error for a transaction that does more than the move. */
+pg_noreturn extern void move_refuse_company(void);
 
 /* In apply, right after the release: lists the schema, and captures its tables. */
 extern void move_apply(void);

@@ -24,7 +24,7 @@ typedef enum ListAction
 {
 	LIST_ADD = 'l',    /* for an object that the next DDL step creates */
 	LIST_ADOPT = 'a',  /* for one that exists on the primary; other nodes create it if necessary */
-	LIST_MOVE = 'm',   /* for schema "replicated", which every node has (move.h) */
+	LIST_MOVE = 'm',   /* other nodes revoke their own grants in schema "replicated" (move.h) */
 	LIST_REMOVE = 'u', /* for one that was dropped; other nodes drop a role at this step */
 	LIST_RENAME = 'n', /* other nodes rename a role at this step */
 	LIST_STOP = 's'    /* every node keeps the object as its own */

@@ -23,6 +23,8 @@ typedef struct StepReplay
 	MemoryContext step_memory;
 	bool is_snapshot;
 	List *schemas_aside; /* String nodes: this node's own schemas that are in the history's way */
+	StringInfoData
+		deferred; /* the payload of a STEP_DDL that is left to the index builder, unless more steps follow */
 	/* What the steps have asked for. */
 	bool has_ddl;
 	bool wants_check;

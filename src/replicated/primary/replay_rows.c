@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 
 #include "command/row.h"
+#include "replicated/primary/index_build.h"
 #include "replicated/primary/replay.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/row_writer.h"
@@ -243,6 +244,9 @@ static void use_key(Target *target, const List *fields)
 	for (int i = 0; i < result->ri_NumIndices && target->index == NULL; i++)
 		if (is_on_key(table, result->ri_IndexRelationDescs[i]))
 			target->index = result->ri_IndexRelationDescs[i];
+	/* Waiting for the index is faster than a scan for each row, which would also hold up the build. */
+	if (table->n_keys > 0 && target->index == NULL)
+		index_build_check_replay(RelationGetRelid(table->relation));
 }
 
 void replay_select_table(const List *fields)

@@ -490,8 +490,7 @@ static void replay_object(StepReplay *replay, const List *fields)
 	kind = (ListedKind) * (const char *) lsecond(fields);
 	if (action == LIST_RENAME && lfourth(fields) == NULL)
 		step_refuse_malformed();
-	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD || action == LIST_MOVE) &&
-		replay->is_snapshot)
+	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD) && replay->is_snapshot)
 		set_schema_aside(replay, name);
 	if (kind == LISTED_ROLE && (action == LIST_ADOPT || action == LIST_ADD))
 		role_replay_adopt(name, action == LIST_ADOPT);
@@ -499,7 +498,7 @@ static void replay_object(StepReplay *replay, const List *fields)
 		role_replay_rename(name, lfourth(fields));
 	else if (kind == LISTED_ROLE && action == LIST_REMOVE)
 		role_replay_drop(name);
-	else if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || (action == LIST_MOVE && replay->is_snapshot)))
+	else if (kind == LISTED_SCHEMA && action == LIST_ADOPT)
 		adopt_schema(name);
 	else if (kind == LISTED_SCHEMA && action == LIST_STOP && replay->is_snapshot)
 		drop_stopped_schema(replay, name);
@@ -579,6 +578,8 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 
 		if (replay->is_snapshot || !index_build_is_deferred(fields))
 			replay_ddl(fields);
+		else
+			appendBinaryStringInfo(&replay->deferred, payload, (int) length);
 	}
 	else if (kind == STEP_OBJECT)
 		replay_object(replay, step_fields(payload, length, 4));
@@ -612,6 +613,15 @@ static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const
 	UpdateActiveSnapshotCommandId();
 }
 
+/* In a pipeline, other statements can share the last transaction of a CREATE INDEX CONCURRENTLY.  They cannot wait for a builder. */
+static void replay_deferred(StepReplay *replay)
+{
+	replay_ddl(step_fields(replay->deferred.data, (uint32) replay->deferred.len, DDL_FIELDS));
+	resetStringInfo(&replay->deferred);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
 static void replay_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
 {
 	if (kind == STEP_DELETE || kind == STEP_UPDATE || kind == STEP_INSERT)
@@ -620,6 +630,8 @@ static void replay_step(StepReplay *replay, enum step_kind kind, const char *pay
 		return;
 	}
 	replay_leave_table();
+	if (replay->deferred.len > 0 && kind != STEP_SEQUENCE)
+		replay_deferred(replay);
 	if (kind == STEP_TABLE)
 		replay_select_table(step_fields(payload, length, 0));
 	else if (kind == STEP_SEQUENCE)
@@ -646,6 +658,7 @@ void replay_begin(StepReplay *replay, bool is_snapshot)
 	*replay = (StepReplay){.is_snapshot = is_snapshot};
 	replay->step_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv step", ALLOCSET_DEFAULT_SIZES);
 	initStringInfo(&replay->pending);
+	initStringInfo(&replay->deferred);
 	replay_expects_statement = false;
 	replay_rows_begin();
 	PushCopiedSnapshot(GetLatestSnapshot());

@@ -281,6 +281,7 @@ static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 static void handle_error(ReplayWorker *worker, const ErrorData *error)
 {
 	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+	bool needs_index = index_build_was_needed();
 
 	/* The transactions before the one that fails can still be replayed. */
 	if (worker->batch_limit > 1)
@@ -288,7 +289,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		worker->batch_limit = 1;
 		return;
 	}
-	if (error->sqlerrcode == ERRCODE_INDEX_NEEDED)
+	if (needs_index)
 	{
 		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
 		return;

@@ -332,12 +332,9 @@ static bool is_move(const List *names)
 
 	foreach (cell, names)
 		found |= find_schema(lfirst(cell)) == replicated_schema();
-	if (found && (list_length(names) > 1 || IsSubTransaction() || spool_length() > 0))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot move schema \"%s\" to primary mode together with other changes",
-						REPLICATED_SCHEMA),
-				 errhint("Call paxos_replicate() for this schema alone, in a transaction of its own.")));
+	if (found &&
+		(list_length(names) > 1 || IsSubTransaction() || TransactionIdIsValid(GetTopTransactionIdIfAny())))
+		move_refuse_company();
 	return found;
 }
 
@@ -350,7 +347,8 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	ListCell *cell;
 
 	require_superuser("paxos_replicate()");
-	(void) is_move(names);
+	foreach (cell, names)
+		(void) find_schema(lfirst(cell));
 	check_members();
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) ddl_lock(ExclusiveLock, true);
@@ -359,7 +357,6 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	index_build_check_ddl();
 	is_first = !objects_are_replicated();
 	term_check_members(NULL);
-	/* Asked again, because another session may have moved it while we waited for the lock. */
 	if (is_move(names))
 	{
 		record_schemas(NIL, move_roles(), is_first);

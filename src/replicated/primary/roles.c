@@ -31,21 +31,22 @@ static Oid parse_oid(const char *text)
 
 /* ---------------------------------------------------------------- recording */
 
-void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings)
+void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings,
+							 char *added_values)
 {
 	char *bootstrap = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
 	char *now = psprintf(INT64_FORMAT, clock);
 	List *fields = list_make4(unconstify(char *, sql), role != NULL ? unconstify(char *, role) : bootstrap,
 							  bootstrap, bootstrap);
 
-	fields = list_concat(fields, list_make4(now, now, NULL, NULL));
+	fields = list_concat(fields, list_make4(now, now, NULL, added_values));
 	history_record(STEP_DDL, list_concat(fields, settings));
 }
 
 void history_record_sql(const char *sql, const char *role)
 {
 	history_record_sql_with(sql, role, GetCurrentTransactionStartTimestamp(),
-							list_make4("search_path", "", "standard_conforming_strings", "on"));
+							list_make4("search_path", "", "standard_conforming_strings", "on"), NULL);
 }
 
 void history_record_generated(const char *query, const char *argument)

@@ -9,6 +9,7 @@
 #include "catalog/indexing.h"
 #include "miscadmin.h"
 #include "storage/buffile.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
@@ -54,6 +55,14 @@ StringInfo step_of_fields(enum step_kind kind, const List *fields)
 	}
 	step_end(step);
 	return step;
+}
+
+char *step_hex(const char *bytes, Size length)
+{
+	char *hex = palloc0(2 * length + 1);
+
+	(void) hex_encode(bytes, length, hex);
+	return hex;
 }
 
 void step_refuse_malformed(void)

@@ -27,6 +27,14 @@ CREATE FUNCTION checked(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$BEGIN 
 CREATE DOMAIN watched AS int CHECK (checked(VALUE));
 SQL
 
+$cluster->query($other, <<'SQL');
+SET paxoskv.new_objects = local;
+CREATE SCHEMA audit;
+CREATE FUNCTION audit.note() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE LOG 'note() runs as %', current_user; END$$;
+CREATE EVENT TRIGGER note ON ddl_command_end WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION audit.note();
+ALTER EVENT TRIGGER note ENABLE ALWAYS;
+SQL
+
 my $BUILDER = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv index builder' AND wait_event = 'PgSleep'};
 my %keeper;
 
@@ -56,6 +64,7 @@ subtest 'rows are replayed meanwhile, and DDL waits' => sub {
 	wait_until_valid($secondary, 'first');
 	is($cluster->query($secondary, q{SET enable_seqscan = off; SELECT count(*) FROM large WHERE gate(id) IN (-9, 2000, 77) AND id <> ALL ('{0}'::watched[])}),
 		3, 'the index has old and new rows');
+	wait_until_valid($other, 'first');
 	my $log = PostgreSQL::Test::Utils::slurp_file($cluster->node($other)->logfile);
 	like($log, qr/checked\(\) runs as app.*gate\(\) runs as app/s, 'its functions have run as their owner');
 	unlike($log, qr/\(\) runs as (?!app|%)/, '... and never as a superuser');
@@ -90,6 +99,27 @@ subtest 'a reader is canceled only if replay needs the index' => sub {
 	$cluster->as_app('DROP INDEX awaited');
 	$cluster->query($secondary, 'SELECT paxos_sync()');
 	isnt($reader->ask('SELECT 1')->{state}, '00000', '... until DDL follows');
+};
+
+subtest 'what cannot go on without the index' => sub {
+	my $node = $cluster->node($primary);
+	my $script = $node->basedir . '/pipeline.sql';
+	PaxosKV::Cluster::write_lines($script, '\\startpipeline', 'CREATE UNIQUE INDEX CONCURRENTLY piped ON large (id);',
+		'CREATE TABLE after_piped ();', '\\endpipeline');
+	$node->command_ok([ 'pgbench', '-n', '-t1', '-Mextended', '-Uapp', '-f', $script, 'postgres' ], 'a pipeline has more DDL');
+	$cluster->query($secondary, 'SELECT paxos_sync()');
+	ok(is_valid($secondary, 'piped'), '... which waits for the index in the same transaction');
+
+	# The builder waits for the reader's snapshot, and the primary finds old rows by the new index.
+	$cluster->as_app('DROP INDEX piped; ALTER TABLE large DROP CONSTRAINT large_pkey');
+	$cluster->query($other, 'SELECT paxos_sync()');
+	my $reader = $cluster->patient_client($other);
+	$reader->ask('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$cluster->as_app(q{CREATE UNIQUE INDEX CONCURRENTLY new_key ON large (id); UPDATE large SET padding = 'y' WHERE id = 100});
+	is($cluster->try($other, q{SET paxoskv.commit_timeout = '500ms'; SELECT FROM large LIMIT 1})->{state},
+		'53000', 'replay waits for a new key, instead of scanning the table for each row');
+	$reader->ask('COMMIT');
+	is($cluster->query($other, 'SELECT padding FROM large WHERE id = 100'), 'y', '... and then goes on');
 };
 
 subtest 'promotion' => sub {

@@ -9,13 +9,15 @@ use Test::More;
 
 my $cluster = PaxosKV::Primary->new(replicate => 0, grows => 1, conf => "listen_addresses = '127.0.0.1'\n");
 $cluster->wait_for_leader;
-$cluster->query(1, 'SELECT paxos_define(' . PaxosKV::Cluster::quote($_) . ')')
+$cluster->query(1, 'SET app.tenant = 7; SELECT paxos_define(' . PaxosKV::Cluster::quote($_) . ')')
   for (
 	q{CREATE TYPE mood AS ENUM ('sad')},
 	q{ALTER TYPE mood ADD VALUE 'glad'},
 	q{CREATE TABLE "Or""ders" (id serial PRIMARY KEY, mood mood DEFAULT 'glad', dropped int, note text)},
 	q{ALTER TABLE "Or""ders" DROP dropped},
 	q{ALTER TABLE "Or""ders" ADD since timestamptz DEFAULT 'now'},
+	q{ALTER TABLE "Or""ders" ADD tenant int DEFAULT current_setting('app.tenant')::int},
+	q{ALTER TABLE "Or""ders" ALTER tenant DROP DEFAULT},
 	q{CREATE INDEX ON "Or""ders" (lower(note))},
 	q{CREATE SEQUENCE tickets},
 	q{CREATE SEQUENCE pooled INCREMENT 50},
@@ -40,6 +42,7 @@ for my $id ($cluster->ids)
 $cluster->query(
 	1, q{
 	GRANT UPDATE (note) ON replicated."Or""ders" TO app;
+	ALTER DEFAULT PRIVILEGES GRANT TRIGGER ON TABLES TO app;
 	REVOKE ALL ON FUNCTION replicated.secret FROM PUBLIC;
 	ALTER DEFAULT PRIVILEGES IN SCHEMA replicated GRANT SELECT ON TABLES TO app});
 $cluster->query(
@@ -51,6 +54,11 @@ $cluster->query(
 
 like($cluster->try(1, q{SELECT paxos_replicate('{public,replicated}'::name[], NULL)})->{err},
 	qr/together with other changes/, 'the schema cannot be moved along with another one');
+for my $other (q{SELECT paxos_replicate('public')}, 'GRANT DELETE ON replicated.numbers TO app', q{SELECT nextval('replicated.tickets')})
+{
+	my $move = q{SELECT paxos_replicate('replicated')};
+	is($cluster->try(1, "BEGIN; $_; COMMIT")->{state}, '0A000', "refused: $_") for "$move; $other", "$other; $move";
+}
 $cluster->query(1, q{BEGIN; SELECT paxos_replicate('replicated'); ROLLBACK});
 is($cluster->query(2, q{INSERT INTO replicated."Or""ders" (note) VALUES ('still') RETURNING note}),
 	'still', 'a move that is rolled back leaves every node writable');
