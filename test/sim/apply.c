@@ -79,7 +79,8 @@ uint32_t row_of(struct world *w, const struct operation *operation)
 	if (operation->partition_length != 2 || operation->partition[0] != 'p')
 		world_fail(w, "S8", "an operation with a partition that no client named");
 	partition = (uint32_t) (operation->partition[1] - '0');
-	if (operation->kind == OPERATION_PUT || operation->kind == OPERATION_DELETE)
+	if (operation->kind == OPERATION_PUT || operation->kind == OPERATION_DELETE ||
+		operation->kind == OPERATION_CHECK)
 	{
 		if (operation->key_length != 3 || operation->key[0] != 'k')
 			world_fail(w, "S8", "an operation with a key that no client named");
@@ -192,6 +193,8 @@ static void execute(struct world *w, struct node *n, struct table *table, const 
 	while (command_next(&reader, &operation) == DECODE_OK)
 		if (operation_is_done(&operation, result->succeeded))
 			apply_operation(w, table, &operation, &reader.header, result);
+	if (result->succeeded)
+		primary_apply(w, table, &reader.header);
 	memory_remember_result(w, table, &reader, entry, result);
 }
 
@@ -233,11 +236,10 @@ static void apply_entry(struct world *w, struct node *n, struct table *table, co
 
 /* ---------------------------------------------------------------- transactions */
 
-static void commit(struct world *w, struct node *n, const struct table *table)
+void database_commit(struct world *w, struct node *n)
 {
 	struct database *db = &n->database;
 
-	db->table = *table;
 	if (rng_chance(&w->rng, 200))
 	{
 		/* The WAL writer came by. */
@@ -253,7 +255,7 @@ static void commit(struct world *w, struct node *n, const struct table *table)
 		db->unflushed[SIM_COMMITS - 1] = oldest;
 		db->n_unflushed--;
 	}
-	*db->unflushed[db->n_unflushed++] = *table;
+	*db->unflushed[db->n_unflushed++] = db->table;
 }
 
 /* T5: another's table is being loaded, or the log begins behind what the table lacks. */
@@ -302,7 +304,9 @@ void apply_run(struct world *w, struct node *n)
 	}
 	plog_release_reads(n->log);
 	model_check_table(w, n, &table);
-	commit(w, n, &table);
+	n->database.table = table;
+	database_commit(w, n);
+	primary_publish(w, n);
 	watchers_committed(w, n);
 	TRACE(&w->trace, "n%u applied through %u", n->id, table.applied);
 	paxos_applied(n->core, table.applied);

@@ -70,6 +70,9 @@ static void run_seed(struct job *job, uint64_t seed, uint64_t place)
 	job->totals.restored += w->n_restored;
 	job->totals.interrupted += w->n_interrupted;
 	job->totals.databases += w->n_databases;
+	job->totals.terms += w->n_terms;
+	job->totals.commits += w->n_commits;
+	job->totals.extensions += w->n_extensions;
 	for (int i = 0; i < SITUATIONS; i++)
 		job->totals.situations[i] += situation_was_reached(w, i);
 	world_free(w);
@@ -182,6 +185,9 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 		sum.restored += one->restored;
 		sum.interrupted += one->interrupted;
 		sum.databases += one->databases;
+		sum.terms += one->terms;
+		sum.commits += one->commits;
+		sum.extensions += one->extensions;
 		for (int k = 0; k < SITUATIONS; k++)
 			sum.situations[k] += one->situations[k];
 	}
@@ -197,6 +203,9 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 	printf("%" PRIu64 " trims; %" PRIu64 " tables fetched, %" PRIu64 " attempts interrupted; %" PRIu64
 		   " databases lost or set back\n",
 		   sum.trims, sum.restored, sum.interrupted, sum.databases);
+	printf("%" PRIu64 " terms of a primary, %" PRIu64 " commits acknowledged, %" PRIu64
+		   " leases extended by pulses\n",
+		   sum.terms, sum.commits, sum.extensions);
 	situations_report(sum.situations, sum.seeds);
 }
 

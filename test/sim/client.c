@@ -37,7 +37,8 @@ struct request *client_new_request(struct world *w, struct client *c)
 
 static void draw_rows(const struct world *w, struct client *c, struct request *request)
 {
-	uint32_t n = w->leases == NULL ? SIM_ROWS : SIM_KEYS; /* the others are leases */
+	uint32_t n =
+		w->leases == NULL && w->primary == NULL ? SIM_ROWS : SIM_KEYS; /* the others are leases or the term */
 
 	request->n_rows = request->kind == REQUEST_BATCH ? (uint32_t) rng_between(&c->rng, 1, SIM_BATCH_KEYS) : 1;
 	for (uint32_t i = 0; i < request->n_rows; i++)
@@ -76,7 +77,7 @@ static void draw_kind(struct world *w, struct client *c, struct request *request
 	else if (die < 95)
 		request->kind = REQUEST_BATCH;
 	else
-		request->kind = die < 98 ? REQUEST_CLEAR : REQUEST_CLEAR_ALL;
+		request->kind = die < 98 || w->primary != NULL ? REQUEST_CLEAR : REQUEST_CLEAR_ALL;
 	draw_rows(w, c, request);
 }
 
@@ -312,7 +313,7 @@ void request_answer(struct world *w, struct request *request, enum request_state
 		model_check_withdrawn(w, request);
 	if (outcome == REQUEST_VOID)
 		model_check_void(w, request);
-	if (outcome != REQUEST_FAILED)
+	if (outcome != REQUEST_FAILED && request->primary == NULL)
 		settle_later(w, c, request);
 	if (outcome == REQUEST_DONE)
 	{
@@ -331,7 +332,10 @@ void request_answer(struct world *w, struct request *request, enum request_state
 	if (c->request == request)
 	{
 		c->request = NULL;
-		world_schedule(w, pause, (struct event){.kind = EVENT_CLIENT, .a = c->id});
+		if (request->primary != NULL)
+			primary_answered(w, request);
+		else
+			world_schedule(w, pause, (struct event){.kind = EVENT_CLIENT, .a = c->id});
 	}
 }
 
@@ -384,7 +388,8 @@ static void enter_ring(struct world *w, struct client *c, struct request *reques
 	n->ring[n->n_ring++] = request->id;
 	if (!w->config.scripted && rng_chance(&c->rng, 50))
 		deadline = rng_below(&c->rng, deadline); /* a cancel */
-	world_schedule(w, deadline, (struct event){.kind = EVENT_DEADLINE, .a = request->id});
+	if (request->primary == NULL)
+		world_schedule(w, deadline, (struct event){.kind = EVENT_DEADLINE, .a = request->id});
 	if (!n->drain_scheduled)
 	{
 		n->drain_scheduled = true;
@@ -455,6 +460,20 @@ void client_submit(struct world *w, struct client *c, struct request *request)
 		  request->node, request->kind, request->rows[0], request->length, request->intent);
 	if (request->intent == 0 || !is_remembered(w, request))
 		enter_ring(w, c, request);
+}
+
+void client_submit_operations(struct world *w, struct client *c, struct request *request,
+							  const struct operation *operations, uint32_t n_operations)
+{
+	c->request = request;
+	request->length = (uint32_t) command_size(0, operations, n_operations);
+	request->bytes = malloc(request->length);
+	request->written_at = written_at(w, request);
+	command_encode(request->bytes, request->node, 0, request->written_at, "", 0, operations, n_operations);
+	finish_bytes(request);
+	TRACE(&w->trace, "client %u request %u at n%u: writes row %u", c->id, request->id, request->node,
+		  request->rows[0]);
+	enter_ring(w, c, request);
 }
 
 static void submit_read(struct world *w, struct client *c, struct request *request)

@@ -237,6 +237,19 @@ static bool holds(struct world *w, const struct model *m, const struct operation
 					get((const uint8_t *) o->operand + 1, 8));
 }
 
+static bool all_hold(struct world *w, const struct model *m, const uint8_t *p, uint32_t n_operations)
+{
+	struct operation o;
+
+	for (uint32_t i = 0; i < n_operations; i++)
+	{
+		p = parse_operation(p, &o);
+		if (!holds(w, m, &o))
+			return false;
+	}
+	return true;
+}
+
 static uint64_t execute(struct world *w, struct model *m, uint64_t slot, const uint8_t *bytes,
 						bool *succeeded)
 {
@@ -249,8 +262,7 @@ static uint64_t execute(struct world *w, struct model *m, uint64_t slot, const u
 	p += 1 + p[0];
 	n_operations = (uint32_t) get(p, 2);
 	p += 2;
-	parse_operation(p, &o); /* only the first one may have a precondition here */
-	*succeeded = holds(w, m, &o);
+	*succeeded = all_hold(w, m, p, n_operations);
 	for (uint32_t i = 0; *succeeded && i < n_operations; i++)
 	{
 		p = parse_operation(p, &o);
@@ -260,7 +272,7 @@ static uint64_t execute(struct world *w, struct model *m, uint64_t slot, const u
 			removed += clear(m, row_of(w, &o), SIM_KEYS);
 		else if (o.kind == OPERATION_DELETE)
 			removed += clear(m, row_of(w, &o), 1);
-		else
+		else if (o.kind != OPERATION_CHECK)
 			put(m, slot, &o, row_of(w, &o), written_at_us);
 	}
 	return removed;
@@ -376,6 +388,7 @@ static void fold_effect(struct world *w, struct model *m, uint64_t slot, const u
 	request->removed = execute(w, m, slot, bytes, &request->effect_succeeded);
 	m->executed[slot] = request;
 	leases_folded(w, request);
+	oracle_primary_folded(w, request);
 	if (request->intent != 0)
 		remember_id(w, m,
 					(struct remembered_id){.intent = request->intent,
@@ -495,6 +508,7 @@ void model_check_table(struct world *w, const struct node *n, const struct table
 	if (table_digest(table) != m->digests[table->applied])
 		world_fail(w, "S8", "n%u: rows or sessions at slot %u are not the fold of the chosen log", n->id,
 				   (unsigned) table->applied);
+	oracle_primary_table(w, n, table);
 }
 
 uint64_t model_floor(const struct model *m)

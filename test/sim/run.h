@@ -38,6 +38,9 @@ struct totals
 	uint64_t restored;
 	uint64_t interrupted;
 	uint64_t databases;
+	uint64_t terms;
+	uint64_t commits;
+	uint64_t extensions;
 	uint64_t situations[SITUATIONS]; /* seeds that reached each */
 };
 

@@ -9,6 +9,7 @@
  *	 apply.c	 one node's database: applies chosen entries, loses a suffix in a crash
  *	 client.c	 clients, and the request ring's states
  *	 leases.c	 holders and keepers of leases (S17, L8)
+ *	 primary.c	 terms and commits of primary mode (S19 to S22, L9 to L11); see primary.h
  *	 watchers.c	 every client keeps a copy of some keys by watching them (S18)
  *	 faults.c	 what goes wrong, and when
  *	 copies.c	 disks that are wiped, restored from an old copy, or run twice (F1, X1)
@@ -37,6 +38,7 @@
 #include "command/outcome.h"
 #include "paxos/paxos.h"
 #include "command/session.h"
+#include "command/term_lease.h"
 #include "base/state_hash.h"
 #include "rng.h"
 #include "situations.h"
@@ -62,6 +64,12 @@
 #define SIM_ID_REQUESTS 200
 /* After that many requests clients are slower, so that no seed takes long. */
 #define SIM_BUSY_REQUESTS 1500
+/* Theme "primary": sessions on each node, rows of the replicated schema, and parts of transactions in one seed. */
+#define SIM_SESSIONS 3
+#define SIM_SCHEMA_ROWS 5
+#define SIM_PARTS 2048
+/* The first client of the term keepers and sessions. */
+#define SIM_PRIMARY_CLIENT (SIM_CLIENTS + SIM_MACHINES + 1)
 
 /* A command carries its request's id in the lowest bits of its origin's clock. */
 #define SIM_REQUEST_BITS 20
@@ -117,18 +125,19 @@ enum final_shape
 /* What a seed draws besides, from streams of its own: as bits. */
 enum theme
 {
-	THEME_FAR = 1,        /* steady long round trips, short heartbeats */
-	THEME_DEPOSED = 2,    /* reads of all levels at whoever led */
-	THEME_LONG = 4,       /* transfers of many segments, beside trims */
-	THEME_SPOTS = 8,      /* two bad places in a log */
-	THEME_LARGE = 16,     /* commands of megabytes */
-	THEME_MEMBERS = 32,   /* even numbers of voters, learners */
-	THEME_STARTS = 64,    /* starts that die */
-	THEME_SCRUB = 128,    /* bits flip beneath a running node, which reads its old log again */
-	THEME_CHANGES = 256,  /* members come and go */
-	THEME_SYNCS = 512,    /* what is written while a sync is under way waits for the next one */
-	THEME_LEASES = 1024,  /* some clients hold leases, and each node has a keeper, which ends them */
-	THEME_DECLARED = 2048 /* members come and go as they are declared */
+	THEME_FAR = 1,         /* steady long round trips, short heartbeats */
+	THEME_DEPOSED = 2,     /* reads of all levels at whoever led */
+	THEME_LONG = 4,        /* transfers of many segments, beside trims */
+	THEME_SPOTS = 8,       /* two bad places in a log */
+	THEME_LARGE = 16,      /* commands of megabytes */
+	THEME_MEMBERS = 32,    /* even numbers of voters, learners */
+	THEME_STARTS = 64,     /* starts that die */
+	THEME_SCRUB = 128,     /* bits flip beneath a running node, which reads its old log again */
+	THEME_CHANGES = 256,   /* members come and go */
+	THEME_SYNCS = 512,     /* what is written while a sync is under way waits for the next one */
+	THEME_LEASES = 1024,   /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_DECLARED = 2048, /* members come and go as they are declared */
+	THEME_PRIMARY = 4096   /* one node holds the term, and its sessions commit through the log */
 };
 
 struct sim_config
@@ -254,6 +263,7 @@ enum event_kind
 	EVENT_RETIRE,   /* a node that left the cluster is wiped */
 	EVENT_FETCH,    /* a node that is behind looks for a source */
 	EVENT_SNAPSHOT, /* a: serial: the next step of that one */
+	EVENT_PRIMARY,  /* a: process; b: when its turn was due */
 	EVENT_PHASE
 };
 
@@ -316,6 +326,7 @@ struct request
 	uint64_t lease;
 	uint64_t condition_number;
 	uint8_t condition;
+	struct primary_command *primary; /* primary.c's; NULL: none of its commands */
 	uint32_t n_rows;
 	uint32_t rows[SIM_BATCH_KEYS]; /* partition * SIM_KEYS + key; CLEAR: partition * SIM_KEYS */
 	uint8_t *bytes;                /* the command, until it is resolved or its node dies (X2) */
@@ -415,6 +426,14 @@ enum snapshot_step
 	STEP_TRIM
 };
 
+/* The replicated schema of theme "primary". */
+struct schema
+{
+	uint32_t values[SIM_SCHEMA_ROWS];
+	uint32_t sequence;
+	uint64_t queue[SIM_PARTS / 64]; /* M5: a bit for each chosen part, in the order of slots */
+};
+
 /* What one transaction leaves behind. */
 struct table
 {
@@ -424,6 +443,7 @@ struct table
 	struct table_row rows[SIM_ROWS];
 	struct session_table sessions;
 	struct memory memory;
+	struct schema schema;
 };
 
 /* What apply found out about one entry. */
@@ -615,6 +635,7 @@ struct packet
 	uint64_t generation;
 	bool formation;
 	struct formation_message *formation_message;
+	struct term_pulse pulse; /* if its term is not 0, there is no message */
 	struct paxos_message message;
 	struct paxos_entry entries[];
 };
@@ -650,6 +671,7 @@ enum phase
 
 struct oracle;
 struct leases;
+struct primary;
 struct watchers;
 
 /* ---------------------------------------------------------------- configurations */
@@ -717,9 +739,11 @@ struct world
 	struct rng change_rng; /* changes of the members */
 	struct declarations declarations;
 	struct backup *backup;
-	struct client clients[SIM_CLIENTS + SIM_MACHINES + 1]; /* the last ones, by node, are keepers of leases */
+	/* Ordinary ones; then keepers of leases, by node; then term keepers and sessions. */
+	struct client clients[SIM_PRIMARY_CLIENT + SIM_NODES * (1 + SIM_SESSIONS)];
 	struct watchers *watchers;
 	struct leases *leases;     /* NULL: there are none */
+	struct primary *primary;   /* NULL: not in primary mode */
 	struct request **requests; /* by id - 1 */
 	uint64_t n_requests;
 	uint64_t requests_capacity;
@@ -747,6 +771,9 @@ struct world
 	uint64_t n_databases;   /* emptied, or old copies, or changed */
 	uint64_t n_joined;      /* empty servers that became members */
 	uint64_t n_retired;     /* nodes wiped because they had left */
+	uint64_t n_terms;       /* claims that were chosen */
+	uint64_t n_commits;     /* acknowledged by a primary */
+	uint64_t n_extensions;  /* of a lease, by pulses */
 	uint64_t situations;    /* a bit for each enum situation that was reached */
 	sim_time phase_began;
 	sim_time disturbed_at; /* when last something changed that an election depends on */
@@ -854,6 +881,7 @@ void net_free(struct world *w);
 /* from: the machine. */
 void net_send_message(struct world *w, uint32_t from, const struct paxos_message *message);
 void net_send_formation(struct world *w, uint32_t from, const struct formation_message *message);
+void net_send_pulse(struct world *w, uint32_t from, const struct term_pulse *pulse);
 void net_deliver(struct world *w, struct packet *packet);
 void net_free_packet(struct packet *packet);
 void net_try_connect(struct world *w, uint32_t a, uint32_t b);
@@ -957,6 +985,8 @@ bool snapshot_finish_at_start(struct world *w, struct node *n);
 
 /* apply.c */
 void apply_schedule(struct world *w, struct node *n);
+/* Its table is as a transaction has left it, which a crash may still lose. */
+void database_commit(struct world *w, struct node *n);
 /* What is committed is durable. */
 void database_flush(struct database *database);
 /* Faults: somebody changes a row; the node stops applying until it has another's table. */
@@ -1006,6 +1036,9 @@ void client_deadline(struct world *w, struct request *request);
 /* A request at the client's node, and a write that its caller has drawn. */
 struct request *client_new_request(struct world *w, struct client *c);
 void client_submit(struct world *w, struct client *c, struct request *request);
+/* The same with these operations, and no deadline: its caller gives up through client_deadline(). */
+void client_submit_operations(struct world *w, struct client *c, struct request *request,
+							  const struct operation *operations, uint32_t n_operations);
 void request_answer(struct world *w, struct request *request, enum request_state outcome);
 /* The ring of a node: number and propose what the core takes. */
 void ring_drain(struct world *w, struct node *n);
@@ -1046,6 +1079,25 @@ void leases_keep(struct world *w, struct client *c);
 /* That request took effect in the chosen log. */
 void leases_folded(struct world *w, const struct request *request);
 void leases_check_ended(struct world *w, const struct table *table);
+
+/* primary.c, primary_term.c, primary_commit.c */
+void primary_init(struct world *w);
+void primary_node_begins(struct world *w, struct node *n);
+void primary_node_died(struct world *w, const struct node *n);
+void primary_event(struct world *w, const struct event *event);
+void primary_receive(struct world *w, struct node *n, const struct term_pulse *pulse);
+void primary_answered(struct world *w, const struct request *request);
+/* Apply executes a command whose preconditions hold; and the node's table has changed. */
+void primary_apply(struct world *w, struct table *table, const struct entry_header *header);
+void primary_publish(struct world *w, struct node *n);
+/* M8: ends the node's term, and returns whether its tables may be replaced now. */
+bool primary_stop_writing(struct world *w, struct node *n);
+
+/* oracle_primary.c */
+void oracle_primary_folded(struct world *w, const struct request *request);
+void oracle_primary_table(struct world *w, const struct node *n, const struct table *table);
+void oracle_primary_steady(struct world *w);
+void oracle_primary_converged(struct world *w, const struct node *n);
 
 /* faults.c */
 void faults_init(struct world *w);

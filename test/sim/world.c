@@ -146,6 +146,7 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 	for (uint32_t i = 0; i < w->config.n_clients; i++)
 		client_init(w, i);
 	leases_init(w);
+	primary_init(w);
 	faults_init(w);
 	changes_init(w);
 	world_enter_phase(w, PHASE_CHAOS);
@@ -168,11 +169,13 @@ void world_free(struct world *w)
 	{
 		free(w->requests[i]->bytes);
 		free(w->requests[i]->kept);
+		free(w->requests[i]->primary);
 		free(w->requests[i]);
 	}
 	oracle_free(w->oracle);
 	watchers_free(w);
 	leases_free(w);
+	free(w->primary);
 	free(w->requests);
 	free(w->intents);
 	free(w->heap);
@@ -390,6 +393,9 @@ static void dispatch(struct world *w, const struct event *event)
 		case EVENT_FLAP:
 			if (w->phase == PHASE_CHAOS)
 				net_flap_event(w, (uint32_t) event->a, (uint32_t) event->b, event->c != 0);
+			break;
+		case EVENT_PRIMARY:
+			primary_event(w, event);
 			break;
 		case EVENT_PHASE:
 			end_phase(w);

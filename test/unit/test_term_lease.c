@@ -97,6 +97,23 @@ static void test_pulses(void)
 	   "a primary that hears no echo delays its successor only once");
 }
 
+static void test_late_echoes(void)
+{
+	struct term_pulse late[2];
+
+	start();
+	(void) send_pulses(START_MS + 600);
+	for (uint32_t i = 0; i < 2; i++)
+	{
+		(void) receive(&sent[i], START_MS + 610, &late[i]);
+		echo(i, START_MS + 610);
+	}
+	is_u64(send_pulses(START_MS + 1200), 2, "the next round begins when half a timeout is left again");
+	for (uint32_t i = 0; i < 2; i++)
+		(void) receive(&late[i], START_MS + 1210, &sent[i]);
+	is_u64(lease_end(), 2200, "echoes of the last round do not count for it");
+}
+
 static void test_ends(void)
 {
 	uint64_t ms = 0;
@@ -140,6 +157,7 @@ static void test_leading(void)
 int main(void)
 {
 	test_pulses();
+	test_late_echoes();
 	test_ends();
 	test_leading();
 	return done();
