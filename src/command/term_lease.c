@@ -153,8 +153,8 @@ bool term_is_drained(struct term_keeper *keeper, uint64_t now_ms, uint64_t limit
 }
 
 /*
- * A transfer of leadership is a reconfiguration, in which every consensus worker waits for its disk several times and sends
- * and echoes no pulse.  On a slow log, that would cause the failover that it is meant to prevent.
+ * A transfer of leadership is a reconfiguration, which holds up renewals and commits for several flushes on every node.  On a
+ * slow log, that could cause the failover that it is meant to prevent.
  */
 bool term_should_ask_to_lead(struct term_keeper *keeper, uint64_t now_ms)
 {

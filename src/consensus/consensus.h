@@ -19,6 +19,8 @@
  *	 damage.c			a log found damaged at the start
  *	 find_log.c			the log is not where it should be
  *	 open_log.c			the log is found and read
+ *	 blocking_flush.c	flushes that the log waits for
+ *	 pulses.c			the primary's lease is extended without a disk (M2)
  *	 credentials.c		the secret that the nodes share, and this one's certificate
  *	 dormant.c			a node that can't take part
  *	 snapshot.c			tables on their way (T5; consensus/snapshot.h has its other files)
@@ -107,6 +109,7 @@ typedef struct ConsensusWorker
 	int sync_fd;          /* readable when a sync has ended; -1: each is waited for */
 	uint64 sync_begun_ms; /* of the one under way; 0: none is */
 	bool sync_overdue;
+	bool is_in_inbox; /* a callback of the transport may be running */
 	/* clients of this node wait until apply has reached it */
 	uint64 awaited_slot;
 	/* when to wake apply for entries that no client of this node waits for; 0: there are none */
@@ -477,6 +480,14 @@ extern void report_member(ConsensusWorker *consensus);
 
 extern void primary_workers_step(ConsensusWorker *consensus);
 extern uint64 primary_workers_next_deadline(ConsensusWorker *consensus);
+
+/* ---- blocking_flush.c */
+
+/* Returns the file calls of a sync thread, changed so that pulses go on while the log waits for a flush. */
+extern const struct file_ops *blocking_flush_wrap(ConsensusWorker *consensus, const struct file_ops *thread);
+/* What else has arrived meanwhile, which must be delivered before the transport is polled again. */
+extern bool blocking_flush_has_held(void);
+extern void blocking_flush_deliver(const struct transport_callbacks *callbacks);
 
 /* ---- pulses.c */
 

@@ -96,5 +96,8 @@ void inbox_poll(ConsensusWorker *consensus)
 		.on_stream_end = on_stream_end,
 	};
 
+	consensus->is_in_inbox = true;
+	blocking_flush_deliver(&callbacks);
 	transport_poll(consensus->transport, consensus->now_ms, &callbacks);
+	consensus->is_in_inbox = false;
 }

@@ -185,6 +185,8 @@ void open_log(ConsensusWorker *consensus)
 		file_ops = file_ops_posix();
 		consensus->sync_fd = -1;
 	}
+	else
+		file_ops = blocking_flush_wrap(consensus, file_ops);
 	for (;;)
 	{
 		code = plog_open(&consensus->log, consensus->log_directory, file_ops, &consensus->log_options,

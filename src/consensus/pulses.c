@@ -23,6 +23,13 @@ static void unlock_lease(const struct term_lease *lease, uint64 now)
 	primary_unlock_lease();
 }
 
+/* These are no stalls that are about to end, so another node should take over without delay. */
+static bool has_failed(const ConsensusWorker *consensus)
+{
+	return consensus->admission == ADMIT_DISK_FULL || consensus->admission == ADMIT_APPLY_STOPPED ||
+		   consensus->admission == ADMIT_DIVERGED;
+}
+
 void pulses_step(ConsensusWorker *consensus)
 {
 	struct term_pulse out[PAXOS_MAX_MEMBERS];
@@ -30,6 +37,12 @@ void pulses_step(ConsensusWorker *consensus)
 	uint64 now;
 	uint32 n;
 
+	if (has_failed(consensus))
+	{
+		due_ms = UINT64_MAX;
+		seen_until_ms = 0;
+		return;
+	}
 	if (consensus->core == NULL || (seen_until_ms == pg_atomic_read_u64(&primary_board->valid_until_ms) &&
 									(due_ms == UINT64_MAX || boot_clock_ms() < due_ms)))
 		return;

@@ -221,7 +221,7 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	uint64 deadline = UINT64_MAX;
 
 	if (consensus->transport != NULL)
-		deadline = transport_next_deadline(consensus->transport);
+		deadline = blocking_flush_has_held() ? 0 : transport_next_deadline(consensus->transport);
 	if (consensus->core == NULL && !formation_alone(&consensus->formation))
 		deadline = Min(deadline, consensus->now_ms + 100);
 	if (consensus->core != NULL)

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Primary;
+use PostgreSQL::Test::Utils ();
 use Test::More;
 
 my $cluster = PaxosKV::Primary->new(links => 1, faults => [ 1 .. 3 ]);
@@ -32,20 +33,32 @@ sub lock_holder
 
 sub advisory_locks { return $cluster->query($primary, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 1"); }
 
-set_timeout(2000);
+set_timeout(3000);
 
 subtest 'all disks stall' => sub {
 	my ($holder, $writer) = (lock_holder(), $cluster->patient_client($primary));
 	my $term = term($primary);
 	stall('sync hold pgsql_tmp_log/segment');
 	$writer->send("INSERT INTO journal VALUES ('stalled')");
-	is($holder->ask('SELECT pg_sleep(5)')->{state}, '00000', 'a session outlasts more than two timeouts');
+	is($holder->ask('SELECT pg_sleep(6.5)')->{state}, '00000', 'a session outlasts more than two timeouts');
 	is($holder->ask("SELECT count(*) FROM journal WHERE note = 'stalled'")->{value}, 0, '... and reads, while a COMMIT waits');
 	stall();
 	is($writer->await->{state}, '00000', 'the COMMIT succeeds when the disks are back');
 	is($holder->ask('SELECT pg_advisory_unlock(1)')->{value}, 't', 'the session has kept its advisory lock');
 	is(join(' ', map { $cluster->query($_, 'SELECT paxos_sync()') && term($_) } $cluster->ids),
 		"$term $term $term", 'the term is the same');
+};
+
+# The log cannot go on without this flush, so the consensus worker waits for it outside its main loop.
+subtest 'all disks stall while the log begins a new segment' => sub {
+	my ($holder, $writer) = (lock_holder(), $cluster->patient_client($primary));
+	my $term = term($primary);
+	stall('sync hold .new');
+	$writer->send("SELECT paxos_put('large', repeat('x', 2200000))");
+	is($holder->ask('SELECT pg_sleep(3.5)')->{state}, '00000', 'a session outlasts a timeout');
+	stall();
+	is($writer->await->{state}, '00000', 'the write succeeds when the disks are back');
+	is($holder->ask('SELECT pg_advisory_unlock(1)')->{value} . term($primary), "t$term", 'the term and the lock are kept');
 };
 
 subtest 'the primary is cut off' => sub {
@@ -56,6 +69,20 @@ subtest 'the primary is cut off' => sub {
 	isnt($holder->ask('SELECT count(*) FROM journal')->{state}, '00000', 'its sessions have ended when another node takes over');
 	$cluster->cut;
 	$primary = $cluster->primary(not => $primary);
+};
+
+subtest 'the primary\'s disk is full' => sub {
+	my ($full, $other) = ($primary, $cluster->secondaries);
+	my $offset = -s $cluster->node($full)->logfile;
+	$cluster->fault($full, 'grow ENOSPC pgsql_tmp_log/');
+	$cluster->query($other, "SELECT paxos_put('large', repeat('y', 2200000))");
+	$cluster->wait_for('another primary', sub { my $id = $cluster->term_holder($other); $id != 0 && $id != $full });
+	like(
+		PostgreSQL::Test::Utils::slurp_file($cluster->node($full)->logfile, $offset),
+		qr/term as primary: it could not be renewed in time/,
+		'that is no stall, so pulses do not delay the failover');
+	$cluster->fault($full);
+	$primary = $cluster->primary(not => $full);
 };
 
 subtest 'the disks do not come back' => sub {
