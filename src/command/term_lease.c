@@ -74,6 +74,11 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 		   term_last_heard_ms(keeper, lease) + keys->timeout_ms + (facts->leads ? 0 : FOLLOWER_DELAY_MS);
 }
 
+static bool wants_transfer(const struct term_facts *facts)
+{
+	return facts->keys.successor != 0 && facts->keys.successor != facts->node_id;
+}
+
 static enum term_action hold(const struct term_keeper *keeper, const struct term_lease *lease,
 							 const struct term_facts *facts)
 {
@@ -89,9 +94,7 @@ static enum term_action hold(const struct term_keeper *keeper, const struct term
 		return TERM_RELEASE_NEEDS_COPY;
 	if (facts->now_ms >= keeper->renewed_ms + lease->timeout_ms / RENEWALS_PER_TIMEOUT)
 		return TERM_RENEW;
-	if (facts->keys.successor != 0 && facts->keys.successor != facts->node_id)
-		return TERM_TRANSFER;
-	return TERM_WAIT;
+	return wants_transfer(facts) ? TERM_TRANSFER : TERM_WAIT;
 }
 
 enum term_action term_decide(struct term_keeper *keeper, struct term_lease *lease,
@@ -105,6 +108,9 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 		return should_claim(keeper, lease, facts) ? TERM_CLAIM : TERM_WAIT;
 	if (facts->now_ms > keeper->renewed_ms + 2 * (uint64_t) lease->timeout_ms / RENEWALS_PER_TIMEOUT)
 		keeper->calm_ms = facts->now_ms + CALM_TIMEOUTS * (uint64_t) lease->timeout_ms;
+	/* A later request can name the primary itself, and so withdraw a transfer. */
+	if (!wants_transfer(facts))
+		keeper->drain_until_ms = 0;
 	return hold(keeper, lease, facts);
 }
 

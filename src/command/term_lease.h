@@ -68,10 +68,10 @@ struct term_facts
 struct term_keeper
 {
 	struct term_keys keys;
-	uint64_t changed_ms; /* when the term or its last renewal was seen to change */
-	uint64_t renewed_ms; /* when the last renewal that was chosen had been submitted */
-	uint64_t drain_until_ms;
-	uint64_t calm_ms; /* until then, the log counts as slow */
+	uint64_t changed_ms;     /* when the term or its last renewal was seen to change */
+	uint64_t renewed_ms;     /* when the last renewal that was chosen had been submitted */
+	uint64_t drain_until_ms; /* 0 unless a transfer is waiting for open transactions; if 0, admit writers */
+	uint64_t calm_ms;        /* until then, the log counts as slow */
 	int lead_attempts;
 };
 

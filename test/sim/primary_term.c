@@ -217,6 +217,8 @@ static void decide(struct world *w, struct node *n, struct server *server)
 	if (server->facts.keys.alive != server->keeper.keys.alive)
 		server->progress_at = w->now;
 	action = term_decide(&server->keeper, &server->lease, &server->facts);
+	if (server->keeper.drain_until_ms == 0)
+		server->is_draining = false;
 	switch (action)
 	{
 		case TERM_WAIT:

@@ -141,6 +141,14 @@ static void test_ends(void)
 	is_u64(lease_end(), 600, "a shorter timeout applies before its renewal is submitted");
 }
 
+static void test_withdrawn_transfer(void)
+{
+	start();
+	ok(!term_is_drained(&nodes[1].keeper, START_MS, 5000, true), "a transfer waits for open transactions");
+	(void) decide(1, START_MS + 25);
+	is_u64(nodes[1].keeper.drain_until_ms, 0, "once it is no longer requested, writers are admitted again");
+}
+
 static void test_leading(void)
 {
 	struct term_keeper *keeper = &nodes[1].keeper;
@@ -159,6 +167,7 @@ int main(void)
 	test_pulses();
 	test_late_echoes();
 	test_ends();
+	test_withdrawn_transfer();
 	test_leading();
 	return done();
 }

@@ -368,6 +368,8 @@ static void take_turn(Keeper *keeper)
 	primary_unlock_lease();
 	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
 		primary_wake(PRIMARY_REPLAY);
+	if (term != 0 && keeper->state.drain_until_ms == 0)
+		pg_atomic_write_u32(&primary_board->is_draining, 0);
 	act(keeper, action, term);
 	blockers_cancel(&view, heard_ms);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
