@@ -6,6 +6,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
@@ -28,6 +29,9 @@
 #include "catalog/store_tables.h"
 #include "replicated/table.h"
 #include "shared/settings.h"
+
+/* A prime, with which the common types have places of their own. */
+#define BUILTIN_TYPES_CACHED 83
 
 /* ---------------------------------------------------------------- which tables */
 
@@ -130,27 +134,58 @@ static bool needs_settings(Oid type)
 	}
 }
 
+static void fill_functions(ReplicatedColumn *column, Oid type)
+{
+	Oid output;
+	Oid input;
+	bool is_varlena;
+
+	getTypeOutputInfo(type, &output, &is_varlena);
+	getTypeInputInfo(type, &input, &column->input_type);
+	fmgr_info(output, &column->output);
+	fmgr_info(input, &column->input);
+}
+
+/* Every commit opens its tables, however many columns they have.  Built-in types never change, so their lookups are cached. */
+static void fill_builtin_functions(ReplicatedColumn *column, Oid type)
+{
+	static struct
+	{
+		Oid type;
+		ReplicatedColumn functions;
+	} cache[BUILTIN_TYPES_CACHED];
+	int i = (int) (type % BUILTIN_TYPES_CACHED);
+
+	if (cache[i].type != type)
+	{
+		cache[i].type = InvalidOid;
+		fill_functions(&cache[i].functions, type);
+		cache[i].type = type;
+	}
+	column->input_type = cache[i].functions.input_type;
+	fmgr_info_copy(&column->output, &cache[i].functions.output, CurrentMemoryContext);
+	fmgr_info_copy(&column->input, &cache[i].functions.input, CurrentMemoryContext);
+}
+
 /*
  * A domain is read and written as its base type.  Its constraints held on the origin, and checking them again
  * at another time could fail on some nodes only (W12).
  */
 static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 {
-	Oid type;
-	Oid output;
-	Oid input;
-	bool is_varlena;
+	Oid type = attribute->atttypid;
 
 	column->number = attribute->attnum;
 	column->modifier = attribute->atttypmod;
-	type = getBaseTypeAndTypmod(attribute->atttypid, &column->modifier);
+	if (type >= FirstGenbkiObjectId)
+		type = getBaseTypeAndTypmod(type, &column->modifier);
 	column->is_text = type == TEXTOID || type == VARCHAROID;
 	column->is_plain = !needs_settings(type) && column->modifier < 0;
 	column->exact_output = exact_output_of(type);
-	getTypeOutputInfo(type, &output, &is_varlena);
-	getTypeInputInfo(type, &input, &column->input_type);
-	fmgr_info(output, &column->output);
-	fmgr_info(input, &column->input);
+	if (type < FirstGenbkiObjectId)
+		fill_builtin_functions(column, type);
+	else
+		fill_functions(column, type);
 }
 
 bool replicated_index_is_plain(Relation index)
