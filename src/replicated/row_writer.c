@@ -16,6 +16,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -297,6 +298,8 @@ void rewrite_table(Oid table, bool with_rows)
 	}
 	new = make_new_heap(table, old->rd_rel->reltablespace, old->rd_rel->relam, persistence,
 						AccessExclusiveLock);
+	/* The swap expects this lock, which older minor versions do not take when they create the heap. */
+	LockRelationOid(new, AccessExclusiveLock);
 	if (with_rows)
 		copy_rows(old, new);
 	table_close(old, NoLock);
