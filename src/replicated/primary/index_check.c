@@ -8,6 +8,7 @@
 
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
@@ -39,6 +40,31 @@ struct IndexCheck
 	MemoryContext memory;
 	int settings; /* pinned as in replay */
 };
+
+static bool is_rehearsing = false;
+
+void rehearse_replay(void (*run)(void *), void *argument)
+{
+	bool was_rehearsing = is_rehearsing;
+	bool was_read_only = XactReadOnly;
+
+	is_rehearsing = XactReadOnly = true;
+	PG_TRY();
+	{
+		run(argument);
+	}
+	PG_FINALLY();
+	{
+		is_rehearsing = was_rehearsing;
+		XactReadOnly = was_read_only;
+	}
+	PG_END_TRY();
+}
+
+bool is_rehearsing_replay(void)
+{
+	return is_rehearsing;
+}
 
 static bool is_interpreted(Oid function, void *unused)
 {
@@ -162,9 +188,9 @@ void index_check_end(IndexCheck *check)
 	replicated_unpin_settings(check->settings);
 }
 
-void index_check_sample(Oid id)
+static void check_first_row(void *argument)
 {
-	Relation table = table_open(id, AccessShareLock);
+	Relation table = argument;
 	IndexCheck *check = index_check_begin(table);
 
 	if (check != NULL)
@@ -178,5 +204,12 @@ void index_check_sample(Oid id)
 		ExecDropSingleTupleTableSlot(row);
 		table_endscan(scan);
 	}
+}
+
+void index_check_sample(Oid id)
+{
+	Relation table = table_open(id, AccessShareLock);
+
+	rehearse_replay(check_first_row, table);
 	table_close(table, NoLock);
 }

@@ -11,6 +11,10 @@
 
 typedef struct IndexCheck IndexCheck;
 
+/* Calls "run", during which users' functions can neither write nor run utility statements, as they cannot during replay. */
+extern void rehearse_replay(void (*run)(void *), void *argument);
+extern bool is_rehearsing_replay(void);
+
 /* Returns NULL if no index of the table calls a function that is written in SQL or a procedural language. */
 extern IndexCheck *index_check_begin(Relation table);
 /* Raises the error that would stop replay of the row.  This and the next function accept NULL. */

@@ -497,11 +497,15 @@ static void send_taken_notes(RowNote *notes, int n)
 		replicated_unpin_settings(settings);
 }
 
+static void send_taken(void *n)
+{
+	send_taken_notes(primary_notes.notes + primary_notes.n, *(int *) n);
+}
+
 void send_changes(bool all_triggers_fired)
 {
 	MemoryContext memory;
 	MemoryContext context;
-	bool was_read_only = XactReadOnly;
 	int n;
 
 	if (primary_notes.n == 0)
@@ -512,11 +516,9 @@ void send_changes(bool all_triggers_fired)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/*
 	 * Checking a value can run a user's function, in a domain's constraint.  If that wrote rows, their notes would overwrite the
-	 * taken ones.  An abort restores the flag.
+	 * taken ones.
 	 */
-	XactReadOnly = true;
-	send_taken_notes(primary_notes.notes + primary_notes.n, n);
-	XactReadOnly = was_read_only;
+	rehearse_replay(send_taken, &n);
 	PopActiveSnapshot();
 	MemoryContextSwitchTo(context);
 	MemoryContextDelete(memory);
@@ -575,10 +577,14 @@ void send_all_rows(StepSink sink, Oid id)
 	replicated_close(table);
 }
 
+static void spool_all_rows(void *table)
+{
+	send_all_rows(spool_write, *(Oid *) table);
+}
+
 void send_contents(Oid table)
 {
 	int settings = replicated_pin_settings();
-	bool was_read_only = XactReadOnly;
 	int kept = 0;
 
 	/* These were made by the current statement: earlier ones were sent before it began. */
@@ -588,9 +594,7 @@ void send_contents(Oid table)
 	primary_notes.n = kept;
 	replicated_limit_stack();
 	PushActiveSnapshot(GetLatestSnapshot());
-	XactReadOnly = true;
-	send_all_rows(spool_write, table);
-	XactReadOnly = was_read_only;
+	rehearse_replay(spool_all_rows, &table);
 	PopActiveSnapshot();
 	replicated_unpin_settings(settings);
 }

@@ -25,6 +25,7 @@
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
+#include "replicated/primary/index_check.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/sequences.h"
@@ -384,13 +385,18 @@ static void check_other_statement(const Node *statement)
 }
 
 /* Users' functions can run during replay.  What they changed would be changed on this node alone (M16). */
+static bool is_allowed_in_replay(const Node *statement)
+{
+	return IsA(statement, VariableSetStmt) || IsA(statement, VariableShowStmt) || IsA(statement, DoStmt) ||
+		   IsA(statement, CallStmt);
+}
+
 static void check_statement_in_replay(const Node *statement)
 {
 	bool is_expected = replay_expects_statement;
 
 	replay_expects_statement = false;
-	if (!is_expected && !IsA(statement, VariableSetStmt) && !IsA(statement, VariableShowStmt) &&
-		!IsA(statement, DoStmt) && !IsA(statement, CallStmt))
+	if (!is_expected && !is_allowed_in_replay(statement))
 		(void) term_begin_write("run a utility statement in a function");
 }
 
@@ -406,6 +412,10 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 	term_check_session();
 	if (worker_kind == WORKER_SCHEMA_REPLAY && !is_part_of_other)
 		check_statement_in_replay(statement);
+	if (is_rehearsing_replay() && !is_allowed_in_replay(statement))
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+						errmsg("cannot run a utility statement in a function that other nodes have to call"),
+						errhint("Remove the statement from the function of the index or domain.")));
 	/* ROLLBACK may run in an aborted transaction, where catalogs cannot be read. */
 	if (is_part_of_other || worker_kind != WORKER_OTHER ||
 		(IsA(statement, TransactionStmt) && !starts_transaction))

@@ -230,6 +230,20 @@ for my $sql ('INSERT INTO rebuilt VALUES (1)', 'CREATE INDEX ON renamed (id) WHE
 		qr/helper\(integer\) does not exist.*Qualify the names/s, "an index function that needs the writer's search_path: $sql");
 }
 $cluster->as_app('ALTER FUNCTION unqualified SET search_path = open; INSERT INTO rebuilt VALUES (1)');
+for my $action ('ANALYZE public.keyless', 'INSERT INTO public.keyless DEFAULT VALUES', 'SELECT FROM public.renamed FOR SHARE')
+{
+	$cluster->as_app(<<SQL);
+CREATE FUNCTION act() RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE ''$action''; END';
+CREATE FUNCTION acts(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT \$1 FROM public.act()';
+CREATE TABLE acted (a int);
+SQL
+	for my $sql ('CREATE INDEX ON acted (acts(a)); INSERT INTO acted VALUES (1)', 'INSERT INTO acted VALUES (1); CREATE INDEX ON acted (acts(a))')
+	{
+		like($cluster->try_as_app("BEGIN; $sql; COMMIT")->{err}, qr/function that other nodes have to call|read-only transaction/,
+			"an index function that runs $action: $sql");
+	}
+	$cluster->as_app('DROP TABLE acted; DROP FUNCTION acts, act');
+}
 ok($cluster->try($cluster->primary, 'GRANT USAGE ON SCHEMA pg_toast TO app')->{ok}, 'privileges on TOAST tables are local');
 $cluster->as_app(<<'SQL');
 CREATE FUNCTION writes() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.keyless DEFAULT VALUES; RETURN true; END';
@@ -237,6 +251,8 @@ CREATE DOMAIN noisy AS int CHECK (writes());
 CREATE TABLE with_domain (a noisy[]);
 SQL
 is($cluster->try_as_app("INSERT INTO with_domain VALUES ('{1}')")->{state}, '25006', 'no rows are written while a COMMIT reads its rows');
+$cluster->as_app("CREATE OR REPLACE FUNCTION writes() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN NOTIFY noise; RETURN true; END'");
+is($cluster->try_as_app("INSERT INTO with_domain VALUES ('{1}')")->{state}, '25006', '... and no utility statement runs, which would stop replay');
 like($cluster->try($cluster->primary, 'CREATE DATABASE second')->{err}, qr/cannot replicate a new database/, 'a database is refused');
 
 for my $sql (
