@@ -13,6 +13,7 @@
 #include "catalog/dependency.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
+#include "commands/sequence.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
@@ -101,6 +102,8 @@ void snapshot_unlock_created(void)
 	}
 	pfree(locks->locks);
 	pfree(locks);
+	/* The cache remembers which sequences this transaction has locked, and would not lock them again. */
+	ResetSequenceCaches();
 }
 
 /* ---------------------------------------------------------------- DDL history */
