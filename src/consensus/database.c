@@ -106,6 +106,16 @@ static void finish_restore(ConsensusWorker *consensus, uint64 slot)
 	status_refresh(consensus, true);
 }
 
+/*
+ * A node that has diverged may be loading a snapshot of the very slot that it has applied.  The load would have ended the
+ * divergence, so a database that is still marked has its old rows.
+ */
+static bool has_loaded(const ConsensusWorker *consensus, uint64 applied)
+{
+	return applied == consensus->state.restoring &&
+		   (pg_atomic_read_u32(&paxos_shared->state.diverged) == 0 || consensus->state.paxos.end < applied);
+}
+
 /* Its transaction never committed: the database is what it was before. */
 static void forget_restore(ConsensusWorker *consensus)
 {
@@ -166,7 +176,7 @@ void database_check(ConsensusWorker *consensus)
 		refuse_foreign_database(consensus);
 	if (ready && consensus->state.restoring != 0)
 	{
-		if (applied == consensus->state.restoring)
+		if (has_loaded(consensus, applied))
 			finish_restore(consensus, applied);
 		else
 			forget_restore(consensus);

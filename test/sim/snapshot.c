@@ -470,6 +470,9 @@ bool snapshot_finish_at_start(struct world *w, struct node *n)
 	n->only_recovered = false;
 	if (n->database.table.applied != slot)
 		return give_up_at_start(w, n);
+	/* A load would have ended the divergence, so these are the old rows, which happen to be of the same slot. */
+	if (n->database.diverged && n->log_state.paxos.end >= slot)
+		return give_up_at_start(w, n);
 	TRACE(&w->trace, "n%u finishes installing the table as of slot %u", n->id, slot);
 	database_flush(&n->database); /* apply may have come to that slot by itself */
 	oracle_trims(w, n, slot + 1);
