@@ -19,43 +19,34 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "protect/protect.h"
 #include "replicated/preempt.h"
+#include "replicated/primary/objects.h"
 #include "replicated/table.h"
 #include "shared/snapshot.h"
 #include "shared/workers.h"
 
-/* The relation that keeps a table's long values; InvalidOid: there is none. */
-static Oid toast_of(Oid table)
-{
-	HeapTuple tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(table));
-	Oid toast;
-
-	if (!HeapTupleIsValid(tuple))
-		return InvalidOid;
-	toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
-	ReleaseSysCache(tuple);
-	return toast;
-}
-
-/* Which of our tables keeps its long values in that relation; InvalidOid: none. */
+/* The table that keeps its long values in that relation; InvalidOid: none. */
 static Oid toasted_table(Oid toast)
 {
 	ListCell *cell;
 
-	foreach (cell, protect_tables())
-		if (toast_of(lfirst_oid(cell)) == toast)
-			return lfirst_oid(cell);
+	foreach (cell, dependencies_of(RelationRelationId, toast))
+	{
+		const Dependency *dependency = lfirst(cell);
+
+		if (dependency->type == DEPENDENCY_INTERNAL && dependency->object.classId == RelationRelationId)
+			return dependency->object.objectId;
+	}
 	return InvalidOid;
 }
 
 /*
  * The table that an index or a TOAST relation belongs to, the relation itself otherwise; InvalidOid where it
- * is (no longer) visible, and for a TOAST relation of others.
+ * is not, or no longer, visible.
  */
 static Oid table_of(Oid relation)
 {
@@ -86,7 +77,7 @@ bool protect_is_protected(Oid relation)
 	if (!OidIsValid(home) || (home != schema && home != PG_TOAST_NAMESPACE))
 		return false;
 	table = table_of(relation);
-	if (!OidIsValid(table))
+	if (!OidIsValid(table) || get_rel_namespace(table) != schema)
 		return false;
 	extension = getExtensionOfObject(RelationRelationId, table);
 	if (!OidIsValid(extension) || extension != get_extension_oid(PAXOSKV_EXTENSION, true))
