@@ -418,4 +418,5 @@ void primary_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	spool_subxact_event(event, id);
 	send_rows_subxact_event(event, id);
+	moved_sequences_subxact_event(event);
 }

@@ -23,6 +23,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "client/client.h"
 #include "client/relation_locks.h"
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/term.h"
@@ -153,9 +154,11 @@ static List *used_sequences(bool with_ddl)
 	return used;
 }
 
+/* The list is loaded now, because the catalogs cannot be read if the statement fails. */
 void moved_sequences_expect(void)
 {
 	xact.may_have_moved = true;
+	(void) list_all_sequences();
 }
 
 void moved_sequences_note_function(Oid function)
@@ -167,7 +170,7 @@ void moved_sequences_note_function(Oid function)
 	/* We cannot tell yet which sequence it is, and afterwards the change could not be undone. */
 	if (is_setval && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
 		(void) term_begin_write("call setval()");
-	xact.may_have_moved = true;
+	moved_sequences_expect();
 	xact.has_called_setval |= is_setval;
 }
 
@@ -203,6 +206,26 @@ void moved_sequences_publish(void)
 		add_to_set(&primary_board->sequences, lfirst_oid(cell));
 	LWLockRelease(primary_board->lock);
 	list_free(used);
+}
+
+/*
+ * A statement that fails may have shown its numbers to the client.  Its locks are still held.  Local sequences get into the set too,
+ * and the commit that reads it skips them.  If the list is out of date, any sequence may have moved.
+ */
+static void publish_after_error(void)
+{
+	MovedSequences *set = &primary_board->sequences;
+	ListCell *cell;
+
+	if (!xact.may_have_moved || primary_active_term() == 0)
+		return;
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	if (!all_sequences_are_known)
+		set->overflowed = ++set->moves;
+	foreach (cell, all_sequences)
+		if (holds_lock(lfirst_oid(cell), RowExclusiveLock))
+			add_to_set(set, lfirst_oid(cell));
+	LWLockRelease(primary_board->lock);
 }
 
 static List *read_set(void)
@@ -296,8 +319,16 @@ void moved_sequences_confirm(void)
 	LWLockRelease(primary_board->lock);
 }
 
+void moved_sequences_subxact_event(SubXactEvent event)
+{
+	if (event == SUBXACT_EVENT_ABORT_SUB && statement_nesting == 0)
+		publish_after_error();
+}
+
 void moved_sequences_xact_event(XactEvent event)
 {
+	if (event == XACT_EVENT_ABORT)
+		publish_after_error();
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 		memset(&xact, 0, sizeof(xact));
 }

@@ -18,6 +18,7 @@ extern void moved_sequences_publish(void);
 extern void moved_sequences_send(void);
 extern void moved_sequences_confirm(void);
 extern void moved_sequences_xact_event(XactEvent event);
+extern void moved_sequences_subxact_event(SubXactEvent event);
 
 /* Spools the position of every replicated sequence.  Waits for no lock. */
 extern void sequences_send_all(void);
