@@ -37,8 +37,10 @@
 #include "replicated/optimistic/serializable.h"
 #include "replicated/optimistic/two_phase.h"
 #include "replicated/preempt.h"
+#include "replicated/primary/blockers.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/replay.h"
+#include "replicated/primary/replay_validation.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/statements.h"
 #include "replicated/size_limits.h"
@@ -112,7 +114,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
 		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		protect_check_plan(query->plannedstmt);
-	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
+	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY) && !replay_skips_query(query))
 	{
 		read_set_note_plan(query->plannedstmt);
 		primary_executor_start(query);
@@ -162,7 +164,9 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	{
 		if (is_autocommit)
 			autocommit_run_query(query);
-		else if (!replay_skips_query(query))
+		else if (replay_skips_query(query))
+			pass_foreign_key_query(query);
+		else
 			next_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARGUMENT);
 	}
 	PG_CATCH();
@@ -329,7 +333,7 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	read_set_note_utility(statement->utilityStmt);
 	local_effects_note_utility(statement->utilityStmt);
-	call.statement = grant_name_all_overloads(statement);
+	call.statement = primary_spare_capture_trigger(grant_name_all_overloads(statement));
 	local_effects_note_statement(false);
 	run_utility(&call);
 	local_effects_note_statement(false);
@@ -353,6 +357,7 @@ static void on_xact_event(XactEvent event, void *argument)
 		deferred_writes_xact_event(event);
 	capture_xact_event(event);
 	two_phase_xact_event(event);
+	blockers_xact_event(event);
 	serializable_xact_event(event);
 	/* This one submits the transaction, after which nothing may refuse it (M4). */
 	primary_xact_event(event);

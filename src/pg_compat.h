@@ -233,6 +233,9 @@ static inline bool compat_in_transaction_block(void)
 #define compat_sets_expression(subtype) ((void) (subtype), false)
 #endif
 
+/* Whether a domain's NOT NULL has a row in pg_constraint, as it has from 17 on. */
+#define COMPAT_DOMAIN_NOT_NULL_IS_CONSTRAINT (PG_VERSION_NUM >= 170000)
+
 /* Which table PgStat_TableStatus is of. */
 #if PG_VERSION_NUM >= 160000
 #define compat_table_id id

@@ -267,9 +267,11 @@ void replicated_close(ReplicatedTable *table)
 
 /* All settings that affect the input and output functions of the types that a column may have. */
 static const char *const pinned_settings[][2] = {
-	{"array_nulls", "on"},       {"bytea_output", "hex"},       {"datestyle", "ISO, YMD"},
-	{"extra_float_digits", "1"}, {"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
-	{"timezone", "UTC"},         {"xmloption", "content"},      {"lc_monetary", "C"},
+	{"array_nulls", "on"},         {"bytea_output", "hex"},
+	{"datestyle", "ISO, YMD"},     {"extra_float_digits", "1"},
+	{"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
+	{"timezone", "UTC"},           {"xmloption", "content"},
+	{"lc_monetary", "C"},          {"quote_all_identifiers", "off"},
 };
 
 /* The stack that the origin may use to parse a row, and what workers get if the system allows it. */

@@ -1,21 +1,31 @@
 /*
- * blockers.c - cancels the readers whose locks block replay or the loading of a snapshot (M21).
+ * blockers.c - keeps readers' locks from blocking replay or the loading of a snapshot for good (M21).
  */
 #include "postgres.h"
+
+#include <signal.h>
 
 #include "catalog/pg_type.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
 #include "utils/array.h"
 #include "utils/fmgrprotos.h"
+#include "utils/wait_event.h"
 
+#include "client/relation_locks.h"
 #include "replicated/primary/blockers.h"
+#include "replicated/primary/objects.h"
 #include "replicated/primary/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 
-/* By boot_clock_ms(), or 0 if no worker is blocked. */
+#define TERMINATE_AFTER_MS 1000
+
+/* ---------------------------------------------------------------- sessions */
+
+/* By boot_clock_ms(), or 0 if no worker is blocked, or no blocker has been canceled yet. */
 static uint64 blocked_since_ms = 0;
+static uint64 canceled_since_ms = 0;
 
 /* A reader may hold up the index builder for as long as nothing waits for that.  A primary's sessions are never canceled. */
 static int awaited_index_builder(void)
@@ -43,8 +53,21 @@ static List *blocked_workers(void)
 	return pids;
 }
 
+/* A backend that is in the middle of a message to or from its client ignores a cancel request until the client goes on. */
+static void signal_blocker(int pid, bool is_overdue)
+{
+	const PGPROC *blocker = BackendPidGetProc(pid);
+
+	if (blocker == NULL || !compat_is_client_backend(blocker))
+		return;
+	(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
+	if (is_overdue && (blocker->wait_event_info == WAIT_EVENT_CLIENT_READ ||
+					   blocker->wait_event_info == WAIT_EVENT_CLIENT_WRITE))
+		(void) kill(pid, SIGTERM);
+}
+
 /* They get the error that a hot standby gives its readers. */
-static void cancel_blockers_of(int worker)
+static void cancel_blockers_of(int worker, bool is_overdue)
 {
 	/* Given this, the iterator needs no catalog, and so no transaction. */
 	ArrayMetaState integers = {
@@ -55,13 +78,7 @@ static void cancel_blockers_of(int worker)
 	bool is_null;
 
 	while (array_iterate(pids, &value, &is_null))
-	{
-		int pid = DatumGetInt32(value);
-		const PGPROC *blocker = BackendPidGetProc(pid);
-
-		if (blocker != NULL && compat_is_client_backend(blocker))
-			(void) SendProcSignal(pid, PROCSIG_RECOVERY_CONFLICT_LOCK, -1);
-	}
+		signal_blocker(DatumGetInt32(value), is_overdue);
 }
 
 /* Blockers get no time at all if the cluster is waiting for us. */
@@ -72,10 +89,56 @@ void blockers_cancel(const TermView *view, uint64 changed_ms)
 	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
 	ListCell *cell;
 
-	if (workers == NIL || blocked_since_ms == 0)
-		blocked_since_ms = workers == NIL ? 0 : now;
-	if (is_urgent ||
-		(paxoskv_max_apply_delay >= 0 && now - blocked_since_ms >= (uint64) paxoskv_max_apply_delay))
-		foreach (cell, workers)
-			cancel_blockers_of(lfirst_int(cell));
+	if (workers == NIL)
+	{
+		blocked_since_ms = canceled_since_ms = 0;
+		return;
+	}
+	if (blocked_since_ms == 0)
+		blocked_since_ms = now;
+	if (!is_urgent &&
+		(paxoskv_max_apply_delay < 0 || now - blocked_since_ms < (uint64) paxoskv_max_apply_delay))
+		return;
+	if (canceled_since_ms == 0)
+		canceled_since_ms = now;
+	foreach (cell, workers)
+		cancel_blockers_of(lfirst_int(cell), now - canceled_since_ms >= TERMINATE_AFTER_MS);
+}
+
+/* ---------------------------------------------------------------- prepared transactions */
+
+static bool has_new_dependency = false;
+
+void blockers_note_dependency(void)
+{
+	has_new_dependency = true;
+}
+
+/*
+ * Nothing can cancel a prepared transaction, and it outlasts this node's term.  It will read nothing more, so it can give up its
+ * read locks, unless they keep a table from being dropped under a view that it has created.
+ */
+static void release_for_prepare(void)
+{
+	List *relations = NIL;
+	bool is_refused = has_new_dependency;
+	ListCell *cell;
+
+	foreach (cell, locks_relations())
+		if (relation_is_replicated(lfirst_oid(cell)))
+			relations = lappend_oid(relations, lfirst_oid(cell));
+	locks_release(relations, AccessShareLock);
+	foreach (cell, relations)
+		is_refused |= locks_held(lfirst_oid(cell), AccessShareLock);
+	if (is_refused)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot prepare a transaction that has changed or locked replicated objects"),
+						errhint("Use COMMIT instead.")));
+}
+
+void blockers_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_PRE_PREPARE && objects_are_replicated())
+		release_for_prepare();
+	has_new_dependency = false;
 }

@@ -1,8 +1,12 @@
 /*
- * blockers.h - cancels the readers whose locks block replay or the loading of a snapshot (M21).
+ * blockers.h - keeps readers' locks from blocking replay or the loading of a snapshot for good (M21).
  */
 #ifndef PAXOSKV_REPLICATED_PRIMARY_BLOCKERS_H
 #define PAXOSKV_REPLICATED_PRIMARY_BLOCKERS_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
 
 #include "shared/primary_board.h"
 
@@ -11,5 +15,10 @@
  * change, by boot_clock_ms().
  */
 extern void blockers_cancel(const TermView *view, uint64 changed_ms);
+
+/* The transaction has made a local object depend on a replicated one. */
+extern void blockers_note_dependency(void);
+/* Called by hooks.c.  At PREPARE TRANSACTION, releases the read locks on replicated relations, and raises 0A000 if others remain. */
+extern void blockers_xact_event(XactEvent event);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_BLOCKERS_H */

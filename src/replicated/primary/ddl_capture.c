@@ -21,6 +21,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -34,12 +35,14 @@
 #include "catalog/store_tables.h"
 #include "command/row.h"
 #include "replicated/ddl_execute.h"
+#include "replicated/primary/blockers.h"
 #include "replicated/primary/commit.h"
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
 #include "replicated/primary/index_build.h"
 #include "replicated/primary/index_check.h"
 #include "replicated/primary/roles.h"
+#include "replicated/primary/row_sizes.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/term.h"
@@ -86,7 +89,6 @@ static List *current_settings(void)
 										"datestyle",
 										"default_table_access_method",
 										"default_text_search_config",
-										"default_toast_compression",
 										"extra_float_digits",
 										"intervalstyle",
 										"lc_monetary",
@@ -103,19 +105,29 @@ static List *current_settings(void)
 	return settings;
 }
 
-List *ddl_named_roles(Node *statement)
+static bool parses_as(const Ddl *ddl, const char *conforming_strings)
 {
-	List *roles = NIL;
-	ListCell *cell;
+	int settings = NewGUCNestLevel();
+	List *parsed;
 
-	foreach (cell, statement_roles(statement))
-		if (lfirst_node(RoleSpec, cell)->roletype != ROLESPEC_PUBLIC)
-			roles = lappend_oid(roles, get_rolespec_oid(lfirst(cell), true));
-	if (IsA(statement, GrantRoleStmt))
-		foreach (cell, ((GrantRoleStmt *) statement)->granted_roles)
-			if (lfirst_node(AccessPriv, cell)->priv_name != NULL)
-				roles = lappend_oid(roles, get_role_oid(lfirst_node(AccessPriv, cell)->priv_name, true));
-	return roles;
+	(void) set_config_option("standard_conforming_strings", conforming_strings, PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("escape_string_warning", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+							 true, 0, false);
+	parsed = raw_parser(ddl->sql, RAW_PARSE_DEFAULT);
+	AtEOXact_GUC(true, settings);
+	return list_length(parsed) == 1 && equal(linitial_node(RawStmt, parsed)->stmt, ddl->statement);
+}
+
+/* A string of several statements is parsed before any of them runs, so an earlier one may have changed the setting since. */
+static void correct_string_syntax(Ddl *ddl)
+{
+	char *current = standard_conforming_strings ? "on" : "off";
+	char *other = standard_conforming_strings ? "off" : "on";
+
+	if (strchr(ddl->sql, '\\') != NULL && !IsA(ddl->statement, CreateTableAsStmt) &&
+		!parses_as(ddl, current) && parses_as(ddl, other))
+		ddl->settings = list_concat(ddl->settings, list_make2("standard_conforming_strings", other));
 }
 
 /* ---------------------------------------------------------------- what cannot be replicated (M15, M18) */
@@ -167,37 +179,24 @@ void ddl_check_replicable(Oid catalog, Oid object)
 		check_relation(object);
 }
 
-/* On a secondary, such an object could make the replay of DDL fail. */
+/*
+ * On a secondary, such an object could make the replay of DDL fail.  Writing also binds the session to the term, so that its temporary
+ * objects are gone by the time that this node replays.
+ */
 static void check_local_object(const ObjectAddress *address)
 {
 	ListCell *cell;
 
-	if (term_is_ours() || superuser())
-		return;
 	foreach (cell, dependencies_of(address->classId, address->objectId))
 	{
 		const Dependency *dependency = lfirst(cell);
 
-		if (object_placement(dependency->object.classId, dependency->object.objectId) == PLACED_REPLICATED)
+		if (object_placement(dependency->object.classId, dependency->object.objectId) != PLACED_REPLICATED)
+			continue;
+		blockers_note_dependency();
+		if (!superuser())
 			(void) term_begin_write("create an object that depends on a replicated one");
 	}
-}
-
-void refuse_invalid_index(const char *name)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("cannot change invalid index \"%s\"", name), errdetail("It exists only on this node."),
-			 errhint("Drop the index, and create it again.")));
-}
-
-static void check_not_invalid_index(const TouchedObject *touched)
-{
-	Oid id = touched->address.objectId;
-
-	if (touched->address.classId == RelationRelationId && get_rel_relkind(id) == RELKIND_INDEX &&
-		!get_index_isvalid(id))
-		refuse_invalid_index(get_rel_name(id));
 }
 
 #define INVALID_PARTITIONS                                                                                   \
@@ -299,7 +298,7 @@ static bool is_replicated(const Ddl *ddl)
 		if (placement == PLACED_LOCAL)
 			check_local_object(address);
 	}
-	/* These name only roles.  Each node applies them to whatever it has. */
+	/* These name only roles.  Each node applies them to whatever it has, within the limits of M27. */
 	if (IsA(ddl->statement, ReassignOwnedStmt) || IsA(ddl->statement, DropOwnedStmt) ||
 		is_extension_statement(ddl->statement) || statement_is_about_roles(ddl->statement))
 		return ddl->named == PLACED_REPLICATED || (ddl->named == PLACED_NOWHERE && replicated);
@@ -365,7 +364,9 @@ static void wait_for_affected_writers(const Ddl *ddl)
 	"c.oid::regclass, (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), "      \
 	"' COLLATE ' || nullif(attcollation, typcollation)::regcollation::text), ', ' ORDER BY attnum) "         \
 	"FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0), "       \
-	"' WITH (' || array_to_string(reloptions, ', ') || ')') FROM pg_class AS c WHERE c.oid = $1::oid"
+	"' WITH (' || nullif(array_to_string(reloptions || ARRAY(SELECT 'toast.' || unnest(reloptions) "         \
+	"FROM pg_class WHERE oid = c.reltoastrelid), ', '), '') || ')') FROM pg_class AS c WHERE c.oid = "       \
+	"$1::oid"
 #define CONCURRENT_INDEX "SELECT regexp_replace(pg_get_indexdef($1::oid), 'INDEX', 'INDEX CONCURRENTLY')"
 #define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
 #define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
@@ -407,30 +408,42 @@ static char *computed_result(const Ddl *ddl)
 	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
 }
 
-/* A partitioned table stores no values, so they are read from the first table that has got the columns without a rewrite. */
-static char *added_values(const Ddl *ddl)
+/* Returns the first new column of a table that stores rows, and that was rewritten or not.  Returns NULL if there is none. */
+static const ObjectAddress *first_new_column(const Ddl *ddl, bool is_rewritten)
 {
-	StringInfoData values;
 	ListCell *cell;
 
 	foreach (cell, ddl->effects.touched)
 	{
 		const TouchedObject *touched = lfirst(cell);
 		Oid table = touched->address.objectId;
-		int settings;
-		bool replaces;
 
-		if (!touched->is_new || touched->address.objectSubId == 0 ||
-			get_rel_relkind(table) != RELKIND_RELATION || list_member_oid(ddl->effects.rewritten, table))
-			continue;
-		initStringInfo(&values);
-		settings = replicated_pin_settings();
-		replaces = added_columns_append(&values, ddl->statement, table,
-										(AttrNumber) touched->address.objectSubId, ADDED_STORED);
-		replicated_unpin_settings(settings);
-		return replaces ? step_hex(values.data, (Size) values.len) : NULL;
+		if (touched->is_new && touched->address.objectSubId != 0 &&
+			get_rel_relkind(table) == RELKIND_RELATION &&
+			list_member_oid(ddl->effects.rewritten, table) == is_rewritten)
+			return &touched->address;
 	}
 	return NULL;
+}
+
+/* A rewritten table needs no values, but gets nulls, because ADD COLUMN evaluates a default even for an empty table. */
+static char *added_values(const Ddl *ddl)
+{
+	const ObjectAddress *stored = first_new_column(ddl, false);
+	const ObjectAddress *column = stored != NULL ? stored : first_new_column(ddl, true);
+	StringInfoData values;
+	int settings;
+	bool replaces;
+
+	if (column == NULL)
+		return NULL;
+	initStringInfo(&values);
+	settings = replicated_pin_settings();
+	replaces =
+		added_columns_append(&values, ddl->statement, column->objectId, (AttrNumber) column->objectSubId,
+							 stored != NULL ? ADDED_STORED : ADDED_NULL);
+	replicated_unpin_settings(settings);
+	return replaces ? step_hex(values.data, (Size) values.len) : NULL;
 }
 
 /* Returns the tables whose rows the statement has computed. */
@@ -534,12 +547,14 @@ static void check_replicable(const Ddl *ddl)
 		if (object_placement(touched->address.classId, touched->address.objectId) != PLACED_REPLICATED)
 			continue;
 		ddl_check_replicable(touched->address.classId, touched->address.objectId);
-		if (!IsA(ddl->statement, DropStmt) && !IsA(ddl->statement, ReassignOwnedStmt))
-			check_not_invalid_index(touched);
+		if (touched->address.classId == RelationRelationId && !IsA(ddl->statement, DropStmt) &&
+			!IsA(ddl->statement, ReassignOwnedStmt))
+			check_not_invalid_index(touched->address.objectId);
 	}
 	foreach (cell, effects_objects(&ddl->effects, RelationRelationId, true))
 		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && relation_is_replicated(lfirst_oid(cell)))
 			index_check_sample(IndexGetRelation(lfirst_oid(cell), false));
+	row_sizes_check_ddl(ddl->statement, ddl->table, &ddl->effects);
 }
 
 static void record(Ddl *ddl)
@@ -550,6 +565,7 @@ static void record(Ddl *ddl)
 
 	take_lock(ddl);
 	check_replicable(ddl);
+	correct_string_syntax(ddl);
 	wait_for_affected_writers(ddl);
 	roles_require_replicated(lappend_oid(list_copy(ddl->named_roles), GetUserId()));
 	effects_ensure_triggers(&ddl->effects, IsA(ddl->statement, AlterTableStmt) ? ddl->table : InvalidOid);
@@ -607,6 +623,7 @@ static void prepare(Ddl *ddl)
 	ddl->table = statement_relation(ddl->statement);
 	if (ddl->named == PLACED_LOCAL)
 		return;
+	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
 	send_changes(statement_nesting <= 1);
@@ -702,4 +719,28 @@ void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
 		send_empty(spool_write, lfirst_oid(cell));
 		send_contents(lfirst_oid(cell));
 	}
+}
+
+#define CLUSTER_ON                                                                                           \
+	"SELECT format('ALTER TABLE %s CLUSTER ON %I', indrelid::regclass, relname) FROM pg_index "              \
+	"JOIN pg_class ON oid = indexrelid WHERE oid = $1::oid"
+
+void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, void *argument)
+{
+	Oid table = cluster->indexname != NULL ? RangeVarGetRelid(cluster->relation, NoLock, true) : InvalidOid;
+	Oid index = relation_is_replicated(table)
+					? get_relname_relid(cluster->indexname, get_rel_namespace(table))
+					: InvalidOid;
+	bool marks_index = get_rel_relkind(index) == RELKIND_INDEX && !get_index_isclustered(index);
+	const char *sql;
+
+	if (marks_index)
+	{
+		(void) term_begin_write(WHAT_IS_REFUSED);
+		(void) ddl_lock(ExclusiveLock, true);
+	}
+	send_changes(statement_nesting <= 1); /* it moves rows */
+	run(argument);
+	if (marks_index && (sql = describe_object(CLUSTER_ON, index)) != NULL)
+		history_record_sql(sql, NULL);
 }

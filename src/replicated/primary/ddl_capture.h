@@ -14,12 +14,10 @@
 extern void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument);
 /* For TRUNCATE and REFRESH MATERIALIZED VIEW, which are replicated as the contents that they leave. */
 extern void ddl_capture_refill(const Node *statement, RunStatement run, void *argument);
+/* CLUSTER changes only this node's copy, but the index that it marks for next time is part of the table's definition. */
+extern void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, void *argument);
 
 /* Raises 0A000 if the other nodes could not have this replicated object, because of what it depends on or where it is stored. */
 extern void ddl_check_replicable(Oid catalog, Oid object);
-/* A failed CREATE INDEX CONCURRENTLY leaves an invalid index on the primary alone. */
-pg_noreturn extern void refuse_invalid_index(const char *name);
-/* Returns the roles (OIDs) that the statement names. */
-extern List *ddl_named_roles(Node *statement);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_DDL_CAPTURE_H */

@@ -144,6 +144,21 @@ List *statement_roles(Node *statement)
 	}
 }
 
+List *ddl_named_roles(Node *statement)
+{
+	List *roles = NIL;
+	ListCell *cell;
+
+	foreach (cell, statement_roles(statement))
+		if (lfirst_node(RoleSpec, cell)->roletype != ROLESPEC_PUBLIC)
+			roles = lappend_oid(roles, get_rolespec_oid(lfirst(cell), true));
+	if (IsA(statement, GrantRoleStmt))
+		foreach (cell, ((GrantRoleStmt *) statement)->granted_roles)
+			if (lfirst_node(AccessPriv, cell)->priv_name != NULL)
+				roles = lappend_oid(roles, get_role_oid(lfirst_node(AccessPriv, cell)->priv_name, true));
+	return roles;
+}
+
 /* ---------------------------------------------------------------- placements of named objects */
 
 /* A set of placements, as bits. */
@@ -236,23 +251,54 @@ static Placements place_new_relation(const RangeVar *name)
 	return PLACEMENT_BIT(object_placement(NamespaceRelationId, RangeVarGetCreationNamespace(name)));
 }
 
-/* ---------------------------------------------------------------- placements of statements */
+/* ---------------------------------------------------------------- what other nodes lack, or know by another name */
 
-/* LIKE and %TYPE leave no dependency behind, which could be checked afterwards. */
-static bool copies_local_definition(const Node *node)
+void refuse_invalid_index(const char *name)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot change invalid index \"%s\"", name), errdetail("It exists only on this node."),
+			 errhint("Drop the index, and create it again.")));
+}
+
+void check_not_invalid_index(Oid relation)
+{
+	if (get_rel_relkind(relation) == RELKIND_INDEX && !get_index_isvalid(relation))
+		refuse_invalid_index(get_rel_name(relation));
+}
+
+static void check_like(const TableLikeClause *like)
+{
+	Oid id = RangeVarGetRelid(like->relation, NoLock, true);
+	ListCell *cell;
+
+	if (object_placement(RelationRelationId, id) == PLACED_LOCAL)
+		refuse_mixed_statement();
+	if ((like->options & CREATE_TABLE_LIKE_INDEXES) != 0)
+		foreach (cell, dependents_of(RelationRelationId, id))
+			if (((Dependency *) lfirst(cell))->object.classId == RelationRelationId)
+				check_not_invalid_index(((Dependency *) lfirst(cell))->object.objectId);
+}
+
+/* LIKE and %TYPE leave no dependency behind, which could be checked afterwards, and COMMENT is not reported. */
+void statement_check_sources(const Node *node)
 {
 	const List *children = NIL;
 	ListCell *cell;
 
 	if (node == NULL)
-		return false;
+		return;
 	if (IsA(node, TableLikeClause))
-		return HAS(place_relation(((const TableLikeClause *) node)->relation), PLACED_LOCAL);
-	if (IsA(node, TypeName) && ((const TypeName *) node)->pct_type)
-		return HAS(place_object(OBJECT_COLUMN, (Node *) ((const TypeName *) node)->names), PLACED_LOCAL);
-	if (IsA(node, FunctionParameter))
-		return copies_local_definition((const Node *) ((const FunctionParameter *) node)->argType);
-	if (IsA(node, CreateStmt))
+		check_like((const TableLikeClause *) node);
+	else if (IsA(node, TypeName) && ((const TypeName *) node)->pct_type &&
+			 HAS(place_object(OBJECT_COLUMN, (Node *) ((const TypeName *) node)->names), PLACED_LOCAL))
+		refuse_mixed_statement();
+	else if (IsA(node, CommentStmt) && ((const CommentStmt *) node)->objtype == OBJECT_INDEX)
+		check_not_invalid_index(RangeVarGetRelid(
+			makeRangeVarFromNameList((List *) ((const CommentStmt *) node)->object), NoLock, true));
+	else if (IsA(node, FunctionParameter))
+		children = list_make1(((const FunctionParameter *) node)->argType);
+	else if (IsA(node, CreateStmt))
 		children = ((const CreateStmt *) node)->tableElts;
 	else if (IsA(node, CreateSchemaStmt))
 		children = ((const CreateSchemaStmt *) node)->schemaElts;
@@ -260,16 +306,55 @@ static bool copies_local_definition(const Node *node)
 		children = lappend(list_copy(((const CreateFunctionStmt *) node)->parameters),
 						   ((const CreateFunctionStmt *) node)->returnType);
 	foreach (cell, children)
-		if (copies_local_definition(lfirst(cell)))
-			return true;
-	return false;
+		statement_check_sources(lfirst(cell));
 }
 
-void statement_check_sources(const Node *statement)
+static void check_trigger(const RangeVar *table, const char *name)
 {
-	if (copies_local_definition(statement))
-		refuse_mixed_statement();
+	Oid relation = RangeVarGetRelid(table, NoLock, true);
+	ListCell *cell;
+
+	if (relation_is_replicated(relation))
+		foreach (cell, internal_triggers_of(relation))
+			if (strcmp(lfirst(cell), name) == 0)
+				ereport(ERROR,
+						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						 errmsg("cannot change internal trigger \"%s\" of a replicated table", name),
+						 errdetail("It belongs to a constraint or to paxoskv, and has a different name on "
+								   "each node."),
+						 errhint("Skip triggers for which pg_trigger.tgisinternal is true, or use DISABLE "
+								 "TRIGGER ALL.")));
 }
+
+/* The trigger's name follows those of its table. */
+static void check_qualified_trigger(const List *names)
+{
+	check_trigger(makeRangeVarFromNameList(list_truncate(list_copy(names), list_length(names) - 1)),
+				  strVal(llast(names)));
+}
+
+void statement_check_triggers(const Node *statement)
+{
+	ListCell *cell;
+
+	if (IsA(statement, DropStmt) && ((const DropStmt *) statement)->removeType == OBJECT_TRIGGER)
+		check_qualified_trigger(linitial(((const DropStmt *) statement)->objects));
+	else if (IsA(statement, CommentStmt) && ((const CommentStmt *) statement)->objtype == OBJECT_TRIGGER)
+		check_qualified_trigger((List *) ((const CommentStmt *) statement)->object);
+	else if (IsA(statement, RenameStmt) && ((const RenameStmt *) statement)->renameType == OBJECT_TRIGGER)
+		check_trigger(((const RenameStmt *) statement)->relation, ((const RenameStmt *) statement)->subname);
+	else if (IsA(statement, AlterTableStmt))
+		foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+		{
+			const AlterTableCmd *command = lfirst(cell);
+
+			if (command->subtype == AT_EnableTrig || command->subtype == AT_EnableAlwaysTrig ||
+				command->subtype == AT_EnableReplicaTrig || command->subtype == AT_DisableTrig)
+				check_trigger(((const AlterTableStmt *) statement)->relation, command->name);
+		}
+}
+
+/* ---------------------------------------------------------------- placements of statements */
 
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
 static Placement place_grant(GrantStmt *grant)

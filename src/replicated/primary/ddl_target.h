@@ -22,13 +22,20 @@ extern bool statement_is_about_roles(const Node *statement);
  */
 extern Placement statement_placement(Node *statement);
 
-/* Raises 0A000 if the statement, which is replicated, copies something from a local relation. */
+/* Raises an error if the statement, which is replicated, uses a local relation or an invalid index without changing it. */
 extern void statement_check_sources(const Node *statement);
+/* Before the statement runs: raises 0A000 if it names an internal trigger of a replicated table. */
+extern void statement_check_triggers(const Node *statement);
+/* A failed CREATE INDEX CONCURRENTLY leaves an invalid index on the primary alone.  The first ignores other relations. */
+extern void check_not_invalid_index(Oid relation);
+pg_noreturn extern void refuse_invalid_index(const char *name);
 
 /* Returns the relation that the statement changes, or InvalidOid.  No lock is taken. */
 extern Oid statement_relation(const Node *statement);
 /* Returns the statement's RoleSpec nodes, which the caller may modify. */
 extern List *statement_roles(Node *statement);
+/* Returns the roles (OIDs) that the statement names. */
+extern List *ddl_named_roles(Node *statement);
 
 pg_noreturn extern void refuse_mixed_statement(void);
 

@@ -189,7 +189,7 @@ void index_build_run_here(void)
 	if (find_pending(&index))
 	{
 		(void) ddl_lock(ExclusiveLock, true);
-		replay_ddl(index.fields);
+		replay_ddl(index.fields, false);
 	}
 	PopActiveSnapshot();
 }

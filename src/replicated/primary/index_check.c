@@ -13,8 +13,10 @@
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -148,6 +150,26 @@ static void evaluate(const CheckedIndex *index, ExprContext *context)
 			(void) ExecEvalExprSwitchContext(lfirst(cell), context, &is_null);
 }
 
+/*
+ * A session can choose code for a function to call: PL/pgSQL keeps the types that it has once resolved, even temporary ones.  So the
+ * functions run as the owner only if that gives the session no new privileges.
+ */
+bool index_check_become(Oid table, Identity *identity)
+{
+	Oid user = GetUserId();
+	bool is_owner = has_privs_of_role(user, relation_owner(table));
+	int security;
+	Oid owner;
+
+	/* It has written through a view or function, and may not be allowed to call the index functions. */
+	if (!is_owner && pg_class_aclmask(table, user, ACL_INSERT | ACL_UPDATE, ACLMASK_ANY) == 0)
+		return false;
+	*identity = replay_become_owner(table);
+	GetUserIdAndSecContext(&owner, &security);
+	SetUserIdAndSecContext(is_owner ? owner : user, security);
+	return true;
+}
+
 static void describe_check(void *table)
 {
 	errcontext("checking that other nodes can compute the indexes of table \"%s\"", (const char *) table);
@@ -163,9 +185,8 @@ void index_check_row(IndexCheck *check, TupleTableSlot *row)
 	Identity identity;
 	ListCell *cell;
 
-	if (check == NULL)
+	if (check == NULL || !index_check_become(RelationGetRelid(check->table), &identity))
 		return;
-	identity = replay_become_owner(RelationGetRelid(check->table));
 	callback.arg = RelationGetRelationName(check->table);
 	error_context_stack = &callback;
 	if (check->executor == NULL)

@@ -9,6 +9,8 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+#include "replicated/primary/replay.h"
+
 typedef struct IndexCheck IndexCheck;
 
 /* Calls "run", during which users' functions can neither write nor run utility statements, as they cannot during replay. */
@@ -20,6 +22,9 @@ extern IndexCheck *index_check_begin(Relation table);
 /* Raises the error that would stop replay of the row.  This and the next function accept NULL. */
 extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
 extern void index_check_end(IndexCheck *check);
+
+/* Sets the role and search_path for the table's index functions, until replay_restore().  Returns false if no role is safe. */
+extern bool index_check_become(Oid table, Identity *identity);
 
 /* Checks one existing row, if there is any. */
 extern void index_check_sample(Oid table);

@@ -493,6 +493,12 @@ void capture_trigger_drop(Oid relation)
 	performDeletion(&trigger, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
 }
 
+List *internal_triggers_of(Oid relation)
+{
+	return catalog_query("SELECT tgname FROM pg_trigger WHERE tgrelid = $1::oid AND tgisinternal",
+						 psprintf("%u", relation));
+}
+
 /* ---------------------------------------------------------------- the DDL lock, and catalog queries */
 
 bool ddl_lock(LOCKMODE mode, bool wait)

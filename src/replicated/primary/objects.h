@@ -74,6 +74,8 @@ extern Oid extension_schema(Oid extension);
 /* Gives a table in a replicated schema its capture trigger, or enables it again.  Ignores other relations. */
 extern void capture_trigger_ensure(Oid relation);
 extern void capture_trigger_drop(Oid relation);
+/* Returns the names of the capture trigger and of the triggers of constraints. */
+extern List *internal_triggers_of(Oid relation);
 
 /* M11: DDL holds this lock exclusively until its transaction ends.  Returns false only if "wait" is false. */
 extern bool ddl_lock(LOCKMODE mode, bool wait);

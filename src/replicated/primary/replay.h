@@ -39,7 +39,7 @@ extern void replay_end_stream(StepReplay *replay);
 extern void replay_finish(StepReplay *replay);
 
 /* These take the fields of a STEP_DDL. */
-extern void replay_ddl(const List *fields);
+extern void replay_ddl(const List *fields, bool is_snapshot);
 extern void replay_set_settings(const List *fields, GucAction action);
 extern Oid replay_ddl_role(const List *fields);
 /* Drops the table's index of that name if it is invalid. */
@@ -48,8 +48,8 @@ extern void replay_drop_invalid_index(Oid table, const char *name);
 /* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
 
-/* Called by hooks.c: returns true if it has skipped the query that validates a foreign key (M14). */
-extern bool replay_skips_query(QueryDesc *query);
+/* Whether the query validates a foreign key in replayed DDL, so that hooks.c has to skip it (M14). */
+extern bool replay_skips_query(const QueryDesc *query);
 
 /* Called by hooks.c, as needs_fmgr_hook and fmgr_hook: an ordinary role's function never runs as a superuser in replayed DDL. */
 extern bool replay_confines_function(Oid function);

@@ -18,6 +18,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
@@ -39,8 +40,10 @@
 #include "replicated/primary/ddl_effects.h"
 #include "replicated/primary/ddl_target.h"
 #include "replicated/primary/index_build.h"
+#include "replicated/primary/local_objects.h"
 #include "replicated/primary/move.h"
 #include "replicated/primary/replay.h"
+#include "replicated/primary/replay_validation.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/sequences.h"
 #include "replicated/snapshot.h"
@@ -103,15 +106,6 @@ static PartitionBoundSpec *parse_bound(const char *bound)
 	return castNode(CreateStmt, raw->stmt)->partbound;
 }
 
-static void skip_validation(const List *constraints)
-{
-	ListCell *cell;
-
-	foreach (cell, constraints)
-		if (lfirst_node(Constraint, cell)->contype == CONSTR_CHECK)
-			lfirst_node(Constraint, cell)->skip_validation = true;
-}
-
 static Node *null_literal(void)
 {
 	A_Const *literal = makeNode(A_Const);
@@ -121,7 +115,24 @@ static Node *null_literal(void)
 	return (Node *) literal;
 }
 
-/* M14: the primary has validated the constraints.  They are still marked as valid, which "initially_valid" decides. */
+/* This node's position may lie outside the new bounds.  The primary's follows at the end of the transaction. */
+static List *adapt_sequence_options(List *options)
+{
+	bool has_bounds = false;
+	ListCell *cell;
+
+	foreach (cell, options)
+	{
+		const char *option = lfirst_node(DefElem, cell)->defname;
+
+		if (strcmp(option, "restart") == 0)
+			return options;
+		has_bounds |=
+			strcmp(option, "minvalue") == 0 || strcmp(option, "maxvalue") == 0 || strcmp(option, "as") == 0;
+	}
+	return has_bounds ? lappend(options, makeDefElem("restart", NULL, -1)) : options;
+}
+
 static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 {
 	ListCell *cell;
@@ -130,10 +141,10 @@ static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 	{
 		AlterTableCmd *command = lfirst(cell);
 
-		if (command->subtype == AT_AddConstraint)
-			castNode(Constraint, command->def)->skip_validation = true;
-		if (command->subtype == AT_AddColumn)
-			skip_validation(castNode(ColumnDef, command->def)->constraints);
+		if (command->subtype == AT_DropColumn || command->subtype == AT_DropConstraint)
+			command->behavior = DROP_CASCADE; /* this node may have local views */
+		if (command->subtype == AT_SetIdentity)
+			command->def = (Node *) adapt_sequence_options((List *) command->def);
 		/* The table has been emptied, and the expression may use objects that only the primary has. */
 		if (command->subtype == AT_AlterColumnType && result != NULL &&
 			castNode(ColumnDef, command->def)->raw_default != NULL)
@@ -161,24 +172,6 @@ static void adapt_index(IndexStmt *index, char *name)
 		return;
 	index->idxname = name;
 	replay_drop_invalid_index(RangeVarGetRelid(index->relation, ShareLock, false), name);
-}
-
-/* This node's position may lie outside the new bounds.  The primary's follows at the end of the transaction. */
-static void adapt_sequence(AlterSeqStmt *alter)
-{
-	bool has_bounds = false;
-	ListCell *cell;
-
-	foreach (cell, alter->options)
-	{
-		const char *option = lfirst_node(DefElem, cell)->defname;
-
-		if (strcmp(option, "restart") == 0)
-			return;
-		has_bounds |= strcmp(option, "minvalue") == 0 || strcmp(option, "maxvalue") == 0;
-	}
-	if (has_bounds)
-		alter->options = lappend(alter->options, makeDefElem("restart", NULL, -1));
 }
 
 /*
@@ -209,6 +202,34 @@ static void store_function_settings(Oid function, char *settings)
 	table_close(catalog, RowExclusiveLock);
 }
 
+/* CREATE TABLE AS arrives as a list of columns, whose types and collations may be in schemas that its role cannot search. */
+static void resolve_column_types(CreateStmt *create)
+{
+	Identity identity = replay_become(BOOTSTRAP_SUPERUSERID);
+	ListCell *cell;
+
+	foreach (cell, create->tableElts)
+	{
+		ColumnDef *column = lfirst(cell);
+		int32 modifier;
+		Oid type;
+
+		if (!IsA(column, ColumnDef) || column->typeName == NULL)
+			continue;
+		if (column->collClause != NULL && list_length(column->collClause->collname) == 2)
+		{
+			column->collOid = get_collation_oid(column->collClause->collname, false);
+			column->collClause = NULL;
+		}
+		if (list_length(column->typeName->names) != 2 ||
+			strcmp(strVal(linitial(column->typeName->names)), "pg_catalog") == 0)
+			continue;
+		typenameTypeIdAndMod(NULL, column->typeName, &type, &modifier);
+		column->typeName = makeTypeNameFromOid(type, modifier);
+	}
+	replay_restore(identity);
+}
+
 static void adapt_statement(Node *statement, const List *fields)
 {
 	char *result = list_nth(fields, DDL_RESULT);
@@ -223,9 +244,13 @@ static void adapt_statement(Node *statement, const List *fields)
 	else if (IsA(statement, AlterFunctionStmt) && result != NULL)
 		remove_function_settings(&((AlterFunctionStmt *) statement)->actions);
 	else if (IsA(statement, AlterSeqStmt))
-		adapt_sequence((AlterSeqStmt *) statement);
+		((AlterSeqStmt *) statement)->options = adapt_sequence_options(((AlterSeqStmt *) statement)->options);
 	else if (IsA(statement, CreateStmt) && result != NULL)
 		((CreateStmt *) statement)->partbound = parse_bound(result);
+	else if (IsA(statement, CreateStmt))
+		resolve_column_types((CreateStmt *) statement);
+	else if (IsA(statement, DropOwnedStmt))
+		((DropOwnedStmt *) statement)->behavior = DROP_CASCADE;
 	else if (IsA(statement, CreateTableAsStmt))
 		((CreateTableAsStmt *) statement)->into->skipData = true;
 	else if (IsA(statement, DropStmt))
@@ -241,17 +266,9 @@ static void adapt_statement(Node *statement, const List *fields)
 
 /* ---------------------------------------------------------------- DDL */
 
-bool replay_skips_query(QueryDesc *query)
+bool replay_skips_query(const QueryDesc *query)
 {
-	static const char prefix[] = "SELECT fk.";
-
-	/* RI_Initial_Check() builds this query.  It would fail if the referenced table has been emptied for a rewrite. */
-	if (!is_replaying_ddl || creating_extension || query->sourceText == NULL ||
-		strncmp(query->sourceText, prefix, strlen(prefix)) != 0)
-		return false;
-	query->dest->rStartup(query->dest, query->operation, query->tupDesc);
-	query->dest->rShutdown(query->dest);
-	return true;
+	return is_replaying_ddl && !creating_extension && is_foreign_key_query(query);
 }
 
 /* M16: a dump runs as a superuser, and PostgreSQL evaluates constant calls of users' functions even for an empty table. */
@@ -308,6 +325,7 @@ static void run_raw(Node *statement, const char *sql)
 typedef struct DdlStep
 {
 	const List *fields;
+	bool is_snapshot;
 	Oid table;
 	char *function_settings;
 } DdlStep;
@@ -321,6 +339,14 @@ static char *decode_added_values(const char *hex)
 	return values;
 }
 
+/* M27: DROP OWNED would drop local tables, and a snapshot would repeat old statements on objects that were created since. */
+static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
+{
+	if (IsA(statement, DropOwnedStmt) || (is_snapshot && IsA(statement, ReassignOwnedStmt)))
+		return ddl_named_roles(statement);
+	return NIL;
+}
+
 static void run_ddl(void *argument)
 {
 	DdlStep *step = argument;
@@ -329,6 +355,7 @@ static void run_ddl(void *argument)
 	List *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
 	Node *statement;
 	Node *defaults;
+	List *spared;
 
 	if (list_length(parsed) != 1)
 		step_refuse_malformed();
@@ -338,7 +365,10 @@ static void run_ddl(void *argument)
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	defaults = added != NULL ? added_columns_substitute(statement, decode_added_values(added)) : NULL;
-	run_raw(statement, sql);
+	spared = roles_with_spared_objects(statement, step->is_snapshot);
+	local_objects_hide(spared, step->is_snapshot);
+	run_without_validation(statement, sql, run_raw);
+	local_objects_reveal(spared);
 	if (defaults != NULL)
 		run_raw(defaults, sql);
 }
@@ -359,6 +389,7 @@ void replay_set_settings(const List *fields, GucAction action)
 	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, action, true, 0,
 							 false);
 	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
+	(void) set_config_option("row_security", "on", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
 }
 
 Oid replay_ddl_role(const List *fields)
@@ -366,21 +397,33 @@ Oid replay_ddl_role(const List *fields)
 	return get_role_oid(local_role_name(list_nth(fields, DDL_ROLE), fields), false);
 }
 
-void replay_ddl(const List *fields)
+/* The queries that validate foreign keys are planned although they are skipped, and a policy may need the writer's settings. */
+static Identity become_author(const List *fields)
+{
+	Identity identity = replay_become(replay_ddl_role(fields));
+	int security;
+	Oid role;
+
+	GetUserIdAndSecContext(&role, &security);
+	SetUserIdAndSecContext(role, security | SECURITY_NOFORCE_RLS);
+	return identity;
+}
+
+void replay_ddl(const List *fields, bool is_snapshot)
 {
 	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
 	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
 	ErrorContextCallback callback = {error_context_stack, describe_ddl, list_nth(fields, DDL_SQL)};
 	StatementEffects effects = {.memory = CurrentMemoryContext};
 	int settings = NewGUCNestLevel();
-	DdlStep step = {.fields = fields};
+	DdlStep step = {.fields = fields, .is_snapshot = is_snapshot};
 	Identity identity;
 
 	for (int i = 0; i < list_length(fields); i++)
 		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
 			step_refuse_malformed();
 	replay_set_settings(fields, GUC_ACTION_SAVE);
-	identity = replay_become(replay_ddl_role(fields));
+	identity = become_author(fields);
 	PG_TRY();
 	{
 		error_context_stack = &callback;
@@ -429,24 +472,36 @@ void replay_drop_schema(const char *name)
 	CommandCounterIncrement();
 }
 
-/* This node's own objects are never dropped to make room. */
-static void adopt_schema(const char *name)
+/* This node's own objects are never dropped to make room.  Returns the schema, or InvalidOid if there is none. */
+static Oid find_empty_schema(const char *name)
 {
 	Oid schema = get_namespace_oid(name, true);
 
-	if (!OidIsValid(schema))
-		run_sql(psprintf("CREATE SCHEMA %s", quote_identifier(name)));
-	else if (objects_in_schema(schema) != NIL)
+	if (OidIsValid(schema) && objects_in_schema(schema) != NIL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_SCHEMA),
 				 errmsg("schema \"%s\" is replicated, but this node has its own objects in it, such as %s",
 						name, getObjectDescription(linitial(objects_in_schema(schema)), false))));
+	return schema;
+}
+
+static void adopt_schema(const char *name)
+{
+	if (!OidIsValid(find_empty_schema(name)))
+		run_sql(psprintf("CREATE SCHEMA %s", quote_identifier(name)));
 	privileges_reset_for_schema(name);
 }
 
+/* With IF NOT EXISTS, the next statement would take over a local schema, and the next snapshot would drop its tables. */
+static void make_room_for_schema(const char *name)
+{
+	if (OidIsValid(find_empty_schema(name)))
+		replay_drop_schema(name);
+}
+
 /*
- * The history may create a schema that was stopped later, and of which this node has kept its copy.  That copy is moved out of
- * the way until the history gets to the stop.
+ * The history may create a schema that was dropped, renamed or stopped later, and whose name is now that of a local schema.  The
+ * local one is moved out of the way until the snapshot is loaded.
  */
 static char *name_aside(const char *name)
 {
@@ -467,15 +522,30 @@ static void set_schema_aside(StepReplay *replay, const char *name)
 	MemoryContextSwitchTo(context);
 }
 
-/* The history has rebuilt the schema, but the snapshot has no rows for it. */
-static void drop_stopped_schema(StepReplay *replay, char *name)
+static void restore_schema(const char *name)
 {
-	replay_drop_schema(name);
-	if (!list_member(replay->schemas_aside, makeString(name)))
-		return;
+	if (OidIsValid(get_namespace_oid(name, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_SCHEMA),
+				 errmsg("schema \"%s\" is replicated, but this node has its own objects in it", name)));
 	(void) RenameSchema(name_aside(name), name);
 	CommandCounterIncrement();
-	replay->schemas_aside = list_delete(replay->schemas_aside, makeString(name));
+}
+
+static void replay_schema(StepReplay *replay, ListAction action, const char *name, const char *new_name)
+{
+	const char *needed = action == LIST_RENAME ? new_name : name;
+
+	if (replay->is_snapshot && (action == LIST_ADOPT || action == LIST_ADD || action == LIST_RENAME))
+		set_schema_aside(replay, needed);
+	if (action == LIST_ADOPT)
+		adopt_schema(name);
+	else if (action == LIST_ADD || action == LIST_RENAME)
+		make_room_for_schema(needed);
+	else if (action == LIST_STOP && replay->is_snapshot)
+		replay_drop_schema(name); /* the history has rebuilt it, but the snapshot has no rows for it */
+	else if (action == LIST_STOP)
+		replay_stop_replicating(name);
 }
 
 static void replay_object(StepReplay *replay, const List *fields)
@@ -490,20 +560,14 @@ static void replay_object(StepReplay *replay, const List *fields)
 	kind = (ListedKind) * (const char *) lsecond(fields);
 	if (action == LIST_RENAME && lfourth(fields) == NULL)
 		step_refuse_malformed();
-	if (kind == LISTED_SCHEMA && (action == LIST_ADOPT || action == LIST_ADD) && replay->is_snapshot)
-		set_schema_aside(replay, name);
 	if (kind == LISTED_ROLE && (action == LIST_ADOPT || action == LIST_ADD))
 		role_replay_adopt(name, action == LIST_ADOPT);
 	else if (kind == LISTED_ROLE && action == LIST_RENAME)
 		role_replay_rename(name, lfourth(fields));
 	else if (kind == LISTED_ROLE && action == LIST_REMOVE)
 		role_replay_drop(name);
-	else if (kind == LISTED_SCHEMA && action == LIST_ADOPT)
-		adopt_schema(name);
-	else if (kind == LISTED_SCHEMA && action == LIST_STOP && replay->is_snapshot)
-		drop_stopped_schema(replay, name);
-	else if (kind == LISTED_SCHEMA && action == LIST_STOP)
-		replay_stop_replicating(name);
+	else if (kind == LISTED_SCHEMA)
+		replay_schema(replay, action, name, lfourth(fields));
 	if (action == LIST_MOVE)
 		move_replay();
 	objects_change(action, kind, name, lfourth(fields));
@@ -577,7 +641,7 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 		List *fields = step_fields(payload, length, DDL_FIELDS);
 
 		if (replay->is_snapshot || !index_build_is_deferred(fields))
-			replay_ddl(fields);
+			replay_ddl(fields, replay->is_snapshot);
 		else
 			appendBinaryStringInfo(&replay->deferred, payload, (int) length);
 	}
@@ -616,7 +680,7 @@ static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const
 /* In a pipeline, other statements can share the last transaction of a CREATE INDEX CONCURRENTLY.  They cannot wait for a builder. */
 static void replay_deferred(StepReplay *replay)
 {
-	replay_ddl(step_fields(replay->deferred.data, (uint32) replay->deferred.len, DDL_FIELDS));
+	replay_ddl(step_fields(replay->deferred.data, (uint32) replay->deferred.len, DDL_FIELDS), false);
 	resetStringInfo(&replay->deferred);
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();
@@ -709,10 +773,10 @@ void replay_end_stream(StepReplay *replay)
 
 void replay_finish(StepReplay *replay)
 {
-	if (replay->schemas_aside != NIL)
-		ereport(ERROR, (errcode(ERRCODE_DUPLICATE_SCHEMA),
-						errmsg("schema \"%s\" is replicated, but this node has its own objects in it",
-							   strVal(linitial(replay->schemas_aside)))));
+	ListCell *cell;
+
 	replay_close_tables();
+	foreach (cell, replay->schemas_aside)
+		restore_schema(strVal(lfirst(cell)));
 	PopActiveSnapshot();
 }

@@ -31,6 +31,7 @@
 #include "base/crc32c.h"
 #include "replicated/capture.h"
 #include "replicated/primary/index_check.h"
+#include "replicated/primary/row_sizes.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/term.h"
 
@@ -198,6 +199,7 @@ static void append_new_row(Source *source, TupleTableSlot *row, TupleTableSlot *
 	replicated_check_row(source->table, source->step.data + begin);
 	check_object_names(source->table, row);
 	index_check_row(source->index_check, row);
+	row_sizes_check(source->table->relation, row);
 }
 
 static void send_insert(ReplicatedTable *table, TupleTableSlot *row, void *argument)
@@ -567,13 +569,29 @@ void send_empty(StepSink sink, Oid id)
 	table_close(table, NoLock);
 }
 
+static bool has_rows(Relation table)
+{
+	TupleTableSlot *row = table_slot_create(table, NULL);
+	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	bool found = table_scan_getnextslot(scan, ForwardScanDirection, row);
+
+	ExecDropSingleTupleTableSlot(row);
+	table_endscan(scan);
+	return found;
+}
+
+/* Replay would open the indexes of an empty table, and no row has shown that it can run their functions (M18). */
 void send_all_rows(StepSink sink, Oid id)
 {
 	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
-	Source source = open_source(sink, table, 0);
 
-	replicated_scan(table, send_insert, &source);
-	close_source(&source);
+	if (has_rows(table->relation))
+	{
+		Source source = open_source(sink, table, 0);
+
+		replicated_scan(table, send_insert, &source);
+		close_source(&source);
+	}
 	replicated_close(table);
 }
 

@@ -12,6 +12,7 @@
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
+#include "catalog/pg_namespace.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -26,6 +27,7 @@
 #include "replicated/primary/ddl_capture.h"
 #include "replicated/primary/ddl_target.h"
 #include "replicated/primary/index_check.h"
+#include "replicated/primary/local_objects.h"
 #include "replicated/primary/roles.h"
 #include "replicated/primary/send_rows.h"
 #include "replicated/primary/sequences.h"
@@ -308,6 +310,14 @@ static bool has_option(const List *options, const char *name)
 	return false;
 }
 
+pg_noreturn static void refuse_explain(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
+					errhint("Explain the query alone, or create a temporary table.")));
+}
+
+/* EXPLAIN ANALYZE runs CREATE TABLE AS without passing it to the utility hook. */
 static void check_explain(const ExplainStmt *explain)
 {
 	const Query *query = (const Query *) explain->query;
@@ -315,9 +325,20 @@ static void check_explain(const ExplainStmt *explain)
 	if (IsA(query, Query) && query->utilityStmt != NULL && IsA(query->utilityStmt, CreateTableAsStmt) &&
 		has_option(explain->options, "analyze") &&
 		statement_placement(query->utilityStmt) == PLACED_REPLICATED)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
-						errhint("Explain the query alone, or create a temporary table.")));
+		refuse_explain();
+}
+
+/* This catches a prepared SELECT INTO, and any other way of creating a table that is not captured. */
+static void check_new_relation(Oid id)
+{
+	Relation relation = RelationIdGetRelation(id);
+	char kind = relation->rd_rel->relkind;
+	Oid schema = RelationGetNamespace(relation);
+
+	RelationClose(relation);
+	if ((kind == RELKIND_RELATION || kind == RELKIND_MATVIEW) &&
+		object_placement(NamespaceRelationId, schema) == PLACED_REPLICATED)
+		refuse_explain();
 }
 
 /* Rebuilding an invalid index would make it valid on this node, which alone has it.  InvalidOid stands for all relations. */
@@ -377,11 +398,37 @@ static void check_other_statement(const Node *statement)
 		check_reindex((const ReindexStmt *) statement);
 	else if (IsA(statement, VacuumStmt))
 		check_vacuum((const VacuumStmt *) statement);
-	else if (IsA(statement, ClusterStmt))
+}
+
+PlannedStmt *primary_spare_capture_trigger(PlannedStmt *plan)
+{
+	AlterTableStmt *alter = (AlterTableStmt *) plan->utilityStmt;
+	bool is_for_all = false;
+	ListCell *cell;
+	Oid table;
+
+	if (IsA(alter, AlterTableStmt))
+		foreach (cell, alter->cmds)
+			is_for_all |= lfirst_node(AlterTableCmd, cell)->subtype == AT_EnableTrigAll ||
+						  lfirst_node(AlterTableCmd, cell)->subtype == AT_DisableTrigAll;
+	if (!is_for_all || superuser())
+		return plan;
+	table = statement_relation((Node *) alter);
+	/* The triggers of constraints are left for PostgreSQL to refuse, unless the primary has accepted the statement. */
+	if (!relation_is_replicated(table) || get_rel_relkind(table) != RELKIND_RELATION ||
+		(worker_kind == WORKER_OTHER && list_length(internal_triggers_of(table)) > 1))
+		return plan;
+	plan = copyObjectImpl(plan);
+	foreach (cell, ((AlterTableStmt *) plan->utilityStmt)->cmds)
 	{
-		check_rebuild_of(((const ClusterStmt *) statement)->relation);
-		send_changes(statement_nesting <= 1); /* it moves rows */
+		AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype == AT_EnableTrigAll)
+			command->subtype = AT_EnableTrigUser;
+		else if (command->subtype == AT_DisableTrigAll)
+			command->subtype = AT_DisableTrigUser;
 	}
+	return plan;
 }
 
 /* Users' functions can run during replay.  What they changed would be changed on this node alone (M16). */
@@ -437,6 +484,11 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		ddl_capture(plan, text, run, argument);
 	else if (IsA(statement, TruncateStmt) || IsA(statement, RefreshMatViewStmt))
 		ddl_capture_refill(statement, run, argument);
+	else if (IsA(statement, ClusterStmt))
+	{
+		check_rebuild_of(((const ClusterStmt *) statement)->relation);
+		ddl_capture_cluster((const ClusterStmt *) statement, run, argument);
+	}
 	else
 	{
 		check_other_statement(statement);
@@ -449,10 +501,16 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	effects_note_access(access, catalog, object, column, argument);
+	if (access == OAT_DROP && worker_kind == WORKER_SCHEMA_REPLAY)
+		local_objects_check_drop(catalog, object, column);
 	if (am_replay_worker() || (worker_kind == WORKER_SCHEMA_REPLAY && creating_extension))
 		return;
 	if (access == OAT_FUNCTION_EXECUTE)
 		moved_sequences_note_function(object);
 	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
 		check_new_database_object("a large object");
+	else if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0 &&
+			 !((ObjectAccessPostCreate *) argument)->is_internal && !effects_are_observed() &&
+			 objects_are_replicated())
+		check_new_relation(object);
 }
