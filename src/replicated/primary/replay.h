@@ -22,6 +22,7 @@ typedef struct StepReplay
 	StringInfoData pending; /* the beginning of a step that continues in the next piece */
 	MemoryContext step_memory;
 	bool is_snapshot;
+	int history_steps;   /* of a snapshot, so far */
 	List *schemas_aside; /* String nodes: this node's own schemas that are in the history's way */
 	StringInfoData
 		deferred; /* the payload of a STEP_DDL that is left to the index builder, unless more steps follow */

@@ -49,6 +49,9 @@
 #include "replicated/snapshot.h"
 #include "shared/settings.h"
 
+/* Releasing the locks of a snapshot's new objects means reading the whole lock table, which costs more than most statements. */
+#define STEPS_PER_UNLOCK 8
+
 static bool is_replaying_ddl = false;
 
 static bool is_true(const char *field)
@@ -657,7 +660,8 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 		return;
 	/* The whole history runs in one transaction; see run_definition() in replicated/snapshot_load.c. */
 	AtEOXact_Enum();
-	snapshot_unlock_created();
+	if (++replay->history_steps % STEPS_PER_UNLOCK == 0)
+		snapshot_unlock_created();
 }
 
 static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
