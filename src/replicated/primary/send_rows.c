@@ -21,6 +21,7 @@
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "utils/array.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -163,6 +164,19 @@ static Oid catalog_of_alias_type(Oid type)
 	return InvalidOid;
 }
 
+static bool names_local_object(Oid catalog, Datum value, bool is_array)
+{
+	ArrayIterator elements = is_array ? array_create_iterator(DatumGetArrayTypeP(value), 0, NULL) : NULL;
+	bool is_null;
+
+	if (!is_array)
+		return object_placement(catalog, DatumGetObjectId(value)) == PLACED_LOCAL;
+	while (array_iterate(elements, &value, &is_null))
+		if (!is_null && names_local_object(catalog, value, false))
+			return true;
+	return false;
+}
+
 /* A regclass or similar value is sent as a name, which other nodes could not look up if the object is local. */
 static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row)
 {
@@ -173,7 +187,10 @@ static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row
 		bool is_null = true;
 		Datum value = OidIsValid(catalog) ? slot_getattr(row, column->number, &is_null) : (Datum) 0;
 
-		if (!is_null && object_placement(catalog, DatumGetObjectId(value)) == PLACED_LOCAL)
+		/* The input type of an array is that of its elements. */
+		if (!is_null &&
+			names_local_object(catalog, value,
+							   TupleDescAttr(row->tts_tupleDescriptor, column->number - 1)->attlen == -1))
 			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 							errmsg("column \"%s\" of replicated table \"%s\" cannot refer to a local object",
 								   get_attname(RelationGetRelid(table->relation), column->number, false),

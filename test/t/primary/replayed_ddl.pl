@@ -134,6 +134,11 @@ DO $outer$ BEGIN EXECUTE $$ SET standard_conforming_strings = off; CREATE TABLE 
 SQL
 };
 
+subtest 'an array that names a local object' => sub {
+	$cluster->as_app("CREATE TABLE relations (names regclass[]); INSERT INTO relations VALUES ('{NULL,relations}')");
+	is_refused("CREATE TEMP TABLE scratch (); INSERT INTO relations VALUES ('{relations,scratch}')", qr/^0A000 .*refer to a local object/s);
+};
+
 subtest 'quote_all_identifiers' => sub {
 	replicates("CREATE TABLE named AS SELECT 'pg_class'::regclass; SET quote_all_identifiers = on; DELETE FROM named");
 };
