@@ -92,13 +92,15 @@ subtest 'a schema that the primary creates too' => sub {
 	$cluster->wait_for('replay to stop', sub { log_of_secondary() =~ /schema "archive" is replicated, but/ });
 	resync();
 	is($cluster->query($secondary, 'TABLE archive.t'), 1, 'its tables are not taken over');
+	$cluster->comes_to_show($secondary, 'SELECT replay_error IS NULL FROM paxos_status()', 't', 'replay resumes after the snapshot');
 };
 
 subtest 'a temporary view on a former primary' => sub {
 	$cluster->as_app('CREATE TABLE retyped (a int)');
 	my $session = $cluster->patient_client($primary);
 	$session->ask('SET SESSION AUTHORIZATION app; CREATE TEMP VIEW v AS TABLE retyped');
-	$cluster->query($primary, "SELECT paxos_transfer_primary($secondary)");
+	# The node announces with some delay that its replay has resumed.
+	$cluster->wait_for('the transfer', sub { $cluster->try($primary, "SELECT paxos_transfer_primary($secondary)")->{ok} });
 	$cluster->comes_to_show($primary, "SELECT count(*) FROM pg_class WHERE relpersistence = 't'", 0, 'it ends with the term');
 	$cluster->as_app('ALTER TABLE retyped ALTER a TYPE bigint');
 	$cluster->is_same_everywhere('afterwards');
