@@ -11,7 +11,7 @@ SELECT paxos_replicate('{}'::name[], NULL);
 SELECT paxos_replicate('{shop, NULL}'::name[], NULL);
 SELECT paxos_replicate('{shop, missing}'::name[], NULL);
 SELECT paxos_replicate('paxoskv');
-SELECT paxos_replicate('replicated');
+SELECT paxos_replicate('{shop, replicated}'::name[], NULL);
 SELECT paxos_stop_replicating('shop');
 SELECT paxos_transfer_primary(1);
 

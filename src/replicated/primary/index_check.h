@@ -9,7 +9,7 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
-#include "replicated/primary/replay.h"
+#include "replicated/primary/identity.h"
 
 typedef struct IndexCheck IndexCheck;
 

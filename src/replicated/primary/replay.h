@@ -13,6 +13,7 @@
 #include "lib/stringinfo.h"
 #include "utils/guc.h"
 
+#include "replicated/primary/identity.h"
 #include "replicated/primary/spool.h"
 
 /* ---- replay_steps.c */
@@ -62,19 +63,6 @@ extern void replay_stop_replicating(const char *schema);
 extern void replay_drop_schema(const char *schema);
 
 /* ---- replay_rows.c */
-
-typedef struct Identity
-{
-	Oid user;
-	int security;
-	int settings;
-} Identity;
-
-/* M16: users' code runs as that role, and whatever it sets is taken back. */
-extern Identity replay_become(Oid role);
-/* Also sets the search_path for the table's index functions. */
-extern Identity replay_become_owner(Oid table);
-extern void replay_restore(Identity identity);
 
 extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);
 

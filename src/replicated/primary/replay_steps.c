@@ -8,6 +8,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_enum.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "commands/dbcommands.h"
@@ -350,6 +351,38 @@ static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
 	return NIL;
 }
 
+/*
+ * Returns the statements that restore the defaults of added columns, before these are added.  A child that already has such a column
+ * keeps its own default, so if there is one, the statement cannot simply recurse.
+ */
+static List *default_restorers(AlterTableStmt *restore, Oid table)
+{
+	List *statements = NIL;
+	bool can_recurse = true;
+	ListCell *member;
+	ListCell *cell;
+
+	if (restore == NULL)
+		return NIL;
+	LockRelationOid(table, AccessExclusiveLock);
+	foreach (member, find_all_inheritors(table, AccessExclusiveLock, NULL))
+	{
+		AlterTableStmt *own = makeNode(AlterTableStmt);
+		Oid id = lfirst_oid(member);
+
+		own->objtype = OBJECT_TABLE;
+		own->relation = makeRangeVar(get_namespace_name(get_rel_namespace(id)), get_rel_name(id), -1);
+		own->relation->inh = false;
+		foreach (cell, restore->cmds)
+			if (get_attnum(id, lfirst_node(AlterTableCmd, cell)->name) == InvalidAttrNumber)
+				own->cmds = lappend(own->cmds, copyObjectImpl(lfirst(cell)));
+		can_recurse &= list_length(own->cmds) == list_length(restore->cmds);
+		if (own->cmds != NIL)
+			statements = lappend(statements, own);
+	}
+	return can_recurse ? list_make1(restore) : statements;
+}
+
 static void run_ddl(void *argument)
 {
 	DdlStep *step = argument;
@@ -357,8 +390,9 @@ static void run_ddl(void *argument)
 	const char *added = list_nth(step->fields, DDL_ADDED_VALUES);
 	List *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
 	Node *statement;
-	Node *defaults;
+	List *restorers = NIL;
 	List *spared;
+	ListCell *cell;
 
 	if (list_length(parsed) != 1)
 		step_refuse_malformed();
@@ -367,13 +401,15 @@ static void run_ddl(void *argument)
 	step->table = IsA(statement, AlterTableStmt) ? statement_relation(statement) : InvalidOid;
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
-	defaults = added != NULL ? added_columns_substitute(statement, decode_added_values(added)) : NULL;
+	if (added != NULL && OidIsValid(step->table))
+		restorers = default_restorers(
+			(AlterTableStmt *) added_columns_substitute(statement, decode_added_values(added)), step->table);
 	spared = roles_with_spared_objects(statement, step->is_snapshot);
 	local_objects_hide(spared, step->is_snapshot);
 	run_without_validation(statement, sql, run_raw);
 	local_objects_reveal(spared);
-	if (defaults != NULL)
-		run_raw(defaults, sql);
+	foreach (cell, restorers)
+		run_raw(lfirst(cell), sql);
 }
 
 static void describe_ddl(void *sql)

@@ -347,8 +347,8 @@ uint64 replicate_schemas(const List *names, const char *dump)
 	ListCell *cell;
 
 	require_superuser("paxos_replicate()");
-	foreach (cell, names)
-		(void) find_schema(lfirst(cell));
+	/* Wrong arguments are reported before the first term is claimed. */
+	(void) is_move(names);
 	check_members();
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) ddl_lock(ExclusiveLock, true);

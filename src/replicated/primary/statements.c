@@ -7,11 +7,13 @@
 
 #include "access/parallel.h"
 #include "access/table.h"
+#include "catalog/catalog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
+#include "catalog/pg_statistic.h"
 #include "catalog/pg_namespace.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -201,10 +203,29 @@ static void begin_write(const char *what)
 		(void) term_begin_write(what);
 }
 
+static void check_new_database_object(const char *what)
+{
+	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
+				 errdetail("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database),
+				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
+						 "\"local\".")));
+}
+
+/* Only DDL is replicated.  The exceptions hold the planner's statistics, which are each node's own. */
+static void check_catalog_change(Oid relation)
+{
+	if (IsCatalogRelationOid(relation) && relation != RelationRelationId && relation != StatisticRelationId &&
+		!creating_extension && superuser())
+		check_new_database_object("a direct change to a system catalog");
+}
+
 static void note_target(Oid relation)
 {
 	if (!relation_is_replicated(relation))
 	{
+		check_catalog_change(relation);
 		if (get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT)
 			primary_commit_note_local_change();
 		return;
@@ -260,16 +281,6 @@ void primary_statement_end(bool is_finished)
 }
 
 /* ---------------------------------------------------------------- utility statements */
-
-static void check_new_database_object(const char *what)
-{
-	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
-				 errdetail("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database),
-				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
-						 "\"local\".")));
-}
 
 static void check_copy(const CopyStmt *copy)
 {

@@ -44,6 +44,25 @@ ALTER TABLE checked VALIDATE CONSTRAINT own;
 SQL
 };
 
+subtest 'a child keeps its own default when its parent gets the column' => sub {
+	replicates(<<'SQL');
+CREATE TABLE elder ();
+CREATE TABLE has_default (c int DEFAULT 5) INHERITS (elder);
+CREATE TABLE has_none (c int) INHERITS (elder);
+CREATE TABLE lacks () INHERITS (elder);
+INSERT INTO lacks DEFAULT VALUES;
+ALTER TABLE elder ADD c int DEFAULT 1 + 1, ADD d timestamptz DEFAULT now();
+SQL
+};
+
+subtest 'system catalogs' => sub {
+	$cluster->as_app(q{CREATE TYPE edited AS ENUM ('a')});
+	my $update = q{UPDATE pg_enum SET enumlabel = enumlabel WHERE enumtypid = 'edited'::regtype};
+	is($cluster->try($primary, $update)->{state}, '0A000', 'are not changed on one node by accident');
+	ok($cluster->try($primary, "SET paxoskv.new_objects = local; $update")->{ok}, '... but on purpose');
+	is_refused($update, qr/^42501/);
+};
+
 subtest 'CHECK constraints on a column whose type changes' => sub {
 	replicates(<<'SQL');
 SET app.tenant = 'a';

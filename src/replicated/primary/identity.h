@@ -1,0 +1,22 @@
+/*
+ * identity.h - the role and the search_path with which users' code runs during replay (M16).
+ */
+#ifndef PAXOSKV_REPLICATED_PRIMARY_IDENTITY_H
+#define PAXOSKV_REPLICATED_PRIMARY_IDENTITY_H
+
+#include "postgres.h"
+
+typedef struct Identity
+{
+	Oid user;
+	int security;
+	int settings;
+} Identity;
+
+/* Users' code runs as that role, and whatever it sets is taken back. */
+extern Identity replay_become(Oid role);
+/* Also sets the search_path for the table's index functions. */
+extern Identity replay_become_owner(Oid table);
+extern void replay_restore(Identity identity);
+
+#endif /* PAXOSKV_REPLICATED_PRIMARY_IDENTITY_H */
