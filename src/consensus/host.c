@@ -8,10 +8,13 @@
 #include "utils/memutils.h"
 
 #include "consensus/consensus.h"
+#include "paxos/entry.h"
 #include "shared/settings.h"
 
 /* How long entries that no client of this node waits for may gather. */
 #define GATHER_MS 2
+/* The primary's transactions only go into the replay queue, which is read no more often than this. */
+#define GATHER_STEPS_MS 10
 /* A3, X4: bytes in flight to each follower. */
 #define WINDOW_BYTES PAXOS_MAX_WINDOW_BYTES
 /* A6: far above the sum of all windows. */
@@ -148,21 +151,29 @@ void host_pump_messages(ConsensusWorker *consensus)
  * Entries for which a client of this node waits go on at once.  Others gather for a moment, so that the
  * nodes that a command did not come from apply in fewer, larger transactions.
  */
-static void wake_apply(ConsensusWorker *consensus, bool at_once)
+static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_ms)
 {
 	if (at_once || consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot))
 	{
 		consensus->wake_apply_ms = 0;
 		shmem_wake_apply();
 	}
-	else if (consensus->wake_apply_ms == 0)
-		consensus->wake_apply_ms = consensus->now_ms + GATHER_MS;
+	else if (consensus->wake_apply_ms == 0 || consensus->wake_apply_ms > consensus->now_ms + gather_ms)
+		consensus->wake_apply_ms = consensus->now_ms + gather_ms;
+}
+
+static bool has_steps(const struct paxos_entry *entry)
+{
+	struct entry_header header;
+
+	return entry_decode_header(entry, &header) && (header.features & ENTRY_FEATURE_STEPS) != 0;
 }
 
 void host_pump_feed(ConsensusWorker *consensus)
 {
 	FeedWriter *feed = &consensus->feed;
 	uint64 last = consensus->chosen;
+	uint64 gather_ms = GATHER_STEPS_MS;
 	bool wrote = false;
 	bool full = false;
 
@@ -182,6 +193,8 @@ void host_pump_feed(ConsensusWorker *consensus)
 		if (plog_read(consensus->log, feed->next_slot, &entry, &error) != PLOG_OK)
 			consensus_log_failed(consensus, &error);
 		wrote = true;
+		if (!has_steps(&entry))
+			gather_ms = GATHER_MS;
 		full = !feed_write(feed, &entry);
 		if (full)
 			break;
@@ -189,5 +202,6 @@ void host_pump_feed(ConsensusWorker *consensus)
 	}
 	if (wrote || consensus->wake_apply_ms != 0)
 		wake_apply(consensus,
-				   full || (consensus->wake_apply_ms != 0 && consensus->now_ms >= consensus->wake_apply_ms));
+				   full || (consensus->wake_apply_ms != 0 && consensus->now_ms >= consensus->wake_apply_ms),
+				   gather_ms);
 }
