@@ -187,9 +187,14 @@ static void begin(const char *const names[N_NODES])
 	}
 	for (uint32_t i = 0; i < N_NODES; i++)
 	{
-		hosts[i] =
-			(struct host){.callbacks = {&hosts[i], on_message, on_formation, on_connected, on_disconnected,
-										NULL, on_stream_open, on_stream_bytes, on_stream_end}};
+		hosts[i] = (struct host){.callbacks = {.context = &hosts[i],
+											   .on_message = on_message,
+											   .on_formation = on_formation,
+											   .on_connected = on_connected,
+											   .on_disconnected = on_disconnected,
+											   .on_stream_open = on_stream_open,
+											   .on_stream_bytes = on_stream_bytes,
+											   .on_stream_end = on_stream_end}};
 		options.node_id = options.nonce = options.seed = i + 1;
 		options.store_id = config.members[i].store_id;
 		options.log = on_log;

@@ -135,6 +135,7 @@ SQL
 subtest 'divergence' => sub {
 	my $bypass = <<'SQL';
 BEGIN;
+SET paxoskv.new_objects = local;
 UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 'u'::regclass;
 UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE oid = 'u'::regclass;
 INSERT INTO information_schema.u VALUES (99);

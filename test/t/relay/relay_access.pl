@@ -257,6 +257,7 @@ like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to 
 {
 	# Node 2's bootstrap superuser gets the name of the primary's local role.
 	my $admin = PaxosKV::Wire->new($cluster->node(2));
+	$admin->ask(query('SET paxoskv.new_objects = local'));
 	$admin->ask(query("UPDATE pg_authid SET rolname = 'renamed' WHERE rolname = 'twin'; UPDATE pg_authid SET rolname = 'twin' WHERE oid = 10"));
 	like($cluster->login(2, "$socket user=twin"), qr/role "twin", which is local to node 1/, '... nor does a bootstrap superuser');
 	$admin->ask(query("UPDATE pg_authid SET rolname = '$superuser' WHERE oid = 10"));
