@@ -203,14 +203,20 @@ static void begin_write(const char *what)
 		(void) term_begin_write(what);
 }
 
-static void check_new_database_object(const char *what)
+static void refuse_unless_local(const char *what, const char *detail)
 {
 	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
-				 errdetail("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database),
+				 errdetail_internal("%s", detail),
 				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
 						 "\"local\".")));
+}
+
+static void check_new_database_object(const char *what)
+{
+	refuse_unless_local(
+		what, psprintf("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database));
 }
 
 /* Only DDL is replicated.  The exceptions hold the planner's statistics, which are each node's own. */
@@ -218,7 +224,8 @@ static void check_catalog_change(Oid relation)
 {
 	if (IsCatalogRelationOid(relation) && relation != RelationRelationId && relation != StatisticRelationId &&
 		!creating_extension && superuser())
-		check_new_database_object("a direct change to a system catalog");
+		refuse_unless_local("a direct change to a system catalog",
+							"Only the changes that DDL makes are replicated.");
 }
 
 static void note_target(Oid relation)

@@ -277,9 +277,9 @@ sub while_different
 {
 	my ($id, $catalog, $column, $value, $condition, $check) = @_;
 	my $before = $cluster->query($id, "SELECT quote_nullable($column) FROM $catalog WHERE $condition");
-	$cluster->query($id, "UPDATE $catalog SET $column = $value WHERE $condition");
+	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $value WHERE $condition");
 	$check->();
-	$cluster->query($id, "UPDATE $catalog SET $column = $before WHERE $condition");
+	$cluster->query($id, "SET paxoskv.new_objects = local; UPDATE $catalog SET $column = $before WHERE $condition");
 	return;
 }
 
