@@ -112,11 +112,16 @@ static void try_blob(const uint8_t *data, size_t size)
 	struct formation_options options = {.node_id = 1, .store_id = {{1}}, .n_peers = 0};
 	struct formation f;
 	uint8_t blob[FORMATION_BLOB_MAX];
+	uint32_t length;
 
 	if (size == 0 || !formation_init(&f, &options, data, (uint32_t) size, 0))
 		return;
 	MUST(size <= FORMATION_BLOB_MAX);
-	MUST(formation_blob(&f, blob) == size && memcmp(blob, data, size) == 0);
+	length = formation_blob(&f, blob);
+	/* The configuration of a later epoch has a version and an encoder of its own. */
+	if (blob[0] != data[0])
+		length = config_blob(&f.proposal, f.released, blob, sizeof(blob));
+	MUST(length == size && memcmp(blob, data, size) == 0);
 }
 
 /* Puts bytes into a sound original: three of the data for each (place, byte); the last may cut it short. */
