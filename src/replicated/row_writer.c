@@ -128,11 +128,16 @@ void row_writer_index_new(RowWriter *writer, CompatUpdateIndexes which)
 
 /* ---------------------------------------------------------------- one row */
 
+static void insert_new(RowWriter *writer)
+{
+	simple_table_tuple_insert(writer->table->relation, writer->new);
+	row_writer_index_new(writer, COMPAT_ALL_INDEXES);
+}
+
 void row_writer_insert(RowWriter *writer, const char *bytes)
 {
 	replicated_read_row(writer->table, bytes, NULL, writer->new);
-	simple_table_tuple_insert(writer->table->relation, writer->new);
-	row_writer_index_new(writer, COMPAT_ALL_INDEXES);
+	insert_new(writer);
 }
 
 static CompatUpdateIndexes replace_old(RowWriter *writer)
@@ -197,8 +202,7 @@ void row_writer_append(RowWriter *writer, const char *bytes)
 	}
 	writer->run->n_single = Min(writer->run->n_single + 1, RUN_SINGLE_ROWS);
 	insert_group(writer);
-	simple_table_tuple_insert(writer->table->relation, writer->new);
-	row_writer_index_new(writer, COMPAT_ALL_INDEXES);
+	insert_new(writer);
 }
 
 void row_writer_flush(RowWriter *writer)

@@ -49,7 +49,7 @@ typedef struct PendingIndex
 
 /* ---------------------------------------------------------------- which index */
 
-/* The primary has generated the text of such a step, so its beginning is known, and it needs no particular settings to be parsed. */
+/* The primary has generated the text of such a step, so its beginning is known.  Parsing it needs the settings of the step. */
 static bool read_step(const List *fields, PendingIndex *index)
 {
 	static const char *const beginnings[] = {"CREATE INDEX CONCURRENTLY ",

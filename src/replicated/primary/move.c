@@ -116,7 +116,7 @@ static void record_definition(const Definition *definition)
 		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings(), added_values);
 }
 
-/* The last two are what ddl_execute() and the release do to objects beyond their own DDL. */
+/* The DDL alone would not recreate what ddl_execute() has done to views, and what the release does to sequences. */
 static void record_objects(void)
 {
 	ListCell *cell;
@@ -132,8 +132,12 @@ static void record_objects(void)
 		"WHERE relnamespace = " THE_SCHEMA " AND 'security_invoker=true' = ANY (reloptions)",
 		NULL);
 	foreach (cell, replicated_relations(RELKIND_SEQUENCE))
-		if (sequence_uniting_sql(lfirst_oid(cell)) != NULL)
-			history_record_sql(sequence_uniting_sql(lfirst_oid(cell)), NULL);
+	{
+		const char *sql = sequence_uniting_sql(lfirst_oid(cell));
+
+		if (sql != NULL)
+			history_record_sql(sql, NULL);
+	}
 	history_is_passive = false;
 }
 

@@ -93,7 +93,7 @@ static bool drops_constraint(const AlterTableStmt *alter, const char *name)
 	"SELECT conname FROM pg_constraint WHERE conrelid = $1::oid AND contype = 'c' AND convalidated "         \
 	"AND coninhcount = 0"
 
-/* Changing a column creates its CHECK constraints anew, and validates those that were valid.  Returns those that it has marked. */
+/* Changing a column recreates and revalidates its CHECK constraints, unless they are NOT VALID.  Marks them so, and returns them. */
 static List *invalidate_checks(const AlterTableStmt *alter)
 {
 	Oid table = RangeVarGetRelid(alter->relation, AccessExclusiveLock, false);
