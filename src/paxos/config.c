@@ -78,6 +78,14 @@ bool config_keeps(const struct paxos_config *config, uint32_t node_id)
 	return place >= 0 && !config->members[place].leaving;
 }
 
+uint32_t config_restorer(const struct paxos_config *config)
+{
+	for (uint32_t i = 0; i < config->n_members; i++)
+		if (paxos_id_equal(&config->members[i].store_id, &config->base.hash))
+			return config->members[i].node_id;
+	return 0;
+}
+
 static bool member_stays(const struct paxos_member *a, const struct paxos_member *b)
 {
 	return a->node_id == b->node_id && a->learner == b->learner && a->leaving == b->leaving &&

@@ -34,6 +34,12 @@ uint32_t entries_of_epoch(const struct paxos *p, uint64_t previous_slot, const s
 	return n_entries;
 }
 
+/* An epoch starts at its stop sign's slot, or at a later one that is also its base (C16). */
+static bool may_start_after(const struct paxos_config *next, uint64_t slot)
+{
+	return next->start == slot || (next->start > slot && config_has_jumped(next));
+}
+
 /* Whether a message's first stop sign can be the one of this epoch. */
 bool stop_signs_sound(const struct paxos *p, const struct paxos_message *m)
 {
@@ -43,7 +49,8 @@ bool stop_signs_sound(const struct paxos *p, const struct paxos_message *m)
 	if (n == 0 || !ends_epoch(p, m->previous_slot + n, &m->entries[n - 1]))
 		return true;
 	return stop_sign_decode(&m->entries[n - 1], &next) == DECODE_OK && next.epoch == p->config.epoch + 1 &&
-		   next.start == m->previous_slot + n && paxos_id_equal(&next.cluster_id, &p->config.cluster_id);
+		   may_start_after(&next, m->previous_slot + n) &&
+		   paxos_id_equal(&next.cluster_id, &p->config.cluster_id);
 }
 
 void note_stop_sign(const struct paxos *p, struct stop_sign *stop, uint64_t slot,
@@ -62,20 +69,40 @@ bool paxos_can_change(const struct paxos *p)
 		   writes_have_room(p, 1);
 }
 
-void paxos_change(struct paxos *p, const struct paxos_config *next)
+static void propose_stop_sign(struct paxos *p, struct paxos_config *config)
 {
-	struct paxos_config config = *next;
 	struct paxos_entry entry = {p->stop_bytes, 0};
 
 	PAXOS_ASSERT(p, paxos_can_change(p));
-	config.epoch = p->config.epoch + 1;
-	config.cluster_id = p->config.cluster_id;
+	config->epoch = p->config.epoch + 1;
+	config->cluster_id = p->config.cluster_id;
+	config->first_members = config->same_members && (p->config.epoch == 1 || p->config.first_members);
+	PAXOS_ASSERT(p, config_valid(config));
+	entry.length = stop_sign_encode(p->stop_bytes, p->options.node_id, config);
+	write_append(p, &entry, 1);
+}
+
+void paxos_change(struct paxos *p, const struct paxos_config *next)
+{
+	struct paxos_config config = *next;
+
 	config.start = p->end + 1;
 	config.base = p->config.base;
-	config.first_members = next->same_members && (p->config.epoch == 1 || p->config.first_members);
-	PAXOS_ASSERT(p, config_valid(&config));
-	entry.length = stop_sign_encode(p->stop_bytes, p->options.node_id, &config);
-	write_append(p, &entry, 1);
+	propose_stop_sign(p, &config);
+}
+
+void paxos_jump(struct paxos *p, uint64_t slot)
+{
+	static const char reason[] = "a backup is being restored";
+	struct paxos_config config = p->config;
+
+	PAXOS_ASSERT(p, slot > p->end + 1);
+	config.start = slot;
+	config.base = (struct paxos_base){slot, p->peers[p->self].member.store_id};
+	config.first_leader = 0; /* every node is about to restart */
+	config.same_members = true;
+	memcpy(config.reason, reason, sizeof(reason));
+	propose_stop_sign(p, &config);
 }
 
 /* ---------------------------------------------------------------- entering */
@@ -127,8 +154,11 @@ void enter_if_ended(struct paxos *p)
 			release(p);
 		return; /* who leaves is listed, but there may have been no room: it waits to hear of the next epoch */
 	}
+	/* C16: entering discards the log, so the entries that have not been scanned yet can no longer be read. */
+	if (next->start > p->stop.slot)
+		p->scanned = next->start;
 	/* Who had to be told how its epoch ended comes too late to lead the next one. */
-	begin_entering(p, next, p->stop.slot,
+	begin_entering(p, next, next->start,
 				   next->first_leader == p->options.node_id && !next->members[place].learner &&
 					   !ballot_is_last(p->accepted));
 }

@@ -248,6 +248,15 @@ bool base_fits(const struct paxos_base *rows, const struct paxos_base *agreed);
 /* Whether it can be one: members by rising id, ids and store ids set, addresses terminated. */
 bool config_valid(const struct paxos_config *config);
 
+/* C16: whether the epoch began with a jump. */
+static inline bool config_has_jumped(const struct paxos_config *config)
+{
+	return config->start != 0 && config->start == config->base.slot;
+}
+
+/* C16: the member that is to provide, or has provided, the state after the last jump; 0 if there is no such member. */
+uint32_t config_restorer(const struct paxos_config *config);
+
 /* The place of a node id among its members, or -1. */
 int config_find(const struct paxos_config *config, uint32_t node_id);
 /* Whether that node is among its members, and not one that leaves. */

@@ -92,6 +92,7 @@ struct paxos_entry
 #define FEATURE_PRIMARY 16u    /* it supports primary mode (section M) */
 #define FEATURE_LATE_BASE 64u  /* it accepts a base whose slot lies beyond the revisions of its rows (F5) */
 #define FEATURE_DISMISSAL 128u /* it releases itself when sent a later configuration without it (C10) */
+#define FEATURE_BACKUP 256u    /* it supports restores (C16), archives, and the role in an entry's header */
 /* It runs definitions as that major version of PostgreSQL does, 16 to 63; any before 16 counts as 15. */
 #define FEATURE_MAJOR(major) (1ull << ((major) < 16 ? 15 : (major)))
 
@@ -110,7 +111,8 @@ struct paxos_member
 struct paxos_base
 {
 	uint64_t slot;
-	struct paxos_id hash; /* of its rows; none where it is empty */
+	/* Of its rows; none where it is empty.  After a jump (C16), the store ID of the node that is to provide them. */
+	struct paxos_id hash;
 };
 
 /* C7: of an epoch's last ballot, which says that the log holds what was chosen there, and no more. */
@@ -124,8 +126,8 @@ struct paxos_config
 	uint32_t request_ids_kept; /* O2: part of the replicated configuration */
 	uint32_t n_members;
 	struct paxos_member members[PAXOS_MAX_MEMBERS]; /* by rising node id */
-	struct paxos_base base;                         /* what epoch 1 began behind */
-	uint64_t start;                    /* C2: the slot of the stop sign that made it; 0: of epoch 1 */
+	struct paxos_base base;                         /* what epoch 1, or the last jump, began behind */
+	uint64_t start; /* C2: the slot of the stop sign that made it, or to which that jumped; 0: of epoch 1 */
 	uint32_t first_leader;             /* C5: the node that leads it at once; 0: none */
 	bool same_members;                 /* only who leads has changed */
 	bool first_members;                /* and so it was in every epoch so far */
@@ -672,6 +674,13 @@ bool paxos_can_change(const struct paxos *p);
  * lost if it does not come to pass: who leads then proposes anew.  paxos_can_change() holds, and next is config_valid().
  */
 void paxos_change(struct paxos *p, const struct paxos_config *next);
+
+/*
+ * C16: ends this epoch with a jump.  The next one has the same members, and its log begins after "slot", which lies beyond the end
+ * of this log.  No node has the state at that slot until this node's host provides it, as with paxos_restored().  That state has no
+ * sessions, so every host must then start a new run.  paxos_can_change() holds.
+ */
+void paxos_jump(struct paxos *p, uint64_t slot);
 
 /* Every write up to id is durable. */
 void paxos_durable(struct paxos *p, uint64_t id);
