@@ -16,6 +16,11 @@ bool is_leaving(const struct paxos *p)
 	return p->peers[p->self].member.leaving;
 }
 
+bool is_jumping(const struct paxos *p)
+{
+	return p->entering.active && config_has_jumped(&p->entering.config);
+}
+
 /* ---------------------------------------------------------------- stop signs */
 
 /* One that ends the present epoch; an older one may come again, where a damaged log is healed. */
@@ -122,6 +127,9 @@ static void begin_entering(struct paxos *p, const struct paxos_config *next, uin
 	e->leads = leads;
 	e->slot = slot;
 	e->config = *next;
+	/* C16: entering discards the log, so the entries that have not been scanned yet can no longer be read. */
+	if (config_has_jumped(next))
+		p->scanned = max_u64(p->scanned, next->start);
 	bytes.length = config_blob(next, false, e->bytes, sizeof(e->bytes));
 	write_enter(p, next->epoch, first_ballot(next), slot, &bytes);
 	e->after = p->last_write_id;
@@ -154,9 +162,6 @@ void enter_if_ended(struct paxos *p)
 			release(p);
 		return; /* who leaves is listed, but there may have been no room: it waits to hear of the next epoch */
 	}
-	/* C16: entering discards the log, so the entries that have not been scanned yet can no longer be read. */
-	if (next->start > p->stop.slot)
-		p->scanned = next->start;
 	/* Who had to be told how its epoch ended comes too late to lead the next one. */
 	begin_entering(p, next, next->start,
 				   next->first_leader == p->options.node_id && !next->members[place].learner &&
@@ -172,7 +177,8 @@ void enter_by_snapshot(struct paxos *p, const struct paxos_config *config, uint6
 		release(p);
 		return;
 	}
-	begin_entering(p, config, slot, false);
+	/* C16: a snapshot at a jump's stop sign has the new configuration, but lies before the epoch's start. */
+	begin_entering(p, config, max_u64(slot, config->start), false);
 }
 
 /* What is known of a node that stays. */
@@ -310,7 +316,9 @@ static void stay_damaged(struct paxos *p)
 	p->accepted = p->durable.accepted = no_ballot;
 	p->end = p->durable.end = min_u64(p->end, max_u64(p->config.start, p->first_slot - 1));
 	/* C7: it entered with what was chosen, and may be the only one that can tell those who have not. */
-	p->chosen = max_u64(p->chosen, min_u64(min_u64(p->end, p->config.start), p->damage.lowest_written - 1));
+	if (!config_has_jumped(&p->config)) /* C16: a jump is entered with any log */
+		p->chosen =
+			max_u64(p->chosen, min_u64(min_u64(p->end, p->config.start), p->damage.lowest_written - 1));
 	if (p->end < p->config.start)
 		p->damage.doubtful = p->durable.damage.doubtful = false;
 	p->repair.active = false;

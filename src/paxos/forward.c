@@ -180,6 +180,9 @@ void proposer_check_leader(struct paxos *p)
 			if (i != p->self && peer->connected && peer->ready && ballot_equal(peer->own, p->followed))
 				target = peer->own;
 		}
+	/* C16: a command of a session that a jump has ended would be chosen without effect, yet be resolved as successful. */
+	if (o->session != 0 && o->session < p->config.base.slot)
+		target = no_ballot;
 	if (ballot_equal(target, o->ballot))
 		return;
 	o->ballot = target;

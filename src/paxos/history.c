@@ -9,6 +9,8 @@
 
 #include <string.h>
 
+#include "paxos/formation.h"
+
 /* ---------------------------------------------------------------- who is further */
 
 void hear_other_epoch(struct paxos *p, struct peer *peer, const struct paxos_message *m)
@@ -121,6 +123,27 @@ bool send_history_ask(struct paxos *p, struct peer *peer, struct paxos_message *
 	return true;
 }
 
+/*
+ * C16: a chosen jump is all that a node needs in order to enter its epoch, whatever it has missed.  Entering must empty the log,
+ * so a log that reaches the jump's slot takes a snapshot instead.
+ */
+static bool take_jump(struct paxos *p, struct peer *peer, const struct paxos_entry *entry)
+{
+	struct paxos_config next;
+
+	if (!is_stop_sign(entry) || stop_sign_decode(entry, &next) != DECODE_OK || !config_has_jumped(&next) ||
+		next.epoch <= p->config.epoch || !paxos_id_equal(&next.cluster_id, &p->config.cluster_id))
+		return false;
+	if (!writes_have_room(p, 1))
+		return true; /* asked for again */
+	give_up(p);
+	if (next.start > p->end)
+		enter_by_snapshot(p, &next, next.start);
+	else
+		fall_behind(p, peer, max_u64(next.start, p->chosen + 1));
+	return true;
+}
+
 bool recv_history(struct paxos *p, struct peer *peer, const struct paxos_message *m)
 {
 	struct history *h = &p->history;
@@ -139,6 +162,8 @@ bool recv_history(struct paxos *p, struct peer *peer, const struct paxos_message
 		give_up(p);
 		return true;
 	}
+	if (take_jump(p, peer, &m->entries[0]))
+		return true;
 	if (!stop_signs_sound(p, m))
 		return false;
 	n = entries_of_epoch(p, m->previous_slot, m->entries, m->n_entries);
@@ -196,6 +221,15 @@ bool send_history(struct paxos *p, struct peer *peer, struct paxos_message *m)
 	m->previous_slot = after;
 	m->history.sequence = peer->history_sequence;
 	m->history.first_slot = p->first_slot;
+	/* C16: no log has the stop sign any more, and there may be no snapshot until the asking node has entered the epoch. */
+	if (config_has_jumped(&p->config) && after < p->config.start)
+	{
+		p->message_entries[0] = (struct paxos_entry){
+			p->stop_bytes, stop_sign_encode(p->stop_bytes, p->options.node_id, &p->config)};
+		m->entries = p->message_entries;
+		m->n_entries = 1;
+		return true;
+	}
 	if (after + 1 < p->first_slot || after >= last)
 		return true;
 	return load_entries(p, after + 1, last, m, &bytes);

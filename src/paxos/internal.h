@@ -434,7 +434,7 @@ struct paxos
 	struct stop_sign staged; /* among what is staged */
 	struct entering entering;
 	struct history history;
-	uint8_t stop_bytes[STOP_SIGN_BYTES_MAX]; /* of the one that this leader proposed */
+	uint8_t stop_bytes[STOP_SIGN_BYTES_MAX]; /* of the one being proposed, or sent as History (C16) */
 	bool released;                           /* C10 */
 	bool owe_entered_event;
 	bool owe_released_event;
@@ -567,6 +567,8 @@ void entering_durable(struct paxos *p);
 void hear_leader_chosen(struct paxos *p, uint64_t chosen);
 void hear_successor(struct paxos *p, const struct paxos_message *m);
 bool is_leaving(const struct paxos *p);
+/* C16: whether this node is entering an epoch after a jump.  The host has then already discarded the log. */
+bool is_jumping(const struct paxos *p);
 
 /* watermarks.c: F6, who says less than before */
 bool has_forgotten(struct paxos *p, struct peer *peer, const struct paxos_message *m);

@@ -677,8 +677,8 @@ void paxos_change(struct paxos *p, const struct paxos_config *next);
 
 /*
  * C16: ends this epoch with a jump.  The next one has the same members, and its log begins after "slot", which lies beyond the end
- * of this log.  No node has the state at that slot until this node's host provides it, as with paxos_restored().  That state has no
- * sessions, so every host must then start a new run.  paxos_can_change() holds.
+ * of every log.  No node has the state at that slot until this node's host provides it, as with paxos_restored().  That state has no
+ * sessions, so every host must then start a new run; until it does, its core knows no leader.  paxos_can_change() holds.
  */
 void paxos_jump(struct paxos *p, uint64_t slot);
 

@@ -290,7 +290,7 @@ bool send_accept(struct paxos *p, struct peer *peer, struct paxos_message *m)
 
 	if (p->role != PAXOS_LEADER || f->progress != PROGRESS_ACCEPT || lacks_trimmed(p, f))
 		return false;
-	more = f->next <= p->end && !catch_up_rests(p, f) && !flights_full(p, f);
+	more = f->next <= p->end && !is_jumping(p) && !catch_up_rests(p, f) && !flights_full(p, f);
 	if (more && !load_entries(p, f->next, p->end, m, &bytes))
 		return false;
 	if (!more && !f->owe_probe && f->chosen_sent >= p->leader_chosen)
