@@ -203,7 +203,7 @@ static void look(struct world *w, struct node *n)
 	struct paxos_status status;
 	struct paxos_config next;
 
-	if (!paxos_can_change(n->core) || !rng_chance(&w->change_rng, 600))
+	if (!paxos_can_change(n->core) || restore_refuses_work(n) || !rng_chance(&w->change_rng, 600))
 		return;
 	paxos_status(n->core, &status);
 	draw_next(w, n, &status, &next);

@@ -70,6 +70,8 @@ static void draw_kind(struct world *w, struct client *c, struct request *request
 		request->kind = REQUEST_GET;
 		request->level = die < 60 ? READ_LINEARIZABLE : die < 80 ? READ_LEADER : READ_LOCAL;
 	}
+	else if (restore_is_planned(w) && die >= 20)
+		request->kind = REQUEST_CLEAR_ALL;
 	else if (die < 70)
 		request->kind = REQUEST_PUT;
 	else if (die < 82)

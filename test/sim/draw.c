@@ -332,6 +332,19 @@ static void draw_host(uint64_t seed, struct sim_config *c)
 	}
 }
 
+/* The nodes drawn so far form the cluster, and empty servers are added. */
+static void allow_changes(uint64_t seed, struct rng *r, struct sim_config *c)
+{
+	c->n_empty = (uint32_t) rng_between(r, 1, SIM_NODES - c->n_nodes);
+	c->n_nodes += c->n_empty;
+	c->change_us = (uint32_t) rng_skewed(r, 20000, 2000000);
+	c->fault_weights[FAULT_RESTORE] = c->fault_weights[FAULT_CLONE] = 0;
+	c->fault_weights[FAULT_WIPE] = (uint32_t) rng_below(r, 3);
+	c->fault_weights[FAULT_LEADER] += (uint32_t) rng_below(r, 10);
+	if (seed % 4 != 1 || c->final == FINAL_MINORITY || c->final == FINAL_SOURCE_DIES)
+		c->final = FINAL_WHOLE;
+}
+
 /* Members come and go, beside all other faults but those that nobody could bear then. */
 static void draw_changes(uint64_t seed, struct sim_config *c)
 {
@@ -347,14 +360,7 @@ static void draw_changes(uint64_t seed, struct sim_config *c)
 	c->themes |= drawn ? THEME_CHANGES : THEME_DECLARED;
 	die = rng_below(&r, 100);
 	c->n_nodes = die < 20 ? 1 : die < 80 ? 3 : 5;
-	c->n_empty = (uint32_t) rng_between(&r, 1, SIM_NODES - c->n_nodes);
-	c->n_nodes += c->n_empty;
-	c->change_us = (uint32_t) rng_skewed(&r, 20000, 2000000);
-	c->fault_weights[FAULT_RESTORE] = c->fault_weights[FAULT_CLONE] = 0;
-	c->fault_weights[FAULT_WIPE] = (uint32_t) rng_below(&r, 3);
-	c->fault_weights[FAULT_LEADER] += (uint32_t) rng_below(&r, 10);
-	if (seed % 4 != 1 || c->final == FINAL_MINORITY || c->final == FINAL_SOURCE_DIES)
-		c->final = FINAL_WHOLE;
+	allow_changes(seed, &r, c);
 }
 
 /* As the host's syncs are.  Otherwise a sync covers all that was written until it ends, which a disk may do, too. */
@@ -425,6 +431,35 @@ static void draw_primary(uint64_t seed, struct sim_config *c)
 	c->final = FINAL_WHOLE;
 }
 
+/* A backup is restored into 1 to 5 nodes.  The jump discards the request history, so clients use no request IDs. */
+static void draw_restore(uint64_t seed, struct sim_config *c)
+{
+	const uint32_t compatible = THEME_FAR | THEME_SPOTS | THEME_STARTS | THEME_SCRUB | THEME_SYNCS;
+	struct rng r;
+
+	rng_seed(&r, seed, 33);
+	if (!rng_chance(&r, 30) || (c->themes & ~compatible) != 0 || c->chaos_ms >= LONG_CHAOS_MS ||
+		c->rot_anywhere || c->early_faults)
+		return;
+	c->n_nodes = (uint32_t) rng_between(&r, 1, 5);
+	c->id_share = 0;
+	c->fault_weights[FAULT_RESTORE] = c->fault_weights[FAULT_CLONE] = 0;
+	c->fault_weights[FAULT_LEADER] += (uint32_t) rng_below(&r, 10);
+	if (c->n_nodes < 3)
+		c->fault_weights[FAULT_DATABASE] = 0;
+	if (c->themes == 0 && !c->power_storms && rng_chance(&r, 400))
+	{
+		c->themes |= THEME_CHANGES;
+		allow_changes(seed, &r, c);
+	}
+	else if (c->n_nodes > 1 && rng_chance(&r, 300))
+	{
+		c->themes |= THEME_MEMBERS;
+		c->n_learners = (uint32_t) rng_between(&r, 1, c->n_nodes / 2);
+	}
+	c->themes |= THEME_RESTORE;
+}
+
 void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 {
 	draw_first(r, c);
@@ -437,14 +472,15 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 	draw_syncs(seed, c);
 	draw_leases(seed, c);
 	draw_primary(seed, c);
+	draw_restore(seed, c);
 	draw_unapplied(c);
 }
 
 enum theme draw_find_theme(const char *name)
 {
-	static const char *const names[] = {"far",     "deposed",  "long",   "spots",   "large",
-										"members", "starts",   "scrub",  "changes", "syncs",
-										"leases",  "declared", "primary"};
+	static const char *const names[] = {"far",     "deposed",  "long",    "spots",   "large",
+										"members", "starts",   "scrub",   "changes", "syncs",
+										"leases",  "declared", "primary", "restore"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)

@@ -402,6 +402,8 @@ static void slow_network(struct world *w)
 /* What no restart mends. */
 static void inflict_on_store(struct world *w, enum fault fault, struct node *n)
 {
+	if (restore_is_pending(w)) /* C16: only the restorer's store can provide the state */
+		return;
 	if (fault == FAULT_WIPE)
 		wipe(w, n);
 	else if (fault == FAULT_DATABASE)
@@ -558,6 +560,27 @@ void faults_next(struct world *w, uint32_t index)
 	if (!left_out(w, index))
 		inflict(w, fault, &w->nodes[node]);
 	schedule_fault(w, index + 1);
+}
+
+/* A jump takes a few milliseconds, which the scheduled faults would seldom hit. */
+void faults_strike_soon(struct world *w, struct rng *r)
+{
+	uint32_t share = 333 * (uint32_t) rng_below(r, 4);
+
+	if (w->config.fault_gap_ms == 0)
+		return;
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+	{
+		struct disk *disk = &w->nodes[i].disk;
+
+		if (!is_up(&w->nodes[i]) || !rng_chance(r, share))
+			continue;
+		disk->alone = false;
+		if (rng_chance(r, 700))
+			disk->crash_at_sync = rng_between(r, 1, 6);
+		else
+			disk->crash_in = rng_between(r, 1, 20);
+	}
 }
 
 void faults_init(struct world *w)

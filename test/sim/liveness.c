@@ -167,6 +167,9 @@ static void check_partial(struct world *w)
 		world_fail(w, "L3", "a node reaches a quorum of whole nodes, and nobody leads");
 	for (uint32_t i = 0; i < w->config.n_clients; i++)
 		ok += w->clients[i].ok_in_phase;
+	/* C16: requests are refused until a majority has the restored state, and the restorer may be out of reach. */
+	if (restore_is_pending(w) || w->restore.completed_at > w->phase_began)
+		return;
 	/* Few clients may all sit at a node that does not reach the leader, and be slow to look for another. */
 	if (ok == 0 && w->config.n_clients >= 4)
 		world_fail(w, "L1", "there is a leader, and no request was answered");

@@ -141,7 +141,7 @@ static void fold_stop_sign(struct world *w, struct model *m, uint64_t slot, cons
 		memcpy(m->members[i].store_id, p + 5, 16);
 		p += 30 + p[29];
 	}
-	if (get(p + 24, 8) != slot)
+	if (get(p + 24, 8) != slot && (get(p + 24, 8) < slot || get(p + 24, 8) != get(p, 8))) /* C16 */
 		world_fail(w, "C2", "slot %u holds a stop sign for slot %u", (unsigned) slot,
 				   (unsigned) get(p + 24, 8));
 	while ((s = oldest_stranger(w, m)) != NULL)
@@ -418,6 +418,9 @@ static void fold_command(struct world *w, struct model *m, uint64_t slot, const 
 		bytes_digest(bytes + ENTRY_HEADER_BYTES, length - ENTRY_HEADER_BYTES) != request->body_digest)
 		world_fail(w, "S13", "slot %u holds request %u with other bytes than its client gave",
 				   (unsigned) slot, (unsigned) request->id);
+	if (session < w->restore.slot)
+		world_fail(w, "C16", "slot %u holds a command of session %u, which the jump has ended",
+				   (unsigned) slot, (unsigned) session);
 	request->in_log = true;
 	if (!consume_number(m, session, number))
 		return;
@@ -476,6 +479,20 @@ void model_fold(struct world *w, struct model *m, uint64_t slot, const uint8_t *
 	watchers_folded(w, &m->table);
 }
 
+void model_jump(struct world *w, struct model *m, const struct paxos_config *next)
+{
+	if (table_has_rows(&m->table))
+		world_fail(w, "C16", "the jump in slot %u discards rows", (unsigned) m->table.applied);
+	while (++m->table.applied < next->start)
+	{
+		remember(m, m->table.applied);
+		watchers_folded(w, &m->table);
+	}
+	restore_read_backup(w, next, &m->table);
+	remember(m, next->start);
+	watchers_folded(w, &m->table);
+}
+
 struct model *model_new(void)
 {
 	struct model *m = calloc(1, sizeof(*m));
@@ -501,6 +518,8 @@ void model_check_table(struct world *w, const struct node *n, const struct table
 	if (table->applied > m->table.applied)
 		world_fail(w, "S7", "n%u has applied slot %u, chosen is %u", n->id, (unsigned) table->applied,
 				   (unsigned) m->table.applied);
+	if (table->applied > w->restore.stop_slot && table->applied < w->restore.slot)
+		world_fail(w, "C16", "n%u has applied slot %u, which was skipped", n->id, (unsigned) table->applied);
 	if (table->hash.low != m->hashes[table->applied].low ||
 		table->hash.high != m->hashes[table->applied].high)
 		world_fail(w, "S7", "n%u: state hash at slot %u is not that of the chosen log", n->id,

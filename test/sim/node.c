@@ -108,6 +108,9 @@ void node_drain_writes(struct world *w, struct node *n)
 		/* what damage had hidden is there again */
 		if (write.type == PAXOS_WRITE_INSTALL && write.base + 1 < n->first_slot)
 			n->first_slot = write.base + 1;
+		/* C16: the log is discarded with this write, so apply must not wait for the event to stop reading it. */
+		if (write.type == PAXOS_WRITE_ENTER && write.base == w->restore.slot)
+			n->first_slot = write.base + 1;
 		code = plog_write(n->log, &write, &error);
 		if (code != PLOG_OK)
 			node_log_failed(w, n, code, &error);
@@ -399,6 +402,7 @@ void node_begin(struct world *w, struct node *n, const struct paxos_config *conf
 	node_pump(w, n);
 	trim_schedule(w, n);
 	scrub_schedule(w, n);
+	restore_schedule(w, n);
 	primary_node_begins(w, n);
 	if (n->database.diverged)
 		snapshot_resync(w, n);
@@ -693,7 +697,7 @@ void node_start(struct world *w, struct node *n)
 		oracle_recovered(w, n);
 		if (w->phase == PHASE_CHAOS && rng_chance(&w->host_rng, w->config.start_dies / 2))
 			n->disk.dead = n->disk.alone = true;
-		else if (forgive(w, n) && snapshot_finish_at_start(w, n))
+		else if (forgive(w, n) && snapshot_finish_at_start(w, n) && restore_trim_at_start(w, n))
 			begin_formation(w, n);
 	}
 	else
@@ -855,7 +859,7 @@ static void on_drain(struct world *w, struct node *n)
 		return;
 	}
 	before_input(w, n);
-	if (!ended(n) && !n->shut_out)
+	if (!ended(n) && !n->shut_out && !restore_refuses_work(n))
 		ring_drain(w, n);
 	/* What stayed in the ring waits for another input: looking again at once would find the same. */
 	n->drain_scheduled = true;
@@ -929,6 +933,12 @@ static void dispatch_running(struct world *w, struct node *n, const struct event
 			before_input(w, n);
 			if (!ended(n))
 				snapshot_step(w, n, event->a);
+			node_pump(w, n);
+			break;
+		case EVENT_RESTORE:
+			before_input(w, n);
+			if (!ended(n))
+				restore_run(w, n);
 			node_pump(w, n);
 			break;
 		case EVENT_TWO_RUNS:

@@ -336,9 +336,9 @@ static void choose(struct world *w, uint32_t by, uint64_t slot)
 	const struct paxos_config *next = epochs_config(w, epoch_of_ballot(ballot) + 1);
 	bool again = slot <= o->chosen_through;
 
-	if (next != NULL && slot > next->start)
+	if (next != NULL && slot > oracle_stop_slot(w, next))
 		world_fail(w, "C2", "slot %u is chosen in epoch %u, which ended in slot %u", (unsigned) slot,
-				   (unsigned) next->epoch - 1, (unsigned) next->start);
+				   (unsigned) next->epoch - 1, (unsigned) oracle_stop_slot(w, next));
 	if (again && slots_get(&o->chosen, slot) != id)
 		world_fail(w, "S1", "slot %u is chosen twice: ballot %u.%u has another value", (unsigned) slot,
 				   (unsigned) ballot.round, ballot.node_id);
@@ -393,6 +393,7 @@ void oracle_count(struct world *w, const struct node *n)
 	struct ballot_record *record;
 	uint64_t through;
 	uint64_t end;
+	uint32_t by;
 
 	/* A copy held all this before, under its first run; it must add nothing (X1). */
 	if (image->damaged || image->accepted.round == 0 || n->copy)
@@ -411,8 +412,9 @@ void oracle_count(struct world *w, const struct node *n)
 	through = quorum_through(w, record);
 	if (through <= record->chosen_through)
 		return;
+	by = w->oracle->last_ballot;
 	for (uint64_t slot = record->chosen_through + 1; slot <= through; slot++)
-		choose(w, w->oracle->last_ballot, slot);
+		choose(w, by, slot);
 	record->chosen_through = through;
 	TRACE(&w->trace, "oracle: chosen through %u at ballot %b", w->oracle->chosen_through,
 		  TRACE_BALLOT(record->ballot));
@@ -431,7 +433,8 @@ static struct pending copy_write(struct world *w, const struct paxos_write *writ
 							  write->n_entries,
 							  NULL,
 							  false,
-							  {0}};
+							  {0},
+							  false};
 
 	if (write->type == PAXOS_WRITE_ENTER)
 	{

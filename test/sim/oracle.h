@@ -89,6 +89,7 @@ struct pending
 	uint32_t *ids;
 	bool synced;      /* on the disk already, though the log does not say so yet: a trim's sync covered it */
 	struct told told; /* once it is synced */
+	bool jumps;       /* C16: it enters an epoch after a jump, and so discards whatever the log holds */
 };
 
 struct witness
@@ -171,6 +172,8 @@ void oracle_count(struct world *w, const struct node *n);
 /* oracle_epoch.c */
 /* C2: the entry of that name ends its epoch. */
 void oracle_stop_sign_chosen(struct world *w, uint32_t id);
+/* The slot of the chosen stop sign that names that configuration. */
+uint64_t oracle_stop_slot(const struct world *w, const struct paxos_config *next);
 /* C3, C4: a node is about to enter an epoch; it has, durably. */
 void oracle_enters(struct world *w, struct node *n, const struct paxos_write *write, struct pending *pending);
 void oracle_entered(struct world *w, const struct node *n);
@@ -182,8 +185,8 @@ void oracle_check_epoch(struct world *w, const struct node *n, const struct paxo
 bool oracle_is_stop_sign(const struct world *w, uint64_t epoch, uint64_t slot, uint32_t id);
 
 /* oracle_table.c */
-/* What its table holds durably, or did until the schedule took it. */
-uint64_t oracle_table_through(const struct node *n);
+/* What its table holds durably, or did until the schedule took it.  No node needs to hold anything before a jump (C16). */
+uint64_t oracle_table_through(const struct world *w, const struct node *n);
 /* S9: the node has a good copy of what is chosen there, log or table. */
 bool oracle_holds(const struct world *w, uint32_t node, uint64_t slot);
 /* A recovery found the log to begin there. */

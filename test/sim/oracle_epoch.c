@@ -14,6 +14,32 @@ bool oracle_is_stop_sign(const struct world *w, uint64_t epoch, uint64_t slot, u
 		   w->oracle->names[id - 1].bytes[1] == ENTRY_STOP_SIGN;
 }
 
+/*
+ * C16: the skipped slots count as chosen in the next epoch, with a placeholder that is no entry.  Every log of that epoch then
+ * stands for the same prefix, and S1 and S2 catch any entry there.
+ */
+static void skip_slots(struct world *w, const struct paxos_config *next)
+{
+	static const uint8_t placeholder[2] = {0};
+	struct oracle *o = w->oracle;
+	uint32_t id = oracle_name(o, &(struct paxos_entry){placeholder, sizeof(placeholder)});
+
+	w->restore.stop_slot = o->chosen_through;
+	w->restore.slot = next->start;
+	oracle_ballot(w, epoch_ballot(next->epoch, (struct paxos_ballot){.round = 1}));
+	while (o->chosen_through < next->start)
+	{
+		slots_set(&o->chosen, ++o->chosen_through, id);
+		slots_set(&o->chosen_at, o->chosen_through, o->last_ballot + 1);
+	}
+	model_jump(w, o->model, next);
+}
+
+uint64_t oracle_stop_slot(const struct world *w, const struct paxos_config *next)
+{
+	return config_has_jumped(next) ? w->restore.stop_slot : next->start;
+}
+
 void oracle_stop_sign_chosen(struct world *w, uint32_t id)
 {
 	const struct name *name = &w->oracle->names[id - 1];
@@ -22,6 +48,8 @@ void oracle_stop_sign_chosen(struct world *w, uint32_t id)
 	if (!config_decode(&next, name->bytes + ENTRY_HEADER_BYTES, name->length - ENTRY_HEADER_BYTES))
 		world_fail(w, "C2", "a stop sign is chosen that can't be read");
 	epochs_chosen(w, &next);
+	if (next.start > w->oracle->chosen_through)
+		skip_slots(w, &next);
 }
 
 /* C3: it says what was chosen; the metadata keep it behind a version and its length. */
@@ -62,7 +90,7 @@ static void check_prefix(struct world *w, const struct node *n, const struct pax
 				   (unsigned) witness->durable.end);
 	if (begins && witness->trims <= through)
 		witness->trims = through + 1;
-	if (!begins || oracle_table_through(n) >= through)
+	if (!begins || oracle_table_through(w, n) >= through)
 		return;
 	if (witness->taken.accepted.round != 0 || !config_member_of(config, n)->learner)
 		world_fail(w, "C4", "n%u enters behind slot %u without the log before it; its table is of slot %u",
@@ -78,6 +106,7 @@ void oracle_enters(struct world *w, struct node *n, const struct paxos_write *wr
 		world_fail(w, "C4", "n%u enters epoch %u behind slot %u; it begins behind %u", n->id,
 				   (unsigned) write->epoch, (unsigned) write->base, (unsigned) config->start);
 	check_prefix(w, n, config, write->base);
+	pending->jumps = config_has_jumped(config) && write->base > w->oracle->witnesses[n->id].taken.end;
 	pending->n = (uint32_t) write->base;
 	pending->ids = malloc(write->base * sizeof(*pending->ids));
 	for (uint64_t slot = 1; slot <= write->base; slot++)
@@ -90,7 +119,7 @@ void oracle_entered(struct world *w, const struct node *n)
 	uint64_t epoch = epoch_of_ballot(witness->durable.accepted);
 	uint32_t settled = w->epochs.settled;
 
-	if (!w->formed || witness->durable.damaged || witness->table_owed > oracle_table_through(n))
+	if (!w->formed || witness->durable.damaged || witness->table_owed > oracle_table_through(w, n))
 		return;
 	epochs_entered(w, n, epoch);
 	for (uint32_t i = 1; i <= w->config.n_nodes && settled != w->epochs.settled; i++)
@@ -102,7 +131,7 @@ void oracle_check_ended(struct world *w, const struct node *n, const struct pend
 	const struct image *taken = &w->oracle->witnesses[n->id].taken;
 	const struct paxos_config *next = epochs_config(w, epoch_of_ballot(install->ballot) + 1);
 
-	if (next == NULL || next->start != install->end)
+	if (next == NULL || oracle_stop_slot(w, next) != install->end)
 		world_fail(w, "C7", "n%u takes slot %u for the end of its epoch", n->id, (unsigned) install->end);
 	for (uint64_t slot = 1; slot <= taken->end; slot++)
 	{

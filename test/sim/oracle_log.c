@@ -150,7 +150,7 @@ static const char *apply_enter(struct image *image, const struct pending *write)
 	{
 		uint32_t id = write->ids[slot - 1];
 
-		if (!image->damaged && slot > image->before && slot <= image->end &&
+		if (!image->damaged && !write->jumps && slot > image->before && slot <= image->end &&
 			slots_get(&image->log, slot) != id)
 			return "C4: an epoch is entered with a log that is not the chosen one";
 		slots_set(&image->log, slot, id);

@@ -11,19 +11,20 @@ uint64_t oracle_first_slot(const struct world *w, uint32_t node)
 }
 
 /* What the schedule took from the database is not the fault of who trimmed. */
-uint64_t oracle_table_through(const struct node *n)
+uint64_t oracle_table_through(const struct world *w, const struct node *n)
 {
 	const struct database *db = &n->database;
+	uint64_t through = db->flushed.applied > db->lost_through ? db->flushed.applied : db->lost_through;
 
-	return db->flushed.applied > db->lost_through ? db->flushed.applied : db->lost_through;
+	return through > w->restore.slot ? through : w->restore.slot;
 }
 
 bool oracle_holds(const struct world *w, uint32_t node, uint64_t slot)
 {
 	const struct image *image = &w->oracle->witnesses[node].durable;
 
-	if (slot <= image->before)
-		return slot <= oracle_table_through(&w->nodes[node]);
+	if (slot <= image->before || slot <= w->restore.slot)
+		return slot <= oracle_table_through(w, &w->nodes[node]);
 	return slot <= image->end && slots_get(&image->log, slot) == slots_get(&w->oracle->chosen, slot);
 }
 
@@ -33,7 +34,7 @@ void oracle_trims(struct world *w, struct node *n, uint64_t first_slot)
 {
 	struct witness *witness = &w->oracle->witnesses[n->id];
 
-	if (first_slot > n->database.flushed.applied + 1)
+	if (first_slot > n->database.flushed.applied + 1 && first_slot != w->restore.slot + 1)
 		world_fail(w, "S9", "n%u trims its log up to slot %u; its table is durable through %u", n->id,
 				   (unsigned) first_slot, (unsigned) n->database.flushed.applied);
 	if (first_slot > witness->trims)
@@ -63,7 +64,7 @@ void oracle_check_first_slot(struct world *w, const struct node *n)
 		state->first_slot - 1 != witness->durable.before)
 		world_fail(w, "S9", "n%u recovers a log that begins at %u; it was never trimmed that far", n->id,
 				   (unsigned) state->first_slot);
-	if (state->first_slot - 1 > oracle_table_through(n))
+	if (state->first_slot - 1 > oracle_table_through(w, n))
 		world_fail(w, "S9", "n%u recovers a log that begins at %u, and a table of slot %u", n->id,
 				   (unsigned) state->first_slot, (unsigned) n->database.flushed.applied);
 }

@@ -174,7 +174,8 @@ static void forget_earlier_epoch(const struct world *w, struct image *image)
 		return;
 	start = epochs_config(w, epoch)->start;
 	image->accepted = (struct paxos_ballot){0, 0, 0};
-	image->doubtful &= image->end >= start;
+	/* C16: startup is about to trim the log through a jump, and nothing before that is needed. */
+	image->doubtful &= image->end >= start || config_has_jumped(epochs_config(w, epoch));
 	if (image->end > start && image->end > image->before)
 		image->end = start > image->before ? start : image->before;
 }
@@ -243,7 +244,8 @@ static void recovered(struct world *w, struct node *n, bool was_damaged)
 	check_holes(w, n, &found);
 	if (state->damage.damaged)
 		check_damage(w, n, &found);
-	else if (was_damaged && state->end < w->oracle->chosen_through)
+	else if (was_damaged && state->end < w->oracle->chosen_through &&
+			 w->oracle->chosen_through != w->restore.slot) /* C16: it enters the epoch again */
 		world_fail(w, "D6", "n%u forgives doubt and loses slot %u", n->id, (unsigned) state->end + 1);
 	else if (!was_damaged && !is_possible(w, witness, state, &found))
 		world_fail(w, witness->durable.damaged ? "D7" : "log",

@@ -19,6 +19,7 @@
  *	 epochs.c	 which configurations there were, and which of them must bear faults now (C)
  *	 changes.c	 leaders change the members; empty servers join; who was released is wiped
  *	 declared.c	 an administrator declares the nodes, and leaders work towards them (G)
+ *	 restore.c	 a backup is restored into the formed cluster (C16)
  *	 oracle.c	 S1 to S7 from durable state; model.c: the chosen log's own fold (S8, S11 to S13);
  *	 liveness.c	 L1 to L5, once faults have stopped
  *	 situations.c	 which rare situations a run has reached
@@ -137,7 +138,8 @@ enum theme
 	THEME_SYNCS = 512,     /* what is written while a sync is under way waits for the next one */
 	THEME_LEASES = 1024,   /* some clients hold leases, and each node has a keeper, which ends them */
 	THEME_DECLARED = 2048, /* members come and go as they are declared */
-	THEME_PRIMARY = 4096   /* one node holds the term, and its sessions commit through the log */
+	THEME_PRIMARY = 4096,  /* one node holds the term, and its sessions commit through the log */
+	THEME_RESTORE = 8192   /* the log jumps to a later slot, and a backup provides the state there */
 };
 
 struct sim_config
@@ -264,6 +266,7 @@ enum event_kind
 	EVENT_FETCH,    /* a node that is behind looks for a source */
 	EVENT_SNAPSHOT, /* a: serial: the next step of that one */
 	EVENT_PRIMARY,  /* a: process; b: when its turn was due */
+	EVENT_RESTORE,  /* a node looks whether to jump, restart or load the backup */
 	EVENT_PHASE
 };
 
@@ -707,6 +710,19 @@ struct declarations
 	uint32_t steps_healed; /* proposed since all is healed */
 };
 
+/* C16: a seed has at most one jump that is chosen. */
+struct restore
+{
+	struct rng rng;
+	sim_time begins_at;      /* leaders try to jump from then on */
+	uint32_t load_chance;    /* per mille of the restorer's attempts during chaos that succeed */
+	uint32_t restart_chance; /* per mille of a node's turns during chaos at which it notices an old session */
+	bool proposed;
+	uint64_t stop_slot;    /* of the chosen stop sign; 0: none yet */
+	uint64_t slot;         /* to which it jumps */
+	sim_time completed_at; /* when a majority of the voters had the state; 0: not yet */
+};
+
 struct world
 {
 	uint64_t seed;
@@ -738,6 +754,7 @@ struct world
 	uint32_t voters;       /* of the settled epoch: bit per node */
 	struct rng change_rng; /* changes of the members */
 	struct declarations declarations;
+	struct restore restore;
 	struct backup *backup;
 	/* Ordinary ones; then keepers of leases, by node; then term keepers and sessions. */
 	struct client clients[SIM_PRIMARY_CLIENT + SIM_NODES * (1 + SIM_SESSIONS)];
@@ -872,6 +889,24 @@ void declared_step(struct world *w, struct node *n);
 /* L7: the nodes are those that are wanted. */
 void declared_check_reached(struct world *w);
 
+/* restore.c */
+void restore_init(struct world *w);
+void restore_schedule(struct world *w, struct node *n);
+void restore_run(struct world *w, struct node *n);
+/* Repeats the jump in a log that may have lost the record of it.  False: this life ends. */
+bool restore_trim_at_start(struct world *w, struct node *n);
+/* The state with which that epoch begins after a jump. */
+void restore_read_backup(const struct world *w, const struct paxos_config *config, struct table *table);
+bool table_has_rows(const struct table *table);
+/* Whether a leader may still propose a jump. */
+bool restore_is_planned(const struct world *w);
+/* Whether a jump was proposed, and no majority of the voters has had the state after it. */
+bool restore_is_pending(const struct world *w);
+/* Whether the node does not know of such a majority, and so refuses commands, reads and membership changes. */
+bool restore_refuses_work(const struct node *n);
+/* Ends the node's run and returns true if its session is older than the last jump of that configuration. */
+bool restore_ends_run(struct world *w, struct node *n, const struct paxos_config *config);
+
 /* failure.c: the rest of what world_fail() prints. */
 _Noreturn void failure_end(struct world *w, const char *rule);
 
@@ -982,6 +1017,8 @@ bool snapshot_is_installing(const struct node *n);
 bool snapshot_source_fits(const struct world *w, const struct node *n, const struct node *source);
 /* T5: after a crash between commit and trim.  False: this life ends. */
 bool snapshot_finish_at_start(struct world *w, struct node *n);
+/* Makes the log begin after that slot, before there is a core.  False: this life ends. */
+bool snapshot_trim_at_start(struct world *w, struct node *n, uint64_t slot);
 
 /* apply.c */
 void apply_schedule(struct world *w, struct node *n);
@@ -1102,6 +1139,8 @@ void oracle_primary_converged(struct world *w, const struct node *n);
 /* faults.c */
 void faults_init(struct world *w);
 void faults_next(struct world *w, uint32_t index);
+/* Often arms crashes in the next file calls of some or all nodes. */
+void faults_strike_soon(struct world *w, struct rng *r);
 void faults_stop(struct world *w);
 void faults_final_shape(struct world *w);
 /* Its log or its table is not, or will not be, what it was. */
@@ -1166,6 +1205,8 @@ struct model;
 struct model *model_new(void);
 void model_free(struct model *m);
 void model_fold(struct world *w, struct model *m, uint64_t slot, const uint8_t *bytes, uint32_t length);
+/* C16: the stop sign that was folded last starts that epoch at a later slot. */
+void model_jump(struct world *w, struct model *m, const struct paxos_config *next);
 void model_check_table(struct world *w, const struct node *n, const struct table *table);
 void model_check_write_result(struct world *w, const struct request *request);
 void model_check_read(struct world *w, const struct request *request, const struct table *table);

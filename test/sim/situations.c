@@ -39,6 +39,8 @@ static const char *const texts[] = {
 	[SITUATION_ADOPTION_DOUBTFUL] = "a candidate pulls a doubtful log",
 	[SITUATION_SYNC_TRIMMED] = "a follower trims its log while it stages a Sync",
 	[SITUATION_SNAPSHOT_WHILE_PROPOSING] = "a leader or candidate installs a snapshot",
+	[SITUATION_BACKUP_LOADED] = "the restorer loads a backup after a jump",
+	[SITUATION_JUMP_DAMAGED] = "a log loses the record by which it jumped",
 };
 
 _Static_assert(sizeof(texts) / sizeof(texts[0]) == SITUATIONS, "every situation has a text");

@@ -369,10 +369,14 @@ static void finish(struct world *w, struct node *n)
 	struct paxos_status before;
 	struct plog_error error;
 
+	if (restore_ends_run(w, n, epochs_config(w, n->database.table.epoch)))
+		return;
 	oracle_trims(w, n, slot + 1);
 	if (!log_took(w, n, plog_trim(n->log, slot + 1, &error), &error))
 		return;
-	n->first_slot = slot + 1;
+	if (n->first_slot <= slot ||
+		n->first_slot != w->restore.slot + 1) /* C16: the log may have jumped meanwhile */
+		n->first_slot = slot + 1;
 	oracle_log_synced(w, n);
 	oracle_restored_to(w, n, slot);
 	paxos_status(n->core, &before);
@@ -458,23 +462,11 @@ static bool give_up_at_start(struct world *w, struct node *n)
 	return false;
 }
 
-/* A crash came between the database's transaction and the trim: what was committed holds. */
-bool snapshot_finish_at_start(struct world *w, struct node *n)
+bool snapshot_trim_at_start(struct world *w, struct node *n, uint64_t slot)
 {
-	uint64_t slot = n->log_state.restoring;
 	struct plog_error error;
 	enum plog_code code;
 
-	if (slot == 0)
-		return true;
-	n->only_recovered = false;
-	if (n->database.table.applied != slot)
-		return give_up_at_start(w, n);
-	/* A load would have ended the divergence, so these are the old rows, which happen to be of the same slot. */
-	if (n->database.diverged && n->log_state.paxos.end >= slot)
-		return give_up_at_start(w, n);
-	TRACE(&w->trace, "n%u finishes installing the table as of slot %u", n->id, slot);
-	database_flush(&n->database); /* apply may have come to that slot by itself */
 	oracle_trims(w, n, slot + 1);
 	code = plog_trim(n->log, slot + 1, &error);
 	if (code != PLOG_OK)
@@ -489,4 +481,22 @@ bool snapshot_finish_at_start(struct world *w, struct node *n)
 	oracle_log_synced(w, n);
 	oracle_restored_to(w, n, slot);
 	return true;
+}
+
+/* A crash came between the database's transaction and the trim: what was committed holds. */
+bool snapshot_finish_at_start(struct world *w, struct node *n)
+{
+	uint64_t slot = n->log_state.restoring;
+
+	if (slot == 0)
+		return true;
+	n->only_recovered = false;
+	if (n->database.table.applied != slot)
+		return give_up_at_start(w, n);
+	/* A load would have ended the divergence, so these are the old rows, which happen to be of the same slot. */
+	if (n->database.diverged && n->log_state.paxos.end >= slot)
+		return give_up_at_start(w, n);
+	TRACE(&w->trace, "n%u finishes installing the table as of slot %u", n->id, slot);
+	database_flush(&n->database); /* apply may have come to that slot by itself */
+	return snapshot_trim_at_start(w, n, slot);
 }

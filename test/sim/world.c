@@ -149,6 +149,7 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 	primary_init(w);
 	faults_init(w);
 	changes_init(w);
+	restore_init(w);
 	world_enter_phase(w, PHASE_CHAOS);
 	return w;
 }
