@@ -79,10 +79,10 @@ FROM pg_proc
 WHERE proname IN ('paxos_status', 'paxos_log')
 ORDER BY proname;
 
--- all volatile, parallel unsafe, not strict, not for PUBLIC, and explained
+-- all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups), and explained
 SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 	bool_and(p.proparallel = 'u') AS unsafe, bool_or(p.proisstrict) AS strict,
-	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) AS public,
+	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup$|archive_)') AS public,
 	bool_and(obj_description(p.oid, 'pg_proc') IS NOT NULL) AS explained
 FROM pg_proc p
 JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'

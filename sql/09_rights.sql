@@ -2,7 +2,8 @@
 \set VERBOSITY terse
 
 -- Of all that the extension made, nothing is granted to PUBLIC: no function, table, view, type or schema.  Row types of
--- tables and views have the rights that PostgreSQL gives them, as pg_dump warns of others.
+-- tables and views have the rights that PostgreSQL gives them, as pg_dump warns of others.  The exceptions are the functions for
+-- backups and archives, which check the role's attributes instead.
 WITH members AS (
 	SELECT classid, objid FROM pg_depend
 	WHERE deptype = 'e' AND refclassid = 'pg_extension'::regclass
@@ -45,6 +46,14 @@ SELECT paxos_sync();
 SELECT * FROM paxos_status();
 SELECT * FROM paxos_log();
 SELECT paxos_trim();
+SELECT paxos_backup();
+SELECT paxos_archive_read(1);
+SELECT paxos_archive_report('a', 1, NULL);
+SELECT paxos_archive_drop('a');
+SELECT paxos_restore_begin('', 1);
+SELECT paxos_restore_write('');
+SELECT paxos_restore_finish();
+SELECT * FROM paxoskv.archives;
 SELECT * FROM paxoskv.data;
 SELECT * FROM paxoskv.kv;
 SELECT * FROM paxoskv.nodes;

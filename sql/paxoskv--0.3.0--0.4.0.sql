@@ -205,6 +205,77 @@ COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL if no sch
 COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'number of slots by which the replicated schemas trail apply on this node';
 COMMENT ON COLUMN paxoskv.stat_node.replay_error IS 'why replay has stopped or is waiting; NULL if it works';
 
+-- ---------------------------------------------------------------- backups and archives
+
+-- As with PostgreSQL's own replication functions, everybody may call these, and they check the role's attributes: a backup has
+-- every row and password verifier, so GRANT ON ALL FUNCTIONS must not give access to it.
+CREATE FUNCTION @extschema@.paxos_backup(consistency text DEFAULT NULL)
+RETURNS SETOF bytea
+AS 'MODULE_PATHNAME', 'paxos_backup'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_archive_read(slot bigint, OUT cluster_id text, OUT base_slot bigint, OUT backup_needed bigint,
+	OUT first_slot bigint, OUT entries bytea)
+AS 'MODULE_PATHNAME', 'paxos_archive_read'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_archive_report(name text, revision bigint, backup_at timestamptz)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_archive_report'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_archive_drop(name text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_archive_drop'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_restore_begin(manifest bytea, revision bigint)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_restore_begin'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_restore_write(chunks bytea)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_restore_write'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_restore_finish(OUT revision bigint, OUT state_hash text)
+AS 'MODULE_PATHNAME', 'paxos_restore_finish'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+-- The key's value is described in src/shared/backup_board.h.
+CREATE VIEW paxoskv.archives WITH (security_barrier) AS
+SELECT pg_catalog.substr(k.key, 9) AS name, pg_catalog.split_part(k.value, ' ', 2)::pg_catalog.int8 AS revision,
+	k.written_at AS reported_at,
+	CASE WHEN pg_catalog.split_part(k.value, ' ', 3) OPERATOR(pg_catalog.<>) '0'::pg_catalog.text THEN
+		pg_catalog.to_timestamp(pg_catalog.split_part(k.value, ' ', 3)::pg_catalog.float8 OPERATOR(pg_catalog./) 1000000::pg_catalog.float8)
+	END AS last_backup_at,
+	s.applied_slot OPERATOR(pg_catalog.-) pg_catalog.split_part(k.value, ' ', 2)::pg_catalog.int8 AS lag_slots
+FROM paxoskv.kv AS k, paxoskv.state AS s
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'archive/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'archive0'::pg_catalog.text;
+
+COMMENT ON FUNCTION @extschema@.paxos_backup(text) IS 'streams a backup of all replicated data; called by paxosctl backup';
+COMMENT ON FUNCTION @extschema@.paxos_archive_read(bigint) IS 'returns chosen log entries, encoded; called by paxosctl archive';
+COMMENT ON FUNCTION @extschema@.paxos_archive_report(text, bigint, timestamptz) IS
+	'records how far an archive has come, so that all nodes keep the rest of the log; called by paxosctl archive';
+COMMENT ON FUNCTION @extschema@.paxos_archive_drop(text) IS 'stops keeping the log for an archive, and returns true if it existed';
+COMMENT ON FUNCTION @extschema@.paxos_restore_begin(bytea, bigint) IS
+	'closes an empty cluster for a restore, and returns the revision at which it will continue; called by paxosctl restore';
+COMMENT ON FUNCTION @extschema@.paxos_restore_write(bytea) IS 'passes the next part of a backup to the restore of this transaction';
+COMMENT ON FUNCTION @extschema@.paxos_restore_finish() IS 'completes the restore of this transaction, and returns what was restored';
+COMMENT ON VIEW paxoskv.archives IS 'archives for which the cluster keeps its log';
+COMMENT ON COLUMN paxoskv.archives.name IS 'name of the archive (--name of paxosctl archive)';
+COMMENT ON COLUMN paxoskv.archives.revision IS 'last revision that was in the archive at its last report';
+COMMENT ON COLUMN paxoskv.archives.reported_at IS 'time of the last report; a working archiver reports every five seconds';
+COMMENT ON COLUMN paxoskv.archives.last_backup_at IS 'time of the newest base backup; NULL if there is none yet';
+COMMENT ON COLUMN paxoskv.archives.lag_slots IS 'number of slots that this node has applied beyond that revision';
+
+REVOKE ALL ON paxoskv.archives FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_restore_begin(bytea, bigint), @extschema@.paxos_restore_write(bytea),
+	@extschema@.paxos_restore_finish() FROM PUBLIC;
+GRANT SELECT ON paxoskv.archives TO pg_monitor;
+
 -- ---------------------------------------------------------------- reworded comments
 
 -- ALTER EXTENSION UPDATE does not take this one from the control file.

@@ -111,6 +111,7 @@ static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index
 static void on_executor_start(QueryDesc *query, int flags)
 {
 	preempt_check_statement(NULL);
+	protect_check_restore(query->plannedstmt);
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
 		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		protect_check_plan(query->plannedstmt);

@@ -137,8 +137,8 @@ extern int apply_check(const ApplyEntry *entries, int n, const char **what);
 extern int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state, ApplyResult *results,
 					  MemoryContext details_context);
 
-/* Writes a key of the store's own partition, as of the slot that has been applied. */
-extern void apply_put_own(ApplyState *state, const char *key, const char *value);
+/* Puts and deletes keys outside of the log, as of the slot that has been applied. */
+extern void apply_own(ApplyState *state, const struct operation *operations, int n);
 
 /* ---- apply/store_rows.c; all in a transaction with a snapshot */
 

@@ -11,6 +11,7 @@
 #include "utils/timestamp.h"
 
 #include "apply/apply.h"
+#include "apply/archives.h"
 #include "apply/events.h"
 #include "apply/steps.h"
 #include "base/bytes.h"
@@ -490,7 +491,7 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 {
 	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
-	if (operation->kind != OPERATION_GET && !steps_note_key(operation))
+	if (operation->kind != OPERATION_GET && !steps_note_key(operation) && !archives_note_key(operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
 	switch (operation->kind)
@@ -825,24 +826,19 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	return n_results;
 }
 
-void apply_put_own(ApplyState *state, const char *key, const char *value)
+void apply_own(ApplyState *state, const struct operation *operations, int n)
 {
-	struct operation put = {.kind = OPERATION_PUT,
-							.value_kind = VALUE_TEXT,
-							.partition = MEMBERS_PARTITION,
-							.partition_length = strlen(MEMBERS_PARTITION),
-							.key = key,
-							.key_length = (uint32) strlen(key),
-							.value = value,
-							.value_length = (uint32) strlen(value)};
 	Fold fold;
 
-	fold_init(&fold, state, 1);
-	(void) find_row(&fold, &put);
+	fold_init(&fold, state, n);
+	for (int i = 0; i < n; i++)
+		(void) find_row(&fold, &operations[i]);
 	fold.store = store_open_rows();
 	store_read_rows(fold.store, fold.rows, fold.n_rows);
 	/* Without a time, two nodes that are recovered from the same state at the same moment still agree. */
-	fold_put(&fold, &(ApplyEntry){.slot = state->applied}, &(struct entry_header){0}, &put);
+	for (int i = 0; i < n; i++)
+		(void) fold_operation(&fold, &(ApplyEntry){.slot = state->applied}, &(struct entry_header){0},
+							  &operations[i]);
 	write_rows(&fold);
 	store_close_rows(fold.store);
 }

@@ -12,6 +12,7 @@
 #include "apply/events.h"
 #include "apply/recount.h"
 #include "apply/worker.h"
+#include "replicated/primary/term.h"
 #include "replicated/replay.h"
 #include "shared/workers.h"
 
@@ -64,6 +65,7 @@ static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, con
 static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEntry *entry, const char *why,
 											   RecoveryBoard *result)
 {
+	struct operation count = term_put(RECOVERIES_KEY, psprintf("%u", result->count));
 	ApplyState state = apply->state;
 	Recount recount;
 
@@ -84,7 +86,7 @@ static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEn
 		give_up(apply, &state, *entry, why, result);
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();
-	apply_put_own(&state, RECOVERIES_KEY, psprintf("%u", result->count));
+	apply_own(&state, &count, 1);
 	store_write_state(&state);
 	CommandCounterIncrement();
 	UpdateActiveSnapshotCommandId();

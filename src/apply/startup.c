@@ -9,6 +9,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "apply/archives.h"
 #include "apply/deleted_keys.h"
 #include "apply/flush.h"
 #include "apply/steps.h"
@@ -70,6 +71,7 @@ static void read_members(ApplyWorker *apply)
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
 		steps_read_all();
+		archives_publish(true);
 		PopActiveSnapshot();
 		worker_end_transaction();
 		steps_publish(apply->state.applied);

@@ -46,10 +46,7 @@ void steps_enqueue(uint64 slot, const struct operation *operation)
 
 bool steps_note_key(const struct operation *operation)
 {
-	size_t length = strlen(PRIMARY_KEY_PREFIX);
-
-	if (!is_members_partition(operation->partition, operation->partition_length) ||
-		operation->key_length < length || memcmp(operation->key, PRIMARY_KEY_PREFIX, length) != 0)
+	if (!is_own_key_with_prefix(operation, PRIMARY_KEY_PREFIX))
 		return false;
 	batch.keys_changed = true;
 	return true;

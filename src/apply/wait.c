@@ -60,7 +60,8 @@ void apply_no_longer_waits(ApplyWorker *apply)
 
 bool apply_is_hold_asked(void)
 {
-	return pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0;
+	return pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
+		   pg_atomic_read_u32(&paxos_shared->backup.restore_pid) != 0;
 }
 
 void apply_check_interrupts(void)

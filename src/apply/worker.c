@@ -18,6 +18,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
+#include "apply/archives.h"
 #include "apply/deleted_keys.h"
 #include "apply/events.h"
 #include "apply/flush.h"
@@ -85,6 +86,7 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply_fold(entries, n, paxos_shared->map_session, state, apply->results, apply->details_context);
 	store_write_state(state);
 	steps_read_term();
+	archives_publish(state->members_changed);
 	if (!apply->log_place_noted)
 		apply->log_place_noted = log_place_write(&state->store_id);
 	if (state->members_changed)
@@ -367,6 +369,7 @@ static ApplyWorker *start(void)
 static void stay_held(ApplyWorker *apply)
 {
 	SnapshotShared *snapshot = &paxos_shared->snapshot;
+	BackupBoard *backup = &paxos_shared->backup;
 
 	deleted_forget_all(); /* the loader may bring those keys back */
 	while (apply_is_hold_asked())
@@ -376,6 +379,7 @@ static void stay_held(ApplyWorker *apply)
 		/* Said once: the consensus worker may wake this one each time that it is woken. */
 		if (pg_atomic_exchange_u32(&snapshot->held, hold) != hold)
 			shmem_wake_consensus();
+		pg_atomic_write_u32(&backup->apply_waits_for, pg_atomic_read_u32(&backup->restore_pid));
 		apply_wait(-1);
 		(void) worker_reload_settings();
 	}

@@ -78,7 +78,7 @@ extern void apply_wait(long timeout_ms);
  * any moment: who only wants to try again later goes on waiting.
  */
 extern bool apply_wait_until(uint64 until_ms);
-/* T5: the consensus worker wants the tables for another's rows. */
+/* Whether a snapshot (T5) or a restore needs the tables to itself. */
 extern bool apply_is_hold_asked(void);
 /* In a PG_CATCH block: ends the transaction, and returns its error in the context. */
 extern ErrorData *apply_take_error(MemoryContext context);

@@ -151,3 +151,20 @@ void replay_queue_sweep(Relation queue, uint64 term, uint64 slot)
 			simple_heap_delete(queue, &part.tid);
 	replay_queue_end(&scan);
 }
+
+bool replay_queue_has(uint64 slot)
+{
+	Relation queue;
+	QueueScan scan;
+	QueuedPart part;
+	bool is_queued;
+
+	if (slot == 0)
+		return false;
+	queue = replay_queue_open(AccessShareLock);
+	scan = begin_scan(queue, BTEqualStrategyNumber, slot, GetActiveSnapshot());
+	is_queued = replay_queue_next(&scan, &part);
+	replay_queue_end(&scan);
+	table_close(queue, AccessShareLock);
+	return is_queued;
+}

@@ -49,6 +49,8 @@ extern Datum replay_queue_datum(const char *value, uint32 length, bool is_compre
 extern QueueScan replay_queue_scan(Relation queue, uint64 first_slot, Snapshot snapshot);
 extern bool replay_queue_next(QueueScan *scan, QueuedPart *part);
 extern void replay_queue_end(QueueScan *scan);
+/* Whether the active snapshot sees a part in that slot, which may be 0. */
+extern bool replay_queue_has(uint64 slot);
 
 /* Deletes all parts of the transaction that ends in that slot. */
 extern void replay_queue_remove(Relation queue, uint64 last_slot);

@@ -13,19 +13,11 @@
 #include "lib/stringinfo.h"
 #include "utils/rel.h"
 
+#include "command/snapshot_format.h"
+
 #define SNAPSHOT_COLUMNS_MAX 10
 #define SNAPSHOT_BATCH_ROWS 512
 #define SNAPSHOT_BATCH_BYTES (256u << 10)
-
-/* Numbers of the tables, on the wire too. */
-typedef enum SnapshotTableNumber
-{
-	SNAPSHOT_KV,
-	SNAPSHOT_REQUESTS,
-	SNAPSHOT_VOID_NUMBERS,
-	SNAPSHOT_CLOSED_SESSIONS,
-	SNAPSHOT_TABLES
-} SnapshotTableNumber;
 
 typedef struct SnapshotTable
 {

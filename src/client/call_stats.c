@@ -60,6 +60,7 @@ Refusal call_refusal_of(Admission admission)
 		case ADMIT_DIVERGED:
 			return REFUSAL_ROWS_DIFFER;
 		case ADMIT_STARTING:
+		case ADMIT_RESTORING:
 			return REFUSAL_STARTING;
 		case ADMIT_UNFORMED:
 		case ADMIT_JOINING:

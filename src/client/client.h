@@ -15,6 +15,7 @@
 #include "pg_compat.h"
 
 #include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
 
 #include "command/condition.h"
 #include "command/outcome.h"
@@ -128,6 +129,11 @@ typedef struct ClientLogEntry
  * False: nothing is known to be chosen there; entry->slot is beyond slot where the log begins behind it.
  */
 extern bool client_read_log(uint64 slot, ClientLogEntry *entry);
+/*
+ * Appends some of the chosen entries from that slot on, each after its 4 bytes of length.  Returns the slot of the first, which is
+ * a later one if the log has been trimmed.
+ */
+extern uint64 client_read_entries(uint64 slot, StringInfo entries);
 
 /*
  * Has this node's log begin behind what its table holds durably and what connected nodes have applied.  Returns the first

@@ -7,6 +7,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -165,6 +166,9 @@ static void encode(const Submission *submission, uint8 *bytes)
 	else
 		command_encode(bytes, (uint32) paxoskv_node_id, submission->stamp, now_us, submission->request_id,
 					   submission->request_id_length, submission->operations, submission->n_operations);
+	/* Z6: older versions reject the field, but an archive can only be started once all members have been updated. */
+	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
+		entry_set_role_tag(bytes, entry_role_tag(GetConfigOption("session_authorization", false, false)));
 }
 
 /* Copies what lies in a segment; false: it cannot be had. */

@@ -141,6 +141,10 @@ void client_refuse(Refused refused, Admission admission)
 				refused, "this node was removed from the cluster",
 				"Use another node. Reads with consistency 'local' still return this node's old data.");
 			break;
+		case ADMIT_RESTORING:
+			refuse_state(refused, "the cluster is being restored from a backup",
+						 "Wait for \"paxosctl restore\" to finish. If it was interrupted, run it again.");
+			break;
 		case ADMIT_SHUT_OUT:
 			refuse_state(refused, "another instance of this node is running",
 						 "Stop both servers, and keep neither log. Then " JOIN_ANEW);

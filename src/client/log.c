@@ -7,11 +7,14 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
+#include "base/bytes.h"
 #include "client/client.h"
 #include "client/request.h"
 
 /* The consensus worker copies so much of a log entry at a time. */
 #define LOG_PIECE_BYTES (64u * 1024)
+/* And this much for an archive, in whole entries. */
+#define LOG_BATCH_BYTES (256u * 1024)
 /* How often to look whether a copy is the log by now. */
 #define ADOPTION_LOOK_MS 50
 
@@ -82,6 +85,39 @@ bool client_read_log(uint64 slot, ClientLogEntry *entry)
 		slot = entry->slot;
 	} while (entry->entry.length < total);
 	return true;
+}
+
+static void append_batch(StringInfo entries, uint64 *slot)
+{
+	uint64 deadline = request_deadline();
+	Request *request = request_allocate(REQUEST_LOG, false, LOG_BATCH_BYTES, deadline);
+
+	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
+	{
+		request->log_slot = request->slot = *slot;
+		request->log_many = true;
+		request_run(request, deadline);
+		*slot = request->slot;
+		if (request->outcome == OUTCOME_OK)
+			appendBinaryStringInfo(entries, (char *) shmem_request_data(request), (int) request->log_total);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
+	request_release(0, PointerGetDatum(request));
+}
+
+uint64 client_read_entries(uint64 slot, StringInfo entries)
+{
+	int before = entries->len;
+	ClientLogEntry large;
+	uint8 length[4];
+
+	append_batch(entries, &slot);
+	if (entries->len > before || !client_read_log(slot, &large))
+		return slot;
+	put_u32(length, large.entry.length);
+	appendBinaryStringInfo(entries, (char *) length, sizeof(length));
+	appendBinaryStringInfo(entries, (const char *) large.entry.bytes, (int) large.entry.length);
+	return large.slot;
 }
 
 /* ---------------------------------------------------------------- trimming */

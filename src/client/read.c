@@ -59,6 +59,7 @@ static uint64 wait_for_read(ReadLevel level)
 
 	if (level == READ_LOCAL)
 	{
+		request_check_not_restoring();
 		notice_removed();
 		return pg_atomic_read_u64(&paxos_shared->applied_slot);
 	}

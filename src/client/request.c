@@ -57,6 +57,12 @@ void request_check_not_diverged(RequestKind kind, bool has_request_id)
 		client_refuse(refused_as(kind, has_request_id), ADMIT_DIVERGED);
 }
 
+void request_check_not_restoring(void)
+{
+	if (pg_atomic_read_u32(&paxos_shared->backup.lacks_state) != 0)
+		client_refuse(REFUSED_READ, ADMIT_RESTORING);
+}
+
 void request_check_answered(Refused refused)
 {
 	request_check_answered_in(refused, (Admission) pg_atomic_read_u32(&paxos_shared->admission));
@@ -66,7 +72,7 @@ void request_check_answered_in(Refused refused, Admission admission)
 {
 	if (admission == ADMIT_UNFORMED || admission == ADMIT_OUTSIDER || admission == ADMIT_SHUT_OUT ||
 		admission == ADMIT_FORGOT || admission == ADMIT_REMOVED || admission == ADMIT_JOINING ||
-		admission == ADMIT_DORMANT)
+		admission == ADMIT_RESTORING || admission == ADMIT_DORMANT)
 		client_refuse(refused, admission);
 }
 
@@ -157,6 +163,7 @@ pg_noinline Request *request_allocate(RequestKind kind, bool has_request_id, uin
 	}
 	waiters_leave();
 	request->kind = kind;
+	request->log_many = false;
 	request->has_request_id = has_request_id;
 	return request;
 }

@@ -19,6 +19,8 @@
 extern void request_check_admission(RequestKind kind, bool has_request_id);
 /* T3: what a node has applied is not to be relied on where its rows are known to be wrong. */
 extern void request_check_not_diverged(RequestKind kind, bool has_request_id);
+/* Z3: refuses even a local read while the tables may hold part of a restore. */
+extern void request_check_not_restoring(void);
 /* Refuses where nobody would answer; what refuses a write and leaves this node's workers to work is no reason. */
 extern void request_check_answered(Refused refused);
 extern void request_check_answered_in(Refused refused, Admission admission);

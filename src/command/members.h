@@ -19,6 +19,7 @@
 
 #include <string.h>
 
+#include "command/command.h"
 #include "paxos/paxos.h"
 
 #define MEMBERS_PARTITION "paxoskv:cluster"
@@ -51,6 +52,12 @@ struct declared_set
 static inline bool is_members_partition(const char *partition, uint32_t length)
 {
 	return length == sizeof(MEMBERS_PARTITION) - 1 && memcmp(partition, MEMBERS_PARTITION, length) == 0;
+}
+
+static inline bool is_own_key_with_prefix(const struct operation *operation, const char *prefix)
+{
+	return is_members_partition(operation->partition, operation->partition_length) &&
+		   operation->key_length >= strlen(prefix) && memcmp(operation->key, prefix, strlen(prefix)) == 0;
 }
 
 /* "node/4" */

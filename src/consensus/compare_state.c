@@ -387,7 +387,8 @@ static void start_recount(ConsensusWorker *consensus)
 	waits = someone_waits(consensus, &slot);
 	if (!waits && !is_recount_due(consensus))
 		return;
-	if (!is_applied(slot))
+	/* During a restore, the tables need not match their state row (Z3). */
+	if (!is_applied(slot) || pg_atomic_read_u32(&paxos_shared->backup.lacks_state) != 0)
 		return;
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	consensus->exchange->counting = ++board->counting;

@@ -8,6 +8,7 @@
  *	 events.c			what the core says has happened
  *	 trim.c				the log's old segments (T2)
  *	 force.c			a survivor begins a new cluster (C15)
+ *	 jump.c				the log jumps ahead for a restore (C16)
  *	 probe.c			a look at a server that is to be added (J1)
  *	 handover.c			a leader that shuts down or is stuck transfers leadership (G7)
  *	 members.c			from the nodes that there are to those that are wanted (G)
@@ -25,6 +26,7 @@
  *	 dormant.c			a node that can't take part
  *	 snapshot.c			tables on their way (T5; consensus/snapshot.h has its other files)
  *	 status.c			what everybody else may see
+ *	 restore_state.c	whether the cluster is waiting for a restore
  *	 report.c			what the server's log is told of the cluster
  *	 formation_text.c	why the cluster has not formed, in words
  *	 scrub.c			the log's old segments are read again now and then
@@ -60,7 +62,7 @@
 /* X7: every kind and feature of this version. */
 #define NODE_FEATURES                                                                                        \
 	(FEATURE_MEMBERS | FEATURE_TABLES | FEATURE_LEASES | FEATURE_LATE_BASE | FEATURE_DISMISSAL |             \
-	 FEATURE_PRIMARY | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+	 FEATURE_PRIMARY | FEATURE_BACKUP | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue
@@ -149,6 +151,7 @@ typedef struct ConsensusWorker
 	struct Membership *members;
 	uint64 probe_begun; /* the number of the last question that was taken up */
 	struct Joining *joining;
+	struct RestoreWatch *restore; /* restore_state.c */
 	struct Trimming *trim;
 	struct Scrubbing *scrub;
 	struct StateExchange *exchange;   /* compare_state.c */
@@ -304,6 +307,22 @@ extern void probe_step(ConsensusWorker *consensus);
 extern void force_step(ConsensusWorker *consensus);
 /* Whether this is a new cluster whose table does not know it yet. */
 extern bool force_wants_stop_sign(ConsensusWorker *consensus);
+
+/* ---- consensus/jump.c */
+
+extern void jump_trim_damaged_log(ConsensusWorker *consensus);
+extern void jump_step(ConsensusWorker *consensus);
+/* Restarts the worker if its session is from before the last jump of that configuration. */
+extern void jump_restart_if_outdated(ConsensusWorker *consensus, const struct paxos_config *config);
+
+/* ---- consensus/restore_state.c */
+
+extern void restore_start(ConsensusWorker *consensus);
+/* C16: whether clients must wait for a restore.  Also publishes whether this node lacks the state, and may load it. */
+extern bool restore_is_pending(ConsensusWorker *consensus);
+extern void restore_describe(ConsensusWorker *consensus, char *text, size_t size);
+/* Returns the first slot from "slot" on with a command of a session after that one, or the slot after the log's end. */
+extern uint64 restore_find_command(ConsensusWorker *consensus, uint64 slot, uint64 session);
 
 /* ---- consensus/shutdown.c */
 

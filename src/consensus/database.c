@@ -128,6 +128,10 @@ static void check_older_database(ConsensusWorker *consensus, uint64 applied)
 {
 	uint64 first_slot = consensus->state.paxos.first_slot;
 
+	/* C16: the restore has yet to provide the state. */
+	if (config_has_jumped(&consensus->formation.proposal) &&
+		first_slot == consensus->formation.proposal.base.slot + 1)
+		return;
 	if (formation_alone(&consensus->formation))
 		refuse_log_ahead(consensus, applied, first_slot);
 	ereport(LOG, (errmsg("paxoskv: the database is older than the start of the log and needs a snapshot from "

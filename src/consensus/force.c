@@ -99,6 +99,7 @@ static struct paxos_config make_config(ConsensusWorker *consensus, const char *r
 	/* Without a stop sign at its end, which is no write: it may drop this node, whose commands would then count for nothing. */
 	config.start = consensus->status.durable_end - (consensus->status.changing ? 1 : 0);
 	config.first_leader = 0;
+	config.same_members = config.first_members = false;
 	snprintf(config.reason, sizeof(config.reason), "%s", reason);
 	return config;
 }

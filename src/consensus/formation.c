@@ -57,7 +57,8 @@ static void refuse_peers_of_one(ConsensusWorker *consensus)
 	char detail[200];
 
 	if (formation_activated(&consensus->formation) == NULL || !formation_alone(&consensus->formation) ||
-		consensus->formation.proposal.epoch > 1 || paxoskv_settings_peers(peers) == 1)
+		(consensus->formation.proposal.epoch > 1 && !consensus->formation.proposal.first_members) ||
+		paxoskv_settings_peers(peers) == 1)
 		return;
 	snprintf(detail, sizeof(detail),
 			 "Node %d has formed a single-node cluster, but paxoskv.peers now lists other nodes.",

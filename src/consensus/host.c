@@ -68,6 +68,7 @@ void host_create_core(ConsensusWorker *consensus, uint64 applied)
 	size_t size = paxos_memory_size(&options);
 	void *memory = MemoryContextAllocHuge(TopMemoryContext, size);
 
+	jump_trim_damaged_log(consensus);
 	consensus->applied = applied;
 	consensus->state.paxos.applied = consensus->applied;
 	consensus->chosen = consensus->applied;

@@ -117,7 +117,10 @@ static void add_newcomers(ConsensusWorker *consensus, struct plan_view *view)
 		server->store_id = guests[i].store_id;
 		server->live = server->empty = true;
 		server->features = guests[i].features;
-		server->able = (guests[i].features & FEATURE_MEMBERS) != 0;
+		/* Z6: with an archive, commands carry a tag at which an older version would stop applying. */
+		server->able = (guests[i].features & FEATURE_MEMBERS) != 0 &&
+					   ((guests[i].features & FEATURE_BACKUP) != 0 ||
+						pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) == 0);
 		strlcpy(server->address, guests[i].address, sizeof(server->address));
 		view->n_servers++;
 	}
@@ -203,6 +206,13 @@ static void look(ConsensusWorker *consensus)
 
 /* ---------------------------------------------------------------- the next step */
 
+/* C16: the restored state is stored with the configuration of the jump. */
+static bool may_change(ConsensusWorker *consensus)
+{
+	return is_leader(consensus) && paxos_can_change(consensus->core) &&
+		   consensus->admission != ADMIT_RESTORING;
+}
+
 static void propose(ConsensusWorker *consensus, const struct paxos_config *next)
 {
 	ereport(LOG, (errmsg("paxoskv: changing cluster membership: %s", next->reason)));
@@ -217,7 +227,7 @@ static void take_step(ConsensusWorker *consensus)
 	struct Membership *own = consensus->members;
 	struct paxos_config next;
 
-	if (!is_leader(consensus) || !paxos_can_change(consensus->core))
+	if (!may_change(consensus))
 		return;
 	if (force_wants_stop_sign(consensus))
 	{
@@ -271,7 +281,7 @@ bool members_hand_over(ConsensusWorker *consensus, uint64 min_applied, const cha
 	struct paxos_config next = consensus->config;
 
 	status_refresh(consensus, true);
-	if (!is_leader(consensus) || !paxos_can_change(consensus->core))
+	if (!may_change(consensus))
 		return false;
 	look(consensus);
 	next.first_leader = find_successor(consensus, min_applied);

@@ -125,7 +125,8 @@ static bool needs_transport(ConsensusWorker *consensus)
 {
 	const struct formation *formation = &consensus->formation;
 	/* Who formed a cluster of one is reached by others only if he says where: then they can join him. */
-	bool never_had_others = formation_alone(formation) && formation->proposal.epoch <= 1;
+	bool never_had_others =
+		formation_alone(formation) && (formation->proposal.epoch <= 1 || formation->proposal.first_members);
 
 	return consensus->transport == NULL && (!never_had_others || paxoskv_listen[0] != '\0');
 }

@@ -6,6 +6,7 @@
 
 #include "utils/memutils.h"
 
+#include "base/bytes.h"
 #include "consensus/consensus.h"
 #include "shared/settings.h"
 
@@ -85,6 +86,30 @@ static bool is_refused(ConsensusWorker *consensus, RequestKind kind, Admission a
 	return kind == REQUEST_COMMAND || (admission != ADMIT_APPLY_BEHIND && admission != ADMIT_DISK_FULL);
 }
 
+/* Copies as many whole entries as fit.  Returns the bytes read. */
+static uint64 answer_many(ConsensusWorker *consensus, Request *request, uint64 last_slot)
+{
+	uint8 *buffer = shmem_request_data(request);
+	struct plog_error error;
+	struct paxos_entry entry;
+	uint64 used = 0;
+
+	for (uint64 slot = request->slot; slot <= last_slot; slot++)
+	{
+		if (plog_read(consensus->log, slot, &entry, &error) != PLOG_OK)
+			consensus_log_failed(consensus, &error);
+		if (used + 4 + entry.length > request->length)
+			break;
+		put_u32(buffer + used, entry.length);
+		memcpy(buffer + used + 4, entry.bytes, entry.length);
+		used += 4 + entry.length;
+	}
+	plog_release_reads(consensus->log);
+	request->log_total = used;
+	answer(request, OUTCOME_OK, ADMIT);
+	return used;
+}
+
 /* One entry of the log, or a piece of it, into the client's buffer.  Returns the bytes read for it. */
 static uint64 answer_log(ConsensusWorker *consensus, Request *request)
 {
@@ -108,6 +133,8 @@ static uint64 answer_log(ConsensusWorker *consensus, Request *request)
 		answer(request, OUTCOME_BEHIND, ADMIT);
 		return 0;
 	}
+	if (request->log_many)
+		return answer_many(consensus, request, Min(status.chosen, status.durable_end));
 	if (plog_read(consensus->log, slot, &entry, &error) != PLOG_OK ||
 		plog_read_ballot(consensus->log, slot, &request->log_epoch, &request->log_ballot, &error) != PLOG_OK)
 		consensus_log_failed(consensus, &error);

@@ -11,9 +11,9 @@
 #include "storage/ipc.h"
 #include "utils/timestamp.h"
 
+#include "command/snapshot_format.h"
 #include "consensus/snapshot.h"
 #include "shared/settings.h"
-#include "shared/snapshot_format.h"
 
 /* A source that gives nothing for so long is dropped. */
 #define STALL_MS 30000
@@ -277,7 +277,8 @@ static void consider(ConsensusWorker *consensus)
 	bool asked = is_asked(consensus);
 
 	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered()) ||
-		consensus->state.restoring != 0 || consensus->now_ms < consensus->receiver->retry_ms)
+		consensus->state.restoring != 0 || consensus->now_ms < consensus->receiver->retry_ms ||
+		pg_atomic_read_u32(&paxos_shared->backup.restore_pid) != 0)
 		return;
 	if (!snapshot_is_free(SNAPSHOT_RECEIVING, &consensus->receiver->worker))
 		return;
@@ -371,6 +372,7 @@ static void finish_restore(ConsensusWorker *consensus)
 
 	if (consensus->now_ms < consensus->receiver->full_until_ms)
 		return;
+	jump_restart_if_outdated(consensus, config); /* the next life finishes the load */
 	host_pump_writes(consensus);
 	code = plog_trim(consensus->log, restored->slot + 1, &error);
 	if (code == PLOG_NO_SPACE)

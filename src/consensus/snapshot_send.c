@@ -3,8 +3,8 @@
  */
 #include "postgres.h"
 
+#include "command/snapshot_format.h"
 #include "consensus/snapshot.h"
-#include "shared/snapshot_format.h"
 
 /* A receiver that takes nothing for so long is dropped: it may wait for a lock, or for its disk. */
 #define STALL_MS 300000

@@ -65,6 +65,7 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 	PaxosShared *shared = paxos_shared;
 	DatabaseState database;
 	bool stopped;
+	bool is_restoring = restore_is_pending(consensus);
 
 	LWLockAcquire(shared->status_lock, LW_SHARED);
 	database = shared->report.database;
@@ -74,6 +75,8 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 		return unformed_admission(consensus);
 	if (consensus_is_leaving(consensus))
 		return ADMIT_REMOVED;
+	if (is_restoring)
+		return ADMIT_RESTORING;
 	if (pg_atomic_read_u32(&shared->state.diverged) != 0)
 		return ADMIT_DIVERGED;
 	if (stopped)
@@ -322,6 +325,8 @@ static void fill_detail(ConsensusWorker *consensus, NodeStatus *status)
 				"This node is leaving. Keep its log until a majority of the remaining nodes has continued "
 				"without it.",
 				sizeof(status->detail));
+	else if (consensus->admission == ADMIT_RESTORING)
+		restore_describe(consensus, status->detail, sizeof(status->detail));
 	else
 		formation_describe(consensus, status->detail, sizeof(status->detail));
 	if (status->detail[0] == '\0' && consensus->log_full)

@@ -164,6 +164,28 @@ static uint64 first_for_copies(ConsensusWorker *consensus, uint64 keep)
 																		: UINT64_MAX;
 }
 
+/* Z4: the log is kept for archives up to paxoskv.max_archive_retention.  Returns the first slot to keep. */
+static uint64 first_for_archives(ConsensusWorker *consensus, uint64 trimming_to)
+{
+	uint64 needed = pg_atomic_read_u64(&paxos_shared->backup.first_unarchived);
+	uint64 first_slot;
+
+	if (needed == 0)
+		return trimming_to;
+	first_slot =
+		Max(needed, plog_retained_from(consensus->log, (uint64) paxoskv_max_archive_retention << 20));
+	first_slot = Min(first_slot, trimming_to);
+	if (first_slot > needed && consensus->status.first_slot <= needed)
+		ereport(WARNING,
+				(errmsg("paxoskv is trimming log entries that have not been archived, from slot %llu on",
+						(unsigned long long) needed),
+				 errdetail("The log has outgrown paxoskv.max_archive_retention."),
+				 errhint("Start the archiver, or remove the archive with paxos_archive_drop(). View "
+						 "paxoskv.archives shows "
+						 "which one is behind.")));
+	return first_slot;
+}
+
 /* By itself.  False: more is to go. */
 static bool trim_to_retention(ConsensusWorker *consensus)
 {
@@ -183,7 +205,8 @@ static bool trim_to_retention(ConsensusWorker *consensus)
 		return true;
 	}
 	first_slot = Min(plog_retained_from(consensus->log, keep), dispensable(consensus) + 1);
-	return begin_with(consensus, Min(first_slot, first_for_copies(consensus, keep)));
+	first_slot = Min(first_slot, first_for_copies(consensus, keep));
+	return begin_with(consensus, first_for_archives(consensus, first_slot));
 }
 
 /* D7: entries that rotted, of which no other node has a copy. */
@@ -275,7 +298,7 @@ static bool trim_as_asked(ConsensusWorker *consensus)
 	slot = Min(dispensable(consensus), applied_by_connected(consensus));
 	if (slot < consensus->trim->asked_slot && consensus->now_ms < consensus->trim->until_ms)
 		return false;
-	if (!is_held(consensus) && !begin_with(consensus, slot + 1))
+	if (!is_held(consensus) && !begin_with(consensus, first_for_archives(consensus, slot + 1)))
 		return false;
 	status_refresh(consensus, true);
 	status_publish(consensus, true);

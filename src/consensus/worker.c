@@ -117,6 +117,7 @@ static ConsensusWorker *start(void)
 	wait_for_apply_report(consensus);
 	consensus->now_ms = clock_ms();
 	members_start(consensus);
+	restore_start(consensus);
 	joining_start(consensus);
 	formation_start(consensus);
 	database_check(consensus);
@@ -136,6 +137,7 @@ static ConsensusWorker *start(void)
 static void take_inputs(ConsensusWorker *consensus)
 {
 	consensus->now_ms = clock_ms();
+	jump_step(consensus);
 	if (consensus->core != NULL)
 	{
 		uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);

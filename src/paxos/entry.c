@@ -4,6 +4,7 @@
 #include "paxos/entry.h"
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
 
 /* Offsets of the header's fields, as entry.h lists them. */
 enum
@@ -17,10 +18,10 @@ enum
 	AT_STAMP = 24,
 	AT_ORIGIN_TIME = 32,
 	AT_NODE_ID = 40,
-	AT_ZERO = 44
+	AT_ROLE_TAG = 44
 };
 
-_Static_assert(AT_ZERO + 4 == ENTRY_HEADER_BYTES, "the header's fields fill it");
+_Static_assert(AT_ROLE_TAG + 4 == ENTRY_HEADER_BYTES, "the header's fields fill it");
 
 void entry_encode_header(uint8_t *bytes, const struct entry_header *header)
 {
@@ -33,7 +34,7 @@ void entry_encode_header(uint8_t *bytes, const struct entry_header *header)
 	put_u64(bytes + AT_STAMP, header->stamp);
 	put_u64(bytes + AT_ORIGIN_TIME, (uint64_t) header->origin_time_us);
 	put_u32(bytes + AT_NODE_ID, header->node_id);
-	put_u32(bytes + AT_ZERO, 0);
+	put_u32(bytes + AT_ROLE_TAG, header->role_tag);
 }
 
 bool entry_decode_header(const struct paxos_entry *entry, struct entry_header *header)
@@ -51,6 +52,7 @@ bool entry_decode_header(const struct paxos_entry *entry, struct entry_header *h
 	header->stamp = get_u64(bytes + AT_STAMP);
 	header->origin_time_us = (int64_t) get_u64(bytes + AT_ORIGIN_TIME);
 	header->node_id = get_u32(bytes + AT_NODE_ID);
+	header->role_tag = get_u32(bytes + AT_ROLE_TAG);
 	return header->body_length == entry->length - ENTRY_HEADER_BYTES;
 }
 
@@ -58,6 +60,18 @@ void entry_set_number(uint8_t *bytes, uint64_t session, uint64_t number)
 {
 	put_u64(bytes + AT_SESSION, session);
 	put_u64(bytes + AT_NUMBER, number);
+}
+
+uint32_t entry_role_tag(const char *name)
+{
+	uint32_t tag = crc32c(0, name, strlen(name));
+
+	return tag != 0 ? tag : 1;
+}
+
+void entry_set_role_tag(uint8_t *bytes, uint32_t tag)
+{
+	put_u32(bytes + AT_ROLE_TAG, tag);
 }
 
 enum decode_result entry_check_header(const struct paxos_entry *entry, struct entry_header *header,
@@ -71,8 +85,5 @@ enum decode_result entry_check_header(const struct paxos_entry *entry, struct en
 	if ((header->features & ~ENTRY_FEATURES_KNOWN) != 0)
 		return decode_unknown(what,
 							  "the entry needs a feature that this version of paxoskv does not support");
-	if (get_u32(entry->bytes + AT_ZERO) != 0)
-		return decode_unknown(what,
-							  "the entry's header has a field that this version of paxoskv does not support");
 	return DECODE_OK;
 }

@@ -13,7 +13,7 @@
  *		 24     8  stamp: applied slot when its request id was looked up (O3); 0 without one
  *		 32     8  origin's clock, microseconds since 1970-01-01 UTC (written_at)
  *		 40     4  origin's node id
- *		 44     4  zero
+ *		 44     4  the role that submitted a command, as entry_role_tag(); 0 unless the cluster has an archive (Z6)
  *		 48        body, by kind (control.h, command/command.h)
  */
 #ifndef PAXOSKV_PAXOS_ENTRY_H
@@ -50,6 +50,7 @@ struct entry_header
 	uint64_t stamp;
 	int64_t origin_time_us;
 	uint32_t node_id;
+	uint32_t role_tag;
 };
 
 /* Writes the header into the first ENTRY_HEADER_BYTES of bytes. */
@@ -94,5 +95,9 @@ static inline bool entry_is_numbered(uint8_t kind)
 
 /* X2: what numbering changes in the header. */
 void entry_set_number(uint8_t *bytes, uint64_t session, uint64_t number);
+
+/* A role's name reduced to 32 bits, never 0.  No decision depends on it; it only tells people who has written what. */
+uint32_t entry_role_tag(const char *name);
+void entry_set_role_tag(uint8_t *bytes, uint32_t tag);
 
 #endif /* PAXOSKV_PAXOS_ENTRY_H */

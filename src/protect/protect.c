@@ -22,6 +22,7 @@
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
+#include "client/request.h"
 #include "protect/protect.h"
 #include "replicated/preempt.h"
 #include "replicated/primary/objects.h"
@@ -195,6 +196,29 @@ void protect_refuse_table_lock(Oid relation, const char *command)
 }
 
 /* ---------------------------------------------------------------- plans */
+
+static bool is_being_restored(void)
+{
+	return paxos_shared != NULL && pg_atomic_read_u32(&paxos_shared->backup.lacks_state) != 0 &&
+		   MyBackendType == B_BACKEND && client_in_store_database();
+}
+
+void protect_check_restore_of(Oid relation)
+{
+	if (is_being_restored() && OidIsValid(relation) &&
+		(relation == store_find_relation("kv") || replicated_is_table(relation) ||
+		 relation_is_replicated(relation)))
+		request_check_not_restoring();
+}
+
+void protect_check_restore(const PlannedStmt *plan)
+{
+	ListCell *cell;
+
+	if (is_being_restored())
+		foreach (cell, plan->rtable)
+			protect_check_restore_of(lfirst_node(RangeTblEntry, cell)->relid);
+}
 
 void protect_check_plan(const PlannedStmt *plan)
 {

@@ -202,6 +202,8 @@ static void check_copy(const CopyStmt *copy)
 {
 	Oid relation;
 
+	if (!copy->is_from && copy->relation != NULL)
+		protect_check_restore_of(RangeVarGetRelid(copy->relation, NoLock, true));
 	if (!copy->is_from)
 		return;
 	/* without the lock, which the start may need */

@@ -1,7 +1,7 @@
 /*
  * snapshot.h - full copies of the replicated tables: in a snapshot for another node, and as a SQL dump.
  *
- * A snapshot carries the DDL history first, then each table with its rows (shared/snapshot_format.h).
+ * A snapshot carries the DDL history first, then each table with its rows (command/snapshot_format.h).
  */
 #ifndef PAXOSKV_REPLICATED_SNAPSHOT_H
 #define PAXOSKV_REPLICATED_SNAPSHOT_H
@@ -10,7 +10,7 @@
 
 #include "nodes/execnodes.h"
 
-#include "shared/snapshot_format.h"
+#include "command/snapshot_format.h"
 
 /* ---- snapshot_send.c; these use the active MVCC snapshot */
 

@@ -37,6 +37,7 @@
 #include "replicated/snapshot.h"
 #include "replicated/table.h"
 #include "replicated/table_state.h"
+#include "shared/shmem.h"
 
 #define TABLE_HEAD_BYTES 32
 
@@ -254,7 +255,9 @@ static void replace_released_definitions(const List *incoming)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("schema \"%s\" has been moved to primary mode on this node, but not in the snapshot",
 						REPLICATED_SCHEMA),
-				 errhint("Replace this node with an empty one.")));
+				 backup_board_is_restorer(&paxos_shared->backup)
+					 ? errhint("An interrupted restore has moved it. Restore into a new cluster.")
+					 : errhint("Replace this node with an empty one.")));
 	store_table_empty("definitions");
 	foreach (cell, incoming)
 		definition_remember(lfirst(cell));

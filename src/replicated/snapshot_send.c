@@ -54,8 +54,17 @@ static void send_definitions(void)
 	pfree(chunk.data);
 }
 
-static void send_head(const char *name)
+static bool has_exact_output(const ReplicatedTable *table)
 {
+	for (int i = 0; i < table->n_columns; i++)
+		if (table->columns[i].exact_output != NULL)
+			return true;
+	return false;
+}
+
+static void send_head(const ReplicatedTable *table)
+{
+	const char *name = RelationGetRelationName(table->relation);
 	StringInfoData head;
 	TableState state;
 	uint8 hash[16];
@@ -68,7 +77,8 @@ static void send_head(const char *name)
 	state_hash_to_bytes(state.hash, hash);
 	appendBinaryStringInfo(&head, (char *) hash, sizeof(hash));
 	appendStringInfoString(&head, name);
-	send_chunk(CHUNK_TABLE, 0, head.data, (uint64) head.len);
+	send_chunk(CHUNK_TABLE, has_exact_output(table) ? SNAPSHOT_HASHED_OTHERWISE : 0, head.data,
+			   (uint64) head.len);
 	pfree(head.data);
 	if (state.added != NULL)
 		send_chunk(CHUNK_ADDED, 0, VARDATA(state.added), VARSIZE(state.added) - VARHDRSZ);
@@ -145,14 +155,14 @@ void replicated_send(ChunkWriter writer)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not send snapshot because of concurrent DDL"),
 				 errdetail("The schema of the replicated tables changed after the snapshot was started."),
-				 errhint("The receiving node retries automatically.")));
+				 errhint("A receiving node retries automatically. A backup must be run again.")));
 	replicated_deepen_stack();
 	send_definitions();
 	foreach (cell, tables)
 	{
 		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), AccessShareLock);
 
-		send_head(RelationGetRelationName(table->relation));
+		send_head(table);
 		send_rows(table);
 		replicated_close(table);
 	}

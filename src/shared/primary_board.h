@@ -29,12 +29,14 @@
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression.
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.
+ *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.
  */
 #define PRIMARY_KEY_PREFIX "primary/"
 #define PRIMARY_KEY_TERM "primary/term"
 #define PRIMARY_KEY_ALIVE "primary/alive"
 #define PRIMARY_KEY_SUCCESSOR "primary/successor"
 #define PRIMARY_KEY_NODE "primary/node/"
+#define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
 #define PRIMARY_KEY_CHECK "primary/check/"
 

@@ -64,8 +64,9 @@ extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */
 extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
 extern char *paxoskv_secret_file;
-extern int paxoskv_verify_interval; /* s */
-extern int paxoskv_log_retention;   /* MB */
+extern int paxoskv_verify_interval;       /* s */
+extern int paxoskv_log_retention;         /* MB */
+extern int paxoskv_max_archive_retention; /* MB */
 
 /* For tests and demonstrations; with a reload. */
 extern double paxoskv_fail_rate;

@@ -143,6 +143,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->members.asked, 0);
 	ConditionVariableInit(&shared->members.changed_cv);
 	snapshot_shmem_init(&shared->snapshot);
+	backup_board_init(&shared->backup);
 	shared->feed.size = FEED_BYTES;
 	pg_atomic_init_u64(&shared->feed.asked, 0);
 	pg_atomic_init_u64(&shared->feed.served, 0);

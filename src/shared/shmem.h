@@ -32,6 +32,7 @@
 #include "storage/spin.h"
 
 #include "shared/answers.h"
+#include "shared/backup_board.h"
 #include "shared/members_board.h"
 #include "shared/metrics.h"
 #include "shared/node_status.h"
@@ -98,7 +99,8 @@ typedef enum Admission
 	ADMIT_FORGOT, /* F6 */
 	ADMIT_APPLY_STOPPED,
 	ADMIT_DIVERGED,
-	ADMIT_REMOVED, /* C10 */
+	ADMIT_REMOVED,   /* C10 */
+	ADMIT_RESTORING, /* C16 */
 	ADMIT_DORMANT
 } Admission;
 
@@ -135,6 +137,7 @@ typedef struct Request
 	uint32 arena_pages; /* 0: inline */
 	uint64 log_slot;    /* REQUEST_LOG; 0: the first one */
 	uint64 log_offset;
+	bool log_many; /* as many whole entries as fit, each after its 4 bytes of length */
 
 	/* written by the consensus worker before NUMBERED */
 	uint64 session;
@@ -154,7 +157,7 @@ typedef struct Request
 	/* what its operations did: in the pinned segment, or in "details" if that is DSM_HANDLE_INVALID */
 	uint32 details_length;
 	dsm_handle details_segment;
-	uint64 log_total; /* REQUEST_LOG: the entry's length */
+	uint64 log_total; /* REQUEST_LOG: the entry's length; with log_many, the bytes used */
 	uint64 log_epoch;
 	struct paxos_ballot log_ballot;
 
@@ -299,6 +302,7 @@ typedef struct PaxosShared
 	StateBoard state;
 	MembersBoard members;
 	SnapshotShared snapshot;
+	BackupBoard backup;
 	AnswerWords answers; /* shared/answers.c */
 	Metrics metrics;     /* shared/metrics.c */
 

@@ -7,10 +7,10 @@
  *
  *	 consensus/snapshot.h  who gets a table from whom, and when; bytes between sockets and rings
  *	 snapshot/send.c	   the worker that reads the table
- *	 snapshot/load.c	   the worker that makes this node's table that one
+ *	 snapshot/receive.c	   the worker that makes this node's table that one, with snapshot/load.c
  *	 catalog/snapshot_rows.c   rows there and back: as bytes, and in a table, in the order of its keys
  *	 files	   new files for tables whose own can't be used
- *	 snapshot_format.c	   the bytes
+ *	 command/snapshot_format.c	   the bytes
  *
  * While a table is loaded the apply worker stands still ("hold"); it begins again with what is there then.
  */
@@ -25,6 +25,7 @@
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 
+#include "command/snapshot_format.h"
 #include "paxos/paxos.h"
 
 #define SNAPSHOT_RING_BYTES (512u << 10)
@@ -159,6 +160,8 @@ typedef struct SnapshotWorker
 extern void snapshot_worker_start(SnapshotWorker *worker, SnapshotRole role, uint32 job);
 /* Lets the other side know. */
 extern void snapshot_worker_step(SnapshotWorker *worker, SnapshotStep step);
+/* Publishes the totals for paxoskv.snapshot_progress. */
+extern void snapshot_worker_report_header(SnapshotWorker *worker, const SnapshotHeader *header);
 /* Waits for a latch, or that long; ends the process where its job is over. */
 extern void snapshot_worker_wait(SnapshotWorker *worker, long timeout_ms);
 /* In a PG_CATCH block: ends the transaction, says why it failed, ends the process. */

@@ -86,6 +86,18 @@ BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job)
 	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
 }
 
+BackgroundWorkerHandle *workers_start_backup(bool restores, dsm_handle segment)
+{
+	BackgroundWorker worker =
+		worker_of(restores ? "paxoskv restore" : "paxoskv backup",
+				  restores ? "paxoskv_restore_main" : "paxoskv_backup_main", BGW_NEVER_RESTART);
+	BackgroundWorkerHandle *handle = NULL;
+
+	worker.bgw_main_arg = UInt32GetDatum(segment);
+	worker.bgw_notify_pid = MyProcPid;
+	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
+}
+
 void workers_register(void)
 {
 	register_one("paxoskv consensus worker", "paxoskv_consensus_main");

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "postmaster/bgworker.h"
+#include "storage/dsm.h"
 
 #include "shared/primary_board.h"
 #include "shared/snapshot.h"
@@ -51,6 +52,11 @@ extern PGDLLEXPORT void paxoskv_recount_main(Datum arg);
 extern BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job);
 extern PGDLLEXPORT void paxoskv_snapshot_send_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_snapshot_load_main(Datum arg);
+
+/* Starts the worker of a backup or restore, which finds its job in that segment.  Returns NULL if no worker slot is free. */
+extern BackgroundWorkerHandle *workers_start_backup(bool restores, dsm_handle segment);
+extern PGDLLEXPORT void paxoskv_backup_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_restore_main(Datum arg);
 
 /* Starts a worker that settles transactions that are prepared and wait for a command.  False: there is no room for one. */
 extern bool workers_start_settle(void);

@@ -1,6 +1,5 @@
 /*
- * send.c - the worker that sends this node's table (T5): one read-only transaction, one snapshot, which is the
- * table at exactly the slot that its state names.
+ * send.c - writes this node's state as a snapshot, and the worker that sends one to another node (T5).
  */
 #include "postgres.h"
 
@@ -20,24 +19,17 @@
 #include "base/bytes.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
+#include "command/snapshot_format.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
-#include "shared/snapshot_format.h"
 #include "shared/workers.h"
+#include "snapshot/send.h"
 
+/* A process writes only one snapshot.  For a backup, there is no worker.side to report progress to. */
 static SnapshotWorker worker;
-
-static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
-{
-	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
-
-	snapshot_put_chunk(header, kind, table, payload, length);
-	snapshot_write(&worker, header, sizeof(header));
-	snapshot_write(&worker, payload, length);
-	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
-}
+static ChunkWriter write_chunk;
 
 /* ---------------------------------------------------------------- the header */
 
@@ -95,10 +87,9 @@ static void send_header(void)
 						errmsg("nothing has been applied on this node")));
 	slot_getallattrs(slot);
 	fill_header(&header, slot->tts_values, slot->tts_isnull);
-	pg_atomic_write_u64(&worker.side->slot, header.slot);
-	pg_atomic_write_u64(&worker.side->rows_total, header.rows);
-	pg_atomic_write_u64(&worker.side->bytes_total, header.disk_bytes);
-	snapshot_send_chunk(CHUNK_HEADER, 0, bytes, snapshot_put_header(bytes, &header));
+	if (worker.side != NULL)
+		snapshot_worker_report_header(&worker, &header);
+	write_chunk(CHUNK_HEADER, 0, bytes, snapshot_put_header(bytes, &header));
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
 	table_close(table, AccessShareLock);
@@ -126,9 +117,9 @@ static uint64 send_table(int number)
 		rows++;
 		if (chunk.len < (int) SNAPSHOT_CHUNK_BYTES)
 			continue;
-		snapshot_send_chunk(CHUNK_ROWS, (uint8) number, chunk.data, (uint64) chunk.len);
+		write_chunk(CHUNK_ROWS, (uint8) number, chunk.data, (uint64) chunk.len);
 		resetStringInfo(&chunk);
-		if (number == SNAPSHOT_KV)
+		if (number == SNAPSHOT_KV && worker.side != NULL)
 			pg_atomic_write_u64(&worker.side->rows_done, rows);
 		/* A large row's memory is not kept. */
 		if (chunk.maxlen > (int) SNAPSHOT_CHUNK_BYTES * 4)
@@ -138,8 +129,8 @@ static uint64 send_table(int number)
 		}
 	}
 	if (chunk.len > 0)
-		snapshot_send_chunk(CHUNK_ROWS, (uint8) number, chunk.data, (uint64) chunk.len);
-	if (number == SNAPSHOT_KV)
+		write_chunk(CHUNK_ROWS, (uint8) number, chunk.data, (uint64) chunk.len);
+	if (number == SNAPSHOT_KV && worker.side != NULL)
 		pg_atomic_write_u64(&worker.side->rows_done, rows);
 	snapshot_scan_end(&scan);
 	pfree(chunk.data);
@@ -147,9 +138,34 @@ static uint64 send_table(int number)
 	return rows;
 }
 
-static void send_all(void)
+void snapshot_write_all(ChunkWriter writer, const List *relations)
 {
 	uint8 counts[8 * SNAPSHOT_TABLES];
+
+	write_chunk = writer;
+	send_header();
+	for (int i = 0; i < SNAPSHOT_TABLES; i++)
+		put_u64(counts + 8 * i, send_table(i));
+	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
+		replicated_send(writer);
+	primary_snapshot_send(writer, relations);
+	writer(CHUNK_END, 0, counts, sizeof(counts));
+}
+
+/* ---------------------------------------------------------------- the worker */
+
+static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
+{
+	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
+
+	snapshot_put_chunk(header, kind, table, payload, length);
+	snapshot_write(&worker, header, sizeof(header));
+	snapshot_write(&worker, payload, length);
+	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
+}
+
+static void send_all(void)
+{
 	List *relations;
 
 	worker_begin_transaction("sending a snapshot");
@@ -158,13 +174,7 @@ static void send_all(void)
 	relations = primary_snapshot_lock();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
-	send_header();
-	for (int i = 0; i < SNAPSHOT_TABLES; i++)
-		put_u64(counts + 8 * i, send_table(i));
-	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
-		replicated_send(snapshot_send_chunk);
-	primary_snapshot_send(snapshot_send_chunk, relations);
-	snapshot_send_chunk(CHUNK_END, 0, counts, sizeof(counts));
+	snapshot_write_all(snapshot_send_chunk, relations);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }

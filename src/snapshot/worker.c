@@ -104,6 +104,13 @@ void snapshot_worker_step(SnapshotWorker *worker, SnapshotStep step)
 	shmem_wake_consensus();
 }
 
+void snapshot_worker_report_header(SnapshotWorker *worker, const SnapshotHeader *header)
+{
+	pg_atomic_write_u64(&worker->side->slot, header->slot);
+	pg_atomic_write_u64(&worker->side->rows_total, header->rows);
+	pg_atomic_write_u64(&worker->side->bytes_total, header->disk_bytes);
+}
+
 void snapshot_worker_wait(SnapshotWorker *worker, long timeout_ms)
 {
 	int events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0);

@@ -44,6 +44,7 @@ static struct
 	struct steps_key key;
 	uint64 submitted_ms;
 	const CommitExtension *extension;
+	bool adopts;
 	bool compresses;
 	bool has_local_changes;
 	bool has_released_locks;
@@ -63,6 +64,11 @@ bool primary_commit_is_needed(void)
 void primary_commit_note_local_change(void)
 {
 	xact.has_local_changes = true;
+}
+
+void primary_commit_note_adoption(void)
+{
+	xact.adopts = xact.has_local_changes = true;
 }
 
 void primary_commit_extend(const CommitExtension *extension)
@@ -238,7 +244,7 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 	uint32 n_added = is_last && xact.extension != NULL ? lengthof(xact.extension->operations) : 0;
 	uint32 n_keys = 0;
 	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
-	struct operation *operations = palloc((n_keys + n_added + 2) * sizeof(struct operation));
+	struct operation *operations = palloc((n_keys + n_added + 3) * sizeof(struct operation));
 	uint32 n = 0;
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
@@ -250,6 +256,8 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 	operations[n++] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
 	for (uint32 i = 0; i < n_added; i++)
 		operations[n++] = xact.extension->operations[i];
+	if (is_last && xact.adopts)
+		operations[n++] = term_put(PRIMARY_KEY_ADOPTED, "");
 	for (uint32 i = 0; i < n_keys; i++)
 		operations[n++] = keys[i];
 	operations[n++] = (struct operation){.kind = OPERATION_STEPS,

@@ -14,6 +14,8 @@
 extern bool primary_commit_is_needed(void);
 /* The transaction has changed something that only the WAL protects, so synchronous_commit must apply to it. */
 extern void primary_commit_note_local_change(void);
+/* The transaction adopts a schema, whose rows are only in this node's tables. */
+extern void primary_commit_note_adoption(void);
 
 /* What the move of schema "replicated" adds to its transaction's commit. */
 typedef struct CommitExtension

@@ -204,18 +204,5 @@ void move_apply(void)
 
 bool move_is_incomplete(void)
 {
-	uint64 slot = release_slot();
-	Relation queue;
-	QueueScan scan;
-	QueuedPart part;
-	bool is_queued;
-
-	if (slot == 0)
-		return false;
-	queue = replay_queue_open(AccessShareLock);
-	scan = replay_queue_scan(queue, slot, GetActiveSnapshot());
-	is_queued = replay_queue_next(&scan, &part) && part.slot == slot;
-	replay_queue_end(&scan);
-	table_close(queue, AccessShareLock);
-	return is_queued;
+	return replay_queue_has(release_slot());
 }

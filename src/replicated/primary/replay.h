@@ -62,6 +62,11 @@ extern void replay_stop_replicating(const char *schema);
 /* Drops everything in a replicated schema, and the schema too unless paxoskv's functions are in it. */
 extern void replay_drop_schema(const char *schema);
 
+/* ---- replay_worker.c */
+
+/* For a restore: replays the transactions that end after that slot in the current transaction, and advances it. */
+extern void replay_whole_queue(uint64 *position);
+
 /* ---- replay_rows.c */
 
 extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);

@@ -636,12 +636,18 @@ static void replay_sequence(const List *fields)
 }
 
 /* The node that has the rows gets here if it has lost its own commit in a crash.  All other nodes depend on it. */
-static void replay_adoption(const List *fields)
+static void replay_adoption(const StepReplay *replay, const List *fields)
 {
 	const char *name = linitial(fields);
 	Oid schema = name != NULL ? get_namespace_oid(name, true) : InvalidOid;
 	ListCell *cell;
 
+	if (replay->is_snapshot)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the archived log does not contain the existing rows of schema \"%s\"", name),
+			 errhint("Restore to a point before the schema was replicated, or after the next base backup.")));
 	if (number_of(lsecond(fields)) != paxoskv_node_id || !OidIsValid(schema) ||
 		objects_in_schema(schema) == NIL)
 		ereport(ERROR,
@@ -745,7 +751,7 @@ static void replay_step(StepReplay *replay, enum step_kind kind, const char *pay
 	else if (kind == STEP_SWEEP)
 		replay->sweep_slot = (uint64) number_of(linitial(step_fields(payload, length, 1)));
 	else if (kind == STEP_COPY_NEEDED)
-		replay_adoption(step_fields(payload, length, 2));
+		replay_adoption(replay, step_fields(payload, length, 2));
 	else if (kind == STEP_EMPTY || kind == STEP_DDL || kind == STEP_OBJECT || kind == STEP_SETTINGS ||
 			 kind == STEP_NEW_HISTORY || kind == STEP_HISTORY)
 		replay_exclusive_step(replay, kind, payload, length);

@@ -152,6 +152,18 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 	return is_drained;
 }
 
+void replay_whole_queue(uint64 *position)
+{
+	ReplayWorker worker = {.batch_limit = INT_MAX};
+	StepReplay replay;
+
+	snapshot_begin_creating(NIL);
+	replay_begin(&replay, true);
+	while (!replay_queued(&worker, &replay, position))
+		replay.has_ddl = replay.wants_check = false;
+	replay_finish(&replay);
+}
+
 /* Parts of an earlier term that are left when the queue is drained will never get their last part. */
 static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
 {

@@ -298,8 +298,7 @@ static void adopt(const List *new_schemas, const char *text)
 	}
 	if (new_schemas == NIL)
 		roles_replicate(roles_in_use(), false);
-	/* No other node has the rows yet. */
-	primary_commit_note_local_change();
+	primary_commit_note_adoption();
 	history_is_passive = true;
 	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, NIL, replaces_history);
 	dump_record(dump, replaces_history);

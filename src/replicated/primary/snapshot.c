@@ -24,6 +24,7 @@
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/primary/term.h"
+#include "shared/shmem.h"
 #include "shared/workers.h"
 
 /* Of a CHUNK_QUEUED: 8 slot, 8 term, 8 previous slot, 1 whether it is the last part. */
@@ -132,11 +133,18 @@ void primary_snapshot_send(ChunkWriter writer, const List *relations)
 
 /* ---------------------------------------------------------------- loading */
 
-static void lock_replay(LOCKMODE mode)
+static LOCKTAG replay_lock(void)
 {
 	LOCKTAG tag;
 
 	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_REPLAY);
+	return tag;
+}
+
+static void lock_replay(LOCKMODE mode)
+{
+	LOCKTAG tag = replay_lock();
+
 	(void) LockAcquire(&tag, mode, false, false);
 	AcceptInvalidationMessages();
 }
@@ -144,6 +152,13 @@ static void lock_replay(LOCKMODE mode)
 void primary_snapshot_exclude_loader(void)
 {
 	lock_replay(ShareLock);
+}
+
+void primary_snapshot_exclude_replay(void)
+{
+	LOCKTAG tag = replay_lock();
+
+	(void) LockAcquire(&tag, ExclusiveLock, true, false);
 }
 
 static void stop_all_writing(void)
@@ -254,9 +269,10 @@ void primary_snapshot_load(ChunkReader reader)
 	/* Users' functions may run from here on, so the loader gives up its exemptions (M16). */
 	worker_kind = WORKER_SCHEMA_REPLAY;
 	PushActiveSnapshot(GetLatestSnapshot());
-	if (first == CHUNK_STEPS)
+	/* Z3: what a restore finds here was left by an interrupted one, and must not survive as local tables. */
+	if (first == CHUNK_STEPS || backup_board_is_restorer(&paxos_shared->backup))
 		drop_replicated_objects();
-	else
+	if (first != CHUNK_STEPS)
 		keep_as_local();
 	history_clear();
 	snapshot_begin_creating(NIL);

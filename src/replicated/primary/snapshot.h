@@ -22,5 +22,7 @@ extern void primary_snapshot_send(ChunkWriter writer, const List *relations);
 extern void primary_snapshot_load(ChunkReader reader);
 /* Until the end of the transaction. */
 extern void primary_snapshot_exclude_loader(void);
+/* Keeps the replay worker out until this process exits. */
+extern void primary_snapshot_exclude_replay(void);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_SNAPSHOT_H */

@@ -1,5 +1,5 @@
 /*
- * format.h - a table as bytes (T5), versions 1 to 3.  All integers are little-endian.
+ * snapshot_format.h - a snapshot as bytes (T5), versions 1 to 3.  Pure.  All integers are little-endian.
  *
  * The receiver says once what it wants:
  *
@@ -16,7 +16,8 @@
  *		 its bytes; a number, a boolean or a time is 8.
  *	 'D' in version 2, any number: a definition in schema "replicated": 8 slot, its text; in their order
  *	 'T' in version 2, any number: a replicated table: 8 rows, 8 slot of its last change, 16 hash, its name.  Its rows follow
- *		 as 'R' with the number SNAPSHOT_REPLICATED: each 4 length, its bytes (command/row.h)
+ *		 as 'R' with the number SNAPSHOT_REPLICATED: each 4 length, its bytes (command/row.h).  The 'T' has the table number
+ *		 SNAPSHOT_HASHED_OTHERWISE if the hash is of another text than the rows have here (W12)
  *	 'd' in version 3, among the 'D': a definition of table format 2: 8 slot, 4 length and bytes of its inputs
  *		 (command/ddl_inputs.h), its text
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
@@ -27,16 +28,16 @@
  *	 'E' once, last: 8 number of rows of each table
  *	 'X' instead of any of them: a text that says why there is no more
  *
+ * Backups and archives consist of the same chunks, and have two more kinds, 'M' and 'L' (docs/internals/backup-format.md).
+ *
  * Version 2 is sent where there are replicated tables: then all nodes know it (X7).  Version 3 is sent once they are of
  * table format 2 (W22).
  *
  * What is sent is read in one snapshot of the database, at exactly that slot; the receiver believes the state hash only
  * when it has found it in its own table.
  */
-#ifndef PAXOSKV_SHARED_SNAPSHOT_FORMAT_H
-#define PAXOSKV_SHARED_SNAPSHOT_FORMAT_H
-
-#include "postgres.h"
+#ifndef PAXOSKV_COMMAND_SNAPSHOT_FORMAT_H
+#define PAXOSKV_COMMAND_SNAPSHOT_FORMAT_H
 
 #include "paxos/formation.h"
 #include "base/state_hash.h"
@@ -46,6 +47,7 @@
 #define SNAPSHOT_VERSION_WITH_FORMAT_2 3
 /* The table's number in chunks of replicated rows. */
 #define SNAPSHOT_REPLICATED 255
+#define SNAPSHOT_HASHED_OTHERWISE 1
 #define SNAPSHOT_REQUEST_BYTES 24
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 /* Rows are gathered up to about this. */
@@ -67,49 +69,76 @@ typedef enum SnapshotChunkKind
 	CHUNK_STEPS = 'P',
 	CHUNK_QUEUED = 'Q',
 	CHUNK_END = 'E',
-	CHUNK_ERROR = 'X'
+	CHUNK_ERROR = 'X',
+	CHUNK_MANIFEST = 'M',
+	CHUNK_LOG = 'L'
 } SnapshotChunkKind;
+
+/* The numbers of the store's tables in CHUNK_ROWS. */
+typedef enum SnapshotTableNumber
+{
+	SNAPSHOT_KV,
+	SNAPSHOT_REQUESTS,
+	SNAPSHOT_VOID_NUMBERS,
+	SNAPSHOT_CLOSED_SESSIONS,
+	SNAPSHOT_TABLES
+} SnapshotTableNumber;
 
 typedef struct SnapshotChunk
 {
 	SnapshotChunkKind kind;
-	uint8 table;
-	uint32 crc;
-	uint64 length;
+	uint8_t table;
+	uint32_t crc;
+	uint64_t length;
 } SnapshotChunk;
 
 typedef struct SnapshotHeader
 {
-	uint32 version;
-	uint64 slot;
+	uint32_t version;
+	uint64_t slot;
 	struct state_hash hash;
-	uint64 rows;
-	uint64 request_count;
-	uint64 newest_dropped;
-	uint64 disk_bytes;
-	const uint8 *config;
-	uint32 config_length;
-	const uint8 *sessions;
-	uint32 sessions_length;
+	uint64_t rows;
+	uint64_t request_count;
+	uint64_t newest_dropped;
+	uint64_t disk_bytes;
+	const uint8_t *config;
+	uint32_t config_length;
+	const uint8_t *sessions;
+	uint32_t sessions_length;
 } SnapshotHeader;
 
 #define SNAPSHOT_HEADER_MAX (72 + FORMATION_BLOB_MAX + SNAPSHOT_SESSIONS_MAX)
 
-extern void snapshot_put_request(uint8 bytes[SNAPSHOT_REQUEST_BYTES], uint64 slot);
+extern void snapshot_put_request(uint8_t bytes[SNAPSHOT_REQUEST_BYTES], uint64_t slot);
 /* False: it is none, or of another version. */
-extern bool snapshot_get_request(const uint8 *bytes, uint64 length, uint64 *slot);
+extern bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot);
 
 /* The chunk's header before its payload. */
-extern void snapshot_put_chunk(uint8 bytes[SNAPSHOT_CHUNK_HEADER_BYTES], SnapshotChunkKind kind, uint8 table,
-							   const void *payload, uint64 length);
+extern void snapshot_put_chunk(uint8_t bytes[SNAPSHOT_CHUNK_HEADER_BYTES], SnapshotChunkKind kind,
+							   uint8_t table, const void *payload, uint64_t length);
 /* False: it can be no chunk.  Its length is at most SNAPSHOT_CHUNK_MAX. */
-extern bool snapshot_get_chunk(const uint8 bytes[SNAPSHOT_CHUNK_HEADER_BYTES], SnapshotChunk *chunk);
+extern bool snapshot_get_chunk(const uint8_t bytes[SNAPSHOT_CHUNK_HEADER_BYTES], SnapshotChunk *chunk);
 /* Whether the payload is the one that was sent. */
-extern bool snapshot_chunk_is_whole(const SnapshotChunk *chunk, const uint8 *payload);
+extern bool snapshot_chunk_is_whole(const SnapshotChunk *chunk, const uint8_t *payload);
 
-/* Returns the length. */
-extern uint32 snapshot_put_header(uint8 bytes[SNAPSHOT_HEADER_MAX], const SnapshotHeader *header);
+/* Returns the length.  The configuration and the sessions must be within their limits. */
+extern uint32_t snapshot_put_header(uint8_t bytes[SNAPSHOT_HEADER_MAX], const SnapshotHeader *header);
 /* Points into the bytes.  False: it is none, or of another version. */
-extern bool snapshot_get_header(const uint8 *bytes, uint64 length, SnapshotHeader *header);
+extern bool snapshot_get_header(const uint8_t *bytes, uint64_t length, SnapshotHeader *header);
 
-#endif /* PAXOSKV_SHARED_SNAPSHOT_FORMAT_H */
+/* Walks a CHUNK_LOG: 8 slot of the first entry, and then 4 length and the bytes of each. */
+typedef struct LogChunkReader
+{
+	uint64_t slot; /* of the next entry */
+	const uint8_t *next;
+	const uint8_t *end;
+} LogChunkReader;
+
+#define LOG_CHUNK_HEAD_BYTES 8
+
+/* Returns false unless the payload consists of one or more whole entries. */
+extern bool log_chunk_open(LogChunkReader *reader, const uint8_t *payload, uint64_t length);
+/* Returns false at the end. */
+extern bool log_chunk_next(LogChunkReader *reader, uint64_t *slot, struct paxos_entry *entry);
+
+#endif /* PAXOSKV_COMMAND_SNAPSHOT_FORMAT_H */

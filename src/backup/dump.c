@@ -1,0 +1,85 @@
+/*
+ * dump.c - the worker that makes a backup: a manifest, followed by the snapshot that a new node would get (Z1).
+ */
+#include "postgres.h"
+
+#include <sys/resource.h>
+
+#include "storage/ipc.h"
+#include "utils/snapmgr.h"
+
+#include "backup/backup.h"
+#include "backup/job.h"
+#include "catalog/kv_lookup.h"
+#include "catalog/replay_queue.h"
+#include "replicated/ddl_execute.h"
+#include "replicated/primary/snapshot.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+#include "snapshot/send.h"
+
+/* On a busy machine, clients get the CPU first. */
+#define NICENESS 10
+/* More could take the background workers that the node needs for snapshots. */
+#define BACKUPS_MAX 2
+
+static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
+{
+	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
+
+	snapshot_put_chunk(header, kind, table, payload, length);
+	job_write(header, sizeof(header), payload, length);
+}
+
+/* The rows of an adopted schema are not in the queue, so the backup would lack them (M8). */
+static void check_adoption(void)
+{
+	uint64 slot;
+
+	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_ADOPTED, &slot);
+	if (replay_queue_has(slot))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("this node has not yet copied the rows of a newly replicated schema"),
+						errhint("Retry later, or take the backup on the primary.")));
+}
+
+static void count_out(int code, Datum argument)
+{
+	pg_atomic_fetch_sub_u32(&paxos_shared->backup.backups_running, 1);
+}
+
+static void count_in(void)
+{
+	before_shmem_exit(count_out, (Datum) 0);
+	if (pg_atomic_add_fetch_u32(&paxos_shared->backup.backups_running, 1) > BACKUPS_MAX)
+		ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+						errmsg("too many backups are running on this node"),
+						errdetail("At most %d can run at a time.", BACKUPS_MAX),
+						errhint("Retry later, or use another node.")));
+}
+
+static JobResult make_backup(void)
+{
+	List *relations;
+	List *tables;
+	StringInfo manifest;
+
+	count_in();
+	(void) setpriority(PRIO_PROCESS, 0, Max(getpriority(PRIO_PROCESS, 0), NICENESS));
+	worker_begin_transaction("making a backup");
+	relations = primary_snapshot_lock();
+	/* Locking these now makes most DDL wait.  The rest, such as CREATE TABLE, fails the backup with 40001 (W20). */
+	tables = ddl_lock_tables_and_push_snapshot();
+	check_adoption();
+	manifest = manifest_make(list_concat_copy(relations, tables));
+	write_chunk(CHUNK_MANIFEST, 0, manifest->data, (uint64) manifest->len);
+	snapshot_write_all(write_chunk, relations);
+	PopActiveSnapshot();
+	worker_end_transaction();
+	return (JobResult){0};
+}
+
+void paxoskv_backup_main(Datum arg)
+{
+	job_run(arg, false, make_backup);
+}
