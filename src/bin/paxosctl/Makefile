@@ -8,22 +8,34 @@ VERSION := $(shell sed -n "s/^default_version *= *'\(.*\)'/\1/p" $(ROOT)/paxoskv
 INCLUDES := $(foreach kind,includedir includedir-server pkgincludedir,$(shell $(PG_CONFIG) --$(kind)))
 CFLAGS ?= -g -O2
 override CFLAGS += -std=gnu11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
-override CPPFLAGS += -I$(BUILD) -DVERSION='"$(VERSION)"' -MMD -MP
+override CPPFLAGS += -I$(BUILD) -iquote $(ROOT)/src -DVERSION='"$(VERSION)"' -MMD -MP
+override CPPFLAGS += -DSERVER_BINDIR='"$(shell $(PG_CONFIG) --bindir)"'
 override CPPFLAGS += $(patsubst %,-I%,$(sort $(INCLUDES) $(addsuffix /internal,$(INCLUDES))))
-LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lm -ldl
+LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lzstd -llz4 -lm -ldl
 
+# The pure code, of which the linker takes what reads the formats in a backup.
+SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))
+SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
 OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh)
 
 all: $(BUILD)/paxosctl $(BUILD)/paxosctl.1
 
-$(BUILD)/paxosctl: $(OBJECTS)
+$(BUILD)/paxosctl: $(OBJECTS) $(BUILD)/shared.a
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LIBRARIES) $(LDLIBS)
+
+$(BUILD)/shared.a: $(SHARED_OBJECTS)
+	rm -f $@
+	$(AR) rcs $@ $^
 
 $(BUILD)/paxosctl.1: $(BUILD)/paxosctl
 	$< manual-page >$@
 
 $(BUILD)/%.o: %.c
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
+
+$(BUILD)/src/%.o: $(ROOT)/src/%.c
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 
@@ -35,4 +47,4 @@ $(BUILD)/%.h: %
 	sed -e 's/[\\"]/\\&/g' -e 's/@VERSION@/$(VERSION)/' -e 's/.*/"&\\n"/' $< >$@
 
 .PHONY: all texts
--include $(OBJECTS:.o=.d)
+-include $(OBJECTS:.o=.d) $(SHARED_OBJECTS:.o=.d)

@@ -53,6 +53,18 @@ const struct option_info options[N_OPTIONS] = {
 								   "let an empty server replace a node that has been silent this long"},
 	[OPTION_LEASE] = {"lease", 0, "N", "delete the key when this lease ends"},
 	[OPTION_ALL] = {"all", 0, NULL, "all replicated schemas"},
+	[OPTION_VERIFY] = {"verify", 0, NULL, "check an existing backup, without a server"},
+	[OPTION_LIST] = {"list", 0, NULL, "check an existing backup and show what it holds"},
+	[OPTION_TO_REVISION] = {"to-revision", 0, "N", "restore through revision N (inclusive)"},
+	[OPTION_TO_TIME] = {"to-time", 0, "TIME", "restore through TIME (local, unless it has an offset)"},
+	[OPTION_DRY_RUN] = {"dry-run", 0, NULL, "verify the files and show what would be done"},
+	[OPTION_CANCEL] = {"cancel", 0, NULL, "reopen a cluster, empty, after an interrupted restore"},
+	[OPTION_NAME] = {"name", 0, "NAME", "name in paxoskv.archives (default: \"default\")"},
+	[OPTION_RETAIN] = {"retain", 0, "DURATION", "how far back a restore must be possible (default: 7d)"},
+	[OPTION_BACKUP_EVERY] = {"backup-every", 0, "DURATION", "time between base backups (default: 1d)"},
+	[OPTION_ARCHIVE] = {"archive", 0, "DIRECTORY", "search this archive instead of a node's log"},
+	[OPTION_TABLE] = {"table", 0, "NAME", "only this table, with or without its schema"},
+	[OPTION_INTO] = {"into", 0, "DATABASE", "restore the part into this ordinary database (name or URI)"},
 };
 
 /* For a long option, getopt returns LONG_BASE plus the option's ID, which cannot collide with a letter. */

@@ -4,6 +4,7 @@
  * What an SQLSTATE says of a write is the extension's promise: after 40003 and a lost connection it may have been
  * applied, after any other error it was not.  An earlier attempt under the same request id may have been all the same.
  */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -212,6 +213,8 @@ static enum verdict attempt(struct attempts *attempts)
 	else if (attempts->each_ms != NEVER && now_ms() + attempts->each_ms < until)
 		until = now_ms() + attempts->each_ms;
 	verdict = exchange(attempts, until, &interrupted);
+	if (interrupted && statement->keeps_interrupt)
+		raise(SIGINT);
 	if (verdict == LOST && statement->effect != EFFECT_NONE)
 		attempts->uncertain = true;
 	if (verdict == LOST && statement->no_limit)

@@ -23,10 +23,11 @@ struct statement
 	struct query query; /* "@" in its text is the schema of the functions */
 	enum effect effect;
 	const char *request_id;
-	bool own_id;         /* the user made it up, to repeat the call if need be */
-	bool no_limit;       /* it takes as long as it takes */
-	bool in_transaction; /* it cannot be sent again after an error */
-	bool repeats;        /* until Ctrl-C, which counts more than an answer */
+	bool own_id;          /* the user made it up, to repeat the call if need be */
+	bool no_limit;        /* it takes as long as it takes */
+	bool in_transaction;  /* it cannot be sent again after an error */
+	bool repeats;         /* until Ctrl-C, which counts more than an answer */
+	bool keeps_interrupt; /* after Ctrl-C, interrupt_came() stays true, so that the caller's loop ends too */
 };
 
 /*

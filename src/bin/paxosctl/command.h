@@ -81,6 +81,15 @@ enum exit_status run_replicate(struct session *session, const struct arguments *
 enum exit_status run_stop_replicating(struct session *session, const struct arguments *arguments);
 enum exit_status run_transfer_primary(struct session *session, const struct arguments *arguments);
 
+/* backup.c, restore.c, archive.c */
+enum exit_status run_backup(struct session *session, const struct arguments *arguments);
+enum exit_status run_restore(struct session *session, const struct arguments *arguments);
+enum exit_status run_archive(struct session *session, const struct arguments *arguments);
+enum exit_status run_drop_archive(struct session *session, const struct arguments *arguments);
+
+/* archive_search.c */
+enum exit_status search_archive(struct session *session, const struct arguments *arguments);
+
 /* help.c */
 enum exit_status run_help(struct session *session, const struct arguments *arguments);
 enum exit_status run_completion(struct session *session, const struct arguments *arguments);

@@ -15,6 +15,7 @@
 #define RANGES                                                                                               \
 	(ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO) | ONE(OPTION_LIMIT) | ONE(OPTION_KEYS_ONLY) |    \
 	 ONE(OPTION_COUNT_ONLY))
+#define PARTS (ONE(OPTION_PARTITION) | ONE(OPTION_PREFIX) | ONE(OPTION_TABLE))
 #define CONDITIONS                                                                                           \
 	(ONE(OPTION_IF_ABSENT) | ONE(OPTION_IF_PRESENT) | ONE(OPTION_IF_VALUE) | ONE(OPTION_IF_REVISION))
 
@@ -136,8 +137,48 @@ const struct command commands[] = {
 	 "Open transactions get paxoskv.commit_timeout to finish. Then the old primary ends\n"
 	 "the sessions that have written to replicated schemas or were relayed to it.",
 	 run_transfer_primary},
-	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG), COMPLETE_NOTHING,
-	 "show the last 20 log entries, or those starting at SLOT", NULL, run_log},
+	{"backup", "FILE", 1, 1, ONE(OPTION_CONSISTENCY) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST),
+	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
+	 "The role must be a superuser or have the REPLICATION attribute. FILE gets its name\n"
+	 "only once it is complete, and replaces any existing file. \"-\" is standard output.\n"
+	 "\n"
+	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
+	 "cannot be read.",
+	 run_backup},
+	{"restore", "FILE | DIRECTORY | --cancel", 0, 1,
+	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
+		 ONE(OPTION_INTO),
+	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
+	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
+	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"
+	 "of its nodes has the data. An interrupted restore can be run again on the same node.\n"
+	 "\n"
+	 "--to-time stops before the first write that was submitted after TIME, by the clock\n"
+	 "of the node that received it.\n"
+	 "\n"
+	 "--partition and --prefix, or --table, instead put back only those keys or rows, in a\n"
+	 "cluster that is in use. What was added to them since is deleted. This runs a\n"
+	 "temporary server on this machine, in $TMPDIR.",
+	 run_restore},
+	{"archive", "DIRECTORY", 1, 1, ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY),
+	 COMPLETE_NOTHING, "keep copying the log and regular base backups to a directory",
+	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
+	 "so that it survives the loss of one. The role must be a superuser or have the\n"
+	 "REPLICATION attribute. Each directory needs a --name of its own.\n"
+	 "\n"
+	 "Files named *.pxb and *.pxl never change, so they can be copied off site at any time.",
+	 run_archive},
+	{"drop-archive", "NAME", 1, 1, 0, COMPLETE_NOTHING,
+	 "stop keeping the log for an archive that is no longer written",
+	 "Stop its archiver first. The archive's files are not touched.", run_drop_archive},
+	{"log", "[SLOT]", 0, 1, ONE(OPTION_LIMIT) | ONE(OPTION_LONG) | ONE(OPTION_ARCHIVE) | PARTS,
+	 COMPLETE_NOTHING, "show the last 20 log entries, or those starting at SLOT",
+	 "With --archive, lists the first 100 archived changes from SLOT on, with their time\n"
+	 "and role. --partition, --table and --prefix then select among them. For rows, the\n"
+	 "prefix is that of the key's text:\n"
+	 "\n"
+	 "    paxosctl log --archive /backups --table orders --prefix '17)'",
+	 run_log},
 	{"verify", "", 0, 0, 0, COMPLETE_NOTHING,
 	 "recompute the state hash on every node and compare the results",
 	 "The exit status is 1 if a node has diverged, and 3 if a node could not be verified.", run_verify},

@@ -76,17 +76,13 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 {
 	const char *partition = before->option[OPTION_PARTITION];
 	const struct query keys = {
-		"SELECT key FROM @paxos_prefix($1, 1000::bigint, $2, 'local'::pg_catalog.text)",
-		{partial, partition != NULL ? partition : "default"},
-		2,
-		NULL,
-		NULL};
-	const struct query nodes = {"SELECT node_id FROM paxoskv.nodes WHERE "
-								"pg_catalog.starts_with(node_id::pg_catalog.text, $1) ORDER BY 1",
-								{partial},
-								1,
-								NULL,
-								NULL};
+		.text = "SELECT key FROM @paxos_prefix($1, 1000::bigint, $2, 'local'::pg_catalog.text)",
+		.values = {partial, partition != NULL ? partition : "default"},
+		.count = 2};
+	const struct query nodes = {.text = "SELECT node_id FROM paxoskv.nodes WHERE "
+										"pg_catalog.starts_with(node_id::pg_catalog.text, $1) ORDER BY 1",
+								.values = {partial},
+								.count = 1};
 	const struct query schemas = {
 		.text = "SELECT nspname FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.!~)"
 				" '^(pg_.*|information_schema|paxoskv|replicated)$' ORDER BY 1"};

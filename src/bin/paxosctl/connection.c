@@ -366,6 +366,19 @@ static struct settings settings_for(const struct connection *connection)
 	return settings;
 }
 
+struct connection connection_duplicate(const struct connection *connection, const char *more_options)
+{
+	struct connection copy = *connection;
+	const char *given = setting(&connection->settings, "options");
+
+	if (given == NULL)
+		given = getenv("PGOPTIONS");
+	set(&copy.settings, "options", format_text("%s %s", given != NULL ? given : "", more_options));
+	copy.server = NULL;
+	copy.schema = copy.functions = copy.version = NULL;
+	return copy;
+}
+
 char *connection_string(const struct connection *connection)
 {
 	struct settings settings = settings_for(connection);

@@ -50,6 +50,9 @@ struct connection
 /* False: the options are wrong, and it has said so. */
 bool connection_prepare(struct connection *connection, const struct arguments *arguments);
 
+/* Returns a second, unopened connection to the same nodes, with more startup options.  Close it with connection_leave(). */
+struct connection connection_duplicate(const struct connection *connection, const char *more_options);
+
 enum reach
 {
 	REACH_YES,

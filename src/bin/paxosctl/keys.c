@@ -288,8 +288,8 @@ enum exit_status run_clear(struct session *session, const struct arguments *argu
 	struct statement clear = {.effect = EFFECT_WRITE};
 	const char *id = request_name(&clear, arguments);
 
-	clear.query =
-		(struct query){"SELECT @paxos_clear($1, $2) AS deleted", {arguments->words[0], id}, 2, NULL, NULL};
+	clear.query = (struct query){
+		.text = "SELECT @paxos_clear($1, $2) AS deleted", .values = {arguments->words[0], id}, .count = 2};
 	return request_value(session, arguments, &clear);
 }
 
@@ -301,12 +301,11 @@ enum exit_status run_txn(struct session *session, const struct arguments *argume
 	enum exit_status status;
 	PGresult *row;
 
-	txn.query = (struct query){"SELECT t AS answer, " TXN_SUCCEEDED " AS succeeded FROM @paxos_txn("
+	txn.query =
+		(struct query){.text = "SELECT t AS answer, " TXN_SUCCEEDED " AS succeeded FROM @paxos_txn("
 							   "$1::pg_catalog.jsonb, $2::pg_catalog.jsonb, $3::pg_catalog.jsonb, $4) AS t",
-							   {arguments->words[0], arguments->words[1], otherwise, id},
-							   4,
-							   NULL,
-							   NULL};
+					   .values = {arguments->words[0], arguments->words[1], otherwise, id},
+					   .count = 4};
 	row = request(session, arguments, &txn, &status);
 	if (row != NULL)
 	{

@@ -134,8 +134,9 @@ enum exit_status run_lease(struct session *session, const struct arguments *argu
 	struct statement lease = {.effect = EFFECT_WRITE};
 	const char *id = request_name(&lease, arguments);
 
-	lease.query = (struct query){
-		"SELECT @paxos_lease($1::interval, $2) AS lease", {arguments->words[0], id}, 2, NULL, NULL};
+	lease.query = (struct query){.text = "SELECT @paxos_lease($1::interval, $2) AS lease",
+								 .values = {arguments->words[0], id},
+								 .count = 2};
 	return request_value(session, arguments, &lease);
 }
 
@@ -158,11 +159,9 @@ enum exit_status run_end(struct session *session, const struct arguments *argume
 
 	if (!check_number(arguments->words[0], "a lease"))
 		return EXIT_NOT_DONE;
-	end.query = (struct query){"SELECT @paxos_end_lease($1::bigint, $2)::integer AS ended",
-							   {arguments->words[0], id},
-							   2,
-							   NULL,
-							   NULL};
+	end.query = (struct query){.text = "SELECT @paxos_end_lease($1::bigint, $2)::integer AS ended",
+							   .values = {arguments->words[0], id},
+							   .count = 2};
 	row = request(session, arguments, &end, &status);
 	if (row != NULL)
 	{

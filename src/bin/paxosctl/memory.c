@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "exit_status.h"
 #include "memory.h"
@@ -80,4 +81,20 @@ void texts_free(struct texts *texts)
 		free(texts->item[i]);
 	free(texts->item);
 	*texts = (struct texts){NULL, 0};
+}
+
+char *read_whole_file(FILE *file)
+{
+	struct stat about;
+	char *text;
+
+	rewind(file);
+	if (fstat(fileno(file), &about) != 0)
+		return NULL;
+	text = resize(NULL, (size_t) about.st_size + 1);
+	text[about.st_size] = '\0';
+	if (fread(text, 1, (size_t) about.st_size, file) == (size_t) about.st_size)
+		return text;
+	free(text);
+	return NULL;
 }

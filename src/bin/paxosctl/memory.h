@@ -5,6 +5,7 @@
 #define MEMORY_H
 
 #include <stddef.h>
+#include <stdio.h>
 
 /* Returns the block, or exits if it is NULL. */
 void *require_memory(void *block);
@@ -16,6 +17,9 @@ char *copy_bytes(const char *bytes, size_t length);
 char *format_text(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns a copy with a backslash before each backslash and each such quote. */
 char *escape_quotes(const char *text, char quote);
+
+/* Returns the contents of a regular file, or NULL with errno set. */
+char *read_whole_file(FILE *file);
 
 /* A growing list of strings that it owns, with a NULL behind the last. */
 struct texts

@@ -124,7 +124,7 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 
 /* ---------------------------------------------------------------- log and verify */
 
-enum exit_status run_log(struct session *session, const struct arguments *arguments)
+static enum exit_status show_node_log(struct session *session, const struct arguments *arguments)
 {
 	/* without a slot the newest ones, with all operations of each */
 	static const char newest[] = "@paxos_log((SELECT greatest(first_slot,"
@@ -143,6 +143,18 @@ enum exit_status run_log(struct session *session, const struct arguments *argume
 		status = request_table(session, arguments, &log);
 	free(text);
 	return status;
+}
+
+enum exit_status run_log(struct session *session, const struct arguments *arguments)
+{
+	const char *const *option = arguments->option;
+
+	if (option[OPTION_ARCHIVE] != NULL)
+		return search_archive(session, arguments);
+	if (option[OPTION_PARTITION] == NULL && option[OPTION_PREFIX] == NULL && option[OPTION_TABLE] == NULL)
+		return show_node_log(session, arguments);
+	complain("log accepts --partition, --prefix and --table only together with --archive");
+	return EXIT_NOT_DONE;
 }
 
 /* A node that differs is a "no"; one that could not be compared leaves it open. */

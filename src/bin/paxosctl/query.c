@@ -5,8 +5,9 @@
 
 #include "query.h"
 
-/* The type's number, the same in every PostgreSQL. */
+/* The types' OIDs, the same in every PostgreSQL. */
 #define TEXT 25
+#define BYTEA 17
 
 /* Who still sends is not late. */
 #define MORE_MS 10000
@@ -28,10 +29,14 @@ static enum wake flush(PGconn *server, int64_t until)
 
 enum wake query_send(PGconn *server, const struct query *query, int64_t until)
 {
-	static const Oid text[MAX_VALUES] = {TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, TEXT};
+	const int lengths[MAX_VALUES] = {query->bytea_length};
+	const int formats[MAX_VALUES] = {query->bytea_length > 0};
+	const Oid types[MAX_VALUES] = {
+		query->bytea_length > 0 ? BYTEA : TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, TEXT};
 
 	PQsetnonblocking(server, 1);
-	if (!PQsendQueryParams(server, query->text, query->count, text, query->values, NULL, NULL, 0))
+	if (!PQsendQueryParams(server, query->text, query->count, types, query->values, lengths, formats,
+						   query->binary_result))
 		return WAKE_READY;
 	if (query->on_row != NULL)
 		PQsetSingleRowMode(server);

@@ -24,6 +24,8 @@ struct query
 	/* If there is one, it gets each row as it comes, and the result in the end has none. */
 	void (*on_row)(void *context, const PGresult *row);
 	void *context;
+	int bytea_length; /* unless 0, $1 is a bytea of this length instead */
+	bool binary_result;
 };
 
 /* WAKE_READY: it is sent, or the connection is lost, which query_receive() will find. */

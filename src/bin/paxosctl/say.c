@@ -15,6 +15,11 @@ void set_quiet(bool quiet)
 	is_quiet = quiet;
 }
 
+bool get_quiet(void)
+{
+	return is_quiet;
+}
+
 void set_silent(bool silent)
 {
 	is_silent = silent;

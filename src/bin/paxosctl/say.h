@@ -13,6 +13,7 @@ void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void remark(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 void set_quiet(bool quiet);
+bool get_quiet(void);
 
 /* Errors neither, while Tab is answered. */
 void set_silent(bool silent);

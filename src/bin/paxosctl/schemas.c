@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "child.h"
 #include "command.h"
@@ -89,22 +88,6 @@ static bool run_pg_dump(const Adoption *adoption, const PGresult *schemas, FILE 
 	return child > 0 && child_wait(child, &status) && status == 0;
 }
 
-static char *read_file(FILE *file)
-{
-	struct stat about;
-	char *text;
-
-	rewind(file);
-	if (fstat(fileno(file), &about) != 0)
-		return NULL;
-	text = resize(NULL, (size_t) about.st_size + 1);
-	text[about.st_size] = '\0';
-	if (fread(text, 1, (size_t) about.st_size, file) == (size_t) about.st_size)
-		return text;
-	free(text);
-	return NULL;
-}
-
 /* Returns the DDL of the schemas in the first column, or NULL after reporting an error. */
 static char *dump_schemas(const Adoption *adoption, const PGresult *schemas)
 {
@@ -114,7 +97,7 @@ static char *dump_schemas(const Adoption *adoption, const PGresult *schemas)
 	if (file != NULL && !run_pg_dump(adoption, schemas, file))
 		complain("could not dump the schemas, so nothing was changed\n"
 				 "HINT:  PATH must have a pg_dump that is at least as new as the server.");
-	else if (file == NULL || (dump = read_file(file)) == NULL)
+	else if (file == NULL || (dump = read_whole_file(file)) == NULL)
 		complain("could not use a temporary file: %s", strerror(errno));
 	if (file != NULL)
 		fclose(file);

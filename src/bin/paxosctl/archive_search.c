@@ -1,0 +1,403 @@
+/*
+ * archive_search.c - lists the changes in an archived log, so that one can find the revision of a mistake.
+ *
+ * The log holds commands, not their outcomes, so a conditional write is listed whether or not its condition held.
+ */
+#include <inttypes.h>
+#include <lz4.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "command/command.h"
+#include "command/row.h"
+#include "command/steps.h"
+
+#include "archive_directory.h"
+#include "backup_contents.h"
+#include "command.h"
+#include "memory.h"
+#include "output.h"
+#include "request.h"
+#include "say.h"
+#include "times.h"
+
+#define TEXT_OID 25
+#define DEFAULT_LIMIT "100"
+/* Unless --long is given. */
+#define VALUE_BYTES_MAX 80
+
+/* A transaction of the primary of which some parts have been read.  A step can span parts. */
+struct transaction
+{
+	struct transaction *next;
+	uint64_t last_slot;
+	char *unparsed;
+	size_t length;
+	char *table; /* of the row steps that follow, with its schema */
+	bool is_hashed;
+};
+
+struct search
+{
+	const struct arguments *arguments;
+	uint64_t from;
+	int limit;
+	bool is_cut_short;
+	PGresult *roles; /* of the cluster, or NULL */
+	PGresult *found;
+	struct transaction *transactions;
+
+	/* The command being read. */
+	uint64_t revision;
+	struct entry_header header;
+	bool is_conditional;
+};
+
+/* The texts are owned. */
+struct change
+{
+	const char *operation;
+	bool is_of_key;
+	char *target; /* a partition or table; "" for DDL, which can concern any table */
+	char *key;
+	char *value;
+};
+
+/* ---------------------------------------------------------------- results */
+
+static char *role_text(const struct search *search)
+{
+	for (int row = 0; row < PQntuples(search->roles); row++)
+	{
+		if (entry_role_tag(PQgetvalue(search->roles, row, 0)) == search->header.role_tag)
+			return copy_text(PQgetvalue(search->roles, row, 0));
+	}
+	return search->header.role_tag != 0 ? format_text("#%08x", search->header.role_tag) : copy_text("");
+}
+
+static bool is_table(const char *qualified, const char *wanted)
+{
+	const char *dot = strchr(qualified, '.');
+
+	return strcmp(qualified, wanted) == 0 || (dot != NULL && strcmp(dot + 1, wanted) == 0);
+}
+
+static bool is_wanted(const struct search *search, const struct change *change)
+{
+	const char *partition = search->arguments->option[OPTION_PARTITION];
+	const char *prefix = search->arguments->option[OPTION_PREFIX];
+	const char *table = search->arguments->option[OPTION_TABLE];
+	/* A row is matched without its opening parenthesis.  An inserted row has no separate key. */
+	const char *key = change->is_of_key || change->key[0] != '\0' ? change->key : change->value;
+	bool has_key = strcmp(change->operation, "clear") != 0 && strcmp(change->operation, "truncate") != 0 &&
+				   change->target[0] != '\0';
+
+	if (prefix != NULL && has_key &&
+		strncmp(key + (!change->is_of_key && key[0] == '('), prefix, strlen(prefix)) != 0)
+		return false;
+	if (change->is_of_key)
+		return table == NULL &&
+			   (partition != NULL ? change->target[0] == '\0' || strcmp(change->target, partition) == 0
+								  : !is_reserved_partition(change->target, strlen(change->target)));
+	if (table == NULL)
+		return partition == NULL && prefix == NULL;
+	if (change->target[0] != '\0')
+		return is_table(change->target, table);
+	return strcasestr(change->value, strchr(table, '.') != NULL ? strchr(table, '.') + 1 : table) != NULL;
+}
+
+static char *shortened(const struct search *search, const char *value)
+{
+	int length = VALUE_BYTES_MAX;
+
+	if (search->arguments->option[OPTION_LONG] != NULL || strlen(value) <= VALUE_BYTES_MAX)
+		return copy_text(value);
+	while (length > 0 && (value[length] & 0xC0) == 0x80)
+		length--;
+	return format_text("%.*s...", length, value);
+}
+
+static void add_row(struct search *search, const struct change *change)
+{
+	char *fields[] = {format_text("%" PRIu64, search->revision),
+					  time_text(search->header.origin_time_us),
+					  format_text("%u", search->header.node_id),
+					  role_text(search),
+					  format_text("%s%s", search->is_conditional ? "conditional " : "", change->operation),
+					  copy_text(change->target),
+					  copy_text(change->key),
+					  shortened(search, change->value)};
+	int row = PQntuples(search->found);
+
+	for (int i = 0; i < (int) (sizeof fields / sizeof fields[0]); i++)
+	{
+		PQsetvalue(search->found, row, i, fields[i], (int) strlen(fields[i]));
+		free(fields[i]);
+	}
+}
+
+static void note(struct search *search, struct change change)
+{
+	if (search->revision >= search->from && is_wanted(search, &change))
+	{
+		search->is_cut_short = PQntuples(search->found) >= search->limit;
+		if (!search->is_cut_short)
+			add_row(search, &change);
+	}
+	free(change.target);
+	free(change.key);
+	free(change.value);
+}
+
+static char *row_text(const char *bytes, size_t length)
+{
+	char *text;
+
+	if (!row_is_whole(bytes, (uint32_t) length))
+		return copy_text("");
+	text = resize(NULL, ROW_TEXT_MAX(length) + 1);
+	text[row_write_text(bytes, text)] = '\0';
+	return text;
+}
+
+/* ---------------------------------------------------------------- transactions of the primary */
+
+static char *field_text(const char *bytes, uint32_t length, int number)
+{
+	struct row_reader reader;
+
+	if (!row_is_whole(bytes, length) || (reader = row_open(bytes)).n_columns <= number)
+		return copy_text("");
+	for (struct row_column column = row_next(&reader);; column = row_next(&reader))
+	{
+		if (number-- == 0)
+			return copy_bytes(column.bytes, column.length);
+	}
+}
+
+static char *table_name(const char *payload, uint32_t length)
+{
+	char *schema = field_text(payload, length, 0);
+	char *name = field_text(payload, length, 1);
+	char *qualified = format_text("%s.%s", schema, name);
+
+	free(schema);
+	free(name);
+	return qualified;
+}
+
+static void note_step(struct search *search, struct transaction *transaction, char kind, const char *payload,
+					  uint32_t length)
+{
+	uint32_t skip = transaction->is_hashed ? STEP_HASH_BYTES : 0;
+	uint32_t key_length = length >= 4 ? get_u32((const uint8_t *) payload) : 0;
+
+	if (kind == STEP_TABLE)
+	{
+		char *identity = field_text(payload, length, 3);
+
+		free(transaction->table);
+		transaction->table = table_name(payload, length);
+		transaction->is_hashed = strcmp(identity, "hashed") == 0;
+		free(identity);
+	}
+	else if (kind == STEP_INSERT)
+		note(search, (struct change){"insert", false, copy_text(transaction->table), copy_text(""),
+									 row_text(payload, length)});
+	else if (kind == STEP_DELETE && length >= skip)
+		note(search, (struct change){"delete", false, copy_text(transaction->table),
+									 row_text(payload + skip, length - skip), copy_text("")});
+	else if (kind == STEP_UPDATE && length >= 4 && key_length <= length - 4)
+		note(search, (struct change){"update", false, copy_text(transaction->table),
+									 row_text(payload + 4, key_length),
+									 row_text(payload + 4 + key_length, length - 4 - key_length)});
+	else if (kind == STEP_EMPTY)
+		note(search,
+			 (struct change){"truncate", false, table_name(payload, length), copy_text(""), copy_text("")});
+	else if (kind == STEP_DDL)
+		note(search, (struct change){"ddl", false, copy_text(""), copy_text(""),
+									 field_text(payload, length, DDL_SQL)});
+}
+
+static bool append_part(struct transaction *transaction, const struct operation *part, bool is_compressed)
+{
+	size_t length = part->value_length;
+	char *to;
+
+	if (is_compressed && (length < STEPS_LENGTH_BYTES ||
+						  (length = get_u32((const uint8_t *) part->value)) > STEPS_PART_BYTES_MAX))
+		return false;
+	transaction->unparsed = resize(transaction->unparsed, transaction->length + length + 1);
+	to = transaction->unparsed + transaction->length;
+	transaction->length += length;
+	if (is_compressed)
+		return LZ4_decompress_safe(part->value + STEPS_LENGTH_BYTES, to,
+								   (int) (part->value_length - STEPS_LENGTH_BYTES),
+								   (int) length) == (int) length;
+	memcpy(to, part->value, length);
+	return true;
+}
+
+static void forget_transaction(struct transaction **link)
+{
+	struct transaction *transaction = *link;
+
+	*link = transaction->next;
+	free(transaction->unparsed);
+	free(transaction->table);
+	free(transaction);
+}
+
+static void note_steps(struct search *search, struct transaction *transaction)
+{
+	const char *next = transaction->unparsed;
+	size_t left = transaction->length;
+
+	while (!search->is_cut_short && left >= STEP_HEADER_BYTES &&
+		   get_u32((const uint8_t *) next + 1) <= left - STEP_HEADER_BYTES)
+	{
+		uint32_t length = get_u32((const uint8_t *) next + 1);
+
+		note_step(search, transaction, next[0], next + STEP_HEADER_BYTES, length);
+		next += STEP_HEADER_BYTES + length;
+		left -= STEP_HEADER_BYTES + length;
+	}
+	memmove(transaction->unparsed, next, left);
+	transaction->length = left;
+}
+
+static void note_part(struct search *search, const struct operation *part)
+{
+	struct steps_key key = steps_key_decode(part->key);
+	struct transaction **link = &search->transactions;
+	bool is_intact;
+
+	while (*link != NULL && (*link)->last_slot != key.previous)
+		link = &(*link)->next;
+	if (*link == NULL && key.previous != 0)
+		return; /* it began before the archive, or in a gap */
+	if (*link == NULL)
+	{
+		*link = require_memory(calloc(1, sizeof **link));
+		(*link)->table = copy_text("");
+	}
+	(*link)->last_slot = search->revision;
+	if ((is_intact = append_part(*link, part, (key.flags & STEPS_COMPRESSED) != 0)))
+		note_steps(search, *link);
+	if (!is_intact || (key.flags & STEPS_LAST) != 0)
+		forget_transaction(link);
+}
+
+/* ---------------------------------------------------------------- commands */
+
+static void note_operation(struct search *search, const struct operation *operation)
+{
+	static const char *const names[] = {[OPERATION_PUT] = "put",           [OPERATION_DELETE] = "delete",
+										[OPERATION_CLEAR] = "clear",       [OPERATION_CLEAR_ALL] = "clear",
+										[OPERATION_ROW_INSERT] = "insert", [OPERATION_ROW_UPDATE] = "update",
+										[OPERATION_ROW_DELETE] = "delete", [OPERATION_DEFINE] = "ddl"};
+	const char *name = operation->kind < sizeof names / sizeof names[0] ? names[operation->kind] : NULL;
+
+	if (operation->kind == OPERATION_STEPS)
+		note_part(search, operation);
+	else if (name != NULL && operation->kind >= OPERATION_ROW_INSERT && operation->kind != OPERATION_DEFINE)
+		note(search, (struct change){
+						 name, false,
+						 format_text("replicated.%.*s", operation->partition_length, operation->partition),
+						 row_text(operation->key, operation->key_length),
+						 row_text(operation->value, operation->value_length)});
+	else if (name != NULL)
+		note(search, (struct change){name, operation->kind != OPERATION_DEFINE,
+									 copy_bytes(operation->partition, operation->partition_length),
+									 copy_bytes(operation->key, operation->key_length),
+									 copy_bytes(operation->value, operation->value_length)});
+}
+
+static enum visit note_entry(void *context, uint64_t revision, const struct paxos_entry *entry)
+{
+	struct search *search = context;
+	struct command_reader reader;
+	struct command_reader conditions;
+	struct operation operation;
+	const char *what;
+
+	if (interrupt_came())
+	{
+		complain("canceled");
+		return VISIT_FAILED;
+	}
+	if (entry_check(entry, &what) != DECODE_OK)
+		complain("skipping revision %" PRIu64 ": %s", revision, what);
+	else if (command_open(&reader, entry) == DECODE_OK)
+	{
+		search->revision = revision;
+		search->header = reader.header;
+		search->is_conditional = false;
+		/* Every commit of rows has conditions, and they nearly always hold, so only those of keys are pointed out. */
+		for (conditions = reader;
+			 reader.header.features == 0 && command_next(&conditions, &operation) == DECODE_OK;)
+			search->is_conditional |= operation.precondition != PRECONDITION_NONE;
+		while (!search->is_cut_short && command_next(&reader, &operation) == DECODE_OK)
+			note_operation(search, &operation);
+	}
+	return search->is_cut_short ? VISIT_STOP : VISIT_CONTINUE;
+}
+
+/* An entry has only a hash of its role's name, which is looked up on a server if one is reachable. */
+static PGresult *read_roles(struct session *session, const struct arguments *arguments)
+{
+	const struct statement statement = {.query = {"SELECT rolname FROM pg_catalog.pg_roles"}};
+	enum exit_status status;
+	PGresult *roles;
+
+	set_silent(true);
+	roles = request(session, arguments, &statement, &status);
+	set_silent(false);
+	if (roles == NULL)
+		remark("no server is reachable, so roles are shown as hashes of their names");
+	return roles;
+}
+
+static PGresult *make_result(void)
+{
+	static const char *const names[] = {"revision",  "time",   "node_id", "role",
+										"operation", "target", "key",     "value"};
+	PGresAttDesc columns[sizeof names / sizeof names[0]];
+	PGresult *result = require_memory(PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK));
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+		columns[i] = (PGresAttDesc){.name = (char *) names[i], .typid = TEXT_OID};
+	PQsetResultAttrs(result, sizeof names / sizeof names[0], columns);
+	return result;
+}
+
+enum exit_status search_archive(struct session *session, const struct arguments *arguments)
+{
+	const char *limit =
+		arguments->option[OPTION_LIMIT] != NULL ? arguments->option[OPTION_LIMIT] : DEFAULT_LIMIT;
+	const char *from = arguments->count > 0 ? arguments->words[0] : "0";
+	struct search search = {.arguments = arguments, .from = strtoull(from, NULL, 10)};
+	struct archive archive = {0};
+	enum visit visit = VISIT_FAILED;
+
+	if (!check_number(limit, "--limit") || !check_number(from, "a revision"))
+		return EXIT_NOT_DONE;
+	search.limit = strtoll(limit, NULL, 10) > INT32_MAX ? INT32_MAX : (int) strtoll(limit, NULL, 10);
+	search.found = make_result();
+	if (archive_scan(&archive, arguments->option[OPTION_ARCHIVE]))
+	{
+		search.roles = read_roles(session, arguments);
+		visit = archive_walk(&archive, NULL, 0, note_entry, &search);
+	}
+	if (visit != VISIT_FAILED)
+		print_table(arguments, &session->connection, search.found);
+	if (visit == VISIT_STOP)
+		remark("more changes match, from revision %" PRIu64 " on; start there, or increase --limit",
+			   search.revision);
+	while (search.transactions != NULL)
+		forget_transaction(&search.transactions);
+	PQclear(search.roles);
+	PQclear(search.found);
+	archive_free(&archive);
+	return visit == VISIT_FAILED ? EXIT_NOT_DONE : EXIT_DONE;
+}

@@ -1,0 +1,195 @@
+/*
+ * backup.c - takes, verifies and lists backups.
+ */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "archive_directory.h"
+#include "backup.h"
+#include "command.h"
+#include "output.h"
+#include "progress.h"
+#include "request.h"
+#include "say.h"
+#include "terminal.h"
+#include "times.h"
+
+#define TEXT_OID 25
+
+char *hash_text(struct state_hash hash)
+{
+	return format_text("%016" PRIx64 "%016" PRIx64, hash.high, hash.low);
+}
+
+/* ---------------------------------------------------------------- taking a backup */
+
+struct download
+{
+	struct file_writer *writer;
+	struct contents *contents;
+	uint64_t bytes;
+	bool failed;
+};
+
+static void on_chunk(void *context, const PGresult *row)
+{
+	struct download *download = context;
+	const uint8_t *bytes = (const uint8_t *) PQgetvalue(row, 0, 0);
+	size_t length = (size_t) PQgetlength(row, 0, 0);
+	const char *problem = "A chunk was damaged in transit.";
+	SnapshotChunk chunk;
+
+	if (download->failed)
+		return;
+	if (length >= SNAPSHOT_CHUNK_HEADER_BYTES && snapshot_get_chunk(bytes, &chunk) &&
+		chunk.length == length - SNAPSHOT_CHUNK_HEADER_BYTES &&
+		snapshot_chunk_is_whole(&chunk, bytes + SNAPSHOT_CHUNK_HEADER_BYTES))
+		problem = contents_add(download->contents, &chunk, bytes + SNAPSHOT_CHUNK_HEADER_BYTES);
+	if (problem != NULL)
+		complain("the server sent an invalid backup\nDETAIL:  %s\n"
+				 "HINT:  Run \"paxosctl verify\", and take the backup from another node.",
+				 problem);
+	download->failed = problem != NULL || !writer_add(download->writer, bytes, length);
+	download->bytes += length;
+	if (download->failed)
+		raise(SIGINT); /* cancels the statement */
+	else
+		progress_show("backing up", download->bytes,
+					  strtoull(contents_field(download->contents, "table_bytes"), NULL, 10));
+}
+
+bool backup_download(struct connection *connection, const struct arguments *arguments,
+					 struct file_writer *writer, struct contents *contents)
+{
+	struct download download = {.writer = writer, .contents = contents};
+	/* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
+	struct statement statement = {.query = {.text = "SELECT @paxos_backup($1)",
+											.values = {arguments->option[OPTION_CONSISTENCY]},
+											.count = 1,
+											.on_row = on_chunk,
+											.context = &download,
+											.binary_result = true},
+								  .no_limit = true,
+								  .keeps_interrupt = true};
+	enum exit_status status;
+	PGresult *result = ask(connection, &statement, timeout_of(arguments), &status);
+	bool answered = result != NULL;
+
+	PQclear(result);
+	progress_end();
+	if (download.failed)
+		interrupt_forget();
+	else if (answered && !contents->is_complete)
+		complain("the server sent an incomplete backup");
+	return answered && !download.failed && contents->is_complete;
+}
+
+static bool check_destination(const char *path)
+{
+	struct stat status;
+
+	if (strcmp(path, "-") == 0 && stdout_is_terminal())
+		complain("cannot write a backup to a terminal\nHINT:  Name a file, or redirect standard output.");
+	else if (strcmp(path, "-") != 0 && stat(path, &status) == 0 && !S_ISREG(status.st_mode))
+		complain("\"%s\" is not a regular file\nHINT:  Name a file, or use \"-\" for standard output.", path);
+	else
+		return true;
+	return false;
+}
+
+static enum exit_status take_backup(struct session *session, const struct arguments *arguments)
+{
+	const char *path = arguments->words[0];
+	bool is_stdout = strcmp(path, "-") == 0;
+	char *temporary = is_stdout ? copy_text(path) : format_text("%s.%d.partial", path, (int) getpid());
+	struct file_writer *writer = check_destination(path) ? writer_open(temporary, FILE_BACKUP, NULL) : NULL;
+	struct connection connection = connection_duplicate(&session->connection, STREAMING_OPTIONS);
+	struct contents contents = {0};
+	bool done = writer != NULL && backup_download(&connection, arguments, writer, &contents);
+
+	connection_leave(&connection, NULL);
+	if (done)
+		done = writer_finish(writer, path);
+	else if (writer != NULL)
+		writer_abandon(writer);
+	if (done)
+		remark("backed up revision %" PRIu64, contents.header.slot);
+	else if (!is_stdout)
+		unlink(temporary);
+	contents_free(&contents);
+	free(temporary);
+	return done ? EXIT_DONE : EXIT_NOT_DONE;
+}
+
+/* ---------------------------------------------------------------- --list and --verify */
+
+/* Takes over the value. */
+static void add_line(PGresult *table, const char *name, char *value)
+{
+	int row = PQntuples(table);
+
+	PQsetvalue(table, row, 0, (char *) name, (int) strlen(name));
+	PQsetvalue(table, row, 1, value, (int) strlen(value));
+	free(value);
+}
+
+static void print_contents(struct session *session, const struct arguments *arguments,
+						   const struct contents *contents)
+{
+	PGresAttDesc columns[] = {{.name = "item", .typid = TEXT_OID}, {.name = "value", .typid = TEXT_OID}};
+	PGresult *table = require_memory(PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK));
+
+	PQsetResultAttrs(table, 2, columns);
+	add_line(table, "revision", format_text("%" PRIu64, contents->header.slot));
+	add_line(table, "state_hash", hash_text(contents->header.hash));
+	for (int i = 0; i + 1 < contents->manifest.count; i += 2)
+	{
+		const char *name = contents->manifest.item[i];
+
+		add_line(table, name,
+				 strcmp(name, "time") == 0 ? time_text(contents_time(contents))
+										   : copy_text(contents->manifest.item[i + 1]));
+	}
+	add_line(table, "keys", format_text("%" PRIu64, contents->users_keys));
+	add_line(table, "request_ids", format_text("%" PRIu64, contents->rows[SNAPSHOT_REQUESTS]));
+	add_line(table, "schema_bytes", format_text("%" PRIu64, contents->steps_bytes));
+	for (int i = 0; i < contents->tables.count; i++)
+		add_line(table, "table", format_text("replicated.%s", contents->tables.item[i]));
+	print_table(arguments, &session->connection, table);
+	PQclear(table);
+}
+
+static enum exit_status inspect_backup(struct session *session, const struct arguments *arguments)
+{
+	struct contents contents = {0};
+	bool is_correct = contents_verify(&contents, arguments->words[0]);
+
+	if (is_correct && arguments->option[OPTION_LIST] != NULL)
+		print_contents(session, arguments, &contents);
+	else if (is_correct)
+	{
+		char *hash = hash_text(contents.header.hash);
+
+		printf("verified revision %" PRIu64 ", state hash %s\n", contents.header.slot, hash);
+		free(hash);
+	}
+	contents_free(&contents);
+	return is_correct ? EXIT_DONE : interrupt_came() ? EXIT_NOT_DONE : EXIT_NOT_SO;
+}
+
+enum exit_status run_backup(struct session *session, const struct arguments *arguments)
+{
+	if (arguments->option[OPTION_VERIFY] == NULL && arguments->option[OPTION_LIST] == NULL)
+		return take_backup(session, arguments);
+	if (!is_directory(arguments->words[0]))
+		return inspect_backup(session, arguments);
+	complain(
+		"\"%s\" is a directory\nHINT:  To verify an archive, run \"paxosctl restore --dry-run DIRECTORY\".",
+		arguments->words[0]);
+	return EXIT_NOT_DONE;
+}

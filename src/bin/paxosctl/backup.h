@@ -1,0 +1,21 @@
+/*
+ * backup.h - takes a backup, for "paxosctl backup" and "paxosctl archive".
+ */
+#ifndef BACKUP_H
+#define BACKUP_H
+
+#include "backup_contents.h"
+#include "connection.h"
+
+/* Startup options for a session that streams a backup: no timeout may end it, and it stays on the node that it has reached. */
+#define STREAMING_OPTIONS                                                                                    \
+	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off"
+
+/* Copies a backup into the writer, verifying it on the way.  Returns false if it has reported an error. */
+bool backup_download(struct connection *connection, const struct arguments *arguments,
+					 struct file_writer *writer, struct contents *contents);
+
+/* Returns 32 hexadecimal digits, as paxos_status() shows them.  The caller frees the result. */
+char *hash_text(struct state_hash hash);
+
+#endif /* BACKUP_H */

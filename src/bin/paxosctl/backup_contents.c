@@ -1,0 +1,359 @@
+/*
+ * backup_contents.c - see backup_contents.h.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "command/command.h"
+#include "command/outcome.h"
+#include "command/row.h"
+
+#include "backup_contents.h"
+#include "progress.h"
+#include "say.h"
+#include "wait.h"
+
+#define MALFORMED "A chunk is malformed."
+#define HASH_BYTES 16
+
+/* PostgreSQL counts time from 2000-01-01, and the state hash from 1970-01-01. */
+#define POSTGRES_EPOCH_US UINT64_C(946684800000000)
+
+/* ---------------------------------------------------------------- fields of a payload */
+
+/* Reading beyond the end sets "failed", and returns zeros. */
+struct cursor
+{
+	const uint8_t *next;
+	size_t left;
+	bool failed;
+};
+
+static const uint8_t *take(struct cursor *cursor, size_t length)
+{
+	const uint8_t *bytes = cursor->next;
+
+	cursor->failed |= length > cursor->left;
+	if (cursor->failed)
+		return NULL;
+	cursor->next += length;
+	cursor->left -= length;
+	return bytes;
+}
+
+static uint64_t take_number(struct cursor *cursor)
+{
+	const uint8_t *bytes = take(cursor, 8);
+
+	return bytes != NULL ? get_u64(bytes) : 0;
+}
+
+/* Returns NULL for a null value. */
+static const char *take_text(struct cursor *cursor, uint32_t *length)
+{
+	const uint8_t *head = take(cursor, 4);
+	const uint8_t *bytes = head != NULL && get_u32(head) != UINT32_MAX ? take(cursor, get_u32(head)) : NULL;
+
+	*length = bytes != NULL ? get_u32(head) : 0;
+	return (const char *) bytes;
+}
+
+static const char *take_required_text(struct cursor *cursor, uint32_t *length)
+{
+	const char *text = take_text(cursor, length);
+
+	cursor->failed |= text == NULL;
+	return text;
+}
+
+static struct state_hash take_hash_column(struct cursor *cursor)
+{
+	uint32_t length;
+	const char *bytes = take_text(cursor, &length);
+
+	cursor->failed |= length != HASH_BYTES;
+	return cursor->failed ? (struct state_hash){0, 0} : state_hash_from_bytes((const uint8_t *) bytes);
+}
+
+/* ---------------------------------------------------------------- the store's tables, as in catalog/snapshot_rows.c */
+
+bool is_reserved_partition(const char *name, size_t length)
+{
+	static const char *const reserved[] = {"paxoskv:cluster", "paxoskv:commits", "paxoskv:leases"};
+
+	for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++)
+	{
+		if (length == strlen(reserved[i]) && memcmp(name, reserved[i], length) == 0)
+			return true;
+	}
+	return false;
+}
+
+static struct state_hash take_key(struct contents *contents, struct cursor *cursor)
+{
+	struct hashed_row row;
+	struct state_hash stored;
+
+	row.partition = take_required_text(cursor, &row.partition_length);
+	row.key = take_required_text(cursor, &row.key_length);
+	row.value = take_text(cursor, &row.value_length);
+	row.value_kind = (uint8_t) take_number(cursor);
+	row.revision = take_number(cursor);
+	row.create_revision = take_number(cursor);
+	row.written_at_us = (int64_t) (take_number(cursor) + POSTGRES_EPOCH_US);
+	stored = take_hash_column(cursor);
+	if (cursor->failed)
+		return stored;
+	contents->users_keys += !is_reserved_partition(row.partition, row.partition_length);
+	return state_hash_row(&row);
+}
+
+static struct state_hash take_request(struct cursor *cursor)
+{
+	struct remembered request = {0};
+	struct state_hash stored;
+
+	request.request_id = take_required_text(cursor, &request.request_id_length);
+	request.kind = (enum remembered_kind) take_number(cursor);
+	request.slot = take_number(cursor);
+	request.digest = take_hash_column(cursor);
+	request.succeeded = take_number(cursor) != 0;
+	request.rows_removed = take_number(cursor);
+	request.details = take_text(cursor, &request.details_length);
+	request.details_lost = take_number(cursor) != 0;
+	stored = take_hash_column(cursor);
+	cursor->failed |= request.request_id_length > COMMAND_REQUEST_ID_MAX;
+	return cursor->failed ? stored : remembered_hash(&request);
+}
+
+static struct state_hash take_row(struct contents *contents, int table, struct cursor *cursor)
+{
+	uint64_t session;
+	uint64_t second;
+
+	if (table == SNAPSHOT_KV)
+		return take_key(contents, cursor);
+	if (table == SNAPSHOT_REQUESTS)
+		return take_request(cursor);
+	session = take_number(cursor);
+	second = take_number(cursor);
+	if (table == SNAPSHOT_VOID_NUMBERS)
+		return void_number_hash(session, second);
+	return closed_session_hash(session, (uint32_t) second, take_number(cursor));
+}
+
+static void add_store_rows(struct contents *contents, int table, struct cursor *cursor)
+{
+	cursor->failed |= table >= SNAPSHOT_TABLES;
+	while (cursor->left > 0 && !cursor->failed)
+	{
+		contents->sum = state_hash_add(contents->sum, take_row(contents, table, cursor));
+		contents->rows[table]++;
+	}
+}
+
+/* ---------------------------------------------------------------- tables of the multi-writer mode */
+
+static void add_definition(struct contents *contents, bool has_inputs, struct cursor *cursor)
+{
+	uint64_t slot = take_number(cursor);
+	uint32_t inputs_length = 0;
+	const char *inputs = has_inputs ? take_required_text(cursor, &inputs_length) : NULL;
+	struct state_hash hash = definition_hash(slot, (const char *) cursor->next, (uint32_t) cursor->left);
+
+	if (inputs != NULL)
+		hash = state_hash_bytes(hash.low, inputs, inputs_length);
+	contents->sum = state_hash_add(contents->sum, hash);
+}
+
+static bool table_matches(const struct contents *contents)
+{
+	return contents->table_rows_left == 0 &&
+		   (!contents->checks_table || (contents->table_hash_left.low | contents->table_hash_left.high) == 0);
+}
+
+static void begin_table(struct contents *contents, const SnapshotChunk *chunk, struct cursor *cursor)
+{
+	const uint8_t *hash;
+
+	contents->table_rows_left = take_number(cursor);
+	(void) take_number(cursor);
+	if ((hash = take(cursor, HASH_BYTES)) == NULL)
+		return;
+	contents->checks_table = chunk->table != SNAPSHOT_HASHED_OTHERWISE;
+	contents->table_hash_left = state_hash_from_bytes(hash);
+	contents->sum = state_hash_add(contents->sum, contents->table_hash_left);
+	texts_add(&contents->tables, copy_bytes((const char *) cursor->next, cursor->left));
+	free(contents->added);
+	contents->added = NULL;
+}
+
+static void set_added(struct contents *contents, struct cursor *cursor)
+{
+	cursor->failed |=
+		contents->added != NULL || !row_is_whole((const char *) cursor->next, (uint32_t) cursor->left);
+	if (!cursor->failed)
+		contents->added = memcpy(resize(NULL, cursor->left), cursor->next, cursor->left);
+}
+
+static void add_table_rows(struct contents *contents, struct cursor *cursor)
+{
+	cursor->failed |= contents->tables.count == 0;
+	while (cursor->left > 0 && !cursor->failed)
+	{
+		const char *table = contents->tables.item[contents->tables.count - 1];
+		uint32_t length;
+		const char *bytes = take_required_text(cursor, &length);
+		char *row;
+
+		cursor->failed = cursor->failed || !row_is_whole(bytes, length);
+		if (cursor->failed)
+			return;
+		row = memcpy(resize(NULL, length), bytes, length);
+		if (contents->added != NULL)
+			length = row_trim_added(row, contents->added);
+		contents->table_hash_left = state_hash_subtract(
+			contents->table_hash_left, row_hash(table, (uint32_t) strlen(table), row, length));
+		contents->table_rows_left--;
+		free(row);
+	}
+}
+
+/* ---------------------------------------------------------------- chunks */
+
+static const char *add_manifest(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload)
+{
+	struct row_reader reader;
+
+	if (chunk->kind != CHUNK_MANIFEST || !row_is_whole((const char *) payload, (uint32_t) chunk->length))
+		return "It does not begin with a manifest.";
+	reader = row_open((const char *) payload);
+	for (int left = reader.n_columns; left > 0; left--)
+	{
+		struct row_column column = row_next(&reader);
+
+		texts_add(&contents->manifest, copy_bytes(column.bytes, column.length));
+	}
+	return NULL;
+}
+
+static const char *add_header(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload)
+{
+	if (chunk->kind != CHUNK_HEADER || !snapshot_get_header(payload, chunk->length, &contents->header))
+		return "Its snapshot header is missing, or has a version that needs a newer paxosctl.";
+	contents->header.config = contents->header.sessions = NULL;
+	return NULL;
+}
+
+static const char *add_end(struct contents *contents, struct cursor *cursor)
+{
+	for (int i = 0; i < SNAPSHOT_TABLES; i++)
+	{
+		if (take_number(cursor) != contents->rows[i] || cursor->failed)
+			return "The number of rows does not match its end marker.";
+	}
+	if (contents->rows[SNAPSHOT_KV] != contents->header.rows ||
+		contents->sum.low != contents->header.hash.low || contents->sum.high != contents->header.hash.high)
+		return "The rows do not match the state hash of its revision.";
+	contents->is_complete = true;
+	return NULL;
+}
+
+const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload)
+{
+	struct cursor cursor = {payload, chunk->length, false};
+
+	if (++contents->chunks <= 2)
+		return (contents->chunks == 1 ? add_manifest : add_header)(contents, chunk, payload);
+	if (contents->is_complete)
+		return "A chunk follows its end marker.";
+	if (chunk->kind != CHUNK_ROWS && chunk->kind != CHUNK_ADDED && !table_matches(contents))
+		return "The rows of a table do not match that table's hash.";
+	switch (chunk->kind)
+	{
+		case CHUNK_ROWS:
+			if (chunk->table == SNAPSHOT_REPLICATED)
+				add_table_rows(contents, &cursor);
+			else
+				add_store_rows(contents, chunk->table, &cursor);
+			break;
+		case CHUNK_DEFINITION:
+		case CHUNK_DEFINITION_2:
+			add_definition(contents, chunk->kind == CHUNK_DEFINITION_2, &cursor);
+			break;
+		case CHUNK_TABLE:
+			begin_table(contents, chunk, &cursor);
+			break;
+		case CHUNK_ADDED:
+			set_added(contents, &cursor);
+			break;
+		case CHUNK_STEPS:
+		case CHUNK_QUEUED:
+			contents->steps_bytes += chunk->length;
+			break;
+		case CHUNK_SEQUENCE:
+		case CHUNK_WRITES:
+			break;
+		case CHUNK_END:
+			return add_end(contents, &cursor);
+		default:
+			return "It has a chunk that does not belong in a backup.";
+	}
+	return cursor.failed ? MALFORMED : NULL;
+}
+
+enum read_result contents_read(struct contents *contents, struct file_reader *reader)
+{
+	enum read_result result = reader_next(reader);
+	const char *problem = NULL;
+
+	if (result == READ_CHUNK)
+		problem = contents_add(contents, &reader->chunk, reader->payload);
+	else if (result == READ_END && !contents->is_complete)
+		problem = "It has no end marker.";
+	if (problem == NULL)
+		return result;
+	reader_reject(reader, problem);
+	return READ_FAILED;
+}
+
+bool contents_verify(struct contents *contents, const char *path)
+{
+	struct file_reader *reader = reader_open(path, FILE_BACKUP);
+	enum read_result result = READ_CHUNK;
+
+	if (reader == NULL)
+		return false;
+	memcpy(contents->cluster_id, reader->cluster_id, sizeof contents->cluster_id);
+	while (!interrupt_came() && (result = contents_read(contents, reader)) == READ_CHUNK)
+		progress_show("verifying", reader->position, reader->size);
+	progress_end();
+	if (result == READ_CHUNK)
+		complain("canceled");
+	reader_close(reader);
+	return result == READ_END;
+}
+
+const char *contents_field(const struct contents *contents, const char *name)
+{
+	for (int i = 0; i + 1 < contents->manifest.count; i += 2)
+	{
+		if (strcmp(contents->manifest.item[i], name) == 0)
+			return contents->manifest.item[i + 1];
+	}
+	return "";
+}
+
+int64_t contents_time(const struct contents *contents)
+{
+	return strtoll(contents_field(contents, "time"), NULL, 10);
+}
+
+void contents_free(struct contents *contents)
+{
+	texts_free(&contents->manifest);
+	texts_free(&contents->tables);
+	free(contents->added);
+	*contents = (struct contents){0};
+}

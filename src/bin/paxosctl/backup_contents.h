@@ -1,0 +1,51 @@
+/*
+ * backup_contents.h - takes stock of a backup's chunks, and recomputes its state hash without a server.
+ */
+#ifndef BACKUP_CONTENTS_H
+#define BACKUP_CONTENTS_H
+
+#include "backup_file.h"
+#include "memory.h"
+
+/* Zero-initialize it. */
+struct contents
+{
+	uint64_t chunks;
+	char cluster_id[CLUSTER_ID_DIGITS + 1]; /* set by contents_verify() */
+	bool is_complete;
+	struct texts manifest; /* alternating names and values */
+	SnapshotHeader header; /* without its configuration and sessions */
+	uint64_t rows[SNAPSHOT_TABLES];
+	uint64_t users_keys;  /* outside of the partitions that paxoskv itself uses */
+	uint64_t steps_bytes; /* the objects and rows of primary mode, which the state hash does not cover */
+	struct texts tables;  /* of the multi-writer mode */
+	struct state_hash sum;
+
+	/* The multi-writer table whose rows are being read. */
+	bool checks_table;
+	uint64_t table_rows_left;
+	struct state_hash table_hash_left;
+	char *added;
+};
+
+/* Checks the next chunk.  Returns NULL, or a sentence that says what is wrong with it. */
+const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload);
+
+/* Reads and checks the next chunk.  READ_END means that the whole backup is correct. */
+enum read_result contents_read(struct contents *contents, struct file_reader *reader);
+
+/* Reads and checks a whole file.  Returns false if it has reported a problem, or was interrupted. */
+bool contents_verify(struct contents *contents, const char *path);
+
+/* Returns the first value of that name in the manifest, or "". */
+const char *contents_field(const struct contents *contents, const char *name);
+
+/* When the backup was taken, in microseconds since 1970. */
+int64_t contents_time(const struct contents *contents);
+
+void contents_free(struct contents *contents);
+
+/* Whether paxoskv keeps its own keys there. */
+bool is_reserved_partition(const char *name, size_t length);
+
+#endif /* BACKUP_CONTENTS_H */

@@ -1,0 +1,342 @@
+/*
+ * restore.c - streams a backup, and the archived log after it, into an empty cluster (Z2, Z3).
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "command/row.h"
+
+#include "backup.h"
+#include "command.h"
+#include "progress.h"
+#include "request.h"
+#include "restore.h"
+#include "say.h"
+#include "times.h"
+
+/* Chunks are collected up to this size, to save round trips. */
+#define SEND_BYTES (1 << 20)
+#define POLL_MS 100
+
+struct buffer
+{
+	uint8_t *bytes;
+	size_t length;
+	size_t capacity;
+};
+
+struct restore
+{
+	const struct arguments *arguments;
+	struct connection connection;
+	struct restore_plan plan;
+	struct buffer unsent;
+	struct buffer entries; /* the payload of the next CHUNK_LOG */
+	bool has_begun;        /* the cluster is closed */
+	bool may_have_begun;
+	bool is_private; /* it goes into a scratch server */
+	uint64_t new_base;
+	uint64_t log_bytes;
+	enum exit_status status; /* of the last statement */
+};
+
+static void append(struct buffer *buffer, const void *bytes, size_t length)
+{
+	if (buffer->length + length > buffer->capacity)
+	{
+		buffer->capacity = buffer->length + length + SEND_BYTES;
+		buffer->bytes = resize(buffer->bytes, buffer->capacity);
+	}
+	memcpy(buffer->bytes + buffer->length, bytes, length);
+	buffer->length += length;
+}
+
+static void append_chunk(struct buffer *buffer, SnapshotChunkKind kind, const void *payload, size_t length)
+{
+	uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
+
+	snapshot_put_chunk(header, kind, 0, payload, length);
+	append(buffer, header, sizeof header);
+	append(buffer, payload, length);
+}
+
+static void append_end(struct buffer *buffer)
+{
+	static const uint8_t no_rows[8 * SNAPSHOT_TABLES];
+
+	append_chunk(buffer, CHUNK_END, no_rows, sizeof no_rows);
+}
+
+/* ---------------------------------------------------------------- statements */
+
+static PGresult *run(struct restore *restore, struct query query, enum effect effect)
+{
+	struct statement statement = {
+		.query = query, .effect = effect, .no_limit = true, .in_transaction = true, .keeps_interrupt = true};
+
+	return ask(&restore->connection, &statement, timeout_of(restore->arguments), &restore->status);
+}
+
+static bool begin(struct restore *restore, const void *manifest, size_t length, uint64_t highest)
+{
+	struct statement start = {.query = {"BEGIN ISOLATION LEVEL READ COMMITTED, READ WRITE"}};
+	char *revision;
+	PGresult *row;
+
+	PQclear(ask(&restore->connection, &start, timeout_of(restore->arguments), &restore->status));
+	if (restore->status != EXIT_DONE)
+		return false;
+	revision = format_text("%" PRIu64, highest);
+	row = run(restore,
+			  (struct query){.text = "SELECT @paxos_restore_begin($1, $2::bigint)",
+							 .values = {manifest, revision},
+							 .count = 2,
+							 .bytea_length = (int) length},
+			  EFFECT_NONE);
+	restore->has_begun = row != NULL;
+	restore->may_have_begun = row == NULL && (interrupt_came() || restore->connection.server == NULL);
+	if (row != NULL)
+		restore->new_base = strtoull(PQgetvalue(row, 0, 0), NULL, 10);
+	PQclear(row);
+	free(revision);
+	return restore->has_begun;
+}
+
+/* The server commits as soon as it has the last chunk, so the outcome is unknown if the reply to that is lost. */
+static bool send_unsent(struct restore *restore, enum effect effect)
+{
+	struct query query = {.text = "SELECT @paxos_restore_write($1)",
+						  .values = {(const char *) restore->unsent.bytes},
+						  .count = 1,
+						  .bytea_length = (int) restore->unsent.length};
+
+	if (restore->unsent.length == 0)
+		return true;
+	PQclear(run(restore, query, effect));
+	restore->unsent.length = 0;
+	return restore->status == EXIT_DONE;
+}
+
+static bool send_if_full(struct restore *restore)
+{
+	return restore->unsent.length < SEND_BYTES || send_unsent(restore, EFFECT_NONE);
+}
+
+/* ---------------------------------------------------------------- the stream */
+
+/* The file is verified again as it is sent, because a pipe can be read only once. */
+static bool send_base(struct restore *restore)
+{
+	struct file_reader *reader = reader_open(restore->plan.base_path, FILE_BACKUP);
+	enum read_result result = READ_FAILED;
+	struct contents contents = {0};
+	struct buffer manifest = {0};
+	bool ok = reader != NULL;
+
+	while (ok && (result = contents_read(&contents, reader)) == READ_CHUNK)
+	{
+		uint64_t highest =
+			contents.header.slot > restore->plan.highest ? contents.header.slot : restore->plan.highest;
+
+		if (contents.chunks == 1)
+		{
+			append(&manifest, reader->payload, reader->chunk.length);
+			continue;
+		}
+		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + reader->chunk.length);
+		ok = contents.chunks == 2 ? begin(restore, manifest.bytes, manifest.length, highest)
+								  : send_if_full(restore);
+		progress_show("restoring", reader->position, reader->size);
+	}
+	if (reader != NULL)
+		reader_close(reader);
+	contents_free(&contents);
+	free(manifest.bytes);
+	return ok && result == READ_END;
+}
+
+static bool send_entries(struct restore *restore)
+{
+	if (restore->entries.length > 0)
+		append_chunk(&restore->unsent, CHUNK_LOG, restore->entries.bytes, restore->entries.length);
+	restore->entries.length = 0;
+	return send_if_full(restore);
+}
+
+static enum visit add_entry(void *context, uint64_t revision, const struct paxos_entry *entry)
+{
+	struct restore *restore = context;
+	const struct restore_plan *plan = &restore->plan;
+	uint8_t number[LOG_CHUNK_HEAD_BYTES];
+
+	if (restore->entries.length + entry->length > SEND_BYTES && !send_entries(restore))
+		return VISIT_FAILED;
+	if (restore->entries.length == 0)
+	{
+		put_u64(number, revision);
+		append(&restore->entries, number, sizeof number);
+	}
+	put_u32(number, entry->length);
+	append(&restore->entries, number, sizeof(uint32_t));
+	append(&restore->entries, entry->bytes, entry->length);
+	restore->log_bytes += entry->length;
+	progress_show("replaying", restore->log_bytes, plan->log_bytes);
+	return revision < plan->revision ? VISIT_CONTINUE : VISIT_STOP;
+}
+
+static bool send_log(struct restore *restore)
+{
+	enum visit visit;
+
+	if (restore->plan.revision == restore->plan.base_revision)
+		return true;
+	visit = plan_walk_log(&restore->plan, add_entry, restore);
+	if (visit == VISIT_CONTINUE)
+		complain("the archive changed during the restore");
+	return visit == VISIT_STOP && send_entries(restore);
+}
+
+/* Canceling a restore means restoring the state of a cluster that has applied nothing. */
+static bool send_empty_state(struct restore *restore)
+{
+	static const uint8_t manifest[ROW_HEADER_BYTES];
+	SnapshotHeader header = {.version = SNAPSHOT_VERSION, .config = manifest, .sessions = manifest};
+	uint8_t bytes[SNAPSHOT_HEADER_MAX];
+
+	append_chunk(&restore->unsent, CHUNK_HEADER, bytes, snapshot_put_header(bytes, &header));
+	append_end(&restore->unsent);
+	return begin(restore, manifest, sizeof manifest, 0);
+}
+
+/* ---------------------------------------------------------------- the end */
+
+/* The wait has no time limit, because the other nodes copy the whole state. */
+static void wait_until_open(struct restore *restore)
+{
+	struct statement probe = {.query = {"SELECT first_slot FROM @paxos_archive_read(0::bigint)"},
+							  .keeps_interrupt = true};
+	int64_t remark_ms = now_ms() + timeout_of(restore->arguments);
+	enum exit_status status;
+
+	while (true)
+	{
+		set_silent(true);
+		PQclear(ask(&restore->connection, &probe, timeout_of(restore->arguments), &status));
+		set_silent(false);
+		if (status == EXIT_DONE)
+			return;
+		if (interrupt_came() || wait_until(-1, 0, now_ms() + POLL_MS) == WAKE_INTERRUPTED)
+			break;
+		if (now_ms() < remark_ms)
+			continue;
+		remark("waiting for a majority of the nodes to copy the restored data; Ctrl-C ends only the wait");
+		remark_ms = NEVER;
+	}
+	remark("the cluster opens by itself once a majority of the nodes has the restored data");
+}
+
+static bool finish(struct restore *restore)
+{
+	PGresult *row;
+
+	if (!send_unsent(restore, EFFECT_NONE))
+		return false;
+	append_end(&restore->unsent);
+	row =
+		send_unsent(restore, EFFECT_ONCE)
+			? run(restore, (struct query){.text = "SELECT revision, state_hash FROM @paxos_restore_finish()"},
+				  EFFECT_NONE)
+			: NULL;
+	progress_end();
+	if (row == NULL)
+	{
+		/* The worker commits on its own, so even an error of the session does not prove that it has not. */
+		restore->status = EXIT_UNKNOWN;
+		return false;
+	}
+	PQclear(run(restore, (struct query){.text = "COMMIT"}, EFFECT_NONE));
+	wait_until_open(restore);
+	if (!restore->is_private && restore->arguments->option[OPTION_CANCEL] == NULL)
+		printf("restored revision %s, state hash %s\n", PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1));
+	if (!restore->is_private)
+		remark("revisions continue after %" PRIu64, restore->new_base);
+	PQclear(row);
+	return true;
+}
+
+static enum exit_status explain_failure(const struct restore *restore)
+{
+	if (restore->status == EXIT_UNKNOWN)
+	{
+		complain("it is not known whether the restore finished\n"
+				 "HINT:  Run it again. If it had finished, it is refused because the cluster holds data.");
+		return EXIT_UNKNOWN;
+	}
+	if (restore->has_begun || restore->may_have_begun)
+		complain("the restore did not finish, and the cluster %s closed to clients\n"
+				 "HINT:  Run the restore again on the same node, or reopen the empty cluster with \"paxosctl "
+				 "restore --cancel\".",
+				 restore->has_begun ? "stays" : "may be");
+	return EXIT_NOT_DONE;
+}
+
+static void print_plan(const struct restore_plan *plan)
+{
+	char *time = time_text(plan->time_us);
+
+	printf("would restore revision %" PRIu64 " (%s) from the backup of revision %" PRIu64 " and %" PRIu64
+		   " log entries\n",
+		   plan->revision, time, plan->base_revision, plan->revision - plan->base_revision);
+	free(time);
+}
+
+static void release(struct restore *restore)
+{
+	progress_end();
+	connection_leave(&restore->connection, NULL);
+	free(restore->unsent.bytes);
+	free(restore->entries.bytes);
+}
+
+bool restore_privately(const struct connection *connection, const struct arguments *arguments,
+					   const struct restore_plan *plan)
+{
+	struct restore restore = {
+		.arguments = arguments, .connection = *connection, .plan = *plan, .is_private = true};
+	bool done = send_base(&restore) && send_log(&restore) && finish(&restore);
+
+	release(&restore);
+	return done;
+}
+
+enum exit_status run_restore(struct session *session, const struct arguments *arguments)
+{
+	const char *const *option = arguments->option;
+	bool is_partial = option[OPTION_PARTITION] != NULL || option[OPTION_PREFIX] != NULL ||
+					  option[OPTION_TABLE] != NULL || option[OPTION_INTO] != NULL;
+	bool cancels = option[OPTION_CANCEL] != NULL;
+	struct restore restore = {.arguments = arguments,
+							  .connection = connection_duplicate(&session->connection, STREAMING_OPTIONS)};
+	bool done = false;
+
+	if (cancels && (arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL ||
+					option[OPTION_TO_REVISION] != NULL || option[OPTION_TO_TIME] != NULL))
+		complain("--cancel cannot be used with a backup or with other options of restore");
+	else if (cancels)
+		done = send_empty_state(&restore) && finish(&restore);
+	else if (arguments->count == 0)
+		complain("usage: paxosctl restore FILE | DIRECTORY | --cancel");
+	else if (is_partial)
+		return restore_part(session, arguments);
+	else if (option[OPTION_DRY_RUN] == NULL)
+		done = plan_restore(&restore.plan, arguments) && send_base(&restore) && send_log(&restore) &&
+			   finish(&restore);
+	else if ((done = plan_restore(&restore.plan, arguments)))
+		print_plan(&restore.plan);
+	release(&restore);
+	archive_free(&restore.plan.archive);
+	return done ? EXIT_DONE : explain_failure(&restore);
+}

@@ -1,0 +1,32 @@
+/*
+ * restore_plan.h - chooses and verifies the files that a restore needs, before anything is changed.
+ */
+#ifndef RESTORE_PLAN_H
+#define RESTORE_PLAN_H
+
+#include "archive_directory.h"
+#include "arguments.h"
+
+#define LOCALE_BYTES 128
+
+/* Zero-initialize it, and release it with archive_free(&plan->archive). */
+struct restore_plan
+{
+	struct archive archive; /* empty if a single file is restored */
+	const char *base_path;
+	char cluster_id[CLUSTER_ID_DIGITS + 1];
+	char locale[LOCALE_BYTES];
+	uint64_t base_revision; /* 0 for a pipe, which cannot be read ahead */
+	uint64_t revision;      /* to be restored */
+	int64_t time_us;        /* of the last command through that revision, or of the base backup */
+	uint64_t log_bytes;     /* to be replayed */
+	uint64_t highest;       /* the highest revision that is known to have been used */
+};
+
+/* Returns false if it has reported an error. */
+bool plan_restore(struct restore_plan *plan, const struct arguments *arguments);
+
+/* Visits the entries after the base backup in order.  VISIT_CONTINUE means that the next one is not in the archive. */
+enum visit plan_walk_log(const struct restore_plan *plan, entry_visitor visitor, void *context);
+
+#endif /* RESTORE_PLAN_H */

@@ -1,0 +1,250 @@
+/*
+ * scratch.c - see scratch.h.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <libgen.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "child.h"
+#include "restore.h"
+#include "say.h"
+#include "scratch.h"
+#include "wait.h"
+
+#define POLL_MS 50
+#define OPEN_DIRECTORIES 16
+
+/* libpq's variables describe the user's cluster, and must not redirect a connection that is meant for the scratch server. */
+static char **hide_libpq_variables(void)
+{
+	char **original = environ;
+	int count = 0;
+
+	while (original[count] != NULL)
+		count++;
+	environ = require_memory(calloc((size_t) count + 1, sizeof(char *)));
+	for (int i = 0, kept = 0; i < count; i++)
+	{
+		if (strncmp(original[i], "PG", 2) != 0)
+			environ[kept++] = original[i];
+	}
+	return original;
+}
+
+static void restore_variables(char **original)
+{
+	free(environ);
+	environ = original;
+}
+
+/* Starts one of PostgreSQL's programs, with its standard output discarded.  The words end with NULL. */
+static pid_t start_program(const struct scratch *scratch, const char *const *words)
+{
+	struct texts command = {0};
+	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	int output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+	pid_t child;
+
+	texts_add(&command, format_text("%s/%s", scratch->programs, words[0]));
+	while (*++words != NULL)
+		texts_add(&command, copy_text(*words));
+	fflush(stdout);
+	dup2(null, STDOUT_FILENO);
+	child = child_start(command.item, (const struct variable[]){{0}}, NULL);
+	dup2(output, STDOUT_FILENO);
+	close(output);
+	close(null);
+	texts_free(&command);
+	return child;
+}
+
+static bool run_program(const struct scratch *scratch, const char *const *words)
+{
+	pid_t child = start_program(scratch, words);
+	int status;
+
+	if (child > 0 && child_wait(child, &status) && status == 0)
+		return true;
+	complain("%s failed for the temporary server\n"
+			 "HINT:  Restoring a part needs PostgreSQL's server programs and paxoskv on this machine, and "
+			 "space in $TMPDIR.",
+			 words[0]);
+	return false;
+}
+
+static bool make_directory(struct scratch *scratch)
+{
+	const char *parent = getenv("TMPDIR");
+	char *directory =
+		format_text("%s/paxosctl.XXXXXX", parent != NULL && parent[0] == '/' ? parent : "/var/tmp");
+	char *self = realpath("/proc/self/exe", NULL);
+
+	if (geteuid() == 0)
+		complain("cannot start a temporary server as root\nHINT:  Run paxosctl as another user, such as "
+				 "postgres.");
+	else if (self == NULL || mkdtemp(directory) == NULL)
+		complain("could not create directory \"%s\": %s", directory, strerror(errno));
+	else
+	{
+		char *initdb = format_text("%s/initdb", dirname(self));
+
+		/* Debian's package has paxosctl in /usr/bin, apart from the server. */
+		scratch->programs = copy_text(access(initdb, X_OK) == 0 ? dirname(initdb) : SERVER_BINDIR);
+		free(initdb);
+		scratch->directory = copy_text(directory);
+	}
+	free(directory);
+	free(self);
+	return scratch->directory != NULL;
+}
+
+static bool start_server(struct scratch *scratch, const char *locale, const char *superuser)
+{
+	const char *directory = scratch->directory;
+	const char *const initdb[] = {"initdb", "--no-sync",  "--auth=trust", "--encoding=UTF8", "--locale",
+								  locale,   "--username", superuser,      "--pgdata",        directory,
+								  NULL};
+	const char *const postgres[] = {"postgres",
+									"-D",
+									directory,
+									"-k",
+									directory,
+									"-p",
+									"5432",
+									"--listen_addresses=",
+									"--shared_preload_libraries=paxoskv",
+									"--paxoskv.node_id=1",
+									"--paxoskv.commit_timeout=60s",
+									"--log_min_messages=panic",
+									"--full_page_writes=off",
+									NULL};
+
+	if (!run_program(scratch, initdb) || (scratch->postmaster = start_program(scratch, postgres)) < 0)
+		return false;
+	while (PQping(scratch->conninfo) != PQPING_OK)
+	{
+		if (wait_until(-1, 0, now_ms() + POLL_MS) == WAKE_INTERRUPTED)
+			return false;
+		if (waitpid(scratch->postmaster, NULL, WNOHANG) != 0)
+		{
+			complain("the temporary server did not start\nHINT:  paxoskv must be installed for the "
+					 "PostgreSQL in \"%s\".",
+					 scratch->programs);
+			scratch->postmaster = 0;
+			return false;
+		}
+	}
+	return true;
+}
+
+static bool create_extension(struct scratch *scratch)
+{
+	PGresult *result;
+	bool created;
+
+	scratch->server = PQconnectdb(scratch->conninfo);
+	/* The backup may have schema "public", which must be empty before the restore. */
+	result = PQexec(scratch->server,
+					"CREATE SCHEMA paxosctl_scratch; CREATE EXTENSION paxoskv SCHEMA paxosctl_scratch");
+	if (!(created = PQresultStatus(result) == PGRES_COMMAND_OK))
+		complain("could not set up the temporary server: %s", PQerrorMessage(scratch->server));
+	PQclear(result);
+	return created;
+}
+
+bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
+{
+	char *user = escape_quotes(superuser, '\'');
+	char **variables = hide_libpq_variables();
+	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = ""};
+	struct connection connection = {0};
+	bool restored = make_directory(scratch);
+
+	if (restored)
+	{
+		char *host = escape_quotes(scratch->directory, '\'');
+
+		arguments.option[OPTION_DBNAME] = scratch->conninfo =
+			format_text("host='%s' port=5432 dbname=postgres user='%s' client_encoding=UTF8", host, user);
+		free(host);
+	}
+	restored = restored && start_server(scratch, plan->locale, superuser) && create_extension(scratch) &&
+			   connection_prepare(&connection, &arguments) &&
+			   restore_privately(&connection, &arguments, plan);
+	restore_variables(variables);
+	free(user);
+	return restored;
+}
+
+/* Newer versions of pg_dump wrap their script in two psql commands, which a server would reject. */
+static void blank_psql_commands(char *script)
+{
+	char *first = strstr(script, "\n\\restrict ");
+	char *last = NULL;
+
+	for (char *at = script; first != NULL && (at = strstr(at, "\n\\unrestrict ")) != NULL; at++)
+		last = at;
+	if (last == NULL)
+		return;
+	memcpy(first + 1, "--", 2);
+	memcpy(last + 1, "--", 2);
+}
+
+char *scratch_dump_table(const struct scratch *scratch, const char *quoted_name, bool with_privileges)
+{
+	char *path = format_text("%s/table.sql", scratch->directory);
+	const char *const words[] = {"pg_dump",
+								 "--schema-only",
+								 "--no-sync",
+								 "--file",
+								 path,
+								 "--table",
+								 quoted_name,
+								 "--dbname",
+								 scratch->conninfo,
+								 with_privileges ? NULL : "--no-owner",
+								 "--no-privileges",
+								 NULL};
+	char **variables = hide_libpq_variables();
+	bool dumped = run_program(scratch, words);
+	FILE *file = dumped ? fopen(path, "re") : NULL;
+	char *script = file != NULL ? read_whole_file(file) : NULL;
+
+	if (dumped && script == NULL)
+		complain("could not read file \"%s\": %s", path, strerror(errno));
+	restore_variables(variables);
+	if (file != NULL)
+		fclose(file);
+	if (script != NULL)
+		blank_psql_commands(script);
+	free(path);
+	return script;
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position)
+{
+	return remove(path);
+}
+
+void scratch_remove(struct scratch *scratch)
+{
+	int status;
+
+	PQfinish(scratch->server);
+	if (scratch->postmaster > 0 && waitpid(scratch->postmaster, NULL, WNOHANG) == 0 &&
+		kill(scratch->postmaster, SIGQUIT) == 0)
+		child_wait(scratch->postmaster, &status);
+	if (scratch->directory != NULL &&
+		nftw(scratch->directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) != 0)
+		complain("could not remove directory \"%s\": %s", scratch->directory, strerror(errno));
+	free(scratch->directory);
+	free(scratch->programs);
+	free(scratch->conninfo);
+}

@@ -1,0 +1,33 @@
+/*
+ * scratch.h - a private, temporary server with one node, into which a backup is restored to read a part of it.
+ *
+ * It is made from the PostgreSQL programs beside paxosctl or else those it was built for, in $TMPDIR, and has only a Unix socket that other users cannot reach.
+ */
+#ifndef SCRATCH_H
+#define SCRATCH_H
+
+#include <libpq-fe.h>
+#include <sys/types.h>
+
+#include "restore_plan.h"
+
+/* Zero-initialize it. */
+struct scratch
+{
+	char *directory;
+	char *programs;
+	char *conninfo;
+	pid_t postmaster;
+	PGconn *server;
+};
+
+/* Starts the server, restores the plan into it, and connects.  Returns false if it has reported an error. */
+bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser);
+
+/* Returns the SQL that creates a table with its indexes and constraints, or NULL after reporting an error. */
+char *scratch_dump_table(const struct scratch *scratch, const char *quoted_name, bool with_privileges);
+
+/* Stops the server and removes its files. */
+void scratch_remove(struct scratch *scratch);
+
+#endif /* SCRATCH_H */
