@@ -15,14 +15,15 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -W
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 SANITIZE_FLAGS := -g -O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all
 FUZZ_FLAGS := $(SANITIZE_FLAGS) -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -Werror
-LDLIBS += -lprotobuf-c -lcrypto
+LDLIBS += -lprotobuf-c -lcrypto -lzstd
 
 TARGETS ?= $(basename $(wildcard fuzz_*.c))
 HELPERS := memory_disk.c core_node.c formation_world.c log_build.c log_damage.c
 TRANSPORT := $(ROOT)/src/transport
 WIRE := $(TRANSPORT)/paxoskv.pb-c
 SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c) \
-	$(addprefix $(TRANSPORT)/,frame.c wire.c wire_formation.c wire_state.c wire_relay.c handshake.c secret.c) $(WIRE).c
+	$(addprefix $(TRANSPORT)/,frame.c wire.c wire_formation.c wire_state.c wire_relay.c handshake.c secret.c) $(WIRE).c \
+	$(patsubst %,$(ROOT)/src/bin/paxosctl/%.c,archive_directory backup_contents backup_file memory progress say terminal wait)
 UNITS := $(SOURCES:$(ROOT)/src/%.c=src/%.o) $(HELPERS:.c=.o)
 
 all: $(TARGETS:%=$(BUILD)/%)
@@ -108,7 +109,7 @@ coverage: $(TARGETS:%=$(BUILD)/%-cover)
 clean:
 	rm -rf $(BUILD)
 
--include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d)
+-include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/bin/*/*.d)
 
 .PHONY: all run replay coverage clean
 .SECONDARY:

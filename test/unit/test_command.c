@@ -55,16 +55,17 @@ static bool equals(const char *bytes, uint32_t length, const char *expected)
 
 static void test_header(void)
 {
-	struct entry_header header = {ENTRY_VERSION, ENTRY_NOOP, 0x1234, 0, 5, 6, 7, -8, 9}, back;
+	struct entry_header header = {ENTRY_VERSION, ENTRY_NOOP, 0x1234, 0, 5, 6, 7, -8, 9, 11}, back;
 	uint8_t bytes[ENTRY_HEADER_BYTES + 1] = {0};
 	struct paxos_entry entry = {bytes, ENTRY_HEADER_BYTES};
 
 	entry_encode_header(bytes, &header);
 	ok(entry_decode_header(&entry, &back), "a header decodes");
 	ok(back.version == 1 && back.kind == ENTRY_NOOP && back.features == 0x1234 && back.session == 5 &&
-		   back.number == 6 && back.stamp == 7 && back.origin_time_us == -8 && back.node_id == 9,
+		   back.number == 6 && back.stamp == 7 && back.origin_time_us == -8 && back.node_id == 9 &&
+		   back.role_tag == 11,
 	   "with every field");
-	ok(bytes[2] == 0x34 && bytes[3] == 0x12 && bytes[8] == 5 && bytes[40] == 9,
+	ok(bytes[2] == 0x34 && bytes[3] == 0x12 && bytes[8] == 5 && bytes[40] == 9 && bytes[44] == 11,
 	   "little-endian, where documented");
 	entry_set_number(bytes, UINT64_C(0x0102030405060708), 10);
 	ok(entry_decode_header(&entry, &back) && back.session == UINT64_C(0x0102030405060708) &&
@@ -183,7 +184,7 @@ static void test_unknown(void)
 	expect_byte(0, 0, DECODE_UNKNOWN, "version 0");
 	expect_byte(2, 1, DECODE_UNKNOWN, "feature bit 0");
 	expect_byte(3, 0x80, DECODE_UNKNOWN, "feature bit 15");
-	expect_byte(44, 1, DECODE_UNKNOWN, "a field where zero is");
+	expect_byte(44, 1, DECODE_OK, "a role tag");
 	expect_byte(1, 0, DECODE_UNKNOWN, "entry kind 0");
 	expect_byte(1, 6, DECODE_UNKNOWN, "entry kind 6");
 	expect_byte(1, ENTRY_STOP_SIGN, DECODE_UNKNOWN, "a stop sign");

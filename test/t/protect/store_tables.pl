@@ -59,8 +59,10 @@ CREATE OPERATOR public.= (LEFTARG = text, RIGHTARG = text, FUNCTION = public.tra
 CREATE DOMAIN public.text AS pg_catalog.text CHECK (VALUE IS NULL);
 SQL
 works('SET ROLE boss; SET search_path = public, pg_catalog; CREATE EXTENSION paxoskv', '... creates the extension');
-is($cluster->query(1, <<'SQL'), '0|0|0', '... of which others get nothing');
-SELECT count(*) FILTER (WHERE classid = 'pg_proc'::regclass AND has_function_privilege('loader', objid, 'EXECUTE')),
+my $self_checking = 'paxos_archive_drop paxos_archive_read paxos_archive_report paxos_backup';
+is($cluster->query(1, <<'SQL'), "$self_checking|0|0", '... of which others get only the functions that check the role themselves');
+SELECT string_agg(objid::regproc::text, ' ' ORDER BY objid::regproc::text)
+		FILTER (WHERE classid = 'pg_proc'::regclass AND has_function_privilege('loader', objid, 'EXECUTE')),
 	count(*) FILTER (WHERE classid = 'pg_class'::regclass AND has_any_column_privilege('loader', objid, 'SELECT, INSERT, UPDATE')),
 	count(*) FILTER (WHERE classid = 'pg_namespace'::regclass AND has_schema_privilege('loader', objid, 'USAGE, CREATE'))
 FROM pg_depend WHERE deptype = 'e' AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'paxoskv')
