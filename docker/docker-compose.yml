@@ -3,6 +3,7 @@
 #   docker compose up -d --build                        start three nodes
 #   COMPOSE_PROFILES=five docker compose up -d --build  start five; to grow an existing cluster, use make compose instead,
 #                                                       or call paxos_set_nodes() afterwards
+#   COMPOSE_PROFILES=archive docker compose up -d       also archive continuously into the volume "archive"
 #   docker exec -it paxoskv-node1 psql                  run psql on a node
 #   docker compose down                                 stop the cluster and keep its data (--volumes deletes it); with five
 #                                                       nodes, set COMPOSE_PROFILES=five here too
@@ -114,6 +115,34 @@ services:
       clients: {aliases: [db]}
       peers: {aliases: [node5.peers]}
 
+  # The command is passed to paxosctl, so "docker compose run --rm archiver restore ..." works too.
+  archiver:
+    image: ${PAXOSKV_IMAGE:-paxoskv}:${PAXOSKV_DOCKER_MAJOR:-17}
+    build: *build
+    container_name: ${COMPOSE_PROJECT_NAME:-paxoskv}-archiver
+    profiles: [archive]
+    # It exits if the cluster is not available yet.
+    restart: unless-stopped
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        [ -n "$$PGPASSWORD" ] || PGPASSWORD=$$(cat /run/paxoskv/password)
+        PGDATABASE=$${PGDATABASE:-$$PGUSER} exec paxosctl "$$@"
+      - archiver
+    command:
+      - archive
+      - /var/lib/paxoskv/archive
+      - --backup-every=${PAXOSKV_ARCHIVE_BACKUP_EVERY:-1d}
+      - --retain=${PAXOSKV_ARCHIVE_RETAIN:-7d}
+    environment:
+      PGHOST: node1,node2,node3
+      PGUSER: ${POSTGRES_USER:-postgres}
+      PGDATABASE: ${POSTGRES_DB:-}
+      PGPASSWORD: ${POSTGRES_PASSWORD:-}
+    volumes: ["archive:/var/lib/paxoskv", "shared:/run/paxoskv:ro"]
+    networks: [clients]
+
 # The nodes talk to each other on a separate network with no external access.
 networks:
   clients:
@@ -123,6 +152,7 @@ networks:
 # The volume "shared" holds the nodes' secret, the CA, the superuser password and the list of initial members.
 volumes:
   shared:
+  archive:
   node1-data:
   node1-log:
   node2-data:

@@ -145,6 +145,24 @@ groups:
           summary: 'Replay on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} is lagging by {{ $value }} slots, which would delay a failover to it'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#replay-is-lagging-or-has-stopped
 
+      # The newest time counts, because a node that is down or lagging has not seen the latest report.
+      - alert: PaxoskvArchiveStalled
+        expr: time() - max by (cluster_name, archive) (paxoskv_archive_report_timestamp_seconds) > 120
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Archive {{ $labels.archive }} of cluster {{ $labels.cluster_name }} has not advanced for {{ $value | humanizeDuration }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#archiving-has-stalled
+
+      # The limit is twice the default of --backup-every.
+      - alert: PaxoskvBackupOld
+        expr: time() - max by (cluster_name, archive) (paxoskv_archive_backup_timestamp_seconds) > 2 * 86400
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Archive {{ $labels.archive }} of cluster {{ $labels.cluster_name }} has no base backup from the last two days'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#the-last-base-backup-is-old
+
       - alert: PaxoskvElections
         expr: sum by (cluster_name) (increase(paxoskv_node_elections_total[10m])) > 20
         for: 5m

@@ -149,6 +149,20 @@ paxoskv_transfer:
     - failed_total: {usage: COUNTER, description: "Failed snapshot transfers"}
     - bytes_total: {usage: COUNTER, description: "Snapshot bytes transferred"}
 
+paxoskv_archive:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS archive,
+      lag_slots, extract(epoch FROM reported_at) AS report_timestamp_seconds,
+      coalesce(extract(epoch FROM last_backup_at), 0) AS backup_timestamp_seconds
+    FROM paxoskv.archives
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - archive: {usage: LABEL, description: "Name of the archive"}
+    - lag_slots: {usage: GAUGE, description: "Slots applied beyond the archiver's last reported position"}
+    - report_timestamp_seconds: {usage: GAUGE, description: "Time of the archiver's last report"}
+    - backup_timestamp_seconds: {usage: GAUGE, description: "Time of the newest base backup, or 0 if there is none"}
+
 paxoskv_kv:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,

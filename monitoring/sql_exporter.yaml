@@ -119,6 +119,15 @@ jobs:
           SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, role AS direction,
             done AS done_total, failed AS failed_total, bytes AS bytes_total
           FROM paxoskv.stat_transfers
+      - name: paxoskv_archive
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, archive]
+        values: [lag_slots, report_timestamp_seconds, backup_timestamp_seconds]
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS archive,
+            lag_slots, extract(epoch FROM reported_at) AS report_timestamp_seconds,
+            coalesce(extract(epoch FROM last_backup_at), 0) AS backup_timestamp_seconds
+          FROM paxoskv.archives
       - name: paxoskv_kv
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id]

@@ -36,6 +36,8 @@ replay_blocked:
   fires: [PaxoskvReplayLag]
 replay_stopped:
   fires: [PaxoskvReplayStopped, PaxoskvNoPrimary]
+archives_fail:
+  fires: [PaxoskvArchiveStalled, PaxoskvBackupOld]
 # the alert looks back for ten minutes
 leaders_stall:
   fires: [PaxoskvElections]
@@ -61,6 +63,16 @@ primary_dead:
     - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="2"}', values: '0+60x15'}
     - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="1"}', values: '1x15'}
     - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="2"}', values: '0x15'}
+
+# Node 2 has old times of a healthy archive.
+archive_seen_late:
+  fires: []
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_archive_report_timestamp_seconds{cluster_name="a", node_id="1", archive="x"}', values: '0+60x15'}
+    - {series: 'paxoskv_archive_report_timestamp_seconds{cluster_name="a", node_id="2", archive="x"}', values: '0x15'}
+    - {series: 'paxoskv_archive_backup_timestamp_seconds{cluster_name="a", node_id="1", archive="x"}', values: '-90000x15'}
+    - {series: 'paxoskv_archive_backup_timestamp_seconds{cluster_name="a", node_id="2", archive="x"}', values: '-180000x15'}
 
 # two of three disks, which are those of log and data at once
 shared_disks_full:

@@ -28,6 +28,13 @@ stack_run()
 	stack_pids+=($!)
 }
 
+# start_archiver NAME: archives through node 1 into $stack/NAME
+start_archiver()
+{
+	# shellcheck disable=SC2016
+	stack_run "archiver.$1" bash -c 'eval "$1" && exec paxosctl archive "$2" --name "$3"' - "$("$top/tools/cluster" env 1)" "$stack/$1" "$1"
+}
+
 start_exporters()
 {
 	local id sockets=$1

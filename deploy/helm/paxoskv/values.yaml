@@ -50,6 +50,23 @@ storage:
   log:
     size: 5Gi
     storageClass: ""
+  # Used only if archive.enabled is true.
+  archive:
+    size: 50Gi
+    storageClass: ""
+
+# Continuous archiving, by one pod with a volume of its own; see docs/operating/backup.md.
+archive:
+  enabled: false
+  # The time between base backups, and how far back a restore must be possible.
+  backupEvery: 1d
+  retain: 7d
+  # A PersistentVolumeClaim to use instead of creating one.
+  existingClaim: ""
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
 
 # required: one pod per machine, so that a single machine failure cannot take out a majority.
 # preferred: pods may share a machine, for test clusters.

@@ -12,6 +12,12 @@ app.kubernetes.io/name: paxoskv
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* The nodes' Services, disruption budget and anti-affinity must not select the archiver. */}}
+{{- define "paxoskv.archiverSelector" -}}
+app.kubernetes.io/name: paxoskv-archiver
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
 {{- define "paxoskv.secret" -}}
 {{- .Values.secret.existing | default (include "paxoskv.name" .) -}}
 {{- end -}}

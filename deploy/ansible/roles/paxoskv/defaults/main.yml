@@ -37,6 +37,13 @@ paxoskv_clients: []
 # each other's PostgreSQL port at paxoskv_address.
 paxoskv_relay_roles: []
 
+# The inventory name of the server that archives continuously, as the service paxoskv-archive.  If empty, none does.
+paxoskv_archive_host: ""
+paxoskv_archive_directory: /var/backups/paxoskv
+# The time between base backups, and how far back a restore must be possible.
+paxoskv_archive_backup_every: 1d
+paxoskv_archive_retain: 7d
+
 # Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120
 

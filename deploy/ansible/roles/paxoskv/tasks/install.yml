@@ -99,6 +99,7 @@
     policy_rc_d: 101
   environment:
     NEEDRESTART_SUSPEND: "1"
+  register: paxoskv_installed
 
 - name: Install the role's helper script
   ansible.builtin.copy:

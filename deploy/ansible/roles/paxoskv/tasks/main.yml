@@ -1,4 +1,12 @@
 ---
+# Otherwise a misspelled name would silently turn archiving off.
+- name: Check that the archiver's server is in the cluster
+  ansible.builtin.assert:
+    that: paxoskv_archive_host in groups[paxoskv_group] | default([inventory_hostname])
+    fail_msg: paxoskv_archive_host is "{{ paxoskv_archive_host }}", which is not in group {{ paxoskv_group }}
+    quiet: true
+  when: paxoskv_archive_host | length > 0
+
 - name: Install PostgreSQL and paxoskv
   ansible.builtin.import_tasks: install.yml
 
@@ -25,3 +33,6 @@
 
 - name: Form the cluster
   ansible.builtin.import_tasks: form.yml
+
+- name: Set up archiving
+  ansible.builtin.import_tasks: archive.yml
