@@ -7,9 +7,13 @@
 #include "backup_contents.h"
 #include "connection.h"
 
-/* Startup options for a session that streams a backup: no timeout may end it, and it stays on the node that it has reached. */
+/*
+ * Startup options for a session that streams a backup: no timeout may end it, and it stays on the node that it has reached.  On a
+ * secondary that makes it read-only by default, but the archiver must write its reports.
+ */
 #define STREAMING_OPTIONS                                                                                    \
-	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off"
+	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off "                  \
+	"-c default_transaction_read_only=off"
 
 /* Copies a backup into the writer, verifying it on the way.  Returns false if it has reported an error. */
 bool backup_download(struct connection *connection, const struct arguments *arguments,

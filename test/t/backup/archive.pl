@@ -73,7 +73,7 @@ $archiver->{handle}->finish;
 is(scalar files('partial'), 1, 'a killed archiver leaves a partial file');
 $old->as_app(q{ALTER TABLE accounts ADD COLUMN note text DEFAULT 'none'; CREATE INDEX ON accounts (balance)});
 write_rounds();
-$archiver = $ctl->start('archive', $directory);
+$archiver = PaxosKV::Ctl->new($old, $old->secondaries)->start('archive', $directory);
 wait_until_archived();
 
 my $lost = $old->primary;
@@ -104,6 +104,7 @@ is(scalar(() = search('--prefix', 'rou') =~ /\|put\|default\|round\|/g), scalar 
 $archiver->{handle}->signal('TERM');
 ($status, $out, $err) = PaxosKV::Ctl::finish($archiver);
 is($status . files('partial'), '00', 'SIGTERM finishes the current file') or diag($err);
+unlike($err, qr/read-only/, 'the archiver can report through a secondary');
 is(scalar files('pxb'), 2, 'neither the restart nor the failover needed a base backup') or diag($err);
 is(($ctl->run('drop-archive', 'default'))[0], 0, 'drop-archive');
 is(($ctl->run('drop-archive', 'default'))[0], 1, '... of one that does not exist');
