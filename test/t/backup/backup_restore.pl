@@ -99,6 +99,7 @@ for my $id ($new->ids)
 }
 ($status, $out, $err) = $ctl->run('restore', '--cancel');
 is($status, 0, '--cancel reopens it') or diag($err);
+$new->wait_until_formed;    # the command returns as soon as one node has opened
 $new->put(1, 'a', 'b');
 $new->query(2, q{SELECT paxos_delete('a')});
 
