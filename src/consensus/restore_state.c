@@ -14,7 +14,7 @@ struct RestoreWatch
 	uint64 next_slot;     /* the log has no command between the jump and this slot */
 };
 
-/* Who has the restored state, as far as this node has heard. */
+/* Counts of the nodes that have the restored state, according to the peers' latest status messages. */
 typedef struct Census
 {
 	uint32 voters;

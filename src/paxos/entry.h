@@ -96,7 +96,7 @@ static inline bool entry_is_numbered(uint8_t kind)
 /* X2: what numbering changes in the header. */
 void entry_set_number(uint8_t *bytes, uint64_t session, uint64_t number);
 
-/* A role's name reduced to 32 bits, never 0.  No decision depends on it; it only tells people who has written what. */
+/* Returns a nonzero 32-bit hash of a role's name.  It only identifies the author of a command; apply never depends on it. */
 uint32_t entry_role_tag(const char *name);
 void entry_set_role_tag(uint8_t *bytes, uint32_t tag);
 

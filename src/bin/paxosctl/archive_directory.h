@@ -70,7 +70,7 @@ enum visit
 typedef enum visit (*entry_visitor)(void *context, uint64_t revision, const struct paxos_entry *entry);
 
 /*
- * Visits the entries in order, from revision "first" up to the next gap.  If "first" is 0, it visits all that there are.  Unless
+ * Visits the entries in order, from revision "first" up to the next gap.  If "first" is 0, it visits every entry and skips gaps.  Unless
  * cluster_id is NULL, a file of another cluster is an error.
  */
 enum visit archive_walk(const struct archive *archive, const char *cluster_id, uint64_t first,

@@ -21,7 +21,6 @@
 #include "say.h"
 #include "times.h"
 
-#define TEXT_OID 25
 #define DEFAULT_LIMIT "100"
 /* Unless --long is given. */
 #define VALUE_BYTES_MAX 80
@@ -358,21 +357,10 @@ static PGresult *read_roles(struct session *session, const struct arguments *arg
 	return roles;
 }
 
-static PGresult *make_result(void)
-{
-	static const char *const names[] = {"revision",  "time",   "node_id", "role",
-										"operation", "target", "key",     "value"};
-	PGresAttDesc columns[sizeof names / sizeof names[0]];
-	PGresult *result = require_memory(PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK));
-
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-		columns[i] = (PGresAttDesc){.name = (char *) names[i], .typid = TEXT_OID};
-	PQsetResultAttrs(result, sizeof names / sizeof names[0], columns);
-	return result;
-}
-
 enum exit_status search_archive(struct session *session, const struct arguments *arguments)
 {
+	static const char *const columns[] = {"revision",  "time",   "node_id", "role",
+										  "operation", "target", "key",     "value"};
 	const char *limit =
 		arguments->option[OPTION_LIMIT] != NULL ? arguments->option[OPTION_LIMIT] : DEFAULT_LIMIT;
 	const char *from = arguments->count > 0 ? arguments->words[0] : "0";
@@ -383,7 +371,7 @@ enum exit_status search_archive(struct session *session, const struct arguments 
 	if (!check_number(limit, "--limit") || !check_number(from, "a revision"))
 		return EXIT_NOT_DONE;
 	search.limit = strtoll(limit, NULL, 10) > INT32_MAX ? INT32_MAX : (int) strtoll(limit, NULL, 10);
-	search.found = make_result();
+	search.found = make_text_result(columns, sizeof columns / sizeof columns[0]);
 	if (archive_scan(&archive, arguments->option[OPTION_ARCHIVE]))
 	{
 		search.roles = read_roles(session, arguments);

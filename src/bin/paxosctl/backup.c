@@ -19,9 +19,8 @@
 #include "terminal.h"
 #include "times.h"
 
-#define TEXT_OID 25
-
-char *hash_text(struct state_hash hash)
+/* Returns 32 hexadecimal digits, as paxos_status() shows them.  The caller frees the result. */
+static char *hash_text(struct state_hash hash)
 {
 	return format_text("%016" PRIx64 "%016" PRIx64, hash.high, hash.low);
 }
@@ -141,10 +140,8 @@ static void add_line(PGresult *table, const char *name, char *value)
 static void print_contents(struct session *session, const struct arguments *arguments,
 						   const struct contents *contents)
 {
-	PGresAttDesc columns[] = {{.name = "item", .typid = TEXT_OID}, {.name = "value", .typid = TEXT_OID}};
-	PGresult *table = require_memory(PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK));
+	PGresult *table = make_text_result((const char *[]){"item", "value"}, 2);
 
-	PQsetResultAttrs(table, 2, columns);
 	add_line(table, "revision", format_text("%" PRIu64, contents->header.slot));
 	add_line(table, "state_hash", hash_text(contents->header.hash));
 	for (int i = 0; i + 1 < contents->manifest.count; i += 2)

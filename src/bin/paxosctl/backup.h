@@ -19,7 +19,4 @@
 bool backup_download(struct connection *connection, const struct arguments *arguments,
 					 struct file_writer *writer, struct contents *contents);
 
-/* Returns 32 hexadecimal digits, as paxos_status() shows them.  The caller frees the result. */
-char *hash_text(struct state_hash hash);
-
 #endif /* BACKUP_H */

@@ -3,6 +3,7 @@
  */
 #include "postgres_fe.h"
 
+#include "catalog/pg_type_d.h"
 #include "fe_utils/print.h"
 
 #include "json.h"
@@ -121,6 +122,18 @@ void table_end(struct table *table, const PGresult *rows)
 	if (rows != NULL)
 		print_rows(table, rows, true);
 	free(table);
+}
+
+PGresult *make_text_result(const char *const *names, int count)
+{
+	PGresAttDesc *columns = resize(NULL, (size_t) count * sizeof *columns);
+	PGresult *result = require_memory(PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK));
+
+	for (int i = 0; i < count; i++)
+		columns[i] = (PGresAttDesc){.name = (char *) names[i], .typid = TEXTOID};
+	PQsetResultAttrs(result, count, columns);
+	free(columns);
+	return result;
 }
 
 void print_table(const struct arguments *arguments, const struct connection *connection, const PGresult *rows)

@@ -29,6 +29,9 @@ void table_add_whole(struct table *table, const PGresult *rows);
 /* Prints these, and what a table ends with, and frees it.  NULL: it was broken off. */
 void table_end(struct table *table, const PGresult *rows);
 
+/* Returns a result with these text columns and no rows, for a table that does not come from a server. */
+PGresult *make_text_result(const char *const *names, int count);
+
 /* All of a result at once. */
 void print_table(const struct arguments *arguments, const struct connection *connection,
 				 const PGresult *rows);
