@@ -1327,7 +1327,7 @@ GRANT SELECT ON paxoskv.leases, paxoskv.locks TO pg_monitor;
 
 -- As with PostgreSQL's own replication functions, everybody may call these, and they check the role's attributes: a backup has
 -- every row and password verifier, so GRANT ON ALL FUNCTIONS must not give access to it.
-CREATE FUNCTION @extschema@.paxos_backup(consistency text DEFAULT NULL)
+CREATE FUNCTION @extschema@.paxos_backup(consistency text DEFAULT NULL, fast boolean DEFAULT false)
 RETURNS SETOF bytea
 AS 'MODULE_PATHNAME', 'paxos_backup'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1373,7 +1373,7 @@ FROM paxoskv.kv AS k, paxoskv.state AS s
 WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
 	AND k.key OPERATOR(pg_catalog.~>=~) 'archive/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'archive0'::pg_catalog.text;
 
-COMMENT ON FUNCTION @extschema@.paxos_backup(text) IS 'streams a backup of all replicated data; called by paxosctl backup';
+COMMENT ON FUNCTION @extschema@.paxos_backup(text, boolean) IS 'streams a backup of all replicated data; called by paxosctl backup';
 COMMENT ON FUNCTION @extschema@.paxos_archive_read(bigint) IS 'returns chosen log entries, encoded; called by paxosctl archive';
 COMMENT ON FUNCTION @extschema@.paxos_archive_report(text, bigint, timestamptz) IS
 	'records how far an archive has come, so that all nodes keep the rest of the log; called by paxosctl archive';

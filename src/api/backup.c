@@ -71,7 +71,7 @@ Datum paxos_backup(PG_FUNCTION_ARGS)
 		(void) client_wait_for_read(sql_consistency_argument(fcinfo, 0));
 		call = SRF_FIRSTCALL_INIT();
 		context = MemoryContextSwitchTo(call->multi_call_memory_ctx);
-		call->user_fctx = job_start(false);
+		call->user_fctx = job_start(!PG_ARGISNULL(1) && PG_GETARG_BOOL(1) ? JOB_FAST_BACKUP : JOB_BACKUP);
 		MemoryContextSwitchTo(context);
 	}
 	call = SRF_PERCALL_SETUP();
@@ -163,7 +163,7 @@ Datum paxos_restore_begin(PG_FUNCTION_ARGS)
 	manifest_check(manifest.data, manifest.length);
 	slot = restore_prepare(revision_argument(fcinfo, 1));
 	context = MemoryContextSwitchTo(TopTransactionContext);
-	restore = job_start(true);
+	restore = job_start(JOB_RESTORE);
 	MemoryContextRegisterResetCallback(TopTransactionContext, &callback);
 	MemoryContextSwitchTo(context);
 	PG_RETURN_INT64((int64) slot);

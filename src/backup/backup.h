@@ -3,6 +3,7 @@
  *
  *	 job.c			the worker of a backup or restore, and the pipe to it
  *	 dump.c			the backup worker: a manifest, and then a snapshot
+ *	 throttle.c		pauses it while clients need the CPUs
  *	 manifest.c		what a backup says about its origin, and whether this server can restore it
  *	 prepare.c		closes an empty cluster for a restore
  *	 restore.c		the restore worker: loads the snapshot, and replays the archived log
@@ -28,6 +29,13 @@
 extern StringInfo manifest_make(const List *relations);
 /* Raises an error if it is already known that the backup cannot be restored on this server. */
 extern void manifest_check(const char *payload, uint32 length);
+/* For a restore that would take the privileges of the role that is running it. */
+pg_noreturn extern void manifest_refuse_role(const char *name);
+
+/* ---- throttle.c */
+
+/* Called after each chunk.  It may sleep. */
+extern void throttle_backup(void);
 
 /* ---- prepare.c */
 
@@ -38,6 +46,8 @@ extern uint64 restore_prepare(uint64 revision);
 
 /* Returns the keys in which this cluster has declared its members and archives, as a list of puts in TopMemoryContext. */
 extern List *takeover_save_own_keys(const struct paxos_config *config);
+/* Durably creates RESTORE_MARKER_FILE, which keeps those keys for a restore that has to be repeated. */
+extern void takeover_create_marker(const List *own_keys);
 /* Turns the restored state into this cluster's state at the base of its configuration. */
 extern void takeover_state(ApplyState *state, const struct paxos_config *config, const List *own_keys);
 

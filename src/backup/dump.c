@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include <sys/resource.h>
-
 #include "storage/ipc.h"
 #include "utils/snapmgr.h"
 
@@ -14,12 +12,11 @@
 #include "catalog/replay_queue.h"
 #include "replicated/ddl_execute.h"
 #include "replicated/primary/snapshot.h"
+#include "replicated/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
 #include "snapshot/send.h"
 
-/* On a busy machine, clients get the CPU first. */
-#define NICENESS 10
 /* More could take the background workers that the node needs for snapshots. */
 #define BACKUPS_MAX 2
 
@@ -29,6 +26,8 @@ static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload
 
 	snapshot_put_chunk(header, kind, table, payload, length);
 	job_write(header, sizeof(header), payload, length);
+	if (job_kind() != JOB_FAST_BACKUP)
+		throttle_backup();
 }
 
 /* The rows of an adopted schema are not in the queue, so the backup would lack them (M8). */
@@ -58,6 +57,21 @@ static void count_in(void)
 						errhint("Retry later, or use another node.")));
 }
 
+/* Nobody retries a backup, so unlike a node's snapshot it locks the multi-writer tables from the start.  Returns them. */
+static List *push_snapshot(void)
+{
+	for (;;)
+	{
+		List *tables;
+
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (replicated_fix_contents(&tables))
+			return tables;
+		PopActiveSnapshot();
+		ddl_unlock_tables(tables);
+	}
+}
+
 static JobResult make_backup(void)
 {
 	List *relations;
@@ -65,11 +79,9 @@ static JobResult make_backup(void)
 	StringInfo manifest;
 
 	count_in();
-	(void) setpriority(PRIO_PROCESS, 0, Max(getpriority(PRIO_PROCESS, 0), NICENESS));
 	worker_begin_transaction("making a backup");
 	relations = primary_snapshot_lock();
-	/* Locking these now makes most DDL wait.  The rest, such as CREATE TABLE, fails the backup with 40001 (W20). */
-	tables = ddl_lock_tables_and_push_snapshot();
+	tables = push_snapshot();
 	check_adoption();
 	manifest = manifest_make(list_concat_copy(relations, tables));
 	write_chunk(CHUNK_MANIFEST, 0, manifest->data, (uint64) manifest->len);
@@ -81,5 +93,5 @@ static JobResult make_backup(void)
 
 void paxoskv_backup_main(Datum arg)
 {
-	job_run(arg, false, make_backup);
+	job_run(arg, make_backup);
 }

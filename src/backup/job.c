@@ -24,9 +24,12 @@
 #define TEXT_BYTES 1024
 #define STALL_SECONDS 300
 
-/* The start of the shared segment; the queue follows.  The worker writes it, and the backend reads it after the worker's exit. */
+/* The start of the shared segment; the queue follows.  */
 typedef struct JobShared
 {
+	JobKind kind;
+	Oid user;
+	/* The worker writes the rest, and the backend reads it after the worker's exit. */
 	bool has_succeeded;
 	JobResult result;
 	int sqlstate; /* 0 unless it has raised an error */
@@ -38,7 +41,6 @@ typedef struct JobShared
 
 struct BackupJob
 {
-	bool restores;
 	dsm_segment *segment;
 	JobShared *shared;
 	shm_mq_handle *queue; /* NULL once detached */
@@ -62,17 +64,19 @@ static void end_job(void *argument)
 	dsm_detach(job->segment);
 }
 
-BackupJob *job_start(bool restores)
+BackupJob *job_start(JobKind kind)
 {
+	bool restores = kind == JOB_RESTORE;
 	BackupJob *job = palloc0(sizeof(*job));
 	shm_mq *queue;
 
-	job->restores = restores;
 	job->segment = dsm_create(MAXALIGN(sizeof(JobShared)) + QUEUE_BYTES, 0);
 	dsm_pin_mapping(job->segment);
 	job->cleanup = (MemoryContextCallback){.func = end_job, .arg = job};
 	MemoryContextRegisterResetCallback(CurrentMemoryContext, &job->cleanup);
 	job->shared = memset(dsm_segment_address(job->segment), 0, sizeof(JobShared));
+	job->shared->kind = kind;
+	job->shared->user = GetUserId();
 	queue = shm_mq_create(queue_of(job->shared), QUEUE_BYTES);
 	if (restores)
 		shm_mq_set_sender(queue, MyProc);
@@ -100,9 +104,13 @@ JobResult job_finish(BackupJob *job)
 	if (shared->has_succeeded)
 		return shared->result;
 	if (shared->sqlstate == 0)
-		ereport(ERROR, (errcode(ERRCODE_ADMIN_SHUTDOWN),
-						errmsg("the %s worker was terminated", job->restores ? "restore" : "backup"),
-						errhint("See the server log for the cause, and retry.")));
+		ereport(ERROR,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("the %s worker was terminated", shared->kind == JOB_RESTORE ? "restore" : "backup"),
+				 shared->kind != JOB_RESTORE
+					 ? errdetail("One possible cause is that it blocked the replay of DDL.")
+					 : 0,
+				 errhint("See the server log for the cause, and retry.")));
 	ereport(ERROR, (errcode(shared->sqlstate), errmsg_internal("%s", shared->message),
 					shared->detail[0] != '\0' ? errdetail_internal("%s", shared->detail) : 0,
 					shared->hint[0] != '\0' ? errhint("%s", shared->hint) : 0,
@@ -137,6 +145,17 @@ void job_send(BackupJob *job, const void *bytes, Size length)
 /* ---------------------------------------------------------------- in the worker */
 
 static shm_mq_handle *own_queue;
+static const JobShared *own_job;
+
+JobKind job_kind(void)
+{
+	return own_job->kind;
+}
+
+Oid job_user(void)
+{
+	return own_job->user;
+}
 
 void job_write(const void *head, Size head_length, const void *rest, Size rest_length)
 {
@@ -198,7 +217,7 @@ static void report_error(JobShared *shared)
 	shared->sqlstate = error->sqlerrcode;
 }
 
-static pg_noinline JobShared *attach(Datum argument, bool restores)
+static pg_noinline JobShared *attach(Datum argument)
 {
 	dsm_segment *segment = dsm_attach(DatumGetUInt32(argument));
 	JobShared *shared;
@@ -206,7 +225,8 @@ static pg_noinline JobShared *attach(Datum argument, bool restores)
 	if (segment == NULL) /* the backend has already given up */
 		proc_exit(0);
 	shared = dsm_segment_address(segment);
-	if (restores)
+	own_job = shared;
+	if (shared->kind == JOB_RESTORE)
 		shm_mq_set_receiver(queue_of(shared), MyProc);
 	else
 		shm_mq_set_sender(queue_of(shared), MyProc);
@@ -214,14 +234,14 @@ static pg_noinline JobShared *attach(Datum argument, bool restores)
 	return shared;
 }
 
-void job_run(Datum argument, bool restores, JobResult (*work)(void))
+void job_run(Datum argument, JobResult (*work)(void))
 {
 	static const WorkerSetting settings[] = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}};
 	JobShared *shared;
 
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	shared = attach(argument, restores);
+	shared = attach(argument);
 	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
 	worker_override_settings(settings, lengthof(settings));
 	PG_TRY();

@@ -10,6 +10,13 @@
 
 #include "base/state_hash.h"
 
+typedef enum JobKind
+{
+	JOB_BACKUP,
+	JOB_FAST_BACKUP, /* never throttled */
+	JOB_RESTORE
+} JobKind;
+
 /* What a restore has produced, before the old cluster's leases and membership were removed. */
 typedef struct JobResult
 {
@@ -22,7 +29,7 @@ typedef struct JobResult
 typedef struct BackupJob BackupJob;
 
 /* The job is canceled when the current memory context is reset or deleted. */
-extern BackupJob *job_start(bool restores);
+extern BackupJob *job_start(JobKind kind);
 /* Returns the worker's next message, or NULL after the last. */
 extern bytea *job_receive(BackupJob *job);
 extern void job_send(BackupJob *job, const void *bytes, Size length);
@@ -32,7 +39,10 @@ extern JobResult job_finish(BackupJob *job);
 /* ---- in the worker */
 
 /* Connects to the database, calls "work", and reports its result or error. */
-extern void job_run(Datum argument, bool restores, JobResult (*work)(void));
+extern void job_run(Datum argument, JobResult (*work)(void));
+extern JobKind job_kind(void);
+/* Returns the role that has started the job. */
+extern Oid job_user(void);
 /* Sends both parts as one message. */
 extern void job_write(const void *head, Size head_length, const void *rest, Size rest_length);
 /* Reads the backend's messages as one stream.  Its end is an error. */

@@ -144,6 +144,11 @@ static bool is_closed(void)
 	return pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_RESTORING || awaited_slot() != 0;
 }
 
+static bool awaits_majority(void)
+{
+	return pg_atomic_read_u32(&paxos_shared->backup.is_awaited) != 0 && awaited_slot() == 0;
+}
+
 static void pause_briefly(void)
 {
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
@@ -190,6 +195,8 @@ uint64 restore_prepare(uint64 revision)
 		pause_briefly();
 	if (!is_closed())
 		jump(revision);
+	for (deadline = request_deadline(); awaits_majority() && request_time_left(deadline) > 0;)
+		pause_briefly();
 	if ((slot = awaited_slot()) == 0)
 		client_refuse(REFUSED_COMMAND, ADMIT_RESTORING);
 	check_clock(slot, revision);

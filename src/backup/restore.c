@@ -11,7 +11,6 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -40,6 +39,7 @@ typedef struct Restore
 	ApplyState state;           /* that of the old cluster, until takeover_state() */
 	struct paxos_config config; /* this cluster's */
 	List *own_keys;
+	char *user_name; /* of job_user(), which the log may drop */
 	uint64 replayed; /* the replay queue has no transaction through this slot */
 	ApplyEntry entries[APPLY_BATCH_ENTRIES];
 	ApplyResult results[APPLY_BATCH_ENTRIES];
@@ -129,9 +129,8 @@ static void load_base(Restore *restore)
 	primary_snapshot_exclude_replay();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_still_awaited(restore);
-	/* After an interrupted restore, these keys are the backup's, even if they have this cluster's ID. */
-	if (access(RESTORE_MARKER_FILE, F_OK) != 0)
-		restore->own_keys = takeover_save_own_keys(&restore->config);
+	restore->user_name = MemoryContextStrdup(TopMemoryContext, GetUserNameFromId(job_user(), false));
+	restore->own_keys = takeover_save_own_keys(&restore->config);
 	*state = (ApplyState){.applied = header->slot,
 						  .hash = header->hash,
 						  .rows = (int64) header->rows,
@@ -158,6 +157,9 @@ static void replay_queue(Restore *restore)
 	replay_whole_queue(&restore->replayed);
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	advance_snapshot();
+	/* If this were committed, the client could neither finish the restore nor cancel it. */
+	if (!superuser_arg(job_user()))
+		manifest_refuse_role(restore->user_name);
 }
 
 /* ---------------------------------------------------------------- the archived log */
@@ -253,18 +255,6 @@ static void replay_chunk(Restore *restore, const uint8 *payload, uint64 length)
 	}
 }
 
-static void create_marker(void)
-{
-	int fd = OpenTransientFile(RESTORE_MARKER_FILE, O_WRONLY | O_CREAT);
-
-	if (fd < 0)
-		ereport(ERROR,
-				(errcode_for_file_access(), errmsg("could not create file \"%s\": %m", RESTORE_MARKER_FILE)));
-	CloseTransientFile(fd);
-	fsync_fname(RESTORE_MARKER_FILE, false);
-	fsync_fname(".", true);
-}
-
 /* Commits the base, and returns in a new transaction when the chunk after the log has been read. */
 static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *chunk, const uint8 *payload)
 {
@@ -272,7 +262,7 @@ static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *ch
 	MemoryContext context =
 		AllocSetContextCreate(TopMemoryContext, "paxoskv restore", ALLOCSET_DEFAULT_SIZES);
 
-	create_marker();
+	takeover_create_marker(restore->own_keys);
 	end_batch();
 	apply_override_settings();
 	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
@@ -345,5 +335,5 @@ static JobResult restore_backup(void)
 
 void paxoskv_restore_main(Datum arg)
 {
-	job_run(arg, true, restore_backup);
+	job_run(arg, restore_backup);
 }

@@ -5,6 +5,7 @@
 
 #include "access/xact.h"
 #include "executor/spi.h"
+#include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -15,6 +16,7 @@
 #include "client/deferred_writes.h"
 #include "command/leases.h"
 #include "replicated/primary/term.h"
+#include "shared/backup_board.h"
 #include "shared/settings.h"
 
 typedef struct Key
@@ -49,7 +51,53 @@ static List *keys_of(const char *partition)
 	return keys;
 }
 
-/* Such values begin with the cluster's ID (command/members.h).  An interrupted restore may have replaced them by foreign ones. */
+/* ---------------------------------------------------------------- this cluster's own keys */
+
+/* The file has the name and the value of each key, each with its terminating zero byte. */
+void takeover_create_marker(const List *own_keys)
+{
+	FILE *file = AllocateFile(RESTORE_MARKER_FILE ".tmp", PG_BINARY_W);
+	ListCell *cell;
+
+	foreach (cell, file != NULL ? own_keys : NIL)
+	{
+		const Key *key = lfirst(cell);
+
+		(void) fwrite(key->name, 1, strlen(key->name) + 1, file);
+		(void) fwrite(key->value, 1, strlen(key->value) + 1, file);
+	}
+	if (file == NULL || ferror(file) || FreeFile(file) != 0)
+		ereport(ERROR, (errcode_for_file_access(),
+						errmsg("could not write file \"%s\": %m", RESTORE_MARKER_FILE ".tmp")));
+	(void) durable_rename(RESTORE_MARKER_FILE ".tmp", RESTORE_MARKER_FILE, ERROR);
+}
+
+static char *read_string(FILE *file)
+{
+	StringInfo text = makeStringInfo();
+	int byte;
+
+	while ((byte = getc(file)) > 0)
+		appendStringInfoChar(text, (char) byte);
+	return byte == 0 ? text->data : NULL;
+}
+
+static List *keys_in_marker(void)
+{
+	FILE *file = AllocateFile(RESTORE_MARKER_FILE, PG_BINARY_R);
+	List *keys = NIL;
+	Key key = {0};
+
+	while (file != NULL && (key.name = read_string(file)) != NULL && (key.value = read_string(file)) != NULL)
+		keys = lappend(keys, memcpy(palloc(sizeof(key)), &key, sizeof(key)));
+	if (file == NULL || ferror(file))
+		ereport(ERROR,
+				(errcode_for_file_access(), errmsg("could not read file \"%s\": %m", RESTORE_MARKER_FILE)));
+	FreeFile(file);
+	return keys;
+}
+
+/* Their values begin with the cluster's ID (command/members.h).  After an interrupted restore, the table has the backup's keys. */
 List *takeover_save_own_keys(const struct paxos_config *config)
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
@@ -57,7 +105,7 @@ List *takeover_save_own_keys(const struct paxos_config *config)
 	List *own = NIL;
 	ListCell *cell;
 
-	foreach (cell, keys_of(MEMBERS_PARTITION))
+	foreach (cell, access(RESTORE_MARKER_FILE, F_OK) == 0 ? keys_in_marker() : keys_of(MEMBERS_PARTITION))
 		if (strncmp(((Key *) lfirst(cell))->value, id, strlen(id)) == 0)
 			own = lappend(own, lfirst(cell));
 	MemoryContextSwitchTo(context);

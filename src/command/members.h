@@ -121,7 +121,7 @@ enum plan_wait
 	WAIT_COPY,     /* it gets the rows */
 	WAIT_OTHERS,   /* G4: others are to vote first */
 	WAIT_MAJORITY, /* G5: too few would be left that answer */
-	WAIT_UPGRADE,  /* X7: a member's version knows no changes */
+	WAIT_UPGRADE,  /* X7: a member's version knows no changes, or the newcomer's is too old */
 	WAIT_ROOM      /* there are as many members as there can be */
 };
 

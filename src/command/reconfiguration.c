@@ -484,7 +484,7 @@ enum plan_wait plan_wait(const struct plan_view *view, uint32_t node_id)
 			return WAIT_CALL;
 		if (plan_step(view, &next))
 			return WAIT_STEP;
-		return plan_too_old(view) != 0 ? WAIT_UPGRADE : WAIT_ROOM;
+		return plan_too_old(view) != 0 || !find_newcomer(view, node_id)->able ? WAIT_UPGRADE : WAIT_ROOM;
 	}
 	if (!is_good(view, member))
 		return WAIT_COPY;

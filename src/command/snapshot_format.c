@@ -135,8 +135,8 @@ bool log_chunk_open(LogChunkReader *reader, const uint8_t *payload, uint64_t len
 	if (length <= LOG_CHUNK_HEAD_BYTES)
 		return false;
 	at = payload + LOG_CHUNK_HEAD_BYTES;
-	*reader = (LogChunkReader){get_u64(payload), at, payload + length};
-	while (at < reader->end)
+	*reader = (LogChunkReader){.slot = get_u64(payload), .next = at, .end = payload + length};
+	for (reader->end_slot = reader->slot; at < reader->end; reader->end_slot++)
 	{
 		struct paxos_entry entry;
 		struct entry_header header;

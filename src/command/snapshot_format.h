@@ -132,6 +132,7 @@ typedef struct LogChunkReader
 	uint64_t slot; /* of the next entry */
 	const uint8_t *next;
 	const uint8_t *end;
+	uint64_t end_slot; /* the one after the last entry */
 } LogChunkReader;
 
 #define LOG_CHUNK_HEAD_BYTES 8

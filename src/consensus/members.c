@@ -342,7 +342,8 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 					 absent[0] != '\0' ? ": " : "", absent);
 			break;
 		case WAIT_UPGRADE:
-			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u", plan_too_old(view));
+			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u",
+					 plan_too_old(view) != 0 ? plan_too_old(view) : wait->node_id);
 			break;
 		case WAIT_ROOM:
 			snprintf(wait->text, sizeof(wait->text), "a free place: a cluster can have at most %d nodes",

@@ -68,7 +68,7 @@ static Census take_census(const ConsensusWorker *consensus)
 }
 
 /* A command, or a trimmed log, proves that a restore has finished, even if this node has lost its database since. */
-static bool may_load(ConsensusWorker *consensus, const Census *census)
+static bool is_restorer(ConsensusWorker *consensus, const Census *census)
 {
 	struct RestoreWatch *watch = consensus->restore;
 	uint64 base = consensus->config.base.slot;
@@ -88,7 +88,8 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	uint64 base = consensus->config.base.slot;
 	bool is_pending = false;
 	bool lacks_state;
-	Census census;
+	bool restores;
+	Census census = {0};
 
 	if (consensus->core == NULL || consensus->status.epoch != consensus->config.epoch)
 		return consensus->admission == ADMIT_RESTORING;
@@ -104,14 +105,23 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	if (pg_atomic_read_u32(&board->lacks_state) != 0 && !lacks_state)
 		(void) unlink(RESTORE_MARKER_FILE);
 	pg_atomic_write_u32(&board->lacks_state, lacks_state);
-	pg_atomic_write_u64(&board->awaited_slot, is_pending && may_load(consensus, &census) ? base : 0);
+	restores = is_pending && is_restorer(consensus, &census);
+	pg_atomic_write_u32(&board->is_awaited, restores);
+	/* Without a command since, only the other nodes can tell a restorer that has lost its database that they have the state. */
+	pg_atomic_write_u64(&board->awaited_slot,
+						restores && census.voters_without > census.voters / 2 ? base : 0);
 	return is_pending;
 }
 
 void restore_describe(ConsensusWorker *consensus, char *text, size_t size)
 {
-	if (take_census(consensus).somebody_has_it)
+	Census census = take_census(consensus);
+
+	if (census.somebody_has_it)
 		strlcpy(text, "A backup has been restored, and is being copied to a majority of the nodes.", size);
+	else if (census.voters_without <= census.voters / 2)
+		strlcpy(text, "The cluster was closed for a restore, and this node has not heard from a majority.",
+				size);
 	else
 		snprintf(text, size, "The cluster is waiting for a backup to be restored on node %u.",
 				 config_restorer(&consensus->config));

@@ -17,14 +17,19 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_policy.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_trigger.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "catalog/store_tables.h"
 #include "client/client.h"
 #include "protect/protect.h"
+#include "replicated/primary/objects.h"
 
 /* ---------------------------------------------------------------- what may be adjusted */
 
@@ -218,6 +223,39 @@ static void check_owned(ObjectAccessType access, Oid catalog, Oid object)
 	}
 }
 
+/*
+ * An overload with default arguments would make every call of a backup function ambiguous, and so stop backups, archiving, and the
+ * restore of any archive that contains it.  Older functions stay open to overloading, because released versions allowed it.
+ */
+static void check_function_name(Oid function)
+{
+	static const char *const reserved[] = {
+		"paxos_backup",        "paxos_archive_read",  "paxos_archive_report", "paxos_archive_drop",
+		"paxos_restore_begin", "paxos_restore_write", "paxos_restore_finish"};
+	Relation catalog = table_open(ProcedureRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	ScanKeyInit(&key, Anum_pg_proc_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(function));
+	scan = systable_beginscan(catalog, ProcedureOidIndexId, true, SnapshotSelf, 1, &key);
+	tuple = systable_getnext(scan);
+	for (int i = 0; HeapTupleIsValid(tuple) && i < (int) lengthof(reserved); i++)
+	{
+		Form_pg_proc row = (Form_pg_proc) GETSTRUCT(tuple);
+		Oid extension;
+
+		if (strcmp(NameStr(row->proname), reserved[i]) == 0 &&
+			OidIsValid(extension = get_extension_oid(PAXOSKV_EXTENSION, true)) &&
+			row->pronamespace == extension_schema(extension))
+			ereport(ERROR, (errcode(ERRCODE_RESERVED_NAME),
+							errmsg("function name \"%s\" is reserved in the schema of paxoskv", reserved[i]),
+							errhint("Choose another name or schema.")));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
 void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
 	/* ALTER TABLE, which could drop a part of one, is refused before it runs. */
@@ -229,6 +267,8 @@ void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, 
 		!(catalog == NamespaceRelationId &&
 		  waiver.adjusting != NULL)) /* REASSIGN OWNED: rights are each node's own */
 		protect_check_replicated(catalog, object);
+	if (catalog == ProcedureRelationId && access != OAT_DROP && !superuser())
+		check_function_name(object);
 	if (catalog == InheritsRelationId)
 		check_inheritance(object, argument);
 	else if (catalog != RelationRelationId)

@@ -18,6 +18,11 @@ typedef void (*ChunkWriter)(SnapshotChunkKind kind, uint8 table, const void *pay
 
 /* Returns the oldest snapshot format that can carry the tables. */
 extern uint32 replicated_snapshot_version(void);
+/*
+ * Locks the tables and reads the sequences, after which DDL cannot fail the snapshot.  Returns false if DDL has come first (W20).
+ * replicated_send() calls this if its caller has not.
+ */
+extern bool replicated_fix_contents(List **tables);
 extern void replicated_send(ChunkWriter writer);
 
 /* ---- snapshot_load.c */

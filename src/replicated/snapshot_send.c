@@ -21,6 +21,14 @@
 /* A process sends only one snapshot. */
 static ChunkWriter send_chunk;
 
+/* What the MVCC snapshot does not cover, because it is read from the current catalogs or from sequences. */
+static struct
+{
+	bool is_fixed;
+	List *tables;    /* locked */
+	List *positions; /* the payload of a CHUNK_SEQUENCE for each sequence */
+} contents;
+
 static void append_number(StringInfo to, uint64 number)
 {
 	uint8 bytes[8];
@@ -110,18 +118,13 @@ static void send_rows(ReplicatedTable *table)
 	pfree(chunk.data);
 }
 
-/* Sequences are not versioned by MVCC.  They are read first, before later DDL can rename or restart one. */
-static StringInfoData *read_sequences(const List *sequences)
+static StringInfo read_position(Oid sequence)
 {
-	StringInfoData *chunks = palloc(list_length(sequences) * sizeof(StringInfoData));
+	StringInfo chunk = makeStringInfo();
 
-	for (int i = 0; i < list_length(sequences); i++)
-	{
-		initStringInfo(&chunks[i]);
-		append_number(&chunks[i], (uint64) sequence_next(list_nth_oid(sequences, i)));
-		appendStringInfoString(&chunks[i], get_rel_name(list_nth_oid(sequences, i)));
-	}
-	return chunks;
+	append_number(chunk, (uint64) sequence_next(sequence));
+	appendStringInfoString(chunk, get_rel_name(sequence));
+	return chunk;
 }
 
 static void send_writes(const char *bytes, uint32 length)
@@ -138,27 +141,37 @@ uint32 replicated_snapshot_version(void)
 	return is_format_2 ? SNAPSHOT_VERSION_WITH_FORMAT_2 : SNAPSHOT_VERSION_WITH_TABLES;
 }
 
+bool replicated_fix_contents(List **tables)
+{
+	ListCell *cell;
+
+	/* The sequences are read first, so that the check for DDL also detects one that was renamed or restarted meanwhile. */
+	contents.positions = NIL;
+	if (replicated_snapshot_version() == SNAPSHOT_VERSION_WITH_FORMAT_2)
+		foreach (cell, replicated_relations(RELKIND_SEQUENCE))
+			contents.positions = lappend(contents.positions, read_position(lfirst_oid(cell)));
+	contents.is_fixed = ddl_lock_tables(tables);
+	contents.tables = *tables;
+	return contents.is_fixed;
+}
+
 void replicated_send(ChunkWriter writer)
 {
 	int settings = replicated_pin_settings();
-	bool is_format_2 = replicated_snapshot_version() == SNAPSHOT_VERSION_WITH_FORMAT_2;
-	List *sequences = is_format_2 ? replicated_relations(RELKIND_SEQUENCE) : NIL;
-	const StringInfoData *positions = read_sequences(sequences);
-	List *tables;
 	ListCell *cell;
 
 	Assert(writer != NULL);
 
 	send_chunk = writer;
-	if (!ddl_lock_tables(&tables))
+	if (!contents.is_fixed && !replicated_fix_contents(&contents.tables))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not send snapshot because of concurrent DDL"),
 				 errdetail("The schema of the replicated tables changed after the snapshot was started."),
-				 errhint("A receiving node retries automatically. A backup must be run again.")));
+				 errhint("The receiving node retries automatically.")));
 	replicated_deepen_stack();
 	send_definitions();
-	foreach (cell, tables)
+	foreach (cell, contents.tables)
 	{
 		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), AccessShareLock);
 
@@ -166,9 +179,13 @@ void replicated_send(ChunkWriter writer)
 		send_rows(table);
 		replicated_close(table);
 	}
-	for (int i = 0; i < list_length(sequences); i++)
-		send_chunk(CHUNK_SEQUENCE, 0, positions[i].data, (uint64) positions[i].len);
-	if (is_format_2)
+	foreach (cell, contents.positions)
+	{
+		StringInfo position = lfirst(cell);
+
+		send_chunk(CHUNK_SEQUENCE, 0, position->data, (uint64) position->len);
+	}
+	if (replicated_snapshot_version() == SNAPSHOT_VERSION_WITH_FORMAT_2)
 		recent_writes_export(send_writes);
 	replicated_unpin_settings(settings);
 }

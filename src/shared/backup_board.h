@@ -31,6 +31,8 @@ typedef struct BackupBoard
 
 	/* A backend asks for a jump (C16) by setting the slot at which it found no data.  The consensus worker resets it. */
 	pg_atomic_uint64 empty_at;
+	/* The consensus worker: whether the cluster is waiting for this node to load a backup. */
+	pg_atomic_uint32 is_awaited;
 	/* The consensus worker: the slot as of which this node may load a backup, or 0 if it may not. */
 	pg_atomic_uint64 awaited_slot;
 	/* The consensus worker: whether the cluster has jumped, and this node does not have the restored state yet. */
@@ -47,6 +49,7 @@ static inline void backup_board_init(BackupBoard *board)
 {
 	pg_atomic_init_u64(&board->first_unarchived, 0);
 	pg_atomic_init_u64(&board->empty_at, 0);
+	pg_atomic_init_u32(&board->is_awaited, 0);
 	pg_atomic_init_u64(&board->awaited_slot, 0);
 	pg_atomic_init_u32(&board->lacks_state, access(RESTORE_MARKER_FILE, F_OK) == 0);
 	pg_atomic_init_u32(&board->backups_running, 0);

@@ -77,7 +77,7 @@ BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job)
 {
 	bool sends = role == SNAPSHOT_SENDING;
 	BackgroundWorker worker =
-		worker_of(sends ? "paxoskv snapshot sender" : "paxoskv snapshot receiver",
+		worker_of(sends ? SENDER_WORKER_TYPE : "paxoskv snapshot receiver",
 				  sends ? "paxoskv_snapshot_send_main" : "paxoskv_snapshot_load_main", BGW_NEVER_RESTART);
 	BackgroundWorkerHandle *handle = NULL;
 
@@ -89,7 +89,7 @@ BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job)
 BackgroundWorkerHandle *workers_start_backup(bool restores, dsm_handle segment)
 {
 	BackgroundWorker worker =
-		worker_of(restores ? "paxoskv restore" : "paxoskv backup",
+		worker_of(restores ? "paxoskv restore" : BACKUP_WORKER_TYPE,
 				  restores ? "paxoskv_restore_main" : "paxoskv_backup_main", BGW_NEVER_RESTART);
 	BackgroundWorkerHandle *handle = NULL;
 

@@ -96,4 +96,8 @@ static inline bool am_replay_worker(void)
 	return worker_kind == WORKER_APPLY || worker_kind == WORKER_SNAPSHOT_LOADER;
 }
 
+/* As pg_stat_activity.backend_type shows them. */
+#define SENDER_WORKER_TYPE "paxoskv snapshot sender"
+#define BACKUP_WORKER_TYPE "paxoskv backup"
+
 #endif /* PAXOSKV_SHARED_WORKERS_H */

@@ -286,6 +286,8 @@ static void test_others(void)
 	server(10, 10);
 	is_text(step(), "nothing", "nine are as many as there can be");
 	ok(plan_wait(&view, 10) == WAIT_ROOM, "which is said");
+	view.servers[view.n_servers - 1].able = false;
+	ok(plan_wait(&view, 10) == WAIT_UPGRADE, "a newcomer that is too old waits for its upgrade");
 }
 
 /* ---------------------------------------------------------------- many steps */

@@ -68,6 +68,7 @@ struct batch
 {
 	PGresult *result;
 	const char *cluster_id;
+	const char *cluster_name;
 	uint64_t base_slot;
 	uint64_t backup_needed;
 	uint64_t first_slot;
@@ -116,11 +117,14 @@ static bool read_batch(struct archiver *archiver, struct connection *connection,
 {
 	char *number = format_text("%" PRIu64, slot);
 	struct statement statement = {
-		.query = {.text = "SELECT cluster_id, base_slot::pg_catalog.text, backup_needed::pg_catalog.text, "
-						  "first_slot::pg_catalog.text, entries FROM @paxos_archive_read($1::bigint)",
-				  .values = {number},
-				  .count = 1,
-				  .binary_result = true},
+		.query =
+			{.text =
+				 "SELECT cluster_id, base_slot::pg_catalog.text, backup_needed::pg_catalog.text, "
+				 "first_slot::pg_catalog.text, entries, pg_catalog.current_setting('paxoskv.cluster_name') "
+				 "FROM @paxos_archive_read($1::bigint)",
+			 .values = {number},
+			 .count = 1,
+			 .binary_result = true},
 		.keeps_interrupt = true};
 	enum exit_status status;
 	PGresult *row = ask(connection, &statement, timeout_of(archiver->arguments), &status);
@@ -130,6 +134,7 @@ static bool read_batch(struct archiver *archiver, struct connection *connection,
 		return false;
 	*batch = (struct batch){.result = row,
 							.cluster_id = PQgetvalue(row, 0, 0),
+							.cluster_name = PQgetvalue(row, 0, 5),
 							.base_slot = strtoull(PQgetvalue(row, 0, 1), NULL, 10),
 							.backup_needed = strtoull(PQgetvalue(row, 0, 2), NULL, 10),
 							.first_slot = strtoull(PQgetvalue(row, 0, 3), NULL, 10),
@@ -205,21 +210,17 @@ static bool append_entries(struct archiver *archiver, const struct batch *batch)
 {
 	size_t length = LOG_CHUNK_HEAD_BYTES + batch->length;
 	uint8_t *payload = resize(NULL, length);
-	struct paxos_entry entry;
 	LogChunkReader reader;
-	uint64_t slot;
 	bool appended;
 
 	put_u64(payload, batch->first_slot);
 	memcpy(payload + LOG_CHUNK_HEAD_BYTES, batch->entries, batch->length);
 	if (!(appended = log_chunk_open(&reader, payload, length)))
 		complain("the server sent malformed log entries");
-	while (appended && log_chunk_next(&reader, &slot, &entry))
-		;
 	appended = appended && (archiver->log != NULL || begin_log(archiver)) &&
 			   writer_add_chunk(archiver->log, CHUNK_LOG, payload, length);
 	if (appended)
-		archiver->next = reader.slot;
+		archiver->next = reader.end_slot;
 	archiver->log_bytes += length;
 	if (archiver->sync_ms == NEVER)
 		archiver->sync_ms = now_ms() + SYNC_MS;
@@ -400,17 +401,32 @@ static enum step start_over(struct archiver *archiver, const char *cluster_id)
 
 /* ---------------------------------------------------------------- following the log */
 
+static bool has_cluster_name(const struct archive_file *base, const char *name)
+{
+	struct file_reader *reader = reader_open(base->path, FILE_BACKUP);
+	struct contents contents = {0};
+	bool has = reader != NULL && contents_read(&contents, reader) == READ_CHUNK &&
+			   strcmp(contents_field(&contents, "cluster_name"), name) == 0;
+
+	if (reader != NULL)
+		reader_close(reader);
+	contents_free(&contents);
+	return has;
+}
+
 static enum step take_batch(struct archiver *archiver, const struct batch *batch)
 {
 	const struct archive_file *base = newest_base(archiver);
 	bool is_foreign = archiver->cluster_id[0] != '\0' && strcmp(archiver->cluster_id, batch->cluster_id) != 0;
 
-	/* A restored cluster may take over the directory, because its revisions follow all that are in it. */
-	if (is_foreign && batch->base_slot < archiver->next)
+	/* A restored cluster may take over the directory, because its revisions follow all that are in it.  A drill's must not. */
+	if (is_foreign &&
+		(batch->base_slot < archiver->next || (base != NULL && !has_cluster_name(base, batch->cluster_name))))
 	{
 		complain("directory \"%s\" holds the archive of another cluster\n"
 				 "DETAIL:  The archive is of cluster %s, and the server belongs to cluster %s.\n"
-				 "HINT:  Use a new directory.",
+				 "HINT:  Use a new directory. Only a restored cluster with the same paxoskv.cluster_name can "
+				 "continue an archive.",
 				 archiver->directory, archiver->cluster_id, batch->cluster_id);
 		return STEP_FATAL;
 	}
@@ -471,6 +487,9 @@ static bool lock_directory(struct archiver *archiver)
 	/* Any other error means that the file system has no locks. */
 	else if (flock(archiver->lock_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
 		complain("another archiver is using directory \"%s\"", archiver->directory);
+	/* This is checked before the first report, which would move the position of an archive of the same name. */
+	else if (access(archiver->directory, W_OK) != 0)
+		complain("could not write to directory \"%s\": %s", archiver->directory, strerror(errno));
 	else
 		return true;
 	return false;
@@ -517,7 +536,7 @@ static bool open_archive(struct archiver *archiver)
 		if (logs->item[i].last == LAST_UNKNOWN && !salvage_log(archiver, &logs->item[i]))
 			return false;
 	}
-	return archive_scan(&archiver->files, archiver->directory) && find_position(archiver) && expire(archiver);
+	return archive_scan(&archiver->files, archiver->directory) && find_position(archiver);
 }
 
 static const char *option_or(const struct arguments *arguments, enum option_id option, const char *otherwise)
@@ -542,11 +561,6 @@ static bool follow(struct archiver *archiver)
 	return result != STEP_FATAL && finish_log(archiver);
 }
 
-static void on_termination(int number)
-{
-	raise(SIGINT);
-}
-
 enum exit_status run_archive(struct session *session, const struct arguments *arguments)
 {
 	struct archiver archiver = {.arguments = arguments,
@@ -555,14 +569,15 @@ enum exit_status run_archive(struct session *session, const struct arguments *ar
 								.lock_fd = -1,
 								.connection = connection_duplicate(&session->connection, STREAMING_OPTIONS),
 								.sync_ms = NEVER};
-	void (*previous)(int) = signal(SIGTERM, on_termination);
-	bool stopped_cleanly =
+	bool stopped_cleanly;
+
+	interrupt_on_termination(true);
+	stopped_cleanly =
 		duration_parse(option_or(arguments, OPTION_RETAIN, "7d"), "--retain", &archiver.retain_us) &&
 		duration_parse(option_or(arguments, OPTION_BACKUP_EVERY, "1d"), "--backup-every",
 					   &archiver.backup_every_us) &&
 		open_archive(&archiver) && follow(&archiver);
-
-	signal(SIGTERM, previous);
+	interrupt_on_termination(false);
 	stop_child(&archiver);
 	if (archiver.log != NULL)
 		writer_abandon(archiver.log);

@@ -109,6 +109,17 @@ bool archive_scan(struct archive *archive, const char *directory)
 	return true;
 }
 
+bool archive_scan_existing(struct archive *archive, const char *directory)
+{
+	if (!archive_scan(archive, directory))
+		return false;
+	if (archive->bases.count == 0)
+		complain("directory \"%s\" has no base backup\n"
+				 "HINT:  Name a directory that \"paxosctl archive\" has written.",
+				 directory);
+	return archive->bases.count > 0;
+}
+
 static void free_files(struct archive_files *files)
 {
 	for (int i = 0; i < files->count; i++)
@@ -170,9 +181,6 @@ enum read_result archive_read_log(struct file_reader *reader, const struct archi
 								  LogChunkReader *entries)
 {
 	enum read_result result = reader_next(reader);
-	struct paxos_entry entry;
-	LogChunkReader rest;
-	uint64_t slot;
 
 	if (result == READ_FAILED || (result == READ_END && (reader->is_partial || *next == file->last + 1)))
 		return result;
@@ -182,8 +190,7 @@ enum read_result archive_read_log(struct file_reader *reader, const struct archi
 		reader_reject(reader, "It does not hold the revisions that its name says.");
 		return READ_FAILED;
 	}
-	for (rest = *entries; log_chunk_next(&rest, &slot, &entry);)
-		*next = slot + 1;
+	*next = entries->end_slot;
 	return READ_CHUNK;
 }
 

@@ -41,6 +41,8 @@ bool is_regular_file(const char *path);
 
 /* Replaces the lists, which must be valid or zero.  Returns false if it has reported an error. */
 bool archive_scan(struct archive *archive, const char *directory);
+/* Likewise, but it is an error if the directory has no base backup. */
+bool archive_scan_existing(struct archive *archive, const char *directory);
 void archive_free(struct archive *archive);
 
 /* The caller frees these. */

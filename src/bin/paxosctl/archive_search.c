@@ -42,7 +42,8 @@ struct search
 	uint64_t from;
 	int limit;
 	bool is_cut_short;
-	PGresult *roles; /* of the cluster, or NULL */
+	PGresult *roles;      /* of the cluster, or NULL */
+	PGresult *partitions; /* of the table that is searched for, or NULL */
 	PGresult *found;
 	struct transaction *transactions;
 
@@ -81,6 +82,17 @@ static bool is_table(const char *qualified, const char *wanted)
 	return strcmp(qualified, wanted) == 0 || (dot != NULL && strcmp(dot + 1, wanted) == 0);
 }
 
+/* Rows are logged under the name of their partition. */
+static bool is_partition(const struct search *search, const char *qualified)
+{
+	for (int i = 0; i < PQntuples(search->partitions); i++)
+	{
+		if (strcmp(PQgetvalue(search->partitions, i, 0), qualified) == 0)
+			return true;
+	}
+	return false;
+}
+
 static bool is_wanted(const struct search *search, const struct change *change)
 {
 	const char *partition = search->arguments->option[OPTION_PARTITION];
@@ -101,7 +113,7 @@ static bool is_wanted(const struct search *search, const struct change *change)
 	if (table == NULL)
 		return partition == NULL && prefix == NULL;
 	if (change->target[0] != '\0')
-		return is_table(change->target, table);
+		return is_table(change->target, table) || is_partition(search, change->target);
 	return strcasestr(change->value, strchr(table, '.') != NULL ? strchr(table, '.') + 1 : table) != NULL;
 }
 
@@ -353,8 +365,28 @@ static PGresult *read_roles(struct session *session, const struct arguments *arg
 	roles = request(session, arguments, &statement, &status);
 	set_silent(false);
 	if (roles == NULL)
-		remark("no server is reachable, so roles are shown as hashes of their names");
+		remark(
+			"no server is reachable, so roles are shown as hashes, and --table does not include partitions");
 	return roles;
+}
+
+static PGresult *read_partitions(struct session *session, const struct arguments *arguments)
+{
+	const struct statement statement = {
+		.query = {
+			"SELECT pg_catalog.concat(p.schema, '.', l.relname) FROM pg_catalog.pg_class AS c "
+			"JOIN pg_catalog.pg_namespace AS n ON n.oid OPERATOR(pg_catalog.=) c.relnamespace, "
+			"pg_catalog.pg_partition_tree(c.oid::pg_catalog.regclass) AS t "
+			"JOIN pg_catalog.pg_class AS l ON l.oid OPERATOR(pg_catalog.=) t.relid "
+			"JOIN pg_catalog.pg_namespace AS p (oid, schema) ON p.oid OPERATOR(pg_catalog.=) l.relnamespace "
+			"WHERE c.relkind OPERATOR(pg_catalog.=) 'p' AND "
+			"$1 OPERATOR(pg_catalog.=) ANY (ARRAY[c.relname::pg_catalog.text, pg_catalog.concat(n.nspname, "
+			"'.', c.relname)])",
+			{arguments->option[OPTION_TABLE]},
+			1}};
+	enum exit_status status;
+
+	return request(session, arguments, &statement, &status);
 }
 
 enum exit_status search_archive(struct session *session, const struct arguments *arguments)
@@ -372,9 +404,11 @@ enum exit_status search_archive(struct session *session, const struct arguments 
 		return EXIT_NOT_DONE;
 	search.limit = strtoll(limit, NULL, 10) > INT32_MAX ? INT32_MAX : (int) strtoll(limit, NULL, 10);
 	search.found = make_text_result(columns, sizeof columns / sizeof columns[0]);
-	if (archive_scan(&archive, arguments->option[OPTION_ARCHIVE]))
+	if (archive_scan_existing(&archive, arguments->option[OPTION_ARCHIVE]))
 	{
 		search.roles = read_roles(session, arguments);
+		if (search.roles != NULL && arguments->option[OPTION_TABLE] != NULL)
+			search.partitions = read_partitions(session, arguments);
 		visit = archive_walk(&archive, NULL, 0, note_entry, &search);
 	}
 	if (visit != VISIT_FAILED)
@@ -385,6 +419,7 @@ enum exit_status search_archive(struct session *session, const struct arguments 
 	while (search.transactions != NULL)
 		forget_transaction(&search.transactions);
 	PQclear(search.roles);
+	PQclear(search.partitions);
 	PQclear(search.found);
 	archive_free(&archive);
 	return visit == VISIT_FAILED ? EXIT_NOT_DONE : EXIT_DONE;

@@ -53,6 +53,7 @@ const struct option_info options[N_OPTIONS] = {
 								   "let an empty server replace a node that has been silent this long"},
 	[OPTION_LEASE] = {"lease", 0, "N", "delete the key when this lease ends"},
 	[OPTION_ALL] = {"all", 0, NULL, "all replicated schemas"},
+	[OPTION_FAST] = {"fast", 0, NULL, "do not slow backups down for the sake of other clients"},
 	[OPTION_VERIFY] = {"verify", 0, NULL, "check an existing backup, without a server"},
 	[OPTION_LIST] = {"list", 0, NULL, "check an existing backup and show what it holds"},
 	[OPTION_TO_REVISION] = {"to-revision", 0, "N", "restore through revision N (inclusive)"},

@@ -79,7 +79,8 @@ static char *explain(const struct connection *connection, const PGresult *result
 {
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 
-	if (state != NULL &&
+	/* With a context, the error is about some other statement, such as DDL in a backup. */
+	if (state != NULL && PQresultErrorField(result, PG_DIAG_CONTEXT) == NULL &&
 		(strcmp(state, "42883") == 0 || strcmp(state, "42P01") == 0 || strcmp(state, "42703") == 0))
 		return explain_old_release(connection, PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY));
 	return trouble_text(result, connection->server);
@@ -167,6 +168,9 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		return leave_late(attempts, *interrupted);
 	}
 	verdict = judge(result, connection->server);
+	if (PQresultErrorField(result, PG_DIAG_SQLSTATE) != NULL)
+		snprintf(connection->sqlstate, sizeof connection->sqlstate, "%s",
+				 PQresultErrorField(result, PG_DIAG_SQLSTATE));
 	if (verdict == ANSWERED)
 	{
 		attempts->result = result;
@@ -338,6 +342,7 @@ PGresult *ask(struct connection *connection, const struct statement *statement, 
 	attempts.until = now_ms() + timeout_ms;
 	attempts.each_ms = each_ms < LEAST_ATTEMPT_MS ? LEAST_ATTEMPT_MS : each_ms;
 	connection_forgive(connection);
+	connection->sqlstate[0] = '\0';
 	verdict = try_all(&attempts);
 	*status = verdict == ANSWERED ? EXIT_DONE : conclude(&attempts, verdict);
 	return *status == EXIT_DONE ? attempts.result : NULL;

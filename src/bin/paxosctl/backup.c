@@ -56,7 +56,11 @@ static void on_chunk(void *context, const PGresult *row)
 	download->failed = problem != NULL || !writer_add(download->writer, bytes, length);
 	download->bytes += length;
 	if (download->failed)
-		raise(SIGINT); /* cancels the statement */
+	{
+		/* The cause has been reported, and the cancellation of the statement is only its effect. */
+		set_silent(true);
+		raise(SIGINT);
+	}
 	else
 		progress_show("backing up", download->bytes,
 					  strtoull(contents_field(download->contents, "table_bytes"), NULL, 10));
@@ -67,9 +71,10 @@ bool backup_download(struct connection *connection, const struct arguments *argu
 {
 	struct download download = {.writer = writer, .contents = contents};
 	/* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
-	struct statement statement = {.query = {.text = "SELECT @paxos_backup($1)",
-											.values = {arguments->option[OPTION_CONSISTENCY]},
-											.count = 1,
+	struct statement statement = {.query = {.text = "SELECT @paxos_backup($1, $2::boolean)",
+											.values = {arguments->option[OPTION_CONSISTENCY],
+													   arguments->option[OPTION_FAST] != NULL ? "t" : "f"},
+											.count = 2,
 											.on_row = on_chunk,
 											.context = &download,
 											.binary_result = true},
@@ -81,6 +86,7 @@ bool backup_download(struct connection *connection, const struct arguments *argu
 
 	PQclear(result);
 	progress_end();
+	set_silent(false);
 	if (download.failed)
 		interrupt_forget();
 	else if (answered && !contents->is_complete)
@@ -103,14 +109,19 @@ static bool check_destination(const char *path)
 
 static enum exit_status take_backup(struct session *session, const struct arguments *arguments)
 {
-	const char *path = arguments->words[0];
-	bool is_stdout = strcmp(path, "-") == 0;
+	bool is_stdout = strcmp(arguments->words[0], "-") == 0;
+	/* The file behind a symbolic link is replaced, not the link. */
+	char *resolved = is_stdout ? NULL : realpath(arguments->words[0], NULL);
+	const char *path = resolved != NULL ? resolved : arguments->words[0];
 	char *temporary = is_stdout ? copy_text(path) : format_text("%s.%d.partial", path, (int) getpid());
-	struct file_writer *writer = check_destination(path) ? writer_open(temporary, FILE_BACKUP, NULL) : NULL;
 	struct connection connection = connection_duplicate(&session->connection, STREAMING_OPTIONS);
 	struct contents contents = {0};
-	bool done = writer != NULL && backup_download(&connection, arguments, writer, &contents);
+	struct file_writer *writer;
+	bool done;
 
+	interrupt_on_termination(true);
+	writer = check_destination(path) ? writer_open(temporary, FILE_BACKUP, NULL) : NULL;
+	done = writer != NULL && backup_download(&connection, arguments, writer, &contents);
 	connection_leave(&connection, NULL);
 	if (done)
 		done = writer_finish(writer, path);
@@ -120,8 +131,10 @@ static enum exit_status take_backup(struct session *session, const struct argume
 		remark("backed up revision %" PRIu64, contents.header.slot);
 	else if (!is_stdout)
 		unlink(temporary);
+	interrupt_on_termination(false);
 	contents_free(&contents);
 	free(temporary);
+	free(resolved);
 	return done ? EXIT_DONE : EXIT_NOT_DONE;
 }
 

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +19,7 @@
 #include "backup_file.h"
 #include "memory.h"
 #include "say.h"
+#include "wait.h"
 
 #define AT_KIND 8
 #define AT_VERSION 16
@@ -57,6 +60,9 @@ static bool write_all(const struct file_writer *writer, const uint8_t *bytes, si
 	{
 		ssize_t written = write(writer->fd, bytes, length);
 
+		/* The reader of a pipe may have made it nonblocking. */
+		if (written < 0 && errno == EAGAIN && wait_until(writer->fd, POLLOUT, NEVER) == WAKE_READY)
+			continue;
 		if (written < 0)
 			return write_failed(writer);
 		bytes += written;
@@ -115,6 +121,8 @@ struct file_writer *writer_open(const char *path, enum file_kind kind, const cha
 		complain("could not create file \"%s\": %s", path, strerror(errno));
 		return NULL;
 	}
+	/* A file size limit then fails a write as a full disk does, and the file can be removed. */
+	(void) signal(SIGXFSZ, SIG_IGN);
 	writer = resize(NULL, sizeof *writer);
 	writer->path = is_stdout ? NULL : copy_text(path);
 	writer->fd = fd;
@@ -297,7 +305,12 @@ static enum read_result stop_reading(const struct file_reader *reader, const cha
 	if (from->read_error != 0)
 		complain("could not read %s: %s", reader->name, strerror(from->read_error));
 	else if (reader->is_partial)
+	{
+		/* It normally ends in the middle of its frame, but nothing follows there. */
+		if (from->in.pos < from->in.size || !feof(from->file))
+			remark("%s is damaged; ignoring the rest of it", reader->name);
 		return READ_END;
+	}
 	else
 		reader_reject(reader, from->damage != NULL ? from->damage : detail);
 	return READ_FAILED;

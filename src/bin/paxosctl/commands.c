@@ -137,8 +137,9 @@ const struct command commands[] = {
 	 "Open transactions get paxoskv.commit_timeout to finish. Then the old primary ends\n"
 	 "the sessions that have written to replicated schemas or were relayed to it.",
 	 run_transfer_primary},
-	{"backup", "FILE", 1, 1, ONE(OPTION_CONSISTENCY) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST),
-	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
+	{"backup", "FILE", 1, 1,
+	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST), COMPLETE_NOTHING,
+	 "write everything that is replicated to a file, as of one revision",
 	 "The role must be a superuser or have the REPLICATION attribute. FILE gets its name\n"
 	 "only once it is complete, and replaces any existing file. \"-\" is standard output.\n"
 	 "\n"
@@ -160,8 +161,9 @@ const struct command commands[] = {
 	 "cluster that is in use. What was added to them since is deleted. This runs a\n"
 	 "temporary server on this machine, in $TMPDIR.",
 	 run_restore},
-	{"archive", "DIRECTORY", 1, 1, ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY),
-	 COMPLETE_NOTHING, "keep copying the log and regular base backups to a directory",
+	{"archive", "DIRECTORY", 1, 1,
+	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
+	 "keep copying the log and regular base backups to a directory",
 	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
 	 "so that it survives the loss of one. The role must be a superuser or have the\n"
 	 "REPLICATION attribute. Each directory needs a --name of its own.\n"

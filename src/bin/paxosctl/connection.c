@@ -416,6 +416,16 @@ static enum wake handshake(PGconn *server, int64_t until)
 	return WAKE_READY;
 }
 
+/* An older server rejects this startup option of the backup commands before any statement could check its version. */
+static char *explain_refusal(const PGconn *server)
+{
+	if (strstr(PQerrorMessage(server), "paxoskv.relay") == NULL ||
+		strstr(PQerrorMessage(server), "invalid configuration parameter name") == NULL)
+		return trouble_text(NULL, server);
+	return copy_text("this command needs paxoskv 0.4.0 or later on the server\nHINT:  Back up an older "
+					 "version with pg_dump.");
+}
+
 /* One node; a password that it turns out to want is asked for once. */
 static enum reach connect_node(struct connection *connection, int64_t until)
 {
@@ -444,7 +454,7 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		connection->server = NULL;
 		set(&connection->settings, "password", password_read());
 	}
-	connection_leave(connection, trouble_text(NULL, connection->server));
+	connection_leave(connection, explain_refusal(connection->server));
 	return REACH_NO;
 }
 

@@ -42,6 +42,7 @@ struct connection
 	bool ask_password; /* unless --no-password */
 	PGconn *server;    /* NULL: none */
 	int encoding;      /* of what came from there last */
+	char sqlstate[6];  /* of the last statement's error, or "" */
 	char *schema;      /* where the functions are, as SQL writes it */
 	char *functions;   /* their names, each between spaces */
 	char *version;     /* of the extension there */

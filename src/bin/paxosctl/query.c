@@ -71,5 +71,7 @@ enum wake query_receive(PGconn *server, const struct query *query, int64_t until
 		}
 		PQclear(*result); /* of several the last one counts */
 		*result = next;
+		if (PQresultStatus(next) == PGRES_COPY_IN || PQresultStatus(next) == PGRES_COPY_OUT)
+			return WAKE_READY;
 	}
 }

@@ -238,6 +238,22 @@ static void wait_until_open(struct restore *restore)
 	remark("the cluster opens by itself once a majority of the nodes has the restored data");
 }
 
+/*
+ * The worker commits on its own, so an error of the session does not prove that it has not.  These classes can only be errors of
+ * the worker, which the session passes on: the session's own are about resources, cancellation, the system or the connection.
+ */
+static bool has_worker_failed(const char *sqlstate)
+{
+	static const char *const classes[] = {"0A", "22", "23", "2B", "3F", "42", "55", "P0"};
+
+	for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++)
+	{
+		if (strncmp(sqlstate, classes[i], 2) == 0 && strcmp(sqlstate, "42501") != 0)
+			return true;
+	}
+	return false;
+}
+
 static bool finish(struct restore *restore)
 {
 	PGresult *row;
@@ -253,8 +269,7 @@ static bool finish(struct restore *restore)
 	progress_end();
 	if (row == NULL)
 	{
-		/* The worker commits on its own, so even an error of the session does not prove that it has not. */
-		restore->status = EXIT_UNKNOWN;
+		restore->status = has_worker_failed(restore->connection.sqlstate) ? EXIT_NOT_DONE : EXIT_UNKNOWN;
 		return false;
 	}
 	PQclear(run(restore, (struct query){.text = "COMMIT"}, EFFECT_NONE));

@@ -63,11 +63,13 @@ static uint64_t revision_after(const struct archive *archive, uint64_t revision)
 	{
 		for (int i = 0; i < lists[list]->count; i++)
 		{
-			uint64_t first = lists[list]->item[i].first;
+			const struct archive_file *file = &lists[list]->item[i];
+			/* A crash can tear the first chunk of a partial file.  One that would come next has been read in vain. */
+			bool is_empty =
+				archive_partial_is_empty(file) || (file->last == LAST_UNKNOWN && file->first == revision + 1);
 
-			if (first > revision && (found == 0 || first < found) &&
-				!archive_partial_is_empty(&lists[list]->item[i]))
-				found = first;
+			if (file->first > revision && (found == 0 || file->first < found) && !is_empty)
+				found = file->first;
 		}
 	}
 	return found;
@@ -106,15 +108,8 @@ static bool choose_base(struct restore_plan *plan, const char *directory, const 
 	const struct archive_files *logs = &plan->archive.logs;
 	char *time;
 
-	if (!archive_scan(&plan->archive, directory))
+	if (!archive_scan_existing(&plan->archive, directory))
 		return false;
-	if (bases->count == 0)
-	{
-		complain("directory \"%s\" has no base backup\nHINT:  Name a directory that \"paxosctl archive\" has "
-				 "written.",
-				 directory);
-		return false;
-	}
 	plan->highest = bases->item[bases->count - 1].first;
 	for (int i = 0; i < logs->count; i++)
 	{
@@ -146,6 +141,16 @@ static bool verify_base(struct restore_plan *plan)
 	plan->revision = plan->base_revision = contents.header.slot;
 	plan->time_us = contents_time(&contents);
 	snprintf(plan->locale, sizeof plan->locale, "%s", contents_field(&contents, "locale"));
+	snprintf(plan->ctype, sizeof plan->ctype, "%s", contents_field(&contents, "ctype"));
+	snprintf(plan->locale_provider, sizeof plan->locale_provider, "%s",
+			 contents_field(&contents, "locale_provider"));
+	snprintf(plan->provider_locale, sizeof plan->provider_locale, "%s",
+			 contents_field(&contents, "provider_locale"));
+	snprintf(plan->functions_in, sizeof plan->functions_in, "%s", contents_field(&contents, "functions_in"));
+	if (!is_correct && !interrupt_came() && plan->archive.bases.count > 1 &&
+		plan->base_path != plan->archive.bases.item[0].path)
+		complain("the base backup cannot be used\nHINT:  Move that file out of the directory to restore from "
+				 "an older one and the log after it.");
 	contents_free(&contents);
 	return is_correct;
 }

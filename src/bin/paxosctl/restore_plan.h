@@ -7,7 +7,7 @@
 #include "archive_directory.h"
 #include "arguments.h"
 
-#define LOCALE_BYTES 128
+#define NAME_BYTES 128
 
 /* Zero-initialize it, and release it with archive_free(&plan->archive). */
 struct restore_plan
@@ -15,12 +15,17 @@ struct restore_plan
 	struct archive archive; /* empty if a single file is restored */
 	const char *base_path;
 	char cluster_id[CLUSTER_ID_DIGITS + 1];
-	char locale[LOCALE_BYTES];
-	uint64_t base_revision; /* 0 for a pipe, which cannot be read ahead */
-	uint64_t revision;      /* to be restored */
-	int64_t time_us;        /* of the last command through that revision, or of the base backup */
-	uint64_t log_bytes;     /* to be replayed */
-	uint64_t highest;       /* the highest revision that is known to have been used */
+	/* From the manifest; "" if it lacks them. */
+	char locale[NAME_BYTES];
+	char ctype[NAME_BYTES];
+	char locale_provider[NAME_BYTES];
+	char provider_locale[NAME_BYTES];
+	char functions_in[NAME_BYTES]; /* the schema of the extension */
+	uint64_t base_revision;        /* 0 for a pipe, which cannot be read ahead */
+	uint64_t revision;             /* to be restored */
+	int64_t time_us;               /* of the last command through that revision, or of the base backup */
+	uint64_t log_bytes;            /* to be replayed */
+	uint64_t highest;              /* the highest revision that is known to have been used */
 };
 
 /* Returns false if it has reported an error. */

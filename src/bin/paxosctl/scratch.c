@@ -105,12 +105,36 @@ static bool make_directory(struct scratch *scratch)
 	return scratch->directory != NULL;
 }
 
-static bool start_server(struct scratch *scratch, const char *locale, const char *superuser)
+static bool run_initdb(const struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
+{
+	bool is_icu = plan->locale_provider[0] == 'i';
+	/* For libc, this ends the list. */
+	const char *provider = is_icu                            ? "--locale-provider=icu"
+						   : plan->locale_provider[0] == 'b' ? "--locale-provider=builtin"
+															 : NULL;
+	const char *const words[] = {"initdb",
+								 "--no-sync",
+								 "--auth=trust",
+								 "--encoding=UTF8",
+								 "--username",
+								 superuser,
+								 "--pgdata",
+								 scratch->directory,
+								 "--locale",
+								 plan->locale,
+								 "--lc-ctype",
+								 plan->ctype[0] != '\0' ? plan->ctype : plan->locale,
+								 provider,
+								 is_icu ? "--icu-locale" : "--builtin-locale",
+								 plan->provider_locale,
+								 NULL};
+
+	return run_program(scratch, words);
+}
+
+static bool start_server(struct scratch *scratch)
 {
 	const char *directory = scratch->directory;
-	const char *const initdb[] = {"initdb", "--no-sync",  "--auth=trust", "--encoding=UTF8", "--locale",
-								  locale,   "--username", superuser,      "--pgdata",        directory,
-								  NULL};
 	const char *const postgres[] = {"postgres",
 									"-D",
 									directory,
@@ -126,7 +150,7 @@ static bool start_server(struct scratch *scratch, const char *locale, const char
 									"--full_page_writes=off",
 									NULL};
 
-	if (!run_program(scratch, initdb) || (scratch->postmaster = start_program(scratch, postgres)) < 0)
+	if ((scratch->postmaster = start_program(scratch, postgres)) < 0)
 		return false;
 	while (PQping(scratch->conninfo) != PQPING_OK)
 	{
@@ -144,18 +168,28 @@ static bool start_server(struct scratch *scratch, const char *locale, const char
 	return true;
 }
 
-static bool create_extension(struct scratch *scratch)
+/* The backup's DDL can refer to the extension's functions, so they must be in the same schema as they were. */
+static bool create_extension(struct scratch *scratch, const char *schema)
 {
 	PGresult *result;
+	char *quoted;
+	char *sql;
 	bool created;
 
 	scratch->server = PQconnectdb(scratch->conninfo);
-	/* The backup may have schema "public", which must be empty before the restore. */
-	result = PQexec(scratch->server,
-					"CREATE SCHEMA paxosctl_scratch; CREATE EXTENSION paxoskv SCHEMA paxosctl_scratch");
+	if (schema[0] == '\0')
+		schema = "public";
+	quoted = PQescapeIdentifier(scratch->server, schema, strlen(schema));
+	if (quoted != NULL && strcmp(schema, "public") != 0 && strcmp(schema, "pg_catalog") != 0)
+		sql = format_text("CREATE SCHEMA %s; CREATE EXTENSION paxoskv SCHEMA %s", quoted, quoted);
+	else
+		sql = format_text("CREATE EXTENSION paxoskv SCHEMA %s", quoted != NULL ? quoted : "");
+	result = PQexec(scratch->server, sql);
 	if (!(created = PQresultStatus(result) == PGRES_COMMAND_OK))
 		complain("could not set up the temporary server: %s", PQerrorMessage(scratch->server));
 	PQclear(result);
+	PQfreemem(quoted);
+	free(sql);
 	return created;
 }
 
@@ -175,8 +209,8 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, c
 			format_text("host='%s' port=5432 dbname=postgres user='%s' client_encoding=UTF8", host, user);
 		free(host);
 	}
-	restored = restored && start_server(scratch, plan->locale, superuser) && create_extension(scratch) &&
-			   connection_prepare(&connection, &arguments) &&
+	restored = restored && run_initdb(scratch, plan, superuser) && start_server(scratch) &&
+			   create_extension(scratch, plan->functions_in) && connection_prepare(&connection, &arguments) &&
 			   restore_privately(&connection, &arguments, plan);
 	restore_variables(variables);
 	free(user);
@@ -197,23 +231,38 @@ static void blank_psql_commands(char *script)
 	memcpy(last + 1, "--", 2);
 }
 
-char *scratch_dump_table(const struct scratch *scratch, const char *quoted_name, bool with_privileges)
+static bool run_pg_dump(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete,
+						const char *path)
+{
+	const char *const fixed[] = {"pg_dump", "--schema-only", "--no-sync",      "--file",
+								 path,      "--dbname",      scratch->conninfo};
+	size_t count = sizeof fixed / sizeof fixed[0];
+	const char **words =
+		require_memory(calloc(count + 2 * (size_t) PQntuples(quoted_names) + 4, sizeof *words));
+	bool dumped;
+
+	memcpy(words, fixed, sizeof fixed);
+	for (int i = 0; i < PQntuples(quoted_names); i++)
+	{
+		words[count++] = "--table";
+		words[count++] = PQgetvalue(quoted_names, i, 0);
+	}
+	if (!is_complete)
+	{
+		words[count++] = "--section=pre-data";
+		words[count++] = "--no-owner";
+		words[count] = "--no-privileges";
+	}
+	dumped = run_program(scratch, words);
+	free(words);
+	return dumped;
+}
+
+char *scratch_dump_tables(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete)
 {
 	char *path = format_text("%s/table.sql", scratch->directory);
-	const char *const words[] = {"pg_dump",
-								 "--schema-only",
-								 "--no-sync",
-								 "--file",
-								 path,
-								 "--table",
-								 quoted_name,
-								 "--dbname",
-								 scratch->conninfo,
-								 with_privileges ? NULL : "--no-owner",
-								 "--no-privileges",
-								 NULL};
 	char **variables = hide_libpq_variables();
-	bool dumped = run_program(scratch, words);
+	bool dumped = run_pg_dump(scratch, quoted_names, is_complete, path);
 	FILE *file = dumped ? fopen(path, "re") : NULL;
 	char *script = file != NULL ? read_whole_file(file) : NULL;
 

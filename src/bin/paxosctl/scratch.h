@@ -24,8 +24,11 @@ struct scratch
 /* Starts the server, restores the plan into it, and connects.  Returns false if it has reported an error. */
 bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser);
 
-/* Returns the SQL that creates a table with its indexes and constraints, or NULL after reporting an error. */
-char *scratch_dump_table(const struct scratch *scratch, const char *quoted_name, bool with_privileges);
+/*
+ * Returns the SQL that creates the tables, one per row, or NULL after reporting an error.  Unless "is_complete", it omits owners,
+ * privileges, indexes, keys, triggers and rules, which can depend on objects that another database lacks.
+ */
+char *scratch_dump_tables(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete);
 
 /* Stops the server and removes its files. */
 void scratch_remove(struct scratch *scratch);

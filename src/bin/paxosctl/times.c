@@ -89,8 +89,10 @@ bool duration_parse(const char *text, const char *option, int64_t *duration_us)
 	double number = strtod(text, &end);
 	const char *unit = skip_spaces(end);
 	size_t length = strcspn(unit, " \t\r\n");
+	/* Somebody who means months would lose nearly all of an archive. */
+	bool is_ambiguous = length == 1 && tolower((unsigned char) *unit) == 'm';
 
-	for (size_t i = 0; i < sizeof units / sizeof units[0] && length > 0; i++)
+	for (size_t i = 0; i < sizeof units / sizeof units[0] && length > 0 && !is_ambiguous; i++)
 	{
 		double seconds = number * units[i].seconds;
 

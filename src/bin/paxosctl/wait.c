@@ -41,6 +41,25 @@ void interrupt_catch(void)
 	sigaction(SIGINT, &action, NULL);
 }
 
+static void on_termination(int signal)
+{
+	raise(SIGINT);
+}
+
+void interrupt_on_termination(bool on)
+{
+	static const int signals[] = {SIGTERM, SIGHUP};
+	struct sigaction action = {.sa_handler = on ? on_termination : SIG_DFL};
+	struct sigaction before;
+
+	/* A signal that is ignored, as it is under nohup, stays so. */
+	for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
+	{
+		if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+			sigaction(signals[i], &action, NULL);
+	}
+}
+
 bool interrupt_came(void)
 {
 	return CancelRequested;

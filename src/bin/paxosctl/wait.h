@@ -24,6 +24,8 @@ enum wake wait_until(int socket, short events, int64_t until);
 
 /* From now on Ctrl-C is noted and ends no more than what waits here. */
 void interrupt_catch(void);
+/* While this is on, SIGTERM and SIGHUP count as Ctrl-C, so that a command can remove its temporary files. */
+void interrupt_on_termination(bool on);
 bool interrupt_came(void);
 void interrupt_forget(void);
 

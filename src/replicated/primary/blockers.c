@@ -6,6 +6,7 @@
 #include <signal.h>
 
 #include "catalog/pg_type.h"
+#include "postmaster/bgworker.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
 #include "utils/array.h"
@@ -18,6 +19,7 @@
 #include "replicated/primary/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
+#include "shared/workers.h"
 
 #define TERMINATE_AFTER_MS 1000
 
@@ -66,8 +68,18 @@ static void signal_blocker(int pid, bool is_overdue)
 		(void) kill(pid, SIGTERM);
 }
 
+/* A backup is treated like a query.  A new node's snapshot gives way only to a failover, or regular DDL could keep it from finishing. */
+static void terminate_if_copying(int pid, bool is_urgent)
+{
+	const char *type = GetBackgroundWorkerTypeByPid(pid);
+
+	if (type != NULL &&
+		(strcmp(type, BACKUP_WORKER_TYPE) == 0 || (is_urgent && strcmp(type, SENDER_WORKER_TYPE) == 0)))
+		(void) kill(pid, SIGTERM);
+}
+
 /* They get the error that a hot standby gives its readers. */
-static void cancel_blockers_of(int worker, bool is_overdue)
+static void cancel_blockers_of(int worker, bool is_urgent, bool is_overdue)
 {
 	/* Given this, the iterator needs no catalog, and so no transaction. */
 	ArrayMetaState integers = {
@@ -78,7 +90,10 @@ static void cancel_blockers_of(int worker, bool is_overdue)
 	bool is_null;
 
 	while (array_iterate(pids, &value, &is_null))
+	{
 		signal_blocker(DatumGetInt32(value), is_overdue);
+		terminate_if_copying(DatumGetInt32(value), is_urgent);
+	}
 }
 
 /* Blockers get no time at all if the cluster is waiting for us. */
@@ -102,7 +117,7 @@ void blockers_cancel(const TermView *view, uint64 changed_ms)
 	if (canceled_since_ms == 0)
 		canceled_since_ms = now;
 	foreach (cell, workers)
-		cancel_blockers_of(lfirst_int(cell), now - canceled_since_ms >= TERMINATE_AFTER_MS);
+		cancel_blockers_of(lfirst_int(cell), is_urgent, now - canceled_since_ms >= TERMINATE_AFTER_MS);
 }
 
 /* ---------------------------------------------------------------- prepared transactions */

@@ -56,16 +56,39 @@ static void write_steps(const char *bytes, Size length)
 	}
 }
 
+/* Returns the position of the first relation that is not available, or the length of the list. */
+static int lock_without_waiting(const List *relations)
+{
+	int n = 0;
+
+	while (n < list_length(relations) &&
+		   ConditionalLockRelationOid(list_nth_oid(relations, n), AccessShareLock))
+		n++;
+	return n;
+}
+
+/*
+ * A transaction that holds a table may go on to DDL, so waiting for the table with the DDL lock would deadlock, and could abort that
+ * transaction.  We therefore wait for one table at a time, holding nothing else, and start over.
+ */
 List *primary_snapshot_lock(void)
 {
-	List *relations;
-	ListCell *cell;
+	for (;;)
+	{
+		List *relations;
+		int locked;
 
-	(void) ddl_lock(ShareLock, true);
-	relations = objects_relations();
-	foreach (cell, relations)
-		LockRelationOid(lfirst_oid(cell), AccessShareLock);
-	return relations;
+		(void) ddl_lock(ShareLock, true);
+		relations = objects_relations();
+		if ((locked = lock_without_waiting(relations)) == list_length(relations))
+			return relations;
+		for (int i = 0; i < locked; i++)
+			UnlockRelationOid(list_nth_oid(relations, i), AccessShareLock);
+		ddl_unlock(ShareLock);
+		LockRelationOid(list_nth_oid(relations, locked), AccessShareLock);
+		UnlockRelationOid(list_nth_oid(relations, locked), AccessShareLock);
+		list_free(relations);
+	}
 }
 
 static void send_queue(void)

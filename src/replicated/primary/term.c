@@ -344,12 +344,17 @@ static char *own_sql_address(void)
 #define OWN_COMPRESSION "none"
 #endif
 
+char *term_own_locale(void)
+{
+	return linitial(catalog_query(OWN_LOCALE, NULL));
+}
+
 char *term_describe_node(void)
 {
 	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
 
 	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION, own_sql_address(), is_stopped ? "stopped" : "ok",
-					PG_MAJORVERSION_NUM, (char *) linitial(catalog_query(OWN_LOCALE, NULL)),
+					PG_MAJORVERSION_NUM, term_own_locale(),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)));
 }
 

@@ -58,6 +58,8 @@ typedef enum NodeFact
 extern char *term_node_fact(uint32 node_id, NodeFact fact);
 /* Returns the value that this node should publish. */
 extern char *term_describe_node(void);
+/* Returns the database's locale settings in a form that can be compared. */
+extern char *term_own_locale(void);
 /* M18: raises an error if some member could not replay DDL, or the creation of this extension (which may be NULL). */
 extern void term_check_members(const char *extension);
 /* Whether this node and all members that have described themselves were built with LZ4. */

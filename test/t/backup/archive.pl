@@ -84,6 +84,7 @@ $old->start($lost);
 $old->wait_until_formed;
 $old->as_app('CREATE TABLE bulk AS SELECT i, md5(i::text) FROM generate_series(1, 50000) AS i');
 $old->as_app('CREATE SCHEMA late; CREATE TABLE late.t ()');
+$old->as_app('CREATE TABLE parted (id int) PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF parted DEFAULT; INSERT INTO parted VALUES (7)');
 my $before_mistake = write_round();
 my $last_id = $old->as_app('SELECT max(id) FROM accounts');
 my $time = $old->query($old->primary, q{SELECT clock_timestamp()});
@@ -99,6 +100,7 @@ is("@deletion[ 3 .. 6 ]", "app delete public.accounts ($last_id)", 'the archive 
 cmp_ok($deletion[0], '>', $before_mistake->{revision}, '... and at which revision');
 like(search('--table', 'public.bulk', '--prefix', '49999,'), qr/\|ddl\|.*\|insert\|public.bulk\|\|\(49999,\w{32}\)\n\z/s,
 	'... also within a large, compressed transaction');
+like(search('--table', 'parted'), qr/\|insert\|public.leaf\|\|\(7\)/, '... or in a partition');
 is(scalar(() = search('--prefix', 'rou') =~ /\|put\|default\|round\|/g), scalar @points, '... and who wrote a key');
 
 $archiver->{handle}->signal('TERM');
@@ -125,14 +127,21 @@ my $missing = (files('pxl'))[-2];
 move($missing, "$missing.away") or die $!;
 is_refused([], qr/lacks the log after revision/, 'a missing file');
 move("$missing.away", $missing) or die $!;
+like(join(' ', $ctl->run('log', '--archive', "$directory/..")), qr/^2 .*has no base backup/, 'a search of another directory');
+like(join(' ', $ctl->run('archive', $directory, '--retain', '6m')), qr/^2 .*must be a duration/, '"m" could mean months');
+
+# A crash during the first write of a partial file leaves only the start of a chunk.
+my $torn = sprintf '%s/log-%020d.partial', $directory, ((files('pxl'))[-1] =~ /-(\d+)\.pxl$/)[0] + 1;
+append_to_file($torn, substr(slurp_file($missing), 0, 70));
+is(($ctl->run('restore', '--dry-run', $directory))[0], 0, 'a torn partial file is not a gap');
+unlink $torn or die $!;
 
 # ---------------------------------------------------------------- restores
-
 
 sub restore
 {
 	my ($nodes, @target) = @_;
-	my $new = PaxosKV::Primary->new(nodes => $nodes, replicate => 0);
+	my $new = PaxosKV::Primary->new(nodes => $nodes, replicate => 0, $nodes > 1 ? (conf => "paxoskv.cluster_name = '$old->{name}'\n") : ());
 	my @result = PaxosKV::Ctl->new($new)->run('restore', $directory, @target);
 	die "restore @target failed: $result[2]" if $result[0] != 0;
 	$new->wait_until_formed;
@@ -143,7 +152,11 @@ sub restore
 {
 	my $new = PaxosKV::Primary->new(nodes => 1, replicate => 0);
 	my $new_ctl = PaxosKV::Ctl->new($new);
+	$new->query(1, 'CREATE ROLE app SUPERUSER LOGIN');
+	like(join(' ', $new_ctl->run('restore', '-U', 'app', $directory)), qr/^[23] .*as role "app".*another superuser/s,
+		'a restore does not demote the role that runs it');
 	$new->query(1, 'CREATE SCHEMA late; CREATE TABLE late.t ()');
+	$new->query(1, q{SELECT paxos_archive_report('own', 0, NULL)});
 	like(join(' ', $new_ctl->run('restore', $directory)), qr/^[23] .*"(late|t)"/s, 'the replay of the log fails');
 	$new->kill(1);
 	$new->start(1);
@@ -151,6 +164,7 @@ sub restore
 	$new->wait_for('the closed cluster', sub { $new->try(1, 'SELECT paxos_sync()')->{err} =~ /waiting for a backup/ });
 	is(($new_ctl->run('restore', '--cancel'))[0], 0, '--cancel');
 	is($new->query(1, q{SELECT to_regclass('public.accounts') IS NULL}), 't', '... removes them');
+	is($new->query(1, 'SELECT name FROM paxoskv.archives'), 'own', "... and keeps the new cluster's declarations");
 	$new->stop(1);
 }
 
@@ -164,6 +178,10 @@ for my $point ((shuffle @points)[ 0 .. $restores - 1 ])
 }
 
 my ($new) = restore(1, '--to-time', $time);
+my $n_files = () = glob "$directory/*";
+like(join(' ', PaxosKV::Ctl->new($new)->run('archive', $directory, '--retain', '1s')), qr/^2 .*another cluster/s,
+	"a drill's cluster, with a name of its own, cannot take over the archive");
+is(scalar(() = glob "$directory/*"), $n_files, '... or expire its files');
 is($new->query($new->primary, $summary), $before_mistake->{summary}, '--to-time returns to the moment before the mistake');
 $new->stop(1);
 

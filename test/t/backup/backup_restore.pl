@@ -55,6 +55,27 @@ IPC::Run::run([ $ctl->command('backup', '-') ], '>', '/dev/full', '2>', \$err);
 like($err, qr/could not write to standard output: No space/, 'a full disk is reported');
 my $cursors = join ';', map { "DECLARE c$_ CURSOR FOR SELECT length(paxos_backup()); FETCH c$_" } 1 .. 3;
 like($old->try(2, "BEGIN; $cursors")->{err}, qr/too many backups/, 'stalled backups cannot take all background workers');
+
+# A pipe that nobody reads stops the backup among the keys.
+$old->query(
+	2, q{SELECT paxos_put('k' || i, (SELECT string_agg(md5(i || '.' || j), '') FROM generate_series(1, 90000) AS j), 'filler')
+	FROM generate_series(1, 5) AS i});
+open my $pipe, '-|:raw', $ctl->command('-q', 'backup', '-') or die "paxosctl: $!";
+read $pipe, my $start, 100;
+$old->query(2, q{SELECT paxos_define('CREATE TABLE meanwhile (id serial PRIMARY KEY)')});
+write_file("$directory/slow", $start . do { local $/ = undef; <$pipe> });
+ok(close $pipe, 'CREATE TABLE does not fail a running backup');
+like(($ctl->run('backup', '--list', '-At', "$directory/slow"))[1], qr/_bytes\|0\ntable\|replicated.orders\n\z/, '... and is not in it');
+
+my $postmaster = (split /\n/, slurp_file($old->node(2)->data_dir . '/postmaster.pid'))[0];
+kill 'STOP', $postmaster;
+my $terminated = $ctl->start('backup', "$directory/terminated");
+$old->wait_for('the temporary file', sub { my @files = glob "$directory/terminated*"; scalar @files });
+$terminated->{handle}->signal('TERM');
+is((PaxosKV::Ctl::finish($terminated))[0], 2, 'SIGTERM ends a backup');
+kill 'CONT', $postmaster;
+is_deeply([ glob "$directory/terminated*" ], [], '... and leaves no file');
+
 my $last_revision = $old->put(1, 'later', 'not in the backup');
 ($status, $out, $err) = $ctl->run('restore', $file);
 like("$status $err", qr/^2 .*cluster that holds data.*Nothing was changed.*HINT/s, 'a cluster with data refuses a restore');
@@ -105,7 +126,13 @@ $new->query(2, q{SELECT paxos_delete('a')});
 
 interrupt_restore('a second restore is interrupted');
 $new->kill($_) for $new->ids;
-$new->start($new->ids);
+$new->start(3);
+$new->wait_for('node 3', sub { $new->try(3, 'SELECT paxos_sync()')->{err} =~ /restor/ });
+like(
+	join(' ', PaxosKV::Ctl->new($new, 3)->run('restore', $file)),
+	qr/^2 .*not heard from a majority/s,
+	'a node that cannot ask the others does not load a backup');
+$new->start(1, 2);
 $new->wait_for('the closed cluster', sub { $new->try(3, 'SELECT paxos_sync()')->{err} =~ /waiting for a backup/ });
 
 # ---------------------------------------------------------------- a complete one

@@ -150,7 +150,7 @@ sub run_ddl
 		$client->send($statement);
 		$ledger->run_until($statement, sub { $answer = $client->await(0) });
 		is($answer->{state}, '00000', $statement) or diag(@{ $answer->{rows} });
-		finish_backup($backup, "a backup during $statement", $schema eq 'replicated' && qr/concurrent DDL/);
+		finish_backup($backup, "a backup during $statement");
 	}
 	return;
 }
@@ -171,10 +171,10 @@ sub rewrite_tables
 		my $answer = $client->await(0) or return;
 		$states{ $answer->{state} }++;
 	};
-	finish_backup(start_backup($_), "a backup from node $_ while tables are rewritten", qr/deadlock detected/, $rewrite)
+	finish_backup(start_backup($_), "a backup from node $_ while tables are rewritten", undef, $rewrite)
 	  for $old->ids;
 	$ledger->run_until('a successful rewrite', sub { $rewrite->(); $states{'00000'} && !$client->is_waiting });
-	return is(join(' ', grep { $_ ne '40P01' } keys %states), '00000', 'the rewrites succeed, unless they deadlock');
+	return is(join(' ', keys %states), '00000', 'the rewrites succeed');
 }
 
 sub change_members

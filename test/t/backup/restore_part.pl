@@ -23,9 +23,38 @@ $cluster->as_app(
 	CREATE TABLE audit (id int);
 	CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NEW; END';
 	CREATE TRIGGER audit AFTER INSERT ON "it's" FOR EACH ROW EXECUTE FUNCTION audit();
+	CREATE RULE audit AS ON DELETE TO "it's" DO ALSO INSERT INTO audit VALUES (OLD.id);
 	CREATE TABLE child (id int REFERENCES "it's" ON DELETE CASCADE);
 	CREATE TABLE dropped (id serial, note text);
-	INSERT INTO dropped VALUES (7, 'same'), (7, 'same'), (3, NULL)});
+	INSERT INTO dropped (note) SELECT NULL FROM generate_series(1, 7);
+	DELETE FROM dropped WHERE id > 1;
+	INSERT INTO dropped VALUES (2, 'same'), (2, 'same');
+	CREATE VIEW uses_paxoskv AS SELECT paxos_get('a/1');
+	CREATE UNLOGGED TABLE cache AS SELECT 1 AS n;
+	CREATE TABLE rounded AS SELECT 1.2345 AS n;
+	CREATE FUNCTION inner_check(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN $1 > 0; END';
+	CREATE FUNCTION outer_check(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN inner_check($1); END';
+	CREATE TABLE tree (id int PRIMARY KEY CHECK (outer_check(id)), parent int REFERENCES tree, name text UNIQUE, label text);
+	CREATE SEQUENCE down INCREMENT -1 OWNED BY tree.label;
+	INSERT INTO tree VALUES (1, NULL, 'a', nextval('down')), (2, 1, 'b', nextval('down'));
+	ALTER TABLE tree ENABLE ROW LEVEL SECURITY;
+	CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id);
+	CREATE TABLE "Low*" PARTITION OF parted FOR VALUES FROM (0) TO (5);
+	CREATE TABLE high PARTITION OF parted DEFAULT;
+	INSERT INTO parted VALUES (1), (8)});
+$cluster->query(
+	$primary, q{
+	SET paxoskv.replicate_definitions = on;
+	SET search_path = replicated;
+	CREATE TABLE staff (key bigserial PRIMARY KEY, boss bigint REFERENCES staff, action text);
+	INSERT INTO staff VALUES (1, NULL, 'boss');
+	INSERT INTO staff SELECT i, 1, repeat('x', 1000) FROM generate_series(2, 3000) AS i;
+	INSERT INTO staff SELECT i, 1, repeat('y', 1000) FROM generate_series(3001, 6000) AS i;
+	CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN 1 / 0; END';
+	CREATE TABLE desks (id int PRIMARY KEY, owner bigint REFERENCES staff);
+	CREATE TABLE gone (id int PRIMARY KEY)});
+my $staff = q{SELECT md5(string_agg(s::text, '' ORDER BY key)) FROM replicated.staff AS s};
+my $staff_before = $cluster->query($primary, $staff);
 $cluster->query($primary, q{SELECT paxos_put(k, 'old') FROM unnest(ARRAY['a/1', 'a/2', 'a/3', 'b/1']) AS k});
 my %before = map { $_ => $cluster->as_app(rows_of($_)) } q{"it's"}, 'dropped';
 is(($ctl->run('backup', $file))[0], 0, 'a backup');
@@ -35,7 +64,13 @@ $cluster->as_app(
 	UPDATE "it's" SET "A b" = NULL WHERE id = 5;
 	INSERT INTO "it's" DEFAULT VALUES;
 	INSERT INTO child VALUES (10);
-	DROP TABLE dropped});
+	ALTER TABLE rounded ALTER n TYPE numeric(5, 1);
+	ALTER SEQUENCE down RESTART;
+	INSERT INTO tree VALUES (3);
+	UPDATE tree SET parent = 3, name = name || name WHERE id < 3;
+	UPDATE tree SET name = CASE id WHEN 1 THEN 'b' WHEN 2 THEN 'a' END;
+	ALTER TABLE tree FORCE ROW LEVEL SECURITY;
+	DROP TABLE dropped, parted});
 $cluster->query(
 	$primary, q{
 	SELECT paxos_delete('a/1');
@@ -45,6 +80,23 @@ my $keys = q{SELECT string_agg(key || '=' || value, ' ' ORDER BY key) FROM paxos
 
 like(restore('--prefix', 'a/'), qr{^0 restored the keys.*1 to insert, 1 to update, 1 to delete}s, 'a prefix');
 is($cluster->query(1, $keys), 'a/1=old a/2=old a/3=leased b/1=new', '... is restored, except for leased keys');
+
+$cluster->query(
+	$primary, q{
+	SET paxoskv.replicate_definitions = on;
+	SET search_path = replicated;
+	DELETE FROM staff WHERE key > 3000;
+	DELETE FROM staff WHERE key > 2;
+	UPDATE staff SET action = 'changed';
+	INSERT INTO staff VALUES (7000);
+	INSERT INTO desks VALUES (1, 7000);
+	CREATE TRIGGER fail BEFORE INSERT ON staff FOR EACH ROW EXECUTE FUNCTION fail();
+	DROP TABLE gone});
+like(restore('--table', 'staff'), qr/^2 .*violate foreign key "desks_owner_fkey"/s, 'a multi-writer table keeps its foreign keys');
+$cluster->query($primary, 'DELETE FROM replicated.desks');
+like(restore('--table', 'staff'), qr/^0 .*5998 to insert, 2 to update, 1 to delete/s, '... and can exceed a command');
+is($cluster->query($_, "SELECT paxos_sync() > 0; $staff"), "t\n$staff_before", "... node $_ has its old rows") for $cluster->ids;
+like(restore('--table', 'gone'), qr/^2 .*\nCREATE TABLE gone \(id.*paxos_define/s, 'if it was dropped, its DDL is shown');
 
 like(restore('--table', "it's"), qr/^2 .*as its owner, "app"/s, "a superuser does not run the owner's code");
 $ctl = PaxosKV::Ctl->new($cluster, $primary);
@@ -57,24 +109,46 @@ like(
 is($cluster->as_app(rows_of(q{"it's"})), $damaged, '... and makes none');
 like(restore('-U', 'app', '--table', "it's"), qr/^2 .*other changes in table public.child/s, 'a cascade is refused');
 $cluster->as_app('DELETE FROM child');
+$cluster->query($primary, 'ALTER ROLE app SET track_counts = off');
+like(restore('-U', 'app', '--table', "it's"), qr/^2 .*needs track_counts/s, '... as is a session that could not detect one');
+$cluster->query($primary, 'ALTER ROLE app RESET track_counts');
 like(restore('-U', 'app', '--table', "public.it's"), qr/^0 restored the table/, 'a table');
 is($cluster->as_app(q{SELECT count(*) FROM audit; SELECT tgenabled FROM pg_trigger WHERE tgname = 'audit'}),
-	"1\nO", '... without firing its trigger');
+	"3\nO", '... without firing its trigger or rule');
 is($cluster->as_app(rows_of(q{"it's"})), $before{q{"it's"}}, '... has its old rows');
 
 like(restore('-U', 'app', '--table', 'dropped'), qr/^0 .*creating table/s, 'a dropped table without a primary key');
 is($cluster->as_app(rows_of('dropped')), $before{dropped}, '... is back, for its owner');
 is($cluster->as_app('INSERT INTO dropped DEFAULT VALUES RETURNING id'), 8, '... and its sequence continues');
+like(restore('-U', 'app', '--table', 'cache'), qr/^2 .*rows of unlogged table/s, 'an unlogged table is not emptied');
+like(restore('-U', 'app', '--table', 'rounded'), qr/^2 .*changed since the backup.*n numeric\./s, 'a changed type is reported');
+like(restore('-U', 'app', '--table', 'tree'), qr/^0 /, 'swapped unique values, a self-reference, a policy, and a function that needs search_path');
+is($cluster->query($primary, rows_of('tree') . q{; SELECT nextval('down'), relforcerowsecurity FROM pg_class WHERE relname = 'tree'}),
+	"(1,,a,-1) (2,1,b,-2)\n-3|t", '... are restored, with the descending sequence');
+like(restore('-U', 'app', '--table', 'parted'), qr/^0 /, 'a dropped partitioned table');
+is($cluster->as_app('SELECT tableoid::regclass, id FROM parted ORDER BY id'), qq{"Low*"|1\nhigh|8}, '... has its partitions');
+
+my $holder = IPC::Run::start([ 'psql', '-X', $cluster->node($primary)->connstr('postgres'), '-c', 'LOCK dropped; SELECT pg_sleep(600)' ],
+	'&>', '/dev/null');
+my $waiters = q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = };
+$cluster->wait_for('the lock', sub { $cluster->query($primary, "$waiters 'PgSleep'") });
+my $waiting = $ctl->start('restore', $file, '-U', 'app', '--table', 'dropped');
+$cluster->wait_for('the waiter', sub { $cluster->query($primary, "$waiters 'relation'") });
+$waiting->{handle}->signal('TERM');
+like(join(' ', PaxosKV::Ctl::finish($waiting)), qr/^2 .*canceled\n\z/s, 'SIGTERM cancels a waiting statement');
+$holder->signal('INT');
+$holder->finish;
 $cluster->is_same_everywhere('after these restores');
 
 my $plain = PostgreSQL::Test::Cluster->new('plain');
 $plain->init;
 $plain->start;
-$plain->safe_psql('postgres', q{CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN 1 / 0; END'});
 like(restore('--partition', 'default', '--into', $plain->connstr('postgres')), qr/^0 /, 'a partition into an ordinary database');
 is($plain->safe_psql('postgres', q{SELECT count(*) FROM restored_keys WHERE value = 'old'}), 4, '... becomes a table');
 like(restore('--table', "it's", '--into', $plain->connstr('postgres')), qr/^0 /, 'a table into an ordinary database');
 is($plain->safe_psql('postgres', rows_of(q{"it's"})), $before{q{"it's"}}, '... has its old rows');
+like(restore('--table', 'staff', '--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
+is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows');
 
 like(restore('--table', 'dropped', '--prefix', 'a'), qr/^2 .*either keys/, 'keys and a table at once are refused');
 is_deeply([ glob "$ENV{TMPDIR}/paxosctl.*" ], [], 'no temporary server is left');

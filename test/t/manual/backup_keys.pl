@@ -1,4 +1,4 @@
-# The backup of keys in docs/operating/backup.md, run as typed, restores every key.
+# The backup of keys in docs/operating/dumps.md, run as typed, restores every key.
 
 use strict;
 use warnings;
@@ -7,7 +7,7 @@ use PaxosKV::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/backup.md");
+my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/dumps.md");
 my ($backup) = $manual =~ /^    (psql .*'kv\.copy'.*)$/m;
 my ($restore) = $manual =~ /^(    \\set ON_ERROR_STOP on\n    CREATE TEMP TABLE kept .*?\n)\n/ms;
 my $directory = PostgreSQL::Test::Utils::tempdir();

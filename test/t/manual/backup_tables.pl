@@ -1,4 +1,4 @@
-# The backup commands of docs/operating/backup.md, as typed, bring back every row as it was.
+# The backup commands of docs/operating/dumps.md, as typed, bring back every row as it was.
 
 use strict;
 use warnings;
@@ -8,7 +8,7 @@ use PaxosKV::Tables;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/backup.md");
+my $manual = slurp_file("$ENV{TESTDIR}/docs/operating/dumps.md");
 my ($section) = $manual =~ /^## Replicated tables\n(.*?)^## /ms;
 my ($backup, $restore) = $section =~ /^    (.+)$/mg;
 my $directory = PostgreSQL::Test::Utils::tempdir;

@@ -52,7 +52,7 @@ sub is_refused
 
 start_old_server($cluster, $_) for $cluster->ids;
 $cluster->wait_until_formed;
-is_refused([ 'backup', $file ], qr/paxoskv/, 'a server of 0.3.0 cannot be backed up');
+is_refused([ 'backup', $file ], qr/needs paxoskv 0.4.0 or later/, 'a server of 0.3.0 cannot be backed up');
 for my $id (1, 2)
 {
 	upgrade_library($cluster, $id);

@@ -1,0 +1,93 @@
+/*
+ * part.c - see part.h.
+ */
+#include <stdlib.h>
+
+#include "part.h"
+#include "request.h"
+#include "say.h"
+
+const char *part_keep(struct part *part, char *text)
+{
+	texts_add(&part->owned, text);
+	return text;
+}
+
+const char *part_literal(struct part *part, const char *text)
+{
+	char *escaped = escape_quotes(text, '\'');
+	const char *quoted = part_keep(part, format_text("E'%s'", escaped));
+
+	free(escaped);
+	return quoted;
+}
+
+/* Like PQexec(), but Ctrl-C cancels the statement, and returns NULL at once. */
+static PGresult *execute_cancelably(PGconn *server, const char *sql)
+{
+	PGresult *result = NULL;
+
+	if (interrupt_came() || !PQsendQuery(server, sql) ||
+		query_receive(server, &(struct query){0}, NEVER, &result) == WAKE_READY)
+		return result;
+	connection_cancel(&(struct connection){.server = server});
+	PQclear(result);
+	return NULL;
+}
+
+PGresult *part_execute(PGconn *server, const char *sql)
+{
+	PGresult *result = execute_cancelably(server, sql);
+	ExecStatusType status = PQresultStatus(result);
+	char *trouble;
+
+	if (status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK || status == PGRES_COPY_IN ||
+		status == PGRES_COPY_OUT)
+		return result;
+	trouble = result == NULL && interrupt_came() ? copy_text("canceled") : trouble_text(result, server);
+	complain("%s", trouble);
+	free(trouble);
+	PQclear(result);
+	return NULL;
+}
+
+bool part_run(struct part *part, PGconn *server, char *sql)
+{
+	PGresult *result = part_execute(server, part_keep(part, sql));
+
+	PQclear(result);
+	return result != NULL;
+}
+
+const char *part_field(struct part *part, const PGresult *rows, int column)
+{
+	return PQgetisnull(rows, 0, column) ? NULL : part_keep(part, copy_text(PQgetvalue(rows, 0, column)));
+}
+
+static const char *value_on(struct part *part, PGconn *server, char *sql)
+{
+	PGresult *row = part_execute(server, part_keep(part, sql));
+	const char *value = row != NULL ? part_field(part, row, 0) : NULL;
+
+	PQclear(row);
+	return value;
+}
+
+const char *part_value_of(struct part *part, char *sql)
+{
+	return value_on(part, part->target, sql);
+}
+
+const char *part_value_in_backup(struct part *part, char *sql)
+{
+	return value_on(part, part->scratch.server, sql);
+}
+
+bool part_commit(struct part *part, char *sql)
+{
+	bool is_sent = !interrupt_came();
+	bool done = part_run(part, part->target, sql);
+
+	part->is_unknown = !done && is_sent;
+	return done;
+}

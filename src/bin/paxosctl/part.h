@@ -1,0 +1,74 @@
+/*
+ * part.h - the state of a partial restore (restore_part.c), and the statements that it runs on its two servers.
+ */
+#ifndef PART_H
+#define PART_H
+
+#include "connection.h"
+#include "memory.h"
+#include "scratch.h"
+
+#define SAFE_SEARCH_PATH "SET search_path = pg_catalog, pg_temp"
+/*
+ * Functions in constraints and indexes may rely on the session's own path.  Statements that run with it use only operators and
+ * functions that pg_catalog has for exactly their argument types, so that no other schema can offer a better match.
+ */
+#define OWN_SEARCH_PATH "RESET search_path"
+
+/* With these, a value's text is exact and means the same on both servers.  Row security must not hide rows silently. */
+#define SESSION_SETTINGS                                                                                     \
+	SAFE_SEARCH_PATH                                                                                         \
+	"; SET client_encoding = UTF8; SET DateStyle = ISO; "                                                    \
+	"SET IntervalStyle = postgres; SET extra_float_digits = 3; SET xmloption = content; "                    \
+	"SET array_nulls = on; SET lc_monetary = 'C'; SET idle_session_timeout = 0; "                            \
+	"SET idle_in_transaction_session_timeout = 0; SET default_transaction_read_only = off; "                 \
+	"SET row_security = off; SET lock_timeout = '10s'"
+
+/* The texts are SQL, and belong to "owned". */
+struct part
+{
+	const struct arguments *arguments;
+	struct connection cluster; /* not opened with --into */
+	PGconn *target;
+	struct scratch scratch;
+	struct texts owned;
+	bool is_multi_writer;     /* the target is such a table */
+	bool forces_row_security; /* the target did, until this transaction */
+	bool is_unknown;          /* whether the target was changed */
+
+	const char *table;   /* in the target; NULL for the keys of a cluster */
+	const char *source;  /* FROM clause in the scratch server */
+	const char *current; /* FROM clause in the target */
+	const char *columns; /* those that can be written */
+	const char *key;     /* the columns of the primary key, or NULL */
+	const char *others;  /* the columns outside of it, or NULL */
+	const char *create;  /* creates the table */
+	const char *owner;   /* of the table in the backup, unquoted */
+
+	const char *changes; /* a query with the columns action, key, old_table, old_row, new_row and bytes */
+};
+
+/* ---- part.c; the returned texts belong to the part, and errors are reported before NULL or false is returned */
+
+const char *part_keep(struct part *part, char *text);
+const char *part_literal(struct part *part, const char *text);
+PGresult *part_execute(PGconn *server, const char *sql);
+/* Returns a column of the first row, or NULL if it is null. */
+const char *part_field(struct part *part, const PGresult *rows, int column);
+
+/* These take over the statement. */
+bool part_run(struct part *part, PGconn *server, char *sql);
+/* Runs a query with one value on the target, or on the scratch server. */
+const char *part_value_of(struct part *part, char *sql);
+const char *part_value_in_backup(struct part *part, char *sql);
+/* Runs a statement that commits changes to the target.  After an error, its outcome counts as unknown. */
+bool part_commit(struct part *part, char *sql);
+
+/* ---- part_table.c */
+
+/* Creates or locks the target table.  Its transaction stays open, so a dry run or an error rolls back on disconnecting. */
+bool part_prepare_table(struct part *part, bool is_dry);
+/* Makes the target table equal to pg_temp.wanted, and commits. */
+bool part_write_table(struct part *part);
+
+#endif /* PART_H */
