@@ -43,6 +43,7 @@ static void command_again(const struct paxos_entry *entry)
 	command_encode(bytes, reader.header.node_id, reader.header.stamp, reader.header.origin_time_us,
 				   reader.request_id, reader.request_id_length, operations, n);
 	entry_set_number(bytes, reader.header.session, reader.header.number);
+	entry_set_role_tag(bytes, reader.header.role_tag);
 	/* A feature may be there without an operation that needs it. */
 	MUST((reader.header.features & (bytes[2] | bytes[3] << 8)) == (bytes[2] | bytes[3] << 8));
 	memcpy(bytes + 2, entry->bytes + 2, 2);
