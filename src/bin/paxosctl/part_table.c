@@ -239,6 +239,25 @@ static bool refuse_missing_table(struct part *part)
 	return false;
 }
 
+/* CREATE SCHEMA IF NOT EXISTS would need a privilege even if the schema exists. */
+static bool create_missing_schemas(struct part *part)
+{
+	const char *names =
+		part_value_in_backup(part, format_text("SELECT array_agg(DISTINCT nspname) FROM pg_class AS c JOIN "
+											   "pg_namespace AS n ON n.oid = relnamespace "
+											   "WHERE c.oid IN %s",
+											   tree_of(part)));
+	const char *create =
+		names == NULL
+			? NULL
+			: part_value_of(part, format_text("SELECT coalesce(string_agg(format('CREATE SCHEMA %%I;', "
+											  "name), ''), '') FROM unnest(%s::text[]) AS name "
+											  "WHERE to_regnamespace(quote_ident(name)) IS NULL",
+											  part_literal(part, names)));
+
+	return create != NULL && (create[0] == '\0' || part_run(part, part->target, copy_text(create)));
+}
+
 static bool create_table(struct part *part)
 {
 	const char *create = part->create;
@@ -262,6 +281,8 @@ static bool create_table(struct part *part)
 		if (script == NULL)
 			return false;
 		create = part_keep(part, script);
+		if (part->arguments->option[OPTION_INTO] != NULL && !create_missing_schemas(part))
+			return false;
 	}
 	return part_run(part, part->target, copy_text(create)) &&
 		   part_run(part, part->target, copy_text(SESSION_SETTINGS));
