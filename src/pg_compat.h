@@ -10,6 +10,7 @@
 #include "access/genam.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/index.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -291,5 +292,17 @@ static inline bool compat_in_transaction_block(void)
 #define compat_authenticated_identity(port) ((port)->authn_id)
 #define compat_set_authenticated_identity(port, identity, method) ((port)->authn_id = (identity))
 #endif
+
+/* Rebuilds a table's indexes, but not that of its TOAST table, without checking constraints. */
+static inline void compat_reindex_table(Oid table)
+{
+	ReindexParams params = {0};
+
+#if PG_VERSION_NUM >= 170000
+	(void) reindex_relation(NULL, table, 0, &params);
+#else
+	(void) reindex_relation(table, 0, &params);
+#endif
+}
 
 #endif /* PAXOSKV_PG_COMPAT_H */

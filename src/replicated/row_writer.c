@@ -50,6 +50,7 @@ void row_writer_open(RowWriter *writer, ReplicatedTable *table)
 	writer->run = NULL;
 	writer->indexes_stored_form = true;
 	writer->checks_constraints = true;
+	writer->skips_indexes = false;
 }
 
 void row_writer_close(RowWriter *writer)
@@ -98,6 +99,8 @@ bool row_may_be_toasted(const TupleTableSlot *slot)
 
 static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIndexes which)
 {
+	if (writer->skips_indexes)
+		return;
 	row_writer_in_index = true;
 	if (writer->checks_constraints)
 		list_free(compat_update_index_tuples(writer->result, slot, writer->executor, which));

@@ -30,6 +30,8 @@ typedef struct RowWriter
 	bool indexes_stored_form;
 	/* Whether unique and exclusion constraints are enforced.  Rows that the primary has committed may violate them in passing. */
 	bool checks_constraints;
+	/* If this is set, no index entries are made, and the caller must rebuild the indexes after closing the writer. */
+	bool skips_indexes;
 } RowWriter;
 
 /*

@@ -74,6 +74,8 @@ extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE l
 extern void replay_empty_table(Oid table);
 
 extern void replay_rows_begin(void);
+/* Announces that each table is only emptied and then filled, so that its indexes can be built afterwards. */
+extern void replay_rows_expect_copy(void);
 extern void replay_select_table(const List *fields);
 extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
 /* Ends the steps of the selected table, if any. */

@@ -26,6 +26,8 @@
 #include "replicated/row_writer.h"
 
 #define OPEN_TABLES_MAX 64
+/* Beyond this many rows in a snapshot, sorting a table for its indexes is cheaper than inserting each entry. */
+#define REBUILD_INDEXES_ROWS 10000
 
 enum
 {
@@ -44,6 +46,7 @@ typedef struct Target
 	uint32 checksum;
 	Relation index; /* on the key columns, or NULL */
 	bool has_unique_key;
+	uint64 n_copied;
 } Target;
 
 /* Tables stay open from one transaction of a batch to the next. */
@@ -53,6 +56,7 @@ static struct
 	List *targets;
 	Target *selected;
 	Identity identity;
+	bool is_copy;
 	/* Hashes of the rows to delete from the selected table, which has no key. */
 	struct state_hash *doomed;
 	Size n_doomed;
@@ -88,6 +92,11 @@ void replay_rows_begin(void)
 	memset(&rows, 0, sizeof(rows));
 	rows.memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv replay tables", ALLOCSET_DEFAULT_SIZES);
+}
+
+void replay_rows_expect_copy(void)
+{
+	rows.is_copy = true;
 }
 
 /* An open table keeps its name, because DDL closes all tables and others cannot get the lock. */
@@ -383,12 +392,30 @@ static void replay_update(Target *target, const char *payload, uint32 length)
 	row_writer_index_new(&target->writer, row_writer_update(&target->writer, wanted.key + wanted.key_length));
 }
 
+/* Rebuilding any other index could fail where inserting does not: it runs users' functions, or the index is invalid for a reason. */
+static bool has_only_plain_indexes(const Target *target)
+{
+	const ResultRelInfo *result = target->writer.result;
+
+	for (int i = 0; i < result->ri_NumIndices; i++)
+	{
+		const IndexInfo *info = result->ri_IndexRelationInfo[i];
+
+		if (info->ii_Expressions != NIL || info->ii_Predicate != NIL || info->ii_ExclusionOps != NULL ||
+			!result->ri_IndexRelationDescs[i]->rd_index->indisvalid)
+			return false;
+	}
+	return result->ri_NumIndices > 0;
+}
+
 void replay_row(enum step_kind kind, const char *payload, uint32 length)
 {
 	Target *target = rows.selected;
 
-	if (target == NULL || (kind == STEP_INSERT && !row_is_whole(payload, length)))
+	if (target == NULL || (kind == STEP_INSERT ? !row_is_whole(payload, length) : rows.is_copy))
 		step_refuse_malformed();
+	if (rows.is_copy && ++target->n_copied == REBUILD_INDEXES_ROWS)
+		target->writer.skips_indexes = has_only_plain_indexes(target);
 	if (kind != STEP_DELETE && rows.n_doomed > 0)
 		delete_doomed(target);
 	if (kind != STEP_INSERT)
@@ -417,6 +444,17 @@ void replay_leave_table(void)
 	UpdateActiveSnapshotCommandId();
 }
 
+/* The table has been locked since it was emptied.  Constraints are not checked, just as they are not for single rows. */
+static void rebuild_indexes(Oid table)
+{
+	Identity identity = replay_become_owner(table);
+
+	compat_reindex_table(table);
+	replay_restore(identity);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
 void replay_close_tables(void)
 {
 	ListCell *cell;
@@ -425,9 +463,12 @@ void replay_close_tables(void)
 	foreach (cell, rows.targets)
 	{
 		Target *target = lfirst(cell);
+		Oid id = RelationGetRelid(target->table->relation);
 
 		row_writer_close(&target->writer);
 		replicated_close(target->table);
+		if (target->writer.skips_indexes)
+			rebuild_indexes(id);
 	}
 	MemoryContextReset(rows.memory);
 	rows.targets = NIL;

@@ -245,6 +245,7 @@ static void load_steps(ChunkReader reader)
 	StepReplay replay;
 
 	replay_begin(&replay, true);
+	replay_rows_expect_copy();
 	for (; (chunk = reader.current(&payload))->kind == CHUNK_STEPS; reader.next())
 		replay_feed(&replay, (const char *) payload, chunk->length);
 	replay_end_stream(&replay);
