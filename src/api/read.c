@@ -80,7 +80,7 @@ Datum paxos_get(PG_FUNCTION_ARGS)
 	bool is_null;
 
 	sql_check_key(partition, key);
-	client_wait_for_read(level);
+	client_wait_for_key(level, partition, key);
 	if (!find_row(partition, key, columns, lengthof(columns), &value, &is_null))
 	{
 		sql_notice_empty_partition(partition, "key, partition, consistency");
@@ -108,7 +108,7 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 	values = palloc0(result->setDesc->natts * sizeof(Datum));
 	nulls = palloc(result->setDesc->natts * sizeof(bool));
 	memset(nulls, true, result->setDesc->natts * sizeof(bool));
-	client_wait_for_read(level);
+	client_wait_for_key(level, partition, key);
 	if (find_row(partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls))
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	else

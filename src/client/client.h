@@ -114,6 +114,8 @@ pg_noreturn extern void client_raise_cancelled_late(MemoryContext context);
  * Afterwards the caller reads the table with a fresh snapshot (GetLatestSnapshot()).
  */
 extern uint64 client_wait_for_read(ReadLevel level);
+/* The same for a read of one key.  Under a read lease, that need not wait for writes to other keys (Q9). */
+extern void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key);
 
 /* One entry of the log; bytes are palloc'd. */
 typedef struct ClientLogEntry

@@ -3,25 +3,30 @@
  */
 #include "postgres.h"
 
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 
 #include "pg_compat.h"
 #include "client/call_stats.h"
 #include "client/client.h"
 #include "client/request.h"
+#include "shared/clock.h"
 
-/* Waits until this node has applied through slot, unless apply stops first; returns where it is. */
-static uint64 wait_applied(uint64 slot, uint64 deadline)
+/* The names of the extension's own partitions begin with this. */
+#define OWN_PARTITIONS "paxoskv:"
+
+/* Waits until this node has applied through slot, unless apply stops first.  Returns false at the deadline. */
+static bool await_slot(uint64 slot, uint64 deadline)
 {
 	PaxosShared *shared = paxos_shared;
-	uint64 applied = pg_atomic_read_u64(&shared->applied_slot);
+	long left = 1;
 
-	if (applied >= slot)
-		return applied;
+	if (pg_atomic_read_u64(&shared->applied_slot) >= slot)
+		return true;
+	shmem_await_slot(slot);
 	ConditionVariablePrepareToSleep(&shared->applied_cv);
-	while ((applied = pg_atomic_read_u64(&shared->applied_slot)) < slot)
+	while (pg_atomic_read_u64(&shared->applied_slot) < slot)
 	{
-		long left = request_time_left(deadline);
 		Admission admission = (Admission) pg_atomic_read_u32(&shared->admission);
 
 		if (admission == ADMIT_APPLY_STOPPED || admission == ADMIT_DIVERGED)
@@ -29,15 +34,37 @@ static uint64 wait_applied(uint64 slot, uint64 deadline)
 			ConditionVariableCancelSleep();
 			client_refuse(REFUSED_READ, admission);
 		}
-		if (left <= 0)
-		{
-			ConditionVariableCancelSleep();
-			client_refuse_not_applied(slot);
-		}
+		if ((left = request_time_left(deadline)) <= 0)
+			break;
 		(void) ConditionVariableTimedSleep(&shared->applied_cv, left, compat_wait_event("PaxoskvApplied"));
 	}
 	ConditionVariableCancelSleep();
-	return applied;
+	return left > 0;
+}
+
+/* Returns the slot reached. */
+static uint64 wait_applied(uint64 slot, uint64 deadline)
+{
+	if (!await_slot(slot, deadline))
+		client_refuse_not_applied(slot);
+	return pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
+/*
+ * Q3, Q7.  Returns false if the read must take the ordinary path.  The extension's own workers read all the time, so they must not
+ * keep a lease alive.
+ */
+static bool read_under_lease(uint32 bucket)
+{
+	uint64 index;
+
+	if (paxoskv_read_lease == 0 || MyBgworkerEntry != NULL)
+		return false;
+	read_lease_ask();
+	if (!read_lease_find_index(bucket, &index))
+		return false;
+	return index <= pg_atomic_read_u64(&paxos_shared->applied_slot) ||
+		   await_slot(index, clock_ms() + Min(paxoskv_heartbeat_interval, paxoskv_commit_timeout / 2));
 }
 
 /* C10: what it shows is of another day, and never gets newer. */
@@ -53,7 +80,7 @@ static void notice_removed(void)
 							   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot))));
 }
 
-static uint64 wait_for_read(ReadLevel level)
+static uint64 wait_for_read(Call *call, ReadLevel level, uint32 bucket)
 {
 	uint64 deadline;
 
@@ -66,6 +93,11 @@ static uint64 wait_for_read(ReadLevel level)
 	client_require_primary();
 	request_check_not_diverged(REQUEST_READ, false);
 	request_check_admission(REQUEST_READ, false);
+	if (level == READ_LINEARIZABLE && read_under_lease(bucket))
+	{
+		call->kind = CALL_READ_LEASE;
+		return pg_atomic_read_u64(&paxos_shared->applied_slot);
+	}
 	deadline = request_deadline();
 	return wait_applied(request_slot(REQUEST_READ, level == READ_LEADER, deadline), deadline);
 }
@@ -81,7 +113,7 @@ static uint64 wait_for_revision(uint64 slot)
 }
 
 /* Either, counted with the time that it took. */
-static uint64 wait_counted(CallKind kind, ReadLevel level, uint64 slot)
+static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64 slot)
 {
 	Call call;
 	uint64 reached = 0;
@@ -91,21 +123,37 @@ static uint64 wait_counted(CallKind kind, ReadLevel level, uint64 slot)
 	call = call_begins(kind);
 	PG_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	{
-		reached = kind == CALL_WAIT ? wait_for_revision(slot) : wait_for_read(level);
+		reached = kind == CALL_WAIT ? wait_for_revision(slot) : wait_for_read(&call, level, bucket);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	call_done(&call);
 	return reached;
 }
 
+static CallKind kind_of(ReadLevel level)
+{
+	if (level == READ_LOCAL)
+		return CALL_READ_LOCAL;
+	return level == READ_LEADER ? CALL_READ_LEADER : CALL_READ_LINEARIZABLE;
+}
+
 uint64 client_wait_for_read(ReadLevel level)
 {
-	CallKind kind = level == READ_LOCAL ? CALL_READ_LOCAL : CALL_READ_LINEARIZABLE;
+	return wait_counted(kind_of(level), level, ANY_KEY, 0);
+}
 
-	return wait_counted(level == READ_LEADER ? CALL_READ_LEADER : kind, level, 0);
+void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key)
+{
+	uint32 bucket = ANY_KEY;
+
+	/* Apply writes some of the extension's own keys without a command that names them. */
+	if (paxoskv_read_lease != 0 && !(partition.length >= strlen(OWN_PARTITIONS) &&
+									 memcmp(partition.data, OWN_PARTITIONS, strlen(OWN_PARTITIONS)) == 0))
+		bucket = heard_keys_bucket(partition.data, partition.length, key.data, key.length);
+	(void) wait_counted(kind_of(level), level, bucket, 0);
 }
 
 uint64 client_wait_for_applied(uint64 slot)
 {
-	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, slot);
+	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot);
 }

@@ -22,6 +22,7 @@
  *	 open_log.c			the log is found and read
  *	 blocking_flush.c	flushes that the log waits for
  *	 pulses.c			the primary's lease is extended without a disk (M2)
+  *	 lease_holder.c		this node's read lease (Q)
  *	 credentials.c		the secret that the nodes share, and this one's certificate
  *	 dormant.c			a node that can't take part
  *	 snapshot.c			tables on their way (T5; consensus/snapshot.h has its other files)
@@ -241,6 +242,7 @@ extern void host_create_core(ConsensusWorker *consensus, uint64 applied);
 extern void host_note_input(ConsensusWorker *consensus, const char *name);
 /* Hands the core's writes to the log; after each input. */
 extern void host_pump_writes(ConsensusWorker *consensus);
+extern void host_record_grants(ConsensusWorker *consensus, uint32 length_ms);
 extern void host_pump_messages(ConsensusWorker *consensus);
 /* Streams chosen entries to the apply worker. */
 extern void host_pump_feed(ConsensusWorker *consensus);
@@ -507,6 +509,13 @@ extern const struct file_ops *blocking_flush_wrap(ConsensusWorker *consensus, co
 /* What else has arrived meanwhile, which must be delivered before the transport is polled again. */
 extern bool blocking_flush_has_held(void);
 extern void blocking_flush_deliver(const struct transport_callbacks *callbacks);
+
+/* ---- lease_holder.c */
+
+extern void lease_holder_step(ConsensusWorker *consensus);
+extern void lease_holder_note_write(const struct paxos_write *write);
+extern void lease_holder_publish(ConsensusWorker *consensus);
+extern bool lease_holder_wants_lease(void);
 
 /* ---- pulses.c */
 

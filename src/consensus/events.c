@@ -98,6 +98,9 @@ static void on_event(ConsensusWorker *consensus, const struct paxos_event *event
 		case PAXOS_EVENT_UNRECOVERABLE:
 			on_unrecoverable(consensus, event->slot);
 			break;
+		case PAXOS_EVENT_RECORD_GRANTS:
+			host_record_grants(consensus, (uint32) event->number);
+			break;
 	}
 	consensus->status_due = true;
 }

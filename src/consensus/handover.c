@@ -82,6 +82,15 @@ static bool is_releasing_term(const ConsensusWorker *consensus)
 	return consensus->now_ms < release_until_ms && primary_worker_is_running(PRIMARY_KEEPER);
 }
 
+/* Otherwise the other nodes' writes would wait for it to expire. */
+static void return_read_lease(ConsensusWorker *consensus)
+{
+	if (!lease_holder_wants_lease())
+		return;
+	lease_holder_step(consensus);
+	host_pump_messages(consensus);
+}
+
 void handover_step(ConsensusWorker *consensus)
 {
 	if (!ending_is_asked())
@@ -89,6 +98,7 @@ void handover_step(ConsensusWorker *consensus)
 		hand_over_if_stuck(consensus);
 		return;
 	}
+	return_read_lease(consensus);
 	if (until_ms == 0 && is_releasing_term(consensus))
 		return;
 	if (until_ms == 0)

@@ -94,7 +94,21 @@ void host_pump_writes(ConsensusWorker *consensus)
 
 		if (code != PLOG_OK && code != PLOG_NO_SPACE)
 			consensus_log_failed(consensus, &error);
+		lease_holder_note_write(&write);
 	}
+	/* Q4: every input is followed by this call, so the readers know of it before any message leaves. */
+	lease_holder_publish(consensus);
+}
+
+void host_record_grants(ConsensusWorker *consensus, uint32 length_ms)
+{
+	struct plog_error error;
+	enum plog_code code = plog_set_longest_grant(consensus->log, length_ms, &error);
+
+	if (code == PLOG_OK)
+		paxos_grants_recorded(consensus->core, length_ms);
+	else if (code != PLOG_NO_SPACE)
+		consensus_log_failed(consensus, &error);
 }
 
 /* ---------------------------------------------------------------- a table in place of entries */
@@ -154,7 +168,8 @@ void host_pump_messages(ConsensusWorker *consensus)
  */
 static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_ms)
 {
-	if (at_once || consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot))
+	if (at_once || consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot) ||
+		shmem_apply_is_awaited())
 	{
 		consensus->wake_apply_ms = 0;
 		shmem_wake_apply();

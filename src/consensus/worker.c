@@ -28,6 +28,7 @@ static void detach(int code, Datum arg)
 
 	pg_atomic_write_u32(&paxos_shared->consensus_procno, (uint32) NO_PROC);
 	pg_atomic_write_u32(&paxos_shared->admission, ADMIT_STARTING); /* until the next life has come up */
+	read_lease_reset();
 	watermarks_save(consensus);
 	plog_close(consensus->log);
 	consensus->log = NULL;
@@ -39,6 +40,7 @@ static void attach(ConsensusWorker *consensus)
 
 	before_shmem_exit(detach, PointerGetDatum(consensus));
 	pg_atomic_write_u32(&shared->consensus_procno, (uint32) compat_my_procno());
+	read_lease_reset();
 	status_publish_starting(consensus);
 }
 
@@ -169,6 +171,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	snapshot_step(consensus);
 	primary_workers_step(consensus);
 	pulses_step(consensus);
+	lease_holder_step(consensus);
 	requests_take(consensus);
 }
 

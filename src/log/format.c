@@ -244,6 +244,7 @@ void format_put_metadata(uint8_t block[PLOG_BLOCK], const struct plog_metadata *
 	put_ballot(block + 48, metadata->promise);
 	put_u64(block + 64, metadata->promise_epoch);
 	put_u32(block + 72, metadata->config_length);
+	put_u32(block + 76, metadata->longest_grant_ms);
 	memcpy(block + METADATA_HEADER, metadata->config, metadata->config_length);
 	put_u32(block + 8, crc32c(0, block + 12, PLOG_BLOCK - 12));
 }
@@ -260,6 +261,7 @@ enum format_verdict format_get_metadata(const uint8_t block[PLOG_BLOCK], struct 
 	metadata->promise = get_ballot(block + 48);
 	metadata->promise_epoch = get_u64(block + 64);
 	metadata->config_length = get_u32(block + 72);
+	metadata->longest_grant_ms = get_u32(block + 76);
 	/* A run that no number of starts can reach would wrap. */
 	if (metadata->config_length > PLOG_CONFIG_MAX || metadata->run > METADATA_RUN_MAX)
 		return FORMAT_BAD;

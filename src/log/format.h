@@ -105,6 +105,7 @@ struct plog_metadata
 	uint64_t run; /* 0: the directory is being made */
 	struct paxos_ballot promise;
 	uint64_t promise_epoch;
+	uint32_t longest_grant_ms; /* Q5 */
 	uint32_t config_length;
 	uint8_t config[PLOG_CONFIG_MAX];
 };

@@ -304,6 +304,7 @@ static void fill_state(const struct plog *log, uint64_t cut, struct plog_state *
 	state->run = log->metadata.run;
 	state->paxos.promise = log->metadata.promise;
 	state->paxos.promise_epoch = log->metadata.promise_epoch;
+	state->paxos.longest_grant_ms = log->metadata.longest_grant_ms;
 	state->paxos.accepted = log->state.at.accepted;
 	state->paxos.epoch = log->state.at.epoch;
 	state->paxos.first_slot = log->state.at.first_slot;
@@ -450,17 +451,28 @@ enum plog_code plog_forgive_doubt(struct plog *log, struct plog_state *state, st
 	return code;
 }
 
+static enum plog_code rewrite_metadata(struct plog *log, struct plog_error *error)
+{
+	if (log->dead)
+		return log_fail(error, PLOG_IO, 0, "the log in directory \"%s\" is closed after an earlier failure",
+						log->directory);
+	return log_metadata_write(log, error);
+}
+
 enum plog_code plog_set_config(struct plog *log, const uint8_t *config, uint32_t length,
 							   struct plog_error *error)
 {
 	plog_assert(length <= PLOG_CONFIG_MAX);
-	if (log->dead)
-		return log_fail(error, PLOG_IO, 0, "the log in directory \"%s\" is closed after an earlier failure",
-						log->directory);
 	memset(log->metadata.config, 0, sizeof log->metadata.config);
 	memcpy(log->metadata.config, config, length);
 	log->metadata.config_length = length;
-	return log_metadata_write(log, error);
+	return rewrite_metadata(log, error);
+}
+
+enum plog_code plog_set_longest_grant(struct plog *log, uint32_t length_ms, struct plog_error *error)
+{
+	log->metadata.longest_grant_ms = length_ms;
+	return rewrite_metadata(log, error);
 }
 
 /* Whether a BEGIN record changes anything: where the log begins, or that what is before it is in the table. */

@@ -180,6 +180,9 @@ enum plog_code plog_scrub(struct plog *log, uint64_t *slot, uint64_t bytes, stru
 enum plog_code plog_set_config(struct plog *log, const uint8_t *config, uint32_t length,
 							   struct plog_error *error);
 
+/* Q5: keeps the length of the longest read lease that this node grants; likewise durable when it returns. */
+enum plog_code plog_set_longest_grant(struct plog *log, uint32_t length_ms, struct plog_error *error);
+
 /*
  * Drops whole segments whose every record is before first_slot or dead; the log then begins at first_slot.
  * The files are recycled.  Durable order: the trim record first, then the files.  While a snapshot is being installed

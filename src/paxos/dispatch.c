@@ -57,7 +57,7 @@ static bool dispatch(struct paxos *p, struct peer *peer, const struct paxos_mess
 		case PAXOS_PREPARE:
 			return recv_prepare(p, peer, m);
 		case PAXOS_PROMISE:
-			return recv_promise(p, peer, m);
+			return m->promise.holders.n <= p->n_peers && recv_promise(p, peer, m);
 		case PAXOS_PULL:
 			return recv_pull(p, peer, m);
 		case PAXOS_CHUNK:
@@ -69,7 +69,7 @@ static bool dispatch(struct paxos *p, struct peer *peer, const struct paxos_mess
 		case PAXOS_ACCEPT:
 			return recv_accept(p, peer, m);
 		case PAXOS_ACCEPTED:
-			return recv_accepted(p, peer, m);
+			return m->accepted.holders.n <= p->n_peers && recv_accepted(p, peer, m);
 		case PAXOS_GAP:
 			return recv_gap(p, peer, m);
 		case PAXOS_CHOSEN:
@@ -99,6 +99,14 @@ static bool dispatch(struct paxos *p, struct peer *peer, const struct paxos_mess
 			return recv_repair(p, peer, m);
 		case PAXOS_TRIMMED:
 			return recv_trimmed(p, peer, m);
+		case PAXOS_LEASE_ASK:
+			return recv_lease_ask(p, peer, m);
+		case PAXOS_LEASE_GRANT:
+			return recv_lease_grant(p, peer, m);
+		case PAXOS_NOTICE:
+			return recv_notice(p, peer, m);
+		case PAXOS_HEARD:
+			return recv_heard(p, peer, m);
 		case PAXOS_HISTORY_ASK: /* of any epoch: paxos_recv() */
 		case PAXOS_HISTORY:
 			break;

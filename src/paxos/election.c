@@ -304,6 +304,8 @@ static void note_state(struct paxos *p, struct peer *peer, const struct paxos_me
 	peer->damage = h->damage;
 	peer->log = (struct log_position){h->accepted, h->end};
 	peer->applied = h->applied;
+	peer->lease.is_older = !h->knows_read_leases;
+	peer->lease.knowing_run = h->knows_read_leases ? m->run : 0;
 	meet_ballot(p, h->followed);
 	hear_own_ballot(p, m->ballot);
 	if (h->ready && !ballot_none(m->ballot))
@@ -361,6 +363,7 @@ void send_heartbeat(struct paxos *p, struct peer *peer, bool reply, struct paxos
 	h->content = p->content;
 	h->accepting = self_accepting(p);
 	h->ready = p->role == PAXOS_LEADER;
+	h->knows_read_leases = true;
 	h->end = p->durable.end;
 	h->chosen = p->role == PAXOS_LEADER ? p->leader_chosen : p->chosen;
 	h->applied = p->applied;

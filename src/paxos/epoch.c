@@ -287,6 +287,7 @@ void entering_durable(struct paxos *p)
 	p->config = e->config;
 	replace_peers(p);
 	begin_log_of_epoch(p, max_u64(e->slot, p->first_slot - 1));
+	read_lease_enter(p);
 	p->owe_entered_event = true;
 	enter_as(p, e->leads && p->end == p->config.start);
 	tell_first_leader(p);

@@ -78,6 +78,7 @@ struct promise_info
 	uint64_t chosen;
 	uint64_t run;
 	struct paxos_damage damage;
+	struct paxos_holders holders;
 };
 
 /* What is owed to one peer and leaves once writes through "after" are durable. */
@@ -127,6 +128,12 @@ struct follower
 	uint32_t flight_bytes;
 	struct flight flights[FLIGHT_MAX];
 	struct burst burst;
+	/* Q4 */
+	struct paxos_holders holders; /* named with "match" */
+	uint64_t heard;
+	uint64_t heard_run;
+	uint64_t noticed;
+	uint64_t notice_due_ms;
 };
 
 /* Leader: one origin of commands (X4), itself included.  Cleared by connection and ballot. */
@@ -170,6 +177,33 @@ struct repair_owed
 	uint64_t end;
 	uint64_t chosen;
 	uint64_t sequence;
+};
+
+/* Q4: this node's obligation to a lease holder. */
+struct binding
+{
+	uint32_t run;          /* the holder's; 0: not bound */
+	uint64_t asked_ms;     /* of that run's latest request that was granted */
+	uint32_t unstarted_ms; /* the length of a grant since the last tick; 0: none */
+	uint32_t longest_ms;
+	uint64_t until_ms;
+};
+
+struct peer_lease
+{
+	/* as its grantor */
+	struct binding binding;
+	bool owe_grant;
+	struct paxos_lease_grant grant;
+	struct log_position
+		samples[2]; /* Q6: this node's position at the peer's last request, and the one before */
+	uint64_t sampled_until_ms;
+	/* as its holder */
+	bool owe_ask;
+	uint64_t held_until_ms; /* by the holder's clock */
+	/* Q8: what its last heartbeat said */
+	uint64_t knowing_run;
+	bool is_older;
 };
 
 struct peer
@@ -232,6 +266,7 @@ struct peer
 
 	struct follower follower;
 	struct origin origin;
+	struct peer_lease lease;
 
 	/* R: as leader, a read request of this node, and its part in the quorum round */
 	bool read_waiting;
@@ -377,6 +412,37 @@ struct reader
 	uint64_t event_index;
 };
 
+/* This node as the holder of a read lease. */
+struct holder
+{
+	uint32_t length_ms; /* 0: it wants none */
+	/* by the clock of paxos_want_read_lease() */
+	uint64_t asked_ms;
+	uint64_t returned_ms;
+	uint64_t until_ms;
+	/* by the clock of the ticks */
+	uint64_t ask_due_ms;
+	uint64_t reports_until_ms; /* until then a grantor may be bound to it */
+
+	struct log_position floor;
+	struct log_position notice;
+	bool notice_stops;
+	struct log_position reported;
+	bool owe_heard;
+};
+
+/* This node as a grantor of read leases. */
+struct grantor
+{
+	struct paxos_holders holders;
+	/* Q5 */
+	uint32_t recorded_ms; /* no grant is longer */
+	uint64_t record_needed_ms;
+	bool owe_record;
+	uint32_t to_record_ms;
+	uint64_t unsure_until_ms; /* an earlier run's grants may be in use until then; 0: no longer */
+};
+
 struct byte_mark
 {
 	uint64_t slot;
@@ -474,6 +540,10 @@ struct paxos
 	uint64_t read_round_sent;
 	uint64_t read_round_confirmed;
 	uint64_t read_round_ms;
+
+	struct holder holder;
+	struct grantor grantor;
+	uint32_t named_holders; /* Q4, as leader: a bit for each member that an acceptance waits for */
 
 	struct reader reader;
 	struct proposer proposer;
@@ -666,6 +736,7 @@ bool recv_accept(struct paxos *p, struct peer *peer, const struct paxos_message 
 bool recv_accepted(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 bool recv_gap(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 void hear_chosen(struct paxos *p, struct paxos_ballot ballot, uint64_t chosen);
+void raise_match(struct follower *f, uint64_t through, const struct paxos_holders *holders);
 void advance_chosen(struct paxos *p);
 void followers_tick(struct paxos *p);
 void flights_clear(struct follower *f);
@@ -703,6 +774,21 @@ bool recv_read_reply(struct paxos *p, struct peer *peer, const struct paxos_mess
 bool recv_read_round(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 bool recv_read_round_reply(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 bool send_reads(struct paxos *p, struct peer *peer, struct paxos_message *m);
+
+/* read_lease.c */
+void read_lease_create(struct paxos *p, uint32_t recorded_ms);
+void read_lease_enter(struct paxos *p);
+void grantor_tick(struct paxos *p);
+uint64_t read_lease_deadline(const struct paxos *p);
+bool may_vouch_to(const struct paxos *p, const struct peer *peer);
+/* Returns how far an acceptance counts, and adds its holders to named_holders. */
+uint64_t count_acceptance(struct paxos *p, uint64_t through, const struct paxos_holders *holders);
+bool recv_lease_ask(struct paxos *p, struct peer *peer, const struct paxos_message *m);
+bool recv_lease_grant(struct paxos *p, struct peer *peer, const struct paxos_message *m);
+bool recv_notice(struct paxos *p, struct peer *peer, const struct paxos_message *m);
+bool recv_heard(struct paxos *p, struct peer *peer, const struct paxos_message *m);
+bool send_read_lease(struct paxos *p, struct peer *peer, struct paxos_message *m);
+bool send_notice(struct paxos *p, struct peer *peer, struct paxos_message *m);
 
 /* forward.c: commands, from their origin to the leader's log */
 uint32_t command_cost(uint32_t length);

@@ -13,6 +13,7 @@
 		[FIELD_CHOSEN] = AT(heartbeat.chosen), [FIELD_APPLIED] = AT(heartbeat.applied),                      \
 		[FIELD_CONTENT] = AT(heartbeat.content), [FIELD_ACCEPTING] = AT(heartbeat.accepting),                \
 		[FIELD_READY] = AT(heartbeat.ready), [FIELD_DAMAGE] = AT(heartbeat.damage),                          \
+		[FIELD_READ_LEASES] = AT(heartbeat.knows_read_leases),                                               \
 	}
 
 static const size_t offsets[PAXOS_MESSAGE_TYPES][MESSAGE_FIELDS] = {
@@ -23,7 +24,8 @@ static const size_t offsets[PAXOS_MESSAGE_TYPES][MESSAGE_FIELDS] = {
 					   [FIELD_END] = AT(promise.end),
 					   [FIELD_CHOSEN] = AT(promise.chosen),
 					   [FIELD_NAMED_RUN] = AT(promise.run),
-					   [FIELD_DAMAGE] = AT(promise.damage)},
+					   [FIELD_DAMAGE] = AT(promise.damage),
+					   [FIELD_HOLDERS] = AT(promise.holders)},
 	[PAXOS_REFUSE] = {[FIELD_FOLLOWED] = AT(refuse.promise)},
 	[PAXOS_PULL] = {[FIELD_ACCEPTED] = AT(pull.accepted),
 					[FIELD_SLOT] = AT(pull.after_slot),
@@ -42,7 +44,7 @@ static const size_t offsets[PAXOS_MESSAGE_TYPES][MESSAGE_FIELDS] = {
 							 [FIELD_READY] = AT(sync_progress.in_order)},
 	[PAXOS_ACCEPT] = {[FIELD_CHOSEN] = AT(accept.chosen), [FIELD_SLOT] = AT(previous_slot)},
 	[PAXOS_CHOSEN] = {[FIELD_CHOSEN] = AT(accept.chosen), [FIELD_SLOT] = AT(previous_slot)},
-	[PAXOS_ACCEPTED] = {[FIELD_SLOT] = AT(accepted.through)},
+	[PAXOS_ACCEPTED] = {[FIELD_SLOT] = AT(accepted.through), [FIELD_HOLDERS] = AT(accepted.holders)},
 	[PAXOS_GAP] = {[FIELD_SLOT] = AT(gap.end)},
 	[PAXOS_FORWARD] = {[FIELD_SEQUENCE] = AT(forward.sequence), [FIELD_BYTES] = AT(forward.bytes_before)},
 	[PAXOS_FORWARD_REPLY] = {[FIELD_SEQUENCE] = AT(forward_reply.sequence),
@@ -77,6 +79,17 @@ static const size_t offsets[PAXOS_MESSAGE_TYPES][MESSAGE_FIELDS] = {
 	[PAXOS_HISTORY] = {[FIELD_SEQUENCE] = AT(history.sequence),
 					   [FIELD_FIRST_SLOT] = AT(history.first_slot),
 					   [FIELD_SLOT] = AT(previous_slot)},
+	[PAXOS_LEASE_ASK] = {[FIELD_SEQUENCE] = AT(lease_ask.asked_ms),
+						 [FIELD_BYTES] = AT(lease_ask.length_ms),
+						 [FIELD_ACCEPTED] = AT(lease_ask.heard_ballot),
+						 [FIELD_END] = AT(lease_ask.heard_slot)},
+	[PAXOS_LEASE_GRANT] = {[FIELD_NAMED_RUN] = AT(lease_grant.run),
+						   [FIELD_SEQUENCE] = AT(lease_grant.asked_ms),
+						   [FIELD_BYTES] = AT(lease_grant.length_ms),
+						   [FIELD_ACCEPTED] = AT(lease_grant.accepted),
+						   [FIELD_END] = AT(lease_grant.end)},
+	[PAXOS_NOTICE] = {[FIELD_END] = AT(notice.end), [FIELD_READY] = AT(notice.stops)},
+	[PAXOS_HEARD] = {[FIELD_SLOT] = AT(heard.through)},
 };
 
 void *message_field(struct paxos_message *m, enum message_field field)

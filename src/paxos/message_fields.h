@@ -27,14 +27,17 @@ enum message_field
 	FIELD_READY,
 	FIELD_LEADER_ONLY,
 	FIELD_ALL_VOTERS,
+	FIELD_READ_LEASES,
 	/* struct paxos_ballot */
 	FIELD_FOLLOWED,
 	FIELD_ACCEPTED,
 	/* struct paxos_damage */
-	FIELD_DAMAGE
+	FIELD_DAMAGE,
+	/* struct paxos_holders */
+	FIELD_HOLDERS
 };
 
-#define MESSAGE_FIELDS (FIELD_DAMAGE + 1)
+#define MESSAGE_FIELDS (FIELD_HOLDERS + 1)
 
 /* Where the message has that field; NULL: its type carries none. */
 void *message_field(struct paxos_message *m, enum message_field field);

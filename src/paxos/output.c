@@ -53,7 +53,7 @@ static bool next_control(struct paxos *p, struct peer *peer, struct paxos_messag
 		return false;
 	return send_phase1(p, peer, m) || send_repair_ask(p, peer, m) || send_accepted(p, peer, m) ||
 		   send_sync_progress(p, peer, m) || send_trimmed(p, peer, m) || send_reads(p, peer, m) ||
-		   send_forward_reply(p, peer, m);
+		   send_forward_reply(p, peer, m) || send_read_lease(p, peer, m);
 }
 
 static bool next_bulk(struct paxos *p, struct peer *peer, struct paxos_message *m)
@@ -63,7 +63,7 @@ static bool next_bulk(struct paxos *p, struct peer *peer, struct paxos_message *
 	if (peer->member.leaving || is_leaving(p))
 		return false;
 	return send_forward(p, peer, m) || send_accept(p, peer, m) || send_sync(p, peer, m) ||
-		   send_chunk(p, peer, m) || send_repair(p, peer, m);
+		   send_chunk(p, peer, m) || send_repair(p, peer, m) || send_notice(p, peer, m);
 }
 
 /* A message without content yet; the makers fill in their own fields. */
@@ -164,6 +164,12 @@ bool paxos_next_event(struct paxos *p, struct paxos_event *event)
 		r->answered_token = r->event_token;
 		*event = (struct paxos_event){
 			.type = PAXOS_EVENT_READ, .ok = true, .slot = r->event_index, .number = r->event_token};
+		return true;
+	}
+	if (p->grantor.owe_record)
+	{
+		p->grantor.owe_record = false;
+		*event = (struct paxos_event){.type = PAXOS_EVENT_RECORD_GRANTS, .number = p->grantor.to_record_ms};
 		return true;
 	}
 	if (p->owe_role_event)

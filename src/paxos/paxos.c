@@ -131,6 +131,7 @@ struct paxos *paxos_create(void *memory, const struct paxos_config *config,
 	p->read_round_sent = p->read_round_confirmed = first_sequence(p);
 	p->history.sequence = first_sequence(p);
 	p->owe_role_event = true;
+	read_lease_create(p, state->longest_grant_ms);
 	begin_round(p);
 	epoch_create(p, state);
 	return p;
@@ -161,6 +162,7 @@ void paxos_tick(struct paxos *p, uint64_t now_ms)
 	followers_tick(p);
 	proposer_tick(p);
 	reads_tick(p);
+	grantor_tick(p);
 	history_tick(p);
 	enter_if_ended(p);
 }
@@ -172,7 +174,7 @@ uint64_t paxos_next_deadline(const struct paxos *p)
 
 	if (p->entering.active || p->released) /* nothing but the disk is waited for, or nothing at all */
 		return p->now_ms + p->options.heartbeat_interval_ms;
-	return min_u64(deadline, catch_up_deadline(p));
+	return min_u64(deadline, min_u64(catch_up_deadline(p), read_lease_deadline(p)));
 }
 
 void paxos_connected(struct paxos *p, uint32_t node_id)

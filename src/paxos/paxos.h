@@ -46,6 +46,8 @@
 #define PAXOS_MAX_ENTRY_BYTES (64u << 20)
 /* The largest paxos_options.window_bytes. */
 #define PAXOS_MAX_WINDOW_BYTES (4u << 20)
+/* The longest read lease. */
+#define PAXOS_MAX_READ_LEASE_MS 10000
 
 /* ---------------------------------------------------------------- words */
 
@@ -186,6 +188,7 @@ struct paxos_durable_state
 	struct paxos_damage damage;
 	struct paxos_holes
 		holes; /* while damaged: what, put back, makes the log whole; "end" above is before the first */
+	uint32_t longest_grant_ms; /* Q5: the last length of PAXOS_EVENT_RECORD_GRANTS; 0: none */
 };
 
 /* F6: how far a member's log went, by its own word: the highest (epoch, accepted ballot, end) that was heard. */
@@ -228,10 +231,21 @@ enum paxos_message_type
 	PAXOS_REPAIR_ASK,
 	PAXOS_REPAIR,
 	PAXOS_HISTORY_ASK,
-	PAXOS_HISTORY
+	PAXOS_HISTORY,
+	PAXOS_LEASE_ASK,
+	PAXOS_LEASE_GRANT,
+	PAXOS_NOTICE,
+	PAXOS_HEARD
 };
 
-#define PAXOS_MESSAGE_TYPES (PAXOS_HISTORY + 1)
+#define PAXOS_MESSAGE_TYPES (PAXOS_HEARD + 1)
+
+/* Q4: the run of each lease holder to which the sender is bound, by its place in the configuration; 0: not bound to it. */
+struct paxos_holders
+{
+	uint32_t n; /* 0 if it is bound to none */
+	uint32_t runs[PAXOS_MAX_MEMBERS];
+};
 
 /* HEARTBEAT, once a round to each peer, and HEARTBEAT_REPLY: how the sender stands (E1). */
 struct paxos_heartbeat
@@ -252,6 +266,8 @@ struct paxos_heartbeat
 	bool accepting;
 	/* it leads and takes commands: its own no-op is in its log (P3) */
 	bool ready;
+	/* Q8: false in versions before 0.4.0 */
+	bool knows_read_leases;
 	struct paxos_damage damage;
 };
 
@@ -266,6 +282,8 @@ struct paxos_promise
 	/* the sender's: a Sync that heals its damage must name it (D7) */
 	uint64_t run;
 	struct paxos_damage damage;
+	/* at the ballot that it has accepted already, a Promise also counts as an Accepted */
+	struct paxos_holders holders;
 };
 
 /* REFUSE: the ballot of a Prepare, Sync or Accept is below what the sender has promised (B5). */
@@ -321,6 +339,7 @@ struct paxos_accept
 struct paxos_accepted
 {
 	uint64_t through;
+	struct paxos_holders holders;
 };
 
 /* GAP: an Accept begins behind the end of the follower's log (A2). */
@@ -430,6 +449,43 @@ struct paxos_history
 	uint64_t first_slot;
 };
 
+/* LEASE_ASK: a node asks a voter for a read lease (Q2), or returns it. */
+struct paxos_lease_ask
+{
+	/* by the holder's clock */
+	uint64_t asked_ms;
+	/* 0: the holder no longer uses any grant that it has asked for until then */
+	uint64_t length_ms;
+	/* the latest log position that it has heard of from a leader (Q6) */
+	struct paxos_ballot heard_ballot;
+	uint64_t heard_slot;
+};
+
+struct paxos_lease_grant
+{
+	/* of the holder and its request */
+	uint64_t run;
+	uint64_t asked_ms;
+	uint64_t length_ms;
+	/* the floor: the grantor's log position (Q3) */
+	struct paxos_ballot accepted;
+	uint64_t end;
+};
+
+/* NOTICE: the leader tells a lease holder where its log ends (Q4). */
+struct paxos_notice
+{
+	uint64_t end;
+	/* the last entry is a stop sign (Q8) */
+	bool stops;
+};
+
+/* HEARD: the holder's lease reads wait for that slot of the message's ballot (Q4). */
+struct paxos_heard
+{
+	uint64_t through;
+};
+
 /*
  * One message.  Its type says which member of the union it has (PREPARE none); no other may be read.  src/transport/ turns
  * it into bytes.
@@ -469,6 +525,10 @@ struct paxos_message
 		struct paxos_repair repair;
 		struct paxos_history_ask history_ask;
 		struct paxos_history history;
+		struct paxos_lease_ask lease_ask;
+		struct paxos_lease_grant lease_grant;
+		struct paxos_notice notice;
+		struct paxos_heard heard;
 	};
 
 	/* ACCEPT, CHUNK, SYNC, REPAIR, HISTORY: entries of the slots behind previous_slot.  FORWARD: commands without a slot */
@@ -515,9 +575,10 @@ enum paxos_event_type
 	PAXOS_EVENT_SHUT_OUT, /* X1: another run of this node is alive; nothing more is sent */
 	PAXOS_EVENT_FORGOT,   /* F6: the same, for its log went through "slot" once, as node "number" remembers */
 	PAXOS_EVENT_ENTERED, /* C4: this node is in epoch "number" now, see paxos_config(); it began behind "slot" */
-	PAXOS_EVENT_RELEASED,     /* C10: it is a member no more, and nobody needs its log and table */
-	PAXOS_EVENT_BEHIND,       /* T5: logs can't bring this node on; it needs a table as of "slot" or later */
-	PAXOS_EVENT_UNRECOVERABLE /* D8: the log can't be recovered; "slot" is the first that is lost */
+	PAXOS_EVENT_RELEASED,      /* C10: it is a member no more, and nobody needs its log and table */
+	PAXOS_EVENT_BEHIND,        /* T5: logs can't bring this node on; it needs a table as of "slot" or later */
+	PAXOS_EVENT_UNRECOVERABLE, /* D8: the log can't be recovered; "slot" is the first that is lost */
+	PAXOS_EVENT_RECORD_GRANTS /* Q5: make "number" durable as longest_grant_ms, then call paxos_grants_recorded() */
 };
 
 struct paxos_event
@@ -534,6 +595,14 @@ struct paxos_restored
 	uint64_t slot;        /* the state is as of this slot */
 	uint64_t session;     /* the session that this run opened; 0: none in that state */
 	uint64_t last_number; /* the last number of that session */
+};
+
+/* Q3: a read is linearizable if it begins before until_ms, and waits until the node has applied "index". */
+struct paxos_read_lease
+{
+	uint64_t until_ms; /* by the clock of paxos_want_read_lease(); 0: there is no lease */
+	uint64_t index;
+	bool in_log; /* this node's log ends at the index, so its entries tell which keys may have changed */
 };
 
 /* The host's half.  Both must be set. */
@@ -732,6 +801,21 @@ bool paxos_may_be_void(const struct paxos *p);
  * up to one.  leader_only: level "leader".
  */
 uint64_t paxos_read(struct paxos *p, bool leader_only);
+
+/*
+ * Q2: asks for a read lease of that length and renews it, or returns it if the length is 0.  Call it after each tick.  clock_ms is
+ * a fresh reading of a monotonic clock that keeps running while the machine is suspended.
+ */
+void paxos_want_read_lease(struct paxos *p, uint32_t length_ms, uint64_t clock_ms);
+
+/*
+ * Q4: the lease as it is now.  After any input, the host must publish it to the readers before it takes a message or an event.  It
+ * must also withdraw the lease of an earlier run before this one takes any input.
+ */
+void paxos_read_lease(const struct paxos *p, struct paxos_read_lease *lease);
+
+/* Q5: the length of PAXOS_EVENT_RECORD_GRANTS is durable.  If that fails, the host does not call this. */
+void paxos_grants_recorded(struct paxos *p, uint32_t length_ms);
 
 bool paxos_next_write(struct paxos *p, struct paxos_write *write);
 bool paxos_next_message(struct paxos *p, struct paxos_message *message);

@@ -260,7 +260,8 @@ bool recv_promise(struct paxos *p, struct peer *peer, const struct paxos_message
 								.end = promise->end,
 								.chosen = promise->chosen,
 								.run = promise->run,
-								.damage = promise->damage};
+								.damage = promise->damage,
+								.holders = promise->holders};
 
 	if (promise->first_slot == 0 || promise->end + 1 < promise->first_slot ||
 		ballot_above(promise->accepted, m->ballot) ||
@@ -360,6 +361,7 @@ static void fill_promise(const struct paxos *p, struct paxos_message *m)
 	m->promise.chosen = own.chosen;
 	m->promise.run = own.run;
 	m->promise.damage = own.damage;
+	m->promise.holders = p->grantor.holders;
 }
 
 /* Prepare, Promise, Refuse or Pull, whatever is owed to this peer. */
@@ -376,7 +378,8 @@ bool send_phase1(struct paxos *p, struct peer *peer, struct paxos_message *m)
 	}
 	/* while an Install is under way the log is neither the old nor the new one: wait for it, too */
 	if (peer->promise.owed && p->durable.id >= peer->promise.after &&
-		ballot_equal(p->durable.accepted, p->accepted))
+		ballot_equal(p->durable.accepted, p->accepted) &&
+		(!ballot_equal(p->accepted, p->promise) || may_vouch_to(p, peer)))
 	{
 		peer->promise.owed = false;
 		PAXOS_ASSERT(p, ballot_equal(peer->promise.ballot, p->promise));

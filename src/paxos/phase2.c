@@ -145,7 +145,7 @@ bool send_accepted(struct paxos *p, struct peer *peer, struct paxos_message *m)
 	bool mine = !ballot_none(p->promise) && peer->member.node_id == p->promise.node_id;
 	bool counts = ballot_equal(p->durable.accepted, p->promise) && !p->durable.damage.damaged; /* B3, D7 */
 
-	if (mine && counts &&
+	if (mine && counts && may_vouch_to(p, peer) &&
 		(p->durable.end > peer->accepted_told ||
 		 (peer->accepted.owed && p->durable.id >= peer->accepted.after)))
 	{
@@ -154,6 +154,7 @@ bool send_accepted(struct paxos *p, struct peer *peer, struct paxos_message *m)
 		m->type = PAXOS_ACCEPTED;
 		m->ballot = p->durable.accepted;
 		m->accepted.through = p->durable.end;
+		m->accepted.holders = p->grantor.holders;
 		return true;
 	}
 	if (peer->owe_gap)
@@ -170,6 +171,15 @@ bool send_accepted(struct paxos *p, struct peer *peer, struct paxos_message *m)
 }
 
 /* ---------------------------------------------------------------- leader */
+
+/* Q4: the holders that count are those named together with the highest slot. */
+void raise_match(struct follower *f, uint64_t through, const struct paxos_holders *holders)
+{
+	if (through < f->match)
+		return;
+	f->match = through;
+	f->holders = *holders;
+}
 
 bool recv_accepted(struct paxos *p, struct peer *peer, const struct paxos_message *m)
 {
@@ -189,7 +199,7 @@ bool recv_accepted(struct paxos *p, struct peer *peer, const struct paxos_messag
 	}
 	flights_done(f, m->accepted.through);
 	catch_up_answered(p, f);
-	f->match = max_u64(f->match, m->accepted.through);
+	raise_match(f, m->accepted.through, &m->accepted.holders);
 	f->next = max_u64(f->next, f->match + 1);
 	advance_chosen(p);
 	return true;
@@ -223,8 +233,12 @@ static void count_chosen(struct paxos *p)
 	uint32_t n = 0;
 	uint64_t slot;
 
+	p->named_holders = 0;
 	for (uint32_t i = 0; i < p->n_peers; i++)
 	{
+		const struct paxos_holders *holders =
+			i == p->self ? &p->grantor.holders : &p->peers[i].follower.holders;
+
 		if (p->peers[i].member.learner)
 			continue;
 		if (i != p->self)
@@ -233,6 +247,8 @@ static void count_chosen(struct paxos *p)
 			match[n++] = ballot_equal(p->durable.accepted, p->own) && ballot_equal(p->promise, p->own)
 							 ? p->durable.end
 							 : 0;
+		if (holders->n > 0)
+			match[n - 1] = count_acceptance(p, match[n - 1], holders);
 	}
 	slot = quorum_chosen(match, n);
 	if (!ballot_equal(p->leader_chosen_ballot, p->own))
@@ -274,6 +290,8 @@ void followers_tick(struct paxos *p)
 		struct follower *f = &p->peers[i].follower;
 		bool waits = f->progress == PROGRESS_SYNC || (f->progress == PROGRESS_ACCEPT && f->match < p->end);
 
+		/* Q4: the Accepted that reported the end of a binding may have been lost. */
+		waits |= f->progress == PROGRESS_ACCEPT && f->holders.n > 0 && p->leader_chosen < p->end;
 		if (i == p->self || !waits || p->now_ms - f->moved_ms < 2 * p->options.heartbeat_interval_ms)
 			continue;
 		f->moved_ms = p->now_ms;

@@ -13,18 +13,29 @@ uint32_t quorum_phase2_size(uint32_t n_voters)
 	return n_voters / 2 + 1;
 }
 
-uint64_t quorum_chosen(uint64_t *match, uint32_t n_voters)
+static inline void sort_descending(uint64_t *values, uint32_t n)
 {
-	for (uint32_t i = 1; i < n_voters; i++) /* insertion sort, falling */
+	for (uint32_t i = 1; i < n; i++)
 	{
-		uint64_t value = match[i];
+		uint64_t value = values[i];
 		uint32_t j = i;
 
-		for (; j > 0 && match[j - 1] < value; j--)
-			match[j] = match[j - 1];
-		match[j] = value;
+		for (; j > 0 && values[j - 1] < value; j--)
+			values[j] = values[j - 1];
+		values[j] = value;
 	}
+}
+
+uint64_t quorum_chosen(uint64_t *match, uint32_t n_voters)
+{
+	sort_descending(match, n_voters);
 	return match[quorum_phase2_size(n_voters) - 1];
+}
+
+uint64_t quorum_lease_end(uint64_t *until, uint32_t n_voters)
+{
+	sort_descending(until, n_voters);
+	return until[n_voters - quorum_phase2_size(n_voters)];
 }
 
 /* Logs in order, by accepted ballot, then length. */

@@ -14,6 +14,9 @@ uint32_t quorum_phase2_size(uint32_t n_voters);
 /* A4: the highest slot that a phase-2 quorum holds, from each voter's match.  Sorts "match". */
 uint64_t quorum_chosen(uint64_t *match, uint32_t n_voters);
 
+/* Q1: until when the voters' grants intersect every phase-2 quorum, from the end of each grant.  Sorts "until". */
+uint64_t quorum_lease_end(uint64_t *until, uint32_t n_voters);
+
 /* One voter's answer to a Prepare. */
 struct quorum_vote
 {

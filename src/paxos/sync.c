@@ -42,7 +42,7 @@ void start_follower(struct paxos *p, struct peer *peer)
 	if (ballot_equal(f->promise.accepted, p->own) && !f->promise.damage.damaged)
 	{
 		f->progress = PROGRESS_ACCEPT;
-		f->match = max_u64(f->match, min_u64(f->promise.end, p->end));
+		raise_match(f, min_u64(f->promise.end, p->end), &f->promise.holders);
 		f->next = f->match + 1;
 		advance_chosen(p);
 		return;

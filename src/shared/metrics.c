@@ -25,6 +25,7 @@ const char *const metrics_kind_names[CALL_KINDS] = {
 	[CALL_MEMBERS] = "members",
 	[CALL_GIVE_UP] = "give_up",
 	[CALL_READ_LINEARIZABLE] = "read_linearizable",
+	[CALL_READ_LEASE] = "read_lease",
 	[CALL_READ_LEADER] = "read_leader",
 	[CALL_READ_LOCAL] = "read_local",
 	[CALL_WAIT] = "wait",

@@ -32,6 +32,7 @@ typedef enum CallKind
 	CALL_MEMBERS,    /* a change of the cluster's nodes, and what is declared of them */
 	CALL_GIVE_UP,
 	CALL_READ_LINEARIZABLE,
+	CALL_READ_LEASE, /* linearizable, and served under the node's read lease */
 	CALL_READ_LEADER,
 	CALL_READ_LOCAL,
 	CALL_WAIT, /* for a revision */

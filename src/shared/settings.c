@@ -40,6 +40,7 @@ char *paxoskv_secret_file = NULL;
 char *paxoskv_log_directory = NULL;
 int paxoskv_heartbeat_interval = 100;
 int paxoskv_election_timeout = 1000;
+int paxoskv_read_lease = 0;
 int paxoskv_max_command_size = 4 * 1024 * 1024;
 int paxoskv_queue_size = 1024;
 int paxoskv_segment_size = 16 * 1024 * 1024;
@@ -316,6 +317,8 @@ static void define_size_and_time_settings(void)
 	define_int("paxoskv.election_timeout",
 			   "Sets the time without contact with the leader after which a new one is elected.",
 			   &paxoskv_election_timeout, 1000, 50, 600000, PGC_POSTMASTER, GUC_UNIT_MS);
+	define_int("paxoskv.read_lease", "Sets the length of this node's read lease; 0 turns it off.",
+			   &paxoskv_read_lease, 0, 0, PAXOS_MAX_READ_LEASE_MS, PGC_SIGHUP, GUC_UNIT_MS);
 	define_int("paxoskv.max_command_size", "Sets the maximum size of a command submitted on this node.",
 			   &paxoskv_max_command_size, 4 * 1024 * 1024, 8 * 1024, MAX_COMMAND_SIZE_MAX, PGC_POSTMASTER,
 			   GUC_UNIT_BYTE);

@@ -41,6 +41,7 @@ extern char *paxoskv_cluster_name;
 extern char *paxoskv_database;
 extern char *paxoskv_log_directory;
 extern int paxoskv_heartbeat_interval; /* ms */
+extern int paxoskv_read_lease;         /* ms; 0: off */
 extern int paxoskv_election_timeout;   /* ms */
 extern int paxoskv_max_command_size;   /* bytes */
 extern int paxoskv_queue_size;         /* requests */

@@ -95,6 +95,7 @@ static void init_pool(PaxosShared *shared)
 	SpinLockInit(&shared->queue_lock);
 	ConditionVariableInit(&shared->request_cv);
 	ConditionVariableInit(&shared->applied_cv);
+	pg_atomic_init_u64(&shared->awaited_slot, 0);
 	shared->queue_head = shared->queue_tail = NO_REQUEST;
 	shared->free_head = 0;
 	for (uint32 i = 0; i < shared->n_requests; i++)
@@ -168,6 +169,7 @@ void shmem_startup(void)
 	arena_attach(arena_memory, &GetNamedLWLockTranche(TRANCHE_NAME)[2].lock, !found);
 	waiters_attach(waiters_memory, !found);
 	answers_attach(&paxos_shared->answers, !found);
+	read_lease_attach(&paxos_shared->read_lease, !found);
 	tid_cache_attach(tid_cache_memory, !found);
 	absent_attach(absent_memory, !found);
 	metrics_attach(&paxos_shared->metrics, !found);
@@ -351,6 +353,27 @@ void shmem_wake_proc(int procno)
 void shmem_wake_consensus(void)
 {
 	shmem_wake_proc((int) pg_atomic_read_u32(&paxos_shared->consensus_procno));
+}
+
+/*
+ * The consensus worker writes to the feed and then reads awaited_slot.  This does the opposite, so at least one of the two wakes
+ * apply.
+ */
+void shmem_await_slot(uint64 slot)
+{
+	uint64 awaited = pg_atomic_read_u64(&paxos_shared->awaited_slot);
+
+	while (awaited < slot && !pg_atomic_compare_exchange_u64(&paxos_shared->awaited_slot, &awaited, slot))
+		;
+	if (awaited < slot &&
+		pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot))
+		shmem_wake_apply();
+}
+
+bool shmem_apply_is_awaited(void)
+{
+	pg_memory_barrier();
+	return pg_atomic_read_u64(&paxos_shared->awaited_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot);
 }
 
 void shmem_wake_apply(void)

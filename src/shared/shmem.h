@@ -36,6 +36,7 @@
 #include "shared/members_board.h"
 #include "shared/metrics.h"
 #include "shared/node_status.h"
+#include "shared/read_lease.h"
 #include "shared/snapshot.h"
 #include "shared/state_board.h"
 
@@ -277,6 +278,8 @@ typedef struct PaxosShared
 	pg_atomic_uint32 fsync_was_off;
 	/* broadcast when applied_slot rises */
 	ConditionVariable applied_cv;
+	/* backends: the highest slot that one has waited for without telling the consensus worker */
+	pg_atomic_uint64 awaited_slot;
 
 	/* the consensus worker; status_lock */
 	NodeStatus status;
@@ -307,6 +310,7 @@ typedef struct PaxosShared
 	Metrics metrics;     /* shared/metrics.c */
 
 	Feed feed;
+	SharedReadLease read_lease; /* shared/read_lease.c */
 } PaxosShared;
 
 /* NULL while the library is not preloaded. */
@@ -351,6 +355,9 @@ extern RequestState shmem_request_state(Request *request);
 
 extern void shmem_wake_consensus(void);
 extern void shmem_wake_apply(void);
+/* Has that slot applied as soon as it is chosen, instead of gathering more entries first. */
+extern void shmem_await_slot(uint64 slot);
+extern bool shmem_apply_is_awaited(void);
 extern void shmem_wake_proc(int procno);
 /* The apply worker is to make what it has committed durable now; flushed_slot says when it has. */
 extern void shmem_ask_for_flush(void);

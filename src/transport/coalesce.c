@@ -44,7 +44,7 @@ void coalesce_incoming(struct coalescer *t, const struct paxos_message *m, uint6
 
 	if (peer == NULL)
 		return;
-	if (m->type == PAXOS_FORWARD || m->type == PAXOS_READ_REQUEST)
+	if (m->type == PAXOS_FORWARD || m->type == PAXOS_READ_REQUEST || m->type == PAXOS_LEASE_ASK)
 	{
 		peer->clients_until_ms = now_ms + COALESCE_CLIENTS_MS;
 		peer->chosen.next_ms = now_ms;

@@ -83,6 +83,8 @@ static Paxoskv__Damage *put_damage(Paxoskv__Damage *to, Paxoskv__Ballot *named,
 
 static void put_fields(Paxoskv__Head *head, const struct paxos_message *m)
 {
+	struct paxos_holders *holders = message_field((struct paxos_message *) m, FIELD_HOLDERS);
+
 	head->type = (uint32_t) m->type;
 	head->from = m->from;
 	head->to = m->to;
@@ -102,6 +104,12 @@ static void put_fields(Paxoskv__Head *head, const struct paxos_message *m)
 	head->ready = message_flag(m, FIELD_READY);
 	head->leader_only = message_flag(m, FIELD_LEADER_ONLY);
 	head->all_voters = message_flag(m, FIELD_ALL_VOTERS);
+	head->read_leases = message_flag(m, FIELD_READ_LEASES);
+	if (holders != NULL)
+	{
+		head->n_holders = holders->n;
+		head->holders = holders->runs;
+	}
 }
 
 bool wire_encode_message(const struct paxos_message *message, const struct paxos_id *cluster_id,
@@ -181,6 +189,12 @@ static void get_damage(struct paxos_damage *to, const Paxoskv__Damage *from)
 	to->lost_slot = from->lost_slot;
 }
 
+static void get_holders(struct paxos_holders *to, const Paxoskv__Head *head)
+{
+	for (size_t i = 0; to != NULL && i < head->n_holders; i++)
+		to->runs[to->n++] = head->holders[i];
+}
+
 /* What the type doesn't carry is passed over. */
 static void get_fields(struct paxos_message *m, const Paxoskv__Head *head)
 {
@@ -204,9 +218,11 @@ static void get_fields(struct paxos_message *m, const Paxoskv__Head *head)
 	message_set_flag(m, FIELD_READY, head->ready);
 	message_set_flag(m, FIELD_LEADER_ONLY, head->leader_only);
 	message_set_flag(m, FIELD_ALL_VOTERS, head->all_voters);
+	message_set_flag(m, FIELD_READ_LEASES, head->read_leases);
 	message_set_ballot(m, FIELD_FOLLOWED, get_ballot(head->followed));
 	message_set_ballot(m, FIELD_ACCEPTED, get_ballot(head->accepted));
 	get_damage(message_field(m, FIELD_DAMAGE), head->damage);
+	get_holders(message_field(m, FIELD_HOLDERS), head);
 }
 
 static enum wire_result get_head(struct wire_decoded *d, const uint8_t *bytes, uint32_t length)
@@ -216,7 +232,8 @@ static enum wire_result get_head(struct wire_decoded *d, const uint8_t *bytes, u
 
 	arena_init(&arena, d->arena, sizeof(d->arena));
 	head = paxoskv__head__unpack(&arena.allocator, length, bytes);
-	if (head == NULL || !wire_get_id(&d->cluster_id, &head->cluster_id))
+	if (head == NULL || !wire_get_id(&d->cluster_id, &head->cluster_id) ||
+		head->n_holders > PAXOS_MAX_MEMBERS)
 		return WIRE_MALFORMED;
 	if (head->type < PAXOS_HEARTBEAT || head->type >= PAXOS_MESSAGE_TYPES)
 		return WIRE_UNKNOWN;

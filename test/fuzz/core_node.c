@@ -438,6 +438,8 @@ static void take_event(struct fuzz_world *w, struct core_node *n, const struct p
 	}
 	else if (event->type == PAXOS_EVENT_SHUT_OUT || event->type == PAXOS_EVENT_UNRECOVERABLE)
 		MUST(w->lied);
+	else if (event->type == PAXOS_EVENT_RECORD_GRANTS)
+		paxos_grants_recorded(n->core, (uint32_t) event->number);
 }
 
 static void pump(struct fuzz_world *w, struct core_node *n)
@@ -593,6 +595,7 @@ void node_propose(struct fuzz_world *w, struct core_node *n, uint32_t body)
 void node_read(struct fuzz_world *w, struct core_node *n, bool leader_only)
 {
 	paxos_read(n->core, leader_only);
+	paxos_want_read_lease(n->core, leader_only ? 0 : 400, w->now_ms);
 	pump(w, n);
 }
 

@@ -134,7 +134,7 @@ static void alter_flags(struct input *in, struct paxos_message *m)
 {
 	uint8_t bits = take_u8(in);
 
-	for (enum message_field flag = FIELD_CONTENT; flag <= FIELD_ALL_VOTERS; flag++)
+	for (enum message_field flag = FIELD_CONTENT; flag <= FIELD_READ_LEASES; flag++)
 		message_set_flag(m, flag, bits >> (flag - FIELD_CONTENT) & 1);
 }
 
@@ -155,7 +155,7 @@ static void alter_type(struct input *in, struct paxos_message *m)
 
 	for (enum message_field number = FIELD_SEQUENCE; number <= FIELD_NAMED_RUN; number++)
 		message_set_number(&other, number, message_number(m, number));
-	for (enum message_field flag = FIELD_CONTENT; flag <= FIELD_ALL_VOTERS; flag++)
+	for (enum message_field flag = FIELD_CONTENT; flag <= FIELD_READ_LEASES; flag++)
 		message_set_flag(&other, flag, message_flag(m, flag));
 	for (enum message_field ballot = FIELD_FOLLOWED; ballot <= FIELD_ACCEPTED; ballot++)
 		message_set_ballot(&other, ballot, message_ballot(m, ballot));

@@ -44,10 +44,11 @@
 #define MAX_QUEUE 4096
 
 static const char *const type_names[PAXOS_MESSAGE_TYPES] = {
-	"",        "Heartbeat",    "HeartbeatReply", "Prepare",    "Promise",   "Pull",           "Chunk",
-	"Sync",    "SyncProgress", "Accept",         "Accepted",   "Gap",       "Chosen",         "Refuse",
-	"Forward", "ForwardReply", "ReadRequest",    "ReadReply",  "ReadRound", "ReadRoundReply", "TwoRuns",
-	"Trimmed", "RepairAsk",    "Repair",         "HistoryAsk", "History"};
+	"",           "Heartbeat",      "HeartbeatReply", "Prepare",      "Promise",     "Pull",
+	"Chunk",      "Sync",           "SyncProgress",   "Accept",       "Accepted",    "Gap",
+	"Chosen",     "Refuse",         "Forward",        "ForwardReply", "ReadRequest", "ReadReply",
+	"ReadRound",  "ReadRoundReply", "TwoRuns",        "Trimmed",      "RepairAsk",   "Repair",
+	"HistoryAsk", "History",        "LeaseAsk",       "LeaseGrant",   "Notice",      "Heard"};
 
 struct blob
 {
@@ -318,6 +319,8 @@ static void say_event(uint32_t id, const struct paxos_event *e)
 			break;
 		case PAXOS_EVENT_UNRECOVERABLE:
 			say("node %u: slot %" PRIu64 " can't be recovered", id, e->slot);
+			break;
+		case PAXOS_EVENT_RECORD_GRANTS: /* no script uses read leases */
 			break;
 	}
 }

@@ -73,6 +73,7 @@ static void run_seed(struct job *job, uint64_t seed, uint64_t place)
 	job->totals.terms += w->n_terms;
 	job->totals.commits += w->n_commits;
 	job->totals.extensions += w->n_extensions;
+	job->totals.lease_reads += w->n_lease_reads;
 	for (int i = 0; i < SITUATIONS; i++)
 		job->totals.situations[i] += situation_was_reached(w, i);
 	world_free(w);
@@ -188,6 +189,7 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 		sum.terms += one->terms;
 		sum.commits += one->commits;
 		sum.extensions += one->extensions;
+		sum.lease_reads += one->lease_reads;
 		for (int k = 0; k < SITUATIONS; k++)
 			sum.situations[k] += one->situations[k];
 	}
@@ -206,6 +208,7 @@ static void print_totals(const struct shared *shared, uint32_t jobs, double took
 	printf("%" PRIu64 " terms of a primary, %" PRIu64 " commits acknowledged, %" PRIu64
 		   " leases extended by pulses\n",
 		   sum.terms, sum.commits, sum.extensions);
+	printf("%" PRIu64 " reads under a lease\n", sum.lease_reads);
 	situations_report(sum.situations, sum.seeds);
 }
 

@@ -478,6 +478,29 @@ void client_submit_operations(struct world *w, struct client *c, struct request 
 	enter_ring(w, c, request);
 }
 
+/* Q3: the backend needs only shared memory, so this works while the worker is frozen. */
+static bool read_under_lease(struct world *w, struct request *request)
+{
+	struct node *n = &w->nodes[request->node];
+
+	if (request->level != READ_LINEARIZABLE || n->n_reads == sizeof(n->reads) / sizeof(n->reads[0]) ||
+		restore_refuses_work(n) || !read_leases_find_index(w, n, &request->slot))
+		return false;
+	request->state = REQUEST_NUMBERED;
+	request->leased = request->read_confirmed = true;
+	if (request->slot <= n->database.table.applied)
+	{
+		read_table(w, n, request);
+		return true;
+	}
+	n->reads[n->n_reads++] = request;
+	world_schedule(w, w->config.heartbeat_ms * SIM_MS,
+				   (struct event){.kind = EVENT_FALL_BACK, .a = request->id});
+	world_schedule(w, w->config.deadline_ms * SIM_MS,
+				   (struct event){.kind = EVENT_DEADLINE, .a = request->id});
+	return true;
+}
+
 static void submit_read(struct world *w, struct client *c, struct request *request)
 {
 	c->request = request;
@@ -485,7 +508,7 @@ static void submit_read(struct world *w, struct client *c, struct request *reque
 		  request->level);
 	if (request->level == READ_LOCAL)
 		read_table(w, &w->nodes[request->node], request);
-	else
+	else if (w->read_leases == NULL || !read_under_lease(w, request))
 		enter_ring(w, c, request);
 }
 
@@ -623,6 +646,18 @@ static void forget_read(struct node *n, const struct request *request)
 	n->n_reads = kept;
 }
 
+/* Q7 */
+void client_fall_back(struct world *w, struct request *request)
+{
+	if (request->state != REQUEST_NUMBERED)
+		return;
+	forget_read(&w->nodes[request->node], request);
+	request->leased = request->read_confirmed = false;
+	request->state = REQUEST_SUBMITTED;
+	request->slot = 0;
+	enter_ring(w, &w->clients[request->client], request);
+}
+
 /*
  * L5: with a leader there, and all else quiet, a read needs a few round trips.  Apply may be far behind where it is slow
  * and the load is not.
@@ -631,6 +666,9 @@ static void check_read_in_time(struct world *w, const struct request *request)
 {
 	sim_time patience = 2 * w->config.election_timeout_ms * SIM_MS;
 
+	if (request->leased && request->slot > oracle_chosen(w) && w->now - request->submitted >= patience)
+		world_fail(w, "L1", "request %u, a lease read at n%u, waits for slot %u, which is never chosen",
+				   (unsigned) request->id, request->node, (unsigned) request->slot);
 	if (w->phase != PHASE_STEADY || !w->healed_judged || request->submitted < w->phase_began ||
 		w->now - request->submitted < patience || request->read_confirmed || w->stopped_safely ||
 		world_lost(w, request->node))

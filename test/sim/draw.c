@@ -460,6 +460,23 @@ static void draw_restore(uint64_t seed, struct sim_config *c)
 	c->themes |= THEME_RESTORE;
 }
 
+/* Read leases go with every other theme.  Restarts, pauses and cut links matter most to them. */
+static void draw_read_leases(uint64_t seed, struct sim_config *c)
+{
+	struct rng r;
+
+	rng_seed(&r, seed, 34);
+	if (!rng_chance(&r, 100) || c->chaos_ms >= LONG_CHAOS_MS)
+		return;
+	c->themes |= THEME_READ_LEASES;
+	c->read_lease_ms = (uint32_t) rng_between(&r, c->election_timeout_ms / 5, c->election_timeout_ms);
+	if (c->read_lease_ms < 40)
+		c->read_lease_ms = 40;
+	c->fault_weights[FAULT_PROCESS_DIES] += (uint32_t) rng_below(&r, 10);
+	c->fault_weights[FAULT_FREEZE] += (uint32_t) rng_below(&r, 10);
+	c->fault_weights[FAULT_ISOLATE] += (uint32_t) rng_below(&r, 10);
+}
+
 void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 {
 	draw_first(r, c);
@@ -473,6 +490,7 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 	draw_leases(seed, c);
 	draw_primary(seed, c);
 	draw_restore(seed, c);
+	draw_read_leases(seed, c);
 	draw_unapplied(c);
 }
 
@@ -480,7 +498,7 @@ enum theme draw_find_theme(const char *name)
 {
 	static const char *const names[] = {"far",     "deposed",  "long",    "spots",   "large",
 										"members", "starts",   "scrub",   "changes", "syncs",
-										"leases",  "declared", "primary", "restore"};
+										"leases",  "declared", "primary", "restore", "read-leases"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)

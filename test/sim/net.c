@@ -21,7 +21,8 @@ const char *message_name(enum paxos_message_type type)
 		"CHOSEN",        "REFUSE",     "FORWARD",         "FORWARD_REPLY",
 		"READ_REQUEST",  "READ_REPLY", "READ_ROUND",      "READ_ROUND_REPLY",
 		"TWO_RUNS",      "TRIMMED",    "REPAIR_ASK",      "REPAIR",
-		"HISTORY_ASK",   "HISTORY",
+		"HISTORY_ASK",   "HISTORY",    "LEASE_ASK",       "LEASE_GRANT",
+		"NOTICE",        "HEARD",
 	};
 
 	return (unsigned) type < PAXOS_MESSAGE_TYPES ? names[type] : "UNKNOWN";
@@ -289,7 +290,8 @@ void net_deliver(struct world *w, struct packet *packet)
 	else
 	{
 		net->delivered++;
-		node_receive(w, n, packet);
+		if (read_leases_translate(w, packet->from, packet->to, &packet->message))
+			node_receive(w, n, packet);
 		net_free_packet(packet);
 	}
 }

@@ -34,6 +34,7 @@ int64_t node_wall_clock_us(const struct world *w, const struct node *n)
 void node_clock_jumps(struct world *w, struct node *n, uint64_t ms)
 {
 	n->clock_offset_ms += (int64_t) ms;
+	read_leases_clock_jumped(w);
 	if (ms <= LEASE_STEP_MAX_MS)
 		n->small_jumps_ms += ms;
 	if (n->state != NODE_RUNNING)
@@ -105,6 +106,7 @@ void node_drain_writes(struct world *w, struct node *n)
 			  write.type, TRACE_BALLOT(epoch_ballot(write.epoch, write.ballot)), write.first_slot,
 			  write.n_entries, write.base, write.end);
 		oracle_written(w, n, &write);
+		read_leases_written(w, n, &write);
 		/* what damage had hidden is there again */
 		if (write.type == PAXOS_WRITE_INSTALL && write.base + 1 < n->first_slot)
 			n->first_slot = write.base + 1;
@@ -115,6 +117,8 @@ void node_drain_writes(struct world *w, struct node *n)
 		if (code != PLOG_OK)
 			node_log_failed(w, n, code, &error);
 	}
+	if (!ended(n))
+		read_leases_publish(w, n);
 }
 
 static void on_role(struct world *w, struct node *n)
@@ -161,6 +165,7 @@ static bool drain_events(struct world *w, struct node *n)
 		{
 			case PAXOS_EVENT_CHOSEN:
 				oracle_chosen_event(w, n, event.slot);
+				read_leases_visible(w, event.slot);
 				n->chosen = event.slot;
 				apply_schedule(w, n);
 				break;
@@ -192,6 +197,9 @@ static bool drain_events(struct world *w, struct node *n)
 				break;
 			case PAXOS_EVENT_UNRECOVERABLE:
 				on_unrecoverable(w, n, event.slot);
+				break;
+			case PAXOS_EVENT_RECORD_GRANTS:
+				read_leases_record(w, n, (uint32_t) event.number);
 				break;
 		}
 		node_drain_writes(w, n);
@@ -318,6 +326,7 @@ static void before_input(struct world *w, struct node *n)
 	plog_release_reads(n->log);
 	situations_before_tick(n);
 	paxos_tick(n->core, node_clock_ms(w, n));
+	read_leases_tick(w, n);
 	node_drain_writes(w, n);
 }
 
@@ -490,7 +499,7 @@ void node_init(struct world *w, uint32_t id)
 
 	n->id = n->node_id = id;
 	n->clock_offset_ms = (int64_t) rng_between(&w->rng, 1000, 100000000);
-	n->clock_rate = (uint32_t) rng_between(&w->rng, 970, 1030);
+	n->clock_rate = read_leases_clock_rate(w, (uint32_t) rng_between(&w->rng, 970, 1030));
 	if (w->config.priorities)
 		n->priority = (uint32_t) rng_below(&w->rng, 3);
 	disk_init(&n->disk, id, w->draws, &w->trace, "/data");
@@ -542,6 +551,8 @@ void node_die(struct world *w, struct node *n, bool power)
 	n->frozen_until = 0;
 	net_node_died(w, n->id, power);
 	net_forget(w, n->id);
+	if (w->read_leases != NULL && delay % 2 == 0) /* while its grants are still in use (Q5) */
+		delay %= 10 * SIM_MS;
 	if (w->phase > PHASE_PARTIAL)
 		delay = 20 * SIM_MS;
 	if (n->state == NODE_DOWN)
@@ -675,6 +686,7 @@ void node_start(struct world *w, struct node *n)
 	n->life++;
 	new_life(w, n);
 	watchers_node_starts(w, n);
+	read_leases_node_starts(w, n);
 	n->state = NODE_FORMING;
 	TRACE(&w->trace, "n%u starts, life %u", n->id, n->life);
 	if (w->phase == PHASE_CHAOS && w->now > 0 && rng_chance(&w->rng, w->config.crash_in_call / 4))
@@ -1042,7 +1054,8 @@ void node_receive(struct world *w, struct node *n, const struct packet *packet)
 	}
 	else if (n->state == NODE_RUNNING && !packet->formation && !is_strange(w, n, packet))
 	{
-		before_input(w, n);
+		if (!read_leases_skips_tick(w, &packet->message))
+			before_input(w, n);
 		if (!ended(n) && packet->message.type > PAXOS_HEARTBEAT_REPLY)
 			TRACE(&w->trace, "n%u < n%u %s ballot %b slot %u", n->id, packet->from,
 				  TRACE_STRING(message_name(packet->message.type)), TRACE_BALLOT(packet->message.ballot),

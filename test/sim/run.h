@@ -41,6 +41,7 @@ struct totals
 	uint64_t terms;
 	uint64_t commits;
 	uint64_t extensions;
+	uint64_t lease_reads;
 	uint64_t situations[SITUATIONS]; /* seeds that reached each */
 };
 

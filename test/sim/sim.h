@@ -10,7 +10,8 @@
  *	 client.c	 clients, and the request ring's states
  *	 leases.c	 holders and keepers of leases (S17, L8)
  *	 primary.c	 terms and commits of primary mode (S19 to S22, L9 to L11); see primary.h
- *	 watchers.c	 every client keeps a copy of some keys by watching them (S18)
+  *	 read_leases.c	 read leases (S23, L12, L13)
+ *	 watchers.c		 every client keeps a copy of some keys by watching them (S18)
  *	 faults.c	 what goes wrong, and when
  *	 copies.c	 disks that are wiped, restored from an old copy, or run twice (F1, X1)
  *	 trim.c		 logs are trimmed behind what their database holds durably (T2)
@@ -126,20 +127,21 @@ enum final_shape
 /* What a seed draws besides, from streams of its own: as bits. */
 enum theme
 {
-	THEME_FAR = 1,         /* steady long round trips, short heartbeats */
-	THEME_DEPOSED = 2,     /* reads of all levels at whoever led */
-	THEME_LONG = 4,        /* transfers of many segments, beside trims */
-	THEME_SPOTS = 8,       /* two bad places in a log */
-	THEME_LARGE = 16,      /* commands of megabytes */
-	THEME_MEMBERS = 32,    /* even numbers of voters, learners */
-	THEME_STARTS = 64,     /* starts that die */
-	THEME_SCRUB = 128,     /* bits flip beneath a running node, which reads its old log again */
-	THEME_CHANGES = 256,   /* members come and go */
-	THEME_SYNCS = 512,     /* what is written while a sync is under way waits for the next one */
-	THEME_LEASES = 1024,   /* some clients hold leases, and each node has a keeper, which ends them */
-	THEME_DECLARED = 2048, /* members come and go as they are declared */
-	THEME_PRIMARY = 4096,  /* one node holds the term, and its sessions commit through the log */
-	THEME_RESTORE = 8192   /* the log jumps to a later slot, and a backup provides the state there */
+	THEME_FAR = 1,            /* steady long round trips, short heartbeats */
+	THEME_DEPOSED = 2,        /* reads of all levels at whoever led */
+	THEME_LONG = 4,           /* transfers of many segments, beside trims */
+	THEME_SPOTS = 8,          /* two bad places in a log */
+	THEME_LARGE = 16,         /* commands of megabytes */
+	THEME_MEMBERS = 32,       /* even numbers of voters, learners */
+	THEME_STARTS = 64,        /* starts that die */
+	THEME_SCRUB = 128,        /* bits flip beneath a running node, which reads its old log again */
+	THEME_CHANGES = 256,      /* members come and go */
+	THEME_SYNCS = 512,        /* what is written while a sync is under way waits for the next one */
+	THEME_LEASES = 1024,      /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_DECLARED = 2048,    /* members come and go as they are declared */
+	THEME_PRIMARY = 4096,     /* one node holds the term, and its sessions commit through the log */
+	THEME_RESTORE = 8192,     /* the log jumps to a later slot, and a backup provides the state there */
+	THEME_READ_LEASES = 16384 /* nodes hold read leases, and their clocks are 2% fast or slow */
 };
 
 struct sim_config
@@ -194,7 +196,8 @@ struct sim_config
 	uint32_t leader_share;    /* per mille of a loyal client's reads that are of level "leader" */
 	uint32_t scrub_us;        /* between two pieces of the old log that are read again, at most; 0: none is */
 	uint32_t change_us; /* between two looks of leaders whether to change the members, at most; 0: never */
-	bool scripted;      /* clients ask only what a scenario tells them */
+	uint32_t read_lease_ms; /* the longest that a node asks for */
+	bool scripted;          /* clients ask only what a scenario tells them */
 
 	uint64_t chaos_ms;
 	uint32_t fault_gap_ms; /* between faults, at most; 0: none at all */
@@ -260,13 +263,14 @@ enum event_kind
 	EVENT_SOURCE_DIES, /* a: node */
 	EVENT_TRIM,
 	EVENT_SCRUB,
-	EVENT_CHANGE,   /* leaders look whether they change the members */
-	EVENT_JOIN,     /* an empty server asks whether it is a member */
-	EVENT_RETIRE,   /* a node that left the cluster is wiped */
-	EVENT_FETCH,    /* a node that is behind looks for a source */
-	EVENT_SNAPSHOT, /* a: serial: the next step of that one */
-	EVENT_PRIMARY,  /* a: process; b: when its turn was due */
-	EVENT_RESTORE,  /* a node looks whether to jump, restart or load the backup */
+	EVENT_CHANGE,    /* leaders look whether they change the members */
+	EVENT_JOIN,      /* an empty server asks whether it is a member */
+	EVENT_RETIRE,    /* a node that left the cluster is wiped */
+	EVENT_FETCH,     /* a node that is behind looks for a source */
+	EVENT_SNAPSHOT,  /* a: serial: the next step of that one */
+	EVENT_PRIMARY,   /* a: process; b: when its turn was due */
+	EVENT_RESTORE,   /* a node looks whether to jump, restart or load the backup */
+	EVENT_FALL_BACK, /* a: request: a lease read has waited for a heartbeat interval (Q7) */
 	EVENT_PHASE
 };
 
@@ -337,6 +341,7 @@ struct request
 	uint64_t session;
 	uint64_t number;
 	uint64_t token;      /* reads */
+	bool leased;         /* a read that waits for the index of a lease */
 	bool read_confirmed; /* "slot" is the read index */
 	uint64_t slot;       /* of the command, or the read index */
 	bool resolved;
@@ -675,6 +680,7 @@ enum phase
 struct oracle;
 struct leases;
 struct primary;
+struct read_leases;
 struct watchers;
 
 /* ---------------------------------------------------------------- configurations */
@@ -759,9 +765,10 @@ struct world
 	/* Ordinary ones; then keepers of leases, by node; then term keepers and sessions. */
 	struct client clients[SIM_PRIMARY_CLIENT + SIM_NODES * (1 + SIM_SESSIONS)];
 	struct watchers *watchers;
-	struct leases *leases;     /* NULL: there are none */
-	struct primary *primary;   /* NULL: not in primary mode */
-	struct request **requests; /* by id - 1 */
+	struct leases *leases;           /* NULL: there are none */
+	struct primary *primary;         /* NULL: not in primary mode */
+	struct read_leases *read_leases; /* NULL: there are none */
+	struct request **requests;       /* by id - 1 */
 	uint64_t n_requests;
 	uint64_t requests_capacity;
 	uint64_t large_bytes; /* of values of more than 80 kB so far, at most */
@@ -791,7 +798,8 @@ struct world
 	uint64_t n_terms;       /* claims that were chosen */
 	uint64_t n_commits;     /* acknowledged by a primary */
 	uint64_t n_extensions;  /* of a lease, by pulses */
-	uint64_t situations;    /* a bit for each enum situation that was reached */
+	uint64_t n_lease_reads;
+	uint64_t situations; /* a bit for each enum situation that was reached */
 	sim_time phase_began;
 	sim_time disturbed_at; /* when last something changed that an election depends on */
 	sim_time fit_since;    /* when a node was first seen that reaches a quorum of whole ones; 0: none was */
@@ -1070,6 +1078,7 @@ void client_event(struct world *w, uint32_t id);
 struct request *client_ask(struct world *w, uint32_t client, uint32_t node, enum request_kind kind,
 						   uint32_t row);
 void client_deadline(struct world *w, struct request *request);
+void client_fall_back(struct world *w, struct request *request);
 /* A request at the client's node, and a write that its caller has drawn. */
 struct request *client_new_request(struct world *w, struct client *c);
 void client_submit(struct world *w, struct client *c, struct request *request);
@@ -1116,6 +1125,23 @@ void leases_keep(struct world *w, struct client *c);
 /* That request took effect in the chosen log. */
 void leases_folded(struct world *w, const struct request *request);
 void leases_check_ended(struct world *w, const struct table *table);
+
+/* read_leases.c; all do nothing in other themes */
+void read_leases_init(struct world *w);
+uint32_t read_leases_clock_rate(struct world *w, uint32_t drawn);
+void read_leases_clock_jumped(struct world *w);
+void read_leases_node_starts(struct world *w, const struct node *n);
+void read_leases_tick(struct world *w, struct node *n);
+void read_leases_written(struct world *w, const struct node *n, const struct paxos_write *write);
+void read_leases_publish(struct world *w, const struct node *n);
+void read_leases_record(struct world *w, struct node *n, uint32_t length_ms);
+/* A node has learned that this slot is chosen. */
+void read_leases_visible(struct world *w, uint64_t slot);
+bool read_leases_skips_tick(struct world *w, const struct paxos_message *m);
+/* Removes what an older version does not know from a message between two machines.  False: that is all of it. */
+bool read_leases_translate(const struct world *w, uint32_t from, uint32_t to, struct paxos_message *m);
+/* False: the node has no lease. */
+bool read_leases_find_index(struct world *w, const struct node *n, uint64_t *index);
 
 /* primary.c, primary_term.c, primary_commit.c */
 void primary_init(struct world *w);

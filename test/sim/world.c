@@ -146,6 +146,7 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 	for (uint32_t i = 0; i < w->config.n_clients; i++)
 		client_init(w, i);
 	leases_init(w);
+	read_leases_init(w);
 	primary_init(w);
 	faults_init(w);
 	changes_init(w);
@@ -176,6 +177,7 @@ void world_free(struct world *w)
 	oracle_free(w->oracle);
 	watchers_free(w);
 	leases_free(w);
+	free(w->read_leases);
 	free(w->primary);
 	free(w->requests);
 	free(w->intents);
@@ -373,6 +375,9 @@ static void dispatch(struct world *w, const struct event *event)
 			break;
 		case EVENT_CLIENT:
 			client_event(w, (uint32_t) event->a);
+			break;
+		case EVENT_FALL_BACK:
+			client_fall_back(w, w->requests[event->a - 1]);
 			break;
 		case EVENT_DEADLINE:
 			client_deadline(w, w->requests[event->a - 1]);

@@ -132,6 +132,17 @@ static const char *const written[PAXOS_MESSAGE_TYPES] = {
 	[PAXOS_HISTORY] =
 		"010001002a000000081910011802221001020300000000000000000000000000280330043a0608051006180750085809"
 		"700c01000000",
+	[PAXOS_LEASE_ASK] =
+		"010000003c000000081a10011802221001020300000000000000000000000000280330043a060805100618074a0f08ff"
+		"ffffffffffffffff01101418155008680b88010f",
+	[PAXOS_LEASE_GRANT] =
+		"010000003f000000081b10011802221001020300000000000000000000000000280330043a060805100618074a0f08ff"
+		"ffffffffffffffff01101418155008680b88010f900110",
+	[PAXOS_NOTICE] =
+		"0100000029000000081c10011802221001020300000000000000000000000000280330043a06080510061807680ba801"
+		"01",
+	[PAXOS_HEARD] =
+		"0100000026000000081d10011802221001020300000000000000000000000000280330043a060805100618075809",
 };
 
 static bool is_written(const char *hex)
@@ -182,6 +193,33 @@ static void every_type(void)
 		   "type %d, no field", type);
 		free(bytes);
 	}
+}
+
+static enum wire_result round_trip(const struct paxos_message *m)
+{
+	uint8_t *bytes;
+	enum wire_result result;
+
+	wire_encode_message(m, &(struct paxos_id){{0}}, &encoded);
+	bytes = flatten(NULL, 0);
+	result = wire_decode(bytes, encoded.length, &decoded);
+	free(bytes);
+	return result;
+}
+
+/* Version 0.3.0 does not know these fields, so they are not in full_message(). */
+static void read_lease_fields(void)
+{
+	struct paxos_message m = full_message(PAXOS_HEARTBEAT);
+
+	m.heartbeat.knows_read_leases = true;
+	ok(round_trip(&m) == WIRE_OK && same(&m, decoded.message), "a heartbeat announces read leases");
+	m = full_message(PAXOS_ACCEPTED);
+	m.accepted.holders =
+		(struct paxos_holders){PAXOS_MAX_MEMBERS, {0, 7, [PAXOS_MAX_MEMBERS - 1] = UINT32_MAX}};
+	ok(round_trip(&m) == WIRE_OK && same(&m, decoded.message), "an Accepted names lease holders");
+	m.accepted.holders.n++; /* the encoder then reads the zeros that follow in the union */
+	ok(round_trip(&m) == WIRE_MALFORMED, "more holders than there can be members are malformed");
 }
 
 static void entries(void)
@@ -502,6 +540,7 @@ static void bad_state(void)
 int main(void)
 {
 	every_type();
+	read_lease_fields();
 	entries();
 	lengths();
 	later_versions();
