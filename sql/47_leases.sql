@@ -12,6 +12,19 @@ SELECT paxos_get('a') AS a, paxos_get('b', 'other') AS b, paxos_get('c') AS c;
 SELECT paxos_txn(format('[{"lease": %s}]', :lease)::jsonb, '[]', '[]') -> 'succeeded' AS there;
 SELECT paxos_end_lease(0);
 
+-- many at once: one write renews those that exist, each once
+SELECT paxos_lease('1 h') AS first, paxos_lease('1 h') AS gone, paxos_lock('renewed', '2 h') AS token \gset
+SELECT paxos_end_lease(:gone), paxos_sync() AS before \gset
+SELECT CASE lease WHEN :first THEN 'first' WHEN :gone THEN 'gone' WHEN :token THEN 'lock' ELSE lease::text END AS lease,
+	date_trunc('hour', remaining + '1 min') AS remaining
+FROM paxos_keep_alive_many(ARRAY[:token, :gone, -1, :first, :first, 9223372036854775807]);
+SELECT count(*) AS renewed, count(DISTINCT revision) AS writes FROM paxoskv.kv
+WHERE partition = 'paxoskv:leases' AND key LIKE 'lease/%' AND revision > :before;
+SELECT paxos_end_lease(:first), paxos_end_lease(:token);
+SELECT * FROM paxos_keep_alive_many('{}');
+SELECT * FROM paxos_keep_alive_many(ARRAY[1, NULL]);
+SELECT * FROM paxos_keep_alive_many(array_fill(1, ARRAY[10001]));
+
 -- one of this connection ends with it, or with DISCARD ALL
 SELECT paxos_lease() AS lease \gset
 SELECT paxos_lease_put(:lease, 'here', 'yes') > 0 AS put;

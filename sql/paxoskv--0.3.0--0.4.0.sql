@@ -205,6 +205,17 @@ COMMENT ON COLUMN paxoskv.stat_node.term IS 'term of the primary; NULL if no sch
 COMMENT ON COLUMN paxoskv.stat_node.replay_lag IS 'number of slots by which the replicated schemas trail apply on this node';
 COMMENT ON COLUMN paxoskv.stat_node.replay_error IS 'why replay has stopped or is waiting; NULL if it works';
 
+-- ---------------------------------------------------------------- leases
+
+CREATE FUNCTION @extschema@.paxos_keep_alive_many(leases bigint[], OUT lease bigint, OUT remaining interval)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_keep_alive_many'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_keep_alive_many(bigint[]) IS
+	'renews many leases with one write; the remaining time of those that have ended is NULL';
+REVOKE ALL ON FUNCTION @extschema@.paxos_keep_alive_many(bigint[]) FROM PUBLIC;
+
 -- ---------------------------------------------------------------- backups and archives
 
 -- As with PostgreSQL's own replication functions, everybody may call these, and they check the role's attributes: a backup has

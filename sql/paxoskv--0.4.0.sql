@@ -1236,6 +1236,11 @@ RETURNS interval
 AS 'MODULE_PATHNAME', 'paxos_keep_alive'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
+CREATE FUNCTION @extschema@.paxos_keep_alive_many(leases bigint[], OUT lease bigint, OUT remaining interval)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_keep_alive_many'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
 CREATE FUNCTION @extschema@.paxos_end_lease(lease bigint, request_id text DEFAULT NULL)
 RETURNS boolean
 AS 'MODULE_PATHNAME', 'paxos_end_lease'
@@ -1261,6 +1266,8 @@ COMMENT ON FUNCTION @extschema@.paxos_lease(interval, text) IS
 COMMENT ON FUNCTION @extschema@.paxos_lease_put(bigint, text, text, text, text) IS
 	'sets a key that is deleted when the lease ends, and returns its revision';
 COMMENT ON FUNCTION @extschema@.paxos_keep_alive(bigint) IS 'renews a lease and returns its guaranteed remaining time';
+COMMENT ON FUNCTION @extschema@.paxos_keep_alive_many(bigint[]) IS
+	'renews many leases with one write; the remaining time of those that have ended is NULL';
 COMMENT ON FUNCTION @extschema@.paxos_end_lease(bigint, text) IS
 	'ends a lease, deletes its keys, and returns true if it existed';
 COMMENT ON FUNCTION @extschema@.paxos_lock(text, interval) IS
@@ -1315,6 +1322,7 @@ REVOKE ALL ON FUNCTION
 	@extschema@.paxos_lease(interval, text),
 	@extschema@.paxos_lease_put(bigint, text, text, text, text),
 	@extschema@.paxos_keep_alive(bigint),
+	@extschema@.paxos_keep_alive_many(bigint[]),
 	@extschema@.paxos_end_lease(bigint, text),
 	@extschema@.paxos_lock(text, interval),
 	@extschema@.paxos_try_lock(text, interval),

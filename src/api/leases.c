@@ -4,8 +4,12 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_type.h"
 #include "fmgr.h"
+#include "funcapi.h"
+#include "lib/qunique.h"
 #include "miscadmin.h"
+#include "utils/array.h"
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
@@ -14,9 +18,13 @@
 #include "leases/lease.h"
 #include "shared/clock.h"
 
+/* The renewal of this many leases fits in one command of the default size, unless they are locks with long names. */
+#define RENEWED_MAX 10000
+
 PG_FUNCTION_INFO_V1(paxos_lease);
 PG_FUNCTION_INFO_V1(paxos_lease_put);
 PG_FUNCTION_INFO_V1(paxos_keep_alive);
+PG_FUNCTION_INFO_V1(paxos_keep_alive_many);
 PG_FUNCTION_INFO_V1(paxos_end_lease);
 PG_FUNCTION_INFO_V1(paxos_lock);
 PG_FUNCTION_INFO_V1(paxos_try_lock);
@@ -120,25 +128,86 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64((int64) result.revision);
 }
 
-/* How long it lasts from now on at least: its time runs since it was asked for, or later. */
-Datum paxos_keep_alive(PG_FUNCTION_ARGS)
+/* Returns how long a lease lasts at least, if its renewal was asked for at that time. */
+static Datum remaining_time(Lease *lease, uint64 asked_ms)
 {
 	Interval *left = palloc0(sizeof(Interval));
-	uint64 begun = clock_ms();
-	uint64 number;
 	uint64 passed;
+
+	/* A lock's terms change, and this node may have been behind. */
+	if (lease->terms.lock_length > 0 && !lease_look_up(lease->number, lease))
+		lease->terms.ttl_ms = 0;
+	passed = clock_ms() - asked_ms + 1;
+	left->time = passed < lease->terms.ttl_ms ? (int64) (lease->terms.ttl_ms - passed) * 1000 : 0;
+	return IntervalPGetDatum(left);
+}
+
+Datum paxos_keep_alive(PG_FUNCTION_ARGS)
+{
+	uint64 asked_ms = clock_ms();
+	uint64 number;
 	Lease lease;
 
 	client_check_may_write("paxos_keep_alive()");
 	number = lease_argument(fcinfo, 0);
 	if (!lease_look_up(number, &lease) || !lease_renew_with_others(&lease))
 		lease_raise_ended((int64) number);
-	/* a lock's terms change, and this node may have been behind */
-	if (lease.terms.lock_length > 0 && !lease_look_up(number, &lease))
-		lease.terms.ttl_ms = 0;
-	passed = clock_ms() - begun + 1;
-	left->time = passed < lease.terms.ttl_ms ? (int64) (lease.terms.ttl_ms - passed) * 1000 : 0;
-	PG_RETURN_INTERVAL_P(left);
+	return remaining_time(&lease, asked_ms);
+}
+
+static int compare_numbers(const void *left, const void *right)
+{
+	int64 a = DatumGetInt64(*(const Datum *) left);
+	int64 b = DatumGetInt64(*(const Datum *) right);
+
+	return (a > b) - (a < b);
+}
+
+/* Returns the distinct numbers in ascending order. */
+static Datum *lease_array_argument(FunctionCallInfo fcinfo, int position, int *n)
+{
+	ArrayType *array = PG_ARGISNULL(position) ? NULL : PG_GETARG_ARRAYTYPE_P(position);
+	Datum *numbers;
+
+	if (array == NULL || array_contains_nulls(array))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null or contain nulls", "leases")));
+	if (ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)) > RENEWED_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many leases in one call"),
+						errdetail("The limit is %d. Nothing was written.", RENEWED_MAX),
+						errhint("Renew them in several calls.")));
+	deconstruct_array(array, INT8OID, sizeof(int64), FLOAT8PASSBYVAL, TYPALIGN_DOUBLE, &numbers, NULL, n);
+	qsort(numbers, *n, sizeof(Datum), compare_numbers);
+	*n = (int) qunique(numbers, *n, sizeof(Datum), compare_numbers);
+	return numbers;
+}
+
+Datum paxos_keep_alive_many(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	uint64 asked_ms = clock_ms();
+	Datum *numbers;
+	Lease *leases;
+	int first = 0; /* no lease has a number below 1 */
+	int n;
+
+	client_check_may_write("paxos_keep_alive_many()");
+	numbers = lease_array_argument(fcinfo, 0, &n);
+	InitMaterializedSRF(fcinfo, 0);
+	leases = palloc0(n * sizeof(Lease));
+	while (first < n && DatumGetInt64(numbers[first]) <= 0)
+		first++;
+	for (int i = first; i < n; i++)
+		leases[i].number = (uint64) DatumGetInt64(numbers[i]);
+	lease_renew_many(leases + first, (uint32) (n - first));
+	for (int i = 0; i < n; i++)
+	{
+		bool nulls[] = {false, leases[i].revision == 0};
+		Datum values[] = {numbers[i], nulls[1] ? (Datum) 0 : remaining_time(&leases[i], asked_ms)};
+
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	}
+	PG_RETURN_NULL();
 }
 
 Datum paxos_end_lease(PG_FUNCTION_ARGS)

@@ -114,15 +114,21 @@ static bool take_lease(const LeaseRow *row, Lease *lease)
 }
 
 /* Its name begins with a slot that was applied when it was asked for: so it lies not far before its number. */
-bool lease_find(uint64 number, Lease *lease)
+static void begin_search(LeaseWalk *walk, uint64 number)
 {
 	char below[LEASE_KEY_MAX];
+
+	snprintf(below, sizeof(below), "lease/%016llx", (unsigned long long) number);
+	lease_walk_begin(walk, "lease/", below, BackwardScanDirection);
+}
+
+bool lease_find(uint64 number, Lease *lease)
+{
 	LeaseWalk walk;
 	LeaseRow row;
 	bool found = false;
 
-	snprintf(below, sizeof(below), "lease/%016llx", (unsigned long long) number);
-	lease_walk_begin(&walk, "lease/", below, BackwardScanDirection);
+	begin_search(&walk, number);
 	while (!found && lease_walk_next(&walk, &row))
 		found = row.create_revision == number && take_lease(&row, lease);
 	lease_walk_end(&walk);
@@ -448,6 +454,55 @@ bool lease_look_up(uint64 number, Lease *lease)
 		return false;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	return look(number, lease);
+}
+
+static int compare_number(const void *number, const void *lease)
+{
+	uint64 a = *(const uint64 *) number;
+	uint64 b = ((const Lease *) lease)->number;
+
+	return (a > b) - (a < b);
+}
+
+/*
+ * The search for a lease that has ended passes all older leases.  It picks up the wanted ones on its way, so that many ended
+ * leases cost only one such search.
+ */
+static void find_many(Lease *leases, uint32 n)
+{
+	bool at_end = false;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (uint32 i = 0; i < n; i++)
+		leases[i].revision = 0;
+	for (uint32 i = n; i-- > 0 && !at_end;)
+	{
+		LeaseWalk walk;
+		LeaseRow row;
+
+		if (leases[i].revision != 0)
+			continue;
+		begin_search(&walk, leases[i].number);
+		while (leases[i].revision == 0 && !(at_end = !lease_walk_next(&walk, &row)))
+		{
+			Lease *wanted = bsearch(&row.create_revision, leases, i + 1, sizeof(Lease), compare_number);
+
+			if (wanted != NULL && !take_lease(&row, wanted))
+				wanted->revision = 0;
+		}
+		lease_walk_end(&walk);
+	}
+	PopActiveSnapshot();
+}
+
+void lease_look_up_many(Lease *leases, uint32 n)
+{
+	uint64 applied = paxos_shared == NULL ? 0 : pg_atomic_read_u64(&paxos_shared->applied_slot);
+
+	client_require_database();
+	if (n > 0 && leases[n - 1].number > applied)
+		(void) client_wait_for_read(READ_LINEARIZABLE);
+	find_many(leases, n);
 }
 
 /* One that has ended has no name any more: then the check is of a row that never is there. */

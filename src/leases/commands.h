@@ -106,6 +106,8 @@ extern bool lease_check_nodes(void);
 
 /* Finds it, if it is there at some moment of this call; needs no snapshot. */
 extern bool lease_look_up(uint64 number, Lease *lease);
+/* The same for leases of which only the numbers are set, distinct and ascending.  Those that have ended get revision 0. */
+extern void lease_look_up_many(Lease *leases, uint32 n);
 /*
  * Makes the operation a check that the lease is there, and that it is that lock's where one is named (length 0: none).  Returns
  * lease_look_up(); after false the check fails.
