@@ -70,6 +70,13 @@ static bool find_row(TextArgument partition, TextArgument key, const AttrNumber 
 	return found;
 }
 
+/* A read under a lease has not waited for the partition's other keys. */
+static void notice_empty_partition(TextArgument partition)
+{
+	if (!client_lags_behind_lease())
+		sql_notice_empty_partition(partition, "key, partition, consistency");
+}
+
 Datum paxos_get(PG_FUNCTION_ARGS)
 {
 	static const AttrNumber columns[] = {KV_VALUE};
@@ -83,7 +90,7 @@ Datum paxos_get(PG_FUNCTION_ARGS)
 	client_wait_for_key(level, partition, key);
 	if (!find_row(partition, key, columns, lengthof(columns), &value, &is_null))
 	{
-		sql_notice_empty_partition(partition, "key, partition, consistency");
+		notice_empty_partition(partition);
 		PG_RETURN_NULL();
 	}
 	if (is_null)
@@ -112,7 +119,7 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 	if (find_row(partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls))
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	else
-		sql_notice_empty_partition(partition, "key, partition, consistency");
+		notice_empty_partition(partition);
 	PG_RETURN_NULL();
 }
 

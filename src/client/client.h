@@ -116,6 +116,8 @@ pg_noreturn extern void client_raise_cancelled_late(MemoryContext context);
 extern uint64 client_wait_for_read(ReadLevel level);
 /* The same for a read of one key.  Under a read lease, that need not wait for writes to other keys (Q9). */
 extern void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key);
+/* Whether this node has a read lease, and has heard of writes that it has not applied yet. */
+extern bool client_lags_behind_lease(void);
 
 /* One entry of the log; bytes are palloc'd. */
 typedef struct ClientLogEntry

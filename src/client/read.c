@@ -153,6 +153,13 @@ void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument k
 	(void) wait_counted(kind_of(level), level, bucket, 0);
 }
 
+bool client_lags_behind_lease(void)
+{
+	uint64 index;
+
+	return read_lease_find_index(ANY_KEY, &index) && index > pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
 uint64 client_wait_for_applied(uint64 slot)
 {
 	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot);

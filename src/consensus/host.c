@@ -103,7 +103,12 @@ void host_pump_writes(ConsensusWorker *consensus)
 void host_record_grants(ConsensusWorker *consensus, uint32 length_ms)
 {
 	struct plog_error error;
-	enum plog_code code = plog_set_longest_grant(consensus->log, length_ms, &error);
+	enum plog_code code;
+
+	/* This worker waits for two flushes here.  On a slow disk, that could cost it the leadership, so the others grant. */
+	if (consensus->last_sync_was_slow)
+		return;
+	code = plog_set_longest_grant(consensus->log, length_ms, &error);
 
 	if (code == PLOG_OK)
 		paxos_grants_recorded(consensus->core, length_ms);
@@ -163,19 +168,23 @@ void host_pump_messages(ConsensusWorker *consensus)
 /* ---------------------------------------------------------------- chosen entries */
 
 /*
- * Entries for which a client of this node waits go on at once.  Others gather for a moment, so that the
- * nodes that a command did not come from apply in fewer, larger transactions.
+ * Entries for which a client of this node waits go on at once.  Others are applied at most once per gather_ms, so that a busy node
+ * applies fewer, larger transactions.  After a quiet interval they are not delayed either, because a watcher may be waiting.
  */
 static void wake_apply(ConsensusWorker *consensus, bool at_once, uint64 gather_ms)
 {
-	if (at_once || consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot) ||
-		shmem_apply_is_awaited())
+	static uint64 woken_ms = 0;
+	uint64 due_ms = woken_ms + gather_ms;
+
+	if (at_once || consensus->now_ms >= due_ms ||
+		consensus->awaited_slot > pg_atomic_read_u64(&paxos_shared->applied_slot) || shmem_apply_is_awaited())
 	{
 		consensus->wake_apply_ms = 0;
+		woken_ms = consensus->now_ms;
 		shmem_wake_apply();
 	}
-	else if (consensus->wake_apply_ms == 0 || consensus->wake_apply_ms > consensus->now_ms + gather_ms)
-		consensus->wake_apply_ms = consensus->now_ms + gather_ms;
+	else if (consensus->wake_apply_ms == 0 || consensus->wake_apply_ms > due_ms)
+		consensus->wake_apply_ms = due_ms;
 }
 
 static bool has_steps(const struct paxos_entry *entry)

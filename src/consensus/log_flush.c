@@ -52,8 +52,8 @@ static void note_space(ConsensusWorker *consensus, enum plog_code code, const st
 
 static void warn_of_slow_sync(ConsensusWorker *consensus, uint64 took_ms)
 {
-	if (took_ms <= (uint64) paxoskv_election_timeout / 5 ||
-		!log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
+	consensus->last_sync_was_slow = took_ms > (uint64) paxoskv_election_timeout / 5;
+	if (!consensus->last_sync_was_slow || !log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
 		return;
 	ereport(WARNING, (errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
 					  errdetail("This node's clients were delayed as long. Above %llu ms (half of "

@@ -15,6 +15,7 @@ static bool check_run(struct paxos *p, struct peer *peer, const struct paxos_mes
 		peer->run_met = m->run;
 		peer->run_met_round = p->round + 1;
 		peer->runs_heard = false;
+		forget_grants_of(p, peer);
 	}
 	if (m->run == peer->run_met)
 	{

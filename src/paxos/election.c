@@ -344,6 +344,7 @@ void recv_heartbeat_reply(struct paxos *p, struct peer *peer, const struct paxos
 	if (h->round > peer->answered_round)
 		note_round_trip(p, peer, h->round);
 	peer->answered_round = h->round;
+	note_run_is_met(p, peer);
 	note_state(p, peer, m);
 	election_tick(p);
 }

@@ -198,6 +198,7 @@ struct peer_lease
 	struct log_position
 		samples[2]; /* Q6: this node's position at the peer's last request, and the one before */
 	uint64_t sampled_until_ms;
+	bool has_met_run; /* Q5 */
 	/* as its holder */
 	bool owe_ask;
 	uint64_t held_until_ms; /* by the holder's clock */
@@ -780,6 +781,8 @@ void read_lease_create(struct paxos *p, uint32_t recorded_ms);
 void read_lease_enter(struct paxos *p);
 void grantor_tick(struct paxos *p);
 uint64_t read_lease_deadline(const struct paxos *p);
+void forget_grants_of(struct paxos *p, struct peer *grantor);
+void note_run_is_met(struct paxos *p, struct peer *peer);
 bool may_vouch_to(const struct paxos *p, const struct peer *peer);
 /* Returns how far an acceptance counts, and adds its holders to named_holders. */
 uint64_t count_acceptance(struct paxos *p, uint64_t through, const struct paxos_holders *holders);

@@ -9,12 +9,12 @@
 
 /* A holder asks this many times per lease length. */
 #define RENEWALS 4
-/* Q2: the share of its lease that a holder uses.  The rest covers clocks that are 2% fast or slow. */
-#define USED_PERCENT 95
+/* Q2: the share of its lease that a holder uses.  The rest covers clocks that are 10% fast or slow, as while chrony slews them. */
+#define USED_PERCENT 80
 /* Q2: both clocks are read in whole milliseconds. */
 #define ROUNDING_MS 2
 /* Q5: the recorded length is lowered when no grant has needed it for this many election timeouts. */
-#define RECORD_KEPT_TIMEOUTS 20
+#define RECORD_KEPT_TIMEOUTS 600
 /* Q5: stands for every run of a holder, so that only its durable log counts. */
 #define ANY_RUN UINT32_MAX
 
@@ -132,6 +132,13 @@ bool recv_lease_grant(struct paxos *p, struct peer *peer, const struct paxos_mes
 	return true;
 }
 
+/* Q5: the grantor has restarted and forgotten its grants.  It learns from the next heartbeat reply that they are void. */
+void forget_grants_of(struct paxos *p, struct peer *grantor)
+{
+	grantor->lease.held_until_ms = 0;
+	count_grants(p);
+}
+
 bool recv_notice(struct paxos *p, struct peer *peer, const struct paxos_message *m)
 {
 	struct log_position position = {m->ballot, m->notice.end};
@@ -216,7 +223,9 @@ static void list_holders(struct paxos *p)
 	{
 		if (i == p->self || p->peers[i].member.leaving)
 			continue;
-		holders->runs[i] = p->grantor.unsure_until_ms != 0 ? ANY_RUN : p->peers[i].lease.binding.run;
+		holders->runs[i] = p->peers[i].lease.binding.run;
+		if (p->grantor.unsure_until_ms != 0 && !p->peers[i].lease.has_met_run)
+			holders->runs[i] = ANY_RUN;
 		if (holders->runs[i] != 0)
 			holders->n = i + 1;
 	}
@@ -229,6 +238,15 @@ static void bindings_ended(struct paxos *p)
 	for (uint32_t i = 0; i < p->n_peers; i++)
 		p->peers[i].accepted_told = 0;
 	advance_chosen(p);
+}
+
+/* Q5: that member has answered a heartbeat of this run, so it no longer uses a grant of an earlier one. */
+void note_run_is_met(struct paxos *p, struct peer *peer)
+{
+	if (p->grantor.unsure_until_ms == 0 || peer->lease.has_met_run)
+		return;
+	peer->lease.has_met_run = true;
+	bindings_ended(p);
 }
 
 /* Q8: an older version would count an acceptance without looking at its holders. */
@@ -269,7 +287,7 @@ static bool is_recorded(struct paxos *p, uint32_t length_ms)
 		g->record_needed_ms = p->now_ms;
 	if (length_ms <= g->recorded_ms)
 		return true;
-	g->owe_record = true;
+	g->owe_record = p->host_accepting; /* the host waits for that write, so not while the disk stalls */
 	g->to_record_ms = length_ms;
 	return false;
 }

@@ -60,12 +60,14 @@ void read_leases_init(struct world *w)
 		r->nodes[1 + rng_below(&r->rng, w->config.n_nodes)].is_older = true;
 }
 
-/* The extremes that the protocol allows. */
+/* The extremes that the protocol allows, unless another kind of lease needs better clocks. */
 uint32_t read_leases_clock_rate(struct world *w, uint32_t drawn)
 {
 	if ((w->config.themes & THEME_READ_LEASES) == 0)
 		return drawn;
-	return drawn % 2 == 0 ? 980 : 1020;
+	if ((w->config.themes & (THEME_LEASES | THEME_PRIMARY)) != 0)
+		return drawn;
+	return drawn % 2 == 0 ? 900 : 1100;
 }
 
 /* ---------------------------------------------------------------- the oracle */

@@ -141,7 +141,7 @@ enum theme
 	THEME_DECLARED = 2048,    /* members come and go as they are declared */
 	THEME_PRIMARY = 4096,     /* one node holds the term, and its sessions commit through the log */
 	THEME_RESTORE = 8192,     /* the log jumps to a later slot, and a backup provides the state there */
-	THEME_READ_LEASES = 16384 /* nodes hold read leases, and their clocks are 2% fast or slow */
+	THEME_READ_LEASES = 16384 /* nodes hold read leases, and their clocks are 10% fast or slow */
 };
 
 struct sim_config

@@ -52,7 +52,7 @@ static void test_holder(void)
 	m = grant_of(3, 5000);
 	m.lease_grant.end = 4;
 	receive(&m);
-	ok(lease().until_ms == 5190 && lease().index == 4 && !lease().in_log,
+	ok(lease().until_ms == 5160 && lease().index == 4 && !lease().in_log,
 	   "one more grant makes a lease, with its floor");
 
 	paxos_want_read_lease(core, 0, 5010);
@@ -62,6 +62,20 @@ static void test_holder(void)
 	m = grant_of(2, 5000);
 	receive(&m);
 	is_u64(lease().until_ms, 0, "a grant from before the return does not count for the next lease");
+}
+
+static void test_grantor_restarts(void)
+{
+	struct paxos_message m = grant_of(3, 5000);
+
+	follow_leader();
+	paxos_want_read_lease(core, LENGTH_MS, 5000);
+	receive(&m);
+	m = message(PAXOS_HEARTBEAT, 3, 0);
+	m.ballot = (struct paxos_ballot){0};
+	m.run++;
+	ok(lease().until_ms != 0 && receive(&m) && lease().until_ms == 0,
+	   "a grant ends when its grantor's next run is heard");
 }
 
 static void test_deposed_tail(void)
@@ -134,9 +148,27 @@ static void test_grantor(void)
 	(void) is_granted(50, 0, followed, 1);
 	is_u64(holders_in_promise().n, 0, "a return ends the binding");
 
-	tick(now_ms() + 30000);
+	tick(now_ms() + 700000);
 	ok(next_event(PAXOS_EVENT_RECORD_GRANTS, &event) && event.number == 0,
 	   "an unused length is dropped from the record");
+}
+
+static void test_restarted_grantor(void)
+{
+	struct paxos_message m = message(PAXOS_HEARTBEAT_REPLY, 3, 0);
+	struct paxos_message question;
+
+	make_node(&(struct paxos_durable_state){
+		.promise = followed, .accepted = followed, .first_slot = 1, .longest_grant_ms = LENGTH_MS});
+	ok(next_to(PAXOS_HEARTBEAT, 3, &question), "a restarted grantor sends heartbeats");
+	introduce(2, true);
+	is_u64(holders_in_promise().runs[2], UINT32_MAX, "it is bound to every run of every member");
+	m.ballot = (struct paxos_ballot){0};
+	m.heartbeat.round = question.heartbeat.round;
+	receive(&m);
+	is_u64(holders_in_promise().n, 2, "but not to one that has answered it");
+	tick(now_ms() + 2 * LENGTH_MS);
+	is_u64(holders_in_promise().n, 0, "and to none after the recorded length");
 }
 
 /* ---------------------------------------------------------------- leader */
@@ -170,9 +202,11 @@ static void test_leader(void)
 int main(void)
 {
 	test_holder();
+	test_grantor_restarts();
 	test_deposed_tail();
 	test_unheard_holder();
 	test_grantor();
+	test_restarted_grantor();
 	test_leader();
 	free_node();
 	return done();

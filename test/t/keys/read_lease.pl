@@ -64,17 +64,21 @@ kill 'CONT', $apply;
 is($cluster->get($holder, 'busy'), 'new', 'both continue when it is applied');
 
 # An election's no-op can change any key, as far as a lease read knows, so this may take several attempts.
+my $notices;
 my $unaffected = $cluster->wait_for(
 	'a read beside a write to another key',
 	sub {
 		$cluster->query($holder, 'SELECT paxos_sync()');
 		kill 'STOP', $apply;
 		$cluster->put($primary, 'busy', 'newer');
+		$cluster->query($primary, q{SELECT paxos_put('first', 'key', 'fresh')});
 		my $value = under_lease(q{SELECT paxos_get('quiet')});
+		$notices = $cluster->try($holder, "$impatient SELECT paxos_get('second', 'fresh')")->{err};
 		kill 'CONT', $apply;
 		return $value;
 	});
 is($unaffected, 'old', 'a read of another key does not wait');
+unlike($notices, qr/no keys/, '... nor does it call a partition empty that it has not waited for');
 
 # ---------------------------------------------------------------- a holder that goes away
 
