@@ -109,7 +109,8 @@ typedef struct ConsensusWorker
 	/* the log */
 	bool log_full;
 	uint64 retry_sync_ms;
-	int sync_fd;          /* readable when a sync has ended; -1: each is waited for */
+	int sync_fd; /* readable when a sync has ended; -1: each is waited for */
+	bool last_sync_was_slow;
 	uint64 sync_begun_ms; /* of the one under way; 0: none is */
 	bool sync_overdue;
 	bool is_in_inbox; /* a callback of the transport may be running */
@@ -405,6 +406,7 @@ extern void requests_refuse_waiting(ConsensusWorker *consensus);
 extern void requests_give_up_numbered(void);
 /* C14: those that are not known to be chosen never will be, and certainly have no effect. */
 extern void requests_refuse_numbered(Admission admission);
+extern bool requests_reads_are_asked(ConsensusWorker *consensus);
 extern bool requests_commands_wait(ConsensusWorker *consensus);
 /* Of paxos_trim(). */
 extern uint32 requests_trims_waiting(ConsensusWorker *consensus);

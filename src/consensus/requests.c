@@ -531,6 +531,11 @@ void requests_answer_trims(ConsensusWorker *consensus, uint32 n, uint64 first_sl
 	}
 }
 
+bool requests_reads_are_asked(ConsensusWorker *consensus)
+{
+	return !queue_empty(&consensus->asked_reads);
+}
+
 bool requests_commands_wait(ConsensusWorker *consensus)
 {
 	return !queue_empty(&consensus->commands);

@@ -284,7 +284,10 @@ static void wait_for_something(ConsensusWorker *consensus)
 	if (deadline != UINT64_MAX)
 		timeout = deadline <= now ? 0 : (long) Min(deadline - now, 60000);
 	if (sync_gathers(consensus))
-		shmem_queue_gather();
+		shmem_queue_gather(REQUEST_COMMAND);
+	/* R2: further reads could not be asked for before the answer arrives, and that wakes this worker. */
+	if (requests_reads_are_asked(consensus))
+		shmem_queue_gather(REQUEST_READ);
 	prepare_wait_set(consensus);
 	if (WaitEventSetWait(consensus->wait_set, timeout, &event, 1, compat_wait_event("PaxoskvConsensus")) >
 			0 &&

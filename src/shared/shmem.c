@@ -279,7 +279,7 @@ void shmem_request_submit(Request *request)
 	else
 		requests[shared->queue_tail].next = index;
 	shared->queue_tail = index;
-	gathers = shared->queue_gathers && request->kind == REQUEST_COMMAND;
+	gathers = (shared->gathered_kinds & (1u << request->kind)) != 0;
 	SpinLockRelease(&shared->queue_lock);
 	if (!gathers)
 		shmem_wake_consensus();
@@ -306,10 +306,10 @@ void shmem_request_drop(Request *request, uint32 hold)
 	ConditionVariableSignal(&shared->request_cv);
 }
 
-void shmem_queue_gather(void)
+void shmem_queue_gather(RequestKind kind)
 {
 	SpinLockAcquire(&paxos_shared->queue_lock);
-	paxos_shared->queue_gathers = true;
+	paxos_shared->gathered_kinds |= 1u << kind;
 	SpinLockRelease(&paxos_shared->queue_lock);
 }
 
@@ -319,7 +319,7 @@ uint32 shmem_queue_take(void)
 	uint32 head;
 
 	SpinLockAcquire(&shared->queue_lock);
-	shared->queue_gathers = false;
+	shared->gathered_kinds = 0;
 	head = shared->queue_head;
 	shared->queue_head = shared->queue_tail = NO_REQUEST;
 	SpinLockRelease(&shared->queue_lock);

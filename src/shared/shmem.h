@@ -234,7 +234,7 @@ typedef struct PaxosShared
 	uint32 free_head;
 	uint32 queue_head;
 	uint32 queue_tail;
-	bool queue_gathers; /* a command need not wake the consensus worker */
+	uint32 gathered_kinds; /* a bit for each kind of request that need not wake the consensus worker */
 	/* signalled when a request is freed: one waiter can have it */
 	ConditionVariable request_cv;
 
@@ -347,8 +347,8 @@ extern void shmem_request_submit(Request *request);
 extern void shmem_request_drop(Request *request, uint32 hold);
 /* Takes the whole queue; returns its first index, linked by "next". */
 extern uint32 shmem_queue_take(void);
-/* Until the queue is taken next, which the caller will do by itself, commands wake nobody. */
-extern void shmem_queue_gather(void);
+/* Until the queue is taken next, which the caller will do by itself, requests of that kind wake nobody. */
+extern void shmem_queue_gather(RequestKind kind);
 /* state from -> to; false: it was another one. */
 extern bool shmem_request_move(Request *request, RequestState from, RequestState to);
 extern RequestState shmem_request_state(Request *request);
