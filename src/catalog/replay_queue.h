@@ -52,7 +52,7 @@ extern void replay_queue_end(QueueScan *scan);
 /* Whether the active snapshot sees a part in that slot, which may be 0. */
 extern bool replay_queue_has(uint64 slot);
 
-/* Deletes all parts of the transaction that ends in that slot. */
+/* Deletes the part in that slot, which may be 0, and the earlier parts of its transaction. */
 extern void replay_queue_remove(Relation queue, uint64 last_slot);
 /* Deletes the parts of unfinished transactions that are in an earlier term or not after that slot. */
 extern void replay_queue_sweep(Relation queue, uint64 term, uint64 slot);

@@ -90,15 +90,24 @@ static bool has_computed_index(Oid id)
 	return found;
 }
 
-/* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
-Identity replay_become_owner(Oid table)
+TableOwner replay_find_owner(Oid table)
 {
-	Oid owner = relation_owner(table);
-	const char *path = has_computed_index(table) ? search_path_of_owner(owner) : NULL;
-	Identity identity = replay_become(owner);
+	return (TableOwner){relation_owner(table), has_computed_index(table)};
+}
+
+/* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
+Identity replay_become_found(TableOwner owner)
+{
+	const char *path = owner.needs_search_path ? search_path_of_owner(owner.role) : NULL;
+	Identity identity = replay_become(owner.role);
 
 	if (path != NULL)
 		(void) set_config_option("search_path", path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
 								 false);
 	return identity;
+}
+
+Identity replay_become_owner(Oid table)
+{
+	return replay_become_found(replay_find_owner(table));
 }

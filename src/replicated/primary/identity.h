@@ -17,6 +17,17 @@ typedef struct Identity
 extern Identity replay_become(Oid role);
 /* Also sets the search_path for the table's index functions. */
 extern Identity replay_become_owner(Oid table);
+
+/* The same in two steps, for a caller that keeps the table and its indexes open. */
+typedef struct TableOwner
+{
+	Oid role;
+	bool needs_search_path;
+} TableOwner;
+
+extern TableOwner replay_find_owner(Oid table);
+extern Identity replay_become_found(TableOwner owner);
+
 extern void replay_restore(Identity identity);
 
 #endif /* PAXOSKV_REPLICATED_PRIMARY_IDENTITY_H */

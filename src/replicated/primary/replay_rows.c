@@ -10,6 +10,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/namespace.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
@@ -26,6 +27,7 @@
 #include "replicated/row_writer.h"
 
 #define OPEN_TABLES_MAX 64
+#define UPDATED_ROWS 512
 /* Beyond this many rows in a snapshot, sorting a table for its indexes is cheaper than inserting each entry. */
 #define REBUILD_INDEXES_ROWS 10000
 
@@ -43,10 +45,13 @@ typedef struct Target
 	ReplicatedTable *table;
 	const char *schema;
 	RowWriter writer;
+	TableOwner owner;
 	uint32 checksum;
 	Relation index; /* on the key columns, or NULL */
 	bool has_unique_key;
 	uint64 n_copied;
+	ItemPointerData
+		updated[UPDATED_ROWS]; /* the newest versions of recently updated rows, by the hash of their key */
 } Target;
 
 /* Tables stay open from one transaction of a batch to the next. */
@@ -171,6 +176,7 @@ void replay_select_table(const List *fields)
 	const char *schema;
 	const char *name;
 	Target *target;
+	TableOwner owner;
 	Oid id;
 
 	replay_leave_table();
@@ -183,9 +189,11 @@ void replay_select_table(const List *fields)
 	target = find_open_target(schema, name);
 	id = target != NULL ? RelationGetRelid(target->table->relation)
 						: replay_find_relation(schema, name, RowExclusiveLock);
-	rows.identity = replay_become_owner(id);
+	owner = target != NULL ? target->owner : replay_find_owner(id);
+	rows.identity = replay_become_found(owner);
 	if (target == NULL)
 		target = open_target(id, schema);
+	target->owner = owner;
 	if (target->checksum != strtoul(list_nth(fields, TABLE_CHECKSUM), NULL, 10))
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
 						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
@@ -277,6 +285,17 @@ static bool find_by_scan(Target *target, const OldRow *wanted)
 		ExecMaterializeSlot(target->writer.old);
 	table_endscan(scan);
 	return found;
+}
+
+/*
+ * The versions that a batch leaves of a hot row cannot be pruned before it commits, and the index would lead through all of them.
+ * The place is only a guess, so the key is compared.
+ */
+static bool find_at(Target *target, const OldRow *wanted, ItemPointer place)
+{
+	return ItemPointerIsValid(place) &&
+		   table_tuple_fetch_row_version(target->table->relation, place, SnapshotSelf, target->writer.old) &&
+		   is_wanted_row(target, wanted);
 }
 
 static void find_old_row(Target *target, const OldRow *wanted)
@@ -384,12 +403,19 @@ static void replay_delete(Target *target, const char *payload, uint32 length)
 static void replay_update(Target *target, const char *payload, uint32 length)
 {
 	OldRow wanted = {.key = payload + 4, .key_length = length >= 4 ? get_u32((const uint8 *) payload) : 0};
+	CompatUpdateIndexes which;
+	ItemPointer place;
 
 	if (!target->has_unique_key || length < 4 || wanted.key_length > length - 4 ||
 		!row_is_whole(wanted.key + wanted.key_length, length - 4 - wanted.key_length))
 		step_refuse_malformed();
-	find_old_row(target, &wanted);
-	row_writer_index_new(&target->writer, row_writer_update(&target->writer, wanted.key + wanted.key_length));
+	place = &target->updated[hash_bytes((const unsigned char *) wanted.key, (int) wanted.key_length) %
+							 UPDATED_ROWS];
+	if (!find_at(target, &wanted, place))
+		find_old_row(target, &wanted);
+	which = row_writer_update(&target->writer, wanted.key + wanted.key_length);
+	*place = target->writer.new->tts_tid;
+	row_writer_index_new(&target->writer, which);
 }
 
 /* Rebuilding any other index could fail where inserting does not: it runs users' functions, or the index is invalid for a reason. */

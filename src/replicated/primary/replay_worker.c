@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/heapam.h"
 #include "access/table.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
@@ -95,7 +96,8 @@ static void replay_transaction(StepReplay *replay, Relation queue, const QueuedP
 		(void) visit_part(queue, *(uint64 *) list_nth(slots, i), replay);
 	feed_part(replay, last);
 	replay_end_stream(replay);
-	replay_queue_remove(queue, last->slot);
+	simple_heap_delete(queue, unconstify(ItemPointerData *, &last->tid));
+	replay_queue_remove(queue, last->previous);
 	if (replay->sweep_slot != 0)
 		replay_queue_sweep(queue, 0, replay->sweep_slot);
 	replay->sweep_slot = 0;
