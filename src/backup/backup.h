@@ -3,7 +3,6 @@
  *
  *	 job.c			the worker of a backup or restore, and the pipe to it
  *	 dump.c			the backup worker: a manifest, and then a snapshot
- *	 throttle.c		pauses it while clients need the CPUs
  *	 manifest.c		what a backup says about its origin, and whether this server can restore it
  *	 prepare.c		closes an empty cluster for a restore
  *	 restore.c		the restore worker: loads the snapshot, and replays the archived log
@@ -31,11 +30,6 @@ extern StringInfo manifest_make(const List *relations);
 extern void manifest_check(const char *payload, uint32 length);
 /* For a restore that would take the privileges of the role that is running it. */
 pg_noreturn extern void manifest_refuse_role(const char *name);
-
-/* ---- throttle.c */
-
-/* Called after each chunk.  It may sleep. */
-extern void throttle_backup(void);
 
 /* ---- prepare.c */
 

@@ -14,11 +14,13 @@
 #include "replicated/primary/snapshot.h"
 #include "replicated/snapshot.h"
 #include "shared/shmem.h"
+#include "shared/throttle.h"
 #include "shared/workers.h"
 #include "snapshot/send.h"
 
 /* More could take the background workers that the node needs for snapshots. */
 #define BACKUPS_MAX 2
+#define PAUSE_FACTOR 14
 
 static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length)
 {
@@ -27,7 +29,7 @@ static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload
 	snapshot_put_chunk(header, kind, table, payload, length);
 	job_write(header, sizeof(header), payload, length);
 	if (job_kind() != JOB_FAST_BACKUP)
-		throttle_backup();
+		throttle(PAUSE_FACTOR);
 }
 
 /* The rows of an adopted schema are not in the queue, so the backup would lack them (M8). */

@@ -145,6 +145,13 @@ void send_step(ConsensusWorker *consensus)
 		end_sending(consensus);
 }
 
+static bool is_learner(const ConsensusWorker *consensus, uint32 node_id)
+{
+	int place = config_find(&consensus->config, node_id);
+
+	return place >= 0 && consensus->config.members[place].learner;
+}
+
 /* ---------------------------------------------------------------- the stream */
 
 void send_stream_open(ConsensusWorker *consensus, uint32 node_id)
@@ -158,6 +165,7 @@ void send_stream_open(ConsensusWorker *consensus, uint32 node_id)
 	consensus->sender->receiver = node_id;
 	consensus->sender->step = SEND_ASKED;
 	consensus->sender->progress_ms = consensus->now_ms;
+	side_of(SNAPSHOT_SENDING)->is_for_learner = is_learner(consensus, node_id);
 	snapshot_begin_job(consensus, side_of(SNAPSHOT_SENDING), node_id, SNAPSHOT_STARTING);
 }
 

@@ -24,8 +24,12 @@
 #include "replicated/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
+#include "shared/throttle.h"
 #include "shared/workers.h"
 #include "snapshot/send.h"
+
+/* Small, because the others must keep their logs for as long as a new node is loading (J2). */
+#define PAUSE_FACTOR 4
 
 /* A process writes only one snapshot.  For a backup, there is no worker.side to report progress to. */
 static SnapshotWorker worker;
@@ -162,6 +166,8 @@ static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void 
 	snapshot_write(&worker, header, sizeof(header));
 	snapshot_write(&worker, payload, length);
 	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
+	if (worker.side->is_for_learner)
+		throttle(PAUSE_FACTOR);
 }
 
 static void send_all(void)

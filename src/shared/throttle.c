@@ -1,8 +1,8 @@
 /*
- * throttle.c - slows a backup down while it competes with writing clients for the CPUs.
+ * throttle.c - see throttle.h.
  *
  * A lower priority would not do.  Each PostgreSQL process has a session of its own, and Linux's autogroup scheduling ignores nice
- * values between sessions.  Nor would it reach the backend and paxosctl, which use about as much CPU time as the worker.
+ * values between sessions.  Nor would it reach the processes that carry the data onward, which use about as much CPU time.
  */
 #include "postgres.h"
 
@@ -10,14 +10,13 @@
 #include "storage/fd.h"
 #include "storage/latch.h"
 
-#include "backup/backup.h"
+#include "pg_compat.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
+#include "shared/throttle.h"
 
 #define SLICE_MS 20
-/* A pause is this many times as long as the CPU time before it, which bounds how much longer a backup takes. */
-#define PAUSE_FACTOR 9
-/* The backup's own processes compete for the CPUs too, so that alone is not enough: the log must also advance by this rate. */
+/* The transfer's own processes compete for the CPUs too, so that alone is not enough: the log must also advance by this rate. */
 #define BUSY_SLOTS_PER_SECOND 100
 
 typedef struct Sample
@@ -28,7 +27,7 @@ typedef struct Sample
 	uint64 waiting_ns; /* on a run queue */
 } Sample;
 
-/* Where the kernel has no such file, both times stay zero, and backups are not throttled. */
+/* Where the kernel has no such file, both times stay zero, and nothing is throttled. */
 static Sample take_sample(void)
 {
 	Sample sample = {.at_ms = clock_ms(), .applied = pg_atomic_read_u64(&paxos_shared->applied_slot)};
@@ -54,7 +53,7 @@ static bool has_competed(const Sample *start, const Sample *end)
 		   (end->applied - start->applied) * 1000 >= BUSY_SLOTS_PER_SECOND * (end->at_ms - start->at_ms);
 }
 
-void throttle_backup(void)
+void throttle(int pause_factor)
 {
 	static Sample start;
 	uint64 until_ms;
@@ -65,11 +64,11 @@ void throttle_backup(void)
 	end = take_sample();
 	until_ms = end.at_ms;
 	if (start.at_ms != 0 && has_competed(&start, &end))
-		until_ms += PAUSE_FACTOR * Min((end.running_ns - start.running_ns) / 1000000, 2 * SLICE_MS);
+		until_ms += pause_factor * Min((end.running_ns - start.running_ns) / 1000000, 2 * SLICE_MS);
 	for (uint64 now_ms = end.at_ms; now_ms < until_ms; now_ms = clock_ms())
 	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, (long) (until_ms - now_ms),
-						 compat_wait_event("PaxoskvBackupThrottle"));
+						 compat_wait_event("PaxoskvThrottle"));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
