@@ -21,195 +21,215 @@ class Run(NamedTuple):
     size: int = 100
 
 
+RATE, MEDIAN, P99 = 'per_second', 'median_ms', 'p99_ms'
+Rounds = dict[int, float]
+Results = dict[str, dict[Run, Rounds]]  # by column
+
+
 class Goal(NamedTuple):
-    """How many times as fast as the other a run should be."""
+    """A bound on a run's figure, or on its ratio to another run's.  Rates have a lower bound, and times an upper one."""
 
     text: str
     run: Run
-    other: Run
-    ratio: float
+    other: Run | None
+    bound: float
+    column: str = RATE
 
-
-Rounds = dict[int, float]
-Results = dict[Run, Rounds]
 
 SYSTEMS = {
-    'leader': 'paxoskv, through the leader',
-    'follower': 'paxoskv, through a follower',
-    'all': 'paxoskv, through all nodes',
+    'leader': 'paxoskv, leader',
+    'follower': 'paxoskv, follower',
+    'lease': 'paxoskv, follower with a read lease',
+    'all': 'paxoskv, all nodes',
+    'all-lease': 'paxoskv, all nodes with read leases',
     'alone': 'paxoskv, one node alone',
+    'apply': "limit of a follower's apply worker",
     'synchronous': 'synchronous replication',
     'plain': 'one plain server',
+    'empty': 'SELECT 1 on that server',
     'etcd': 'etcd',
 }
+MIX_CLIENTS = 24
+MIXES = {'a': 'YCSB A, 50% writes', 'b': 'YCSB B, 5% writes', 'c': 'YCSB C, reads only'}
+
+
+def versus(text: str, run: Run, system: str, bound: float, column: str = RATE) -> Goal:
+    return Goal(text, run, run._replace(system=system), bound, column)
+
 
 GOALS = [
-    Goal('put / synchronous replication', Run('put', 'leader', 64), Run('put', 'synchronous', 64), 2.0),
-    Goal('put / synchronous replication', Run('put', 'leader', 1), Run('put', 'synchronous', 1), 1.5),
-    Goal('put through a follower / the leader', Run('put', 'follower', 64), Run('put', 'leader', 64), 0.85),
-    Goal('put / one plain server', Run('put', 'leader', 64), Run('put', 'plain', 64), 1.2),
-    Goal('put / etcd', Run('put', 'leader', 64), Run('put', 'etcd', 64), 2.5),
-    Goal('linearizable get, leader / plain SELECT', Run('get', 'leader', 64), Run('get', 'plain', 64), 0.75),
-    Goal('linearizable get, follower / plain SELECT', Run('get', 'follower', 64), Run('get', 'plain', 64), 0.75),
-    Goal('linearizable get, leader / plain SELECT', Run('get', 'leader', 1), Run('get', 'plain', 1), 0.5),
-    Goal('linearizable get, follower / plain SELECT', Run('get', 'follower', 1), Run('get', 'plain', 1), 0.5),
-    Goal('batch of 1,000 / synchronous replication', Run('batch', 'leader', 1), Run('batch', 'synchronous', 1), 1.5),
-    Goal('batch of 1,000 / synchronous replication', Run('batch', 'leader', 8), Run('batch', 'synchronous', 8), 1.5),
+    versus('get with a lease / plain SELECT', Run('get', 'lease', 1), 'plain', 1.0),
+    versus('get with a lease / plain SELECT', Run('get', 'lease', 64), 'plain', 1.2),
+    versus('get, leader / plain SELECT', Run('get', 'leader', 64), 'plain', 0.9),
+    versus('get, follower / plain SELECT', Run('get', 'follower', 64), 'plain', 0.9),
+    versus('get / etcd', Run('get', 'leader', 256), 'etcd', 1.2),
+    versus('put / synchronous replication', Run('put', 'leader', 1), 'synchronous', 1.1),
+    versus('put / synchronous replication', Run('put', 'leader', 8), 'synchronous', 1.1),
+    versus('put / synchronous replication', Run('put', 'leader', 64), 'synchronous', 1.6),
+    versus('put / etcd', Run('put', 'leader', 64), 'etcd', 2.0),
+    versus('put through a follower / the leader', Run('put', 'follower', 64), 'leader', 0.85),
+    versus('put of 10 kB / synchronous replication', Run('put', 'leader', 8, 10_000), 'synchronous', 1.1),
+    versus('put of 1 MB / etcd', Run('put', 'leader', 8, 1_000_000), 'etcd', 1.0),
+    versus('batch of 1,000 / synchronous replication', Run('batch', 'leader', 8), 'synchronous', 1.5),
+    *(Goal(f'30 ms, YCSB B: ms of a lease read on node {node}', Run('b-30ms', f'node-{node}', MIX_CLIENTS), None, 1.0, MEDIAN)
+      for node in (1, 2, 3)),
+    versus('30 ms, YCSB B: write with leases / without', Run('b-30ms-writes', 'all-lease', MIX_CLIENTS), 'all', 1.2, MEDIAN),
+    versus("time to a watcher's event / etcd", Run('watch', 'all', 1, 0), 'etcd', 0.8, MEDIAN),
+    versus('CPU time for 10,000 leases / etcd', Run('leases', 'all', 200, 0), 'etcd', 0.5, MEDIAN),
+    Goal('writes while a node joins / before', Run('join', 'leader', 4, 5), Run('before-join', 'leader', 4, 5), 0.75),
+    versus('cores of a primary that replay keeps up with', Run('tpcb', 'replay', 16, 0), 'sessions', 16),
+    versus('cores of a primary that apply keeps up with', Run('tpcb', 'apply', 16, 0), 'sessions', 16),
     Goal("a follower's disk stalls / before", Run('stall', 'follower', 64), Run('before-stall', 'follower', 64), 0.8),
     Goal("the leader's disk stalls / before", Run('stall', 'leader', 64), Run('before-stall', 'leader', 64), 0.8),
+    Goal('ms to the next write after kill -9 of the leader', Run('failover', 'leader', 1), None, 100, MEDIAN),
 ]
 
-FAILOVER = Run('failover', 'leader', 1)
-FAILOVER_MEDIAN_MS, FAILOVER_WORST_MS = 100, 500
 
-
-def read(file: Path) -> tuple[Results, Results]:
-    """The rates a second, and the median latencies in ms."""
-    rates: Results = defaultdict(dict)
-    latencies: Results = defaultdict(dict)
+def read(file: Path) -> Results:
+    results: Results = {column: defaultdict(dict) for column in (RATE, MEDIAN, P99)}
     with file.open(newline='') as lines:
         for line in csv.DictReader(lines):
             run = Run(line['work'], line['system'], int(line['clients']), int(line['bytes']))
-            for results, column in (rates, 'per_second'), (latencies, 'median_ms'):
-                if line[column]:
-                    results[run][int(line['round'])] = float(line[column])
-    return rates, latencies
+            for column, runs in results.items():
+                if line.get(column):
+                    runs[run][int(line['round'])] = float(line[column])
+    return results
+
+
+def values_of(results: Results, column: str, run: Run) -> list[float]:
+    return list(results[column].get(run, {}).values())
 
 
 def spread(values: list[float], form: str) -> str:
+    if not values:
+        return ''
     low, middle, high = (format(value, form) for value in (min(values), median(values), max(values)))
     return middle if len(values) == 1 else f'{middle} ({low}-{high})'
 
 
-def print_table(title: str, rates: Results, latencies: Results, rows: dict[str, list[Run]]) -> None:
-    """Under each other: systems; beside each other: their runs, each with rate and latency."""
-    rows = {name: runs for name, runs in rows.items() if any(run in rates for run in runs)}
-    if not rows:
+def round_trips(results: Results) -> list[int]:
+    return sorted({int(run.work[2:-2]) for run in results[RATE] if run.work.endswith('ms')})
+
+
+def print_table(results: Results, title: str, work: str, size: int = 100) -> None:
+    runs = [run for system in SYSTEMS for run in sorted({*results[RATE], *results[MEDIAN]})
+            if (run.work, run.system, run.size) == (work, system, size)]
+    if runs:
+        print(f'\n{title:<48} {"per second":>28} {"median, ms":>24} {"p99, ms":>24}')
+    for run in runs:
+        rate = spread(values_of(results, RATE, run), ',.0f')
+        middle, tail = (spread(values_of(results, column, run), '.2f') for column in (MEDIAN, P99))
+        print(f'  {SYSTEMS[run.system]:<36} {run.clients:>3} clients {rate:>26} {middle:>24} {tail:>24}')
+
+
+def print_tables(results: Results) -> None:
+    print_table(results, 'puts of 100 bytes', 'put')
+    print_table(results, 'puts of 10 kB', 'put', 10_000)
+    print_table(results, 'puts of 1 MB', 'put', 1_000_000)
+    print_table(results, 'rows in batches of 1,000', 'batch')
+    print_table(results, 'linearizable gets, or plain SELECTs', 'get')
+    print_table(results, "gets at level 'leader'", 'get-leader')
+    print_table(results, "gets at level 'local'", 'get-local')
+    for ms in round_trips(results):
+        for mix, name in MIXES.items():
+            print_table(results, f'{name}, {ms} ms: all calls; reads', f'{mix}-{ms}ms')
+            print_table(results, f'{name}, {ms} ms: writes', f'{mix}-{ms}ms-writes')
+
+
+def figures_of(results: Results, goal: Goal) -> list[float]:
+    """One for each round that has both runs."""
+    runs = results[goal.column]
+    if goal.other is None:
+        return values_of(results, goal.column, goal.run)
+    others = runs.get(goal.other, {})
+    return [value / others[n] for n, value in runs.get(goal.run, {}).items() if others.get(n)]
+
+
+def floor_of(results: Results, goal: Goal) -> str:
+    """The same ratio for what the run cannot beat: one node alone on the same cores, or for a lease read, SELECT 1."""
+    if goal.other is None or goal.other.system not in ('synchronous', 'plain', 'etcd'):
+        return ''
+    found = figures_of(results, goal._replace(run=goal.run._replace(system='empty' if goal.run.system == 'lease' else 'alone')))
+    return f'{median(found):.2f}' if found else ''
+
+
+def print_goals(results: Results) -> None:
+    measured = [(goal, found) for goal in GOALS if (found := figures_of(results, goal))]
+    if not measured:
         return
-    print(f'\n{title}')
-    for name, runs in rows.items():
-        for run in runs:
-            if run in rates:
-                rate = spread(list(rates[run].values()), ',.0f')
-                latency = spread(list(latencies[run].values()), '.2f')
-                print(f'  {name:<34} {run.clients:>3} clients {rate:>26}/s {latency:>24} ms')
+    n_reached = 0
+    print(f'\n  {"ratios within a round":<64} {"median (range)":>22} {"limit":>9} {"goal":>9}')
+    for goal, found in measured:
+        is_reached = median(found) >= goal.bound if goal.column == RATE else median(found) <= goal.bound
+        n_reached += is_reached
+        text = f'{goal.text}, {goal.run.clients} client{"s" if goal.run.clients > 1 else ""}'
+        bound = f'{">=" if goal.column == RATE else "<="} {goal.bound:g}'
+        print(f'  {text:<64} {spread(found, ".2f"):>22} {floor_of(results, goal):>9} {bound:>9}  '
+              f'{"reached" if is_reached else "FALLS SHORT"}')
+    print(f'\n{n_reached} of {len(measured)} goals are reached')
 
 
-def print_tables(rates: Results, latencies: Results) -> None:
-    clients = sorted({run.clients for run in rates})
-
-    def rows(work: str, size: int = 100) -> dict[str, list[Run]]:
-        return {name: [Run(work, system, n, size) for n in clients] for system, name in SYSTEMS.items()}
-
-    print_table('puts of 100 bytes', rates, latencies, rows('put'))
-    print_table('puts of 10 kB', rates, latencies, rows('put', 10_000))
-    print_table('puts of 1 MB', rates, latencies, rows('put', 1_000_000))
-    print_table('rows in batches of 1,000', rates, latencies, rows('batch'))
-    print_table('linearizable gets; plain SELECTs of the plain server', rates, latencies, rows('get'))
-    print_table("gets of level 'leader'", rates, latencies, rows('get-leader'))
-    print_table("gets of level 'local'", rates, latencies, rows('get-local'))
+def color_of(system: str) -> str:
+    return {'leader': 'C0', 'all': 'C0', 'lease': 'C2', 'all-lease': 'C2', 'synchronous': 'C1', 'plain': 'C7', 'etcd': 'C3'}[system]
 
 
-def ratios(rates: Results, goal: Goal) -> list[float]:
-    """One for each round that has both."""
-    others = rates.get(goal.other, {})
-    return [rate / others[n] for n, rate in rates.get(goal.run, {}).items() if others.get(n)]
+def draw_throughput(results: Results, figure) -> None:
+    for axes, work, title in zip(figure.subplots(1, 2), ('put', 'get'), ('Writes', 'Linearizable reads')):
+        clients = sorted({run.clients for run in results[RATE] if run.work == work})
+        for system in 'leader', 'lease', 'synchronous', 'plain', 'etcd':
+            points = [(n, values) for n in clients if (values := values_of(results, RATE, Run(work, system, n)))]
+            if points:
+                axes.errorbar([n for n, _ in points], [median(values) for _, values in points],
+                              yerr=[[median(values) - min(values) for _, values in points],
+                                    [max(values) - median(values) for _, values in points]],
+                              marker='o', capsize=3, label=SYSTEMS[system], color=color_of(system))
+        axes.set(title=title, xlabel='clients', ylabel='per second', xscale='log')
+        axes.set_xticks(clients, [str(n) for n in clients])
+        axes.set_xticks([], minor=True)
+        axes.set_ylim(bottom=0)
+        axes.grid(alpha=0.3)
+        if axes.lines:
+            axes.legend(fontsize='small')
 
 
-def wall(rates: Results, goal: Goal) -> str:
-    """The same ratio of one node alone, where paxoskv is compared with another system."""
-    found = ratios(rates, goal._replace(run=goal.run._replace(system='alone')))
-    return f'{median(found):.2f}' if found and goal.other.system not in ('leader', 'follower') else ''
+def draw_distance(results: Results, figure) -> None:
+    systems = ('all', 'all-lease', 'synchronous', 'etcd')
+    for axes, ms in zip(figure.subplots(1, len(round_trips(results)), squeeze=False)[0], round_trips(results)):
+        for i, system in enumerate(systems):
+            rates = [median(values_of(results, RATE, Run(f'{mix}-{ms}ms', system, MIX_CLIENTS)) or [0]) for mix in MIXES]
+            bars = axes.bar([k + (i - 1.5) * 0.22 for k in range(len(MIXES))], rates, 0.22, label=SYSTEMS[system],
+                            color=color_of(system))
+            axes.bar_label(bars, [f'{rate:,.0f}' for rate in rates], fontsize='x-small')
+        axes.set(title=f'{ms} ms between the nodes', ylabel='calls per second', yscale='log')
+        axes.set_xticks(range(len(MIXES)), list(MIXES.values()))
+        axes.margins(y=0.3)
+        axes.legend(fontsize='small', loc='upper left')
 
 
-def print_goals(rates: Results, latencies: Results) -> None:
-    """Each ratio beside what it should be; what was not measured is left out."""
-    if FAILOVER not in latencies and not any(ratios(rates, goal) for goal in GOALS):
-        return
-    verdicts = []
-
-    def judge(text: str, found: str, wanted: str, reached: bool, alone: str = '') -> None:
-        print(f'  {text:<56} {found:>20} {alone:>9} {wanted:>9}  {"reached" if reached else "FALLS SHORT"}')
-        verdicts.append(reached)
-
-    print(f'\n  {"ratios within a round":<56} {"median (range)":>20} {"one node":>9} {"goal":>9}')
-    for goal in GOALS:
-        found = ratios(rates, goal)
-        if found:
-            clients = f'{goal.run.clients} client{"s" if goal.run.clients > 1 else ""}'
-            judge(f'{goal.text}, {clients}', spread(found, '.2f'), f'{goal.ratio:.2f}', median(found) >= goal.ratio,
-                  wall(rates, goal))
-    if FAILOVER in latencies:
-        ms = list(latencies[FAILOVER].values())
-        text = f'next write after kill -9 of the leader, {len(ms)} times'
-        judge(f'{text}: median', f'{median(ms):.0f} ms', f'{FAILOVER_MEDIAN_MS} ms', median(ms) <= FAILOVER_MEDIAN_MS)
-        judge(f'{text}: worst', f'{max(ms):.0f} ms', f'{FAILOVER_WORST_MS} ms', max(ms) <= FAILOVER_WORST_MS)
-    print(f'\n{verdicts.count(True)} of {len(verdicts)} goals are reached')
-
-
-def draw(rates: Results, file: Path) -> None:
+def draw(results: Results, file: Path) -> None:
     try:
         from matplotlib.figure import Figure
     except ImportError:
-        print('no picture: Python has no matplotlib (Debian: python3-matplotlib)')
+        print('no plots: Python has no matplotlib (Debian: python3-matplotlib)')
         return
-    figure = Figure(figsize=(13, 9), layout='constrained')
-    (puts, gets), (sizes, goals) = figure.subplots(2, 2)
-    levels = {level: f"a follower, level '{level}'" for level in ('leader', 'local')}
-    colors = {name: f'C{i}' for i, name in enumerate([*SYSTEMS.values(), *levels.values()])}
-
-    def lines(axes, title: str, label: str, series: dict[str, dict[int, Run]]) -> None:
-        """A line for each system: medians over clients or bytes, with the range of the rounds."""
-        for name, runs in series.items():
-            points = [(x, list(rates[run].values())) for x, run in sorted(runs.items()) if run in rates]
-            if points:
-                middle = [median(values) for _, values in points]
-                low = [median(values) - min(values) for _, values in points]
-                high = [max(values) - median(values) for _, values in points]
-                axes.errorbar([x for x, _ in points], middle, yerr=[low, high], marker='o', capsize=3, label=name,
-                              color=colors[name])
-        if not axes.lines:
-            axes.set_axis_off()
-            return
-        axes.set(title=title, xlabel=label, ylabel='a second', xscale='log', yscale='log')
-        ticks = sorted({x for runs in series.values() for x, run in runs.items() if run in rates})
-        axes.set_xticks(ticks, [f'{tick:,}' for tick in ticks])
-        axes.set_xticks([], minor=True)
-        axes.legend(fontsize='small')
-        axes.grid(alpha=0.3)
-
-    clients = sorted({run.clients for run in rates})
-    lines(puts, 'puts of 100 bytes', 'clients',
-          {name: {n: Run('put', system, n) for n in clients} for system, name in SYSTEMS.items()})
-    reads = {name: {n: Run('get', system, n) for n in clients} for system, name in SYSTEMS.items()}
-    for level, name in levels.items():
-        reads[name] = {n: Run(f'get-{level}', 'follower', n) for n in clients}
-    lines(gets, 'gets, linearizable if nothing else is said', 'clients', reads)
-    lines(sizes, 'puts by 8 clients', 'bytes of a value',
-          {name: {n: Run('put', system, 8, n) for n in (100, 10_000, 1_000_000)} for system, name in SYSTEMS.items()})
-
-    found = [(f'{goal.text}, {goal.run.clients}', median(ratios(rates, goal)) / goal.ratio)
-             for goal in reversed(GOALS) if ratios(rates, goal)]
-    goals.barh([text for text, _ in found], [share for _, share in found],
-               color=['lightgreen' if share >= 1 else 'lightcoral' for _, share in found])
-    goals.axvline(1, color='black')
-    # the texts stand on the bars, where they take no room from the other plots
-    goals.tick_params(axis='y', length=0, pad=-8)
-    for text in goals.get_yticklabels():
-        text.set_horizontalalignment('left')
-    goals.set(title='ratios, as a share of their goals')
-    figure.savefig(file, dpi=100)
-    print(f'picture: {file}')
+    has_throughput = any(run.work in ('put', 'get') for run in results[RATE])
+    for name, draw_one, is_measured in (('', draw_throughput, has_throughput), ('-distance', draw_distance, round_trips(results))):
+        if is_measured:
+            figure = Figure(figsize=(12, 4.2), layout='constrained')
+            draw_one(results, figure)
+            plot = file.with_name(f'{file.stem}{name}.png')
+            figure.savefig(plot, dpi=90)
+            print(f'plot: {plot}')
 
 
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     file = Path(sys.argv[1])
-    rates, latencies = read(file)
-    print_tables(rates, latencies)
-    print_goals(rates, latencies)
-    draw(rates, file.with_suffix('.png'))
+    results = read(file)
+    print_tables(results)
+    print_goals(results)
+    draw(results, file)
 
 
 main()

@@ -4,7 +4,9 @@
 # Source it after tools/servers.sh and bench/common.sh.
 
 export PAXOSKV_CLUSTER=$build/bench-compare
-base=/nowhere etcd_pids=() etcd_endpoints='' etcd_absent=''
+base=/nowhere etcd_pids=() etcd_endpoints='' etcd_absent='' proxy_pid=''
+# The servers of a system reach each other at this address, which is the proxy's after start_proxy.
+link_host=127.0.0.1
 declare -A port
 
 # sql SERVER [psql arguments]; a server is 1, 2 or 3 (nodes of paxoskv), alone, synchronous or plain
@@ -22,11 +24,31 @@ has_store() { [[ "$1" == [123] || "$1" == alone ]]; }
 servers_of()
 {
 	case "$1" in
-		all) echo 1 2 3 ;;
+		all | all-lease) echo 1 2 3 ;;
 		leader) sql 1 -c 'SELECT leader_id FROM paxos_status()' ;;
-		follower) sql 1 -c 'SELECT leader_id % 3 + 1 FROM paxos_status()' ;;
+		follower | lease) sql 1 -c 'SELECT leader_id % 3 + 1 FROM paxos_status()' ;;
+		empty) echo plain ;;
 		*) echo "$1" ;;
 	esac
+}
+
+# pgbench's -T includes the time to connect, and SCRAM's 4,096 iterations would use it up.  The password is random, so one will do.
+quick_verifier()
+{
+	python3 - <<-'PYTHON'
+		import base64, hashlib, hmac, os
+		salt = os.urandom(16)
+		salted = hashlib.pbkdf2_hmac('sha256', os.environ['PGPASSWORD'].encode(), salt, 1)
+		stored = hashlib.sha256(hmac.digest(salted, b'Client Key', 'sha256')).digest()
+		print('SCRAM-SHA-256$1:{}${}:{}'.format(*(base64.b64encode(part).decode()
+		                                          for part in (salt, stored, hmac.digest(salted, b'Server Key', 'sha256')))))
+	PYTHON
+}
+
+log_in_quickly()
+{
+	local server
+	for server; do sql "$server" -c "ALTER ROLE postgres PASSWORD '$(quick_verifier)'"; done
 }
 
 # start_plain_server NAME PORT [SETTING]
@@ -46,6 +68,7 @@ start_alone()
 {
 	start_plain_server alone "${port[alone]}" "shared_preload_libraries = 'paxoskv'"
 	sql alone -c 'CREATE EXTENSION paxoskv'
+	log_in_quickly alone
 }
 
 start_standby()
@@ -54,7 +77,7 @@ start_standby()
 		die "pg_basebackup failed"
 	{
 		server_common_settings "$2" "$base/s"
-		echo "primary_conninfo = 'host=$base/s port=${port[synchronous]} user=postgres application_name=$1'"
+		echo "primary_conninfo = 'host=$link_host port=${port[synchronous]} user=postgres passfile=$base/pgpass application_name=$1'"
 		echo "synchronous_standby_names = ''"
 	} | server_settings "$base/$1"
 	# -R wrote its own line, which would win
@@ -90,7 +113,7 @@ start_etcd()
 	build_etcd_client || return
 	for id in 1 2 3; do
 		etcd_endpoints+="${etcd_endpoints:+,}http://127.0.0.1:$((first_port + 20 + id))"
-		peers+="${peers:+,}$id=http://127.0.0.1:$((first_port + 30 + id))"
+		peers+="${peers:+,}$id=http://$link_host:$((first_port + 30 + id))"
 	done
 	for id in 1 2 3; do
 		# the quota is for the large values, whose history is kept
@@ -98,19 +121,40 @@ start_etcd()
 			--listen-client-urls "http://127.0.0.1:$((first_port + 20 + id))" \
 			--advertise-client-urls "http://127.0.0.1:$((first_port + 20 + id))" \
 			--listen-peer-urls "http://127.0.0.1:$((first_port + 30 + id))" \
-			--initial-advertise-peer-urls "http://127.0.0.1:$((first_port + 30 + id))" \
+			--initial-advertise-peer-urls "http://$link_host:$((first_port + 30 + id))" \
 			--initial-cluster "$peers" --quota-backend-bytes 8000000000 >"$work/etcd$id.log" 2>&1 &
 		etcd_pids+=($!)
 	done
 }
 
-# All in the directory of tools/cluster, with the programs that it put there.
+# set_round_trip MILLISECONDS
+set_round_trip()
+{
+	echo "$1" >"$work/round-trip"
+	[ -z "$proxy_pid" ] || kill -HUP "$proxy_pid"
+}
+
+start_proxy()
+{
+	local offset ports=()
+	(cd "$top/bench/delay" && go build -o "$build/bench-delay" .) || die "could not build bench/delay"
+	set_round_trip 0
+	for offset in 101 102 103 11 31 32 33; do ports+=($((first_port + offset))); done
+	"$build/bench-delay" "$work/round-trip" "${ports[@]}" &
+	proxy_pid=$! link_host=127.0.0.2
+}
+
+# start_systems [apart]: all in the directory of tools/cluster, with the programs that it put there.  With an argument, the
+# servers of each system talk through a proxy, whose delay set_round_trip changes.
 start_systems()
 {
 	local plain synchronous
 	first_port=$(free_base 20500 1 2 3 101 102 103 11 12 13 14 15 21 22 23 31 32 33)
-	tools/cluster up 3 --port "$first_port" -c max_connections="$max_connections" || exit 1
+	[ $# -eq 0 ] || start_proxy
+	tools/cluster up 3 --port "$first_port" ${1:+--via "$link_host"} -c max_connections="$max_connections" || exit 1
 	base=$(tools/cluster directory) pg_bin=$(sed -n 's/^pg_bin=//p' "$PAXOSKV_CLUSTER") server_cwd=$base
+	PGPASSWORD=$(cat "$base/password")
+	export PGPASSWORD
 	port=([1]=$((first_port + 1)) [2]=$((first_port + 2)) [3]=$((first_port + 3))
 		[synchronous]=$((first_port + 11)) [plain]=$((first_port + 14)) [alone]=$((first_port + 15)))
 	start_plain_server plain "${port[plain]}" &
@@ -119,6 +163,7 @@ start_systems()
 	synchronous=$!
 	start_etcd
 	wait $plain && wait $synchronous || exit 1
+	log_in_quickly 1 2 3 plain synchronous
 }
 
 stop_systems()
@@ -129,5 +174,6 @@ stop_systems()
 		[ ! -d "$base/$name" ] || { server_stop "$base/$name" immediate; server_forget "$base/$name"; }
 	done
 	[ ! -e "$PAXOSKV_CLUSTER" ] || tools/cluster down
-	etcd_pids=() base=/nowhere
+	[ -z "$proxy_pid" ] || kill "$proxy_pid"
+	etcd_pids=() etcd_endpoints='' base=/nowhere proxy_pid='' link_host=127.0.0.1
 }

@@ -1,5 +1,5 @@
 // Clients of etcd for bench/compare: each puts or gets in a loop, as pgbench's clients do.  Eight share a connection,
-// with which etcd is faster than with one for each.  It writes a log as pgbench -l does (client, number, microseconds), and the rate in pgbench's words.
+// with which etcd is faster than with one for each.  It writes a log as pgbench -l does (client, number, microseconds, script), and the rate in pgbench's words.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math"
 	"math/rand"
 	"os"
 	"strings"
@@ -18,8 +19,9 @@ import (
 )
 
 var (
-	endpoints = flag.String("endpoints", "", "of all servers; the leader is used")
-	work      = flag.String("work", "put", "load, put or get")
+	endpoints = flag.String("endpoints", "", "of all servers; a mix uses all of them, and other work the leader")
+	work      = flag.String("work", "put", "load, put, get or mix")
+	writes    = flag.Int("writes", 0, "percentage of puts in a mix")
 	clients   = flag.Int("clients", 1, "how many at once")
 	seconds   = flag.Int("seconds", 1, "how long")
 	keys      = flag.Int("keys", 100000, "how many there are")
@@ -82,23 +84,42 @@ func load(client *clientv3.Client, rest string) {
 	wait.Wait()
 }
 
-// loop until the time is over; gives the microseconds of each put or get.
-func loop(client *clientv3.Client, id int, rest string, until time.Time) []int64 {
-	var took []int64
+// skewedKey has the same distribution as in bench/compare.
+func skewedKey() string {
+	return fmt.Sprint(*prefix, int(math.Exp(rand.Float64()*math.Log(float64(*keys))))-1)
+}
+
+type call struct {
+	microseconds int64
+	script       int // in a mix, 0 for a get and 1 for a put
+}
+
+func callOnce(client *clientv3.Client, id, n int, rest string) (script int, err error) {
+	switch {
+	case *work == "put":
+		_, err = client.Put(context.Background(), key(id, n), fmt.Sprintf("%d.%d.%d.%s", *run, id, n, rest))
+	case *work == "get":
+		_, err = client.Get(context.Background(), fmt.Sprint(*prefix, rand.Intn(*keys)))
+	case rand.Intn(100) < *writes:
+		script = 1
+		_, err = client.Put(context.Background(), skewedKey(), strings.Repeat("x", 100))
+	default:
+		_, err = client.Get(context.Background(), skewedKey())
+	}
+	return
+}
+
+// loop until the time is over.
+func loop(client *clientv3.Client, id int, rest string, until time.Time) (calls []call) {
 	for n := 1; time.Now().Before(until); n++ {
-		var err error
 		begun := time.Now()
-		if *work == "put" {
-			_, err = client.Put(context.Background(), key(id, n), fmt.Sprintf("%d.%d.%d.%s", *run, id, n, rest))
-		} else {
-			_, err = client.Get(context.Background(), fmt.Sprint(*prefix, rand.Intn(*keys)))
-		}
+		script, err := callOnce(client, id, n, rest)
 		if err != nil {
 			log.Fatal(err)
 		}
-		took = append(took, time.Since(begun).Microseconds())
+		calls = append(calls, call{time.Since(begun).Microseconds(), script})
 	}
-	return took
+	return calls
 }
 
 func main() {
@@ -116,12 +137,15 @@ func main() {
 	const sharing = 8
 	connections := make([]*clientv3.Client, (*clients+sharing-1)/sharing)
 	for i := range connections {
+		if all := strings.Split(*endpoints, ","); *work == "mix" {
+			endpoint = all[i%len(all)]
+		}
 		connections[i] = connect(endpoint)
 		if _, err := connections[i].Get(context.Background(), "connected"); err != nil {
 			log.Fatal(err)
 		}
 	}
-	took := make([][]int64, *clients)
+	took := make([][]call, *clients)
 	var wait sync.WaitGroup
 	begun := time.Now()
 	until := begun.Add(time.Duration(*seconds) * time.Second)
@@ -139,8 +163,8 @@ func main() {
 	total := 0
 	for i := range took {
 		total += len(took[i])
-		for n, us := range took[i] {
-			fmt.Fprintln(out, i, n, us)
+		for n, c := range took[i] {
+			fmt.Fprintln(out, i, n, c.microseconds, c.script)
 		}
 	}
 	if err := out.Flush(); err != nil {

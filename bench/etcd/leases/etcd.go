@@ -51,6 +51,11 @@ func (c *etcd) lease(ttl time.Duration) error {
 	return err
 }
 
+// etcd has no call for many leases; its driver multiplexes them on one stream.
+func (c *etcd) keepAliveTogether(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
+	c.keepAlive(n, ttl, ready, answered)
+}
+
 // The driver sends a sign of life each third of the ttl.  Leases begin at that pace: etcd refuses a crowd of them.
 func (c *etcd) keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
 	go func() {

@@ -29,6 +29,8 @@ type client interface {
 	// keepAlive begins n leases and keeps them alive for ever; it calls ready when all have begun, and answered for each
 	// keep-alive.
 	keepAlive(n int, ttl time.Duration, ready func(), answered func(alive bool))
+	// keepAliveTogether is the same, with as few calls as the system allows.
+	keepAliveTogether(n int, ttl time.Duration, ready func(), answered func(alive bool))
 	// lease begins one more.
 	lease(ttl time.Duration) error
 	close()
@@ -57,7 +59,7 @@ func median(times []time.Duration) time.Duration {
 	return times[len(times)/2]
 }
 
-func ms(d time.Duration) string { return fmt.Sprintf("%.1f ms", float64(d.Microseconds())/1000) }
+func ms(d time.Duration) string { return fmt.Sprintf("%.2f ms", float64(d.Microseconds())/1000) }
 
 // event: from the moment when a put is sent until a watcher on another node has it.
 func event(s *system) string {
@@ -211,9 +213,9 @@ func serverDies(s *system) string {
 
 // alive: so many leases of 30 s are kept alive through 200 clients.  What that takes of a processor and of each node's memory,
 // and how long one more takes.
-func alive(leases int) func(s *system) string {
+func alive(leases int, keep func(client, int, time.Duration, func(), func(bool))) func(s *system) string {
 	return func(s *system) string {
-		const ttl, seconds, keeper = 30 * time.Second, 40, "paxoskv lease keeper"
+		const ttl, seconds, keeper = 30 * time.Second, 20, "paxoskv lease keeper"
 		workers := []string{"paxoskv consensus", "paxoskv apply"}
 		var wait sync.WaitGroup
 		var kept, ended atomic.Int64
@@ -225,7 +227,7 @@ func alive(leases int) func(s *system) string {
 		memory, memoryOfKeepers := privateMemory(s.pids), privateMemory(s.pids, keeper)
 		wait.Add(len(clients))
 		for _, c := range clients {
-			c.keepAlive(leases/len(clients), ttl, wait.Done, func(alive bool) {
+			keep(c, leases/len(clients), ttl, wait.Done, func(alive bool) {
 				if alive {
 					kept.Add(1)
 				} else {
@@ -253,7 +255,7 @@ func alive(leases int) func(s *system) string {
 			each += fmt.Sprintf(", %.0f in workers", float64(usedByWorkers.Microseconds())/keepAlives)
 			more += fmt.Sprintf(", %d in its lease keeper", (privateMemory(s.pids, keeper)-memoryOfKeepers)/len(s.pids)>>20)
 		}
-		return fmt.Sprintf("%.0f %% of a core, %d ended\n%s\n%s\none more in %s", 100*used.Seconds()/passed, ended.Load(), each,
+		return fmt.Sprintf("%.1f %% of a core, %d ended\n%s\n%s\none more in %s", 100*used.Seconds()/passed, ended.Load(), each,
 			more, ms(median(times)))
 	}
 }
@@ -290,8 +292,9 @@ var measures = []struct {
 	{"a put without / with 1,000 idle watchers", idle(1000)},
 	{"a put without / with 2,000 idle watchers", idle(2000)},
 	{"a killed holder's lock is another one's after", handover},
-	{"10,000 leases kept alive", alive(10_000)},
-	{"100,000 leases kept alive", alive(100_000)},
+	{"10,000 leases renewed 50 at a time", alive(10_000, client.keepAliveTogether)},
+	{"10,000 leases kept alive one by one", alive(10_000, client.keepAlive)},
+	{"100,000 leases kept alive one by one", alive(100_000, client.keepAlive)},
 	{"a lock is another one's after its server died", serverDies}, // the last one: a node is missing then
 }
 

@@ -77,3 +77,22 @@ func (c *paxoskv) keepAlive(n int, ttl time.Duration, ready func(), answered fun
 		}
 	}()
 }
+
+// keepAliveTogether renews all of this client's leases with one call, every third of the TTL.
+func (c *paxoskv) keepAliveTogether(n int, ttl time.Duration, ready func(), answered func(alive bool)) {
+	go func() {
+		time.Sleep(rand.N(ttl / 3))
+		pause := time.NewTicker(ttl / 3)
+		leases := make([]int64, n)
+		for i := range leases {
+			leases[i] = must(c.ask("SELECT paxos_lease($1::text::interval)", ttl.String()))
+		}
+		ready()
+		for range pause.C {
+			alive := must(c.ask("SELECT count(remaining) FROM paxos_keep_alive_many($1)", leases))
+			for i := range leases {
+				answered(int64(i) < alive)
+			}
+		}
+	}()
+}

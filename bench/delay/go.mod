@@ -1,0 +1,3 @@
+module paxoskv/bench/delay
+
+go 1.22
