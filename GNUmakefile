@@ -94,7 +94,7 @@ check-deb:
 dist:
 	@tools/dist
 
-#: make bench          bench/compare: all figures, beside other systems; half an hour (bench/compare --quick: 3 minutes)
+#: make bench          bench/compare: all figures, beside other systems; an hour (bench/compare --quick: 3 minutes)
 bench:
 	@bench/compare
 

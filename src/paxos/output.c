@@ -32,6 +32,12 @@ static bool send_two_runs(struct paxos *p, struct peer *peer, struct paxos_messa
 	return true;
 }
 
+/* A shortcut, so that a cluster without read leases does not pay for them at every message. */
+static bool may_owe_lease_message(const struct paxos *p, const struct peer *peer)
+{
+	return p->holder.asked_ms != 0 || p->holder.owe_heard || peer->lease.owe_grant;
+}
+
 /* Control messages to one peer: small, they may overtake the others. */
 static bool next_control(struct paxos *p, struct peer *peer, struct paxos_message *m)
 {
@@ -53,7 +59,7 @@ static bool next_control(struct paxos *p, struct peer *peer, struct paxos_messag
 		return false;
 	return send_phase1(p, peer, m) || send_repair_ask(p, peer, m) || send_accepted(p, peer, m) ||
 		   send_sync_progress(p, peer, m) || send_trimmed(p, peer, m) || send_reads(p, peer, m) ||
-		   send_forward_reply(p, peer, m) || send_read_lease(p, peer, m);
+		   send_forward_reply(p, peer, m) || (may_owe_lease_message(p, peer) && send_read_lease(p, peer, m));
 }
 
 static bool next_bulk(struct paxos *p, struct peer *peer, struct paxos_message *m)
@@ -63,7 +69,8 @@ static bool next_bulk(struct paxos *p, struct peer *peer, struct paxos_message *
 	if (peer->member.leaving || is_leaving(p))
 		return false;
 	return send_forward(p, peer, m) || send_accept(p, peer, m) || send_sync(p, peer, m) ||
-		   send_chunk(p, peer, m) || send_repair(p, peer, m) || send_notice(p, peer, m);
+		   send_chunk(p, peer, m) || send_repair(p, peer, m) ||
+		   (p->named_holders != 0 && send_notice(p, peer, m));
 }
 
 /* A message without content yet; the makers fill in their own fields. */

@@ -595,7 +595,7 @@ void node_propose(struct fuzz_world *w, struct core_node *n, uint32_t body)
 void node_read(struct fuzz_world *w, struct core_node *n, bool leader_only)
 {
 	paxos_read(n->core, leader_only);
-	paxos_want_read_lease(n->core, leader_only ? 0 : 400, w->now_ms);
+	paxos_want_read_lease(n->core, leader_only ? 0 : 400, n->now_ms);
 	pump(w, n);
 }
 

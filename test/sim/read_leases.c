@@ -143,7 +143,7 @@ static void check_writes_continue(struct world *w)
 				   (unsigned) r->awaited);
 }
 
-/* L13.  Round trips may take longer than a lease where links are slow. */
+/* L13.  Round trips may take longer than a lease where links are slow, and a node that needs a snapshot has none (Q3). */
 static void check_lease_is_granted(struct world *w, const struct node *n)
 {
 	struct read_leases *r = w->read_leases;
@@ -151,7 +151,7 @@ static void check_lease_is_granted(struct world *w, const struct node *n)
 	sim_time round_trip = 2 * (w->config.link_us + w->config.delay_us + w->config.send_us);
 	bool is_owed = w->phase >= PHASE_STEADY && w->healed_judged && !w->stopped_safely && !w->config.lossy &&
 				   !w->config.tight_apply && !world_lost(w, n->id) && !oracle_damaged(w, n->id) &&
-				   4 * round_trip < reader->length_ms * SIM_MS;
+				   n->fetch == NULL && 4 * round_trip < reader->length_ms * SIM_MS;
 
 	for (uint32_t i = 1; i <= w->n_machines; i++)
 		is_owed &= !r->nodes[i].is_older;

@@ -31,12 +31,13 @@ my $succeeded = qr/\{.*"succeeded": true.*\}/;
 # ---------------------------------------------------------------- leases
 
 my @leases = examples('leases', 'Leases');
-is(scalar @leases, 3, 'the section on leases has three examples');
+is(scalar @leases, 4, 'the section on leases has four examples');
 prints($leases[0], qr/\d+\n00:00:[\d.]+\nt/, 'a lease with a TTL gets a key, is renewed and is ended');
 is($cluster->get(2, 'workers/7'), '', '... which deletes the key');
-run_connected($leases[1], 'a lease without a TTL gets a key');
+prints($leases[1], qr//, 'several leases are renewed at once, and none has ended');
+run_connected($leases[2], 'a lease without a TTL gets a key');
 is($cluster->get(2, 'workers/8'), 'ready', '... which other nodes see');
-prints($leases[2], $succeeded, 'a transaction attaches a key to a lease');
+prints($leases[3], $succeeded, 'a transaction attaches a key to a lease');
 is($cluster->get(2, 'names/alice'), '7', '... which other nodes see');
 
 # ---------------------------------------------------------------- locks
