@@ -187,22 +187,29 @@ bool lease_renew(const Lease *lease, bool with_terms)
 	return lease_change_submit(&change).succeeded;
 }
 
-/* The command has no effect if a lease ends before it is applied.  Each retry therefore has at least one lease less. */
+/*
+ * The command has no effect if one of the leases ends before it is applied.  While leases keep ending, a retry with all the others
+ * could fail until those have expired too, so each half is retried on its own.
+ */
 void lease_renew_many(Lease *leases, uint32 n)
 {
-	for (;;)
-	{
-		LeaseChange change = {0};
+	LeaseChange change = {0};
 
-		lease_look_up_many(leases, n);
-		for (uint32 i = 0; i < n; i++)
-			if (leases[i].revision != 0)
-				lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
-									 leases[i].number);
-		if (change.n == 0 || lease_change_submit(&change).succeeded)
-			return;
-		CHECK_FOR_INTERRUPTS();
+	CHECK_FOR_INTERRUPTS();
+	lease_look_up_many(leases, n);
+	for (uint32 i = 0; i < n; i++)
+		if (leases[i].revision != 0)
+			lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
+								 leases[i].number);
+	if (change.n == 0 || lease_change_submit(&change).succeeded)
+		return;
+	if (n == 1)
+	{
+		leases[0].revision = 0;
+		return;
 	}
+	lease_renew_many(leases, n / 2);
+	lease_renew_many(leases + n / 2, n - n / 2);
 }
 
 /* Where somebody keeps it alive meanwhile, or has another key go with it, it is tried again. */

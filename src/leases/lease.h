@@ -31,7 +31,7 @@ extern void lease_begin(Lease *lease, struct lease_terms terms, const LeaseReque
 /* Another sign of life; with_terms: it is a lock's, and its holder gives it these terms.  False: it has ended. */
 extern bool lease_renew(const Lease *lease, bool with_terms);
 
-/* Renews all that have not ended, in one command.  The leases are as for lease_look_up_many(). */
+/* Renews all that have not ended, normally in one command.  The leases are as for lease_look_up_many(). */
 extern void lease_renew_many(Lease *leases, uint32 n);
 
 /* False: it had ended, and not by a call with that request id. */
