@@ -109,8 +109,8 @@ typedef struct ConsensusWorker
 	/* the log */
 	bool log_full;
 	uint64 retry_sync_ms;
-	int sync_fd; /* readable when a sync has ended; -1: each is waited for */
-	bool last_sync_was_slow;
+	int sync_fd;          /* readable when a sync has ended; -1: each is waited for */
+	uint64 slow_until_ms; /* the disk counts as slow until then */
 	uint64 sync_begun_ms; /* of the one under way; 0: none is */
 	bool sync_overdue;
 	bool is_in_inbox; /* a callback of the transport may be running */
@@ -261,6 +261,8 @@ extern bool sync_begin(ConsensusWorker *consensus);
 extern void sync_poll(ConsensusWorker *consensus);
 /* Whether new commands wait for the one under way; sync_next_deadline() says until when. */
 extern bool sync_gathers(const ConsensusWorker *consensus);
+/* Whether a sync was slow lately, or the one under way is taking its time. */
+extern bool sync_is_slow(const ConsensusWorker *consensus);
 /* Waits until all that was written is durable. */
 extern void sync_all(ConsensusWorker *consensus);
 /* D5: where no other sync follows. */

@@ -99,7 +99,9 @@ static void on_event(ConsensusWorker *consensus, const struct paxos_event *event
 			on_unrecoverable(consensus, event->slot);
 			break;
 		case PAXOS_EVENT_RECORD_GRANTS:
-			host_record_grants(consensus, (uint32) event->number);
+			/* This waits for two flushes.  On a slow disk, that could cost this node the leadership, so the others grant. */
+			if (!sync_is_slow(consensus))
+				host_record_grants(consensus, (uint32) event->number);
 			break;
 	}
 	consensus->status_due = true;

@@ -103,12 +103,7 @@ void host_pump_writes(ConsensusWorker *consensus)
 void host_record_grants(ConsensusWorker *consensus, uint32 length_ms)
 {
 	struct plog_error error;
-	enum plog_code code;
-
-	/* This worker waits for two flushes here.  On a slow disk, that could cost it the leadership, so the others grant. */
-	if (consensus->last_sync_was_slow)
-		return;
-	code = plog_set_longest_grant(consensus->log, length_ms, &error);
+	enum plog_code code = plog_set_longest_grant(consensus->log, length_ms, &error);
 
 	if (code == PLOG_OK)
 		paxos_grants_recorded(consensus->core, length_ms);

@@ -52,8 +52,10 @@ static void note_space(ConsensusWorker *consensus, enum plog_code code, const st
 
 static void warn_of_slow_sync(ConsensusWorker *consensus, uint64 took_ms)
 {
-	consensus->last_sync_was_slow = took_ms > (uint64) paxoskv_election_timeout / 5;
-	if (!consensus->last_sync_was_slow || !log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
+	if (took_ms <= (uint64) paxoskv_election_timeout / 5)
+		return;
+	consensus->slow_until_ms = consensus->now_ms + 2 * took_ms + (uint64) paxoskv_election_timeout;
+	if (!log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
 		return;
 	ereport(WARNING, (errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
 					  errdetail("This node's clients were delayed as long. Above %llu ms (half of "
@@ -131,6 +133,12 @@ void sync_poll(ConsensusWorker *consensus)
 bool sync_gathers(const ConsensusWorker *consensus)
 {
 	return consensus->sync_begun_ms != 0 && consensus->now_ms < consensus->sync_begun_ms + GATHER_MS;
+}
+
+bool sync_is_slow(const ConsensusWorker *consensus)
+{
+	return consensus->now_ms < consensus->slow_until_ms ||
+		   (consensus->sync_begun_ms != 0 && !sync_gathers(consensus));
 }
 
 void sync_all(ConsensusWorker *consensus)
