@@ -168,6 +168,7 @@ start_systems()
 
 stop_systems()
 {
+	unset PGPASSWORD # it would override the password file of the next cluster
 	local name pid
 	for pid in "${etcd_pids[@]}"; do kill_tree "$pid"; done
 	for name in standby1 standby2 primary plain alone; do
