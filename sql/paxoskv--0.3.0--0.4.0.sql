@@ -168,6 +168,80 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_replicate(name, text), @extschema@.paxo
 	@extschema@.paxos_stop_replicating(name), @extschema@.paxos_transfer_primary(integer) FROM PUBLIC;
 GRANT SELECT ON paxoskv.schemas TO pg_monitor;
 
+-- ---------------------------------------------------------------- sites
+
+CREATE FUNCTION @extschema@.paxos_alter_node(
+	node_id integer, zone text DEFAULT NULL, preference integer DEFAULT NULL, voter boolean DEFAULT NULL,
+	request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_alter_node'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_set_write_quorum(size integer, request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_set_write_quorum'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.read_zones(
+	OUT zone text, OUT voters integer, OUT replicas integer, OUT commits_alone boolean, OUT survives_loss boolean)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_zones'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
+
+CREATE FUNCTION paxoskv.read_quorums(
+	OUT voters integer, OUT write_quorum integer, OUT election_quorum integer, OUT requested_write_quorum integer)
+RETURNS record
+AS 'MODULE_PATHNAME', 'paxoskv_read_quorums'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE VIEW paxoskv.zones AS
+SELECT z.zone, z.voters, z.replicas, z.commits_alone, z.survives_loss
+FROM paxoskv.read_zones() AS z;
+
+CREATE VIEW paxoskv.quorums AS
+SELECT q.voters, q.write_quorum, q.election_quorum, q.requested_write_quorum
+FROM paxoskv.read_quorums() AS q;
+
+COMMENT ON FUNCTION @extschema@.paxos_alter_node(integer, text, integer, boolean, text) IS
+	'sets a node''s zone, its preference as the leader, or whether it votes, and returns the epoch; NULL leaves an option unchanged';
+COMMENT ON FUNCTION @extschema@.paxos_set_write_quorum(integer, text) IS
+	'sets how many voters must store a write, or a majority if NULL, and returns the epoch; elections then need more voters';
+COMMENT ON FUNCTION paxoskv.read_zones() IS 'the rows of view paxoskv.zones';
+COMMENT ON FUNCTION paxoskv.read_quorums() IS 'the row of view paxoskv.quorums';
+COMMENT ON VIEW paxoskv.zones IS 'placement of the members in zones, regardless of which are up; empty if none has a zone';
+COMMENT ON COLUMN paxoskv.zones.zone IS 'name of the zone; NULL for the members that have none';
+COMMENT ON COLUMN paxoskv.zones.voters IS 'number of voters in the zone';
+COMMENT ON COLUMN paxoskv.zones.replicas IS 'number of non-voting replicas in the zone';
+COMMENT ON COLUMN paxoskv.zones.commits_alone IS 'whether its voters are a write quorum, so that a write may exist only there';
+COMMENT ON COLUMN paxoskv.zones.survives_loss IS 'whether the voters in the other zones can elect a leader and commit';
+COMMENT ON VIEW paxoskv.quorums IS 'quorum sizes of the current configuration';
+COMMENT ON COLUMN paxoskv.quorums.voters IS 'number of voters';
+COMMENT ON COLUMN paxoskv.quorums.write_quorum IS 'number of voters that must store a write';
+COMMENT ON COLUMN paxoskv.quorums.election_quorum IS 'number of voters that an election needs';
+COMMENT ON COLUMN paxoskv.quorums.requested_write_quorum IS 'size passed to paxos_set_write_quorum(); NULL for a majority';
+
+REVOKE ALL ON paxoskv.zones, paxoskv.quorums FROM PUBLIC;
+REVOKE ALL ON FUNCTION @extschema@.paxos_alter_node(integer, text, integer, boolean, text),
+	@extschema@.paxos_set_write_quorum(integer, text), paxoskv.read_zones(), paxoskv.read_quorums() FROM PUBLIC;
+GRANT SELECT ON paxoskv.zones, paxoskv.quorums TO pg_monitor;
+GRANT EXECUTE ON FUNCTION paxoskv.read_zones(), paxoskv.read_quorums() TO pg_monitor;
+
+-- As for paxos_status() below.  A new function would also need new privileges for everyone who reads the view.
+UPDATE pg_catalog.pg_proc SET
+	proargnames = proargnames OPERATOR(pg_catalog.||) '{zone, preference}'::pg_catalog.text[],
+	proallargtypes = proallargtypes OPERATOR(pg_catalog.||) '{pg_catalog.text, integer}'::pg_catalog.regtype[]::pg_catalog.oid[],
+	proargmodes = proargmodes OPERATOR(pg_catalog.||) '{o, o}'::pg_catalog."char"[],
+	prosrc = 'paxoskv_read_member_0_4'
+WHERE oid = 'paxoskv.read_member(integer)'::pg_catalog.regprocedure::pg_catalog.oid;
+
+CREATE OR REPLACE VIEW paxoskv.nodes AS
+SELECT n.node_id, n.address, n.voter, n.leader, n.connected, n.self, n.applied_slot, n.lag_slots, n.lag_bytes,
+	n.last_heard_at, n.trouble, m.epoch, m.state, m.encrypted, m.protocol, m.certificate_ends_at, m.zone, m.preference
+FROM paxoskv.read_nodes() AS n CROSS JOIN LATERAL paxoskv.read_member(n.node_id) AS m;
+
+COMMENT ON COLUMN paxoskv.nodes.zone IS 'its zone, as set by paxos_alter_node(); NULL if it has none';
+COMMENT ON COLUMN paxoskv.nodes.preference IS 'its preference; leadership returns to the voter with the highest';
+
 -- ---------------------------------------------------------------- status of primary mode
 
 -- Two functions get more result columns.  CREATE OR REPLACE cannot add any, and DROP would lose the functions' privileges and
@@ -419,7 +493,7 @@ COMMENT ON FUNCTION @extschema@.paxos_verify(bigint) IS
 	'recomputes the state hash on all nodes and reports whether each agrees; a node that has diverged stops applying';
 COMMENT ON FUNCTION @extschema@.paxos_resync() IS
 	'replaces this node''s data with a snapshot from another node, and returns the snapshot''s slot';
-COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'the connection columns of view paxoskv.nodes for one node';
+COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'the last columns of view paxoskv.nodes for one node';
 COMMENT ON VIEW paxoskv.data IS
 	'keys of the default partition as applied on this node; call paxos_sync() first to see the latest writes';
 COMMENT ON COLUMN paxoskv.data.key IS 'key; compared bytewise regardless of collation';
@@ -429,7 +503,7 @@ COMMENT ON COLUMN paxoskv.data.written_at IS
 COMMENT ON VIEW paxoskv.nodes IS 'the cluster''s nodes, as seen by this node';
 COMMENT ON COLUMN paxoskv.nodes.node_id IS 'node ID (paxoskv.node_id)';
 COMMENT ON COLUMN paxoskv.nodes.address IS 'address at which other nodes reach it';
-COMMENT ON COLUMN paxoskv.nodes.voter IS 'whether it counts toward a majority';
+COMMENT ON COLUMN paxoskv.nodes.voter IS 'whether it counts toward quorums';
 COMMENT ON COLUMN paxoskv.nodes.connected IS 'whether this node can currently communicate with it';
 COMMENT ON COLUMN paxoskv.nodes.applied_slot IS 'last slot that it reported as applied';
 COMMENT ON COLUMN paxoskv.nodes.lag_slots IS 'number of chosen slots that it has not applied; NULL if unknown';
@@ -438,13 +512,14 @@ COMMENT ON COLUMN paxoskv.nodes.lag_bytes IS
 COMMENT ON COLUMN paxoskv.nodes.last_heard_at IS 'when this node last heard from it';
 COMMENT ON COLUMN paxoskv.nodes.trouble IS 'its current problem, or why it prevents cluster formation; NULL if none';
 COMMENT ON COLUMN paxoskv.nodes.epoch IS 'configuration epoch that it last reported';
-COMMENT ON COLUMN paxoskv.nodes.state IS 'voter, copying (a learner that is catching up) or leaving';
+COMMENT ON COLUMN paxoskv.nodes.state IS 'voter, replica, copying (a learner that is catching up) or leaving';
 COMMENT ON COLUMN paxoskv.nodes.encrypted IS 'whether the connection uses TLS; NULL if not connected';
 COMMENT ON COLUMN paxoskv.nodes.protocol IS 'TLS version; NULL for plaintext';
 COMMENT ON COLUMN paxoskv.nodes.certificate_ends_at IS 'expiry time of its certificate; NULL if it presented none';
 COMMENT ON VIEW paxoskv.changes IS 'pending membership changes, as seen by this node';
 COMMENT ON COLUMN paxoskv.changes.node_id IS 'node ID (paxoskv.node_id)';
 COMMENT ON COLUMN paxoskv.changes.wanted IS 'true if the node is to be a member, false if it is being removed';
+COMMENT ON COLUMN paxoskv.changes.state IS 'absent, copying, replica or voter';
 COMMENT ON COLUMN paxoskv.changes.waits_for IS 'what the change is waiting for';
 COMMENT ON COLUMN paxoskv.changes.lag_bytes IS
 	'bytes of log that the node has not applied; NULL if it needs a snapshot first';
@@ -453,7 +528,7 @@ COMMENT ON VIEW paxoskv.configurations IS 'the last 100 membership changes';
 COMMENT ON COLUMN paxoskv.configurations.epoch IS 'configuration number; starts at 1 and increases with each change';
 COMMENT ON COLUMN paxoskv.configurations.slot IS 'slot of the entry that created the configuration';
 COMMENT ON COLUMN paxoskv.configurations.voters IS 'voting nodes, in the format of paxoskv.peers';
-COMMENT ON COLUMN paxoskv.configurations.copying IS 'learners, which are catching up and do not vote yet';
+COMMENT ON COLUMN paxoskv.configurations.copying IS 'members that do not vote: replicas, and learners that are catching up';
 COMMENT ON COLUMN paxoskv.configurations.reason IS 'description of the change';
 COMMENT ON VIEW paxoskv.stat_log IS 'range, size and checksum scans of this node''s log';
 COMMENT ON COLUMN paxoskv.stat_log.first_slot IS 'oldest slot in the log';

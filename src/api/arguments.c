@@ -374,3 +374,17 @@ void sql_notice_empty_partition(TextArgument partition, const char *order)
 							pg_mbcliplen(partition.data, (int) partition.length, 64), partition.data),
 					 errhint("The order of arguments is %s.", order)));
 }
+
+uint32 sql_node_argument(FunctionCallInfo fcinfo, int position, const char *name)
+{
+	int32 id;
+
+	if (PG_ARGISNULL(position))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
+	id = PG_GETARG_INT32(position);
+	if (id < 1)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid node ID: %d", id),
+						errhint("A node's ID is its paxoskv.node_id, which is at least 1.")));
+	return (uint32) id;
+}

@@ -64,4 +64,6 @@ extern ReadLevel sql_consistency_argument(FunctionCallInfo fcinfo, int position)
  */
 extern void sql_notice_empty_partition(TextArgument partition, const char *order);
 
+extern uint32 sql_node_argument(FunctionCallInfo fcinfo, int position, const char *name);
+
 #endif /* PAXOSKV_API_ARGUMENTS_H */

@@ -11,7 +11,7 @@
 
 #include "api/arguments.h"
 #include "api/result.h"
-#include "client/members.h"
+#include "client/sites.h"
 #include "paxos/formation.h"
 #include "shared/settings.h"
 
@@ -29,20 +29,6 @@ PG_FUNCTION_INFO_V1(paxoskv_read_configuration);
 #define CONFIGURATION_COLUMNS 5
 
 /* ---------------------------------------------------------------- arguments */
-
-static uint32 node_argument(FunctionCallInfo fcinfo, int position, const char *name)
-{
-	int32 id;
-
-	if (PG_ARGISNULL(position))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
-	id = PG_GETARG_INT32(position);
-	if (id < 1)
-		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid node ID: %d", id),
-						errhint("A node's ID is its paxoskv.node_id, which is at least 1.")));
-	return (uint32) id;
-}
 
 static void address_argument(FunctionCallInfo fcinfo, int position, char address[PAXOS_ADDRESS_MAX + 1])
 {
@@ -185,10 +171,14 @@ static void check_may_change(const char *function_name)
 	client_check_may_write(function_name);
 }
 
-static Datum change_members(const MembersChange *change, const MembersView *view, TextArgument request_id)
+static Datum change_members(const MembersChange *change, MembersView *view, TextArgument request_id)
 {
+	uint64 epoch;
+
 	check_number(change, view);
-	PG_RETURN_INT64((int64) client_change_members(change, view, request_id.data, request_id.length));
+	epoch = client_change_members(change, view, request_id.data, request_id.length);
+	client_warn_about_zones();
+	PG_RETURN_INT64((int64) epoch);
 }
 
 /* ---------------------------------------------------------------- one node */
@@ -201,7 +191,7 @@ Datum paxos_add_node(PG_FUNCTION_ARGS)
 	TextArgument request_id;
 
 	check_may_change("paxos_add_node()");
-	node->node_id = node_argument(fcinfo, 0, "node_id");
+	node->node_id = sql_node_argument(fcinfo, 0, "node_id");
 	node->wanted = true;
 	address_argument(fcinfo, 1, node->address);
 	request_id = sql_request_id_argument(fcinfo, 2);
@@ -219,7 +209,7 @@ Datum paxos_remove_node(PG_FUNCTION_ARGS)
 	TextArgument request_id;
 
 	check_may_change("paxos_remove_node()");
-	node->node_id = node_argument(fcinfo, 0, "node_id");
+	node->node_id = sql_node_argument(fcinfo, 0, "node_id");
 	reason_argument(fcinfo, 1, "force_reason", node->force);
 	request_id = sql_request_id_argument(fcinfo, 2);
 	client_look_at_members(view);
@@ -252,8 +242,8 @@ Datum paxos_replace_node(PG_FUNCTION_ARGS)
 	TextArgument request_id;
 
 	check_may_change("paxos_replace_node()");
-	old_id = node_argument(fcinfo, 0, "old_id");
-	node->node_id = node_argument(fcinfo, 1, "new_id");
+	old_id = sql_node_argument(fcinfo, 0, "old_id");
+	node->node_id = sql_node_argument(fcinfo, 1, "new_id");
 	node->wanted = true;
 	address_argument(fcinfo, 2, node->address);
 	request_id = sql_request_id_argument(fcinfo, 3);
@@ -271,6 +261,7 @@ Datum paxos_replace_node(PG_FUNCTION_ARGS)
 	{
 		check_not_elsewhere(view, node->node_id, node->address);
 		change->declared.nodes[change->declared.n++] = (struct declared_node){.node_id = old_id};
+		change->heir_of = old_id;
 	}
 	check_address_free(change, view, node->address);
 	return change_members(change, view, request_id);
@@ -299,7 +290,7 @@ Datum paxos_move_node(PG_FUNCTION_ARGS)
 	int place;
 
 	check_may_change("paxos_move_node()");
-	node->node_id = node_argument(fcinfo, 0, "node_id");
+	node->node_id = sql_node_argument(fcinfo, 0, "node_id");
 	node->wanted = true;
 	address_argument(fcinfo, 1, node->address);
 	request_id = sql_request_id_argument(fcinfo, 2);
@@ -396,7 +387,7 @@ Datum paxos_transfer_leader(PG_FUNCTION_ARGS)
 {
 	check_may_change("paxos_transfer_leader()");
 	PG_RETURN_INT32(
-		(int32) client_transfer_leader(PG_ARGISNULL(0) ? 0 : node_argument(fcinfo, 0, "node_id")));
+		(int32) client_transfer_leader(PG_ARGISNULL(0) ? 0 : sql_node_argument(fcinfo, 0, "node_id"), false));
 }
 
 /* The cluster's name is asked for, and a reason, so that nobody does it for another cluster, or by a slip. */
@@ -423,7 +414,10 @@ static const char *state_name(const MembersView *view, const MemberWait *wait)
 
 	if (member == NULL)
 		return "absent";
-	return member->learner ? "copying" : "voter";
+	if (!member->learner)
+		return "voter";
+	return declared_options(&view->declared, wait->node_id)->replica && wait->wait != WAIT_COPY ? "replica"
+																								: "copying";
 }
 
 static void add_change(RowBuilder *row, const MembersView *view, const MemberWait *wait)

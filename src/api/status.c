@@ -25,10 +25,11 @@ PG_FUNCTION_INFO_V1(paxos_status_sql);
 PG_FUNCTION_INFO_V1(paxos_status_0_4);
 PG_FUNCTION_INFO_V1(paxoskv_read_nodes);
 PG_FUNCTION_INFO_V1(paxoskv_read_member);
+PG_FUNCTION_INFO_V1(paxoskv_read_member_0_4);
 
 #define STATUS_COLUMNS 26
 #define NODE_COLUMNS 11
-#define MEMBER_COLUMNS 5
+#define MEMBER_COLUMNS 7
 
 /* What the database has applied, all of one moment. */
 typedef struct AppliedState
@@ -119,15 +120,6 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_text_or_null(row, status->detail);
 }
 
-/* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
-static uint64 replay_lag(void)
-{
-	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
-	uint64 replayed = pg_atomic_read_u64(&primary_board->replayed_slot);
-
-	return pg_atomic_read_u64(&primary_board->active_term) == 0 && queued > replayed ? queued - replayed : 0;
-}
-
 /* Adds primary_id, term, replay_lag and replay_error. */
 static void add_primary_mode(RowBuilder *row)
 {
@@ -141,7 +133,7 @@ static void add_primary_mode(RowBuilder *row)
 		row_add_null(row);
 		return;
 	}
-	row_add_int64(row, replay_lag());
+	row_add_int64(row, primary_replay_lag());
 	row_add_text_or_null(row, primary_read_replay_error());
 }
 
@@ -242,7 +234,7 @@ static void add_connection(RowBuilder *row, const MemberStatus *node)
 }
 
 /* The last columns of view paxoskv.nodes, which came later. */
-Datum paxoskv_read_member(PG_FUNCTION_ARGS)
+static Datum read_member(FunctionCallInfo fcinfo)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberStatus *node = NULL;
@@ -255,5 +247,19 @@ Datum paxoskv_read_member(PG_FUNCTION_ARGS)
 	row_add_int64_or_null(&row, node == NULL ? 0 : node->epoch);
 	row_add_text_or_null(&row, node == NULL ? "" : node->state);
 	add_connection(&row, node);
+	row_add_text_or_null(&row, node == NULL ? "" : node->options.zone);
+	row_add_int32(&row, node == NULL ? 0 : (uint32) node->options.preference);
 	return row_as_result(&row, fcinfo);
+}
+
+/* Until the extension is updated to 0.4.0, the result type leaves out the last two columns. */
+Datum paxoskv_read_member(PG_FUNCTION_ARGS)
+{
+	return read_member(fcinfo);
+}
+
+/* As paxos_status_0_4(). */
+Datum paxoskv_read_member_0_4(PG_FUNCTION_ARGS)
+{
+	return read_member(fcinfo);
 }

@@ -82,6 +82,7 @@ void members_read(const struct paxos_id *cluster_id, struct declared_set *declar
 	n = store_plan_run(&find_declared, values, NULL, SPI_OK_SELECT);
 	for (uint64 i = 0; i < n; i++)
 		take_row(declared, cluster_id, SPI_tuptable->vals[i]);
+	declared->is_complete = true;
 	SPI_finish();
 }
 

@@ -15,6 +15,7 @@
 #include "client/errors.h"
 #include "client/request.h"
 #include "command/outcome.h"
+#include "paxos/quorum.h"
 #include "shared/arena.h"
 #include "shared/settings.h"
 
@@ -107,10 +108,11 @@ void client_refuse(Refused refused, Admission admission)
 	switch (admission)
 	{
 		case ADMIT_NO_QUORUM:
-			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-							errmsg("this node cannot reach a majority of the nodes"),
-							errdetail("%s", client_explain_refusal(refused)),
-							errhint("See paxoskv.nodes for which nodes are connected.")));
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+					 errmsg("this node cannot reach %s", quorum_in_words(&paxos_shared->members.view.config)),
+					 errdetail("%s", client_explain_refusal(refused)),
+					 errhint("See paxoskv.nodes for which nodes are connected.")));
 			break;
 		case ADMIT_APPLY_BEHIND:
 			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),

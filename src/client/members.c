@@ -13,6 +13,7 @@
 #include "client/members.h"
 #include "client/probe.h"
 #include "client/request.h"
+#include "command/preference.h"
 #include "paxos/formation.h"
 #include "paxos/quorum.h"
 #include "shared/clock.h"
@@ -27,7 +28,7 @@ extern bool pq_check_connection(void);
 
 /* ---------------------------------------------------------------- rows of the store's own partition */
 
-static struct operation put_row(const char *key, const char *value, uint32 length)
+struct operation members_put_row(const char *key, const char *value, uint32 length)
 {
 	return (struct operation){.kind = OPERATION_PUT,
 							  .partition = MEMBERS_PARTITION,
@@ -39,13 +40,24 @@ static struct operation put_row(const char *key, const char *value, uint32 lengt
 							  .value_length = length};
 }
 
-static struct operation delete_row(const char *key)
+struct operation members_delete_row(const char *key)
 {
 	return (struct operation){.kind = OPERATION_DELETE,
 							  .partition = MEMBERS_PARTITION,
 							  .partition_length = strlen(MEMBERS_PARTITION),
 							  .key = key,
 							  .key_length = (uint32) strlen(key)};
+}
+
+struct operation members_option_row(const MembersView *view, const struct node_options *options,
+									enum node_option option)
+{
+	char *key = palloc(MEMBERS_KEY_MAX);
+	char *value = palloc(MEMBERS_VALUE_MAX);
+	uint32 length = declared_option(&view->config.cluster_id, options, option, value);
+
+	declared_option_key(options->node_id, option, key);
+	return length > 0 ? members_put_row(key, value, length) : members_delete_row(key);
 }
 
 /* ---------------------------------------------------------------- looking */
@@ -67,6 +79,7 @@ void client_copy_members(MembersView *view)
 	LWLockRelease(paxos_shared->status_lock);
 }
 
+/* A removed node can stay listed long after its server is gone (C10). */
 static uint32 find_member_without(uint64 features)
 {
 	const MembersView *view = &paxos_shared->members.view;
@@ -74,7 +87,8 @@ static uint32 find_member_without(uint64 features)
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < view->config.n_members && node_id == 0; i++)
-		if ((view->servers[i].features & features) != features)
+		if ((view->servers[i].features & features) != features &&
+			(!view->config.members[i].leaving || view->servers[i].live))
 			node_id = view->config.members[i].node_id;
 	LWLockRelease(paxos_shared->status_lock);
 	return node_id;
@@ -83,7 +97,7 @@ static uint32 find_member_without(uint64 features)
 /* One that changes nothing. */
 static void submit_nothing(void)
 {
-	struct operation operation = delete_row("node/0");
+	struct operation operation = members_delete_row("node/0");
 
 	(void) client_submit_own(&operation, 1, "", 0);
 }
@@ -152,26 +166,63 @@ static void check_versions(const MembersView *view)
 	}
 }
 
+static bool is_replica(const MembersView *view, uint32 node_id)
+{
+	return declared_options(&view->declared, node_id)->replica;
+}
+
 /* A list of all nodes also names those that vote already. */
 static bool adds_voter(const MembersChange *change, const MembersView *view)
 {
 	for (uint32 i = 0; i < change->declared.n; i++)
 	{
-		int place = config_find(&view->config, change->declared.nodes[i].node_id);
+		const struct declared_node *node = &change->declared.nodes[i];
+		int place = config_find(&view->config, node->node_id);
 
-		if (change->declared.nodes[i].wanted && (place < 0 || view->config.members[place].learner))
+		if (node->wanted && !is_replica(view, node->node_id) &&
+			(place < 0 || view->config.members[place].learner))
 			return true;
 	}
 	return false;
 }
 
-/* G5: as this node sees it now; the leader looks again before each step. */
-static void check_majority(const MembersChange *change, const MembersView *view)
+/* How many of the remaining voters must be reachable.  A leader without an election quorum may still remove dead ones. */
+static uint32 voters_needed(const MembersView *view, uint32 n_remaining, uint32 n_live)
+{
+	struct quorums then = quorum_sizes(n_remaining, view->config.write_quorum);
+	uint32 missing = quorums_of(&view->config).election;
+
+	for (uint32 i = 0; i < view->config.n_members && missing > 0; i++)
+		missing -= !view->config.members[i].learner && view->servers[i].live;
+	return n_live + missing >= then.election ? then.write : then.election;
+}
+
+static void refuse_without_quorum(const MembersChange *change, const MembersView *view, uint32 n_voters,
+								  uint32 n_live, const char *absent)
+{
+	if (n_voters == 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						change->demotes ? errmsg("cannot make the last voter of a cluster a replica")
+										: errmsg("cannot remove the last node of a cluster"),
+						errdetail("Nothing was changed."), errhint("Add another node first.")));
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+		 view->config.write_quorum == 0 ? errmsg("the remaining nodes would have no reachable majority")
+										: errmsg("the remaining nodes could not elect a leader"),
+		 errdetail("Of %u remaining voters, only %u can be reached (unreachable: %s). Nothing was changed.",
+				   n_voters, n_live, absent),
+		 change->demotes
+			 ? errhint("Start node %d, or remove it from the cluster.", atoi(absent))
+			 : errhint("Start node %d, or call paxos_remove_node() with a \"force_reason\".", atoi(absent))));
+}
+
+/* This goes by what this node sees now; the leader looks again before each step. */
+void members_check_quorum(const MembersChange *change, const MembersView *view)
 {
 	StringInfoData absent;
 	uint32 n_voters = 0;
 	uint32 n_live = 0;
-	uint32 missing = 0;
 	bool removes = false;
 
 	initStringInfo(&absent);
@@ -181,31 +232,21 @@ static void check_majority(const MembersChange *change, const MembersView *view)
 
 		if (view->config.members[i].learner)
 			continue;
-		if (is_removed(change, server->node_id))
-		{
+		if (change->demotes && change->altered == server->node_id)
+			removes = true;
+		else if (is_removed(change, server->node_id))
 			removes |= declared_find(&change->declared, server->node_id)->force[0] == '\0';
-			continue;
+		else
+		{
+			n_voters++;
+			n_live += server->live;
+			if (!server->live)
+				appendStringInfo(&absent, "%s%u", absent.len == 0 ? "" : ", ", server->node_id);
 		}
-		n_voters++;
-		n_live += server->live;
-		if (server->live)
-			continue;
-		appendStringInfo(&absent, "%s%u", missing == 0 ? "" : ", ", server->node_id);
-		missing = server->node_id;
 	}
-	if (adds_voter(change, view) || (n_voters > 0 && (!removes || n_live >= quorum_phase2_size(n_voters))))
-		return;
-	if (n_voters == 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("cannot remove the last node of a cluster"), errdetail("Nothing was changed."),
-						errhint("Add another node first.")));
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-		 errmsg("the remaining nodes would have no reachable majority"),
-		 errdetail("Of %u remaining voters, only %u can be reached (unreachable: %s). Nothing was changed.",
-				   n_voters, n_live, absent.data),
-		 errhint("Start node %u, or call paxos_remove_node() with a \"force_reason\".", missing)));
+	if (!adds_voter(change, view) &&
+		(n_voters == 0 || (removes && n_live < voters_needed(view, n_voters, n_live))))
+		refuse_without_quorum(change, view, n_voters, n_live, absent.data);
 }
 
 /* ---------------------------------------------------------------- declaring */
@@ -216,40 +257,82 @@ static struct operation declare_node(const struct paxos_id *cluster_id, const st
 	char *value = palloc(MEMBERS_VALUE_MAX);
 
 	declared_key(node->node_id, key);
-	return put_row(key, value, declared_value(cluster_id, node, value));
+	return members_put_row(key, value, declared_value(cluster_id, node, value));
 }
 
 static struct operation declare_replace_lost_after(const struct paxos_id *cluster_id, uint32 seconds)
 {
 	char *value = palloc(MEMBERS_VALUE_MAX);
 
-	return put_row("replace_lost_after", value, declared_setting(cluster_id, seconds, value));
+	return members_put_row("replace_lost_after", value, declared_setting(cluster_id, seconds, value));
+}
+
+/* Adds the deletion of the node's declaration and options, and returns the new number of operations. */
+static uint32 forget_node(const MembersView *view, uint32 node_id, struct operation *operations, uint32 n)
+{
+	const struct node_options defaults = {.node_id = node_id};
+	char *key = palloc(MEMBERS_KEY_MAX);
+
+	declared_key(node_id, key);
+	operations[n++] = members_delete_row(key);
+	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
+		if (declared_options(&view->declared, node_id)->node_id != 0)
+			operations[n++] = members_option_row(view, &defaults, option);
+	return n;
 }
 
 /* Nodes that have left, and of which nothing more is wanted: there is room for so many declarations. */
 static void forget_gone(const MembersView *view)
 {
-	struct operation operations[DECLARED_MAX];
+	struct operation operations[DECLARED_MAX * (1 + NODE_OPTIONS)];
 	uint32 n = 0;
 
 	for (uint32 i = 0; i < view->declared.n; i++)
 	{
 		const struct declared_node *node = &view->declared.nodes[i];
-		char *key = palloc(MEMBERS_KEY_MAX);
 
-		declared_key(node->node_id, key);
 		if (!node->wanted && config_find(&view->config, node->node_id) < 0)
-			operations[n++] = delete_row(key);
+			n = forget_node(view, node->node_id, operations, n);
 	}
 	if (n > 0)
 		(void) client_submit_own(operations, n, "", 0);
 }
 
+void members_forget_removed(MembersView *view, uint32 node_id)
+{
+	const struct declared_node *node = declared_find(&view->declared, node_id);
+	struct operation operations[1 + NODE_OPTIONS];
+	uint64 slot;
+
+	if (node == NULL || node->wanted || config_keeps(&view->config, node_id))
+		return;
+	slot = client_submit_own(operations, forget_node(view, node_id, operations, 0), "", 0).revision;
+	do
+		wait_for_view(view);
+	while (view->declared_slot < slot);
+}
+
+/* The replacement of a replica is to be a replica, and so on. */
+static uint32 inherit_options(const MembersChange *change, const MembersView *view,
+							  struct operation *operations)
+{
+	struct node_options options = *declared_options(&view->declared, change->heir_of);
+	uint32 heir = change->declared.nodes[0].node_id;
+
+	if (options.node_id == 0 || config_keeps(&view->config, heir) ||
+		declared_options(&view->declared, heir)->node_id != 0)
+		return 0;
+	options.node_id = heir;
+	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
+		operations[option] = members_option_row(view, &options, option);
+	return NODE_OPTIONS;
+}
+
 static uint64 declare(const MembersChange *change, const MembersView *view, const char *request_id,
 					  uint32 request_id_length)
 {
-	struct operation operations[DECLARED_MAX + 1];
-	uint32 n = 0;
+	struct operation operations[NODE_OPTIONS + DECLARED_MAX + 1];
+	uint32 n = inherit_options(change, view, operations);
 
 	for (uint32 i = 0; i < change->declared.n; i++)
 		operations[n++] = declare_node(&view->config.cluster_id, &change->declared.nodes[i]);
@@ -276,9 +359,35 @@ static void add_detail(void *arg)
 static const MemberWait *find_wait(const MembersChange *change, const MembersView *view)
 {
 	for (int i = 0; i < view->n_waits; i++)
-		if (declared_find(&change->declared, view->waits[i].node_id) != NULL)
+		if (declared_find(&change->declared, view->waits[i].node_id) != NULL ||
+			(view->waits[i].node_id == change->altered && config_keeps(&view->config, change->altered)))
 			return &view->waits[i];
 	return NULL;
+}
+
+/* A replica that has just been listed is not heard yet, and looks like one that is down, for which nobody waits. */
+static bool awaits_new_replica(const MembersChange *change, const MembersView *view,
+							   const struct paxos_config *before)
+{
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const struct paxos_member *member = &view->config.members[i];
+		int place = config_find(before, member->node_id);
+
+		if (member->learner && !member->leaving && !view->servers[i].has_data &&
+			declared_find(&change->declared, member->node_id) != NULL &&
+			(place < 0 || !paxos_id_equal(&before->members[place].store_id, &member->store_id)))
+			return true;
+	}
+	return false;
+}
+
+static bool is_complete(const MembersChange *change, const MembersView *view,
+						const struct paxos_config *before)
+{
+	if (change->sets_write_quorum && plan_write_quorum_is_pending(&view->config, &view->declared))
+		return false;
+	return view->settled && find_wait(change, view) == NULL && !awaits_new_replica(change, view, before);
 }
 
 /* Once it takes long, and whenever the reason is another one. */
@@ -313,11 +422,12 @@ static void check_client_is_there(void)
 	CHECK_FOR_INTERRUPTS();
 }
 
-static void wait_until_so(const MembersChange *change, uint64 slot, MembersView *view)
+void members_wait_for_change(const MembersChange *change, uint64 slot, MembersView *view)
 {
 	ErrorContextCallback callback = {error_context_stack, add_detail, &slot};
 	char said[MEMBER_TEXT_MAX] = "";
 	uint64 begun_ms = clock_ms();
+	struct paxos_config before = view->config;
 
 	error_context_stack = &callback;
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
@@ -328,7 +438,7 @@ static void wait_until_so(const MembersChange *change, uint64 slot, MembersView 
 
 		client_copy_members(view);
 		wait = find_wait(change, view);
-		if (is_gone(change, view) || (view->declared_slot >= slot && view->settled && wait == NULL))
+		if (is_gone(change, view) || (view->declared_slot >= slot && is_complete(change, view, &before)))
 			break;
 		if (wait != NULL && view->declared_slot >= slot)
 			say_reason(wait, begun_ms, said);
@@ -356,14 +466,15 @@ static void check_same(const MembersChange *change, const MembersView *view, con
 	}
 }
 
-static bool is_so(const struct declared_node *declared, const struct paxos_config *config)
+static bool is_so(const struct declared_node *declared, const MembersView *view)
 {
-	int place = config_find(config, declared->node_id);
-	const struct paxos_member *member = place < 0 ? NULL : &config->members[place];
+	int place = config_find(&view->config, declared->node_id);
+	const struct paxos_member *member = place < 0 ? NULL : &view->config.members[place];
 
 	if (member == NULL || member->leaving)
 		return !declared->wanted;
-	return declared->wanted && !member->learner && !paxos_id_equal(&member->store_id, &declared->not_store);
+	return declared->wanted && (!member->learner || is_replica(view, member->node_id)) &&
+		   !paxos_id_equal(&member->store_id, &declared->not_store);
 }
 
 /* A node that has left can't see the rest happen.  Who took its answer for "all is done" would wipe servers that are needed. */
@@ -373,7 +484,7 @@ static void check_others_reached(const MembersChange *change, const MembersView 
 	{
 		const struct declared_node *node = &change->declared.nodes[i];
 
-		if (node->node_id != (uint32) paxoskv_node_id && !is_so(node, &view->config))
+		if (node->node_id != (uint32) paxoskv_node_id && !is_so(node, view))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("this node left the cluster before the membership change completed"),
@@ -387,7 +498,7 @@ static void check_others_reached(const MembersChange *change, const MembersView 
 static void check_reached(const MembersChange *change, const MembersView *view)
 {
 	for (uint32 i = 0; i < change->declared.n; i++)
-		if (!is_so(&change->declared.nodes[i], &view->config))
+		if (!is_so(&change->declared.nodes[i], view))
 			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 							errmsg("the membership change for node %u was superseded by another call",
 								   change->declared.nodes[i].node_id),
@@ -399,7 +510,7 @@ static void check_reached(const MembersChange *change, const MembersView *view)
 static void check_servers(const MembersChange *change, const MembersView *view)
 {
 	for (uint32 i = 0; i < change->declared.n; i++)
-		if (change->declared.nodes[i].wanted && !is_so(&change->declared.nodes[i], &view->config))
+		if (change->declared.nodes[i].wanted && !is_so(&change->declared.nodes[i], view))
 			client_probe_server(&change->declared.nodes[i]);
 }
 
@@ -412,35 +523,38 @@ static void check_addresses(const MembersChange *change, const MembersView *befo
 		int place = config_find(&before->config, node->node_id);
 
 		if (node->wanted && node->node_id != (uint32) paxoskv_node_id && node->address[0] != '\0' &&
-			(!is_so(node, &before->config) ||
-			 strcmp(before->config.members[place].address, node->address) != 0))
+			(!is_so(node, before) || strcmp(before->config.members[place].address, node->address) != 0))
 			client_probe_member(node);
 	}
 }
 
-uint64 client_change_members(const MembersChange *change, const MembersView *view, const char *request_id,
+uint64 client_change_members(const MembersChange *change, MembersView *view, const char *request_id,
 							 uint32 request_id_length)
 {
-	MembersView *now = palloc(sizeof(MembersView));
+	MembersView *now = memcpy(palloc(sizeof(MembersView)), view, sizeof(MembersView));
 	uint64 slot = 0;
 
 	if (request_id_length > 0)
 		(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (request_id_length > 0 && client_outcome(request_id, request_id_length, &slot) == CLIENT_APPLIED)
 	{
-		wait_until_so(change, slot, now);
+		members_wait_for_change(change, slot, now);
 		check_same(change, now, request_id, request_id_length);
 		if (is_gone(change, now))
 			check_others_reached(change, now);
 		return now->config.epoch;
 	}
 	check_versions(view);
-	check_majority(change, view);
+	for (uint32 i = 0; i < change->declared.n; i++)
+		if (change->declared.nodes[i].wanted &&
+			declared_options(&view->declared, change->declared.nodes[i].node_id)->node_id != 0)
+			members_forget_removed(view, change->declared.nodes[i].node_id);
+	members_check_quorum(change, view);
 	if (view->declared.n > DECLARED_MAX / 2) /* while the view is fresh */
 		forget_gone(view);
 	check_servers(change, view);
 	slot = declare(change, view, request_id, request_id_length);
-	wait_until_so(change, slot, now);
+	members_wait_for_change(change, slot, now);
 	if (is_gone(change, now))
 		check_others_reached(change, now);
 	else
@@ -472,10 +586,17 @@ static bool can_lead(const MembersView *view, int place)
 /* 0: nobody. */
 static uint32 find_leader(const MembersView *view, uint32 leader_id)
 {
+	uint32 best = 0;
+
 	for (uint32 i = 0; i < view->config.n_members; i++)
-		if (view->config.members[i].node_id != leader_id && can_lead(view, (int) i))
-			return view->config.members[i].node_id;
-	return 0;
+	{
+		uint32 node_id = view->config.members[i].node_id;
+
+		if (node_id != leader_id && can_lead(view, (int) i) &&
+			(best == 0 || preference_outranks(&view->declared, node_id, best)))
+			best = node_id;
+	}
+	return best;
 }
 
 /* After a change it takes a moment until the leader knows how far the others are. */
@@ -527,11 +648,12 @@ static void check_target(const MembersView *view, uint32 node_id)
 }
 
 /* It counts for the present epoch alone; where that has passed without it, nothing happens later. */
-static void declare_leader(const MembersView *view, uint32 node_id)
+static void declare_leader(const MembersView *view, uint32 node_id, bool is_automatic)
 {
 	char value[MEMBERS_VALUE_MAX];
-	struct operation operation = put_row(
-		"leader", value, declared_leader(&view->config.cluster_id, node_id, view->config.epoch, value));
+	struct operation operation = members_put_row(
+		"leader", value,
+		declared_leader(&view->config.cluster_id, node_id, view->config.epoch, is_automatic, value));
 
 	(void) client_submit_own(&operation, 1, "", 0);
 }
@@ -548,13 +670,21 @@ static bool is_over(const MembersView *view, uint64 epoch)
 	return over;
 }
 
+/* G9: a leader that is outranked stays only if it is named in a new epoch. */
+static bool leads_for_good(const MembersView *view, uint32 node_id, bool is_automatic)
+{
+	return present_leader() == node_id && (is_automatic || view->overrides_preferences ||
+										   !preference_is_outranked(&view->declared, &view->config, node_id));
+}
+
 /* Until that node leads, or another one in the next epoch; or the time has passed. */
-static bool wait_for_leader(MembersView *view, uint32 node_id, uint64 deadline)
+static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic, uint64 deadline)
 {
 	uint64 epoch = view->config.epoch;
 
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
-	while (present_leader() != node_id && !is_over(view, epoch) && request_time_left(deadline) > 0)
+	while (!leads_for_good(view, node_id, is_automatic) && !is_over(view, epoch) &&
+		   request_time_left(deadline) > 0)
 	{
 		request_check_answered(REFUSED_READ);
 		client_sleep_on_members(clock_ms() + LOOK_MS);
@@ -564,16 +694,16 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, uint64 deadline)
 	return present_leader() == node_id;
 }
 
-uint32 client_transfer_leader(uint32 node_id)
+uint32 client_transfer_leader(uint32 node_id, bool is_automatic)
 {
 	MembersView *view = palloc(sizeof(MembersView));
 	uint64 deadline = request_deadline();
 	uint32 leader_id;
-	struct operation forget = delete_row("leader");
+	struct operation forget = members_delete_row("leader");
 
 	client_look_at_members(view);
 	leader_id = present_leader();
-	if (node_id == leader_id)
+	if (node_id != 0 && leads_for_good(view, node_id, is_automatic))
 		return node_id;
 	wait_for_candidate(view, node_id, leader_id);
 	if (node_id == 0)
@@ -582,8 +712,8 @@ uint32 client_transfer_leader(uint32 node_id)
 	do /* another change may come first, and end the epoch */
 	{
 		check_target(view, node_id);
-		declare_leader(view, node_id);
-		if (wait_for_leader(view, node_id, deadline))
+		declare_leader(view, node_id, is_automatic);
+		if (wait_for_leader(view, node_id, is_automatic, deadline))
 			return node_id;
 		wait_for_candidate(view, node_id, present_leader());
 	} while (request_time_left(deadline) > 0);

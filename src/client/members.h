@@ -14,6 +14,12 @@ typedef struct MembersChange
 {
 	struct declared_set declared; /* in any order */
 	bool sets_replace_lost_after;
+	uint32 heir_of; /* the first node takes over the options of this one, unless it has its own; 0: of none */
+
+	/* These say what client/sites.c has declared, and waits for. */
+	uint32 altered; /* the node that is to gain or lose its vote; 0: none */
+	bool demotes;
+	bool sets_write_quorum;
 } MembersChange;
 
 /* What the workers last said, without waiting; no members where they say nothing. */
@@ -30,13 +36,28 @@ extern void client_look_at_members(MembersView *view);
  * Returns the epoch in which it is so.  A cancel ends the wait alone: the leader goes on.  55000 if that would leave no
  * majority that answers, a node's version can't do it, or a server that is to come is not empty.
  */
-extern uint64 client_change_members(const MembersChange *change, const MembersView *view,
-									const char *request_id, uint32 request_id_length);
+extern uint64 client_change_members(const MembersChange *change, MembersView *view, const char *request_id,
+									uint32 request_id_length);
+
+/* The steps of a change, for client/sites.c. */
+extern struct operation members_put_row(const char *key, const char *value, uint32 length);
+extern struct operation members_delete_row(const char *key);
+extern struct operation members_option_row(const MembersView *view, const struct node_options *options,
+										   enum node_option option);
+/* G5: raises 55000 if too few reachable voters would remain. */
+extern void members_check_quorum(const MembersChange *change, const MembersView *view);
+/* Deletes what is still declared of a node that has been removed, so that its ID starts afresh.  Updates the view. */
+extern void members_forget_removed(MembersView *view, uint32 node_id);
+/* Waits until what was declared in that slot has been carried out, and returns the view of that moment. */
+extern void members_wait_for_change(const MembersChange *change, uint64 slot, MembersView *view);
 
 /* C15: begins a new cluster with this node alone; its id.  55000 where nothing is lost for good, or another one has more. */
 extern struct paxos_id client_force_new_cluster(const char *reason);
 
-/* Returns who leads.  node_id 0: the best placed other node.  55000 if it can't. */
-extern uint32 client_transfer_leader(uint32 node_id);
+/*
+ * Returns who leads.  node_id 0: the best placed other node.  55000 if it can't.  Unless it is automatic, the transfer
+ * overrides preferences (G9).
+ */
+extern uint32 client_transfer_leader(uint32 node_id, bool is_automatic);
 
 #endif /* PAXOSKV_CLIENT_MEMBERS_H */

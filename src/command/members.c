@@ -11,6 +11,8 @@
 
 #define ID_DIGITS 32
 
+static const char *const option_prefixes[NODE_OPTIONS] = {"zone/", "preference/", "replica/"};
+
 /* ---------------------------------------------------------------- writing */
 
 void declared_key(uint32_t node_id, char key[MEMBERS_KEY_MAX])
@@ -51,13 +53,34 @@ uint32_t declared_setting(const struct paxos_id *cluster_id, uint32_t number, ch
 	return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %" PRIu32, cluster, number);
 }
 
-uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch,
+uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch, bool is_automatic,
 						 char value[MEMBERS_VALUE_MAX])
 {
 	char cluster[ID_DIGITS + 1];
 
 	put_id(cluster_id, cluster);
-	return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %" PRIu32 " %" PRIu64, cluster, node_id, epoch);
+	return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %" PRIu32 " %" PRIu64 "%s", cluster, node_id,
+							   epoch, is_automatic ? " automatic" : "");
+}
+
+void declared_option_key(uint32_t node_id, enum node_option option, char key[MEMBERS_KEY_MAX])
+{
+	snprintf(key, MEMBERS_KEY_MAX, "%s%" PRIu32, option_prefixes[option], node_id);
+}
+
+uint32_t declared_option(const struct paxos_id *cluster_id, const struct node_options *options,
+						 enum node_option option, char value[MEMBERS_VALUE_MAX])
+{
+	char cluster[ID_DIGITS + 1];
+
+	put_id(cluster_id, cluster);
+	if (option == NODE_OPTION_ZONE && options->zone[0] != '\0')
+		return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %s", cluster, options->zone);
+	if (option == NODE_OPTION_PREFERENCE && options->preference != 0)
+		return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %" PRId32, cluster, options->preference);
+	if (option == NODE_OPTION_REPLICA && options->replica)
+		return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s", cluster);
+	return 0;
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -132,6 +155,47 @@ static void insert(struct declared_set *set, const struct declared_node *node)
 	set->n++;
 }
 
+/* Returns the node's entry, which is added if necessary, or NULL if there is no room. */
+static struct node_options *enter_options(struct declared_set *set, uint32_t node_id)
+{
+	for (uint32_t i = 0; i < set->n_options; i++)
+		if (set->options[i].node_id == node_id)
+			return &set->options[i];
+	if (node_id == 0 || set->n_options == sizeof(set->options) / sizeof(set->options[0]))
+		return NULL;
+	set->options[set->n_options] = (struct node_options){.node_id = node_id};
+	return &set->options[set->n_options++];
+}
+
+static int32_t get_preference(const char *text)
+{
+	bool is_negative = text[0] == '-';
+	uint64_t number = get_number(text + is_negative);
+
+	if (number > PREFERENCE_MAX)
+		return 0;
+	return is_negative ? -(int32_t) number : (int32_t) number;
+}
+
+static void take_option(struct declared_set *set, const char *key, const char *text)
+{
+	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
+	{
+		size_t length = strlen(option_prefixes[option]);
+		struct node_options *options;
+
+		if (strncmp(key, option_prefixes[option], length) != 0 ||
+			(options = enter_options(set, (uint32_t) get_number(key + length))) == NULL)
+			continue;
+		if (option == NODE_OPTION_REPLICA)
+			options->replica = true;
+		else if (option == NODE_OPTION_PREFERENCE)
+			options->preference = get_preference(text);
+		else if (strlen(text) <= ZONE_MAX)
+			strcpy(options->zone, text);
+	}
+}
+
 void declared_take(struct declared_set *set, const struct paxos_id *cluster_id, const char *key,
 				   uint32_t key_length, const char *value, uint32_t value_length)
 {
@@ -153,6 +217,13 @@ void declared_take(struct declared_set *set, const struct paxos_id *cluster_id, 
 	{
 		set->leader = (uint32_t) get_number(next_word(&rest));
 		set->leader_epoch = get_number(next_word(&rest));
+		set->leader_is_automatic = strcmp(next_word(&rest), "automatic") == 0;
+	}
+	else if (strcmp(name, "write_quorum") == 0)
+	{
+		uint64_t size = get_number(next_word(&rest));
+
+		set->write_quorum = size >= 2 && size <= PAXOS_MAX_MEMBERS ? (uint32_t) size : 0;
 	}
 	else if (strcmp(name, "replace_lost_after") == 0)
 		set->replace_lost_after_s = (uint32_t) get_number(next_word(&rest));
@@ -162,6 +233,8 @@ void declared_take(struct declared_set *set, const struct paxos_id *cluster_id, 
 		if (node.node_id != 0 && get_node(&node, rest))
 			insert(set, &node);
 	}
+	else
+		take_option(set, name, rest);
 }
 
 const struct declared_node *declared_find(const struct declared_set *set, uint32_t node_id)
@@ -177,4 +250,24 @@ bool declared_wanted(const struct declared_set *set, const struct paxos_config *
 	const struct declared_node *node = declared_find(set, node_id);
 
 	return node != NULL ? node->wanted : config_keeps(config, node_id);
+}
+
+const struct node_options *declared_options(const struct declared_set *set, uint32_t node_id)
+{
+	static const struct node_options defaults = {0};
+
+	for (uint32_t i = 0; i < set->n_options; i++)
+		if (set->options[i].node_id == node_id)
+			return &set->options[i];
+	return &defaults;
+}
+
+bool declared_voter(const struct declared_set *set, const struct paxos_config *config, uint32_t node_id)
+{
+	return declared_wanted(set, config, node_id) && !declared_options(set, node_id)->replica;
+}
+
+bool declared_uses_sites(const struct declared_set *set)
+{
+	return set->n_options > 0 || set->write_quorum != 0;
 }

@@ -1,5 +1,5 @@
 /*
- * reconfiguration.c - PROTOCOL G2 to G5: from the configuration there is to the nodes that are wanted, one step at a time.
+ * reconfiguration.c - PROTOCOL G2 to G12: from the configuration there is to the nodes that are wanted, one step at a time.
  *
  * Servers that are wanted and have come become learners first; learners that have what the others have get votes; who is
  * not wanted goes.  A step is computed anew from what there is, so whoever leads finishes what another began.
@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "command/placement.h"
+#include "command/preference.h"
 #include "paxos/formation.h"
 #include "paxos/quorum.h"
 
@@ -28,11 +30,13 @@ static bool is_voter(const struct paxos_member *member)
 
 static uint32_t n_voters(const struct paxos_config *config)
 {
-	uint32_t n = 0;
+	return quorums_of(config).voters;
+}
 
-	for (uint32_t i = 0; i < config->n_members; i++)
-		n += is_voter(&config->members[i]);
-	return n;
+/* G12: the value that a configuration holds for a write quorum of at most that size. */
+static uint32_t fit_write_quorum(const struct paxos_config *config, uint32_t size)
+{
+	return size < quorum_majority(n_voters(config)) ? size : 0;
 }
 
 static void drop_member(struct paxos_config *config, uint32_t node_id)
@@ -109,7 +113,7 @@ static const struct plan_server *find_newcomer(const struct plan_view *view, uin
 	return NULL;
 }
 
-static bool is_good(const struct plan_view *view, const struct paxos_member *member)
+bool plan_is_good(const struct plan_view *view, const struct paxos_member *member)
 {
 	const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
 
@@ -121,19 +125,37 @@ static uint32_t n_good(const struct plan_view *view, const struct paxos_config *
 	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < config->n_members; i++)
-		n += is_voter(&config->members[i]) && is_good(view, &config->members[i]);
+		n += is_voter(&config->members[i]) && plan_is_good(view, &config->members[i]);
 	return n;
 }
 
-/* How many failures it bears now; below 0: it can't choose anything. */
+/* How many more failures it tolerates; below 0, it could not elect a leader. */
 static int slack(const struct plan_view *view, const struct paxos_config *config)
 {
-	return (int) n_good(view, config) - (int) quorum_phase2_size(n_voters(config));
+	return (int) n_good(view, config) - (int) quorums_of(config).election;
 }
 
-static bool can_choose(const struct plan_view *view, const struct paxos_config *config)
+/*
+ * G5.  With a small write quorum, a leader can outlive its election quorum.  Removing the dead voters is the way out of that, so
+ * such a leader may take steps that make it no worse.
+ */
+static bool stays_available(const struct plan_view *view, const struct paxos_config *next)
 {
-	return n_voters(config) > 0 && slack(view, config) >= 0;
+	int left = slack(view, next);
+
+	return n_good(view, next) >= quorums_of(next).write && (left >= 0 || left >= slack(view, view->config));
+}
+
+static bool weakens_zones(const struct plan_view *view, const struct paxos_config *next)
+{
+	struct placement now;
+	struct placement then;
+	struct placement wanted;
+
+	placement_of(&now, view->config, view->declared, view);
+	placement_of(&then, next, view->declared, view);
+	placement_wanted(&wanted, view->config, view->declared);
+	return placement_is_worse(&then, &now, &wanted);
 }
 
 /* ---------------------------------------------------------------- what is wanted */
@@ -143,20 +165,18 @@ static bool is_wanted(const struct plan_view *view, uint32_t node_id)
 	return declared_wanted(view->declared, view->config, node_id);
 }
 
+static bool is_wanted_voter(const struct plan_view *view, uint32_t node_id)
+{
+	return declared_voter(view->declared, view->config, node_id);
+}
+
 /* How many failures the wanted cluster will bear. */
 static int wanted_slack(const struct plan_view *view)
 {
-	uint32_t n = 0;
+	struct placement wanted;
 
-	for (uint32_t i = 0; i < view->declared->n; i++)
-		n += view->declared->nodes[i].wanted;
-	for (uint32_t i = 0; i < view->config->n_members; i++)
-	{
-		const struct paxos_member *member = &view->config->members[i];
-
-		n += !member->leaving && declared_find(view->declared, member->node_id) == NULL;
-	}
-	return (int) n - (int) quorum_phase2_size(n);
+	placement_wanted(&wanted, view->config, view->declared);
+	return (int) wanted.quorums.voters - (int) wanted.quorums.election;
 }
 
 /* The member's place is for another store of its id: its disk is lost, and an empty server is there. */
@@ -232,8 +252,8 @@ static bool promote_learners(const struct plan_view *view, struct paxos_config *
 	{
 		struct paxos_member *member = &next->members[i];
 
-		if (!member->learner || member->leaving || !is_wanted(view, member->node_id) ||
-			!is_good(view, member))
+		if (!member->learner || member->leaving || !is_wanted_voter(view, member->node_id) ||
+			!plan_is_good(view, member))
 			continue;
 		member->learner = false;
 		add_reason(next, member->node_id, "votes", "");
@@ -258,9 +278,14 @@ static bool some_are_to_come(const struct plan_view *view, const struct paxos_co
 	{
 		int place = config_find(next, view->declared->nodes[i].node_id);
 
-		if (view->declared->nodes[i].wanted && (place < 0 || next->members[place].learner))
+		if (is_wanted_voter(view, view->declared->nodes[i].node_id) &&
+			(place < 0 || next->members[place].learner))
 			return true;
 	}
+	for (uint32_t i = 0; i < next->n_members; i++) /* a former replica need not have a declaration */
+		if (next->members[i].learner && !next->members[i].leaving &&
+			is_wanted_voter(view, next->members[i].node_id))
+			return true;
 	return false;
 }
 
@@ -270,7 +295,7 @@ static bool may_go(const struct plan_view *view, const struct paxos_config *next
 {
 	int left = slack(view, without);
 
-	if (n_voters(without) == 0 || left < 0)
+	if (!stays_available(view, without))
 		return false;
 	return (!view->patient && !some_are_to_come(view, next)) || left >= slack(view, next) ||
 		   left >= wanted_slack(view) || left >= slack(view, view->config);
@@ -294,6 +319,28 @@ static bool remove_unwanted(const struct plan_view *view, struct paxos_config *n
 			continue;
 		*next = tried;
 		add_reason(next, member->node_id, "leaves", force);
+		changed = true;
+	}
+	return changed;
+}
+
+/* G10: taking a vote away is as risky as a removal. */
+static bool demote_replicas(const struct plan_view *view, struct paxos_config *next)
+{
+	bool changed = false;
+
+	for (uint32_t i = 0; i < next->n_members; i++)
+	{
+		uint32_t node_id = next->members[i].node_id;
+		struct paxos_config tried = *next;
+
+		if (!is_voter(&next->members[i]) || !is_wanted(view, node_id) || is_wanted_voter(view, node_id))
+			continue;
+		tried.members[i].learner = true;
+		if (!may_go(view, next, &tried))
+			continue;
+		*next = tried;
+		add_reason(next, node_id, "becomes a replica", "");
 		changed = true;
 	}
 	return changed;
@@ -349,7 +396,8 @@ static bool some_copy(const struct plan_view *view, const struct paxos_config *c
 	{
 		const struct paxos_member *member = &config->members[i];
 
-		if (member->learner && !member->leaving && is_wanted(view, member->node_id) && !is_good(view, member))
+		if (member->learner && !member->leaving && is_wanted_voter(view, member->node_id) &&
+			!plan_is_good(view, member))
 			return true;
 	}
 	return false;
@@ -370,52 +418,121 @@ static bool is_forced(const struct plan_view *view, const struct paxos_config *n
 	return false;
 }
 
-/* C5: who plans, if it stays; else a good voter. */
+static bool is_acceptable(const struct plan_view *view, const struct paxos_config *next)
+{
+	if (view->outdated)
+		return false;
+	if (is_forced(view, next))
+		return true;
+	/* G4: two come together, where another one still copies. */
+	if (view->patient && some_copy(view, next) && n_voters(next) % 2 == 0 &&
+		n_voters(next) > n_voters(view->config))
+		return false;
+	return stays_available(view, next) && !weakens_zones(view, next);
+}
+
+/* Leaves *next alone if there is no acceptable change, so that a step that has to wait holds up no other. */
+static bool change_voters(const struct plan_view *view, struct paxos_config *next, bool with_promotions)
+{
+	struct paxos_config tried = *next;
+	bool changed = with_promotions && promote_learners(view, &tried);
+
+	changed |= remove_unwanted(view, &tried);
+	changed |= demote_replicas(view, &tried);
+	if (!changed || !is_acceptable(view, &tried))
+		return false;
+	*next = tried;
+	return true;
+}
+
+bool plan_write_quorum_is_pending(const struct paxos_config *config, const struct declared_set *declared)
+{
+	return config->write_quorum != fit_write_quorum(config, declared->write_quorum);
+}
+
+/* G12 */
+static bool change_write_quorum(const struct plan_view *view, struct paxos_config *next)
+{
+	struct paxos_config tried = *next;
+
+	tried.write_quorum = fit_write_quorum(next, view->declared->write_quorum);
+	if (tried.write_quorum == next->write_quorum || !is_acceptable(view, &tried))
+		return false;
+	*next = tried;
+	snprintf(next->reason, sizeof(next->reason), "the write quorum is %u of %u", quorums_of(next).write,
+			 n_voters(next));
+	return true;
+}
+
+/* C5: who plans, if it stays; else the good voter with the highest preference. */
 static void choose_leader(const struct plan_view *view, struct paxos_config *next)
 {
 	const struct paxos_member *self = find_member(next, view->leader_id);
 
 	if (self != NULL && is_voter(self))
+	{
 		next->first_leader = view->leader_id;
-	for (uint32_t i = 0; i < next->n_members && next->first_leader == 0; i++)
-		if (is_voter(&next->members[i]) && is_good(view, &next->members[i]))
-			next->first_leader = next->members[i].node_id;
+		return;
+	}
+	for (uint32_t i = 0; i < next->n_members; i++)
+	{
+		const struct paxos_member *member = &next->members[i];
+
+		if (is_voter(member) && plan_is_good(view, member) &&
+			(next->first_leader == 0 ||
+			 preference_outranks(view->declared, member->node_id, next->first_leader)))
+			next->first_leader = member->node_id;
+	}
 }
 
 /* G7: nothing changes but who leads. */
-static bool transfer(const struct plan_view *view, struct paxos_config *next)
+static bool hand_over(const struct plan_view *view, struct paxos_config *next, uint32_t node_id,
+					  const char *what)
 {
-	const struct paxos_member *target = find_member(next, view->declared->leader);
+	const struct paxos_member *target = find_member(next, node_id);
 
-	if (view->declared->leader_epoch != view->config->epoch || view->declared->leader == view->leader_id ||
-		target == NULL || !is_voter(target) || !is_good(view, target))
+	if (target == NULL || !is_voter(target) || !plan_is_good(view, target))
 		return false;
-	add_reason(next, target->node_id, "leads", "");
-	next->first_leader = target->node_id;
+	add_reason(next, node_id, what, "");
+	next->first_leader = node_id;
 	return true;
+}
+
+/* A leader that is asked to stay starts a new epoch too if it is outranked, because that is what overrides preferences (G9). */
+static bool is_transfer_requested(const struct plan_view *view)
+{
+	const struct declared_set *declared = view->declared;
+
+	return declared->leader_epoch == view->config->epoch &&
+		   (declared->leader != view->leader_id ||
+			preference_is_outranked(declared, view->config, view->leader_id));
+}
+
+/* A handover can end in an election, so one that nobody has asked for waits until an election could succeed. */
+static bool change_leader(const struct plan_view *view, struct paxos_config *next)
+{
+	if (is_transfer_requested(view) && hand_over(view, next, view->declared->leader, "leads"))
+		return true;
+	return !view->outdated && slack(view, next) >= 0 &&
+		   hand_over(view, next, view->preferred, PREFERENCE_REASON);
 }
 
 bool plan_step(const struct plan_view *view, struct paxos_config *next)
 {
-	bool changed;
-
 	*next = *view->config;
 	memset(next->reason, 0, sizeof(next->reason));
 	next->first_leader = 0;
 	forget_leaving(view, next);
 	if (!add_learners(view, next))
 	{
-		changed = promote_learners(view, next);
-		changed |= remove_unwanted(view, next);
-		if (changed && !is_forced(view, next) &&
-			(!can_choose(view, next) || /* G4: two come together, where another one still copies */
-			 (view->patient && some_copy(view, next) && n_voters(next) % 2 == 0 &&
-			  n_voters(next) > n_voters(view->config))))
-			return false;
+		bool changed = change_voters(view, next, true) || change_voters(view, next, false) ||
+					   change_write_quorum(view, next);
+
 		changed |= update_addresses(view, next);
-		if (!changed && !transfer(view, next))
+		if (!changed && !change_leader(view, next))
 			return false;
 	}
+	next->write_quorum = fit_write_quorum(next, next->write_quorum);
 	if (next->first_leader == 0)
 		choose_leader(view, next);
 	return plan_too_old(view) == 0;
@@ -440,53 +557,55 @@ uint32_t plan_too_old(const struct plan_view *view)
 	return 0;
 }
 
-void plan_count(const struct plan_view *view, uint32_t without, uint32_t *live, uint32_t *needed)
+/* Why the leader does not give this member a vote, or take it away. */
+static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
 {
-	struct paxos_config left = *view->config;
+	struct paxos_config next;
 
-	drop_member(&left, without);
-	*live = n_good(view, &left);
-	*needed = quorum_phase2_size(n_voters(&left));
+	if (view->outdated || plan_step(view, &next))
+		return WAIT_STEP;
+	if (plan_too_old(view) != 0)
+		return WAIT_UPGRADE;
+	next = *view->config;
+	next.members[place].learner = !next.members[place].learner;
+	if (!stays_available(view, &next))
+		return WAIT_MAJORITY;
+	return weakens_zones(view, &next) ? WAIT_ZONES : WAIT_OTHERS;
 }
 
-/* Whether the others have a majority without that one. */
-static bool others_suffice(const struct plan_view *view, uint32_t node_id)
+static enum plan_wait wait_for_newcomer(const struct plan_view *view, uint32_t node_id)
 {
-	uint32_t live;
-	uint32_t needed;
+	const struct plan_server *newcomer = find_newcomer(view, node_id);
+	struct paxos_config next;
 
-	plan_count(view, node_id, &live, &needed);
-	return live > 0 && live >= needed;
+	if (newcomer == NULL)
+		return WAIT_CALL;
+	if (plan_step(view, &next))
+		return WAIT_STEP;
+	return plan_too_old(view) != 0 || !newcomer->able ? WAIT_UPGRADE : WAIT_ROOM;
+}
+
+/* G10: a replica that is merely down or behind is no pending change. */
+static bool awaits_first_copy(const struct plan_view *view, const struct paxos_member *member)
+{
+	const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+
+	return server != NULL && (server->live || server->empty) && !server->has_data;
 }
 
 enum plan_wait plan_wait(const struct plan_view *view, uint32_t node_id)
 {
 	int place = config_find(view->config, node_id);
-	const struct paxos_member *member = place < 0 ? NULL : &view->config->members[place];
-	bool is_member = member != NULL && !member->leaving;
-	struct paxos_config next;
+	const struct paxos_member *member =
+		config_keeps(view->config, node_id) ? &view->config->members[place] : NULL;
 
 	if (!is_wanted(view, node_id))
-	{
-		if (!is_member)
-			return WAIT_NOTHING;
-		if (plan_step(view, &next))
-			return WAIT_STEP;
-		if (plan_too_old(view) != 0)
-			return WAIT_UPGRADE;
-		return others_suffice(view, node_id) ? WAIT_OTHERS : WAIT_MAJORITY;
-	}
-	if (is_member && is_voter(member) && !is_lost(view, member))
-		return new_address(view, member) == NULL ? WAIT_NOTHING : WAIT_STEP;
-	if (!is_member || is_lost(view, member))
-	{
-		if (find_newcomer(view, node_id) == NULL)
-			return WAIT_CALL;
-		if (plan_step(view, &next))
-			return WAIT_STEP;
-		return plan_too_old(view) != 0 || !find_newcomer(view, node_id)->able ? WAIT_UPGRADE : WAIT_ROOM;
-	}
-	if (!is_good(view, member))
+		return member == NULL ? WAIT_NOTHING : wait_for_vote(view, place);
+	if (member == NULL || is_lost(view, member))
+		return wait_for_newcomer(view, node_id);
+	if (is_voter(member) != is_wanted_voter(view, node_id))
+		return is_voter(member) || plan_is_good(view, member) ? wait_for_vote(view, place) : WAIT_COPY;
+	if (!is_voter(member) && awaits_first_copy(view, member))
 		return WAIT_COPY;
-	return plan_step(view, &next) ? WAIT_STEP : WAIT_OTHERS;
+	return new_address(view, member) == NULL ? WAIT_NOTHING : WAIT_STEP;
 }

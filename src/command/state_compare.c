@@ -99,7 +99,7 @@ static uint32_t holders_of(const struct state_point *state, const struct state_p
 enum state_verdict state_judge(const struct state_point *own, const struct state_point *const *those,
 							   uint32_t n_voters, uint32_t n_lost)
 {
-	uint32_t majority = quorum_phase2_size(n_voters);
+	uint32_t majority = quorum_majority(n_voters);
 	uint32_t known = 0;
 	uint32_t most = 0;
 	bool differs = false;

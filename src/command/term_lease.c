@@ -9,6 +9,8 @@
 #define SUCCESSOR_GRACE_MS 1000
 /* After a timeout, the leader gets a head start: as the primary it saves a network hop. */
 #define FOLLOWER_DELAY_MS 100
+/* Nodes of higher preference get a longer one, which saves a second change of the primary. */
+#define OUTRANKED_DELAY_MS 400
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */
 #define CALM_TIMEOUTS 5
@@ -58,6 +60,7 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 						 const struct term_facts *facts)
 {
 	const struct term_keys *keys = &facts->keys;
+	uint64_t rank_delay_ms = facts->is_outranked ? OUTRANKED_DELAY_MS : 0;
 
 	if (facts->needs_copy || facts->is_leaving || facts->has_backlog || !facts->replay_runs ||
 		!facts->is_voter)
@@ -65,13 +68,14 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 	if (keys->term == 0)
 		return facts->wants_first_term;
 	if (keys->primary_id == 0)
-		return keys->successor == 0 || keys->successor == facts->node_id ||
-			   facts->now_ms >= keeper->changed_ms + SUCCESSOR_GRACE_MS;
+		return keys->successor == facts->node_id ||
+			   facts->now_ms >=
+				   keeper->changed_ms + rank_delay_ms + (keys->successor == 0 ? 0 : SUCCESSOR_GRACE_MS);
 	/* Our own term has ended, and its sessions with it. */
 	if (keys->primary_id == facts->node_id)
 		return true;
-	return facts->now_ms >=
-		   term_last_heard_ms(keeper, lease) + keys->timeout_ms + (facts->leads ? 0 : FOLLOWER_DELAY_MS);
+	return facts->now_ms >= term_last_heard_ms(keeper, lease) + keys->timeout_ms + rank_delay_ms +
+								(facts->leads ? 0 : FOLLOWER_DELAY_MS);
 }
 
 static bool wants_transfer(const struct term_facts *facts)

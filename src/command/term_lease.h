@@ -57,8 +57,9 @@ struct term_facts
 	uint32_t node_id;
 	bool is_voter;
 	bool leads;
-	bool is_leaving; /* its removal from the cluster has been requested */
-	bool needs_copy; /* its data is wrong, or is being replaced by a snapshot */
+	bool is_outranked; /* a connected voter other than the primary has a higher preference (G8) */
+	bool is_leaving;   /* it is to be removed, or to become a replica */
+	bool needs_copy;   /* its data is wrong, or is being replaced by a snapshot */
 	bool has_backlog;
 	bool replay_runs;
 	bool wants_first_term;

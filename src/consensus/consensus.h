@@ -63,7 +63,7 @@
 /* X7: every kind and feature of this version. */
 #define NODE_FEATURES                                                                                        \
 	(FEATURE_MEMBERS | FEATURE_TABLES | FEATURE_LEASES | FEATURE_LATE_BASE | FEATURE_DISMISSAL |             \
-	 FEATURE_PRIMARY | FEATURE_BACKUP | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+	 FEATURE_PRIMARY | FEATURE_BACKUP | FEATURE_SITES | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue
@@ -297,6 +297,9 @@ extern void members_step(ConsensusWorker *consensus);
 extern uint64 members_next_deadline(ConsensusWorker *consensus);
 /* With the next turn of the loop. */
 extern void members_look_again(ConsensusWorker *consensus);
+extern const struct node_options *members_options(const ConsensusWorker *consensus, uint32 node_id);
+/* J2: whether the member at that place is a learner that still needs the log since it came.  "was_copying": one did last time. */
+extern bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying);
 /*
  * G7: proposes a leader that has applied at least through min_applied.  "why" continues "as node N".  Returns false if this node
  * does not lead, or no other one could.

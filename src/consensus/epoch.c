@@ -10,26 +10,29 @@
 
 /* ---------------------------------------------------------------- words */
 
-/* "1, 2, 3 (copying)" */
-static char *describe_nodes(const struct paxos_config *config)
+/* "1, 2, 3 (copying), 4 (replica)" */
+static char *describe_nodes(const ConsensusWorker *consensus)
 {
+	const struct paxos_config *config = &consensus->config;
 	StringInfoData text;
 
 	initStringInfo(&text);
 	for (uint32 i = 0; i < config->n_members; i++)
 	{
 		const struct paxos_member *member = &config->members[i];
+		const char *note = members_options(consensus, member->node_id)->replica ? " (replica)" : " (copying)";
 
 		if (!member->leaving)
 			appendStringInfo(&text, "%s%u%s", text.len > 0 ? ", " : "", member->node_id,
-							 member->learner ? " (copying)" : "");
+							 member->learner ? note : "");
 	}
 	return text.data;
 }
 
-static void report(const struct paxos_config *config)
+static void report(const ConsensusWorker *consensus)
 {
-	char *nodes = describe_nodes(config);
+	const struct paxos_config *config = &consensus->config;
+	char *nodes = describe_nodes(consensus);
 
 	ereport(LOG, (errmsg("paxoskv: epoch %llu started after slot %llu: nodes %s",
 						 (unsigned long long) config->epoch, (unsigned long long) config->start, nodes),
@@ -66,7 +69,7 @@ static void take_config(ConsensusWorker *consensus, const struct paxos_config *c
 void epoch_entered(ConsensusWorker *consensus)
 {
 	take_config(consensus, paxos_configuration(consensus->core));
-	report(&consensus->config);
+	report(consensus);
 	/* C14: all of this node's commands that are in the log were told of before: no other one ever takes effect. */
 	if (consensus_is_leaving(consensus))
 		requests_refuse_numbered(ADMIT_REMOVED);

@@ -38,20 +38,15 @@ static uint32 find_better_survivor(ConsensusWorker *consensus)
 }
 
 /* One whose disk is full or slow is no part of a quorum now, and will be again. */
-static bool majority_answers(ConsensusWorker *consensus)
+static bool cluster_survives(ConsensusWorker *consensus)
 {
 	const struct paxos_status *status = &consensus->status;
-	uint32 n_voters = 0;
 	uint32 n_answers = 0;
 
 	for (uint32 i = 0; i < status->n_peers; i++)
-	{
-		if (consensus->config.members[i].learner)
-			continue;
-		n_voters++;
-		n_answers += status->peers[i].answers && !status->peers[i].damaged;
-	}
-	return status->quorum || n_answers >= quorum_phase2_size(n_voters);
+		n_answers +=
+			!consensus->config.members[i].learner && status->peers[i].answers && !status->peers[i].damaged;
+	return quorum_survives(quorums_of(&consensus->config), status->quorum, n_answers);
 }
 
 /* Why it can't be done here now; "": it can. */
@@ -62,14 +57,13 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 	refusal[0] = '\0';
 	if (consensus->core == NULL)
 		strlcpy(refusal, "This node is not an active member of a cluster.", size);
-	else if (majority_answers(consensus) || consensus->status.forming_view)
-		strlcpy(refusal,
-				"This node can reach a majority of the nodes. Use paxos_remove_node() to remove lost nodes.",
-				size);
+	else if (cluster_survives(consensus) || consensus->status.forming_view)
+		snprintf(refusal, size, "This node can reach %s. Use paxos_remove_node() to remove lost nodes.",
+				 quorum_in_words(&consensus->config));
 	else if (consensus->no_quorum_since_ms == 0 ||
 			 consensus->now_ms < consensus->no_quorum_since_ms + OUTAGE_MS)
 		snprintf(refusal, size,
-				 "A majority was reachable a moment ago. Retry after %d seconds without a majority.",
+				 "The cluster was available a moment ago. Retry after %d seconds without a quorum.",
 				 OUTAGE_MS / 1000);
 	else if (consensus->status.damage.damaged || consensus->status.behind != 0 || consensus->loading ||
 			 consensus->admission == ADMIT_DIVERGED || consensus->admission == ADMIT_APPLY_STOPPED)
@@ -99,6 +93,7 @@ static struct paxos_config make_config(ConsensusWorker *consensus, const char *r
 	/* Without a stop sign at its end, which is no write: it may drop this node, whose commands would then count for nothing. */
 	config.start = consensus->status.durable_end - (consensus->status.changing ? 1 : 0);
 	config.first_leader = 0;
+	config.write_quorum = 0;
 	config.same_members = config.first_members = false;
 	snprintf(config.reason, sizeof(config.reason), "%s", reason);
 	return config;

@@ -8,6 +8,7 @@
 
 #include "utils/timestamp.h"
 
+#include "command/preference.h"
 #include "consensus/consensus.h"
 #include "shared/settings.h"
 
@@ -27,7 +28,10 @@ struct Membership
 	uint64 seen_asked;
 	struct declared_set declared;
 	uint64 declared_slot;
+	uint64 declared_epoch; /* of the tables that they were read from; 0: they could not be read */
 	struct plan_view view;
+	struct preference preference;
+	uint64 handover_due_ms;
 	uint64 progress; /* a sum that changes with whatever brings the nodes nearer to what is wanted */
 	uint64 progress_ms;
 	uint64 leads_since_ms; /* 0: this node does not lead */
@@ -71,6 +75,29 @@ static bool is_caught_up(ConsensusWorker *consensus, const struct paxos_member *
 		   (!member->learner || peer->applied >= consensus->config.start);
 }
 
+const struct node_options *members_options(const ConsensusWorker *consensus, uint32 node_id)
+{
+	return declared_options(&consensus->members->declared, node_id);
+}
+
+/* G10: a replica that has its data is like any other follower. */
+bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying)
+{
+	const struct paxos_member *member = &consensus->config.members[place];
+	const struct paxos_peer_status *peer = &consensus->status.peers[place];
+
+	if (!member->learner || member->leaving || !peer->answers)
+		return false;
+	return !members_options(consensus, member->node_id)->replica || peer->applied == 0 ||
+		   (was_copying && !is_caught_up(consensus, member, peer));
+}
+
+/* X7: an older version would promote replicas, and cannot read a configuration with a write quorum. */
+static bool knows_declarations(const struct plan_view *view, uint64 features)
+{
+	return (features & FEATURE_SITES) != 0 || !declared_uses_sites(view->declared);
+}
+
 static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint32 place)
 {
 	const struct paxos_peer_status *peer = &consensus->status.peers[place];
@@ -86,6 +113,7 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 					transport_peer_is_empty(consensus->transport, member->node_id);
 	server->live = self || is_live(consensus, peer) || (server->empty && member->leaving);
 	server->caught_up = is_caught_up(consensus, member, peer);
+	server->has_data = peer->applied > 0;
 	server->features = NODE_FEATURES;
 	if (self)
 		(void) own_address(server->address);
@@ -94,7 +122,8 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 		server->features = member->features;
 	else
 		(void) transport_peer_address(consensus->transport, member->node_id, server->address);
-	server->able = (server->features & FEATURE_MEMBERS) != 0;
+	server->able = (server->features & FEATURE_MEMBERS) != 0 &&
+				   (!server->live || knows_declarations(view, server->features));
 	/* Who formed a cluster of one had no need of an address. */
 	if (self && member->address[0] == '\0' && server->address[0] == '\0' && view->declared->n > 0)
 		own_address_guess(server->address);
@@ -119,6 +148,7 @@ static void add_newcomers(ConsensusWorker *consensus, struct plan_view *view)
 		server->features = guests[i].features;
 		/* Z6: with an archive, commands carry a tag at which an older version would stop applying. */
 		server->able = (guests[i].features & FEATURE_MEMBERS) != 0 &&
+					   knows_declarations(view, guests[i].features) &&
 					   ((guests[i].features & FEATURE_BACKUP) != 0 ||
 						pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) == 0);
 		strlcpy(server->address, guests[i].address, sizeof(server->address));
@@ -161,7 +191,8 @@ static uint64 measure_progress(ConsensusWorker *consensus, const struct plan_vie
 	{
 		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 
-		if (!consensus->config.members[i].learner || consensus->config.members[i].leaving)
+		if (!consensus->config.members[i].learner || consensus->config.members[i].leaving ||
+			members_options(consensus, peer->node_id)->replica)
 			continue;
 		sum += peer->applied;
 		*copying |= peer->answers && peer->applied < consensus->config.start;
@@ -202,6 +233,10 @@ static void look(ConsensusWorker *consensus)
 	add_newcomers(consensus, view);
 	view->replace = find_lost(consensus, view);
 	view->patient = is_patient(consensus, view);
+	view->outdated = consensus->config.epoch > 1 && own->declared_epoch < consensus->config.epoch;
+	preference_observe(&own->preference, view, consensus->status.ballot, consensus->now_ms);
+	view->preferred = preference_choose(&own->preference, view, (uint32) paxoskv_election_timeout,
+										consensus->now_ms, &own->handover_due_ms);
 }
 
 /* ---------------------------------------------------------------- the next step */
@@ -246,25 +281,26 @@ static void take_step(ConsensusWorker *consensus)
 	}
 }
 
-/* The voter that lacks least of the log, among those that have applied at least through min_applied. */
+/* The voter of highest preference, and then with the longest log, among those that have applied at least through min_applied. */
 static uint32 find_successor(ConsensusWorker *consensus, uint64 min_applied)
 {
 	const struct plan_view *view = &consensus->members->view;
-	uint64 best = 0;
-	uint32 successor = 0;
+	const struct paxos_peer_status *best = NULL;
 
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 	{
 		const struct plan_server *server = &view->servers[i];
+		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 
 		if (consensus->config.members[i].learner || server->node_id == (uint32) paxoskv_node_id ||
-			!server->live || !server->caught_up || !server->able || consensus->status.peers[i].match < best ||
-			consensus->status.peers[i].applied < min_applied)
+			!server->live || !server->caught_up || !server->able || peer->applied < min_applied)
 			continue;
-		best = consensus->status.peers[i].match;
-		successor = server->node_id;
+		if (best == NULL || preference_outranks(view->declared, peer->node_id, best->node_id) ||
+			(!preference_outranks(view->declared, best->node_id, peer->node_id) &&
+			 peer->match >= best->match))
+			best = peer;
 	}
-	return successor;
+	return best != NULL ? best->node_id : 0;
 }
 
 /* X7: nobody has asked for a change: one of an older version that is down must be able to come back as it is. */
@@ -338,8 +374,13 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 			break;
 		case WAIT_MAJORITY:
 			list_absent(view, wait->node_id, absent, sizeof(absent));
-			snprintf(wait->text, sizeof(wait->text), "a majority without it%s%s",
+			snprintf(wait->text, sizeof(wait->text), "%s without it%s%s",
+					 view->config->write_quorum != 0 ? "an election quorum" : "a majority",
 					 absent[0] != '\0' ? ": " : "", absent);
+			break;
+		case WAIT_ZONES:
+			strlcpy(wait->text, "other changes, without which the cluster would depend on one zone",
+					sizeof(wait->text));
 			break;
 		case WAIT_UPGRADE:
 			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u",
@@ -432,6 +473,7 @@ static void publish(ConsensusWorker *consensus)
 	memcpy(view->servers, own->view.servers, sizeof(view->servers));
 	view->settled = consensus->status.settled && !consensus->status.changing;
 	view->looked = own->seen_asked;
+	view->overrides_preferences = preference_is_overridden(&own->preference, &own->declared);
 	view->declared = own->declared;
 	view->declared_slot = own->declared_slot;
 	view->n_waits = own->n_waits;
@@ -451,15 +493,18 @@ static void take_declared(ConsensusWorker *consensus, uint64 changes)
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	own->declared = board->declared;
 	own->declared_slot = board->declared_slot;
+	own->declared_epoch = board->declared.is_complete ? board->table_config.epoch : 0;
 	LWLockRelease(paxos_shared->status_lock);
 	own->seen_changes = changes;
+	consensus->status_due = true;
 }
 
 /* Whether something is on its way that others wait for. */
 static bool is_moving(ConsensusWorker *consensus)
 {
 	const struct Membership *own = consensus->members;
-	bool moving = own->n_waits > 0 || !consensus->status.settled || consensus->status.changing;
+	bool moving = own->n_waits > 0 || !consensus->status.settled || consensus->status.changing ||
+				  own->handover_due_ms != UINT64_MAX;
 
 	for (uint32 i = 0; i < own->view.n_servers; i++)
 		moving |= own->view.servers[i].live && !own->view.servers[i].caught_up;

@@ -96,7 +96,7 @@ bool restore_is_pending(ConsensusWorker *consensus)
 	if (watch->finished_base != base && config_restorer(&consensus->config) != 0)
 	{
 		census = take_census(consensus);
-		if (census.voters_with >= quorum_phase2_size(census.voters))
+		if (census.voters_with >= quorum_majority(census.voters))
 			watch->finished_base = base;
 		else
 			is_pending = census.voters_without > 0 || consensus->admission == ADMIT_RESTORING;

@@ -225,11 +225,13 @@ static void fill_self(ConsensusWorker *consensus, MemberStatus *node)
 	node->last_heard_at = GetCurrentTimestamp();
 }
 
-static const char *state_name(const struct paxos_member *member)
+static const char *state_name(const struct paxos_member *member, const MemberStatus *node)
 {
 	if (member->leaving)
 		return "leaving";
-	return member->learner ? "copying" : "voter";
+	if (!member->learner)
+		return "voter";
+	return node->options.replica && (!node->applied_known || node->applied_slot > 0) ? "replica" : "copying";
 }
 
 static void fill_member(ConsensusWorker *consensus, MemberStatus *node, uint32 place)
@@ -238,7 +240,7 @@ static void fill_member(ConsensusWorker *consensus, MemberStatus *node, uint32 p
 
 	node->node_id = member->node_id;
 	strlcpy(node->address, member->address, sizeof(node->address));
-	strlcpy(node->state, state_name(member), sizeof(node->state));
+	node->options = *members_options(consensus, member->node_id);
 	node->voter = !member->learner;
 	node->leader = node->node_id == consensus->status.leader_id;
 	node->bytes_behind = -1;
@@ -252,6 +254,7 @@ static void fill_member(ConsensusWorker *consensus, MemberStatus *node, uint32 p
 		if (!node->self)
 			fill_peer(consensus, node, &consensus->status.peers[k]);
 	}
+	strlcpy(node->state, state_name(member, node), sizeof(node->state));
 	fill_security(consensus, node);
 	state_describe_trouble(node->node_id, node->trouble, sizeof(node->trouble));
 }

@@ -89,7 +89,7 @@ static uint64 applied_by_majority(ConsensusWorker *consensus)
 		else
 			applied[n++] = state_diverged(peer->node_id) ? 0 : peer->applied;
 	}
-	return n > 0 ? quorum_chosen(applied, n) : 0;
+	return n > 0 ? quorum_applied(applied, quorums_of(&consensus->config)) : 0;
 }
 
 /* What the log may let go of, whatever is to be retained. */
@@ -154,8 +154,7 @@ static uint64 first_for_copies(ConsensusWorker *consensus, uint64 keep)
 	bool copying = false;
 
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
-		copying |= consensus->config.members[i].learner && !consensus->config.members[i].leaving &&
-				   consensus->status.peers[i].answers;
+		copying |= members_is_copying(consensus, i, consensus->trim->copied_from != 0);
 	if (!copying)
 		consensus->trim->copied_from = 0;
 	else if (consensus->trim->copied_from == 0)

@@ -31,19 +31,13 @@ static bool is_up_to_date(const struct paxos *p, uint32_t i)
 /* Whether the next entry for it is chosen, no client waits for it, and others that are a quorum with this node have it. */
 static bool is_catching_up(const struct paxos *p, const struct follower *f)
 {
-	uint32_t n_voters = 0;
 	uint32_t n_up_to_date = 0;
 
 	if (f->next > p->leader_chosen || f->next <= f->awaited)
 		return false;
 	for (uint32_t i = 0; i < p->n_peers; i++)
-	{
-		if (p->peers[i].member.learner)
-			continue;
-		n_voters++;
-		n_up_to_date += is_up_to_date(p, i);
-	}
-	return n_up_to_date >= quorum_phase2_size(n_voters);
+		n_up_to_date += !p->peers[i].member.learner && is_up_to_date(p, i);
+	return n_up_to_date >= p->quorums.write;
 }
 
 /* Whether it is as much as a disk takes at a moment, and enough to come nearer to the log's end. */

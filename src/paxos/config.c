@@ -7,10 +7,12 @@
 
 #include "base/bytes.h"
 #include "base/state_hash.h"
+#include "paxos/quorum.h"
 
 #define CONFIG_VERSION 1
 #define CONFIG_VERSION_BASE 2   /* ends with a base */
 #define CONFIG_VERSION_CHANGE 3 /* ends with what made it */
+#define CONFIG_VERSION_QUORUM 4 /* ends with a write quorum after that */
 #define MEMBER_LEARNER 1
 #define MEMBER_LEAVING 2
 #define SAME_MEMBERS 1
@@ -58,6 +60,9 @@ bool config_valid(const struct paxos_config *config)
 		last = member->node_id;
 		n_voters += !member->learner;
 	}
+	if (config->write_quorum != 0 &&
+		(config->epoch == 1 || config->write_quorum < 2 || config->write_quorum >= quorum_majority(n_voters)))
+		return false;
 	return n_voters > 0;
 }
 
@@ -97,7 +102,7 @@ bool config_same_members(const struct paxos_config *a, const struct paxos_config
 	for (uint32_t i = 0; i < a->n_members && a->n_members == b->n_members; i++)
 		if (!member_stays(&a->members[i], &b->members[i]))
 			return false;
-	return a->n_members == b->n_members;
+	return a->n_members == b->n_members && a->write_quorum == b->write_quorum;
 }
 
 struct paxos_id config_hash(const struct paxos_config *config)
@@ -119,6 +124,13 @@ static size_t member_bytes(const struct paxos_member *member)
 	return CONFIG_MEMBER_BYTES + strlen(member->address);
 }
 
+static uint8_t version_of(const struct paxos_config *config)
+{
+	if (config->epoch > 1)
+		return config->write_quorum != 0 ? CONFIG_VERSION_QUORUM : CONFIG_VERSION_CHANGE;
+	return config->base.slot > 0 ? CONFIG_VERSION_BASE : CONFIG_VERSION;
+}
+
 uint32_t config_encode(const struct paxos_config *config, uint8_t *bytes, uint32_t capacity)
 {
 	size_t length = CONFIG_FIXED_BYTES;
@@ -128,14 +140,12 @@ uint32_t config_encode(const struct paxos_config *config, uint8_t *bytes, uint32
 	for (uint32_t i = 0; i < config->n_members; i++)
 		length += member_bytes(&config->members[i]);
 	if (config->epoch > 1)
-		length += CONFIG_CHANGE_BYTES + reason_length;
+		length += CONFIG_CHANGE_BYTES + reason_length + (config->write_quorum != 0);
 	else if (config->base.slot > 0)
 		length += CONFIG_BASE_BYTES;
 	if (length > capacity)
 		return 0;
-	at[0] = config->base.slot > 0 ? CONFIG_VERSION_BASE : CONFIG_VERSION;
-	if (config->epoch > 1)
-		at[0] = CONFIG_VERSION_CHANGE;
+	at[0] = version_of(config);
 	put_u64(at + 1, config->epoch);
 	memcpy(at + 9, config->cluster_id.bytes, 16);
 	put_u32(at + 25, config->request_ids_kept);
@@ -168,6 +178,8 @@ uint32_t config_encode(const struct paxos_config *config, uint8_t *bytes, uint32
 							(config->first_members ? FIRST_MEMBERS : 0));
 		at[13] = (uint8_t) reason_length;
 		memcpy(at + 14, config->reason, reason_length);
+		if (config->write_quorum != 0)
+			at[14 + reason_length] = (uint8_t) config->write_quorum;
 	}
 	return (uint32_t) length;
 }
@@ -229,6 +241,7 @@ struct paxos_config config_as_first(const struct paxos_config *config)
 	first.epoch = 1;
 	first.start = 0;
 	first.first_leader = 0;
+	first.write_quorum = 0;
 	first.same_members = first.first_members = false;
 	memset(first.reason, 0, sizeof(first.reason));
 	for (uint32_t i = 0; i < first.n_members; i++)
@@ -242,10 +255,10 @@ bool config_decode(struct paxos_config *config, const uint8_t *bytes, uint32_t l
 	uint8_t flags;
 
 	memset(config, 0, sizeof(*config));
-	if (length < CONFIG_FIXED_BYTES || bytes[0] < CONFIG_VERSION || bytes[0] > CONFIG_VERSION_CHANGE ||
+	if (length < CONFIG_FIXED_BYTES || bytes[0] < CONFIG_VERSION || bytes[0] > CONFIG_VERSION_QUORUM ||
 		bytes[29] > PAXOS_MAX_MEMBERS)
 		return false;
-	flags = bytes[0] == CONFIG_VERSION_CHANGE ? MEMBER_LEARNER | MEMBER_LEAVING : MEMBER_LEARNER;
+	flags = bytes[0] >= CONFIG_VERSION_CHANGE ? MEMBER_LEARNER | MEMBER_LEAVING : MEMBER_LEARNER;
 	config->epoch = get_u64(bytes + 1);
 	memcpy(config->cluster_id.bytes, bytes + 9, 16);
 	config->request_ids_kept = get_u32(bytes + 25);
@@ -265,7 +278,7 @@ bool config_decode(struct paxos_config *config, const uint8_t *bytes, uint32_t l
 		get_base(config, bytes + done);
 		done += CONFIG_BASE_BYTES;
 	}
-	if (bytes[0] == CONFIG_VERSION_CHANGE)
+	if (bytes[0] >= CONFIG_VERSION_CHANGE)
 	{
 		uint32_t taken = get_change(config, bytes + done, length - done);
 
@@ -273,6 +286,7 @@ bool config_decode(struct paxos_config *config, const uint8_t *bytes, uint32_t l
 			return false;
 		done += taken;
 	}
-	return done == length && (config->epoch > 1) == (bytes[0] == CONFIG_VERSION_CHANGE) &&
-		   config_valid(config);
+	if (bytes[0] == CONFIG_VERSION_QUORUM && done < length)
+		config->write_quorum = bytes[done++];
+	return done == length && bytes[0] == version_of(config) && config_valid(config);
 }

@@ -155,10 +155,10 @@ static void fill_votes(const struct paxos *p, struct quorum_vote *votes)
 	}
 }
 
-/* E2's exception: every voter answers and fewer than a quorum are undamaged. */
+/* E2's exception: every voter answers and fewer than an election quorum are undamaged. */
 static bool damage_excused(const struct paxos *p, const struct tally *t)
 {
-	return t->n_answers == p->n_voters && t->n_undamaged < quorum_phase1_size(p->n_voters);
+	return t->n_answers == p->quorums.voters && t->n_undamaged < p->quorums.election;
 }
 
 static void tally_round(const struct paxos *p, struct tally *t)
@@ -233,7 +233,7 @@ static bool hears_leader(const struct paxos *p)
 static bool is_content(const struct paxos *p, const struct tally *t)
 {
 	if (is_proposing(p))
-		return self_accepting(p) && p->quorum_connected && t->n_agreeing >= quorum_phase2_size(p->n_voters);
+		return self_accepting(p) && p->quorum_connected && t->n_agreeing >= p->quorums.write;
 	return hears_leader(p);
 }
 
@@ -246,7 +246,8 @@ static void end_round(struct paxos *p)
 	tally_round(p, &t);
 	behind_tick(p, answered(p, p->behind_source) || answers_later(p, p->behind_source));
 	p->round_seen = true;
-	p->quorum_connected = t.n_accepting >= quorum_phase2_size(p->n_voters);
+	p->quorum_connected = t.n_accepting >= p->quorums.write;
+	p->can_elect = t.n_accepting >= p->quorums.election;
 	if (p->quorum_connected)
 		p->connected_ms = p->now_ms;
 	if (p->grace_rounds > 0)
@@ -256,7 +257,7 @@ static void end_round(struct paxos *p)
 	p->content = grace || is_content(p, &t);
 	if (is_proposing(p) && (stalled(p) || p->now_ms - p->connected_ms >= p->options.election_timeout_ms))
 		step_down(p);
-	if (!p->content && p->quorum_connected && t.all_discontent && may_lead(p, &t))
+	if (!p->content && p->can_elect && t.all_discontent && may_lead(p, &t))
 		take_over(p);
 }
 

@@ -23,6 +23,7 @@
  *   version 3, of every epoch but the first: flag 2 is one that leaves (C10); at the end 8 base slot   16 base hash
  *     8 start   4 first leader   1  flags (1: the members are the same as before, 2: and as in epoch 1)
  *     1 length of the reason, and its bytes
+ *   version 4, only while a write quorum is set (G12): as version 3, followed by 1 write quorum
  *
  * Bytes of the blob:
  *   1  version (1)     2  length of the configuration, 0: nothing acknowledged     the configuration
@@ -164,7 +165,7 @@ struct formation
 #define CONFIG_CHANGE_BYTES (CONFIG_BASE_BYTES + 8 + 4 + 1 + 1)
 #define CONFIG_BYTES_MAX                                                                                     \
 	(CONFIG_FIXED_BYTES + PAXOS_MAX_MEMBERS * (CONFIG_MEMBER_BYTES + PAXOS_ADDRESS_MAX) +                    \
-	 CONFIG_CHANGE_BYTES + PAXOS_REASON_MAX)
+	 CONFIG_CHANGE_BYTES + PAXOS_REASON_MAX + 1)
 
 /* The blob's bytes at most; PLOG_CONFIG_MAX bounds them. */
 #define FORMATION_BLOB_MAX 3584

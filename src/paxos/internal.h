@@ -457,7 +457,7 @@ struct paxos
 	struct paxos_host host;
 	uint32_t self; /* index in peers */
 	uint32_t n_peers;
-	uint32_t n_voters;
+	struct quorums quorums;
 	uint64_t now_ms;
 	uint64_t woke_ms; /* when it last went on after it had stood still for two rounds */
 	uint64_t random;
@@ -514,8 +514,9 @@ struct paxos
 	bool content;
 	uint32_t grace_rounds; /* E4 */
 	bool host_accepting;
-	bool quorum_connected;
-	uint32_t hurried_rounds;          /* E7: how many more the leader's reset connection shortens */
+	bool quorum_connected;   /* the accepting voters that answered the last round are a write quorum */
+	bool can_elect;          /* they are also an election quorum */
+	uint32_t hurried_rounds; /* E7: how many more the leader's reset connection shortens */
 	struct paxos_ballot reset_ballot; /* ... the ballot of that leader, and when it was reset */
 	uint64_t reset_ms;
 

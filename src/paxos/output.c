@@ -211,12 +211,18 @@ static void fill_peer_status(const struct paxos *p, uint32_t i, struct paxos_pee
 								   .behind = p->role == PAXOS_LEADER && lacks_trimmed(p, &peer->follower)};
 }
 
+/* G13: a write quorum is of no use to a node that has no working leader and cannot elect one. */
+static bool can_serve(const struct paxos *p)
+{
+	return p->quorum_connected && (p->can_elect || p->content || is_proposing(p));
+}
+
 void paxos_status(const struct paxos *p, struct paxos_status *status)
 {
 	*status =
 		(struct paxos_status){.role = p->role,
 							  .leader_id = p->proposer.usable ? p->proposer.ballot.node_id : 0,
-							  .quorum = p->quorum_connected,
+							  .quorum = can_serve(p),
 							  .forming_view = !p->round_seen,
 							  .ballot = is_proposing(p) ? p->own : p->followed,
 							  .promise = p->durable.promise,

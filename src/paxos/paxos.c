@@ -55,16 +55,15 @@ void set_peers(struct paxos *p)
 {
 	p->self = PAXOS_MAX_MEMBERS;
 	p->n_peers = p->config.n_members;
-	p->n_voters = 0;
+	p->quorums = quorums_of(&p->config);
 	for (uint32_t i = 0; i < p->n_peers; i++)
 	{
 		p->peers[i].member = p->config.members[i];
-		p->n_voters += !p->config.members[i].learner;
 		if (p->config.members[i].node_id == p->options.node_id)
 			p->self = i;
 	}
 	PAXOS_ASSERT(p, p->self < PAXOS_MAX_MEMBERS);
-	PAXOS_ASSERT(p, p->n_voters >= 1);
+	PAXOS_ASSERT(p, p->quorums.voters >= 1);
 }
 
 static void create_proposer(struct paxos *p, uint8_t *memory)
@@ -234,7 +233,7 @@ void paxos_durable(struct paxos *p, uint64_t id)
 	}
 	history_durable(p);
 	repair_durable(p);
-	if (p->n_voters == 1)
+	if (p->quorums.voters == 1)
 		p->progress_ms = p->now_ms;
 	phase1_durable(p);
 	staging_durable(p);

@@ -95,6 +95,7 @@ struct paxos_entry
 #define FEATURE_LATE_BASE 64u  /* it accepts a base whose slot lies beyond the revisions of its rows (F5) */
 #define FEATURE_DISMISSAL 128u /* it releases itself when sent a later configuration without it (C10) */
 #define FEATURE_BACKUP 256u    /* it supports restores (C16), archives, and the role in an entry's header */
+#define FEATURE_SITES 4096u    /* it knows node options and write quorums (G8 to G13) */
 /* It runs definitions as that major version of PostgreSQL does, 16 to 63; any before 16 counts as 15. */
 #define FEATURE_MAJOR(major) (1ull << ((major) < 16 ? 15 : (major)))
 
@@ -126,6 +127,7 @@ struct paxos_config
 	uint64_t epoch;
 	struct paxos_id cluster_id;
 	uint32_t request_ids_kept; /* O2: part of the replicated configuration */
+	uint32_t write_quorum;     /* G12: at least 2 and less than a majority, or 0 for a majority */
 	uint32_t n_members;
 	struct paxos_member members[PAXOS_MAX_MEMBERS]; /* by rising node id */
 	struct paxos_base base;                         /* what epoch 1, or the last jump, began behind */
@@ -663,7 +665,7 @@ struct paxos_status
 {
 	enum paxos_role role;
 	uint32_t leader_id;         /* 0: none known, or not ready */
-	bool quorum;                /* a majority answered the last heartbeat round */
+	bool quorum;                /* enough voters answered the last round to keep or to elect a leader */
 	bool forming_view;          /* no heartbeat round has ended yet */
 	struct paxos_ballot ballot; /* followed, or own */
 	struct paxos_ballot promise;

@@ -183,7 +183,7 @@ static void try_adoption(struct paxos *p)
 										  .named_ballot = info->damage.named_ballot,
 										  .named_slot = info->damage.named_slot};
 	}
-	verdict = quorum_phase1(votes, n, preferred, &source);
+	verdict = quorum_phase1(votes, p->quorums, preferred, &source);
 	if (verdict == QUORUM_ADOPT_OF_ALL && chosen_is_lost(p, index[source]))
 		verdict = QUORUM_UNRECOVERABLE;
 	if (verdict == QUORUM_UNRECOVERABLE && repair_under_way(p))

@@ -250,7 +250,7 @@ static void count_chosen(struct paxos *p)
 		if (holders->n > 0)
 			match[n - 1] = count_acceptance(p, match[n - 1], holders);
 	}
-	slot = quorum_chosen(match, n);
+	slot = quorum_chosen(match, p->quorums);
 	if (!ballot_equal(p->leader_chosen_ballot, p->own))
 	{
 		p->leader_chosen_ballot = p->own;

@@ -3,14 +3,33 @@
  */
 #include "paxos/quorum.h"
 
-uint32_t quorum_phase1_size(uint32_t n_voters)
+uint32_t quorum_majority(uint32_t n_voters)
 {
 	return n_voters / 2 + 1;
 }
 
-uint32_t quorum_phase2_size(uint32_t n_voters)
+struct quorums quorum_sizes(uint32_t n_voters, uint32_t write_quorum)
 {
-	return n_voters / 2 + 1;
+	uint32_t majority = quorum_majority(n_voters);
+
+	if (write_quorum == 0 || write_quorum >= majority)
+		return (struct quorums){.voters = n_voters, .write = majority, .election = majority};
+	return (struct quorums){
+		.voters = n_voters, .write = write_quorum, .election = n_voters - write_quorum + 1};
+}
+
+struct quorums quorums_of(const struct paxos_config *config)
+{
+	uint32_t n_voters = 0;
+
+	for (uint32_t i = 0; i < config->n_members; i++)
+		n_voters += !config->members[i].learner;
+	return quorum_sizes(n_voters, config->write_quorum);
+}
+
+const char *quorum_in_words(const struct paxos_config *config)
+{
+	return config->write_quorum == 0 ? "a majority of the nodes" : "a working leader or an election quorum";
 }
 
 static inline void sort_descending(uint64_t *values, uint32_t n)
@@ -26,16 +45,27 @@ static inline void sort_descending(uint64_t *values, uint32_t n)
 	}
 }
 
-uint64_t quorum_chosen(uint64_t *match, uint32_t n_voters)
+uint64_t quorum_chosen(uint64_t *match, struct quorums quorums)
 {
-	sort_descending(match, n_voters);
-	return match[quorum_phase2_size(n_voters) - 1];
+	sort_descending(match, quorums.voters);
+	return match[quorums.write - 1];
 }
 
-uint64_t quorum_lease_end(uint64_t *until, uint32_t n_voters)
+uint64_t quorum_lease_end(uint64_t *until, struct quorums quorums)
 {
-	sort_descending(until, n_voters);
-	return until[n_voters - quorum_phase2_size(n_voters)];
+	sort_descending(until, quorums.voters);
+	return until[quorums.voters - quorums.write];
+}
+
+uint64_t quorum_applied(uint64_t *applied, struct quorums quorums)
+{
+	sort_descending(applied, quorums.voters);
+	return applied[quorum_majority(quorums.voters) - 1];
+}
+
+bool quorum_survives(struct quorums quorums, bool is_serving, uint32_t n_answers)
+{
+	return is_serving || n_answers >= quorums.election;
 }
 
 /* Logs in order, by accepted ballot, then length. */
@@ -82,9 +112,10 @@ static uint32_t best_log(const struct quorum_vote *votes, uint32_t n_voters, uin
 	return best;
 }
 
-enum quorum_verdict quorum_phase1(const struct quorum_vote *votes, uint32_t n_voters, uint32_t preferred,
+enum quorum_verdict quorum_phase1(const struct quorum_vote *votes, struct quorums quorums, uint32_t preferred,
 								  uint32_t *source)
 {
+	uint32_t n_voters = quorums.voters;
 	uint32_t n_answered = 0;
 	uint32_t n_counted = 0;
 	bool only_doubt = true;
@@ -101,7 +132,7 @@ enum quorum_verdict quorum_phase1(const struct quorum_vote *votes, uint32_t n_vo
 		if (v->damaged && !v->doubtful)
 			only_doubt = false;
 	}
-	if (n_counted >= quorum_phase1_size(n_voters))
+	if (n_counted >= quorums.election)
 	{
 		*source = best_log(votes, n_voters, preferred, true);
 		return QUORUM_ADOPT;

@@ -1,21 +1,41 @@
 /*
  * quorum.h - quorum arithmetic: pure, table-tested.
  *
- * C3: the two quorum sizes are two functions, so that they may become flexible.
+ * The write quorum can be smaller than a majority (G12), so every count has to say which quorum it means (G13).
  */
 #ifndef PAXOSKV_PAXOS_QUORUM_H
 #define PAXOSKV_PAXOS_QUORUM_H
 
 #include "paxos/paxos.h"
 
-uint32_t quorum_phase1_size(uint32_t n_voters);
-uint32_t quorum_phase2_size(uint32_t n_voters);
+/* Every write quorum intersects every election quorum.  Two write quorums need not intersect. */
+struct quorums
+{
+	uint32_t voters;
+	uint32_t write;    /* phase 2 */
+	uint32_t election; /* phase 1 */
+};
 
-/* A4: the highest slot that a phase-2 quorum holds, from each voter's match.  Sorts "match". */
-uint64_t quorum_chosen(uint64_t *match, uint32_t n_voters);
+uint32_t quorum_majority(uint32_t n_voters);
 
-/* Q1: until when the voters' grants intersect every phase-2 quorum, from the end of each grant.  Sorts "until". */
-uint64_t quorum_lease_end(uint64_t *until, uint32_t n_voters);
+/* Both quorums are a majority, unless write_quorum is smaller than that and not 0. */
+struct quorums quorum_sizes(uint32_t n_voters, uint32_t write_quorum);
+struct quorums quorums_of(const struct paxos_config *config);
+
+/* For messages: what a node must be able to reach in order to serve its clients. */
+const char *quorum_in_words(const struct paxos_config *config);
+
+/* These three take a value for each voter, and sort them. */
+
+/* A4: the highest slot that a write quorum holds. */
+uint64_t quorum_chosen(uint64_t *match, struct quorums quorums);
+/* Q1: until when the voters' grants intersect every write quorum, from the end of each grant. */
+uint64_t quorum_lease_end(uint64_t *until, struct quorums quorums);
+/* T2: the highest slot that a majority has applied, whatever the write quorum. */
+uint64_t quorum_applied(uint64_t *applied, struct quorums quorums);
+
+/* C15: whether the cluster can go on without being forced, given how many undamaged voters answer. */
+bool quorum_survives(struct quorums quorums, bool is_serving, uint32_t n_answers);
 
 /* One voter's answer to a Prepare. */
 struct quorum_vote
@@ -41,7 +61,7 @@ enum quorum_verdict
  * P1, D7, D8: whether the votes suffice, and whose log to adopt (*source; the lowest index of equals,
  * "preferred" before all).
  */
-enum quorum_verdict quorum_phase1(const struct quorum_vote *votes, uint32_t n_voters, uint32_t preferred,
+enum quorum_verdict quorum_phase1(const struct quorum_vote *votes, struct quorums quorums, uint32_t preferred,
 								  uint32_t *source);
 
 /* D7: whether a damaged voter counts together with the undamaged ones among votes. */

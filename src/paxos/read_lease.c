@@ -62,7 +62,7 @@ static void count_grants(struct paxos *p)
 	for (uint32_t i = 0; i < p->n_peers; i++)
 		if (!p->peers[i].member.learner)
 			until[n++] = p->peers[i].lease.held_until_ms;
-	p->holder.until_ms = quorum_lease_end(until, n);
+	p->holder.until_ms = quorum_lease_end(until, p->quorums);
 }
 
 static void take_grant(struct paxos *p, struct peer *grantor, uint64_t asked_ms, uint64_t length_ms)

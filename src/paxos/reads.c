@@ -34,7 +34,7 @@ static void count_round(struct paxos *p)
 			acked[n++] = i != p->self                       ? p->peers[i].round_acked
 						 : ballot_equal(p->promise, p->own) ? p->read_round_sent
 															: 0;
-	p->read_round_confirmed = max_u64(p->read_round_confirmed, quorum_chosen(acked, n));
+	p->read_round_confirmed = max_u64(p->read_round_confirmed, quorum_chosen(acked, p->quorums));
 }
 
 /* The leader's answer to its own request. */
@@ -97,7 +97,7 @@ void reads_pump(struct paxos *p)
 		p->read_round_ms = p->now_ms;
 		for (uint32_t i = 0; i < p->n_peers; i++)
 			p->peers[i].owe_round = i != p->self && !p->peers[i].member.learner;
-		if (p->n_voters == 1)
+		if (p->quorums.voters == 1)
 			reads_pump(p); /* at most once more: nothing waits for a later round then */
 	}
 }
@@ -167,8 +167,8 @@ static struct paxos_ballot reader_target(const struct paxos *p)
 /* R4: this node is what a round would ask, and the leader needs nobody else. */
 static bool confirms_alone(const struct paxos *p, struct paxos_ballot leader)
 {
-	return p->role != PAXOS_LEADER && !p->peers[p->self].member.learner &&
-		   quorum_phase2_size(p->n_voters) <= 2 && ballot_equal(p->promise, leader);
+	return p->role != PAXOS_LEADER && !p->peers[p->self].member.learner && p->quorums.write <= 2 &&
+		   ballot_equal(p->promise, leader);
 }
 
 /* Asks for every read that waits, when none is under way. */

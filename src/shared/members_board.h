@@ -38,7 +38,8 @@ typedef struct MembersView
 	struct plan_server servers[PAXOS_MAX_MEMBERS]; /* by place in it: what is heard of each */
 	bool settled;  /* C10: a quorum has entered it; and no end of it is under way */
 	bool released; /* C10: nobody needs this node any more, and "config" is the last that it hears of */
-	uint64 looked; /* "asked" when it looked at them last */
+	bool overrides_preferences; /* G9: an administrator has named the leader */
+	uint64 looked;              /* "asked" when it looked at them last */
 	struct declared_set declared;
 	uint64 declared_slot; /* all of it is as of the declarations through this slot */
 	int n_waits;

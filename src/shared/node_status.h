@@ -8,7 +8,7 @@
 
 #include "datatype/timestamp.h"
 
-#include "paxos/paxos.h"
+#include "command/members.h"
 
 /* One member, as this node sees it. */
 typedef struct MemberStatus
@@ -26,8 +26,9 @@ typedef struct MemberStatus
 	TimestampTz last_heard_at; /* 0: never */
 	char trouble[256];         /* formation: what is wrong with it, "" if nothing */
 	uint64 epoch;              /* 0: not known */
-	char state[16];            /* voter, copying, leaving; "" while there is no cluster */
-	bool encryption_known;     /* there is a connection with it */
+	char state[16];            /* voter, replica, copying, leaving; "" while there is no cluster */
+	struct node_options options;
+	bool encryption_known; /* there is a connection with it */
 	bool encrypted;
 	char protocol[16];               /* "TLSv1.3"; "": clear text */
 	TimestampTz certificate_ends_at; /* 0: it has shown none */

@@ -7,15 +7,10 @@
 
 void coalesce_reset(struct coalescer *t, const struct paxos_config *config)
 {
-	uint32_t n_voters = 0;
-
 	*t = (struct coalescer){.epoch = config->epoch, .n_peers = config->n_members};
 	for (uint32_t i = 0; i < config->n_members; i++)
-	{
 		t->peers[i].node_id = config->members[i].node_id;
-		n_voters += !config->members[i].learner;
-	}
-	t->answers_needed = quorum_phase2_size(n_voters) - 1;
+	t->answers_needed = quorums_of(config).write - 1;
 }
 
 static struct coalesce_peer *find_peer(struct coalescer *t, uint64_t epoch, uint32_t node_id)

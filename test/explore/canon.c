@@ -59,7 +59,7 @@ void forget_election(struct paxos *p)
 	p->content = false;
 	p->grace_rounds = 0;
 	p->round_seen = true; /* status */
-	p->quorum_connected = false;
+	p->quorum_connected = p->can_elect = false;
 	p->reset_ballot = no_ballot; /* connections are never reset by a process' death here */
 	for (uint32_t i = 0; i < p->n_peers; i++)
 	{

@@ -114,8 +114,7 @@ void adopted_check(struct world *w, const struct node *n, const struct image *ow
 				   const struct pending *install)
 {
 	struct ballot_record *record = oracle_ballot(w, install->ballot);
-	uint32_t voters = epochs_voters(w, epoch_of_ballot(install->ballot));
-	uint32_t quorum = (uint32_t) __builtin_popcount(voters) / 2 + 1;
+	uint32_t quorum = config_election_quorum(epochs_config(w, epoch_of_ballot(install->ballot)));
 	struct report self = {.node_id = n->node_id,
 						  .damaged = own->damaged,
 						  .doubtful = own->doubtful,
@@ -154,7 +153,7 @@ void adopted_check_copies(struct world *w, const struct node *n, uint64_t from)
 		for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 			without += world_is_voter(w, i) && !world_lost(w, i) && !oracle_damaged(w, i) &&
 					   !oracle_holds(w, i, slot);
-		if (without >= world_quorum(w))
+		if (without >= world_election_quorum(w))
 			world_fail(w, "S9", "n%u lacks chosen slot %u, and so does a whole quorum of intact logs", n->id,
 					   (unsigned) slot);
 	}

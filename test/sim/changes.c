@@ -89,8 +89,10 @@ static void change_member(struct world *w, const struct node *leader, const stru
 		member->learner = !rng_chance(r, changes_is_caught_up(leader, status, node) ? 700
 										 : has_joined(status, node)                 ? 20
 																					: 0);
-	else if (rng_chance(r, 150))
+	else if (rng_chance(r, (w->config.themes & THEME_SITES) != 0 ? 50 : 150))
 		leave(member);
+	else if ((w->config.themes & THEME_SITES) != 0 && rng_chance(r, 60))
+		member->learner = true;
 }
 
 /* Mostly the present leader stays; else one that is close; now and then one that may be dead or slow, or nobody. */
@@ -128,11 +130,21 @@ static struct paxos_config next_of(const struct node *leader)
 								 .start = status.end + 1};
 }
 
+/* G12: mostly smaller than a majority, if the voters allow for that. */
+static uint32_t draw_write_quorum(struct world *w, const struct paxos_config *next)
+{
+	uint32_t largest = (uint32_t) __builtin_popcount(config_voters(next)) / 2;
+
+	if ((w->config.themes & THEME_SITES) == 0 || largest < 2 || rng_chance(&w->change_rng, 150))
+		return 0;
+	return (uint32_t) rng_between(&w->change_rng, 2, largest);
+}
+
 static void draw_next(struct world *w, const struct node *leader, const struct paxos_status *status,
 					  struct paxos_config *next)
 {
 	struct paxos_member members[SIM_NODES + 1] = {0};
-	bool leads_only = rng_chance(&w->change_rng, 200);
+	bool leads_only = w->config.fixed_members || rng_chance(&w->change_rng, 200);
 
 	for (uint32_t i = 0; i < leader->config.n_members; i++)
 		members[leader->config.members[i].node_id] = leader->config.members[i];
@@ -145,6 +157,7 @@ static void draw_next(struct world *w, const struct node *leader, const struct p
 			next->members[next->n_members++] = members[i];
 	}
 	next->first_leader = draw_first_leader(w, leader, status, next);
+	next->write_quorum = draw_write_quorum(w, next);
 }
 
 /* G5; mostly, for an administrator may insist. */
@@ -162,13 +175,15 @@ static bool is_sound(struct world *w, const struct node *leader, const struct pa
 		}
 	if (voters == 0 || !epochs_may_begin(w, next))
 		return false;
-	return caught_up > voters / 2 || rng_chance(&w->change_rng, 50);
+	return caught_up >= config_election_quorum(next) || rng_chance(&w->change_rng, 50);
 }
 
 void changes_begin(struct world *w, struct node *n, const struct paxos_config *next)
 {
 	TRACE(&w->trace, "n%u proposes epoch %u in slot %u: voters %x of %u members, n%u leads", n->id,
 		  next->epoch, next->start, config_voters(next), next->n_members, next->first_leader);
+	if (next->write_quorum != 0)
+		TRACE(&w->trace, "n%u proposes a write quorum of %u", n->id, next->write_quorum);
 	epochs_proposed(w, next);
 	paxos_change(n->core, next);
 	node_pump(w, n);
@@ -198,12 +213,27 @@ bool changes_propose(struct world *w, uint32_t leader, uint32_t voters, uint32_t
 	return true;
 }
 
+void changes_set_write_quorum(struct world *w, uint32_t leader, uint32_t size)
+{
+	struct node *n = &w->nodes[leader];
+	struct paxos_config next = next_of(n);
+
+	next.n_members = n->config.n_members;
+	memcpy(next.members, n->config.members, sizeof(next.members));
+	next.first_leader = leader;
+	next.write_quorum = size;
+	changes_begin(w, n, &next);
+}
+
 static void look(struct world *w, struct node *n)
 {
 	struct paxos_status status;
 	struct paxos_config next;
 
 	if (!paxos_can_change(n->core) || restore_refuses_work(n) || !rng_chance(&w->change_rng, 600))
+		return;
+	/* The point of such a seed is a long time with a small write quorum. */
+	if (w->config.fixed_members && n->config.write_quorum != 0 && !rng_chance(&w->change_rng, 30))
 		return;
 	paxos_status(n->core, &status);
 	draw_next(w, n, &status, &next);

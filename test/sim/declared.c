@@ -20,12 +20,17 @@ static bool is_wanted(const struct world *w, uint32_t node)
 	return declared_wanted(&w->declarations.last, epochs_latest(w), node);
 }
 
-static uint32_t wanted_nodes(const struct world *w)
+static bool is_wanted_voter(const struct world *w, uint32_t node)
+{
+	return declared_voter(&w->declarations.last, epochs_latest(w), node);
+}
+
+static uint32_t wanted_voters(const struct world *w)
 {
 	uint32_t nodes = 0;
 
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
-		nodes |= (uint32_t) is_wanted(w, i) << i;
+		nodes |= (uint32_t) is_wanted_voter(w, i) << i;
 	return nodes;
 }
 
@@ -57,12 +62,54 @@ static void declare_leader(struct world *w, uint32_t node)
 	char value[MEMBERS_VALUE_MAX];
 
 	TRACE(&w->trace, "---- n%u is declared to lead", node);
-	declare_row(w, "leader", value, declared_leader(&config->cluster_id, node, config->epoch, value));
+	declare_row(w, "leader", value, declared_leader(&config->cluster_id, node, config->epoch, false, value));
+}
+
+/* Defaults are deleted rows, so the set is built anew from the rows of all options, as apply does. */
+static void declare_options(struct world *w, struct node_options changed)
+{
+	struct declarations *d = &w->declarations;
+	struct declared_set before = d->last;
+	char key[MEMBERS_KEY_MAX];
+	char value[MEMBERS_VALUE_MAX];
+
+	TRACE(&w->trace, "---- n%u is declared: replica %u, preference %u less 2", changed.node_id,
+		  changed.replica, changed.preference + 2);
+	d->last.n_options = 0;
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		for (enum node_option option = 0; option < NODE_OPTIONS; option++)
+		{
+			const struct node_options *options =
+				i == changed.node_id ? &changed : declared_options(&before, i);
+
+			declared_option_key(i, option, key);
+			declare_row(w, key, value,
+						declared_option(&epochs_latest(w)->cluster_id, options, option, value));
+		}
+	d->before = before;
+}
+
+static void declare_write_quorum(struct world *w, uint32_t size)
+{
+	char value[MEMBERS_VALUE_MAX];
+
+	TRACE(&w->trace, "---- a write quorum of %u is declared", size);
+	declare_row(w, "write_quorum", value, declared_setting(&epochs_latest(w)->cluster_id, size, value));
+}
+
+static void alter_node(struct world *w, uint32_t node)
+{
+	struct rng *r = &w->change_rng;
+	struct node_options options = {.node_id = node, .preference = (int32_t) rng_below(r, 4) - 1};
+
+	options.replica = rng_chance(r, 250) && wanted_voters(w) != 1u << node;
+	options.zone[0] = "abc"[rng_below(r, 3)];
+	declare_options(w, options);
 }
 
 static void remove_node(struct world *w, uint32_t node)
 {
-	if (is_wanted(w, node) && wanted_nodes(w) != 1u << node)
+	if (is_wanted(w, node) && wanted_voters(w) != 1u << node)
 		declare(w, (struct declared_node){.node_id = node});
 }
 
@@ -93,11 +140,28 @@ static void empty_former_member(struct world *w, struct node *n)
 	changes_retire(w, n);
 }
 
+/* Returns false if the members are to change instead. */
+static bool change_sites(struct world *w, uint32_t node)
+{
+	static const uint32_t sizes[] = {0, 2, 2, 2, 2, 3};
+	struct rng *r = &w->change_rng;
+
+	if ((w->config.themes & THEME_SITES) == 0 || rng_chance(r, 250))
+		return false;
+	if (rng_chance(r, w->declarations.last.write_quorum == 0 ? 700 : 100))
+		declare_write_quorum(w, sizes[rng_below(r, sizeof(sizes) / sizeof(sizes[0]))]);
+	else
+		alter_node(w, node);
+	return true;
+}
+
 static void change_mind(struct world *w)
 {
 	struct rng *r = &w->change_rng;
 	uint32_t node = (uint32_t) rng_between(r, 1, w->config.n_nodes);
 
+	if (change_sites(w, node))
+		return;
 	if (!is_wanted(w, node))
 		declare(w, (struct declared_node){.node_id = node, .wanted = true});
 	else if (rng_chance(r, 300))
@@ -161,16 +225,34 @@ static void look(struct world *w, const struct node *leader, struct plan_view *v
 									 .able = true};
 }
 
+/* G8.  The waits are a tenth of the real ones, so that handovers happen within a seed. */
+static void observe_preferences(struct world *w, const struct node *n, struct plan_view *view)
+{
+	struct declarations *d = &w->declarations;
+	struct preference *preference = &d->preferences[n->id];
+	struct paxos_status status;
+	uint64_t due_ms;
+
+	if (d->preference_runs[n->id] != n->life)
+		*preference = (struct preference){0};
+	d->preference_runs[n->id] = n->life;
+	paxos_status(n->core, &status);
+	view->leader_id = status.leader_id;
+	preference_observe(preference, view, status.ballot, w->now / SIM_MS);
+	view->preferred =
+		preference_choose(preference, view, w->config.election_timeout_ms / 10, w->now / SIM_MS, &due_ms);
+	view->leader_id = n->id;
+}
+
 void declared_step(struct world *w, struct node *n)
 {
 	struct paxos_status status;
 	struct plan_view view;
 	struct paxos_config next;
 
-	if (w->phase == PHASE_PARTIAL || !paxos_can_change(n->core))
-		return;
 	look(w, n, &view);
-	if (!plan_step(&view, &next))
+	observe_preferences(w, n, &view);
+	if (w->phase == PHASE_PARTIAL || !paxos_can_change(n->core) || !plan_step(&view, &next))
 		return;
 	/* No leader knows of a flipped bit that nobody has read yet: the faults' budget does. */
 	if (w->phase == PHASE_CHAOS && !epochs_may_begin(w, &next))
@@ -190,14 +272,20 @@ void declared_step(struct world *w, struct node *n)
 void declared_check_reached(struct world *w)
 {
 	const struct paxos_config *config = epochs_latest(w);
+	uint32_t size = w->declarations.last.write_quorum;
 
+	if (config->write_quorum != (size <= (uint32_t) __builtin_popcount(config_voters(config)) / 2 ? size : 0))
+		world_fail(w, "L7", "the write quorum never becomes the declared one");
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 	{
 		const struct paxos_member *member = config_member_of(config, &w->nodes[i]);
 		int place = config_find(config, i);
 
-		if (is_wanted(w, i) && (member == NULL || member->learner))
-			world_fail(w, "L7", "n%u is wanted, and never votes", i);
+		if (is_wanted(w, i) && (member == NULL || member->leaving))
+			world_fail(w, "L7", "n%u is wanted, and never becomes a member", i);
+		if (is_wanted(w, i) && member->learner != declared_options(&w->declarations.last, i)->replica)
+			world_fail(w, "L7", "n%u %s", i,
+					   member->learner ? "is wanted, and never votes" : "is a replica, and votes");
 		if (!is_wanted(w, i) && place >= 0 && !config->members[place].leaving)
 			world_fail(w, "L7", "n%u is not wanted, and never leaves", i);
 	}

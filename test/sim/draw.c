@@ -460,6 +460,42 @@ static void draw_restore(uint64_t seed, struct sim_config *c)
 	c->themes |= THEME_RESTORE;
 }
 
+/*
+ * Small write quorums need four voters or more.  In a third of these seeds each, the members stay, change at random, or follow an
+ * administrator who also declares replicas, zones and preferences.
+ */
+static void draw_sites(uint64_t seed, struct sim_config *c)
+{
+	const uint32_t compatible =
+		THEME_DEPOSED | THEME_STARTS | THEME_SCRUB | THEME_SYNCS | THEME_LEASES | THEME_FAR;
+	struct rng r;
+	uint64_t kind;
+
+	rng_seed(&r, seed, 36);
+	if (!rng_chance(&r, c->power_storms ? 8 : 40) || (c->themes & ~compatible) != 0 ||
+		c->chaos_ms >= LONG_CHAOS_MS || c->rot_anywhere || c->early_faults)
+		return;
+	kind =
+		c->power_storms || (c->themes & ~(uint32_t) (THEME_SYNCS | THEME_LEASES)) != 0 ? 0 : rng_below(&r, 3);
+	c->themes |= THEME_SITES | (kind == 2 ? THEME_DECLARED : THEME_CHANGES);
+	c->n_nodes = rng_chance(&r, 50) ? (uint32_t) rng_between(&r, 6, 7) : (uint32_t) rng_between(&r, 4, 5);
+	c->fixed_members = kind == 0;
+	c->change_us = (uint32_t) rng_skewed(&r, 20000, c->fixed_members ? 200000 : 1000000);
+	c->fault_weights[FAULT_RESTORE] = c->fault_weights[FAULT_CLONE] = 0;
+	c->fault_weights[FAULT_PARTITION] += (uint32_t) rng_below(&r, 20);
+	c->fault_weights[FAULT_LEADER] += (uint32_t) rng_below(&r, 10);
+	/* Many nodes make every request costly, and quorums are put to the test by faults rather than by load. */
+	c->n_clients = c->n_clients > 4 ? 4 : c->n_clients;
+	if (!c->power_storms && rng_chance(&r, 950))
+		c->think_us = c->election_timeout_ms * (uint32_t) rng_between(&r, 1000, 3000);
+	if (c->final == FINAL_SOURCE_DIES || !c->fixed_members)
+		c->final = FINAL_WHOLE;
+	if (c->fixed_members)
+		return;
+	c->n_empty = 1;
+	c->n_nodes++;
+}
+
 /* Read leases go with every other theme.  Restarts, pauses and cut links matter most to them. */
 static void draw_read_leases(uint64_t seed, struct sim_config *c)
 {
@@ -490,15 +526,16 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 	draw_leases(seed, c);
 	draw_primary(seed, c);
 	draw_restore(seed, c);
+	draw_sites(seed, c);
 	draw_read_leases(seed, c);
 	draw_unapplied(c);
 }
 
 enum theme draw_find_theme(const char *name)
 {
-	static const char *const names[] = {"far",     "deposed",  "long",    "spots",   "large",
-										"members", "starts",   "scrub",   "changes", "syncs",
-										"leases",  "declared", "primary", "restore", "read-leases"};
+	static const char *const names[] = {"far",     "deposed", "long",        "spots", "large",  "members",
+										"starts",  "scrub",   "changes",     "syncs", "leases", "declared",
+										"primary", "restore", "read-leases", "sites"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)
@@ -513,5 +550,5 @@ bool draw_has_theme(uint64_t seed, enum theme theme)
 
 	rng_seed(&r, seed, 1);
 	draw_config(seed, &r, &c);
-	return (c.themes & theme) != 0;
+	return (c.themes & theme) == theme;
 }

@@ -88,6 +88,20 @@ uint32_t config_voters(const struct paxos_config *config)
 	return voters;
 }
 
+uint32_t config_write_quorum(const struct paxos_config *config)
+{
+	uint32_t n = (uint32_t) __builtin_popcount(config_voters(config));
+
+	return config->write_quorum != 0 ? config->write_quorum : n / 2 + 1;
+}
+
+uint32_t config_election_quorum(const struct paxos_config *config)
+{
+	uint32_t n = (uint32_t) __builtin_popcount(config_voters(config));
+
+	return config->write_quorum != 0 ? n - config->write_quorum + 1 : n / 2 + 1;
+}
+
 /* ---------------------------------------------------------------- epochs */
 
 static uint32_t add(struct epochs *e, const struct paxos_config *config)
@@ -185,7 +199,7 @@ void epochs_entered(struct world *w, const struct node *n, uint64_t number)
 		if (member == NULL || member->learner)
 			continue;
 		epoch->entered |= 1u << n->node_id;
-		if (__builtin_popcount(epoch->entered) <= __builtin_popcount(epoch->voters) / 2)
+		if ((uint32_t) __builtin_popcount(epoch->entered) < config_write_quorum(&epoch->config))
 			continue;
 		e->settled = e->by_number[number - 1];
 		w->voters = epoch->voters;
@@ -215,7 +229,7 @@ static bool bears(const struct world *w, const struct paxos_config *config, cons
 		if (!member->learner)
 			lost += other == n || !same_store(member, other) || faults_is_impaired(w, other->id);
 	}
-	return lost <= ((uint32_t) __builtin_popcount(config_voters(config)) - 1) / 2;
+	return lost + config_election_quorum(config) <= (uint32_t) __builtin_popcount(config_voters(config));
 }
 
 bool epochs_may_begin(const struct world *w, const struct paxos_config *config)

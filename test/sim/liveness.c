@@ -89,11 +89,11 @@ static bool reaches_next_voters(const struct world *w, uint32_t hub)
 	for (uint64_t epoch = epochs_settled(w)->epoch + 1; epoch <= w->epochs.n_chosen; epoch++)
 	{
 		uint32_t voters = epochs_voters(w, epoch);
-		int reached = 0;
+		uint32_t reached = 0;
 
 		for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 			reached += ((voters >> i) & 1) != 0 && is_usable(w, i) && both_ways(w, hub, i);
-		if (((voters >> hub) & 1) == 0 || reached <= __builtin_popcount(voters) / 2)
+		if (((voters >> hub) & 1) == 0 || reached < config_election_quorum(epochs_config(w, epoch)))
 			return false;
 	}
 	return true;
@@ -115,7 +115,7 @@ static bool quorum_connected(const struct world *w, bool at_once)
 				reached++;
 				fit &= !at_once || may_adopt(w, hub, i);
 			}
-		if (reached >= world_quorum(w) && fit && !table_may_be_missing(w, hub) &&
+		if (reached >= world_election_quorum(w) && fit && !table_may_be_missing(w, hub) &&
 			(!w->formed || reaches_next_voters(w, hub)))
 			return true;
 	}
@@ -327,7 +327,7 @@ void liveness_phase_ends(struct world *w)
 		check_leaders(w);
 	if (w->phase == PHASE_CONVERGE)
 		check_ended(w);
-	if (formation_is_lost(w) && oracle_chosen(w) > 0 && world_n_lost(w) < world_quorum(w))
+	if (formation_is_lost(w) && oracle_chosen(w) > 0 && world_n_lost(w) < world_majority(w))
 		world_fail(w, "F3", "slot %u is chosen, and what is left never formed", (unsigned) oracle_chosen(w));
 	if (w->phase == PHASE_CONVERGE && (!oracle_recoverable(w) || formation_is_lost(w)))
 		w->stopped_safely = true;

@@ -230,7 +230,7 @@ bool oracle_recoverable(const struct world *w)
 {
 	const struct image *best = NULL;
 
-	if (count_for_quorum(w) >= world_quorum(w))
+	if (count_for_quorum(w) >= world_election_quorum(w))
 		return true;
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 	{
@@ -362,7 +362,8 @@ static void choose(struct world *w, uint32_t by, uint64_t slot)
 static uint64_t quorum_through(const struct world *w, const struct ballot_record *record)
 {
 	uint32_t voters = epochs_voters(w, epoch_of_ballot(record->ballot));
-	uint32_t quorum = (uint32_t) __builtin_popcount(voters) / 2 + 1;
+	uint32_t quorum =
+		voters == 0 ? 1 : config_write_quorum(epochs_config(w, epoch_of_ballot(record->ballot)));
 	uint64_t best = 0;
 
 	for (uint32_t i = 1; i <= SIM_NODES; i++)
@@ -700,7 +701,8 @@ static void check_chunk(struct world *w, const struct node *n, const struct paxo
 	if (paxos_ballot_compare(taken->promise, m->ballot) != 0 ||
 		paxos_ballot_compare(durable->promise, m->ballot) < 0)
 		world_fail(w, "P1", "n%u serves a chunk to a candidate whose ballot is not its promise", n->id);
-	if (durable->damaged && (!durable->doubtful || (!late && oracle_undamaged(w) >= world_quorum(w))))
+	if (durable->damaged &&
+		(!durable->doubtful || (!late && oracle_undamaged(w) >= world_election_quorum(w))))
 		world_fail(w, "P1", "n%u is damaged and serves a chunk", n->id);
 	w->n_of_all += durable->damaged;
 	if (paxos_ballot_compare(m->chunk.accepted, taken->accepted) != 0)

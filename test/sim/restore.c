@@ -81,7 +81,7 @@ bool restore_is_pending(const struct world *w)
 		return false;
 	for (uint32_t i = 1; i <= w->config.n_nodes && w->restore.slot != 0; i++)
 		holders += world_is_voter(w, i) && w->nodes[i].database.flushed.applied >= w->restore.slot;
-	return holders < world_quorum(w);
+	return holders < world_majority(w);
 }
 
 bool restore_refuses_work(const struct node *n)

@@ -152,6 +152,7 @@ extern const struct scenario scenario_late_leader;
 extern const struct scenario scenario_released_early;
 extern const struct scenario scenario_old_tail;
 extern const struct scenario scenario_lone_voter;
+extern const struct scenario scenario_two_sites;
 extern const struct scenario scenario_par;
 extern const struct scenario scenario_par_tables;
 extern const struct scenario scenario_par_apart;

@@ -339,6 +339,56 @@ static void play_lone(struct world *w, uint64_t which, struct measured *m)
 	expect_recovery(w);
 }
 
+/* ---------------------------------------------------------------- a write quorum of two */
+
+static struct world *start_five(const struct play *play, uint32_t start)
+{
+	struct sim_config config = quiet_config(5, start);
+
+	return led_world(play, start, &config);
+}
+
+static bool can_serve(const struct world *w, uint32_t node)
+{
+	struct paxos_status status;
+
+	paxos_status(w->nodes[node].core, &status);
+	return status.quorum;
+}
+
+/* The other three are a majority and a write quorum, but no election quorum. */
+static void play_two_sites(struct world *w, uint64_t which, struct measured *m)
+{
+	uint32_t leader = leader_of(w);
+	uint32_t partner = other_than(w, leader, 0);
+	uint64_t ballots;
+	sim_time began;
+
+	expect(w, until(w, can_change, 0, 20), "L7", "no leader can change anything");
+	changes_set_write_quorum(w, leader, 2);
+	pass(w, 3);
+	ballots = elections(w);
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		if (i != leader && i != partner)
+		{
+			cut(w, i, leader);
+			cut(w, i, partner);
+		}
+	pass(w, 5);
+	put_done(w, leader, 2);
+	put_done(w, partner, 2);
+	expect(w, until(w, answered, get(w, partner), 2), "G13", "the pair serves no read");
+	expect(w, elections(w) == ballots, "G13", "a node takes a ballot without an election quorum");
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+		expect(w, can_serve(w, i) == (i == leader || i == partner), "G13",
+			   "n%u misjudges whether it can serve", i);
+	everything_well(w);
+	began = w->now;
+	expect_recovery(w);
+	expect(w, leader_of(w) == leader, "L2", "the leader is deposed when the others return");
+	m->values[BACK] = timeouts_since(w, began);
+}
+
 /* ---------------------------------------------------------------- the list */
 
 const struct scenario scenario_missed_ends = {
@@ -388,5 +438,14 @@ const struct scenario scenario_lone_voter = {
 	.start = start_lone,
 	.count = count_lone,
 	.play = play_lone,
+	.report = report_back,
+};
+
+const struct scenario scenario_two_sites = {
+	.name = "two-sites",
+	.shows = "5 nodes with a write quorum of 2; the leader and one follower are cut off from the rest",
+	.n_starts = VARIATIONS / 2,
+	.start = start_five,
+	.play = play_two_sites,
 	.report = report_back,
 };

@@ -36,7 +36,7 @@ static const struct scenario *const scenarios[] = {
 	&scenario_old_tail,      &scenario_lone_voter,
 	&scenario_killed_leader, &scenario_reset_connections,
 	&scenario_late_leader,   &scenario_adoption_trim,
-	&scenario_par_across,
+	&scenario_par_across,    &scenario_two_sites,
 };
 
 #define N_SCENARIOS (sizeof(scenarios) / sizeof(scenarios[0]))

@@ -210,8 +210,8 @@ static bool parse_option(struct command_line *c, const char *name, const char *v
 	}
 	else if (strcmp(name, "--theme") == 0)
 	{
-		c->theme = draw_find_theme(value);
-		return c->theme != 0;
+		c->theme |= draw_find_theme(value);
+		return draw_find_theme(value) != 0;
 	}
 	else if (strcmp(name, "--kept") == 0)
 		c->kept = value;

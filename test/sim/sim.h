@@ -36,7 +36,7 @@
 #include "command/condition.h"
 #include "paxos/control.h"
 #include "paxos/formation.h"
-#include "command/members.h"
+#include "command/preference.h"
 #include "command/outcome.h"
 #include "paxos/paxos.h"
 #include "command/session.h"
@@ -127,21 +127,22 @@ enum final_shape
 /* What a seed draws besides, from streams of its own: as bits. */
 enum theme
 {
-	THEME_FAR = 1,            /* steady long round trips, short heartbeats */
-	THEME_DEPOSED = 2,        /* reads of all levels at whoever led */
-	THEME_LONG = 4,           /* transfers of many segments, beside trims */
-	THEME_SPOTS = 8,          /* two bad places in a log */
-	THEME_LARGE = 16,         /* commands of megabytes */
-	THEME_MEMBERS = 32,       /* even numbers of voters, learners */
-	THEME_STARTS = 64,        /* starts that die */
-	THEME_SCRUB = 128,        /* bits flip beneath a running node, which reads its old log again */
-	THEME_CHANGES = 256,      /* members come and go */
-	THEME_SYNCS = 512,        /* what is written while a sync is under way waits for the next one */
-	THEME_LEASES = 1024,      /* some clients hold leases, and each node has a keeper, which ends them */
-	THEME_DECLARED = 2048,    /* members come and go as they are declared */
-	THEME_PRIMARY = 4096,     /* one node holds the term, and its sessions commit through the log */
-	THEME_RESTORE = 8192,     /* the log jumps to a later slot, and a backup provides the state there */
-	THEME_READ_LEASES = 16384 /* nodes hold read leases, and their clocks are 10% fast or slow */
+	THEME_FAR = 1,             /* steady long round trips, short heartbeats */
+	THEME_DEPOSED = 2,         /* reads of all levels at whoever led */
+	THEME_LONG = 4,            /* transfers of many segments, beside trims */
+	THEME_SPOTS = 8,           /* two bad places in a log */
+	THEME_LARGE = 16,          /* commands of megabytes */
+	THEME_MEMBERS = 32,        /* even numbers of voters, learners */
+	THEME_STARTS = 64,         /* starts that die */
+	THEME_SCRUB = 128,         /* bits flip beneath a running node, which reads its old log again */
+	THEME_CHANGES = 256,       /* members come and go */
+	THEME_SYNCS = 512,         /* what is written while a sync is under way waits for the next one */
+	THEME_LEASES = 1024,       /* some clients hold leases, and each node has a keeper, which ends them */
+	THEME_DECLARED = 2048,     /* members come and go as they are declared */
+	THEME_PRIMARY = 4096,      /* one node holds the term, and its sessions commit through the log */
+	THEME_RESTORE = 8192,      /* the log jumps to a later slot, and a backup provides the state there */
+	THEME_READ_LEASES = 16384, /* nodes hold read leases, and their clocks are 10% fast or slow */
+	THEME_SITES = 32768        /* small write quorums, replicas, zones and preferences */
 };
 
 struct sim_config
@@ -197,6 +198,7 @@ struct sim_config
 	uint32_t scrub_us;        /* between two pieces of the old log that are read again, at most; 0: none is */
 	uint32_t change_us; /* between two looks of leaders whether to change the members, at most; 0: never */
 	uint32_t read_lease_ms; /* the longest that a node asks for */
+	bool fixed_members;     /* changes only set the write quorum and the leader */
 	bool scripted;          /* clients ask only what a scenario tells them */
 
 	uint64_t chaos_ms;
@@ -712,8 +714,10 @@ struct declarations
 	struct declared_set last;
 	struct declared_set before;
 	uint64_t slot;
-	sim_time moved_at;     /* when something was last declared, wiped or proposed */
-	uint32_t steps_healed; /* proposed since all is healed */
+	sim_time moved_at;                            /* when something was last declared, wiped or proposed */
+	uint32_t steps_healed;                        /* proposed since all is healed */
+	struct preference preferences[SIM_NODES + 1]; /* by node; lost when it starts again */
+	uint64_t preference_runs[SIM_NODES + 1];
 };
 
 /* C16: a seed has at most one jump that is chosen. */
@@ -829,7 +833,8 @@ _Noreturn void world_fail(struct world *w, const char *rule, const char *format,
 /* Of the configuration that must bear faults now: how many, and whether that node is one, whatever became of its log. */
 uint32_t world_voters(const struct world *w);
 bool world_is_voter(const struct world *w, uint32_t node);
-uint32_t world_quorum(const struct world *w);
+uint32_t world_majority(const struct world *w);
+uint32_t world_election_quorum(const struct world *w);
 /* So many voters may fail. */
 uint32_t world_minority(const struct world *w);
 /* The node that leads with the highest ballot, or says so; "ready": only one that a quorum follows.  0: none. */
@@ -861,6 +866,9 @@ const struct paxos_config *epochs_latest(const struct world *w);
 /* Bit per node. */
 uint32_t epochs_voters(const struct world *w, uint64_t epoch);
 uint32_t config_voters(const struct paxos_config *config);
+/* G12: the oracle computes both sizes without the core's arithmetic. */
+uint32_t config_write_quorum(const struct paxos_config *config);
+uint32_t config_election_quorum(const struct paxos_config *config);
 /* As what that configuration has the node, with the store that it has; NULL: it hasn't. */
 const struct paxos_member *config_member_of(const struct paxos_config *config, const struct node *n);
 /* Whether each configuration that is or may come to be needed bears that this node's log or table is lost, too. */
@@ -875,6 +883,8 @@ void changes_look(struct world *w);
  * A scenario's: that leader proposes these as voters and learners, a bit per node, and who leads at once; other members
  * leave, and are listed as such, or there is no room for that.  False: it can't now.
  */
+/* The leader proposes the same members with that write quorum, and stays in office. */
+void changes_set_write_quorum(struct world *w, uint32_t leader, uint32_t size);
 bool changes_propose(struct world *w, uint32_t leader, uint32_t voters, uint32_t learners, uint32_t first,
 					 bool listed);
 /* An empty server: begins to ask; asks. */

@@ -44,7 +44,7 @@ static uint64_t dispensable_through(const struct world *w, const struct node *n)
 	for (uint32_t i = 0; i < status.n_peers; i++)
 		if (!n->config.members[i].learner) /* C9 */
 			applied[n_voters++] = status.peers[i].node_id == n->id ? own : status.peers[i].applied;
-	majority = quorum_chosen(applied, n_voters);
+	majority = quorum_applied(applied, quorums_of(&n->config));
 	return own < majority ? own : majority;
 }
 

@@ -272,9 +272,14 @@ bool world_is_voter(const struct world *w, uint32_t node)
 	return ((w->voters >> node) & 1) != 0;
 }
 
-uint32_t world_quorum(const struct world *w)
+uint32_t world_majority(const struct world *w)
 {
 	return world_voters(w) / 2 + 1;
+}
+
+uint32_t world_election_quorum(const struct world *w)
+{
+	return w->formed ? config_election_quorum(epochs_settled(w)) : world_majority(w);
 }
 
 uint32_t world_minority(const struct world *w)

@@ -553,7 +553,7 @@ static void test_config_bytes(void)
 	uint32_t length = config_encode(&config, bytes, sizeof(bytes));
 	unsigned accepted = 0;
 
-	is_u64(length, CONFIG_BYTES_MAX - CONFIG_CHANGE_BYTES - PAXOS_REASON_MAX,
+	is_u64(length, CONFIG_BYTES_MAX - CONFIG_CHANGE_BYTES - PAXOS_REASON_MAX - 1,
 		   "the largest configuration has the most bytes, but for what made it");
 	ok(config_decode(&back, bytes, length) && memcmp(&back, &config, sizeof(config)) == 0, "it comes back");
 	is_u64(config_encode(&config, bytes, length - 1), 0, "a buffer too small is told");
@@ -688,6 +688,7 @@ static void test_change_bytes(void)
 	config.first_members = true;
 	config.members[1].leaving = true;
 	memset(config.reason, 'r', PAXOS_REASON_MAX);
+	config.write_quorum = 2;
 	length = config_encode(&config, bytes, sizeof(bytes));
 	is_u64(length, CONFIG_BYTES_MAX, "the largest configuration was made by a change");
 	ok(config_decode(&back, bytes, length) && memcmp(&back, &config, sizeof(back)) == 0,
@@ -724,7 +725,7 @@ static void test_base_bytes(void)
 
 	config.base = (struct paxos_base){PAXOS_BASE_SLOT_MAX, id_of(7, 8)};
 	length = config_encode(&config, bytes, sizeof(bytes));
-	is_u64(length, CONFIG_BYTES_MAX - CONFIG_CHANGE_BYTES - PAXOS_REASON_MAX + CONFIG_BASE_BYTES,
+	is_u64(length, CONFIG_BYTES_MAX - CONFIG_CHANGE_BYTES - PAXOS_REASON_MAX - 1 + CONFIG_BASE_BYTES,
 		   "with a base it has more");
 	ok(config_decode(&back, bytes, length) && memcmp(&back, &config, sizeof(back)) == 0,
 	   "which is read as written");

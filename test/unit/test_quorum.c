@@ -8,15 +8,33 @@
 
 static void test_sizes(void)
 {
-	static const uint32_t sizes[][2] = {{1, 1}, {2, 2}, {3, 2}, {4, 3}, {5, 3}, {7, 4}};
+	/* voters, the size asked for, write quorum, election quorum */
+	static const uint32_t sizes[][4] = {{1, 0, 1, 1}, {2, 0, 2, 2}, {3, 0, 2, 2}, {4, 0, 3, 3}, {5, 0, 3, 3},
+										{7, 0, 4, 4}, {1, 2, 1, 1}, {3, 2, 2, 2}, {4, 2, 2, 3}, {4, 3, 3, 3},
+										{5, 2, 2, 4}, {5, 4, 3, 3}, {7, 3, 3, 5}, {9, 2, 2, 8}};
 
 	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
 	{
-		is_u64(quorum_phase1_size(sizes[i][0]), sizes[i][1], "size of a phase-1 quorum");
-		is_u64(quorum_phase2_size(sizes[i][0]), sizes[i][1], "size of a phase-2 quorum");
-		ok(quorum_phase1_size(sizes[i][0]) + quorum_phase2_size(sizes[i][0]) > sizes[i][0],
-		   "quorums of the two phases meet");
+		struct quorums quorums = quorum_sizes(sizes[i][0], sizes[i][1]);
+
+		is_u64(quorums.write, sizes[i][2], "size of a write quorum");
+		is_u64(quorums.election, sizes[i][3], "size of an election quorum");
+		ok(quorums.write + quorums.election > quorums.voters, "quorums of the two phases meet");
 	}
+}
+
+/* G13 */
+static void test_small_write_quorum(void)
+{
+	struct quorums quorums = quorum_sizes(5, 2);
+
+	is_u64(quorum_chosen((uint64_t[]){1, 2, 3, 4, 5}, quorums), 4, "two of five choose a slot");
+	is_u64(quorum_lease_end((uint64_t[]){1, 2, 3, 4, 5}, quorums), 2, "a lease needs four grants");
+	is_u64(quorum_applied((uint64_t[]){1, 2, 3, 4, 5}, quorums), 3,
+		   "trimming needs three nodes that have applied");
+	ok(!quorum_survives(quorums, false, 3), "three without a leader can be forced");
+	ok(quorum_survives(quorums, false, 4) && quorum_survives(quorums, true, 2),
+	   "four cannot, nor two with a leader");
 }
 
 static void test_chosen(void)
@@ -40,7 +58,7 @@ static void test_chosen(void)
 		uint64_t match[5];
 
 		memcpy(match, rows[i].match, sizeof(match));
-		is_u64(quorum_chosen(match, rows[i].n), rows[i].chosen, "slot held by a majority");
+		is_u64(quorum_chosen(match, quorum_sizes(rows[i].n, 0)), rows[i].chosen, "slot held by a majority");
 	}
 }
 
@@ -128,7 +146,7 @@ static void test_phase1(void)
 
 		for (int v = 0; v < 3; v++)
 			votes[v] = vote(&rows[i].votes[v]);
-		verdict = quorum_phase1(votes, 3, 0, &source);
+		verdict = quorum_phase1(votes, quorum_sizes(3, 0), 0, &source);
 		is_u64(verdict, rows[i].verdict, rows[i].what);
 		if (verdict == QUORUM_ADOPT || verdict == QUORUM_ADOPT_OF_ALL)
 			is_u64(source, rows[i].source, rows[i].what);
@@ -138,6 +156,7 @@ static void test_phase1(void)
 int main(void)
 {
 	test_sizes();
+	test_small_write_quorum();
 	test_chosen();
 	test_phase1();
 	return done();

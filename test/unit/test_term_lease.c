@@ -19,6 +19,7 @@ static struct
 	struct term_lease lease;
 	struct term_pulses pulses;
 } nodes[4];
+static bool is_outranked;
 static struct term_pulse sent[PAXOS_MAX_MEMBERS];
 
 static enum term_action decide(uint32_t id, uint64_t now_ms)
@@ -29,6 +30,7 @@ static enum term_action decide(uint32_t id, uint64_t now_ms)
 		.node_id = id,
 		.is_voter = id != 3,
 		.leads = true,
+		.is_outranked = is_outranked,
 		.replay_runs = true};
 
 	return term_decide(&nodes[id].keeper, &nodes[id].lease, &facts);
@@ -162,8 +164,21 @@ static void test_leading(void)
 	is_u64(attempts, 3, "later it asks three times");
 }
 
+/* G8 */
+static void test_preference(void)
+{
+	start();
+	ok(decide(2, START_MS + TIMEOUT_MS) == TERM_CLAIM,
+	   "a leader claims the term when the timeout has passed");
+	is_outranked = true;
+	ok(decide(2, START_MS + TIMEOUT_MS + 200) == TERM_WAIT, "unless a follower of higher preference can");
+	ok(decide(2, START_MS + TIMEOUT_MS + 1000) == TERM_CLAIM, "which gets only a head start");
+	is_outranked = false;
+}
+
 int main(void)
 {
+	test_preference();
 	test_pulses();
 	test_late_echoes();
 	test_ends();

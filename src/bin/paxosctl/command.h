@@ -73,6 +73,9 @@ enum exit_status run_members_remove(struct session *session, const struct argume
 enum exit_status run_members_replace(struct session *session, const struct arguments *arguments);
 enum exit_status run_members_move(struct session *session, const struct arguments *arguments);
 enum exit_status run_members_set(struct session *session, const struct arguments *arguments);
+enum exit_status run_members_alter(struct session *session, const struct arguments *arguments);
+enum exit_status run_write_quorum(struct session *session, const struct arguments *arguments);
+enum exit_status run_zones(struct session *session, const struct arguments *arguments);
 enum exit_status run_members_history(struct session *session, const struct arguments *arguments);
 enum exit_status run_transfer_leader(struct session *session, const struct arguments *arguments);
 

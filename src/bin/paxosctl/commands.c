@@ -97,7 +97,7 @@ const struct command commands[] = {
 	{"members", "", 0, 0, 0, COMPLETE_NOTHING, "list the members and any pending membership changes", NULL,
 	 run_members},
 	{"members add", "NODE-ID ADDRESS", 2, 2, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
-	 "add an empty server and wait until it is a voter",
+	 "add an empty server and wait until it has the data",
 	 "ADDRESS is the HOST:PORT at which the other nodes reach its paxoskv.listen port.\n"
 	 "\n"
 	 "Every membership change prints the epoch in which it completed. Ctrl-C ends the\n"
@@ -112,8 +112,20 @@ const struct command commands[] = {
 	 "change a node's address", NULL, run_members_move},
 	{"members set", "ID=ADDRESS,...", 1, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_REPLACE_LOST_AFTER),
 	 COMPLETE_NOTHING, "set the whole member list, removing nodes that are not in it", NULL, run_members_set},
+	{"members alter", "NODE-ID", 1, 1,
+	 ONE(OPTION_REQUEST_ID) | ONE(OPTION_ZONE) | ONE(OPTION_PREFERENCE) | ONE(OPTION_VOTER), COMPLETE_NODES,
+	 "set a node's zone or preference, or make it a replica",
+	 "Options that are not given stay as they are. To add a replica, alter the node first.",
+	 run_members_alter},
 	{"members history", "", 0, 0, 0, COMPLETE_NOTHING, "list the last 100 membership changes", NULL,
 	 run_members_history},
+	{"zones", "", 0, 0, 0, COMPLETE_NOTHING, "show whether the cluster survives the loss of each zone", NULL,
+	 run_zones},
+	{"write-quorum", "[SIZE | majority]", 0, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
+	 "show the quorum sizes, or set how many voters must store a write",
+	 "With a write quorum of W, an election needs all but W - 1 voters, and the loss of W\n"
+	 "disks can lose acknowledged writes.",
+	 run_write_quorum},
 	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
 	 NULL, run_transfer_leader},
 	{"replicate", "SCHEMA...", 1, WORDS_MAX, 0, COMPLETE_SCHEMAS,

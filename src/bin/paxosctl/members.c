@@ -3,10 +3,12 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "command.h"
 #include "memory.h"
 #include "request.h"
+#include "say.h"
 
 /* Those that there are, and those that are still to come or to go. */
 enum exit_status run_members(struct session *session, const struct arguments *arguments)
@@ -83,6 +85,48 @@ enum exit_status run_members_set(struct session *session, const struct arguments
 {
 	return change(session, arguments, "paxos_set_nodes($2, $3::interval, $1)",
 				  arguments->option[OPTION_REPLACE_LOST_AFTER]);
+}
+
+enum exit_status run_members_alter(struct session *session, const struct arguments *arguments)
+{
+	const char *const *option = arguments->option;
+	struct statement alter = {
+		.query = {"SELECT @paxos_alter_node($2::integer, $3, $4::integer, $5::boolean, $1) AS epoch",
+				  {NULL, arguments->words[0], option[OPTION_ZONE], option[OPTION_PREFERENCE],
+				   option[OPTION_VOTER]},
+				  5},
+		.effect = EFFECT_MEMBERS,
+		.no_limit = true};
+
+	if (!check_number(arguments->words[0], "a node ID"))
+		return EXIT_NOT_DONE;
+	if (option[OPTION_ZONE] == NULL && option[OPTION_PREFERENCE] == NULL && option[OPTION_VOTER] == NULL)
+	{
+		complain("members alter needs --zone, --preference or --voter");
+		return EXIT_NOT_DONE;
+	}
+	alter.query.values[0] = request_name(&alter, arguments);
+	return request_value(session, arguments, &alter);
+}
+
+enum exit_status run_zones(struct session *session, const struct arguments *arguments)
+{
+	static const struct statement zones = {.query = {.text = "SELECT * FROM paxoskv.zones ORDER BY zone"}};
+
+	return request_table(session, arguments, &zones);
+}
+
+enum exit_status run_write_quorum(struct session *session, const struct arguments *arguments)
+{
+	static const struct statement quorums = {.query = {.text = "SELECT * FROM paxoskv.quorums"}};
+
+	if (arguments->count == 0)
+		return request_table(session, arguments, &quorums);
+	if (strcasecmp(arguments->words[0], "majority") == 0)
+		return change(session, arguments, "paxos_set_write_quorum(NULL::integer, $1)", NULL);
+	if (!check_number(arguments->words[0], "a write quorum other than \"majority\""))
+		return EXIT_NOT_DONE;
+	return change(session, arguments, "paxos_set_write_quorum($2::integer, $1)", NULL);
 }
 
 enum exit_status run_transfer_leader(struct session *session, const struct arguments *arguments)

@@ -95,7 +95,8 @@ static void print_configuration(const struct plog_metadata *metadata)
 		printf("cluster        not formed\n");
 		return;
 	}
-	if (blob[0] != 1 || length + 3 > metadata->config_length || !config_decode(&config, blob + 3, length))
+	if ((blob[0] != 1 && blob[0] != 2) || length + 3 > metadata->config_length ||
+		!config_decode(&config, blob + 3, length))
 	{
 		printf("cluster        of a version that this release does not know\n");
 		return;
@@ -109,6 +110,8 @@ static void print_configuration(const struct plog_metadata *metadata)
 		print_id(&config.members[i].store_id);
 		printf(" %s%s\n", config.members[i].address, config.members[i].learner ? ", learner" : "");
 	}
+	if (config.write_quorum != 0)
+		printf("write quorum   %" PRIu32 "\n", config.write_quorum);
 }
 
 /* One copy; whether it is good. */

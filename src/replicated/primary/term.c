@@ -16,6 +16,7 @@
 #include "client/command.h"
 #include "client/members.h"
 #include "client/request.h"
+#include "command/preference.h"
 #include "replicated/primary/objects.h"
 #include "replicated/primary/term.h"
 #include "shared/workers.h"
@@ -228,6 +229,16 @@ static void check_transfer(uint32 node_id)
 						errhint("See paxoskv.nodes for the state of each node.")));
 }
 
+/* G9: otherwise a preferred leader would ask for the term back at once. */
+static void override_preferences(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (preference_is_outranked(&view->declared, &view->config, node_id))
+		(void) client_transfer_leader(node_id, false);
+}
+
 uint64 term_transfer(uint32 node_id)
 {
 	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
@@ -237,6 +248,7 @@ uint64 term_transfer(uint32 node_id)
 
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	check_transfer(node_id);
+	override_preferences(node_id);
 	view = primary_read_view();
 	if (view.primary_id == node_id)
 		return view.term;

@@ -17,6 +17,7 @@
 #include "base/log_limit.h"
 #include "client/command.h"
 #include "client/members.h"
+#include "command/preference.h"
 #include "replicated/primary/blockers.h"
 #include "replicated/primary/checker.h"
 #include "replicated/primary/commit.h"
@@ -32,6 +33,9 @@
 #define CHECKER_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
+/* G8: a preferred leader asks for the term if its replay lags by fewer slots, and waits twice as long after each request. */
+#define PREFERRED_LAG_SLOTS 1000
+#define PREFERRED_RETRY_MS 10000
 
 /* All times are by boot_clock_ms(). */
 typedef struct Keeper
@@ -39,6 +43,8 @@ typedef struct Keeper
 	struct term_keeper state;
 	uint64 chores_ms;
 	uint64 checker_ms;
+	uint64 term_asked_ms;
+	uint64 term_retry_ms;
 	unsigned int first_chore;
 	bool is_described;
 	bool described_as_stopped;
@@ -96,17 +102,35 @@ static bool is_voter(bool *leads)
 	return votes;
 }
 
-/* Once its removal is complete, the node could no longer release the term, and the others would wait for the timeout. */
+/* Once it has lost its vote, the node could no longer release the term, and the others would wait for the timeout. */
 static bool is_leaving(void)
 {
+	const struct declared_set *declared = &paxos_shared->members.declared;
 	const struct declared_node *node;
 	bool leaves;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	node = declared_find(&paxos_shared->members.declared, (uint32) paxoskv_node_id);
-	leaves = node != NULL && !node->wanted;
+	node = declared_find(declared, (uint32) paxoskv_node_id);
+	leaves = (node != NULL && !node->wanted) || declared_options(declared, (uint32) paxoskv_node_id)->replica;
 	LWLockRelease(paxos_shared->status_lock);
 	return leaves;
+}
+
+static bool is_outranked(uint32 primary_id)
+{
+	const MembersView *view = &paxos_shared->members.view;
+	bool outranked = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const struct paxos_member *member = &view->config.members[i];
+
+		outranked |= !member->learner && view->servers[i].live && member->node_id != primary_id &&
+					 preference_outranks(&view->declared, member->node_id, (uint32) paxoskv_node_id);
+	}
+	LWLockRelease(paxos_shared->status_lock);
+	return outranked;
 }
 
 static struct term_facts gather_facts(const TermView *view)
@@ -117,6 +141,7 @@ static struct term_facts gather_facts(const TermView *view)
 										.alive = view->alive,
 										.timeout_ms = view->timeout_ms},
 							   .node_id = (uint32) paxoskv_node_id,
+							   .is_outranked = is_outranked(view->primary_id),
 							   .is_leaving = is_leaving(),
 							   .needs_copy = is_being_replaced(),
 							   .has_backlog = primary_has_backlog(),
@@ -242,7 +267,7 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 			transfer(keeper, term);
 			break;
 		case TERM_RELEASE_LEAVING:
-			release(term, 0, "this node is leaving the cluster");
+			release(term, 0, "this node is leaving the cluster or becoming a replica");
 			break;
 		case TERM_RELEASE_NEEDS_COPY:
 			release(term, 0, "this node needs a new copy of the data");
@@ -304,6 +329,22 @@ static void dissolve_if_unused(Keeper *keeper)
 	pg_atomic_write_u64(&primary_board->active_term, 0);
 }
 
+/* G8, G9: in a cluster with preferences, the leader may be where it is on purpose. */
+static bool defers_to_leader(void)
+{
+	const MembersView *view = &paxos_shared->members.view;
+	uint32 leader_id;
+	bool defers;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	leader_id = paxos_shared->status.leader_id;
+	defers =
+		preference_outranks(&view->declared, leader_id, (uint32) paxoskv_node_id) ||
+		(view->overrides_preferences && preference_is_outranked(&view->declared, &view->config, leader_id));
+	LWLockRelease(paxos_shared->status_lock);
+	return defers;
+}
+
 /* If another node led, its failure would delay renewals by an election, and could end the term. */
 static void ask_to_lead(Keeper *keeper)
 {
@@ -311,18 +352,57 @@ static void ask_to_lead(Keeper *keeper)
 	bool leads;
 
 	(void) is_voter(&leads);
-	if (leads || primary_active_term() == 0 || !term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
+	if (leads || primary_active_term() == 0 || defers_to_leader() ||
+		!term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
 		return;
 	paxoskv_commit_timeout = (int) lease_ms() / 4;
 	PG_TRY();
 	{
-		(void) client_transfer_leader((uint32) paxoskv_node_id);
+		(void) client_transfer_leader((uint32) paxoskv_node_id, true);
 	}
 	PG_FINALLY();
 	{
 		paxoskv_commit_timeout = timeout;
 	}
 	PG_END_TRY();
+}
+
+static bool leads_and_outranks(uint32 primary_id)
+{
+	bool outranks;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	outranks = paxos_shared->status.leader_id == (uint32) paxoskv_node_id &&
+			   preference_outranks(&paxos_shared->members.declared, (uint32) paxoskv_node_id, primary_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return outranks;
+}
+
+/*
+ * G8: the primary follows the leadership to a preferred node.  Every transfer ends the application's sessions, so only a node that
+ * could take over at once asks for one, and less and less often.
+ */
+static void ask_for_term(Keeper *keeper)
+{
+	TermView view = primary_read_view();
+	uint64 now = boot_clock_ms();
+	struct operation request;
+	uint64 slot;
+
+	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
+		now < keeper->term_asked_ms + keeper->term_retry_ms)
+		return;
+	if (is_being_replaced() || is_leaving() || !primary_worker_is_running(PRIMARY_REPLAY) ||
+		primary_replay_lag() > PREFERRED_LAG_SLOTS)
+		return;
+	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
+		keeper->term_retry_ms = 0;
+	keeper->term_retry_ms = Max(2 * keeper->term_retry_ms, PREFERRED_RETRY_MS);
+	keeper->term_asked_ms = now;
+	ereport(LOG, (errmsg("paxoskv is asking node %u to transfer the primary to this node, which is preferred",
+						 view.primary_id)));
+	request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%d", paxoskv_node_id));
+	(void) submit(&request, 1, (Patience){now + lease_ms() / 4, true}, &slot);
 }
 
 static void maintain_relay_role(Keeper *keeper)
@@ -333,7 +413,7 @@ static void maintain_relay_role(Keeper *keeper)
 static void do_chores(Keeper *keeper)
 {
 	static void (*const chores[])(Keeper * keeper) = {describe_node, maintain_relay_role, dissolve_if_unused,
-													  ask_to_lead};
+													  ask_to_lead, ask_for_term};
 
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
 	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */

@@ -1,0 +1,48 @@
+# paxosctl, and the script by which pods set their own options.  The machine's label comes from a stand-in here;
+# test/deploy/kubernetes reads it from a real API server.
+
+use strict;
+use warnings;
+
+use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Cluster->new(nodes => 4);
+my $options = 'SELECT state, zone, preference FROM paxoskv.nodes WHERE node_id = 4';
+
+local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($cluster->node(4)->host, $cluster->node(4)->port, 'postgres');
+
+sub paxosctl { my ($out, $err) = run_command([ $cluster->node(4)->config_data('--bindir') . '/paxosctl', '-At', @_ ]); return $out . $err; }
+
+paxosctl(qw(members alter 4 --preference -3 --voter no --zone), "it's far");
+$cluster->comes_to_show(4, $options, "replica|it's far|-3", 'paxosctl sets options');
+is(paxosctl('zones'), "it's far|0|1|f|t\n|3|0|t|f", '... and shows the zones');
+like(paxosctl(qw(members alter 4)), qr/needs --zone/, 'it asks for an option');
+like(paxosctl(qw(members alter 4 --voter perhaps)), qr/invalid input syntax for type boolean/, '... and for a valid one');
+
+my $programs = PostgreSQL::Test::Utils::tempdir();
+append_to_file("$programs/machine-label", "#!/bin/sh\necho \"\$1-\$2\"\n");
+chmod 0755, "$programs/machine-label";
+
+sub as_pod
+{
+	my ($settings, @command) = @_;
+	local %ENV = (%ENV, PATH => "$programs:$ENV{PATH}", POSTGRES_USER => $cluster->query(4, 'SELECT current_user'), POSTGRES_DB => 'postgres', %$settings);
+	return join '', run_command([ "$ENV{TESTDIR}/docker/$command[0]", @command[ 1 .. $#command ] ]);
+}
+
+my %pod = (PAXOSKV_VOTERS => 4, PAXOSKV_MACHINE => 'm', PAXOSKV_ZONE_LABEL => 'z', PAXOSKV_PREFERRED_ZONE => 'm-z');
+as_pod(\%pod, qw(members options));
+$cluster->comes_to_show(4, $options, 'voter|m-z|1', 'a pod sets its own options');
+is(as_pod(\%pod, qw(members options)), '', '... once');
+
+paxosctl(qw(write-quorum 2));
+is(paxosctl('write-quorum'), '4|2|3|2', 'paxosctl sets the write quorum');
+paxosctl(qw(write-quorum majority));
+is(paxosctl('write-quorum'), '4|3|3|', '... and resets it');
+
+as_pod({ PAXOSKV_VOTERS => 3 }, qw(members options));
+$cluster->comes_to_show(4, $options, 'replica|m-z|1', 'a pod beyond the number of voters becomes a replica');
+
+done_testing();
