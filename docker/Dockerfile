@@ -68,7 +68,7 @@ RUN set -e; \
 
 COPY --from=build /out /
 COPY LICENSE /usr/share/doc/paxoskv/copyright
-COPY docker/entrypoint docker/health docker/members docker/replicas /usr/local/bin/
+COPY docker/entrypoint docker/health docker/members docker/replicas docker/machine-label docker/kubernetes-get /usr/local/bin/
 
 # The directories that volumes are mounted on: a new volume takes owner and mode from them.  Whoever docker run --user names
 # may make files in them, as in the official image; what the server makes there is for its user alone.

@@ -94,6 +94,14 @@ groups:
           summary: 'Node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} is unreachable from at least one peer'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-is-unreachable
 
+      - alert: PaxoskvDependsOnZone
+        expr: max by (cluster_name, zone_name) (paxoskv_zone_survives_loss) == 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} would not survive the loss of zone "{{ $labels.zone_name }}"'
+          runbook_url: https://example.org/paxoskv/docs/operating/sites.md#zones
+
       - alert: PaxoskvNodeTakesNoPart
         expr: |
           max by (cluster_name, node_id) (paxoskv_role_active{role!~"leader|follower|candidate"}) == 1

@@ -96,6 +96,20 @@ paxoskv_peer:
     - connected: {usage: GAUGE, description: "1 if the peer is reachable"}
     - trouble: {usage: GAUGE, description: "1 if paxoskv.nodes reports a problem with the peer"}
 
+paxoskv_zone:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+      coalesce(zone, '') AS zone_name, voters, replicas, commits_alone::int AS commits_alone, survives_loss::int AS survives_loss
+    FROM paxoskv.zones
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "Reporting node"}
+    - zone_name: {usage: LABEL, description: "Zone being reported on; empty for the members that have none"}
+    - voters: {usage: GAUGE, description: "Voters in the zone"}
+    - replicas: {usage: GAUGE, description: "Non-voting replicas in the zone"}
+    - commits_alone: {usage: GAUGE, description: "1 if the zone's voters are a write quorum"}
+    - survives_loss: {usage: GAUGE, description: "1 if the cluster stays available without the zone"}
+
 paxoskv_lag:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,

@@ -81,6 +81,14 @@ jobs:
             n.node_id::text AS peer_id, connected::int AS connected, (trouble IS NOT NULL)::int AS trouble
           FROM paxoskv.nodes AS n
           WHERE NOT self
+      - name: paxoskv_zone
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, zone_name]
+        values: [voters, replicas, commits_alone, survives_loss]
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
+            coalesce(zone, '') AS zone_name, voters, replicas, commits_alone::int AS commits_alone, survives_loss::int AS survives_loss
+          FROM paxoskv.zones
       - name: paxoskv_lag
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id, peer_id]

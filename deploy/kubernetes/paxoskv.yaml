@@ -54,7 +54,7 @@ metadata:
     app.kubernetes.io/name: paxoskv
     app.kubernetes.io/instance: "paxoskv"
 ---
-# The pods may read the StatefulSet's replica count, and nothing else.
+# The pods may read the StatefulSet's replica count.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

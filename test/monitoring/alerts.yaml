@@ -38,6 +38,8 @@ replay_stopped:
   fires: [PaxoskvReplayStopped, PaxoskvNoPrimary]
 archives_fail:
   fires: [PaxoskvArchiveStalled, PaxoskvBackupOld]
+zone_crowded:
+  fires: [PaxoskvDependsOnZone]
 # the alert looks back for ten minutes
 leaders_stall:
   fires: [PaxoskvElections]

@@ -5,11 +5,21 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Three to nine pods.  The first three form the cluster.
+# The number of voting pods, from three to nine.  The first three form the cluster.
 replicas: 3
+# Additional pods that serve all calls but do not vote.  There can be nine pods in all.
+readReplicas: 0
 # If true, membership follows the replica count, even after kubectl scale, and the pods get a service account to read it.
 # If false, change the membership with `members COUNT`; see docs/operating/kubernetes.md.
 followReplicas: true
+
+# If enabled, each pod takes its zone from a label of its machine, for paxoskv.zones and its alert.  This creates a ClusterRole
+# that may get nodes.
+zones:
+  enabled: false
+  label: topology.kubernetes.io/zone
+  # The leader and the primary return to this zone.  If empty, preferences are left as they are.
+  preferred: ""
 
 # Nodes accept only peers with the same cluster name.  Defaults to the release name.
 clusterName: ""

@@ -1,5 +1,13 @@
 {{- $name := include "paxoskv.name" . }}
 {{- $tls := .Values.tls.mode | toString | replace "false" "off" }}
+{{- $pods := add .Values.replicas .Values.readReplicas }}
+{{- if gt $pods 9 }}
+{{- fail "replicas and readReplicas can add up to at most 9" }}
+{{- end }}
+{{- if and .Values.zones.preferred (not .Values.zones.enabled) }}
+{{- fail "zones.preferred requires zones.enabled=true" }}
+{{- end }}
+{{- $hasAccount := or .Values.followReplicas .Values.zones.enabled }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +16,7 @@ metadata:
     {{- include "paxoskv.selector" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ .Values.replicas }}
+  replicas: {{ $pods }}
   # No node is ready until a majority is running, so the pods must start in parallel, including after a full outage.
   podManagementPolicy: Parallel
   # Updates still replace one pod at a time.
@@ -30,10 +38,10 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- if .Values.followReplicas }}
+      {{- if $hasAccount }}
       serviceAccountName: {{ $name }}
       {{- end }}
-      automountServiceAccountToken: {{ .Values.followReplicas }}
+      automountServiceAccountToken: {{ $hasAccount }}
       # Service links would add PAXOSKV_... variables, which the entrypoint would mistake for settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add .Values.patience 60 }}
@@ -143,6 +151,20 @@ spec:
             {{- if .Values.followReplicas }}
             - name: PAXOSKV_STATEFULSET
               value: {{ $name }}
+            {{- end }}
+            {{- if .Values.readReplicas }}
+            - name: PAXOSKV_VOTERS
+              value: {{ .Values.replicas | quote }}
+            {{- end }}
+            {{- if .Values.zones.enabled }}
+            - name: PAXOSKV_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: PAXOSKV_ZONE_LABEL
+              value: {{ .Values.zones.label | quote }}
+            - name: PAXOSKV_PREFERRED_ZONE
+              value: {{ include "paxoskv.text" .Values.zones.preferred | quote }}
             {{- end }}
             - name: PAXOSKV_TLS
               value: {{ $tls | quote }}

@@ -5,6 +5,14 @@ paxoskv_group: paxoskv
 paxoskv_address: "{{ inventory_hostname }}"
 paxoskv_port: 7432
 
+# A server's zone, its preference as the leader, and whether it votes (false for a replica); see docs/operating/sites.md.
+# An empty value leaves the option as it is.
+paxoskv_zone: ""
+paxoskv_preference: ""
+paxoskv_voter: ""
+# How many voters must store a write, or "majority".  If empty, it is left as it is.
+paxoskv_write_quorum: ""
+
 # The PostgreSQL major version.  If empty, the installed version is used, or else the distribution's default.
 paxoskv_postgresql_version: ""
 # The name of the PostgreSQL instance, as shown by pg_lsclusters.
