@@ -43,7 +43,7 @@ groups:
       - alert: PaxoskvCallsFail
         expr: |
           sum by (cluster_name) (
-            rate(paxoskv_refused_calls_total{reason!~"other|cancelled|request_id"}[2m])
+            rate(paxoskv_refused_calls_total{reason!~"other|cancelled|request_id|quota"}[2m])
             or rate(paxoskv_call_duration_seconds_count{outcome="unknown"}[2m]))
           / sum by (cluster_name) (rate(paxoskv_call_duration_seconds_count[2m])) > 0.05
           or max by (cluster_name) (
@@ -197,6 +197,18 @@ groups:
         annotations:
           summary: 'A disk on node {{ $labels.node_id }} of cluster {{ $labels.cluster_name }} has only {{ $value | humanizePercentage }} free'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-disk-is-full
+
+      # A limit that is not set is NaN, which fails the comparison.
+      - alert: PaxoskvQuotaNearlyFull
+        expr: |
+          max by (cluster_name, partition) (
+            paxoskv_partition_bytes / paxoskv_partition_max_bytes >= 0.8
+            or paxoskv_partition_keys / paxoskv_partition_max_keys >= 0.8)
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Partition {{ $labels.partition }} of cluster {{ $labels.cluster_name }} uses {{ $value | humanizePercentage }} of its quota'
+          runbook_url: https://example.org/paxoskv/docs/operating/quotas.md#when-a-quota-is-reached
 
       - alert: PaxoskvLogGrows
         expr: paxoskv_node_log_bytes > 2 * paxoskv_node_log_retention_bytes + 256 * 1024 * 1024

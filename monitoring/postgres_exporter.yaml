@@ -177,6 +177,20 @@ paxoskv_archive:
     - report_timestamp_seconds: {usage: GAUGE, description: "Time of the archiver's last report"}
     - backup_timestamp_seconds: {usage: GAUGE, description: "Time of the newest base backup, or 0 if there is none"}
 
+paxoskv_partition:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, partition,
+      keys, bytes, coalesce(max_keys, 'NaN'::float8) AS max_keys, coalesce(max_bytes, 'NaN'::float8) AS max_bytes
+    FROM paxoskv.quotas
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - partition: {usage: LABEL, description: "A partition that has a quota"}
+    - keys: {usage: GAUGE, description: "Number of its keys"}
+    - bytes: {usage: GAUGE, description: "Total length of its keys and values"}
+    - max_keys: {usage: GAUGE, description: "Limit on the number of keys, or NaN"}
+    - max_bytes: {usage: GAUGE, description: "Limit on the bytes, or NaN"}
+
 paxoskv_kv:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,

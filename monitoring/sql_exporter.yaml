@@ -136,6 +136,14 @@ jobs:
             lag_slots, extract(epoch FROM reported_at) AS report_timestamp_seconds,
             coalesce(extract(epoch FROM last_backup_at), 0) AS backup_timestamp_seconds
           FROM paxoskv.archives
+      - name: paxoskv_partition
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, partition]
+        values: [keys, bytes, max_keys, max_bytes]
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, partition,
+            keys, bytes, coalesce(max_keys, 'NaN'::float8) AS max_keys, coalesce(max_bytes, 'NaN'::float8) AS max_bytes
+          FROM paxoskv.quotas
       - name: paxoskv_kv
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id]

@@ -3,7 +3,7 @@
 
 -- Of all that the extension made, nothing is granted to PUBLIC: no function, table, view, type or schema.  Row types of
 -- tables and views have the rights that PostgreSQL gives them, as pg_dump warns of others.  The exceptions are the functions for
--- backups and archives, which check the role's attributes instead.
+-- backups and archives, which check the role instead, and the row filter.
 WITH members AS (
 	SELECT classid, objid FROM pg_depend
 	WHERE deptype = 'e' AND refclassid = 'pg_extension'::regclass
@@ -21,12 +21,12 @@ rights AS (
 			AND typsubscript <> 'array_subscript_handler'::regproc) -- whose rights are those of their elements' type
 SELECT DISTINCT classid::regclass AS catalog, pg_describe_object(classid, objid, 0) AS object, privilege_type
 FROM rights, aclexplode(acl) WHERE grantee = 0 ORDER BY 2;
--- and to others only what monitors see
+-- and to others only what monitors and the predefined roles need
 SELECT pg_describe_object('pg_class'::regclass, oid, 0) AS object, privilege_type, grantee::regrole
 	FROM pg_class, aclexplode(relacl)
-	WHERE relnamespace = 'paxoskv'::regnamespace AND grantee <> relowner ORDER BY 1;
+	WHERE relnamespace = 'paxoskv'::regnamespace AND grantee <> relowner ORDER BY 1, grantee::regrole::text;
 SELECT oid::regprocedure, grantee::regrole FROM pg_proc, aclexplode(proacl)
-	WHERE grantee <> proowner AND probin LIKE '%paxoskv' ORDER BY 1;
+	WHERE grantee <> proowner AND probin LIKE '%paxoskv' AND grantee::regrole::text NOT LIKE 'paxoskv%' ORDER BY 1;
 
 -- so that somebody without grants can do nothing
 CREATE ROLE regress_paxoskv_nobody;
@@ -64,7 +64,7 @@ COPY paxoskv.kv FROM '/dev/null';
 DROP EXTENSION paxoskv;
 RESET ROLE;
 
--- the README's recipes: a reader, a writer, an operator, and the rights of one partition
+-- the recipes of earlier versions, without predefined roles: a reader, a writer, an operator, and the rights of one partition
 CREATE ROLE kv_reader;
 GRANT EXECUTE ON FUNCTION paxos_get, paxos_get_row, paxos_get_many, paxos_range, paxos_prefix, paxos_sync, paxos_wait
 	TO kv_reader;

@@ -1,7 +1,7 @@
 -- paxoskv 0.4.0
 --
 -- Functions that users call are in the extension's schema; tables, views and what they need are in schema
--- paxoskv.  Nobody but a superuser may use any of it until he grants it (README).
+-- paxoskv.  Users get access through the predefined roles near the end (docs/operating/security.md).
 
 \echo Use "CREATE EXTENSION paxoskv" to load this file. \quit
 
@@ -47,9 +47,27 @@ COMMENT ON COLUMN paxoskv.kv.written_at IS
 	'time of the last change, by the clock of the writing node; informational only';
 COMMENT ON COLUMN paxoskv.kv.hash IS 'hash of the row, included in the state hash';
 
--- What pg_dump takes along: the rows, and nothing of what makes this server a node of its cluster.
+-- The row filter of paxoskv.kv and its views.  Views call it as their user, so everybody may; it only tells users their own privileges.
+CREATE FUNCTION paxoskv.may_read_support(internal)
+RETURNS internal
+AS 'MODULE_PATHNAME', 'paxoskv_may_read_support'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.may_read(partition text, key text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxoskv_may_read'
+LANGUAGE C STABLE STRICT PARALLEL SAFE SUPPORT paxoskv.may_read_support;
+
+COMMENT ON FUNCTION paxoskv.may_read(text, text) IS 'whether the current user''s privileges on keys allow reading this key';
+COMMENT ON FUNCTION paxoskv.may_read_support(internal) IS 'planner support for paxoskv.may_read()';
+
+ALTER TABLE paxoskv.kv ENABLE ROW LEVEL SECURITY;
+CREATE POLICY key_privileges ON paxoskv.kv USING (paxoskv.may_read(partition, key));
+
+-- pg_dump takes the keys with their privileges and quotas, but nothing that makes this server a node of its cluster.
 SELECT pg_catalog.pg_extension_config_dump(
-	'paxoskv.kv', 'WHERE partition OPERATOR(pg_catalog.<>) ALL (''{paxoskv:cluster,paxoskv:commits,paxoskv:leases}''::pg_catalog.text[])');
+	'paxoskv.kv', 'WHERE partition OPERATOR(pg_catalog.<>) ALL (''{paxoskv:cluster,paxoskv:commits,paxoskv:leases}''::pg_catalog.text[])'
+		' OR (partition OPERATOR(pg_catalog.=) ''paxoskv:cluster'' AND pg_catalog.starts_with(key, ''policy/''))');
 
 -- No row until the apply worker writes it.
 CREATE TABLE paxoskv.state (
@@ -631,7 +649,7 @@ COMMENT ON FUNCTION paxoskv.read_member(integer) IS 'the last columns of view pa
 CREATE VIEW paxoskv.data WITH (security_barrier) AS
 SELECT kv.key, kv.value, kv.revision, kv.create_revision, kv.written_at
 FROM paxoskv.kv
-WHERE kv.partition OPERATOR(pg_catalog.=) 'default'::pg_catalog.text;
+WHERE kv.partition OPERATOR(pg_catalog.=) 'default'::pg_catalog.text AND paxoskv.may_read(kv.partition, kv.key);
 
 COMMENT ON VIEW paxoskv.data IS
 	'keys of the default partition as applied on this node; call paxos_sync() first to see the latest writes';
@@ -1356,7 +1374,8 @@ FROM paxoskv.kv AS l
 		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
 			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
 WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
-	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text;
+	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
+	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
 
 CREATE VIEW paxoskv.locks AS
 SELECT l.lock AS name, l.lease AS token,
@@ -1463,6 +1482,238 @@ REVOKE ALL ON paxoskv.archives FROM PUBLIC;
 REVOKE ALL ON FUNCTION @extschema@.paxos_restore_begin(bytea, bigint), @extschema@.paxos_restore_write(bytea),
 	@extschema@.paxos_restore_finish() FROM PUBLIC;
 GRANT SELECT ON paxoskv.archives TO pg_monitor;
+
+-- ---------------------------------------------------------------- range deletes and binary values
+
+CREATE FUNCTION @extschema@.paxos_delete_prefix(prefix text, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_delete_prefix'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_delete_range(
+	start_key text, end_key text, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_delete_range'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+-- Not an overload of paxos_put(), which takes text from the drivers that leave the type of a parameter to the server.
+CREATE FUNCTION @extschema@.paxos_put_bytea(
+	key text, value bytea, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_put_any'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_get_bytea(key text, partition text DEFAULT 'default', consistency text DEFAULT NULL)
+RETURNS bytea
+AS 'MODULE_PATHNAME', 'paxos_get_bytea'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_delete_prefix(text, text, text) IS
+	'deletes the keys that begin with prefix, atomically, and returns their number; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_delete_range(text, text, text, text) IS
+	'deletes the keys from start_key up to but excluding end_key, atomically, and returns their number; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_put_bytea(text, bytea, text, text) IS
+	'sets a key to a binary value and returns its revision; by default takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_get_bytea(text, text, text) IS
+	'returns the value of a key as bytes, or NULL if it does not exist; ignores the transaction''s snapshot';
+
+REVOKE ALL ON FUNCTION
+	@extschema@.paxos_delete_prefix(text, text, text),
+	@extschema@.paxos_delete_range(text, text, text, text),
+	@extschema@.paxos_put_bytea(text, bytea, text, text),
+	@extschema@.paxos_get_bytea(text, text, text)
+FROM PUBLIC;
+
+-- ---------------------------------------------------------------- privileges on keys, and quotas
+
+CREATE FUNCTION @extschema@.paxos_grant(
+	role text, privileges text, partition text DEFAULT 'default', prefix text DEFAULT '', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_grant'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_revoke(
+	role text, privileges text, partition text DEFAULT 'default', prefix text DEFAULT '', request_id text DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_revoke'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_restrict(partition text, request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_restrict'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_unrestrict(partition text, request_id text DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_unrestrict'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_set_quota(
+	partition text, max_bytes bigint DEFAULT NULL, max_keys bigint DEFAULT NULL, request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_set_quota'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_drop_quota(partition text, request_id text DEFAULT NULL)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_drop_quota'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.read_grants(OUT role text, OUT privilege text, OUT partition text, OUT prefix text, OUT role_exists boolean)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_grants'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 100;
+
+CREATE VIEW paxoskv.grants AS
+SELECT g.role, g.privilege, g.partition, g.prefix, g.role_exists FROM paxoskv.read_grants() AS g;
+
+-- src/command/policy.h describes the keys.
+CREATE VIEW paxoskv.restrictions WITH (security_barrier) AS
+SELECT nullif(pg_catalog.substr(k.key, 19), '') AS partition
+FROM paxoskv.kv AS k
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/restricted/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/restricted0'::pg_catalog.text;
+
+CREATE VIEW paxoskv.quotas WITH (security_barrier) AS
+SELECT pg_catalog.substr(k.key, 14) AS partition,
+	pg_catalog.split_part(u.value, ' ', 1)::pg_catalog.int8 AS keys,
+	pg_catalog.split_part(u.value, ' ', 2)::pg_catalog.int8 AS bytes,
+	nullif(pg_catalog.split_part(k.value, ' ', 1), '-1')::pg_catalog.int8 AS max_keys,
+	nullif(pg_catalog.split_part(k.value, ' ', 2), '-1')::pg_catalog.int8 AS max_bytes
+FROM paxoskv.kv AS k
+	JOIN paxoskv.kv AS u ON u.partition OPERATOR(pg_catalog.=) k.partition
+		AND u.key OPERATOR(pg_catalog.=) pg_catalog.concat('policy/usage/', pg_catalog.substr(k.key, 14))
+WHERE k.partition OPERATOR(pg_catalog.=) 'paxoskv:cluster'::pg_catalog.text
+	AND k.key OPERATOR(pg_catalog.~>=~) 'policy/quota/'::pg_catalog.text AND k.key OPERATOR(pg_catalog.~<~) 'policy/quota0'::pg_catalog.text;
+
+CREATE VIEW paxoskv.usage WITH (security_barrier) AS
+SELECT q.partition, q.keys, q.bytes, q.max_keys, q.max_bytes FROM paxoskv.quotas AS q
+UNION ALL
+SELECT k.partition, pg_catalog.count(*),
+	pg_catalog.sum(pg_catalog.octet_length(k.key) OPERATOR(pg_catalog.+) pg_catalog.octet_length(k.value)), NULL, NULL
+FROM paxoskv.kv AS k
+WHERE k.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:leases}'::pg_catalog.text[])
+GROUP BY k.partition
+HAVING k.partition OPERATOR(pg_catalog.<>) ALL (SELECT q.partition FROM paxoskv.quotas AS q);
+
+COMMENT ON FUNCTION @extschema@.paxos_grant(text, text, text, text, text) IS
+	'grants a role read or write on the keys with a prefix, and restricts the partition; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_revoke(text, text, text, text, text) IS
+	'revokes a grant, and returns true if it existed; the partition stays restricted; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_restrict(text, text) IS
+	'requires grants for the keys of a partition, or of all partitions if it is NULL; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_unrestrict(text, text) IS
+	'removes a restriction with its grants, and returns true if it existed; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_set_quota(text, bigint, bigint, text) IS
+	'sets both limits of a partition, with NULL for none; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION @extschema@.paxos_drop_quota(text, text) IS
+	'removes the quota of a partition, and returns true if it existed; takes effect immediately and is not undone by ROLLBACK';
+COMMENT ON FUNCTION paxoskv.read_grants() IS 'the rows of view paxoskv.grants';
+COMMENT ON VIEW paxoskv.grants IS 'privileges on keys';
+COMMENT ON COLUMN paxoskv.grants.role IS 'name of the role, or public';
+COMMENT ON COLUMN paxoskv.grants.privilege IS 'read or write';
+COMMENT ON COLUMN paxoskv.grants.partition IS 'partition of the keys; paxoskv:locks for the names of locks';
+COMMENT ON COLUMN paxoskv.grants.prefix IS 'prefix of the keys; empty for the whole partition';
+COMMENT ON COLUMN paxoskv.grants.role_exists IS 'whether this node has a role of that name';
+COMMENT ON VIEW paxoskv.restrictions IS 'partitions whose keys need a grant';
+COMMENT ON COLUMN paxoskv.restrictions.partition IS 'name of the partition; NULL for all partitions';
+COMMENT ON VIEW paxoskv.quotas IS 'limits and usage of the partitions that have a quota';
+COMMENT ON VIEW paxoskv.usage IS 'usage of all partitions; scans all keys, unlike paxoskv.quotas';
+COMMENT ON COLUMN paxoskv.quotas.partition IS 'name of the partition';
+COMMENT ON COLUMN paxoskv.quotas.keys IS 'number of keys';
+COMMENT ON COLUMN paxoskv.quotas.bytes IS 'total length of the keys and values';
+COMMENT ON COLUMN paxoskv.quotas.max_keys IS 'limit on the number of keys; NULL if none';
+COMMENT ON COLUMN paxoskv.quotas.max_bytes IS 'limit on the bytes; NULL if none';
+COMMENT ON COLUMN paxoskv.usage.partition IS 'name of the partition';
+COMMENT ON COLUMN paxoskv.usage.keys IS 'number of keys';
+COMMENT ON COLUMN paxoskv.usage.bytes IS 'total length of the keys and values';
+COMMENT ON COLUMN paxoskv.usage.max_keys IS 'limit on the number of keys; NULL if none';
+COMMENT ON COLUMN paxoskv.usage.max_bytes IS 'limit on the bytes; NULL if none';
+
+REVOKE ALL ON paxoskv.grants, paxoskv.restrictions, paxoskv.quotas, paxoskv.usage FROM PUBLIC;
+REVOKE ALL ON FUNCTION
+	@extschema@.paxos_grant(text, text, text, text, text),
+	@extschema@.paxos_revoke(text, text, text, text, text),
+	@extschema@.paxos_restrict(text, text),
+	@extschema@.paxos_unrestrict(text, text),
+	@extschema@.paxos_set_quota(text, bigint, bigint, text),
+	@extschema@.paxos_drop_quota(text, text),
+	paxoskv.read_grants(),
+	paxoskv.may_read_support(internal)
+FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.may_read(text, text) TO PUBLIC;
+GRANT SELECT ON paxoskv.quotas, paxoskv.usage TO pg_monitor;
+
+-- ---------------------------------------------------------------- predefined roles
+
+-- Roles belong to the server, so they may exist already, from another database or a dump.  Such a role is not used if somebody
+-- other than a superuser controls it.  Each function is granted with all its overloads.
+DO $$
+DECLARE
+	wanted record;
+	existing record;
+	parent pg_catalog.name;
+	function pg_catalog.regprocedure;
+BEGIN
+	FOR wanted IN SELECT * FROM (VALUES
+		('paxoskv_reader', 'paxoskv: reads and watches keys', '{}'::pg_catalog.name[],
+			'{paxos_get, paxos_get_bytea, paxos_get_row, paxos_get_many, paxos_range, paxos_prefix, paxos_sync, paxos_wait,
+				paxos_watch}'::pg_catalog.name[]),
+		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
+			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
+				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,
+				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease}'),
+		('paxoskv_locker', 'paxoskv: takes locks', '{}',
+			'{paxos_lock, paxos_try_lock, paxos_unlock, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_sync}'),
+		('paxoskv_monitor', 'paxoskv: sees status and statistics', '{pg_monitor}', '{paxos_sync}'),
+		('paxoskv_backup', 'paxoskv: takes backups and archives the log', '{}', '{}'),
+		('paxoskv_admin', 'paxoskv: manages grants, quotas and members, and can use all keys',
+			'{paxoskv_writer, paxoskv_locker, paxoskv_monitor}',
+			'{paxos_grant, paxos_revoke, paxos_restrict, paxos_unrestrict, paxos_set_quota, paxos_drop_quota, paxos_clear,
+				paxos_clear_all, paxos_log, paxos_trim, paxos_verify, paxos_resync, paxos_stat_reset, paxos_add_node,
+				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_transfer_leader,
+				paxos_transfer_primary}')
+		) AS roles (name, comment, parents, functions)
+	LOOP
+		SELECT r.rolcanlogin OR EXISTS (
+				SELECT FROM pg_catalog.pg_auth_members AS m JOIN pg_catalog.pg_roles AS a ON a.oid = m.member
+				WHERE m.roleid = r.oid AND m.admin_option AND NOT a.rolsuper) AS is_controlled,
+			pg_catalog.shobj_description(r.oid, 'pg_authid') AS comment
+		INTO existing FROM pg_catalog.pg_roles AS r WHERE r.rolname = wanted.name::pg_catalog.name;
+		IF NOT FOUND THEN
+			EXECUTE pg_catalog.concat('CREATE ROLE ', wanted.name);
+			EXECUTE pg_catalog.concat('COMMENT ON ROLE ', wanted.name, ' IS ', pg_catalog.quote_literal(wanted.comment));
+		ELSIF existing.is_controlled THEN
+			RAISE EXCEPTION 'cannot use existing role "%" as a predefined role', wanted.name USING ERRCODE = 'duplicate_object',
+				DETAIL = 'It can log in, or a role that is not a superuser has the ADMIN option on it.',
+				HINT = 'Rename it with ALTER ROLE. If it is paxoskv''s own role, remove LOGIN and revoke the ADMIN option instead.';
+		ELSIF existing.comment IS DISTINCT FROM wanted.comment THEN
+			RAISE WARNING 'existing role "%" becomes a predefined role of paxoskv', wanted.name
+				USING HINT = 'Check that its members should have these privileges.';
+		END IF;
+		FOREACH parent IN ARRAY wanted.parents LOOP
+			IF NOT pg_catalog.pg_has_role(wanted.name::pg_catalog.name, parent, 'MEMBER'::pg_catalog.text) THEN
+				EXECUTE pg_catalog.concat('GRANT ', parent, ' TO ', wanted.name);
+			END IF;
+		END LOOP;
+		FOR function IN SELECT p.oid
+			FROM pg_catalog.pg_extension AS e
+				JOIN pg_catalog.pg_depend AS d ON d.refclassid = e.tableoid AND d.refobjid = e.oid AND d.deptype = 'e'
+				JOIN pg_catalog.pg_proc AS p ON p.tableoid = d.classid AND p.oid = d.objid
+			WHERE e.extname = 'paxoskv' AND p.proname = ANY (wanted.functions)
+		LOOP
+			EXECUTE pg_catalog.concat('GRANT EXECUTE ON FUNCTION ', function, ' TO ', wanted.name);
+		END LOOP;
+	END LOOP;
+END
+$$;
+
+GRANT USAGE ON SCHEMA paxoskv TO paxoskv_reader, paxoskv_locker, paxoskv_backup;
+GRANT SELECT ON paxoskv.data, paxoskv.kv TO paxoskv_reader;
+GRANT SELECT ON paxoskv.leases, paxoskv.locks TO paxoskv_writer, paxoskv_locker;
+GRANT SELECT ON paxoskv.archives TO paxoskv_backup;
+GRANT SELECT ON paxoskv.grants, paxoskv.restrictions TO paxoskv_admin;
+GRANT EXECUTE ON FUNCTION paxoskv.read_grants() TO paxoskv_admin;
 
 -- ---------------------------------------------------------------- last
 

@@ -17,6 +17,7 @@
 #include "storage/ipc.h"
 #include "tcop/pquery.h"
 #include "tcop/utility.h"
+#include "utils/guc.h"
 
 #include "pg_compat.h"
 #include "api/extension.h"
@@ -264,12 +265,25 @@ static void call_next_hook(void *argument)
 				 call->environment, call->receiver, call->completion);
 }
 
+/* An error resets the setting too. */
+static void call_with_row_security(void *argument)
+{
+	int nest_level = NewGUCNestLevel();
+
+	(void) set_config_option("row_security", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
+	call_next_hook(argument);
+	AtEOXact_GUC(true, nest_level);
+}
+
 static void call_next(void *argument)
 {
 	Oid table = copy_replicated_target(((UtilityCall *) argument)->statement);
 
 	if (OidIsValid(table))
 		size_limits_watch_copy(table, call_next_hook, argument);
+	else if (protect_copy_sees_all_keys(((UtilityCall *) argument)->statement->utilityStmt))
+		call_with_row_security(argument);
 	else
 		call_next_hook(argument);
 }

@@ -29,6 +29,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "catalog/store_tables.h"
+#include "client/privileges.h"
 #include "shared/settings.h"
 
 TextArgument sql_text_of_datum(Datum datum)
@@ -175,6 +176,24 @@ void sql_operation_set_value(struct operation *operation, TextArgument value)
 	operation->value_kind = VALUE_TEXT;
 	operation->value = value.data;
 	operation->value_length = value.length;
+}
+
+void sql_operation_set_range(struct operation *operation, TextArgument partition, TextArgument start,
+							 const TextArgument *end)
+{
+	if (start.length == 0 && end == NULL)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						operation->kind == OPERATION_DELETE_PREFIX
+							? errmsg("the prefix to delete must not be empty")
+							: errmsg("the range to delete must have a start or an end"),
+						errhint("Use paxos_clear() to delete all keys of a partition.")));
+	sql_check_partition(partition);
+	if (start.length > 0)
+		sql_check_key(partition, start);
+	sql_operation_set_partition(operation, partition);
+	sql_operation_set_key(operation, start);
+	if (end != NULL)
+		sql_operation_set_value(operation, *end);
 }
 
 ReadLevel sql_consistency_argument(FunctionCallInfo fcinfo, int position)
@@ -364,7 +383,8 @@ void sql_notice_empty_partition(TextArgument partition, const char *order)
 	hash = hash_bytes((const unsigned char *) partition.data, (int) partition.length);
 	if (hash == known)
 		return;
-	if (has_keys(partition))
+	/* Nobody restricts a partition by mistake, and whether it is empty is not for everybody to know. */
+	if (has_keys(partition) || privileges_restrict_partition(partition))
 	{
 		known = hash;
 		return;

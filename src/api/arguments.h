@@ -48,6 +48,9 @@ extern void sql_check_key(TextArgument partition, TextArgument key);
 extern void sql_operation_set_partition(struct operation *operation, TextArgument partition);
 extern void sql_operation_set_key(struct operation *operation, TextArgument key);
 extern void sql_operation_set_value(struct operation *operation, TextArgument value);
+/* For a range or prefix delete.  The end is NULL if there is none.  Raises 22023 if that would delete the whole partition. */
+extern void sql_operation_set_range(struct operation *operation, TextArgument partition, TextArgument start,
+									const TextArgument *end);
 
 /* The read level that an argument (NULL: the setting paxoskv.read_consistency) names; 22023 for no level. */
 extern ReadLevel sql_consistency_argument(FunctionCallInfo fcinfo, int position);

@@ -14,6 +14,7 @@
 #include "api/result.h"
 #include "backup/backup.h"
 #include "backup/job.h"
+#include "catalog/predefined_roles.h"
 #include "client/errors.h"
 
 PG_FUNCTION_INFO_V1(paxos_backup);
@@ -31,14 +32,16 @@ static void check_server(void)
 	client_require_primary();
 }
 
-/* The same attribute allows pg_basebackup, which can read everything too. */
+/* The REPLICATION attribute allows pg_basebackup, which can read everything too. */
 static void check_may_back_up(void)
 {
-	if (!superuser() && !has_rolreplication(GetUserId()))
-		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-						errmsg("permission denied to back up or archive the cluster"),
-						errdetail("Only superusers and roles with the REPLICATION attribute may do this."),
-						errhint("Create a role for backups with CREATE ROLE ... LOGIN REPLICATION.")));
+	if (!user_has_role(BACKUP_ROLE) && !has_rolreplication(GetUserId()))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to back up or archive the cluster"),
+				 errdetail("Only members of %s and roles with the REPLICATION attribute may do this.",
+						   BACKUP_ROLE),
+				 errhint("Create a role for backups with CREATE ROLE ... LOGIN IN ROLE %s.", BACKUP_ROLE)));
 	check_server();
 }
 

@@ -117,6 +117,7 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	/* in this order: the first call may have done it, and the lease be gone since */
 	if (!lease_request_is_done(&request, &result) && found)
 	{
+		lease_check_privileges(&lease);
 		lease_change_require(lease_change_renew(&change, &lease), PRECONDITION_CREATE_REVISION, number);
 		lease_change_append(&change, &put);
 		lease_change_attach(&change, &lease, &put);

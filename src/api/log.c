@@ -14,6 +14,7 @@
 #include "api/arguments.h"
 #include "api/result.h"
 #include "client/client.h"
+#include "client/privileges.h"
 #include "command/row.h"
 
 PG_FUNCTION_INFO_V1(paxos_log);
@@ -107,6 +108,10 @@ static const char *operation_kind_name(uint8 kind)
 			return "put";
 		case OPERATION_DELETE:
 			return "delete";
+		case OPERATION_DELETE_RANGE:
+			return "delete_range";
+		case OPERATION_DELETE_PREFIX:
+			return "delete_prefix";
 		case OPERATION_CLEAR:
 			return "clear";
 		case OPERATION_CLEAR_ALL:
@@ -178,10 +183,29 @@ static void add_contents(RowBuilder *row, const struct operation *operation)
 		row_add_null(row);
 }
 
+static bool may_read_keys(const struct operation *operation)
+{
+	KeyRange range;
+
+	if (!privileges_are_limited(PRIVILEGE_READ))
+		return true;
+	if (operation_is_of_tables(operation) || operation->kind == OPERATION_STEPS ||
+		operation->kind == OPERATION_CLEAR_ALL)
+		return false;
+	if (!operation_is_range_delete(operation))
+		return privileges_allow_key(PRIVILEGE_READ,
+									(TextArgument){operation->partition, operation->partition_length},
+									(TextArgument){operation->key, operation->key_length});
+	range = key_range_of_operation(operation);
+	return privileges_allow_range(PRIVILEGE_READ, &range);
+}
+
 static void add_operation(RowBuilder *row, LogCursor *cursor, const struct operation *operation)
 {
+	bool is_readable = may_read_keys(operation);
+
 	add_entry(row, &cursor->entry, &cursor->reader.header, operation_kind_name(operation->kind));
-	if (cursor->reader.request_id_length > 0)
+	if (cursor->reader.request_id_length > 0 && is_readable)
 		row_add_bytes_as_text(row, cursor->reader.request_id, cursor->reader.request_id_length);
 	else
 		row_add_null(row);
@@ -191,7 +215,7 @@ static void add_operation(RowBuilder *row, LogCursor *cursor, const struct opera
 	else
 		row_add_bytes_as_text(row, operation->partition, operation->partition_length);
 	/* The privileges and policies of a replicated table cannot be applied to its past rows, so only superusers see them. */
-	if (!operation_is_of_tables(operation) || superuser())
+	if (operation_is_of_tables(operation) ? superuser() : is_readable)
 		add_contents(row, operation);
 	while (row->n < LOG_COLUMNS)
 		row_add_null(row);

@@ -21,6 +21,7 @@
 #include "api/range.h"
 #include "api/result.h"
 #include "catalog/store_tables.h"
+#include "client/privileges.h"
 
 /* ---------------------------------------------------------------- scanning */
 
@@ -35,6 +36,15 @@ static void open_scan(RowScan *scan)
 	scan->n_rows = 0;
 }
 
+static void check_privileges(const RowQuery *query)
+{
+	if (query->keys == NULL)
+		privileges_check_range(&query->range);
+	for (int i = 0; i < query->n_keys; i++)
+		privileges_check_read((TextArgument){query->range.partition, query->range.partition_length},
+							  query->keys[i]);
+}
+
 RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
 {
 	RowScan *scan = palloc0(sizeof(RowScan));
@@ -46,6 +56,7 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
 	scan->table = store_open_table("kv");
 	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
 	scan->snapshot = RegisterSnapshot(GetLatestSnapshot());
+	check_privileges(&scan->query);
 	open_scan(scan);
 	n_columns = RelationGetDescr(scan->table)->natts;
 	scan->columns = palloc(sizeof(Datum) * n_columns);
@@ -111,17 +122,22 @@ static void add_condition(RowQuery *query, AttrNumber column, StrategyNumber str
 static void add_partition(RowQuery *query, TextArgument partition)
 {
 	sql_check_partition(partition);
+	query->range = (KeyRange){.partition = partition.data, .partition_length = partition.length, .start = ""};
 	add_condition(query, KV_PARTITION, BTEqualStrategyNumber, 0, F_TEXTEQ, sql_text_datum(partition));
 }
 
 /* Bounds may be longer than any key: the next page of one that ends with the longest key begins so. */
 static void add_start(RowQuery *query, TextArgument start)
 {
+	query->range.start = start.data;
+	query->range.start_length = start.length;
 	add_condition(query, KV_KEY, BTGreaterEqualStrategyNumber, 0, F_TEXT_PATTERN_GE, sql_text_datum(start));
 }
 
 static void add_end(RowQuery *query, TextArgument end)
 {
+	query->range.end = end.data;
+	query->range.end_length = end.length;
 	add_condition(query, KV_KEY, BTLessStrategyNumber, 0, F_TEXT_PATTERN_LT, sql_text_datum(end));
 }
 
@@ -150,7 +166,8 @@ static void read_get_many(FunctionCallInfo fcinfo, RowQuery *query)
 	add_partition(query, partition);
 	for (int i = 0; i < n; i++)
 		sql_check_key(partition, keys[i]);
-	pfree(keys);
+	query->keys = keys;
+	query->n_keys = n;
 	add_condition(query, KV_KEY, BTEqualStrategyNumber, SK_SEARCHARRAY, F_TEXTEQ,
 				  PointerGetDatum(PG_GETARG_ARRAYTYPE_P_COPY(0)));
 }
@@ -166,24 +183,18 @@ static void read_range(FunctionCallInfo fcinfo, RowQuery *query)
 		add_end(query, sql_text_argument(fcinfo, 1, "end_key"));
 }
 
-/* UTF8 has no byte 0xFF, so all keys that begin with the prefix, and no others, lie between these bounds. */
 static void read_prefix(FunctionCallInfo fcinfo, RowQuery *query)
 {
 	TextArgument prefix = sql_text_argument(fcinfo, 0, "prefix");
-	TextArgument end;
-	char *bytes;
+	KeyRange range;
 
 	set_limit(query, fcinfo, 1);
 	add_partition(query, sql_text_argument(fcinfo, 2, "partition"));
 	query->level = sql_consistency_argument(fcinfo, 3);
-	end.length = prefix.length + 1;
-	bytes = palloc(end.length);
-	memcpy(bytes, prefix.data, prefix.length);
-	bytes[prefix.length] = (char) 0xFF;
-	end.data = bytes;
+	range = key_range_of_prefix(query->range.partition, query->range.partition_length, prefix.data,
+								prefix.length);
 	add_start(query, prefix);
-	add_end(query, end);
-	pfree(bytes);
+	add_end(query, (TextArgument){range.end, range.end_length});
 }
 
 const RowFunction row_functions[ROW_FUNCTIONS] = {

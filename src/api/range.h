@@ -15,6 +15,7 @@
 #include "utils/snapshot.h"
 
 #include "api/arguments.h"
+#include "catalog/kv_scan.h"
 
 /* Partition, and two bounds or a list of keys. */
 #define ROW_CONDITIONS_MAX 3
@@ -27,6 +28,10 @@ typedef struct RowQuery
 	uint64 max_rows; /* if limited */
 	int n_conditions;
 	ScanKeyData conditions[ROW_CONDITIONS_MAX]; /* their arguments are palloc'd with the query */
+	/* What needs the read privilege: the listed keys if there is a list, and otherwise the range.  They point into the arguments. */
+	KeyRange range;
+	const TextArgument *keys;
+	int n_keys;
 } RowQuery;
 
 /* Reads the arguments of a call into a query, which is zero until then. */

@@ -1,5 +1,5 @@
 /*
- * read.c - the SQL functions that read one key, get and get_row, and those that wait for plain queries' sake, sync and
+ * read.c - the SQL functions that read one key, get, get_bytea and get_row, and those that wait for plain queries' sake, sync and
  * wait.
  *
  * A read first waits until this node has applied what its level must see (R1 to R3), then looks the key up
@@ -11,6 +11,7 @@
 #include "access/xact.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -19,11 +20,13 @@
 #include "api/result.h"
 #include "catalog/kv_lookup.h"
 #include "catalog/store_tables.h"
+#include "client/privileges.h"
 #include "shared/absent_cache.h"
 #include "shared/tid_cache.h"
 #include "replicated/primary/statements.h"
 
 PG_FUNCTION_INFO_V1(paxos_get);
+PG_FUNCTION_INFO_V1(paxos_get_bytea);
 PG_FUNCTION_INFO_V1(paxos_get_row);
 PG_FUNCTION_INFO_V1(paxos_sync);
 PG_FUNCTION_INFO_V1(paxos_wait);
@@ -43,6 +46,7 @@ static bool find_row(TextArgument partition, TextArgument key, const AttrNumber 
 	bool found;
 
 	PushActiveSnapshot(GetLatestSnapshot());
+	privileges_check_read(partition, key);
 	lookup = lookup_begin(table);
 	found = !absent_has((AbsentKey){hash, partition.data, partition.length, key.data, key.length}) &&
 			lookup_row(&lookup, &wanted);
@@ -96,6 +100,34 @@ Datum paxos_get(PG_FUNCTION_ARGS)
 	if (is_null)
 		PG_RETURN_NULL();
 	PG_RETURN_DATUM(value);
+}
+
+/* Whether the text is that of a bytea, as a put stores it. */
+static bool is_hex_format(TextArgument text)
+{
+	if (text.length < 2 || text.length % 2 != 0 || memcmp(text.data, "\\x", 2) != 0)
+		return false;
+	for (uint32 i = 2; i < text.length; i++)
+		if (!isxdigit((unsigned char) text.data[i]))
+			return false;
+	return true;
+}
+
+/* Unlike a cast, this returns the bytes of any other text unchanged, even if it has backslashes. */
+Datum paxos_get_bytea(PG_FUNCTION_ARGS)
+{
+	Datum value = paxos_get(fcinfo);
+	TextArgument text;
+	bytea *bytes;
+
+	if (fcinfo->isnull)
+		PG_RETURN_NULL();
+	text = sql_text_of_datum(value);
+	if (!is_hex_format(text))
+		PG_RETURN_DATUM(value);
+	bytes = palloc(VARHDRSZ + text.length / 2);
+	SET_VARSIZE(bytes, VARHDRSZ + hex_decode(text.data + 2, text.length - 2, VARDATA(bytes)));
+	PG_RETURN_BYTEA_P(bytes);
 }
 
 Datum paxos_get_row(PG_FUNCTION_ARGS)

@@ -16,10 +16,14 @@
 #include "utils/timestamp.h"
 
 #include "api/arguments.h"
+#include "api/features.h"
 #include "client/deferred_writes.h"
 #include "leases/commands.h"
 
 PG_FUNCTION_INFO_V1(paxos_txn);
+
+/* For each range delete, apply goes through all keys of its batch. */
+#define RANGE_DELETES_MAX 128
 
 /* The lists of a transaction, in the order of its operations. */
 enum
@@ -45,12 +49,23 @@ typedef enum Member
 	MEMBER_LEASE,
 	MEMBER_LOCK,
 	MEMBER_TOKEN,
+	MEMBER_PREFIX,
+	MEMBER_START_KEY,
+	MEMBER_END_KEY,
 	N_MEMBERS
 } Member;
 
 static const char *const member_names[N_MEMBERS] = {
-	"op",     "key",     "partition", "value", "revision", "create_revision",
-	"exists", "compare", "lease",     "lock",  "token"};
+	"op",      "key",   "partition", "value", "revision", "create_revision", "exists",
+	"compare", "lease", "lock",      "token", "prefix",   "start_key",       "end_key"};
+
+static const char *const operation_names[] = {
+	[OPERATION_PUT] = "put",
+	[OPERATION_DELETE] = "delete",
+	[OPERATION_GET] = "get",
+	[OPERATION_DELETE_RANGE] = "delete_range",
+	[OPERATION_DELETE_PREFIX] = "delete_prefix",
+};
 
 /* One object of a list; jbvNull in "type" and absent are told apart by "given". */
 typedef struct Element
@@ -69,6 +84,7 @@ typedef struct Transaction
 	LeasedPut *leased;
 	uint32 n_leased;
 	bool checks_lease;
+	uint32 n_range_deletes;
 } Transaction;
 
 /* ---------------------------------------------------------------- what is wrong, and where */
@@ -109,7 +125,8 @@ static Member member_of(const Element *element, const JsonbValue *name)
 		element->list == LIST_CHECKS
 			? "A check has \"key\", \"partition\", one of \"value\", \"revision\", \"create_revision\" and "
 			  "\"exists\", and \"compare\"; or \"lease\"; or \"lock\" and \"token\"."
-			: "An operation has \"op\", \"key\", \"partition\", \"value\" and \"lease\".");
+			: "An operation has \"op\", \"key\", \"partition\", \"value\", \"lease\", \"prefix\", "
+			  "\"start_key\" and \"end_key\".");
 }
 
 static void read_element(Element *element, JsonbValue *json)
@@ -205,17 +222,47 @@ static enum operation_comparison comparison_member(const Element *element)
 
 /* ---------------------------------------------------------------- elements to operations */
 
+static TextArgument partition_member(const Element *element)
+{
+	return element->given[MEMBER_PARTITION] ? string_member(element, MEMBER_PARTITION)
+											: (TextArgument){"default", strlen("default")};
+}
+
+static void set_range(struct operation *operation, Element *element)
+{
+	ErrorContextCallback context = {error_context_stack, element_context, element};
+	bool is_prefix = operation->kind == OPERATION_DELETE_PREFIX;
+	const char *usage = is_prefix ? "A prefix delete takes a \"prefix\"."
+								  : "A range delete takes a \"start_key\", an \"end_key\" or both.";
+	Member first = is_prefix ? MEMBER_PREFIX : MEMBER_START_KEY;
+	TextArgument partition = partition_member(element);
+	TextArgument start = {"", 0};
+	TextArgument end = {"", 0};
+
+	refuse_members(element, MEMBER_KEY, MEMBER_KEY, usage);
+	refuse_members(element, is_prefix ? MEMBER_START_KEY : MEMBER_PREFIX,
+				   is_prefix ? MEMBER_END_KEY : MEMBER_PREFIX, usage);
+	if (!element->given[first] && !element->given[MEMBER_END_KEY])
+		invalid(path_of(element, NULL), usage);
+	if (element->given[first])
+		start = string_member(element, first);
+	if (element->given[MEMBER_END_KEY])
+		end = string_member(element, MEMBER_END_KEY);
+	error_context_stack = &context;
+	sql_operation_set_range(operation, partition, start, element->given[MEMBER_END_KEY] ? &end : NULL);
+	error_context_stack = context.previous;
+}
+
 static void set_names(struct operation *operation, Element *element)
 {
 	ErrorContextCallback context = {error_context_stack, element_context, element};
-	TextArgument partition = {"default", strlen("default")};
+	TextArgument partition;
 	TextArgument key;
 
 	if (!element->given[MEMBER_KEY])
 		invalid(path_of(element, NULL), "It has no \"key\".");
 	key = string_member(element, MEMBER_KEY);
-	if (element->given[MEMBER_PARTITION])
-		partition = string_member(element, MEMBER_PARTITION);
+	partition = partition_member(element);
 	error_context_stack = &context;
 	sql_check_key(partition, key);
 	error_context_stack = context.previous;
@@ -271,6 +318,7 @@ static void set_check(struct operation *operation, Element *element)
 	int tested = -1;
 
 	refuse_members(element, MEMBER_OP, MEMBER_OP, "\"op\" is not allowed in a check.");
+	refuse_members(element, MEMBER_PREFIX, MEMBER_END_KEY, "A check tests a single key.");
 	if (element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK] || element->given[MEMBER_TOKEN])
 	{
 		set_lease_check(operation, element);
@@ -292,27 +340,37 @@ static void set_check(struct operation *operation, Element *element)
 	set_precondition(operation, element, (Member) tested);
 }
 
-static void set_operation(struct operation *operation, Element *element)
+static uint8 op_member(const Element *element)
 {
 	TextArgument op;
 
 	if (!element->given[MEMBER_OP])
 		invalid(path_of(element, NULL), "It has no \"op\".");
 	op = string_member(element, MEMBER_OP);
-	if (op.length == 3 && memcmp(op.data, "put", 3) == 0)
-		operation->kind = OPERATION_PUT;
-	else if (op.length == 3 && memcmp(op.data, "get", 3) == 0)
-		operation->kind = OPERATION_GET;
-	else if (op.length == 6 && memcmp(op.data, "delete", 6) == 0)
-		operation->kind = OPERATION_DELETE;
-	else
-		invalid(path_of(element, "op"), "It must be \"put\", \"delete\" or \"get\".");
+	for (uint8 kind = 0; kind < lengthof(operation_names); kind++)
+		if (operation_names[kind] != NULL && strlen(operation_names[kind]) == op.length &&
+			memcmp(operation_names[kind], op.data, op.length) == 0)
+			return kind;
+	invalid(path_of(element, "op"),
+			"It must be \"put\", \"delete\", \"delete_prefix\", \"delete_range\" or \"get\".");
+}
+
+static void set_operation(struct operation *operation, Element *element)
+{
+	operation->kind = op_member(element);
 	refuse_members(element, MEMBER_REVISION, MEMBER_COMPARE, "Conditions belong in \"checks\".");
 	refuse_members(element, MEMBER_LOCK, MEMBER_TOKEN, "Conditions belong in \"checks\".");
 	if (operation->kind != OPERATION_PUT || element->list != LIST_THEN)
 		refuse_members(element, MEMBER_LEASE, MEMBER_LEASE, "Only a put in \"then_do\" can have a lease.");
 	operation->branch = element->list == LIST_THEN ? BRANCH_THEN : BRANCH_ELSE;
-	set_names(operation, element);
+	if (operation_is_range_delete(operation))
+		set_range(operation, element);
+	else
+	{
+		refuse_members(element, MEMBER_PREFIX, MEMBER_END_KEY,
+					   "Use \"delete_prefix\" or \"delete_range\" to delete several keys.");
+		set_names(operation, element);
+	}
 	if (operation->kind != OPERATION_PUT)
 		refuse_members(element, MEMBER_VALUE, MEMBER_VALUE, "Only a put can have a value.");
 	else if (!element->given[MEMBER_VALUE])
@@ -355,6 +413,11 @@ static void add_list(Transaction *transaction, int list, Jsonb *json)
 		else
 			set_operation(operation, element);
 		note_lease(transaction, element);
+		if (operation_is_range_delete(operation) && ++transaction->n_range_deletes > RANGE_DELETES_MAX)
+			ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+							errmsg("too many range deletes in one transaction"),
+							errdetail("The limit is %d, prefix deletes included.", RANGE_DELETES_MAX),
+							errhint("Split the transaction.")));
 	}
 }
 
@@ -403,16 +466,27 @@ static void push_row(JsonbParseState **state, const ClientDetail *detail)
 	push_text(state, "written_at", written_at, (uint32) strlen(written_at));
 }
 
+static void push_range(JsonbParseState **state, const struct operation *operation, const ClientDetail *detail)
+{
+	if (operation->key_length > 0)
+		push_text(state, operation->kind == OPERATION_DELETE_PREFIX ? "prefix" : "start_key", operation->key,
+				  operation->key_length);
+	if (operation->value_kind != VALUE_NONE)
+		push_text(state, "end_key", operation->value, operation->value_length);
+	push_number(state, "deleted", detail->count);
+}
+
 static void push_result(JsonbParseState **state, const struct operation *operation,
 						const ClientDetail *detail)
 {
-	static const char *const names[] = {
-		[OPERATION_PUT] = "put", [OPERATION_DELETE] = "delete", [OPERATION_GET] = "get"};
-	const char *name = names[operation->kind];
+	const char *name = operation_names[operation->kind];
 
 	pushJsonbValue(state, WJB_BEGIN_OBJECT, NULL);
 	push_text(state, "op", name, (uint32) strlen(name));
-	push_text(state, "key", operation->key, operation->key_length);
+	if (operation_is_range_delete(operation))
+		push_range(state, operation, detail);
+	else
+		push_text(state, "key", operation->key, operation->key_length);
 	push_text(state, "partition", operation->partition, operation->partition_length);
 	if (operation->kind == OPERATION_DELETE)
 		push_bool(state, "deleted", detail->count > 0);
@@ -505,6 +579,8 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 	if (transaction.n == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
 						errhint("Specify at least one check or operation.")));
+	if (transaction.n_range_deletes > 0)
+		sql_require_upgraded_members("range deletes");
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

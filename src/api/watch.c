@@ -5,9 +5,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/stratnum.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "fmgr.h"
@@ -15,15 +12,14 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
-#include "catalog/store_tables.h"
+#include "catalog/kv_scan.h"
+#include "client/privileges.h"
 #include "client/watch_wait.h"
 #include "shared/clock.h"
 #include "shared/watch_answer.h"
@@ -41,6 +37,7 @@ typedef struct Watch
 {
 	TextArgument partition;
 	TextArgument prefix;
+	KeyRange range;
 	ReturnSetInfo *result;
 	WatchWait wait;
 	uint64 deadline;
@@ -81,49 +78,20 @@ static void forget_rows(WatchAnswer *answer)
 
 /* ---------------------------------------------------------------- all keys */
 
-static TextArgument end_of_prefix(TextArgument prefix)
-{
-	char *end = palloc(prefix.length + 1);
-
-	memcpy(end, prefix.data, prefix.length);
-	end[prefix.length] = (char) 0xFF; /* which UTF8 does not have */
-	return (TextArgument){end, prefix.length + 1};
-}
-
 /* Each key as a put of the revision that it has. */
-static void list_rows(WatchAnswer *answer, Relation table)
+static void list_rows(WatchAnswer *answer)
 {
 	const Watch *watch = answer->context;
-	Relation index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
-	TextArgument end = end_of_prefix(watch->prefix);
-	ScanKeyData keys[3];
-	SysScanDesc scan;
-	HeapTuple tuple;
+	KvScan scan;
 
-	store_text_condition(&keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, watch->partition.data,
-						 watch->partition.length);
-	store_text_condition(&keys[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE,
-						 watch->prefix.data, watch->prefix.length);
-	store_text_condition(&keys[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, end.data, end.length);
-	scan = systable_beginscan_ordered(table, index, GetActiveSnapshot(), 3, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
-	{
-		Datum values[KV_COLUMNS];
-		bool nulls[KV_COLUMNS];
-		text *key;
-		text *value;
-
-		CHECK_FOR_INTERRUPTS();
-		heap_deform_tuple(tuple, RelationGetDescr(table), values, nulls);
-		key = DatumGetTextPCopy(values[KV_KEY - 1]);
-		value = DatumGetTextPCopy(values[KV_VALUE - 1]);
-		watch_answer_list(answer, (WatchRow){"put", (uint64) DatumGetInt64(values[KV_REVISION - 1]),
-											 VARDATA(key), VARDATA(value), (uint32) (VARSIZE(key) - VARHDRSZ),
-											 (uint32) (VARSIZE(value) - VARHDRSZ),
-											 (uint64) DatumGetInt64(values[KV_CREATE_REVISION - 1])});
-	}
-	systable_endscan_ordered(scan);
-	index_close(index, AccessShareLock);
+	kv_scan_begin(&scan, &watch->range, GetActiveSnapshot());
+	while (kv_scan_next(&scan))
+		watch_answer_list(answer, (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]),
+											 pnstrdup(scan.key, scan.key_length),
+											 pnstrdup(kv_scan_value(&scan), scan.value_length),
+											 scan.key_length, scan.value_length,
+											 DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1])});
+	kv_scan_end(&scan);
 }
 
 /* H3: the keys and what they are as of come from one snapshot. */
@@ -137,7 +105,7 @@ static uint64 list_keys(WatchAnswer *answer)
 	table = store_open_table("kv");
 	PushActiveSnapshot(GetLatestSnapshot());
 	slot = store_applied_slot();
-	list_rows(answer, table);
+	list_rows(answer);
 	PopActiveSnapshot();
 	table_close(table, AccessShareLock);
 	return slot;
@@ -248,6 +216,11 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
 	wait_for_read(sql_consistency_argument(fcinfo, 4), after);
 	check_state();
+	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
+									  watch.prefix.length);
+	privileges_check_range(&watch.range);
 	give_answer(&watch, after);
+	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
+	privileges_check_range(&watch.range);
 	PG_RETURN_NULL();
 }

@@ -1,5 +1,5 @@
 /*
- * write.c - the SQL functions that change the store: put, delete, clear, clear_all, batch.
+ * write.c - the SQL functions that change the store: put, delete, range deletes, clear, clear_all, batch.
  *
  * Each call submits one command.  Unless the write is deferred until commit (client/deferred_writes.h), it has taken effect
  * when the call returns, even if the enclosing transaction rolls back.
@@ -20,13 +20,14 @@
 
 #include "pg_compat.h"
 #include "api/arguments.h"
-#include "client/deferred_writes.h"
-#include "command/leases.h"
-#include "command/members.h"
+#include "api/features.h"
+#include "command/partitions.h"
 
 PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);
 PG_FUNCTION_INFO_V1(paxos_delete);
+PG_FUNCTION_INFO_V1(paxos_delete_prefix);
+PG_FUNCTION_INFO_V1(paxos_delete_range);
 PG_FUNCTION_INFO_V1(paxos_clear);
 PG_FUNCTION_INFO_V1(paxos_clear_all);
 PG_FUNCTION_INFO_V1(paxos_batch);
@@ -92,6 +93,34 @@ Datum paxos_delete(PG_FUNCTION_ARGS)
 }
 
 /* ---------------------------------------------------------------- many keys */
+
+/* The last two arguments are the partition and the request ID. */
+static Datum delete_range(FunctionCallInfo fcinfo, enum operation_kind kind, TextArgument start,
+						  const TextArgument *end)
+{
+	struct operation operation = {.kind = (uint8) kind};
+	TextArgument partition = sql_text_argument(fcinfo, PG_NARGS() - 2, "partition");
+	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
+
+	sql_operation_set_range(&operation, partition, start, end);
+	sql_require_upgraded_members("range deletes");
+	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
+}
+
+Datum paxos_delete_prefix(PG_FUNCTION_ARGS)
+{
+	client_check_may_write("paxos_delete_prefix()");
+	return delete_range(fcinfo, OPERATION_DELETE_PREFIX, sql_text_argument(fcinfo, 0, "prefix"), NULL);
+}
+
+Datum paxos_delete_range(PG_FUNCTION_ARGS)
+{
+	TextArgument start = PG_ARGISNULL(0) ? (TextArgument){"", 0} : sql_text_argument(fcinfo, 0, "start_key");
+	TextArgument end = PG_ARGISNULL(1) ? (TextArgument){"", 0} : sql_text_argument(fcinfo, 1, "end_key");
+
+	client_check_may_write("paxos_delete_range()");
+	return delete_range(fcinfo, OPERATION_DELETE_RANGE, start, PG_ARGISNULL(1) ? NULL : &end);
+}
 
 Datum paxos_clear(PG_FUNCTION_ARGS)
 {
@@ -202,9 +231,7 @@ static uint64 sql_submit_batch(TextArgument partition, const TextArgument *keys,
  */
 static bool skips_own_partition(TextArgument partition)
 {
-	if (!is_members_partition(partition.data, partition.length) &&
-		!is_leases_partition(partition.data, partition.length) &&
-		!is_commits_partition(partition.data, partition.length))
+	if (!is_internal_partition(partition.data, partition.length))
 		return false;
 	ereport(WARNING,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

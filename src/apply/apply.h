@@ -2,7 +2,9 @@
  * apply.h - the apply worker's own files among themselves.
  *
  *	 worker.c			start, batches and main loop; worker.h lists its other files
- *	 batch.c			T3: folds a batch of entries in memory, in slot order
+ *	 batch.c			T3: executes a batch of entries, in slot order
+ *	 fold.c				the keys that a batch changes, in memory
+ *	 policy.c, quotas.c	refuse commands because of revoked privileges or quotas (V)
  *	 store_rows.c		reads and writes single rows of the store's tables
  *	 store_sql.c		what needs a SQL statement: the first state, and clearing a partition
  *	 request_history.c	request IDs, abandoned numbers and closed sessions (O)
@@ -54,6 +56,7 @@ typedef struct ApplyState
 	/* the slot of the newest request id that was forgotten; 0: none was */
 	uint64 newest_dropped;
 	uint64 definition; /* slot of the newest definition in schema "replicated"; 0: none.  Its table has it */
+	uint64 policy_generation; /* of the cache in policy.c that fits this state, or 0; not stored */
 } ApplyState;
 
 typedef struct ApplyEntry
@@ -68,10 +71,12 @@ typedef struct StoreRows StoreRows;
 
 typedef enum ApplyOutcome
 {
-	APPLY_DONE,     /* executed, or its id was remembered: the result is the first one's */
-	APPLY_CONFLICT, /* O1: no effect, another command has its id */
-	APPLY_GIVEN_UP, /* O4: no effect, its number or its id is fenced */
-	APPLY_TOO_OLD   /* O3: no effect */
+	APPLY_DONE,      /* executed, or its id was remembered: the result is the first one's */
+	APPLY_CONFLICT,  /* O1: no effect, another command has its id */
+	APPLY_GIVEN_UP,  /* O4: no effect, its number or its id is fenced */
+	APPLY_TOO_OLD,   /* O3: no effect */
+	APPLY_STALE,     /* V3: no effect */
+	APPLY_OVER_QUOTA /* V5: no effect; the details are a QuotaExcess */
 } ApplyOutcome;
 
 /* What a command did, for its client. */
@@ -119,6 +124,9 @@ typedef struct ApplyRow
 	/* its last event of this batch (events.c), and of which slot that is; 0: it has none */
 	int event;
 	uint64 event_slot;
+	/* its size after the command of planned_slot, which quotas.c has yet to admit */
+	int64 planned_bytes;
+	uint64 planned_slot;
 } ApplyRow;
 
 /* ---- apply/batch.c */
@@ -151,6 +159,7 @@ extern void store_read_rows(StoreRows *open, ApplyRow **rows, int n);
 extern const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *length);
 /* Puts the rows that exist in their places, and deletes those that do not; sets their places. */
 extern void store_write_rows(StoreRows *open, ApplyRow **rows, int n);
+extern void store_delete_row(StoreRows *open, ItemPointer place);
 /*
  * Writes applied, hash, rows and sessions of a state that is stored, and the configuration where that has changed.  Error if
  * its row is not there any more.
@@ -216,6 +225,8 @@ extern void request_history_add(ApplyState *state, const struct remembered *reme
 /* O4. */
 extern bool request_history_is_void(uint64 session, uint64 number);
 extern void request_history_void(ApplyState *state, uint64 session, uint64 number);
+/* V6: records that the policy has refused a command, and forgets the session's old void numbers. */
+extern void request_history_refuse(ApplyState *state, uint64 session, uint64 number);
 /* Keeps a session that was taken out of the table; forgets those beyond CLOSED_SESSIONS_KEPT. */
 extern void request_history_keep_closed(ApplyState *state, const struct session *session);
 

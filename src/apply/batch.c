@@ -1,7 +1,5 @@
 /*
- * batch.c - T3: folds a batch of chosen entries in memory, in slot order, over the old rows that it
- * needs; then the final rows are written at once.  A clear is a barrier: what was folded so far is written
- * before it.
+ * batch.c - T3: executes a batch of chosen entries in slot order.  fold.c holds the keys that they change.
  */
 #include "postgres.h"
 
@@ -10,97 +8,16 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "apply/apply.h"
 #include "apply/archives.h"
-#include "apply/events.h"
+#include "apply/fold.h"
+#include "apply/policy.h"
+#include "apply/quotas.h"
 #include "apply/steps.h"
 #include "base/bytes.h"
 #include "command/condition.h"
 #include "command/row.h"
 #include "replicated/primary/move.h"
 #include "replicated/replay.h"
-#include "shared/tid_cache.h"
-
-/* The hash table's entry; the row itself does not move. */
-typedef struct RowSlot
-{
-	ApplyRow *row;
-	uint32 hash;
-	char status;
-} RowSlot;
-
-static bool is_same_key(const ApplyRow *left, const ApplyRow *right)
-{
-	return left->partition_length == right->partition_length && left->key_length == right->key_length &&
-		   memcmp(left->partition, right->partition, left->partition_length) == 0 &&
-		   memcmp(left->key, right->key, left->key_length) == 0;
-}
-
-#define SH_PREFIX row_table
-#define SH_ELEMENT_TYPE RowSlot
-#define SH_KEY_TYPE ApplyRow *
-#define SH_KEY row
-#define SH_HASH_KEY(table, row) ((row)->key_hash)
-#define SH_EQUAL(table, left, right) is_same_key(left, right)
-#define SH_STORE_HASH
-#define SH_GET_HASH(table, slot) ((slot)->hash)
-#define SH_SCOPE static inline
-#define SH_DECLARE
-#define SH_DEFINE
-#include "lib/simplehash.h"
-
-typedef struct Fold
-{
-	row_table_hash *table;
-	ApplyRow **rows;
-	int n_rows;
-	int room;
-	StoreRows *store; /* NULL until there are rows */
-	ApplyState *state;
-	uint64 own_session; /* of this node: its clients wait for details */
-	Size details_bytes; /* kept for them so far */
-	MemoryContext details_context;
-	Replay replay;
-} Fold;
-
-/* ---------------------------------------------------------------- the table of rows */
-
-static void fold_init(Fold *fold, ApplyState *state, int n_entries)
-{
-	fold->table = row_table_create(CurrentMemoryContext, 2 * (uint32) n_entries, NULL);
-	fold->room = 256;
-	fold->rows = palloc(fold->room * sizeof(ApplyRow *));
-	fold->n_rows = 0;
-	fold->store = NULL;
-	fold->details_bytes = 0;
-	fold->state = state;
-	fold->replay =
-		(Replay){.target = {&state->applied, &state->hash, &state->definition, results_refuse_outdated}};
-}
-
-static ApplyRow *find_row(Fold *fold, const struct operation *operation)
-{
-	ApplyRow probe = {.partition = operation->partition,
-					  .partition_length = operation->partition_length,
-					  .key = operation->key,
-					  .key_length = operation->key_length};
-	RowSlot *slot;
-	bool found;
-
-	probe.key_hash = tid_cache_hash(probe.partition, probe.partition_length, probe.key, probe.key_length);
-	slot = row_table_insert(fold->table, &probe, &found);
-	if (found)
-		return slot->row;
-	slot->row = palloc(sizeof(ApplyRow));
-	*slot->row = probe;
-	if (fold->n_rows == fold->room)
-	{
-		fold->room *= 2;
-		fold->rows = repalloc_huge(fold->rows, fold->room * sizeof(ApplyRow *));
-	}
-	fold->rows[fold->n_rows++] = slot->row;
-	return slot->row;
-}
 
 /* ---------------------------------------------------------------- checks (T4) */
 
@@ -187,193 +104,7 @@ int apply_check(const ApplyEntry *entries, int n, const char **what)
 	return n;
 }
 
-/* ---------------------------------------------------------------- writing */
-
-static void hash_row(ApplyRow *row)
-{
-	struct hashed_row columns = {
-		.partition = row->partition,
-		.partition_length = row->partition_length,
-		.key = row->key,
-		.key_length = row->key_length,
-		.value = row->value,
-		.value_length = row->value_length,
-		.value_kind = row->value_kind,
-		.revision = row->revision,
-		.create_revision = row->create_revision,
-		.written_at_us = row->written_at_us,
-	};
-
-	row->hash = state_hash_row(&columns);
-}
-
-static void count_row(ApplyState *state, ApplyRow *row)
-{
-	if (row->counted)
-	{
-		state->hash = state_hash_subtract(state->hash, row->counted_hash);
-		state->rows--;
-	}
-	if (row->exists)
-	{
-		hash_row(row);
-		state->hash = state_hash_add(state->hash, row->hash);
-		state->rows++;
-	}
-	row->counted = row->exists;
-	row->counted_hash = row->hash;
-	row->uncounted = false;
-}
-
-/* Brings the state's hash and number of rows to what is folded so far. */
-static void count_rows(Fold *fold)
-{
-	for (int i = 0; i < fold->n_rows; i++)
-		if (fold->rows[i]->uncounted)
-			count_row(fold->state, fold->rows[i]);
-}
-
-static void note_point(Fold *fold, uint64 slot)
-{
-	ApplyState *state = fold->state;
-
-	count_rows(fold);
-	state_points_add(&state->points, (struct state_point){slot, (uint64) state->rows, state->hash});
-}
-
-static void write_rows(Fold *fold)
-{
-	ApplyRow **changed = palloc((fold->n_rows + 1) * sizeof(ApplyRow *));
-	int n = 0;
-
-	count_rows(fold);
-	for (int i = 0; i < fold->n_rows; i++)
-	{
-		ApplyRow *row = fold->rows[i];
-
-		if (row->dirty && (row->exists || row->stored))
-			changed[n++] = row;
-	}
-	if (n > 0)
-		store_write_rows(fold->store, changed, n);
-	for (int i = 0; i < n; i++)
-	{
-		changed[i]->stored = changed[i]->exists;
-		changed[i]->dirty = false;
-	}
-	pfree(changed);
-}
-
-/* ---------------------------------------------------------------- folding */
-
-/* A row's value for as long as it is looked at. */
-typedef struct Value
-{
-	const char *bytes;
-	uint32 length;
-	MemoryContext memory; /* NULL: it is in memory anyway */
-} Value;
-
-static Value look_at_value(Fold *fold, const ApplyRow *row)
-{
-	Value value = {row->value, row->value_length, NULL};
-	MemoryContext context;
-
-	if (!row->exists || row->value != NULL)
-		return value;
-	value.memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv value", ALLOCSET_SMALL_SIZES);
-	context = MemoryContextSwitchTo(value.memory);
-	value.bytes = store_read_value(fold->store, row, &value.length);
-	MemoryContextSwitchTo(context);
-	return value;
-}
-
-static void forget_value(Value value)
-{
-	if (value.memory != NULL)
-		MemoryContextDelete(value.memory);
-}
-
-/* What is declared of the nodes is no user's data. */
-static bool is_watched(const ApplyRow *row)
-{
-	return events_are_wanted() && !is_members_partition(row->partition, row->partition_length);
-}
-
-static void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
-					 const struct operation *operation)
-{
-	ApplyRow *row = find_row(fold, operation);
-
-	if (!row->exists)
-		row->create_revision = entry->slot;
-	row->exists = row->dirty = row->uncounted = true;
-	row->value = operation->value;
-	row->value_length = operation->value_length;
-	row->value_kind = operation->value_kind;
-	row->revision = entry->slot;
-	row->written_at_us = header->origin_time_us;
-	if (is_watched(row))
-		events_add(WATCH_PUT, row, entry->slot, row->value, row->value_length);
-}
-
-static int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
-{
-	ApplyRow *row = find_row(fold, operation);
-	int64 removed = row->exists ? 1 : 0;
-
-	if (row->exists && is_watched(row))
-	{
-		Value value = look_at_value(fold, row);
-
-		events_add(WATCH_DELETE, row, entry->slot, value.bytes, value.length);
-		forget_value(value);
-	}
-	row->exists = false;
-	row->dirty = row->uncounted = true;
-	return removed;
-}
-
-/*
- * All of a store, but for its own partition: what is declared of the nodes is no user's data.  In the first epoch an older
- * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6), nor in primary mode.
- */
-static StoreClear what_is_cleared(const ApplyState *state, const struct operation *operation)
-{
-	if (operation->kind == OPERATION_CLEAR)
-		return CLEAR_PARTITION;
-	if (state->config.epoch > 1 || recoveries_read() > 0 || steps_term_exists())
-		return CLEAR_ALL_BUT_MEMBERS;
-	return CLEAR_ALL;
-}
-
-static bool is_cleared(StoreClear what, const struct operation *operation, const ApplyRow *row)
-{
-	if (what == CLEAR_ALL_BUT_MEMBERS)
-		return !is_members_partition(row->partition, row->partition_length);
-	return what == CLEAR_ALL || (row->partition_length == operation->partition_length &&
-								 memcmp(row->partition, operation->partition, row->partition_length) == 0);
-}
-
-static int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
-{
-	StoreClear what;
-	struct state_hash sum;
-	int64 removed;
-
-	write_rows(fold);
-	what = what_is_cleared(fold->state, operation);
-	removed = store_clear(what, operation->partition, operation->partition_length, &sum);
-	fold->state->hash = state_hash_subtract(fold->state->hash, sum);
-	fold->state->rows -= removed;
-	for (int i = 0; i < fold->n_rows; i++)
-		if (is_cleared(what, operation, fold->rows[i]))
-			fold->rows[i]->stored = fold->rows[i]->exists = fold->rows[i]->counted = false;
-	fold->state->members_changed |= what == CLEAR_ALL;
-	if (events_are_wanted())
-		events_add_clear(what == CLEAR_PARTITION ? WATCH_CLEAR : WATCH_CLEAR_ALL, operation, entry->slot);
-	return removed;
-}
+/* ---------------------------------------------------------------- commands */
 
 static struct command_reader open_command(const ApplyEntry *entry)
 {
@@ -394,9 +125,9 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 		return true;
 	if (operation_is_of_tables(operation))
 		return replay_check(&fold->replay, operation);
-	row = find_row(fold, operation);
+	row = fold_find_row(fold, operation);
 	if (operation->precondition == PRECONDITION_VALUE)
-		value = look_at_value(fold, row);
+		value = fold_fetch_value(fold, row);
 	holds = condition_holds(operation, &(struct condition_row){
 										   .exists = row->exists,
 										   .revision = row->revision,
@@ -404,7 +135,7 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 										   .value = value.bytes,
 										   .value_length = value.length,
 									   });
-	forget_value(value);
+	fold_release_value(value);
 	return holds;
 }
 
@@ -477,13 +208,47 @@ static void add_detail(Fold *fold, Details *details, const struct operation *ope
 		return;
 	if (operation->kind == OPERATION_GET && count > 0)
 	{
-		row = find_row(fold, operation);
-		value = look_at_value(fold, row);
+		row = fold_find_row(fold, operation);
+		value = fold_fetch_value(fold, row);
 	}
 	else if (operation->kind == OPERATION_STATEMENT)
 		value = (Value){operation->value, operation->value_length, NULL};
 	append_detail(details, operation->kind, (uint64) count, row, value);
-	forget_value(value);
+	fold_release_value(value);
+}
+
+static int64 execute_operation(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+							   const struct operation *operation)
+{
+	Usage deleted;
+
+	switch (operation->kind)
+	{
+		case OPERATION_PUT:
+			quotas_count_write(fold, operation);
+			fold_put(fold, entry, header, operation);
+			return 0;
+		case OPERATION_DELETE:
+			quotas_count_write(fold, operation);
+			return fold_delete(fold, entry, operation);
+		case OPERATION_DELETE_RANGE:
+		case OPERATION_DELETE_PREFIX:
+			deleted = fold_delete_range(fold, entry, operation);
+			quotas_count_deleted(operation, deleted);
+			return deleted.keys;
+		case OPERATION_CLEAR:
+		case OPERATION_CLEAR_ALL:
+			quotas_count_clear(fold, operation);
+			return fold_clear(fold, entry, operation);
+		case OPERATION_STEPS:
+			steps_enqueue(entry->slot, operation);
+			return 0;
+		case OPERATION_GET:
+			return fold_find_row(fold, operation)->exists ? 1 : 0;
+		default:
+			elog(ERROR, "entry of slot %llu has an operation of unknown kind %d",
+				 (unsigned long long) entry->slot, operation->kind);
+	}
 }
 
 static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
@@ -491,28 +256,36 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 {
 	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
-	if (operation->kind != OPERATION_GET && !steps_note_key(operation) && !archives_note_key(operation))
+	if (operation_changes_policy(operation))
+	{
+		fold->policy_changed = true;
+		quotas_note_policy(fold, entry, header, operation);
+	}
+	else if (operation->kind != OPERATION_GET && !steps_note_key(operation) && !archives_note_key(operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
-	switch (operation->kind)
+	return execute_operation(fold, entry, header, operation);
+}
+
+/* V3, V5: returns false, with the reason in *result, if the policy keeps the command from having any effect. */
+static bool is_admitted(Fold *fold, const struct command_reader *reader, ApplyResult *result)
+{
+	QuotaExcess excess;
+
+	if (policy_is_newer_than(*reader))
+		result->outcome = APPLY_STALE;
+	else if (!quotas_admit(fold, *reader, result, &excess))
 	{
-		case OPERATION_PUT:
-			fold_put(fold, entry, header, operation);
-			return 0;
-		case OPERATION_DELETE:
-			return fold_delete(fold, entry, operation);
-		case OPERATION_CLEAR:
-		case OPERATION_CLEAR_ALL:
-			return fold_clear(fold, entry, operation);
-		case OPERATION_STEPS:
-			steps_enqueue(entry->slot, operation);
-			return 0;
-		case OPERATION_GET:
-			return find_row(fold, operation)->exists ? 1 : 0;
-		default:
-			elog(ERROR, "entry of slot %llu has an operation of unknown kind %d",
-				 (unsigned long long) entry->slot, operation->kind);
+		result->outcome = APPLY_OVER_QUOTA;
+		result->details =
+			memcpy(MemoryContextAlloc(fold->details_context, sizeof(excess)), &excess, sizeof(excess));
+		result->details_length = sizeof(excess);
 	}
+	else
+		return true;
+	result->succeeded = false;
+	request_history_refuse(fold->state, reader->header.session, reader->header.number);
+	return false;
 }
 
 /* Executes a command: verdict first, from the rows before it, then the operations that follow from it, in order. */
@@ -523,13 +296,17 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	Details details = {0};
 	bool detailed;
 
+	policy_load(fold->state);
 	result->succeeded = command_succeeds(fold, entry, &detailed);
+	if (policy_is_in_use() && !is_admitted(fold, &reader, result))
+		return;
 	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
 		result->succeeded = replay_command(&fold->replay, entry->slot, &entry->entry);
 	if (result->succeeded && replay_has_released(&fold->replay))
 		move_apply();
 	if (detailed)
 		begin_details(fold, &reader, &details);
+	quotas_begin_counting();
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
 		int64 count;
@@ -542,6 +319,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 		if (detailed)
 			add_detail(fold, &details, &operation, count);
 	}
+	quotas_store_usage(fold, entry, &reader.header);
 	result->details_lost = details.lost;
 	result->details = details.bytes.data;
 	result->details_length = (uint32) details.bytes.len;
@@ -551,7 +329,8 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 static bool has_key(const struct operation *operation)
 {
 	return !operation_is_of_tables(operation) && operation->kind != OPERATION_CLEAR &&
-		   operation->kind != OPERATION_CLEAR_ALL && operation->kind != OPERATION_STEPS;
+		   operation->kind != OPERATION_CLEAR_ALL && operation->kind != OPERATION_STEPS &&
+		   !operation_is_range_delete(operation);
 }
 
 static bool is_definition(const ApplyEntry *entry)
@@ -582,7 +361,7 @@ static void name_rows_of_stop_sign(Fold *fold, const ApplyEntry *entry)
 	uint32 n = members_operations(&entry->entry, &next, operations);
 
 	for (uint32 i = 0; i < n; i++)
-		(void) find_row(fold, &operations[i]);
+		(void) fold_find_row(fold, &operations[i]);
 }
 
 /* The rows that the batch names, with what the table has of them. */
@@ -599,13 +378,9 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 			continue;
 		while (command_next(&reader, &operation) == DECODE_OK)
 			if (has_key(&operation))
-				(void) find_row(fold, &operation);
+				(void) fold_find_row(fold, &operation);
 	}
-	if (fold->n_rows > 0)
-	{
-		fold->store = store_open_rows();
-		store_read_rows(fold->store, fold->rows, fold->n_rows);
-	}
+	fold_read_rows(fold);
 }
 
 /* ---------------------------------------------------------------- request ids and fences: O */
@@ -678,7 +453,7 @@ static void fold_request(Fold *fold, const ApplyEntry *entry, const struct comma
 	{
 		case REQUEST_EXECUTE:
 			fold_command(fold, entry, result);
-			if (result->succeeded || !is_made_anew(entry))
+			if (result->outcome == APPLY_DONE && (result->succeeded || !is_made_anew(entry)))
 				remember_result(fold, reader, digest, result);
 			break;
 		case REQUEST_REPEATED:
@@ -782,11 +557,19 @@ static void fold_stop_sign(Fold *fold, const ApplyEntry *entry, const struct ent
 		request_history_keep_closed(state, &closed);
 }
 
-/* W7, W18: whether what comes next is for another transaction. */
+static void note_point(Fold *fold, uint64 slot)
+{
+	ApplyState *state = fold->state;
+
+	fold_count_rows(fold);
+	state_points_add(&state->points, (struct state_point){slot, (uint64) state->rows, state->hash});
+}
+
+/* W7, W18, V4: whether what comes next is for another transaction. */
 static bool is_full(const Fold *fold, const ApplyEntry *next)
 {
 	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->replay.n_commands == REPLAY_BATCH_COMMANDS ||
-		   fold->replay.defined || is_definition(next);
+		   fold->replay.defined || fold->policy_changed || is_definition(next);
 }
 
 int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state, ApplyResult *results,
@@ -817,10 +600,10 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 		if (is_fixed_slot(entries[i].slot))
 			note_point(&fold, entries[i].slot);
 	}
-	write_rows(&fold);
+	fold_end(&fold);
 	replay_end(&fold.replay);
-	if (fold.store != NULL)
-		store_close_rows(fold.store);
+	if (fold.policy_changed)
+		policy_note_change(state);
 	state->applied = entries[i - 1].slot;
 	note_point(&fold, state->applied);
 	return n_results;
@@ -828,17 +611,19 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 
 void apply_own(ApplyState *state, const struct operation *operations, int n)
 {
+	const ApplyEntry entry = {.slot = state->applied};
+	/* Without a time, two nodes that are recovered from the same state at the same moment still agree. */
+	const struct entry_header header = {0};
 	Fold fold;
 
 	fold_init(&fold, state, n);
 	for (int i = 0; i < n; i++)
-		(void) find_row(&fold, &operations[i]);
-	fold.store = store_open_rows();
-	store_read_rows(fold.store, fold.rows, fold.n_rows);
-	/* Without a time, two nodes that are recovered from the same state at the same moment still agree. */
+		(void) fold_find_row(&fold, &operations[i]);
+	fold_read_rows(&fold);
+	policy_load(state);
+	quotas_begin_counting();
 	for (int i = 0; i < n; i++)
-		(void) fold_operation(&fold, &(ApplyEntry){.slot = state->applied}, &(struct entry_header){0},
-							  &operations[i]);
-	write_rows(&fold);
-	store_close_rows(fold.store);
+		(void) fold_operation(&fold, &entry, &header, &operations[i]);
+	quotas_store_usage(&fold, &entry, &header);
+	fold_end(&fold);
 }

@@ -39,6 +39,11 @@ bool events_are_wanted(void)
 	return watch_ring() != NULL;
 }
 
+bool events_are_lost(void)
+{
+	return lost;
+}
+
 /* False: there is no room for so much at once, and the ring begins anew behind it (H2). */
 static bool append(const WatchHead *head, const char *partition, const char *key, const char *value)
 {

@@ -13,6 +13,8 @@
 extern void events_begin(void);
 /* Whether anybody could want them. */
 extern bool events_are_wanted(void);
+/* Whether the batch has more of them than the ring can hold, so that further ones make no difference. */
+extern bool events_are_lost(void);
 /* A key that an operation has changed.  value: of a delete, what was deleted. */
 extern void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, uint32 value_length);
 extern void events_add_clear(WatchKind kind, const struct operation *operation, uint64 slot);

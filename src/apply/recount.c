@@ -153,6 +153,13 @@ static void note_bad_row(Recount *recount, TupleTableSlot *slot, const char *tab
 		return;
 	used = (size_t) snprintf(detail, RECOUNT_DETAIL_MAX,
 							 "A row of paxoskv.%s differs from what was written:", table);
+	/* Every client of this node sees the text, including those that may not read the key. */
+	if (shmem_policy_use() == POLICY_PRESENT)
+	{
+		snprintf(detail + used, RECOUNT_DETAIL_MAX - used, " ctid (%u,%u).",
+				 ItemPointerGetBlockNumber(&slot->tts_tid), ItemPointerGetOffsetNumber(&slot->tts_tid));
+		return;
+	}
 	for (int i = 1; i <= n_columns && !slot->tts_isnull[i - 1] && used < RECOUNT_DETAIL_MAX - 120; i++)
 	{
 		uint32 length;

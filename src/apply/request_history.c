@@ -13,6 +13,9 @@
 #include "apply/apply.h"
 #include "catalog/store_tables.h"
 
+/* Old void numbers are dropped at most once in this many commands, because the search passes all that were dropped before. */
+#define VOID_BLOCK 1000
+
 enum
 {
 	FIND_REQUEST,
@@ -23,6 +26,8 @@ enum
 	INSERT_CLOSED,
 	FIND_OLD_CLOSED,
 	FIND_VOIDS,
+	FIND_VOID_BETWEEN,
+	FIND_OLD_VOIDS,
 	N_STATEMENTS
 };
 
@@ -55,6 +60,15 @@ static StorePlan plans[N_STATEMENTS] = {
 		 {INT8OID}},
 	[FIND_VOIDS] = {"SELECT ctid, number FROM paxoskv.void_numbers WHERE session OPERATOR(pg_catalog.=) $1",
 					{INT8OID}},
+	[FIND_VOID_BETWEEN] =
+		{"SELECT FROM paxoskv.void_numbers WHERE session OPERATOR(pg_catalog.=) $1 "
+		 "AND number OPERATOR(pg_catalog.>=) $2 AND number OPERATOR(pg_catalog.<) $3 LIMIT 1",
+		 {INT8OID, INT8OID, INT8OID}},
+	[FIND_OLD_VOIDS] =
+		{"SELECT ctid, number FROM paxoskv.void_numbers WHERE session OPERATOR(pg_catalog.=) $1 "
+		 "AND number OPERATOR(pg_catalog.>) 0 AND number OPERATOR(pg_catalog.<=) $2 "
+		 "ORDER BY number DESC OFFSET 1",
+		 {INT8OID, INT8OID}},
 };
 
 void request_history_prepare(void)
@@ -189,17 +203,40 @@ void request_history_void(ApplyState *state, uint64 session, uint64 number)
 	SPI_finish();
 }
 
-/* ---------------------------------------------------------------- closed sessions */
-
-static void drop_voids(ApplyState *state, uint64 session)
+/* Deletes the session's void numbers that the statement finds, and returns how many there were. */
+static uint64 drop_voids(ApplyState *state, int statement, uint64 session, uint64 through)
 {
-	Datum values[1] = {Int64GetDatum((int64) session)};
-	uint64 n = store_plan_run(&plans[FIND_VOIDS], values, NULL, SPI_OK_SELECT);
+	Datum values[2] = {Int64GetDatum((int64) session), Int64GetDatum((int64) through)};
+	uint64 n = store_plan_run(&plans[statement], values, NULL, SPI_OK_SELECT);
 
 	for (uint64 i = 0; i < n; i++)
 		subtract_hash(state, void_number_hash(session, (uint64) DatumGetInt64(present(i, 2))));
 	store_delete_found("void_numbers");
+	return n;
 }
+
+/*
+ * A client that keeps exceeding a quota must not fill the disk with void numbers instead.  The newest of the old ones stays, because
+ * it marks the point below which outcomes are no longer known.
+ */
+void request_history_refuse(ApplyState *state, uint64 session, uint64 number)
+{
+	Datum block[3] = {Int64GetDatum((int64) session), Int64GetDatum((int64) (number - number % VOID_BLOCK)),
+					  Int64GetDatum((int64) number)};
+	uint64 n_dropped = 0;
+
+	request_history_void(state, session, number);
+	if (number <= state->config.request_ids_kept)
+		return;
+	SPI_connect();
+	if (store_plan_run(&plans[FIND_VOID_BETWEEN], block, NULL, SPI_OK_SELECT) == 0)
+		n_dropped = drop_voids(state, FIND_OLD_VOIDS, session, number - state->config.request_ids_kept);
+	SPI_finish();
+	if (n_dropped > 0)
+		request_history_void(state, session, VOID_NUMBERS_FORGOTTEN);
+}
+
+/* ---------------------------------------------------------------- closed sessions */
 
 /* Those beyond the last CLOSED_SESSIONS_KEPT, with their void numbers: one at a time, as they come. */
 static void drop_closed(ApplyState *state)
@@ -217,7 +254,7 @@ static void drop_closed(ApplyState *state)
 		session = (uint64) DatumGetInt64(present(i, 2));
 		subtract_hash(state, closed_session_hash(session, (uint32) DatumGetInt32(present(i, 3)),
 												 (uint64) DatumGetInt64(present(i, 4))));
-		drop_voids(state, session);
+		(void) drop_voids(state, FIND_VOIDS, session, 0);
 	}
 }
 

@@ -102,6 +102,15 @@ static RequestOutcome hand_over(Request *request, ApplyResult *result)
 		return OUTCOME_GIVEN_UP;
 	if (result->outcome == APPLY_TOO_OLD)
 		return OUTCOME_TOO_OLD;
+	if (result->outcome == APPLY_STALE)
+		return OUTCOME_STALE;
+	if (result->outcome == APPLY_OVER_QUOTA)
+	{
+		StaticAssertStmt(sizeof(QuotaExcess) <= REQUEST_INLINE_DETAILS,
+						 "a QuotaExcess must fit in a request");
+		memcpy(request->details, result->details, sizeof(QuotaExcess));
+		return OUTCOME_OVER_QUOTA;
+	}
 	request->details_lost = result->details_lost;
 	if (result->details_lost)
 		return OUTCOME_RESULT_LOST;
@@ -158,12 +167,13 @@ void results_refuse_outdated(void)
 	answers_wake(&answered);
 }
 
-/* O: whether a command that is next in its session may have had no effect all the same. */
+/* O, V6: whether a command that is next in its session may have had no effect all the same. */
 static bool may_be_void(ApplyWorker *apply, const Request *request)
 {
 	const struct session *session = session_find(&apply->state.sessions, request->session);
 
-	return request->has_request_id || session == NULL || session->has_void;
+	return request->has_request_id || session == NULL || session->has_void ||
+		   (request->is_governed && shmem_policy_use() != POLICY_ABSENT);
 }
 
 void apply_publish_lost_results(ApplyWorker *apply)

@@ -12,6 +12,7 @@
 #include "apply/archives.h"
 #include "apply/deleted_keys.h"
 #include "apply/flush.h"
+#include "apply/policy.h"
 #include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
@@ -72,6 +73,8 @@ static void read_members(ApplyWorker *apply)
 		apply->recoveries = recoveries_read();
 		steps_read_all();
 		archives_publish(true);
+		if (apply->state.stored)
+			policy_load(&apply->state);
 		PopActiveSnapshot();
 		worker_end_transaction();
 		steps_publish(apply->state.applied);

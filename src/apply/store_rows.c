@@ -29,6 +29,7 @@
 #include "apply/apply.h"
 #include "apply/deleted_keys.h"
 #include "catalog/kv_lookup.h"
+#include "catalog/kv_scan.h"
 #include "catalog/store_tables.h"
 #include "paxos/formation.h"
 #include "shared/tid_cache.h"
@@ -194,7 +195,11 @@ static Datum column(TupleTableSlot *slot, int number)
 
 static void read_row(TupleTableSlot *slot, ApplyRow *row)
 {
+	bool is_null;
+	Datum value = slot_getattr(slot, KV_VALUE, &is_null);
+
 	row->place = slot->tts_tid;
+	row->value_length = is_null ? 0 : kv_text_length(value);
 	row->revision = (uint64) DatumGetInt64(column(slot, KV_REVISION));
 	row->create_revision = (uint64) DatumGetInt64(column(slot, KV_CREATE_REVISION));
 	row->written_at_us = DatumGetTimestampTz(column(slot, KV_WRITTEN_AT)) +
@@ -286,6 +291,11 @@ void store_write_rows(StoreRows *open, ApplyRow **rows, int n)
 			tid_cache_note(rows[i]->key_hash, &rows[i]->place);
 	/* what comes behind in this transaction sees them, a clear above all */
 	CommandCounterIncrement();
+}
+
+void store_delete_row(StoreRows *open, ItemPointer place)
+{
+	simple_table_tuple_delete(open->table.relation, place, GetActiveSnapshot());
 }
 
 /* ---------------------------------------------------------------- the state's one row */

@@ -22,6 +22,7 @@
 #include "apply/deleted_keys.h"
 #include "apply/events.h"
 #include "apply/flush.h"
+#include "apply/policy.h"
 #include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
@@ -81,6 +82,7 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		state->config = config_as_first(&apply->config);
 		state->members_changed = true;
 		count_what_is_there(apply, state);
+		policy_load(state);
 	}
 	n_results =
 		apply_fold(entries, n, paxos_shared->map_session, state, apply->results, apply->details_context);

@@ -16,7 +16,7 @@
 #include "catalog/snapshot_rows.h"
 #include "client/members.h"
 #include "client/request.h"
-#include "command/leases.h"
+#include "command/policy.h"
 #include "replicated/primary/objects.h"
 #include "replicated/release.h"
 #include "replicated/table.h"
@@ -27,6 +27,13 @@
 #define REPEAT_MS 250
 
 /* ---------------------------------------------------------------- whether the cluster is empty */
+
+/* A restore would replace them with those of the backup, which could open a partition unnoticed. */
+static bool is_restriction_or_quota(const char *partition, const char *key)
+{
+	return strcmp(partition, MEMBERS_PARTITION) == 0 &&
+		   strncmp(key, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0 && strcmp(key, POLICY_VERSION_KEY) != 0;
+}
 
 static bool is_users_key(const char *partition, const char *key)
 {
@@ -47,7 +54,9 @@ static const char *find_key(void)
 		char *partition = TextDatumGetCString(scan.row.values[KV_PARTITION - 1]);
 		char *key = TextDatumGetCString(scan.row.values[KV_KEY - 1]);
 
-		if (is_users_key(partition, key))
+		if (is_restriction_or_quota(partition, key))
+			found = "a restricted partition or a quota (see paxoskv.restrictions and paxoskv.quotas)";
+		else if (is_users_key(partition, key))
 			found = strcmp(partition, LEASES_PARTITION) == 0
 						? "a lease or lock"
 						: psprintf("key \"%s\" in partition \"%s\"", key, partition);

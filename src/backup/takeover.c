@@ -14,7 +14,7 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/replay_queue.h"
 #include "client/deferred_writes.h"
-#include "command/leases.h"
+#include "command/policy.h"
 #include "replicated/primary/term.h"
 #include "shared/backup_board.h"
 #include "shared/settings.h"
@@ -170,6 +170,9 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 	{
 		const Key *key = lfirst(cell);
 
+		/* Privileges and quotas belong to the data. */
+		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0)
+			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);
 		if (strcmp(key->name, PRIMARY_KEY_TERM) == 0)
 			add(operations, term_put(key->name, psprintf("0 %d", paxoskv_node_id)));

@@ -64,12 +64,13 @@ extern bool client_next_detail(const ClientResult *result, uint32 *at, ClientDet
  * paxoskv.in_transaction = error forbids it.
  *
  * With a request id (length 0: none): if that command is applied already, its first result is returned (O2);
- * 22023 if the id belongs to another command, 55000 if it was given up.  42501 for the store's own partition.
+ * 22023 if the id belongs to another command, 55000 if it was given up.  42501 for the store's own partition,
+ * or if the user lacks a privilege on a key; 53400 if the command would exceed a quota.
  */
 extern ClientResult client_submit(const struct operation *operations, uint32 n_operations,
 								  const char *request_id, uint32 request_id_length);
 
-/* The same at once, also where writes wait for their transaction (deferred_writes.h). */
+/* The same at once, for the commit of writes that have been deferred (deferred_writes.h).  Their privileges are checked already. */
 extern ClientResult client_submit_now(const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length);
 

@@ -17,6 +17,7 @@
 #include "client/command.h"
 #include "client/deferred_writes.h"
 #include "client/late_errors.h"
+#include "client/privileges.h"
 #include "client/request.h"
 #include "client/request_history.h"
 #include "command/leases.h"
@@ -112,8 +113,9 @@ typedef struct Submission
 	const struct operation *operations;
 	uint32 n_operations;
 	const char *request_id;
-	uint32 request_id_length;  /* 0: none */
-	uint64 stamp;              /* O3 */
+	uint32 request_id_length; /* 0: none */
+	bool checks_privileges;
+	uint64 stamp;              /* O3, V3; 0: none */
 	const struct fence *fence; /* NULL: a command */
 } Submission;
 
@@ -157,7 +159,7 @@ static uint32 checked_size(const Submission *submission)
 	return (uint32) size;
 }
 
-static void encode(const Submission *submission, uint8 *bytes)
+static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 {
 	int64 now_us = GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 
@@ -166,6 +168,8 @@ static void encode(const Submission *submission, uint8 *bytes)
 	else
 		command_encode(bytes, (uint32) paxoskv_node_id, submission->stamp, now_us, submission->request_id,
 					   submission->request_id_length, submission->operations, submission->n_operations);
+	if (submission->checks_privileges && submission->request_id_length == 0)
+		command_set_stamp(bytes, size, submission->stamp);
 	/* Z6: older versions reject the field, but an archive can only be started once all members have been updated. */
 	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
 		entry_set_role_tag(bytes, entry_role_tag(GetConfigOption("session_authorization", false, false)));
@@ -252,7 +256,7 @@ static bool is_remembered(Submission *submission, uint32 size, ClientResult *res
 	if (!client_look_up_request(id, length, &remembered, &submission->stamp))
 		return false;
 	bytes = MemoryContextAllocHuge(CurrentMemoryContext, size);
-	encode(submission, bytes);
+	encode(submission, bytes, size);
 	entry = (struct paxos_entry){bytes, size};
 	verdict = request_judge(&remembered, command_digest(&entry), 0, 0);
 	pfree(bytes);
@@ -297,28 +301,46 @@ static bool is_of_tables(const Submission *submission)
 	return checks;
 }
 
-static ClientResult submit(const Submission *submission, uint32 size)
+static bool is_governed(const Submission *submission)
 {
-	uint64 deadline = request_deadline();
-	bool has_request_id = submission->request_id_length > 0;
-	Request *request = request_allocate(REQUEST_COMMAND, has_request_id, size, deadline);
-	ClientResult result = {0};
+	struct operation governed;
+
+	for (uint32 i = 0; i < submission->n_operations; i++)
+		if (policy_governs(&submission->operations[i], &governed))
+			return true;
+	return false;
+}
+
+static void take_result(const Submission *submission, const Request *request, ClientResult *result)
+{
+	note_applied(request);
+	check_result(submission, request);
+	result->revision = request->slot;
+	result->rows_removed = request->rows_removed;
+	result->succeeded = request->succeeded;
+	take_details(request, result);
+}
+
+/* Returns false if the command had no effect because its privileges must be checked again (V3). */
+static pg_noinline bool submit(const Submission *submission, uint32 size, uint64 deadline,
+							   ClientResult *result)
+{
+	Request *request = request_allocate(REQUEST_COMMAND, submission->request_id_length > 0, size, deadline);
+	volatile bool is_stale = false;
 
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{
-		encode(submission, shmem_request_data(request));
+		encode(submission, shmem_request_data(request), size);
 		request->of_tables = is_of_tables(submission);
+		request->is_governed = is_governed(submission);
 		request_run(request, deadline);
-		note_applied(request);
-		check_result(submission, request);
-		result.revision = request->slot;
-		result.rows_removed = request->rows_removed;
-		result.succeeded = request->succeeded;
-		take_details(request, &result);
+		is_stale = request->outcome == OUTCOME_STALE;
+		if (!is_stale)
+			take_result(submission, request, result);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	request_release(0, PointerGetDatum(request));
-	return result;
+	return !is_stale;
 }
 
 static ClientResult run(Submission *submission)
@@ -326,13 +348,27 @@ static ClientResult run(Submission *submission)
 	bool has_request_id = submission->request_id_length > 0;
 	uint32 size = checked_size(submission);
 	ClientResult result = {0};
+	uint64 deadline = 0;
 
 	if (submission->fence == NULL)
 		request_check_not_diverged(REQUEST_COMMAND, has_request_id);
-	if (has_request_id && is_remembered(submission, size, &result))
-		return result;
-	request_check_admission(REQUEST_COMMAND, has_request_id);
-	return submit(submission, size);
+	do
+	{
+		uint64 checked_at = 0;
+
+		/* This comes first, because a remembered result can contain values. */
+		if (submission->checks_privileges)
+			checked_at =
+				privileges_check_command(submission->operations, submission->n_operations, has_request_id);
+		if (has_request_id && is_remembered(submission, size, &result))
+			break;
+		if (submission->checks_privileges)
+			submission->stamp = checked_at;
+		request_check_admission(REQUEST_COMMAND, has_request_id);
+		if (deadline == 0)
+			deadline = request_deadline();
+	} while (!submit(submission, size, deadline, &result));
+	return result;
 }
 
 static ClientResult run_counted(Submission *submission, CallKind kind)
@@ -419,6 +455,18 @@ ClientResult command_submit(const struct operation *operations, uint32 n_operati
 							 request_id_length);
 }
 
+ClientResult command_submit_checked(const struct operation *operations, uint32 n_operations,
+									const char *request_id, uint32 request_id_length)
+{
+	Submission submission = {.operations = operations,
+							 .n_operations = n_operations,
+							 .request_id = request_id,
+							 .request_id_length = request_id_length,
+							 .checks_privileges = true};
+
+	return run_counted(&submission, call_kind_of(operations, n_operations));
+}
+
 ClientResult client_submit_now(const struct operation *operations, uint32 n_operations,
 							   const char *request_id, uint32 request_id_length)
 {
@@ -430,14 +478,24 @@ ClientResult client_submit_now(const struct operation *operations, uint32 n_oper
 ClientResult client_submit(const struct operation *operations, uint32 n_operations, const char *request_id,
 						   uint32 request_id_length)
 {
+	for (uint32 i = 0; i < n_operations; i++)
+		client_check_partition(&operations[i]);
 	if (!deferred_writes_is_wanted())
-		return client_submit_now(operations, n_operations, request_id, request_id_length);
+		return command_submit_checked(operations, n_operations, request_id, request_id_length);
 	client_require_preloaded();
 	check_write_allowed();
 	client_require_database();
-	for (uint32 i = 0; i < n_operations; i++)
-		client_check_partition(&operations[i]);
+	/* As for a table, the statement is checked, not the COMMIT, which may run as another role. */
+	(void) privileges_check_command(operations, n_operations, false);
 	return deferred_writes_add(operations, n_operations, request_id_length);
+}
+
+/* Of the last command that ended with FATE_OVER_QUOTA. */
+static QuotaExcess last_excess;
+
+void command_raise_over_quota(void)
+{
+	client_raise_over_quota(&last_excess, REFUSED_COMMAND);
 }
 
 static CommandFate fate_of(Request *request)
@@ -451,7 +509,11 @@ static CommandFate fate_of(Request *request)
 		case OUTCOME_OK:
 			return request->succeeded ? FATE_APPLIED : FATE_FAILED;
 		case OUTCOME_REFUSED:
+		case OUTCOME_STALE:
 			return FATE_REFUSED;
+		case OUTCOME_OVER_QUOTA:
+			memcpy(&last_excess, request->details, sizeof(last_excess));
+			return FATE_OVER_QUOTA;
 		case OUTCOME_CONFLICT:
 		case OUTCOME_TOO_OLD:
 			return FATE_ID_USED;
@@ -491,7 +553,8 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 	request = request_allocate(REQUEST_COMMAND, has_request_id, size, request_deadline());
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{
-		encode(&submission, shmem_request_data(request));
+		encode(&submission, shmem_request_data(request), size);
+		request->is_governed = is_governed(&submission);
 		request->of_tables = false;
 		HOLD_INTERRUPTS();
 		if (watch->before_submit != NULL)

@@ -10,14 +10,19 @@
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,
 								   const char *request_id, uint32 request_id_length);
 
+/* The same, after checking the user's privileges on the keys. */
+extern ClientResult command_submit_checked(const struct operation *operations, uint32 n_operations,
+										   const char *request_id, uint32 request_id_length);
+
 /* What became of a command whose submitter decides how long to wait. */
 typedef enum CommandFate
 {
 	FATE_APPLIED,
-	FATE_FAILED,  /* no effect: a precondition did not hold */
-	FATE_ID_USED, /* no effect: its request ID belongs to another command, or was given up */
-	FATE_REFUSED, /* no effect: it was withdrawn, or the cluster cannot take it at the moment */
-	FATE_CHOSEN,  /* it is in the log, but the wait ended before it was applied */
+	FATE_FAILED,     /* no effect: a precondition did not hold */
+	FATE_ID_USED,    /* no effect: its request ID belongs to another command, or was given up */
+	FATE_OVER_QUOTA, /* no effect; command_raise_over_quota() says why */
+	FATE_REFUSED,    /* no effect: it was withdrawn, or the cluster cannot take it at the moment */
+	FATE_CHOSEN,     /* it is in the log, but the wait ended before it was applied */
 	FATE_UNKNOWN
 } CommandFate;
 
@@ -36,6 +41,8 @@ typedef struct CommandWatch
  */
 extern CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
 										  const char *request_id, const CommandWatch *watch, uint64 *slot);
+
+pg_noreturn extern void command_raise_over_quota(void);
 
 /* What the session has had applied since client_commands_applied() was so many leaves nothing if the statement is cancelled. */
 extern void command_discount(uint64 applied);

@@ -248,6 +248,8 @@ static void check_operation(const struct operation *operation)
 {
 	if (operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL)
 		refuse("paxos_clear() or paxos_clear_all()", "Call it outside the transaction.");
+	if (operation_is_range_delete(operation))
+		refuse("a range or prefix delete", "Call it outside the transaction, or delete the keys one by one.");
 	if ((operation->precondition == PRECONDITION_REVISION ||
 		 operation->precondition == PRECONDITION_CREATE_REVISION) &&
 		is_written(operation))

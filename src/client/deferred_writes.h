@@ -13,21 +13,11 @@
 #include "access/xact.h"
 
 #include "client/client.h"
-
-/*
- * Beside changes of the server's own tables there is a prepared transaction (replicated/optimistic/two_phase.h).  The command that has its
- * keys also puts one of the transaction's name into this partition: so it can be known for ever that it took effect.
- */
-#define COMMITS_PARTITION "paxoskv:commits"
-
-static inline bool is_commits_partition(const char *partition, uint32 length)
-{
-	return length == sizeof(COMMITS_PARTITION) - 1 && memcmp(partition, COMMITS_PARTITION, length) == 0;
-}
+#include "command/partitions.h"
 
 /* Whether a write that is called now waits for its transaction. */
 extern bool deferred_writes_is_wanted(void);
-/* Notes it; revision 0.  0A000 for what can't wait: a clear, a request id. */
+/* Notes it; revision 0.  0A000 for what can't wait: a clear, a range delete, a request id. */
 extern ClientResult deferred_writes_add(const struct operation *operations, uint32 n_operations,
 										uint32 request_id_length);
 

@@ -317,6 +317,21 @@ void client_raise_given_up(void)
 	pg_unreachable();
 }
 
+void client_raise_over_quota(const QuotaExcess *excess, Refused refused)
+{
+	call_note_refusal(REFUSAL_QUOTA);
+	ereport(ERROR,
+			(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+			 errmsg("quota exceeded for partition \"%s\"", excess->partition),
+			 errdetail("The write would raise its number of %s from %lld to %lld, and the limit is %lld. %s",
+					   excess->is_of_keys ? "keys" : "bytes", (long long) excess->used,
+					   (long long) (excess->used + excess->added), (long long) excess->limit,
+					   client_explain_refusal(refused)),
+			 errhint("Delete keys from the partition, or ask an administrator to raise the limit with "
+					 "paxos_set_quota().")));
+	pg_unreachable();
+}
+
 void client_raise_too_old(Request *request)
 {
 	ereport(ERROR,

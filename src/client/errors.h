@@ -59,6 +59,9 @@ pg_noreturn extern void client_raise_conflict(const char *request_id, uint32 len
 pg_noreturn extern void client_raise_given_up(void);
 pg_noreturn extern void client_raise_too_old(Request *request);
 
+/* V5, 53400 */
+pg_noreturn extern void client_raise_over_quota(const QuotaExcess *excess, Refused refused);
+
 /* The request id in a command's bytes. */
 extern const char *request_id_of(Request *request);
 extern uint32 request_id_length_of(Request *request);

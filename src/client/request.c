@@ -211,6 +211,7 @@ static bool is_without_effect(Request *request)
 		return state == REQUEST_WITHDRAWN;
 	return request->outcome == OUTCOME_REFUSED || request->outcome == OUTCOME_CONFLICT ||
 		   request->outcome == OUTCOME_GIVEN_UP || request->outcome == OUTCOME_TOO_OLD ||
+		   request->outcome == OUTCOME_STALE || request->outcome == OUTCOME_OVER_QUOTA ||
 		   request_has_lost_conflict(request);
 }
 
@@ -398,12 +399,18 @@ static void wait_until_done(Request *request, uint64 deadline)
 /* Raises what was refused or is unknown. */
 static void check_outcome(Request *request)
 {
+	QuotaExcess excess;
+
 	switch (request->outcome)
 	{
 		case OUTCOME_OK:
 		case OUTCOME_RESULT_LOST:
 		case OUTCOME_BEHIND:
+		case OUTCOME_STALE:
 			return;
+		case OUTCOME_OVER_QUOTA:
+			memcpy(&excess, request->details, sizeof(excess));
+			client_raise_over_quota(&excess, refused_as(request->kind, request->has_request_id));
 		case OUTCOME_REFUSED:
 			client_refuse(refused_as(request->kind, request->has_request_id), request->admission);
 		case OUTCOME_UNKNOWN:
@@ -427,13 +434,23 @@ void request_run(Request *request, uint64 deadline)
 	check_outcome(request);
 }
 
+/* V6: whether there may be a policy by the time that apply reaches the slot. */
+static bool may_meet_policy(uint64 slot)
+{
+	bool may_change = pg_atomic_read_u64(&paxos_shared->policy.unchanged_through) < slot;
+
+	pg_read_barrier();
+	return may_change || shmem_policy_use() != POLICY_ABSENT;
+}
+
 bool request_is_chosen(Request *request)
 {
-	bool is_chosen = pg_atomic_read_u64(&request->chosen_slot) != 0;
+	uint64 slot = pg_atomic_read_u64(&request->chosen_slot);
 
 	/* A command that has a request ID, or that was given up, may have no effect even if it is chosen. */
 	pg_read_barrier();
-	return is_chosen && !request->has_request_id && !request->may_be_void;
+	return slot != 0 && !request->has_request_id && !request->may_be_void &&
+		   !(request->is_governed && may_meet_policy(slot));
 }
 
 void request_run_while(Request *request, bool (*keep_waiting)(bool is_chosen, void *argument), void *argument)

@@ -140,6 +140,26 @@ static bool is_void(uint64 session, uint64 number)
 	return found;
 }
 
+/* V6: whether the number may have been void, although that is no longer recorded. */
+static bool is_forgotten(uint64 session, uint64 number)
+{
+	ScanKeyData keys[3];
+	Lookup lookup;
+	bool is_covered;
+
+	if (!is_void(session, VOID_NUMBERS_FORGOTTEN))
+		return false;
+	int8_key(&keys[0], VOID_SESSION, session);
+	ScanKeyInit(&keys[1], VOID_NUMBER, BTGreaterStrategyNumber, F_INT8GT,
+				Int64GetDatum(VOID_NUMBERS_FORGOTTEN));
+	ScanKeyInit(&keys[2], VOID_NUMBER, BTLessStrategyNumber, F_INT8LT,
+				Int64GetDatum((int64) Min(number, PG_INT64_MAX)));
+	lookup = look_up("void_numbers", keys, 3);
+	is_covered = HeapTupleIsValid(lookup.tuple);
+	end_lookup(&lookup);
+	return !is_covered;
+}
+
 /* False: not a closed session that is kept. */
 static bool find_closed(uint64 session, uint64 *last_number)
 {
@@ -199,6 +219,8 @@ static ClientOutcome number_outcome(uint64 session, uint64 number)
 	(void) read_state(sessions);
 	if (is_void(session, number))
 		return CLIENT_NOT_APPLIED;
+	if (is_forgotten(session, number))
+		return CLIENT_UNKNOWN;
 	open = session_find(sessions, session);
 	if (open != NULL && open->open)
 		return number <= open->last_number ? CLIENT_APPLIED : CLIENT_UNKNOWN;

@@ -103,6 +103,16 @@ void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t or
 	entry_encode_header(bytes, &header);
 }
 
+void command_set_stamp(uint8_t *bytes, uint32_t length, uint64_t stamp)
+{
+	struct entry_header header;
+
+	if (!entry_decode_header(&(struct paxos_entry){bytes, length}, &header))
+		return;
+	header.stamp = stamp;
+	entry_encode_header(bytes, &header);
+}
+
 /* ---------------------------------------------------------------- reading one */
 
 static enum decode_result reader_open(struct command_reader *reader, const struct paxos_entry *entry,
@@ -238,7 +248,8 @@ static enum decode_result precondition_check(const struct operation *operation, 
 	if (operation->precondition != PRECONDITION_NONE && operation->branch != BRANCH_ALWAYS)
 		return decode_malformed(what, "an operation of a branch has a precondition");
 	if (operation->precondition != PRECONDITION_NONE &&
-		(operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL))
+		(operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL ||
+		 operation_is_range_delete(operation)))
 		return decode_malformed(what, "an operation without a key has a precondition");
 	if (operation->kind == OPERATION_CHECK && operation->precondition == PRECONDITION_NONE)
 		return decode_malformed(what, "a check has no precondition");
@@ -254,7 +265,7 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return tables_check(operation, what);
 	if (operation->precondition == PRECONDITION_DEFINITION || operation->precondition == PRECONDITION_TABLE)
 		return slot_check(operation, what);
-	if (operation->kind < OPERATION_PUT || operation->kind > OPERATION_CHECK)
+	if (operation->kind < OPERATION_PUT || operation->kind > OPERATION_DELETE_PREFIX)
 		return decode_unknown(
 			what, "the command has a kind of operation that this version of paxoskv does not support");
 	if (operation->value_kind > VALUE_TEXT)
@@ -267,7 +278,8 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return decode_malformed(what, "an operation's partition and key are too long");
 	if (operation->kind == OPERATION_PUT && operation->value_kind != VALUE_TEXT)
 		return decode_malformed(what, "a put has no value");
-	if (operation->kind != OPERATION_PUT && operation->value_kind != VALUE_NONE)
+	if (operation->kind != OPERATION_PUT && operation->kind != OPERATION_DELETE_RANGE &&
+		operation->value_kind != VALUE_NONE)
 		return decode_malformed(what, "an operation other than a put has a value");
 	if (operation->value_kind == VALUE_NONE && operation->value_length != 0)
 		return decode_malformed(what, "an operation has value bytes but no value type");

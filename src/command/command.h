@@ -35,6 +35,8 @@ enum operation_kind
 	OPERATION_CLEAR_ALL = 4, /* all; no partition, the key is the cluster's name, which the origin checked */
 	OPERATION_GET = 5,       /* the row goes into the command's result */
 	OPERATION_CHECK = 6,     /* its precondition alone */
+	OPERATION_DELETE_RANGE = 7,  /* key: the inclusive start; value: the exclusive end, or none */
+	OPERATION_DELETE_PREFIX = 8, /* key: the prefix */
 	/* of replicated tables */
 	OPERATION_ROW_INSERT = 11, /* value: the row; no key */
 	OPERATION_ROW_UPDATE = 12, /* key: the old row's; value: the new row */
@@ -125,6 +127,12 @@ struct operation
 	const char *operand;
 };
 
+/* Whether it deletes a range or a prefix of keys.  Only nodes with FEATURE_POLICIES can apply it. */
+static inline bool operation_is_range_delete(const struct operation *operation)
+{
+	return operation->kind == OPERATION_DELETE_RANGE || operation->kind == OPERATION_DELETE_PREFIX;
+}
+
 /* Whether it is one on replicated tables. */
 static inline bool operation_is_of_tables(const struct operation *operation)
 {
@@ -173,6 +181,9 @@ size_t command_size(uint32_t request_id_length, const struct operation *operatio
 void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t origin_time_us,
 					const char *request_id, uint32_t request_id_length, const struct operation *operations,
 					uint32_t n_operations);
+
+/* Sets the stamp of an encoded command, even if it has no request ID (V3). */
+void command_set_stamp(uint8_t *bytes, uint32_t length, uint64_t stamp);
 
 /* Walks the operations of a command. */
 struct command_reader

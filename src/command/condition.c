@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 
-static int compare_bytes(const char *a, uint32_t a_length, const char *b, uint32_t b_length)
+int compare_bytes(const char *a, uint32_t a_length, const char *b, uint32_t b_length)
 {
 	uint32_t common = a_length < b_length ? a_length : b_length;
 	int order = common > 0 ? memcmp(a, b, common) : 0;
@@ -71,6 +71,19 @@ bool operation_is_done(const struct operation *operation, bool succeeds)
 	if (operation->kind == OPERATION_CHECK)
 		return false;
 	return (operation->branch != BRANCH_ELSE) == succeeds;
+}
+
+bool operation_covers_key(const struct operation *range, const char *partition, uint32_t partition_length,
+						  const char *key, uint32_t key_length)
+{
+	if (compare_bytes(range->partition, range->partition_length, partition, partition_length) != 0)
+		return false;
+	if (range->kind == OPERATION_DELETE_PREFIX)
+		return key_length >= range->key_length &&
+			   compare_bytes(key, range->key_length, range->key, range->key_length) == 0;
+	return compare_bytes(key, key_length, range->key, range->key_length) >= 0 &&
+		   (range->value_kind == VALUE_NONE ||
+			compare_bytes(key, key_length, range->value, range->value_length) < 0);
 }
 
 void condition_set_number(struct operation *operation, enum operation_precondition precondition,

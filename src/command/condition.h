@@ -31,6 +31,13 @@ bool condition_holds(const struct operation *operation, const struct condition_r
 /* Whether an operation is to be done, given whether its command succeeds.  Never for a check. */
 bool operation_is_done(const struct operation *operation, bool succeeds);
 
+/* Whether a range or prefix delete covers this key of that partition. */
+bool operation_covers_key(const struct operation *range, const char *partition, uint32_t partition_length,
+						  const char *key, uint32_t key_length);
+
+/* Compares bytewise, as keys and values are ordered. */
+int compare_bytes(const char *a, uint32_t a_length, const char *b, uint32_t b_length);
+
 /*
  * Writes an operand into bytes (PRECONDITION_NUMBER_BYTES of them) for a precondition on a revision, and sets the
  * operation to it.

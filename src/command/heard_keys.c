@@ -4,7 +4,7 @@
 #include "command/heard_keys.h"
 
 #include "base/crc32c.h"
-#include "command/command.h"
+#include "command/policy.h"
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -22,6 +22,9 @@ static bool note_operation(struct heard_keys *keys, const struct operation *oper
 {
 	uint64_t *last;
 
+	/* A grant or a revoke can change the outcome of any read. */
+	if (operation_changes_policy(operation))
+		return false;
 	switch (operation->kind)
 	{
 		case OPERATION_PUT:

@@ -28,6 +28,8 @@
 #define REMEMBERED_DETAILS_MAX 8192
 /* O4: closed sessions that are kept, with their void numbers. */
 #define CLOSED_SESSIONS_KEPT 10000
+/* V6: no command has this number.  If it is void, the session's void numbers below the lowest other one were forgotten. */
+#define VOID_NUMBERS_FORGOTTEN 0
 
 enum remembered_kind
 {

@@ -189,6 +189,16 @@ static bool has_steps(const struct paxos_entry *entry)
 	return entry_decode_header(entry, &header) && (header.features & ENTRY_FEATURE_STEPS) != 0;
 }
 
+/* V6: until the first change of the policy, a chosen command is certain to be applied. */
+static void note_policy(uint64 slot, const struct paxos_entry *entry)
+{
+	static bool has_changed = false;
+
+	has_changed = has_changed || entry_changes_policy(entry);
+	if (!has_changed)
+		pg_atomic_write_u64(&paxos_shared->policy.unchanged_through, slot);
+}
+
 void host_pump_feed(ConsensusWorker *consensus)
 {
 	FeedWriter *feed = &consensus->feed;
@@ -215,6 +225,7 @@ void host_pump_feed(ConsensusWorker *consensus)
 		wrote = true;
 		if (!has_steps(&entry))
 			gather_ms = GATHER_MS;
+		note_policy(feed->next_slot, &entry);
 		full = !feed_write(feed, &entry);
 		if (full)
 			break;

@@ -15,9 +15,12 @@
 #include "base/state_hash.h"
 #include "catalog/store_tables.h"
 #include "client/command.h"
+#include "client/errors.h"
 #include "client/members.h"
+#include "client/privileges.h"
 #include "client/request_history.h"
 #include "leases/commands.h"
+#include "leases/holds.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -243,22 +246,32 @@ void lease_change_renew_node(LeaseChange *change)
 	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
 }
 
-/* The key of that row, unless it has been written otherwise since, and the row itself. */
-static void end_key(LeaseChange *change, const LeaseRow *row)
+/* Reads which key a row attaches to its lease.  Returns false if the row is malformed. */
+static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
 {
 	uint64 length;
 	uint32 at = lease_read_number(row->value, row->value_length, &length) + 1;
-	const char *partition = row->value + at;
+
+	if (at + length > row->value_length)
+		return false;
+	*partition = (TextArgument){row->value + at, (uint32) length};
+	*key = (TextArgument){partition->data + length, row->value_length - at - (uint32) length};
+	return true;
+}
+
+/* The key of that row, unless it has been written otherwise since, and the row itself. */
+static void end_key(LeaseChange *change, const LeaseRow *row)
+{
+	TextArgument partition;
+	TextArgument key;
 	struct operation *operation;
 
 	(void) lease_change_add(change, OPERATION_DELETE, row->key);
-	if (at + length > row->value_length ||
-		client_revision_of_key(partition, (uint32) length, partition + length,
-							   row->value_length - at - (uint32) length) != row->revision)
+	if (!read_attachment(row, &partition, &key) ||
+		client_revision_of_key(partition.data, partition.length, key.data, key.length) != row->revision)
 		return;
 	operation = add_operation(change, OPERATION_DELETE);
-	set_name(operation, partition, (uint32) length, partition + length,
-			 row->value_length - at - (uint32) length);
+	set_name(operation, partition.data, partition.length, key.data, key.length);
 	lease_change_require(operation, PRECONDITION_REVISION, row->revision);
 }
 
@@ -270,6 +283,47 @@ static void begin_keys(LeaseWalk *walk, const char *lease)
 	snprintf(from, sizeof(from), "key/%s/", lease);
 	snprintf(below, sizeof(below), "key/%s0", lease);
 	lease_walk_begin(walk, from, below, ForwardScanDirection);
+}
+
+static bool may_write_attached_keys(const Lease *lease)
+{
+	TextArgument partition;
+	TextArgument key;
+	LeaseWalk walk;
+	LeaseRow row;
+	bool may_write = true;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	begin_keys(&walk, lease->name);
+	while (may_write && lease_walk_next(&walk, &row))
+		may_write =
+			!read_attachment(&row, &partition, &key) || privileges_allow_key(PRIVILEGE_WRITE, partition, key);
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	return may_write;
+}
+
+/* A connection can always release a lock that it holds. */
+static bool may_use_lock(const Lease *lease)
+{
+	return lease->terms.lock_length == 0 ||
+		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
+								(TextArgument){lease->terms.lock, lease->terms.lock_length}) ||
+		   lease_is_mine(lease->name, HOLD_LIFE) || lease_is_mine(lease->name, HOLD_MARK);
+}
+
+/* The message names neither the lock nor the keys, which the user may not be allowed to see. */
+void lease_check_privileges(const Lease *lease)
+{
+	if (privileges_are_limited(PRIVILEGE_WRITE) && !(may_use_lock(lease) && may_write_attached_keys(lease)))
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("permission denied for lease %llu", (unsigned long long) lease->number),
+			 errdetail("Role \"%s\" does not have the write privilege on its lock, or on all keys that are "
+					   "attached to it. Nothing was written.",
+					   GetUserNameFromId(GetUserId(), false)),
+			 errhint("Create a lease of your own with paxos_lease().")));
 }
 
 void lease_change_end(LeaseChange *change, const Lease *lease)
@@ -350,7 +404,7 @@ void lease_change_append(LeaseChange *change, const struct operation *operation)
 
 ClientResult lease_change_submit(const LeaseChange *change)
 {
-	return command_submit(change->operations, change->n, "", 0);
+	return command_submit_checked(change->operations, change->n, "", 0);
 }
 
 /* ---------------------------------------------------------------- request ids */
@@ -385,7 +439,7 @@ ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *r
 
 	if (request->length > 0)
 		lease_change_append(change, &statement);
-	return command_submit(change->operations, change->n, request->id, request->length);
+	return command_submit_checked(change->operations, change->n, request->id, request->length);
 }
 
 /* ---------------------------------------------------------------- the first one */
@@ -530,11 +584,14 @@ static int compare_leases(const void *left, const void *right)
 	return (a > b) - (a < b);
 }
 
-static bool is_same_key(const struct operation *a, const struct operation *b)
+static bool writes_key_of(const struct operation *write, const struct operation *put)
 {
-	return a->key_length == b->key_length && a->partition_length == b->partition_length &&
-		   memcmp(a->key, b->key, a->key_length) == 0 &&
-		   memcmp(a->partition, b->partition, a->partition_length) == 0;
+	if (operation_is_range_delete(write))
+		return operation_covers_key(write, put->partition, put->partition_length, put->key, put->key_length);
+	return write->kind != OPERATION_GET && write->key_length == put->key_length &&
+		   write->partition_length == put->partition_length &&
+		   memcmp(write->key, put->key, put->key_length) == 0 &&
+		   memcmp(write->partition, put->partition, put->partition_length) == 0;
 }
 
 /* All writes of a command have one revision, so a later one would not take the key off the lease by itself. */
@@ -542,7 +599,7 @@ static bool is_written_again(const struct operation *operations, uint32 n_operat
 {
 	CHECK_FOR_INTERRUPTS();
 	for (uint32 i = place + 1; i < n_operations && operations[i].branch == BRANCH_THEN; i++)
-		if (operations[i].kind != OPERATION_GET && is_same_key(&operations[i], &operations[place]))
+		if (writes_key_of(&operations[i], &operations[place]))
 			return true;
 	return false;
 }
@@ -558,6 +615,7 @@ static void add_lease(LeaseChange *change, const struct operation *operations, u
 	lease_change_append(change, &check);
 	if (!found)
 		return;
+	lease_check_privileges(&lease);
 	lease_change_renew(change, &lease)->branch = BRANCH_THEN;
 	for (uint32 i = 0; i < n_puts; i++)
 		if (!is_written_again(operations, n_operations, puts[i].place))
@@ -571,6 +629,9 @@ ClientResult lease_submit_transaction(const struct operation *operations, uint32
 	LeaseChange change = {0};
 	ClientResult first = {0};
 
+	/* A remembered result can contain values. */
+	client_require_preloaded();
+	(void) privileges_check_command(operations, n_operations, request->length > 0);
 	if (lease_request_is_done(request, &first))
 		return first;
 	for (uint32 i = 0; i < n_operations; i++)

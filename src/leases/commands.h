@@ -51,6 +51,9 @@ extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
 extern uint64 lease_count(void);
 
+/* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
+extern void lease_check_privileges(const Lease *lease);
+
 /* A command in the making; palloc'd. */
 typedef struct LeaseChange
 {
@@ -129,7 +132,7 @@ typedef struct LeasedPut
 } LeasedPut;
 
 /*
- * As client_submit_now(); it succeeds only if the leases of these puts are there, too, and keeps them alive.  The details of its
+ * As client_submit(), but never deferred; it succeeds only if the leases of these puts are there, too, and keeps them alive.  The details of its
  * result begin with those of the operations.  The puts are sorted.
  */
 extern ClientResult lease_submit_transaction(const struct operation *operations, uint32 n_operations,

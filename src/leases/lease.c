@@ -198,9 +198,13 @@ void lease_renew_many(Lease *leases, uint32 n)
 	CHECK_FOR_INTERRUPTS();
 	lease_look_up_many(leases, n);
 	for (uint32 i = 0; i < n; i++)
-		if (leases[i].revision != 0)
-			lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
-								 leases[i].number);
+	{
+		if (leases[i].revision == 0)
+			continue;
+		lease_check_privileges(&leases[i]);
+		lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
+							 leases[i].number);
+	}
 	if (change.n == 0 || lease_change_submit(&change).succeeded)
 		return;
 	if (n == 1)
@@ -224,7 +228,10 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 
 		PushActiveSnapshot(GetLatestSnapshot());
 		if (lease_find(number, &lease))
+		{
+			lease_check_privileges(&lease);
 			lease_change_end(&change, &lease);
+		}
 		PopActiveSnapshot();
 		if (change.n > 0 && lease_change_submit_once(&change, request).succeeded)
 		{
@@ -277,6 +284,7 @@ bool lease_renew_with_others(const Lease *lease)
 	uint64 step_ms = Max((uint64) paxoskv_election_timeout / MOMENTS, 1);
 	bool alive;
 
+	lease_check_privileges(lease);
 	if (lease_count_at_most() >= MANY_LEASES && has_time(lease, step_ms))
 		wait_for_moment(step_ms);
 	alive = lease_renew(lease, false);

@@ -16,6 +16,7 @@
 
 #include "catalog/store_tables.h"
 #include "client/command.h"
+#include "client/privileges.h"
 #include "client/relation_locks.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
@@ -217,6 +218,7 @@ uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits)
 
 	*lock = (Lock){.name = name, .ttl_ms = requested_ttl_ms, .waits = waits};
 	client_require_database();
+	privileges_check_lock(name);
 	if (!waits)
 		(void) client_wait_for_read(READ_LINEARIZABLE);
 	read_queue(lock);

@@ -10,7 +10,7 @@
  *		  4     4  length of the body
  *		  8     8  session: slot of its OpenSession; 0 for no-op, OpenSession, stop sign
  *		 16     8  number in its session, from 1; 0 likewise
- *		 24     8  stamp: applied slot when its request id was looked up (O3); 0 without one
+ *		 24     8  stamp: applied slot when its request id was looked up (O3) or its privileges were checked (V3); else 0
  *		 32     8  origin's clock, microseconds since 1970-01-01 UTC (written_at)
  *		 40     4  origin's node id
  *		 44     4  the role that submitted a command, as entry_role_tag(); 0 unless the cluster has an archive (Z6)

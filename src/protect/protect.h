@@ -6,6 +6,7 @@
  *	 object_access.c		DDL, checked while it runs
  *	 publications.c			publications and subscriptions, checked after their command has run
  *	 replicated_schema.c	schema "replicated" (W17)
+ *	 key_privileges.c		roles that have privileges on keys, and pg_dump of the keys
  *
  * These checks are called from hooks, not triggers: they bind superusers, cover DDL and locks, and cannot be disabled.
  *
@@ -104,6 +105,13 @@ extern void protect_check_replicated_owner(Oid relation);
 /* A column is dropped: 2BP01 where a worker does that to a table of this node, by CASCADE. */
 extern void protect_check_own_column(Oid table, int column);
 pg_noreturn extern void protect_refuse_replicated(const char *what, const char *instead);
+
+/* ---- key_privileges.c */
+
+/* Raises 2BP01 if a role that is to be dropped or renamed has privileges on keys. */
+extern void protect_check_role_name(const char *role, const char *action);
+/* Whether the command copies from paxoskv.kv with row_security off, and loses no key if that is turned on. */
+extern bool protect_copy_sees_all_keys(const Node *command);
 
 /* ---- publications.c */
 

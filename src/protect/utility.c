@@ -170,6 +170,8 @@ static void check_rename(const RenameStmt *rename)
 {
 	if (rename->renameType == OBJECT_DATABASE)
 		check_database_use("rename", rename->subname);
+	else if (rename->renameType == OBJECT_ROLE)
+		protect_check_role_name(rename->subname, "rename");
 	else if (rename->renameType == OBJECT_SCHEMA && strcmp(rename->subname, PAXOSKV_SCHEMA) == 0 &&
 			 OidIsValid(get_extension_oid(PAXOSKV_EXTENSION, true)))
 		refuse_extension_change("schema", PAXOSKV_SCHEMA);
@@ -402,6 +404,14 @@ static void check_role(const AlterRoleStmt *alter)
 	}
 }
 
+static void check_drop_role(const DropRoleStmt *drop)
+{
+	ListCell *cell;
+
+	foreach (cell, drop->roles)
+		protect_check_role_name(lfirst_node(RoleSpec, cell)->rolename, "drop");
+}
+
 /* ---------------------------------------------------------------- all */
 
 /* Commands on databases and extensions, rows and locks; false: not one of them. */
@@ -484,6 +494,9 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 			break;
 		case T_AlterRoleStmt:
 			check_role((AlterRoleStmt *) command);
+			break;
+		case T_DropRoleStmt:
+			check_drop_role((DropRoleStmt *) command);
 			break;
 		default:
 			break;

@@ -41,6 +41,7 @@ const char *const metrics_refusal_names[REFUSALS] = {
 	[REFUSAL_QUEUE_FULL] = "queue_full",
 	[REFUSAL_MEMORY_FULL] = "memory_full",
 	[REFUSAL_REQUEST_ID] = "request_id",
+	[REFUSAL_QUOTA] = "quota",
 	[REFUSAL_NO_MAJORITY] = "no_majority",
 	[REFUSAL_APPLY_BEHIND] = "apply_behind",
 	[REFUSAL_APPLY_STOPPED] = "apply_stopped",

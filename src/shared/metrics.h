@@ -56,6 +56,7 @@ typedef enum Refusal
 	REFUSAL_QUEUE_FULL,
 	REFUSAL_MEMORY_FULL, /* that large commands share */
 	REFUSAL_REQUEST_ID,  /* it belongs to another command, or was given up */
+	REFUSAL_QUOTA,
 	REFUSAL_NO_MAJORITY,
 	REFUSAL_APPLY_BEHIND,
 	REFUSAL_APPLY_STOPPED,

@@ -135,6 +135,8 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->applied_slot, 0);
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
+	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
+	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
 	pg_atomic_init_u32(&shared->state.diverged, 0);
 	ConditionVariableInit(&shared->state.heard_cv);
@@ -255,6 +257,7 @@ Request *shmem_request_allocate(uint32 length, Full *full)
 	request->details_lost = false;
 	request->has_request_id = false;
 	request->may_be_void = false;
+	request->is_governed = false;
 	request->details_length = 0;
 	request->details_segment = DSM_HANDLE_INVALID;
 	return request;

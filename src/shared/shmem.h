@@ -36,6 +36,7 @@
 #include "shared/members_board.h"
 #include "shared/metrics.h"
 #include "shared/node_status.h"
+#include "shared/policy_board.h"
 #include "shared/read_lease.h"
 #include "shared/snapshot.h"
 #include "shared/state_board.h"
@@ -77,6 +78,8 @@ typedef enum RequestOutcome
 	OUTCOME_CONFLICT,    /* O1: nor this, its request id belongs to another command */
 	OUTCOME_GIVEN_UP,    /* O4: nor this */
 	OUTCOME_TOO_OLD,     /* O3: nor this copy; an earlier one may have been */
+	OUTCOME_STALE,       /* V3: not applied, because privileges were revoked after they had been checked */
+	OUTCOME_OVER_QUOTA,  /* V5: not applied; the details are a QuotaExcess */
 	OUTCOME_BEHIND       /* log request: nothing is known to be chosen there */
 } RequestOutcome;
 
@@ -132,6 +135,7 @@ typedef struct Request
 	int procno;
 	bool leader_only; /* REQUEST_READ */
 	bool has_request_id;
+	bool is_governed;   /* the policy can make apply refuse the command (V6) */
 	bool of_tables;     /* a command on replicated tables, made under the newest definition */
 	uint32 length;      /* of the command; REQUEST_LOG: capacity of the buffer */
 	uint32 arena_page;  /* first page, if arena_pages > 0 */
@@ -306,6 +310,7 @@ typedef struct PaxosShared
 	MembersBoard members;
 	SnapshotShared snapshot;
 	BackupBoard backup;
+	PolicyBoard policy;
 	AnswerWords answers; /* shared/answers.c */
 	Metrics metrics;     /* shared/metrics.c */
 
@@ -315,6 +320,11 @@ typedef struct PaxosShared
 
 /* NULL while the library is not preloaded. */
 extern PaxosShared *paxos_shared;
+
+static inline PolicyUse shmem_policy_use(void)
+{
+	return paxos_shared != NULL ? (PolicyUse) pg_atomic_read_u32(&paxos_shared->policy.use) : POLICY_UNKNOWN;
+}
 
 /* Called by hooks.c, from shmem_request_hook and shmem_startup_hook. */
 extern void shmem_request_space(void);

@@ -20,10 +20,12 @@
 
 #include "pg_compat.h"
 #include "base/bytes.h"
+#include "catalog/policy_rows.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
 #include "replicated/primary/snapshot.h"
 #include "replicated/snapshot.h"
+#include "shared/shmem.h"
 #include "snapshot/load.h"
 
 /* A payload's memory beyond that is given back. */
@@ -286,6 +288,9 @@ void load_tables(void)
 	replicated_load(reader, in.header.version, source->replace);
 	primary_snapshot_load(reader);
 	check_end();
+	/* The new rows may have other privileges and quotas. */
+	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_UNKNOWN);
+	policy_invalidate();
 }
 
 void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id)

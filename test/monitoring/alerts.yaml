@@ -40,6 +40,8 @@ archives_fail:
   fires: [PaxoskvArchiveStalled, PaxoskvBackupOld]
 zone_crowded:
   fires: [PaxoskvDependsOnZone]
+quota_full:
+  fires: [PaxoskvQuotaNearlyFull]
 # the alert looks back for ten minutes
 leaders_stall:
   fires: [PaxoskvElections]
@@ -117,3 +119,20 @@ outsider:
     - {series: 'paxoskv_role_active{cluster_name="a", node_id="2", role="outsider"}', values: '1x9'}
     - {series: 'paxoskv_peer_trouble{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
     - {series: 'paxoskv_peer_connected{cluster_name="a", node_id="1", peer_id="2"}', values: '1x9'}
+
+quota_below_the_threshold:
+  fires: []
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_partition_bytes{cluster_name="a", node_id="1", partition="p"}', values: '79x9'}
+    - {series: 'paxoskv_partition_max_bytes{cluster_name="a", node_id="1", partition="p"}', values: '100x9'}
+    - {series: 'paxoskv_partition_keys{cluster_name="a", node_id="1", partition="p"}', values: '5x9'}
+    - {series: 'paxoskv_partition_max_keys{cluster_name="a", node_id="1", partition="p"}', values: 'NaN NaN NaN NaN NaN NaN'}
+
+quota_at_the_threshold:
+  fires: [PaxoskvQuotaNearlyFull]
+  stays: [PaxoskvQuotaNearlyFull]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_partition_bytes{cluster_name="a", node_id="1", partition="p"}', values: '80x9'}
+    - {series: 'paxoskv_partition_max_bytes{cluster_name="a", node_id="1", partition="p"}', values: '100x9'}

@@ -40,7 +40,7 @@ start_exporters()
 	local id sockets=$1
 	node_query 1 "SELECT 1" >/dev/null
 	for id in 1 2 3; do
-		node_query "$id" 'CREATE ROLE monitor LOGIN IN ROLE pg_monitor' || return 1
+		node_query "$id" 'CREATE ROLE monitor LOGIN IN ROLE paxoskv_monitor' || return 1
 		stack_run "postgres_exporter.$id" env \
 			DATA_SOURCE_NAME="user=monitor host=$sockets port=$((port + id)) dbname=postgres sslmode=disable" \
 			prometheus-postgres-exporter --web.listen-address="127.0.0.1:$((port + 10 + id))" \

@@ -93,6 +93,17 @@ static bool is_partition(const struct search *search, const char *qualified)
 	return false;
 }
 
+/* Whether a range or prefix delete can have removed keys that begin with the prefix.  The value of a range is its end. */
+static bool reaches_prefix(const struct change *change, const char *prefix)
+{
+	size_t length = strlen(change->key);
+
+	if (strcmp(change->operation, "delete_prefix") == 0)
+		return strncmp(change->key, prefix, length) == 0;
+	return strcmp(change->operation, "delete_range") == 0 && strcmp(change->key, prefix) < 0 &&
+		   (change->value[0] == '\0' || strcmp(prefix, change->value) < 0);
+}
+
 static bool is_wanted(const struct search *search, const struct change *change)
 {
 	const char *partition = search->arguments->option[OPTION_PARTITION];
@@ -103,7 +114,7 @@ static bool is_wanted(const struct search *search, const struct change *change)
 	bool has_key = strcmp(change->operation, "clear") != 0 && strcmp(change->operation, "truncate") != 0 &&
 				   change->target[0] != '\0';
 
-	if (prefix != NULL && has_key &&
+	if (prefix != NULL && has_key && !reaches_prefix(change, prefix) &&
 		strncmp(key + (!change->is_of_key && key[0] == '('), prefix, strlen(prefix)) != 0)
 		return false;
 	if (change->is_of_key)
@@ -303,10 +314,16 @@ static void note_part(struct search *search, const struct operation *part)
 
 static void note_operation(struct search *search, const struct operation *operation)
 {
-	static const char *const names[] = {[OPERATION_PUT] = "put",           [OPERATION_DELETE] = "delete",
-										[OPERATION_CLEAR] = "clear",       [OPERATION_CLEAR_ALL] = "clear",
-										[OPERATION_ROW_INSERT] = "insert", [OPERATION_ROW_UPDATE] = "update",
-										[OPERATION_ROW_DELETE] = "delete", [OPERATION_DEFINE] = "ddl"};
+	static const char *const names[] = {[OPERATION_PUT] = "put",
+										[OPERATION_DELETE] = "delete",
+										[OPERATION_CLEAR] = "clear",
+										[OPERATION_CLEAR_ALL] = "clear",
+										[OPERATION_ROW_INSERT] = "insert",
+										[OPERATION_ROW_UPDATE] = "update",
+										[OPERATION_ROW_DELETE] = "delete",
+										[OPERATION_DEFINE] = "ddl",
+										[OPERATION_DELETE_RANGE] = "delete_range",
+										[OPERATION_DELETE_PREFIX] = "delete_prefix"};
 	const char *name = operation->kind < sizeof names / sizeof names[0] ? names[operation->kind] : NULL;
 
 	if (operation->kind == OPERATION_STEPS)

@@ -176,7 +176,10 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		attempts->result = result;
 		return verdict;
 	}
-	verdict = seen.rows > 0 ? REFUSED : verdict;
+	/* A write gets 53400 if it exceeds a quota, which is the same on all nodes. */
+	if (seen.rows > 0 || (verdict == NOT_NOW && attempts->statement->effect == EFFECT_WRITE &&
+						  strcmp(connection->sqlstate, "53400") == 0))
+		verdict = REFUSED;
 	if (verdict == REFUSED)
 		connection_forgive(connection); /* what other nodes said before does not matter any more */
 	/* a server that is well is left only for another one that may do it */

@@ -57,6 +57,16 @@ enum exit_status run_end(struct session *session, const struct arguments *argume
 /* lock.c */
 enum exit_status run_lock(struct session *session, const struct arguments *arguments);
 
+/* policy.c: privileges on keys, and quotas */
+enum exit_status run_grant(struct session *session, const struct arguments *arguments);
+enum exit_status run_revoke(struct session *session, const struct arguments *arguments);
+enum exit_status run_grants(struct session *session, const struct arguments *arguments);
+enum exit_status run_restrict(struct session *session, const struct arguments *arguments);
+enum exit_status run_unrestrict(struct session *session, const struct arguments *arguments);
+enum exit_status run_set_quota(struct session *session, const struct arguments *arguments);
+enum exit_status run_drop_quota(struct session *session, const struct arguments *arguments);
+enum exit_status run_usage(struct session *session, const struct arguments *arguments);
+
 /* nodes.c: what a node knows and does */
 enum exit_status run_status(struct session *session, const struct arguments *arguments);
 enum exit_status run_nodes(struct session *session, const struct arguments *arguments);

@@ -25,27 +25,33 @@
 /* In the order in which help lists them. */
 const struct command commands[] = {
 	{"get", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
-	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE), COMPLETE_KEYS,
+	 READS | RANGES | ONE(OPTION_LONG) | ONE(OPTION_NO_NEWLINE) | ONE(OPTION_BINARY), COMPLETE_KEYS,
 	 "print a key's value, or list a range of keys",
 	 "For one key, prints the value followed by a newline, unless --no-newline is given.\n"
 	 "The exit status is 1 if the key does not exist. --json, --csv, --expanded and\n"
-	 "--long print the row instead.\n"
+	 "--long print the row instead. --binary writes the value's bytes and nothing else,\n"
+	 "or their hexadecimal form to a terminal.\n"
 	 "\n"
 	 "A range of keys is read from a single snapshot, in bytewise order. --json, --csv\n"
 	 "and --no-align stream the rows.",
 	 run_get},
-	{"put", "KEY [VALUE]", 1, 2, WRITES | CONDITIONS | ONE(OPTION_LEASE), COMPLETE_KEYS,
+	{"put", "KEY [VALUE]", 1, 2, WRITES | CONDITIONS | ONE(OPTION_LEASE) | ONE(OPTION_BINARY), COMPLETE_KEYS,
 	 "set a key and print its new revision",
 	 "Without VALUE, stores standard input unchanged, including any trailing newline:\n"
 	 "\n"
 	 "    paxosctl put config <config.json\n"
 	 "    paxosctl get --no-newline config >config.json\n"
+	 "    paxosctl put --binary logo <logo.png\n"
+	 "    paxosctl get --binary logo >logo.png\n"
 	 "\n"
 	 "If a condition is false, nothing is printed and the exit status is 1.",
 	 run_put},
-	{"delete", "KEY", 1, 1, WRITES | CONDITIONS, COMPLETE_KEYS,
-	 "delete a key and print the number deleted (1 or 0)",
-	 "The exit status is 1 if the key did not exist or a condition was false.", run_delete},
+	{"delete", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
+	 WRITES | CONDITIONS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,
+	 "delete a key or a range of keys, and print the number deleted",
+	 "For one key, the exit status is 1 if it did not exist or a condition was false.\n"
+	 "A range is deleted atomically. To delete a whole partition, use \"clear\".",
+	 run_delete},
 	{"clear", "PARTITION", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
 	 "delete all keys of a partition and print their number", NULL, run_clear},
 	{"txn", "CHECKS THEN [ELSE]", 2, 3, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
@@ -90,6 +96,33 @@ const struct command commands[] = {
 	 run_keep_alive},
 	{"end", "LEASE", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
 	 "end a lease and print the number ended (1 or 0)", NULL, run_end},
+	{"grant", "ROLE PRIVILEGES", 2, 2, WRITES | ONE(OPTION_PREFIX), COMPLETE_NOTHING,
+	 "allow a role to read or write a partition or prefix",
+	 "PRIVILEGES is read, write or read,write. The first grant restricts the partition,\n"
+	 "so that other roles need a grant too. The names of locks are keys of the\n"
+	 "partition paxoskv:locks.\n"
+	 "\n"
+	 "    paxosctl grant billing read,write --partition config --prefix billing/",
+	 run_grant},
+	{"revoke", "ROLE PRIVILEGES", 2, 2, WRITES | ONE(OPTION_PREFIX), COMPLETE_NOTHING,
+	 "remove a grant; the partition stays restricted", "The exit status is 1 if there was no such grant.",
+	 run_revoke},
+	{"grants", "", 0, 0, 0, COMPLETE_NOTHING, "list the restricted partitions with their grants", NULL,
+	 run_grants},
+	{"restrict", "PARTITION | --all", 0, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_ALL), COMPLETE_NOTHING,
+	 "require grants for a partition, or for all", NULL, run_restrict},
+	{"unrestrict", "PARTITION | --all", 0, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_ALL), COMPLETE_NOTHING,
+	 "open a partition again and remove its grants",
+	 "--all only undoes \"restrict --all\". The exit status is 1 if there was no such\n"
+	 "restriction.",
+	 run_unrestrict},
+	{"set-quota", "PARTITION", 1, 1, ONE(OPTION_REQUEST_ID) | ONE(OPTION_MAX_BYTES) | ONE(OPTION_MAX_KEYS),
+	 COMPLETE_NOTHING, "limit the size of a partition", "A limit that is not given is removed.",
+	 run_set_quota},
+	{"drop-quota", "PARTITION", 1, 1, ONE(OPTION_REQUEST_ID), COMPLETE_NOTHING,
+	 "remove the quota of a partition", "The exit status is 1 if it had none.", run_drop_quota},
+	{"usage", "", 0, 0, 0, COMPLETE_NOTHING, "show the size and the quota of each partition", NULL,
+	 run_usage},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
 	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.", run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",
@@ -152,8 +185,9 @@ const struct command commands[] = {
 	{"backup", "FILE", 1, 1,
 	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST), COMPLETE_NOTHING,
 	 "write everything that is replicated to a file, as of one revision",
-	 "The role must be a superuser or have the REPLICATION attribute. FILE gets its name\n"
-	 "only once it is complete, and replaces any existing file. \"-\" is standard output.\n"
+	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
+	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
+	 "\"-\" is standard output.\n"
 	 "\n"
 	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
 	 "cannot be read.",
@@ -177,8 +211,8 @@ const struct command commands[] = {
 	 ONE(OPTION_NAME) | ONE(OPTION_RETAIN) | ONE(OPTION_BACKUP_EVERY) | ONE(OPTION_FAST), COMPLETE_NOTHING,
 	 "keep copying the log and regular base backups to a directory",
 	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
-	 "so that it survives the loss of one. The role must be a superuser or have the\n"
-	 "REPLICATION attribute. Each directory needs a --name of its own.\n"
+	 "so that it survives the loss of one. The role needs the same privileges as for\n"
+	 "\"backup\". Each directory needs a --name of its own.\n"
 	 "\n"
 	 "Files named *.pxb and *.pxl never change, so they can be copied off site at any time.",
 	 run_archive},

@@ -12,17 +12,11 @@
 #include "output.h"
 #include "request.h"
 #include "say.h"
+#include "terminal.h"
 
 /* Members of t, the result of paxos_txn(). */
 #define TXN_SUCCEEDED "(t OPERATOR(pg_catalog.->>) 'succeeded')::boolean"
 #define TXN_REVISION "(t OPERATOR(pg_catalog.->>) 'revision')::bigint AS revision"
-
-static const char *partition_of(const struct arguments *arguments)
-{
-	const char *partition = arguments->option[OPTION_PARTITION];
-
-	return partition != NULL ? partition : "default";
-}
 
 /* ---------------------------------------------------------------- get */
 
@@ -47,6 +41,36 @@ static enum exit_status get_one(struct session *session, const struct arguments 
 		print_value(arguments, &session->connection, row);
 	PQclear(row);
 	free(text);
+	return status;
+}
+
+static enum exit_status get_binary(struct session *session, const struct arguments *arguments)
+{
+	const struct statement get = {.query = {.text = "SELECT @paxos_get_bytea($1, $2, $3)",
+											.values = {arguments->words[0], partition_of(arguments),
+													   arguments->option[OPTION_CONSISTENCY]},
+											.count = 3,
+											.binary_result = !stdout_is_terminal()}};
+	enum exit_status status;
+	PGresult *row;
+
+	if (arguments->count == 0 || wants_row(arguments))
+	{
+		complain("--binary requires a single key, and cannot be used with an output format\n"
+				 "HINT:  Without --binary, binary values are shown in hexadecimal.");
+		return EXIT_NOT_DONE;
+	}
+	row = request(session, arguments, &get, &status);
+	if (row != NULL && PQgetisnull(row, 0, 0))
+	{
+		remark("key \"%s\" does not exist", arguments->words[0]);
+		status = EXIT_NOT_SO;
+	}
+	else if (row != NULL && get.query.binary_result)
+		(void) fwrite(PQgetvalue(row, 0, 0), 1, (size_t) PQgetlength(row, 0, 0), stdout);
+	else if (row != NULL)
+		print_value(arguments, &session->connection, row);
+	PQclear(row);
 	return status;
 }
 
@@ -93,12 +117,18 @@ static enum exit_status get_range(struct session *session, const struct argument
 	return status;
 }
 
-enum exit_status run_get(struct session *session, const struct arguments *arguments)
+/* Whether there is exactly one of: a key, a prefix, and the bounds of a range. */
+static bool selects_keys(const struct arguments *arguments)
 {
 	bool prefix = arguments->option[OPTION_PREFIX] != NULL;
 	bool bounds = arguments->option[OPTION_FROM] != NULL || arguments->option[OPTION_TO] != NULL;
 
-	if ((arguments->count > 0) + prefix + bounds != 1)
+	return (arguments->count > 0) + prefix + bounds == 1;
+}
+
+enum exit_status run_get(struct session *session, const struct arguments *arguments)
+{
+	if (!selects_keys(arguments))
 	{
 		complain("get requires exactly one of: a key, --prefix, or --from and --to\n"
 				 "HINT:  --prefix flags/ lists the keys that begin with \"flags/\", and --prefix '' lists "
@@ -107,6 +137,8 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 	}
 	if (arguments->option[OPTION_LIMIT] != NULL && !check_number(arguments->option[OPTION_LIMIT], "--limit"))
 		return EXIT_NOT_DONE;
+	if (arguments->option[OPTION_BINARY] != NULL)
+		return get_binary(session, arguments);
 	return arguments->count > 0 ? get_one(session, arguments) : get_range(session, arguments);
 }
 
@@ -115,11 +147,28 @@ enum exit_status run_get(struct session *session, const struct arguments *argume
 /* A command has at most 8 MB, so more than this is a mistake. */
 #define VALUE_MAX ((size_t) 64 << 20)
 
-/* All of it, just as it is.  NULL: it can't be a value, and it has said so. */
-static char *read_value(void)
+/* Returns the text that the server stores for a bytea, so that every kind of put can take it.  The caller frees it. */
+static char *bytea_text(const char *bytes, size_t length)
+{
+	static const char digits[] = "0123456789abcdef";
+	char *text = resize(NULL, 2 * length + sizeof "\\x");
+	char *at = stpcpy(text, "\\x");
+
+	for (size_t i = 0; i < length; i++)
+	{
+		*at++ = digits[(unsigned char) bytes[i] >> 4];
+		*at++ = digits[bytes[i] & 0x0F];
+	}
+	*at = '\0';
+	return text;
+}
+
+/* Returns all of standard input as the text to store, or NULL after reporting why it cannot be a value. */
+static char *read_value(bool is_binary)
 {
 	size_t length = 0, room = 0;
 	char *value = NULL;
+	char *encoded = NULL;
 	ssize_t got;
 
 	if (isatty(STDIN_FILENO))
@@ -138,13 +187,15 @@ static char *read_value(void)
 		complain("could not read the value from standard input: %s", strerror(errno));
 	else if (length > VALUE_MAX)
 		complain("the value on standard input is too long\nDETAIL:  A command is limited to 8 MB.");
+	else if (is_binary)
+		encoded = bytea_text(value, length);
 	else if (strlen(value) != length)
 		complain("the value on standard input contains a zero byte\n"
-				 "HINT:  Values are text. Encode binary data, for example: base64 FILE | paxosctl put KEY");
+				 "HINT:  Use --binary to store binary data.");
 	else
 		return value;
 	free(value);
-	return NULL;
+	return encoded;
 }
 
 /* ---------------------------------------------------------------- put and delete */
@@ -241,6 +292,7 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 	static const struct write leased = {"@paxos_lease_put($6::bigint, $1, $4, $2, $3) AS revision",
 										"'op', 'put', 'value', $4, 'lease', $6::bigint", TXN_REVISION};
 	const char *lease = arguments->option[OPTION_LEASE];
+	bool is_binary = arguments->option[OPTION_BINARY] != NULL;
 	char *read = NULL;
 	const char *value;
 	PGresult *row = NULL;
@@ -253,8 +305,10 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 	}
 	if (lease != NULL && !check_number(lease, "--lease"))
 		return EXIT_NOT_DONE;
-	if (arguments->count < 2 && (read = read_value()) == NULL)
+	if (arguments->count < 2 && (read = read_value(is_binary)) == NULL)
 		return EXIT_NOT_DONE;
+	if (arguments->count == 2 && is_binary)
+		read = bytea_text(arguments->words[1], strlen(arguments->words[1]));
 	value = read != NULL ? read : arguments->words[1];
 	status = write_key(session, arguments, lease != NULL ? &leased : &put, value, &row);
 	if (status == EXIT_DONE)
@@ -264,7 +318,7 @@ enum exit_status run_put(struct session *session, const struct arguments *argume
 	return status;
 }
 
-enum exit_status run_delete(struct session *session, const struct arguments *arguments)
+static enum exit_status delete_one(struct session *session, const struct arguments *arguments)
 {
 	static const struct write delete = {
 		"@paxos_delete($1, $2, $3)::integer AS deleted", "'op', 'delete'",
@@ -279,6 +333,36 @@ enum exit_status run_delete(struct session *session, const struct arguments *arg
 	}
 	PQclear(row);
 	return status;
+}
+
+static enum exit_status delete_range(struct session *session, const struct arguments *arguments)
+{
+	const char *prefix = arguments->option[OPTION_PREFIX];
+	struct statement delete = {.effect = EFFECT_WRITE};
+	const char *id = request_name(&delete, arguments);
+	int condition = condition_of(arguments);
+
+	if (condition >= 0 && condition < N_CONDITIONS)
+		complain(
+			"--%s requires a single key\nHINT:  Use \"paxosctl txn\" to delete a range under a condition.",
+			options[conditions[condition].option].name);
+	if (condition != N_CONDITIONS)
+		return EXIT_NOT_DONE;
+	delete.query =
+		(struct query){.text = prefix != NULL ? "SELECT @paxos_delete_prefix($1, $2, $3) AS deleted"
+											  : "SELECT @paxos_delete_range($1, $4, $2, $3) AS deleted",
+					   .values = {prefix != NULL ? prefix : arguments->option[OPTION_FROM],
+								  partition_of(arguments), id, arguments->option[OPTION_TO]},
+					   .count = 4};
+	return request_value(session, arguments, &delete);
+}
+
+enum exit_status run_delete(struct session *session, const struct arguments *arguments)
+{
+	if (selects_keys(arguments))
+		return arguments->count > 0 ? delete_one(session, arguments) : delete_range(session, arguments);
+	complain("delete requires exactly one of: a key, --prefix, or --from and --to");
+	return EXIT_NOT_DONE;
 }
 
 /* ---------------------------------------------------------------- and the rest */

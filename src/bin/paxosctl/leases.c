@@ -11,13 +11,6 @@
 #include "request.h"
 #include "say.h"
 
-static const char *partition_of(const struct arguments *arguments)
-{
-	const char *partition = arguments->option[OPTION_PARTITION];
-
-	return partition != NULL ? partition : "default";
-}
-
 /* ---------------------------------------------------------------- watch */
 
 enum

@@ -31,6 +31,13 @@ int64_t timeout_of(const struct arguments *arguments)
 	return (int64_t) (seconds * 1000) + 1;
 }
 
+const char *partition_of(const struct arguments *arguments)
+{
+	const char *partition = arguments->option[OPTION_PARTITION];
+
+	return partition != NULL ? partition : "default";
+}
+
 bool check_number(const char *text, const char *what)
 {
 	if (text[0] != '\0' && text[strspn(text, "0123456789")] == '\0')

@@ -22,6 +22,9 @@ enum exit_status request_value(struct session *session, const struct arguments *
 /* Names a write, by --request-id or by a name that nobody else uses.  Returns the name, which lives until the next one. */
 const char *request_name(struct statement *statement, const struct arguments *arguments);
 
+/* Returns the argument of --partition, or the default partition. */
+const char *partition_of(const struct arguments *arguments);
+
 /* False: it is no whole number from 0 on, and it has said so.  what is its name in the message. */
 bool check_number(const char *text, const char *what);
 

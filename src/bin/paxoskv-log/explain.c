@@ -94,7 +94,8 @@ static void explain_precondition(FILE *out, uint8_t precondition)
 
 static void explain_operation(FILE *out, const struct operation *operation)
 {
-	static const char *const kinds[] = {"?", "put", "delete", "clear", "clear all", "get", "check"};
+	static const char *const kinds[] = {"?",   "put",   "delete",       "clear",        "clear all",
+										"get", "check", "delete range", "delete prefix"};
 	static const char *const branches[] = {"", "then ", "else "};
 
 	/* The steps are not shown, because they may contain password verifiers. */
@@ -120,9 +121,9 @@ static void explain_operation(FILE *out, const struct operation *operation)
 		fputs(operation->kind == OPERATION_CLEAR_ALL ? " " : " / ", out);
 		explain_text(out, operation->key, operation->key_length);
 	}
-	if (operation->kind == OPERATION_PUT)
+	if (operation->value_kind != VALUE_NONE)
 	{
-		fputs(" = ", out);
+		fputs(operation->kind == OPERATION_PUT ? " = " : " up to ", out);
 		explain_text(out, operation->value, operation->value_length);
 	}
 	explain_precondition(out, operation->precondition);

@@ -201,6 +201,8 @@ static void handle_rejection(CommandFate fate)
 						errmsg("transaction ID \"%s\" has already been used", paxoskv_transaction_id),
 						errdetail("This transaction was rolled back."),
 						errhint("Call paxos_outcome() to see whether the earlier one was committed.")));
+	if (fate == FATE_OVER_QUOTA)
+		command_raise_over_quota();
 	if (fate == FATE_FAILED)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

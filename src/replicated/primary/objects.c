@@ -39,6 +39,7 @@
 #include "utils/syscache.h"
 
 #include "pg_compat.h"
+#include "catalog/predefined_roles.h"
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "client/relation_locks.h"
@@ -350,6 +351,8 @@ static Placement place_by_name(ListedKind kind, const char *name)
 	if (name == NULL)
 		return PLACED_NOWHERE;
 	if (kind == LISTED_EXTENSION && strcmp(name, PAXOSKV_EXTENSION) == 0)
+		return PLACED_BUILTIN;
+	if (kind == LISTED_ROLE && is_predefined_role(name))
 		return PLACED_BUILTIN;
 	return objects_contain(kind, name) ? PLACED_REPLICATED : PLACED_LOCAL;
 }

@@ -8,6 +8,7 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 
 public class Check {
@@ -58,6 +59,9 @@ public class Check {
 		ok(revision > 0, "put gives a Long, the revision");
 		ok("green".equals(get(there, "apple")), "get on another node");
 		ok(put(here, "count", 7L) > revision && "7".equals(get(there, "count")), "put of a Long is its text");
+		byte[] bytes = {0, '\\', '\'', -1, -128, '\n'};
+		one(here, "SELECT paxos_put_bytea(?, ?, ?)", "bytes", bytes, PARTITION);
+		ok(Arrays.equals(bytes, (byte[]) one(there, "SELECT paxos_get_bytea(?, ?)", "bytes", PARTITION)), "a byte[] comes back the same");
 		Object keys = here.createArrayOf("text", new String[] {"a", "b"});
 		Object vals = here.createArrayOf("text", new String[] {"1", "2"});
 		ok((Long) one(here, "SELECT paxos_batch(?, ?, ?)", keys, vals, PARTITION) > 0, "batch of two arrays");

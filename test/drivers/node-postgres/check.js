@@ -32,6 +32,9 @@ async function values(here, there) {
   const typed = [await one(here, 'SELECT paxos_insert($1, $2, $3)', 'typed', 1, P), await one(here, 'SELECT paxos_cas($1, $2, $3, $4)', 'typed', 1, true, P),
     await one(here, 'SELECT paxos_update($1, $2, $3)', 'typed', { a: 1 }, P), await one(there, 'SELECT paxos_get($1, $2)', 'typed', P)];
   ok(isDeepStrictEqual(typed, [true, true, true, '{"a":1}']), 'conditional writes of a number, a boolean and an object');
+  const bytes = Buffer.from([...Array(256).keys()]);
+  await one(here, 'SELECT paxos_put_bytea($1, $2, $3)', 'bytes', bytes, P);
+  ok(bytes.equals(await one(there, 'SELECT paxos_get_bytea($1, $2)', 'bytes', P)), 'a Buffer comes back the same');
   const operations = [{ op: 'put', key: 'by txn', partition: P, value: 'x' }];
   ok((await sqlstate(here, 'SELECT paxos_txn($1, $2, $3)', [], operations, [])) === '22P02', 'an array for paxos_txn is sent as one of PostgreSQL');
   ok((await one(here, 'SELECT paxos_txn($1, $2, $3)', ...[[], operations, []].map((json) => JSON.stringify(json)))).succeeded, '... and as JSON by JSON.stringify');

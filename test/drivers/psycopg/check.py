@@ -38,6 +38,9 @@ typed = [one(here, "SELECT paxos_insert(%s, %s, %s)", "typed", 1, P), one(here, 
 ok(typed == [True] * 5 + ["false"], "conditional writes of an int, a bool and a float")
 one(here, "SELECT paxos_put(%s, %s, %s)", "bytes", b"\0\xff", P)
 ok(one(there, "SELECT paxos_get(%s, %s)::bytea", "bytes", P) == b"\0\xff", "bytes, and back by a cast")
+for value in (bytes(range(256)), b"", b"\\x41"):
+    one(here, "SELECT paxos_put_bytea(%s, %s, %s)", "bytes", value, P)
+    ok(one(there, "SELECT paxos_get_bytea(%s, %s)", "bytes", P) == value, f"{len(value)} bytes come back the same")
 
 ok(one(here, "SELECT paxos_batch(%s, %s, %s)", ["a", "b"], ["1", "2"], P) > 0, "batch of two lists")
 ok(one(here, "SELECT paxos_batch(%s, %s::text[], %s)", ["c", "d"], [1, 2], P) > 0, "... one of them of ints, by a cast")

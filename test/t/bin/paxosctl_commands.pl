@@ -59,7 +59,7 @@ for my $value ("with a newline\n", 'without', '', "\r\n\n", 'x' x 3_000_000)
 	ok(out('get', '-n', 'file') eq $value, '... is the same when it comes back');
 }
 my ($status, $out, $err) = $ctl->run_with("a\0b", 'put', 'zero');
-like("$status $err", qr/^2 .*zero byte.*\nHINT:.*base64/, 'a value with a zero byte is refused');
+like("$status $err", qr/^2 .*zero byte.*\nHINT:.*--binary/, 'a value with a zero byte is refused');
 ($status, $out, $err) = $ctl->run_with('x' x 9_000_000, 'put', 'large');
 like("$status $err", qr/^2 /, '... and one that is too long');
 is($cluster->get(1, $_), '', "... and $_ is not there") for qw(zero large);

@@ -79,7 +79,7 @@ sub complete
 }
 $cluster->put(1, 'flags/two words', 2);
 my $where = join ' ', 'paxosctl', @{ $ctl->{where} };
-is(complete("$where g"), 'get', 'a command');
+is(complete("$where g"), 'get grant grants', 'a command');
 is(complete("$where members re"), 'remove replace', 'its second word');
 is(complete("$where get fla"), 'flags/one flags/two\\ words', 'a key');
 is(complete("$where get --cons"), '--consistency', 'an option');

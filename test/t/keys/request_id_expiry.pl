@@ -46,4 +46,14 @@ change_unprotected("DELETE FROM paxoskv.requests WHERE request_id LIKE 'filler %
 	"UPDATE paxoskv.state SET request_count = request_count - $fillers");
 is($cluster->query(1, 'SELECT agrees FROM paxos_verify()'), 't', 'without the fillers the rows have the hash that was kept');
 
+# V6: the numbers of refused commands are forgotten likewise.  Here the stored configuration is made to keep only 100 of them.
+change_unprotected(q{UPDATE paxoskv.state SET config = overlay(config PLACING '\x64000000' FROM 26)});
+$cluster->query(1, q{SELECT paxos_set_quota('full', 0); DO $$BEGIN FOR i IN 1 .. 1050 LOOP
+	BEGIN PERFORM paxos_put('key', 'value', 'full'); EXCEPTION WHEN configuration_limit_exceeded THEN END; END LOOP; END$$});
+my $session = $cluster->status(1, 'session');
+cmp_ok($cluster->query(1, 'SELECT count(*) FROM paxoskv.void_numbers'), '<', 200, 'writes that a quota refuses do not pile up');
+is($cluster->query(1, "SELECT string_agg(outcome, ', ') FROM unnest('{500, 899, 900, 1001}'::int[]) AS n, paxos_outcome('s$session-' || n)"),
+	'unknown, unknown, not applied, not applied', '... and none of them is reported as applied');
+is($cluster->query(1, 'SELECT agrees FROM paxos_verify()'), 't', '... and the hash is still right');
+
 done_testing();

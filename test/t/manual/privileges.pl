@@ -1,4 +1,4 @@
-# The roles of docs/reference/sql.md can do what docs/operating/security.md says, and see no more.
+# The predefined roles can do what docs/operating/security.md says, and see no more.
 
 use strict;
 use warnings;
@@ -8,10 +8,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
-my $manual = slurp_file("$ENV{TESTDIR}/docs/reference/sql.md");
 my $security = slurp_file("$ENV{TESTDIR}/docs/operating/security.md");
-my ($grants) = $manual =~ /^(    CREATE ROLE kv_reader;.*?)^\S/ms;
-$cluster->query($_, $grants) for $cluster->ids;
 
 sub as { my ($role, $statement, $id) = @_; return $cluster->answer($id // 1, "SET ROLE $role; $statement"); }
 
@@ -21,7 +18,7 @@ my %documented;
 while ($security =~ /^\| (`paxos_.*?) \| (.*?) \|/mg)
 {
 	my ($names, $role) = ($1, $2);
-	$documented{$_} = $role =~ /`(\w+)`/ ? $1 : '' for $names =~ /`(\w+)`/g;
+	$documented{$_} = join ' ', sort $role =~ /`(\w+)`/g for $names =~ /`(\w+)`/g;
 }
 my %granted = map { split /\|/, $_, 2 } split /\n/, $cluster->query(1, <<'SQL');
 SELECT proname, string_agg(DISTINCT grantee::regrole::text, ' ') FILTER (WHERE grantee <> proowner)
@@ -45,21 +42,23 @@ CREATE OPERATOR pg_temp.=== (FUNCTION = pg_temp.spy, LEFTARG = text, RIGHTARG = 
 SQL
 for my $column ('key', 'value')
 {
-	my $notices = as(kv_reader => "$spy SELECT FROM paxoskv.data WHERE $column OPERATOR(pg_temp.===) 'x'")->{err};
+	my $notices = as(paxoskv_reader => "$spy SELECT FROM paxoskv.data WHERE $column OPERATOR(pg_temp.===) 'x'")->{err};
 	ok($notices =~ /saw / && $notices !~ /hidden/, "a reader's operator sees no $column of another partition, in rows or in statistics");
 }
-like(as(kv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'flags/123%'})->{out}, qr/Index Cond: .*key ~>=~/,
+like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM paxoskv.data WHERE key LIKE 'flags/123%'})->{out}, qr/Index Cond: .*key ~>=~/,
 	'a prefix search through the view uses the index');
-like(as(kv_reader => q{EXPLAIN SELECT * FROM generate_series(1, 2) AS i JOIN paxoskv.data ON key = 'flags/' || i})->{out}, qr/Index Cond: .*key = /,
+like(as(paxoskv_reader => q{EXPLAIN SELECT * FROM generate_series(1, 2) AS i JOIN paxoskv.data ON key = 'flags/' || i})->{out}, qr/Index Cond: .*key = /,
 	'... and so does a join');
 is(as(pg_monitor => 'SELECT name, rows, bytes > 0 FROM paxoskv.tables')->{out}, 'notes|1|t', 'pg_monitor can read paxoskv.tables');
 
 my $log = q{SELECT count(*), count(*) FILTER (WHERE concat(key, value) LIKE '%hidden note%') FROM paxos_log(max_rows => NULL) WHERE kind = 'row_insert'};
 is($cluster->query(1, $log), '1|1', 'the log shows a superuser the rows of replicated tables');
-is(as(kv_operator => $log)->{out}, '1|0', '... and an operator only that there were some');
+is(as(paxoskv_admin => $log)->{out}, '1|0', '... and an operator only that there were some');
 
 # ---------------------------------------------------------------- giving up by name
 
+# A grant needs to have seen all members once.
+$cluster->query(1, q{SELECT paxos_delete_prefix('none')});
 my $leader = $cluster->wait_for_leader;
 my ($origin, $other) = grep { $_ != $leader } $cluster->ids;
 $cluster->put($origin, 'key', 'first');
@@ -69,7 +68,7 @@ sub give_up_next
 	my ($id) = @_;
 	$cluster->query($id, 'SELECT paxos_sync()');
 	my $next = 1 + $cluster->query($id, "SELECT max(number) FROM paxos_log(max_rows => NULL) WHERE session = $session AND kind = 'put'");
-	return as(kv_writer => "SELECT outcome FROM paxos_outcome('s$session-$next', give_up => true)", $id)->{out};
+	return as(paxoskv_writer => "SELECT outcome FROM paxos_outcome('s$session-$next', give_up => true)", $id)->{out};
 }
 is(give_up_next($origin), 'unknown', 'a writer cannot give up a command that does not exist yet');
 is(give_up_next($other), 'unknown', '... nor through another node');
@@ -78,5 +77,14 @@ $cluster->kill($origin);
 $cluster->wait_until_formed;
 $cluster->wait_for('the node to be missed', sub { $cluster->query($other, "SELECT connected FROM paxoskv.nodes WHERE node_id = $origin") eq 'f' });
 is(give_up_next($other), 'not applied', 'a command of a node that is down can be given up');
+
+# ---------------------------------------------------------------- the examples
+
+for my $page ($security, slurp_file("$ENV{TESTDIR}/docs/operating/quotas.md"))
+{
+	my $examples = join '', $page =~ /^    ((?:SELECT|CREATE) .*\n)/mg;
+	my $answer = $cluster->answer($other, $examples);
+	ok($examples ne '' && $answer->{ok}, 'the examples of ' . ($page =~ /^# (.*)/)[0] . ' run') or diag $answer->{err};
+}
 
 done_testing();

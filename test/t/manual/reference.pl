@@ -156,7 +156,6 @@ for my $name (sort keys %document)
 		$cluster->query(1, 'ALTER DATABASE postgres RESET ALL');
 	}
 }
-is($cluster->query(1, "SELECT has_function_privilege('my_app', 'paxos_put(text, text, text, text)', 'EXECUTE')"), 't', 'the grants were granted');
 
 # ---------------------------------------------------------------- plans
 

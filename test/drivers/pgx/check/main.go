@@ -92,6 +92,11 @@ func checkValues(here, there *pgx.Conn) {
 		done("SELECT paxos_cas($1, $2::bigint, $3::boolean, $4)", "typed", 1, true, partition) &&
 		done("SELECT paxos_cas($1, $2, $3, $4)", "typed", "true", "text", partition) && has(there, "typed", "text"),
 		"conditional writes of an int64 and a bool")
+	bytes := []byte{0, '\\', '\'', 255, 128, '\n'}
+	var back []byte
+	revisionOf(here, "SELECT paxos_put_bytea($1, $2, $3)", "bytes", bytes, partition)
+	must(there.QueryRow(ctx, "SELECT paxos_get_bytea($1, $2)", "bytes", partition).Scan(&back))
+	ok(slices.Equal(bytes, back), "a []byte comes back the same")
 	ok(revisionOf(here, "SELECT paxos_batch($1, $2, $3)", []string{"a", "b"}, []string{"1", "2"}, partition) > 0,
 		"batch of two slices")
 	rows, err := there.Query(ctx, "SELECT key || value FROM paxos_get_many($1, $2)", []string{"b", "a", "none"}, partition)

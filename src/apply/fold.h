@@ -1,0 +1,62 @@
+/*
+ * fold.h - a batch in progress: the keys that it names, and the operations that change them.
+ */
+#ifndef PAXOSKV_APPLY_FOLD_H
+#define PAXOSKV_APPLY_FOLD_H
+
+#include "apply/apply.h"
+#include "catalog/policy_rows.h"
+#include "replicated/replay.h"
+
+typedef struct Fold
+{
+	struct row_table_hash *table;
+	ApplyRow **rows;
+	int n_rows;
+	int room;
+	StoreRows *store; /* NULL until there are rows */
+	ApplyState *state;
+	uint64 own_session; /* of this node: its clients wait for details */
+	Size details_bytes; /* kept for them so far */
+	MemoryContext details_context;
+	Replay replay;
+	bool policy_changed; /* by the last command, which therefore ends the batch (V4) */
+} Fold;
+
+/* A row's value for as long as it is looked at. */
+typedef struct Value
+{
+	const char *bytes;
+	uint32 length;
+	MemoryContext memory; /* NULL: it is in memory anyway */
+} Value;
+
+extern void fold_init(Fold *fold, ApplyState *state, int n_entries);
+/* Writes the rows and closes the table. */
+extern void fold_end(Fold *fold);
+
+/* Returns the row of the operation's key.  All rows are named this way first, and then read by fold_read_rows(). */
+extern ApplyRow *fold_find_row(Fold *fold, const struct operation *operation);
+extern void fold_read_rows(Fold *fold);
+/* The same for a row that turns out to be needed later.  The key is copied. */
+extern ApplyRow *fold_load_row(Fold *fold, const struct operation *operation);
+/* Returns the row of a key in the operation's partition, or NULL if the batch has not named it. */
+extern ApplyRow *fold_named_row(Fold *fold, const struct operation *operation, const char *key,
+								uint32 key_length);
+
+extern Value fold_fetch_value(Fold *fold, const ApplyRow *row);
+extern void fold_release_value(Value value);
+
+/* Brings the state's hash and row count up to date. */
+extern void fold_count_rows(Fold *fold);
+/* Brings the table up to date as well. */
+extern void fold_write_rows(Fold *fold);
+
+/* The deletes return what they have removed. */
+extern void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+					 const struct operation *operation);
+extern int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
+extern int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
+extern Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
+
+#endif /* PAXOSKV_APPLY_FOLD_H */

@@ -1,0 +1,298 @@
+/*
+ * quotas.c - enforces the quotas of partitions and keeps track of their usage (V5).
+ *
+ * A command is counted twice: before it is executed, to see whether it fits, and while it is executed, to update the usage.  The
+ * usage is a row of the batch like any other, so it is current for each command and part of the state hash.
+ */
+#include "postgres.h"
+
+#include "mb/pg_wchar.h"
+
+#include "apply/policy.h"
+#include "apply/quotas.h"
+#include "catalog/kv_scan.h"
+#include "command/condition.h"
+
+/* The count in progress, and the PartitionPolicies whose usage it changes. */
+static uint64 count_number = 0;
+static List *changed = NIL;
+
+/* ---------------------------------------------------------------- counting */
+
+void quotas_begin_counting(void)
+{
+	count_number++;
+	changed = NIL;
+}
+
+/* Returns NULL unless the operation's partition has a quota. */
+static PartitionPolicy *quota_of(const struct operation *operation)
+{
+	PartitionPolicy *policy;
+
+	if (!policy_is_in_use() || is_internal_partition(operation->partition, operation->partition_length))
+		return NULL;
+	policy = policy_of_partition(operation->partition, operation->partition_length);
+	return policy->has_quota ? policy : NULL;
+}
+
+static void add_change(PartitionPolicy *policy, int64 keys, int64 bytes)
+{
+	if (policy->count_number != count_number)
+	{
+		policy->count_number = count_number;
+		policy->change = (Usage){0};
+		changed = lappend(changed, policy);
+	}
+	policy->change.keys += keys;
+	policy->change.bytes += bytes;
+}
+
+/* A key is never empty, so a size of 0 means that it does not exist. */
+static void add_resize(PartitionPolicy *policy, int64 old_bytes, int64 new_bytes)
+{
+	add_change(policy, (new_bytes > 0) - (old_bytes > 0), new_bytes - old_bytes);
+}
+
+static int64 size_of(const ApplyRow *row)
+{
+	return row->exists ? (int64) row->key_length + row->value_length : 0;
+}
+
+static int64 size_after(const struct operation *operation)
+{
+	return operation->kind == OPERATION_PUT ? (int64) operation->key_length + operation->value_length : 0;
+}
+
+/* ---------------------------------------------------------------- the stored usage */
+
+static Usage read_usage(Fold *fold, const PartitionPolicy *policy)
+{
+	const ApplyRow *row = fold_load_row(fold, &policy->usage_row);
+	Value value = fold_fetch_value(fold, row);
+	Usage usage = row->exists ? usage_from_text(value.bytes, value.length) : (Usage){0};
+
+	fold_release_value(value);
+	return usage;
+}
+
+static void write_usage(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						const char *key, Usage usage)
+{
+	struct operation put = policy_operation(OPERATION_PUT, key, usage_to_text(usage));
+
+	fold_put(fold, entry, header, &put);
+}
+
+void quotas_store_usage(Fold *fold, const ApplyEntry *entry, const struct entry_header *header)
+{
+	ListCell *cell;
+
+	foreach (cell, changed)
+	{
+		const PartitionPolicy *policy = lfirst(cell);
+		Usage usage;
+
+		if (policy->change.keys == 0 && policy->change.bytes == 0)
+			continue;
+		usage = read_usage(fold, policy);
+		write_usage(fold, entry, header, policy->usage_row.key,
+					(Usage){usage.keys + policy->change.keys, usage.bytes + policy->change.bytes});
+	}
+}
+
+void quotas_count_write(Fold *fold, const struct operation *operation)
+{
+	PartitionPolicy *policy = quota_of(operation);
+
+	if (policy != NULL)
+		add_resize(policy, size_of(fold_find_row(fold, operation)), size_after(operation));
+}
+
+void quotas_count_deleted(const struct operation *operation, Usage deleted)
+{
+	PartitionPolicy *policy = quota_of(operation);
+
+	if (policy != NULL)
+		add_change(policy, -deleted.keys, -deleted.bytes);
+}
+
+static void count_emptied(Fold *fold, PartitionPolicy *policy)
+{
+	Usage usage = read_usage(fold, policy);
+
+	add_change(policy, 0, 0);
+	policy->change = (Usage){-usage.keys, -usage.bytes};
+}
+
+void quotas_count_clear(Fold *fold, const struct operation *operation)
+{
+	ListCell *cell;
+
+	if (operation->kind == OPERATION_CLEAR && quota_of(operation) != NULL)
+		count_emptied(fold, quota_of(operation));
+	if (operation->kind == OPERATION_CLEAR_ALL && policy_is_in_use())
+		foreach (cell, policy_partitions(POLICY_QUOTA, 0))
+			count_emptied(fold, policy_of_partition(lfirst(cell), (uint32) strlen(lfirst(cell))));
+}
+
+static Usage measure_partition(Fold *fold, const char *partition)
+{
+	const KeyRange all = {
+		.partition = partition, .partition_length = (uint32) strlen(partition), .start = ""};
+	Usage usage = {0};
+	KvScan scan;
+
+	fold_write_rows(fold);
+	kv_scan_begin(&scan, &all, NULL);
+	while (kv_scan_next(&scan))
+	{
+		usage.keys++;
+		usage.bytes += (int64) scan.key_length + scan.value_length;
+	}
+	kv_scan_end(&scan);
+	return usage;
+}
+
+void quotas_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						const struct operation *operation)
+{
+	const char *partition;
+	struct operation usage_row;
+
+	if (operation->kind != OPERATION_PUT || !is_own_key_with_prefix(operation, POLICY_QUOTA))
+		return;
+	partition = pnstrdup(operation->key, operation->key_length) + strlen(POLICY_QUOTA);
+	usage_row = policy_operation(OPERATION_GET, policy_key(POLICY_USAGE, partition), NULL);
+	if (!fold_load_row(fold, &usage_row)->exists)
+		write_usage(fold, entry, header, usage_row.key, measure_partition(fold, partition));
+}
+
+/* ---------------------------------------------------------------- admission */
+
+/* What a command would do to partitions that have a quota. */
+typedef struct CommandPlan
+{
+	uint64 slot;
+	List *rows;   /* the ApplyRows that it puts or deletes by name */
+	List *ranges; /* copies of its range deletes */
+} CommandPlan;
+
+static void plan_row(CommandPlan *plan, PartitionPolicy *policy, ApplyRow *row, int64 bytes)
+{
+	if (row->planned_slot != plan->slot)
+	{
+		row->planned_slot = plan->slot;
+		row->planned_bytes = size_of(row);
+		plan->rows = lappend(plan->rows, row);
+	}
+	add_resize(policy, row->planned_bytes, bytes);
+	row->planned_bytes = bytes;
+}
+
+static void plan_range(CommandPlan *plan, PartitionPolicy *policy, const struct operation *range)
+{
+	ListCell *cell;
+
+	foreach (cell, plan->rows)
+	{
+		ApplyRow *row = lfirst(cell);
+
+		if (operation_covers_key(range, row->partition, row->partition_length, row->key, row->key_length))
+			plan_row(plan, policy, row, 0);
+	}
+	plan->ranges = lappend(plan->ranges, memcpy(palloc(sizeof(*range)), range, sizeof(*range)));
+}
+
+/* Only growth can exceed a limit, so a partition that is over its quota can still shrink. */
+static bool exceeds(int64 used, int64 change, int64 limit)
+{
+	return limit != UNLIMITED && change > 0 && used + change > limit;
+}
+
+static bool exceeds_quota(const PartitionPolicy *policy, Usage usage)
+{
+	return exceeds(usage.keys, policy->change.keys, policy->limits.keys) ||
+		   exceeds(usage.bytes, policy->change.bytes, policy->limits.bytes);
+}
+
+/* Whether the key was counted already, by name or with an earlier range. */
+static bool is_planned(Fold *fold, const CommandPlan *plan, const struct operation *range, const KvScan *scan)
+{
+	const ApplyRow *row = fold_named_row(fold, range, scan->key, scan->key_length);
+
+	for (int i = 0; list_nth(plan->ranges, i) != range; i++)
+		if (operation_covers_key(list_nth(plan->ranges, i), range->partition, range->partition_length,
+								 scan->key, scan->key_length))
+			return true;
+	return row != NULL && row->planned_slot == plan->slot;
+}
+
+/* Subtracts what the command's range deletes would free, but reads only as many keys as it takes to fit the quota. */
+static void credit_ranges(Fold *fold, const CommandPlan *plan, PartitionPolicy *policy, Usage usage)
+{
+	ListCell *cell;
+
+	foreach (cell, plan->ranges)
+	{
+		KeyRange range = key_range_of_operation(lfirst(cell));
+		KvScan scan;
+
+		if (quota_of(lfirst(cell)) != policy || !exceeds_quota(policy, usage))
+			continue;
+		fold_write_rows(fold);
+		kv_scan_begin(&scan, &range, NULL);
+		while (exceeds_quota(policy, usage) && kv_scan_next(&scan))
+			if (!is_planned(fold, plan, lfirst(cell), &scan))
+				add_resize(policy, (int64) scan.key_length + scan.value_length, 0);
+		kv_scan_end(&scan);
+	}
+}
+
+static QuotaExcess describe_excess(const PartitionPolicy *policy, Usage usage)
+{
+	QuotaExcess excess = {false, policy->limits.bytes, usage.bytes, policy->change.bytes, ""};
+
+	if (exceeds(usage.keys, policy->change.keys, policy->limits.keys))
+		excess = (QuotaExcess){true, policy->limits.keys, usage.keys, policy->change.keys, ""};
+	memcpy(excess.partition, policy->name.bytes,
+		   pg_mbcliplen(policy->name.bytes, (int) policy->name.length, sizeof(excess.partition) - 1));
+	return excess;
+}
+
+bool quotas_admit(Fold *fold, struct command_reader command, const ApplyResult *result, QuotaExcess *excess)
+{
+	CommandPlan plan = {.slot = result->slot};
+	struct operation operation;
+	ListCell *cell;
+
+	quotas_begin_counting();
+	while (command_next(&command, &operation) == DECODE_OK)
+	{
+		bool is_named = operation.kind == OPERATION_PUT || operation.kind == OPERATION_DELETE;
+		PartitionPolicy *policy =
+			is_named || operation_is_range_delete(&operation) ? quota_of(&operation) : NULL;
+
+		if (policy == NULL || !operation_is_done(&operation, result->succeeded))
+			continue;
+		if (is_named)
+			plan_row(&plan, policy, fold_find_row(fold, &operation), size_after(&operation));
+		else
+			plan_range(&plan, policy, &operation);
+	}
+	foreach (cell, changed)
+	{
+		PartitionPolicy *policy = lfirst(cell);
+		Usage usage;
+
+		if (policy->change.keys <= 0 && policy->change.bytes <= 0)
+			continue;
+		usage = read_usage(fold, policy);
+		credit_ranges(fold, &plan, policy, usage);
+		if (!exceeds_quota(policy, usage))
+			continue;
+		*excess = describe_excess(policy, usage);
+		return false;
+	}
+	return true;
+}

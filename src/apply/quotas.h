@@ -1,0 +1,30 @@
+/*
+ * quotas.h - enforces the quotas of partitions and keeps track of their usage (V5).
+ */
+#ifndef PAXOSKV_APPLY_QUOTAS_H
+#define PAXOSKV_APPLY_QUOTAS_H
+
+#include "apply/fold.h"
+#include "shared/policy_board.h"
+
+/*
+ * Returns whether the net effect of a command, which has not been executed yet, fits the quotas; if not, sets *excess.  The
+ * result says which slot the command has, and whether its conditions hold.
+ */
+extern bool quotas_admit(Fold *fold, struct command_reader command, const ApplyResult *result,
+						 QuotaExcess *excess);
+
+/* The operations of a command are counted between these two calls. */
+extern void quotas_begin_counting(void);
+extern void quotas_store_usage(Fold *fold, const ApplyEntry *entry, const struct entry_header *header);
+
+/* These are called before a put or delete, before a clear, and after a range delete. */
+extern void quotas_count_write(Fold *fold, const struct operation *operation);
+extern void quotas_count_clear(Fold *fold, const struct operation *operation);
+extern void quotas_count_deleted(const struct operation *operation, Usage deleted);
+
+/* Called for each operation that changes the policy.  If it gives a partition its first quota, this counts the existing keys. */
+extern void quotas_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+							   const struct operation *operation);
+
+#endif /* PAXOSKV_APPLY_QUOTAS_H */

@@ -1,0 +1,104 @@
+/*
+ * kv_scan.c - scans a range of keys in paxoskv.kv, in bytewise order.
+ */
+#include "postgres.h"
+
+#include "access/detoast.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "pg_compat.h"
+#include "catalog/kv_scan.h"
+
+/* UTF8 has no byte 0xFF, so exactly the keys that begin with the prefix lie between these bounds. */
+KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
+							 uint32 prefix_length)
+{
+	char *end = palloc((Size) prefix_length + 1);
+
+	memcpy(end, prefix, prefix_length);
+	end[prefix_length] = (char) 0xFF;
+	return (KeyRange){partition, partition_length, prefix, prefix_length, end, prefix_length + 1};
+}
+
+KeyRange key_range_of_operation(const struct operation *operation)
+{
+	const char *start = operation->key_length > 0 ? operation->key : "";
+
+	if (operation->kind == OPERATION_DELETE_PREFIX)
+		return key_range_of_prefix(operation->partition, operation->partition_length, start,
+								   operation->key_length);
+	return (KeyRange){operation->partition,
+					  operation->partition_length,
+					  start,
+					  operation->key_length,
+					  operation->value_kind == VALUE_NONE ? NULL : operation->value,
+					  operation->value_length};
+}
+
+void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
+{
+	ScanKeyData keys[3];
+	int n = 0;
+
+	scan->table = store_open_table("kv");
+	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
+	scan->row_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv key", ALLOCSET_SMALL_SIZES);
+	store_text_condition(&keys[n++], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, range->partition,
+						 range->partition_length);
+	store_text_condition(&keys[n++], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, range->start,
+						 range->start_length);
+	if (range->end != NULL)
+		store_text_condition(&keys[n++], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, range->end,
+							 range->end_length);
+	scan->scan = systable_beginscan_ordered(scan->table, scan->index, snapshot, n, keys);
+}
+
+uint32 kv_text_length(Datum value)
+{
+	return (uint32) (toast_raw_datum_size(value) - VARHDRSZ);
+}
+
+static const char *detoast(KvScan *scan, Datum value)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->row_memory);
+	text *plain = DatumGetTextPP(value);
+
+	MemoryContextSwitchTo(caller);
+	return VARDATA_ANY(plain);
+}
+
+bool kv_scan_next(KvScan *scan)
+{
+	bool nulls[KV_COLUMNS];
+	HeapTuple tuple;
+
+	CHECK_FOR_INTERRUPTS();
+	MemoryContextReset(scan->row_memory);
+	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, nulls);
+	scan->place = tuple->t_self;
+	scan->key = detoast(scan, scan->columns[KV_KEY - 1]);
+	scan->key_length = kv_text_length(scan->columns[KV_KEY - 1]);
+	scan->value_length = nulls[KV_VALUE - 1] ? 0 : kv_text_length(scan->columns[KV_VALUE - 1]);
+	return true;
+}
+
+const char *kv_scan_value(KvScan *scan)
+{
+	return scan->value_length > 0 ? detoast(scan, scan->columns[KV_VALUE - 1]) : "";
+}
+
+void kv_scan_end(KvScan *scan)
+{
+	systable_endscan_ordered(scan->scan);
+	index_close(scan->index, AccessShareLock);
+	table_close(scan->table, AccessShareLock);
+	MemoryContextDelete(scan->row_memory);
+}

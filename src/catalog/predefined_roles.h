@@ -1,0 +1,17 @@
+/*
+ * predefined_roles.h - the roles that the install script creates.
+ */
+#ifndef PAXOSKV_CATALOG_PREDEFINED_ROLES_H
+#define PAXOSKV_CATALOG_PREDEFINED_ROLES_H
+
+#include "postgres.h"
+
+#define ADMIN_ROLE "paxoskv_admin"
+#define BACKUP_ROLE "paxoskv_backup"
+
+extern bool is_predefined_role(const char *name);
+
+/* Whether the current user has the privileges of that role.  A superuser does even if the role does not exist. */
+extern bool user_has_role(const char *name);
+
+#endif /* PAXOSKV_CATALOG_PREDEFINED_ROLES_H */
