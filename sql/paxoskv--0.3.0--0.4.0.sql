@@ -593,8 +593,8 @@ BEGIN
 			'{paxoskv_writer, paxoskv_locker, paxoskv_monitor}',
 			'{paxos_grant, paxos_revoke, paxos_restrict, paxos_unrestrict, paxos_set_quota, paxos_drop_quota, paxos_clear,
 				paxos_clear_all, paxos_log, paxos_trim, paxos_verify, paxos_resync, paxos_stat_reset, paxos_add_node,
-				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_transfer_leader,
-				paxos_transfer_primary}')
+				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_alter_node,
+				paxos_set_write_quorum, paxos_transfer_leader, paxos_transfer_primary}')
 		) AS roles (name, comment, parents, functions)
 	LOOP
 		SELECT r.rolcanlogin OR EXISTS (
