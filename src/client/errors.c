@@ -15,7 +15,6 @@
 #include "client/errors.h"
 #include "client/request.h"
 #include "command/outcome.h"
-#include "paxos/quorum.h"
 #include "shared/arena.h"
 #include "shared/settings.h"
 
@@ -108,11 +107,12 @@ void client_refuse(Refused refused, Admission admission)
 	switch (admission)
 	{
 		case ADMIT_NO_QUORUM:
-			ereport(ERROR,
-					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-					 errmsg("this node cannot reach %s", quorum_in_words(&paxos_shared->members.view.config)),
-					 errdetail("%s", client_explain_refusal(refused)),
-					 errhint("See paxoskv.nodes for which nodes are connected.")));
+			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+							paxos_shared->members.view.config.write_quorum == 0
+								? errmsg("this node cannot reach a majority of the nodes")
+								: errmsg("this node cannot reach a working leader or an election quorum"),
+							errdetail("%s", client_explain_refusal(refused)),
+							errhint("See paxoskv.nodes for which nodes are connected.")));
 			break;
 		case ADMIT_APPLY_BEHIND:
 			ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),

@@ -53,8 +53,8 @@ uint32_t declared_setting(const struct paxos_id *cluster_id, uint32_t number, ch
 	return (uint32_t) snprintf(value, MEMBERS_VALUE_MAX, "%s %" PRIu32, cluster, number);
 }
 
-uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch, bool is_automatic,
-						 char value[MEMBERS_VALUE_MAX])
+uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch,
+						 bool is_automatic, char value[MEMBERS_VALUE_MAX])
 {
 	char cluster[ID_DIGITS + 1];
 

@@ -100,8 +100,8 @@ uint32_t declared_value(const struct paxos_id *cluster_id, const struct declared
 
 /* The other rows' values, likewise. */
 uint32_t declared_setting(const struct paxos_id *cluster_id, uint32_t number, char value[MEMBERS_VALUE_MAX]);
-uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch, bool is_automatic,
-						 char value[MEMBERS_VALUE_MAX]);
+uint32_t declared_leader(const struct paxos_id *cluster_id, uint32_t node_id, uint64_t epoch,
+						 bool is_automatic, char value[MEMBERS_VALUE_MAX]);
 
 void declared_option_key(uint32_t node_id, enum node_option option, char key[MEMBERS_KEY_MAX]);
 /* Returns 0 if the option has its default value, so that its row is to be deleted. */

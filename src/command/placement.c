@@ -3,13 +3,24 @@
  */
 #include "command/placement.h"
 
-#include <strings.h>
+static int ascii_lower(char c)
+{
+	return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c;
+}
 
 /* Names that differ only in case are one zone.  Counting them as two would promise more than the cluster can keep. */
+static bool is_same_zone(const char *a, const char *b)
+{
+	for (; ascii_lower(*a) == ascii_lower(*b); a++, b++)
+		if (*a == '\0')
+			return true;
+	return false;
+}
+
 static struct zone *enter_zone(struct placement *placement, const char *name)
 {
 	for (uint32_t i = 0; i < placement->n_zones; i++)
-		if (strcasecmp(placement->zones[i].name, name) == 0)
+		if (is_same_zone(placement->zones[i].name, name))
 			return &placement->zones[i];
 	placement->zones[placement->n_zones] = (struct zone){.name = name};
 	return &placement->zones[placement->n_zones++];

@@ -88,10 +88,11 @@ typedef struct ConsensusWorker
 	struct formation formation;
 	struct paxos *core; /* NULL: not formed */
 	struct paxos_config config;
-	bool dismissed;             /* it has been sent a later configuration without itself */
-	struct paxos_status status; /* as of the last status_refresh() */
-	uint64 chosen;              /* last PAXOS_EVENT_CHOSEN */
-	uint64 applied;             /* last told to the core */
+	struct declared_set declared; /* G1: as far as apply has come */
+	bool dismissed;               /* it has been sent a later configuration without itself */
+	struct paxos_status status;   /* as of the last status_refresh() */
+	uint64 chosen;                /* last PAXOS_EVENT_CHOSEN */
+	uint64 applied;               /* last told to the core */
 	FeedWriter feed;
 	struct coalescer coalescer;
 
@@ -298,7 +299,6 @@ extern void members_step(ConsensusWorker *consensus);
 extern uint64 members_next_deadline(ConsensusWorker *consensus);
 /* With the next turn of the loop. */
 extern void members_look_again(ConsensusWorker *consensus);
-extern const struct node_options *members_options(const ConsensusWorker *consensus, uint32 node_id);
 /* J2: whether the member at that place is a learner that still needs the log since it came.  "was_copying": one did last time. */
 extern bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying);
 /*

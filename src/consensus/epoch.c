@@ -20,7 +20,8 @@ static char *describe_nodes(const ConsensusWorker *consensus)
 	for (uint32 i = 0; i < config->n_members; i++)
 	{
 		const struct paxos_member *member = &config->members[i];
-		const char *note = members_options(consensus, member->node_id)->replica ? " (replica)" : " (copying)";
+		const char *note =
+			declared_options(&consensus->declared, member->node_id)->replica ? " (replica)" : " (copying)";
 
 		if (!member->leaving)
 			appendStringInfo(&text, "%s%u%s", text.len > 0 ? ", " : "", member->node_id,

@@ -59,7 +59,8 @@ static void judge(ConsensusWorker *consensus, char *refusal, size_t size)
 		strlcpy(refusal, "This node is not an active member of a cluster.", size);
 	else if (cluster_survives(consensus) || consensus->status.forming_view)
 		snprintf(refusal, size, "This node can reach %s. Use paxos_remove_node() to remove lost nodes.",
-				 quorum_in_words(&consensus->config));
+				 consensus->config.write_quorum == 0 ? "a majority of the nodes"
+													 : "a working leader or an election quorum");
 	else if (consensus->no_quorum_since_ms == 0 ||
 			 consensus->now_ms < consensus->no_quorum_since_ms + OUTAGE_MS)
 		snprintf(refusal, size,

@@ -26,7 +26,6 @@ struct Membership
 	uint64 due_ms;
 	uint64 seen_changes;
 	uint64 seen_asked;
-	struct declared_set declared;
 	uint64 declared_slot;
 	uint64 declared_epoch; /* of the tables that they were read from; 0: they could not be read */
 	struct plan_view view;
@@ -75,11 +74,6 @@ static bool is_caught_up(ConsensusWorker *consensus, const struct paxos_member *
 		   (!member->learner || peer->applied >= consensus->config.start);
 }
 
-const struct node_options *members_options(const ConsensusWorker *consensus, uint32 node_id)
-{
-	return declared_options(&consensus->members->declared, node_id);
-}
-
 /* G10: a replica that has its data is like any other follower. */
 bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying)
 {
@@ -88,7 +82,7 @@ bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copyi
 
 	if (!member->learner || member->leaving || !peer->answers)
 		return false;
-	return !members_options(consensus, member->node_id)->replica || peer->applied == 0 ||
+	return !declared_options(&consensus->declared, member->node_id)->replica || peer->applied == 0 ||
 		   (was_copying && !is_caught_up(consensus, member, peer));
 }
 
@@ -192,7 +186,7 @@ static uint64 measure_progress(ConsensusWorker *consensus, const struct plan_vie
 		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 
 		if (!consensus->config.members[i].learner || consensus->config.members[i].leaving ||
-			members_options(consensus, peer->node_id)->replica)
+			declared_options(&consensus->declared, peer->node_id)->replica)
 			continue;
 		sum += peer->applied;
 		*copying |= peer->answers && peer->applied < consensus->config.start;
@@ -225,7 +219,7 @@ static void look(ConsensusWorker *consensus)
 	else if (own->leads_since_ms == 0)
 		own->leads_since_ms = consensus->now_ms;
 	view->config = &consensus->config;
-	view->declared = &own->declared;
+	view->declared = &consensus->declared;
 	view->leader_id = consensus->status.leader_id;
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
@@ -442,7 +436,7 @@ static void add_wait(ConsensusWorker *consensus, uint32 node_id)
 		forget_wait(own, node_id);
 		return;
 	}
-	wait->wanted = declared_wanted(&own->declared, &consensus->config, node_id);
+	wait->wanted = declared_wanted(&consensus->declared, &consensus->config, node_id);
 	wait->lag_bytes = lag_of(consensus, node_id);
 	wait->since = waits_since(own, node_id);
 	describe_wait(&own->view, consensus->transport != NULL, wait);
@@ -454,11 +448,11 @@ static void find_waits(ConsensusWorker *consensus)
 	struct Membership *own = consensus->members;
 
 	own->n_waits = 0;
-	for (uint32 i = 0; i < own->declared.n; i++)
-		add_wait(consensus, own->declared.nodes[i].node_id);
+	for (uint32 i = 0; i < consensus->declared.n; i++)
+		add_wait(consensus, consensus->declared.nodes[i].node_id);
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		if (!consensus->config.members[i].leaving &&
-			declared_find(&own->declared, consensus->config.members[i].node_id) == NULL)
+			declared_find(&consensus->declared, consensus->config.members[i].node_id) == NULL)
 			add_wait(consensus, consensus->config.members[i].node_id);
 }
 
@@ -473,8 +467,8 @@ static void publish(ConsensusWorker *consensus)
 	memcpy(view->servers, own->view.servers, sizeof(view->servers));
 	view->settled = consensus->status.settled && !consensus->status.changing;
 	view->looked = own->seen_asked;
-	view->overrides_preferences = preference_is_overridden(&own->preference, &own->declared);
-	view->declared = own->declared;
+	view->overrides_preferences = preference_is_overridden(&own->preference, &consensus->declared);
+	view->declared = consensus->declared;
 	view->declared_slot = own->declared_slot;
 	view->n_waits = own->n_waits;
 	memcpy(view->waits, own->waits, sizeof(view->waits));
@@ -491,7 +485,7 @@ static void take_declared(ConsensusWorker *consensus, uint64 changes)
 
 	pg_memory_barrier();
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	own->declared = board->declared;
+	consensus->declared = board->declared;
 	own->declared_slot = board->declared_slot;
 	own->declared_epoch = board->declared.is_complete ? board->table_config.epoch : 0;
 	LWLockRelease(paxos_shared->status_lock);

@@ -9,7 +9,6 @@
 
 #include "base/log_limit.h"
 #include "consensus/consensus.h"
-#include "paxos/quorum.h"
 #include "shared/settings.h"
 
 /* Changes that are said one by one, until they are summed up. */
@@ -90,8 +89,10 @@ static void say_majority_lost(ConsensusWorker *consensus)
 	ereport(
 		LOG,
 		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-		 errmsg("paxoskv: this node has been unable to reach %s for %s", quorum_in_words(&consensus->config),
-				duration),
+		 consensus->config.write_quorum == 0
+			 ? errmsg("paxoskv: this node has been unable to reach a majority of the nodes for %s", duration)
+			 : errmsg("paxoskv: this node has been without a working leader or an election quorum for %s",
+					  duration),
 		 errdetail("This node rejects all writes, and all reads except those with consistency \"local\"."),
 		 errhint("The view paxoskv.nodes shows which nodes are connected, and why the others are not.")));
 }
@@ -105,8 +106,10 @@ static void report_majority(ConsensusWorker *consensus, bool lost)
 	{
 		log_limit_duration(consensus->now_ms - consensus->reports->majority_lost_ms, duration);
 		if (consensus->reports->majority_said_lost)
-			ereport(LOG, (errmsg("paxoskv: this node can reach %s again after %s",
-								 quorum_in_words(&consensus->config), duration)));
+			ereport(LOG, (consensus->config.write_quorum == 0
+							  ? errmsg("paxoskv: this node can reach a majority of the nodes again after %s",
+									   duration)
+							  : errmsg("paxoskv: this node can reach a quorum again after %s", duration)));
 		consensus->reports->majority_said_lost = false;
 		consensus->reports->majority_lost_ms = 0;
 		return;

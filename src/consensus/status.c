@@ -240,7 +240,7 @@ static void fill_member(ConsensusWorker *consensus, MemberStatus *node, uint32 p
 
 	node->node_id = member->node_id;
 	strlcpy(node->address, member->address, sizeof(node->address));
-	node->options = *members_options(consensus, member->node_id);
+	node->options = *declared_options(&consensus->declared, member->node_id);
 	node->voter = !member->learner;
 	node->leader = node->node_id == consensus->status.leader_id;
 	node->bytes_behind = -1;

@@ -27,11 +27,6 @@ struct quorums quorums_of(const struct paxos_config *config)
 	return quorum_sizes(n_voters, config->write_quorum);
 }
 
-const char *quorum_in_words(const struct paxos_config *config)
-{
-	return config->write_quorum == 0 ? "a majority of the nodes" : "a working leader or an election quorum";
-}
-
 static inline void sort_descending(uint64_t *values, uint32_t n)
 {
 	for (uint32_t i = 1; i < n; i++)

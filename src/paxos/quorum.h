@@ -22,9 +22,6 @@ uint32_t quorum_majority(uint32_t n_voters);
 struct quorums quorum_sizes(uint32_t n_voters, uint32_t write_quorum);
 struct quorums quorums_of(const struct paxos_config *config);
 
-/* For messages: what a node must be able to reach in order to serve its clients. */
-const char *quorum_in_words(const struct paxos_config *config);
-
 /* These three take a value for each voter, and sort them. */
 
 /* A4: the highest slot that a write quorum holds. */

@@ -106,7 +106,7 @@ for my $id (4, 5)
 }
 my $too_few = $cluster->answer(2, 'SELECT paxos_remove_node(1)');
 is($too_few->{state}, '55000', 'a third one is not removed meanwhile');
-like($too_few->{err}, qr/DETAIL: .*unreachable: .*4, 5\)\. Nothing was changed\.\nHINT:  Start node 5, or .*force_reason/, '... with the way out');
+like($too_few->{err}, qr/DETAIL: .*unreachable: .*4, 5\)\. Nothing was changed\.\nHINT:  Start node 4, or .*force_reason/, '... with the way out');
 
 # ---- a node that was removed
 

@@ -39,6 +39,11 @@ is(as_pod(\%pod, qw(members options)), '', '... once');
 
 paxosctl(qw(write-quorum 2));
 is(paxosctl('write-quorum'), '4|2|3|2', 'paxosctl sets the write quorum');
+$cluster->wait_until_equal;
+$cluster->stop(1);
+like((run_command([ $cluster->node(1)->config_data('--bindir') . '/paxoskv-log', 'list', $cluster->node(1)->data_dir . '/paxoskv/pgsql_tmp_log' ]))[0],
+	qr/^cluster +\w+, epoch \d+\n(?:  node .*\n){4}write quorum +2$/m, 'paxoskv-log shows a configuration after the first');
+$cluster->wait_for_leader(not => 1);
 paxosctl(qw(write-quorum majority));
 is(paxosctl('write-quorum'), '4|3|3|', '... and resets it');
 
