@@ -256,6 +256,8 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 {
 	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
+	if (operation->kind == OPERATION_PUT && is_own_key_with_prefix(operation, FEATURE_POLICIES_KEY))
+		policy_note_enabled();
 	if (operation_changes_policy(operation))
 	{
 		fold->policy_changed = true;

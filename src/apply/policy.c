@@ -57,12 +57,21 @@ static void empty_cache(void)
 								   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
 }
 
+void policy_note_enabled(void)
+{
+	pg_atomic_write_u32(&paxos_shared->policy.is_enabled, 1);
+}
+
 void policy_load(ApplyState *state)
 {
+	uint64 revision;
+
 	if (state->policy_generation != 0 && state->policy_generation == cache.generation &&
 		(!cache.is_in_use || hash_get_num_entries(cache.partitions) <= CACHED_PARTITIONS_MAX))
 		return;
 	empty_cache();
+	if (policy_read(FEATURE_POLICIES_KEY, &revision) != NULL)
+		policy_note_enabled();
 	cache.is_in_use = policy_exists();
 	if (cache.is_in_use)
 	{

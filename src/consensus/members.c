@@ -92,6 +92,13 @@ static bool knows_declarations(const struct plan_view *view, uint64 features)
 	return (features & FEATURE_SITES) != 0 || !declared_uses_sites(view->declared);
 }
 
+/* V7: an older version would ignore grants and quotas, and stop at a range delete. */
+static bool knows_policy(uint64 features)
+{
+	return (features & FEATURE_POLICIES) != 0 ||
+		   (shmem_policy_use() == POLICY_ABSENT && pg_atomic_read_u32(&paxos_shared->policy.is_enabled) == 0);
+}
+
 static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint32 place)
 {
 	const struct paxos_peer_status *peer = &consensus->status.peers[place];
@@ -142,7 +149,7 @@ static void add_newcomers(ConsensusWorker *consensus, struct plan_view *view)
 		server->features = guests[i].features;
 		/* Z6: with an archive, commands carry a tag at which an older version would stop applying. */
 		server->able = (guests[i].features & FEATURE_MEMBERS) != 0 &&
-					   knows_declarations(view, guests[i].features) &&
+					   knows_declarations(view, guests[i].features) && knows_policy(guests[i].features) &&
 					   ((guests[i].features & FEATURE_BACKUP) != 0 ||
 						pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) == 0);
 		strlcpy(server->address, guests[i].address, sizeof(server->address));

@@ -47,4 +47,23 @@ $cluster->start(1);
 $cluster->wait_until_formed;
 is($cluster->answer(1, 'SELECT ' . join ', ', @calls)->{state}, '00000', 'from then on, a member that is down does not matter');
 
+$cluster->stop($_) for 1, 2;
+
+# A range delete alone leaves no policy behind, but the next one would stop an older node.
+my $single = PaxosKV::Cluster->new(nodes => 1, grows => 1);
+$single->query(1, q{SELECT paxos_delete_prefix('a')});
+my $address = '127.0.0.1:' . ($single->{peer_port}{2} = PostgreSQL::Test::Cluster::get_free_port());
+my $old = $single->add_node(2);
+$old->{_install_path} = "$released/pg";
+$old->append_conf('postgresql.conf',
+	"paxoskv.peers = ''\npaxoskv.join = '127.0.0.1:@{[ $single->peer_port(1) ]}'\npaxoskv.listen = '$address'\n");
+$single->start(2);
+$single->create_extension(2);
+my $admin = $single->patient_client(1);
+$admin->send("SELECT paxos_add_node(2, '$address')");
+$single->comes_to_show(1, 'SELECT waits_for FROM paxoskv.changes', 'an upgrade of node 2', 'an older node cannot join afterward');
+$single->stop(1);
+$single->start(1);
+$single->comes_to_show(1, 'SELECT waits_for FROM paxoskv.changes', 'an upgrade of node 2', '... even after a restart');
+
 done_testing();
