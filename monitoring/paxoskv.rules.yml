@@ -95,7 +95,7 @@ groups:
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-node-is-unreachable
 
       - alert: PaxoskvDependsOnZone
-        expr: max by (cluster_name, zone_name) (paxoskv_zone_survives_loss) == 0
+        expr: max by (cluster_name, zone_name) (paxoskv_zone_survives_loss{zone_name!=""}) == 0
         for: 1m
         labels: {severity: ticket}
         annotations:

@@ -386,8 +386,8 @@ Datum paxos_set_nodes(PG_FUNCTION_ARGS)
 Datum paxos_transfer_leader(PG_FUNCTION_ARGS)
 {
 	check_may_change("paxos_transfer_leader()");
-	PG_RETURN_INT32(
-		(int32) client_transfer_leader(PG_ARGISNULL(0) ? 0 : sql_node_argument(fcinfo, 0, "node_id"), false));
+	PG_RETURN_INT32((int32) client_transfer_leader(
+		PG_ARGISNULL(0) ? 0 : sql_node_argument(fcinfo, 0, "node_id"), TRANSFER_ON_REQUEST));
 }
 
 /* The cluster's name is asked for, and a reason, so that nobody does it for another cluster, or by a slip. */

@@ -120,6 +120,15 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_text_or_null(row, status->detail);
 }
 
+/* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
+static uint64 replay_lag(void)
+{
+	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 replayed = pg_atomic_read_u64(&primary_board->replayed_slot);
+
+	return pg_atomic_read_u64(&primary_board->active_term) == 0 && queued > replayed ? queued - replayed : 0;
+}
+
 /* Adds primary_id, term, replay_lag and replay_error. */
 static void add_primary_mode(RowBuilder *row)
 {
@@ -133,7 +142,7 @@ static void add_primary_mode(RowBuilder *row)
 		row_add_null(row);
 		return;
 	}
-	row_add_int64(row, primary_replay_lag());
+	row_add_int64(row, replay_lag());
 	row_add_text_or_null(row, primary_read_replay_error());
 }
 

@@ -306,6 +306,11 @@ void members_forget_removed(MembersView *view, uint32 node_id)
 
 	if (node == NULL || node->wanted || config_keeps(&view->config, node_id))
 		return;
+	if (declared_options(&view->declared, node_id)->replica)
+		ereport(
+			NOTICE,
+			(errmsg("node %u is no longer a replica, because its options ended with its removal", node_id),
+			 errhint("To make it one again, call paxos_alter_node(%u, voter => false).", node_id)));
 	slot = client_submit_own(operations, forget_node(view, node_id, operations, 0), "", 0).revision;
 	do
 		wait_for_view(view);
@@ -318,14 +323,16 @@ static uint32 inherit_options(const MembersChange *change, const MembersView *vi
 {
 	struct node_options options = *declared_options(&view->declared, change->heir_of);
 	uint32 heir = change->declared.nodes[0].node_id;
+	uint32 n = 0;
 
-	if (options.node_id == 0 || config_keeps(&view->config, heir) ||
-		declared_options(&view->declared, heir)->node_id != 0)
+	if (options.node_id == 0 || config_keeps(&view->config, heir))
 		return 0;
 	options.node_id = heir;
 	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
-		operations[option] = members_option_row(view, &options, option);
-	return NODE_OPTIONS;
+		if (members_option_row(view, declared_options(&view->declared, heir), option).kind ==
+			OPERATION_DELETE)
+			operations[n++] = members_option_row(view, &options, option);
+	return n;
 }
 
 static uint64 declare(const MembersChange *change, const MembersView *view, const char *request_id,
@@ -344,16 +351,22 @@ static uint64 declare(const MembersChange *change, const MembersView *view, cons
 
 /* ---------------------------------------------------------------- waiting */
 
+typedef struct PendingChange
+{
+	uint64 slot;
+	const char *view_name;
+} PendingChange;
+
 /* What the wait is for: told in the error that ends it. */
 static void add_detail(void *arg)
 {
-	const uint64 *slot = arg;
+	const PendingChange *pending = arg;
 	int category = ERRCODE_TO_CATEGORY(geterrcode());
 
 	if (category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING)
-		errdetail("The membership change was recorded in slot %llu and continues. View paxoskv.changes shows "
+		errdetail("The membership change was recorded in slot %llu and continues. View %s shows "
 				  "its progress.",
-				  (unsigned long long) *slot);
+				  (unsigned long long) pending->slot, pending->view_name);
 }
 
 static const MemberWait *find_wait(const MembersChange *change, const MembersView *view)
@@ -366,7 +379,7 @@ static const MemberWait *find_wait(const MembersChange *change, const MembersVie
 }
 
 /* A replica that has just been listed is not heard yet, and looks like one that is down, for which nobody waits. */
-static bool awaits_new_replica(const MembersChange *change, const MembersView *view,
+static uint32 find_new_replica(const MembersChange *change, const MembersView *view,
 							   const struct paxos_config *before)
 {
 	for (uint32 i = 0; i < view->config.n_members; i++)
@@ -374,20 +387,30 @@ static bool awaits_new_replica(const MembersChange *change, const MembersView *v
 		const struct paxos_member *member = &view->config.members[i];
 		int place = config_find(before, member->node_id);
 
-		if (member->learner && !member->leaving && !view->servers[i].has_data &&
+		if (member->learner && !member->leaving && view->servers[i].applied == 0 &&
 			declared_find(&change->declared, member->node_id) != NULL &&
 			(place < 0 || !paxos_id_equal(&before->members[place].store_id, &member->store_id)))
-			return true;
+			return member->node_id;
 	}
-	return false;
+	return 0;
 }
 
-static bool is_complete(const MembersChange *change, const MembersView *view,
-						const struct paxos_config *before)
+/* Returns whether the call has to wait, and describes for what.  The node ID is 0 for the write quorum. */
+static bool describe_wait(const MembersChange *change, const MembersView *view,
+						  const struct paxos_config *before, MemberWait *wait)
 {
-	if (change->sets_write_quorum && plan_write_quorum_is_pending(&view->config, &view->declared))
+	const MemberWait *listed = find_wait(change, view);
+	uint32 replica = find_new_replica(change, view, before);
+
+	if (listed != NULL)
+		*wait = *listed;
+	else if (replica != 0)
+		*wait = (MemberWait){.node_id = replica, .wait = WAIT_COPY, .text = "a copy of the data"};
+	else if (change->sets_write_quorum && plan_write_quorum_is_pending(&view->config, &view->declared))
+		*wait = (MemberWait){.wait = WAIT_MAJORITY, .text = "more voters to join or to catch up"};
+	else
 		return false;
-	return view->settled && find_wait(change, view) == NULL && !awaits_new_replica(change, view, before);
+	return true;
 }
 
 /* Once it takes long, and whenever the reason is another one. */
@@ -398,7 +421,8 @@ static void say_reason(const MemberWait *wait, uint64 begun_ms, char said[MEMBER
 	strlcpy(said, wait->text, MEMBER_TEXT_MAX);
 	ereport(
 		NOTICE,
-		(errmsg("node %u is waiting for %s", wait->node_id, wait->text),
+		(wait->node_id != 0 ? errmsg("node %u is waiting for %s", wait->node_id, wait->text)
+							: errmsg("the new write quorum is waiting for %s", wait->text),
 		 wait->wait == WAIT_CALL
 			 ? errdetail("A former node counts as empty once its log directory is removed. If it belonged to "
 						 "another cluster, its extension must also be dropped and created again.")
@@ -424,7 +448,8 @@ static void check_client_is_there(void)
 
 void members_wait_for_change(const MembersChange *change, uint64 slot, MembersView *view)
 {
-	ErrorContextCallback callback = {error_context_stack, add_detail, &slot};
+	PendingChange pending = {slot, change->sets_write_quorum ? "paxoskv.quorums" : "paxoskv.changes"};
+	ErrorContextCallback callback = {error_context_stack, add_detail, &pending};
 	char said[MEMBER_TEXT_MAX] = "";
 	uint64 begun_ms = clock_ms();
 	struct paxos_config before = view->config;
@@ -433,15 +458,16 @@ void members_wait_for_change(const MembersChange *change, uint64 slot, MembersVi
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	for (;;)
 	{
-		const MemberWait *wait;
+		MemberWait wait;
 		Admission admission;
+		bool waits;
 
 		client_copy_members(view);
-		wait = find_wait(change, view);
-		if (is_gone(change, view) || (view->declared_slot >= slot && is_complete(change, view, &before)))
+		waits = describe_wait(change, view, &before, &wait);
+		if (is_gone(change, view) || (view->declared_slot >= slot && view->settled && !waits))
 			break;
-		if (wait != NULL && view->declared_slot >= slot)
-			say_reason(wait, begun_ms, said);
+		if (waits && view->declared_slot >= slot)
+			say_reason(&wait, begun_ms, said);
 		admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
 		if (admission != ADMIT_REMOVED || !is_removed(change, (uint32) paxoskv_node_id))
 			request_check_answered_in(REFUSED_READ, admission);
@@ -694,8 +720,27 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic
 	return present_leader() == node_id;
 }
 
-uint32 client_transfer_leader(uint32 node_id, bool is_automatic)
+/*
+ * G8, G9.  A view shows an override only a moment after the new leader, so a request for this epoch or the one before counts too.
+ * Nor can the primary tell while it has not applied the start of the epoch, before which such a request lies.
+ */
+static bool primary_defers(const MembersView *view)
 {
+	const struct declared_set *declared = &view->declared;
+	bool is_named = declared->leader != 0 && !declared->leader_is_automatic &&
+					(view->overrides_preferences || declared->leader_epoch + 1 >= view->config.epoch);
+
+	if (declared->n_options == 0)
+		return false;
+	return view->declared_slot < view->config.start ||
+		   preference_outranks(declared, present_leader(), (uint32) paxoskv_node_id) ||
+		   (is_named && declared->leader != (uint32) paxoskv_node_id &&
+			preference_is_outranked(declared, &view->config, declared->leader));
+}
+
+uint32 client_transfer_leader(uint32 node_id, TransferCause cause)
+{
+	bool is_automatic = cause != TRANSFER_ON_REQUEST;
 	MembersView *view = palloc(sizeof(MembersView));
 	uint64 deadline = request_deadline();
 	uint32 leader_id;
@@ -711,6 +756,8 @@ uint32 client_transfer_leader(uint32 node_id, bool is_automatic)
 	check_versions(view);
 	do /* another change may come first, and end the epoch */
 	{
+		if (cause == TRANSFER_FOR_PRIMARY && primary_defers(view))
+			return present_leader();
 		check_target(view, node_id);
 		declare_leader(view, node_id, is_automatic);
 		if (wait_for_leader(view, node_id, is_automatic, deadline))

@@ -14,7 +14,7 @@ typedef struct MembersChange
 {
 	struct declared_set declared; /* in any order */
 	bool sets_replace_lost_after;
-	uint32 heir_of; /* the first node takes over the options of this one, unless it has its own; 0: of none */
+	uint32 heir_of; /* the first node takes from this one each option that it has not set; 0: of none */
 
 	/* These say what client/sites.c has declared, and waits for. */
 	uint32 altered; /* the node that is to gain or lose its vote; 0: none */
@@ -54,10 +54,14 @@ extern void members_wait_for_change(const MembersChange *change, uint64 slot, Me
 /* C15: begins a new cluster with this node alone; its id.  55000 where nothing is lost for good, or another one has more. */
 extern struct paxos_id client_force_new_cluster(const char *reason);
 
-/*
- * Returns who leads.  node_id 0: the best placed other node.  55000 if it can't.  Unless it is automatic, the transfer
- * overrides preferences (G9).
- */
-extern uint32 client_transfer_leader(uint32 node_id, bool is_automatic);
+typedef enum TransferCause
+{
+	TRANSFER_ON_REQUEST, /* an administrator's, which overrides preferences (G9) */
+	TRANSFER_FOR_RESTORE,
+	TRANSFER_FOR_PRIMARY /* is given up if the leader is where it is on purpose */
+} TransferCause;
+
+/* Returns who leads.  node_id 0: the best placed other node.  55000 if it can't. */
+extern uint32 client_transfer_leader(uint32 node_id, TransferCause cause);
 
 #endif /* PAXOSKV_CLIENT_MEMBERS_H */

@@ -51,7 +51,7 @@ static void check_voter_remains(const MembersView *view, uint32 node_id)
 {
 	struct placement wanted;
 
-	placement_wanted(&wanted, &view->config, &view->declared);
+	placement_wanted(&wanted, &view->config, &view->declared, NULL);
 	if (wanted.quorums.voters == 1 && declared_voter(&view->declared, &view->config, node_id))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("cannot make the last voter of a cluster a replica"),
@@ -64,7 +64,7 @@ static void check_write_quorum(const MembersView *view, uint32 size)
 	struct quorums then = quorum_sizes(quorums_of(&view->config).voters, size);
 	uint32 n_live = 0;
 
-	placement_wanted(&wanted, &view->config, &view->declared);
+	placement_wanted(&wanted, &view->config, &view->declared, NULL);
 	if (size > quorum_majority(wanted.quorums.voters))
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("the write quorum cannot be larger than a majority"),
@@ -88,6 +88,7 @@ static void check_write_quorum(const MembersView *view, uint32 size)
 static void warn_about_zone(const struct placement *placement, const struct zone *zone)
 {
 	bool commits_alone = zone_commits_alone(placement, zone);
+	uint32 tolerated = placement->quorums.voters - placement->quorums.election;
 
 	ereport(
 		WARNING,
@@ -96,7 +97,9 @@ static void warn_about_zone(const struct placement *placement, const struct zone
 				   placement->quorums.voters, placement->quorums.election,
 				   commits_alone ? " It is also a write quorum, so acknowledged writes may exist only there."
 								 : ""),
-		 errhint("Spread the voters over at least three zones, with fewer in each than the write quorum.")));
+		 tolerated == 0 ? errhint("Use at least three voters, in three zones.")
+						: errhint_plural("Place at most %u voter in each zone.",
+										 "Place at most %u voters in each zone.", tolerated, tolerated)));
 }
 
 void client_warn_about_zones(void)
@@ -105,7 +108,7 @@ void client_warn_about_zones(void)
 	struct placement wanted;
 
 	client_copy_members(view);
-	placement_wanted(&wanted, &view->config, &view->declared);
+	placement_wanted(&wanted, &view->config, &view->declared, NULL);
 	/* Nodes without a zone are left out, since an administrator names them one at a time. */
 	for (uint32 i = 0; i < wanted.n_zones; i++)
 		if (wanted.zones[i].name[0] != '\0' && !zone_is_dispensable(&wanted, &wanted.zones[i]))

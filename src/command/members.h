@@ -130,11 +130,11 @@ struct plan_server
 {
 	uint32_t node_id;
 	struct paxos_id store_id;
-	bool live;      /* it answers */
-	bool caught_up; /* its log and its table are nearly the leader's */
-	bool has_data;  /* it has reported an applied slot, however old */
-	bool empty;     /* J1: it calls, and belongs to no cluster yet */
-	bool able;      /* X7: its version can change members */
+	bool live;        /* it answers */
+	bool caught_up;   /* its log and its table are nearly the leader's */
+	bool empty;       /* J1: it calls, and belongs to no cluster yet */
+	bool able;        /* X7: its version can change members */
+	uint64_t applied; /* the last slot that it has reported as applied; 0: none */
 	uint64_t features;
 	char address[PAXOS_ADDRESS_MAX + 1]; /* where it says that others reach it; "": it does not say */
 };
@@ -146,6 +146,7 @@ struct plan_view
 	const struct paxos_config *config;
 	const struct declared_set *declared;
 	uint32_t leader_id; /* who plans */
+	uint64_t chosen;
 	uint32_t n_servers;
 	struct plan_server servers[PLAN_SERVERS_MAX];
 	bool patient; /* G4: something may still come that would make a better step */
@@ -181,6 +182,8 @@ uint32_t plan_too_old(const struct plan_view *view);
 /* G12: whether the configuration's write quorum is not yet the declared one. */
 bool plan_write_quorum_is_pending(const struct paxos_config *config, const struct declared_set *declared);
 
+/* What is heard of the member; NULL if nothing is. */
+const struct plan_server *plan_server_of(const struct plan_view *view, const struct paxos_member *member);
 /* Whether the member answers and is caught up. */
 bool plan_is_good(const struct plan_view *view, const struct paxos_member *member);
 

@@ -3,6 +3,8 @@
  */
 #include "command/placement.h"
 
+#include "paxos/formation.h"
+
 static int ascii_lower(char c)
 {
 	return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c;
@@ -53,24 +55,29 @@ void placement_of(struct placement *placement, const struct paxos_config *config
 	placement->quorums = quorums_of(config);
 }
 
-static void add_wanted_node(struct placement *placement, const struct declared_set *declared,
+/* New voters count as good, since they are promoted only when they are. */
+static void add_wanted_node(struct placement *placement, const struct paxos_config *config,
+							const struct declared_set *declared, const struct plan_view *view,
 							uint32_t node_id)
 {
 	const struct node_options *options = declared_options(declared, node_id);
+	int place = config_find(config, node_id);
 
-	add_node(placement, options, !options->replica, true);
+	add_node(placement, options, !options->replica,
+			 view == NULL || place < 0 || config->members[place].learner ||
+				 plan_is_good(view, &config->members[place]));
 }
 
 void placement_wanted(struct placement *placement, const struct paxos_config *config,
-					  const struct declared_set *declared)
+					  const struct declared_set *declared, const struct plan_view *view)
 {
 	*placement = (struct placement){0};
 	for (uint32_t i = 0; i < declared->n; i++)
 		if (declared->nodes[i].wanted)
-			add_wanted_node(placement, declared, declared->nodes[i].node_id);
+			add_wanted_node(placement, config, declared, view, declared->nodes[i].node_id);
 	for (uint32_t i = 0; i < config->n_members; i++)
 		if (!config->members[i].leaving && declared_find(declared, config->members[i].node_id) == NULL)
-			add_wanted_node(placement, declared, config->members[i].node_id);
+			add_wanted_node(placement, config, declared, view, config->members[i].node_id);
 	placement->quorums = quorum_sizes(placement->quorums.voters, declared->write_quorum);
 }
 

@@ -27,9 +27,9 @@ struct placement
 void placement_of(struct placement *placement, const struct paxos_config *config,
 				  const struct declared_set *declared, const struct plan_view *view);
 
-/* The placement that results when all declarations have been carried out. */
+/* The placement once all declarations have been carried out.  With a view, present voters that are not good stay so. */
 void placement_wanted(struct placement *placement, const struct paxos_config *config,
-					  const struct declared_set *declared);
+					  const struct declared_set *declared, const struct plan_view *view);
 
 /* Whether the zone's voters are a write quorum, so that a write may exist only there. */
 bool zone_commits_alone(const struct placement *placement, const struct zone *zone);

@@ -37,15 +37,16 @@ static bool leads_by_request(const struct plan_view *view, struct paxos_ballot b
 		   view->config->epoch == declared->leader_epoch + 1 && ballot.round == 1;
 }
 
-static uint64_t steady_since(const struct preference *preference, uint32_t node_id, uint64_t now_ms)
+static struct steady_voter find_steady(const struct preference *preference, uint32_t node_id, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < preference->n_steady; i++)
 		if (preference->steady[i].node_id == node_id)
-			return preference->steady[i].since_ms;
-	return now_ms;
+			return preference->steady[i];
+	return (struct steady_voter){.node_id = node_id, .since_ms = now_ms};
 }
 
-static void observe_voters(struct preference *preference, const struct plan_view *view, uint64_t now_ms)
+static void observe_voters(struct preference *preference, const struct plan_view *view, uint64_t lag_ms,
+						   uint64_t now_ms)
 {
 	struct preference before = *preference;
 
@@ -53,15 +54,23 @@ static void observe_voters(struct preference *preference, const struct plan_view
 	for (uint32_t i = 0; i < view->config->n_members; i++)
 	{
 		const struct paxos_member *member = &view->config->members[i];
+		struct steady_voter voter = find_steady(&before, member->node_id, now_ms);
 
-		if (!member->learner && plan_is_good(view, member))
-			preference->steady[preference->n_steady++] =
-				(struct steady_voter){member->node_id, steady_since(&before, member->node_id, now_ms)};
+		if (member->learner || !plan_is_good(view, member))
+			continue;
+		if (plan_server_of(view, member)->applied >= voter.awaited)
+		{
+			voter.awaited = view->chosen;
+			voter.awaited_since_ms = now_ms;
+		}
+		else if (now_ms > voter.awaited_since_ms + lag_ms)
+			voter.since_ms = now_ms;
+		preference->steady[preference->n_steady++] = voter;
 	}
 }
 
 void preference_observe(struct preference *preference, const struct plan_view *view,
-						struct paxos_ballot ballot, uint64_t now_ms)
+						struct paxos_ballot ballot, uint32_t election_timeout_ms, uint64_t now_ms)
 {
 	observe_epoch(preference, view->config, now_ms);
 	if (view->leader_id != 0 && view->leader_id != preference->leader_id)
@@ -73,7 +82,7 @@ void preference_observe(struct preference *preference, const struct plan_view *v
 	}
 	if (view->leader_id != 0 && leads_by_request(view, ballot))
 		preference->pinned_epoch = view->declared->leader_epoch;
-	observe_voters(preference, view, now_ms);
+	observe_voters(preference, view, (uint64_t) PREFERENCE_LAG_TIMEOUTS * election_timeout_ms, now_ms);
 }
 
 /* ---------------------------------------------------------------- deciding */

@@ -11,6 +11,8 @@
 
 /* How long a voter must have been good, in election timeouts, before any doubling. */
 #define PREFERENCE_WAIT_TIMEOUTS 10
+/* A voter that takes longer to apply a chosen slot is not good, however few bytes it lacks. */
+#define PREFERENCE_LAG_TIMEOUTS 2
 #define PREFERENCE_MEMORY_MS 3600000
 #define PREFERENCE_DOUBLINGS_MAX 12
 /* How the reason of such a handover ends, by which the other nodes recognize it. */
@@ -20,6 +22,8 @@ struct steady_voter
 {
 	uint32_t node_id;
 	uint64_t since_ms;
+	uint64_t awaited; /* a chosen slot that it has yet to apply */
+	uint64_t awaited_since_ms;
 };
 
 /* All zero at the start. */
@@ -37,7 +41,7 @@ struct preference
 
 /* To be called regularly on every node.  "ballot" is the leader's. */
 void preference_observe(struct preference *preference, const struct plan_view *view,
-						struct paxos_ballot ballot, uint64_t now_ms);
+						struct paxos_ballot ballot, uint32_t election_timeout_ms, uint64_t now_ms);
 
 /* G9: whether the leader was named by an administrator. */
 bool preference_is_overridden(const struct preference *preference, const struct declared_set *declared);

@@ -79,12 +79,11 @@ static bool put_member(struct paxos_config *config, const struct paxos_member *m
 
 /* ---------------------------------------------------------------- servers */
 
-/* The server of that id with that store; NULL: nothing is heard of it. */
-static const struct plan_server *find_server(const struct plan_view *view, uint32_t node_id,
-											 const struct paxos_id *store_id)
+const struct plan_server *plan_server_of(const struct plan_view *view, const struct paxos_member *member)
 {
 	for (uint32_t i = 0; i < view->n_servers; i++)
-		if (view->servers[i].node_id == node_id && paxos_id_equal(&view->servers[i].store_id, store_id))
+		if (view->servers[i].node_id == member->node_id &&
+			paxos_id_equal(&view->servers[i].store_id, &member->store_id))
 			return &view->servers[i];
 	return NULL;
 }
@@ -115,7 +114,7 @@ static const struct plan_server *find_newcomer(const struct plan_view *view, uin
 
 bool plan_is_good(const struct plan_view *view, const struct paxos_member *member)
 {
-	const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+	const struct plan_server *server = plan_server_of(view, member);
 
 	return server != NULL && server->live && server->caught_up;
 }
@@ -154,7 +153,7 @@ static bool weakens_zones(const struct plan_view *view, const struct paxos_confi
 
 	placement_of(&now, view->config, view->declared, view);
 	placement_of(&then, next, view->declared, view);
-	placement_wanted(&wanted, view->config, view->declared);
+	placement_wanted(&wanted, view->config, view->declared, view);
 	return placement_is_worse(&then, &now, &wanted);
 }
 
@@ -175,7 +174,7 @@ static int wanted_slack(const struct plan_view *view)
 {
 	struct placement wanted;
 
-	placement_wanted(&wanted, view->config, view->declared);
+	placement_wanted(&wanted, view->config, view->declared, NULL);
 	return (int) wanted.quorums.voters - (int) wanted.quorums.election;
 }
 
@@ -350,7 +349,7 @@ static bool demote_replicas(const struct plan_view *view, struct paxos_config *n
 static const char *new_address(const struct plan_view *view, const struct paxos_member *member)
 {
 	const struct declared_node *declared = declared_find(view->declared, member->node_id);
-	const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+	const struct plan_server *server = plan_server_of(view, member);
 	const char *address = server != NULL ? server->address : "";
 
 	if (address[0] == '\0' && declared != NULL && declared->wanted)
@@ -382,7 +381,7 @@ static void forget_leaving(const struct plan_view *view, struct paxos_config *ne
 	for (uint32_t i = next->n_members; i > 0; i--)
 	{
 		const struct paxos_member *member = &next->members[i - 1];
-		const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+		const struct plan_server *server = plan_server_of(view, member);
 
 		if (member->leaving && (server == NULL || !server->live))
 			drop_member(next, member->node_id);
@@ -545,7 +544,7 @@ uint32_t plan_too_old(const struct plan_view *view)
 	for (uint32_t i = 0; i < view->config->n_members; i++)
 	{
 		const struct paxos_member *member = &view->config->members[i];
-		const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+		const struct plan_server *server = plan_server_of(view, member);
 
 		/*
 		 * Also one that is to go: what ends this configuration comes to it as well, and it would not know it.  One that is
@@ -588,9 +587,9 @@ static enum plan_wait wait_for_newcomer(const struct plan_view *view, uint32_t n
 /* G10: a replica that is merely down or behind is no pending change. */
 static bool awaits_first_copy(const struct plan_view *view, const struct paxos_member *member)
 {
-	const struct plan_server *server = find_server(view, member->node_id, &member->store_id);
+	const struct plan_server *server = plan_server_of(view, member);
 
-	return server != NULL && (server->live || server->empty) && !server->has_data;
+	return server != NULL && (server->live || server->empty) && server->applied == 0;
 }
 
 enum plan_wait plan_wait(const struct plan_view *view, uint32_t node_id)

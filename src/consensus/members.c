@@ -83,7 +83,7 @@ bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copyi
 	if (!member->learner || member->leaving || !peer->answers)
 		return false;
 	return !declared_options(&consensus->declared, member->node_id)->replica || peer->applied == 0 ||
-		   (was_copying && !is_caught_up(consensus, member, peer));
+		   peer->behind || (was_copying && !is_caught_up(consensus, member, peer));
 }
 
 /* X7: an older version would promote replicas, and cannot read a configuration with a write quorum. */
@@ -114,7 +114,7 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 					transport_peer_is_empty(consensus->transport, member->node_id);
 	server->live = self || is_live(consensus, peer) || (server->empty && member->leaving);
 	server->caught_up = is_caught_up(consensus, member, peer);
-	server->has_data = peer->applied > 0;
+	server->applied = peer->applied;
 	server->features = NODE_FEATURES;
 	if (self)
 		(void) own_address(server->address);
@@ -228,6 +228,7 @@ static void look(ConsensusWorker *consensus)
 	view->config = &consensus->config;
 	view->declared = &consensus->declared;
 	view->leader_id = consensus->status.leader_id;
+	view->chosen = consensus->status.chosen;
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		add_member(consensus, view, i);
@@ -235,7 +236,8 @@ static void look(ConsensusWorker *consensus)
 	view->replace = find_lost(consensus, view);
 	view->patient = is_patient(consensus, view);
 	view->outdated = consensus->config.epoch > 1 && own->declared_epoch < consensus->config.epoch;
-	preference_observe(&own->preference, view, consensus->status.ballot, consensus->now_ms);
+	preference_observe(&own->preference, view, consensus->status.ballot, (uint32) paxoskv_election_timeout,
+					   consensus->now_ms);
 	view->preferred = preference_choose(&own->preference, view, (uint32) paxoskv_election_timeout,
 										consensus->now_ms, &own->handover_due_ms);
 }

@@ -216,12 +216,3 @@ void primary_wake(PrimaryWorker worker)
 {
 	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->workers[worker]));
 }
-
-/* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
-uint64 primary_replay_lag(void)
-{
-	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
-	uint64 replayed = pg_atomic_read_u64(&primary_board->replayed_slot);
-
-	return pg_atomic_read_u64(&primary_board->active_term) == 0 && queued > replayed ? queued - replayed : 0;
-}

@@ -170,7 +170,4 @@ extern bool primary_worker_attach(PrimaryWorker worker);
 extern bool primary_worker_is_running(PrimaryWorker worker);
 extern void primary_wake(PrimaryWorker worker);
 
-/* How many slots this node has queued and not yet replayed. */
-extern uint64 primary_replay_lag(void);
-
 #endif /* PAXOSKV_SHARED_PRIMARY_BOARD_H */

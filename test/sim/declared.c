@@ -238,7 +238,7 @@ static void observe_preferences(struct world *w, const struct node *n, struct pl
 	d->preference_runs[n->id] = n->life;
 	paxos_status(n->core, &status);
 	view->leader_id = status.leader_id;
-	preference_observe(preference, view, status.ballot, w->now / SIM_MS);
+	preference_observe(preference, view, status.ballot, w->config.election_timeout_ms, w->now / SIM_MS);
 	view->preferred =
 		preference_choose(preference, view, w->config.election_timeout_ms / 10, w->now / SIM_MS, &due_ms);
 	view->leader_id = n->id;

@@ -38,7 +38,7 @@ static inline struct plan_server *server(uint32_t node_id, uint32_t store_number
 							  .store_id = store(store_number),
 							  .live = true,
 							  .caught_up = true,
-							  .has_data = true,
+							  .applied = 1,
 							  .able = true,
 							  .features = FEATURE_MEMBERS};
 	return s;

@@ -81,10 +81,10 @@ static void test_replicas(void)
 	begin(3);
 	options(4)->replica = true;
 	declare(4, true);
-	server(4, 4)->has_data = false;
+	server(4, 4)->applied = 0;
 	is_text(step(), "1 2 3 4l led by 1", "a replica joins as a learner");
 	ok(plan_wait(&view, 4) == WAIT_COPY, "and waits for its copy");
-	view.servers[3].has_data = true;
+	view.servers[3].applied = 1;
 	is_text(step(), "nothing", "it is not promoted");
 	view.servers[3].live = view.servers[3].caught_up = false;
 	ok(plan_wait(&view, 4) == WAIT_NOTHING, "while it is down, no change is pending");
@@ -182,6 +182,13 @@ static void test_zones(void)
 	set_zones("aabb");
 	is_text(describe_zones(), "a:2d b:2d ", "2 + 2 commit in both zones, and depend on both");
 
+	begin(5);
+	set_zones("abcde");
+	view.patient = false;
+	view.servers[4].live = false;
+	options(4)->replica = true;
+	is_text(step(), "1 2 3 4l 5 led by 1", "a voter that is down does not hold up the last step of a change");
+
 	/* Node 4 replaces node 3, and node 5 replaces node 1. */
 	begin(3);
 	set_zones("abcac");
@@ -238,13 +245,14 @@ static uint64_t seconds_to_step(void)
 	{
 		uint64_t due_ms;
 
-		preference_observe(&preference, &view, (struct paxos_ballot){.round = round_of_leader}, now_ms);
+		preference_observe(&preference, &view, (struct paxos_ballot){.round = round_of_leader}, TIMEOUT_MS,
+						   now_ms);
 		view.preferred = preference_choose(&preference, &view, TIMEOUT_MS, now_ms, &due_ms);
 		if (strcmp(step(), "nothing") == 0)
 			continue;
 		view.leader_id = config.first_leader;
 		round_of_leader = 1;
-		preference_observe(&preference, &view, (struct paxos_ballot){.round = 1}, now_ms);
+		preference_observe(&preference, &view, (struct paxos_ballot){.round = 1}, TIMEOUT_MS, now_ms);
 		return seconds;
 	}
 	return 0;
@@ -283,6 +291,11 @@ static void test_preference(void)
 	is_u64(seconds_to_step(), 0, "for as long as it does");
 	view.servers[2].caught_up = true;
 	is_u64(seconds_to_step(), 20, "and its wait begins when it has caught up");
+
+	begin_preferring();
+	view.chosen = view.servers[1].applied = 2;
+	ok(seconds_to_step() == 10 && view.leader_id == 2 && seconds_to_step() == 0,
+	   "so is one that lacks little, but has stopped applying");
 }
 
 static void test_override(void)

@@ -167,10 +167,23 @@ static void withdraw_wish(int code, Datum argument)
 	pg_atomic_fetch_sub_u32(&primary_board->is_wanted, 1);
 }
 
+static void check_not_replica(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (declared_options(&view->declared, (uint32) paxoskv_node_id)->replica)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("a replica cannot become the primary"),
+						errhint("Connect to a voter; paxoskv.nodes lists them.")));
+}
+
 void term_claim_first(void)
 {
 	uint64 deadline = request_deadline();
 
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		check_not_replica();
 	pg_atomic_fetch_add_u32(&primary_board->is_wanted, 1);
 	PG_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
 	{
@@ -236,7 +249,7 @@ static void override_preferences(uint32 node_id)
 
 	client_copy_members(view);
 	if (preference_is_outranked(&view->declared, &view->config, node_id))
-		(void) client_transfer_leader(node_id, false);
+		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
 }
 
 uint64 term_transfer(uint32 node_id)

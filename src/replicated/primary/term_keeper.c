@@ -33,8 +33,8 @@
 #define CHECKER_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
-/* G8: a preferred leader asks for the term if its replay lags by fewer slots, and waits twice as long after each request. */
-#define PREFERRED_LAG_SLOTS 1000
+/* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
+#define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
 
 /* All times are by boot_clock_ms(). */
@@ -329,22 +329,6 @@ static void dissolve_if_unused(Keeper *keeper)
 	pg_atomic_write_u64(&primary_board->active_term, 0);
 }
 
-/* G8, G9: in a cluster with preferences, the leader may be where it is on purpose. */
-static bool defers_to_leader(void)
-{
-	const MembersView *view = &paxos_shared->members.view;
-	uint32 leader_id;
-	bool defers;
-
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	leader_id = paxos_shared->status.leader_id;
-	defers =
-		preference_outranks(&view->declared, leader_id, (uint32) paxoskv_node_id) ||
-		(view->overrides_preferences && preference_is_outranked(&view->declared, &view->config, leader_id));
-	LWLockRelease(paxos_shared->status_lock);
-	return defers;
-}
-
 /* If another node led, its failure would delay renewals by an election, and could end the term. */
 static void ask_to_lead(Keeper *keeper)
 {
@@ -352,13 +336,12 @@ static void ask_to_lead(Keeper *keeper)
 	bool leads;
 
 	(void) is_voter(&leads);
-	if (leads || primary_active_term() == 0 || defers_to_leader() ||
-		!term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
+	if (leads || primary_active_term() == 0 || !term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
 		return;
 	paxoskv_commit_timeout = (int) lease_ms() / 4;
 	PG_TRY();
 	{
-		(void) client_transfer_leader((uint32) paxoskv_node_id, true);
+		(void) client_transfer_leader((uint32) paxoskv_node_id, TRANSFER_FOR_PRIMARY);
 	}
 	PG_FINALLY();
 	{
@@ -378,6 +361,21 @@ static bool leads_and_outranks(uint32 primary_id)
 	return outranks;
 }
 
+/* The lag is measured in time, because a single slot can be an index build of many minutes. */
+static bool replay_keeps_up(void)
+{
+	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 until = boot_clock_ms() + PREFERRED_LAG_MS;
+
+	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued)
+	{
+		if (boot_clock_ms() >= until)
+			return false;
+		pg_usleep(2000);
+	}
+	return pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0;
+}
+
 /*
  * G8: the primary follows the leadership to a preferred node.  Every transfer ends the application's sessions, so only a node that
  * could take over at once asks for one, and less and less often.
@@ -393,7 +391,7 @@ static void ask_for_term(Keeper *keeper)
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
 	if (is_being_replaced() || is_leaving() || !primary_worker_is_running(PRIMARY_REPLAY) ||
-		primary_replay_lag() > PREFERRED_LAG_SLOTS)
+		!replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
 		keeper->term_retry_ms = 0;

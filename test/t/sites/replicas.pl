@@ -34,6 +34,7 @@ is($cluster->query(1, 'SELECT * FROM paxoskv.zones ORDER BY zone'), "far|0|1|f|t
 $cluster->put(4, 'plum', 'red');
 is($cluster->query(4, q{SELECT paxos_get('plum'), paxos_lock('door') > 0}), 'red|t', 'it serves writes, reads and locks');
 is($cluster->answer(1, 'SELECT paxos_transfer_leader(4)')->{state}, '22023', 'it cannot lead');
+like($cluster->answer(4, q{SELECT paxos_replicate('public')})->{err}, qr/a replica cannot become the primary/, '... nor be the primary');
 
 # A joining node would keep the log from the start of its epoch, up to four times the retention.
 my $epoch_start = $cluster->query(1, 'SELECT max(slot) FROM paxoskv.configurations');
@@ -54,11 +55,12 @@ $cluster->query($leader, "SELECT paxos_alter_node($leader, voter => false)");
 isnt($cluster->wait_for_leader(not => $leader), $leader, 'a leader that becomes a replica hands over');
 $cluster->query(1, "SELECT paxos_alter_node($leader, voter => true), paxos_alter_node(4, voter => false)");
 
+$cluster->query(1, 'SELECT paxos_alter_node(5, preference => 7)');
 $cluster->query(1, "SELECT paxos_replace_node(4, 5, '" . $cluster->new_server(5) . "')");
 $cluster->forget_node(4);
 $cluster->comes_to_show(1, $states, "$voters, 5 replica", 'the replacement of a replica is a replica');
-is($cluster->query(1, 'SELECT zone FROM paxoskv.nodes WHERE node_id = 5'), 'far', '... in the same zone');
-$cluster->query(1, 'SELECT paxos_alter_node(4, preference => 1)');
+is($cluster->query(1, 'SELECT zone, preference FROM paxoskv.nodes WHERE node_id = 5'), 'far|7', '... in the same zone, and keeps its own options');
+like($cluster->answer(1, 'SELECT paxos_alter_node(4, preference => 1)')->{err}, qr/no longer a replica/, 'the old options are dropped with a notice');
 is($cluster->query(1, q{SELECT string_agg(key, ' ') FROM paxoskv.kv WHERE partition = 'paxoskv:cluster' AND key LIKE '%/4'}),
 	'preference/4', 'the ID of a removed node starts afresh');
 
