@@ -91,13 +91,20 @@ static void return_lease(struct paxos *p, uint64_t clock_ms)
 	ask_voters(p, clock_ms);
 }
 
-/* Q6: this node hears its leader, but gets no answers from it.  It would keep up, and yet its reports would never arrive. */
+/*
+ * Q6: a leader is at work, but this node gets no answers from it.  The node may have every entry, and so be renewed, although the
+ * leader never learns that.  While there is no leader at all, the lease delays nothing and goes on serving reads.
+ */
 static bool is_unheard(struct paxos *p)
 {
 	const struct peer *leader = find_peer(p, p->followed.node_id);
 
-	return !p->content && leader != NULL && leader != &p->peers[p->self] &&
-		   p->now_ms - leader->heard_ms < 2 * p->options.election_timeout_ms / 5;
+	if (p->content || leader == NULL || leader == &p->peers[p->self])
+		return false;
+	for (uint32_t i = 0; i < p->n_peers; i++)
+		if (i != p->self && p->peers[i].content && answers_heartbeats(p, i))
+			return true;
+	return p->now_ms - leader->heard_ms < 2 * p->options.election_timeout_ms / 5;
 }
 
 void paxos_want_read_lease(struct paxos *p, uint32_t length_ms, uint64_t clock_ms)
