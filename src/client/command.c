@@ -432,6 +432,17 @@ static void check_commits(const struct operation *operation)
 						errhint("Use another partition.")));
 }
 
+/* A grant there is meant for locks, and the partition cannot have a quota.  Keys that an older version accepted can be deleted. */
+static void check_locks(const struct operation *operation)
+{
+	if (operation->kind == OPERATION_PUT &&
+		is_locks_partition(operation->partition, operation->partition_length))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("partition \"%s\" is reserved for paxoskv", LOCKS_PARTITION),
+				 errdetail("Its name stands for locks in grants."), errhint("Use another partition.")));
+}
+
 /* What is declared of the nodes is changed by functions that know what it means. */
 void client_check_partition(const struct operation *operation)
 {
@@ -440,6 +451,7 @@ void client_check_partition(const struct operation *operation)
 		return;
 	check_leases(operation);
 	check_commits(operation);
+	check_locks(operation);
 	if (!is_members_partition(operation->partition, operation->partition_length))
 		return;
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
