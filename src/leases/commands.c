@@ -303,13 +303,18 @@ static bool may_write_attached_keys(const Lease *lease)
 	return may_write;
 }
 
-/* A connection can always release a lock that it holds. */
+static bool is_own_lock(const Lease *lease)
+{
+	return lease->terms.lock_length > 0 &&
+		   (lease_is_mine(lease->name, HOLD_LIFE) || lease_is_mine(lease->name, HOLD_MARK));
+}
+
 static bool may_use_lock(const Lease *lease)
 {
 	return lease->terms.lock_length == 0 ||
 		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
 								(TextArgument){lease->terms.lock, lease->terms.lock_length}) ||
-		   lease_is_mine(lease->name, HOLD_LIFE) || lease_is_mine(lease->name, HOLD_MARK);
+		   is_own_lock(lease);
 }
 
 /* The message names neither the lock nor the keys, which the user may not be allowed to see. */
@@ -324,6 +329,14 @@ void lease_check_privileges(const Lease *lease)
 					   "attached to it. Nothing was written.",
 					   GetUserNameFromId(GetUserId(), false)),
 			 errhint("Create a lease of your own with paxos_lease().")));
+}
+
+/* A connection can always release its own lock.  The keys that this deletes would also go if it disconnected or let the lock expire. */
+void lease_change_authorize_end(LeaseChange *change, const Lease *lease)
+{
+	change->is_exempt = is_own_lock(lease);
+	if (!change->is_exempt)
+		lease_check_privileges(lease);
 }
 
 void lease_change_end(LeaseChange *change, const Lease *lease)
@@ -402,9 +415,16 @@ void lease_change_append(LeaseChange *change, const struct operation *operation)
 	*add_operation(change, operation->kind) = *operation;
 }
 
+static ClientResult submit(const LeaseChange *change, const char *request_id, uint32 request_id_length)
+{
+	if (change->is_exempt)
+		return command_submit(change->operations, change->n, request_id, request_id_length);
+	return command_submit_checked(change->operations, change->n, request_id, request_id_length);
+}
+
 ClientResult lease_change_submit(const LeaseChange *change)
 {
-	return command_submit_checked(change->operations, change->n, "", 0);
+	return submit(change, "", 0);
 }
 
 /* ---------------------------------------------------------------- request ids */
@@ -439,7 +459,7 @@ ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *r
 
 	if (request->length > 0)
 		lease_change_append(change, &statement);
-	return command_submit_checked(change->operations, change->n, request->id, request->length);
+	return submit(change, request->id, request->length);
 }
 
 /* ---------------------------------------------------------------- the first one */

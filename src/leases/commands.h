@@ -60,6 +60,7 @@ typedef struct LeaseChange
 	struct operation *operations;
 	uint32 n;
 	uint32 room;
+	bool is_exempt; /* from the privileges on its keys */
 } LeaseChange;
 
 /* Adds an operation on a row of the leases' partition; good until the next one.  The key is copied. */
@@ -77,6 +78,8 @@ extern void lease_change_place(LeaseChange *change, const Lease *lease);
 extern void lease_change_renew_node(LeaseChange *change);
 /* Ends it with all that goes with it, unless there has been a sign of life since. */
 extern void lease_change_end(LeaseChange *change, const Lease *lease);
+/* V2: raises 42501 unless the user may end the lease. */
+extern void lease_change_authorize_end(LeaseChange *change, const Lease *lease);
 /* Has the key that the operation puts go with the lease, in that operation's branch.  It takes a renewal, too (K3). */
 extern void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put);
 /* 54000: too many keys would go with the lease. */

@@ -229,7 +229,7 @@ bool lease_end(uint64 number, const LeaseRequest *request)
 		PushActiveSnapshot(GetLatestSnapshot());
 		if (lease_find(number, &lease))
 		{
-			lease_check_privileges(&lease);
+			lease_change_authorize_end(&change, &lease);
 			lease_change_end(&change, &lease);
 		}
 		PopActiveSnapshot();
