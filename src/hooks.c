@@ -18,6 +18,7 @@
 #include "tcop/pquery.h"
 #include "tcop/utility.h"
 #include "utils/guc.h"
+#include "utils/selfuncs.h"
 
 #include "pg_compat.h"
 #include "api/extension.h"
@@ -53,6 +54,7 @@ static shmem_request_hook_type next_shmem_request = NULL;
 static shmem_startup_hook_type next_shmem_startup = NULL;
 static ClientAuthentication_hook_type next_authentication = NULL;
 static set_rel_pathlist_hook_type next_rel_pathlist = NULL;
+static get_relation_stats_hook_type next_relation_stats = NULL;
 static object_access_hook_type next_object_access = NULL;
 static emit_log_hook_type next_emit_log = NULL;
 static needs_fmgr_hook_type next_needs_fmgr = NULL;
@@ -105,6 +107,14 @@ static void on_rel_pathlist(PlannerInfo *root, RelOptInfo *relation, Index index
 	if (next_rel_pathlist != NULL)
 		next_rel_pathlist(root, relation, index, entry);
 	range_scan_replace_path(root, relation, entry);
+}
+
+/* Returning true without filling in "data" tells the planner that the column has no statistics. */
+static bool on_relation_stats(PlannerInfo *root, RangeTblEntry *entry, AttrNumber column,
+							  VariableStatData *data)
+{
+	return protect_hides_statistics(entry->relid, column) ||
+		   (next_relation_stats != NULL && next_relation_stats(root, entry, column, data));
 }
 
 /* ---------------------------------------------------------------- executor */
@@ -418,6 +428,8 @@ void hooks_install(void)
 	planner_hook = on_planner;
 	next_rel_pathlist = set_rel_pathlist_hook;
 	set_rel_pathlist_hook = on_rel_pathlist;
+	next_relation_stats = get_relation_stats_hook;
+	get_relation_stats_hook = on_relation_stats;
 	range_scan_register();
 
 	next_executor_start = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;

@@ -41,6 +41,18 @@ void protect_check_role_name(const char *role, const char *action)
 						 quote_literal_cstr(role))));
 }
 
+/* ---------------------------------------------------------------- statistics */
+
+/*
+ * Row security lets leakproof operators use the statistics.  By comparing the row estimates of EXPLAIN for "value < constant", a role
+ * could find out each value that ANALYZE has sampled.
+ */
+bool protect_hides_statistics(Oid table, AttrNumber column)
+{
+	return (column == KV_VALUE || column == KV_HASH) && OidIsValid(table) &&
+		   table == store_find_relation("kv") && privileges_are_limited(PRIVILEGE_READ);
+}
+
 /* ---------------------------------------------------------------- pg_dump */
 
 static const RangeVar *copied_table(const CopyStmt *copy)

@@ -110,6 +110,8 @@ pg_noreturn extern void protect_refuse_replicated(const char *what, const char *
 
 /* Raises 2BP01 if a role that is to be dropped or renamed has privileges on keys. */
 extern void protect_check_role_name(const char *role, const char *action);
+/* Whether the planner must do without the column's statistics, because they contain values that the user may not read. */
+extern bool protect_hides_statistics(Oid table, AttrNumber column);
 /* Whether the command copies from paxoskv.kv with row_security off, and loses no key if that is turned on. */
 extern bool protect_copy_sees_all_keys(const Node *command);
 
