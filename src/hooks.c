@@ -292,7 +292,7 @@ static void call_next(void *argument)
 
 	if (OidIsValid(table))
 		size_limits_watch_copy(table, call_next_hook, argument);
-	else if (protect_copy_sees_all_keys(((UtilityCall *) argument)->statement->utilityStmt))
+	else if (protect_needs_row_security(((UtilityCall *) argument)->statement->utilityStmt))
 		call_with_row_security(argument);
 	else
 		call_next_hook(argument);

@@ -112,8 +112,8 @@ pg_noreturn extern void protect_refuse_replicated(const char *what, const char *
 extern void protect_check_role_name(const char *role, const char *action);
 /* Whether the planner must do without the column's statistics, because they contain values that the user may not read. */
 extern bool protect_hides_statistics(Oid table, AttrNumber column);
-/* Whether the command copies from paxoskv.kv with row_security off, and loses no key if that is turned on. */
-extern bool protect_copy_sees_all_keys(const Node *command);
+/* Whether row_security is off, but must be on for this command of pg_dump or pg_restore, which reads paxoskv.kv. */
+extern bool protect_needs_row_security(const Node *command);
 
 /* ---- publications.c */
 
