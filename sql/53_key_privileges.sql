@@ -21,6 +21,30 @@ $$;
 SELECT paxos_clear('default') >= 0 AS cleared \gset
 SELECT paxos_batch('{ann/1, ann/2, bob/1, inbox/1, ÿ/1}', '{a1, a2, secret, letter, y}') AS first \gset
 
+-- pg_restore fills a materialized view as its owner, and pg_dump --inserts reads through a cursor, both with row_security off
+CREATE VIEW all_keys AS SELECT key FROM paxoskv.kv WHERE partition = 'default';
+CREATE MATERIALIZED VIEW key_count AS SELECT count(*) FROM all_keys WITH NO DATA;
+CREATE TABLE hidden_rows AS SELECT 'ann/1' AS key;
+ALTER TABLE hidden_rows ENABLE ROW LEVEL SECURITY;
+GRANT SELECT ON hidden_rows TO regress_ann;
+ALTER VIEW all_keys OWNER TO regress_ann;
+ALTER MATERIALIZED VIEW key_count OWNER TO regress_ann;
+SET row_security = off;
+REFRESH MATERIALIZED VIEW key_count;
+TABLE key_count;
+SET ROLE regress_ann;
+BEGIN;
+DECLARE dump CURSOR FOR SELECT value FROM ONLY paxoskv.kv WHERE key = 'ann/1';
+FETCH ALL FROM dump;
+COMMIT;
+-- the setting still protects against missing rows of other tables
+COPY (SELECT key FROM paxoskv.kv WHERE key IN (TABLE hidden_rows)) TO STDOUT;
+RESET ROLE;
+RESET row_security;
+DROP TABLE hidden_rows;
+DROP MATERIALIZED VIEW key_count;
+DROP VIEW all_keys;
+
 -- a statement that was prepared, in a transaction that began, before the first grant
 SET ROLE regress_ann;
 PREPARE visible AS SELECT string_agg(key, ' ' ORDER BY key COLLATE "C") AS visible FROM paxoskv.data;
@@ -101,11 +125,23 @@ CREATE FUNCTION pg_temp.inlined() RETURNS SETOF text STABLE LANGUAGE sql AS
 	'SELECT value FROM paxoskv.kv UNION ALL SELECT value FROM paxoskv.data';
 SELECT FROM paxoskv.data WHERE pg_temp.spy(value) UNION ALL SELECT FROM paxoskv.kv WHERE pg_temp.spy(value)
 UNION ALL SELECT FROM pg_temp.inlined() AS value WHERE pg_temp.spy(value);
+CREATE FUNCTION pg_temp.inlined_data() RETURNS TABLE (value text) STABLE LANGUAGE sql AS 'SELECT value FROM paxoskv.data';
 RESET ROLE;
+CREATE FUNCTION estimate(source text, condition text) RETURNS float8 LANGUAGE plpgsql AS $$
+DECLARE
+	plan json;
+BEGIN
+	EXECUTE format('EXPLAIN (FORMAT JSON) SELECT FROM %s, generate_series(1, 1000) WHERE %s', source, condition) INTO plan;
+	RETURN plan #>> '{0,Plan,Plan Rows}';
+END
+$$;
+SELECT paxos_batch(array_agg('bob/copy/' || i), array_agg('secret'::text)) > 0 AS copied FROM generate_series(1, 200) AS i;
 ANALYZE paxoskv.kv;
 BEGIN;
 SET LOCAL ROLE regress_ann;
 SELECT count(*) AS statistics FROM pg_stats WHERE tablename = 'kv';
+SELECT source, estimate(source, 'value < ''sec''') = estimate(source, 'value < ''sed''') AS estimate_hides_value
+FROM unnest('{paxoskv.kv, paxoskv.data, pg_temp.inlined_data()}'::text[]) AS source;
 SET LOCAL parallel_setup_cost = 0;
 SET LOCAL parallel_tuple_cost = 0;
 SET LOCAL min_parallel_table_scan_size = 0;
@@ -170,13 +206,16 @@ SELECT paxos_grant('regress_ann', 'write', 'paxoskv:locks', 'ann/') > 0 AS grant
 SET ROLE regress_ann;
 SELECT paxos_lock('ann/job', '1 h') AS token \gset
 SELECT name, held FROM paxoskv.locks;
+SELECT paxos_put('ann/job', 'beyond any quota', 'paxoskv:locks');
 \c
 SET ROLE :bob;
 SELECT paxos_try_lock('ann/job');
 SELECT try(format('paxos_end_lease(%s)', :token)) AS ended, (SELECT count(*) FROM paxoskv.locks) AS visible;
 SET ROLE regress_ann;
-SELECT paxos_end_lease(:token), paxos_lock('ann/job') > 0 AS locked;
+SELECT paxos_end_lease(:token);
+SELECT paxos_lease_put(paxos_lock('ann/job'), 'inbox/held', 'x') > 0 AS locked;
 SET ROLE regress_admin;
+SELECT paxos_revoke('public', 'write', prefix => 'inbox/');
 SELECT paxos_revoke('regress_ann', 'write', 'paxoskv:locks', 'ann/');
 SET ROLE regress_ann;
 SELECT paxos_unlock('ann/job') AS still_released, try($$paxos_lock('ann/job')$$) AS locked;
@@ -212,6 +251,6 @@ SELECT paxos_grant('regress_ann', '');
 SELECT paxos_grant('regress_ann', 'read', NULL);
 SELECT paxos_grant('regress_ann', 'read', prefix => repeat('x', 1000));
 
-DROP FUNCTION try, bobs;
+DROP FUNCTION try, bobs, estimate;
 DROP OWNED BY regress_ann;
 DROP ROLE regress_ann, :bob, regress_team, regress_admin;

@@ -12,6 +12,10 @@ SELECT paxos_batch('{a1, a2}', '{ä, 12345678}', 'q') > 0 AS put, paxos_put('k',
 SELECT paxos_set_quota('q', max_bytes => 40, max_keys => 3) > 0 AS set;
 EXECUTE usage;
 SELECT * FROM paxoskv.usage WHERE partition IN ('q', 'free') ORDER BY 1;
+-- a condition on the counters works with any plan
+SET enable_nestloop = off;
+SELECT partition FROM paxoskv.quotas WHERE keys > 1 AND bytes > 1 AND max_keys > 1;
+RESET enable_nestloop;
 
 -- up to the limits, and beyond
 SELECT paxos_put('b', '', 'q') > 0 AS put;
