@@ -18,12 +18,15 @@
 #include "api/arguments.h"
 #include "api/features.h"
 #include "client/deferred_writes.h"
+#include "command/condition.h"
 #include "leases/commands.h"
 
 PG_FUNCTION_INFO_V1(paxos_txn);
 
 /* For each range delete, apply goes through all keys of its batch. */
 #define RANGE_DELETES_MAX 128
+/* A range delete scans the rows that an earlier one of the transaction has deleted, while all other writes wait. */
+#define OVERLAPPING_DELETES_MAX 8
 
 /* The lists of a transaction, in the order of its operations. */
 enum
@@ -84,7 +87,8 @@ typedef struct Transaction
 	LeasedPut *leased;
 	uint32 n_leased;
 	bool checks_lease;
-	uint32 n_range_deletes;
+	List *range_deletes; /* pointers into "operations" */
+	uint32 n_overlapping;
 } Transaction;
 
 /* ---------------------------------------------------------------- what is wrong, and where */
@@ -388,6 +392,39 @@ static void note_lease(Transaction *transaction, const Element *element)
 			(LeasedPut){transaction->n - 1, revision_member(element, MEMBER_LEASE)};
 }
 
+static bool covers_start(const struct operation *range, const struct operation *other)
+{
+	return range->branch == other->branch &&
+		   operation_covers_key(range, other->partition, other->partition_length, other->key,
+								other->key_length);
+}
+
+static bool overlaps_any(const struct operation *range, const List *others)
+{
+	ListCell *cell;
+
+	foreach (cell, others)
+		if (covers_start(range, lfirst(cell)) || covers_start(lfirst(cell), range))
+			return true;
+	return false;
+}
+
+static void note_range_delete(Transaction *transaction, struct operation *range)
+{
+	if (list_length(transaction->range_deletes) == RANGE_DELETES_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many range deletes in one transaction"),
+				 errdetail("The limit is %d, prefix deletes included.", RANGE_DELETES_MAX),
+				 errhint("Split the transaction.")));
+	if (overlaps_any(range, transaction->range_deletes) &&
+		++transaction->n_overlapping > OVERLAPPING_DELETES_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+						errmsg("too many overlapping range deletes in one transaction"),
+						errdetail("At most %d can overlap an earlier one.", OVERLAPPING_DELETES_MAX),
+						errhint("Merge the ranges that overlap.")));
+	transaction->range_deletes = lappend(transaction->range_deletes, range);
+}
+
 static void add_list(Transaction *transaction, int list, Jsonb *json)
 {
 	uint32 count = JB_ROOT_COUNT(json);
@@ -413,11 +450,8 @@ static void add_list(Transaction *transaction, int list, Jsonb *json)
 		else
 			set_operation(operation, element);
 		note_lease(transaction, element);
-		if (operation_is_range_delete(operation) && ++transaction->n_range_deletes > RANGE_DELETES_MAX)
-			ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-							errmsg("too many range deletes in one transaction"),
-							errdetail("The limit is %d, prefix deletes included.", RANGE_DELETES_MAX),
-							errhint("Split the transaction.")));
+		if (operation_is_range_delete(operation))
+			note_range_delete(transaction, operation);
 	}
 }
 
@@ -579,7 +613,7 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 	if (transaction.n == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
 						errhint("Specify at least one check or operation.")));
-	if (transaction.n_range_deletes > 0)
+	if (transaction.range_deletes != NIL)
 		sql_require_upgraded_members("range deletes");
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
