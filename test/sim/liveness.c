@@ -170,8 +170,11 @@ static void check_partial(struct world *w)
 	/* C16: requests are refused until a majority has the restored state, and the restorer may be out of reach. */
 	if (restore_is_pending(w) || w->restore.completed_at > w->phase_began)
 		return;
-	/* Few clients may all sit at a node that does not reach the leader, and be slow to look for another. */
-	if (ok == 0 && w->config.n_clients >= 4)
+	/*
+	 * Few clients may all sit at a node that does not reach the leader, and be slow to look for another.  With a small write
+	 * quorum, most nodes can be such, since there is no relay here (E8).
+	 */
+	if (ok == 0 && w->config.n_clients >= 4 && epochs_latest(w)->write_quorum == 0)
 		world_fail(w, "L1", "there is a leader, and no request was answered");
 }
 
