@@ -142,7 +142,7 @@ check_rows();
 $cluster->query(2, 'SELECT paxos_transfer_leader(1)');
 my $call = "SELECT paxos_remove_node(6, request_id => 'six goes')";
 $client = $cluster->client(1);
-$client->send($call);
+$client->send("$call, pg_sleep(600)");    # the change can be quicker than the kill
 $cluster->kill(1);
 is($client->await($cluster->patience)->{state}, 'lost', 'the leader dies whose client asked');
 cmp_ok($cluster->query(2, $call), '>', 1, 'the same request through another node says when it is done');

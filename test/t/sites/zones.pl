@@ -67,6 +67,8 @@ $cluster->wait_until_connected(1);
 like($cluster->answer(1, 'SELECT paxos_set_write_quorum(2)')->{err}, qr/zone "east".*zone "west"/s, 'both sites are warned about');
 is($cluster->query(1, $quorums), '5|2|4|2', 'elections now need four');
 
+# A pair that is alone could not replace a leader that a busy machine has stalled.
+$cluster->node($_)->append_conf('postgresql.conf', "paxoskv.election_timeout = '3s'") for $cluster->ids;
 $cluster->stop($_) for $cluster->ids;
 $cluster->start($cluster->ids);
 $cluster->wait_until_formed;
@@ -91,7 +93,7 @@ is($cluster->get(4, 'fig'), 'from 2', 'the others catch up');
 
 lead(1);
 $cluster->wait_until_equal;
-$cluster->kill($_) for 1, 2;
+$cluster->kill($_) for 2, 1;    # in the other order, four would be left for an election
 my $survivor = $cluster->wait_for('one of the three to be forced', sub { (grep { force($_)->{ok} } 3)[0] || (grep { force($_)->{ok} } 4, 5)[0] });
 is($cluster->get($survivor, 'fig'), 'from 2', 'three of five can neither elect a leader nor keep one of them from being forced');
 $cluster->comes_to_show($survivor, $quorums, '1|1|1|', 'the new cluster has no write quorum');
