@@ -351,10 +351,10 @@ static uint8 op_member(const Element *element)
 	if (!element->given[MEMBER_OP])
 		invalid(path_of(element, NULL), "It has no \"op\".");
 	op = string_member(element, MEMBER_OP);
-	for (uint8 kind = 0; kind < lengthof(operation_names); kind++)
+	for (size_t kind = 0; kind < lengthof(operation_names); kind++)
 		if (operation_names[kind] != NULL && strlen(operation_names[kind]) == op.length &&
 			memcmp(operation_names[kind], op.data, op.length) == 0)
-			return kind;
+			return (uint8) kind;
 	invalid(path_of(element, "op"),
 			"It must be \"put\", \"delete\", \"delete_prefix\", \"delete_range\" or \"get\".");
 }
