@@ -464,7 +464,8 @@ enum plog_code plog_set_config(struct plog *log, const uint8_t *config, uint32_t
 {
 	plog_assert(length <= PLOG_CONFIG_MAX);
 	memset(log->metadata.config, 0, sizeof log->metadata.config);
-	memcpy(log->metadata.config, config, length);
+	if (length > 0)
+		memcpy(log->metadata.config, config, length);
 	log->metadata.config_length = length;
 	return rewrite_metadata(log, error);
 }

@@ -42,7 +42,8 @@ static uint32_t find_source(const struct paxos *p)
 	{
 		uint32_t place = (p->history.source + i) % p->n_peers;
 
-		if (place != p->self && is_further(p, &p->peers[place]))
+		if (place != p->self && is_further(p, &p->peers[place]) &&
+			p->now_ms >= p->peers[place].history_pause_until_ms)
 			return place;
 	}
 	return p->n_peers;
@@ -159,6 +160,9 @@ bool recv_history(struct paxos *p, struct peer *peer, const struct paxos_message
 			fall_behind(p, peer, max_u64(m->history.first_slot - 1, p->chosen + 1));
 		else if (h->through <= p->chosen)
 			p->contradicted = true; /* that epoch ended behind what is chosen in it */
+		/* Its log may be damaged.  Each request interrupts this epoch's elections, so leave time for one. */
+		if (m->history.first_slot <= h->through + 1)
+			peer->history_pause_until_ms = p->now_ms + 2 * (uint64_t) p->options.election_timeout_ms;
 		give_up(p);
 		return true;
 	}

@@ -264,6 +264,7 @@ struct peer
 	bool owe_history;
 	uint64_t history_sequence;
 	uint64_t history_after;
+	uint64_t history_pause_until_ms; /* C7: it had no entries for this node, and is not asked before then */
 
 	struct follower follower;
 	struct origin origin;

@@ -126,6 +126,18 @@ void read_leases_clock_jumped(struct world *w)
 		w->read_leases->untrusted_until = w->now + longest_lease(w);
 }
 
+/* Whether the leader has had an entry chosen.  One that has not may be waiting for a voter's snapshot, which L3 judges. */
+static bool has_working_leader(const struct world *w)
+{
+	uint32_t leader = world_leader(w, true);
+	struct paxos_status status;
+
+	if (leader == 0)
+		return false;
+	paxos_status(w->nodes[leader].core, &status);
+	return oracle_led(w, epoch_ballot(status.epoch, status.ballot));
+}
+
 /* L12: holders delay a write, but never for long. */
 static void check_writes_continue(struct world *w)
 {
@@ -133,7 +145,7 @@ static void check_writes_continue(struct world *w)
 	sim_time patience = 2 * longest_lease(w) + 4 * w->config.election_timeout_ms * SIM_MS;
 
 	if (r->visible >= r->awaited || w->phase == PHASE_CHAOS || w->disturbed_at > r->awaited_since ||
-		world_leader(w, true) == 0)
+		!has_working_leader(w))
 	{
 		r->awaited = oracle_chosen(w);
 		r->awaited_since = w->now;
