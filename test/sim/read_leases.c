@@ -127,7 +127,7 @@ void read_leases_clock_jumped(struct world *w)
 }
 
 /* Whether the leader has had an entry chosen.  One that has not may be waiting for a voter's snapshot, which L3 judges. */
-static bool has_working_leader(const struct world *w)
+static bool has_working_leader(struct world *w)
 {
 	uint32_t leader = world_leader(w, true);
 	struct paxos_status status;
