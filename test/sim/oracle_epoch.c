@@ -118,8 +118,11 @@ void oracle_entered(struct world *w, const struct node *n)
 	const struct witness *witness = &w->oracle->witnesses[n->id];
 	uint64_t epoch = epoch_of_ballot(witness->durable.accepted);
 	uint32_t settled = w->epochs.settled;
+	uint64_t table = oracle_table_through(w, n);
 
-	if (!w->formed || witness->durable.damaged || witness->table_owed > oracle_table_through(w, n))
+	/* A node whose first record was torn can receive the whole log instead of the snapshot that it was owed. */
+	if (!w->formed || witness->durable.damaged ||
+		(witness->table_owed > table && witness->durable.before > table))
 		return;
 	epochs_entered(w, n, epoch);
 	for (uint32_t i = 1; i <= w->config.n_nodes && settled != w->epochs.settled; i++)
