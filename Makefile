@@ -51,7 +51,8 @@ requirements:
 	command -v protoc-c >/dev/null || missing protoc-c "on Debian the package protobuf-c-compiler"; \
 	has() { echo "#include <$$1>" | $(CC) $(CPPFLAGS) -E - >/dev/null 2>&1 || missing "the header $$1" "on Debian the package $$2"; }; \
 	has stdio.h libc6-dev; has protobuf-c/protobuf-c.h libprotobuf-c-dev; has openssl/ssl.h libssl-dev; \
-	has lz4.h liblz4-dev; has zstd.h libzstd-dev; has postgres.h postgresql-server-dev-$(MAJORVERSION)
+	has lz4.h liblz4-dev; has zstd.h libzstd-dev; has postgres.h postgresql-server-dev-$(MAJORVERSION); \
+	$(if $(filter paxosctl,$(PROGRAMS)),has microhttpd.h libmicrohttpd-dev; has jansson.h libjansson-dev)
 $(OBJS) $(WIRE).h $(PROGRAMS:%=program-%): | requirements
 
 # The generated header has to be there before anything is compiled; later the .d files know who needs it.

@@ -21,7 +21,8 @@ RUN set -e; \
 	apt-cache show "postgresql-${PG_MAJOR}" >/dev/null 2>&1 || { \
 		echo "this suite has no PostgreSQL ${PG_MAJOR}: choose SUITE and PG_MAJOR that belong together" >&2; exit 1; }; \
 	apt-get -q -y install --no-install-recommends -o DPkg::Options::=--force-unsafe-io \
-		gcc libc6-dev make libpq-dev libprotobuf-c-dev protobuf-c-compiler libssl-dev liblz4-dev libzstd-dev; \
+		gcc libc6-dev make libpq-dev libprotobuf-c-dev protobuf-c-compiler libssl-dev liblz4-dev libzstd-dev \
+		libmicrohttpd-dev libjansson-dev; \
 	cd /tmp; \
 	apt-get -q download "postgresql-server-dev-${PG_MAJOR}" "postgresql-client-${PG_MAJOR}"; \
 	for package in postgresql-*.deb; do dpkg -x "$package" /; done; \
@@ -62,7 +63,8 @@ RUN set -e; \
 	echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/none.conf; \
 	apt-get -q -o APT::Update::Error-Mode=any update; \
 	apt-get -q -y install --no-install-recommends -o DPkg::Options::=--force-unsafe-io \
-		"postgresql-${PG_MAJOR}" liblz4-1 libprotobuf-c1 libzstd1 curl libnss-wrapper openssl tini xz-utils zstd; \
+		"postgresql-${PG_MAJOR}" liblz4-1 libprotobuf-c1 libzstd1 libmicrohttpd12 libjansson4 \
+		curl libnss-wrapper openssl tini xz-utils zstd; \
 	apt-get clean; \
 	rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/* /tmp/*
 

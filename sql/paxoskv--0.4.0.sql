@@ -1398,6 +1398,32 @@ COMMENT ON COLUMN paxoskv.locks.held IS 'true for the holder, false for a waiter
 COMMENT ON COLUMN paxoskv.locks.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
 COMMENT ON COLUMN paxoskv.locks.ttl IS 'minimum lifetime after each renewal';
 
+CREATE FUNCTION paxoskv.read_lease_sessions(OUT lease bigint, OUT pid integer, OUT since timestamptz)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_lease_sessions'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+-- A lock with a TTL outlasts its session, whose process ID may then be reused.
+CREATE VIEW paxoskv.lease_sessions AS
+SELECT s.lease, s.since, a.pid, a.usename, a.application_name, a.client_addr
+FROM paxoskv.read_lease_sessions() AS s
+	LEFT JOIN pg_catalog.pg_stat_activity AS a
+		ON a.pid OPERATOR(pg_catalog.=) s.pid AND a.backend_start OPERATOR(pg_catalog.<=) s.since;
+
+COMMENT ON FUNCTION paxoskv.read_lease_sessions() IS 'the rows of view paxoskv.lease_sessions';
+COMMENT ON VIEW paxoskv.lease_sessions IS 'the sessions of this node that took a lock, wait for one, or have a lease without a TTL';
+COMMENT ON COLUMN paxoskv.lease_sessions.lease IS 'lease number or fencing token';
+COMMENT ON COLUMN paxoskv.lease_sessions.since IS 'when the session took it or began to wait';
+COMMENT ON COLUMN paxoskv.lease_sessions.pid IS 'process ID of the session; NULL if it has ended';
+COMMENT ON COLUMN paxoskv.lease_sessions.usename IS 'role of the session';
+COMMENT ON COLUMN paxoskv.lease_sessions.application_name IS 'application name of the session';
+COMMENT ON COLUMN paxoskv.lease_sessions.client_addr IS 'IP address of the client; NULL for a Unix socket';
+
+REVOKE ALL ON paxoskv.lease_sessions FROM PUBLIC;
+REVOKE ALL ON FUNCTION paxoskv.read_lease_sessions() FROM PUBLIC;
+GRANT SELECT ON paxoskv.lease_sessions TO pg_monitor;
+GRANT EXECUTE ON FUNCTION paxoskv.read_lease_sessions() TO pg_monitor;
+
 REVOKE ALL ON paxoskv.leases, paxoskv.locks FROM PUBLIC;
 REVOKE ALL ON FUNCTION
 	@extschema@.paxos_lease(interval, text),

@@ -12,7 +12,8 @@ ENV DEBIAN_FRONTEND=noninteractive LC_ALL=C
 RUN set -e; \
 	apt-get -q -o APT::Update::Error-Mode=any update; \
 	apt-get -q -y install --no-install-recommends -o DPkg::Options::=--force-unsafe-io \
-		gcc libc6-dev make libpq-dev libprotobuf-c-dev protobuf-c-compiler libssl-dev liblz4-dev libzstd-dev; \
+		gcc libc6-dev make libpq-dev libprotobuf-c-dev protobuf-c-compiler libssl-dev liblz4-dev libzstd-dev \
+		libmicrohttpd-dev libjansson-dev; \
 	cd /tmp; \
 	apt-get -q download "postgresql-server-dev-${PG_MAJOR}"; \
 	dpkg -x postgresql-server-dev-*.deb /

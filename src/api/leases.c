@@ -14,7 +14,10 @@
 
 #include "pg_compat.h"
 #include "api/arguments.h"
+#include "api/result.h"
 #include "client/command.h"
+#include "client/errors.h"
+#include "leases/holds.h"
 #include "leases/lease.h"
 #include "shared/clock.h"
 
@@ -29,6 +32,7 @@ PG_FUNCTION_INFO_V1(paxos_end_lease);
 PG_FUNCTION_INFO_V1(paxos_lock);
 PG_FUNCTION_INFO_V1(paxos_try_lock);
 PG_FUNCTION_INFO_V1(paxos_unlock);
+PG_FUNCTION_INFO_V1(paxoskv_read_lease_sessions);
 
 /* ---------------------------------------------------------------- leases */
 
@@ -268,4 +272,29 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_unlock()");
 	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
+}
+
+/* ---------------------------------------------------------------- paxoskv.lease_sessions */
+
+#define LEASE_SESSION_COLUMNS 3
+
+Datum paxoskv_read_lease_sessions(PG_FUNCTION_ARGS)
+{
+	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+	const LeaseSession *sessions;
+	int count;
+
+	client_require_preloaded();
+	InitMaterializedSRF(fcinfo, 0);
+	sessions = lease_sessions(&count);
+	for (int i = 0; i < count; i++)
+	{
+		RowBuilder row = row_begin(LEASE_SESSION_COLUMNS);
+
+		row_add_int64(&row, sessions[i].lease);
+		row_add_int32(&row, (uint32) sessions[i].pid);
+		row_add_int64(&row, (uint64) sessions[i].since); /* a timestamptz is an int64 */
+		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+	}
+	PG_RETURN_NULL();
 }

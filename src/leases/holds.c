@@ -18,6 +18,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "leases/holds.h"
 #include "leases/wait.h"
@@ -176,6 +177,7 @@ static bool add_hold(const char *lease, LeaseHold hold)
 		entry->holder = my_holder;
 		entry->number = 0;
 		entry->transaction = GetCurrentTransactionStartTimestamp();
+		entry->since = GetCurrentTimestamp();
 		strlcpy(unconfirmed, lease, sizeof(unconfirmed));
 		my_entries++;
 	}
@@ -211,6 +213,18 @@ void lease_hold_confirm(const char *lease, uint64 number)
 	unconfirmed[0] = '\0';
 }
 
+void lease_hold_note_granted(const char *lease)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	LeaseHoldEntry *entry;
+
+	LWLockAcquire(lease_holds_lock, LW_EXCLUSIVE);
+	entry = hash_search(lease_holds, lease, HASH_FIND, NULL);
+	if (entry != NULL)
+		entry->since = now;
+	LWLockRelease(lease_holds_lock);
+}
+
 void lease_release(const char *lease, LeaseHold hold)
 {
 	LOCKTAG tag = tag_of(TAG_HOLDER, my_holder);
@@ -244,6 +258,23 @@ bool lease_is_mine(const char *lease, LeaseHold hold)
 bool lease_is_of_this_transaction(const char *lease)
 {
 	return entry_of(lease).transaction == GetCurrentTransactionStartTimestamp();
+}
+
+LeaseSession *lease_sessions(int *count)
+{
+	const LeaseHoldEntry *entry;
+	LeaseSession *sessions;
+	HASH_SEQ_STATUS all;
+
+	*count = 0;
+	LWLockAcquire(lease_holds_lock, LW_SHARED);
+	sessions = palloc(sizeof(LeaseSession) * hash_get_num_entries(lease_holds));
+	hash_seq_init(&all, lease_holds);
+	while ((entry = hash_seq_search(&all)) != NULL)
+		if (entry->number != 0)
+			sessions[(*count)++] = (LeaseSession){entry->number, HOLDER_PID(entry->holder), entry->since};
+	LWLockRelease(lease_holds_lock);
+	return sessions;
 }
 
 /* ---------------------------------------------------------------- the lease keeper */

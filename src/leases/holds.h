@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
+
 #include "leases/keeper_cache.h"
 
 typedef enum LeaseHold
@@ -20,11 +22,23 @@ typedef enum LeaseHold
 extern void lease_hold(const char *lease, LeaseHold hold);
 /* The lease has begun.  From now on the lease keeper removes its holds when it ends. */
 extern void lease_hold_confirm(const char *lease, uint64 number);
+/* The wait for a lock has ended. */
+extern void lease_hold_note_granted(const char *lease);
 /* Does nothing unless this connection has that hold. */
 extern void lease_release(const char *lease, LeaseHold hold);
 extern bool lease_is_mine(const char *lease, LeaseHold hold);
 extern bool lease_is_of_this_transaction(const char *lease);
 extern bool lease_keeper_runs(void);
+
+typedef struct LeaseSession
+{
+	uint64 lease;
+	int pid; /* of the session that took the lease, which may have ended since */
+	TimestampTz since;
+} LeaseSession;
+
+/* Returns a palloc'd array of the holds on this server. */
+extern LeaseSession *lease_sessions(int *count);
 
 /* ---- the lease keeper */
 

@@ -174,6 +174,7 @@ static bool take(Lock *lock)
 	{
 		command_discount(applied); /* a place that is given up is gone */
 		wait_for_turn(lock);
+		lease_hold_note_granted(lock->place.name);
 	}
 	if (!settle(lock))
 		lease_raise_ended((int64) lock->place.number);

@@ -22,6 +22,7 @@ typedef struct LeaseHoldEntry
 	uint64 holder;           /* identifies the connection */
 	uint64 number;           /* of the lease; 0 until the command that begins it has been applied */
 	TimestampTz transaction; /* start time of the transaction that took it */
+	TimestampTz since;       /* when it was taken; for a lock that was waited for, when the wait ended */
 } LeaseHoldEntry;
 
 extern HTAB *lease_holds;

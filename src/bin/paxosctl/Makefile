@@ -8,16 +8,18 @@ VERSION := $(shell sed -n "s/^default_version *= *'\(.*\)'/\1/p" $(ROOT)/paxoskv
 INCLUDES := $(foreach kind,includedir includedir-server pkgincludedir,$(shell $(PG_CONFIG) --$(kind)))
 CFLAGS ?= -g -O2
 override CFLAGS += -std=gnu11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
-override CPPFLAGS += -I$(BUILD) -iquote $(ROOT)/src -DVERSION='"$(VERSION)"' -MMD -MP
+override CPPFLAGS += -I$(BUILD) -iquote . -iquote $(ROOT)/src -DVERSION='"$(VERSION)"' -MMD -MP
 override CPPFLAGS += -DSERVER_BINDIR='"$(shell $(PG_CONFIG) --bindir)"'
 override CPPFLAGS += $(patsubst %,-I%,$(sort $(INCLUDES) $(addsuffix /internal,$(INCLUDES))))
-LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lzstd -llz4 -lm -ldl
+LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir) -lpgfeutils -lpgcommon -lpgport -lpq -lzstd -llz4 \
+	-lmicrohttpd -ljansson -lm -ldl -pthread
 
 # The pure code, of which the linker takes what reads the formats in a backup.
 SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
-OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
-TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh)
+OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c ui/*.c))
+TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)
+PAGE := $(sort $(wildcard $(addprefix ui/page/*.,html css js svg)))
 
 all: $(BUILD)/paxosctl $(BUILD)/paxosctl.1
 
@@ -41,10 +43,19 @@ $(BUILD)/src/%.o: $(ROOT)/src/%.c
 
 # A text as C strings.
 texts: $(TEXTS)
-$(BUILD)/help.o: $(TEXTS)
+$(BUILD)/help.o $(BUILD)/ui/server.o: $(TEXTS)
 $(BUILD)/%.h: %
 	@mkdir -p $(@D)
 	sed -e 's/[\\"]/\\&/g' -e 's/@VERSION@/$(VERSION)/' -e 's/.*/"&\\n"/' $< >$@
+
+# The console's files, as the rows of a C array.
+$(BUILD)/page_files.h: $(PAGE) ui/page
+	@mkdir -p $(@D)
+	for file in $(PAGE); do \
+		echo "{\"$${file##*/}\", $$(wc -c <$$file), (const unsigned char[]){"; \
+		od -A n -v -t u1 $$file | sed 's/[0-9][0-9]*/&,/g'; \
+		echo '}},'; \
+	done >$@.new && mv $@.new $@
 
 .PHONY: all texts
 -include $(OBJECTS:.o=.d) $(SHARED_OBJECTS:.o=.d)

@@ -72,6 +72,9 @@ const struct option_info options[N_OPTIONS] = {
 	[OPTION_ARCHIVE] = {"archive", 0, "DIRECTORY", "search this archive instead of a node's log"},
 	[OPTION_TABLE] = {"table", 0, "NAME", "only this table, with or without its schema"},
 	[OPTION_INTO] = {"into", 0, "DATABASE", "restore the part into this ordinary database (name or URI)"},
+	[OPTION_LISTEN] = {"listen", 0, "[HOST:]PORT",
+					   "address of the console (default: 127.0.0.1, a free port)"},
+	[OPTION_READ_ONLY] = {"read-only", 0, NULL, "turn off everything in the console that writes"},
 };
 
 /* For a long option, getopt returns LONG_BASE plus the option's ID, which cannot collide with a letter. */

@@ -103,6 +103,9 @@ enum exit_status run_drop_archive(struct session *session, const struct argument
 /* archive_search.c */
 enum exit_status search_archive(struct session *session, const struct arguments *arguments);
 
+/* ui/server.c */
+enum exit_status run_ui(struct session *session, const struct arguments *arguments);
+
 /* help.c */
 enum exit_status run_help(struct session *session, const struct arguments *arguments);
 enum exit_status run_completion(struct session *session, const struct arguments *arguments);

@@ -123,6 +123,13 @@ const struct command commands[] = {
 	 "remove the quota of a partition", "The exit status is 1 if it had none.", run_drop_quota},
 	{"usage", "", 0, 0, 0, COMPLETE_NOTHING, "show the size and the quota of each partition", NULL,
 	 run_usage},
+	{"ui", "", 0, 0, ONE(OPTION_LISTEN) | ONE(OPTION_READ_ONLY), COMPLETE_NOTHING,
+	 "serve the web console and print its address",
+	 "Runs until Ctrl-C or SIGTERM. Anyone who has the address can act as your role.\n"
+	 "\n"
+	 "Members that are not listed in --host are looked for on their host in the cluster,\n"
+	 "at the SQL port of a listed node.",
+	 run_ui},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
 	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.", run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",

@@ -214,7 +214,7 @@ bool connection_prepare(struct connection *connection, const struct arguments *a
 
 /* ---------------------------------------------------------------- a server */
 
-static void describe_node(const struct node *node, char *text, size_t size)
+void describe_node(const struct node *node, char *text, size_t size)
 {
 	const char *host = node->host != NULL       ? node->host
 					   : node->hostaddr != NULL ? node->hostaddr
@@ -377,6 +377,19 @@ struct connection connection_duplicate(const struct connection *connection, cons
 	copy.server = NULL;
 	copy.schema = copy.functions = copy.version = NULL;
 	return copy;
+}
+
+struct connection connection_to_node(const struct connection *model, struct node *node)
+{
+	struct connection single = {
+		.settings = model->settings, .nodes = node, .n_nodes = 1, .pinned = true, .connect_ms = NEVER};
+
+	/* The model's lists name all of its nodes.  An empty value makes libpq use its default. */
+	set(&single.settings, "host", "");
+	set(&single.settings, "hostaddr", "");
+	set(&single.settings, "port", "");
+	set(&single.settings, "client_encoding", "UTF8");
+	return single;
 }
 
 char *connection_string(const struct connection *connection)

@@ -22,6 +22,9 @@ struct node
 	char *trouble; /* why it was left; NULL: it was not */
 };
 
+/* Writes the node's address as messages show it. */
+void describe_node(const struct node *node, char *text, size_t size);
+
 /* What libpq is told: keywords and values, with NULL behind the last. */
 #define MAX_SETTINGS 80
 struct settings
@@ -53,6 +56,12 @@ bool connection_prepare(struct connection *connection, const struct arguments *a
 
 /* Returns a second, unopened connection to the same nodes, with more startup options.  Close it with connection_leave(). */
 struct connection connection_duplicate(const struct connection *connection, const char *more_options);
+
+/*
+ * Returns an unopened connection to one node, for use by another thread.  It shares the settings of "model", speaks UTF8 and
+ * never prompts.  The node belongs to the caller, and receives the connection's trouble.
+ */
+struct connection connection_to_node(const struct connection *model, struct node *node);
 
 enum reach
 {

@@ -1,0 +1,156 @@
+// Administrative actions. Each shows the statement that it is going to run, and runs exactly that once it is confirmed.
+
+import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
+import { latest } from "./cluster.js";
+import { badge, button, field, h, openDialog, patch, report, table } from "./dom.js";
+import { count, literal } from "./format.js";
+
+/**
+ * @import { Answer } from "./api.js"
+ * @import { Child } from "./dom.js"
+ * @typedef {object} Action
+ * @property {string} title also the label of the confirming button
+ * @property {string} explanation
+ * @property {[label: string, input: HTMLInputElement][]} [inputs]
+ * @property {(schema: string) => string} sql with every argument typed, so that no other role's overload matches better
+ * @property {(answer: Answer) => Child} outcome
+ * @property {number} [avoid] a node that should not run the statement
+ * @property {boolean} [outlastsCancel]
+ * @property {boolean} [dangerous]
+ */
+
+/** @param {Action} action */
+function serverFor({ avoid }) {
+	const { cluster } = latest;
+	const preferred = cluster.writer();
+	if (preferred?.node_id !== avoid || cluster.status?.primary_id) return preferred;
+	return cluster.liveServers().find((server) => server.node_id !== avoid) ?? preferred;
+}
+
+/**
+ * @param {Action} action
+ * @param {Answer} answer
+ */
+function outcomeOf(action, answer) {
+	const notices = answer.notices.map((notice) => report(notice, "warn"));
+	if (!answer.error) return [notices, action.outcome(answer)];
+	const mayContinue = isUnknown(answer) || (action.outlastsCancel && answer.error.sqlstate === "57014");
+	const warning = {
+		message: "The change may have taken effect, or may still do so. The Cluster view shows its progress.",
+	};
+	return [notices, report(answer.error), mayContinue && report(warning, "warn")];
+}
+
+/** @param {Action} action */
+function confirmAndRun(action) {
+	const sql = () => action.sql(latest.cluster.session?.schema ?? "public");
+	const statement = h("pre", {});
+	const outcome = h("div", { class: "stack", role: "status" });
+	const confirm = h("button", { class: action.dangerous ? "danger" : "primary" }, action.title);
+	const close = button("Cancel", () => (running ? cancel(running) : dialog.close()), { autofocus: !action.inputs });
+	const fields = action.inputs?.map(([label, input]) => field(label, input));
+	const form = h(
+		"form",
+		{ class: "stack" },
+		h("p", {}, action.explanation),
+		fields && h("div", { class: "toolbar" }, fields),
+		statement,
+		outcome,
+		h("footer", {}, close, confirm),
+	);
+	const dialog = openDialog(action.title, form);
+	let running = 0;
+
+	const submit = async () => {
+		const server = serverFor(action);
+		if (!server) return patch(outcome, report({ message: "No node answers." }));
+		running = newStatementId();
+		confirm.disabled = true;
+		patch(close, action.outlastsCancel ? "Stop waiting" : "Cancel");
+		patch(outcome, report({ message: `Running on node ${server.node_id}…` }, ""));
+		const answer = await run({ server: server.index, kind: "write", sql: sql(), id: running });
+		running = 0;
+		patch(outcome, outcomeOf(action, answer));
+		patch(close, "Close");
+		confirm.disabled = false;
+		confirm.hidden = !answer.error;
+		close.focus();
+	};
+	patch(statement, sql());
+	form.addEventListener("input", () => patch(statement, sql()));
+	form.addEventListener("submit", (event) => {
+		event.preventDefault();
+		void submit();
+	});
+	dialog.addEventListener("close", () => running && cancel(running));
+}
+
+/** @param {string} message */
+function success(message) {
+	return report({ message }, "good");
+}
+
+/** @param {number} id */
+export function transferLeader(id) {
+	confirmAndRun({
+		title: "Transfer leadership",
+		explanation: `Node ${id} becomes the leader. Writes pause for a moment, and none is lost.`,
+		sql: (schema) => `SELECT ${schema}.paxos_transfer_leader(${id}) AS leader;`,
+		outcome: (answer) => success(`Node ${rowsOf(answer)[0].leader} is the leader.`),
+	});
+}
+
+/** @param {number} id */
+export function removeNode(id) {
+	const requestId = newRequestId();
+	confirmAndRun({
+		title: `Remove node ${id}`,
+		explanation: `Node ${id} leaves the cluster for good. Its server can only return as a new, empty node.`,
+		sql: (schema) => `SELECT ${schema}.paxos_remove_node(${id}, NULL::text,\n  '${requestId}'::text);`,
+		outcome: () => success(`Node ${id} was removed. You can stop its server now.`),
+		avoid: id,
+		outlastsCancel: true,
+		dangerous: true,
+	});
+}
+
+export function addNode() {
+	const next = Math.max(...latest.cluster.members.map((member) => member.id)) + 1;
+	const id = h("input", { type: "number", min: 1, max: 2147483647, required: true, value: next });
+	const address = h("input", { required: true, placeholder: "db4:7432", spellcheck: "false", autofocus: true });
+	// A repeated attempt keeps its request ID, unless it asks for something else.
+	let requestId = newRequestId();
+	for (const input of [id, address]) input.addEventListener("input", () => (requestId = newRequestId()));
+	confirmAndRun({
+		title: "Add node",
+		explanation: "Start an empty server with this node ID first. It votes once it has copied the data.",
+		inputs: [
+			["Node ID", id],
+			["Peer address", address],
+		],
+		sql: (schema) =>
+			`SELECT ${schema}.paxos_add_node(${Number(id.value)}, ${literal(address.value.trim())}::text,\n  '${requestId}'::text);`,
+		outcome: () => success(`Node ${Number(id.value)} is a member.`),
+		outlastsCancel: true,
+	});
+}
+
+/** @param {Answer} answer */
+function verdicts(answer) {
+	const rows = rowsOf(answer).map(({ node_id, slot, state_hash, rows: n, agrees }) => {
+		const verdict =
+			agrees === "t" ? badge("Agrees", "good") : agrees === "f" ? badge("Diverged", "bad") : badge("No answer", "warn");
+		return { cells: [`Node ${node_id}`, verdict, slot && count(slot), n && count(n), state_hash.slice(0, 16)] };
+	});
+	return table([["Node"], ["Result"], ["Slot", "number"], ["Rows", "number"], ["State hash", "mono"]], rows);
+}
+
+export function verify() {
+	confirmAndRun({
+		title: "Verify",
+		explanation:
+			"Every node recomputes the checksum of its data, which takes about a second per million rows. A node that differs stops applying.",
+		sql: (schema) => `SELECT * FROM ${schema}.paxos_verify(NULL::bigint);`,
+		outcome: verdicts,
+	});
+}

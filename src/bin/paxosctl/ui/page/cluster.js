@@ -1,0 +1,208 @@
+// Combines what the servers say into one account of the cluster. They can disagree, and some may not answer.
+
+/**
+ * @import { Report } from "./api.js"
+ * @typedef {{node_id: number, user: string, database: string, version: string, schema: string,
+ *   cluster_name: string, functions?: string[]}} Session
+ * @typedef {{error?: Report, role?: string, leader_id: number | null, quorum: boolean, detail: string | null,
+ *   ballot: string | null, epoch: number, cluster_id: string | null, first_slot: number, chosen_slot: number,
+ *   applied_slot: number, row_count: number | null, log_bytes: number, primary_id?: number | null,
+ *   replay_lag?: number | null, replay_error?: string | null}} Status
+ * @typedef {{node_id: number, address: string, connected: boolean, voter: boolean, state: string | null,
+ *   zone?: string | null, applied_slot: number | null, lag_slots: number | null, trouble: string | null}} NodeRow
+ * @typedef {{role: string, node_id: number, phase: string, rows_done: number | null, rows_total: number | null,
+ *   bytes_done: number | null, bytes_total: number | null}} Transfer
+ * @typedef {{node_id: number, wanted: boolean, waits_for: string}} Change
+ * @typedef {{kind: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
+ * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
+ *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
+ *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report}}} Samples
+ * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
+ *   samples: Samples}} ServerState
+ * @typedef {ServerState & {index: number, live: boolean}} Server
+ * @typedef {{generation: number, read_only: boolean, servers: ServerState[]}} State
+ * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
+ * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
+ *   primary: boolean, transfer?: Transfer & {from: number}}} Member
+ * @typedef {{text: string, tone: Tone}} Finding
+ */
+
+/** A server is asked twice a second, so this much silence is not normal. */
+const SILENT_MS = 1500;
+
+/**
+ * Orders servers by how much their view of the cluster is worth.
+ * @param {Server} server
+ */
+function rank({ live, samples: { status } }) {
+	const round = Number(status?.ballot?.split(".")[0] ?? 0);
+	return [live, status?.quorum, status?.epoch, round, status?.role === "leader"].map((value) => Number(value ?? 0));
+}
+
+/**
+ * @param {Server} a
+ * @param {Server} b
+ */
+function bestFirst(a, b) {
+	const other = rank(b);
+	return rank(a).reduce((order, value, i) => order || other[i] - value, 0);
+}
+
+/** @param {string} word */
+function capitalized(word) {
+	return word.charAt(0).toUpperCase() + word.slice(1);
+}
+
+export class Cluster {
+	/** @param {State} state */
+	constructor(state) {
+		/** @type {Server[]} */
+		const all = state.servers.map((server, index) => {
+			const live = server.tried && !server.trouble && server.age_ms < SILENT_MS;
+			return { ...server, index, live };
+		});
+		const id = all.map((server) => server.samples.status?.cluster_id).find(Boolean);
+		this.readOnly = state.read_only;
+		this.strangers = all.filter((server) => (server.samples.status?.cluster_id ?? id) !== id);
+		this.servers = all.filter((server) => !this.strangers.includes(server)).sort(bestFirst);
+		/** The server whose view is shown, and which answers the views' queries. @type {Server | undefined} */
+		this.best = this.servers[0]?.live ? this.servers[0] : undefined;
+		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);
+		this.status = this.servers[0]?.samples.status;
+		this.connecting = !this.best && all.some((server) => !server.tried);
+		this.leaderId = this.best && this.status?.quorum ? this.status.leader_id : null;
+		const rows = this.servers.map((server) => server.samples.members?.nodes).find((nodes) => nodes?.length);
+		this.members = (rows ?? []).map((row) => this.#member(row)).sort((a, b) => a.id - b.id);
+		if (this.members.find((member) => member.id === this.leaderId)?.down) this.leaderId = null;
+		this.findings = this.#findings();
+	}
+
+	/** @returns {Server[]} one live server for each node, by node ID */
+	liveServers() {
+		const live = this.servers.filter((server) => server.live);
+		const distinct = live.filter((server) => live.find((other) => other.node_id === server.node_id) === server);
+		return distinct.sort((a, b) => a.node_id - b.node_id);
+	}
+
+	/** @returns {Server | undefined} the server to write through; sessions on a secondary are read-only */
+	writer() {
+		return this.liveServers().find((server) => server.node_id === this.status?.primary_id) ?? this.best;
+	}
+
+	/** @param {string} name of a function of the extension that writes or acts */
+	may(name) {
+		return !this.readOnly && (this.session?.functions?.includes(name) ?? false);
+	}
+
+	/**
+	 * @param {number} a
+	 * @param {number} b
+	 * @returns {"up" | "down" | "unknown"} the link between two nodes, according to those of them that answer
+	 */
+	link(a, b) {
+		const reports = this.liveServers()
+			.filter((server) => server.node_id === a || server.node_id === b)
+			.flatMap(
+				(server) => server.samples.members?.nodes?.filter((row) => row.node_id === a + b - server.node_id) ?? [],
+			);
+		if (reports.length === 0) return "unknown";
+		return reports.every((row) => row.connected) ? "up" : "down";
+	}
+
+	/** @returns {Finding} */
+	health() {
+		if (this.connecting) return { text: "Connecting", tone: "" };
+		if (!this.best) return { text: "No node answers", tone: "bad" };
+		if (!this.status?.role) return { text: "Connected", tone: "" };
+		if (this.status.role === "unformed") return { text: "Not formed yet", tone: "warn" };
+		if (!this.leaderId) {
+			const voters = this.members.filter((member) => member.row.voter);
+			const canElect = voters.filter((member) => !member.down).length * 2 > voters.length;
+			return canElect ? { text: "Electing a leader", tone: "warn" } : { text: "No quorum", tone: "bad" };
+		}
+		const troubled = this.findings.some((finding) => finding.tone !== "");
+		return troubled ? { text: "Degraded", tone: "warn" } : { text: "Healthy", tone: "good" };
+	}
+
+	/**
+	 * @param {NodeRow} row
+	 * @returns {Member}
+	 */
+	#member(row) {
+		const id = row.node_id;
+		const server = this.servers.find((candidate) => (candidate.node_id || candidate.expected_id) === id);
+		const status = server?.live ? server.samples.status : undefined;
+		const primary = this.status?.primary_id === id;
+		const member = { id, row, server, status, primary, down: false, transfer: this.#transferTo(id) };
+		if (!status && (server?.node_id || !row.connected || !this.best)) {
+			const isDown = this.best && !row.connected;
+			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
+		}
+		const role = status?.role ?? (id === this.leaderId ? "leader" : "follower");
+		if (role === "leader" && id === this.leaderId) return { ...member, role: "Leader", tone: "accent" };
+		if (role !== "follower" && role !== "leader") return { ...member, role: capitalized(role), tone: "warn" };
+		if (status && (!status.quorum || role === "leader")) return { ...member, role: "No quorum", tone: "warn" };
+		if (row.state === "copying" || row.state === "leaving")
+			return { ...member, role: capitalized(row.state), tone: "warn" };
+		return { ...member, role: row.state === "replica" ? "Replica" : "Follower", tone: "good" };
+	}
+
+	/** @param {number} id */
+	#transferTo(id) {
+		for (const server of this.liveServers()) {
+			for (const transfer of server.samples.members?.transfers ?? []) {
+				const sending = transfer.role === "sending";
+				if ((sending ? transfer.node_id : server.node_id) === id)
+					return { ...transfer, from: sending ? server.node_id : transfer.node_id };
+			}
+		}
+		return undefined;
+	}
+
+	/**
+	 * @param {Member} member
+	 * @returns {Finding[]}
+	 */
+	#memberFindings({ id, row, server, status, down }) {
+		const silence = server?.trouble ?? "the server does not respond";
+		const texts = new Set([row.trouble, status?.detail, status?.replay_error]);
+		/** @type {Finding[]} */
+		const findings = [...texts].flatMap((text) => (text ? [{ text: `Node ${id}: ${text}`, tone: "warn" }] : []));
+		if (down)
+			findings.unshift({
+				text: `Node ${id} does not answer at ${server?.label ?? row.address}: ${silence}`,
+				tone: "bad",
+			});
+		else if (!status) {
+			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
+			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${server.trouble})` : text, tone: "" });
+		}
+		for (const other of this.members) {
+			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
+				findings.push({ text: `Nodes ${id} and ${other.id} cannot reach each other.`, tone: "warn" });
+		}
+		return findings;
+	}
+
+	/** @returns {Finding[]} everything that an operator should know, in words */
+	#findings() {
+		const findings = this.members.flatMap((member) => this.#memberFindings(member));
+		const { members, zones } = this.best?.samples ?? {};
+		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
+			findings.push({ text: `${wanted ? "Changing" : "Removing"} node ${node_id}: ${waits_for}`, tone: "" });
+		for (const { zone, survives_loss } of Array.isArray(zones) ? zones : [])
+			if (zone && !survives_loss)
+				findings.push({ text: `The cluster would not survive the loss of zone ${zone}.`, tone: "" });
+		for (const server of this.servers.filter((candidate) => !candidate.expected_id)) {
+			if (this.members.some((member) => member.id === server.node_id)) continue;
+			const { role, detail } = server.samples.status ?? {};
+			const problem = server.trouble ?? (role && `not a member (${detail ?? role})`);
+			if (problem) findings.push({ text: `${server.label}: ${problem}`, tone: "" });
+		}
+		for (const { label } of this.strangers) findings.push({ text: `${label} belongs to another cluster.`, tone: "" });
+		return findings;
+	}
+}
+
+/** The latest account, for code that acts some time after a view was drawn. */
+export const latest = { cluster: new Cluster({ generation: 0, read_only: true, servers: [] }) };

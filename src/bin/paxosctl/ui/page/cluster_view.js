@@ -1,0 +1,114 @@
+// The Cluster view: the picture, the charts, problems in words, and a row for each node.
+
+import { addNode, removeNode, transferLeader, verify } from "./actions.js";
+import { charts } from "./charts.js";
+import { badge, button, card, empty, h, patch, report, table } from "./dom.js";
+import { bytes, count, plural, visible } from "./format.js";
+import { deniedState } from "./live_query.js";
+import { percentDone, picture } from "./picture.js";
+
+/**
+ * @import { Cluster, Member } from "./cluster.js"
+ * @import { View } from "./main.js"
+ */
+
+/** @param {Cluster} cluster */
+function summary({ leaderId, members, status }) {
+	const up = members.filter((member) => !member.down).length;
+	return [
+		leaderId ? `Node ${leaderId} leads` : "No leader",
+		`${up} of ${plural(members.length, "node")} up`,
+		`slot ${count(status?.chosen_slot ?? 0)}`,
+	].join(" · ");
+}
+
+/** @param {Member} member */
+function progress({ row, transfer, status }) {
+	if (transfer) {
+		const bar = h("progress", { max: 100, value: percentDone(transfer), "aria-label": "Snapshot transfer" });
+		return [bar, ` from node ${transfer.from}: ${transfer.phase}`];
+	}
+	const replay = status?.replay_lag ? `, replay ${count(status.replay_lag)}` : "";
+	return row.lag_slots === null ? "unknown" : plural(row.lag_slots, "slot") + replay;
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Member} member
+ */
+function nodeRow(cluster, member) {
+	const { id, row, status } = member;
+	const canLead = row.voter && !member.down && id !== cluster.leaderId;
+	const actions = [
+		cluster.may("paxos_transfer_leader") &&
+			button("Make leader", () => transferLeader(id), {
+				disabled: !canLead,
+				"aria-label": `Make node ${id} the leader`,
+			}),
+		cluster.may("paxos_remove_node") && button("Remove", () => removeNode(id), { "aria-label": `Remove node ${id}` }),
+	];
+	return {
+		cells: [
+			h("b", {}, `Node ${id}`),
+			[badge(member.role, member.tone), member.primary && badge("Primary")],
+			visible(row.zone ?? "–"),
+			visible(row.address || "–"),
+			row.applied_slot === null ? "–" : count(row.applied_slot),
+			progress(member),
+			status?.role ? bytes(status.log_bytes) : "–",
+			actions,
+		],
+	};
+}
+
+/** @param {Cluster} cluster */
+function nodesCard(cluster) {
+	const tools = [
+		cluster.may("paxos_verify") && button("Verify", verify),
+		cluster.may("paxos_add_node") && button("Add node", addNode),
+	];
+	const rows = cluster.members.map((member) => nodeRow(cluster, member));
+	/** @type {[string, string?][]} */
+	const columns = [
+		["Node"],
+		["Role"],
+		["Zone"],
+		["Peer address", "mono"],
+		["Applied", "number"],
+		["Lag", "number"],
+		["Log", "number"],
+		["Actions", "actions"],
+	];
+	return card("Nodes", tools, table(columns, rows));
+}
+
+/** @param {Cluster} cluster */
+function contents(cluster) {
+	const findings = h(
+		"div",
+		{ class: "findings" },
+		cluster.findings.map(({ text, tone }) => report({ message: text }, tone === "accent" ? "" : tone)),
+	);
+	const error = cluster.status?.error;
+	if (error) return [card("Cluster", null, deniedState(error, "the cluster's state", "paxoskv_monitor")), findings];
+	if (cluster.members.length === 0) {
+		const { role, detail } = cluster.status ?? {};
+		const state = role
+			? empty(`This node is ${role}`, detail ?? "A single node forms its cluster with the first write.")
+			: empty("Connecting…", "");
+		return [card("Cluster", null, state), findings];
+	}
+	const overview = h(
+		"div",
+		{ class: "overview" },
+		card("Cluster", h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
+		card("Activity", h("span", { class: "muted" }, "calls on all nodes that answer"), charts()),
+	);
+	return [overview, findings, nodesCard(cluster)];
+}
+
+/** @returns {View} */
+export function clusterView() {
+	const element = h("div", { class: "stack" });
+	return { element, update: (cluster) => patch(element, contents(cluster)) };
+}

@@ -1,0 +1,284 @@
+// The dialog that shows, creates, edits and deletes a key. Every write is conditional on the revision that was shown.
+
+import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
+import { latest } from "./cluster.js";
+import { button, download, field, h, openDialog, patch, report, toast } from "./dom.js";
+import { bytes, moment, visible } from "./format.js";
+
+/**
+ * @import { Answer, Row } from "./api.js"
+ * @typedef {{sql: string, params: string[], done: string}} Write the last parameter of "sql" is the request ID
+ */
+
+/** A text area takes seconds to lay out megabytes, so only the start of a longer value is shown at first. */
+const PREVIEW_LENGTH = 100000;
+const MAX_FILE_BYTES = 8 * 1024 * 1024;
+const RETRY_MS = 10000;
+
+const READ = `SELECT value, octet_length(value) AS bytes, revision, create_revision, extract(epoch FROM written_at) AS written
+	FROM paxoskv.kv WHERE partition = $1 AND key = $2`;
+
+/**
+ * Sends a write until a node answers it. Its request ID makes it take effect at most once.
+ * @param {Write} write
+ * @param {string} requestId
+ * @param {boolean} uncertain whether an earlier attempt may have been applied
+ * @returns {Promise<Answer>} which is "lost" if any attempt may have been applied
+ */
+async function submit({ sql, params }, requestId, uncertain) {
+	for (const until = Date.now() + RETRY_MS; ; await new Promise((resolve) => setTimeout(resolve, 300))) {
+		const id = newStatementId();
+		const server = latest.cluster.writer() ?? latest.cluster.servers[0];
+		const timer = setTimeout(() => cancel(id), RETRY_MS);
+		const answer = await run({ server: server.index, kind: "write", sql, params: [...params, requestId], id });
+		clearTimeout(timer);
+		if (!answer.error) return answer;
+		uncertain ||= isUnknown(answer);
+		const isTransient = isUnknown(answer) || /^(08|57|53000)/.test(answer.error.sqlstate ?? "");
+		if (!isTransient || Date.now() > until) return { ...answer, lost: uncertain };
+	}
+}
+
+/**
+ * @param {string} partition
+ * @param {string} key
+ * @param {number} [server]
+ */
+function read(partition, key, server = (latest.cluster.best ?? latest.cluster.servers[0]).index) {
+	return run({ server, kind: "view", sql: READ, params: [partition, key] });
+}
+
+/** A text area that preserves what a plain one would change: carriage returns, and the part that is not shown. */
+class ValueField {
+	area = h("textarea", { class: "mono", rows: 12, spellcheck: "false" });
+	note = h("p", { class: "muted" });
+	#original = "";
+	#edited = false;
+	#editable;
+
+	/** @param {boolean} editable */
+	constructor(editable) {
+		this.#editable = editable;
+		this.area.addEventListener("input", () => (this.#edited = true));
+	}
+
+	/**
+	 * @param {string} value
+	 * @param {boolean} whole
+	 */
+	show(value, whole = value.length <= PREVIEW_LENGTH) {
+		this.#original = value;
+		this.#edited = false;
+		this.area.value = whole ? value : value.slice(0, PREVIEW_LENGTH);
+		this.area.readOnly = !whole || !this.#editable;
+		const mixed = value.includes("\r") && !this.#usesCrlf();
+		patch(
+			this.note,
+			!whole && [
+				"Only the start of this value is shown. ",
+				button("Show all", () => this.show(value, true), { class: "link" }),
+			],
+			whole && mixed && "This value has mixed line ends. Editing it changes them all to LF.",
+		);
+	}
+
+	get value() {
+		if (!this.#edited) return this.#original;
+		return this.#usesCrlf() ? this.area.value.replaceAll("\n", "\r\n") : this.area.value;
+	}
+
+	#usesCrlf() {
+		return this.#original.includes("\r\n") && !/\r(?!\n)|(?<!\r)\n/.test(this.#original);
+	}
+
+	/**
+	 * @param {File} file
+	 * @returns {Promise<string>} why it cannot be used, or the empty string
+	 */
+	async load(file) {
+		if (file.size > MAX_FILE_BYTES) return `The file has ${bytes(file.size)}, and no value can exceed 8 MB.`;
+		try {
+			const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(await file.arrayBuffer());
+			if (text.includes("\0")) throw new TypeError("not text");
+			this.show(text);
+			return "";
+		} catch {
+			return "The file is not UTF-8 text. Convert it, or store its bytes with paxosctl put --binary.";
+		}
+	}
+}
+
+class KeyEditor {
+	#partition;
+	#key;
+	#onChange;
+	#editable = latest.cluster.may("paxos_cas_revision");
+	#value = new ValueField(this.#editable);
+	#name = h("input", { class: "mono", required: true, spellcheck: "false", autocomplete: "off", autofocus: true });
+	#facts = h("p", { class: "muted" });
+	#outcome = h("div", { class: "stack", role: "status" });
+	#controls = h("fieldset", { class: "stack" });
+	#dialog;
+	/** The revision that the user has seen; 0 if the key did not exist. */
+	#revision = "0";
+	/** The last write, if its outcome is unknown. @type {{text: string, requestId: string} | null} */
+	#unsettled = null;
+
+	/**
+	 * @param {string} partition
+	 * @param {string} key or the start of a new key's name
+	 * @param {Row | null} row
+	 * @param {() => void} onChange
+	 */
+	constructor(partition, key, row, onChange) {
+		this.#partition = partition;
+		this.#key = row ? key : null;
+		this.#onChange = onChange;
+		this.#name.value = key;
+		const form = h("form", {}, this.#controls);
+		patch(
+			this.#controls,
+			!row && field("Key", this.#name),
+			this.#facts,
+			field("Value", this.#value.area),
+			this.#value.note,
+			this.#outcome,
+			this.#footer(),
+		);
+		this.#adopt(row);
+		this.#value.show(row?.value ?? "");
+		this.#dialog = openDialog(row ? visible(key, 1024) : "New key", form);
+		form.addEventListener("submit", (event) => {
+			event.preventDefault();
+			void this.#save();
+		});
+	}
+
+	get #currentKey() {
+		return this.#key ?? this.#name.value;
+	}
+
+	#footer() {
+		const picker = h("input", { type: "file", hidden: true });
+		picker.addEventListener("change", () => {
+			const file = picker.files?.[0];
+			if (file) void this.#value.load(file).then((message) => patch(this.#outcome, message && report({ message })));
+			picker.value = "";
+		});
+		const exists = this.#key !== null;
+		return h(
+			"footer",
+			{},
+			exists && latest.cluster.may("paxos_txn") && button("Delete", () => this.#askToDelete(), { class: "danger" }),
+			exists && button("Download", () => download("value.txt", this.#value.value)),
+			this.#editable && [picker, button("Load file", () => picker.click())],
+			h("span", { class: "grow" }),
+			button("Close", () => this.#dialog.close()),
+			this.#editable && h("button", { class: "primary" }, exists ? "Save" : "Create"),
+		);
+	}
+
+	/** @param {Row | null} row the state of the key that the next write expects */
+	#adopt(row) {
+		this.#revision = row?.revision ?? "0";
+		const facts = row ? [bytes(row.bytes), `revision ${row.revision}`, `written ${moment(row.written)}`] : [];
+		patch(this.#facts, [`Partition ${visible(this.#partition)}`, ...facts].join(" · "));
+	}
+
+	#save() {
+		return this.#write({
+			sql: `SELECT ${latest.cluster.session?.schema}.paxos_cas_revision($1::text, $2::bigint, $3::text, $4::text, $5::text) AS done`,
+			params: [this.#currentKey, this.#revision, this.#value.value, this.#partition],
+			done: "Saved",
+		});
+	}
+
+	#askToDelete() {
+		const key = `"key": ${JSON.stringify(this.#key)}, "partition": ${JSON.stringify(this.#partition)}`;
+		const write = {
+			sql: `SELECT (${latest.cluster.session?.schema}.paxos_txn($1::jsonb, $2::jsonb, '[]'::jsonb, $3::text) -> 'succeeded')::boolean AS done`,
+			params: [`[{${key}, "revision": ${this.#revision}}]`, `[{"op": "delete", ${key}}]`],
+			done: "Deleted",
+		};
+		const choices = h(
+			"div",
+			{ class: "toolbar" },
+			button("Delete key", () => this.#write(write), { class: "danger" }),
+			button("Keep it", () => patch(this.#outcome)),
+		);
+		patch(this.#outcome, report({ message: "Delete this key on all nodes? This cannot be undone." }, "warn"), choices);
+	}
+
+	/** @param {Write} write */
+	async #write(write) {
+		const text = JSON.stringify(write.params);
+		const repeated = this.#unsettled?.text === text ? this.#unsettled : null;
+		const requestId = repeated?.requestId ?? newRequestId();
+		this.#controls.disabled = true;
+		patch(this.#outcome, report({ message: "Writing…" }, ""));
+		const answer = await submit(write, requestId, repeated !== null);
+		this.#unsettled = answer.lost ? { text, requestId } : null;
+		if (answer.error) {
+			const message = `The outcome is unknown: the write may have been applied. It is safe to try again (request ID ${requestId}).`;
+			patch(this.#outcome, answer.lost && report({ message }, "warn"), report(answer.error));
+			// The dialog may have been closed while the write was under way.
+			if (!this.#dialog.open) openDialog(visible(this.#currentKey), this.#outcome);
+		} else if (rowsOf(answer)[0].done === "t") {
+			this.#dialog.close();
+			toast(`${write.done} ${visible(this.#currentKey, 60)}`);
+		} else await this.#showConflict();
+		this.#controls.disabled = false;
+		this.#onChange();
+	}
+
+	/** The node that refused the write has applied whatever preceded it, so the other value is read there. */
+	async #showConflict() {
+		if (!this.#dialog.open) return toast("Nothing was written, because somebody else changed the key first.");
+		const answer = await read(this.#partition, this.#currentKey, latest.cluster.writer()?.index);
+		const row = rowsOf(answer).at(0) ?? null;
+		const verb = this.#revision === "0" ? "created" : row || answer.error ? "changed" : "deleted";
+		const message = `Somebody else ${verb} this key first${row ? ` (revision ${row.revision})` : ""}. Nothing was written.`;
+		/** @param {boolean} discard */
+		const resolve = (discard) => {
+			this.#adopt(row);
+			if (discard) this.#value.show(row?.value ?? "");
+			patch(this.#outcome, !discard && report({ message: "Saving now replaces their change." }, ""));
+			this.#value.area.focus();
+		};
+		const choices = h(
+			"div",
+			{ class: "toolbar" },
+			row && button("Use their value", () => resolve(true)),
+			button("Keep my value", () => resolve(false)),
+		);
+		patch(
+			this.#outcome,
+			report({ message }, "warn"),
+			row && h("pre", {}, row.value.slice(0, 2000)),
+			answer.error ? report(answer.error) : choices,
+		);
+	}
+}
+
+/**
+ * @param {string} partition
+ * @param {string} key
+ * @param {() => void} onChange
+ */
+export async function openKey(partition, key, onChange) {
+	const answer = await read(partition, key);
+	const row = rowsOf(answer).at(0);
+	if (document.querySelector("dialog")) return; // a double click
+	if (answer.error) toast(`Could not read the key: ${answer.error.message}`);
+	else if (!row) toast("This key has been deleted.");
+	else new KeyEditor(partition, key, row, onChange);
+}
+
+/**
+ * @param {string} partition
+ * @param {string} prefix
+ * @param {() => void} onChange
+ */
+export function createKey(partition, prefix, onChange) {
+	new KeyEditor(partition, prefix, null, onChange);
+}

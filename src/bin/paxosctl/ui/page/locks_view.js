@@ -1,0 +1,143 @@
+// The view of locks and leases. The cluster knows the queues; only a holder's own node knows its session.
+
+import { latest } from "./cluster.js";
+import { badge, card, empty, h, table } from "./dom.js";
+import { count, duration, moment, visible } from "./format.js";
+import { LiveQuery } from "./live_query.js";
+
+/**
+ * @import { Row } from "./api.js"
+ * @import { Query } from "./live_query.js"
+ * @import { View } from "./main.js"
+ */
+
+const MAX_ROWS = 200;
+
+// Locks sort first, each with its queue in order. The limit applies to both kinds separately.
+const LEASES = `SELECT * FROM (
+		SELECT lease, lock, node_id, extract(epoch FROM ttl) AS ttl, keys, extract(epoch FROM renewed_at) AS renewed,
+			lock IS NOT NULL AS is_lock, count(*) OVER (PARTITION BY lock IS NULL) AS total,
+			row_number() OVER (PARTITION BY lock IS NULL ORDER BY lock, lease) AS number
+		FROM paxoskv.leases) AS l
+	WHERE number <= ${MAX_ROWS} ORDER BY number`;
+const SESSIONS = `SELECT lease, pid, usename, application_name, host(client_addr) AS address, extract(epoch FROM since) AS since
+	FROM paxoskv.lease_sessions WHERE lease = ANY ($1::bigint[])`;
+
+/**
+ * @param {Query} query
+ * @param {Row[]} leases
+ * @returns {Promise<Map<string, Row>>} the sessions by lease, as far as the nodes answer and the role may see them
+ */
+async function findSessions(query, leases) {
+	const { cluster } = latest;
+	if (leases.length === 0 || !cluster.session?.functions?.includes("read_lease_sessions")) return new Map();
+	const numbers = `{${leases.map((row) => row.lease).join(",")}}`;
+	const sessions = new Map();
+	for (const server of cluster.liveServers()) {
+		for (const row of await query(SESSIONS, [numbers], server).catch(() => []))
+			sessions.set(row.lease, { ...row, node_id: String(server.node_id) });
+	}
+	return sessions;
+}
+
+/**
+ * @param {Row} lease
+ * @param {Row} [session]
+ */
+function owner(lease, session) {
+	const node = session?.node_id ?? lease.node_id;
+	if (!session?.pid)
+		return h("span", { class: "muted" }, lease.node_id ? `a session on node ${node}` : "whoever has its number");
+	const where = [`node ${node}`, `PID ${session.pid}`, session.address].filter(Boolean).join(", ");
+	const application = session.application_name && ` (${session.application_name})`;
+	return [visible(session.usename + application), h("span", { class: "muted" }, ` ${where}`)];
+}
+
+/** @param {Row} lease */
+function lifetime({ node_id, ttl, renewed }) {
+	return node_id ? "with its session" : `TTL ${duration(Number(ttl))}, renewed ${moment(renewed)}`;
+}
+
+/** @param {Row[]} rows */
+function overflow(rows) {
+	const { total } = rows[0];
+	const text = `The first ${MAX_ROWS} of ${count(total)}. View paxoskv.leases has all.`;
+	return Number(total) > rows.length && h("footer", {}, h("span", { class: "muted" }, text));
+}
+
+/**
+ * @param {Row[]} locks
+ * @param {Map<string, Row>} sessions
+ */
+function locksTable(locks, sessions) {
+	if (locks.length === 0)
+		return empty(
+			"No lock is held",
+			"Holders appear here with their queues. Try it in a shell:",
+			"paxosctl lock report -- sleep 60",
+		);
+	let place = 0;
+	const rows = locks.map((lock, i) => {
+		place = locks[i - 1]?.lock === lock.lock ? place + 1 : 0;
+		const session = sessions.get(lock.lease);
+		const state = place === 0 ? badge("Holds", "good") : badge(`Waits, ${place} ahead`, "warn");
+		const name = h("span", { class: place === 0 ? "" : "muted" }, visible(lock.lock));
+		return {
+			cells: [name, state, owner(lock, session), session ? moment(session.since) : "–", lifetime(lock), lock.lease],
+		};
+	});
+	return [
+		table([["Lock", "mono key"], ["State"], ["Who"], ["Since"], ["Ends"], ["Token", "number"]], rows),
+		overflow(locks),
+	];
+}
+
+/**
+ * @param {Row[]} leases
+ * @param {Map<string, Row>} sessions
+ */
+function leasesTable(leases, sessions) {
+	if (leases.length === 0)
+		return empty(
+			"No leases",
+			"The keys of a lease are deleted unless it is renewed:",
+			"SELECT paxos_lease('1 minute');",
+		);
+	const rows = leases.map((lease) => {
+		const session = sessions.get(lease.lease);
+		return {
+			cells: [
+				lease.lease,
+				owner(lease, session),
+				session ? moment(session.since) : "–",
+				lifetime(lease),
+				count(lease.keys),
+			],
+		};
+	});
+	return [table([["Lease", "mono"], ["Who"], ["Since"], ["Ends"], ["Keys", "number"]], rows), overflow(leases)];
+}
+
+/** @param {Query} query */
+async function load(query) {
+	const rows = await query(LEASES);
+	const sessions = await findSessions(query, rows);
+	return () => [
+		h("h3", { class: "section" }, "Locks"),
+		locksTable(
+			rows.filter((row) => row.is_lock === "t"),
+			sessions,
+		),
+		h("h3", { class: "section" }, "Leases"),
+		leasesTable(
+			rows.filter((row) => row.is_lock === "f"),
+			sessions,
+		),
+	];
+}
+
+/** @returns {View} */
+export function locksView() {
+	const live = new LiveQuery({ what: "locks and leases", role: "paxoskv_monitor", periodMs: 1000, load });
+	return { element: card("Locks and leases", live.freshness, live.body), update: () => live.update() };
+}

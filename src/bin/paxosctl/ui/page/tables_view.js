@@ -1,0 +1,73 @@
+// The Tables view: the replicated tables of both modes, the largest first.
+
+import { badge, card, empty, h, table } from "./dom.js";
+import { bytes, count, plural, visible } from "./format.js";
+import { LiveQuery } from "./live_query.js";
+
+/**
+ * @import { Row } from "./api.js"
+ * @import { Server } from "./cluster.js"
+ * @import { Query } from "./live_query.js"
+ * @import { View } from "./main.js"
+ */
+
+const MAX_ROWS = 500;
+
+const MULTI_WRITER =
+	"SELECT 'replicated' AS schema, name::text COLLATE \"C\", rows, coalesce(bytes, 0) AS bytes, 'Multi-writer' AS mode FROM paxoskv.tables";
+
+// Counting the rows would read them all, so these are the statistics' estimates.
+const PRIMARY = `SELECT n.nspname::text, c.relname::text, greatest(c.reltuples::bigint, pg_stat_get_live_tuples(c.oid)),
+		coalesce(pg_total_relation_size(c.oid), 0), 'Primary'
+	FROM paxoskv.schemas AS s JOIN pg_namespace AS n ON n.nspname = s.name JOIN pg_class AS c ON c.relnamespace = n.oid
+	WHERE c.relkind IN ('r', 'm')`;
+
+/** @param {Row[]} rows */
+function sizes(rows) {
+	if (rows.length === 0)
+		return empty(
+			"No tables are replicated",
+			"Replicate a schema with its tables, DDL and roles:",
+			"paxosctl replicate public",
+		);
+	const { tables, total, bytes: largest } = rows[0];
+	const cells = rows.map(({ schema, name, mode, rows: n, bytes: size }) => ({
+		cells: [
+			[h("span", { class: "muted" }, `${visible(schema)}.`), visible(name)],
+			badge(mode, mode === "Primary" ? "accent" : ""),
+			(mode === "Primary" ? "≈ " : "") + count(n),
+			bytes(size),
+			h("progress", { max: Number(largest) || 1, value: size, "aria-hidden": "true" }),
+		],
+	}));
+	const shown = Number(tables) > rows.length ? `; the largest ${MAX_ROWS} are shown` : "";
+	return [
+		table(
+			[["Table", "mono key"], ["Mode"], ["Rows", "number"], ["Size with indexes", "number"], ["Relative size", "bar"]],
+			cells,
+		),
+		h(
+			"footer",
+			{},
+			h("span", { class: "muted" }, `${plural(Number(tables), "table")}, ${bytes(total)} on this node${shown}`),
+		),
+	];
+}
+
+/**
+ * @param {Query} query
+ * @param {Server} server
+ */
+async function load(query, server) {
+	const hasPrimaryMode = server.samples.session?.functions && server.samples.session.version !== "0.3.0";
+	const rows = await query(`SELECT *, count(*) OVER () AS tables, sum(bytes) OVER () AS total
+		FROM (${hasPrimaryMode ? `${MULTI_WRITER} UNION ALL ${PRIMARY}` : MULTI_WRITER}) AS t
+		ORDER BY bytes DESC, schema, name LIMIT ${MAX_ROWS}`);
+	return () => sizes(rows);
+}
+
+/** @returns {View} */
+export function tablesView() {
+	const live = new LiveQuery({ what: "the replicated tables", role: "paxoskv_monitor", periodMs: 3000, load });
+	return { element: card("Replicated tables", live.freshness, live.body), update: () => live.update() };
+}

@@ -1,0 +1,448 @@
+/*
+ * server.c - "paxosctl ui": the console's HTTP server, and the checks that each request has to pass.
+ *
+ * Whoever can send a request acts as the user's role, so every path begins with a random token.  A cookie would not do, because
+ * browsers send it to all ports of localhost.  Two more checks protect a user whose token has leaked to a web site: Host defeats
+ * DNS rebinding, and Origin defeats cross-site requests.
+ */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <microhttpd.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "command.h"
+#include "request.h"
+#include "say.h"
+#include "ui.h"
+
+#define TOKEN_BYTES 16
+#define MAX_CLIENTS 64
+#define MAX_BODY (32 << 20) /* a value of 8 MB, with room for JSON's escapes */
+#define REQUEST_MS 10000    /* to send a request's headers; also ends an idle connection */
+#define BODY_MS 120000      /* to send its body or receive its answer, which needs the token */
+
+static const struct page_file
+{
+	const char *name;
+	size_t size;
+	const unsigned char *bytes;
+} page_files[] = {
+#include "page_files.h"
+};
+
+static const char *const security_headers[][2] = {
+	{"Content-Security-Policy",
+	 "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+	 "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+	 "require-trusted-types-for 'script'; trusted-types 'none'"},
+	{"Cache-Control", "no-store"},
+	{"Cross-Origin-Opener-Policy", "same-origin"},
+	{"Cross-Origin-Resource-Policy", "same-origin"},
+	{"Referrer-Policy", "same-origin"},
+	{"X-Content-Type-Options", "nosniff"},
+};
+
+/* An open HTTP connection. */
+struct client
+{
+	bool in_use;
+	int socket;
+	int64_t deadline_ms;
+};
+
+struct server
+{
+	struct ui ui;
+	char prefix[2 * TOKEN_BYTES + 2];   /* a slash and the token */
+	char host[256];                     /* as the printed address has it */
+	struct client clients[MAX_CLIENTS]; /* protected by ui.lock */
+};
+
+struct body
+{
+	char *bytes;
+	size_t length;
+	size_t capacity;
+};
+
+/* ---------------------------------------------------------------- deadlines */
+
+static int socket_of(struct MHD_Connection *http)
+{
+	return MHD_get_connection_info(http, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+/* The library's own timeout starts over with every byte, so a slow client could hold its connection forever. */
+static void set_deadline(struct server *server, struct MHD_Connection *http, int64_t deadline_ms)
+{
+	struct client *client = MHD_get_connection_info(http, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+
+	pthread_mutex_lock(&server->ui.lock);
+	if (client != NULL)
+		client->deadline_ms = deadline_ms;
+	pthread_mutex_unlock(&server->ui.lock);
+}
+
+static void on_connection(void *context, struct MHD_Connection *http, void **client,
+						  enum MHD_ConnectionNotificationCode code)
+{
+	struct server *server = context;
+
+	pthread_mutex_lock(&server->ui.lock);
+	if (code == MHD_CONNECTION_NOTIFY_CLOSED && *client != NULL)
+	{
+		close(((struct client *) *client)->socket);
+		((struct client *) *client)->in_use = false;
+	}
+	for (int i = 0; i < MAX_CLIENTS && code == MHD_CONNECTION_NOTIFY_STARTED && *client == NULL; i++)
+	{
+		if (server->clients[i].in_use)
+			continue;
+		/* A duplicate cannot come to mean another socket before this entry is released. */
+		server->clients[i] = (struct client){true, dup(socket_of(http)), now_ms() + REQUEST_MS};
+		*client = &server->clients[i];
+	}
+	pthread_mutex_unlock(&server->ui.lock);
+}
+
+static void close_late_clients(struct server *server)
+{
+	pthread_mutex_lock(&server->ui.lock);
+	for (int i = 0; i < MAX_CLIENTS; i++)
+	{
+		if (server->clients[i].in_use && now_ms() > server->clients[i].deadline_ms)
+			shutdown(server->clients[i].socket, SHUT_RDWR);
+	}
+	pthread_mutex_unlock(&server->ui.lock);
+}
+
+static void on_completed(void *context, struct MHD_Connection *http, void **request,
+						 enum MHD_RequestTerminationCode code)
+{
+	struct body *body = *request;
+
+	if (body != NULL)
+		free(body->bytes);
+	free(body);
+	*request = NULL;
+	set_deadline(context, http, now_ms() + REQUEST_MS);
+}
+
+/* ---------------------------------------------------------------- answers */
+
+static enum MHD_Result respond(struct MHD_Connection *http, unsigned int status, const char *type,
+							   const void *bytes, size_t length, enum MHD_ResponseMemoryMode memory)
+{
+	struct MHD_Response *response =
+		require_memory(MHD_create_response_from_buffer(length, (void *) bytes, memory));
+	enum MHD_Result result;
+
+	MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+	for (size_t i = 0; i < sizeof security_headers / sizeof security_headers[0]; i++)
+		MHD_add_response_header(response, security_headers[i][0], security_headers[i][1]);
+	result = MHD_queue_response(http, status, response);
+	MHD_destroy_response(response);
+	return result;
+}
+
+static enum MHD_Result refuse(struct MHD_Connection *http, unsigned int status, const char *reason)
+{
+	return respond(http, status, "text/plain; charset=utf-8", reason, strlen(reason), MHD_RESPMEM_PERSISTENT);
+}
+
+static const char *media_type(const char *name)
+{
+	const char *extension = strrchr(name, '.');
+
+	if (strcmp(extension, ".js") == 0)
+		return "text/javascript; charset=utf-8";
+	if (strcmp(extension, ".css") == 0)
+		return "text/css; charset=utf-8";
+	return strcmp(extension, ".svg") == 0 ? "image/svg+xml" : "text/html; charset=utf-8";
+}
+
+static enum MHD_Result serve_file(struct MHD_Connection *http, const char *name)
+{
+	for (size_t i = 0; i < sizeof page_files / sizeof page_files[0]; i++)
+	{
+		const struct page_file *file = &page_files[i];
+
+		if (strcmp(file->name, name[0] != '\0' ? name : "index.html") == 0)
+			return respond(http, MHD_HTTP_OK, media_type(file->name), file->bytes, file->size,
+						   MHD_RESPMEM_PERSISTENT);
+	}
+	return refuse(http, MHD_HTTP_NOT_FOUND, "There is no such page.\n");
+}
+
+/* Returns NULL if there is no such call, or its request is malformed. */
+static json_t *call(struct server *server, struct MHD_Connection *http, const char *name, json_t *request)
+{
+	if (strcmp(name, "api/state") == 0)
+		return monitor_state(&server->ui, json_integer_value(json_object_get(request, "seen")));
+	if (strcmp(name, "api/run") == 0)
+		return statement_run(&server->ui, request, socket_of(http));
+	if (strcmp(name, "api/cancel") != 0)
+		return NULL;
+	statement_cancel(&server->ui, json_integer_value(json_object_get(request, "id")));
+	return json_object();
+}
+
+static enum MHD_Result serve_call(struct server *server, struct MHD_Connection *http, const char *name,
+								  const struct body *body)
+{
+	json_t *request = json_loadb(body->bytes, body->length, 0, NULL);
+	json_t *answer;
+	char *text;
+
+	if (request == NULL)
+		return refuse(http, MHD_HTTP_BAD_REQUEST, "The text has a NUL character, or is not valid Unicode.\n");
+	set_deadline(server, http, NEVER);
+	answer = call(server, http, name, request);
+	set_deadline(server, http, now_ms() + BODY_MS);
+	json_decref(request);
+	if (answer == NULL)
+		return refuse(http, MHD_HTTP_BAD_REQUEST, "The request is malformed.\n");
+	text = require_memory(json_dumps(answer, JSON_COMPACT));
+	json_decref(answer);
+	return respond(http, MHD_HTTP_OK, "application/json", text, strlen(text), MHD_RESPMEM_MUST_FREE);
+}
+
+/* ---------------------------------------------------------------- admitting a request */
+
+static const char *header(struct MHD_Connection *http, const char *name)
+{
+	return MHD_lookup_connection_value(http, MHD_HEADER_KIND, name);
+}
+
+/* Only a name can be rebound, so any IP address passes.  So does any port, since a tunnel may change it. */
+static bool is_own_host(const struct server *server, const char *host)
+{
+	bool is_ipv6 = host[0] == '[';
+	char *name = copy_bytes(host + is_ipv6, strcspn(host + is_ipv6, is_ipv6 ? "]" : ":"));
+	struct in6_addr address;
+	bool own = inet_pton(is_ipv6 ? AF_INET6 : AF_INET, name, &address) == 1 ||
+			   strcasecmp(name, "localhost") == 0 || strcasecmp(name, server->host) == 0;
+
+	free(name);
+	return own;
+}
+
+/* The time that this takes does not depend on how much of the token is right. */
+static bool has_token(const struct server *server, const char *path)
+{
+	size_t length = strlen(server->prefix);
+	volatile unsigned char difference = 0;
+
+	if (strnlen(path, length) < length)
+		return false;
+	for (size_t i = 0; i < length; i++)
+		difference |= (unsigned char) (path[i] ^ server->prefix[i]);
+	return difference == 0 && path[length] == '/';
+}
+
+/* Returns why the request is forbidden, or NULL. */
+static const char *check_access(const struct server *server, struct MHD_Connection *http, const char *path)
+{
+	const char *host = header(http, MHD_HTTP_HEADER_HOST);
+	const char *origin = header(http, MHD_HTTP_HEADER_ORIGIN);
+
+	if (host == NULL || !is_own_host(server, host))
+		return "The console does not answer to this host name. Use the address that paxosctl ui printed.\n";
+	if (origin != NULL && (strncmp(origin, "http://", 7) != 0 || strcasecmp(origin + 7, host) != 0))
+		return "The console does not accept requests from other sites.\n";
+	if (!has_token(server, path))
+		return "This address lacks the current token. Use the whole address that paxosctl ui printed.\n";
+	return NULL;
+}
+
+/* Answers from the headers alone where it can, so that no body is read without the token. */
+static enum MHD_Result admit(struct server *server, struct MHD_Connection *http, const char *path,
+							 const char *method, void **request)
+{
+	const char *forbidden = check_access(server, http, path);
+	const char *length = header(http, MHD_HTTP_HEADER_CONTENT_LENGTH);
+	struct body *body;
+
+	if (forbidden != NULL)
+		return refuse(http, MHD_HTTP_FORBIDDEN, forbidden);
+	if (strcmp(method, "POST") != 0 && strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
+		return refuse(http, MHD_HTTP_METHOD_NOT_ALLOWED, "The console accepts only GET and POST.\n");
+	if (header(http, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL)
+		return refuse(http, MHD_HTTP_LENGTH_REQUIRED, "The request needs a Content-Length.\n");
+	if (length != NULL && strtoull(length, NULL, 10) > MAX_BODY)
+		return refuse(http, 413, "The request is larger than 32 MB.\n");
+	body = resize(NULL, sizeof *body);
+	*body = (struct body){.capacity = length != NULL ? strtoull(length, NULL, 10) : 0};
+	body->bytes = resize(NULL, body->capacity);
+	*request = body;
+	set_deadline(server, http, now_ms() + BODY_MS);
+	return MHD_YES;
+}
+
+/* The library calls this once for the headers, once for each part of the body, and once at the end. */
+static enum MHD_Result on_request(void *context, struct MHD_Connection *http, const char *path,
+								  const char *method, const char *version, const char *part,
+								  size_t *part_length, void **request)
+{
+	struct server *server = context;
+	struct body *body = *request;
+	const char *name;
+
+	if (body == NULL)
+		return admit(server, http, path, method, request);
+	if (*part_length > body->capacity - body->length)
+		return MHD_NO;
+	if (*part_length > 0)
+	{
+		memcpy(body->bytes + body->length, part, *part_length);
+		body->length += *part_length;
+		*part_length = 0;
+		return MHD_YES;
+	}
+	name = path + strlen(server->prefix) + 1;
+	return strcmp(method, "POST") == 0 ? serve_call(server, http, name, body) : serve_file(http, name);
+}
+
+/* ---------------------------------------------------------------- the command */
+
+static bool make_token(struct server *server)
+{
+	unsigned char bytes[TOKEN_BYTES];
+
+	if (getentropy(bytes, sizeof bytes) != 0)
+	{
+		complain("could not generate random bytes: %s", strerror(errno));
+		return false;
+	}
+	server->prefix[0] = '/';
+	for (size_t i = 0; i < sizeof bytes; i++)
+		snprintf(server->prefix + 1 + 2 * i, 3, "%02x", bytes[i]);
+	return true;
+}
+
+/* Takes "[HOST:]PORT" apart, into server->host and the result.  Returns NULL if it is invalid. */
+static const char *parse_address(struct server *server, const char *address)
+{
+	const char *colon = strrchr(address, ':');
+	const char *port = colon != NULL ? colon + 1 : address;
+	int length = colon != NULL ? (int) (colon - address) : 0;
+	int bracket = length >= 2 && address[0] == '[' && address[length - 1] == ']';
+
+	if (port[0] == '\0' || port[strspn(port, "0123456789")] != '\0' || strtoul(port, NULL, 10) > 65535)
+	{
+		complain("invalid address \"%s\" in --listen\nHINT:  Specify a port, such as 8432, or HOST:PORT.",
+				 address);
+		return NULL;
+	}
+	if (length > 0)
+		snprintf(server->host, sizeof server->host, "%.*s", length - 2 * bracket, address + bracket);
+	else
+		snprintf(server->host, sizeof server->host, "127.0.0.1");
+	return port;
+}
+
+/* Returns the listening socket, or -1 after reporting the error. */
+static int open_listener(struct server *server, const char *address)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+	const char *port = parse_address(server, address);
+	struct addrinfo *found;
+	int listener, failure;
+
+	if (port == NULL)
+		return -1;
+	failure = getaddrinfo(server->host, port, &hints, &found);
+	if (failure != 0)
+	{
+		complain("could not resolve \"%s\": %s", server->host, gai_strerror(failure));
+		return -1;
+	}
+	listener = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (listener < 0 || setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
+		bind(listener, found->ai_addr, found->ai_addrlen) != 0 || listen(listener, MAX_CLIENTS) != 0)
+	{
+		complain("could not listen on %s, port %s: %s\nHINT:  Choose another address with --listen.",
+				 server->host, port, strerror(errno));
+		if (listener >= 0)
+			close(listener);
+		listener = -1;
+	}
+	freeaddrinfo(found);
+	return listener;
+}
+
+static void print_address(struct server *server, int listener)
+{
+	struct sockaddr_storage address;
+	socklen_t length = sizeof address;
+	char host[NI_MAXHOST] = "", port[NI_MAXSERV] = "";
+	const char *shown = server->host;
+
+	if (getsockname(listener, (struct sockaddr *) &address, &length) == 0)
+		getnameinfo((struct sockaddr *) &address, length, host, sizeof host, port, sizeof port,
+					NI_NUMERICHOST | NI_NUMERICSERV);
+	if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0)
+		shown = "localhost";
+	printf(strchr(shown, ':') != NULL ? "http://[%s]:%s%s/\n" : "http://%s:%s%s/\n", shown, port,
+		   server->prefix);
+	fflush(stdout);
+	remark("Open this address in a browser, and keep it private: it gives access as your role. Ctrl-C stops "
+		   "the console.");
+	if (strncmp(host, "127.", 4) != 0 && strcmp(host, "::1") != 0)
+		remark("WARNING:  The console accepts connections from the network, and does not encrypt them.");
+}
+
+static enum exit_status serve(struct server *server, const struct connection *given, int listener)
+{
+	struct MHD_Daemon *daemon;
+
+	ui_prepare_models(&server->ui, given);
+	json_object_seed(0); /* before there are threads */
+	interrupt_on_termination(true);
+	monitor_start(&server->ui, given);
+	daemon = MHD_start_daemon(MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC, 0,
+							  NULL, NULL, on_request, server, MHD_OPTION_LISTEN_SOCKET, listener,
+							  MHD_OPTION_CONNECTION_LIMIT, (unsigned int) MAX_CLIENTS,
+							  MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
+							  MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
+	if (daemon == NULL)
+	{
+		complain("could not start the HTTP server: %s", strerror(errno));
+		exit(EXIT_NOT_DONE);
+	}
+	print_address(server, listener);
+	while (wait_until(-1, 0, now_ms() + 250) != WAKE_INTERRUPTED)
+		close_late_clients(server);
+	MHD_stop_daemon(daemon);
+	monitor_stop(&server->ui);
+	interrupt_on_termination(false);
+	interrupt_forget();
+	return EXIT_DONE;
+}
+
+enum exit_status run_ui(struct session *session, const struct arguments *arguments)
+{
+	const struct statement probe = {.query = {.text = "SELECT"}};
+	const char *address = arguments->option[OPTION_LISTEN];
+	struct server *server = require_memory(calloc(1, sizeof *server));
+	int listener = make_token(server) ? open_listener(server, address != NULL ? address : "0") : -1;
+	enum exit_status status = EXIT_NOT_DONE;
+
+	/* Wrong options are better reported here than on the page.  This also prompts for the password, if one is needed. */
+	if (listener >= 0)
+		PQclear(request(session, arguments, &probe, &status));
+	if (status == EXIT_DONE)
+	{
+		connection_leave(&session->connection, NULL);
+		server->ui.read_only = arguments->option[OPTION_READ_ONLY] != NULL;
+		status = serve(server, &session->connection, listener);
+	}
+	else if (listener >= 0)
+		close(listener);
+	free(server);
+	return status;
+}

@@ -1,0 +1,111 @@
+// A cluster made by tools/cluster, consoles on it, and pages in a browser.
+
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { promisify } from "node:util";
+import { chromium } from "playwright-core";
+
+export const top = process.env.PAXOSKV_TOP;
+export const basePort = Number(process.env.PAXOSKV_PORT);
+export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+export async function tool(...words) {
+	const { stdout } = await promisify(execFile)(`${top}/tools/cluster`, words.map(String), { maxBuffer: 1 << 26 });
+	return stdout.replace(/\n$/, "");
+}
+
+export const sql = (node, ...statements) =>
+	tool("psql", node, "-qAt", "-v", "ON_ERROR_STOP=1", ...statements.flatMap((statement) => ["-c", statement]));
+
+/** Returns the first truthy result of a check that may also throw. */
+export async function eventually(check) {
+	for (const until = Date.now() + 60000; ; await sleep(50)) {
+		try {
+			const result = await check();
+			if (result) return result;
+			throw new Error(`waited in vain for ${check}`);
+		} catch (error) {
+			if (Date.now() > until) throw error;
+		}
+	}
+}
+
+export const leader = (node = 1) =>
+	eventually(async () => Number(await sql(node, "SELECT leader_id FROM paxos_status() WHERE quorum")));
+
+export async function loadKeys(count) {
+	await sql(
+		await leader(),
+		`SELECT count(paxos_batch(keys, keys, 'many')) FROM (
+			SELECT array_agg('user/' || lpad(i::text, 7, '0')) AS keys FROM generate_series(0, ${count - 1}) AS i
+			GROUP BY i / 20000 ORDER BY i / 20000) AS b`,
+	);
+	for (const node of [1, 2, 3]) await eventually(() => sql(node, "SELECT paxos_sync()"));
+}
+
+const children = new Set();
+
+/** Starts a program of the cluster's installation, connected to the given nodes. */
+export async function start(program, words, { nodes = [1, 2, 3], env = {} } = {}) {
+	const directory = await tool("directory");
+	const child = spawn(`${directory}/pg/bin/${program}`, words, {
+		env: {
+			...process.env,
+			PGHOST: nodes.map(() => "127.0.0.1").join(),
+			PGPORT: nodes.map((node) => basePort + node).join(),
+			PGUSER: "postgres",
+			PGDATABASE: "postgres",
+			PGPASSFILE: `${directory}/pgpass`,
+			...env,
+		},
+	});
+	children.add(child);
+	child.errors = "";
+	child.stderr.on("data", (text) => (child.errors += text));
+	child.ended = once(child, "close").then(([status]) => (children.delete(child), status));
+	return child;
+}
+
+export async function stopPrograms() {
+	await Promise.all([...children].map((child) => (child.kill(), child.ended)));
+}
+
+export async function startConsole(words = [], options = {}) {
+	const child = await start("paxosctl", ["ui", ...words], options);
+	const line = await Promise.race([
+		once(child.stdout, "data"),
+		child.ended.then(() => Promise.reject(new Error(child.errors))),
+	]);
+	child.url = String(line).trim();
+	return child;
+}
+
+export function launchBrowser() {
+	const args = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"];
+	return chromium.launch({ executablePath: process.env.CHROMIUM, args });
+}
+
+/** Opens a view. The page collects its script errors, policy violations and requests to other addresses in "problems". */
+export async function openPage(browser, url, view, options = {}) {
+	const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, ...options });
+	page.setDefaultTimeout(60000);
+	page.problems = [];
+	page.on("pageerror", (error) => page.problems.push(error.stack));
+	page.on(
+		"console",
+		(message) => /Content Security|Trusted/.test(message.text()) && page.problems.push(message.text()),
+	);
+	page.on("request", (request) => request.url().startsWith(url) || page.problems.push(request.url()));
+	page.press = (name) => page.getByRole("button", { name, exact: true }).last().click();
+	page.sees = (text) => page.getByText(text).first().waitFor();
+	page.show = (name) => page.getByRole("link", { name, exact: true }).click();
+	page.runSql = async (text, label = "Run") => {
+		await page.getByRole("textbox", { name: "SQL" }).fill(text);
+		await page.press(label);
+		await page.locator("button.primary:enabled").waitFor();
+		return page.locator(".answers").innerText();
+	};
+	await page.goto(`${url}#${view}`);
+	await page.locator("#identity span").first().waitFor();
+	return page;
+}
