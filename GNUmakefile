@@ -6,7 +6,7 @@
 .SUFFIXES:
 MAKEFLAGS += --no-print-directory
 
-CHECKS = unit scenario sim regress tap tools named explore mutants fuzz drivers cost monitoring deploy
+CHECKS = unit scenario sim regress tap tools named explore mutants fuzz drivers cost monitoring deploy console
 
 default: all
 
@@ -29,7 +29,7 @@ demo:
 
 #: make check          run the tests; to run one layer: make check-unit, -scenario, -sim, -regress, -tap;
 #:                     slower layers, or those with more dependencies: make check-tools, -named, -explore, -mutants, -fuzz,
-#:                     -drivers, -cost, -monitoring, -deploy
+#:                     -drivers, -cost, -monitoring, -deploy, -console
 check:
 	@tools/check
 

@@ -5,6 +5,7 @@
 #                                                       or call paxos_set_nodes() afterwards
 #   COMPOSE_PROFILES=archive docker compose up -d       also archive continuously into the volume "archive"
 #   docker exec -it paxoskv-node1 psql                  run psql on a node
+#   docker compose run --rm --service-ports console     serve the web console on port 5440, and print its address
 #   docker compose down                                 stop the cluster and keep its data (--volumes deletes it); with five
 #                                                       nodes, set COMPOSE_PROFILES=five here too
 #
@@ -141,6 +142,30 @@ services:
       PGDATABASE: ${POSTGRES_DB:-}
       PGPASSWORD: ${POSTGRES_PASSWORD:-}
     volumes: ["archive:/var/lib/paxoskv", "shared:/run/paxoskv:ro"]
+    networks: [clients]
+
+  # The web console, for: docker compose run --rm --service-ports console.  It has to listen beyond its container's loopback
+  # interface, so other containers on the network "clients" can reach it, and only its token keeps them out.
+  console:
+    image: ${PAXOSKV_IMAGE:-paxoskv}:${PAXOSKV_DOCKER_MAJOR:-17}
+    build: *build
+    profiles: [console]
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        [ -n "$$PGPASSWORD" ] || export PGPASSWORD=$$(cat /run/paxoskv/password)
+        PGHOST=$$(for n in 1 2 3 4 5; do [ $$n -gt 3 ] && ! getent hosts node$$n. >/dev/null || echo node$$n; done | paste -sd,)
+        export PGHOST PGDATABASE=$${PGDATABASE:-$$PGUSER}
+        exec paxosctl ui --listen 0.0.0.0:${PAXOSKV_PORTS:-544}0 "$$@"
+      - console
+    command: []
+    environment:
+      PGUSER: ${POSTGRES_USER:-postgres}
+      PGDATABASE: ${POSTGRES_DB:-}
+      PGPASSWORD: ${POSTGRES_PASSWORD:-}
+    ports: ["127.0.0.1:${PAXOSKV_PORTS:-544}0:${PAXOSKV_PORTS:-544}0"]
+    volumes: ["shared:/run/paxoskv:ro"]
     networks: [clients]
 
 # The nodes talk to each other on a separate network with no external access.

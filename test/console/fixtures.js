@@ -88,7 +88,7 @@ export function launchBrowser() {
 /** Opens a view. The page collects its script errors, policy violations and requests to other addresses in "problems". */
 export async function openPage(browser, url, view, options = {}) {
 	const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, ...options });
-	page.setDefaultTimeout(60000);
+	page.setDefaultTimeout(Number(process.env.PG_TEST_TIMEOUT_DEFAULT ?? 60) * 1000);
 	page.problems = [];
 	page.on("pageerror", (error) => page.problems.push(error.stack));
 	page.on(

@@ -23,7 +23,7 @@
  * @typedef {{generation: number, read_only: boolean, servers: ServerState[]}} State
  * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
  * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
- *   primary: boolean, transfer?: Transfer & {from: number}}} Member
+ *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}}} Member
  * @typedef {{text: string, tone: Tone}} Finding
  */
 
@@ -46,6 +46,30 @@ function rank({ live, samples: { status } }) {
 function bestFirst(a, b) {
 	const other = rank(b);
 	return rank(a).reduce((order, value, i) => order || other[i] - value, 0);
+}
+
+/** The chosen slots of the last seconds, the oldest first. @type {{at: number, slot: number}[]} */
+const recentlyChosen = [];
+
+/**
+ * Nodes report their progress only with heartbeats, so under load all of them seem to lag a little. A node that has applied
+ * what was chosen a second or two ago counts as up to date.
+ * @param {number} slot the last chosen one
+ * @returns {number} the slot that such a node has reached
+ */
+function expectedSlot(slot) {
+	const now = Date.now();
+	recentlyChosen.push({ at: now, slot });
+	while (recentlyChosen.length > 1 && recentlyChosen[1].at < now - 1000) recentlyChosen.shift();
+	return recentlyChosen[0].at < now - 3000 ? slot : recentlyChosen[0].slot;
+}
+
+/**
+ * @param {string} trouble
+ * @returns {string} libpq's message without the address, which the context has, and without its advice
+ */
+function brief(trouble) {
+	return trouble.replace(/^connection to server .*? failed: /, "").replace(/\n\t.*/gs, "");
 }
 
 /** @param {string} word */
@@ -72,7 +96,8 @@ export class Cluster {
 		this.connecting = !this.best && all.some((server) => !server.tried);
 		this.leaderId = this.best && this.status?.quorum ? this.status.leader_id : null;
 		const rows = this.servers.map((server) => server.samples.members?.nodes).find((nodes) => nodes?.length);
-		this.members = (rows ?? []).map((row) => this.#member(row)).sort((a, b) => a.id - b.id);
+		const expected = this.status?.role ? expectedSlot(this.status.chosen_slot) : 0;
+		this.members = (rows ?? []).map((row) => this.#member(row, expected)).sort((a, b) => a.id - b.id);
 		if (this.members.find((member) => member.id === this.leaderId)?.down) this.leaderId = null;
 		this.findings = this.#findings();
 	}
@@ -126,14 +151,16 @@ export class Cluster {
 
 	/**
 	 * @param {NodeRow} row
+	 * @param {number} expected
 	 * @returns {Member}
 	 */
-	#member(row) {
+	#member(row, expected) {
 		const id = row.node_id;
 		const server = this.servers.find((candidate) => (candidate.node_id || candidate.expected_id) === id);
 		const status = server?.live ? server.samples.status : undefined;
 		const primary = this.status?.primary_id === id;
-		const member = { id, row, server, status, primary, down: false, transfer: this.#transferTo(id) };
+		const lag = status?.role && status.applied_slot >= expected ? 0 : row.lag_slots;
+		const member = { id, row, server, status, primary, lag, down: false, transfer: this.#transferTo(id) };
 		if (!status && (server?.node_id || !row.connected || !this.best)) {
 			const isDown = this.best && !row.connected;
 			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
@@ -164,8 +191,8 @@ export class Cluster {
 	 * @returns {Finding[]}
 	 */
 	#memberFindings({ id, row, server, status, down }) {
-		const silence = server?.trouble ?? "the server does not respond";
-		const texts = new Set([row.trouble, status?.detail, status?.replay_error]);
+		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
+		const texts = new Set([!down && row.trouble, status?.detail, status?.replay_error]);
 		/** @type {Finding[]} */
 		const findings = [...texts].flatMap((text) => (text ? [{ text: `Node ${id}: ${text}`, tone: "warn" }] : []));
 		if (down)
@@ -175,7 +202,7 @@ export class Cluster {
 			});
 		else if (!status) {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
-			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${server.trouble})` : text, tone: "" });
+			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}
 		for (const other of this.members) {
 			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
@@ -197,7 +224,7 @@ export class Cluster {
 			if (this.members.some((member) => member.id === server.node_id)) continue;
 			const { role, detail } = server.samples.status ?? {};
 			const problem = server.trouble ?? (role && `not a member (${detail ?? role})`);
-			if (problem) findings.push({ text: `${server.label}: ${problem}`, tone: "" });
+			if (problem) findings.push({ text: `${server.label}: ${brief(problem)}`, tone: "" });
 		}
 		for (const { label } of this.strangers) findings.push({ text: `${label} belongs to another cluster.`, tone: "" });
 		return findings;

@@ -23,13 +23,13 @@ function summary({ leaderId, members, status }) {
 }
 
 /** @param {Member} member */
-function progress({ row, transfer, status }) {
+function progress({ lag, transfer, status }) {
 	if (transfer) {
 		const bar = h("progress", { max: 100, value: percentDone(transfer), "aria-label": "Snapshot transfer" });
 		return [bar, ` from node ${transfer.from}: ${transfer.phase}`];
 	}
 	const replay = status?.replay_lag ? `, replay ${count(status.replay_lag)}` : "";
-	return row.lag_slots === null ? "unknown" : plural(row.lag_slots, "slot") + replay;
+	return lag === null ? "unknown" : (lag > 0 ? plural(lag, "slot") : "none") + replay;
 }
 
 /**
@@ -38,6 +38,7 @@ function progress({ row, transfer, status }) {
  */
 function nodeRow(cluster, member) {
 	const { id, row, status } = member;
+	const applied = status?.applied_slot ?? row.applied_slot;
 	const canLead = row.voter && !member.down && id !== cluster.leaderId;
 	const actions = [
 		cluster.may("paxos_transfer_leader") &&
@@ -53,7 +54,7 @@ function nodeRow(cluster, member) {
 			[badge(member.role, member.tone), member.primary && badge("Primary")],
 			visible(row.zone ?? "–"),
 			visible(row.address || "–"),
-			row.applied_slot === null ? "–" : count(row.applied_slot),
+			applied === null ? "–" : count(applied),
 			progress(member),
 			status?.role ? bytes(status.log_bytes) : "–",
 			actions,

@@ -129,7 +129,11 @@ export function table(columns, rows) {
 			cells.map((cell, i) => h("td", { class: columns[i][1] }, cell)),
 		),
 	);
-	return h("div", { class: "scroll" }, h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));
+	return h(
+		"div",
+		{ class: "scroll", tabindex: 0 },
+		h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)),
+	);
 }
 
 /**
@@ -148,7 +152,9 @@ export function empty(title, text, example) {
  */
 export function report(fields, tone = "bad") {
 	const { severity, message, sqlstate, detail, hint, context } = fields;
-	const more = Object.entries({ DETAIL: detail, HINT: hint, CONTEXT: context }).filter(([, text]) => text);
+	const more = Object.entries({ DETAIL: detail, HINT: hint, CONTEXT: tone === "bad" && context }).filter(
+		([, text]) => text,
+	);
 	return h(
 		"div",
 		{ class: `report ${tone}` },

@@ -254,7 +254,7 @@ class KeyEditor {
 		patch(
 			this.#outcome,
 			report({ message }, "warn"),
-			row && h("pre", {}, row.value.slice(0, 2000)),
+			row && field("Their value", h("pre", {}, row.value.slice(0, 2000))),
 			answer.error ? report(answer.error) : choices,
 		);
 	}

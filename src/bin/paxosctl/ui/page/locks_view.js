@@ -47,7 +47,7 @@ async function findSessions(query, leases) {
 function owner(lease, session) {
 	const node = session?.node_id ?? lease.node_id;
 	if (!session?.pid)
-		return h("span", { class: "muted" }, lease.node_id ? `a session on node ${node}` : "whoever has its number");
+		return h("span", { class: "muted" }, lease.node_id ? `a session on node ${node}` : "not tied to a session");
 	const where = [`node ${node}`, `PID ${session.pid}`, session.address].filter(Boolean).join(", ");
 	const application = session.application_name && ` (${session.application_name})`;
 	return [visible(session.usename + application), h("span", { class: "muted" }, ` ${where}`)];

@@ -63,10 +63,10 @@ function link(cluster, a, b) {
 }
 
 /** @param {Member} member */
-function caption({ row, transfer, down }) {
+function caption({ lag, transfer, down }) {
 	if (transfer) return `snapshot ${percentDone(transfer)}%`;
-	if (row.lag_slots) return `${plural(row.lag_slots, "slot")} behind`;
-	return down || row.lag_slots === null ? "" : "up to date";
+	if (lag) return `${plural(lag, "slot")} behind`;
+	return down || lag === null ? "" : "up to date";
 }
 
 /**
