@@ -299,6 +299,7 @@ PG_FUNCTION_INFO_V1(paxos_trim);
 
 Datum paxos_trim(PG_FUNCTION_ARGS)
 {
+	client_check_session_may_write("paxos_trim()");
 	PG_RETURN_INT64((int64) client_trim());
 }
 

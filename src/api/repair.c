@@ -74,6 +74,7 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 	ReturnSetInfo *result;
 	int n;
 
+	client_check_session_may_write("paxos_verify()");
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
 	result = (ReturnSetInfo *) fcinfo->resultinfo;

@@ -212,6 +212,7 @@ Datum paxoskv_read_stat_node(PG_FUNCTION_ARGS)
 Datum paxos_stat_reset(PG_FUNCTION_ARGS)
 {
 	client_require_preloaded();
+	client_check_session_may_write("paxos_stat_reset()");
 	metrics_reset();
 	PG_RETURN_VOID();
 }

@@ -217,6 +217,8 @@ extern bool client_in_store_database(void);
 extern void client_require_database(void);
 /* Refuses writes that could only fail later: read-only transaction, standby, parallel worker (25006, 25000). */
 extern void client_check_may_write(const char *function_name);
+/* Only the check of paxoskv.read_only, for maintenance that a read-only transaction allows. */
+extern void client_check_session_may_write(const char *function_name);
 
 /* ---------------------------------------------------------------- statement nesting */
 

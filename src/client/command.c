@@ -86,6 +86,7 @@ static void check_write_allowed(void)
 	if (worker_kind == WORKER_SCHEMA_REPLAY)
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 						errmsg("cannot execute a paxoskv write during replay")));
+	client_check_session_may_write("a paxoskv write");
 	PreventCommandIfReadOnly("a paxoskv write");
 	PreventCommandIfParallelMode("a paxoskv write");
 	PreventCommandDuringRecovery("a paxoskv write");

@@ -412,8 +412,18 @@ void client_error_as_sentence(MemoryContext context, char *why, size_t size)
 	snprintf(why, size, "%c%s.", pg_toupper((unsigned char) error->message[0]), error->message + 1);
 }
 
+void client_check_session_may_write(const char *function_name)
+{
+	if (paxoskv_read_only)
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+						errmsg("cannot execute %s in a read-only session", function_name),
+						errdetail("The session was started with paxoskv.read_only."),
+						errhint("Connect without that option, or start paxosctl ui without --read-only.")));
+}
+
 void client_check_may_write(const char *function_name)
 {
+	client_check_session_may_write(function_name);
 	PreventCommandIfReadOnly(function_name);
 	PreventCommandIfParallelMode(function_name);
 	PreventCommandDuringRecovery(function_name);

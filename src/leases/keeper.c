@@ -392,6 +392,7 @@ static void try_turn(LeaseWorker *worker)
 		ErrorData *error = worker_abort_transaction(context);
 
 		pg_atomic_write_u32(&paxos_shared->keeper_fails, 1);
+		worker->has_more = false; /* a refusal can be immediate, as on a removed node */
 		/* somebody may have locked the table here, which is no reason to end connections */
 		if (worker->asked_ms != 0 && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN &&
 			command_will_be_applied())

@@ -23,6 +23,7 @@ const char *const metrics_kind_names[CALL_KINDS] = {
 	[CALL_ROWS] = "rows",
 	[CALL_DEFINITION] = "definition",
 	[CALL_MEMBERS] = "members",
+	[CALL_COMMIT] = "commit",
 	[CALL_GIVE_UP] = "give_up",
 	[CALL_READ_LINEARIZABLE] = "read_linearizable",
 	[CALL_READ_LEASE] = "read_lease",

@@ -58,6 +58,7 @@ extern bool paxoskv_replicate_definitions;
 extern int paxoskv_new_objects; /* a NewObjects */
 extern char *paxoskv_transaction_id;
 extern bool paxoskv_relay;
+extern bool paxoskv_read_only;
 
 /* With a reload. */
 extern char *paxoskv_relay_roles;

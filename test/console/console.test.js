@@ -89,6 +89,7 @@ test("a request needs the token, a harmless Host and the page's Origin, and is b
 	const cutOff = new Promise((resolve) => slow.resume().on("close", resolve)).then(() => clearInterval(drip));
 	const status = async (...words) => (await http(...words)).status;
 	assert.equal(hostname, "127.0.0.1");
+	assert.equal((await http(url.slice(0, -1))).headers.location, new URL(url).pathname);
 	assert.match((await http(url)).headers["content-security-policy"], /^default-src 'none'; script-src 'self';/);
 	for (const path of ["/", "/main.js", "/api/state", `/${"0".repeat(32)}/`])
 		assert.equal(await status(origin + path), 403);
@@ -130,7 +131,7 @@ pageTest("keys are created, edited and deleted by keyboard, and changes arrive",
 	assert.equal(await valueOf(key), "first");
 	await page.getByRole("button", { name: key }).focus();
 	await sql(2, `SELECT paxos_put(${quoted(key)}, E'one\\r\\ntwo')`);
-	await page.sees("one\\r\\ntwo");
+	await page.sees("one␍↵two");
 	await page.keyboard.press("Enter"); // the refresh has kept the focus
 	await valueField(page).fill("one\ntwo\nthree");
 	await page.press("Save");
@@ -176,6 +177,43 @@ pageTest("a write whose answer is lost is repeated, and takes effect once", "key
 	await page.sees("Saved contested");
 	assert.equal(writes, 2);
 	assert.equal(await valueOf("contested"), "once");
+});
+
+test("a statement that the browser resends does not run again", async () => {
+	const body = JSON.stringify({
+		server: 0,
+		kind: "user",
+		id: 4711,
+		sql: "SELECT paxos_put(random()::text, '', 'resent')",
+	});
+	const send = async () => JSON.parse((await http(`${admin.url}api/run`, { body })).text);
+	assert.equal((await send()).lost, false);
+	assert.equal((await send()).lost, true);
+	assert.equal(await sql(1, "SELECT count(*) FROM paxos_range(partition => 'resent')"), "1");
+});
+
+pageTest("an edited key stays attached to its lease", "keys", async (page) => {
+	const lease = await sql(1, "SELECT paxos_lease('1 hour')");
+	await sql(1, `SELECT paxos_lease_put(${lease}, 'service', 'up')`);
+	await page.press("service");
+	await page.sees(`ends with lease ${lease}`);
+	await valueField(page).fill("draining");
+	await page.keyboard.press("Escape");
+	await page.sees("The value is not saved");
+	await page.press("Save");
+	await closed(page);
+	assert.equal(await valueOf("service"), "draining");
+	await sql(1, `SELECT paxos_end_lease(${lease})`);
+	assert.equal(await valueOf("service"), "");
+});
+
+pageTest("names with line ends and spaces are not mistaken for others", "keys", async (page) => {
+	await sql(1, "SELECT paxos_put('plain', '', 'ab'), paxos_put(E'x\\ny/key ', '', E'a\\nb')");
+	await page.reload();
+	await page.press("a↵b");
+	await page.press("x↵y/");
+	await page.getByRole("button", { name: "↑" }).waitFor();
+	await page.sees("x↵y/key␣");
 });
 
 pageTest("markup stays text in every view", "keys", async (page) => {
@@ -375,6 +413,8 @@ pageTest(
 		const put = "paxos_put('forbidden', 'x')";
 		const attempts = [
 			`SELECT public.${put}`,
+			`SELECT set_config('transaction_read_only', NULL, true), public.${put}`,
+			"SELECT public.paxos_trim()",
 			`COMMIT; SELECT public.${put}`,
 			`DO $$ BEGIN SET TRANSACTION READ WRITE; PERFORM public.${put}; END $$`,
 			"SELECT public.paxos_transfer_leader()",
@@ -385,7 +425,7 @@ pageTest(
 				const { error } = JSON.parse(
 					(await http(`${url}api/run`, { body: JSON.stringify({ server: 0, kind, sql: statement }) })).text,
 				);
-				assert.match(error.sqlstate, /25006|25001|42601/, statement);
+				assert.match(error.sqlstate, /25006|25001|42601|0A000/, statement);
 			}
 		}
 		await page.show("SQL");
@@ -435,13 +475,19 @@ pageTest(
 	"hung nodes, a lost quorum and a lost console are not shown as live",
 	"keys",
 	async (page, server) => {
+		// A reader may not see the nodes' status.
+		const readerConsole = await startConsole([], { nodes: [2, 1], env: { PGUSER: "reader", PGPASSWORD: "secret" } });
+		const readerPage = await openPage(browser, readerConsole.url, "keys");
 		await page.sees("Live · node");
+		await readerPage.sees("Live · node 2");
 		await tool("pause", 2);
 		await tool("pause", 3);
 		try {
 			await page.sees("May be outdated · node 1 has no quorum");
 			await page.locator("#health").getByText("No quorum").waitFor();
+			await readerPage.sees("May be outdated · node 1 has no quorum");
 		} finally {
+			await readerPage.close();
 			await tool("resume", "all");
 		}
 		await page.sees("Healthy");
@@ -462,6 +508,26 @@ pageTest("tables of both modes are listed, and keys are edited in primary mode",
 	await sql(1, "CREATE SCHEMA app", "SELECT paxos_replicate('app')");
 	await eventually(async () => (await sql(1, 'CREATE TABLE app."Wide Name" AS SELECT 1 AS a'), true));
 	await page.sees("app.Wide Name");
+	const holder = await start(
+		"psql",
+		["-c", 'BEGIN; LOCK app."Wide Name"; CREATE TABLE app.t (); SELECT pg_sleep(600)'],
+		{ nodes: [1] },
+	);
+	await eventually(() => runningSleeps(1));
+	await page.reload();
+	await page.sees("app.Wide Name"); // although it is locked
+	holder.kill("SIGINT");
+	await holder.ended;
+	assert.equal(
+		await sql(1, "SELECT calls > 0 FROM paxoskv.stat_calls WHERE kind = 'commit' AND outcome = 'done'"),
+		"t",
+	);
+	await page.show("Cluster");
+	await page.press("Make node 2 the primary");
+	await page.press("Transfer the primary");
+	await page.sees("Node 2 is the primary.");
+	await page.press("Close");
+	await hasRole(page, 2, "Leader");
 	await page.show("Keys");
 	await page.press("contested");
 	await page.press("Save");
@@ -487,8 +553,19 @@ pageTest("a million keys are browsed by prefix and by page", "keys", async (page
 });
 
 pageTest("a node is removed", "cluster", async (page) => {
+	await start("paxosctl", ["lock", "orphan", "--", "sleep", "600"], { nodes: [3] });
+	await eventually(() => sql(3, "SELECT token FROM paxoskv.locks WHERE name = 'orphan'"));
 	await page.press("Remove node 3");
 	await page.locator("dialog").getByRole("button", { name: "Remove node 3" }).click();
 	await page.sees("Node 3 was removed.");
 	await page.sees("2 of 2 nodes up");
+	await page.press("Close");
+	await page.sees("not a member");
+	await page.show("SQL");
+	await page.getByLabel("Node", { exact: true }).selectOption("1");
+	await eventually(async () => (await page.locator("select option[value]").count()) === 2);
+	// Its lease keeper cannot renew the lock, and must pause between attempts. A slow machine only lowers their rate.
+	const sample = "SELECT sum(calls), extract(epoch FROM now()) FROM paxoskv.stat_calls WHERE outcome = 'not_done'";
+	const [first, , last] = (await sql(3, sample, "SELECT pg_sleep(1)", sample)).split("\n").map((row) => row.split("|"));
+	assert.ok((last[0] - first[0]) / (last[1] - first[1]) < 100, `attempts and times: ${first} to ${last}`);
 });

@@ -31,6 +31,7 @@
 #include "replicated/primary/sequences.h"
 #include "replicated/primary/term.h"
 #include "shared/clock.h"
+#include "shared/metrics.h"
 #include "shared/workers.h"
 
 #define RETRY_US 10000
@@ -217,6 +218,16 @@ static void handle_rejection(CommandFate fate)
 	pg_usleep(RETRY_US);
 }
 
+/* A refused command is submitted again, so it has no outcome yet. */
+static void count_commit(CommandFate fate, uint64 begun_us)
+{
+	CallOutcome outcome = fate == FATE_UNKNOWN || fate == FATE_CHOSEN ? CALL_UNKNOWN : CALL_NOT_DONE;
+
+	if (fate != FATE_REFUSED)
+		metrics_count_call(CALL_COMMIT, fate == FATE_APPLIED ? CALL_DONE : outcome,
+						   metrics_clock_us() - begun_us);
+}
+
 /* A command has the check of the term first, and the steps last. */
 static uint64 submit_command(struct operation *operations, uint32 n, const char *request_id)
 {
@@ -225,8 +236,10 @@ static uint64 submit_command(struct operation *operations, uint32 n, const char 
 	for (;;)
 	{
 		uint64 slot;
+		uint64 begun_us = metrics_clock_us();
 		CommandFate fate = command_submit_watched(operations, n, request_id, &watch, &slot);
 
+		count_commit(fate, begun_us);
 		if (fate == FATE_APPLIED)
 			return slot;
 		if (xact.is_in_doubt && (fate == FATE_UNKNOWN || fate == FATE_CHOSEN))

@@ -40,6 +40,7 @@ static const struct sample
 } samples[] = {
 	{"session", 30000, SESSION_QUERY},
 	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s"},
+	{"ping", 500, "SELECT '{}'"}, /* instead of the status, if the role may not read that */
 	{"members", 1000,
 	 "SELECT json_build_object('nodes', (" ROWS_OF("paxoskv.nodes") "), 'changes', (" ROWS_OF(
 		 "paxoskv.changes") "), 'transfers', (" ROWS_OF("paxoskv.snapshot_progress") "))"},
@@ -57,6 +58,7 @@ struct monitor
 	struct ui_node *node;
 	PGconn *server;
 	char *schema;
+	bool has_status;
 	bool prepared[N_SAMPLES];
 	int64_t due_ms[N_SAMPLES];
 };
@@ -106,7 +108,7 @@ static char *host_of(const char *address)
 											: copy_bytes(address, length);
 }
 
-/* Members do not publish their SQL ports, but usually share one.  No other port is tried, as it would get the password. */
+/* The list of members has no SQL ports, but they usually share one.  No other port is tried, as it would get the password. */
 static void find_member(struct ui *ui, int id, const char *peer_address, const char *port,
 						const char *cluster)
 {
@@ -213,12 +215,13 @@ static void publish(struct monitor *monitor, const char *name, json_t *value)
 									  differs(old, value, "leader_id") || differs(old, value, "quorum"))))
 		announce(node->ui);
 	json_object_set_new(node->samples, name, value);
+	node->heard_ms = now_ms();
 	if (is_status)
 	{
 		free(node->trouble);
 		node->trouble = NULL;
 		node->was_tried = true;
-		node->heard_ms = now_ms();
+		monitor->has_status = json_object_get(value, "role") != NULL;
 	}
 	else if (strcmp(name, "session") == 0)
 		node->node_id = (int) json_integer_value(json_object_get(value, "node_id"));
@@ -257,6 +260,7 @@ static void take_sample(struct monitor *monitor, int i)
 	PGresult *result = query_sample(monitor, i);
 	const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	json_t *value = NULL;
+	bool is_lasting;
 
 	if (result == NULL || PQstatus(monitor->server) != CONNECTION_OK)
 	{
@@ -267,10 +271,9 @@ static void take_sample(struct monitor *monitor, int i)
 		disconnect(monitor, trouble, RECONNECT_MS);
 		return;
 	}
-	/* Class 42 is a missing privilege, or a view that an older version lacks. */
-	monitor->due_ms[i] =
-		now_ms() +
-		(sqlstate != NULL && strncmp(sqlstate, "42", 2) == 0 ? LONG_PAUSE_MS : samples[i].period_ms);
+	/* These are a missing privilege, and a view that an older version lacks. */
+	is_lasting = sqlstate != NULL && (strcmp(sqlstate, "42501") == 0 || strcmp(sqlstate, "42P01") == 0);
+	monitor->due_ms[i] = now_ms() + (is_lasting ? LONG_PAUSE_MS : samples[i].period_ms);
 	if (PQntuples(result) == 1)
 		value = json_loads(PQgetvalue(result, 0, 0), 0, NULL);
 	if (value == NULL)
@@ -293,7 +296,9 @@ static void take_samples(struct monitor *monitor)
 	/* Queries that are nearly due share this wake-up of the backend. */
 	for (int i = 0; i < N_SAMPLES && monitor->server != NULL; i++)
 	{
-		if (monitor->due_ms[i] <= now_ms() + RECONNECT_MS / 2)
+		bool is_needed = !monitor->has_status || strcmp(samples[i].name, "ping") != 0;
+
+		if (is_needed && monitor->due_ms[i] <= now_ms() + RECONNECT_MS / 2)
 			take_sample(monitor, i);
 	}
 	if (monitor->server != NULL && wait_until(PQsocket(monitor->server), POLLIN, next) == WAKE_READY &&
@@ -375,16 +380,13 @@ void monitor_stop(struct ui *ui)
 	}
 }
 
-/* A role that may not read the status is asked for it rarely, so the age of its sample says nothing. */
 static json_t *describe(const struct ui_node *node)
 {
-	bool has_status = json_object_get(json_object_get(node->samples, "status"), "role") != NULL;
-
-	return json_pack(
-		"{so si si sb so* sI so}", "label", ui_string(node->label, strlen(node->label)), "node_id",
-		node->node_id, "expected_id", node->expected_id, "tried", node->was_tried, "trouble",
-		node->trouble != NULL ? ui_string(node->trouble, strlen(node->trouble)) : NULL, "age_ms",
-		(json_int_t) (has_status ? now_ms() - node->heard_ms : 0), "samples", json_deep_copy(node->samples));
+	return json_pack("{so si si sb so* sI so}", "label", ui_string(node->label, strlen(node->label)),
+					 "node_id", node->node_id, "expected_id", node->expected_id, "tried", node->was_tried,
+					 "trouble",
+					 node->trouble != NULL ? ui_string(node->trouble, strlen(node->trouble)) : NULL, "age_ms",
+					 (json_int_t) (now_ms() - node->heard_ms), "samples", json_deep_copy(node->samples));
 }
 
 json_t *monitor_state(struct ui *ui, json_int_t seen)

@@ -14,11 +14,17 @@
 /* The console has to see each node itself, not the primary behind it. */
 #define NO_RELAY "-c paxoskv.relay=off "
 
+/* A rollback does not undo a write to a key, and PostgreSQL 15 lets RESET make a read-only transaction writable. */
+#define READ_ONLY "-c paxoskv.read_only=on "
+
+#define POOLER_HINT "\nHINT:  Connect to the nodes directly, not through a pooler."
+
 void ui_prepare_models(struct ui *ui, const struct connection *given)
 {
-	ui->models[SESSION_CONSOLE][0] = connection_duplicate(given, NO_RELAY CONSOLE_OPTIONS);
+	ui->models[SESSION_CONSOLE][0] = connection_duplicate(
+		given, ui->read_only ? NO_RELAY READ_ONLY CONSOLE_OPTIONS : NO_RELAY CONSOLE_OPTIONS);
 	ui->models[SESSION_CONSOLE][1] = connection_duplicate(given, CONSOLE_OPTIONS);
-	ui->models[SESSION_USER][0] = connection_duplicate(given, NO_RELAY);
+	ui->models[SESSION_USER][0] = connection_duplicate(given, ui->read_only ? NO_RELAY READ_ONLY : NO_RELAY);
 	ui->models[SESSION_USER][1] = connection_duplicate(given, "");
 }
 
@@ -27,9 +33,12 @@ PGresult *ui_execute(PGconn *server, const char *sql, int64_t timeout_ms)
 	const struct query query = {.text = sql};
 	int64_t until = now_ms() + timeout_ms;
 	PGresult *result = NULL;
+	enum wake wake = query_send(server, &query, until) == WAKE_READY ? WAKE_LATE : WAKE_INTERRUPTED;
 
-	if (query_send(server, &query, until) == WAKE_READY &&
-		query_receive(server, &query, until, &result) == WAKE_READY)
+	/* Ctrl-C may be delivered to another thread, so no single wait is long. */
+	while (wake == WAKE_LATE && now_ms() < until)
+		wake = query_receive(server, &query, now_ms() + 250, &result);
+	if (wake == WAKE_READY)
 		return result;
 	PQclear(result);
 	return NULL;
@@ -64,8 +73,9 @@ PGconn *ui_connect(const struct ui_node *node, enum session_kind kind, char **sc
 	}
 	if (connection.server != NULL && kind == SESSION_CONSOLE && !has_safe_path(connection.server))
 		connection_leave(&connection,
-						 copy_text("the server did not apply the console's startup options\n"
-								   "HINT:  Connect to the nodes directly, not through a pooler."));
+						 copy_text("the server ignored the console's startup options" POOLER_HINT));
+	else if (address.trouble != NULL && strstr(address.trouble, "unsupported startup parameter") != NULL)
+		connection_blame(&connection, format_text("%s" POOLER_HINT, address.trouble));
 	*trouble = NULL;
 	if (connection.server == NULL)
 		*trouble = address.trouble != NULL ? address.trouble : copy_text("the console is shutting down");

@@ -154,6 +154,21 @@ static enum MHD_Result refuse(struct MHD_Connection *http, unsigned int status, 
 	return respond(http, status, "text/plain; charset=utf-8", reason, strlen(reason), MHD_RESPMEM_PERSISTENT);
 }
 
+/* The page's relative links need the final slash, which gets lost when an address is copied. */
+static enum MHD_Result add_slash(const struct server *server, struct MHD_Connection *http)
+{
+	struct MHD_Response *response =
+		require_memory(MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT));
+	char *location = format_text("%s/", server->prefix);
+	enum MHD_Result result;
+
+	MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, location);
+	result = MHD_queue_response(http, MHD_HTTP_FOUND, response);
+	MHD_destroy_response(response);
+	free(location);
+	return result;
+}
+
 static const char *media_type(const char *name)
 {
 	const char *extension = strrchr(name, '.');
@@ -241,7 +256,7 @@ static bool has_token(const struct server *server, const char *path)
 		return false;
 	for (size_t i = 0; i < length; i++)
 		difference |= (unsigned char) (path[i] ^ server->prefix[i]);
-	return difference == 0 && path[length] == '/';
+	return difference == 0 && (path[length] == '/' || path[length] == '\0');
 }
 
 /* Returns why the request is forbidden, or NULL. */
@@ -269,6 +284,8 @@ static enum MHD_Result admit(struct server *server, struct MHD_Connection *http,
 
 	if (forbidden != NULL)
 		return refuse(http, MHD_HTTP_FORBIDDEN, forbidden);
+	if (path[strlen(server->prefix)] == '\0')
+		return add_slash(server, http);
 	if (strcmp(method, "POST") != 0 && strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
 		return refuse(http, MHD_HTTP_METHOD_NOT_ALLOWED, "The console accepts only GET and POST.\n");
 	if (header(http, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL)
@@ -400,7 +417,6 @@ static enum exit_status serve(struct server *server, const struct connection *gi
 {
 	struct MHD_Daemon *daemon;
 
-	ui_prepare_models(&server->ui, given);
 	json_object_seed(0); /* before there are threads */
 	interrupt_on_termination(true);
 	monitor_start(&server->ui, given);
@@ -424,6 +440,23 @@ static enum exit_status serve(struct server *server, const struct connection *gi
 	return EXIT_DONE;
 }
 
+/* Whether the node that has just answered also accepts the console's own connections.  A pooler does not. */
+static bool accepts_console(struct ui *ui, const struct connection *given)
+{
+	const struct node *address = &given->nodes[given->at];
+	const struct ui_node node = {.ui = ui,
+								 .address = {address->host, address->hostaddr, address->port, NULL}};
+	char *trouble;
+	bool accepts;
+
+	PQfinish(ui_connect(&node, SESSION_CONSOLE, NULL, &trouble));
+	accepts = trouble == NULL;
+	if (!accepts)
+		complain("%s", trouble);
+	free(trouble);
+	return accepts;
+}
+
 enum exit_status run_ui(struct session *session, const struct arguments *arguments)
 {
 	const struct statement probe = {.query = {.text = "SELECT"}};
@@ -437,10 +470,13 @@ enum exit_status run_ui(struct session *session, const struct arguments *argumen
 		PQclear(request(session, arguments, &probe, &status));
 	if (status == EXIT_DONE)
 	{
-		connection_leave(&session->connection, NULL);
 		server->ui.read_only = arguments->option[OPTION_READ_ONLY] != NULL;
-		status = serve(server, &session->connection, listener);
+		ui_prepare_models(&server->ui, &session->connection);
+		status = accepts_console(&server->ui, &session->connection) ? EXIT_DONE : EXIT_NOT_DONE;
+		connection_leave(&session->connection, NULL);
 	}
+	if (status == EXIT_DONE)
+		status = serve(server, &session->connection, listener);
 	else if (listener >= 0)
 		close(listener);
 	free(server);

@@ -47,24 +47,32 @@ struct run
 
 /* ---------------------------------------------------------------- canceling */
 
+/* Returns whether the ID is among the recent ones, and optionally adds it.  0 is no ID. */
+static bool is_recent(struct ui *ui, struct recent_ids *recent, json_int_t id, bool add)
+{
+	bool found = false;
+
+	pthread_mutex_lock(&ui->lock);
+	for (int i = 0; i < UI_RECENT_IDS && id != 0; i++)
+		found |= recent->ids[i] == id;
+	if (add && id != 0 && !found)
+		recent->ids[recent->count++ % UI_RECENT_IDS] = id;
+	pthread_mutex_unlock(&ui->lock);
+	return found;
+}
+
 /* A cancel can overtake its statement, so it is remembered rather than delivered. */
 void statement_cancel(struct ui *ui, json_int_t id)
 {
-	pthread_mutex_lock(&ui->lock);
-	ui->canceled[ui->n_canceled++ % UI_MAX_CANCELS] = id;
-	pthread_mutex_unlock(&ui->lock);
+	is_recent(ui, &ui->canceled, id, true);
 }
 
 static bool should_cancel(const struct run *run)
 {
 	struct pollfd browser = {.fd = run->browser_socket, .events = POLLRDHUP};
-	bool canceled = interrupt_came() || now_ms() >= run->cancel_at_ms || poll(&browser, 1, 0) > 0;
 
-	pthread_mutex_lock(&run->ui->lock);
-	for (int i = 0; i < UI_MAX_CANCELS && run->id != 0; i++)
-		canceled |= run->ui->canceled[i] == run->id;
-	pthread_mutex_unlock(&run->ui->lock);
-	return canceled;
+	return interrupt_came() || now_ms() >= run->cancel_at_ms || poll(&browser, 1, 0) > 0 ||
+		   is_recent(run->ui, &run->ui->canceled, run->id, false);
 }
 
 /* Sends and receives for a moment.  Returns false once there is no point in waiting any longer. */
@@ -100,6 +108,16 @@ static void on_notice(void *context, const PGresult *notice)
 	}
 }
 
+/* Estimates the memory that a value takes in the answer, where a control character has up to six bytes. */
+static size_t json_size(const char *value, size_t length)
+{
+	size_t size = length + 16;
+
+	for (size_t i = 0; i < length; i++)
+		size += (unsigned char) value[i] < ' ' && value[i] != '\n' ? 5 : 0;
+	return size;
+}
+
 /* Counts a row, and returns true if it is to be kept.  The rows that are kept are always the first ones. */
 static bool admit_row(struct run *run, size_t bytes)
 {
@@ -116,9 +134,8 @@ static void add_row(struct run *run, const PGresult *result)
 	size_t bytes = 0;
 	json_t *row;
 
-	/* An empty value takes memory too. */
 	for (int i = 0; i < PQnfields(result); i++)
-		bytes += (size_t) PQgetlength(result, 0, i) + 16;
+		bytes += json_size(PQgetvalue(result, 0, i), (size_t) PQgetlength(result, 0, i));
 	if (!admit_row(run, bytes))
 		return;
 	row = json_array();
@@ -156,7 +173,7 @@ static void receive_copy(struct run *run)
 	{
 		if (length == 0 && (!exchange(run) || PQstatus(run->server) != CONNECTION_OK))
 			return;
-		if (length > 0 && admit_row(run, (size_t) length))
+		if (length > 0 && admit_row(run, json_size(line, (size_t) length)))
 			json_array_append_new(
 				run->rows, json_pack("[o]", ui_string(line, (size_t) length - (line[length - 1] == '\n'))));
 		PQfreemem(line);
@@ -245,9 +262,9 @@ static bool set_consistency(struct run *run, const char *schema, const char *lev
 
 	if (!done)
 		json_object_set_new(
-			run->error, "hint",
-			json_string("The statement was not run, because the node could not confirm that it "
-						"is current. Choose local consistency to read its copy as it is."));
+			run->error, "context",
+			json_string("The statement was not run, because the node could not confirm that it is current. "
+						"Local consistency reads its copy as it is."));
 	free(sql);
 	return done;
 }
@@ -265,10 +282,7 @@ static void send_statement(struct run *run, const char *sql, const json_t *param
 			json_pack("{ss ss}", "message", "canceled before the statement was sent", "sqlstate", "57014");
 		return;
 	}
-	/*
-	 * Once a transaction has a snapshot, it cannot be made writable.  The extended protocol admits a single statement, so none
-	 * can follow a COMMIT.
-	 */
+	/* SET TRANSACTION READ WRITE fails after the first query.  The extended protocol keeps a statement from following a COMMIT. */
 	if (run->ui->read_only && !prepare_session(run, "BEGIN READ ONLY; SELECT"))
 		return;
 	if (count > 0 || run->ui->read_only
@@ -285,7 +299,8 @@ static void send_statement(struct run *run, const char *sql, const json_t *param
 		json_array_append_new(run->notices,
 							  json_pack("{ss ss ss}", "severity", "WARNING", "message",
 										"the open transaction was rolled back", "hint",
-										"Each run has its own session. Put COMMIT in the same run."));
+										"Each run has its own session. Put COMMIT in the same run. "
+										"By default, a rollback does not undo writes to keys."));
 }
 
 /* Puts a connection in the node's place for an idle one, and returns what was there. */
@@ -383,6 +398,13 @@ json_t *statement_run(struct ui *ui, json_t *request, int browser_socket)
 	if (ui->read_only && strcmp(kind, "write") == 0)
 		run.error =
 			json_pack("{ss ss}", "message", "the console was started with --read-only", "sqlstate", "25006");
+	else if (is_recent(ui, &node_at(ui, server)->started, run.id, true))
+	{
+		/* Browsers silently resend a POST if its connection breaks before the answer begins. */
+		run.error =
+			json_pack("{ss}", "message", "the connection to paxosctl broke while the statement was running");
+		run.lost = true;
+	}
 	else
 		run_on_node(&run, node_at(ui, server), kind, sql, params, consistency);
 	json_decref(run.rows);

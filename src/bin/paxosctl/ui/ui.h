@@ -16,9 +16,16 @@
 #include "connection.h"
 
 #define UI_MAX_NODES 64
-#define UI_MAX_CANCELS 32
+#define UI_RECENT_IDS 256
 
 struct ui;
+
+/* The IDs of the last statements of some kind. */
+struct recent_ids
+{
+	json_int_t ids[UI_RECENT_IDS];
+	unsigned int count;
+};
 
 /* A server that the user listed, or that was found in the list of members. */
 struct ui_node
@@ -31,12 +38,13 @@ struct ui_node
 	pthread_t monitor;
 
 	/* The rest is protected by ui->lock. */
-	bool is_member;    /* false once a found server has left the cluster */
-	bool was_tried;    /* the first attempt to connect has ended */
-	int node_id;       /* as it last said; 0 if it never did */
-	char *trouble;     /* why it cannot be used, or NULL */
-	int64_t heard_ms;  /* when it last answered */
-	json_t *samples;   /* the latest result of each of the monitor's queries */
+	bool is_member;   /* false once a found server has left the cluster */
+	bool was_tried;   /* the first attempt to connect has ended */
+	int node_id;      /* as it last said; 0 if it never did */
+	char *trouble;    /* why it cannot be used, or NULL */
+	int64_t heard_ms; /* when it last answered */
+	json_t *samples;  /* the latest result of each of the monitor's queries */
+	struct recent_ids started;
 	PGconn *idle_view; /* a connection that the next query of a view can reuse */
 };
 
@@ -59,8 +67,7 @@ struct ui
 	int64_t viewed_ms;      /* when a page last asked for the state */
 	struct ui_node nodes[UI_MAX_NODES];
 	int n_nodes;
-	json_int_t canceled[UI_MAX_CANCELS]; /* a ring of the IDs of statements that were canceled */
-	unsigned int n_canceled;
+	struct recent_ids canceled;
 };
 
 /* ---- node_link.c */

@@ -2,8 +2,9 @@
 
 import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
 import { latest } from "./cluster.js";
-import { badge, button, field, h, openDialog, patch, report, table } from "./dom.js";
+import { badge, button, field, h, openDialog, patch, reopen, report, table } from "./dom.js";
 import { count, literal } from "./format.js";
+import { percentDone } from "./picture.js";
 
 /**
  * @import { Answer } from "./api.js"
@@ -30,15 +31,23 @@ function serverFor({ avoid }) {
 /**
  * @param {Action} action
  * @param {Answer} answer
+ * @param {boolean} uncertain whether this attempt or an earlier one may have taken effect
  */
-function outcomeOf(action, answer) {
+function outcomeOf(action, answer, uncertain) {
 	const notices = answer.notices.map((notice) => report(notice, "warn"));
 	if (!answer.error) return [notices, action.outcome(answer)];
-	const mayContinue = isUnknown(answer) || (action.outlastsCancel && answer.error.sqlstate === "57014");
 	const warning = {
 		message: "The change may have taken effect, or may still do so. The Cluster view shows its progress.",
 	};
-	return [notices, report(answer.error), mayContinue && report(warning, "warn")];
+	return [notices, report(latest.cluster.explain(answer.error)), uncertain && report(warning, "warn")];
+}
+
+/** @param {number} node that runs the statement */
+function progressOf(node) {
+	const copies = latest.cluster.members.flatMap(({ id, transfer }) =>
+		transfer ? [` Node ${id} has ${percentDone(transfer)}% of the snapshot.`] : [],
+	);
+	return report({ message: `Running on node ${node}…${copies.join("")}` }, "");
 }
 
 /** @param {Action} action */
@@ -60,6 +69,7 @@ function confirmAndRun(action) {
 	);
 	const dialog = openDialog(action.title, form);
 	let running = 0;
+	let uncertain = false;
 
 	const submit = async () => {
 		const server = serverFor(action);
@@ -67,10 +77,15 @@ function confirmAndRun(action) {
 		running = newStatementId();
 		confirm.disabled = true;
 		patch(close, action.outlastsCancel ? "Stop waiting" : "Cancel");
-		patch(outcome, report({ message: `Running on node ${server.node_id}…` }, ""));
+		patch(outcome, progressOf(server.node_id));
+		const timer = setInterval(() => patch(outcome, progressOf(server.node_id)), 500);
 		const answer = await run({ server: server.index, kind: "write", sql: sql(), id: running });
+		clearInterval(timer);
 		running = 0;
-		patch(outcome, outcomeOf(action, answer));
+		uncertain ||= isUnknown(answer) || (action.outlastsCancel === true && answer.error?.sqlstate === "57014");
+		patch(outcome, outcomeOf(action, answer, uncertain));
+		// Escape closes the dialog and cancels the statement, whose outcome still has to be told.
+		if (!dialog.open) reopen(dialog);
 		patch(close, "Close");
 		confirm.disabled = false;
 		confirm.hidden = !answer.error;
@@ -97,6 +112,17 @@ export function transferLeader(id) {
 		explanation: `Node ${id} becomes the leader. Writes pause for a moment, and none is lost.`,
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_leader(${id}) AS leader;`,
 		outcome: (answer) => success(`Node ${rowsOf(answer)[0].leader} is the leader.`),
+	});
+}
+
+/** @param {number} id */
+export function transferPrimary(id) {
+	confirmAndRun({
+		title: "Transfer the primary",
+		explanation: `Node ${id} becomes the primary and the leader. The sessions that write through the old primary are ended.`,
+		sql: (schema) => `SELECT ${schema}.paxos_transfer_primary(${id}) AS term;`,
+		outcome: () => success(`Node ${id} is the primary.`),
+		outlastsCancel: true,
 	});
 }
 
@@ -139,7 +165,11 @@ export function addNode() {
 function verdicts(answer) {
 	const rows = rowsOf(answer).map(({ node_id, slot, state_hash, rows: n, agrees }) => {
 		const verdict =
-			agrees === "t" ? badge("Agrees", "good") : agrees === "f" ? badge("Diverged", "bad") : badge("No answer", "warn");
+			agrees === "t"
+				? badge("Agrees", "good")
+				: agrees === "f"
+					? badge("Diverged", "bad")
+					: badge(state_hash ? "Not compared" : "No answer", "warn");
 		return { cells: [`Node ${node_id}`, verdict, slot && count(slot), n && count(n), state_hash.slice(0, 16)] };
 	});
 	return table([["Node"], ["Result"], ["Slot", "number"], ["Rows", "number"], ["State hash", "mono"]], rows);

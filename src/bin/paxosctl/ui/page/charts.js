@@ -68,7 +68,8 @@ function noteCounters(id, clock, rows) {
 /** @param {Cluster} cluster */
 export function recordCalls(cluster) {
 	const rates = cluster.liveServers().flatMap(({ node_id, samples: { calls } }) => {
-		if (calls?.rows) noteCounters(node_id, calls.clock, calls.rows);
+		const done = calls?.rows?.filter((row) => row.outcome === "done");
+		if (calls && done) noteCounters(node_id, calls.clock, done);
 		const own = counters.get(node_id)?.rates;
 		return own ? [own] : [];
 	});

@@ -13,7 +13,7 @@
  * @typedef {{role: string, node_id: number, phase: string, rows_done: number | null, rows_total: number | null,
  *   bytes_done: number | null, bytes_total: number | null}} Transfer
  * @typedef {{node_id: number, wanted: boolean, waits_for: string}} Change
- * @typedef {{kind: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
+ * @typedef {{kind: string, outcome: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
  *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report}}} Samples
@@ -72,6 +72,26 @@ function brief(trouble) {
 	return trouble.replace(/^connection to server .*? failed: /, "").replace(/\n\t.*/gs, "");
 }
 
+/** For each node, the slot that it has replayed, and since when it has been there with more to do. @type {Map<number, {slot: number, since: number}>} */
+const replayed = new Map();
+
+/**
+ * @param {number} id
+ * @param {Status} status
+ * @returns {string | undefined} a description, if the node's replay has not advanced for some seconds
+ */
+function stalledReplay(id, { applied_slot, replay_lag }) {
+	const slot = applied_slot - (replay_lag ?? 0);
+	const before = replayed.get(id);
+	if (replay_lag && before?.slot === slot) {
+		const seconds = Math.round((Date.now() - before.since) / 1000);
+		return seconds >= 5 ? `replay has not advanced for ${seconds} s` : undefined;
+	}
+	if (replay_lag) replayed.set(id, { slot, since: Date.now() });
+	else replayed.delete(id);
+	return undefined;
+}
+
 /** @param {string} word */
 function capitalized(word) {
 	return word.charAt(0).toUpperCase() + word.slice(1);
@@ -104,7 +124,7 @@ export class Cluster {
 
 	/** @returns {Server[]} one live server for each node, by node ID */
 	liveServers() {
-		const live = this.servers.filter((server) => server.live);
+		const live = this.servers.filter((server) => server.live && server.samples.status?.role !== "removed");
 		const distinct = live.filter((server) => live.find((other) => other.node_id === server.node_id) === server);
 		return distinct.sort((a, b) => a.node_id - b.node_id);
 	}
@@ -112,6 +132,16 @@ export class Cluster {
 	/** @returns {Server | undefined} the server to write through; sessions on a secondary are read-only */
 	writer() {
 		return this.liveServers().find((server) => server.node_id === this.status?.primary_id) ?? this.best;
+	}
+
+	/**
+	 * @param {Report} error of a write
+	 * @returns {Report} the same, with the cause if that is a secondary's read-only session
+	 */
+	explain(error) {
+		const primary = this.status?.primary_id;
+		if (error.sqlstate !== "25006" || !primary || this.writer()?.node_id === primary) return error;
+		return { ...error, hint: `The console is not connected to the primary, node ${primary}. List it in --host.` };
 	}
 
 	/** @param {string} name of a function of the extension that writes or acts */
@@ -192,7 +222,11 @@ export class Cluster {
 	 */
 	#memberFindings({ id, row, server, status, down }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
-		const texts = new Set([!down && row.trouble, status?.detail, status?.replay_error]);
+		const texts = new Set([
+			!down && row.trouble,
+			status?.detail,
+			status?.replay_error ?? (status && stalledReplay(id, status)),
+		]);
 		/** @type {Finding[]} */
 		const findings = [...texts].flatMap((text) => (text ? [{ text: `Node ${id}: ${text}`, tone: "warn" }] : []));
 		if (down)
@@ -216,7 +250,10 @@ export class Cluster {
 		const findings = this.members.flatMap((member) => this.#memberFindings(member));
 		const { members, zones } = this.best?.samples ?? {};
 		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
-			findings.push({ text: `${wanted ? "Changing" : "Removing"} node ${node_id}: ${waits_for}`, tone: "" });
+			findings.push({
+				text: `The ${wanted ? "addition or change" : "removal"} of node ${node_id} is waiting for: ${waits_for}`,
+				tone: "",
+			});
 		for (const { zone, survives_loss } of Array.isArray(zones) ? zones : [])
 			if (zone && !survives_loss)
 				findings.push({ text: `The cluster would not survive the loss of zone ${zone}.`, tone: "" });

@@ -1,6 +1,6 @@
 // The Cluster view: the picture, the charts, problems in words, and a row for each node.
 
-import { addNode, removeNode, transferLeader, verify } from "./actions.js";
+import { addNode, removeNode, transferLeader, transferPrimary, verify } from "./actions.js";
 import { charts } from "./charts.js";
 import { badge, button, card, empty, h, patch, report, table } from "./dom.js";
 import { bytes, count, plural, visible } from "./format.js";
@@ -33,19 +33,30 @@ function progress({ lag, transfer, status }) {
 }
 
 /**
+ * Leadership follows the primary, so where there is one, that is what has to move.
+ * @param {Cluster} cluster
+ * @param {Member} member
+ */
+function promotion(cluster, { id, row, down }) {
+	const primary = cluster.status?.primary_id;
+	const role = primary ? "primary" : "leader";
+	const disabled = !row.voter || down || id === (primary ?? cluster.leaderId);
+	const transfer = primary ? transferPrimary : transferLeader;
+	return (
+		cluster.may(`paxos_transfer_${role}`) &&
+		button(`Make ${role}`, () => transfer(id), { disabled, "aria-label": `Make node ${id} the ${role}` })
+	);
+}
+
+/**
  * @param {Cluster} cluster
  * @param {Member} member
  */
 function nodeRow(cluster, member) {
 	const { id, row, status } = member;
 	const applied = status?.applied_slot ?? row.applied_slot;
-	const canLead = row.voter && !member.down && id !== cluster.leaderId;
 	const actions = [
-		cluster.may("paxos_transfer_leader") &&
-			button("Make leader", () => transferLeader(id), {
-				disabled: !canLead,
-				"aria-label": `Make node ${id} the leader`,
-			}),
+		promotion(cluster, member),
 		cluster.may("paxos_remove_node") && button("Remove", () => removeNode(id), { "aria-label": `Remove node ${id}` }),
 	];
 	return {
@@ -92,18 +103,21 @@ function contents(cluster) {
 	);
 	const error = cluster.status?.error;
 	if (error) return [card("Cluster", null, deniedState(error, "the cluster's state", "paxoskv_monitor")), findings];
-	if (cluster.members.length === 0) {
+	if (cluster.members.length === 0 || (cluster.members.length === 1 && cluster.status?.role === "unformed")) {
 		const { role, detail } = cluster.status ?? {};
 		const state = role
-			? empty(`This node is ${role}`, detail ?? "A single node forms its cluster with the first write.")
-			: empty("Connecting…", "");
+			? empty(
+					`This node is ${role}`,
+					role === "unformed" ? "A single node forms its cluster with the first write." : (detail ?? ""),
+				)
+			: empty(cluster.connecting || cluster.servers.length === 0 ? "Connecting…" : "No node answers", "");
 		return [card("Cluster", null, state), findings];
 	}
 	const overview = h(
 		"div",
 		{ class: "overview" },
 		card("Cluster", h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
-		card("Activity", h("span", { class: "muted" }, "calls on all nodes that answer"), charts()),
+		card("Activity", h("span", { class: "muted" }, "key calls and commits, on all nodes"), charts()),
 	);
 	return [overview, findings, nodesCard(cluster)];
 }

@@ -171,9 +171,14 @@ export function report(fields, tone = "bad") {
 export function openDialog(title, ...children) {
 	const dialog = h("dialog", { "aria-label": title }, h("h2", {}, title), children);
 	dialog.addEventListener("close", () => dialog.remove());
+	reopen(dialog);
+	return dialog;
+}
+
+/** @param {HTMLDialogElement} dialog */
+export function reopen(dialog) {
 	document.body.append(dialog);
 	dialog.showModal();
-	return dialog;
 }
 
 /** @param {string} selector of an element in index.html */

@@ -53,19 +53,19 @@ export function moment(seconds) {
 }
 
 /**
- * Returns text for a single line. Characters that are invisible or reorder their neighbors become escapes, so that
- * two different keys never look alike because of them.
+ * Returns text for a single line. Characters that are invisible or reorder their neighbors become symbols, and so does a space
+ * at either end, so that two keys never look alike because of them.
  * @param {string} text
  * @param {number} limit
  */
 export function visible(text, limit = 200) {
 	/** @type {Record<string, string>} */
-	const names = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
+	const symbols = { "\n": "↵", "\r": "␍", "\t": "⇥", " ": "␣" };
 	const shown = text.length > limit ? `${text.slice(0, limit).replace(/\p{Cs}$/u, "")}…` : text;
-	return shown.replace(
-		/[\p{Cc}\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/gu,
-		(character) => names[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-	);
+	return shown.replace(/^ | $|(?! )[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}]/gu, (character) => {
+		const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
+		return symbols[character] ?? `⟨U+${code}⟩`;
+	});
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
 import { latest } from "./cluster.js";
-import { button, download, field, h, openDialog, patch, report, toast } from "./dom.js";
+import { button, download, field, h, openDialog, patch, reopen, report, toast } from "./dom.js";
 import { bytes, moment, visible } from "./format.js";
 
 /**
@@ -15,8 +15,13 @@ const PREVIEW_LENGTH = 100000;
 const MAX_FILE_BYTES = 8 * 1024 * 1024;
 const RETRY_MS = 10000;
 
-const READ = `SELECT value, octet_length(value) AS bytes, revision, create_revision, extract(epoch FROM written_at) AS written
-	FROM paxoskv.kv WHERE partition = $1 AND key = $2`;
+// A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h).
+const READ = `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
+		(SELECT l.create_revision FROM paxoskv.kv AS a, paxoskv.kv AS l
+			WHERE a.partition = 'paxoskv:leases' AND a.key ~>=~ 'key/' AND a.key ~<~ 'key0' AND a.revision = k.revision
+				AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key)
+				AND l.partition = a.partition AND l.key = 'lease/' || split_part(a.key, '/', 2) LIMIT 1) AS lease
+	FROM paxoskv.kv AS k WHERE partition = $1 AND key = $2`;
 
 /**
  * Sends a write until a node answers it. Its request ID makes it take effect at most once.
@@ -112,7 +117,7 @@ class KeyEditor {
 	#partition;
 	#key;
 	#onChange;
-	#editable = latest.cluster.may("paxos_cas_revision");
+	#editable = latest.cluster.may("paxos_txn");
 	#value = new ValueField(this.#editable);
 	#name = h("input", { class: "mono", required: true, spellcheck: "false", autocomplete: "off", autofocus: true });
 	#facts = h("p", { class: "muted" });
@@ -121,6 +126,8 @@ class KeyEditor {
 	#dialog;
 	/** The revision that the user has seen; 0 if the key did not exist. */
 	#revision = "0";
+	/** The number of the key's lease, or the empty string. */
+	#lease = "";
 	/** The last write, if its outcome is unknown. @type {{text: string, requestId: string} | null} */
 	#unsettled = null;
 
@@ -134,7 +141,7 @@ class KeyEditor {
 		this.#partition = partition;
 		this.#key = row ? key : null;
 		this.#onChange = onChange;
-		this.#name.value = key;
+		this.#name.value = key.replace(/^.*[\r\n].*$/s, ""); // an input would drop the line ends
 		const form = h("form", {}, this.#controls);
 		patch(
 			this.#controls,
@@ -148,6 +155,11 @@ class KeyEditor {
 		this.#adopt(row);
 		this.#value.show(row?.value ?? "");
 		this.#dialog = openDialog(row ? visible(key, 1024) : "New key", form);
+		this.#dialog.addEventListener("cancel", (event) => {
+			if (this.#value.value === (row?.value ?? "") || this.#controls.disabled) return;
+			event.preventDefault();
+			patch(this.#outcome, report({ message: "The value is not saved. Close discards it." }, "warn"));
+		});
 		form.addEventListener("submit", (event) => {
 			event.preventDefault();
 			void this.#save();
@@ -169,7 +181,7 @@ class KeyEditor {
 		return h(
 			"footer",
 			{},
-			exists && latest.cluster.may("paxos_txn") && button("Delete", () => this.#askToDelete(), { class: "danger" }),
+			exists && this.#editable && button("Delete", () => this.#askToDelete(), { class: "danger" }),
 			exists && button("Download", () => download("value.txt", this.#value.value)),
 			this.#editable && [picker, button("Load file", () => picker.click())],
 			h("span", { class: "grow" }),
@@ -181,25 +193,37 @@ class KeyEditor {
 	/** @param {Row | null} row the state of the key that the next write expects */
 	#adopt(row) {
 		this.#revision = row?.revision ?? "0";
+		this.#lease = row?.lease ?? "";
 		const facts = row ? [bytes(row.bytes), `revision ${row.revision}`, `written ${moment(row.written)}`] : [];
+		if (this.#lease) facts.push(`ends with lease ${this.#lease}`);
 		patch(this.#facts, [`Partition ${visible(this.#partition)}`, ...facts].join(" · "));
 	}
 
+	/**
+	 * @param {string} operation the members of an operation of paxos_txn(), other than the key
+	 * @param {string} done
+	 * @returns {Write}
+	 */
+	#conditional(operation, done) {
+		// Revisions and lease numbers can exceed JavaScript's integers, so the JSON is put together as text.
+		const key = `"key": ${JSON.stringify(this.#currentKey)}, "partition": ${JSON.stringify(this.#partition)}`;
+		return {
+			sql: `SELECT (${latest.cluster.session?.schema}.paxos_txn($1::jsonb, $2::jsonb, '[]'::jsonb, $3::text) -> 'succeeded')::boolean AS done`,
+			params: [`[{${key}, "revision": ${this.#revision}}]`, `[{${key}, ${operation}}]`],
+			done,
+		};
+	}
+
+	/** A plain put would detach the key from its lease, and so make it permanent. */
 	#save() {
-		return this.#write({
-			sql: `SELECT ${latest.cluster.session?.schema}.paxos_cas_revision($1::text, $2::bigint, $3::text, $4::text, $5::text) AS done`,
-			params: [this.#currentKey, this.#revision, this.#value.value, this.#partition],
-			done: "Saved",
-		});
+		const lease = this.#lease && `, "lease": ${this.#lease}`;
+		return this.#write(
+			this.#conditional(`"op": "put", "value": ${JSON.stringify(this.#value.value)}${lease}`, "Saved"),
+		);
 	}
 
 	#askToDelete() {
-		const key = `"key": ${JSON.stringify(this.#key)}, "partition": ${JSON.stringify(this.#partition)}`;
-		const write = {
-			sql: `SELECT (${latest.cluster.session?.schema}.paxos_txn($1::jsonb, $2::jsonb, '[]'::jsonb, $3::text) -> 'succeeded')::boolean AS done`,
-			params: [`[{${key}, "revision": ${this.#revision}}]`, `[{"op": "delete", ${key}}]`],
-			done: "Deleted",
-		};
+		const write = this.#conditional('"op": "delete"', "Deleted");
 		const choices = h(
 			"div",
 			{ class: "toolbar" },
@@ -220,9 +244,9 @@ class KeyEditor {
 		this.#unsettled = answer.lost ? { text, requestId } : null;
 		if (answer.error) {
 			const message = `The outcome is unknown: the write may have been applied. It is safe to try again (request ID ${requestId}).`;
-			patch(this.#outcome, answer.lost && report({ message }, "warn"), report(answer.error));
+			patch(this.#outcome, answer.lost && report({ message }, "warn"), report(latest.cluster.explain(answer.error)));
 			// The dialog may have been closed while the write was under way.
-			if (!this.#dialog.open) openDialog(visible(this.#currentKey), this.#outcome);
+			if (!this.#dialog.open) reopen(this.#dialog);
 		} else if (rowsOf(answer)[0].done === "t") {
 			this.#dialog.close();
 			toast(`${write.done} ${visible(this.#currentKey, 60)}`);

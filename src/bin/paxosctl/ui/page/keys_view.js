@@ -43,9 +43,33 @@ function endOf(prefix) {
 	return last === undefined ? null : String.fromCodePoint(...points, last === 0xd7ff ? 0xe000 : last + 1);
 }
 
+/** An input that can also stand for text with line ends, which a plain one would drop. */
+class NameInput {
+	element;
+	#exact = "";
+
+	/** @param {import("./dom.js").Attributes} attributes */
+	constructor(attributes) {
+		this.element = h("input", { spellcheck: "false", autocomplete: "off", ...attributes });
+	}
+
+	get value() {
+		return this.element.value === this.#shown() ? this.#exact : this.element.value;
+	}
+
+	set value(text) {
+		this.#exact = text;
+		this.element.value = this.#shown();
+	}
+
+	#shown() {
+		return this.#exact.replace(/[\r\n]/g, (end) => visible(end));
+	}
+}
+
 class KeyBrowser {
-	partition = h("input", { value: "default", list: "partitions", spellcheck: "false", autocomplete: "off" });
-	prefix = h("input", { type: "search", placeholder: "All keys", spellcheck: "false", autocomplete: "off" });
+	partition = new NameInput({ value: "default", list: "partitions" });
+	prefix = new NameInput({ type: "search", placeholder: "All keys" });
 	partitions = h("datalist", { id: "partitions" });
 	live = new LiveQuery({ what: "keys", role: "paxoskv_reader", periodMs: 1000, load: (query) => this.#load(query) });
 
@@ -81,7 +105,7 @@ class KeyBrowser {
 			this.#outline = outline;
 			patch(
 				this.partitions,
-				outline.partitions.map((name) => h("option", { value: name })),
+				outline.partitions.filter((name) => !/[\r\n]/.test(name)).map((name) => h("option", { value: name })),
 			);
 			return [this.#folders(prefix), this.#page(partition, prefix, rows), this.#pager(rows)];
 		};
@@ -170,8 +194,8 @@ export function keysView() {
 	const toolbar = h(
 		"div",
 		{ class: "toolbar padded" },
-		field("Partition", partition),
-		field("Prefix", prefix, "grow"),
+		field("Partition", partition.element),
+		field("Prefix", prefix.element, "grow"),
 		partitions,
 		create,
 	);
@@ -183,7 +207,7 @@ export function keysView() {
 	return {
 		element: card("Keys", live.freshness, toolbar, live.body),
 		update(cluster) {
-			create.hidden = !cluster.may("paxos_cas_revision");
+			create.hidden = !cluster.may("paxos_txn");
 			live.update();
 		},
 	};

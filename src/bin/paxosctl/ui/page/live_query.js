@@ -30,6 +30,8 @@ export class QueryError extends Error {
  * @param {string} role the predefined role that may see it
  */
 export function deniedState(error, what, role) {
+	if (error.sqlstate === "57014")
+		return empty("The query timed out", "It may be waiting for a lock. The console keeps trying.");
 	if (error.sqlstate !== "42501") return h("div", { class: "padded" }, report(error));
 	const user = latest.cluster.session?.user ?? "";
 	const grant = `GRANT ${role} TO "${user.replaceAll('"', '""')}";`;
@@ -47,6 +49,7 @@ export class LiveQuery {
 	body = h("div", {});
 	paused = false;
 
+	#unconfirmed = false;
 	#busy = false;
 	#dueAt = 0;
 	#lastMs = 0;
@@ -97,9 +100,19 @@ export class LiveQuery {
 		);
 	}
 
+	/**
+	 * A role that may not read a node's status learns whether the node is current by waiting for that.
+	 * @param {Server} server
+	 */
+	async #confirm({ index, samples: { status, session } }) {
+		if (status?.role || !session?.functions?.includes("paxos_sync")) return;
+		const sql = `SELECT set_config('paxoskv.commit_timeout', '1s', true), ${session.schema}.paxos_sync('linearizable'::text)`;
+		this.#unconfirmed = Boolean((await run({ server: index, kind: "view", sql })).error);
+	}
+
 	/** @param {Server} server */
 	#sayCurrent({ node_id, samples: { status } }) {
-		const cutOff = status?.role && status.role !== "unformed" && !status.quorum;
+		const cutOff = status?.role ? status.role !== "unformed" && !status.quorum : this.#unconfirmed;
 		this.#shown.currentAt = Date.now();
 		const text = cutOff ? `May be outdated · node ${node_id} has no quorum` : `Live · node ${node_id}`;
 		patch(this.freshness, h("span", { class: `pill ${cutOff ? "warn" : "good"}` }, text));
@@ -121,6 +134,7 @@ export class LiveQuery {
 			return rowsOf(answer);
 		};
 		this.#busy = true;
+		await this.#confirm(server);
 		const draw = await load(query, server).catch((/** @type {unknown} */ error) => {
 			if (error instanceof QueryError) return error.fields;
 			throw error;
@@ -136,8 +150,8 @@ export class LiveQuery {
 			patch(this.body, draw());
 			return this.#sayCurrent(server);
 		}
-		// After a lost connection, the old data is more useful than the error.
-		const keepsData = this.#shown.source && (!draw.sqlstate || /^(08|57P)/.test(draw.sqlstate));
+		// After a lost connection or a timeout, the old data is more useful than the error.
+		const keepsData = this.#shown.source && (!draw.sqlstate || /^(08|57)/.test(draw.sqlstate));
 		if (draw.sqlstate === "42501") this.#dueAt = Date.now() + MAX_PAUSE_MS;
 		if (keepsData) return this.#say("Stale", "warn");
 		this.#shown = { source: "", loadedAt: 0, currentAt: 0 };

@@ -72,7 +72,7 @@ function overflow(rows) {
 function locksTable(locks, sessions) {
 	if (locks.length === 0)
 		return empty(
-			"No lock is held",
+			"No lock is held that you may see",
 			"Holders appear here with their queues. Try it in a shell:",
 			"paxosctl lock report -- sleep 60",
 		);

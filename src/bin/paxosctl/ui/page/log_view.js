@@ -16,7 +16,18 @@ import { LiveQuery, QueryError } from "./live_query.js";
 const SLOTS_PER_REFRESH = 20;
 const ROWS_PER_QUERY = 60;
 const ROWS_PER_ENTRY = 5;
-const KEPT_ENTRIES = 200;
+const SHOWN_ENTRIES = 200;
+const KEPT_ENTRIES = 3000;
+
+/**
+ * @param {Row} row
+ * @returns {boolean} whether it is bookkeeping, such as the heartbeats of the primary and the renewals of leases
+ */
+function isInternal({ kind, partition }) {
+	return (
+		/^(noop|open_session)$/.test(kind) || (partition.startsWith("paxoskv:") && /^(put|delete|check|get)/.test(kind))
+	);
+}
 
 /**
  * One entry can have thousands of operations. If a query ends within one, the next query begins behind it.
@@ -32,11 +43,12 @@ async function readEntries(query, first, last) {
 	const entries = [];
 	for (let slot = first; slot <= last; slot = entries[0].slot + 1) {
 		// Under load, the entries behind the last one are already there, and would fill the whole query.
-		const limit = Math.min(ROWS_PER_QUERY, last - slot + 1 + ROWS_PER_ENTRY);
+		const limit = Math.min(ROWS_PER_QUERY, last - slot + 1 + 2 * ROWS_PER_ENTRY);
 		const rows = await query(sql, [String(slot), String(limit)]);
 		for (const row of rows) {
 			if (entries[0]?.slot !== Number(row.slot)) entries.unshift({ slot: Number(row.slot), rows: [], hasMore: false });
-			if (entries[0].rows.length < ROWS_PER_ENTRY) entries[0].rows.push(row);
+			const alike = entries[0].rows.filter((other) => isInternal(other) === isInternal(row));
+			if (alike.length < ROWS_PER_ENTRY) entries[0].rows.push(row);
 			else entries[0].hasMore = true;
 		}
 		if (rows.length < limit) break;
@@ -55,18 +67,34 @@ function toneOf(kind) {
 	return /^(put|row_|transaction|define)/.test(kind) ? "accent" : "";
 }
 
-/** @param {Entry[]} entries */
+/**
+ * @param {Entry[]} all
+ * @param {boolean} withInternal
+ * @returns {(Entry & {skipped: number})[]} the entries to show, each with the number of unread slots before it
+ */
+function select(all, withInternal) {
+	/** @type {(Entry & {skipped: number})[]} */
+	const entries = [];
+	all.forEach((entry, i) => {
+		const rows = entry.rows.filter((row) => withInternal || !isInternal(row));
+		if (rows.length > 0) entries.push({ ...entry, rows, skipped: 0 });
+		const newer = entries.at(-1);
+		if (newer && i + 1 < all.length) newer.skipped += entry.slot - 1 - all[i + 1].slot;
+	});
+	return entries.slice(0, SHOWN_ENTRIES);
+}
+
+/** @param {(Entry & {skipped: number})[]} entries */
 function logTable(entries) {
 	if (entries.length === 0)
 		return empty(
-			"The log has no entries",
+			"No recent commands",
 			"Commands appear here as they are chosen:",
 			"SELECT paxos_put('apple', 'green');",
 		);
 	/** @param {string} text */
 	const remark = (text) => ({ cells: ["", "", "", "", h("i", { class: "muted" }, text), "", ""] });
-	const rows = entries.flatMap(({ slot, rows: operations, hasMore }, i) => {
-		const skipped = slot - 1 - (entries[i + 1]?.slot ?? slot - 1);
+	const rows = entries.flatMap(({ slot, rows: operations, hasMore, skipped }) => {
 		return [
 			...operations.map(({ kind, node_id, request_id, partition, key, value }, n) => ({
 				cells: [
@@ -101,19 +129,21 @@ function logTable(entries) {
 export function logView() {
 	/** @type {Entry[]} */
 	let entries = [];
+	const internal = h("input", { type: "checkbox" });
 	/**
 	 * @param {Query} query
 	 * @param {Server} server
 	 */
 	const load = async (query, { samples: { status, session } }) => {
-		if (!session?.functions?.includes("paxos_log") || !status?.role)
+		if (!session?.functions?.includes("paxos_log"))
 			throw new QueryError({ sqlstate: "42501", message: "permission denied for function paxos_log" });
+		if (!status?.role) throw new QueryError(status?.error ?? { message: "the node has not reported its state yet" });
 		const { first_slot, chosen_slot } = status;
 		const first = Math.max(first_slot, chosen_slot - SLOTS_PER_REFRESH + 1, (entries[0]?.slot ?? 0) + 1);
 		const newer = await readEntries(query, first, chosen_slot);
 		return () => {
 			entries = [...newer, ...entries].slice(0, KEPT_ENTRIES);
-			return logTable(entries);
+			return logTable(select(entries, internal.checked));
 		};
 	};
 	const live = new LiveQuery({ what: "the log", role: "paxoskv_admin", periodMs: 1000, load });
@@ -122,5 +152,12 @@ export function logView() {
 		patch(pause, live.paused ? "Resume" : "Pause");
 		live.reload();
 	});
-	return { element: card("Log", [live.freshness, pause], live.body), update: () => live.update() };
+	internal.addEventListener("change", () => patch(live.body, logTable(select(entries, internal.checked))));
+	const tools = [live.freshness, h("label", { class: "check" }, internal, "Internal entries"), pause];
+	const caveat = h(
+		"p",
+		{ class: "muted padded" },
+		"These are commands, not their effects: a conditional write is listed even if its condition failed, and a transaction with both of its branches.",
+	);
+	return { element: card("Log", tools, caveat, live.body), update: () => live.update() };
 }

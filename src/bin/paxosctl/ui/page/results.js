@@ -109,16 +109,18 @@ function pointer(sql, position) {
  */
 export function showAnswer(answer, sql) {
 	const { results, notices, error } = answer;
+	// Class 42 is an error in the statement's text, so it did not begin. Other errors can follow a key write in the same statement.
+	const mayHaveWritten =
+		results.length > 0 || (/paxos_/i.test(sql) && !/^(42|25006|08001)/.test(error?.sqlstate ?? ""));
 	const unknown = { message: "The outcome is unknown: if the statement writes, it may have taken effect." };
 	const partial = {
-		message:
-			"A later statement failed, which rolled back the uncommitted changes to tables. Writes to keys remain by default.",
+		message: "The error rolled back uncommitted changes to tables. By default, earlier writes to keys remain.",
 	};
 	return [
 		notices.map((notice) => report(notice, notice.severity === "WARNING" ? "warn" : "")),
 		results.map(resultTable),
 		error && report(error),
 		error?.position && pointer(sql, Number(error.position)),
-		isUnknown(answer) ? report(unknown, "warn") : error && results.length > 0 && report(partial, "warn"),
+		isUnknown(answer) ? report(unknown, "warn") : error && mayHaveWritten && report(partial, "warn"),
 	];
 }

@@ -16,9 +16,10 @@ const MAX_ROWS = 500;
 const MULTI_WRITER =
 	"SELECT 'replicated' AS schema, name::text COLLATE \"C\", rows, coalesce(bytes, 0) AS bytes, 'Multi-writer' AS mode FROM paxoskv.tables";
 
-// Counting the rows would read them all, so these are the statistics' estimates.
+// Counting the rows would read them all, so these are the statistics' estimates. Measuring a locked table would wait.
 const PRIMARY = `SELECT n.nspname::text, c.relname::text, greatest(c.reltuples::bigint, pg_stat_get_live_tuples(c.oid)),
-		coalesce(pg_total_relation_size(c.oid), 0), 'Primary'
+		CASE WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock')
+			THEN c.relpages * current_setting('block_size')::bigint ELSE coalesce(pg_total_relation_size(c.oid), 0) END, 'Primary'
 	FROM paxoskv.schemas AS s JOIN pg_namespace AS n ON n.nspname = s.name JOIN pg_class AS c ON c.relnamespace = n.oid
 	WHERE c.relkind IN ('r', 'm')`;
 
@@ -59,7 +60,7 @@ function sizes(rows) {
  * @param {Server} server
  */
 async function load(query, server) {
-	const hasPrimaryMode = server.samples.session?.functions && server.samples.session.version !== "0.3.0";
+	const hasPrimaryMode = server.samples.session?.version !== "0.3.0";
 	const rows = await query(`SELECT *, count(*) OVER () AS tables, sum(bytes) OVER () AS total
 		FROM (${hasPrimaryMode ? `${MULTI_WRITER} UNION ALL ${PRIMARY}` : MULTI_WRITER}) AS t
 		ORDER BY bytes DESC, schema, name LIMIT ${MAX_ROWS}`);
