@@ -1,6 +1,6 @@
 // Measures the figures of docs/operating/console.md, on three nodes with a million keys. Nothing else should be running.
 
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import {
 	eventually,
 	launchBrowser,
@@ -9,6 +9,7 @@ import {
 	openPage,
 	sleep,
 	sql,
+	start,
 	startConsole,
 	stopPrograms,
 	tool,
@@ -38,9 +39,14 @@ async function serverPids() {
 	return (await Promise.all([1, 2, 3].map((node) => tool("pids", node)))).join(" ").trim().split(/\s+/);
 }
 
-/** Returns the share of a core, in percent, that all processes of all servers use. */
-async function serverLoad() {
-	const pids = await serverPids();
+async function consolePids() {
+	const query = "SELECT pid FROM pg_stat_activity WHERE application_name = 'paxosctl'";
+	return (await Promise.all([1, 2, 3].map((node) => sql(node, query)))).join(" ").trim().split(/\s+/);
+}
+
+/** Returns the share of a core, in percent, that the processes use. */
+async function load(findPids) {
+	const pids = await findPids();
 	const nanoseconds = (pid) => {
 		try {
 			return Number(readFileSync(`/proc/${pid}/schedstat`, "utf8").split(" ")[0]);
@@ -67,19 +73,27 @@ await report("from starting paxosctl to the first picture", "ms", async () => {
 	await stopPrograms();
 	return ms;
 });
-await report("CPU time of the idle cluster, without a page", "% of a core", serverLoad);
+await report("CPU time of the idle cluster, without a page", "% of a core", () => load(serverPids));
 
 const page = await openPage(browser, (await startConsole()).url, "cluster");
-await report("with the Cluster view", "% of a core", serverLoad);
+await report("with the Cluster view", "% of a core", () => load(serverPids));
 await page.show("Keys");
 await page.getByLabel("Partition").fill("many");
 await appears(page, "td.key", "user/");
-await report("with the Keys view", "% of a core", serverLoad);
 await report("a page of keys at a new prefix, including the pause for typing", "ms", async (round) => {
 	const begun = Date.now();
 	await page.getByLabel("Prefix").fill(`user/0${round + 5}`);
 	return (await appears(page, "td.key", `user/0${round + 5}`)) - begun;
 });
+
+// Views query again only when something has changed. The writers' own cost would drown theirs, so only their backends count.
+writeFileSync("put.sql", "SELECT paxos_put('busy', random()::text);");
+const writer = await start("pgbench", ["-n", "-R", "200", "-T", "600", "-f", "put.sql"], { nodes: [1] });
+for (const view of ["Cluster", "Keys", "Locks and leases", "Tables", "Log"]) {
+	await page.show(view);
+	await report(`the console's backends during 200 writes a second, ${view}`, "% of a core", () => load(consolePids));
+}
+writer.kill();
 
 await page.show("Cluster");
 await report("from killing the leader to the picture of its successor", "ms", async () => {
