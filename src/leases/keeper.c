@@ -392,7 +392,6 @@ static void try_turn(LeaseWorker *worker)
 		ErrorData *error = worker_abort_transaction(context);
 
 		pg_atomic_write_u32(&paxos_shared->keeper_fails, 1);
-		worker->has_more = false; /* a refusal can be immediate, as on a removed node */
 		/* somebody may have locked the table here, which is no reason to end connections */
 		if (worker->asked_ms != 0 && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN &&
 			command_will_be_applied())
@@ -445,13 +444,17 @@ static bool is_busy(const LeaseWorker *worker)
 }
 
 /* A cancel is for statements.  In a turn it ends what is under way, as lock_timeout does, and here nothing. */
-static void wait_for_next(const LeaseWorker *worker, LeaseWait *wait)
+static void wait_for_next(const LeaseWorker *worker, LeaseWait *wait, uint64 begun_ms)
 {
 	uint64 pause = worker->has_more ? 0 : is_busy(worker) ? BUSY_MS : IDLE_MS;
 
 	HOLD_CANCEL_INTERRUPTS();
 	lease_wait(wait, clock_ms() + pause);
 	lease_wait_end(wait);
+	/* On a removed node, both the turn and the wait end at once.  Pausing only for the rest of BUSY_MS costs K8 nothing. */
+	for (uint64 now = clock_ms();
+		 pg_atomic_read_u32(&paxos_shared->keeper_fails) != 0 && now < begun_ms + BUSY_MS; now = clock_ms())
+		lease_nap(begun_ms + BUSY_MS - now);
 	CHECK_FOR_INTERRUPTS();
 	RESUME_CANCEL_INTERRUPTS();
 	QueryCancelPending = false;
@@ -474,6 +477,7 @@ void paxoskv_lease_main(Datum arg)
 	MemoryContextSwitchTo(context);
 	for (;;)
 	{
+		uint64 begun_ms = clock_ms();
 		LeaseWait wait;
 
 		lease_wait_begin(&wait, is_busy(&worker) ? LEASES_LET_GO : "");
@@ -485,7 +489,7 @@ void paxoskv_lease_main(Datum arg)
 		replicated_maintain(worker.leads);
 		MemoryContextReset(context);
 		pg_usleep(COLLECT_US);
-		wait_for_next(&worker, &wait);
+		wait_for_next(&worker, &wait, begun_ms);
 		if (worker_reload_settings())
 			override_settings();
 	}

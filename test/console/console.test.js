@@ -565,6 +565,7 @@ pageTest("a node is removed", "cluster", async (page) => {
 	await page.getByLabel("Node", { exact: true }).selectOption("1");
 	await eventually(async () => (await page.locator("select option[value]").count()) === 2);
 	// Its lease keeper cannot renew the lock, and must pause between attempts. A slow machine only lowers their rate.
+	await eventually(async () => (await tool("logs", 3)).includes("could not maintain leases"));
 	const sample = "SELECT sum(calls), extract(epoch FROM now()) FROM paxoskv.stat_calls WHERE outcome = 'not_done'";
 	const [first, , last] = (await sql(3, sample, "SELECT pg_sleep(1)", sample)).split("\n").map((row) => row.split("|"));
 	assert.ok((last[0] - first[0]) / (last[1] - first[1]) < 100, `attempts and times: ${first} to ${last}`);

@@ -149,6 +149,9 @@ void liveness_watch(struct world *w)
 		w->fit_since = w->now;
 	if (w->fit_since > from)
 		from = w->fit_since;
+	/* C7: a voter that is cut off from the next epoch waits that long for its history before it votes in the old one again. */
+	if (w->phase == PHASE_PARTIAL && w->formed && epochs_settled(w)->epoch < w->epochs.n_chosen)
+		from += 2 * timeout;
 	if (w->fit_since != 0 && w->now > from + 4 * timeout)
 		world_fail(w, "L3",
 				   "a node reaches a quorum of whole nodes for four election timeouts, and nobody leads");
