@@ -216,6 +216,7 @@ void checker_verify(ClientVerified *nodes, int n)
 	uint64 requested;
 	uint64 slot = 0;
 	const char *majority;
+	bool all_compared = true;
 
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
 		return;
@@ -232,12 +233,15 @@ void checker_verify(ClientVerified *nodes, int n)
 						  errhint("Increase paxoskv.commit_timeout for this session to wait for it.")));
 	majority = slot != 0 ? majority_hash(slot) : NULL;
 	for (int i = 0; i < n; i++)
+		all_compared &= result_of(nodes[i].node_id).slot == slot;
+	for (int i = 0; i < n; i++)
 	{
 		CheckResult result = result_of(nodes[i].node_id);
 
 		if (!nodes[i].agrees)
 			continue;
-		nodes[i].judged = slot != 0;
+		/* A node that waits for its copy or has stopped replaying has no result.  That says nothing about any node's rows. */
+		nodes[i].judged = slot != 0 && result.slot == slot && (majority != NULL || all_compared);
 		nodes[i].agrees = majority != NULL && result.slot == slot && strcmp(result.hash, majority) == 0;
 	}
 }

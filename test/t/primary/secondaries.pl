@@ -173,6 +173,8 @@ SQL
 	like($cluster->try($secondary, 'TABLE u')->{err}, qr/Replay has stopped .*division by zero/, '... and says why tables are refused');
 	$cluster->comes_to_show($primary, "SELECT value ~ 'stopped' FROM paxoskv.kv WHERE key = 'primary/node/$secondary'",
 		't', 'the others learn of it');
+	is($cluster->query($primary, 'SELECT node_id FROM paxos_verify() WHERE agrees IS NULL'),
+		$secondary, 'paxos_verify() does not judge a copy that it could not compare');
 	like($cluster->try($primary, "SELECT paxos_transfer_primary($secondary)")->{err}, qr/replay has stopped/, 'it cannot be the primary');
 	$cluster->as_app('DROP INDEX fragile; INSERT INTO u VALUES (3)');
 	$cluster->query($secondary, 'SELECT paxos_resync()');
