@@ -7,7 +7,10 @@ import { createRequire } from "node:module";
 import { connect } from "node:net";
 import { after, before, test } from "node:test";
 import {
+	basePort,
 	eventually,
+	extraNode,
+	password,
 	launchBrowser,
 	leader,
 	loadKeys,
@@ -106,11 +109,8 @@ test("a request needs the token, a harmless Host and the page's Origin, and is b
 		'{"server": 0, "kind": "user", "sql": "", "consistency": "x; --"}',
 	])
 		assert.equal(await status(`${url}api/run`, { body }), 400);
-	const password = readFileSync(`${await tool("directory")}/pgpass`, "utf8")
-		.trim()
-		.split(":")
-		.at(-1);
-	assert.ok(!(await http(`${url}api/state`, { body: "{}" })).text.includes(password));
+
+	assert.ok(!(await http(`${url}api/state`, { body: "{}" })).text.includes(await password()));
 	const second = await startConsole();
 	assert.notEqual(new URL(second.url).pathname, new URL(url).pathname);
 	second.kill();
@@ -496,6 +496,31 @@ pageTest(
 		assert.equal(await page.getByText("Live · node").isVisible(), false);
 	},
 	startConsole,
+);
+
+pageTest(
+	"a node is added, and the console finds it",
+	"cluster",
+	async (page) => {
+		try {
+			await extraNode("start");
+			await page.press("Add node");
+			await page.getByLabel("Peer address").fill(` 127.0.0.4:${basePort + 104} `);
+			await page.press("Add node");
+			await page.sees("Node 4 is a member.");
+			await page.press("Close");
+			await hasRole(page, 4, "Follower");
+			await page.sees("The console is not connected to node 2");
+			await page.show("SQL");
+			await eventually(async () =>
+				/n1[^]*n4/.test(await page.runSql("SELECT 'n' || node_id FROM paxos_status()", "Run on every node")),
+			);
+			await sql(1, "SELECT paxos_remove_node(4)");
+		} finally {
+			await extraNode("stop");
+		}
+	},
+	async () => startConsole([], { nodes: [1], env: { PGPASSWORD: await password() } }),
 );
 
 pageTest("tables of both modes are listed, and keys are edited in primary mode", "tables", async (page) => {

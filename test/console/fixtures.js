@@ -2,6 +2,7 @@
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { chromium } from "playwright-core";
 
@@ -13,6 +14,14 @@ export async function tool(...words) {
 	const { stdout } = await promisify(execFile)(`${top}/tools/cluster`, words.map(String), { maxBuffer: 1 << 26 });
 	return stdout.replace(/\n$/, "");
 }
+
+export const extraNode = (command) => promisify(execFile)(`${top}/test/console/extra-node`, [command]);
+
+export const password = async () =>
+	readFileSync(`${await tool("directory")}/pgpass`, "utf8")
+		.trim()
+		.split(":")
+		.at(-1);
 
 export const sql = (node, ...statements) =>
 	tool("psql", node, "-qAt", "-v", "ON_ERROR_STOP=1", ...statements.flatMap((statement) => ["-c", statement]));
