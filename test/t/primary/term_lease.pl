@@ -77,9 +77,11 @@ subtest 'the primary\'s disk is full' => sub {
 	$cluster->fault($full, 'grow ENOSPC pgsql_tmp_log/');
 	$cluster->query($other, "SELECT paxos_put('large', repeat('y', 2200000))");
 	$cluster->wait_for('another primary', sub { my $id = $cluster->term_holder($other); $id != 0 && $id != $full });
+
+	# A new primary's own cleanup may be committing at that moment, and can notice the lapse before the term keeper does.
 	like(
 		PostgreSQL::Test::Utils::slurp_file($cluster->node($full)->logfile, $offset),
-		qr/term as primary: it could not be renewed in time/,
+		qr/term as primary: (it could not be renewed in time|a transaction was aborted after it had been submitted)/,
 		'that is no stall, so pulses do not delay the failover');
 	$cluster->fault($full);
 	$primary = $cluster->primary(not => $full);
