@@ -451,7 +451,10 @@ static void wait_for_next(const LeaseWorker *worker, LeaseWait *wait, uint64 beg
 	HOLD_CANCEL_INTERRUPTS();
 	lease_wait(wait, clock_ms() + pause);
 	lease_wait_end(wait);
-	/* On a removed node, both the turn and the wait end at once.  Pausing only for the rest of BUSY_MS costs K8 nothing. */
+	/*
+	 * On a removed node, a turn fails immediately and the wait returns immediately.  Space such turns BUSY_MS apart.  A slow
+	 * failure gets no extra pause, which would delay the termination of lock holders (K8).
+	 */
 	for (uint64 now = clock_ms();
 		 pg_atomic_read_u32(&paxos_shared->keeper_fails) != 0 && now < begun_ms + BUSY_MS; now = clock_ms())
 		lease_nap(begun_ms + BUSY_MS - now);

@@ -125,7 +125,7 @@ const struct command commands[] = {
 	 run_usage},
 	{"ui", "", 0, 0, ONE(OPTION_LISTEN) | ONE(OPTION_READ_ONLY), COMPLETE_NOTHING,
 	 "serve the web console and print its address",
-	 "Runs until Ctrl-C or SIGTERM. Anyone who has the address can act as your role.\n"
+	 "Runs until Ctrl-C or SIGTERM. The address grants all of your role's privileges.\n"
 	 "\n"
 	 "Members that are not listed in --host are looked for on their host in the cluster,\n"
 	 "at the SQL port of a listed node.",

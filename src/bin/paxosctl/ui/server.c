@@ -134,19 +134,26 @@ static void on_completed(void *context, struct MHD_Connection *http, void **requ
 
 /* ---------------------------------------------------------------- answers */
 
-static enum MHD_Result respond(struct MHD_Connection *http, unsigned int status, const char *type,
-							   const void *bytes, size_t length, enum MHD_ResponseMemoryMode memory)
+/* Every answer goes through here, so that none lacks the security headers.  Takes ownership of the response. */
+static enum MHD_Result send_response(struct MHD_Connection *http, unsigned int status,
+									 struct MHD_Response *response, const char *header_name,
+									 const char *header_value)
 {
-	struct MHD_Response *response =
-		require_memory(MHD_create_response_from_buffer(length, (void *) bytes, memory));
 	enum MHD_Result result;
 
-	MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+	MHD_add_response_header(require_memory(response), header_name, header_value);
 	for (size_t i = 0; i < sizeof security_headers / sizeof security_headers[0]; i++)
 		MHD_add_response_header(response, security_headers[i][0], security_headers[i][1]);
 	result = MHD_queue_response(http, status, response);
 	MHD_destroy_response(response);
 	return result;
+}
+
+static enum MHD_Result respond(struct MHD_Connection *http, unsigned int status, const char *type,
+							   const void *bytes, size_t length, enum MHD_ResponseMemoryMode memory)
+{
+	return send_response(http, status, MHD_create_response_from_buffer(length, (void *) bytes, memory),
+						 MHD_HTTP_HEADER_CONTENT_TYPE, type);
 }
 
 static enum MHD_Result refuse(struct MHD_Connection *http, unsigned int status, const char *reason)
@@ -157,14 +164,10 @@ static enum MHD_Result refuse(struct MHD_Connection *http, unsigned int status, 
 /* The page's relative links need the final slash, which gets lost when an address is copied. */
 static enum MHD_Result add_slash(const struct server *server, struct MHD_Connection *http)
 {
-	struct MHD_Response *response =
-		require_memory(MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT));
+	struct MHD_Response *empty = MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
 	char *location = format_text("%s/", server->prefix);
-	enum MHD_Result result;
+	enum MHD_Result result = send_response(http, MHD_HTTP_FOUND, empty, MHD_HTTP_HEADER_LOCATION, location);
 
-	MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, location);
-	result = MHD_queue_response(http, MHD_HTTP_FOUND, response);
-	MHD_destroy_response(response);
 	free(location);
 	return result;
 }

@@ -41,6 +41,11 @@ export async function run(statement) {
 	}
 }
 
+/** @param {number} ms to wait before a call is retried */
+export function sleep(ms) {
+	return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
 /** @returns {number} an ID by which a statement can be canceled, and that no other page uses */
 export function newStatementId() {
 	return 1 + Math.floor(Math.random() * 2 ** 48);

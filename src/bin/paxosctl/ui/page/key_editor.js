@@ -1,6 +1,6 @@
 // The dialog that shows, creates, edits and deletes a key. Every write is conditional on the revision that was shown.
 
-import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run } from "./api.js";
+import { cancel, isUnknown, newRequestId, newStatementId, rowsOf, run, sleep } from "./api.js";
 import { latest } from "./cluster.js";
 import { button, download, field, h, openDialog, patch, reopen, report, toast } from "./dom.js";
 import { bytes, moment, visible } from "./format.js";
@@ -31,7 +31,7 @@ const READ = `SELECT value, octet_length(value) AS bytes, revision, extract(epoc
  * @returns {Promise<Answer>} which is "lost" if any attempt may have been applied
  */
 async function submit({ sql, params }, requestId, uncertain) {
-	for (const until = Date.now() + RETRY_MS; ; await new Promise((resolve) => setTimeout(resolve, 300))) {
+	for (const until = Date.now() + RETRY_MS; ; await sleep(300)) {
 		const id = newStatementId();
 		const server = latest.cluster.writer() ?? latest.cluster.servers[0];
 		const timer = setTimeout(() => cancel(id), RETRY_MS);

@@ -1,6 +1,6 @@
 // The page's frame: navigation, the color scheme, and the loop that fetches the cluster's state for the current view.
 
-import { call, Refusal } from "./api.js";
+import { call, Refusal, sleep } from "./api.js";
 import { Cluster, latest } from "./cluster.js";
 import { clusterView } from "./cluster_view.js";
 import { recordCalls } from "./charts.js";
@@ -63,11 +63,6 @@ function navigate() {
 	part("main").replaceChildren(h("h1", { class: "hidden-label" }, page.title), page.view.element);
 	page.view.update(latest.cluster);
 	drawFrame();
-}
-
-/** @param {number} ms */
-function sleep(ms) {
-	return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** A hidden tab asks for nothing: it would load the cluster, and use up the browser's six connections. */
