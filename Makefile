@@ -13,13 +13,13 @@ OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))
 REGRESS_OPTS = --inputdir=. --temp-config=test/regress.conf
 
-PG_CPPFLAGS = -Isrc
+PG_CPPFLAGS = -Isrc -I$(includedir)
 # A server has the libraries of many extensions in one process: PostgreSQL finds in this one what is marked PGDLLEXPORT.
 PG_CFLAGS = -fvisibility=hidden -Wall -Wextra -Wno-unused-parameter -Wno-declaration-after-statement -MMD -MP
 ifdef WERROR
 PG_CFLAGS += -Werror
 endif
-SHLIB_LINK = -lprotobuf-c -lssl -lcrypto
+SHLIB_LINK = -lprotobuf-c -lssl -lcrypto -lpq
 
 DEPENDENCIES = $(OBJS:.o=.d)
 EXTRA_CLEAN = $(DEPENDENCIES) $(WIRE).c $(WIRE).h build/paxoskv-log build/paxosctl
@@ -35,8 +35,8 @@ $(error $(PG_CONFIG) names no PostgreSQL server with its development files: "mak
 endif
 include $(PGXS)
 
-# The programs in src/bin, installed beside the server's.  The client needs the library that psql's printer is in, and libpq's
-# header: where the packages of PostgreSQL leave them out, the extension is built all the same.
+# The programs in src/bin, installed beside the server's.  The client needs the library that psql's printer is in: where the
+# packages of PostgreSQL leave it out, the extension is built all the same.
 PROGRAMS = paxoskv-log
 ifneq ($(and $(wildcard src/bin/paxosctl/Makefile),$(wildcard $(includedir)/libpq-fe.h),$(wildcard \
 	$(pkglibdir)/libpgfeutils.a $(libdir)/libpgfeutils.a)),)
@@ -51,7 +51,7 @@ requirements:
 	command -v protoc-c >/dev/null || missing protoc-c "on Debian the package protobuf-c-compiler"; \
 	has() { echo "#include <$$1>" | $(CC) $(CPPFLAGS) -E - >/dev/null 2>&1 || missing "the header $$1" "on Debian the package $$2"; }; \
 	has stdio.h libc6-dev; has protobuf-c/protobuf-c.h libprotobuf-c-dev; has openssl/ssl.h libssl-dev; \
-	has lz4.h liblz4-dev; has zstd.h libzstd-dev; has postgres.h postgresql-server-dev-$(MAJORVERSION); \
+	has lz4.h liblz4-dev; has zstd.h libzstd-dev; has libpq-fe.h libpq-dev; has postgres.h postgresql-server-dev-$(MAJORVERSION); \
 	$(if $(filter paxosctl,$(PROGRAMS)),has microhttpd.h libmicrohttpd-dev; has jansson.h libjansson-dev)
 $(OBJS) $(WIRE).h $(PROGRAMS:%=program-%): | requirements
 

@@ -79,15 +79,15 @@ FROM pg_proc
 WHERE proname IN ('paxos_status', 'paxos_log')
 ORDER BY proname;
 
--- except for the row filter: all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups), and explained
+-- except for the row filters and the size of a range: all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups and shards), and explained
 SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 	bool_and(p.proparallel = 'u') AS unsafe, bool_or(p.proisstrict) AS strict,
-	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup$|archive_)') AS public,
+	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup$|archive_|hold_shards|release_shards|shard_addresses)') AS public,
 	bool_and(obj_description(p.oid, 'pg_proc') IS NOT NULL) AS explained
 FROM pg_proc p
 JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'
 JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'paxoskv'
-WHERE p.proname <> 'may_read';
+WHERE p.proname NOT IN ('may_read', 'owns', 'measure_range');
 
 -- each write says when it takes effect
 SELECT p.proname, pg_get_function_identity_arguments(p.oid) AS arguments

@@ -1672,6 +1672,185 @@ FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.may_read(text, text) TO PUBLIC;
 GRANT SELECT ON paxoskv.quotas, paxoskv.usage TO pg_monitor;
 
+-- ---------------------------------------------------------------- shards
+
+CREATE FUNCTION @extschema@.paxos_add_shard(name text, addresses text, force boolean DEFAULT false)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_add_shard'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_reattach_shards(names text[], addresses text[])
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_reattach_shards'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_remove_shard(name text)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_remove_shard'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_split(key text, partition text DEFAULT 'default')
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_split'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_move_range(shard text, partition text DEFAULT 'default', key text DEFAULT NULL)
+RETURNS void
+AS 'MODULE_PATHNAME', 'paxos_move_range'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_rebalance(
+	every interval DEFAULT NULL,
+	OUT partition text, OUT start_key text, OUT end_key text, OUT from_shard text, OUT to_shard text, OUT bytes bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_rebalance'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_shard_addresses(OUT name text, OUT addresses text, OUT cluster_id text, OUT is_first boolean)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxos_shard_addresses'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_hold_shards()
+RETURNS text
+AS 'MODULE_PATHNAME', 'paxos_hold_shards'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION @extschema@.paxos_release_shards(token text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxos_release_shards'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.shard_call(request bytea)
+RETURNS SETOF bytea
+AS 'MODULE_PATHNAME', 'paxoskv_shard_call'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.owns(partition text, key text)
+RETURNS boolean
+AS 'MODULE_PATHNAME', 'paxoskv_owns'
+LANGUAGE C STABLE STRICT PARALLEL UNSAFE SUPPORT paxoskv.may_read_support;
+
+CREATE FUNCTION paxoskv.read_shards(
+	OUT name text, OUT addresses text, OUT cluster_id text, OUT is_first boolean, OUT is_local boolean, OUT state text,
+	OUT answered_by text, OUT revision bigint, OUT intents bigint, OUT oldest_intent_at timestamptz, OUT commit_records bigint,
+	OUT detail text)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_shards'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.read_ranges(
+	OUT partition text, OUT start_key text, OUT end_key text, OUT shard text, OUT moving_to text, OUT move_state text,
+	OUT copied_keys bigint)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_ranges'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.measure_range(shard text, partition text, start_key text, end_key text)
+RETURNS bigint[]
+AS 'MODULE_PATHNAME', 'paxoskv_measure_range'
+LANGUAGE C STABLE PARALLEL UNSAFE;
+
+CREATE FUNCTION paxoskv.read_stat_shard(
+	OUT name text, OUT is_first boolean, OUT state text, OUT shards integer, OUT intents bigint, OUT oldest_intent_at timestamptz,
+	OUT commit_records bigint, OUT move_state text, OUT copied_keys bigint, OUT forwarded_calls bigint,
+	OUT cross_shard_transactions bigint, OUT retries bigint, OUT failed_calls bigint, OUT detail text)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'paxoskv_read_stat_shard'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+CREATE VIEW paxoskv.shards AS
+SELECT * FROM paxoskv.read_shards();
+
+-- A range is scanned only if the query uses its size.
+CREATE VIEW paxoskv.ranges AS
+SELECT r.partition, r.start_key, r.end_key, r.shard,
+	(paxoskv.measure_range(r.shard, r.partition, r.start_key, r.end_key))[1] AS keys,
+	(paxoskv.measure_range(r.shard, r.partition, r.start_key, r.end_key))[2] AS bytes,
+	r.moving_to, r.move_state, r.copied_keys
+FROM paxoskv.read_ranges() AS r;
+
+CREATE VIEW paxoskv.stat_shard AS
+SELECT * FROM paxoskv.read_stat_shard();
+
+COMMENT ON FUNCTION @extschema@.paxos_add_shard(text, text, boolean) IS
+	'makes a cluster a shard of this store, or changes the addresses of a shard; the first call names this cluster';
+COMMENT ON FUNCTION @extschema@.paxos_reattach_shards(text[], text[]) IS
+	'adds several shards again at once, after they were restored or forced';
+COMMENT ON FUNCTION @extschema@.paxos_remove_shard(text) IS 'moves all ranges off a shard, and then removes it from the store';
+COMMENT ON FUNCTION @extschema@.paxos_split(text, text) IS
+	'splits a range at a key, or the partition''s largest range at its median if the key is NULL; returns the key';
+COMMENT ON FUNCTION @extschema@.paxos_move_range(text, text, text) IS
+	'moves the range that contains a key, or the whole partition if the key is NULL, to a shard';
+COMMENT ON FUNCTION @extschema@.paxos_rebalance(interval) IS
+	'moves ranges until the sizes of the shards are within 20% of each other, and optionally repeats that at an interval';
+COMMENT ON FUNCTION @extschema@.paxos_shard_addresses() IS 'lists the shards as this node knows them; no rows if there are none';
+COMMENT ON FUNCTION @extschema@.paxos_hold_shards() IS
+	'holds back moves and transactions across shards for a few seconds, for "paxosctl backup"; returns a token';
+COMMENT ON FUNCTION @extschema@.paxos_release_shards(text) IS 'ends a hold, and returns true if it had not expired on any shard';
+COMMENT ON FUNCTION paxoskv.shard_call(bytea) IS 'serves a call from another shard; its caller can read and change all keys';
+COMMENT ON FUNCTION paxoskv.owns(text, text) IS 'whether this node''s shard owns the key; true if there are no shards';
+COMMENT ON FUNCTION paxoskv.read_shards() IS 'the rows of view paxoskv.shards';
+COMMENT ON FUNCTION paxoskv.read_ranges() IS 'the rows of view paxoskv.ranges, without their sizes';
+COMMENT ON FUNCTION paxoskv.measure_range(text, text, text, text) IS 'the keys and bytes of a row of view paxoskv.ranges';
+COMMENT ON FUNCTION paxoskv.read_stat_shard() IS 'the row of view paxoskv.stat_shard';
+COMMENT ON VIEW paxoskv.shards IS 'the shards of the store; contacts each of them';
+COMMENT ON COLUMN paxoskv.shards.name IS 'name of the shard';
+COMMENT ON COLUMN paxoskv.shards.addresses IS 'SQL addresses of its nodes';
+COMMENT ON COLUMN paxoskv.shards.cluster_id IS 'ID of its cluster';
+COMMENT ON COLUMN paxoskv.shards.is_first IS 'whether it is the first shard, which has the directory, the leases and new partitions';
+COMMENT ON COLUMN paxoskv.shards.is_local IS 'whether this node belongs to it';
+COMMENT ON COLUMN paxoskv.shards.state IS 'active, leaving or unreachable';
+COMMENT ON COLUMN paxoskv.shards.answered_by IS 'address of the node that answered';
+COMMENT ON COLUMN paxoskv.shards.revision IS 'its current revision';
+COMMENT ON COLUMN paxoskv.shards.intents IS 'transactions across shards that are holding keys in it';
+COMMENT ON COLUMN paxoskv.shards.oldest_intent_at IS 'when the oldest of them was prepared';
+COMMENT ON COLUMN paxoskv.shards.commit_records IS 'decisions that it keeps until the other shards have finished them';
+COMMENT ON COLUMN paxoskv.shards.detail IS 'why it is unreachable, or the error that its worker keeps getting';
+COMMENT ON VIEW paxoskv.ranges IS 'ranges of keys and their shards; columns keys and bytes scan the range';
+COMMENT ON COLUMN paxoskv.ranges.partition IS 'name of the partition';
+COMMENT ON COLUMN paxoskv.ranges.start_key IS 'inclusive lower bound; NULL if there is none';
+COMMENT ON COLUMN paxoskv.ranges.end_key IS 'exclusive upper bound; NULL if there is none';
+COMMENT ON COLUMN paxoskv.ranges.shard IS 'shard that owns the range';
+COMMENT ON COLUMN paxoskv.ranges.keys IS 'number of keys; NULL if the shard is unreachable';
+COMMENT ON COLUMN paxoskv.ranges.bytes IS 'total length of the keys and values; NULL if the shard is unreachable';
+COMMENT ON COLUMN paxoskv.ranges.moving_to IS 'destination of its move; NULL if it is not moving';
+COMMENT ON COLUMN paxoskv.ranges.move_state IS 'waiting, copying, purging or canceling; NULL if it is not moving';
+COMMENT ON COLUMN paxoskv.ranges.copied_keys IS 'number of keys that the move has copied';
+COMMENT ON VIEW paxoskv.stat_shard IS 'this node''s shard, without contacting any other node; no row if there are no shards';
+COMMENT ON COLUMN paxoskv.stat_shard.name IS 'name of the shard';
+COMMENT ON COLUMN paxoskv.stat_shard.is_first IS 'whether it is the first shard';
+COMMENT ON COLUMN paxoskv.stat_shard.state IS 'active, leaving, removed, or detached after a restore or paxos_force_new_cluster()';
+COMMENT ON COLUMN paxoskv.stat_shard.shards IS 'number of shards in the store';
+COMMENT ON COLUMN paxoskv.stat_shard.intents IS 'transactions across shards that are holding keys in it';
+COMMENT ON COLUMN paxoskv.stat_shard.oldest_intent_at IS 'when the oldest of them was prepared';
+COMMENT ON COLUMN paxoskv.stat_shard.commit_records IS 'decisions that it keeps until the other shards have finished them';
+COMMENT ON COLUMN paxoskv.stat_shard.move_state IS 'copying, purging or canceling while a range moves to it; otherwise NULL';
+COMMENT ON COLUMN paxoskv.stat_shard.copied_keys IS 'number of keys that this move has copied';
+COMMENT ON COLUMN paxoskv.stat_shard.forwarded_calls IS 'reads and writes that this node has sent to other shards since it started';
+COMMENT ON COLUMN paxoskv.stat_shard.cross_shard_transactions IS 'transactions across shards that it has coordinated';
+COMMENT ON COLUMN paxoskv.stat_shard.retries IS 'times that it has retried a call because keys were held or had moved';
+COMMENT ON COLUMN paxoskv.stat_shard.failed_calls IS 'calls that no node of the other shard answered';
+COMMENT ON COLUMN paxoskv.stat_shard.detail IS 'the error that the shard''s worker keeps getting; NULL if none';
+
+REVOKE ALL ON paxoskv.shards, paxoskv.ranges, paxoskv.stat_shard FROM PUBLIC;
+REVOKE ALL ON FUNCTION
+	@extschema@.paxos_add_shard(text, text, boolean),
+	@extschema@.paxos_reattach_shards(text[], text[]),
+	@extschema@.paxos_remove_shard(text),
+	@extschema@.paxos_split(text, text),
+	@extschema@.paxos_move_range(text, text, text),
+	@extschema@.paxos_rebalance(interval),
+	paxoskv.shard_call(bytea),
+	paxoskv.read_shards(),
+	paxoskv.read_ranges(),
+	paxoskv.measure_range(text, text, text, text),
+	paxoskv.read_stat_shard()
+FROM PUBLIC;
+GRANT SELECT ON paxoskv.shards, paxoskv.ranges, paxoskv.stat_shard TO pg_monitor;
+GRANT EXECUTE ON FUNCTION paxoskv.read_shards(), paxoskv.read_ranges(), paxoskv.measure_range(text, text, text, text),
+	paxoskv.read_stat_shard() TO pg_monitor;
+
 -- ---------------------------------------------------------------- predefined roles
 
 -- Roles belong to the server, so they may exist already, from another database or a dump.  Such a role is not used if somebody
@@ -1700,7 +1879,9 @@ BEGIN
 			'{paxos_grant, paxos_revoke, paxos_restrict, paxos_unrestrict, paxos_set_quota, paxos_drop_quota, paxos_clear,
 				paxos_clear_all, paxos_log, paxos_trim, paxos_verify, paxos_resync, paxos_stat_reset, paxos_add_node,
 				paxos_remove_node, paxos_replace_node, paxos_move_node, paxos_set_nodes, paxos_alter_node,
-				paxos_set_write_quorum, paxos_transfer_leader, paxos_transfer_primary}')
+				paxos_set_write_quorum, paxos_transfer_leader, paxos_transfer_primary, paxos_remove_shard, paxos_split,
+				paxos_move_range, paxos_rebalance}'),
+		('paxoskv_shard', 'paxoskv: serves the other shards, and can use all keys', '{}', '{shard_call}')
 		) AS roles (name, comment, parents, functions)
 	LOOP
 		SELECT r.rolcanlogin OR EXISTS (
@@ -1736,7 +1917,7 @@ BEGIN
 END
 $$;
 
-GRANT USAGE ON SCHEMA paxoskv TO paxoskv_reader, paxoskv_locker, paxoskv_backup;
+GRANT USAGE ON SCHEMA paxoskv TO paxoskv_reader, paxoskv_locker, paxoskv_backup, paxoskv_shard;
 GRANT SELECT ON paxoskv.data, paxoskv.kv TO paxoskv_reader;
 GRANT SELECT ON paxoskv.leases, paxoskv.locks TO paxoskv_writer, paxoskv_locker;
 GRANT SELECT ON paxoskv.archives TO paxoskv_backup;

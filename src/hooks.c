@@ -22,6 +22,7 @@
 
 #include "pg_compat.h"
 #include "api/extension.h"
+#include "api/shard_calls.h"
 #include "apply/deleted_keys.h"
 #include "client/client.h"
 #include "client/deferred_writes.h"
@@ -450,6 +451,8 @@ void hooks_install(void)
 	fmgr_hook = on_fmgr;
 
 	primary_note_hook = send_rows_note;
+	command_router = shard_route_command;
+	shard_dispatch = sql_dispatch_shard_call;
 	RegisterXactCallback(on_xact_event, NULL);
 	RegisterSubXactCallback(on_subxact_event, NULL);
 	next_emit_log = emit_log_hook;

@@ -29,7 +29,9 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "catalog/store_tables.h"
+#include "client/deferred_writes.h"
 #include "client/privileges.h"
+#include "shards/route.h"
 #include "shared/settings.h"
 
 TextArgument sql_text_of_datum(Datum datum)
@@ -117,6 +119,8 @@ TextArgument sql_request_id_argument(FunctionCallInfo fcinfo, int position)
 ClientResult sql_submit_operations(const struct operation *operations, uint32 n_operations,
 								   TextArgument request_id)
 {
+	if (deferred_writes_is_wanted())
+		shard_check_deferred(&(Command){.operations = operations, .n_operations = n_operations});
 	return client_submit(operations, n_operations, request_id.data, request_id.length);
 }
 
@@ -378,7 +382,8 @@ void sql_notice_empty_partition(TextArgument partition, const char *order)
 	static uint32 known = 0;
 	uint32 hash;
 
-	if (told || is_text(partition, "default"))
+	/* Another shard may have the partition's keys. */
+	if (told || is_text(partition, "default") || shards_use() == SHARDS_PRESENT)
 		return;
 	hash = hash_bytes((const unsigned char *) partition.data, (int) partition.length);
 	if (hash == known)

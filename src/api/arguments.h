@@ -67,6 +67,9 @@ extern ReadLevel sql_consistency_argument(FunctionCallInfo fcinfo, int position)
  */
 extern void sql_notice_empty_partition(TextArgument partition, const char *order);
 
+/* Raises 42501 unless the user may take backups. */
+extern void sql_check_may_back_up(void);
+
 extern uint32 sql_node_argument(FunctionCallInfo fcinfo, int position, const char *name);
 
 #endif /* PAXOSKV_API_ARGUMENTS_H */

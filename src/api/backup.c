@@ -33,7 +33,7 @@ static void check_server(void)
 }
 
 /* The REPLICATION attribute allows pg_basebackup, which can read everything too. */
-static void check_may_back_up(void)
+void sql_check_may_back_up(void)
 {
 	if (!user_has_role(BACKUP_ROLE) && !has_rolreplication(GetUserId()))
 		ereport(ERROR,
@@ -70,7 +70,7 @@ Datum paxos_backup(PG_FUNCTION_ARGS)
 	{
 		MemoryContext context;
 
-		check_may_back_up();
+		sql_check_may_back_up();
 		(void) client_wait_for_read(sql_consistency_argument(fcinfo, 0));
 		call = SRF_FIRSTCALL_INIT();
 		context = MemoryContextSwitchTo(call->multi_call_memory_ctx);
@@ -88,7 +88,7 @@ Datum paxos_archive_read(PG_FUNCTION_ARGS)
 	RowBuilder row = row_begin(5);
 	ArchiveBatch batch;
 
-	check_may_back_up();
+	sql_check_may_back_up();
 	batch = archive_read(revision_argument(fcinfo, 0));
 	row_add_id(&row, batch.cluster_id);
 	row_add_int64(&row, batch.base_slot);
@@ -104,7 +104,7 @@ Datum paxos_archive_report(PG_FUNCTION_ARGS)
 	TimestampTz backup_at =
 		PG_ARGISNULL(2) || TIMESTAMP_NOT_FINITE(PG_GETARG_TIMESTAMPTZ(2)) ? 0 : PG_GETARG_TIMESTAMPTZ(2);
 
-	check_may_back_up();
+	sql_check_may_back_up();
 	if (backup_at < 0 || backup_at > USECS_PER_SEC * SECS_PER_YEAR * 1000)
 		ereport(ERROR, (errcode(ERRCODE_DATETIME_VALUE_OUT_OF_RANGE),
 						errmsg("the time of the backup is out of range")));
@@ -116,7 +116,7 @@ Datum paxos_archive_drop(PG_FUNCTION_ARGS)
 {
 	TextArgument name;
 
-	check_may_back_up();
+	sql_check_may_back_up();
 	name = sql_text_argument(fcinfo, 0, "name");
 	PG_RETURN_BOOL(archive_drop(pnstrdup(name.data, name.length)));
 }

@@ -15,6 +15,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
+#include "api/shard_calls.h"
 #include "client/command.h"
 #include "client/errors.h"
 #include "leases/holds.h"
@@ -68,6 +69,18 @@ static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 	return (uint64) ms;
 }
 
+/* The first shard cannot tell when a connection to another shard ends. */
+static Datum begin_in_first_shard(FunctionCallInfo fcinfo, uint64 ttl_ms, TextArgument request_id,
+								  bool may_block)
+{
+	if (ttl_ms == 0)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("a lease or lock without a TTL needs a connection to the first shard"),
+						errhint("Specify a TTL, or connect to shard \"%s\".",
+								shard_require_state()->directory->members[0].name)));
+	return sql_call_first_shard(fcinfo, request_id, may_block);
+}
+
 static LeaseRequest request_argument(FunctionCallInfo fcinfo, int position, const char *asked)
 {
 	TextArgument id = sql_request_id_argument(fcinfo, position);
@@ -83,6 +96,8 @@ Datum paxos_lease(PG_FUNCTION_ARGS)
 
 	client_check_may_write("paxos_lease()");
 	ttl_ms = lease_ttl_argument(fcinfo, 0);
+	if (sql_leases_are_elsewhere())
+		return begin_in_first_shard(fcinfo, ttl_ms, sql_request_id_argument(fcinfo, 1), false);
 	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
 	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
 	PG_RETURN_INT64((int64) lease.number);
@@ -108,6 +123,8 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	bool found;
 
 	client_check_may_write("paxos_lease_put()");
+	if (sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 4), false);
 	number = lease_argument(fcinfo, 0);
 	key = sql_text_argument(fcinfo, 1, "key");
 	sql_operation_set_value(&put, sql_text_argument(fcinfo, 2, "value"));
@@ -154,6 +171,8 @@ Datum paxos_keep_alive(PG_FUNCTION_ARGS)
 	Lease lease;
 
 	client_check_may_write("paxos_keep_alive()");
+	if (sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
 	number = lease_argument(fcinfo, 0);
 	if (!lease_look_up(number, &lease) || !lease_renew_with_others(&lease))
 		lease_raise_ended((int64) number);
@@ -197,6 +216,8 @@ Datum paxos_keep_alive_many(PG_FUNCTION_ARGS)
 	int n;
 
 	client_check_may_write("paxos_keep_alive_many()");
+	if (sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
 	numbers = lease_array_argument(fcinfo, 0, &n);
 	InitMaterializedSRF(fcinfo, 0);
 	leases = palloc0(n * sizeof(Lease));
@@ -221,6 +242,8 @@ Datum paxos_end_lease(PG_FUNCTION_ARGS)
 	uint64 number;
 
 	client_check_may_write("paxos_end_lease()");
+	if (sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 1), false);
 	if (!PG_ARGISNULL(0) && PG_GETARG_INT64(0) <= 0)
 		PG_RETURN_BOOL(false);
 	number = lease_argument(fcinfo, 0);
@@ -243,8 +266,12 @@ static TextArgument lock_name_argument(FunctionCallInfo fcinfo)
 static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 {
 	TextArgument name = lock_name_argument(fcinfo);
-	uint64 token = lock_acquire(name, lease_ttl_argument(fcinfo, 1), waits);
+	uint64 ttl_ms = lease_ttl_argument(fcinfo, 1);
+	uint64 token;
 
+	if (sql_leases_are_elsewhere())
+		return begin_in_first_shard(fcinfo, ttl_ms, (TextArgument){0}, waits);
+	token = lock_acquire(name, ttl_ms, waits);
 	if (token == 0)
 		PG_RETURN_NULL();
 	PG_RETURN_INT64((int64) token);
@@ -271,6 +298,8 @@ Datum paxos_try_lock(PG_FUNCTION_ARGS)
 Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_unlock()");
+	if (sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
 	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
 }
 

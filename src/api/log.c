@@ -100,45 +100,6 @@ static const char *entry_kind_name(uint8 kind)
 	}
 }
 
-static const char *operation_kind_name(uint8 kind)
-{
-	switch (kind)
-	{
-		case OPERATION_PUT:
-			return "put";
-		case OPERATION_DELETE:
-			return "delete";
-		case OPERATION_DELETE_RANGE:
-			return "delete_range";
-		case OPERATION_DELETE_PREFIX:
-			return "delete_prefix";
-		case OPERATION_CLEAR:
-			return "clear";
-		case OPERATION_CLEAR_ALL:
-			return "clear_all";
-		case OPERATION_GET:
-			return "get";
-		case OPERATION_CHECK:
-			return "check";
-		case OPERATION_ROW_INSERT:
-			return "row_insert";
-		case OPERATION_ROW_UPDATE:
-			return "row_update";
-		case OPERATION_ROW_DELETE:
-			return "row_delete";
-		case OPERATION_DEFINE:
-			return "define";
-		case OPERATION_STATEMENT:
-			return "statement";
-		case OPERATION_SEQUENCE:
-			return "sequence";
-		case OPERATION_STEPS:
-			return "transaction";
-		default:
-			return "unknown";
-	}
-}
-
 /* Columns that every row has: slot, epoch, ballot, kind, node_id, session, number. */
 static void add_entry(RowBuilder *row, const ClientLogEntry *entry, const struct entry_header *header,
 					  const char *kind)
@@ -165,7 +126,7 @@ static void add_record(RowBuilder *row, const char *bytes, uint32 length)
 static void add_contents(RowBuilder *row, const struct operation *operation)
 {
 	bool has_key = operation->kind != OPERATION_CLEAR && operation->kind != OPERATION_CLEAR_ALL &&
-				   operation->kind != OPERATION_STATEMENT && operation->kind != OPERATION_STEPS &&
+				   operation_key_form(operation) != FORM_BYTES &&
 				   (operation->key_length > 0 || !operation_is_of_tables(operation));
 
 	if (operation->precondition == PRECONDITION_ROW)
@@ -177,7 +138,7 @@ static void add_contents(RowBuilder *row, const struct operation *operation)
 	if (operation->value_kind == VALUE_ROW)
 		add_record(row, operation->value, operation->value_length);
 	else if (operation->value_kind != VALUE_NONE &&
-			 operation->value_kind != VALUE_STEPS) /* may hold passwords */
+			 operation_value_form(operation) != FORM_BYTES) /* steps may hold passwords */
 		row_add_bytes_as_text(row, operation->value, operation->value_length);
 	else
 		row_add_null(row);
@@ -189,8 +150,8 @@ static bool may_read_keys(const struct operation *operation)
 
 	if (!privileges_are_limited(PRIVILEGE_READ))
 		return true;
-	if (operation_is_of_tables(operation) || operation->kind == OPERATION_STEPS ||
-		operation->kind == OPERATION_CLEAR_ALL)
+	if (operation_is_of_tables(operation) || operation_is_of_shards(operation) ||
+		operation->kind == OPERATION_STEPS || operation->kind == OPERATION_CLEAR_ALL)
 		return false;
 	if (!operation_is_range_delete(operation))
 		return privileges_allow_key(PRIVILEGE_READ,

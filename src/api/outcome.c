@@ -10,6 +10,7 @@
 #include "api/arguments.h"
 #include "api/result.h"
 #include "client/request_history.h"
+#include "shards/route.h"
 
 PG_FUNCTION_INFO_V1(paxos_outcome);
 
@@ -31,6 +32,22 @@ static void give_up(TextArgument id)
 	client_give_up(&fence);
 }
 
+/* Whether this cluster is a shard is certain only after the wait.  A command's name always means a command of this cluster. */
+static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revision)
+{
+	ClientOutcome outcome;
+	uint64 number;
+
+	if (gives_up)
+		give_up(id);
+	client_wait_for_read(READ_LINEARIZABLE);
+	outcome = client_outcome(id.data, id.length, revision);
+	if (outcome == CLIENT_APPLIED || parse_command_name(id.data, id.length, &number, &number) ||
+		shard_state() == NULL)
+		return outcome;
+	return shard_outcome(id, gives_up, revision);
+}
+
 Datum paxos_outcome(PG_FUNCTION_ARGS)
 {
 	TextArgument id = sql_text_argument(fcinfo, 0, "request_id");
@@ -46,12 +63,8 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 						errmsg("request ID must be 1 to %d bytes long", COMMAND_REQUEST_ID_MAX)));
 	client_require_database();
 	if (PG_GETARG_BOOL(1))
-	{
 		client_check_may_write("paxos_outcome()");
-		give_up(id);
-	}
-	client_wait_for_read(READ_LINEARIZABLE);
-	outcome = client_outcome(id.data, id.length, &revision);
+	outcome = find_outcome(id, PG_GETARG_BOOL(1), &revision);
 	row_add_text_or_null(&row, outcome_names[outcome]);
 	row_add_int64_or_null(&row, revision);
 	return row_as_result(&row, fcinfo);

@@ -18,6 +18,8 @@
 #include "catalog/predefined_roles.h"
 #include "client/command.h"
 #include "client/privileges.h"
+#include "shards/directory.h"
+#include "shards/route.h"
 
 PG_FUNCTION_INFO_V1(paxos_grant);
 PG_FUNCTION_INFO_V1(paxos_revoke);
@@ -39,6 +41,7 @@ typedef struct PolicyChange
 {
 	struct operation operations[4 + 2 * N_PRIVILEGES];
 	uint32 n;
+	const char *quota_partition; /* if the change sets a quota */
 } PolicyChange;
 
 static struct operation *add(PolicyChange *change, enum operation_kind kind, const char *key,
@@ -65,6 +68,7 @@ static void begin_change(PolicyChange *change, const char *function)
 								  ADMIN_ROLE)));
 	client_check_may_write(function);
 	change->n = 0;
+	change->quota_partition = NULL;
 	(void) add(change, OPERATION_PUT, POLICY_VERSION_KEY, POLICY_VERSION);
 }
 
@@ -74,6 +78,14 @@ static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo f
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
 	sql_require_upgraded_members(feature);
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (shard_active_state() != NULL)
+	{
+		client_check_write_allowed();
+		return directory_change_policy(
+			&(Command){change->operations, change->n, request_id.data, request_id.length, NULL, 0},
+			change->quota_partition);
+	}
 	return command_submit(change->operations, change->n, request_id.data, request_id.length);
 }
 
@@ -315,6 +327,7 @@ Datum paxos_set_quota(PG_FUNCTION_ARGS)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("cannot set a quota on internal partition \"%s\"", partition),
 						errhint("Use paxoskv.max_leases to limit the number of leases and locks.")));
+	change.quota_partition = partition;
 	limits.bytes = limit_argument(fcinfo, 1, "max_bytes");
 	limits.keys = limit_argument(fcinfo, 2, "max_keys");
 	(void) add(&change, OPERATION_PUT, policy_key(POLICY_QUOTA, partition), usage_to_text(limits));

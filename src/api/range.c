@@ -10,7 +10,9 @@
 #include "access/stratnum.h"
 #include "access/table.h"
 #include "catalog/pg_collation.h"
+#include "executor/executor.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -45,23 +47,89 @@ static void check_privileges(const RowQuery *query)
 							  query->keys[i]);
 }
 
-RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
+/* Returns false if this shard does not own all the keys. */
+static bool begin_here(RowScan *scan, const ShardRead *read)
 {
-	RowScan *scan = palloc0(sizeof(RowScan));
 	int n_columns;
 
-	scan->memory = CurrentMemoryContext;
-	read_query(fcinfo, &scan->query);
 	(void) client_wait_for_read(scan->query.level);
 	scan->table = store_open_table("kv");
 	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
-	scan->snapshot = RegisterSnapshot(GetLatestSnapshot());
+	if (!shard_push_snapshot(read))
+	{
+		index_close(scan->index, AccessShareLock);
+		table_close(scan->table, AccessShareLock);
+		return false;
+	}
+	scan->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	PopActiveSnapshot();
 	check_privileges(&scan->query);
 	open_scan(scan);
 	n_columns = RelationGetDescr(scan->table)->natts;
 	scan->columns = palloc(sizeof(Datum) * n_columns);
 	scan->column_nulls = palloc(sizeof(bool) * n_columns);
+	return true;
+}
+
+static void store_row(const ShardKeyValue *row, void *argument)
+{
+	RowScan *scan = argument;
+	Datum columns[KV_COLUMNS];
+	Datum values[KEY_VALUE_COLUMNS];
+	bool nulls[KEY_VALUE_COLUMNS] = {false};
+
+	sql_columns_of_shard_row(
+		columns, (TextArgument){scan->query.range.partition, scan->query.range.partition_length}, row);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		values[i] = columns[key_value_columns[i] - 1];
+	tuplestore_putvalues(scan->fetched, scan->slot->tts_tupleDescriptor, values, nulls);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		if (key_value_types[i] == TEXTOID)
+			pfree(DatumGetPointer(values[i]));
+}
+
+/* All rows are fetched at once, so that no other shard keeps a snapshot while the caller takes its time. */
+static void fetch_from_shards(RowScan *scan, const ShardRead *read)
+{
+	TupleDesc descriptor = CreateTemplateTupleDesc(KEY_VALUE_COLUMNS);
+
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		TupleDescInitEntry(descriptor, (AttrNumber) (i + 1), NULL, key_value_types[i], -1, 0);
+	scan->slot = MakeSingleTupleTableSlot(descriptor, &TTSOpsMinimalTuple);
+	scan->fetched = tuplestore_begin_heap(false, false, work_mem);
+	shard_read(read, store_row, scan);
+}
+
+RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
+{
+	RowScan *scan = palloc0(sizeof(RowScan));
+	const RowQuery *query = &scan->query;
+	const KeyRange *range = &query->range;
+	ShardRead read;
+
+	scan->memory = CurrentMemoryContext;
+	read_query(fcinfo, &scan->query);
+	read = (ShardRead){{{range->partition, range->partition_length},
+						{range->start, range->start_length},
+						{range->end, range->end_length},
+						false},
+					   query->keys,
+					   query->n_keys,
+					   query->level,
+					   query->limited ? query->max_rows : PG_UINT64_MAX};
+	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
+		fetch_from_shards(scan, &read);
 	return scan;
+}
+
+static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
+{
+	if (!tuplestore_gettupleslot(scan->fetched, true, false, scan->slot))
+		return false;
+	slot_getallattrs(scan->slot);
+	memcpy(values, scan->slot->tts_values, KEY_VALUE_COLUMNS * sizeof(*values));
+	memcpy(nulls, scan->slot->tts_isnull, KEY_VALUE_COLUMNS * sizeof(*nulls));
+	return true;
 }
 
 bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
@@ -73,6 +141,13 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 		return false;
 	/* The index notes things for later as it steps. */
 	caller = MemoryContextSwitchTo(scan->memory);
+	if (scan->fetched != NULL)
+	{
+		bool found = next_fetched(scan, values, nulls);
+
+		MemoryContextSwitchTo(caller);
+		return found;
+	}
 	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
 	MemoryContextSwitchTo(caller);
 	if (!HeapTupleIsValid(tuple))
@@ -91,13 +166,24 @@ void row_scan_restart(RowScan *scan)
 {
 	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
 
-	systable_endscan_ordered(scan->scan);
-	open_scan(scan);
+	if (scan->fetched != NULL)
+		tuplestore_rescan(scan->fetched);
+	else
+	{
+		systable_endscan_ordered(scan->scan);
+		open_scan(scan);
+	}
 	MemoryContextSwitchTo(caller);
 }
 
 void row_scan_end(RowScan *scan)
 {
+	if (scan->fetched != NULL)
+	{
+		ExecDropSingleTupleTableSlot(scan->slot);
+		tuplestore_end(scan->fetched);
+		return;
+	}
 	systable_endscan_ordered(scan->scan);
 	UnregisterSnapshot(scan->snapshot);
 	index_close(scan->index, AccessShareLock);

@@ -13,6 +13,7 @@
 #include "fmgr.h"
 #include "utils/relcache.h"
 #include "utils/snapshot.h"
+#include "utils/tuplestore.h"
 
 #include "api/arguments.h"
 #include "catalog/kv_scan.h"
@@ -60,6 +61,9 @@ typedef struct RowScan
 	SysScanDesc scan;
 	Datum *columns; /* of the row in hand */
 	bool *column_nulls;
+	/* Instead of all that, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
+	Tuplestorestate *fetched;
+	TupleTableSlot *slot;
 } RowScan;
 
 /*

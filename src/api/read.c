@@ -21,6 +21,7 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/store_tables.h"
 #include "client/privileges.h"
+#include "shards/route.h"
 #include "shared/absent_cache.h"
 #include "shared/tid_cache.h"
 #include "replicated/primary/statements.h"
@@ -31,21 +32,29 @@ PG_FUNCTION_INFO_V1(paxos_get_row);
 PG_FUNCTION_INFO_V1(paxos_sync);
 PG_FUNCTION_INFO_V1(paxos_wait);
 
-/*
- * Finds a key's row in the table as it is now.  columns: which of paxoskv.kv; values and nulls get copies
- * that outlive the snapshot, detoasted.  False: no such key.
- */
-static bool find_row(TextArgument partition, TextArgument key, const AttrNumber *columns, int n_columns,
-					 Datum *values, bool *nulls)
+/* The row of one key.  "columns" says which of paxoskv.kv are wanted; values and nulls get copies of them, detoasted. */
+typedef struct KeyRead
 {
-	Relation table = store_open_table("kv");
+	TextArgument partition;
+	TextArgument key;
+	const AttrNumber *columns;
+	int n_columns;
+	Datum *values;
+	bool *nulls;
+	bool found;
+	MemoryContext memory;
+} KeyRead;
+
+/* Finds the row in the active snapshot. */
+static bool find_row(Relation table, TextArgument partition, TextArgument key, const AttrNumber *columns,
+					 int n_columns, Datum *values, bool *nulls)
+{
 	TupleDesc descriptor = RelationGetDescr(table);
 	uint32 hash = tid_cache_hash(partition.data, partition.length, key.data, key.length);
 	LookupKey wanted = {partition.data, partition.length, key.data, key.length, tid_cache_find(hash)};
 	Lookup lookup;
 	bool found;
 
-	PushActiveSnapshot(GetLatestSnapshot());
 	privileges_check_read(partition, key);
 	lookup = lookup_begin(table);
 	found = !absent_has((AbsentKey){hash, partition.data, partition.length, key.data, key.length}) &&
@@ -69,9 +78,55 @@ static bool find_row(TextArgument partition, TextArgument key, const AttrNumber 
 		}
 	}
 	lookup_end(&lookup);
-	PopActiveSnapshot();
-	table_close(table, AccessShareLock);
 	return found;
+}
+
+static void receive_row(const ShardKeyValue *row, void *argument)
+{
+	KeyRead *read = argument;
+	MemoryContext caller = MemoryContextSwitchTo(read->memory);
+	Datum columns[KV_COLUMNS];
+
+	sql_columns_of_shard_row(columns, read->partition, row);
+	for (int i = 0; i < read->n_columns; i++)
+	{
+		read->values[i] = columns[read->columns[i] - 1];
+		read->nulls[i] = false;
+	}
+	read->found = true;
+	MemoryContextSwitchTo(caller);
+}
+
+/* Waits for what the level must see, and reads the row in the shard that owns it.  Returns false if there is no such key. */
+static bool read_key(KeyRead *read, ReadLevel level)
+{
+	ShardRead wanted = {.span.partition = {read->partition.data, read->partition.length},
+						.keys = &read->key,
+						.n_keys = 1,
+						.level = level};
+	bool is_here = shard_read_seems_local(&wanted);
+
+	if (is_here)
+	{
+		Relation table;
+
+		client_wait_for_key(level, read->partition, read->key);
+		table = store_open_table("kv");
+		if ((is_here = shard_push_snapshot(&wanted)))
+		{
+			read->found = find_row(table, read->partition, read->key, read->columns, read->n_columns,
+								   read->values, read->nulls);
+			PopActiveSnapshot();
+		}
+		table_close(table, AccessShareLock);
+	}
+	if (!is_here)
+	{
+		wanted.span.start = shard_text_of("");
+		read->memory = CurrentMemoryContext;
+		shard_read(&wanted, receive_row, read);
+	}
+	return read->found;
 }
 
 /* A read under a lease has not waited for the partition's other keys. */
@@ -91,8 +146,8 @@ Datum paxos_get(PG_FUNCTION_ARGS)
 	bool is_null;
 
 	sql_check_key(partition, key);
-	client_wait_for_key(level, partition, key);
-	if (!find_row(partition, key, columns, lengthof(columns), &value, &is_null))
+	if (!read_key(&(KeyRead){partition, key, columns, lengthof(columns), &value, &is_null, false, NULL},
+				  level))
 	{
 		notice_empty_partition(partition);
 		PG_RETURN_NULL();
@@ -147,8 +202,8 @@ Datum paxos_get_row(PG_FUNCTION_ARGS)
 	values = palloc0(result->setDesc->natts * sizeof(Datum));
 	nulls = palloc(result->setDesc->natts * sizeof(bool));
 	memset(nulls, true, result->setDesc->natts * sizeof(bool));
-	client_wait_for_key(level, partition, key);
-	if (find_row(partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls))
+	if (read_key(&(KeyRead){partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls, false, NULL},
+				 level))
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	else
 		notice_empty_partition(partition);
@@ -168,21 +223,25 @@ static void check_new_snapshots(const char *function_name)
 			 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
 }
 
-/* The slot reached. */
+/* Returns the revision reached. */
 Datum paxos_sync(PG_FUNCTION_ARGS)
 {
 	ReadLevel level = sql_consistency_argument(fcinfo, 0);
-	uint64 slot;
+	uint64 revision;
 
 	client_require_database();
 	check_new_snapshots("paxos_sync()");
-	slot = client_wait_for_read(level);
+	revision = client_wait_for_read(level);
+	/* With an offset, the revision is read before the slot that replay must reach. */
+	if (shards_use() != SHARDS_ABSENT)
+		revision = Max(revision, client_applied_revision());
 	if (level != READ_LOCAL)
-		primary_wait_for_replay(slot);
-	PG_RETURN_INT64((int64) slot);
+		primary_wait_for_replay(
+			shards_use() != SHARDS_ABSENT ? pg_atomic_read_u64(&paxos_shared->applied_slot) : revision);
+	PG_RETURN_INT64((int64) revision);
 }
 
-/* The slot reached. */
+/* Returns the revision reached. */
 Datum paxos_wait(PG_FUNCTION_ARGS)
 {
 	int64 revision;
@@ -196,5 +255,5 @@ Datum paxos_wait(PG_FUNCTION_ARGS)
 						errhint("Pass a revision that a write or paxos_get_row() returned.")));
 	client_require_database();
 	check_new_snapshots("paxos_wait()");
-	PG_RETURN_INT64((int64) client_wait_for_applied((uint64) revision));
+	PG_RETURN_INT64((int64) client_wait_for_revision((uint64) revision));
 }

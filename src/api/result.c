@@ -134,6 +134,18 @@ const AttrNumber key_value_columns[KEY_VALUE_COLUMNS] = {
 
 const Oid key_value_types[KEY_VALUE_COLUMNS] = {TEXTOID, TEXTOID, TEXTOID, INT8OID, INT8OID, TIMESTAMPTZOID};
 
+void sql_columns_of_shard_row(Datum *columns, TextArgument partition, const ShardKeyValue *row)
+{
+	columns[KV_PARTITION - 1] =
+		PointerGetDatum(cstring_to_text_with_len(partition.data, (int) partition.length));
+	columns[KV_KEY - 1] = PointerGetDatum(cstring_to_text_with_len(row->key.data, (int) row->key.length));
+	columns[KV_VALUE - 1] =
+		PointerGetDatum(cstring_to_text_with_len(row->value.data, (int) row->value.length));
+	columns[KV_REVISION - 1] = UInt64GetDatum(row->revision);
+	columns[KV_CREATE_REVISION - 1] = UInt64GetDatum(row->create_revision);
+	columns[KV_WRITTEN_AT - 1] = TimestampTzGetDatum(row->written_at);
+}
+
 bool sql_is_key_value(TupleDesc descriptor)
 {
 	if (descriptor->natts < KEY_VALUE_COLUMNS)

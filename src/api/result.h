@@ -12,6 +12,7 @@
 #include "fmgr.h"
 
 #include "client/client.h"
+#include "shards/route.h"
 
 /* A row that is filled in one column at a time. */
 typedef struct RowBuilder
@@ -53,6 +54,9 @@ extern void row_add_hex(RowBuilder *row, const uint8 *bytes, int n);
 /* For each attribute, the column of paxoskv.kv that it comes from, and its type. */
 extern const AttrNumber key_value_columns[KEY_VALUE_COLUMNS];
 extern const Oid key_value_types[KEY_VALUE_COLUMNS];
+
+/* Fills in those columns of paxoskv.kv, palloc'd, from a row that another shard has sent. */
+extern void sql_columns_of_shard_row(Datum *columns, TextArgument partition, const ShardKeyValue *row);
 
 /*
  * The type may have been changed with ALTER TYPE.  Attributes added after ours are harmless, and are returned as NULL.

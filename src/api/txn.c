@@ -17,6 +17,7 @@
 
 #include "api/arguments.h"
 #include "api/features.h"
+#include "api/shard_calls.h"
 #include "client/deferred_writes.h"
 #include "command/condition.h"
 #include "leases/commands.h"
@@ -541,7 +542,7 @@ static Jsonb *result_of(const Transaction *transaction, const ClientResult *resu
 	push_bool(&state, "succeeded", result->succeeded);
 	if (result->revision > 0)
 		push_number(&state, "revision", result->revision);
-	else /* it waits for its transaction */
+	else /* it waits for its transaction, or spans shards */
 	{
 		push_key(&state, "revision");
 		pushJsonbValue(&state, WJB_VALUE, &(JsonbValue){.type = jbvNull});
@@ -615,6 +616,10 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 						errhint("Specify at least one check or operation.")));
 	if (transaction.range_deletes != NIL)
 		sql_require_upgraded_members("range deletes");
+	/* Only the first shard can tell which rows a lease has. */
+	if ((transaction.checks_lease || transaction.n_leased > 0) && !deferred_writes_is_wanted() &&
+		sql_leases_are_elsewhere())
+		return sql_call_first_shard(fcinfo, request_id, false);
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

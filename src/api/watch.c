@@ -18,6 +18,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
+#include "api/shard_calls.h"
 #include "catalog/kv_scan.h"
 #include "client/privileges.h"
 #include "client/watch_wait.h"
@@ -41,7 +42,35 @@ typedef struct Watch
 	ReturnSetInfo *result;
 	WatchWait wait;
 	uint64 deadline;
+	ReadLevel level;
+	int64 after; /* negative if the watcher knows nothing yet */
+	struct shard_span span;
+	uint64 layout;
+	bool was_interrupted; /* by a change of the ranges */
+	uint64 since;         /* N12: from which revision this shard has owned the keys */
 } Watch;
+
+/* ---------------------------------------------------------------- shards */
+
+/* Returns false if the keys are in another shard. */
+static bool is_owned(const Watch *watch, uint64 *since)
+{
+	const ShardState *state = shard_state();
+	const char *owner;
+
+	*since = 0;
+	if (state == NULL || is_members_partition(watch->partition.data, watch->partition.length))
+		return true;
+	owner = shard_map_owner(&state->own, &watch->span, since);
+	return owner != NULL && strcmp(owner, state->self.name) == 0 && shard_is_attached(state);
+}
+
+static bool is_still_owned(const Watch *watch)
+{
+	uint64 since;
+
+	return is_owned(watch, &since) && since == watch->since;
+}
 
 /* ---------------------------------------------------------------- rows */
 
@@ -99,16 +128,16 @@ static uint64 list_keys(WatchAnswer *answer)
 {
 	Watch *watch = answer->context;
 	Relation table;
-	uint64 slot;
+	uint64 revision;
 
 	watch_wait_end(&watch->wait); /* this takes long, and others would wait for it to wake them */
 	table = store_open_table("kv");
 	PushActiveSnapshot(GetLatestSnapshot());
-	slot = store_applied_slot();
+	revision = shard_applied_revision();
 	list_rows(answer);
 	PopActiveSnapshot();
 	table_close(table, AccessShareLock);
-	return slot;
+	return revision;
 }
 
 /* ---------------------------------------------------------------- the answer */
@@ -118,6 +147,11 @@ static bool wait_for_change(WatchAnswer *answer)
 	Watch *watch = answer->context;
 	WatchCursor quiet;
 
+	/* Apply wakes all watchers when the ranges have changed.  The wait must not look at any table (H6). */
+	watch->was_interrupted =
+		shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.layout) != watch->layout;
+	if (watch->was_interrupted)
+		return false;
 	if (watch_wait(&watch->wait, watch->deadline))
 		return true;
 	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
@@ -187,9 +221,9 @@ static uint64 deadline_of(FunctionCallInfo fcinfo)
  * H4.  What was seen elsewhere may not be applied here yet, nor what was seen here just when it was committed.  A confirmed read
  * has waited for all that there is.
  */
-static void wait_for_read(ReadLevel level, int64 after)
+static void wait_for_revision(ReadLevel level, int64 after)
 {
-	uint64 applied = client_wait_for_read(level);
+	uint64 applied = client_applied_revision();
 
 	if (after <= (int64) applied)
 		return;
@@ -198,13 +232,38 @@ static void wait_for_read(ReadLevel level, int64 after)
 						errmsg("revision %lld does not exist yet in this cluster", (long long) after),
 						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),
 						errhint("Pass NULL to restart the watch from the current state.")));
-	(void) client_wait_for_applied((uint64) after);
+	(void) client_wait_for_revision((uint64) after);
+}
+
+/*
+ * The owner is checked before and after the answer is put together.  So no watcher is told a revision of this shard from after the
+ * release, which could be above the next owner's (N12).
+ */
+static bool watch_here(void *argument)
+{
+	Watch *watch = argument;
+
+	(void) client_wait_for_read(watch->level);
+	do
+	{
+		tuplestore_clear(watch->result->setResult);
+		watch->was_interrupted = false;
+		watch->layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
+		if (!is_owned(watch, &watch->since))
+			return false;
+		wait_for_revision(watch->level, watch->after);
+		check_state();
+		privileges_check_range(&watch->range);
+		give_answer(watch, watch->after < (int64) watch->since ? -1 : watch->after);
+	} while (watch->was_interrupted || !is_still_owned(watch));
+	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
+	privileges_check_range(&watch->range);
+	return true;
 }
 
 Datum paxos_watch(PG_FUNCTION_ARGS)
 {
 	Watch watch = {0};
-	int64 after;
 
 	watch.prefix = sql_text_argument(fcinfo, 1, "prefix");
 	watch.partition = sql_text_argument(fcinfo, 3, "partition");
@@ -213,14 +272,14 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
 	watch.result = (ReturnSetInfo *) fcinfo->resultinfo;
-	after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
-	wait_for_read(sql_consistency_argument(fcinfo, 4), after);
-	check_state();
+	watch.after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
+	watch.level = sql_consistency_argument(fcinfo, 4);
 	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
 									  watch.prefix.length);
-	privileges_check_range(&watch.range);
-	give_answer(&watch, after);
-	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
-	privileges_check_range(&watch.range);
+	watch.span = (struct shard_span){{watch.partition.data, watch.partition.length},
+									 {watch.prefix.data, watch.prefix.length},
+									 {watch.range.end, watch.range.end_length},
+									 false};
+	sql_route_watch(fcinfo, &watch.span, watch_here, &watch);
 	PG_RETURN_NULL();
 }

@@ -21,6 +21,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/features.h"
+#include "client/deferred_writes.h"
 #include "command/partitions.h"
 
 PG_FUNCTION_INFO_V1(paxos_put);
@@ -384,6 +385,7 @@ static Datum batch_json(FunctionCallInfo fcinfo, PGFunction to_json, PGFunction 
 {
 	TextArgument partition;
 	TextArgument request_id;
+	uint64 revision;
 	Datum json;
 	Pairs pairs;
 
@@ -401,7 +403,11 @@ static Datum batch_json(FunctionCallInfo fcinfo, PGFunction to_json, PGFunction 
 	pairs = take_apart(each_text, json);
 	if (pairs.n == 0)
 		PG_RETURN_NULL();
-	PG_RETURN_INT64((int64) sql_submit_batch(partition, pairs.keys, pairs.values, pairs.n, request_id));
+	revision = sql_submit_batch(partition, pairs.keys, pairs.values, pairs.n, request_id);
+	if (revision == 0 &&
+		!deferred_writes_is_wanted()) /* it spans shards; a deferred batch has always returned 0 */
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) revision);
 }
 
 Datum paxos_batch_json_jsonb(PG_FUNCTION_ARGS)

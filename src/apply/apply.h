@@ -5,6 +5,7 @@
  *	 batch.c			T3: executes a batch of entries, in slot order
  *	 fold.c				the keys that a batch changes, in memory
  *	 policy.c, quotas.c	refuse commands because of revoked privileges or quotas (V)
+ *	 shards.c			refuses commands on keys that a shard does not own, and executes those of shards (N)
  *	 store_rows.c		reads and writes single rows of the store's tables
  *	 store_sql.c		what needs a SQL statement: the first state, and clearing a partition
  *	 request_history.c	request IDs, abandoned numbers and closed sessions (O)
@@ -57,7 +58,14 @@ typedef struct ApplyState
 	uint64 newest_dropped;
 	uint64 definition; /* slot of the newest definition in schema "replicated"; 0: none.  Its table has it */
 	uint64 policy_generation; /* of the cache in policy.c that fits this state, or 0; not stored */
+	uint64 shards_generation; /* likewise for shards.c */
+	uint64 revision_offset;   /* N12; a row has it */
 } ApplyState;
+
+static inline uint64 apply_revision(const ApplyState *state)
+{
+	return state->applied + state->revision_offset;
+}
 
 typedef struct ApplyEntry
 {
@@ -76,6 +84,7 @@ typedef enum ApplyOutcome
 	APPLY_GIVEN_UP,  /* O4: no effect, its number or its id is fenced */
 	APPLY_TOO_OLD,   /* O3: no effect */
 	APPLY_STALE,     /* V3: no effect */
+	APPLY_GUARDED,   /* N1: no effect; the result's verdict says why */
 	APPLY_OVER_QUOTA /* V5: no effect; the details are a QuotaExcess */
 } ApplyOutcome;
 
@@ -86,6 +95,9 @@ typedef struct ApplyResult
 	uint64 session;
 	uint64 number;
 	uint64 slot;
+	uint64 revision;
+	uint8 verdict;
+	bool is_repeated;
 	int64 rows_removed;
 	bool succeeded;    /* its preconditions held */
 	bool details_lost; /* they are too large to be handed over */
@@ -124,9 +136,9 @@ typedef struct ApplyRow
 	/* its last event of this batch (events.c), and of which slot that is; 0: it has none */
 	int event;
 	uint64 event_slot;
-	/* its size after the command of planned_slot, which quotas.c has yet to admit */
+	/* its size after the command that quotas.c is admitting, if plan_number is that of its plan */
 	int64 planned_bytes;
-	uint64 planned_slot;
+	uint64 plan_number;
 } ApplyRow;
 
 /* ---- apply/batch.c */
@@ -222,6 +234,8 @@ extern bool request_history_find(const char *request_id, uint32 length, struct r
 								 MemoryContext context);
 /* O2: remembers an id, and drops the oldest ones beyond "kept". */
 extern void request_history_add(ApplyState *state, const struct remembered *remembered, uint32 kept);
+/* N13: deletes a remembered ID, so that an imported result can take its place. */
+extern void request_history_forget(ApplyState *state, const char *request_id, uint32 length);
 /* O4. */
 extern bool request_history_is_void(uint64 session, uint64 number);
 extern void request_history_void(ApplyState *state, uint64 session, uint64 number);

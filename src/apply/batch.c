@@ -12,6 +12,7 @@
 #include "apply/fold.h"
 #include "apply/policy.h"
 #include "apply/quotas.h"
+#include "apply/shards.h"
 #include "apply/steps.h"
 #include "base/bytes.h"
 #include "command/condition.h"
@@ -45,6 +46,12 @@ static bool has_form(enum field_form form, const char *bytes, uint32 length)
 	return form == FORM_BYTES || (form == FORM_ROW ? is_row_text(bytes) : is_text(bytes, length));
 }
 
+static bool is_timestamp(int64 unix_time_us)
+{
+	return unix_time_us > PG_INT64_MIN / 2 &&
+		   IS_VALID_TIMESTAMP(unix_time_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
+}
+
 /* What PostgreSQL itself asks of the values, beyond the encoding of the entry. */
 static const char *check_operations(const struct paxos_entry *entry)
 {
@@ -53,16 +60,24 @@ static const char *check_operations(const struct paxos_entry *entry)
 
 	if (command_open(&reader, entry) != DECODE_OK)
 		return "the command cannot be decoded";
-	if (!IS_VALID_TIMESTAMP(reader.header.origin_time_us -
-							(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY))
+	if (!is_timestamp(reader.header.origin_time_us))
 		return "the command's timestamp is out of range";
 	if (!pg_verify_mbstr(PG_UTF8, reader.request_id, (int) reader.request_id_length, true))
 		return "a request ID is not valid UTF8";
 	while (command_next(&reader, &operation) == DECODE_OK)
+	{
+		const struct paxos_entry part = {(const uint8 *) operation.value, operation.value_length};
+
+		if (operation.kind == OPERATION_PREPARE && check_operations(&part) != NULL)
+			return "a prepared transaction has an invalid partition, key or value";
+		if (operation.kind == OPERATION_IMPORT &&
+			!is_timestamp((int64) get_u64((const uint8 *) operation.operand + 16)))
+			return "an imported key's timestamp is out of range";
 		if (!is_text(operation.partition, operation.partition_length) ||
 			!has_form(operation_key_form(&operation), operation.key, operation.key_length) ||
 			!has_form(operation_value_form(&operation), operation.value, operation.value_length))
 			return "a partition, key or value is not valid UTF8";
+	}
 	return NULL;
 }
 
@@ -211,7 +226,7 @@ static void add_detail(Fold *fold, Details *details, const struct operation *ope
 		row = fold_find_row(fold, operation);
 		value = fold_fetch_value(fold, row);
 	}
-	else if (operation->kind == OPERATION_STATEMENT)
+	else if (operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_ANSWER)
 		value = (Value){operation->value, operation->value_length, NULL};
 	append_detail(details, operation->kind, (uint64) count, row, value);
 	fold_release_value(value);
@@ -256,6 +271,8 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 {
 	if (operation_is_of_tables(operation)) /* replay_command() has done it */
 		return 0;
+	if (operation_is_of_shards(operation))
+		return shards_execute(fold, entry, header, operation);
 	if (operation->kind == OPERATION_PUT && is_own_key_with_prefix(operation, FEATURE_POLICIES_KEY))
 		policy_note_enabled();
 	if (operation_changes_policy(operation))
@@ -263,31 +280,57 @@ static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct en
 		fold->policy_changed = true;
 		quotas_note_policy(fold, entry, header, operation);
 	}
-	else if (operation->kind != OPERATION_GET && !steps_note_key(operation) && !archives_note_key(operation))
+	else if (operation->kind != OPERATION_GET && !steps_note_key(operation) &&
+			 !archives_note_key(operation) && !shards_note_row(fold->state, operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
 	return execute_operation(fold, entry, header, operation);
 }
 
-/* V3, V5: returns false, with the reason in *result, if the policy keeps the command from having any effect. */
+/* V3, V5, N17: returns false, with the reason in *result, if the policy keeps the command from having any effect. */
 static bool is_admitted(Fold *fold, const struct command_reader *reader, ApplyResult *result)
 {
+	struct command_reader governed = *reader;
+	bool is_prepare = shards_unwrap_prepare(&governed);
 	QuotaExcess excess;
 
-	if (policy_is_newer_than(*reader))
-		result->outcome = APPLY_STALE;
-	else if (!quotas_admit(fold, *reader, result, &excess))
+	result->outcome = policy_is_newer_than(governed)
+						  ? APPLY_STALE
+						  : quotas_admit(fold, governed, result->succeeded, &excess);
+	if (result->outcome == APPLY_DONE && is_prepare)
+		result->outcome = quotas_admit(fold, governed, !result->succeeded, &excess);
+	if (result->outcome == APPLY_DONE)
+		return true;
+	if (result->outcome == APPLY_OVER_QUOTA)
 	{
-		result->outcome = APPLY_OVER_QUOTA;
 		result->details =
 			memcpy(MemoryContextAlloc(fold->details_context, sizeof(excess)), &excess, sizeof(excess));
 		result->details_length = sizeof(excess);
 	}
-	else
-		return true;
+	result->verdict = SHARD_BUSY;
 	result->succeeded = false;
 	request_history_refuse(fold->state, reader->header.session, reader->header.number);
 	return false;
+}
+
+/* N12: a command that changes only the cluster's own rows returns their revision, which is its slot.  A transaction across shards has none. */
+static uint64 revision_of_command(const Fold *fold, const ApplyEntry *entry)
+{
+	struct command_reader reader;
+	struct operation operation;
+	uint64 revision = entry->slot;
+
+	if (!shards_are_in_use())
+		return revision;
+	for (reader = open_command(entry); command_next(&reader, &operation) == DECODE_OK;)
+	{
+		if (operation.kind == OPERATION_ANSWER)
+			return 0;
+		if (!row_counts_in_slots(operation.partition, operation.partition_length, operation.key,
+								 operation.key_length))
+			revision = fold_revision(fold, entry);
+	}
+	return revision;
 }
 
 /* Executes a command: verdict first, from the rows before it, then the operations that follow from it, in order. */
@@ -322,6 +365,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 			add_detail(fold, &details, &operation, count);
 	}
 	quotas_store_usage(fold, entry, &reader.header);
+	result->revision = revision_of_command(fold, entry);
 	result->details_lost = details.lost;
 	result->details = details.bytes.data;
 	result->details_length = (uint32) details.bytes.len;
@@ -332,7 +376,9 @@ static bool has_key(const struct operation *operation)
 {
 	return !operation_is_of_tables(operation) && operation->kind != OPERATION_CLEAR &&
 		   operation->kind != OPERATION_CLEAR_ALL && operation->kind != OPERATION_STEPS &&
-		   !operation_is_range_delete(operation);
+		   !operation_is_range_delete(operation) &&
+		   (!operation_is_of_shards(operation) || operation->kind == OPERATION_IMPORT ||
+			is_own_key_with_prefix(operation, ""));
 }
 
 static bool is_definition(const ApplyEntry *entry)
@@ -379,8 +425,12 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 		if (entries[i].given_up || command_open(&reader, &entries[i].entry) != DECODE_OK)
 			continue;
 		while (command_next(&reader, &operation) == DECODE_OK)
+		{
 			if (has_key(&operation))
 				(void) fold_find_row(fold, &operation);
+			if (operation.kind == OPERATION_PREPARE)
+				shards_name_rows(fold, &operation);
+		}
 	}
 	fold_read_rows(fold);
 }
@@ -396,7 +446,10 @@ static void void_number(Fold *fold, const struct entry_header *header)
 /* O2: the first result is the result. */
 static void take_remembered(const struct remembered *remembered, ApplyResult *result)
 {
-	result->slot = remembered->slot;
+	if (!shards_are_in_use())
+		result->slot = remembered->slot;
+	result->revision = remembered->revision;
+	result->is_repeated = true;
 	result->succeeded = remembered->succeeded;
 	result->rows_removed = (int64) remembered->rows_removed;
 	result->details = unconstify(char *, remembered->details);
@@ -412,7 +465,8 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 		.request_id = reader->request_id,
 		.request_id_length = reader->request_id_length,
 		.kind = REMEMBERED_COMMAND,
-		.slot = result->slot,
+		.slot = result->slot + fold->state->revision_offset,
+		.revision = result->revision,
 		.digest = digest,
 		.succeeded = result->succeeded,
 		.rows_removed = (uint64) result->rows_removed,
@@ -421,7 +475,10 @@ static void remember_result(Fold *fold, const struct command_reader *reader, str
 		.details_length = lost ? 0 : result->details_length,
 	};
 
-	request_history_add(fold->state, &remembered, fold->state->config.request_ids_kept);
+	if (shards_are_in_use())
+		shards_remember(fold->state, result->slot, *reader, remembered);
+	else
+		request_history_add(fold->state, &remembered, fold->state->config.request_ids_kept);
 }
 
 /* W14, K11: if it fails, it is made anew under the same id.  With an else branch its failure is an answer, and has effects. */
@@ -493,8 +550,8 @@ static void fold_fence(Fold *fold, const ApplyEntry *entry)
 	remembered = (struct remembered){.request_id = fence.request_id,
 									 .request_id_length = fence.request_id_length,
 									 .kind = fence_kind(state->newest_dropped),
-									 .slot = entry->slot};
-	request_history_add(state, &remembered, state->config.request_ids_kept);
+									 .slot = fold_revision(fold, entry)};
+	request_history_add(state, &remembered, shards_ids_kept(state, entry->slot));
 }
 
 /* An entry that is the next of its session (X5). */
@@ -506,7 +563,7 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 	memset(result, 0, sizeof(*result));
 	result->session = header->session;
 	result->number = header->number;
-	result->slot = entry->slot;
+	result->slot = result->revision = entry->slot;
 	if (session_find(&fold->state->sessions, header->session)->has_void &&
 		request_history_is_void(header->session, header->number))
 	{
@@ -527,7 +584,12 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 		return;
 	}
 	reader = open_command(entry);
-	if (reader.request_id_length > 0)
+	if ((result->verdict = (uint8) shards_guard(fold, reader)) != SHARD_DONE)
+	{
+		result->outcome = APPLY_GUARDED;
+		request_history_refuse(fold->state, header->session, header->number);
+	}
+	else if (reader.request_id_length > 0)
 		fold_request(fold, entry, &reader, result);
 	else
 		fold_command(fold, entry, result);
@@ -581,6 +643,7 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	int n_results = 0;
 	int i;
 
+	shards_load(state);
 	fold_init(&fold, state, n);
 	fold.own_session = own_session;
 	fold.details_context = details_context;
@@ -618,6 +681,7 @@ void apply_own(ApplyState *state, const struct operation *operations, int n)
 	const struct entry_header header = {0};
 	Fold fold;
 
+	shards_load(state);
 	fold_init(&fold, state, n);
 	for (int i = 0; i < n; i++)
 		(void) fold_find_row(&fold, &operations[i]);

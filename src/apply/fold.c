@@ -12,7 +12,9 @@
 #include "apply/fold.h"
 #include "apply/policy.h"
 #include "apply/steps.h"
+#include "base/bytes.h"
 #include "catalog/kv_scan.h"
+#include "command/shards.h"
 #include "shared/tid_cache.h"
 
 /* The hash table's entry; the row itself does not move. */
@@ -226,21 +228,41 @@ static bool is_watched(const ApplyRow *row)
 	return events_are_wanted() && !is_members_partition(row->partition, row->partition_length);
 }
 
+static void set_value(ApplyRow *row, const struct operation *operation)
+{
+	row->exists = operation->value_kind != VALUE_NONE;
+	row->dirty = row->uncounted = true;
+	row->value = operation->value;
+	row->value_length = operation->value_length;
+	row->value_kind = operation->value_kind;
+}
+
 void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 			  const struct operation *operation)
 {
 	ApplyRow *row = fold_find_row(fold, operation);
 
+	row->revision = fold_revision(fold, entry);
+	if (row->revision != entry->slot &&
+		row_counts_in_slots(row->partition, row->partition_length, row->key, row->key_length))
+		row->revision = entry->slot;
 	if (!row->exists)
-		row->create_revision = entry->slot;
-	row->exists = row->dirty = row->uncounted = true;
-	row->value = operation->value;
-	row->value_length = operation->value_length;
-	row->value_kind = operation->value_kind;
-	row->revision = entry->slot;
+		row->create_revision = row->revision;
+	set_value(row, operation);
 	row->written_at_us = header->origin_time_us;
 	if (is_watched(row))
-		events_add(WATCH_PUT, row, entry->slot, row->value, row->value_length);
+		events_add(WATCH_PUT, row, row->revision, row->value, row->value_length);
+}
+
+void fold_import(Fold *fold, const struct operation *operation)
+{
+	ApplyRow *row = fold_find_row(fold, operation);
+	const uint8 *operand = (const uint8 *) operation->operand;
+
+	set_value(row, operation);
+	row->revision = get_u64(operand);
+	row->create_revision = get_u64(operand + 8);
+	row->written_at_us = (int64) get_u64(operand + 16);
 }
 
 int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
@@ -252,7 +274,7 @@ int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *o
 	{
 		Value value = fold_fetch_value(fold, row);
 
-		events_add(WATCH_DELETE, row, entry->slot, value.bytes, value.length);
+		events_add(WATCH_DELETE, row, fold_revision(fold, entry), value.bytes, value.length);
 		fold_release_value(value);
 	}
 	row->exists = false;
@@ -298,7 +320,8 @@ int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *op
 			fold->rows[i]->stored = fold->rows[i]->exists = fold->rows[i]->counted = false;
 	fold->state->members_changed |= what == CLEAR_ALL;
 	if (events_are_wanted())
-		events_add_clear(what == CLEAR_PARTITION ? WATCH_CLEAR : WATCH_CLEAR_ALL, operation, entry->slot);
+		events_add_clear(what == CLEAR_PARTITION ? WATCH_CLEAR : WATCH_CLEAR_ALL, operation,
+						 fold_revision(fold, entry));
 	return removed;
 }
 
@@ -319,18 +342,20 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 {
 	KeyRange range = key_range_of_operation(operation);
 	StoreRows *store = open_store(fold);
+	bool is_purge = operation->kind == OPERATION_PURGE;
 	Usage deleted = {0};
 	KvScan scan;
 
 	fold_write_rows(fold);
 	kv_scan_begin(&scan, &range, NULL);
-	while (kv_scan_next(&scan))
+	while (!(is_purge && deleted.keys == SHARD_PURGE_KEYS) && kv_scan_next(&scan))
 	{
 		ApplyRow unnamed;
 		ApplyRow *row = row_to_delete(fold, operation, &scan, &unnamed);
 
-		if (is_watched(row) && !events_are_lost())
-			events_add(WATCH_DELETE, row, entry->slot, kv_scan_value(&scan), scan.value_length);
+		if (!is_purge && is_watched(row) && !events_are_lost())
+			events_add(WATCH_DELETE, row, fold_revision(fold, entry), kv_scan_value(&scan),
+					   scan.value_length);
 		row->stored = row->exists = row->counted = false;
 		fold->state->hash = state_hash_subtract(fold->state->hash, store_hash_of(scan.columns[KV_HASH - 1]));
 		deleted.keys++;

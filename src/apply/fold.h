@@ -52,6 +52,13 @@ extern void fold_count_rows(Fold *fold);
 /* Brings the table up to date as well. */
 extern void fold_write_rows(Fold *fold);
 
+static inline uint64 fold_revision(const Fold *fold, const ApplyEntry *entry)
+{
+	return entry->slot + fold->state->revision_offset;
+}
+
+/* Writes or deletes a row as another shard has it, without an event. */
+extern void fold_import(Fold *fold, const struct operation *operation);
 /* The deletes return what they have removed. */
 extern void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 					 const struct operation *operation);

@@ -10,6 +10,7 @@
 
 #include "apply/policy.h"
 #include "apply/quotas.h"
+#include "apply/shards.h"
 #include "catalog/kv_scan.h"
 #include "command/condition.h"
 
@@ -61,7 +62,7 @@ static int64 size_of(const ApplyRow *row)
 
 static int64 size_after(const struct operation *operation)
 {
-	return operation->kind == OPERATION_PUT ? (int64) operation->key_length + operation->value_length : 0;
+	return operation->value_kind != VALUE_NONE ? (int64) operation->key_length + operation->value_length : 0;
 }
 
 /* ---------------------------------------------------------------- the stored usage */
@@ -173,16 +174,16 @@ void quotas_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_
 /* What a command would do to partitions that have a quota. */
 typedef struct CommandPlan
 {
-	uint64 slot;
+	uint64 number;
 	List *rows;   /* the ApplyRows that it puts or deletes by name */
 	List *ranges; /* copies of its range deletes */
 } CommandPlan;
 
 static void plan_row(CommandPlan *plan, PartitionPolicy *policy, ApplyRow *row, int64 bytes)
 {
-	if (row->planned_slot != plan->slot)
+	if (row->plan_number != plan->number)
 	{
-		row->planned_slot = plan->slot;
+		row->plan_number = plan->number;
 		row->planned_bytes = size_of(row);
 		plan->rows = lappend(plan->rows, row);
 	}
@@ -225,7 +226,7 @@ static bool is_planned(Fold *fold, const CommandPlan *plan, const struct operati
 		if (operation_covers_key(list_nth(plan->ranges, i), range->partition, range->partition_length,
 								 scan->key, scan->key_length))
 			return true;
-	return row != NULL && row->planned_slot == plan->slot;
+	return row != NULL && row->plan_number == plan->number;
 }
 
 /* Subtracts what the command's range deletes would free, but reads only as many keys as it takes to fit the quota. */
@@ -260,20 +261,21 @@ static QuotaExcess describe_excess(const PartitionPolicy *policy, Usage usage)
 	return excess;
 }
 
-bool quotas_admit(Fold *fold, struct command_reader command, const ApplyResult *result, QuotaExcess *excess)
+ApplyOutcome quotas_admit(Fold *fold, struct command_reader command, bool succeeds, QuotaExcess *excess)
 {
-	CommandPlan plan = {.slot = result->slot};
+	CommandPlan plan = {0};
 	struct operation operation;
 	ListCell *cell;
 
 	quotas_begin_counting();
+	plan.number = count_number;
 	while (command_next(&command, &operation) == DECODE_OK)
 	{
 		bool is_named = operation.kind == OPERATION_PUT || operation.kind == OPERATION_DELETE;
 		PartitionPolicy *policy =
 			is_named || operation_is_range_delete(&operation) ? quota_of(&operation) : NULL;
 
-		if (policy == NULL || !operation_is_done(&operation, result->succeeded))
+		if (policy == NULL || !operation_is_done(&operation, succeeds))
 			continue;
 		if (is_named)
 			plan_row(&plan, policy, fold_find_row(fold, &operation), size_after(&operation));
@@ -284,15 +286,18 @@ bool quotas_admit(Fold *fold, struct command_reader command, const ApplyResult *
 	{
 		PartitionPolicy *policy = lfirst(cell);
 		Usage usage;
+		Usage promised;
 
 		if (policy->change.keys <= 0 && policy->change.bytes <= 0)
 			continue;
 		usage = read_usage(fold, policy);
-		credit_ranges(fold, &plan, policy, usage);
-		if (!exceeds_quota(policy, usage))
+		promised = shards_reserved(policy->name.bytes, policy->name.length);
+		promised = (Usage){usage.keys + promised.keys, usage.bytes + promised.bytes};
+		credit_ranges(fold, &plan, policy, promised);
+		if (!exceeds_quota(policy, promised))
 			continue;
 		*excess = describe_excess(policy, usage);
-		return false;
+		return exceeds_quota(policy, usage) ? APPLY_OVER_QUOTA : APPLY_GUARDED;
 	}
-	return true;
+	return APPLY_DONE;
 }

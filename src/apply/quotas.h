@@ -8,11 +8,11 @@
 #include "shared/policy_board.h"
 
 /*
- * Returns whether the net effect of a command, which has not been executed yet, fits the quotas; if not, sets *excess.  The
- * result says which slot the command has, and whether its conditions hold.
+ * Returns APPLY_DONE if the command fits, APPLY_OVER_QUOTA with *excess if not, and APPLY_GUARDED if that depends on how intents
+ * end (N17).
  */
-extern bool quotas_admit(Fold *fold, struct command_reader command, const ApplyResult *result,
-						 QuotaExcess *excess);
+extern ApplyOutcome quotas_admit(Fold *fold, struct command_reader command, bool succeeds,
+								 QuotaExcess *excess);
 
 /* The operations of a command are counted between these two calls. */
 extern void quotas_begin_counting(void);

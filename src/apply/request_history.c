@@ -21,6 +21,7 @@ enum
 	FIND_REQUEST,
 	INSERT_REQUEST,
 	FIND_OLDEST_REQUEST,
+	FIND_REQUEST_PLACE,
 	FIND_VOID,
 	INSERT_VOID,
 	INSERT_CLOSED,
@@ -44,6 +45,8 @@ static StorePlan plans[N_STATEMENTS] = {
 		{"SELECT ctid, slot, hash FROM paxoskv.requests WHERE slot OPERATOR(pg_catalog.>) $1 "
 		 "ORDER BY slot LIMIT 1",
 		 {INT8OID}},
+	[FIND_REQUEST_PLACE] =
+		{"SELECT ctid, hash FROM paxoskv.requests WHERE request_id OPERATOR(pg_catalog.=) $1", {TEXTOID}},
 	[FIND_VOID] = {"SELECT FROM paxoskv.void_numbers "
 				   "WHERE session OPERATOR(pg_catalog.=) $1 AND number OPERATOR(pg_catalog.=) $2",
 				   {INT8OID, INT8OID}},
@@ -125,6 +128,7 @@ static void read_request(struct remembered *remembered, MemoryContext context)
 		remembered->details = MemoryContextAlloc(context, remembered->details_length + 1);
 		memcpy(unconstify(char *, remembered->details), VARDATA_ANY(bytes), remembered->details_length);
 	}
+	remembered_unpack(remembered);
 }
 
 bool request_history_find(const char *request_id, uint32 length, struct remembered *remembered,
@@ -152,6 +156,21 @@ static void drop_oldest_request(ApplyState *state)
 	subtract_hash(state, store_hash_of(present(0, 3)));
 	state->request_count--;
 	store_delete_found("requests");
+}
+
+void request_history_forget(ApplyState *state, const char *request_id, uint32 length)
+{
+	Datum values[1];
+
+	SPI_connect();
+	values[0] = PointerGetDatum(cstring_to_text_with_len(request_id, (int) length));
+	if (store_plan_run(&plans[FIND_REQUEST_PLACE], values, NULL, SPI_OK_SELECT) == 1)
+	{
+		subtract_hash(state, store_hash_of(present(0, 2)));
+		state->request_count--;
+		store_delete_found("requests");
+	}
+	SPI_finish();
 }
 
 void request_history_add(ApplyState *state, const struct remembered *remembered, uint32 kept)

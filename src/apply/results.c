@@ -15,6 +15,13 @@ void apply_publish_points(ApplyWorker *apply)
 	LWLockRelease(paxos_shared->status_lock);
 }
 
+void apply_publish_applied(const ApplyState *state)
+{
+	pg_atomic_write_u64(&paxos_shared->applied_revision, apply_revision(state));
+	pg_write_barrier();
+	pg_atomic_write_u64(&paxos_shared->applied_slot, state->applied);
+}
+
 static Request *numbered_request(uint64 session, uint64 number)
 {
 	uint32 *entry = shmem_map_entry(number);
@@ -35,6 +42,9 @@ static void finish_request(Request *request, RequestOutcome outcome, const Apply
 
 	request->outcome = outcome;
 	request->slot = result->slot;
+	request->revision = result->revision;
+	request->verdict = result->verdict;
+	request->is_repeated = result->is_repeated;
 	request->rows_removed = result->rows_removed;
 	request->succeeded = result->succeeded;
 	*shmem_map_entry(request->number) = 0;
@@ -104,6 +114,8 @@ static RequestOutcome hand_over(Request *request, ApplyResult *result)
 		return OUTCOME_TOO_OLD;
 	if (result->outcome == APPLY_STALE)
 		return OUTCOME_STALE;
+	if (result->outcome == APPLY_GUARDED)
+		return OUTCOME_GUARDED;
 	if (result->outcome == APPLY_OVER_QUOTA)
 	{
 		StaticAssertStmt(sizeof(QuotaExcess) <= REQUEST_INLINE_DETAILS,
@@ -131,7 +143,7 @@ void apply_publish_results(ApplyWorker *apply, ApplyResult *results, int n)
 	Answered answered = {0};
 
 	apply_publish_points(apply);
-	pg_atomic_write_u64(&paxos_shared->applied_slot, apply->state.applied);
+	apply_publish_applied(&apply->state);
 	if (n > 0)
 	{
 		make_segments(results, n);
@@ -190,7 +202,7 @@ void apply_publish_lost_results(ApplyWorker *apply)
 
 		if (slot != 0 && slot <= apply->state.applied)
 			finish_request(request, may_be_void(apply, request) ? OUTCOME_UNKNOWN : OUTCOME_RESULT_LOST,
-						   &(ApplyResult){.slot = slot}, &answered);
+						   &(ApplyResult){.slot = slot, .revision = slot}, &answered);
 	}
 	LWLockRelease(shared->map_lock);
 	answers_wake(&answered);

@@ -13,6 +13,7 @@
 #include "apply/deleted_keys.h"
 #include "apply/flush.h"
 #include "apply/policy.h"
+#include "apply/shards.h"
 #include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
@@ -25,13 +26,36 @@
 #define BASE_POLL_MS 250
 
 /* H1: the ring begins there before anybody hears of it. */
-static void publish_applied(uint64 slot)
+static void publish_applied(const ApplyState *state)
 {
-	watch_begin(slot);
-	pg_atomic_write_u64(&paxos_shared->applied_slot, slot);
+	watch_begin(apply_revision(state));
+	apply_publish_applied(state);
 }
 
 /* ---------------------------------------------------------------- the state */
+
+/* Unreadable rows must not keep apply from waiting for a snapshot.  Its first batch reads them again. */
+static void read_shard(ApplyWorker *apply)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		if (apply->state.stored)
+		{
+			apply_begin_transaction("reading the shard's ranges");
+			shards_load(&apply->state);
+			worker_end_transaction();
+			shards_publish();
+		}
+	}
+	PG_CATCH();
+	{
+		FreeErrorData(apply_take_error(context));
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+}
 
 static void read_state(ApplyWorker *apply)
 {
@@ -52,7 +76,8 @@ static void read_state(ApplyWorker *apply)
 	apply->state = state;
 	apply_publish_points(apply); /* first: who has stopped is judged by how far it got (state_is_lost()) */
 	apply_publish_divergence(apply);
-	publish_applied(state.applied);
+	read_shard(apply);
+	publish_applied(&apply->state);
 	flush_begin(state.applied);
 }
 
@@ -236,7 +261,7 @@ static void wait_for_cluster(ApplyWorker *apply)
 		look_at_base(apply);
 	if (apply->base_known && base_fits(&apply->base, &apply->config.base))
 		apply->state.applied = apply->config.base.slot;
-	publish_applied(apply->state.applied);
+	publish_applied(&apply->state);
 }
 
 /* ---------------------------------------------------------------- beginning */

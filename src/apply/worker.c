@@ -23,6 +23,7 @@
 #include "apply/events.h"
 #include "apply/flush.h"
 #include "apply/policy.h"
+#include "apply/shards.h"
 #include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
@@ -171,7 +172,8 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		apply_report(apply, DATABASE_READY, false, "");
 		apply_no_longer_waits(apply);
 	}
-	events_publish(state.applied);
+	events_publish(apply_revision(&state));
+	shards_publish();
 	steps_publish(state.applied);
 	apply_publish_results(apply, apply->results, n_results);
 	steps_wake_replay();

@@ -142,6 +142,7 @@ extern void apply_publish_members(ApplyWorker *apply);
 
 /* ---- apply/results.c */
 
+extern void apply_publish_applied(const ApplyState *state);
 extern void apply_publish_points(ApplyWorker *apply);
 /* How far the tables are, and what n commands did: first all is marked done, then latches are set, outside of the lock. */
 extern void apply_publish_results(ApplyWorker *apply, ApplyResult *results, int n);

@@ -16,7 +16,7 @@
 #include "catalog/snapshot_rows.h"
 #include "client/members.h"
 #include "client/request.h"
-#include "command/policy.h"
+#include "command/shards.h"
 #include "replicated/primary/objects.h"
 #include "replicated/release.h"
 #include "replicated/table.h"
@@ -56,6 +56,9 @@ static const char *find_key(void)
 
 		if (is_restriction_or_quota(partition, key))
 			found = "a restricted partition or a quota (see paxoskv.restrictions and paxoskv.quotas)";
+		else if (strcmp(partition, MEMBERS_PARTITION) == 0 &&
+				 strncmp(key, SHARD_PREFIX, strlen(SHARD_PREFIX)) == 0)
+			found = "the state of a shard (see paxoskv.stat_shard)";
 		else if (is_users_key(partition, key))
 			found = strcmp(partition, LEASES_PARTITION) == 0
 						? "a lease or lock"

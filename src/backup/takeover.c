@@ -14,7 +14,7 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/replay_queue.h"
 #include "client/deferred_writes.h"
-#include "command/policy.h"
+#include "command/shards.h"
 #include "replicated/primary/term.h"
 #include "shared/backup_board.h"
 #include "shared/settings.h"
@@ -170,8 +170,9 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 	{
 		const Key *key = lfirst(cell);
 
-		/* Privileges and quotas belong to the data. */
-		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0)
+		/* Privileges and quotas belong to the data, and so do a shard's ranges, although it is detached now (N14). */
+		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0 ||
+			strncmp(key->name, SHARD_PREFIX, strlen(SHARD_PREFIX)) == 0)
 			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);
 		if (strcmp(key->name, PRIMARY_KEY_TERM) == 0)

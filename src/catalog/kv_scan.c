@@ -7,12 +7,15 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "catalog/kv_scan.h"
+#include "command/partitions.h"
 
 /* UTF8 has no byte 0xFF, so exactly the keys that begin with the prefix lie between these bounds. */
 KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
@@ -101,4 +104,34 @@ void kv_scan_end(KvScan *scan)
 	index_close(scan->index, AccessShareLock);
 	table_close(scan->table, AccessShareLock);
 	MemoryContextDelete(scan->row_memory);
+}
+
+char *kv_next_user_partition(const char *after)
+{
+	Relation table = store_open_table("kv");
+	Relation index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
+	char *partition = NULL;
+
+	do
+	{
+		const char *previous = partition != NULL ? partition : after;
+		ScanKeyData key;
+		SysScanDesc scan;
+		HeapTuple tuple;
+		bool is_null;
+
+		CHECK_FOR_INTERRUPTS();
+		store_text_condition(&key, KV_PARTITION, BTGreaterStrategyNumber, F_TEXT_PATTERN_GT, previous,
+							 (uint32) strlen(previous));
+		scan = systable_beginscan_ordered(table, index, GetActiveSnapshot(), 1, &key);
+		tuple = systable_getnext_ordered(scan, ForwardScanDirection);
+		partition =
+			HeapTupleIsValid(tuple)
+				? TextDatumGetCString(heap_getattr(tuple, KV_PARTITION, RelationGetDescr(table), &is_null))
+				: NULL;
+		systable_endscan_ordered(scan);
+	} while (partition != NULL && is_internal_partition(partition, (uint32) strlen(partition)));
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+	return partition;
 }

@@ -49,6 +49,9 @@ extern bool kv_scan_next(KvScan *scan);
 extern const char *kv_scan_value(KvScan *scan);
 extern void kv_scan_end(KvScan *scan);
 
+/* Returns the first partition of users' keys after that one in the active snapshot, palloc'd, or NULL. */
+extern char *kv_next_user_partition(const char *after);
+
 /* Returns the length of a text column's value without fetching it. */
 extern uint32 kv_text_length(Datum value);
 

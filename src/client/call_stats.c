@@ -80,7 +80,9 @@ Refusal call_refusal_of(Admission admission)
 CallKind call_kind_of(const struct operation *operations, uint32 n_operations)
 {
 	for (uint32 i = 0; i < n_operations; i++)
-		if (operations[i].kind >= OPERATION_ROW_INSERT && operations[i].kind != OPERATION_STATEMENT)
+		if (operation_is_of_shards(&operations[i]))
+			return CALL_TRANSACTION;
+		else if (operations[i].kind >= OPERATION_ROW_INSERT && operations[i].kind != OPERATION_STATEMENT)
 			return operations[i].kind == OPERATION_DEFINE ? CALL_DEFINITION : CALL_ROWS;
 	for (uint32 i = 0; i < n_operations; i++)
 		if (operations[i].branch != BRANCH_ALWAYS || operations[i].kind == OPERATION_GET ||

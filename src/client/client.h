@@ -35,7 +35,9 @@ typedef struct TextArgument
 /* What apply says of a command that took effect. */
 typedef struct ClientResult
 {
-	uint64 revision;    /* its slot */
+	uint64 revision;    /* its slot, plus a shard's offset (N12); 0 if it has no single one */
+	uint8 verdict;      /* only from command_submit_here(): an enum shard_verdict */
+	bool is_repeated;   /* O2: the result is that of an earlier command */
 	int64 rows_removed; /* delete, clear: keys that were there */
 	bool succeeded;     /* all its preconditions held */
 	/* what each operation that was done did, in their order (client_next_detail()); palloc'd, NULL: nothing */
@@ -207,6 +209,10 @@ extern int client_snapshots(ClientSnapshot snapshots[SNAPSHOT_ROLES]);
 
 /* Waits until this node has applied through slot; returns the slot reached.  53000 at paxoskv.commit_timeout. */
 extern uint64 client_wait_for_applied(uint64 slot);
+
+/* The same for a revision, which in a shard is not a slot (N12). */
+extern uint64 client_wait_for_revision(uint64 revision);
+extern uint64 client_applied_revision(void);
 
 /* Whether the library was preloaded, so that there are workers and settings. */
 extern bool client_preloaded(void);

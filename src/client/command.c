@@ -22,11 +22,14 @@
 #include "client/request_history.h"
 #include "command/leases.h"
 #include "command/members.h"
+#include "command/shards.h"
+#include "shared/arena.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
 
 int statement_nesting = 0;
 bool statement_is_execute = false;
+ClientResult (*command_router)(const Command *command) = NULL;
 
 /* ---------------------------------------------------------------- cancelled too late */
 
@@ -51,12 +54,12 @@ static void note_applied(const Request *request)
 }
 
 /* A command that an earlier call, perhaps of another session, had applied: its name is not kept. */
-static void note_remembered(uint64 slot)
+void command_note_applied(uint64 revision)
 {
-	late_errors_note_command(slot);
+	late_errors_note_command(revision);
 	applied.count++;
 	applied.session = applied.number = 0;
-	applied.slot = slot;
+	applied.slot = revision;
 }
 
 uint64 client_commands_applied(void)
@@ -80,7 +83,7 @@ void client_raise_cancelled_late(MemoryContext context)
 
 /* ---------------------------------------------------------------- commands */
 
-static void check_write_allowed(void)
+void client_check_write_allowed(void)
 {
 	/* The command has been submitted on the primary already, if an index function or a default submits one. */
 	if (worker_kind == WORKER_SCHEMA_REPLAY)
@@ -111,14 +114,30 @@ static bool slot_is_the_result(const struct operation *operations, uint32 n_oper
 /* A command, or a fence. */
 typedef struct Submission
 {
-	const struct operation *operations;
-	uint32 n_operations;
-	const char *request_id;
-	uint32 request_id_length; /* 0: none */
-	bool checks_privileges;
+	Command command;
 	uint64 stamp;              /* O3, V3; 0: none */
 	const struct fence *fence; /* NULL: a command */
 } Submission;
+
+static bool is_in_shard(void)
+{
+	return pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_PRESENT;
+}
+
+static bool has_operation(const Command *command, bool (*is_wanted)(const struct operation *))
+{
+	for (uint32 i = 0; i < command->n_operations; i++)
+		if (is_wanted(&command->operations[i]))
+			return true;
+	return false;
+}
+
+/* A shard's own commands wrap keys and values that a client was able to write, so they may be larger than a client's. */
+static bool is_too_large(const Command *command, size_t size)
+{
+	return size == 0 || (size > (size_t) paxoskv_max_command_size &&
+						 (size > arena_bytes() || !has_operation(command, operation_is_of_shards)));
+}
 
 static void check_text(const char *bytes, uint32 length)
 {
@@ -130,10 +149,10 @@ static void check_texts(const Submission *submission)
 {
 	if (submission->fence != NULL)
 		check_text(submission->fence->request_id, submission->fence->request_id_length);
-	check_text(submission->request_id, submission->request_id_length);
-	for (uint32 i = 0; i < submission->n_operations; i++)
+	check_text(submission->command.request_id, submission->command.request_id_length);
+	for (uint32 i = 0; i < submission->command.n_operations; i++)
 	{
-		const struct operation *operation = &submission->operations[i];
+		const struct operation *operation = &submission->command.operations[i];
 
 		check_text(operation->partition, operation->partition_length);
 		if (operation_key_form(operation) == FORM_TEXT)
@@ -150,8 +169,9 @@ static uint32 checked_size(const Submission *submission)
 	check_texts(submission);
 	if (submission->fence != NULL)
 		return (uint32) fence_size(submission->fence->request_id_length);
-	size = command_size(submission->request_id_length, submission->operations, submission->n_operations);
-	if (size == 0 || size > (size_t) paxoskv_max_command_size)
+	size = command_size(submission->command.request_id_length, submission->command.operations,
+						submission->command.n_operations);
+	if (is_too_large(&submission->command, size))
 		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the command is too large"),
 						size == 0 ? errdetail("It exceeds the limits of the command format.")
 								  : errdetail("Its size is %zu bytes, but paxoskv.max_command_size is %d.",
@@ -167,9 +187,10 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 	if (submission->fence != NULL)
 		fence_encode(bytes, (uint32) paxoskv_node_id, now_us, submission->fence);
 	else
-		command_encode(bytes, (uint32) paxoskv_node_id, submission->stamp, now_us, submission->request_id,
-					   submission->request_id_length, submission->operations, submission->n_operations);
-	if (submission->checks_privileges && submission->request_id_length == 0)
+		command_encode(bytes, (uint32) paxoskv_node_id, submission->stamp, now_us,
+					   submission->command.request_id, submission->command.request_id_length,
+					   submission->command.operations, submission->command.n_operations);
+	if (submission->command.checked != NULL && submission->command.request_id_length == 0)
 		command_set_stamp(bytes, size, submission->stamp);
 	/* Z6: older versions reject the field, but an archive can only be started once all members have been updated. */
 	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
@@ -247,8 +268,8 @@ bool client_next_detail(const ClientResult *result, uint32 *at, ClientDetail *de
  */
 static bool is_remembered(Submission *submission, uint32 size, ClientResult *result)
 {
-	const char *id = submission->request_id;
-	uint32 length = submission->request_id_length;
+	const char *id = submission->command.request_id;
+	uint32 length = submission->command.request_id_length;
 	struct remembered remembered;
 	struct paxos_entry entry;
 	enum request_verdict verdict;
@@ -261,14 +282,18 @@ static bool is_remembered(Submission *submission, uint32 size, ClientResult *res
 	entry = (struct paxos_entry){bytes, size};
 	verdict = request_judge(&remembered, command_digest(&entry), 0, 0);
 	pfree(bytes);
+	/* N1: the result may be in another shard, so only apply, which checks the owner first, can say so. */
+	if (verdict == REQUEST_GIVEN_UP && is_in_shard())
+		return false;
 	if (verdict == REQUEST_GIVEN_UP)
 		client_raise_given_up();
 	if (verdict == REQUEST_CONFLICT)
 		client_raise_conflict(id, length);
-	note_remembered(remembered.slot);
+	command_note_applied(remembered.revision);
 	if (remembered.details_lost)
-		client_raise_result_forgotten(remembered.slot);
-	result->revision = remembered.slot;
+		client_raise_result_forgotten(remembered.revision);
+	result->revision = remembered.revision;
+	result->is_repeated = true;
 	result->rows_removed = (int64) remembered.rows_removed;
 	result->succeeded = remembered.succeeded;
 	result->details = remembered.details;
@@ -281,7 +306,8 @@ static void check_result(const Submission *submission, const Request *request)
 {
 	if (request->outcome != OUTCOME_RESULT_LOST || submission->fence != NULL)
 		return;
-	if (!request->details_lost && slot_is_the_result(submission->operations, submission->n_operations))
+	if (!request->details_lost &&
+		slot_is_the_result(submission->command.operations, submission->command.n_operations))
 		return;
 	client_raise_result_lost(request->session, request->number, request->slot,
 							 request->details_lost ? "its results are too large to return"
@@ -293,11 +319,11 @@ static bool is_of_tables(const Submission *submission)
 {
 	bool checks = false;
 
-	for (uint32 i = 0; i < submission->n_operations; i++)
+	for (uint32 i = 0; i < submission->command.n_operations; i++)
 	{
-		if (submission->operations[i].kind == OPERATION_DEFINE)
+		if (submission->command.operations[i].kind == OPERATION_DEFINE)
 			return false;
-		checks |= submission->operations[i].precondition == PRECONDITION_DEFINITION;
+		checks |= submission->command.operations[i].precondition == PRECONDITION_DEFINITION;
 	}
 	return checks;
 }
@@ -306,17 +332,25 @@ static bool is_governed(const Submission *submission)
 {
 	struct operation governed;
 
-	for (uint32 i = 0; i < submission->n_operations; i++)
-		if (policy_governs(&submission->operations[i], &governed))
+	for (uint32 i = 0; i < submission->command.n_operations; i++)
+		if (policy_governs(&submission->command.operations[i], &governed))
 			return true;
-	return false;
+	/* A shard always has a policy, and N1 can refuse these, too. */
+	return has_operation(&submission->command, operation_is_of_shards) ||
+		   (is_in_shard() && has_operation(&submission->command, operation_has_owner));
 }
 
 static void take_result(const Submission *submission, const Request *request, ClientResult *result)
 {
+	if (request->outcome == OUTCOME_GUARDED)
+	{
+		result->verdict = request->verdict;
+		return;
+	}
 	note_applied(request);
 	check_result(submission, request);
-	result->revision = request->slot;
+	result->revision = request->revision;
+	result->is_repeated = request->is_repeated;
 	result->rows_removed = request->rows_removed;
 	result->succeeded = request->succeeded;
 	take_details(request, result);
@@ -326,7 +360,8 @@ static void take_result(const Submission *submission, const Request *request, Cl
 static pg_noinline bool submit(const Submission *submission, uint32 size, uint64 deadline,
 							   ClientResult *result)
 {
-	Request *request = request_allocate(REQUEST_COMMAND, submission->request_id_length > 0, size, deadline);
+	Request *request =
+		request_allocate(REQUEST_COMMAND, submission->command.request_id_length > 0, size, deadline);
 	volatile bool is_stale = false;
 
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
@@ -346,7 +381,7 @@ static pg_noinline bool submit(const Submission *submission, uint32 size, uint64
 
 static ClientResult run(Submission *submission)
 {
-	bool has_request_id = submission->request_id_length > 0;
+	bool has_request_id = submission->command.request_id_length > 0;
 	uint32 size = checked_size(submission);
 	ClientResult result = {0};
 	uint64 deadline = 0;
@@ -358,12 +393,12 @@ static ClientResult run(Submission *submission)
 		uint64 checked_at = 0;
 
 		/* This comes first, because a remembered result can contain values. */
-		if (submission->checks_privileges)
-			checked_at =
-				privileges_check_command(submission->operations, submission->n_operations, has_request_id);
+		if (submission->command.checked != NULL)
+			checked_at = privileges_check_command(submission->command.checked, submission->command.n_checked,
+												  has_request_id);
 		if (has_request_id && is_remembered(submission, size, &result))
 			break;
-		if (submission->checks_privileges)
+		if (submission->command.checked != NULL)
 			submission->stamp = checked_at;
 		request_check_admission(REQUEST_COMMAND, has_request_id);
 		if (deadline == 0)
@@ -372,18 +407,46 @@ static ClientResult run(Submission *submission)
 	return result;
 }
 
+ClientResult command_submit_here(const Command *command)
+{
+	Submission submission = {.command = *command};
+
+	return run(&submission);
+}
+
+struct paxos_entry command_as_entry(const Command *command)
+{
+	Submission submission = {.command = *command};
+	uint32 size = checked_size(&submission);
+	uint8 *bytes = MemoryContextAllocHuge(CurrentMemoryContext, size);
+
+	encode(&submission, bytes, size);
+	return (struct paxos_entry){bytes, size};
+}
+
+/* A node that does not know yet that it is in a shard finds out from the refusal. */
+static ClientResult route(Submission *submission)
+{
+	ClientResult result;
+
+	if (is_in_shard() && has_operation(&submission->command, operation_has_owner))
+		return command_router(&submission->command);
+	result = run(submission);
+	return result.verdict == SHARD_DONE ? result : command_router(&submission->command);
+}
+
 static ClientResult run_counted(Submission *submission, CallKind kind)
 {
 	ClientResult result = {0};
 	Call call;
 
 	client_require_preloaded();
-	check_write_allowed();
+	client_check_write_allowed();
 	client_require_database();
 	call = call_begins(kind);
 	PG_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	{
-		result = run(submission);
+		result = route(submission);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	call_done(&call);
@@ -393,10 +456,7 @@ static ClientResult run_counted(Submission *submission, CallKind kind)
 static ClientResult submit_operations(CallKind kind, const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length)
 {
-	Submission submission = {.operations = operations,
-							 .n_operations = n_operations,
-							 .request_id = request_id,
-							 .request_id_length = request_id_length};
+	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
 
 	return run_counted(&submission, kind);
 }
@@ -471,11 +531,8 @@ ClientResult command_submit(const struct operation *operations, uint32 n_operati
 ClientResult command_submit_checked(const struct operation *operations, uint32 n_operations,
 									const char *request_id, uint32 request_id_length)
 {
-	Submission submission = {.operations = operations,
-							 .n_operations = n_operations,
-							 .request_id = request_id,
-							 .request_id_length = request_id_length,
-							 .checks_privileges = true};
+	Submission submission = {
+		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations}};
 
 	return run_counted(&submission, call_kind_of(operations, n_operations));
 }
@@ -496,7 +553,7 @@ ClientResult client_submit(const struct operation *operations, uint32 n_operatio
 	if (!deferred_writes_is_wanted())
 		return command_submit_checked(operations, n_operations, request_id, request_id_length);
 	client_require_preloaded();
-	check_write_allowed();
+	client_check_write_allowed();
 	client_require_database();
 	/* As for a table, the statement is checked, not the COMMIT, which may run as another role. */
 	(void) privileges_check_command(operations, n_operations, false);
@@ -521,6 +578,8 @@ static CommandFate fate_of(Request *request)
 	{
 		case OUTCOME_OK:
 			return request->succeeded ? FATE_APPLIED : FATE_FAILED;
+		case OUTCOME_GUARDED:
+			return FATE_FAILED;
 		case OUTCOME_REFUSED:
 		case OUTCOME_STALE:
 			return FATE_REFUSED;
@@ -547,18 +606,16 @@ static bool is_temporary_refusal(void)
 CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
 								   const char *request_id, const CommandWatch *watch, uint64 *slot)
 {
-	Submission submission = {.operations = operations,
-							 .n_operations = n_operations,
-							 .request_id = request_id,
-							 .request_id_length = (uint32) strlen(request_id)};
-	bool has_request_id = submission.request_id_length > 0;
+	Submission submission = {
+		.command = {operations, n_operations, request_id, (uint32) strlen(request_id), NULL, 0}};
+	bool has_request_id = submission.command.request_id_length > 0;
 	uint32 size = checked_size(&submission);
 	struct remembered remembered;
 	volatile CommandFate fate = FATE_UNKNOWN;
 	Request *request;
 
-	if (has_request_id &&
-		client_look_up_request(request_id, submission.request_id_length, &remembered, &submission.stamp))
+	if (has_request_id && client_look_up_request(request_id, submission.command.request_id_length,
+												 &remembered, &submission.stamp))
 		return FATE_ID_USED;
 	if (is_temporary_refusal())
 		return FATE_REFUSED;
@@ -585,13 +642,10 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 bool client_is_remembered(const struct operation *operations, uint32 n_operations, const char *request_id,
 						  uint32 request_id_length, ClientResult *result)
 {
-	Submission submission = {.operations = operations,
-							 .n_operations = n_operations,
-							 .request_id = request_id,
-							 .request_id_length = request_id_length};
+	Submission submission = {.command = {operations, n_operations, request_id, request_id_length, NULL, 0}};
 
 	client_require_preloaded();
-	check_write_allowed();
+	client_check_write_allowed();
 	client_require_database();
 	return is_remembered(&submission, checked_size(&submission), result);
 }

@@ -6,6 +6,30 @@
 
 #include "client/client.h"
 
+/* Refuses a write that this session may not make now, as client_submit() does. */
+extern void client_check_write_allowed(void);
+
+/* A command on its way to a log. */
+typedef struct Command
+{
+	const struct operation *operations;
+	uint32 n_operations;
+	const char *request_id;
+	uint32 request_id_length; /* 0: none */
+	/* The operations on whose keys the caller needs privileges; NULL if these are not checked. */
+	const struct operation *checked;
+	uint32 n_checked;
+} Command;
+
+/* Set by hooks.c.  In a shard, it submits each command whose keys have an owner, here or elsewhere (section N). */
+extern ClientResult (*command_router)(const Command *command);
+/* For the router, and for a call from another shard: submits to this cluster's log.  The result's verdict may be a refusal (N1). */
+extern ClientResult command_submit_here(const Command *command);
+/* Returns the command as an entry.  Raises the errors that its text or its size would cause in this cluster. */
+extern struct paxos_entry command_as_entry(const Command *command);
+/* Another shard has applied a command of this session (W19). */
+extern void command_note_applied(uint64 revision);
+
 /* client_submit_now() without a look at which partitions the operations change. */
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,
 								   const char *request_id, uint32 request_id_length);

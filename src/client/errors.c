@@ -384,9 +384,10 @@ void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const ch
 	pg_unreachable();
 }
 
-void client_refuse_not_applied(uint64 slot)
+void client_refuse_not_applied(uint64 slot, uint64 applied)
 {
-	bool is_chosen = slot <= pg_atomic_read_u64(&paxos_shared->chosen_slot);
+	bool is_chosen = slot - applied + pg_atomic_read_u64(&paxos_shared->applied_slot) <=
+					 pg_atomic_read_u64(&paxos_shared->chosen_slot);
 
 	call_note_refusal(REFUSAL_TIMEOUT);
 	ereport(ERROR,
@@ -394,7 +395,7 @@ void client_refuse_not_applied(uint64 slot)
 			 errmsg("slot %llu was not applied on this node within paxoskv.commit_timeout",
 					(unsigned long long) slot),
 			 errdetail("This node has applied through slot %llu. Nothing was changed; it is safe to retry.",
-					   (unsigned long long) pg_atomic_read_u64(&paxos_shared->applied_slot)),
+					   (unsigned long long) applied),
 			 is_chosen ? errhint("Another session may hold a lock on paxoskv.kv. Column \"detail\" of "
 								 "paxos_status() shows what apply is waiting for.")
 					   : errhint("Check the revision. Either no write has it yet, or this node has not "

@@ -74,6 +74,6 @@ extern void client_error_as_sentence(MemoryContext context, char *why, size_t si
 pg_noreturn extern void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const char *why);
 
 /* 53000: a read or wait that has not applied far enough. */
-pg_noreturn extern void client_refuse_not_applied(uint64 slot);
+pg_noreturn extern void client_refuse_not_applied(uint64 slot, uint64 applied);
 
 #endif /* PAXOSKV_CLIENT_ERRORS_H */

@@ -7,7 +7,6 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
-#include "catalog/pg_authid.h"
 #include "common/hashfn.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -19,6 +18,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "catalog/caller.h"
 #include "catalog/predefined_roles.h"
 #include "client/errors.h"
 #include "client/privileges.h"
@@ -30,7 +30,7 @@
 
 typedef struct AccessKey
 {
-	Oid role;
+	uint64 role; /* caller_id() */
 	TextArgument partition;
 } AccessKey;
 
@@ -48,7 +48,7 @@ static struct
 	Oid table;
 	bool has_restrictions;
 	bool restricts_all;
-	Oid role; /* that is_exempt describes */
+	uint64 role; /* that is_exempt describes */
 	bool is_exempt[N_PRIVILEGES];
 	MemoryContext memory;
 	HTAB *partitions;
@@ -73,8 +73,8 @@ static uint32 hash_access_key(const void *key, Size size)
 {
 	const AccessKey *access = key;
 
-	return hash_combine(access->role, hash_bytes((const unsigned char *) access->partition.data,
-												 (int) access->partition.length));
+	return hash_combine((uint32) access->role, hash_bytes((const unsigned char *) access->partition.data,
+														  (int) access->partition.length));
 }
 
 static int compare_access_keys(const void *left, const void *right, Size size)
@@ -122,7 +122,7 @@ static void load_restrictions(void)
 
 	cache.partitions = NULL; /* until the end, in case of an error */
 	cache.is_valid = changes_are_announced();
-	cache.role = InvalidOid;
+	cache.role = 0;
 	cache.table = store_find_relation("kv");
 	first = policy_exists() ? policy_partitions(POLICY_RESTRICTED, 1) : NIL;
 	cache.has_restrictions = first != NIL;
@@ -143,25 +143,25 @@ static bool has_restrictions(void)
 
 static void load_exemptions(void)
 {
-	bool is_admin = user_has_role(ADMIN_ROLE);
-	bool reads_all = is_admin || has_privs_of_role(GetUserId(), ROLE_PG_READ_ALL_DATA);
-	bool writes_all = is_admin || has_privs_of_role(GetUserId(), ROLE_PG_WRITE_ALL_DATA);
+	bool is_admin = caller_has_role(ADMIN_ROLE);
+	bool reads_all = is_admin || caller_has_role("pg_read_all_data");
+	bool writes_all = is_admin || caller_has_role("pg_write_all_data");
 
 	cache.is_exempt[PRIVILEGE_READ] = reads_all;
 	cache.is_exempt[PRIVILEGE_WRITE] = writes_all;
-	cache.role = GetUserId();
+	cache.role = caller_id();
 }
 
 static bool is_exempt(KeyPrivilege privilege)
 {
-	if (cache.role != GetUserId())
+	if (cache.role != caller_id())
 		load_exemptions();
 	return cache.is_exempt[privilege];
 }
 
 bool privileges_are_limited(KeyPrivilege privilege)
 {
-	return !superuser() && has_restrictions() && !is_exempt(privilege);
+	return !caller_is_superuser() && has_restrictions() && !is_exempt(privilege);
 }
 
 static TextArgument cached_text(const char *text)
@@ -182,7 +182,7 @@ static void add_prefix(Access *access, KeyPrivilege privilege, const char *prefi
 static const Access *load_access(TextArgument partition)
 {
 	char *name = pnstrdup(partition.data, partition.length);
-	Access access = {.key = {GetUserId(), cached_text(name)}};
+	Access access = {.key = {caller_id(), cached_text(name)}};
 	uint64 revision;
 	ListCell *cell;
 
@@ -193,7 +193,7 @@ static const Access *load_access(TextArgument partition)
 	{
 		const KeyGrant *grant = lfirst(cell);
 
-		if (strcmp(grant->role, PUBLIC_ROLE) == 0 || user_has_role(grant->role))
+		if (strcmp(grant->role, PUBLIC_ROLE) == 0 || caller_has_role(grant->role))
 			add_prefix(&access, grant->privilege, grant->prefix);
 	}
 	InvalidateCatalogSnapshot();
@@ -203,7 +203,7 @@ static const Access *load_access(TextArgument partition)
 /* The result is valid until the next call. */
 static const Access *access_to(TextArgument partition)
 {
-	AccessKey key = {GetUserId(), partition};
+	AccessKey key = {caller_id(), partition};
 
 	if (cache.partitions == NULL)
 		load_restrictions();
@@ -290,7 +290,7 @@ static char *shown(const char *text, uint32 length)
 static int add_grant_hint(KeyPrivilege privilege, const char *partition)
 {
 	return errhint("An administrator can grant it with paxos_grant(%s, '%s', %s), optionally for a prefix.",
-				   quote_literal_cstr(GetUserNameFromId(GetUserId(), false)), privilege_names[privilege],
+				   quote_literal_cstr(caller_name()), privilege_names[privilege],
 				   quote_literal_cstr(partition));
 }
 
@@ -299,7 +299,7 @@ pg_noreturn static void deny(KeyPrivilege privilege, const struct operation *ope
 {
 	const char *partition = shown(operation->partition, operation->partition_length);
 	const char *key = shown(operation->key, operation->key_length);
-	const char *role = GetUserNameFromId(GetUserId(), false);
+	const char *role = caller_name();
 	const char *space = outcome[0] != '\0' ? " " : "";
 
 	if (operation->kind == OPERATION_CLEAR_ALL)
@@ -400,7 +400,7 @@ static bool reads_internal_key(const struct operation *operation)
 static bool find_denied(const struct operation *operations, uint32 n_operations, struct operation *denied,
 						KeyPrivilege *missing)
 {
-	if (superuser() || !has_restrictions())
+	if (caller_is_superuser() || !has_restrictions())
 		return false;
 	for (uint32 i = 0; i < n_operations; i++)
 	{
@@ -412,10 +412,10 @@ static bool find_denied(const struct operation *operations, uint32 n_operations,
 	return false;
 }
 
-/* The slot is read before the check, so the check sees at least what was applied by then. */
+/* The revision is read before the check, so the check sees at least what was applied by then. */
 static uint64 current_stamp(void)
 {
-	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = client_applied_revision();
 
 	pg_read_barrier();
 	return Max(applied, 1);

@@ -15,20 +15,22 @@
 /* The names of the extension's own partitions begin with this. */
 #define OWN_PARTITIONS "paxoskv:"
 
-/* Waits until this node has applied through slot, unless apply stops first.  Returns false at the deadline. */
-static bool await_slot(uint64 slot, uint64 deadline)
+/* Waits until this node's applied slot or revision has reached that value, unless apply stops first.  Returns false at the deadline. */
+static bool await_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadline)
 {
 	PaxosShared *shared = paxos_shared;
 	long left = 1;
 
-	if (pg_atomic_read_u64(&shared->applied_slot) >= slot)
+	if (pg_atomic_read_u64(applied) >= value)
 		return true;
-	shmem_await_slot(slot);
 	ConditionVariablePrepareToSleep(&shared->applied_cv);
-	while (pg_atomic_read_u64(&shared->applied_slot) < slot)
+	while (pg_atomic_read_u64(applied) < value)
 	{
 		Admission admission = (Admission) pg_atomic_read_u32(&shared->admission);
 
+		/* The slot of a revision is not known before it has been applied. */
+		shmem_await_slot(applied == &shared->applied_slot ? value
+														  : pg_atomic_read_u64(&shared->applied_slot) + 1);
 		if (admission == ADMIT_APPLY_STOPPED || admission == ADMIT_DIVERGED)
 		{
 			ConditionVariableCancelSleep();
@@ -42,12 +44,12 @@ static bool await_slot(uint64 slot, uint64 deadline)
 	return left > 0;
 }
 
-/* Returns the slot reached. */
-static uint64 wait_applied(uint64 slot, uint64 deadline)
+/* Returns the value reached. */
+static uint64 wait_applied(pg_atomic_uint64 *applied, uint64 value, uint64 deadline)
 {
-	if (!await_slot(slot, deadline))
-		client_refuse_not_applied(slot);
-	return pg_atomic_read_u64(&paxos_shared->applied_slot);
+	if (!await_applied(applied, value, deadline))
+		client_refuse_not_applied(value, pg_atomic_read_u64(applied));
+	return pg_atomic_read_u64(applied);
 }
 
 /*
@@ -64,7 +66,8 @@ static bool read_under_lease(uint32 bucket)
 	if (!read_lease_find_index(bucket, &index))
 		return false;
 	return index <= pg_atomic_read_u64(&paxos_shared->applied_slot) ||
-		   await_slot(index, clock_ms() + Min(paxoskv_heartbeat_interval, paxoskv_commit_timeout / 2));
+		   await_applied(&paxos_shared->applied_slot, index,
+						 clock_ms() + Min(paxoskv_heartbeat_interval, paxoskv_commit_timeout / 2));
 }
 
 /* C10: what it shows is of another day, and never gets newer. */
@@ -99,21 +102,22 @@ static uint64 wait_for_read(Call *call, ReadLevel level, uint32 bucket)
 		return pg_atomic_read_u64(&paxos_shared->applied_slot);
 	}
 	deadline = request_deadline();
-	return wait_applied(request_slot(REQUEST_READ, level == READ_LEADER, deadline), deadline);
+	return wait_applied(&paxos_shared->applied_slot,
+						request_slot(REQUEST_READ, level == READ_LEADER, deadline), deadline);
 }
 
-static uint64 wait_for_revision(uint64 slot)
+static uint64 wait_for_value(pg_atomic_uint64 *applied, uint64 value)
 {
 	client_require_primary();
 	request_check_not_diverged(REQUEST_READ, false);
 	/* What is applied stays so, whatever has become of this node; what is not may never be. */
-	if (pg_atomic_read_u64(&paxos_shared->applied_slot) < slot)
+	if (pg_atomic_read_u64(applied) < value)
 		request_check_admission(REQUEST_READ, false);
-	return wait_applied(slot, request_deadline());
+	return wait_applied(applied, value, request_deadline());
 }
 
 /* Either, counted with the time that it took. */
-static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64 slot)
+static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64 value, bool is_revision)
 {
 	Call call;
 	uint64 reached = 0;
@@ -123,7 +127,10 @@ static uint64 wait_counted(CallKind kind, ReadLevel level, uint32 bucket, uint64
 	call = call_begins(kind);
 	PG_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	{
-		reached = kind == CALL_WAIT ? wait_for_revision(slot) : wait_for_read(&call, level, bucket);
+		reached = kind == CALL_WAIT ? wait_for_value(is_revision ? &paxos_shared->applied_revision
+																 : &paxos_shared->applied_slot,
+													 value)
+									: wait_for_read(&call, level, bucket);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	call_done(&call);
@@ -139,7 +146,7 @@ static CallKind kind_of(ReadLevel level)
 
 uint64 client_wait_for_read(ReadLevel level)
 {
-	return wait_counted(kind_of(level), level, ANY_KEY, 0);
+	return wait_counted(kind_of(level), level, ANY_KEY, 0, false);
 }
 
 void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key)
@@ -150,7 +157,7 @@ void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument k
 	if (paxoskv_read_lease != 0 && !(partition.length >= strlen(OWN_PARTITIONS) &&
 									 memcmp(partition.data, OWN_PARTITIONS, strlen(OWN_PARTITIONS)) == 0))
 		bucket = heard_keys_bucket(partition.data, partition.length, key.data, key.length);
-	(void) wait_counted(kind_of(level), level, bucket, 0);
+	(void) wait_counted(kind_of(level), level, bucket, 0, false);
 }
 
 bool client_lags_behind_lease(void)
@@ -162,5 +169,16 @@ bool client_lags_behind_lease(void)
 
 uint64 client_wait_for_applied(uint64 slot)
 {
-	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot);
+	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot, false);
+}
+
+uint64 client_wait_for_revision(uint64 revision)
+{
+	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, revision, true);
+}
+
+uint64 client_applied_revision(void)
+{
+	pg_read_barrier();
+	return paxos_shared != NULL ? pg_atomic_read_u64(&paxos_shared->applied_revision) : 0;
 }

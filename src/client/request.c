@@ -212,7 +212,7 @@ static bool is_without_effect(Request *request)
 	return request->outcome == OUTCOME_REFUSED || request->outcome == OUTCOME_CONFLICT ||
 		   request->outcome == OUTCOME_GIVEN_UP || request->outcome == OUTCOME_TOO_OLD ||
 		   request->outcome == OUTCOME_STALE || request->outcome == OUTCOME_OVER_QUOTA ||
-		   request_has_lost_conflict(request);
+		   request->outcome == OUTCOME_GUARDED || request_has_lost_conflict(request);
 }
 
 /* An interrupt came after the command was handed over; by now it may be applied. */
@@ -407,6 +407,7 @@ static void check_outcome(Request *request)
 		case OUTCOME_RESULT_LOST:
 		case OUTCOME_BEHIND:
 		case OUTCOME_STALE:
+		case OUTCOME_GUARDED:
 			return;
 		case OUTCOME_OVER_QUOTA:
 			memcpy(&excess, request->details, sizeof(excess));

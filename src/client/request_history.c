@@ -11,6 +11,7 @@
 #include "access/table.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -83,6 +84,18 @@ static void copy_details(struct remembered *remembered, const Lookup *lookup)
 	remembered->details_length = (uint32) (VARSIZE(bytes) - VARHDRSZ);
 }
 
+static void read_request(const Lookup *lookup, struct remembered *remembered)
+{
+	remembered->kind = (enum remembered_kind) DatumGetInt16(present(lookup, REQUEST_KIND));
+	remembered->slot = (uint64) DatumGetInt64(present(lookup, REQUEST_SLOT));
+	remembered->digest = store_hash_of(present(lookup, REQUEST_DIGEST));
+	remembered->succeeded = DatumGetBool(present(lookup, REQUEST_SUCCEEDED));
+	remembered->rows_removed = (uint64) DatumGetInt64(present(lookup, REQUEST_ROWS_REMOVED));
+	remembered->details_lost = DatumGetBool(present(lookup, REQUEST_DETAILS_LOST));
+	copy_details(remembered, lookup);
+	remembered_unpack(remembered);
+}
+
 static bool find_request(const char *request_id, uint32 length, struct remembered *remembered)
 {
 	ScanKeyData key;
@@ -94,15 +107,7 @@ static bool find_request(const char *request_id, uint32 length, struct remembere
 	found = HeapTupleIsValid(lookup.tuple);
 	memset(remembered, 0, sizeof(*remembered));
 	if (found)
-	{
-		remembered->kind = (enum remembered_kind) DatumGetInt16(present(&lookup, REQUEST_KIND));
-		remembered->slot = (uint64) DatumGetInt64(present(&lookup, REQUEST_SLOT));
-		remembered->digest = store_hash_of(present(&lookup, REQUEST_DIGEST));
-		remembered->succeeded = DatumGetBool(present(&lookup, REQUEST_SUCCEEDED));
-		remembered->rows_removed = (uint64) DatumGetInt64(present(&lookup, REQUEST_ROWS_REMOVED));
-		remembered->details_lost = DatumGetBool(present(&lookup, REQUEST_DETAILS_LOST));
-		copy_details(remembered, &lookup);
-	}
+		read_request(&lookup, remembered);
 	end_lookup(&lookup);
 	return found;
 }
@@ -182,14 +187,45 @@ bool client_look_up_request(const char *request_id, uint32 length, struct rememb
 							uint64 *applied)
 {
 	struct session_table *sessions = palloc(sizeof(struct session_table));
+	uint64 revision = client_applied_revision();
 	bool found;
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	found = find_request(request_id, length, remembered);
 	*applied = read_state(sessions);
+	*applied = Max(*applied, revision); /* N12 */
 	PopActiveSnapshot();
 	pfree(sessions);
 	return found;
+}
+
+List *client_requests_after(uint64 after, int max_count, bool *have_expired)
+{
+	Lookup lookup = look_up("state", NULL, 0);
+	Relation index = index_open(store_relation_id("requests_slot_key"), AccessShareLock);
+	List *requests = NIL;
+	ScanKeyData key;
+
+	*have_expired =
+		HeapTupleIsValid(lookup.tuple) && DatumGetInt64(present(&lookup, STATE_NEWEST_DROPPED)) > 0;
+	end_lookup(&lookup);
+	ScanKeyInit(&key, REQUEST_SLOT, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum((int64) after));
+	lookup.table = store_open_table("requests");
+	lookup.scan = systable_beginscan_ordered(lookup.table, index, GetActiveSnapshot(), 1, &key);
+	while (list_length(requests) < max_count &&
+		   HeapTupleIsValid(lookup.tuple = systable_getnext_ordered(lookup.scan, ForwardScanDirection)))
+	{
+		struct remembered *remembered = palloc0(sizeof(*remembered));
+
+		read_request(&lookup, remembered);
+		remembered->request_id = TextDatumGetCString(present(&lookup, REQUEST_ID));
+		remembered->request_id_length = (uint32) strlen(remembered->request_id);
+		requests = lappend(requests, remembered);
+	}
+	systable_endscan_ordered(lookup.scan);
+	index_close(index, AccessShareLock);
+	table_close(lookup.table, AccessShareLock);
+	return requests;
 }
 
 uint64 client_revision_of_key(const char *partition, uint32 partition_length, const char *key,
@@ -252,7 +288,7 @@ static ClientOutcome request_outcome(const char *request_id, uint32 length, uint
 		return CLIENT_UNKNOWN;
 	if (remembered.kind == REMEMBERED_COMMAND)
 	{
-		*revision = remembered.slot;
+		*revision = remembered.revision;
 		return CLIENT_APPLIED;
 	}
 	return remembered.kind == REMEMBERED_GIVEN_UP ? CLIENT_NOT_APPLIED : CLIENT_UNKNOWN;

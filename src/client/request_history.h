@@ -16,6 +16,9 @@
 extern bool client_look_up_request(const char *request_id, uint32 length, struct remembered *remembered,
 								   uint64 *applied);
 
+/* N13: returns the oldest struct remembered after that revision in the active snapshot, and whether any ID has ever expired. */
+extern List *client_requests_after(uint64 after, int max_count, bool *have_expired);
+
 /* The node whose session that is; 0 unless the session is open. */
 extern uint32 client_node_of_session(uint64 session);
 

@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "command/ddl_inputs.h"
 #include "command/row.h"
+#include "command/shards.h"
 #include "command/steps.h"
 
 /* An operation's fixed part: its length, then kinds and lengths of its four strings. */
@@ -18,6 +19,36 @@
 #define OPERATION_FIXED_BYTES 18
 /* A command's fixed part: length of the request id, number of operations. */
 #define COMMAND_FIXED_BYTES 3
+
+const char *operation_kind_name(uint8_t kind)
+{
+	static const char *const names[] = {[OPERATION_PUT] = "put",
+										[OPERATION_DELETE] = "delete",
+										[OPERATION_CLEAR] = "clear",
+										[OPERATION_CLEAR_ALL] = "clear_all",
+										[OPERATION_GET] = "get",
+										[OPERATION_CHECK] = "check",
+										[OPERATION_DELETE_RANGE] = "delete_range",
+										[OPERATION_DELETE_PREFIX] = "delete_prefix",
+										[OPERATION_ROW_INSERT] = "row_insert",
+										[OPERATION_ROW_UPDATE] = "row_update",
+										[OPERATION_ROW_DELETE] = "row_delete",
+										[OPERATION_DEFINE] = "define",
+										[OPERATION_STATEMENT] = "statement",
+										[OPERATION_SEQUENCE] = "sequence",
+										[OPERATION_REQUIRE] = "require",
+										[OPERATION_PREPARE] = "prepare",
+										[OPERATION_FINISH] = "finish",
+										[OPERATION_ANSWER] = "answer",
+										[OPERATION_IMPORT] = "import",
+										[OPERATION_PURGE] = "purge",
+										[OPERATION_RELEASE] = "release",
+										[OPERATION_REMEMBER] = "remember",
+										[OPERATION_RAISE] = "raise",
+										[OPERATION_STEPS] = "transaction"};
+
+	return kind < sizeof(names) / sizeof(names[0]) && names[kind] != NULL ? names[kind] : "unknown";
+}
 
 /* ---------------------------------------------------------------- making a command */
 
@@ -98,6 +129,8 @@ void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t or
 			header.features |= ENTRY_FEATURE_TABLES_2;
 		if (operations[i].kind == OPERATION_STEPS)
 			header.features |= ENTRY_FEATURE_STEPS;
+		if (operation_is_of_shards(&operations[i]))
+			header.features |= ENTRY_FEATURE_SHARDS;
 	}
 	header.body_length = (uint32_t) (at - bytes - ENTRY_HEADER_BYTES);
 	entry_encode_header(bytes, &header);
@@ -261,6 +294,8 @@ static enum decode_result operation_check(const struct operation *operation, con
 {
 	if (operation->kind == OPERATION_STEPS)
 		return steps_check(operation, what);
+	if (operation_is_of_shards(operation))
+		return shard_operation_check(operation, what);
 	if (operation->kind >= OPERATION_ROW_INSERT && operation->kind <= OPERATION_SEQUENCE)
 		return tables_check(operation, what);
 	if (operation->precondition == PRECONDITION_DEFINITION || operation->precondition == PRECONDITION_TABLE)
@@ -343,6 +378,10 @@ static enum decode_result reader_next(struct command_reader *reader, struct oper
 	if (operation->kind == OPERATION_STEPS &&
 		((reader->header.features & ENTRY_FEATURE_STEPS) == 0 || reader->remaining != 1))
 		return decode_malformed(what, "a part of a transaction is misplaced in its entry");
+	if (operation_is_of_shards(operation) &&
+		((reader->header.features & ENTRY_FEATURE_SHARDS) == 0 ||
+		 (operation->kind == OPERATION_PREPARE && reader->remaining != 1)))
+		return decode_malformed(what, "an operation of a shard is misplaced in its entry");
 	reader->next += OPERATION_LENGTH_BYTES + length;
 	reader->remaining--;
 	return DECODE_OK;

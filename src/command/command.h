@@ -47,7 +47,17 @@ enum operation_kind
 	OPERATION_SEQUENCE =
 		16, /* format 2: partition: a sequence; operand: 8 a number that it has returned (W13) */
 	/* of primary mode */
-	OPERATION_STEPS = 17 /* key and value: see steps.h; needs ENTRY_FEATURE_STEPS */
+	OPERATION_STEPS = 17, /* key and value: see steps.h; needs ENTRY_FEATURE_STEPS */
+	/* of shards: see shards.h */
+	OPERATION_REQUIRE = 18,
+	OPERATION_PREPARE = 19,
+	OPERATION_FINISH = 20,
+	OPERATION_ANSWER = 21,
+	OPERATION_IMPORT = 22,
+	OPERATION_PURGE = 23,
+	OPERATION_RELEASE = 24,
+	OPERATION_REMEMBER = 25,
+	OPERATION_RAISE = 26
 };
 
 enum operation_value_kind
@@ -56,7 +66,8 @@ enum operation_value_kind
 	VALUE_TEXT = 1,
 	VALUE_ROW = 2,
 	VALUE_SQL = 3,
-	VALUE_STEPS = 4
+	VALUE_STEPS = 4,
+	VALUE_BYTES = 5
 };
 
 /* condition.h says when one holds. */
@@ -136,8 +147,13 @@ static inline bool operation_is_range_delete(const struct operation *operation)
 /* Whether it is one on replicated tables. */
 static inline bool operation_is_of_tables(const struct operation *operation)
 {
-	return (operation->kind >= OPERATION_ROW_INSERT && operation->kind != OPERATION_STEPS) ||
+	return (operation->kind >= OPERATION_ROW_INSERT && operation->kind < OPERATION_STEPS) ||
 		   operation->precondition >= PRECONDITION_ROW;
+}
+
+static inline bool operation_is_of_shards(const struct operation *operation)
+{
+	return operation->kind >= OPERATION_REQUIRE && operation->kind <= OPERATION_RAISE;
 }
 
 static inline bool operation_is_of_format_2(const struct operation *operation)
@@ -160,16 +176,21 @@ static inline enum field_form operation_key_form(const struct operation *operati
 {
 	if (operation->precondition == PRECONDITION_ROW)
 		return FORM_ROW;
-	return operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_STEPS ? FORM_BYTES
-																						: FORM_TEXT;
+	return operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_STEPS ||
+				   operation->kind == OPERATION_ANSWER
+			   ? FORM_BYTES
+			   : FORM_TEXT;
 }
 
 static inline enum field_form operation_value_form(const struct operation *operation)
 {
-	if (operation->value_kind == VALUE_STEPS)
+	if (operation->value_kind == VALUE_STEPS || operation->value_kind == VALUE_BYTES)
 		return FORM_BYTES;
 	return operation->value_kind == VALUE_ROW ? FORM_ROW : FORM_TEXT;
 }
+
+/* Returns the kind's name, as paxos_log() shows it. */
+const char *operation_kind_name(uint8_t kind);
 
 /* Bytes that a command needs, header included; 0: more than PAXOS_MAX_ENTRY_BYTES or another limit. */
 size_t command_size(uint32_t request_id_length, const struct operation *operations, uint32_t n_operations);

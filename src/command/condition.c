@@ -68,7 +68,7 @@ bool condition_holds(const struct operation *operation, const struct condition_r
 
 bool operation_is_done(const struct operation *operation, bool succeeds)
 {
-	if (operation->kind == OPERATION_CHECK)
+	if (operation->kind == OPERATION_CHECK || operation->kind == OPERATION_REQUIRE)
 		return false;
 	return (operation->branch != BRANCH_ELSE) == succeeds;
 }

@@ -34,16 +34,17 @@ bool request_voids_number(enum request_verdict verdict)
 	return verdict != REQUEST_EXECUTE && verdict != REQUEST_REPEATED;
 }
 
-/* W14: the key of the statement among its operations; NULL: there is none. */
+/* W14, N13: the key of the statement or answer among its operations; NULL: there is none. */
 static const char *statement_digest(const struct paxos_entry *entry)
 {
 	struct command_reader reader;
 	struct operation operation;
 
-	if (command_open(&reader, entry) != DECODE_OK || (reader.header.features & ENTRY_FEATURE_TABLES) == 0)
+	if (command_open(&reader, entry) != DECODE_OK ||
+		(reader.header.features & (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_SHARDS)) == 0)
 		return NULL;
 	while (command_next(&reader, &operation) == DECODE_OK)
-		if (operation.kind == OPERATION_STATEMENT)
+		if (operation.kind == OPERATION_STATEMENT || operation.kind == OPERATION_ANSWER)
 			return operation.key;
 	return NULL;
 }
@@ -62,6 +63,80 @@ struct state_hash command_digest(const struct paxos_entry *entry)
 enum remembered_kind fence_kind(uint64_t newest_dropped)
 {
 	return newest_dropped > 0 ? REMEMBERED_GIVEN_UP_UNKNOWN : REMEMBERED_GIVEN_UP;
+}
+
+/* ---------------------------------------------------------------- request IDs of shards */
+
+/* 1 kind, 1 flags, 16 digest, 8 rows removed, 8 revision, 2 and 2 the lengths of partition and key; then these and the details */
+#define ENCODED_FIXED_BYTES 38
+
+size_t remembered_size(const struct remembered *remembered)
+{
+	return (size_t) ENCODED_FIXED_BYTES + remembered->partition_length + remembered->key_length +
+		   remembered->details_length;
+}
+
+static uint8_t *append(uint8_t *at, const char *bytes, uint32_t length)
+{
+	if (length > 0)
+		memcpy(at, bytes, length);
+	return at + length;
+}
+
+void remembered_encode(uint8_t *bytes, const struct remembered *remembered)
+{
+	bytes[0] = (uint8_t) remembered->kind;
+	bytes[1] = (uint8_t) (remembered->succeeded | remembered->details_lost << 1);
+	state_hash_to_bytes(remembered->digest, bytes + 2);
+	put_u64(bytes + 18, remembered->rows_removed);
+	put_u64(bytes + 26, remembered->revision);
+	put_u16(bytes + 34, (uint16_t) remembered->partition_length);
+	put_u16(bytes + 36, (uint16_t) remembered->key_length);
+	bytes = append(bytes + ENCODED_FIXED_BYTES, remembered->partition, remembered->partition_length);
+	bytes = append(bytes, remembered->key, remembered->key_length);
+	(void) append(bytes, remembered->details, remembered->details_length);
+}
+
+static bool are_whole_details(const char *details, uint32_t length)
+{
+	uint64_t at = 0;
+
+	while (at + RESULT_DETAIL_BYTES <= length)
+		at += (uint64_t) RESULT_DETAIL_BYTES +
+			  get_u32((const uint8_t *) details + at + RESULT_DETAIL_BYTES - 4);
+	return at == length;
+}
+
+bool remembered_decode(const char *bytes, uint32_t length, struct remembered *remembered)
+{
+	const uint8_t *fixed = (const uint8_t *) bytes;
+
+	if (length < ENCODED_FIXED_BYTES || fixed[0] < REMEMBERED_COMMAND ||
+		fixed[0] > REMEMBERED_GIVEN_UP_UNKNOWN ||
+		(uint32_t) get_u16(fixed + 34) + get_u16(fixed + 36) > length - ENCODED_FIXED_BYTES)
+		return false;
+	remembered->kind = (enum remembered_kind) fixed[0];
+	remembered->succeeded = (fixed[1] & 1) != 0;
+	remembered->details_lost = (fixed[1] & 2) != 0;
+	remembered->digest = state_hash_from_bytes(fixed + 2);
+	remembered->rows_removed = get_u64(fixed + 18);
+	remembered->revision = get_u64(fixed + 26);
+	remembered->partition_length = get_u16(fixed + 34);
+	remembered->key_length = get_u16(fixed + 36);
+	remembered->partition = bytes + ENCODED_FIXED_BYTES;
+	remembered->key = remembered->partition + remembered->partition_length;
+	remembered->details = remembered->key + remembered->key_length;
+	remembered->details_length = (uint32_t) (bytes + length - remembered->details);
+	return are_whole_details(remembered->details, remembered->details_length);
+}
+
+/* An ID that cannot be decoded still keeps its command from being applied again. */
+void remembered_unpack(struct remembered *remembered)
+{
+	remembered->revision = remembered->slot;
+	if (remembered->kind == REMEMBERED_ENCODED &&
+		!remembered_decode(remembered->details, remembered->details_length, remembered))
+		*remembered = (struct remembered){.kind = REMEMBERED_GIVEN_UP_UNKNOWN, .slot = remembered->slot};
 }
 
 /* ---------------------------------------------------------------- names of commands */

@@ -36,6 +36,9 @@ enum remembered_kind
 	REMEMBERED_COMMAND = 1,
 	REMEMBERED_GIVEN_UP = 2,        /* a fence: not applied */
 	REMEMBERED_GIVEN_UP_UNKNOWN = 3 /* a fence, but ids had been dropped before it: unknown (O5) */
+		,
+	REMEMBERED_ENCODED =
+		4 /* only as stored by a shard: the details are remembered_encode() of the real one (N13) */
 };
 
 /* O2: one id.  All of it is replicated. */
@@ -44,7 +47,7 @@ struct remembered
 	const char *request_id;
 	uint32_t request_id_length;
 	enum remembered_kind kind;
-	uint64_t slot;
+	uint64_t slot;            /* orders the IDs for expiry; in a shard, it is a revision */
 	struct state_hash digest; /* command_digest(); of a fence all zero */
 	/* the result of a command */
 	bool succeeded;
@@ -52,7 +55,21 @@ struct remembered
 	uint64_t rows_removed;
 	const char *details;
 	uint32_t details_length;
+	/* N13: the revision that the command returned, and its smallest key, with which the ID moves */
+	uint64_t revision;
+	const char *partition;
+	const char *key;
+	uint32_t partition_length; /* 0: it has no such key */
+	uint32_t key_length;
 };
+
+/* Everything but the ID and the slot, as a shard stores it and as it is sent with a move. */
+size_t remembered_size(const struct remembered *remembered);
+void remembered_encode(uint8_t *bytes, const struct remembered *remembered);
+/* The result points into the bytes.  Returns false if they are malformed. */
+bool remembered_decode(const char *bytes, uint32_t length, struct remembered *remembered);
+/* Must be called on what was read from the table.  Fills in the last fields, and decodes a REMEMBERED_ENCODED. */
+void remembered_unpack(struct remembered *remembered);
 
 enum request_verdict
 {

@@ -34,7 +34,8 @@ static bool requests_lock(const struct operation *operation, struct operation *g
 
 bool policy_governs(const struct operation *operation, struct operation *governed)
 {
-	if (operation_is_of_tables(operation) || operation->kind == OPERATION_STEPS)
+	if (operation_is_of_tables(operation) || operation_is_of_shards(operation) ||
+		operation->kind == OPERATION_STEPS)
 		return false;
 	if (is_internal_partition(operation->partition, operation->partition_length))
 		return is_leases_partition(operation->partition, operation->partition_length) &&

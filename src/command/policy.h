@@ -40,7 +40,7 @@ static inline bool is_locks_partition(const char *partition, uint32_t length)
 static inline bool operation_changes_policy(const struct operation *operation)
 {
 	return operation->kind != OPERATION_GET && operation->kind != OPERATION_CHECK &&
-		   is_own_key_with_prefix(operation, POLICY_PREFIX);
+		   operation->kind != OPERATION_REQUIRE && is_own_key_with_prefix(operation, POLICY_PREFIX);
 }
 
 bool entry_changes_policy(const struct paxos_entry *entry);

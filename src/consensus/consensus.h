@@ -505,10 +505,10 @@ extern void report_cluster(ConsensusWorker *consensus, bool majority_lost);
 /* Once, when the core is there. */
 extern void report_member(ConsensusWorker *consensus);
 
-/* ---- primary_workers.c */
+/* ---- optional_workers.c */
 
-extern void primary_workers_step(ConsensusWorker *consensus);
-extern uint64 primary_workers_next_deadline(ConsensusWorker *consensus);
+extern void optional_workers_step(ConsensusWorker *consensus);
+extern uint64 optional_workers_next_deadline(ConsensusWorker *consensus);
 
 /* ---- blocking_flush.c */
 

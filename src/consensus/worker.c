@@ -169,7 +169,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	probe_step(consensus);
 	force_step(consensus);
 	snapshot_step(consensus);
-	primary_workers_step(consensus);
+	optional_workers_step(consensus);
 	pulses_step(consensus);
 	lease_holder_step(consensus);
 	requests_take(consensus);
@@ -250,7 +250,7 @@ static uint64 next_deadline(ConsensusWorker *consensus)
 	deadline = Min(deadline, trim_next_deadline(consensus));
 	deadline = Min(deadline, scrub_next_deadline(consensus));
 	deadline = Min(deadline, snapshot_next_deadline(consensus));
-	deadline = Min(deadline, primary_workers_next_deadline(consensus));
+	deadline = Min(deadline, optional_workers_next_deadline(consensus));
 	deadline = Min(deadline, pulses_next_deadline());
 	if (consensus->status_due && !consensus->refresh_skipped)
 		deadline = Min(deadline, consensus->status_published_ms + 100);

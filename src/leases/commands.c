@@ -13,6 +13,7 @@
 
 #include "pg_compat.h"
 #include "base/state_hash.h"
+#include "catalog/caller.h"
 #include "catalog/store_tables.h"
 #include "client/command.h"
 #include "client/errors.h"
@@ -21,6 +22,7 @@
 #include "client/request_history.h"
 #include "leases/commands.h"
 #include "leases/holds.h"
+#include "shards/state/state.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -327,7 +329,7 @@ void lease_check_privileges(const Lease *lease)
 			 errmsg("permission denied for lease %llu", (unsigned long long) lease->number),
 			 errdetail("Role \"%s\" does not have the write privilege on its lock, or on all keys that are "
 					   "attached to it. Nothing was written.",
-					   GetUserNameFromId(GetUserId(), false)),
+					   caller_name()),
 			 errhint("Create a lease of your own with paxos_lease().")));
 }
 
@@ -521,7 +523,7 @@ bool lease_look_up(uint64 number, Lease *lease)
 	uint64 applied;
 
 	client_require_database();
-	applied = paxos_shared == NULL ? 0 : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	applied = client_applied_revision();
 	if (look(number, lease))
 		return true;
 	if (number <= applied)
@@ -571,7 +573,7 @@ static void find_many(Lease *leases, uint32 n)
 
 void lease_look_up_many(Lease *leases, uint32 n)
 {
-	uint64 applied = paxos_shared == NULL ? 0 : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = client_applied_revision();
 
 	client_require_database();
 	if (n > 0 && leases[n - 1].number > applied)
@@ -649,10 +651,10 @@ ClientResult lease_submit_transaction(const struct operation *operations, uint32
 	LeaseChange change = {0};
 	ClientResult first = {0};
 
-	/* A remembered result can contain values. */
+	/* A remembered result can contain values.  With shards, it can be in parts, which only the router puts together. */
 	client_require_preloaded();
 	(void) privileges_check_command(operations, n_operations, request->length > 0);
-	if (lease_request_is_done(request, &first))
+	if (shard_state() == NULL && lease_request_is_done(request, &first))
 		return first;
 	for (uint32 i = 0; i < n_operations; i++)
 	{

@@ -9,6 +9,7 @@
 #include "catalog/store_tables.h"
 #include "leases/commands.h"
 #include "leases/keeper_cache.h"
+#include "shards/state/state.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 #include "shared/watch.h"
@@ -177,7 +178,7 @@ static void read_table(KnownLeases *known)
 	take_rows(known, "lock/", "lock0");
 	take_rows(known, "node/", "node0");
 	forget_ended(known);
-	known->seen = store_applied_slot();
+	known->seen = shard_applied_revision();
 	PopActiveSnapshot();
 	known->read_ms = clock_ms();
 	known->pause_ms = Min(READ_SHARE * (known->read_ms - begun), READ_MAX_MS);

@@ -51,7 +51,7 @@ uint64 lease_count_at_most(void)
 	if (paxos_shared == NULL)
 		return 0;
 	without = pg_atomic_read_u64(&paxos_shared->slots_without_lease);
-	applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	applied = client_applied_revision();
 	return applied - Min(applied, without);
 }
 
@@ -84,7 +84,7 @@ static void check_room(uint64 n)
 
 static void make_name(char name[LEASE_NAME_LENGTH + 1])
 {
-	uint64 applied = paxos_shared == NULL ? 0 : pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 applied = client_applied_revision();
 	uint64 random;
 
 	if (!pg_strong_random(&random, sizeof(random)))

@@ -28,7 +28,9 @@
 #define ENTRY_FEATURE_TABLES 4u    /* rows and definitions of replicated tables (command/command.h) */
 #define ENTRY_FEATURE_TABLES_2 16u /* with the bit above: table format 2 */
 #define ENTRY_FEATURE_STEPS 32u    /* a transaction of the primary (command/steps.h) */
-#define ENTRY_FEATURES_KNOWN (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS)
+#define ENTRY_FEATURE_SHARDS 64u   /* operations of shards (command/shards.h) */
+#define ENTRY_FEATURES_KNOWN                                                                                 \
+	(ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS | ENTRY_FEATURE_SHARDS)
 
 enum entry_kind
 {

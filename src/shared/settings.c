@@ -60,6 +60,8 @@ bool paxoskv_relay = true;
 bool paxoskv_read_only = false;
 char *paxoskv_relay_roles = "";
 char *paxoskv_sql_address = "";
+char *paxoskv_shard_conninfo = "";
+char *paxoskv_shard_suspend_at = "";
 int paxoskv_primary_timeout = 2000;
 int paxoskv_max_apply_delay = 30000;
 double paxoskv_fail_rate = 0;
@@ -261,6 +263,10 @@ static void define_cluster_settings(void)
 	define_string_at(PGC_SIGHUP, "paxoskv.secret_file",
 					 "Location of the file with the secret shared by all nodes.", &paxoskv_secret_file, "",
 					 GUC_SUPERUSER_ONLY, NULL);
+	define_string_at(
+		PGC_SIGHUP, "paxoskv.shard_conninfo",
+		"Sets the connection options, other than host and port, with which this node calls shards.",
+		&paxoskv_shard_conninfo, "", GUC_SUPERUSER_ONLY, NULL);
 	define_string("paxoskv.log_directory",
 				  "Sets the directory of the consensus log; if empty, paxoskv/pgsql_tmp_log in the data "
 				  "directory is used.",
@@ -448,6 +454,10 @@ void paxoskv_settings_define(void)
 				&paxoskv_drop_rate);
 	define_int("paxoskv.delay", "Sets a delay for messages to other nodes, for testing.", &paxoskv_delay, 0,
 			   0, 60000, PGC_SIGHUP, GUC_UNIT_MS | GUC_NOT_IN_SAMPLE);
+	define_string_at(
+		PGC_SUSET, "paxoskv.shard_suspend_at",
+		"Names the step of a transaction across shards or of a move at which to suspend, for testing.",
+		&paxoskv_shard_suspend_at, "", GUC_NOT_IN_SAMPLE, NULL);
 	find_unknown_settings();
 	MarkGUCPrefixReserved("paxoskv");
 }

@@ -133,6 +133,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->slots_without_lease, 0);
 	pg_atomic_init_u32(&shared->keeper_fails, 0);
 	pg_atomic_init_u64(&shared->applied_slot, 0);
+	pg_atomic_init_u64(&shared->applied_revision, 0);
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
 	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
@@ -147,6 +148,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->members.asked, 0);
 	ConditionVariableInit(&shared->members.changed_cv);
 	snapshot_shmem_init(&shared->snapshot);
+	shard_board_init(&shared->shards);
 	backup_board_init(&shared->backup);
 	shared->feed.size = FEED_BYTES;
 	pg_atomic_init_u64(&shared->feed.asked, 0);

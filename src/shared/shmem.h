@@ -38,6 +38,7 @@
 #include "shared/node_status.h"
 #include "shared/policy_board.h"
 #include "shared/read_lease.h"
+#include "shared/shard_board.h"
 #include "shared/snapshot.h"
 #include "shared/state_board.h"
 
@@ -80,6 +81,7 @@ typedef enum RequestOutcome
 	OUTCOME_TOO_OLD,     /* O3: nor this copy; an earlier one may have been */
 	OUTCOME_STALE,       /* V3: not applied, because privileges were revoked after they had been checked */
 	OUTCOME_OVER_QUOTA,  /* V5: not applied; the details are a QuotaExcess */
+	OUTCOME_GUARDED,     /* N1: not applied; "verdict" says why */
 	OUTCOME_BEHIND       /* log request: nothing is known to be chosen there */
 } RequestOutcome;
 
@@ -156,6 +158,9 @@ typedef struct Request
 	RequestOutcome outcome;
 	Admission admission;
 	uint64 slot;
+	uint64 revision;  /* N12 */
+	uint8 verdict;    /* OUTCOME_GUARDED: an enum shard_verdict */
+	bool is_repeated; /* O2: the result is that of an earlier command */
 	int64 rows_removed;
 	bool details_lost; /* OUTCOME_RESULT_LOST: they are too large */
 	bool succeeded;    /* a command's preconditions held */
@@ -276,6 +281,8 @@ typedef struct PaxosShared
 
 	/* the apply worker; read without lock */
 	pg_atomic_uint64 applied_slot;
+	/* N12: the revision of that slot; written before it */
+	pg_atomic_uint64 applied_revision;
 	/* T2: applied in transactions whose WAL is flushed; 0: not known */
 	pg_atomic_uint64 flushed_slot;
 	/* seen since the server started: nothing counts as flushed */
@@ -311,6 +318,7 @@ typedef struct PaxosShared
 	SnapshotShared snapshot;
 	BackupBoard backup;
 	PolicyBoard policy;
+	ShardBoard shards;
 	AnswerWords answers; /* shared/answers.c */
 	Metrics metrics;     /* shared/metrics.c */
 

@@ -60,6 +60,13 @@ bool workers_start_settle(void)
 	return RegisterDynamicBackgroundWorker(&worker, NULL);
 }
 
+bool workers_start_shard(void)
+{
+	BackgroundWorker worker = worker_of("paxoskv shard worker", "paxoskv_shard_main", BGW_NEVER_RESTART);
+
+	return RegisterDynamicBackgroundWorker(&worker, NULL);
+}
+
 bool workers_start_primary(PrimaryWorker kind)
 {
 	static const char *const workers[PRIMARY_WORKERS][2] = {

@@ -71,6 +71,10 @@ extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
 
+/* Starts the worker that settles transactions across shards and moves ranges.  Returns false if no worker slot is free. */
+extern bool workers_start_shard(void);
+extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
+
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);
 

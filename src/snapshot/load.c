@@ -291,6 +291,7 @@ void load_tables(void)
 	/* The new rows may have other privileges and quotas. */
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_UNKNOWN);
 	policy_invalidate();
+	shard_board_invalidate(&paxos_shared->shards);
 }
 
 void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id)

@@ -104,13 +104,20 @@ static void explain_operation(FILE *out, const struct operation *operation)
 		fprintf(out, "%u bytes of a transaction of the primary", (unsigned) operation->value_length);
 		return;
 	}
+	if (operation_value_form(operation) == FORM_BYTES)
+	{
+		fprintf(out, "%s with %u bytes", operation_kind_name(operation->kind),
+				(unsigned) operation->value_length);
+		return;
+	}
 	if (operation_is_of_tables(operation))
 	{
 		explain_table(out, operation);
 		return;
 	}
 	fprintf(out, "%s%s", operation->branch < 3 ? branches[operation->branch] : "? ",
-			operation->kind < sizeof kinds / sizeof kinds[0] ? kinds[operation->kind] : "?");
+			operation->kind < sizeof kinds / sizeof kinds[0] ? kinds[operation->kind]
+															 : operation_kind_name(operation->kind));
 	if (operation->kind != OPERATION_CLEAR_ALL)
 	{
 		fputc(' ', out);
@@ -123,7 +130,8 @@ static void explain_operation(FILE *out, const struct operation *operation)
 	}
 	if (operation->value_kind != VALUE_NONE)
 	{
-		fputs(operation->kind == OPERATION_PUT ? " = " : " up to ", out);
+		fputs(operation->kind == OPERATION_PUT || operation->kind == OPERATION_IMPORT ? " = " : " up to ",
+			  out);
 		explain_text(out, operation->value, operation->value_length);
 	}
 	explain_precondition(out, operation->precondition);

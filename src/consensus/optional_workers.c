@@ -1,5 +1,5 @@
 /*
- * primary_workers.c - starts the workers of primary mode, which take background worker slots only on clusters that use it.
+ * optional_workers.c - starts the workers of primary mode and of shards, which take worker slots only on clusters that use these.
  *
  * The consensus worker does this because it never waits for a lock or for the database.
  */
@@ -14,20 +14,31 @@
 
 static uint64 next_launch_ms = 0;
 
-static bool is_worker_missing(void)
+static bool is_shard_worker_missing(void)
 {
-	return primary_is_in_use() &&
-		   (!primary_worker_is_running(PRIMARY_KEEPER) || !primary_worker_is_running(PRIMARY_REPLAY));
+	return pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_PRESENT &&
+		   pg_atomic_read_u32(&paxos_shared->shards.worker) == 0;
 }
 
-void primary_workers_step(ConsensusWorker *consensus)
+static bool is_worker_missing(void)
+{
+	return is_shard_worker_missing() || (primary_is_in_use() && (!primary_worker_is_running(PRIMARY_KEEPER) ||
+																 !primary_worker_is_running(PRIMARY_REPLAY)));
+}
+
+void optional_workers_step(ConsensusWorker *consensus)
 {
 	static struct log_limit failures;
 
 	if (consensus->now_ms < next_launch_ms || !is_worker_missing() || ending_is_asked())
 		return;
 	next_launch_ms = consensus->now_ms + LAUNCH_INTERVAL_MS;
-	for (PrimaryWorker worker = PRIMARY_KEEPER; worker <= PRIMARY_REPLAY; worker++)
+	if (is_shard_worker_missing() && !workers_start_shard() &&
+		log_limit_pass(&failures, consensus->now_ms, NULL))
+		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+					  errmsg("paxoskv could not start the shard worker"),
+					  errhint("Increase max_worker_processes.")));
+	for (PrimaryWorker worker = PRIMARY_KEEPER; worker <= PRIMARY_REPLAY && primary_is_in_use(); worker++)
 		if (!primary_worker_is_running(worker) && !workers_start_primary(worker) &&
 			log_limit_pass(&failures, consensus->now_ms, NULL))
 			ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
@@ -35,7 +46,7 @@ void primary_workers_step(ConsensusWorker *consensus)
 						  errhint("Increase max_worker_processes.")));
 }
 
-uint64 primary_workers_next_deadline(ConsensusWorker *consensus)
+uint64 optional_workers_next_deadline(ConsensusWorker *consensus)
 {
 	return is_worker_missing() && !ending_is_asked() ? next_launch_ms : UINT64_MAX;
 }

@@ -1,0 +1,408 @@
+/*
+ * shard_calls.c - paxoskv.shard_call(), and METHOD_FUNCTION, by which leases, locks and watches work from any shard.
+ *
+ * That method's arguments are the function's name and its SQL arguments.  Each part of the reply is a row.  A value is 0 for NULL,
+ * or 1 and its text; an interval is sent in binary, because its text depends on a setting.
+ */
+#include "postgres.h"
+
+#include "catalog/dependency.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "executor/executor.h"
+#include "funcapi.h"
+#include "libpq/pqformat.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+#include "utils/catcache.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+#include "utils/timeout.h"
+
+#include "api/arguments.h"
+#include "api/features.h"
+#include "api/shard_calls.h"
+#include "catalog/caller.h"
+#include "shards/admin.h"
+#include "shards/worker.h"
+#include "shared/clock.h"
+
+#define HEARTBEAT_AFTER_MS 200
+#define CONNECTION_CHECK_MS 200
+
+PG_FUNCTION_INFO_V1(paxoskv_shard_call);
+
+static const char *const forwarded_functions[] = {
+	"paxos_watch",           "paxos_txn",       "paxos_lease", "paxos_lease_put", "paxos_keep_alive",
+	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock",  "paxos_unlock"};
+
+/* Set while a function runs for another shard: where a watch leaves its verdict instead of being forwarded again. */
+static enum shard_verdict *served_verdict = NULL;
+
+/* ---------------------------------------------------------------- values */
+
+static void write_value(struct shard_writer *writer, Oid type, Datum value, bool is_null)
+{
+	bool is_varlena;
+	Oid output;
+
+	shard_write_number(writer, !is_null);
+	if (is_null)
+		return;
+	if (type == INTERVALOID)
+	{
+		const bytea *bytes = DatumGetByteaP(DirectFunctionCall1(interval_send, value));
+
+		shard_write_text(writer, (struct shard_text){VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ});
+		return;
+	}
+	getTypeOutputInfo(type, &output, &is_varlena);
+	shard_write_string(writer, OidOutputFunctionCall(output, value));
+}
+
+static Datum read_value(struct shard_reader *reader, Oid type, bool *is_null)
+{
+	struct shard_text text;
+	Oid parameter;
+	Oid input;
+
+	if ((*is_null = shard_read_number(reader) == 0))
+		return (Datum) 0;
+	text = shard_read_text(reader);
+	shard_check_message(reader);
+	if (type == INTERVALOID)
+	{
+		StringInfoData bytes = {.data = shard_text_copy(text), .len = (int) text.length};
+
+		return DirectFunctionCall3(interval_recv, PointerGetDatum(&bytes), ObjectIdGetDatum(type),
+								   Int32GetDatum(-1));
+	}
+	(void) pg_verify_mbstr(PG_UTF8, text.data, (int) text.length, false);
+	getTypeInputInfo(type, &input, &parameter);
+	return OidInputFunctionCall(input, shard_text_copy(text), parameter, -1);
+}
+
+/* ---------------------------------------------------------------- calling a function */
+
+static void receive_row(struct shard_text part, void *argument)
+{
+	struct shard_reader reader = shard_reader_of(part);
+	const ReturnSetInfo *result = argument;
+	Datum values[FUNC_MAX_ARGS];
+	bool nulls[FUNC_MAX_ARGS];
+
+	for (int i = 0; i < result->setDesc->natts; i++)
+		values[i] = read_value(&reader, TupleDescAttr(result->setDesc, i)->atttypid, &nulls[i]);
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+/* A set-returning function must have set up its result. */
+static ShardCall function_call(FunctionCallInfo fcinfo, const struct shard_member *shard, ShardEffect effect)
+{
+	ShardCall call = {.shard = shard, .method = METHOD_FUNCTION, .effect = effect, .needs_link = true};
+	Oid *types;
+	int n;
+
+	(void) get_func_signature(fcinfo->flinfo->fn_oid, &types, &n);
+	shard_write_string(&call.arguments, get_func_name(fcinfo->flinfo->fn_oid));
+	for (int i = 0; i < n; i++)
+		write_value(&call.arguments, types[i], fcinfo->args[i].value, fcinfo->args[i].isnull);
+	if (fcinfo->flinfo->fn_retset)
+	{
+		call.on_part = receive_row;
+		call.argument = fcinfo->resultinfo;
+	}
+	shards_count(COUNT_FORWARDED);
+	return call;
+}
+
+bool sql_leases_are_elsewhere(void)
+{
+	const ShardState *state = shards_use() != SHARDS_ABSENT ? shard_active_state() : NULL;
+
+	return state != NULL && !shard_is_first(state);
+}
+
+Datum sql_call_first_shard(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block)
+{
+	ShardCall call;
+
+	client_check_write_allowed();
+	if (fcinfo->flinfo->fn_retset)
+		InitMaterializedSRF(fcinfo, 0);
+	call = function_call(fcinfo, &shard_require_state()->directory->members[0], EFFECT_WRITE);
+	call.may_block = may_block;
+	if (request_id.length > 0)
+		call.request_id = pnstrdup(request_id.data, request_id.length);
+	(void) shard_read_verdict(shard_call(&call));
+	if (shard_read_number(&call.reply) != 0)
+		command_note_applied(0);
+	if (fcinfo->flinfo->fn_retset)
+		PG_RETURN_NULL();
+	return read_value(&call.reply, get_func_rettype(fcinfo->flinfo->fn_oid), &fcinfo->isnull);
+}
+
+/* ---------------------------------------------------------------- watches */
+
+/* The other shard must use this session's default level, and not its own. */
+static bool watch_elsewhere(FunctionCallInfo fcinfo, const struct shard_member *shard,
+							const struct shard_span *span)
+{
+	NullableDatum *level = &fcinfo->args[PG_NARGS() - 1];
+	NullableDatum given = *level;
+	struct shard_map own;
+	ShardCall call;
+
+	if (given.isnull)
+		*level = (NullableDatum){
+			CStringGetTextDatum(GetConfigOption("paxoskv.read_consistency", false, false)), false};
+	call = function_call(fcinfo, shard, EFFECT_NONE);
+	*level = given;
+	if (shard_read_verdict(shard_call(&call)) == SHARD_DONE)
+		return true;
+	own = shard_map_read(&call.reply);
+	shard_learn(shard->name, &own, span);
+	return false;
+}
+
+static bool try_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
+					  bool (*watch_here)(void *argument), void *argument)
+{
+	const ShardState *state = shard_require_state();
+	const char *owner = shard_map_owns_all(&state->own, state->self.name, span)
+							? state->self.name
+							: shard_map_owner(&state->routes, span, NULL);
+
+	if (owner == NULL)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot watch keys of several shards in one call"),
+						errdetail("Each shard counts its own revisions."),
+						errhint("Use a longer prefix that lies in one row of paxoskv.ranges, or move the "
+								"partition to one shard.")));
+	if (strcmp(owner, state->self.name) != 0)
+		return watch_elsewhere(fcinfo, shard_directory_member(state->directory, owner), span);
+	if (watch_here(argument))
+		return true;
+	state = shard_require_state();
+	shard_learn(state->self.name, &state->own, span);
+	return false;
+}
+
+void sql_route_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
+					 bool (*watch_here)(void *argument), void *argument)
+{
+	ShardRetry retry;
+
+	if (served_verdict != NULL)
+	{
+		*served_verdict = watch_here(argument) ? SHARD_DONE : SHARD_NOT_HERE;
+		return;
+	}
+	if (shard_read_seems_local(&(ShardRead){.span = *span}) && watch_here(argument))
+		return;
+	retry = shard_retry_begin(REFUSED_READ);
+	for (uint64 begun_ms = clock_ms(); !try_watch(fcinfo, span, watch_here, argument); begun_ms = clock_ms())
+	{
+		retry.deadline += clock_ms() - begun_ms; /* the range may have left in the middle of a long wait */
+		shard_retry_wait(&retry, SHARD_NOT_HERE);
+	}
+	shard_retry_end(&retry);
+}
+
+/* ---------------------------------------------------------------- serving a function */
+
+/* Anybody who may create functions could have made one with the same name. */
+static Oid find_function(const char *name)
+{
+	Oid extension = get_extension_oid(PAXOSKV_EXTENSION, false);
+	Oid found = InvalidOid;
+
+	for (size_t i = 0; i < lengthof(forwarded_functions); i++)
+		if (strcmp(name, forwarded_functions[i]) == 0)
+		{
+			CatCList *candidates = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+
+			for (int j = 0; j < candidates->n_members; j++)
+			{
+				Oid function = ((Form_pg_proc) GETSTRUCT(&candidates->members[j]->tuple))->oid;
+
+				if (getExtensionOfObject(ProcedureRelationId, function) == extension)
+					found = function;
+			}
+			ReleaseSysCacheList(candidates);
+		}
+	shard_check_message(&(struct shard_reader){.failed = !OidIsValid(found)});
+	return found;
+}
+
+static void send_rows(const ReturnSetInfo *result, ShardReply *reply)
+{
+	TupleTableSlot *slot = MakeSingleTupleTableSlot(result->setDesc, &TTSOpsMinimalTuple);
+	struct shard_writer row = {0};
+
+	while (tuplestore_gettupleslot(result->setResult, true, false, slot))
+	{
+		slot_getallattrs(slot);
+		for (int i = 0; i < result->setDesc->natts; i++)
+			write_value(&row, TupleDescAttr(result->setDesc, i)->atttypid, slot->tts_values[i],
+						slot->tts_isnull[i]);
+		shard_reply_part(reply, &row);
+	}
+	ExecDropSingleTupleTableSlot(slot);
+	tuplestore_end(result->setResult);
+}
+
+/* A caller that gives up closes its connection, and must not stay in a lock's queue. */
+static void watch_connection(void)
+{
+	(void) set_config_option("client_connection_check_interval", CppAsString2(CONNECTION_CHECK_MS),
+							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, CONNECTION_CHECK_MS);
+}
+
+static void serve_function(struct shard_reader *arguments, ShardReply *reply)
+{
+	static enum shard_verdict verdict;
+	const char *name = shard_read_string(arguments);
+	Oid function = find_function(name);
+	ReturnSetInfo result = {
+		.type = T_ReturnSetInfo, .econtext = CreateStandaloneExprContext(), .allowedModes = SFRM_Materialize};
+	uint64 applied = client_commands_applied();
+	LOCAL_FCINFO(call, FUNC_MAX_ARGS);
+	FmgrInfo info;
+	Datum value;
+	Oid *types;
+	int n;
+	Oid result_type = get_func_signature(function, &types, &n);
+
+	fmgr_info(function, &info);
+	InitFunctionCallInfoData(*call, &info, (short) n, InvalidOid, NULL, (Node *) &result);
+	for (int i = 0; i < n; i++)
+		call->args[i].value = read_value(arguments, types[i], &call->args[i].isnull);
+	shard_check_message(arguments);
+	if (strcmp(name, "paxos_lock") == 0)
+		watch_connection();
+	verdict = SHARD_DONE;
+	served_verdict = &verdict;
+	value = FunctionCallInvoke(call);
+	if (info.fn_retset)
+		send_rows(&result, reply);
+	shard_reply_verdict(reply, verdict);
+	if (verdict == SHARD_DONE)
+		shard_write_number(&reply->fields, client_commands_applied() > applied);
+	if (!info.fn_retset)
+		write_value(&reply->fields, result_type, value, call->isnull);
+}
+
+/* ---------------------------------------------------------------- paxoskv.shard_call() */
+
+static void serve_check_join(struct shard_reader *arguments, ShardReply *reply)
+{
+	sql_require_upgraded_members("shards");
+	shard_serve_check_join(arguments, reply);
+}
+
+void sql_dispatch_shard_call(ShardMethod method, struct shard_reader *arguments, ShardReply *reply)
+{
+	static void (*const methods[])(struct shard_reader * arguments,
+								   ShardReply * reply) = {[METHOD_SUBMIT] = shard_serve_submit,
+														  [METHOD_ROWS] = shard_serve_rows,
+														  [METHOD_READ] = shard_serve_read,
+														  [METHOD_OUTCOME] = shard_serve_outcome,
+														  [METHOD_EXPORT] = shard_serve_export,
+														  [METHOD_MEASURE] = shard_serve_measure,
+														  [METHOD_PARTITIONS] = shard_serve_partitions,
+														  [METHOD_FUNCTION] = serve_function,
+														  [METHOD_CHECK_JOIN] = serve_check_join};
+
+	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("the server does not support this call from another shard"),
+						errhint("Upgrade paxoskv on all shards.")));
+	methods[method](arguments, reply);
+}
+
+static void put_row(const ReturnSetInfo *result, char kind, struct shard_text text)
+{
+	bytea *row = palloc(VARHDRSZ + 1 + (Size) text.length);
+	Datum value = PointerGetDatum(row);
+	bool is_null = false;
+
+	SET_VARSIZE(row, VARHDRSZ + 1 + text.length);
+	VARDATA(row)[0] = kind;
+	memcpy(VARDATA(row) + 1, text.data, text.length);
+	tuplestore_putvalues(result->setResult, result->setDesc, &value, &is_null);
+	pfree(row);
+}
+
+static void put_part(struct shard_text part, void *result)
+{
+	put_row(result, REPLY_PART, part);
+}
+
+/* N14.  A node that has no ID yet says itself why it cannot serve. */
+static void check_cluster(struct shard_text expected)
+{
+	if (expected.length == 0 || shard_text_compare(expected, shard_text_of(shard_live_cluster_id())) == 0)
+		return;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (shard_text_compare(expected, shard_text_of(shard_live_cluster_id())) != 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("the server is not in the cluster that was added as this shard"),
+						errdetail("Its cluster has ID %s. Either the address is wrong, or the shard was "
+								  "restored or forced into a new cluster.",
+								  shard_live_cluster_id()),
+						errhint("Call paxos_add_shard() with the shard's name and its current addresses.")));
+}
+
+/* The caller's timeouts and identity apply for this call only. */
+static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply *reply)
+{
+	ShardMethod method = (ShardMethod) shard_read_small(request, PG_UINT16_MAX);
+	int commit_timeout = (int) shard_read_small(request, INT_MAX);
+	int lock_timeout = (int) shard_read_small(request, INT_MAX);
+	struct shard_text identity = shard_read_text(request);
+	int own_commit_timeout = paxoskv_commit_timeout;
+	int own_lock_timeout = LockTimeout;
+
+	shard_check_message(request);
+	PG_TRY();
+	{
+		paxoskv_commit_timeout = commit_timeout;
+		LockTimeout = lock_timeout;
+		caller_begin_remote(identity.data, identity.length);
+		sql_dispatch_shard_call(method, request, reply);
+	}
+	PG_FINALLY();
+	{
+		caller_end_remote();
+		served_verdict = NULL;
+		paxoskv_commit_timeout = own_commit_timeout;
+		LockTimeout = own_lock_timeout;
+	}
+	PG_END_TRY();
+}
+
+Datum paxoskv_shard_call(PG_FUNCTION_ARGS)
+{
+	TextArgument bytes = sql_text_argument(fcinfo, 0, "request"); /* a bytea is stored as text is */
+	struct shard_reader request = shard_row_open((struct shard_text){bytes.data, bytes.length});
+	struct shard_text cluster_id = shard_read_text(&request);
+	ShardReply reply = {
+		.on_part = put_part, .argument = fcinfo->resultinfo, .heartbeat_ms = clock_ms() + HEARTBEAT_AFTER_MS};
+
+	shard_check_message(&request);
+	client_require_preloaded();
+	client_require_database();
+	check_cluster(cluster_id);
+	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+	serve_as_caller(&request, &reply);
+	put_row(reply.argument, REPLY_END, shard_written(&reply.fields));
+	PG_RETURN_NULL();
+}

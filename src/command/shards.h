@@ -1,0 +1,61 @@
+/*
+ * shards.h - what commands have to do with shards (section N of docs/internals/protocol.md).  Pure.
+ *
+ * These operations need ENTRY_FEATURE_SHARDS, and all members must have FEATURE_POLICIES, which came with the same release.  "Row"
+ * means a key of MEMBERS_PARTITION (shards/rules/rows.h), and "range" a partition, a start key, and an end key as the value or none.
+ *
+ *	 REQUIRE    row, precondition.  If that fails, the command is refused, whatever its branches.
+ *	 PREPARE    the intent's row; value: an entry with the shard's part of a transaction; operand: the home's name.  Comes last.
+ *	 FINISH     the intent's row; operand: 1 the branch to run, or SHARD_ABORTED
+ *	 ANSWER     key: the digest of the whole transaction; value: the other shards' results, which go into the details
+ *	 IMPORT     partition, key, and the value or none; operand: 8 revision, 8 create revision, 8 written at
+ *	 PURGE      range.  Deletes up to SHARD_PURGE_KEYS keys, without events.
+ *	 RELEASE    range.  Has no effect, but is refused if an intent or a lease names one of its keys.
+ *	 REMEMBER   key: a request ID; value: what is remembered of it (remembered_encode())
+ *	 RAISE      operand: 8 the least revision of this command, 1 whether request IDs have expired elsewhere
+ */
+#ifndef PAXOSKV_COMMAND_SHARDS_H
+#define PAXOSKV_COMMAND_SHARDS_H
+
+#include "command/policy.h"
+
+#define SHARD_PREFIX "shard/"
+#define SHARD_INTENT SHARD_PREFIX "intent/"
+
+#define SHARD_ABORTED 0
+#define SHARD_IMPORT_BYTES 24
+#define SHARD_RAISE_BYTES 9
+#define SHARD_REVISION_MAX (1ull << 62)
+#define SHARD_PURGE_KEYS 5000
+
+/* All but the first mean that the command had no effect, or that nothing was read. */
+enum shard_verdict
+{
+	SHARD_DONE,
+	SHARD_NOT_HERE, /* the shard does not own one of the keys */
+	SHARD_BUSY,     /* an intent holds one of them, or the room in a quota */
+	SHARD_REQUIRED, /* an OPERATION_REQUIRE has failed */
+	SHARD_LEASED,   /* N15 */
+	SHARD_GAP       /* of an export: the watch ring no longer has all changes (N9) */
+};
+
+/* Whether only the shard that owns its keys may execute the operation.  The rows of leases belong to the first shard. */
+bool operation_has_owner(const struct operation *operation);
+
+/* N12: whether the row's revision is a plain slot. */
+bool row_counts_in_slots(const char *partition, uint32_t partition_length, const char *key,
+						 uint32_t key_length);
+
+/* N5, N13: keeps the operation with the smallest key that has an owner.  *smallest starts out zeroed. */
+void shard_note_smallest(struct operation *smallest, const struct operation *operation);
+
+/* If the operation's key and value are a row that attaches a key to a lease, returns a get of that key. */
+bool shard_attached_key(const struct operation *row, struct operation *attached);
+
+/* Opens the command inside an OPERATION_PREPARE. */
+bool shard_open_part(struct command_reader *part, const struct operation *prepare);
+
+/* For command.c: checks the fields of one of the operations above. */
+enum decode_result shard_operation_check(const struct operation *operation, const char **what);
+
+#endif /* PAXOSKV_COMMAND_SHARDS_H */

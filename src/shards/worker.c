@@ -1,0 +1,268 @@
+/*
+ * worker.c - the shard worker's main loop, and what only the first shard's worker does.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/proc.h"
+#include "tcop/tcopprot.h"
+#include "utils/memutils.h"
+
+#include "base/log_limit.h"
+#include "client/request.h"
+#include "shards/admin.h"
+#include "shards/directory.h"
+#include "shards/worker.h"
+#include "shared/clock.h"
+#include "shared/workers.h"
+
+#define ERROR_RETRY_MS 500
+/* A failover makes a duty fail for a moment, which is not worth reporting. */
+#define TROUBLE_AFTER_MS 3000
+#define TROUBLE_MAX 512
+
+/* ---------------------------------------------------------------- the first shard */
+
+/* Copies the directory and the policy to each shard that this worker has not yet seen with their current revisions. */
+static long distribute(ShardState *state, const struct shard_member *self)
+{
+	static struct
+	{
+		uint64 version;
+		uint64 policy;
+	} synced[SHARDS_MAX];
+	uint64 policy = shard_row_read(POLICY_VERSION_KEY, NULL).revision;
+	const ShardCall *failure = NULL;
+
+	for (uint32 i = 1; shard_is_first(state) && i < state->directory->n_members; i++)
+	{
+		const ShardCall *failed;
+
+		if (synced[i].version == state->directory->version && synced[i].policy == policy)
+			continue;
+		if ((failed = directory_try_sync(self, &state->directory->members[i])) != NULL)
+			failure = failed;
+		else
+		{
+			synced[i].version = state->directory->version;
+			synced[i].policy = policy;
+		}
+	}
+	if (failure != NULL)
+		shard_raise_failure(failure);
+	return SHARD_IDLE_MS;
+}
+
+/* N14.  A shard without ranges gets no new intents or records. */
+static long remove_vacant_shards(ShardState *state, const struct shard_member *self)
+{
+	for (uint32 i = 1; shard_is_first(state) && i < state->directory->n_members; i++)
+	{
+		const struct shard_member *shard = &state->directory->members[i];
+		DirectoryEdit edit;
+
+		if (!shard->is_leaving || !shard_directory_is_vacant(state->directory, shard->name))
+			continue;
+		edit = directory_fetch(self);
+		if (edit.directory->version != state->directory->version ||
+			shard_fetch_rows(shard, SHARD_INTENT " " SHARD_RECORD).rows != NIL)
+			continue;
+		shard_directory_remove(edit.directory, shard->name);
+		edit.absent_row = SHARD_HOLD_MOVES; /* N18 */
+		if (directory_store(&edit))
+			directory_sync(self, shard);
+	}
+	return SHARD_IDLE_MS;
+}
+
+/* A new leader counts the interval from its own start. */
+static long rebalance_if_due(ShardState *state, const struct shard_member *self)
+{
+	static uint64 last_ms = 0;
+
+	if (last_ms == 0 || !shard_is_first(state) || state->directory->rebalance_ms == 0 ||
+		state->directory->plan.number != 0)
+		last_ms = clock_ms();
+	else if (clock_ms() >= last_ms + state->directory->rebalance_ms)
+	{
+		last_ms = clock_ms();
+		(void) shard_declare_balance();
+	}
+	return SHARD_IDLE_MS;
+}
+
+/* ---------------------------------------------------------------- duties */
+
+typedef struct Duty
+{
+	const char *activity;
+	long (*run)(ShardState *state, const struct shard_member *self);
+	uint64 due_ms;
+	uint64 failing_since_ms; /* 0 if its last run succeeded */
+	char error[TROUBLE_MAX];
+	struct log_limit errors;
+} Duty;
+
+static long report_trouble(ShardState *state, const struct shard_member *self);
+
+static Duty duties[] = {
+	{.activity = "deleting expired pauses and holds", .run = shard_expire_rows},
+	{.activity = "settling transactions across shards", .run = shard_settle_intents},
+	{.activity = "copying the directory to other shards", .run = distribute},
+	{.activity = "moving a range", .run = shard_move},
+	{.activity = "deleting commit records", .run = shard_forget_records},
+	{.activity = "removing a shard", .run = remove_vacant_shards},
+	{.activity = "rebalancing shards", .run = rebalance_if_due},
+	{.activity = "recording its own errors", .run = report_trouble},
+};
+
+/* The error is kept in a row, so that the views show it on every node.  It is written once, however its text varies. */
+static long report_trouble(ShardState *state, const struct shard_member *self)
+{
+	ShardRow row = shard_row_read(SHARD_TROUBLE, NULL);
+	struct operation operation = shard_row_operation(OPERATION_DELETE, SHARD_TROUBLE);
+
+	for (const Duty *duty = duties; duty < duties + lengthof(duties); duty++)
+	{
+		const char *prefix = psprintf("Error while %s: ", duty->activity);
+
+		if (duty->failing_since_ms == 0 || clock_ms() < duty->failing_since_ms + TROUBLE_AFTER_MS)
+			continue;
+		if (strncmp(row.value.data, prefix, strlen(prefix)) == 0)
+			return SHARD_IDLE_MS;
+		operation = shard_row_put(SHARD_TROUBLE, shard_text_of(psprintf("%s%s", prefix, duty->error)));
+	}
+	if (operation.kind == OPERATION_PUT || row.revision != 0)
+		(void) shard_submit(self, &operation, 1);
+	return SHARD_IDLE_MS;
+}
+
+static void note_error(Duty *duty, const ErrorData *error)
+{
+	const char *text = psprintf("%s.%s%s", error->message, error->detail != NULL ? " " : "",
+								error->detail != NULL ? error->detail : "");
+
+	strlcpy(duty->error, text, pg_mbcliplen(text, (int) strlen(text), TROUBLE_MAX - 1) + 1);
+	if (duty->failing_since_ms == 0)
+		duty->failing_since_ms = clock_ms();
+	duty->due_ms = clock_ms() + ERROR_RETRY_MS;
+	if (log_limit_pass(&duty->errors, clock_ms(), NULL))
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv failed while %s, and will retry: %s", duty->activity, error->message),
+					  error->detail != NULL ? errdetail_internal("%s", error->detail) : 0));
+}
+
+/* A shard that is detached or removed does nothing, and contacts nobody. */
+static void run_in_transaction(Duty *duty)
+{
+	const struct shard_member *self = NULL;
+	ShardState *state;
+	long pause_ms = SHARD_IDLE_MS;
+
+	worker_begin_transaction(duty->activity);
+	if ((state = shard_state()) != NULL && shard_is_attached(state))
+		self = shard_directory_member(state->directory, state->self.name);
+	if (self != NULL)
+		pause_ms = duty->run(state, self);
+	worker_end_transaction();
+	duty->due_ms = clock_ms() + (uint64) pause_ms;
+	duty->failing_since_ms = 0;
+}
+
+static void run_duty(Duty *duty)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		run_in_transaction(duty);
+	}
+	PG_CATCH();
+	{
+		note_error(duty, worker_abort_transaction(context));
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+}
+
+/* ---------------------------------------------------------------- the main loop */
+
+static bool is_leader(void)
+{
+	bool leads;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	leads = strcmp(paxos_shared->status.role, "leader") == 0;
+	LWLockRelease(paxos_shared->status_lock);
+	return leads;
+}
+
+/* Returns the milliseconds until the next duty is due.  A new directory makes all of them due that are not failing. */
+static long run_due_duties(void)
+{
+	static uint64 seen_layout = 0;
+	uint64 layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
+	uint64 next_ms = PG_UINT64_MAX;
+
+	for (Duty *duty = duties; duty < duties + lengthof(duties); duty++)
+	{
+		if (clock_ms() >= duty->due_ms || (layout != seen_layout && duty->failing_since_ms == 0))
+			run_duty(duty);
+		next_ms = Min(next_ms, duty->due_ms);
+	}
+	seen_layout = layout;
+	return layout != pg_atomic_read_u64(&paxos_shared->shards.layout) ? 0 : request_time_left(next_ms);
+}
+
+static void detach(int code, Datum argument)
+{
+	pg_atomic_write_u32(&paxos_shared->shards.worker, 0);
+	shmem_wake_consensus();
+}
+
+static void override_settings(void)
+{
+	char timeout[32];
+	const WorkerSetting settings[] = {{"paxoskv.commit_timeout", timeout}, {"lock_timeout", timeout}};
+
+	snprintf(timeout, sizeof(timeout), "%dms", 5 * paxoskv_election_timeout);
+	worker_override_settings(settings, lengthof(settings));
+}
+
+void paxoskv_shard_main(Datum arg)
+{
+	uint32 none = 0;
+	MemoryContext context;
+
+	pqsignal(SIGTERM, die);
+	worker_handle_reloads();
+	BackgroundWorkerUnblockSignals();
+	if (!pg_atomic_compare_exchange_u32(&paxos_shared->shards.worker, &none, (uint32) compat_my_procno() + 1))
+		return;
+	before_shmem_exit(detach, (Datum) 0);
+	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+	override_settings();
+	context = AllocSetContextCreate(TopMemoryContext, "paxoskv shard worker", ALLOCSET_DEFAULT_SIZES);
+	MemoryContextSwitchTo(context);
+	while (shards_use() != SHARDS_ABSENT)
+	{
+		long pause_ms = is_leader() ? run_due_duties() : SHARD_IDLE_MS;
+
+		MemoryContextReset(context);
+		pgstat_report_stat(false);
+		if (pause_ms > 0)
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms,
+							 compat_wait_event("PaxoskvShard"));
+		ResetLatch(MyLatch);
+		QueryCancelPending = false; /* a cancel is meant for a duty */
+		CHECK_FOR_INTERRUPTS();
+		if (worker_reload_settings())
+			override_settings();
+	}
+}
