@@ -1833,8 +1833,75 @@ COMMENT ON COLUMN paxoskv.stat_shard.retries IS 'times that it has retried a cal
 COMMENT ON COLUMN paxoskv.stat_shard.failed_calls IS 'calls that no node of the other shard answered';
 COMMENT ON COLUMN paxoskv.stat_shard.detail IS 'the error that the shard''s worker keeps getting; NULL if none';
 
-REVOKE ALL ON paxoskv.shards, paxoskv.ranges, paxoskv.stat_shard FROM PUBLIC;
+CREATE VIEW paxoskv.owned_keys WITH (security_barrier) AS
+SELECT kv.partition, kv.key, kv.value, kv.revision, kv.create_revision, kv.written_at
+FROM paxoskv.kv
+WHERE kv.partition OPERATOR(pg_catalog.<>) ALL ('{paxoskv:cluster,paxoskv:commits,paxoskv:leases}'::pg_catalog.text[])
+	AND paxoskv.owns(kv.partition, kv.key) AND paxoskv.may_read(kv.partition, kv.key);
+
+-- It runs with the caller's privileges, and makes ordinary local objects.  Servers are altered rather than replaced, so that their
+-- user mappings stay.
+CREATE FUNCTION @extschema@.paxos_link_shards()
+RETURNS void
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET client_min_messages = warning
+AS $$
+DECLARE
+	shard record;
+	parts text[];
+BEGIN
+	IF NOT EXISTS (SELECT FROM @extschema@.paxos_shard_addresses()) THEN
+		RAISE EXCEPTION 'this store has no shards' USING ERRCODE = 'object_not_in_prerequisite_state',
+			HINT = 'Query paxoskv.kv directly.';
+	END IF;
+	IF NOT EXISTS (SELECT FROM pg_foreign_data_wrapper WHERE fdwname = 'postgres_fdw') THEN
+		RAISE EXCEPTION 'extension "postgres_fdw" is not installed' USING ERRCODE = 'object_not_in_prerequisite_state',
+			HINT = 'Run CREATE EXTENSION postgres_fdw on this node.';
+	END IF;
+	CREATE SCHEMA IF NOT EXISTS all_shards;
+	IF NOT pg_has_role((SELECT nspowner FROM pg_namespace WHERE nspname = 'all_shards'), current_user, 'MEMBER') THEN
+		RAISE EXCEPTION 'schema "all_shards" belongs to another role' USING ERRCODE = 'insufficient_privilege',
+			HINT = 'Call the function as that role, or drop the schema.';
+	END IF;
+	FOR shard IN
+		SELECT s.name, s.cluster_id = (SELECT cluster_id FROM @extschema@.paxos_status()) AS is_local,
+			concat('paxoskv_', left(s.name, 46), '_', left(md5(s.name), 8)) AS server,
+			string_agg(btrim(regexp_replace(a.address, ':[0-9]+$', ''), '[]'), ',' ORDER BY a.n) AS hosts,
+			string_agg(coalesce(substring(a.address, ':([0-9]+)$'), '5432'), ',' ORDER BY a.n) AS ports
+		FROM @extschema@.paxos_shard_addresses() AS s, string_to_table(s.addresses, ',') WITH ORDINALITY AS a (address, n)
+		GROUP BY s.name, s.cluster_id ORDER BY s.name
+	LOOP
+		IF shard.is_local THEN
+			parts := parts || format('SELECT %L::text AS shard, * FROM paxoskv.owned_keys', shard.name);
+			CONTINUE;
+		END IF;
+		EXECUTE format('CREATE SERVER IF NOT EXISTS %I FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host %L, port %L, dbname %L, '
+			'async_capable ''true'', fetch_size ''1000'', updatable ''false'', connect_timeout ''5'')',
+			shard.server, shard.hosts, shard.ports, current_database());
+		EXECUTE format('ALTER SERVER %I OPTIONS (SET host %L, SET port %L)', shard.server, shard.hosts, shard.ports);
+		EXECUTE format('CREATE USER MAPPING IF NOT EXISTS FOR CURRENT_USER SERVER %I', shard.server);
+		EXECUTE format('CREATE FOREIGN TABLE IF NOT EXISTS all_shards.%I (partition text, key text, value text, revision bigint, '
+			'create_revision bigint, written_at timestamptz) SERVER %I OPTIONS (schema_name ''paxoskv'', table_name ''owned_keys'')',
+			shard.server, shard.server);
+		parts := parts || format('SELECT %L::text AS shard, * FROM all_shards.%I', shard.name, shard.server);
+	END LOOP;
+	-- As the invoker's view, it uses each reader's own user mapping, and with that the reader's privileges on keys.
+	EXECUTE 'CREATE OR REPLACE VIEW all_shards.kv WITH (security_invoker) AS ' || array_to_string(parts, ' UNION ALL ');
+END
+$$;
+
+COMMENT ON FUNCTION @extschema@.paxos_link_shards() IS
+	'creates or updates view all_shards.kv on this node, which reads the keys of all shards through postgres_fdw';
+COMMENT ON VIEW paxoskv.owned_keys IS 'keys of all partitions that this node''s shard owns, without the rows of an unfinished move';
+COMMENT ON COLUMN paxoskv.owned_keys.partition IS 'namespace of the key';
+COMMENT ON COLUMN paxoskv.owned_keys.key IS 'key; compared bytewise regardless of collation';
+COMMENT ON COLUMN paxoskv.owned_keys.value IS 'current value of the key';
+COMMENT ON COLUMN paxoskv.owned_keys.revision IS 'revision of the command that last changed the key';
+COMMENT ON COLUMN paxoskv.owned_keys.create_revision IS 'revision of the command that created the key';
+COMMENT ON COLUMN paxoskv.owned_keys.written_at IS 'time of the last change, by the clock of the writing node; informational only';
+
+REVOKE ALL ON paxoskv.shards, paxoskv.ranges, paxoskv.stat_shard, paxoskv.owned_keys FROM PUBLIC;
 REVOKE ALL ON FUNCTION
+	@extschema@.paxos_link_shards(),
 	@extschema@.paxos_add_shard(text, text, boolean),
 	@extschema@.paxos_reattach_shards(text[], text[]),
 	@extschema@.paxos_remove_shard(text),
@@ -1918,7 +1985,7 @@ END
 $$;
 
 GRANT USAGE ON SCHEMA paxoskv TO paxoskv_reader, paxoskv_locker, paxoskv_backup, paxoskv_shard;
-GRANT SELECT ON paxoskv.data, paxoskv.kv TO paxoskv_reader;
+GRANT SELECT ON paxoskv.data, paxoskv.kv, paxoskv.owned_keys TO paxoskv_reader;
 GRANT SELECT ON paxoskv.leases, paxoskv.locks TO paxoskv_writer, paxoskv_locker;
 GRANT SELECT ON paxoskv.archives TO paxoskv_backup;
 GRANT SELECT ON paxoskv.grants, paxoskv.restrictions TO paxoskv_admin;

@@ -207,6 +207,9 @@ static bool add_new(const ShardState *state, DirectoryEdit *edit, const Candidat
 
 	check_new_member(state, edit->directory, candidate);
 	refuse_contents(candidate, check_join(candidate));
+	/* No shard may still take the name for that of a removed one, which would answer that it has no commit records. */
+	for (uint32 i = 1; i < edit->directory->n_members; i++)
+		directory_sync(&edit->first, &edit->directory->members[i]);
 	if (!become_shard(candidate, state->self.store_id, edit->directory))
 		return false;
 	if ((contents = check_join(candidate))[0] != '\0' && !candidate->is_shard)
@@ -359,16 +362,25 @@ static bool attach(const Reattachment *job, uint32 index, struct shard_map own, 
 		shard_row_put(SHARD_GENERATION, shard_text_of("")),
 		shard_row_operation(OPERATION_DELETE, SHARD_HOLD_MOVES),
 		shard_row_operation(OPERATION_DELETE, SHARD_HOLD_PREPARES),
+		{0},
 		{0}};
+	const struct shard_plan *plan = &job->edit.directory->plan;
+	uint32 n = lengthof(operations) - 2;
 
 	/* The request IDs of the lost commands are lost too, so "not applied" can no longer be certain (O5). */
 	put_u64(operand, revision);
 	operand[8] = true;
 	for (uint32 i = 0; i < own.n; i++)
 		own.ranges[i].since = revision;
-	operations[lengthof(operations) - 1] = shard_row_put(SHARD_OWN, shard_own_encode(&own));
+	operations[n++] = shard_row_put(SHARD_OWN, shard_own_encode(&own));
+	/* The source of the open move may have lost its release.  It must not keep a range that it does not own. */
+	if (plan->number > job->reports[index].move.number && strcmp(plan->source, shard->name) == 0 &&
+		!shard_map_owns_all(&own, shard->name, &plan->span))
+		operations[n++] = shard_row_put(
+			SHARD_MOVE, shard_move_encode(&(struct shard_move){
+							.number = plan->number, .state = MOVE_RELEASED, .span = plan->span}));
 	directory_sync(&job->edit.first, shard);
-	return shard_submit(shard, operations, lengthof(operations)).verdict == SHARD_DONE;
+	return shard_submit(shard, operations, n).verdict == SHARD_DONE;
 }
 
 /* The directory is stored first.  If it has not changed since it was read, no move has ended while the reports were collected. */

@@ -189,18 +189,24 @@ static enum shard_verdict try_release(const Move *move, Side *source)
 }
 
 /*
- * First both ends get the policy (N17), and a directory that has this move, which a first shard that loses its latest changes can
- * then recover from them (N14).
+ * Before the source decides, both ends get the policy (N17), and a directory that has this move, which a first shard that loses its
+ * latest changes can then recover from them (N14).  Returns false while the source's row describes a copy that it has yet to drop.
  */
+static bool prepare_source(const Move *move, Side *source)
+{
+	directory_sync(&move->directory->members[0], move->here.shard);
+	directory_sync(&move->directory->members[0], move->source);
+	*source = fetch_side(move->source);
+	return source->move.state != MOVE_CLEARING && source->move.state != MOVE_COPYING &&
+		   source->move.state != MOVE_DROPPING;
+}
+
 static enum shard_verdict release(const Move *move)
 {
 	enum shard_verdict verdict;
 	Side source;
 
-	directory_sync(&move->directory->members[0], move->here.shard);
-	directory_sync(&move->directory->members[0], move->source);
-	source = fetch_side(move->source);
-	if (source.move.number >= move->plan->number)
+	if (!prepare_source(move, &source) || source.move.number >= move->plan->number)
 		return SHARD_REQUIRED;
 	if ((verdict = try_release(move, &source)) != SHARD_BUSY)
 		return verdict;
@@ -215,8 +221,10 @@ static enum shard_verdict release(const Move *move)
 /* Returns false if the source has released the range, or may still do so. */
 static bool cancel(Move *move, bool has_failed)
 {
-	Side source = fetch_side(move->source);
+	Side source;
 
+	if (!prepare_source(move, &source))
+		return false;
 	if (source.move.number < move->plan->number)
 	{
 		source.move = (struct shard_move){.number = move->plan->number, .span = move->plan->span};

@@ -3,6 +3,9 @@
  */
 #include "postgres.h"
 
+#include "utils/snapmgr.h"
+
+#include "client/request_history.h"
 #include "shards/directory.h"
 #include "shards/route.h"
 
@@ -12,6 +15,8 @@ void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 	bool gives_up = shard_read_number(arguments) != 0;
 	uint64 revision;
 	uint64 number;
+	ClientOutcome outcome;
+	bool have_expired;
 
 	arguments->failed |= id.length == 0 || id.length > COMMAND_REQUEST_ID_MAX ||
 						 parse_command_name(id.data, id.length, &number, &number);
@@ -19,7 +24,13 @@ void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 	if (gives_up)
 		client_give_up(&(struct fence){.request_id = id.data, .request_id_length = id.length});
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	shard_write_number(&reply->fields, client_outcome(id.data, id.length, &revision));
+	outcome = client_outcome(id.data, id.length, &revision);
+	PushActiveSnapshot(GetLatestSnapshot());
+	(void) client_requests_after(0, 0, &have_expired);
+	PopActiveSnapshot();
+	/* O5: the fence may be from another shard, or older than a takeover, and then says nothing about the IDs that have expired. */
+	shard_write_number(&reply->fields,
+					   outcome == CLIENT_NOT_APPLIED && have_expired ? CLIENT_UNKNOWN : outcome);
 	shard_write_number(&reply->fields, revision);
 }
 
@@ -55,15 +66,7 @@ static ClientOutcome ask_all(const struct shard_directory *directory, TextArgume
 	return outcome;
 }
 
-static bool has_same_members(const struct shard_directory *a, const struct shard_directory *b)
-{
-	for (uint32 i = 0; i < a->n_members && i < b->n_members; i++)
-		if (strcmp(a->members[i].cluster_id, b->members[i].cluster_id) != 0)
-			return false;
-	return a->n_members == b->n_members;
-}
-
-/* If a shard came or went meanwhile, the result may have moved past the questions, so all are asked again. */
+/* If shards came or went meanwhile, the result may have moved past the questions, so all are asked again. */
 ClientOutcome shard_outcome(TextArgument request_id, bool gives_up, uint64 *revision)
 {
 	const struct shard_directory *directory = shard_require_state()->directory;
@@ -71,12 +74,12 @@ ClientOutcome shard_outcome(TextArgument request_id, bool gives_up, uint64 *revi
 	for (;;)
 	{
 		ClientOutcome outcome = ask_all(directory, request_id, gives_up, revision);
-		const struct shard_directory *asked = directory;
+		uint64 version = directory->version;
 
 		if (outcome == CLIENT_APPLIED)
 			return outcome;
-		directory = directory_fetch(&asked->members[0]).directory;
-		if (has_same_members(asked, directory))
+		directory = directory_fetch(&directory->members[0]).directory;
+		if (directory->version == version)
 			return outcome;
 	}
 }

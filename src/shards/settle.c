@@ -82,7 +82,10 @@ long shard_expire_rows(ShardState *state, const struct shard_member *self)
 
 /* ---------------------------------------------------------------- other shards */
 
-/* The other shards of one turn.  One that does not answer is not asked again, and does not hold up the rest. */
+/*
+ * The other shards of one turn.  One that does not answer is not asked again, and does not hold up the rest.  The directory must
+ * be read after the rows that name them, or a name could still mean a removed shard.
+ */
 typedef struct Others
 {
 	const struct shard_directory *directory;
@@ -156,7 +159,7 @@ long shard_settle_intents(ShardState *state, const struct shard_member *self)
 {
 	static Age age;
 	List *intents = shard_rows_read(SHARD_INTENT, NULL);
-	Others others = {.directory = state->directory};
+	Others others = {.directory = shard_require_state()->directory};
 	ListCell *cell;
 
 	sample_age(&age, intents, (uint64) paxoskv_election_timeout);
@@ -219,7 +222,7 @@ long shard_forget_records(ShardState *state, const struct shard_member *self)
 {
 	List *records = shard_rows_read(SHARD_RECORD, NULL);
 	struct operation *deletes = palloc(RECORDS_PER_COMMAND * sizeof(*deletes));
-	Others others = {.directory = state->directory};
+	Others others = {.directory = shard_require_state()->directory};
 	List *participants = NIL;
 	uint32 n = 0;
 
