@@ -4,7 +4,7 @@ package PaxosKV::ShardHistory;
 # single keys, retry under the same request ID until they know the outcome, and repeat calls that have succeeded.  A watcher
 # keeps a copy of one partition.
 #
-#   my $history = PaxosKV::ShardHistory->new([ $cluster_a, $cluster_b ], $seed);
+#   my $history = PaxosKV::ShardHistory->new([ $cluster_a, $cluster_b ], $seed, '60s');
 #   $history->make_progress;                   # ... and break things between such calls
 #   is_deeply([ $history->end_round ], []);    # needs all shards; checks the calls since the last round, and forgets them
 #
@@ -47,11 +47,12 @@ sub keys_in { my ($partition, @names) = @_; return grep { partition_of($_) eq $p
 # The keys at which partition "spread" can be split.
 sub boundaries { return map { key_of($_) } keys_in('spread'); }
 
+# Each connection gets one of the timeouts as its paxoskv.commit_timeout.
 sub new
 {
-	my ($class, $clusters, $seed) = @_;
+	my ($class, $clusters, $seed, @timeouts) = @_;
 	my $self = bless {
-		clusters => $clusters, cluster => $clusters->[0], random => PaxosKV::Random->new("$seed clients"),
+		clusters => $clusters, cluster => $clusters->[0], random => PaxosKV::Random->new("$seed clients"), timeouts => \@timeouts,
 		think_seconds => 0.1, clock => 0, serial => 0, counts => {}, anomalies => [], calls => [], repeatable => [], copy => {},
 		state => { values => { map { $_ => /account/ ? '0:0' : '' } @keys }, revisions => {} } }, $class;
 	$self->{cluster}->query(1, 'SELECT ' . txn_sql([], [ map { operation(put => $_, value => '0:0') } @accounts ], [], 'accounts'));
@@ -287,12 +288,11 @@ sub watch
 
 # ---------------------------------------------------------------- sending and retrying
 
-# A short commit_timeout makes unknown outcomes common, and a long one lets a client get through on a slow machine.
 sub connect_anywhere
 {
 	my ($self) = @_;
 	my $node = $self->{random}->pick(map { my $cluster = $_; map { [ $cluster, $_ ] } $cluster->up_ids } @{ $self->{clusters} });
-	local $ENV{PGOPTIONS} = '-c paxoskv.commit_timeout=' . $self->{random}->pick(qw(300ms 2s 60s));
+	local $ENV{PGOPTIONS} = '-c paxoskv.commit_timeout=' . $self->{random}->pick(@{ $self->{timeouts} });
 	return $node->[0]->client($node->[1]);
 }
 

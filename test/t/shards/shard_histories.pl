@@ -48,7 +48,8 @@ ok(!has_order(@{ $_->[1] }), "the checker rejects $_->[0]")
 my %nodes = map { $_ => 3 } $random->sample($seconds < 60 ? 1 : 2, qw(a b c));
 note 'shards with three nodes: ', join ' ', sort keys %nodes;
 my $store = PaxosKV::ShardFaults->new(shards => 3, nodes => \%nodes, conf => "paxoskv.watch_buffer = '1MB'\n");
-my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed);
+# A short timeout makes unknown outcomes common, and a long one lets a client get through on a slow machine.
+my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed, qw(300ms 2s 60s));
 my @boundaries = PaxosKV::ShardHistory::boundaries();
 $store->query('a', "SELECT paxos_split('$boundaries[4]', 'spread'); SELECT paxos_move_range('b', 'spread', '$boundaries[4]')");
 

@@ -35,7 +35,8 @@ my @cases = PaxosKV::ShardFaults::choose_cases($seed, \@leaders, \@deposed, [ @c
 # Partition "whole" moves between shards b and c.  Shard c is never broken, so the test's own calls go there.
 my $store = PaxosKV::ShardFaults->new(shards => 3, nodes => { a => (any { $_->{name} =~ /first shard/ } @cases) ? 3 : 1, b => 3 },
 	conf => "paxoskv.watch_buffer = '1MB'\n");
-my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed);
+# A client that timed out could leave an intent, which a suspended worker would not settle.
+my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed, '180s');
 $store->query('a', "SELECT paxos_split('k06', 'spread'); SELECT paxos_move_range('c', 'spread', 'k06')");
 
 # ---------------------------------------------------------------- ballast
@@ -192,7 +193,7 @@ sub worker_wakes_late
 	finish_move($move) if $when eq 'after a move back';
 
 	$store->wake('b', $id);
-	$history->make_progress('get');
+	$history->run(0.3);    # nothing shows that it has acted, but it has a head start
 	$store->wake($_) for qw(b c);
 	finish_move($move);
 	return is_intact_in($move->{shard});
