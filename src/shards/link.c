@@ -29,6 +29,8 @@
 #define ANSWER_MARGIN_MS 1000
 #define POSTED_WAIT_MS 100
 #define HEARTBEAT_MS 200
+/* The one 40003 that says more than "unknown" (client/errors.c). */
+#define RESULT_LOST_MESSAGE "the command was applied, but its result is not available"
 #define NO_DEADLINE PG_UINT64_MAX
 
 typedef enum LinkState
@@ -609,6 +611,11 @@ void shard_raise_failure(const ShardCall *call)
 {
 	const char *name = call->shard->name;
 
+	if (call->status == CALL_LOST && strcmp(call->message, RESULT_LOST_MESSAGE) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg_internal("%s", call->message),
+				 errdetail("It was applied in shard \"%s\".", name),
+				 errhint("%s", call->hint != NULL ? call->hint : "Do not repeat it.")));
 	if (call->status == CALL_LOST)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),

@@ -156,9 +156,9 @@ static void close_move(const Move *move)
 			return;
 		shard_directory_close_move(edit.directory, row->state == MOVE_TAKEN_OVER, row->has_failed);
 	} while (!directory_store(&edit));
-	ereport(LOG, (errmsg("paxoskv has %s move " UINT64_FORMAT " from shard \"%s\" to shard \"%s\"",
-						 row->state == MOVE_TAKEN_OVER ? "completed" : "canceled", row->number,
-						 move->plan->source, move->plan->destination)));
+	ereport(LOG, (errmsg("paxoskv has %s move %llu from shard \"%s\" to shard \"%s\"",
+						 row->state == MOVE_TAKEN_OVER ? "completed" : "canceled",
+						 (unsigned long long) row->number, move->plan->source, move->plan->destination)));
 }
 
 /* N11.  Returns whether there is more to do. */
@@ -291,9 +291,9 @@ static void start_over(Side *here)
 	(void) set_state(here, MOVE_CLEARING, false);
 	if (++progress.n_restarts % RESTARTS_REPORTED == 0)
 		ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-						errmsg("move " UINT64_FORMAT " has started over %u times, because the source's "
+						errmsg("move %llu has started over %u times, because the source's "
 							   "paxoskv.watch_buffer did not hold all changes",
-							   progress.number, progress.n_restarts)));
+							   (unsigned long long) progress.number, progress.n_restarts)));
 }
 
 /* Exports and imports once.  Returns whether the range should be released now. */

@@ -152,4 +152,20 @@ subtest 'shards that are down or lost' => sub {
 	is(on('b', "SELECT paxos_get('1', 'p2'), paxos_put('1', 'new', 'p2') > $revision"), '|t', 'it replaces a lost shard, with higher revisions');
 };
 
+# The replaced shard's revisions are above 2^32, and a range from there raises the first shard's far above its slots.
+subtest 'revisions that are not slots' => sub {
+	on('a', "SELECT paxos_move_range('a', 'p2')");
+	is(on('a', 'SELECT paxos_sync() > 2^32, applied_slot < 2^20 FROM paxos_status()'), 't|t', 'a large offset');
+	my $lease = on('a', "SELECT paxos_lease('3 s')");
+	my $revision = on('a', "SELECT paxos_lease_put($lease, 'short', 'lived', 'p2')");
+	$store->shard('a')->comes_to_show(1, "SELECT kind, revision > $revision FROM paxos_watch($revision, 'short', '1 s', 'p2')", 'delete|t', 'a lease expires');
+	is(on('a', "SELECT paxos_lock('job') > $revision; SELECT paxos_unlock('job')"), "t\nt", 'a lock');
+	is(on('a', "SELECT paxos_alter_node(1, zone => 'here', request_id => 'zone') > 0"), 't', 'a change of members') for 1 .. 2;
+	on('a', "SELECT paxos_define('CREATE TABLE t (i int PRIMARY KEY)')");
+	is(on('a', "SELECT (paxos_execute('INSERT INTO t VALUES (1)')->'revision')::bigint > $revision"), 't', 'a replicated table');
+	$store->shard('a')->stop(1);
+	$store->shard('a')->start(1);
+	is(on('a', "SELECT paxos_put('k', 'v') > $revision, bool_and(agrees) FROM paxos_verify()"), 't|t', 'a restart');
+};
+
 done_testing;
