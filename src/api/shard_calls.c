@@ -142,7 +142,7 @@ Datum sql_call_first_shard(FunctionCallInfo fcinfo, TextArgument request_id, boo
 		call.request_id = pnstrdup(request_id.data, request_id.length);
 	(void) shard_read_verdict(shard_call(&call));
 	if (shard_read_number(&call.reply) != 0)
-		command_note_applied(0);
+		command_note_forwarded();
 	if (fcinfo->flinfo->fn_retset)
 		PG_RETURN_NULL();
 	return read_value(&call.reply, get_func_rettype(fcinfo->flinfo->fn_oid), &fcinfo->isnull);

@@ -54,12 +54,17 @@ static void note_applied(const Request *request)
 }
 
 /* A command that an earlier call, perhaps of another session, had applied: its name is not kept. */
-void command_note_applied(uint64 revision)
+static void note_remembered(uint64 slot)
 {
-	late_errors_note_command(revision);
+	late_errors_note_command(slot);
 	applied.count++;
 	applied.session = applied.number = 0;
-	applied.slot = revision;
+	applied.slot = slot;
+}
+
+void command_note_forwarded(void)
+{
+	note_remembered(0);
 }
 
 uint64 client_commands_applied(void)
@@ -119,9 +124,9 @@ typedef struct Submission
 	const struct fence *fence; /* NULL: a command */
 } Submission;
 
-static bool is_in_shard(void)
+static ShardUse shard_use(void)
 {
-	return pg_atomic_read_u32(&paxos_shared->shards.use) == SHARDS_PRESENT;
+	return (ShardUse) pg_atomic_read_u32(&paxos_shared->shards.use);
 }
 
 static bool has_operation(const Command *command, bool (*is_wanted)(const struct operation *))
@@ -283,13 +288,13 @@ static bool is_remembered(Submission *submission, uint32 size, ClientResult *res
 	verdict = request_judge(&remembered, command_digest(&entry), 0, 0);
 	pfree(bytes);
 	/* N1: the result may be in another shard, so only apply, which checks the owner first, can say so. */
-	if (verdict == REQUEST_GIVEN_UP && is_in_shard())
+	if (verdict == REQUEST_GIVEN_UP && shard_use() != SHARDS_ABSENT)
 		return false;
 	if (verdict == REQUEST_GIVEN_UP)
 		client_raise_given_up();
 	if (verdict == REQUEST_CONFLICT)
 		client_raise_conflict(id, length);
-	command_note_applied(remembered.revision);
+	note_remembered(remembered.revision);
 	if (remembered.details_lost)
 		client_raise_result_forgotten(remembered.revision);
 	result->revision = remembered.revision;
@@ -337,7 +342,7 @@ static bool is_governed(const Submission *submission)
 			return true;
 	/* A shard always has a policy, and N1 can refuse these, too. */
 	return has_operation(&submission->command, operation_is_of_shards) ||
-		   (is_in_shard() && has_operation(&submission->command, operation_has_owner));
+		   (shard_use() != SHARDS_ABSENT && has_operation(&submission->command, operation_has_owner));
 }
 
 static void take_result(const Submission *submission, const Request *request, ClientResult *result)
@@ -429,7 +434,7 @@ static ClientResult route(Submission *submission)
 {
 	ClientResult result;
 
-	if (is_in_shard() && has_operation(&submission->command, operation_has_owner))
+	if (shard_use() == SHARDS_PRESENT && has_operation(&submission->command, operation_has_owner))
 		return command_router(&submission->command);
 	result = run(submission);
 	return result.verdict == SHARD_DONE ? result : command_router(&submission->command);

@@ -28,7 +28,7 @@ extern ClientResult command_submit_here(const Command *command);
 /* Returns the command as an entry.  Raises the errors that its text or its size would cause in this cluster. */
 extern struct paxos_entry command_as_entry(const Command *command);
 /* Another shard has applied a command of this session (W19). */
-extern void command_note_applied(uint64 revision);
+extern void command_note_forwarded(void);
 
 /* client_submit_now() without a look at which partitions the operations change. */
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,

@@ -379,7 +379,9 @@ void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const ch
 	}
 	ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					errmsg("the statement was canceled after its command was applied"),
-					errdetail("Command%s was applied in slot %llu. %s", name, (unsigned long long) slot, why),
+					slot != 0 ? errdetail("Command%s was applied in slot %llu. %s", name,
+										  (unsigned long long) slot, why)
+							  : errdetail("It was applied in another shard. %s", why),
 					errhint("Do not repeat it.")));
 	pg_unreachable();
 }

@@ -70,10 +70,9 @@ static bool is_late(int sqlstate)
 
 static char *late_detail(void)
 {
-	return psprintf(applied.completed
-						? "A write in the same message or pipeline had already been applied, in slot %llu."
-						: "The statement's change had already been applied, in slot %llu.",
-					(unsigned long long) applied.slot);
+	return psprintf(applied.completed ? "A write in the same message or pipeline had already been applied%s."
+									  : "The statement's change had already been applied%s.",
+					applied.slot != 0 ? psprintf(", in slot %llu", (unsigned long long) applied.slot) : "");
 }
 
 /* ---------------------------------------------------------------- correcting them */

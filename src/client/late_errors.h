@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-/* A command of this session was applied.  Until the client has its answer, cancels and timeouts are reported as 40003. */
+/* A command of this session was applied; slot 0 if in another shard.  Until the client has its answer, cancels and timeouts are reported as 40003. */
 extern void late_errors_note_command(uint64 slot);
 /* The last n of these commands have left nothing behind. */
 extern void late_errors_discount(uint64 n);

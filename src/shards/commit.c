@@ -151,7 +151,7 @@ static ClientResult send_decision(const Attempt *attempt, const struct shard_dec
 	}
 	result = shard_submit_result(&call.reply);
 	if (result.verdict == SHARD_DONE && call.address != NULL && !attempt->is_read)
-		command_note_applied(result.revision);
+		command_note_forwarded();
 	if (result.verdict == SHARD_NOT_HERE)
 		shard_learn_command(home->shard, &call.reply, home->operations, home->n);
 	if (result.verdict == SHARD_REQUIRED)

@@ -235,7 +235,7 @@ ClientResult directory_change_policy(const Command *command, const char *quota_p
 
 		result = shard_submit_result(shard_call(&call));
 		if (call.address != NULL)
-			command_note_applied(result.revision);
+			command_note_forwarded();
 		after = quota_partition != NULL ? directory_fetch(&before.first).directory : before.directory;
 		if (!is_split(after, quota_partition))
 		{

@@ -10,6 +10,7 @@
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "catalog/pg_type.h"
@@ -134,6 +135,8 @@ List *shard_parse_addresses(const char *addresses)
 
 /* ---------------------------------------------------------------- connections */
 
+static void close_all_links(int code, Datum argument);
+
 static Link *link_to(const struct shard_member *shard)
 {
 	MemoryContext caller;
@@ -144,6 +147,8 @@ static Link *link_to(const struct shard_member *shard)
 		if (strcmp(((Link *) lfirst(cell))->key, shard->addresses) == 0)
 			return lfirst(cell);
 	(void) shard_parse_addresses(shard->addresses); /* so that an error leaks nothing */
+	if (links == NIL)
+		on_shmem_exit(close_all_links, (Datum) 0);
 	caller = MemoryContextSwitchTo(TopMemoryContext);
 	link = palloc0(sizeof(*link));
 	link->key = pstrdup(shard->addresses);
@@ -311,6 +316,16 @@ void shard_await_posted(void)
 	foreach (cell, links)
 		if (((Link *) lfirst(cell))->state == LINK_POSTED)
 			drain_link(lfirst(cell));
+}
+
+/* Otherwise the other nodes would log a broken connection for each session that ends. */
+static void close_all_links(int code, Datum argument)
+{
+	ListCell *cell;
+
+	shard_await_posted();
+	foreach (cell, links)
+		close_link(lfirst(cell));
 }
 
 /* A server that has gone away since the last call is noticed here, while it is still certain that nothing was sent. */

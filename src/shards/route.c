@@ -267,7 +267,7 @@ static ClientResult forward(const struct shard_member *shard, const Command *com
 		shard_learn_command(shard->name, &call.reply, command->operations, command->n_operations);
 	if (result.verdict == SHARD_DONE && call.address != NULL)
 	{
-		command_note_applied(result.revision);
+		command_note_forwarded();
 		shards_count(COUNT_FORWARDED);
 	}
 	return result;

@@ -489,7 +489,7 @@ static void test_malformed_tables(void)
 	operation.kind = OPERATION_PUT;
 	expect_operation(operation, DECODE_MALFORMED, "a put on the condition of a definition");
 	operation = tables_operation(OPERATION_STATEMENT);
-	operation.kind = OPERATION_STEPS + 1;
+	operation.kind = OPERATION_RAISE + 1;
 	expect_operation(operation, DECODE_UNKNOWN, "a kind that does not exist yet");
 }
 

@@ -29,7 +29,7 @@ sub adapt
 	my ($script) = @_;
 	$script =~ s/paxoskv\.(kv|data)\b/test_$1/g;
 	$script =~ s/paxos_clear_all\b/test_clear_all/g;
-	my $local = qr/paxos_log|:session|:'name'|paxoskv\.(?:requests|state|void_numbers|in_transaction)|EXPLAIN/;
+	my $local = qr/paxos_log|'void'|:session|:'name'|paxoskv\.(?:requests|state|void_numbers|in_transaction)|EXPLAIN/;
 	return join '', grep { !/$local/ } split /(?<=;\n)|(?<=\\gset\n)/, $script;
 }
 
