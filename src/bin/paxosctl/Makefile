@@ -15,7 +15,8 @@ LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir
 	-lmicrohttpd -ljansson -lm -ldl -pthread
 
 # The pure code, of which the linker takes what reads the formats in a backup.
-SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))
+SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c \
+	$(ROOT)/src/shards/rules/*.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
 OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c ui/*.c))
 TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)

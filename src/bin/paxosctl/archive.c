@@ -23,6 +23,7 @@
 #include "command.h"
 #include "request.h"
 #include "say.h"
+#include "shard_list.h"
 #include "times.h"
 
 #define POLL_MS 100
@@ -544,6 +545,23 @@ static const char *option_or(const struct arguments *arguments, enum option_id o
 	return arguments->option[option] != NULL ? arguments->option[option] : otherwise;
 }
 
+/* This is only advice, so a failure is left for the archiver's own statements to report. */
+static void remark_if_sharded(struct archiver *archiver)
+{
+	PGresult *shards;
+
+	set_silent(true);
+	(void) shard_list_read(&archiver->connection, timeout_of(archiver->arguments), &shards);
+	set_silent(false);
+	if (shards != NULL)
+		remark(
+			"archiving only this shard of the store; the revisions of this archive are the slots of its log\n"
+			"HINT:  Run an archiver for each shard. Their archives have no common point in time, so also run "
+			"\"paxosctl backup\", "
+			"which covers all shards consistently.");
+	PQclear(shards);
+}
+
 /* Runs until Ctrl-C or a fatal error.  A failure of the very first step is fatal too, since it suggests a wrong option. */
 static bool follow(struct archiver *archiver)
 {
@@ -551,6 +569,8 @@ static bool follow(struct archiver *archiver)
 
 	if (result == STEP_RETRY && !interrupt_came())
 		return false;
+	if (result != STEP_FATAL)
+		remark_if_sharded(archiver);
 	while (result != STEP_FATAL && !interrupt_came())
 	{
 		if (result != STEP_BUSY &&

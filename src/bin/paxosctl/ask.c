@@ -298,6 +298,10 @@ static void say_what_is_known(const struct attempts *attempts, enum verdict verd
 		complain(
 			"stopped waiting for the membership change, which continues if it had started\n"
 			"HINT:  \"paxosctl members\" shows pending changes. To cancel one, request the inverse change.");
+	else if (statement->effect == EFFECT_SHARDS && status == EXIT_UNKNOWN)
+		complain("stopped waiting for the change, which continues if it had started\n"
+				 "HINT:  \"paxosctl shards\" and \"paxosctl ranges\" show its progress. Repeat the command "
+				 "to wait again.");
 	else if (status == EXIT_UNKNOWN && statement->own_id)
 		complain("it is not known whether the write was applied, now or by an earlier call with the same "
 				 "request ID\n"
@@ -323,7 +327,7 @@ static enum exit_status conclude(struct attempts *attempts, enum verdict verdict
 
 	/* of an id of the user's own there may have been other calls */
 	if (attempts->uncertain || (statement->own_id && verdict != REFUSED) ||
-		(statement->effect == EFFECT_MEMBERS && verdict == STOPPED))
+		((statement->effect == EFFECT_MEMBERS || statement->effect == EFFECT_SHARDS) && verdict == STOPPED))
 		status = statement->effect == EFFECT_WRITE ? settle(attempts) : EXIT_UNKNOWN;
 	for (int i = 0; i < troubles.count && status != EXIT_DONE; i++)
 		complain("%s", troubles.item[i]);
@@ -347,6 +351,10 @@ PGresult *ask(struct connection *connection, const struct statement *statement, 
 	connection_forgive(connection);
 	connection->sqlstate[0] = '\0';
 	verdict = try_all(&attempts);
-	*status = verdict == ANSWERED ? EXIT_DONE : conclude(&attempts, verdict);
+	if ((verdict == REFUSED || verdict == NOT_HERE) && statement->handled_sqlstate != NULL &&
+		strcmp(connection->sqlstate, statement->handled_sqlstate) == 0)
+		*status = EXIT_NOT_DONE;
+	else
+		*status = verdict == ANSWERED ? EXIT_DONE : conclude(&attempts, verdict);
 	return *status == EXIT_DONE ? attempts.result : NULL;
 }

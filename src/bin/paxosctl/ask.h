@@ -15,6 +15,7 @@ enum effect
 	EFFECT_NONE,    /* it reads, and may be asked again */
 	EFFECT_WRITE,   /* it has a request id */
 	EFFECT_MEMBERS, /* it has one, too; the change goes on when nobody waits for it any more */
+	EFFECT_SHARDS,  /* it is idempotent without one, and likewise goes on */
 	EFFECT_ONCE     /* it has none, and is not sent again when its answer is lost */
 };
 
@@ -28,6 +29,7 @@ struct statement
 	bool in_transaction;  /* it cannot be sent again after an error */
 	bool repeats;         /* until Ctrl-C, which counts more than an answer */
 	bool keeps_interrupt; /* after Ctrl-C, interrupt_came() stays true, so that the caller's loop ends too */
+	const char *handled_sqlstate; /* the caller handles this refusal, so it is not reported */
 };
 
 /*

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,6 +17,7 @@
 #include "progress.h"
 #include "request.h"
 #include "say.h"
+#include "shard_list.h"
 #include "terminal.h"
 #include "times.h"
 
@@ -35,24 +37,41 @@ struct download
 	bool failed;
 };
 
+const char *backup_parse_chunk(const PGresult *row, SnapshotChunk *chunk, const uint8_t **payload)
+{
+	const uint8_t *bytes = (const uint8_t *) PQgetvalue(row, 0, 0);
+	size_t length = (size_t) PQgetlength(row, 0, 0);
+
+	if (length < SNAPSHOT_CHUNK_HEADER_BYTES || !snapshot_get_chunk(bytes, chunk) ||
+		chunk->length != length - SNAPSHOT_CHUNK_HEADER_BYTES ||
+		!snapshot_chunk_is_whole(chunk, bytes + SNAPSHOT_CHUNK_HEADER_BYTES))
+		return "A chunk was damaged in transit.";
+	*payload = bytes + SNAPSHOT_CHUNK_HEADER_BYTES;
+	return NULL;
+}
+
+void backup_reject(const char *problem)
+{
+	complain("the server sent an invalid backup\nDETAIL:  %s\n"
+			 "HINT:  Run \"paxosctl verify\", and take the backup from another node.",
+			 problem);
+}
+
 static void on_chunk(void *context, const PGresult *row)
 {
 	struct download *download = context;
 	const uint8_t *bytes = (const uint8_t *) PQgetvalue(row, 0, 0);
 	size_t length = (size_t) PQgetlength(row, 0, 0);
-	const char *problem = "A chunk was damaged in transit.";
+	const uint8_t *payload;
+	const char *problem;
 	SnapshotChunk chunk;
 
 	if (download->failed)
 		return;
-	if (length >= SNAPSHOT_CHUNK_HEADER_BYTES && snapshot_get_chunk(bytes, &chunk) &&
-		chunk.length == length - SNAPSHOT_CHUNK_HEADER_BYTES &&
-		snapshot_chunk_is_whole(&chunk, bytes + SNAPSHOT_CHUNK_HEADER_BYTES))
-		problem = contents_add(download->contents, &chunk, bytes + SNAPSHOT_CHUNK_HEADER_BYTES);
+	if ((problem = backup_parse_chunk(row, &chunk, &payload)) == NULL)
+		problem = contents_add(download->contents, &chunk, payload);
 	if (problem != NULL)
-		complain("the server sent an invalid backup\nDETAIL:  %s\n"
-				 "HINT:  Run \"paxosctl verify\", and take the backup from another node.",
-				 problem);
+		backup_reject(problem);
 	download->failed = problem != NULL || !writer_add(download->writer, bytes, length);
 	download->bytes += length;
 	if (download->failed)
@@ -107,6 +126,65 @@ static bool check_destination(const char *path)
 	return false;
 }
 
+/* Sets *shards to the list of shards if the backup is to have them all, and otherwise to NULL. */
+static bool find_shards(struct connection *connection, const struct arguments *arguments, PGresult **shards)
+{
+	const char *consistency = arguments->option[OPTION_CONSISTENCY];
+
+	*shards = NULL;
+	if (arguments->option[OPTION_THIS_SHARD] != NULL)
+		return true;
+	if (!shard_list_read(connection, timeout_of(arguments), shards))
+		return false;
+	if (*shards == NULL)
+		return true;
+	if (consistency == NULL || strcasecmp(consistency, "linearizable") == 0)
+		return shard_list_check_member(connection, timeout_of(arguments), *shards, BACKUP_ID_QUERY);
+	complain("cannot back up a sharded store with --consistency %s\n"
+			 "HINT:  If a shard has no majority, back up each shard separately with --this-shard.",
+			 consistency);
+	return false;
+}
+
+/* The list of shards came from a node's own tables, which may have been behind. */
+static bool check_is_whole_store(const struct arguments *arguments, const struct contents *contents)
+{
+	if (!contents->is_shard || arguments->option[OPTION_THIS_SHARD] != NULL)
+		return true;
+	complain("the cluster is a shard, but did not list the shards of its store\n"
+			 "HINT:  Run the backup again, or add --this-shard to back up only this cluster.");
+	return false;
+}
+
+static bool download_store(struct connection *connection, const struct arguments *arguments,
+						   struct file_writer *writer, struct contents *contents)
+{
+	PGresult *shards;
+	bool done = find_shards(connection, arguments, &shards) &&
+				writer_add_header(writer, shards != NULL ? FILE_SHARDS : FILE_BACKUP, NULL);
+
+	if (shards != NULL)
+		done = done && backup_download_shards(connection, arguments, shards, writer, contents);
+	else
+		done = done && backup_download(connection, arguments, writer, contents) &&
+			   check_is_whole_store(arguments, contents);
+	PQclear(shards);
+	return done;
+}
+
+static void report_backup(const struct contents *contents)
+{
+	for (int i = 0; i < contents->n_shards; i++)
+		remark("backed up shard %s at slot %" PRIu64, contents->shards[i].shard_name,
+			   contents->shards[i].header.slot);
+	if (contents->is_shard)
+		remark("backed up only this shard, at slot %" PRIu64
+			   "; backups of other shards are not consistent with it",
+			   contents->header.slot);
+	else if (contents->n_shards == 0)
+		remark("backed up revision %" PRIu64, contents->header.slot);
+}
+
 static enum exit_status take_backup(struct session *session, const struct arguments *arguments)
 {
 	bool is_stdout = strcmp(arguments->words[0], "-") == 0;
@@ -120,15 +198,15 @@ static enum exit_status take_backup(struct session *session, const struct argume
 	bool done;
 
 	interrupt_on_termination(true);
-	writer = check_destination(path) ? writer_open(temporary, FILE_BACKUP, NULL) : NULL;
-	done = writer != NULL && backup_download(&connection, arguments, writer, &contents);
+	writer = check_destination(path) ? writer_create(temporary) : NULL;
+	done = writer != NULL && download_store(&connection, arguments, writer, &contents);
 	connection_leave(&connection, NULL);
 	if (done)
 		done = writer_finish(writer, path);
 	else if (writer != NULL)
 		writer_abandon(writer);
 	if (done)
-		remark("backed up revision %" PRIu64, contents.header.slot);
+		report_backup(&contents);
 	else if (!is_stdout)
 		unlink(temporary);
 	interrupt_on_termination(false);
@@ -140,38 +218,70 @@ static enum exit_status take_backup(struct session *session, const struct argume
 
 /* ---------------------------------------------------------------- --list and --verify */
 
-/* Takes over the value. */
-static void add_line(PGresult *table, const char *name, char *value)
+/* A shard's revisions can be higher than its slots (N12), and a backup knows only its slot. */
+static const char *position_name(const struct contents *contents)
+{
+	return contents->is_shard ? "slot" : "revision";
+}
+
+/* Takes over the value.  The list of a sharded store's backup begins with one more column. */
+static void add_line(PGresult *table, const struct contents *contents, const char *name, char *value)
 {
 	int row = PQntuples(table);
+	int column = 0;
 
-	PQsetvalue(table, row, 0, (char *) name, (int) strlen(name));
-	PQsetvalue(table, row, 1, value, (int) strlen(value));
+	if (contents->shard_name != NULL)
+		PQsetvalue(table, row, column++, (char *) contents->shard_name, (int) strlen(contents->shard_name));
+	PQsetvalue(table, row, column++, (char *) name, (int) strlen(name));
+	PQsetvalue(table, row, column, value, (int) strlen(value));
 	free(value);
+}
+
+static void add_lines(PGresult *table, const struct contents *contents)
+{
+	add_line(table, contents, position_name(contents), format_text("%" PRIu64, contents->header.slot));
+	add_line(table, contents, "state_hash", hash_text(contents->header.hash));
+	for (int i = 0; i + 1 < contents->manifest.count; i += 2)
+	{
+		const char *name = contents->manifest.item[i];
+
+		add_line(table, contents, name,
+				 strcmp(name, "time") == 0 ? time_text(contents_time(contents))
+										   : copy_text(contents->manifest.item[i + 1]));
+	}
+	add_line(table, contents, "keys", format_text("%" PRIu64, contents->users_keys));
+	add_line(table, contents, "request_ids", format_text("%" PRIu64, contents->rows[SNAPSHOT_REQUESTS]));
+	add_line(table, contents, "schema_bytes", format_text("%" PRIu64, contents->steps_bytes));
+	for (int i = 0; i < contents->tables.count; i++)
+		add_line(table, contents, "table", format_text("replicated.%s", contents->tables.item[i]));
 }
 
 static void print_contents(struct session *session, const struct arguments *arguments,
 						   const struct contents *contents)
 {
-	PGresult *table = make_text_result((const char *[]){"item", "value"}, 2);
+	static const char *const columns[] = {"shard", "item", "value"};
+	PGresult *table =
+		contents->n_shards > 0 ? make_text_result(columns, 3) : make_text_result(columns + 1, 2);
 
-	add_line(table, "revision", format_text("%" PRIu64, contents->header.slot));
-	add_line(table, "state_hash", hash_text(contents->header.hash));
-	for (int i = 0; i + 1 < contents->manifest.count; i += 2)
-	{
-		const char *name = contents->manifest.item[i];
-
-		add_line(table, name,
-				 strcmp(name, "time") == 0 ? time_text(contents_time(contents))
-										   : copy_text(contents->manifest.item[i + 1]));
-	}
-	add_line(table, "keys", format_text("%" PRIu64, contents->users_keys));
-	add_line(table, "request_ids", format_text("%" PRIu64, contents->rows[SNAPSHOT_REQUESTS]));
-	add_line(table, "schema_bytes", format_text("%" PRIu64, contents->steps_bytes));
-	for (int i = 0; i < contents->tables.count; i++)
-		add_line(table, "table", format_text("replicated.%s", contents->tables.item[i]));
+	if (contents->n_shards == 0)
+		add_lines(table, contents);
+	for (int i = 0; i < contents->n_shards; i++)
+		add_lines(table, &contents->shards[i]);
 	print_table(arguments, &session->connection, table);
 	PQclear(table);
+}
+
+static void print_verified(const struct contents *contents)
+{
+	char *hash = hash_text(contents->header.hash);
+
+	if (contents->shard_name != NULL)
+		printf("verified shard %s at slot %" PRIu64 ", state hash %s\n", contents->shard_name,
+			   contents->header.slot, hash);
+	else
+		printf("verified %s %" PRIu64 ", state hash %s\n", position_name(contents), contents->header.slot,
+			   hash);
+	free(hash);
 }
 
 static enum exit_status inspect_backup(struct session *session, const struct arguments *arguments)
@@ -181,12 +291,12 @@ static enum exit_status inspect_backup(struct session *session, const struct arg
 
 	if (is_correct && arguments->option[OPTION_LIST] != NULL)
 		print_contents(session, arguments, &contents);
+	else if (is_correct && contents.n_shards == 0)
+		print_verified(&contents);
 	else if (is_correct)
 	{
-		char *hash = hash_text(contents.header.hash);
-
-		printf("verified revision %" PRIu64 ", state hash %s\n", contents.header.slot, hash);
-		free(hash);
+		for (int i = 0; i < contents.n_shards; i++)
+			print_verified(&contents.shards[i]);
 	}
 	contents_free(&contents);
 	return is_correct ? EXIT_DONE : interrupt_came() ? EXIT_NOT_DONE : EXIT_NOT_SO;

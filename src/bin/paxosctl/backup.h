@@ -19,4 +19,17 @@
 bool backup_download(struct connection *connection, const struct arguments *arguments,
 					 struct file_writer *writer, struct contents *contents);
 
+/* Returns the ID of the node's cluster to a role that may back up, provided that the node has a majority. */
+#define BACKUP_ID_QUERY "SELECT cluster_id FROM @paxos_archive_read(0::bigint)"
+
+/* Takes the chunk out of a row of paxos_backup().  Returns NULL, or a sentence that says what is wrong with it. */
+const char *backup_parse_chunk(const PGresult *row, SnapshotChunk *chunk, const uint8_t **payload);
+
+/* Reports such a problem. */
+void backup_reject(const char *problem);
+
+/* backup_shards.c: as backup_download(), for the shards that shard_list_read() has listed through the connection. */
+bool backup_download_shards(const struct connection *connection, const struct arguments *arguments,
+							const PGresult *shards, struct file_writer *writer, struct contents *contents);
+
 #endif /* BACKUP_H */

@@ -1,6 +1,7 @@
 /*
  * backup_contents.c - see backup_contents.h.
  */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 #include "command/command.h"
 #include "command/outcome.h"
 #include "command/row.h"
+#include "shards/rules/rows.h"
 
 #include "backup_contents.h"
 #include "progress.h"
@@ -16,6 +18,7 @@
 
 #define MALFORMED "A chunk is malformed."
 #define HASH_BYTES 16
+#define SHARD_NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
 
 /* PostgreSQL counts time from 2000-01-01, and the state hash from 1970-01-01. */
 #define POSTGRES_EPOCH_US UINT64_C(946684800000000)
@@ -78,16 +81,31 @@ static struct state_hash take_hash_column(struct cursor *cursor)
 
 /* ---------------------------------------------------------------- the store's tables, as in catalog/snapshot_rows.c */
 
+static bool equals(const char *bytes, size_t length, const char *text)
+{
+	return length == strlen(text) && memcmp(bytes, text, length) == 0;
+}
+
 bool is_reserved_partition(const char *name, size_t length)
 {
 	static const char *const reserved[] = {"paxoskv:cluster", "paxoskv:commits", "paxoskv:leases"};
 
 	for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++)
 	{
-		if (length == strlen(reserved[i]) && memcmp(name, reserved[i], length) == 0)
+		if (equals(name, length, reserved[i]))
 			return true;
 	}
 	return false;
+}
+
+static void note_shard_row(struct contents *contents, const struct hashed_row *row)
+{
+	if (!equals(row->partition, row->partition_length, MEMBERS_PARTITION))
+		return;
+	contents->is_shard |= equals(row->key, row->key_length, SHARD_SELF);
+	if (equals(row->key, row->key_length, SHARD_HOLD_PREPARES) && row->value != NULL &&
+		contents->hold == NULL)
+		contents->hold = format_text("%" PRIu64 " %.*s", row->revision, (int) row->value_length, row->value);
 }
 
 static struct state_hash take_key(struct contents *contents, struct cursor *cursor)
@@ -106,6 +124,7 @@ static struct state_hash take_key(struct contents *contents, struct cursor *curs
 	if (cursor->failed)
 		return stored;
 	contents->users_keys += !is_reserved_partition(row.partition, row.partition_length);
+	note_shard_row(contents, &row);
 	return state_hash_row(&row);
 }
 
@@ -303,12 +322,61 @@ const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, 
 	return cursor.failed ? MALFORMED : NULL;
 }
 
+/* ---------------------------------------------------------------- the shards of a store */
+
+const struct contents *contents_find_shard(const struct contents *store, const char *name)
+{
+	for (int i = 0; i < store->n_shards; i++)
+	{
+		if (strcmp(store->shards[i].shard_name, name) == 0)
+			return &store->shards[i];
+	}
+	return NULL;
+}
+
+static const char *list_shards(struct contents *store)
+{
+	for (int i = 0; i + 1 < store->manifest.count; i += 2)
+	{
+		const char *name = store->manifest.item[i + 1];
+
+		if (strcmp(store->manifest.item[i], "shard") != 0)
+			continue;
+		if (name[0] == '\0' || name[strspn(name, SHARD_NAME_CHARACTERS)] != '\0' ||
+			contents_find_shard(store, name) != NULL)
+			return "Its manifest has an invalid or duplicate shard name.";
+		store->shards = resize(store->shards, (size_t) (store->n_shards + 1) * sizeof *store->shards);
+		store->shards[store->n_shards++] = (struct contents){.shard_name = name};
+	}
+	return store->n_shards > 0 ? NULL : "Its manifest lists no shards.";
+}
+
+const char *contents_add_to_stream(struct contents *store, uint32_t stream, const SnapshotChunk *chunk,
+								   const uint8_t *payload)
+{
+	const char *problem;
+
+	if (++store->chunks == 1 && stream == 0)
+		return (problem = add_manifest(store, chunk, payload)) != NULL ? problem : list_shards(store);
+	if (stream == 0 || stream > (uint32_t) store->n_shards)
+		return "A chunk belongs to none of its shards.";
+	problem = contents_add(&store->shards[stream - 1], chunk, payload);
+	store->is_complete = true;
+	for (int i = 0; i < store->n_shards; i++)
+		store->is_complete &= store->shards[i].is_complete;
+	return problem;
+}
+
+/* ---------------------------------------------------------------- files */
+
 enum read_result contents_read(struct contents *contents, struct file_reader *reader)
 {
 	enum read_result result = reader_next(reader);
 	const char *problem = NULL;
 
-	if (result == READ_CHUNK)
+	if (result == READ_CHUNK && reader->is_sharded)
+		problem = contents_add_to_stream(contents, reader->stream, &reader->chunk, reader->payload);
+	else if (result == READ_CHUNK)
 		problem = contents_add(contents, &reader->chunk, reader->payload);
 	else if (result == READ_END && !contents->is_complete)
 		problem = "It has no end marker.";
@@ -352,6 +420,10 @@ int64_t contents_time(const struct contents *contents)
 
 void contents_free(struct contents *contents)
 {
+	for (int i = 0; i < contents->n_shards; i++)
+		contents_free(&contents->shards[i]);
+	free(contents->shards);
+	free(contents->hold);
 	texts_free(&contents->manifest);
 	texts_free(&contents->tables);
 	free(contents->added);

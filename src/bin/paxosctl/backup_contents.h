@@ -7,7 +7,7 @@
 #include "backup_file.h"
 #include "memory.h"
 
-/* Zero-initialize it. */
+/* Zero-initialize it.  The backup of a sharded store has only a manifest of its own; the data is in "shards". */
 struct contents
 {
 	uint64_t chunks;
@@ -21,6 +21,12 @@ struct contents
 	struct texts tables;  /* of the multi-writer mode */
 	struct state_hash sum;
 
+	struct contents *shards; /* the first shard comes first */
+	int n_shards;
+	const char *shard_name; /* in an element of "shards"; otherwise NULL */
+	bool is_shard;          /* its cluster was a shard, whether or not the backup has the others */
+	char *hold; /* the revision and value of SHARD_HOLD_PREPARES, which identify this backup; or NULL */
+
 	/* The multi-writer table whose rows are being read. */
 	bool checks_table;
 	uint64_t table_rows_left;
@@ -30,6 +36,13 @@ struct contents
 
 /* Checks the next chunk.  Returns NULL, or a sentence that says what is wrong with it. */
 const char *contents_add(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload);
+
+/* Likewise for the backup of a sharded store.  Stream 0 has its manifest, and stream N has shards[N - 1]. */
+const char *contents_add_to_stream(struct contents *store, uint32_t stream, const SnapshotChunk *chunk,
+								   const uint8_t *payload);
+
+/* Returns the shard of that name, or NULL. */
+const struct contents *contents_find_shard(const struct contents *store, const char *name);
 
 /* Reads and checks the next chunk.  READ_END means that the whole backup is correct. */
 enum read_result contents_read(struct contents *contents, struct file_reader *reader);

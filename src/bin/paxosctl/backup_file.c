@@ -26,13 +26,15 @@
 #define AT_CLUSTER_ID 20
 #define AT_CRC 52
 #define KIND_BYTES 8
+#define STREAM_NUMBER_BYTES 4
 
 #define BUFFER_BYTES (128 << 10)
 #define COMPRESSION_LEVEL 1
 /* Bounds the memory that a damaged file can make the reader allocate. */
 #define WINDOW_LOG_MAX 24
 
-static const char *const kind_tags[] = {[FILE_BACKUP] = "pxbackup", [FILE_LOG] = "pxarclog"};
+static const char *const kind_tags[] = {
+	[FILE_BACKUP] = "pxbackup", [FILE_LOG] = "pxarclog", [FILE_SHARDS] = "pxshards"};
 static const char *const kind_names[] = {[FILE_BACKUP] = "backup", [FILE_LOG] = "archived log file"};
 
 /* ---------------------------------------------------------------- writing */
@@ -109,11 +111,10 @@ static bool sync_directory_of(const char *path)
 	return synced;
 }
 
-struct file_writer *writer_open(const char *path, enum file_kind kind, const char *cluster_id)
+struct file_writer *writer_create(const char *path)
 {
 	bool is_stdout = strcmp(path, "-") == 0;
 	int fd = is_stdout ? STDOUT_FILENO : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	uint8_t header[BACKUP_HEADER_BYTES] = {0};
 	struct file_writer *writer;
 
 	if (fd < 0)
@@ -129,6 +130,12 @@ struct file_writer *writer_open(const char *path, enum file_kind kind, const cha
 	writer->context = require_memory(ZSTD_createCCtx());
 	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
 	ZSTD_CCtx_setParameter(writer->context, ZSTD_c_checksumFlag, 1);
+	return writer;
+}
+
+bool writer_add_header(struct file_writer *writer, enum file_kind kind, const char *cluster_id)
+{
+	uint8_t header[BACKUP_HEADER_BYTES] = {0};
 
 	put_u32(header, ZSTD_MAGIC_SKIPPABLE_START);
 	put_u32(header + 4, BACKUP_HEADER_BYTES - AT_KIND);
@@ -137,9 +144,18 @@ struct file_writer *writer_open(const char *path, enum file_kind kind, const cha
 	if (cluster_id != NULL)
 		memcpy(header + AT_CLUSTER_ID, cluster_id, strnlen(cluster_id, CLUSTER_ID_DIGITS));
 	put_u32(header + AT_CRC, crc32c(0, header, AT_CRC));
+	return write_all(writer, header, sizeof header);
+}
+
+struct file_writer *writer_open(const char *path, enum file_kind kind, const char *cluster_id)
+{
+	struct file_writer *writer = writer_create(path);
+
+	if (writer == NULL)
+		return NULL;
 	/* A log file is read under its temporary name after a crash, so that name must be durable too. */
-	if (write_all(writer, header, sizeof header) &&
-		(kind != FILE_LOG || ((fsync(fd) == 0 || write_failed(writer)) && sync_directory_of(path))))
+	if (writer_add_header(writer, kind, cluster_id) &&
+		(kind != FILE_LOG || ((fsync(writer->fd) == 0 || write_failed(writer)) && sync_directory_of(path))))
 		return writer;
 	writer_abandon(writer);
 	return NULL;
@@ -156,6 +172,14 @@ bool writer_add_chunk(struct file_writer *writer, SnapshotChunkKind kind, const 
 
 	snapshot_put_chunk(header, kind, 0, payload, length);
 	return writer_add(writer, header, sizeof header) && writer_add(writer, payload, length);
+}
+
+bool writer_add_stream_number(struct file_writer *writer, uint32_t stream)
+{
+	uint8_t number[STREAM_NUMBER_BYTES];
+
+	put_u32(number, stream);
+	return writer_add(writer, number, sizeof number);
 }
 
 bool writer_sync(struct file_writer *writer)
@@ -216,12 +240,14 @@ static bool check_header(struct file_reader *reader, enum file_kind kind)
 	uint8_t header[BACKUP_HEADER_BYTES] = {0};
 	size_t length = fread(header, 1, sizeof header, reader->decompressor->file);
 
+	reader->is_sharded =
+		kind == FILE_BACKUP && memcmp(header + AT_KIND, kind_tags[FILE_SHARDS], KIND_BYTES) == 0;
 	if (ferror(reader->decompressor->file))
 		complain("could not read %s: %s", reader->name, strerror(errno));
 	else if (length == 0)
 		complain("%s is empty", reader->name);
 	else if (get_u32(header) != ZSTD_MAGIC_SKIPPABLE_START ||
-			 memcmp(header + AT_KIND, kind_tags[kind], KIND_BYTES) != 0)
+			 (!reader->is_sharded && memcmp(header + AT_KIND, kind_tags[kind], KIND_BYTES) != 0))
 		complain("%s is not a paxoskv %s%s", reader->name, kind_names[kind],
 				 memcmp(header, "PGDMP", 5) == 0 ? "\nHINT:  It was written by pg_dump. Use pg_restore."
 												 : "");
@@ -320,9 +346,12 @@ enum read_result reader_next(struct file_reader *reader)
 {
 	struct decompressor *from = reader->decompressor;
 	uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
+	uint8_t number[STREAM_NUMBER_BYTES] = {0};
+	size_t number_length = reader->is_sharded ? decompress(reader, number, sizeof number) : 0;
 	size_t length = decompress(reader, header, sizeof header);
 
-	if (length == 0 && from->frame_ended)
+	reader->stream = get_u32(number);
+	if (number_length + length == 0 && from->frame_ended)
 		return from->in.pos == from->in.size && !refill(reader) && from->read_error == 0
 				   ? READ_END
 				   : stop_reading(reader, "Other data follows its end.");

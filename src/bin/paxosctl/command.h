@@ -15,6 +15,7 @@ enum completion
 	COMPLETE_KEYS,
 	COMPLETE_NODES,
 	COMPLETE_SCHEMAS,
+	COMPLETE_SHARDS,
 	COMPLETE_COMMANDS
 };
 
@@ -88,6 +89,16 @@ enum exit_status run_write_quorum(struct session *session, const struct argument
 enum exit_status run_zones(struct session *session, const struct arguments *arguments);
 enum exit_status run_members_history(struct session *session, const struct arguments *arguments);
 enum exit_status run_transfer_leader(struct session *session, const struct arguments *arguments);
+
+/* shards.c: the shards of a store, and their ranges */
+enum exit_status run_shards(struct session *session, const struct arguments *arguments);
+enum exit_status run_shards_add(struct session *session, const struct arguments *arguments);
+enum exit_status run_shards_remove(struct session *session, const struct arguments *arguments);
+enum exit_status run_shards_reattach(struct session *session, const struct arguments *arguments);
+enum exit_status run_shards_rebalance(struct session *session, const struct arguments *arguments);
+enum exit_status run_ranges(struct session *session, const struct arguments *arguments);
+enum exit_status run_ranges_split(struct session *session, const struct arguments *arguments);
+enum exit_status run_ranges_move(struct session *session, const struct arguments *arguments);
 
 /* schemas.c: replicated schemas, and their primary */
 enum exit_status run_replicate(struct session *session, const struct arguments *arguments);

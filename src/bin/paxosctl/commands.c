@@ -131,7 +131,9 @@ const struct command commands[] = {
 	 "at the SQL port of a listed node.",
 	 run_ui},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
-	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.", run_status},
+	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.\n"
+	 "In a sharded store, so are each node's shard and, below a table, the other shards.",
+	 run_status},
 	{"nodes", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the cluster's nodes, as seen by one node",
 	 NULL, run_nodes},
 	{"members", "", 0, 0, 0, COMPLETE_NOTHING, "list the members and any pending membership changes", NULL,
@@ -168,6 +170,40 @@ const struct command commands[] = {
 	 run_write_quorum},
 	{"transfer-leader", "[NODE-ID]", 0, 1, 0, COMPLETE_NODES, "transfer leadership and print the new leader",
 	 NULL, run_transfer_leader},
+	{"shards", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "list the shards of the store, and their state",
+	 NULL, run_shards},
+	{"shards add", "NAME ADDRESSES", 2, 2, ONE(OPTION_FORCE), COMPLETE_NOTHING,
+	 "make an empty cluster a shard, or change a shard's addresses",
+	 "Run this as a superuser. ADDRESSES are the HOST[:PORT] at which its nodes accept SQL\n"
+	 "connections, separated by commas. The first call names the cluster of --host:\n"
+	 "\n"
+	 "    paxosctl -h db1 shards add a db1,db2,db3\n"
+	 "    paxosctl -h db1 shards add b db4,db5,db6",
+	 run_shards_add},
+	{"shards remove", "NAME", 1, 1, 0, COMPLETE_SHARDS, "move all ranges off a shard, and remove it",
+	 "Ctrl-C ends the wait, with exit status 3, but the removal continues.", run_shards_remove},
+	{"shards reattach", "NAME=ADDRESSES...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
+	 "add several restored or forced shards again at once",
+	 "Run this as a superuser, on the first shard if that is among them. \"restore\" does it\n"
+	 "automatically for the backup of a whole store.",
+	 run_shards_reattach},
+	{"shards rebalance", "", 0, 0, ONE(OPTION_EVERY), COMPLETE_NOTHING,
+	 "move ranges until the shards are of similar size, and list the moves", NULL, run_shards_rebalance},
+	{"ranges", "", 0, 0, ONE(OPTION_PARTITION) | ONE(OPTION_LONG), COMPLETE_NOTHING,
+	 "list the ranges of keys, their shards and the progress of moves",
+	 "Without --partition, lists all partitions. --long also counts the keys and bytes,\n"
+	 "which scans each range.",
+	 run_ranges},
+	{"ranges split", "[KEY]", 0, 1, ONE(OPTION_PARTITION), COMPLETE_KEYS,
+	 "split a range at a key, and print that key",
+	 "Without KEY, splits the partition's largest range at its median. Once the ranges of\n"
+	 "a partition are in several shards, it cannot be watched or cleared as a whole.",
+	 run_ranges_split},
+	{"ranges move", "SHARD [KEY]", 1, 2, ONE(OPTION_PARTITION), COMPLETE_SHARDS,
+	 "move a partition, or the range that contains KEY, to a shard",
+	 "Waits until the move is complete. Ctrl-C ends the wait, with exit status 3, but the\n"
+	 "move continues. To cancel it, move the range back to its shard.",
+	 run_ranges_move},
 	{"replicate", "SCHEMA...", 1, WORDS_MAX, 0, COMPLETE_SCHEMAS,
 	 "replicate schemas with their existing objects, and print the term",
 	 "Run this as a superuser on the primary. If there is none yet, the first host becomes\n"
@@ -190,22 +226,32 @@ const struct command commands[] = {
 	 "the sessions that have written to replicated schemas or were relayed to it.",
 	 run_transfer_primary},
 	{"backup", "FILE", 1, 1,
-	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST), COMPLETE_NOTHING,
-	 "write everything that is replicated to a file, as of one revision",
+	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
+		 ONE(OPTION_THIS_SHARD),
+	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
 	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
 	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
 	 "\"-\" is standard output.\n"
 	 "\n"
+	 "In a sharded store, FILE gets all shards, with no partial transaction or move.\n"
+	 "paxosctl connects to each of them with the same credentials.\n"
+	 "\n"
 	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
 	 "cannot be read.",
 	 run_backup},
-	{"restore", "FILE | DIRECTORY | --cancel", 0, 1,
+	{"restore", "FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel", 0, WORDS_MAX,
 	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
-		 ONE(OPTION_INTO),
+		 ONE(OPTION_INTO) | ONE(OPTION_SHARD),
 	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
 	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
 	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"
 	 "of its nodes has the data. An interrupted restore can be run again on the same node.\n"
+	 "\n"
+	 "The backup of a sharded store needs an empty cluster for each shard. Give their\n"
+	 "addresses instead of --host. --shard restores one lost shard alone, into --host:\n"
+	 "\n"
+	 "    paxosctl restore store.pxb a=new1,new2,new3 b=new4,new5,new6\n"
+	 "    paxosctl -h new4 restore store.pxb --shard b\n"
 	 "\n"
 	 "--to-time stops before the first write that was submitted after TIME, by the clock\n"
 	 "of the node that received it.\n"
@@ -220,6 +266,9 @@ const struct command commands[] = {
 	 "Runs until Ctrl-C or SIGTERM, and resumes where it stopped. List all nodes in --host,\n"
 	 "so that it survives the loss of one. The role needs the same privileges as for\n"
 	 "\"backup\". Each directory needs a --name of its own.\n"
+	 "\n"
+	 "In a sharded store, this archives only the shard of --host. The archives of several\n"
+	 "shards have no common point in time, so also use \"backup\", which covers them all.\n"
 	 "\n"
 	 "Files named *.pxb and *.pxl never change, so they can be copied off site at any time.",
 	 run_archive},

@@ -86,6 +86,7 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 	const struct query schemas = {
 		.text = "SELECT nspname FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.!~)"
 				" '^(pg_.*|information_schema|paxoskv|replicated)$' ORDER BY 1"};
+	const struct query shards = {.text = "SELECT name FROM paxoskv.shards ORDER BY 1"};
 
 	if (command->completion == COMPLETE_COMMANDS)
 		offer_commands(candidates, before->count > 1 ? before->words[1] : NULL, partial);
@@ -95,6 +96,8 @@ static void offer_arguments(struct texts *candidates, struct session *session, c
 		offer_answers(candidates, session, &nodes, partial);
 	else if (command->completion == COMPLETE_SCHEMAS)
 		offer_answers(candidates, session, &schemas, partial);
+	else if (command->completion == COMPLETE_SHARDS && before->count == 1)
+		offer_answers(candidates, session, &shards, partial);
 }
 
 /* What an option's argument may be, where that is known. */

@@ -392,6 +392,60 @@ struct connection connection_to_node(const struct connection *model, struct node
 	return single;
 }
 
+/* Parses HOST[:PORT], [IPV6][:PORT] or /DIRECTORY[:PORT].  The node owns its strings. */
+static bool parse_address(const char *text, struct node *node)
+{
+	const char *colon = strrchr(text, ':');
+	bool has_port = colon != NULL && colon[1] != '\0' && colon[1 + strspn(colon + 1, "0123456789")] == '\0';
+	size_t length = has_port ? (size_t) (colon - text) : strlen(text);
+	bool is_bracketed = length >= 2 && text[0] == '[' && text[length - 1] == ']';
+
+	*node = (struct node){.host = is_bracketed ? copy_bytes(text + 1, length - 2) : copy_bytes(text, length),
+						  .port = copy_text(has_port ? colon + 1 : "5432")};
+	return node->host[0] != '\0' && (is_bracketed || text[0] == '/' || strpbrk(node->host, ":[] ") == NULL);
+}
+
+bool connection_to_addresses(struct connection *connection, const struct connection *model,
+							 const char *addresses)
+{
+	struct texts parts = split_list(addresses);
+	bool is_valid = true;
+
+	*connection = (struct connection){.settings = model->settings,
+									  .nodes = resize(NULL, (size_t) parts.count * sizeof(struct node)),
+									  .n_nodes = parts.count,
+									  .connect_ms = model->connect_ms,
+									  .ask_password = model->ask_password};
+	if (parts.count > 1 && setting(&model->settings, "connect_timeout") == NULL)
+		connection->connect_ms = CONNECT_MS_OF_SEVERAL;
+	/* It would override the hosts, and lead back to the model's node. */
+	set(&connection->settings, "hostaddr", "");
+	for (int i = 0; i < parts.count; i++)
+		is_valid &= parse_address(parts.item[i], &connection->nodes[i]);
+	if (!is_valid)
+		complain("invalid shard addresses \"%s\"\n"
+				 "HINT:  Write HOST[:PORT], [IPV6][:PORT] or /SOCKET/DIRECTORY[:PORT], separated by commas.",
+				 addresses);
+	texts_free(&parts);
+	return is_valid;
+}
+
+void connection_free(struct connection *connection)
+{
+	PQfinish(connection->server);
+	connection_forgive(connection);
+	for (int i = 0; i < connection->n_nodes; i++)
+	{
+		free(connection->nodes[i].host);
+		free(connection->nodes[i].port);
+	}
+	free(connection->nodes);
+	free(connection->schema);
+	free(connection->functions);
+	free(connection->version);
+	*connection = (struct connection){0};
+}
+
 char *connection_string(const struct connection *connection)
 {
 	struct settings settings = settings_for(connection);

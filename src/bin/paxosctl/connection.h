@@ -63,6 +63,16 @@ struct connection connection_duplicate(const struct connection *connection, cons
  */
 struct connection connection_to_node(const struct connection *model, struct node *node);
 
+/*
+ * Makes an unopened connection to a shard, with the settings and credentials of "model".  The addresses are written as for
+ * paxos_add_shard().  Returns false if they are invalid, and has reported that.  Either way, release it with connection_free().
+ */
+bool connection_to_addresses(struct connection *connection, const struct connection *model,
+							 const char *addresses);
+
+/* Closes and frees a connection that connection_to_addresses() has made, or one that is zero. */
+void connection_free(struct connection *connection);
+
 enum reach
 {
 	REACH_YES,

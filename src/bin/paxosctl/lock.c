@@ -11,6 +11,7 @@
 #include "command.h"
 #include "request.h"
 #include "say.h"
+#include "shard_list.h"
 #include "supervisor.h"
 
 #define CHECK_INTERVAL_MS 1000
@@ -151,13 +152,32 @@ static enum exit_status run_under_lock(const struct lock *lock, char *const *pro
 	return report_end(lock, program[0], result, state);
 }
 
-/* A wait that is broken off leaves nothing, so any node may be asked again. */
+/*
+ * A wait that is broken off leaves nothing, so any node may be asked again.  In a sharded store, only the first shard can tie a lock
+ * to a connection, and the others refuse.
+ */
+static PGresult *acquire_lock(struct lock *lock, struct connection *first_shard, int64_t timeout_ms,
+							  enum exit_status *status)
+{
+	struct statement statement = {
+		.query = {acquire, {lock->name}, 1}, .no_limit = true, .handled_sqlstate = "0A000"};
+	PGresult *granted = ask(lock->connection, &statement, timeout_ms, status);
+
+	if (granted != NULL || strcmp(lock->connection->sqlstate, statement.handled_sqlstate) != 0 ||
+		!connect_to_first_shard(first_shard, lock->connection, timeout_ms, NULL))
+		return granted;
+	if (first_shard->n_nodes > 0)
+		lock->connection = first_shard;
+	statement.handled_sqlstate = NULL;
+	return ask(lock->connection, &statement, timeout_ms, status);
+}
+
 enum exit_status run_lock(struct session *session, const struct arguments *arguments)
 {
-	const struct statement statement = {.query = {acquire, {arguments->words[0]}, 1}, .no_limit = true};
 	/* The program must not read the remaining lines of a file of commands. */
 	const char *input = session->at_prompt && !isatty(STDIN_FILENO) ? "" : NULL;
 	struct lock lock = {.connection = &session->connection, .name = arguments->words[0]};
+	struct connection first_shard = {0};
 	enum exit_status status;
 	PGresult *granted;
 
@@ -166,12 +186,14 @@ enum exit_status run_lock(struct session *session, const struct arguments *argum
 		complain("usage: paxosctl lock NAME -- COMMAND\nHINT:  The lock is held while COMMAND runs.");
 		return EXIT_NOT_DONE;
 	}
-	granted = request(session, arguments, &statement, &status);
-	if (granted == NULL)
-		return status;
-	lock.token = PQgetvalue(granted, 0, 0);
-	lock.check = PQgetvalue(granted, 0, 1)[0] == 't' ? check_by_view : check_by_locking;
-	status = run_under_lock(&lock, arguments->words + 1, input);
+	granted = acquire_lock(&lock, &first_shard, timeout_of(arguments), &status);
+	if (granted != NULL)
+	{
+		lock.token = PQgetvalue(granted, 0, 0);
+		lock.check = PQgetvalue(granted, 0, 1)[0] == 't' ? check_by_view : check_by_locking;
+		status = run_under_lock(&lock, arguments->words + 1, input);
+	}
+	connection_free(&first_shard);
 	PQclear(granted);
 	return status;
 }

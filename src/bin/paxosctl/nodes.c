@@ -10,6 +10,7 @@
 #include "output.h"
 #include "request.h"
 #include "say.h"
+#include "shard_list.h"
 
 /* Some columns of a view, or all of them. */
 static enum exit_status show(struct session *session, const struct arguments *arguments, const char *columns,
@@ -56,9 +57,9 @@ static void append_row(PGresult *all, const PGresult *rows, int row)
 /* Adds the columns of primary mode only if it is in use, so the output for other clusters stays as released. */
 static PGresult *summarize(const PGresult *all, bool has_primary)
 {
-	static const char *const names[] = {"node_id",     "role",         "leader_id",   "quorum",
-										"chosen_slot", "applied_slot", "row_count",   "detail",
-										"primary_id",  "replay_lag",   "replay_error"};
+	static const char *const names[] = {"shard",      "shard_state", "node_id",      "role",      "leader_id",
+										"quorum",     "chosen_slot", "applied_slot", "row_count", "detail",
+										"primary_id", "replay_lag",  "replay_error"};
 	PGresAttDesc columns[sizeof names / sizeof names[0]];
 	PGresult *summary = require_memory(PQcopyResult(all, 0));
 	int n = 0;
@@ -67,8 +68,10 @@ static PGresult *summarize(const PGresult *all, bool has_primary)
 	{
 		int from = PQfnumber(all, names[i]);
 
-		if (from < 0 || (!has_primary && strcmp(names[i], "primary_id") == 0))
+		if (!has_primary && strcmp(names[i], "primary_id") == 0)
 			break;
+		if (from < 0)
+			continue;
 		columns[n++] = (PGresAttDesc){.name = PQfname(all, from),
 									  .typid = PQftype(all, from),
 									  .typlen = PQfsize(all, from),
@@ -94,12 +97,76 @@ static void print_status(const struct arguments *arguments, const struct connect
 	PQclear(summary);
 }
 
+/* Returns NULL if the statement fails, as it does for a role that may not see the shards, and on a detached shard. */
+static PGresult *request_quietly(struct session *session, const struct arguments *arguments, const char *text)
+{
+	/* No other node would answer differently. */
+	const struct statement statement = {
+		.query = {.text = text}, .in_transaction = true, .keeps_interrupt = true};
+	enum exit_status status;
+	PGresult *rows;
+
+	set_silent(true);
+	rows = request(session, arguments, &statement, &status);
+	set_silent(false);
+	return rows;
+}
+
+/* Only a shard's node has the columns for that, so the output for other clusters stays as released. */
+static PGresult *read_status(struct session *session, const struct arguments *arguments,
+							 enum exit_status *status)
+{
+	static const struct statement plain = {.query = {.text = "SELECT * FROM @paxos_status()"}};
+	PGresult *row = request(session, arguments, &plain, status);
+	PGresult *with_shard = NULL;
+
+	if (row != NULL && server_supports_shards(&session->connection))
+		with_shard = request_quietly(session, arguments,
+									 "SELECT n.*, s.name AS shard, s.state AS shard_state FROM "
+									 "paxoskv.stat_shard AS s, @paxos_status() AS n");
+	if (PQntuples(with_shard) == 0)
+	{
+		PQclear(with_shard);
+		return row;
+	}
+	PQclear(row);
+	return with_shard;
+}
+
+/* Returns the rows of both, with the columns of the wider one.  Takes over both. */
+static PGresult *combine(PGresult *all, PGresult *row)
+{
+	PGresult *both =
+		require_memory(PQcopyResult(PQnfields(row) > PQnfields(all) ? row : all, PG_COPYRES_ATTRS));
+
+	for (int i = 0; i < PQntuples(all); i++)
+		append_row(both, all, i);
+	append_row(both, row, 0);
+	PQclear(all);
+	PQclear(row);
+	return both;
+}
+
+/* A second table would break the formats that programs read, so those have only the nodes. */
+static void print_other_shards(struct session *session, const struct arguments *arguments)
+{
+	struct table *table = table_begin(arguments, &session->connection);
+	PGresult *shards = NULL;
+
+	if (!table_streams(table) && arguments->option[OPTION_TUPLES_ONLY] == NULL)
+		shards = request_quietly(session, arguments,
+								 "SELECT name AS other_shard, addresses, state, detail FROM paxoskv.shards "
+								 "WHERE NOT is_local ORDER BY 1");
+	table_end(table, PQntuples(shards) > 0 ? shards : NULL);
+	PQclear(shards);
+}
+
 enum exit_status run_status(struct session *session, const struct arguments *arguments)
 {
-	const struct statement statement = {.query = {.text = "SELECT * FROM @paxos_status()"}};
 	struct connection *connection = &session->connection;
 	enum exit_status worst = EXIT_DONE;
 	PGresult *all = NULL;
+	int shard_node = -1;
 
 	for (int i = 0; i < connection->n_nodes; i++)
 	{
@@ -107,17 +174,21 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 		PGresult *row;
 
 		connection_pin(connection, i);
-		row = request(session, arguments, &statement, &status);
+		row = read_status(session, arguments, &status);
 		worst = status != EXIT_DONE ? status : worst;
-		if (row != NULL && all == NULL)
-			all = PQcopyResult(row, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
-		else if (row != NULL)
-			append_row(all, row, 0);
-		PQclear(row);
+		if (shard_node < 0 && PQfnumber(row, "shard") >= 0)
+			shard_node = i;
+		if (row != NULL)
+			all = combine(all, row);
 	}
-	connection_pin(connection, -1);
 	if (all != NULL)
 		print_status(arguments, connection, all);
+	if (shard_node >= 0)
+	{
+		connection_pin(connection, shard_node);
+		print_other_shards(session, arguments);
+	}
+	connection_pin(connection, -1);
 	PQclear(all);
 	return worst;
 }

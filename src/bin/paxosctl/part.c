@@ -59,6 +59,17 @@ bool part_run(struct part *part, PGconn *server, char *sql)
 	return result != NULL;
 }
 
+const struct connection *part_target_cluster(const struct part *part)
+{
+	return part->first_shard.n_nodes > 0 ? &part->first_shard : &part->cluster;
+}
+
+bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan)
+{
+	return scratch_restore(scratch, plan, part->superuser) &&
+		   part_run(part, scratch->server, copy_text(SESSION_SETTINGS));
+}
+
 const char *part_field(struct part *part, const PGresult *rows, int column)
 {
 	return PQgetisnull(rows, 0, column) ? NULL : part_keep(part, copy_text(PQgetvalue(rows, 0, column)));
@@ -90,4 +101,32 @@ bool part_commit(struct part *part, char *sql)
 
 	part->is_unknown = !done && is_sent;
 	return done;
+}
+
+bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char *copy_in)
+{
+	char *row;
+	int length;
+	bool copied = true;
+
+	part_keep(part, copy_in);
+	if (!part_run(part, from, copy_out) || !part_run(part, to, copy_text(copy_in)))
+		return false;
+	for (; copied && (length = PQgetCopyData(from, &row, false)) > 0; PQfreemem(row))
+		copied = PQputCopyData(to, row, length) == 1 && !interrupt_came();
+	/* A row that is missing from the copy would be deleted from the target, so both ends must confirm that it is complete. */
+	copied = copied && PQputCopyEnd(to, NULL) == 1;
+	for (int end = 0; end < 2 && copied; end++)
+	{
+		PGconn *server = end == 0 ? from : to;
+		PGresult *result = PQgetResult(server);
+
+		if (!(copied = PQresultStatus(result) == PGRES_COMMAND_OK))
+			complain("%s", part_keep(part, trouble_text(result, server)));
+		PQclear(result);
+		PQclear(PQgetResult(server)); /* the end of the command */
+	}
+	if (!copied)
+		complain("could not copy the rows from the temporary server");
+	return copied;
 }

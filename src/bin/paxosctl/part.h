@@ -36,6 +36,10 @@ struct part
 	bool forces_row_security; /* the target did, until this transaction */
 	bool is_unknown;          /* whether the target was changed */
 
+	struct connection first_shard; /* replaces "cluster" if keys are restored into a sharded store */
+	const char *superuser;         /* of the target, which the scratch server gets too */
+	const char *all_keys;          /* the relation with the target's keys, leased or not */
+
 	const char *table;   /* in the target; NULL for the keys of a cluster */
 	const char *source;  /* FROM clause in the scratch server */
 	const char *current; /* FROM clause in the target */
@@ -56,6 +60,11 @@ PGresult *part_execute(PGconn *server, const char *sql);
 /* Returns a column of the first row, or NULL if it is null. */
 const char *part_field(struct part *part, const PGresult *rows, int column);
 
+/* Returns the connection that "target" belongs to, unless --into is given. */
+const struct connection *part_target_cluster(const struct part *part);
+/* Starts a scratch server with what the plan describes. */
+bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan);
+
 /* These take over the statement. */
 bool part_run(struct part *part, PGconn *server, char *sql);
 /* Runs a query with one value on the target, or on the scratch server. */
@@ -63,6 +72,16 @@ const char *part_value_of(struct part *part, char *sql);
 const char *part_value_in_backup(struct part *part, char *sql);
 /* Runs a statement that commits changes to the target.  After an error, its outcome counts as unknown. */
 bool part_commit(struct part *part, char *sql);
+
+/* Runs COPY TO STDOUT on one server and COPY FROM STDIN on the other. */
+bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char *copy_in);
+
+/* ---- part_keys.c */
+
+/* Restores the backup, one shard after another if it has several, and sets the fields that describe the selected keys. */
+bool part_select_keys(struct part *part, struct restore_plan *plan);
+/* Makes the target's current keys available, which for a sharded store means reading them from their owners. */
+bool part_read_current_keys(struct part *part);
 
 /* ---- part_table.c */
 

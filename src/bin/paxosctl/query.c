@@ -38,28 +38,45 @@ enum wake query_send(PGconn *server, const struct query *query, int64_t until)
 	if (!PQsendQueryParams(server, query->text, query->count, types, query->values, lengths, formats,
 						   query->binary_result))
 		return WAKE_READY;
-	if (query->on_row != NULL)
+	if (query->on_row != NULL || query->row_by_row)
 		PQsetSingleRowMode(server);
 	return flush(server, until);
+}
+
+/* Extends the deadline while data keeps arriving. */
+static enum wake await_result(PGconn *server, int64_t *until)
+{
+	while (PQisBusy(server))
+	{
+		enum wake wake = wait_until(PQsocket(server), POLLIN, *until);
+
+		if (wake != WAKE_READY)
+			return wake;
+		if (!PQconsumeInput(server))
+			break; /* lost: PQgetResult() says so */
+		if (*until != NEVER && *until < now_ms() + MORE_MS)
+			*until = now_ms() + MORE_MS;
+	}
+	return WAKE_READY;
+}
+
+enum wake query_next_result(PGconn *server, int64_t until, PGresult **result)
+{
+	enum wake wake = await_result(server, &until);
+
+	*result = wake == WAKE_READY ? PQgetResult(server) : NULL;
+	return wake;
 }
 
 enum wake query_receive(PGconn *server, const struct query *query, int64_t until, PGresult **result)
 {
 	while (true)
 	{
+		enum wake wake = await_result(server, &until);
 		PGresult *next;
 
-		while (PQisBusy(server))
-		{
-			enum wake wake = wait_until(PQsocket(server), POLLIN, until);
-
-			if (wake != WAKE_READY)
-				return wake;
-			if (!PQconsumeInput(server))
-				break; /* lost: PQgetResult() says so */
-			if (until != NEVER && until < now_ms() + MORE_MS)
-				until = now_ms() + MORE_MS;
-		}
+		if (wake != WAKE_READY)
+			return wake;
 		next = PQgetResult(server);
 		if (next == NULL)
 			return WAKE_READY;

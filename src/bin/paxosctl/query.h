@@ -26,6 +26,7 @@ struct query
 	void *context;
 	int bytea_length; /* unless 0, $1 is a bytea of this length instead */
 	bool binary_result;
+	bool row_by_row; /* for query_next_result(); implied by on_row */
 };
 
 /* WAKE_READY: it is sent, or the connection is lost, which query_receive() will find. */
@@ -33,5 +34,8 @@ enum wake query_send(PGconn *server, const struct query *query, int64_t until);
 
 /* WAKE_READY: the result is the caller's; NULL or an error's.  Otherwise it may be called again. */
 enum wake query_receive(PGconn *server, const struct query *query, int64_t until, PGresult **result);
+
+/* Like PQgetResult(), for a caller that reads the rows of several servers in turn.  WAKE_READY: the result is the caller's. */
+enum wake query_next_result(PGconn *server, int64_t until, PGresult **result);
 
 #endif /* QUERY_H */

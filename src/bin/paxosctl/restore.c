@@ -15,33 +15,12 @@
 #include "request.h"
 #include "restore.h"
 #include "say.h"
+#include "shard_list.h"
 #include "times.h"
 
 /* Chunks are collected up to this size, to save round trips. */
 #define SEND_BYTES (1 << 20)
 #define POLL_MS 100
-
-struct buffer
-{
-	uint8_t *bytes;
-	size_t length;
-	size_t capacity;
-};
-
-struct restore
-{
-	const struct arguments *arguments;
-	struct connection connection;
-	struct restore_plan plan;
-	struct buffer unsent;
-	struct buffer entries; /* the payload of the next CHUNK_LOG */
-	bool has_begun;        /* the cluster is closed */
-	bool may_have_begun;
-	bool is_private; /* it goes into a scratch server */
-	uint64_t new_base;
-	uint64_t log_bytes;
-	enum exit_status status; /* of the last statement */
-};
 
 static void append(struct buffer *buffer, const void *bytes, size_t length)
 {
@@ -127,35 +106,89 @@ static bool send_if_full(struct restore *restore)
 
 /* ---------------------------------------------------------------- the stream */
 
-/* The file is verified again as it is sent, because a pipe can be read only once. */
-static bool send_base(struct restore *restore)
+bool restore_check_shards(const struct restore *restores, int count, const struct contents *backup)
 {
-	struct file_reader *reader = reader_open(restore->plan.base_path, FILE_BACKUP);
+	bool wants_one = restores->is_private || restores->arguments->option[OPTION_SHARD] != NULL;
+	char *example;
+
+	for (int i = 0; i < count; i++)
+	{
+		if (restores[i].shard != NULL && plan_find_shard(backup, restores[i].shard) == NULL)
+			return false;
+	}
+	if (backup->n_shards == 0 || (restores->shard != NULL && (wants_one || count == backup->n_shards)))
+		return true;
+	example = plan_shard_names(backup, "=ADDRESSES", " ");
+	complain("the backup is of a sharded store, and each of its shards needs an empty cluster\n"
+			 "HINT:  Run \"paxosctl restore FILE %s\". To restore one lost shard alone, use --shard.",
+			 example);
+	free(example);
+	return false;
+}
+
+/* Passes on the chunk that has just been added to the contents. */
+static bool send_chunk(struct restore *restore, const struct contents *contents,
+					   const struct file_reader *reader)
+{
+	uint64_t highest =
+		contents->header.slot > restore->plan->highest ? contents->header.slot : restore->plan->highest;
+	bool sent = true;
+
+	if (contents->chunks == 1)
+		append(&restore->manifest, reader->payload, reader->chunk.length);
+	else
+	{
+		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + reader->chunk.length);
+		sent = contents->chunks == 2
+				   ? begin(restore, restore->manifest.bytes, restore->manifest.length, highest)
+				   : send_if_full(restore);
+	}
+	if (!sent && restore->shard != NULL)
+		complain("could not restore shard \"%s\"", restore->shard);
+	return sent;
+}
+
+static bool route_chunk(struct restore *restores, int count, const struct contents *contents,
+						const struct file_reader *reader)
+{
+	const struct contents *shard = reader->stream > 0 ? &contents->shards[reader->stream - 1] : NULL;
+
+	if (contents->chunks == 1 && !restore_check_shards(restores, count, contents))
+		return false;
+	if (!reader->is_sharded)
+		return send_chunk(restores, contents, reader);
+	for (int i = 0; i < count && shard != NULL; i++)
+	{
+		if (!restores[i].is_skipped && strcmp(restores[i].shard, shard->shard_name) == 0)
+			return send_chunk(&restores[i], shard, reader);
+	}
+	return true;
+}
+
+/* The file is verified again as it is sent, because a pipe can be read only once. */
+bool restore_send_base(struct restore *restores, int count, struct contents *contents)
+{
+	struct file_reader *reader = reader_open(restores->plan->base_path, FILE_BACKUP);
 	enum read_result result = READ_FAILED;
-	struct contents contents = {0};
-	struct buffer manifest = {0};
 	bool ok = reader != NULL;
 
-	while (ok && (result = contents_read(&contents, reader)) == READ_CHUNK)
+	while (ok && (result = contents_read(contents, reader)) == READ_CHUNK)
 	{
-		uint64_t highest =
-			contents.header.slot > restore->plan.highest ? contents.header.slot : restore->plan.highest;
-
-		if (contents.chunks == 1)
-		{
-			append(&manifest, reader->payload, reader->chunk.length);
-			continue;
-		}
-		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + reader->chunk.length);
-		ok = contents.chunks == 2 ? begin(restore, manifest.bytes, manifest.length, highest)
-								  : send_if_full(restore);
+		ok = route_chunk(restores, count, contents, reader);
 		progress_show("restoring", reader->position, reader->size);
 	}
 	if (reader != NULL)
 		reader_close(reader);
-	contents_free(&contents);
-	free(manifest.bytes);
 	return ok && result == READ_END;
+}
+
+static bool send_base(struct restore *restore)
+{
+	struct contents contents = {0};
+	bool sent = restore_send_base(restore, 1, &contents);
+
+	contents_free(&contents);
+	return sent;
 }
 
 static bool send_entries(struct restore *restore)
@@ -169,7 +202,7 @@ static bool send_entries(struct restore *restore)
 static enum visit add_entry(void *context, uint64_t revision, const struct paxos_entry *entry)
 {
 	struct restore *restore = context;
-	const struct restore_plan *plan = &restore->plan;
+	const struct restore_plan *plan = restore->plan;
 	uint8_t number[LOG_CHUNK_HEAD_BYTES];
 
 	if (restore->entries.length + entry->length > SEND_BYTES && !send_entries(restore))
@@ -191,9 +224,9 @@ static bool send_log(struct restore *restore)
 {
 	enum visit visit;
 
-	if (restore->plan.revision == restore->plan.base_revision)
+	if (restore->plan->revision == restore->plan->base_revision)
 		return true;
-	visit = plan_walk_log(&restore->plan, add_entry, restore);
+	visit = plan_walk_log(restore->plan, add_entry, restore);
 	if (visit == VISIT_CONTINUE)
 		complain("the archive changed during the restore");
 	return visit == VISIT_STOP && send_entries(restore);
@@ -254,7 +287,36 @@ static bool has_worker_failed(const char *sqlstate)
 	return false;
 }
 
-static bool finish(struct restore *restore)
+/* The base backup cannot tell, because a cluster can become a shard in the archived log that follows it. */
+static void find_restored_shard(struct restore *restore)
+{
+	static const struct statement find = {.query = {"SELECT name FROM paxoskv.stat_shard"},
+										  .keeps_interrupt = true};
+	enum exit_status status;
+	PGresult *row;
+
+	if (!server_supports_shards(&restore->connection))
+		return;
+	set_silent(true);
+	row = ask(&restore->connection, &find, timeout_of(restore->arguments), &status);
+	set_silent(false);
+	if (PQntuples(row) > 0 || restore->shard != NULL)
+		restore->restored_shard = copy_text(restore->shard != NULL ? restore->shard : PQgetvalue(row, 0, 0));
+	PQclear(row);
+}
+
+/* A shard's revisions can be higher than its slots (N12), and the server reports slots. */
+static void print_result(const struct restore *restore, const char *slot, const char *hash)
+{
+	if (restore->restored_shard != NULL)
+		printf("restored shard %s at slot %s, state hash %s\n", restore->restored_shard, slot, hash);
+	else if (restore->arguments->option[OPTION_CANCEL] == NULL)
+		printf("restored revision %s, state hash %s\n", slot, hash);
+	if (restore->restored_shard == NULL)
+		remark("revisions continue after %" PRIu64, restore->new_base);
+}
+
+bool restore_finish(struct restore *restore)
 {
 	PGresult *row;
 
@@ -274,10 +336,11 @@ static bool finish(struct restore *restore)
 	}
 	PQclear(run(restore, (struct query){.text = "COMMIT"}, EFFECT_NONE));
 	wait_until_open(restore);
-	if (!restore->is_private && restore->arguments->option[OPTION_CANCEL] == NULL)
-		printf("restored revision %s, state hash %s\n", PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1));
 	if (!restore->is_private)
-		remark("revisions continue after %" PRIu64, restore->new_base);
+	{
+		find_restored_shard(restore);
+		print_result(restore, PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1));
+	}
 	PQclear(row);
 	return true;
 }
@@ -298,20 +361,50 @@ static enum exit_status explain_failure(const struct restore *restore)
 	return EXIT_NOT_DONE;
 }
 
-static void print_plan(const struct restore_plan *plan)
+/* Nothing can tell which writes the shard had after the backup, so the user has to judge. */
+static void warn_of_single_shard(const struct restore *restore)
 {
-	char *time = time_text(plan->time_us);
+	complain(
+		"WARNING:  this restored only one shard, which serves nothing until it is added to its store again\n"
+		"DETAIL:  Its keys go back in time, and those of the other shards do not. Transactions across shards "
+		"since the backup "
+		"are then half undone, and ranges that have moved to this shard since are lost.\n"
+		"HINT:  Make sure that the old cluster of this shard stays down, and run \"paxosctl shards add %s "
+		"ADDRESSES\".",
+		restore->restored_shard);
+}
 
-	printf("would restore revision %" PRIu64 " (%s) from the backup of revision %" PRIu64 " and %" PRIu64
+void restore_print_plan(const struct restore_plan *plan, const char *shard)
+{
+	const char *unit = plan->contents.is_shard ? "slot" : "revision";
+	char *time;
+
+	for (int i = 0; i < plan->contents.n_shards; i++)
+	{
+		const struct contents *contents = &plan->contents.shards[i];
+
+		if (shard != NULL && strcmp(shard, contents->shard_name) != 0)
+			continue;
+		time = time_text(contents_time(contents));
+		printf("would restore shard %s at slot %" PRIu64 " (%s)\n", contents->shard_name,
+			   contents->header.slot, time);
+		free(time);
+	}
+	if (plan->contents.n_shards > 0)
+		return;
+	time = time_text(plan->time_us);
+	printf("would restore %s %" PRIu64 " (%s) from the backup of %s %" PRIu64 " and %" PRIu64
 		   " log entries\n",
-		   plan->revision, time, plan->base_revision, plan->revision - plan->base_revision);
+		   unit, plan->revision, time, unit, plan->base_revision, plan->revision - plan->base_revision);
 	free(time);
 }
 
-static void release(struct restore *restore)
+void restore_release(struct restore *restore)
 {
 	progress_end();
 	connection_leave(&restore->connection, NULL);
+	free(restore->restored_shard);
+	free(restore->manifest.bytes);
 	free(restore->unsent.bytes);
 	free(restore->entries.bytes);
 }
@@ -319,12 +412,33 @@ static void release(struct restore *restore)
 bool restore_privately(const struct connection *connection, const struct arguments *arguments,
 					   const struct restore_plan *plan)
 {
-	struct restore restore = {
-		.arguments = arguments, .connection = *connection, .plan = *plan, .is_private = true};
-	bool done = send_base(&restore) && send_log(&restore) && finish(&restore);
+	struct restore restore = {.arguments = arguments,
+							  .connection = *connection,
+							  .plan = plan,
+							  .shard = plan->shard,
+							  .is_private = true};
+	bool done = send_base(&restore) && send_log(&restore) && restore_finish(&restore);
 
-	release(&restore);
+	restore_release(&restore);
 	return done;
+}
+
+static bool restore_cluster(struct restore *restore, struct restore_plan *plan)
+{
+	if (!plan_restore(plan, restore->arguments))
+		return false;
+	if (restore->arguments->option[OPTION_DRY_RUN] != NULL)
+	{
+		if (restore->shard != NULL && plan_find_shard(&plan->contents, restore->shard) == NULL)
+			return false;
+		restore_print_plan(plan, restore->shard);
+		return true;
+	}
+	if (!send_base(restore) || !send_log(restore) || !restore_finish(restore))
+		return false;
+	if (restore->restored_shard != NULL)
+		warn_of_single_shard(restore);
+	return true;
 }
 
 enum exit_status run_restore(struct session *session, const struct arguments *arguments)
@@ -333,25 +447,32 @@ enum exit_status run_restore(struct session *session, const struct arguments *ar
 	bool is_partial = option[OPTION_PARTITION] != NULL || option[OPTION_PREFIX] != NULL ||
 					  option[OPTION_TABLE] != NULL || option[OPTION_INTO] != NULL;
 	bool cancels = option[OPTION_CANCEL] != NULL;
+	struct restore_plan plan = {0};
 	struct restore restore = {.arguments = arguments,
+							  .plan = &plan,
+							  .shard = option[OPTION_SHARD],
 							  .connection = connection_duplicate(&session->connection, STREAMING_OPTIONS)};
 	bool done = false;
 
-	if (cancels && (arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL ||
-					option[OPTION_TO_REVISION] != NULL || option[OPTION_TO_TIME] != NULL))
+	if (cancels &&
+		(arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL || restore.shard != NULL ||
+		 option[OPTION_TO_REVISION] != NULL || option[OPTION_TO_TIME] != NULL))
 		complain("--cancel cannot be used with a backup or with other options of restore");
 	else if (cancels)
-		done = send_empty_state(&restore) && finish(&restore);
+		done = send_empty_state(&restore) && restore_finish(&restore);
 	else if (arguments->count == 0)
-		complain("usage: paxosctl restore FILE | DIRECTORY | --cancel");
+		complain("usage: paxosctl restore FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel");
+	else if (arguments->count > 1 && (is_partial || restore.shard != NULL))
+		complain("too many arguments (%d)\nHINT:  To restore one shard or a part of the data, give the "
+				 "cluster with --host.",
+				 arguments->count);
+	else if (arguments->count > 1)
+		return restore_shards(session, arguments);
 	else if (is_partial)
 		return restore_part(session, arguments);
-	else if (option[OPTION_DRY_RUN] == NULL)
-		done = plan_restore(&restore.plan, arguments) && send_base(&restore) && send_log(&restore) &&
-			   finish(&restore);
-	else if ((done = plan_restore(&restore.plan, arguments)))
-		print_plan(&restore.plan);
-	release(&restore);
-	archive_free(&restore.plan.archive);
+	else
+		done = restore_cluster(&restore, &plan);
+	restore_release(&restore);
+	plan_free(&plan);
 	return done ? EXIT_DONE : explain_failure(&restore);
 }

@@ -16,9 +16,10 @@
 #include "request.h"
 #include "restore.h"
 #include "say.h"
+#include "shard_list.h"
+#include "times.h"
 
 #define CHANGES_SHOWN "100"
-#define KEYS_TABLE "public.restored_keys"
 
 /* ---------------------------------------------------------------- the target */
 
@@ -47,13 +48,30 @@ static bool connect_to_cluster(struct part *part)
 	return is_found && PQsetnonblocking(part->target, 0) == 0;
 }
 
+/* Leased keys are left alone, and only the first shard knows which those are. */
+static bool move_to_first_shard(struct part *part)
+{
+	const struct statement anything = {.query = {"SELECT true"}};
+	enum exit_status status = EXIT_DONE;
+
+	connection_pin(&part->cluster, -1);
+	if (!connect_to_first_shard(&part->first_shard, &part->cluster, timeout_of(part->arguments),
+								"SELECT cluster_id FROM @paxos_status()"))
+		return false;
+	if (part->first_shard.n_nodes > 0)
+		PQclear(ask(&part->first_shard, &anything, timeout_of(part->arguments), &status));
+	part->target = part_target_cluster(part)->server;
+	return status == EXIT_DONE && PQsetnonblocking(part->target, 0) == 0;
+}
+
 static bool connect_to_target(struct part *part)
 {
 	const char *const keywords[] = {"dbname", "fallback_application_name", NULL};
 	const char *const values[] = {part->arguments->option[OPTION_INTO], "paxosctl", NULL};
 
 	if (values[0] == NULL)
-		return connect_to_cluster(part);
+		return connect_to_cluster(part) &&
+			   (part->arguments->option[OPTION_TABLE] != NULL || move_to_first_shard(part));
 	part->target = PQconnectdbParams(keywords, values, true);
 	if (PQstatus(part->target) != CONNECTION_OK)
 		complain("%s", part_keep(part, trouble_text(NULL, part->target)));
@@ -61,33 +79,6 @@ static bool connect_to_target(struct part *part)
 }
 
 /* ---------------------------------------------------------------- what is restored */
-
-static void select_keys(struct part *part)
-{
-	const char *const *option = part->arguments->option;
-	const char *partition =
-		part_literal(part, option[OPTION_PARTITION] != NULL ? option[OPTION_PARTITION] : "default");
-
-	/* A key that goes with a lease (command/leases.h) belongs to a running client, and is left alone. */
-	part->source = part_keep(
-		part,
-		format_text(
-			"(SELECT * FROM paxoskv.kv AS k WHERE partition = %s AND starts_with(key, %s) AND NOT EXISTS ("
-			"SELECT FROM paxoskv.kv AS l WHERE l.partition = 'paxoskv:leases' AND starts_with(l.key, 'key/') "
-			"AND l.revision = k.revision AND l.value = octet_length(k.partition) || ':' || k.partition || "
-			"k.key))",
-			partition, part_literal(part, option[OPTION_PREFIX] != NULL ? option[OPTION_PREFIX] : "")));
-	part->current = part->source;
-	part->key = "partition, key";
-	part->columns = "partition, key, value";
-	if (option[OPTION_INTO] == NULL)
-		return;
-	part->current = part->table = KEYS_TABLE;
-	part->others = "value, revision, written_at";
-	part->columns = "partition, key, value, revision, written_at";
-	part->create = "CREATE TABLE " KEYS_TABLE " (partition text, key text, value text, revision bigint, "
-				   "written_at timestamptz, PRIMARY KEY (partition, key))";
-}
 
 static bool select_table(struct part *part)
 {
@@ -164,43 +155,23 @@ static void describe_changes(struct part *part)
 
 static bool copy_rows(struct part *part)
 {
-	PGconn *from = part->scratch.server;
-	char *row;
-	int length;
-	bool copied;
+	bool copied =
+		part_run(part, part->target,
+				 format_text("CREATE TEMP TABLE wanted AS SELECT %s FROM %s AS t LIMIT 0", part->columns,
+							 part->current)) &&
+		part_copy(part, part->scratch.server,
+				  format_text("COPY (SELECT %s FROM %s AS t) TO STDOUT", part->columns, part->source),
+				  part->target, copy_text(OWN_SEARCH_PATH "; COPY pg_temp.wanted FROM STDIN")) &&
+		part_run(part, part->target, copy_text(SAFE_SEARCH_PATH));
 
-	if (!part_run(part, part->target,
-				  format_text("CREATE TEMP TABLE wanted AS SELECT %s FROM %s AS t LIMIT 0", part->columns,
-							  part->current)) ||
-		!part_run(part, from,
-				  format_text("COPY (SELECT %s FROM %s AS t) TO STDOUT", part->columns, part->source)) ||
-		!part_run(part, part->target, copy_text(OWN_SEARCH_PATH "; COPY pg_temp.wanted FROM STDIN")))
-		return false;
-	for (copied = true; copied && (length = PQgetCopyData(from, &row, false)) > 0; PQfreemem(row))
-		copied = PQputCopyData(part->target, row, length) == 1 && !interrupt_came();
-	/* A row that is missing from the copy would be deleted from the target, so both ends must confirm that it is complete. */
-	copied = copied && PQputCopyEnd(part->target, NULL) == 1;
-	for (int end = 0; end < 2 && copied; end++)
-	{
-		PGconn *server = end == 0 ? from : part->target;
-		PGresult *result = PQgetResult(server);
-
-		if (!(copied = PQresultStatus(result) == PGRES_COMMAND_OK))
-			complain("%s", part_keep(part, trouble_text(result, server)));
-		PQclear(result);
-		PQclear(PQgetResult(server)); /* the end of the command */
-	}
-	if (!copied)
-		complain("could not copy the rows from the temporary server");
-	copied = copied && part_run(part, part->target, copy_text(SAFE_SEARCH_PATH));
 	/* A key that the target has, but that "current" leaves out, is leased. */
 	if (copied && part->table == NULL)
 		copied =
 			part_run(part, part->target,
-					 format_text("DELETE FROM pg_temp.wanted AS w WHERE EXISTS (SELECT FROM paxoskv.kv AS k "
+					 format_text("DELETE FROM pg_temp.wanted AS w WHERE EXISTS (SELECT FROM %s AS k "
 								 "WHERE k.partition = w.partition AND k.key = w.key) AND NOT EXISTS (SELECT "
 								 "FROM %s AS c WHERE c.key = w.key)",
-								 part->current));
+								 part->all_keys, part->current));
 	return copied && part_run(part, part->target, copy_text("ANALYZE pg_temp.wanted"));
 }
 
@@ -208,7 +179,7 @@ static bool copy_rows(struct part *part)
 
 static bool write_keys(struct part *part)
 {
-	const char *schema = part->cluster.schema;
+	const char *schema = part_target_cluster(part)->schema;
 
 	return part_commit(part,
 					   format_text("SELECT count(CASE action WHEN 'delete' THEN %s.paxos_delete(old_row, "
@@ -232,14 +203,25 @@ static bool show_changes(struct part *part, struct session *session)
 	return rows != NULL;
 }
 
-static bool bring_back(struct part *part, struct session *session, uint64_t revision)
+/* The shards of a store have no common revision, and a shard's slots are not its revisions (N12). */
+static const char *describe_point(struct part *part, const struct restore_plan *plan)
+{
+	if (plan->contents.n_shards > 0)
+		return part_keep(part, time_text(plan->time_us));
+	return part_keep(
+		part, format_text("%s %" PRIu64, plan->contents.is_shard ? "slot" : "revision", plan->revision));
+}
+
+static bool bring_back(struct part *part, struct session *session, const char *point)
 {
 	bool is_dry = part->arguments->option[OPTION_DRY_RUN] != NULL;
 	const char *counts;
 
 	describe_changes(part);
 	if (((part->table == NULL || part->is_multi_writer) &&
-		 !part_run(part, part->target, format_text("SELECT %s.paxos_sync()", part->cluster.schema))) ||
+		 !part_run(part, part->target,
+				   format_text("SELECT %s.paxos_sync()", part_target_cluster(part)->schema))) ||
+		(part->table == NULL && !part_read_current_keys(part)) ||
 		(part->table != NULL && !part_prepare_table(part, is_dry)) || !copy_rows(part) ||
 		(counts = part_value_of(
 			 part,
@@ -249,13 +231,13 @@ static bool bring_back(struct part *part, struct session *session, uint64_t revi
 				 "count(*) FILTER (WHERE action = 'delete')) FROM %s AS c",
 				 part->changes))) == NULL)
 		return false;
-	remark("as of revision %" PRIu64 ": %s", revision, counts);
+	remark("as of %s: %s", point, counts);
 	if (is_dry)
 		return show_changes(part, session);
 	if (part->table != NULL ? !part_write_table(part) : !write_keys(part))
 		return false;
-	printf("restored %s as of revision %" PRIu64 "\n",
-		   part->arguments->option[OPTION_TABLE] != NULL ? "the table" : "the keys", revision);
+	printf("restored %s as of %s\n", part->arguments->option[OPTION_TABLE] != NULL ? "the table" : "the keys",
+		   point);
 	return true;
 }
 
@@ -276,32 +258,47 @@ static bool check_options(const struct arguments *arguments)
 	return false;
 }
 
+/* Narrows the plan to the shard of --shard. */
+static bool choose_shard(const struct arguments *arguments, struct restore_plan *plan)
+{
+	const char *name = arguments->option[OPTION_SHARD];
+	const struct contents *shard = name != NULL ? plan_find_shard(&plan->contents, name) : NULL;
+
+	if (shard != NULL)
+		plan_select_shard(plan, shard);
+	if (name != NULL || plan->contents.n_shards == 0 || arguments->option[OPTION_TABLE] == NULL)
+		return name == NULL || shard != NULL;
+	complain("the backup is of a sharded store, in which each shard has its own tables\n"
+			 "HINT:  Name the table's shard with --shard, and a node of that shard with --host.");
+	return false;
+}
+
 enum exit_status restore_part(struct session *session, const struct arguments *arguments)
 {
 	struct part part = {.arguments = arguments,
 						.cluster = connection_duplicate(&session->connection, "-c statement_timeout=0")};
 	struct restore_plan plan = {0};
-	const char *superuser;
 	bool done;
 
 	interrupt_on_termination(true);
 	done = check_options(arguments) && connect_to_target(&part) &&
 		   part_run(&part, part.target, copy_text(SESSION_SETTINGS)) &&
-		   (superuser = part_value_of(&part, copy_text("SELECT pg_get_userbyid(10)"))) != NULL &&
-		   plan_restore(&plan, arguments) && scratch_restore(&part.scratch, &plan, superuser) &&
-		   part_run(&part, part.scratch.server, copy_text(SESSION_SETTINGS));
-
-	if (done && arguments->option[OPTION_TABLE] == NULL)
-		select_keys(&part);
-	done = done && (part.source != NULL || select_table(&part)) && bring_back(&part, session, plan.revision);
+		   (part.superuser = part_value_of(&part, copy_text("SELECT pg_get_userbyid(10)"))) != NULL &&
+		   plan_restore(&plan, arguments) && choose_shard(arguments, &plan);
+	if (arguments->option[OPTION_TABLE] != NULL)
+		done = done && part_restore_scratch(&part, &part.scratch, &plan) && select_table(&part);
+	else
+		done = done && part_select_keys(&part, &plan);
+	done = done && bring_back(&part, session, describe_point(&part, &plan));
 	if (part.is_unknown)
 		complain("some or all of the changes may have been made\nHINT:  Run the same command again. It "
 				 "writes only what still differs.");
 	if (arguments->option[OPTION_INTO] != NULL)
 		PQfinish(part.target);
 	connection_leave(&part.cluster, NULL);
+	connection_free(&part.first_shard);
 	scratch_remove(&part.scratch);
-	archive_free(&plan.archive);
+	plan_free(&plan);
 	texts_free(&part.owned);
 	interrupt_on_termination(false);
 	return done ? EXIT_DONE : part.is_unknown ? EXIT_UNKNOWN : EXIT_NOT_DONE;

@@ -132,26 +132,35 @@ static bool choose_base(struct restore_plan *plan, const char *directory, const 
 	return false;
 }
 
+static void describe_base(struct restore_plan *plan, const struct contents *contents)
+{
+	plan->revision = plan->base_revision = contents->header.slot;
+	plan->time_us = contents_time(contents);
+	snprintf(plan->locale, sizeof plan->locale, "%s", contents_field(contents, "locale"));
+	snprintf(plan->ctype, sizeof plan->ctype, "%s", contents_field(contents, "ctype"));
+	snprintf(plan->locale_provider, sizeof plan->locale_provider, "%s",
+			 contents_field(contents, "locale_provider"));
+	snprintf(plan->provider_locale, sizeof plan->provider_locale, "%s",
+			 contents_field(contents, "provider_locale"));
+	snprintf(plan->functions_in, sizeof plan->functions_in, "%s", contents_field(contents, "functions_in"));
+}
+
 static bool verify_base(struct restore_plan *plan)
 {
-	struct contents contents = {0};
-	bool is_correct = contents_verify(&contents, plan->base_path);
+	bool is_correct = contents_verify(&plan->contents, plan->base_path);
 
-	memcpy(plan->cluster_id, contents.cluster_id, sizeof plan->cluster_id);
-	plan->revision = plan->base_revision = contents.header.slot;
-	plan->time_us = contents_time(&contents);
-	snprintf(plan->locale, sizeof plan->locale, "%s", contents_field(&contents, "locale"));
-	snprintf(plan->ctype, sizeof plan->ctype, "%s", contents_field(&contents, "ctype"));
-	snprintf(plan->locale_provider, sizeof plan->locale_provider, "%s",
-			 contents_field(&contents, "locale_provider"));
-	snprintf(plan->provider_locale, sizeof plan->provider_locale, "%s",
-			 contents_field(&contents, "provider_locale"));
-	snprintf(plan->functions_in, sizeof plan->functions_in, "%s", contents_field(&contents, "functions_in"));
+	memcpy(plan->cluster_id, plan->contents.cluster_id, sizeof plan->cluster_id);
+	describe_base(plan, &plan->contents);
+	if (is_correct && plan->contents.n_shards > 0 && plan->archive.bases.count > 0)
+	{
+		complain("file \"%s\" is the backup of a sharded store, and does not belong in an archive",
+				 plan->base_path);
+		return false;
+	}
 	if (!is_correct && !interrupt_came() && plan->archive.bases.count > 1 &&
 		plan->base_path != plan->archive.bases.item[0].path)
 		complain("the base backup cannot be used\nHINT:  Move that file out of the directory to restore from "
 				 "an older one and the log after it.");
-	contents_free(&contents);
 	return is_correct;
 }
 
@@ -186,4 +195,47 @@ bool plan_restore(struct restore_plan *plan, const struct arguments *arguments)
 		return choose_base(plan, source, &target) && verify_base(plan) && find_end(plan, &target);
 	plan->base_path = source;
 	return (!is_regular_file(source) && arguments->option[OPTION_DRY_RUN] == NULL) || verify_base(plan);
+}
+
+void plan_free(struct restore_plan *plan)
+{
+	archive_free(&plan->archive);
+	contents_free(&plan->contents);
+}
+
+/* ---------------------------------------------------------------- shards */
+
+void plan_select_shard(struct restore_plan *plan, const struct contents *shard)
+{
+	plan->shard = shard->shard_name;
+	describe_base(plan, shard);
+}
+
+char *plan_shard_names(const struct contents *store, const char *suffix, const char *separator)
+{
+	char *text = copy_text("");
+
+	for (int i = 0; i < store->n_shards; i++)
+	{
+		char *shorter = text;
+
+		text = format_text("%s%s%s%s", shorter, i > 0 ? separator : "", store->shards[i].shard_name, suffix);
+		free(shorter);
+	}
+	return text;
+}
+
+const struct contents *plan_find_shard(const struct contents *store, const char *name)
+{
+	const struct contents *shard = contents_find_shard(store, name);
+	char *names = plan_shard_names(store, "", ", ");
+
+	if (store->n_shards == 0)
+		complain("cannot select shard \"%s\", because this is the backup of a single cluster\n"
+				 "HINT:  Name no shard, and give the cluster to restore into with --host.",
+				 name);
+	else if (shard == NULL)
+		complain("the backup has no shard \"%s\"\nDETAIL:  Its shards are %s.", name, names);
+	free(names);
+	return shard;
 }

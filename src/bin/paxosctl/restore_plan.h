@@ -6,14 +6,17 @@
 
 #include "archive_directory.h"
 #include "arguments.h"
+#include "backup_contents.h"
 
 #define NAME_BYTES 128
 
-/* Zero-initialize it, and release it with archive_free(&plan->archive). */
+/* Zero-initialize it, and release it with plan_free(). */
 struct restore_plan
 {
 	struct archive archive; /* empty if a single file is restored */
 	const char *base_path;
+	struct contents contents; /* of the base backup; empty for a pipe */
+	const char *shard; /* in the backup of a sharded store, the one that the remaining fields describe */
 	char cluster_id[CLUSTER_ID_DIGITS + 1];
 	/* From the manifest; "" if it lacks them. */
 	char locale[NAME_BYTES];
@@ -30,6 +33,17 @@ struct restore_plan
 
 /* Returns false if it has reported an error. */
 bool plan_restore(struct restore_plan *plan, const struct arguments *arguments);
+
+/* Makes the plan describe one of plan->contents.shards. */
+void plan_select_shard(struct restore_plan *plan, const struct contents *shard);
+
+/* Returns the named shard of the backup, or NULL after reporting an error. */
+const struct contents *plan_find_shard(const struct contents *store, const char *name);
+
+/* Returns the names of the backup's shards, each followed by the suffix, for a message.  The caller frees the result. */
+char *plan_shard_names(const struct contents *store, const char *suffix, const char *separator);
+
+void plan_free(struct restore_plan *plan);
 
 /* Visits the entries after the base backup in order.  VISIT_CONTINUE means that the next one is not in the archive. */
 enum visit plan_walk_log(const struct restore_plan *plan, entry_visitor visitor, void *context);

@@ -1,0 +1,148 @@
+/*
+ * shard_list.c - see shard_list.h.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "say.h"
+#include "shard_list.h"
+
+static const char list_query[] =
+	"SELECT name, addresses, cluster_id FROM @paxos_shard_addresses() ORDER BY NOT is_first, name";
+
+bool server_supports_shards(const struct connection *connection)
+{
+	char *missing = connection_missing_function(connection, list_query);
+	bool supports = missing == NULL;
+
+	free(missing);
+	return supports;
+}
+
+bool shard_list_read(struct connection *connection, int64_t timeout_ms, PGresult **shards)
+{
+	static const struct statement connect = {.query = {"SELECT"}, .keeps_interrupt = true};
+	static const struct statement list = {.query = {list_query}, .keeps_interrupt = true};
+	enum exit_status status = EXIT_DONE;
+
+	*shards = NULL;
+	if (connection->server == NULL)
+		PQclear(ask(connection, &connect, timeout_ms, &status));
+	if (status == EXIT_DONE && server_supports_shards(connection))
+		*shards = ask(connection, &list, timeout_ms, &status);
+	if (PQntuples(*shards) == 0)
+	{
+		PQclear(*shards);
+		*shards = NULL;
+	}
+	return status == EXIT_DONE;
+}
+
+bool shard_list_check_member(struct connection *connection, int64_t timeout_ms, const PGresult *shards,
+							 const char *id_query)
+{
+	const struct statement identify = {.query = {id_query}, .keeps_interrupt = true};
+	enum exit_status status;
+	PGresult *row = ask(connection, &identify, timeout_ms, &status);
+	bool is_member = false;
+
+	for (int i = 0; i < PQntuples(shards) && row != NULL; i++)
+		is_member |= strcmp(PQgetvalue(shards, i, SHARD_CLUSTER_ID), PQgetvalue(row, 0, 0)) == 0;
+	if (row != NULL && !is_member)
+		complain("this cluster is a detached or removed shard\nHINT:  Use a node of the running store, or "
+				 "add this shard to it again.");
+	PQclear(row);
+	return is_member;
+}
+
+bool connect_to_first_shard(struct connection *first, struct connection *any, int64_t timeout_ms,
+							const char *id_query)
+{
+	PGresult *shards;
+	bool ok = shard_list_read(any, timeout_ms, &shards);
+
+	if (shards != NULL)
+		ok = (id_query == NULL || shard_list_check_member(any, timeout_ms, shards, id_query)) &&
+			 connection_to_addresses(first, any, PQgetvalue(shards, 0, SHARD_ADDRESSES));
+	PQclear(shards);
+	return ok;
+}
+
+/* ---------------------------------------------------------------- NAME=ADDRESSES */
+
+static bool add_argument(struct shard_arguments *shards, const char *word)
+{
+	const char *equals = strchr(word, '=');
+	const char *name;
+
+	if (equals == NULL || equals == word || equals[1] == '\0')
+	{
+		complain("invalid shard \"%s\"\nHINT:  Write its name and the addresses of its nodes, as in "
+				 "a=db1,db2,db3.",
+				 word);
+		return false;
+	}
+	texts_add(&shards->names, copy_bytes(word, (size_t) (equals - word)));
+	texts_add(&shards->addresses, copy_text(equals + 1));
+	name = shards->names.item[shards->names.count - 1];
+	for (int i = 0; i < shards->names.count - 1; i++)
+	{
+		if (strcmp(shards->names.item[i], name) != 0)
+			continue;
+		complain("shard \"%s\" is given more than once", name);
+		return false;
+	}
+	return true;
+}
+
+bool shard_arguments_parse(struct shard_arguments *shards, char *const *words, int count)
+{
+	for (int i = 0; i < count; i++)
+	{
+		if (!add_argument(shards, words[i]))
+			return false;
+	}
+	return true;
+}
+
+void shard_arguments_free(struct shard_arguments *shards)
+{
+	texts_free(&shards->names);
+	texts_free(&shards->addresses);
+}
+
+/* Returns the text of an SQL array.  The caller frees it. */
+static char *array_text(const struct texts *elements)
+{
+	char *text = copy_text("{");
+
+	for (int i = 0; i < elements->count; i++)
+	{
+		char *shorter = text;
+		char *escaped = escape_quotes(elements->item[i], '"');
+
+		text = format_text("%s\"%s\"%c", shorter, escaped, i + 1 < elements->count ? ',' : '}');
+		free(escaped);
+		free(shorter);
+	}
+	return text;
+}
+
+enum exit_status shards_reattach(struct connection *connection, const struct shard_arguments *shards,
+								 int64_t timeout_ms)
+{
+	char *names = array_text(&shards->names);
+	char *addresses = array_text(&shards->addresses);
+	const struct statement reattach = {
+		.query = {"SELECT @paxos_reattach_shards($1::pg_catalog.text[], $2::pg_catalog.text[])",
+				  {names, addresses},
+				  2},
+		.effect = EFFECT_SHARDS,
+		.no_limit = true};
+	enum exit_status status;
+
+	PQclear(ask(connection, &reattach, timeout_ms, &status));
+	free(names);
+	free(addresses);
+	return status;
+}
