@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
-import { createRequire } from "node:module";
 import { connect } from "node:net";
 import { after, before, test } from "node:test";
 import {
@@ -20,6 +19,7 @@ import {
 	startConsole,
 	stopPrograms,
 	tool,
+	violations,
 } from "./fixtures.js";
 
 const MARKUP = `<img src=x onerror="document.title='run'"><script>alert(1)</script>`;
@@ -82,6 +82,7 @@ pageTest("empty views say how to fill them", "keys", async (page) => {
 	await page.sees("No lock is held");
 	await page.show("Tables");
 	await page.sees("No tables are replicated");
+	assert.doesNotMatch(await page.locator("nav").innerText(), /Shards/);
 });
 
 test("a request needs the token, a harmless Host and the page's Origin, and is bounded", async () => {
@@ -436,19 +437,12 @@ pageTest(
 
 pageTest("every view passes the accessibility rules and fits a laptop, in both themes", "cluster", async (page) => {
 	await page.setViewportSize({ width: 1024, height: 700 });
-	await page.evaluate(readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8"));
 	for (const theme of ["dark", "light"]) {
 		await page.press(`Switch to the ${theme} theme`);
 		for (const view of ["Cluster", "Keys", "SQL", "Locks and leases", "Tables", "Log"]) {
 			await page.show(view);
 			await page.locator("main table, main .empty").first().waitFor();
-			const { violations } = await page.evaluate(() =>
-				window.axe.run({ preload: false, runOnly: ["wcag2a", "wcag2aa"] }),
-			);
-			assert.deepEqual(
-				violations.map(({ id, nodes }) => `${view}, ${theme}: ${id} ${nodes[0].html}`),
-				[],
-			);
+			assert.deepEqual([view, theme, ...(await violations(page))], [view, theme]);
 			assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), view);
 		}
 	}

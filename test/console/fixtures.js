@@ -3,6 +3,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { promisify } from "node:util";
 import { chromium } from "playwright-core";
 
@@ -10,10 +11,17 @@ export const top = process.env.PAXOSKV_TOP;
 export const basePort = Number(process.env.PAXOSKV_PORT);
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-export async function tool(...words) {
-	const { stdout } = await promisify(execFile)(`${top}/tools/cluster`, words.map(String), { maxBuffer: 1 << 26 });
-	return stdout.replace(/\n$/, "");
+/** Returns functions that run tools/cluster and psql on the cluster that a state file describes. */
+export function clusterAt(file) {
+	const options = { maxBuffer: 1 << 26, env: { ...process.env, PAXOSKV_CLUSTER: file } };
+	const tool = async (...words) =>
+		(await promisify(execFile)(`${top}/tools/cluster`, words.map(String), options)).stdout.replace(/\n$/, "");
+	const sql = (node, ...statements) =>
+		tool("psql", node, "-qAt", "-v", "ON_ERROR_STOP=1", ...statements.flatMap((statement) => ["-c", statement]));
+	return { tool, sql };
 }
+
+export const { tool, sql } = clusterAt(process.env.PAXOSKV_CLUSTER);
 
 export const extraNode = (command) => promisify(execFile)(`${top}/test/console/extra-node`, [command]);
 
@@ -22,9 +30,6 @@ export const password = async () =>
 		.trim()
 		.split(":")
 		.at(-1);
-
-export const sql = (node, ...statements) =>
-	tool("psql", node, "-qAt", "-v", "ON_ERROR_STOP=1", ...statements.flatMap((statement) => ["-c", statement]));
 
 /** Returns the first truthy result of a check that may also throw. */
 export async function eventually(check) {
@@ -92,6 +97,14 @@ export async function startConsole(words = [], options = {}) {
 export function launchBrowser() {
 	const args = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"];
 	return chromium.launch({ executablePath: process.env.CHROMIUM, args });
+}
+
+/** Returns the accessibility rules that the page violates. */
+export async function violations(page) {
+	if (!(await page.evaluate(() => "axe" in window)))
+		await page.evaluate(readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8"));
+	const result = await page.evaluate(() => window.axe.run({ preload: false, runOnly: ["wcag2a", "wcag2aa"] }));
+	return result.violations.map(({ id, nodes }) => `${id} ${nodes[0].html}`);
 }
 
 /** Opens a view. The page collects its script errors, policy violations and requests to other addresses in "problems". */

@@ -48,6 +48,7 @@ static const struct sample
 	 "SELECT json_build_object('clock', extract(epoch FROM now()), 'rows', (" ROWS_OF(
 		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))"},
 	{"zones", 5000, ROWS_OF("paxoskv.zones")},
+	{"shard", 5000, ROWS_OF("paxoskv.stat_shard")},
 };
 
 #define N_SAMPLES ((int) (sizeof samples / sizeof samples[0]))

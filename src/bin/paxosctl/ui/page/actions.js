@@ -12,9 +12,12 @@ import { percentDone } from "./picture.js";
  * @typedef {object} Action
  * @property {string} title also the label of the confirming button
  * @property {string} explanation
- * @property {[label: string, input: HTMLInputElement][]} [inputs]
+ * @property {[label: string, input: HTMLInputElement | HTMLSelectElement][]} [inputs]
  * @property {(schema: string) => string} sql with every argument typed, so that no other role's overload matches better
  * @property {(answer: Answer) => Child} outcome
+ * @property {string} [view] that shows its progress, if that is not the Cluster view
+ * @property {() => string} [progress] a sentence on how far it has come
+ * @property {() => void} [onChange] called when the statement has ended
  * @property {number} [avoid] a node that should not run the statement
  * @property {boolean} [outlastsCancel]
  * @property {boolean} [dangerous]
@@ -37,21 +40,27 @@ function outcomeOf(action, answer, uncertain) {
 	const notices = answer.notices.map((notice) => report(notice, "warn"));
 	if (!answer.error) return [notices, action.outcome(answer)];
 	const warning = {
-		message: "The change may have taken effect, or may still do so. The Cluster view shows its progress.",
+		message: `The change may have taken effect, or may still do so. The ${action.view ?? "Cluster"} view shows its progress.`,
 	};
 	return [notices, report(latest.cluster.explain(answer.error)), uncertain && report(warning, "warn")];
 }
 
-/** @param {number} node that runs the statement */
-function progressOf(node) {
-	const copies = latest.cluster.members.flatMap(({ id, transfer }) =>
-		transfer ? [` Node ${id} has ${percentDone(transfer)}% of the snapshot.`] : [],
-	);
-	return report({ message: `Running on node ${node}…${copies.join("")}` }, "");
+function snapshotProgress() {
+	return latest.cluster.members
+		.flatMap(({ id, transfer }) => (transfer ? [`Node ${id} has ${percentDone(transfer)}% of the snapshot.`] : []))
+		.join(" ");
+}
+
+/**
+ * @param {Action} action
+ * @param {number} node that runs the statement
+ */
+function progressOf({ progress = snapshotProgress }, node) {
+	return report({ message: `Running on node ${node}… ${progress()}` }, "");
 }
 
 /** @param {Action} action */
-function confirmAndRun(action) {
+export function confirmAndRun(action) {
 	const sql = () => action.sql(latest.cluster.session?.schema ?? "public");
 	const statement = h("pre", {});
 	const outcome = h("div", { class: "stack", role: "status" });
@@ -77,11 +86,12 @@ function confirmAndRun(action) {
 		running = newStatementId();
 		confirm.disabled = true;
 		patch(close, action.outlastsCancel ? "Stop waiting" : "Cancel");
-		patch(outcome, progressOf(server.node_id));
-		const timer = setInterval(() => patch(outcome, progressOf(server.node_id)), 500);
+		patch(outcome, progressOf(action, server.node_id));
+		const timer = setInterval(() => patch(outcome, progressOf(action, server.node_id)), 500);
 		const answer = await run({ server: server.index, kind: "write", sql: sql(), id: running });
 		clearInterval(timer);
 		running = 0;
+		action.onChange?.();
 		uncertain ||= isUnknown(answer) || (action.outlastsCancel === true && answer.error?.sqlstate === "57014");
 		patch(outcome, outcomeOf(action, answer, uncertain));
 		// Escape closes the dialog and cancels the statement, whose outcome still has to be told.
@@ -101,7 +111,7 @@ function confirmAndRun(action) {
 }
 
 /** @param {string} message */
-function success(message) {
+export function success(message) {
 	return report({ message }, "good");
 }
 

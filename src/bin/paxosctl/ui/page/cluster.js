@@ -14,9 +14,11 @@
  *   bytes_done: number | null, bytes_total: number | null}} Transfer
  * @typedef {{node_id: number, wanted: boolean, waits_for: string}} Change
  * @typedef {{kind: string, outcome: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
+ * @typedef {{name: string, is_first: boolean, state: string, shards: number, detail: string | null}} Shard
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
- *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report}}} Samples
+ *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report},
+ *   shard?: Shard[] | {error: Report}}} Samples
  * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
  *   samples: Samples}} ServerState
  * @typedef {ServerState & {index: number, live: boolean}} Server
@@ -92,6 +94,14 @@ function stalledReplay(id, { applied_slot, replay_lag }) {
 	return undefined;
 }
 
+/**
+ * @param {Server} server
+ * @returns {Shard | undefined} nothing if the store has no shards, or if the role may not see them
+ */
+function shardOf({ samples: { shard } }) {
+	return Array.isArray(shard) ? shard[0] : undefined;
+}
+
 /** @param {string} word */
 function capitalized(word) {
 	return word.charAt(0).toUpperCase() + word.slice(1);
@@ -113,6 +123,7 @@ export class Cluster {
 		this.best = this.servers[0]?.live ? this.servers[0] : undefined;
 		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);
 		this.status = this.servers[0]?.samples.status;
+		this.shard = this.servers.map(shardOf).find(Boolean);
 		this.connecting = !this.best && all.some((server) => !server.tried);
 		this.leaderId = this.best && this.status?.quorum ? this.status.leader_id : null;
 		const rows = this.servers.map((server) => server.samples.members?.nodes).find((nodes) => nodes?.length);
@@ -245,9 +256,22 @@ export class Cluster {
 		return findings;
 	}
 
+	/** @returns {Finding[]} the problems of this cluster's own shard */
+	#shardFindings() {
+		if (!this.shard) return [];
+		const { name, state, detail } = this.shard;
+		/** @type {Finding[]} */
+		const findings = [];
+		if (state === "detached")
+			findings.push({ text: `Shard ${name} is detached, and serves no keys until it is added again.`, tone: "bad" });
+		if (state === "removed") findings.push({ text: `Shard ${name} was removed from the store.`, tone: "warn" });
+		if (detail) findings.push({ text: `The worker of shard ${name} keeps failing: ${detail}`, tone: "warn" });
+		return findings;
+	}
+
 	/** @returns {Finding[]} everything that an operator should know, in words */
 	#findings() {
-		const findings = this.members.flatMap((member) => this.#memberFindings(member));
+		const findings = [...this.#shardFindings(), ...this.members.flatMap((member) => this.#memberFindings(member))];
 		const { members, zones } = this.best?.samples ?? {};
 		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
 			findings.push({
@@ -263,7 +287,11 @@ export class Cluster {
 			const problem = server.trouble ?? (role && `not a member (${detail ?? role})`);
 			if (problem) findings.push({ text: `${server.label}: ${brief(problem)}`, tone: "" });
 		}
-		for (const { label } of this.strangers) findings.push({ text: `${label} belongs to another cluster.`, tone: "" });
+		for (const server of this.strangers) {
+			const shard = shardOf(server);
+			const owner = shard ? `shard ${shard.name}, whose nodes need a console of their own` : "another cluster";
+			findings.push({ text: `${server.label} belongs to ${owner}.`, tone: "" });
+		}
 		return findings;
 	}
 }

@@ -113,10 +113,11 @@ function contents(cluster) {
 			: empty(cluster.connecting || cluster.servers.length === 0 ? "Connecting…" : "No node answers", "");
 		return [card("Cluster", null, state), findings];
 	}
+	const title = cluster.shard ? `Cluster of shard ${cluster.shard.name}` : "Cluster";
 	const overview = h(
 		"div",
 		{ class: "overview" },
-		card("Cluster", h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
+		card(title, h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
 		card("Activity", h("span", { class: "muted" }, "key calls and commits, on all nodes"), charts()),
 	);
 	return [overview, findings, nodesCard(cluster)];

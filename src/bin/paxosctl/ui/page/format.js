@@ -69,6 +69,15 @@ export function visible(text, limit = 200) {
 }
 
 /**
+ * @param {string} start the first key, or the empty string
+ * @param {string} end the key after the last, or the empty string
+ */
+export function bounds(start, end) {
+	const parts = [start && `from "${visible(start, 40)}"`, end && `before "${visible(end, 40)}"`];
+	return parts.filter(Boolean).join(", ") || "all keys";
+}
+
+/**
  * @param {string} text
  * @returns {string} an SQL literal that does not depend on standard_conforming_strings
  */

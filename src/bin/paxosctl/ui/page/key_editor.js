@@ -24,6 +24,22 @@ const READ = `SELECT value, octet_length(value) AS bytes, revision, extract(epoc
 	FROM paxoskv.kv AS k WHERE partition = $1 AND key = $2`;
 
 /**
+ * The same as READ, through the functions that reach other shards. Only keys of the first shard can have a lease, so a key of
+ * this node's shard can be read while the first shard is down.
+ * @param {string} schema
+ */
+function readFromShards(schema) {
+	const leases = "'paxoskv:leases'::text";
+	const level = "'linearizable'::text";
+	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
+			CASE WHEN (paxoskv.owns(${leases}, ''::text) OR NOT paxoskv.owns(k.partition, k.key)) AND paxoskv.may_read(${leases}, 'key/'::text)
+			THEN (SELECT l.create_revision FROM ${schema}.paxos_prefix('key/'::text, NULL::bigint, ${leases}, ${level}) AS a,
+					${schema}.paxos_get_row('lease/' || split_part(a.key, '/', 2), ${leases}, ${level}) AS l
+				WHERE a.revision = k.revision AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key) LIMIT 1) END AS lease
+		FROM ${schema}.paxos_get_row($2::text, $1::text, ${level}) AS k`;
+}
+
+/**
  * Sends a write until a node answers it. Its request ID makes it take effect at most once.
  * @param {Write} write
  * @param {string} requestId
@@ -47,10 +63,12 @@ async function submit({ sql, params }, requestId, uncertain) {
 /**
  * @param {string} partition
  * @param {string} key
+ * @param {boolean} sharded
  * @param {number} [server]
  */
-function read(partition, key, server = (latest.cluster.best ?? latest.cluster.servers[0]).index) {
-	return run({ server, kind: "view", sql: READ, params: [partition, key] });
+function read(partition, key, sharded, server = (latest.cluster.best ?? latest.cluster.servers[0]).index) {
+	const sql = sharded ? readFromShards(latest.cluster.session?.schema ?? "public") : READ;
+	return run({ server, kind: "view", sql, params: [partition, key] });
 }
 
 /** A text area that preserves what a plain one would change: carriage returns, and the part that is not shown. */
@@ -116,6 +134,7 @@ class ValueField {
 class KeyEditor {
 	#partition;
 	#key;
+	#sharded;
 	#onChange;
 	#editable = latest.cluster.may("paxos_txn");
 	#value = new ValueField(this.#editable);
@@ -135,11 +154,13 @@ class KeyEditor {
 	 * @param {string} partition
 	 * @param {string} key or the start of a new key's name
 	 * @param {Row | null} row
+	 * @param {boolean} sharded
 	 * @param {() => void} onChange
 	 */
-	constructor(partition, key, row, onChange) {
+	constructor(partition, key, row, sharded, onChange) {
 		this.#partition = partition;
 		this.#key = row ? key : null;
+		this.#sharded = sharded;
 		this.#onChange = onChange;
 		this.#name.value = key.replace(/^.*[\r\n].*$/s, ""); // an input would drop the line ends
 		const form = h("form", {}, this.#controls);
@@ -258,7 +279,7 @@ class KeyEditor {
 	/** The node that refused the write has applied whatever preceded it, so the other value is read there. */
 	async #showConflict() {
 		if (!this.#dialog.open) return toast("Nothing was written, because somebody else changed the key first.");
-		const answer = await read(this.#partition, this.#currentKey, latest.cluster.writer()?.index);
+		const answer = await read(this.#partition, this.#currentKey, this.#sharded, latest.cluster.writer()?.index);
 		const row = rowsOf(answer).at(0) ?? null;
 		const verb = this.#revision === "0" ? "created" : row || answer.error ? "changed" : "deleted";
 		const message = `Somebody else ${verb} this key first${row ? ` (revision ${row.revision})` : ""}. Nothing was written.`;
@@ -287,22 +308,24 @@ class KeyEditor {
 /**
  * @param {string} partition
  * @param {string} key
+ * @param {boolean} sharded
  * @param {() => void} onChange
  */
-export async function openKey(partition, key, onChange) {
-	const answer = await read(partition, key);
+export async function openKey(partition, key, sharded, onChange) {
+	const answer = await read(partition, key, sharded);
 	const row = rowsOf(answer).at(0);
 	if (document.querySelector("dialog")) return; // a double click
 	if (answer.error) toast(`Could not read the key: ${answer.error.message}`);
 	else if (!row) toast("This key has been deleted.");
-	else new KeyEditor(partition, key, row, onChange);
+	else new KeyEditor(partition, key, row, sharded, onChange);
 }
 
 /**
  * @param {string} partition
  * @param {string} prefix
+ * @param {boolean} sharded
  * @param {() => void} onChange
  */
-export function createKey(partition, prefix, onChange) {
-	new KeyEditor(partition, prefix, null, onChange);
+export function createKey(partition, prefix, sharded, onChange) {
+	new KeyEditor(partition, prefix, null, sharded, onChange);
 }

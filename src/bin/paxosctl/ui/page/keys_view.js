@@ -1,12 +1,14 @@
 // The Keys view. It pages by key, not by offset, so every page is one short scan of the index.
 
+import { latest } from "./cluster.js";
 import { badge, button, card, empty, field, h, patch, table } from "./dom.js";
 import { bytes, moment, visible } from "./format.js";
 import { createKey, openKey } from "./key_editor.js";
-import { LiveQuery } from "./live_query.js";
+import { LiveQuery, QueryError } from "./live_query.js";
 
 /**
  * @import { Row } from "./api.js"
+ * @import { Server } from "./cluster.js"
  * @import { Query } from "./live_query.js"
  * @import { View } from "./main.js"
  */
@@ -14,24 +16,76 @@ import { LiveQuery } from "./live_query.js";
 const PAGE_ROWS = 50;
 const HIGHLIGHT_MS = 2000;
 
-// The operators with a tilde compare bytewise, as the index does. Only the start of a large value is read.
-const PAGE = `SELECT key, substr(value, 1, 160) AS value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written
-	FROM paxoskv.kv WHERE partition = $1 AND key ~>=~ $2 AND ($3::text IS NULL OR key ~<~ $3)
-	ORDER BY key USING ~<~ LIMIT ${PAGE_ROWS + 1}`;
+/**
+ * Returns a subquery for the first keys of partition $1 from "start" up to $3. The table has only the keys of this node's shard,
+ * so a store with shards is read through paxos_range().
+ * @param {string} start an SQL expression
+ * @param {number} limit
+ * @param {"linearizable" | "local" | false} consistency false to read the table
+ */
+function firstKeys(start, limit, consistency) {
+	if (consistency)
+		return `${latest.cluster.session?.schema}.paxos_range(${start}, $3::text, ${limit}::bigint, $1::text, '${consistency}'::text)`;
+	// The operators with a tilde compare bytewise, as the index does.
+	return `(SELECT key, value, revision, written_at FROM paxoskv.kv
+		WHERE partition = $1 AND key ~>=~ ${start} AND ($3::text IS NULL OR key ~<~ $3) ORDER BY key USING ~<~ LIMIT ${limit})`;
+}
 
-// These two skip through the index, with one probe for each partition or folder.
+/**
+ * Only the start of a large value is returned. The console does not know the state of another shard's nodes, so it has the
+ * read confirmed.
+ * @param {boolean} sharded
+ */
+function pageQuery(sharded) {
+	return `SELECT key, substr(value, 1, 160) AS value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written
+		FROM ${firstKeys("$2::text", PAGE_ROWS + 1, sharded && "linearizable")} AS k ORDER BY key USING ~<~`;
+}
+
+/**
+ * Skips through the index, with one probe for each folder.
+ * @param {boolean} sharded
+ */
+function foldersQuery(sharded) {
+	return `WITH RECURSIVE f (folder, next, steps) AS (
+			SELECT NULL::text, $2::text, 0 UNION ALL
+			SELECT $2 || s.name || '/', coalesce($2 || s.name || '0', k.key || chr(1)), steps + 1
+			FROM f, LATERAL ${firstKeys("f.next", 1, sharded && "local")} AS k,
+				substring(substr(k.key, length($2) + 1) FROM '^([^/]*)/') AS s (name)
+			WHERE steps < 60)
+		SELECT folder FROM f WHERE folder IS NOT NULL LIMIT 16`;
+}
+
+// This skips through the index too.
 const PARTITIONS = `WITH RECURSIVE p (name) AS (
 		SELECT ''::text UNION ALL
 		SELECT (SELECT partition FROM paxoskv.kv WHERE partition ~>~ p.name ORDER BY partition USING ~<~ LIMIT 1)
 		FROM p WHERE name IS NOT NULL)
 	SELECT name FROM p WHERE name <> '' AND name NOT LIKE 'paxoskv:%' LIMIT 200`;
-const FOLDERS = `WITH RECURSIVE f (folder, next, steps) AS (
-		SELECT NULL::text, $2::text, 0 UNION ALL
-		SELECT $2 || s.name || '/', coalesce($2 || s.name || '0', k.key || chr(1)), steps + 1
-		FROM f, LATERAL (SELECT key FROM paxoskv.kv WHERE partition = $1 AND key ~>=~ f.next ORDER BY key USING ~<~ LIMIT 1) AS k,
-			substring(substr(k.key, length($2) + 1) FROM '^([^/]*)/') AS s (name)
-		WHERE starts_with(k.key, $2) AND steps < 60)
-	SELECT folder FROM f WHERE folder IS NOT NULL LIMIT 16`;
+const PARTITIONS_OF_SHARDS = "SELECT DISTINCT partition AS name FROM paxoskv.ranges ORDER BY name LIMIT 200";
+
+/**
+ * A role that may only read keys cannot see paxoskv.stat_shard, so it has to ask.
+ * @param {Query} query
+ * @param {Server} server
+ */
+async function hasShards(query, { samples: { shard, session } }) {
+	if (Array.isArray(shard)) return shard.length > 0;
+	if (!session?.functions?.includes("paxos_shard_addresses")) return false;
+	return (await query(`SELECT name FROM ${session.schema}.paxos_shard_addresses()`)).length > 0;
+}
+
+/**
+ * These are only suggestions, so a shard that is down must not keep the page from showing another's keys.
+ * @param {Query} query
+ * @param {boolean} sharded
+ * @param {(string | null)[]} range the partition, the prefix and its end
+ */
+async function loadOutline(query, sharded, range) {
+	const folders = await query(foldersQuery(sharded), range).catch(() => []);
+	const elsewhere = latest.cluster.shard ? await query(PARTITIONS_OF_SHARDS).catch(() => []) : [];
+	const partitions = new Set([...(await query(PARTITIONS)), ...elsewhere].map((row) => row.name));
+	return { folders: folders.map((row) => row.folder), partitions: [...partitions], at: Date.now() };
+}
 
 /**
  * @param {string} prefix
@@ -71,7 +125,13 @@ class KeyBrowser {
 	partition = new NameInput({ value: "default", list: "partitions" });
 	prefix = new NameInput({ type: "search", placeholder: "All keys" });
 	partitions = h("datalist", { id: "partitions" });
-	live = new LiveQuery({ what: "keys", role: "paxoskv_reader", periodMs: 1000, load: (query) => this.#load(query) });
+	live = new LiveQuery({
+		what: "keys",
+		role: "paxoskv_reader",
+		periodMs: 1000,
+		load: (query, server) => this.#load(query, server),
+	});
+	sharded = false;
 
 	/** The first key of each page after the first, up to the current one. @type {string[]} */
 	#starts = [];
@@ -92,16 +152,32 @@ class KeyBrowser {
 		this.live.reload();
 	}
 
-	/** @param {Query} query */
-	async #load(query) {
+	/**
+	 * @param {Query} query
+	 * @param {Server} server
+	 */
+	async #load(query, server) {
 		const [partition, prefix] = [this.partition.value || "default", this.prefix.value];
-		const rows = await query(PAGE, [partition, this.#starts.at(-1) ?? prefix, endOf(prefix)]);
-		let outline = this.#outline;
-		if (Date.now() - outline.at > 30000) {
-			const folders = (await query(FOLDERS, [partition, prefix])).map((row) => row.folder);
-			outline = { folders, partitions: (await query(PARTITIONS)).map((row) => row.name), at: Date.now() };
+		const start = this.#starts.at(-1) ?? prefix;
+		const sharded = await hasShards(query, server);
+		let rows;
+		try {
+			rows = await query(pageQuery(sharded), [partition, start, endOf(prefix)]);
+		} catch (error) {
+			const mayRead = server.samples.session?.functions?.includes("paxos_range");
+			if (!sharded || !mayRead || !(error instanceof QueryError) || error.fields.sqlstate !== "42501") throw error;
+			return () => {
+				this.live.spansShards = false; // each attempt adds an error to the server's log
+				return empty(
+					"Your role may not read all of these keys",
+					"In a store with shards, enter a prefix on which it was granted read.",
+				);
+			};
 		}
+		const isOld = Date.now() - this.#outline.at > 30000;
+		const outline = isOld ? await loadOutline(query, sharded, [partition, prefix, endOf(prefix)]) : this.#outline;
 		return () => {
+			this.sharded = this.live.spansShards = sharded;
 			this.#outline = outline;
 			patch(
 				this.partitions,
@@ -144,7 +220,7 @@ class KeyBrowser {
 			const old = before?.get(key);
 			const changedAt = before && old?.revision !== revision ? Date.now() : (old?.changedAt ?? 0);
 			seen.set(key, { revision, changedAt });
-			const open = button(visible(key, 100), () => openKey(partition, key, () => this.live.reload()), {
+			const open = button(visible(key, 100), () => openKey(partition, key, this.sharded, () => this.live.reload()), {
 				class: "link",
 			});
 			const cells = [open, value ? visible(value, 159) : badge("empty"), bytes(size), revision, moment(written)];
@@ -188,9 +264,13 @@ class KeyBrowser {
 export function keysView() {
 	const browser = new KeyBrowser();
 	const { partition, prefix, partitions, live } = browser;
-	const create = button("New key", () => createKey(partition.value || "default", prefix.value, () => browser.go([])), {
-		class: "primary",
-	});
+	const create = button(
+		"New key",
+		() => createKey(partition.value || "default", prefix.value, browser.sharded, () => browser.go([])),
+		{
+			class: "primary",
+		},
+	);
 	const toolbar = h(
 		"div",
 		{ class: "toolbar padded" },

@@ -48,6 +48,8 @@ export class LiveQuery {
 	/** Shows the data. */
 	body = h("div", {});
 	paused = false;
+	/** Whether the data may come from other shards, whose changes do not advance this node's log. */
+	spansShards = false;
 
 	#unconfirmed = false;
 	#busy = false;
@@ -82,7 +84,7 @@ export class LiveQuery {
 		const slot = server.samples.status?.applied_slot;
 		const source = `${server.index} ${slot ?? Date.now()} ${server.samples.status?.quorum}`;
 		// Whatever is replicated changes only with the applied slot.
-		if (source === this.#shown.source && Date.now() - this.#shown.loadedAt < MAX_PAUSE_MS)
+		if (!this.spansShards && source === this.#shown.source && Date.now() - this.#shown.loadedAt < MAX_PAUSE_MS)
 			return this.#sayCurrent(server);
 		if (!this.#busy && Date.now() >= this.#dueAt) void this.#refresh(server, source);
 		else if (this.#shown.currentAt && Date.now() - this.#shown.currentAt > 3000) this.#say("Updating", "");

@@ -118,8 +118,23 @@ function leasesTable(leases, sessions) {
 	return [table([["Lease", "mono"], ["Who"], ["Since"], ["Ends"], ["Keys", "number"]], rows), overflow(leases)];
 }
 
+/**
+ * @param {Query} query
+ * @returns {Promise<boolean>} whether this node has the leases. Unlike paxoskv.stat_shard, any role may ask that.
+ */
+async function hasLeases(query) {
+	if (!latest.cluster.session?.functions?.includes("owns")) return true;
+	return (await query("SELECT paxoskv.owns('paxoskv:leases'::text, ''::text)"))[0].owns === "t";
+}
+
 /** @param {Query} query */
 async function load(query) {
+	if (!(await hasLeases(query)))
+		return () =>
+			empty(
+				"Locks and leases are in the first shard",
+				"This console is connected to a shard that does not serve them. To see them, start one on the first shard's nodes.",
+			);
 	const rows = await query(LEASES);
 	const sessions = await findSessions(query, rows);
 	return () => [

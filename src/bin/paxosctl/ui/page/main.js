@@ -9,6 +9,7 @@ import { clock } from "./format.js";
 import { keysView } from "./keys_view.js";
 import { locksView } from "./locks_view.js";
 import { logView } from "./log_view.js";
+import { shardsView } from "./shards_view.js";
 import { sqlView } from "./sql_view.js";
 import { tablesView } from "./tables_view.js";
 
@@ -17,9 +18,10 @@ import { tablesView } from "./tables_view.js";
  * @typedef {{element: HTMLElement, update: (cluster: Cluster) => void}} View
  */
 
-/** @type {{name: string, title: string, view: View}[]} */
+/** @type {{name: string, title: string, view: View, applies?: (cluster: Cluster) => boolean}[]} */
 const pages = [
 	{ name: "cluster", title: "Cluster", view: clusterView() },
+	{ name: "shards", title: "Shards", view: shardsView(), applies: (cluster) => cluster.shard !== undefined },
 	{ name: "keys", title: "Keys", view: keysView() },
 	{ name: "sql", title: "SQL", view: sqlView() },
 	{ name: "locks", title: "Locks and leases", view: locksView() },
@@ -31,8 +33,12 @@ const pages = [
 let outage = "";
 let currentAt = 0;
 
+function offeredPages() {
+	return pages.filter(({ applies }) => applies?.(latest.cluster) ?? true);
+}
+
 function currentPage() {
-	return pages.find(({ name }) => `#${name}` === location.hash) ?? pages[0];
+	return offeredPages().find(({ name }) => `#${name}` === location.hash) ?? pages[0];
 }
 
 function drawFrame() {
@@ -54,13 +60,14 @@ function drawFrame() {
 	document.title = `${currentPage().title} · ${health.text} · paxoskv`;
 }
 
-function navigate() {
+function draw() {
 	const page = currentPage();
-	const links = pages.map(({ name, title }) =>
+	const links = offeredPages().map(({ name, title }) =>
 		h("a", { href: `#${name}`, "aria-current": name === page.name && "page" }, title),
 	);
 	patch(part("nav"), links);
-	part("main").replaceChildren(h("h1", { class: "hidden-label" }, page.title), page.view.element);
+	if (!page.view.element.isConnected)
+		part("main").replaceChildren(h("h1", { class: "hidden-label" }, page.title), page.view.element);
 	page.view.update(latest.cluster);
 	drawFrame();
 }
@@ -87,8 +94,7 @@ async function follow() {
 		latest.cluster = new Cluster(state);
 		if (latest.cluster.best) currentAt = Date.now();
 		recordCalls(latest.cluster);
-		drawFrame();
-		currentPage().view.update(latest.cluster);
+		draw();
 	}
 }
 
@@ -109,6 +115,6 @@ function setUpTheme() {
 }
 
 setUpTheme();
-addEventListener("hashchange", navigate);
-navigate();
+addEventListener("hashchange", draw);
+draw();
 void follow();
