@@ -95,6 +95,14 @@ static inline const char *compat_end_of_connection(void)
 	return NULL;
 }
 
+/* Stops the timeouts that limit the duration of the current statement. */
+#if PG_VERSION_NUM >= 170000
+#define compat_disable_statement_timeouts()                                                                  \
+	(disable_timeout(STATEMENT_TIMEOUT, false), disable_timeout(TRANSACTION_TIMEOUT, false))
+#else
+#define compat_disable_statement_timeouts() disable_timeout(STATEMENT_TIMEOUT, false)
+#endif
+
 /* 16 tells apart what indexes a moved row needs entries in; 18 counts a scan's work. */
 #if PG_VERSION_NUM >= 160000
 #define CompatUpdateIndexes TU_UpdateIndexes

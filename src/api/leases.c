@@ -70,15 +70,16 @@ static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 }
 
 /* The first shard cannot tell when a connection to another shard ends. */
-static Datum begin_in_first_shard(FunctionCallInfo fcinfo, uint64 ttl_ms, TextArgument request_id,
-								  bool may_block)
+static bool begins_elsewhere(uint64 ttl_ms)
 {
+	if (!sql_leases_are_elsewhere())
+		return false;
 	if (ttl_ms == 0)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("a lease or lock without a TTL needs a connection to the first shard"),
 						errhint("Specify a TTL, or connect to shard \"%s\".",
 								shard_require_state()->directory->members[0].name)));
-	return sql_call_first_shard(fcinfo, request_id, may_block);
+	return true;
 }
 
 static LeaseRequest request_argument(FunctionCallInfo fcinfo, int position, const char *asked)
@@ -96,8 +97,8 @@ Datum paxos_lease(PG_FUNCTION_ARGS)
 
 	client_check_may_write("paxos_lease()");
 	ttl_ms = lease_ttl_argument(fcinfo, 0);
-	if (sql_leases_are_elsewhere())
-		return begin_in_first_shard(fcinfo, ttl_ms, sql_request_id_argument(fcinfo, 1), false);
+	if (begins_elsewhere(ttl_ms))
+		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 1), false);
 	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
 	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
 	PG_RETURN_INT64((int64) lease.number);
@@ -269,8 +270,8 @@ static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 	uint64 ttl_ms = lease_ttl_argument(fcinfo, 1);
 	uint64 token;
 
-	if (sql_leases_are_elsewhere())
-		return begin_in_first_shard(fcinfo, ttl_ms, (TextArgument){0}, waits);
+	if (begins_elsewhere(ttl_ms))
+		return sql_lock_in_first_shard(fcinfo, name, waits);
 	token = lock_acquire(name, ttl_ms, waits);
 	if (token == 0)
 		PG_RETURN_NULL();
@@ -299,7 +300,7 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_unlock()");
 	if (sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
+		PG_RETURN_BOOL(sql_unlock_in_first_shard(lock_name_argument(fcinfo)));
 	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
 }
 

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
@@ -29,18 +30,21 @@
 #include "api/features.h"
 #include "api/shard_calls.h"
 #include "catalog/caller.h"
+#include "client/late_errors.h"
 #include "shards/admin.h"
 #include "shards/worker.h"
 #include "shared/clock.h"
 
 #define HEARTBEAT_AFTER_MS 200
-#define CONNECTION_CHECK_MS 200
+#define CONNECTION_CHECK_MS 100
+/* A session that lets its locks expire never unlocks them, so the oldest are forgotten. */
+#define HELD_LOCKS_MAX 10000
 
 PG_FUNCTION_INFO_V1(paxoskv_shard_call);
 
 static const char *const forwarded_functions[] = {
 	"paxos_watch",           "paxos_txn",       "paxos_lease", "paxos_lease_put", "paxos_keep_alive",
-	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock",  "paxos_unlock"};
+	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock"};
 
 /* Set while a function runs for another shard: where a watch leaves its verdict instead of being forwarded again. */
 static enum shard_verdict *served_verdict = NULL;
@@ -122,6 +126,14 @@ static ShardCall function_call(FunctionCallInfo fcinfo, const struct shard_membe
 	return call;
 }
 
+/* Leaves the function's result in the reader. */
+static void note_function_reply(ShardCall *call)
+{
+	(void) shard_read_verdict(&call->reply);
+	if (shard_read_number(&call->reply) != 0)
+		command_note_forwarded();
+}
+
 bool sql_leases_are_elsewhere(void)
 {
 	const ShardState *state = shards_use() != SHARDS_ABSENT ? shard_active_state() : NULL;
@@ -140,12 +152,110 @@ Datum sql_call_first_shard(FunctionCallInfo fcinfo, TextArgument request_id, boo
 	call.may_block = may_block;
 	if (request_id.length > 0)
 		call.request_id = pnstrdup(request_id.data, request_id.length);
-	(void) shard_read_verdict(shard_call(&call));
-	if (shard_read_number(&call.reply) != 0)
-		command_note_forwarded();
+	(void) shard_call(&call);
+	note_function_reply(&call);
 	if (fcinfo->flinfo->fn_retset)
 		PG_RETURN_NULL();
 	return read_value(&call.reply, get_func_rettype(fcinfo->flinfo->fn_oid), &fcinfo->isnull);
+}
+
+/* ---------------------------------------------------------------- locks */
+
+/* The locks that this session has taken in the first shard.  A link may end at any time, so its session there cannot keep them. */
+typedef struct HeldLock
+{
+	uint64 token;
+	TimestampTz transaction; /* the start of the one that took it */
+	char name[FLEXIBLE_ARRAY_MEMBER];
+} HeldLock;
+
+static List *held_locks = NIL;
+
+/* Forgets the lock.  The token is 0 if this session has not taken it. */
+static HeldLock take_held_lock(TextArgument name)
+{
+	HeldLock found = {0};
+	ListCell *cell;
+
+	foreach (cell, held_locks)
+	{
+		HeldLock *held = lfirst(cell);
+
+		if (compare_bytes(held->name, (uint32) strlen(held->name), name.data, name.length) != 0)
+			continue;
+		found = *held;
+		held_locks = foreach_delete_current(held_locks, cell);
+		pfree(held);
+	}
+	return found;
+}
+
+static void note_held_lock(TextArgument name, uint64 token)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	HeldLock *held = palloc0(sizeof(*held) + name.length + 1);
+
+	held->token = token;
+	held->transaction = GetCurrentTransactionStartTimestamp();
+	memcpy(held->name, name.data, name.length);
+	held_locks = lappend(held_locks, held);
+	if (list_length(held_locks) > HELD_LOCKS_MAX)
+	{
+		pfree(linitial(held_locks));
+		held_locks = list_delete_first(held_locks);
+	}
+	MemoryContextSwitchTo(caller);
+}
+
+/* Calls paxos_keep_alive() or paxos_end_lease().  Returns false if the lease had ended. */
+static bool call_on_lease(const char *function, uint64 lease)
+{
+	ShardCall call = {.shard = &shard_require_state()->directory->members[0],
+					  .method = METHOD_FUNCTION,
+					  .effect = EFFECT_WRITE,
+					  .needs_link = true};
+	bool ends = strcmp(function, "paxos_end_lease") == 0;
+	bool is_null;
+
+	client_check_write_allowed();
+	shard_write_string(&call.arguments, function);
+	write_value(&call.arguments, INT8OID, UInt64GetDatum(lease), false);
+	if (ends)
+		write_value(&call.arguments, TEXTOID, (Datum) 0, true);
+	if (!shard_try_call(&call) && call.sqlstate == ERRCODE_UNDEFINED_OBJECT)
+		return false;
+	if (call.status != CALL_ANSWERED)
+		shard_raise_failure(&call);
+	note_function_reply(&call);
+	return !ends || DatumGetBool(read_value(&call.reply, BOOLOID, &is_null));
+}
+
+/* As in the first shard, a lock with a TTL is reentrant only within the transaction that took it. */
+Datum sql_lock_in_first_shard(FunctionCallInfo fcinfo, TextArgument name, bool waits)
+{
+	HeldLock held = take_held_lock(name);
+	Datum token = UInt64GetDatum(held.token);
+
+	if (held.token == 0 || held.transaction != GetCurrentTransactionStartTimestamp() ||
+		!call_on_lease("paxos_keep_alive", held.token))
+		token = sql_call_first_shard(fcinfo, (TextArgument){0}, waits);
+	if (!fcinfo->isnull)
+		note_held_lock(name, DatumGetUInt64(token));
+	return token;
+}
+
+/* If the call fails, the lock stays on the list, so that it can be repeated. */
+bool sql_unlock_in_first_shard(TextArgument name)
+{
+	HeldLock held = take_held_lock(name);
+	bool was_held;
+
+	if (held.token == 0)
+		return false;
+	note_held_lock(name, held.token);
+	was_held = call_on_lease("paxos_end_lease", held.token);
+	(void) take_held_lock(name);
+	return was_held;
 }
 
 /* ---------------------------------------------------------------- watches */
@@ -258,14 +368,6 @@ static void send_rows(const ReturnSetInfo *result, ShardReply *reply)
 	tuplestore_end(result->setResult);
 }
 
-/* A caller that gives up closes its connection, and must not stay in a lock's queue. */
-static void watch_connection(void)
-{
-	(void) set_config_option("client_connection_check_interval", CppAsString2(CONNECTION_CHECK_MS),
-							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
-	enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, CONNECTION_CHECK_MS);
-}
-
 static void serve_function(struct shard_reader *arguments, ShardReply *reply)
 {
 	static enum shard_verdict verdict;
@@ -286,8 +388,6 @@ static void serve_function(struct shard_reader *arguments, ShardReply *reply)
 	for (int i = 0; i < n; i++)
 		call->args[i].value = read_value(arguments, types[i], &call->args[i].isnull);
 	shard_check_message(arguments);
-	if (strcmp(name, "paxos_lock") == 0)
-		watch_connection();
 	verdict = SHARD_DONE;
 	served_verdict = &verdict;
 	value = FunctionCallInvoke(call);
@@ -361,7 +461,10 @@ static void check_cluster(struct shard_text expected)
 						errhint("Call paxos_add_shard() with the shard's name and its current addresses.")));
 }
 
-/* The caller's timeouts and identity apply for this call only. */
+/*
+ * The caller's timeouts and identity apply for this call only.  A caller that gives up closes its connection, and this backend must
+ * notice that, or it would stay in a lock's queue, and a session with a short statement_timeout could use up all connections.
+ */
 static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply *reply)
 {
 	ShardMethod method = (ShardMethod) shard_read_small(request, PG_UINT16_MAX);
@@ -370,12 +473,15 @@ static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply
 	struct shard_text identity = shard_read_text(request);
 	int own_commit_timeout = paxoskv_commit_timeout;
 	int own_lock_timeout = LockTimeout;
+	int own_check_interval = client_connection_check_interval;
 
 	shard_check_message(request);
 	PG_TRY();
 	{
 		paxoskv_commit_timeout = commit_timeout;
 		LockTimeout = lock_timeout;
+		client_connection_check_interval = CONNECTION_CHECK_MS;
+		enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, CONNECTION_CHECK_MS);
 		caller_begin_remote(identity.data, identity.length);
 		sql_dispatch_shard_call(method, request, reply);
 	}
@@ -385,6 +491,8 @@ static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply
 		served_verdict = NULL;
 		paxoskv_commit_timeout = own_commit_timeout;
 		LockTimeout = own_lock_timeout;
+		client_connection_check_interval = own_check_interval;
+		disable_timeout(CLIENT_CONNECTION_CHECK_TIMEOUT, false);
 	}
 	PG_END_TRY();
 }
@@ -396,13 +504,18 @@ Datum paxoskv_shard_call(PG_FUNCTION_ARGS)
 	struct shard_text cluster_id = shard_read_text(&request);
 	ShardReply reply = {
 		.on_part = put_part, .argument = fcinfo->resultinfo, .heartbeat_ms = clock_ms() + HEARTBEAT_AFTER_MS};
+	uint64 applied = client_commands_applied();
 
 	shard_check_message(&request);
 	client_require_preloaded();
 	client_require_database();
 	check_cluster(cluster_id);
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+	compat_disable_statement_timeouts(); /* the caller has its own, and closes the connection when one expires */
 	serve_as_caller(&request, &reply);
+	/* The caller takes any error but 40003 to mean "not applied", and even storing the reply can fail. */
+	if (client_commands_applied() > applied)
+		late_errors_expect(pg_atomic_read_u64(&paxos_shared->applied_slot));
 	put_row(reply.argument, REPLY_END, shard_written(&reply.fields));
 	PG_RETURN_NULL();
 }

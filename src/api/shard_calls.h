@@ -18,6 +18,10 @@ extern bool sql_leases_are_elsewhere(void);
 /* Runs the called function in the first shard.  A set-returning function must not have set up its result yet. */
 extern Datum sql_call_first_shard(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block);
 
+/* The same for paxos_lock() and paxos_try_lock() with a TTL, and for paxos_unlock(). */
+extern Datum sql_lock_in_first_shard(FunctionCallInfo fcinfo, TextArgument name, bool waits);
+extern bool sql_unlock_in_first_shard(TextArgument name);
+
 /*
  * Runs paxos_watch() in the shard that owns the span.  "watch_here" runs it on this node, and returns false without any rows if
  * this shard does not own the span.

@@ -421,6 +421,9 @@ void shards_remember(ApplyState *state, uint64 slot, struct command_reader comma
 {
 	struct operation smallest = smallest_key(command);
 
+	/* Tables and members belong to this shard, so the IDs of their commands get a key that never moves. */
+	if (smallest.kind == 0)
+		smallest = shard_row_operation(OPERATION_GET, SHARD_SELF);
 	remembered.partition = smallest.partition;
 	remembered.partition_length = smallest.partition_length;
 	remembered.key = smallest.key;

@@ -55,6 +55,11 @@ const char *caller_name(void)
 	return remote.is_active ? remote.identity.data + 1 : GetUserNameFromId(GetUserId(), false);
 }
 
+bool caller_is_remote(void)
+{
+	return remote.is_active;
+}
+
 bool caller_has_role(const char *name)
 {
 	if (!remote.is_active)

@@ -12,6 +12,7 @@ extern bool caller_is_superuser(void);
 /* Whether the caller has the privileges of that role.  A superuser does even if the role does not exist. */
 extern bool caller_has_role(const char *name);
 extern const char *caller_name(void);
+extern bool caller_is_remote(void);
 /* Differs between callers, and is never 0. */
 extern uint64 caller_id(void);
 

@@ -12,6 +12,7 @@
 #include "utils/timestamp.h"
 
 #include "base/bytes.h"
+#include "catalog/caller.h"
 #include "client/call_stats.h"
 #include "client/client.h"
 #include "client/command.h"
@@ -199,7 +200,9 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 		command_set_stamp(bytes, size, submission->stamp);
 	/* Z6: older versions reject the field, but an archive can only be started once all members have been updated. */
 	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
-		entry_set_role_tag(bytes, entry_role_tag(GetConfigOption("session_authorization", false, false)));
+		entry_set_role_tag(bytes, entry_role_tag(caller_is_remote() ? caller_name()
+																	: GetConfigOption("session_authorization",
+																					  false, false)));
 }
 
 /* Copies what lies in a segment; false: it cannot be had. */

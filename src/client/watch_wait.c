@@ -7,13 +7,18 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/plannodes.h"
 #include "optimizer/optimizer.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/proc.h"
+#include "tcop/pquery.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/timeout.h"
@@ -43,23 +48,40 @@ static bool calls_other_functions(const PlannedStmt *plan)
 	return n > 1;
 }
 
-/* SELECT ... FROM paxos_watch(...), and nothing that could look at a table. */
-static bool only_watches(const PlannedStmt *plan)
+/* A function in another language could read tables after it has called ours. */
+static bool is_void_c_function(const Expr *expression)
+{
+	const FuncExpr *call = (const FuncExpr *) expression;
+	HeapTuple function;
+	bool is_c;
+
+	if (!IsA(expression, FuncExpr) || call->funcresulttype != VOIDOID ||
+		!HeapTupleIsValid(function = SearchSysCache1(PROCOID, ObjectIdGetDatum(call->funcid))))
+		return false;
+	is_c = ((Form_pg_proc) GETSTRUCT(function))->prolang == ClanguageId;
+	ReleaseSysCache(function);
+	return is_c;
+}
+
+/* SELECT ... FROM f(...), or SELECT f(...), and nothing that could look at a table. */
+static bool only_calls(const PlannedStmt *plan)
 {
 	const Plan *scan = plan->planTree;
 
-	return IsA(scan, FunctionScan) && scan->qual == NIL && plan->subplans == NIL &&
-		   !contain_mutable_functions((Node *) scan->targetlist) && !calls_other_functions(plan);
+	if (scan->qual != NIL || plan->subplans != NIL || calls_other_functions(plan))
+		return false;
+	if (IsA(scan, Result))
+		return scan->lefttree == NULL && list_length(scan->targetlist) == 1 &&
+			   is_void_c_function(linitial_node(TargetEntry, scan->targetlist)->expr);
+	return IsA(scan, FunctionScan) && !contain_mutable_functions((Node *) scan->targetlist);
 }
 
 /* Whether nothing that runs now will look at a table with the snapshot that it has. */
-static bool can_hide(const ExprContext *context)
+static bool can_hide(const PlannedStmt *plan)
 {
-	return context != NULL && context->ecxt_estate != NULL && context->ecxt_estate->es_plannedstmt != NULL &&
-		   statement_is_top_level(statement_nesting - 1) &&
-		   only_watches(context->ecxt_estate->es_plannedstmt) && !IsTransactionBlock() &&
-		   XactIsoLevel == XACT_READ_COMMITTED && !TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		   ThereAreNoPriorRegisteredSnapshots();
+	return plan != NULL && plan->planTree != NULL && statement_is_top_level(statement_nesting - 1) &&
+		   only_calls(plan) && !IsTransactionBlock() && XactIsoLevel == XACT_READ_COMMITTED &&
+		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && ThereAreNoPriorRegisteredSnapshots();
 }
 
 static void set_hidden(bool hidden)
@@ -73,6 +95,23 @@ static void set_hidden(bool hidden)
 	LWLockRelease(ProcArrayLock);
 }
 
+void client_sleep_without_snapshot(long ms)
+{
+	bool hides;
+
+	InvalidateCatalogSnapshot();
+	hides = ActivePortal != NULL && ActivePortal->queryDesc != NULL &&
+			can_hide(ActivePortal->queryDesc->plannedstmt);
+	if (hides)
+		set_hidden(true);
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
+					 compat_wait_event("PaxoskvShard"));
+	if (hides)
+		set_hidden(false);
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
 /* ---------------------------------------------------------------- waiting */
 
 void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
@@ -81,7 +120,8 @@ void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument pref
 	wait->hashed_length = watch_hashed_length(prefix.length);
 	wait->place = watch_place(partition.data, partition.length, prefix.data, wait->hashed_length);
 	wait->sleepers = watch_sleepers(wait->place);
-	wait->hidden = can_hide(context);
+	wait->hidden =
+		context != NULL && context->ecxt_estate != NULL && can_hide(context->ecxt_estate->es_plannedstmt);
 	wait->ended = false;
 	pg_atomic_fetch_add_u32(&watch_ring()->at_place[wait->place], 1);
 	pg_atomic_fetch_add_u32(&watch_ring()->watchers[wait->hashed_length], 1);

@@ -30,4 +30,7 @@ extern void watch_wait_end(WatchWait *wait);
 /* The same after an error; one of watch_wait() itself has done it. */
 extern void watch_wait_failed(int code, Datum wait);
 
+/* For other long waits: sleeps once, interruptibly, and does not hold back VACUUM meanwhile if the statement does nothing else. */
+extern void client_sleep_without_snapshot(long ms);
+
 #endif /* PAXOSKV_CLIENT_WATCH_WAIT_H */

@@ -6,11 +6,12 @@
 #include "utils/snapmgr.h"
 
 #include "catalog/policy_rows.h"
+#include "client/watch_wait.h"
 #include "shards/admin.h"
 #include "shards/directory.h"
 #include "shards/route.h"
 
-#define POLL_US 5000L
+#define POLL_MS 5
 /* A waiter asks the first shard itself this often, in case that cannot reach the waiter's shard. */
 #define POLLS_PER_FETCH 400
 #define KEYS_PER_HEARTBEAT 1024
@@ -72,10 +73,11 @@ void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 	struct shard_span span = shard_span_read(arguments);
 	ShardMeasure what = (ShardMeasure) shard_read_small(arguments, MEASURE_MEDIAN);
 	ShardSize size = {0};
+	Relation table;
 
 	shard_check_message(arguments);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	if (what != MEASURE_LEASES)
 		size = scan_range(&span, PG_UINT64_MAX, reply);
 	if (what == MEASURE_MEDIAN && size.keys >= 2)
@@ -84,17 +86,19 @@ void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 	shard_write_number(&reply->fields, size.bytes);
 	shard_write_number(&reply->fields, shard_has_leased_key(&span, GetActiveSnapshot()));
 	shard_write_text(&reply->fields, size.median);
-	PopActiveSnapshot();
+	shard_end_snapshot(table);
 }
 
 void shard_serve_partitions(struct shard_reader *arguments, ShardReply *reply)
 {
+	Relation table;
+
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	for (const char *partition = ""; (partition = kv_next_user_partition(partition)) != NULL;
 		 shard_reply_heartbeat(reply))
 		shard_write_string(&reply->fields, partition);
-	PopActiveSnapshot();
+	shard_end_snapshot(table);
 }
 
 /* Both lists are sorted. */
@@ -130,22 +134,30 @@ static void describe_wait(void *argument)
 	errcontext("waiting for a change of the shards, which continues in the background");
 }
 
+/* This node's shard may be the one that is being removed. */
+static const ShardState *own_state(void)
+{
+	const ShardState *state = shard_state();
+
+	return state != NULL ? state : shard_require_state();
+}
+
 const struct shard_directory *shard_await_directory(uint64 version)
 {
 	ErrorContextCallback callback = {error_context_stack, describe_wait, NULL};
-	const struct shard_directory *directory = shard_state()->directory;
+	const struct shard_directory *directory = own_state()->directory;
 
 	error_context_stack = &callback;
 	for (uint32 polls = 1; directory->version < version; polls++)
 	{
-		shard_sleep(POLL_US);
-		directory = shard_state()->directory;
+		client_sleep_without_snapshot(POLL_MS);
+		directory = own_state()->directory;
 		if (polls % POLLS_PER_FETCH == 0 && directory->version < version)
 		{
 			ShardCall call = shard_rows_call(&directory->members[0], SHARD_DIRECTORY);
 			const struct shard_directory *fetched = NULL;
 
-			if (!shard_is_first(shard_state()) && shard_try_call(&call))
+			if (!shard_is_first(own_state()) && shard_try_call(&call))
 				fetched = shard_directory_decode(
 					shard_rows_find(shard_rows_result(&call.reply).rows, SHARD_DIRECTORY).value);
 			if (fetched != NULL)

@@ -51,12 +51,28 @@ static void finish(const Attempt *attempt, uint8 branch)
 	{
 		ShardCall call;
 
-		if (attempt->prepares[i].status != CALL_ANSWERED)
+		if (attempt->prepares[i].status != CALL_ANSWERED && !shard_result_is_lost(&attempt->prepares[i]))
 			continue;
 		call = shard_submit_call(attempt->prepares[i].shard,
 								 &(Command){.operations = &operation, .n_operations = 1}, EFFECT_INTERNAL);
 		shard_post_call(&call);
 	}
+}
+
+pg_noreturn static void refuse_large_result(const ShardCall *call)
+{
+	ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+					errmsg("the keys of a transaction across shards have too much data"),
+					errdetail("In shard \"%s\", the values that it reads, checks or deletes exceed %u MB. "
+							  "Nothing was changed.",
+							  call->shard->name, RESULT_DETAILS_MAX >> 20),
+					errhint("Split it into smaller transactions.")));
+}
+
+/* The other cause of a lost result, a restart of the apply worker, is worth another attempt. */
+static bool has_too_large_result(const ShardCall *call)
+{
+	return shard_result_is_lost(call) && call->detail != NULL && strstr(call->detail, "too large") != NULL;
 }
 
 /* ---------------------------------------------------------------- preparing */
@@ -114,13 +130,16 @@ static enum shard_verdict prepare(Attempt *attempt)
 		ShardCallStatus status = attempt->prepares[i].status;
 		enum shard_verdict vote = status == CALL_ANSWERED ? count_vote(attempt, i) : SHARD_BUSY;
 
-		if (status == CALL_UNREACHED || status == CALL_REJECTED)
+		if (status == CALL_UNREACHED || status == CALL_REJECTED ||
+			has_too_large_result(&attempt->prepares[i]))
 			failed = &attempt->prepares[i];
 		if (vote != SHARD_DONE)
 			verdict = vote;
 	}
 	if (verdict != SHARD_DONE)
 		finish(attempt, SHARD_ABORTED);
+	if (failed != NULL && failed->status == CALL_LOST)
+		refuse_large_result(failed);
 	if (failed != NULL)
 		shard_raise_failure(failed);
 	return verdict;
@@ -145,6 +164,8 @@ static ClientResult send_decision(const Attempt *attempt, const struct shard_dec
 	call.deadline = attempt->deadline;
 	if (!shard_try_call(&call))
 	{
+		if (attempt->is_read && has_too_large_result(&call))
+			refuse_large_result(&call);
 		if (!attempt->is_read || call.status != CALL_LOST)
 			shard_raise_failure(&call);
 		return (ClientResult){.verdict = SHARD_BUSY};

@@ -3,7 +3,6 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
@@ -307,11 +306,9 @@ void shard_serve_export(struct shard_reader *arguments, ShardReply *reply)
 						errmsg("cannot move a range from a node whose paxoskv.watch_buffer is 0"),
 						errhint("Set it to a few megabytes and restart the server.")));
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	table = store_open_table("kv");
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	export->revision = shard_applied_revision();
 	if ((verdict = export_snapshot(export, table)) != SHARD_DONE)
 		shard_reply_verdict(reply, verdict);
-	PopActiveSnapshot();
-	table_close(table, AccessShareLock);
+	shard_end_snapshot(table);
 }

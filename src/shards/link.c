@@ -571,7 +571,7 @@ static void end_call(ShardCall *call)
 	do
 	{
 		await_reply(call);
-		if (call->status == CALL_ANSWERED || call->status == CALL_REJECTED)
+		if (call->status == CALL_ANSWERED || call->status == CALL_REJECTED || shard_result_is_lost(call))
 			return;
 		next_node(call->link);
 		if (call->status == CALL_LOST && call->effect != EFFECT_NONE)
@@ -614,6 +614,11 @@ bool shard_try_call(ShardCall *call)
 	return true;
 }
 
+bool shard_result_is_lost(const ShardCall *call)
+{
+	return call->status == CALL_LOST && strcmp(call->message, RESULT_LOST_MESSAGE) == 0;
+}
+
 static const char *explain_refusal(const ShardCall *call)
 {
 	if (call->effect == EFFECT_NONE)
@@ -626,7 +631,7 @@ void shard_raise_failure(const ShardCall *call)
 {
 	const char *name = call->shard->name;
 
-	if (call->status == CALL_LOST && strcmp(call->message, RESULT_LOST_MESSAGE) == 0)
+	if (shard_result_is_lost(call))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN), errmsg_internal("%s", call->message),
 				 errdetail("It was applied in shard \"%s\".", name),
@@ -641,9 +646,11 @@ void shard_raise_failure(const ShardCall *call)
 		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("shard \"%s\" is unavailable", name),
 						errdetail("The call to %s failed: %s. %s", call->address, call->message,
 								  explain_refusal(call)),
-						errhint("See paxoskv.shards. If the shard is running, check its addresses, "
-								"paxoskv.shard_conninfo on "
-								"this node, and pg_hba.conf on its nodes.")));
+						call->sqlstate != 0 && call->hint != NULL
+							? errhint("%s", call->hint)
+							: errhint("See paxoskv.shards. If the shard is running, check its addresses, "
+									  "paxoskv.shard_conninfo on "
+									  "this node, and pg_hba.conf on its nodes.")));
 	ereport(ERROR, (errcode(call->sqlstate), errmsg_internal("%s", call->message),
 					call->detail != NULL ? errdetail_internal("%s", call->detail) : 0,
 					call->hint != NULL ? errhint("%s", call->hint) : 0,

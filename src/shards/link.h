@@ -98,6 +98,8 @@ typedef struct ShardCall
 
 /* Returns whether the call was answered.  Only a local call, or an interrupt, raises an error. */
 extern bool shard_try_call(ShardCall *call);
+/* Whether a call that counts as lost was applied, and only its result could not be returned. */
+extern bool shard_result_is_lost(const ShardCall *call);
 pg_noreturn extern void shard_raise_failure(const ShardCall *call);
 /* Raises an error unless the call is answered. */
 extern struct shard_reader *shard_call(ShardCall *call);

@@ -115,19 +115,30 @@ static const char *describe_contents(bool was_shard)
 void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply)
 {
 	bool was_shard = shard_read_number(arguments) != 0;
+	struct shard_member first = {0};
+	Relation table;
 
+	first.name = shard_read_string(arguments);
+	first.addresses = shard_read_string(arguments);
+	first.cluster_id = shard_read_string(arguments);
+	shard_check_message(arguments);
+	/* If the new shard could not call the others, the first move to it would wait forever. */
+	(void) shard_fetch_rows(&first, SHARD_SELF);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	shard_write_string(&reply->fields, describe_contents(was_shard));
-	PopActiveSnapshot();
+	shard_end_snapshot(table);
 }
 
 /* Raises an error if a node is too old.  Returns what the cluster has that the store would hide or replace, or "". */
-static const char *check_join(const Candidate *candidate)
+static const char *check_join(const Candidate *candidate, const struct shard_member *first)
 {
 	ShardCall call = {.shard = &candidate->member, .method = METHOD_CHECK_JOIN};
 
 	shard_write_number(&call.arguments, candidate->is_shard);
+	shard_write_string(&call.arguments, first->name);
+	shard_write_string(&call.arguments, first->addresses);
+	shard_write_string(&call.arguments, first->cluster_id);
 	return shard_read_string(shard_call(&call));
 }
 
@@ -170,7 +181,7 @@ static bool add_first(const Candidate *candidate)
 				 errhint("Call paxos_add_shard() with this cluster's own addresses first.")));
 	if (candidate->is_shard)
 		return false;
-	(void) check_join(candidate);
+	(void) check_join(candidate, &candidate->member);
 	directory->version = 1;
 	directory->members[directory->n_members++] = candidate->member;
 	directory->map.first_shard = candidate->member.name;
@@ -206,13 +217,13 @@ static bool add_new(const ShardState *state, DirectoryEdit *edit, const Candidat
 	const char *contents;
 
 	check_new_member(state, edit->directory, candidate);
-	refuse_contents(candidate, check_join(candidate));
+	refuse_contents(candidate, check_join(candidate, &edit->first));
 	/* No shard may still take the name for that of a removed one, which would answer that it has no commit records. */
 	for (uint32 i = 1; i < edit->directory->n_members; i++)
 		directory_sync(&edit->first, &edit->directory->members[i]);
 	if (!become_shard(candidate, state->self.store_id, edit->directory))
 		return false;
-	if ((contents = check_join(candidate))[0] != '\0' && !candidate->is_shard)
+	if ((contents = check_join(candidate, &edit->first))[0] != '\0' && !candidate->is_shard)
 		(void) shard_submit(&candidate->member, undo, lengthof(undo));
 	refuse_contents(candidate, contents);
 	edit->directory->members[edit->directory->n_members++] = candidate->member;
@@ -433,7 +444,8 @@ static void reattach(const ShardState *state, const Candidate *candidates, int n
 	{
 		check_identity(job, &candidates[i]);
 		if (!candidates[i].is_shard)
-			refuse_contents(&candidates[i], check_join(&candidates[i]));
+			refuse_contents(&candidates[i],
+							check_join(&candidates[i], current_member(job, &state->directory->members[0])));
 	}
 	/* A copy of a shard must not change the store that it was copied from, except by taking its place. */
 	if (!shard_is_attached(state) && (candidate_named(job, state->self.name) == NULL))

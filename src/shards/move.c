@@ -340,13 +340,14 @@ static long copy(Move *move)
 
 long shard_move(ShardState *state, const struct shard_member *self)
 {
-	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+	Relation table = shard_begin_snapshot();
+	Snapshot snapshot = GetActiveSnapshot();
 	Move move = {state->directory, &state->directory->plan, NULL,
 				 side_of(self, list_concat(shard_rows_read(SHARD_MOVE, snapshot),
 										   shard_rows_read(SHARD_OWN, snapshot)))};
 	enum shard_step step = shard_next_step(state->directory, self->name, &move.here.move);
 
-	UnregisterSnapshot(snapshot);
+	shard_end_snapshot(table);
 	if (move.plan->number != 0)
 		move.source = shard_directory_member(state->directory, move.plan->source);
 	if (progress.number != move.plan->number)

@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include "utils/snapmgr.h"
-
 #include "client/request_history.h"
 #include "shards/directory.h"
 #include "shards/route.h"
@@ -17,6 +15,7 @@ void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 	uint64 number;
 	ClientOutcome outcome;
 	bool have_expired;
+	Relation table;
 
 	arguments->failed |= id.length == 0 || id.length > COMMAND_REQUEST_ID_MAX ||
 						 parse_command_name(id.data, id.length, &number, &number);
@@ -25,9 +24,9 @@ void shard_serve_outcome(struct shard_reader *arguments, ShardReply *reply)
 		client_give_up(&(struct fence){.request_id = id.data, .request_id_length = id.length});
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	outcome = client_outcome(id.data, id.length, &revision);
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	(void) client_requests_after(0, 0, &have_expired);
-	PopActiveSnapshot();
+	shard_end_snapshot(table);
 	/* O5: the fence may be from another shard, or older than a takeover, and then says nothing about the IDs that have expired. */
 	shard_write_number(&reply->fields,
 					   outcome == CLIENT_NOT_APPLIED && have_expired ? CLIENT_UNKNOWN : outcome);

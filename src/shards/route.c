@@ -136,6 +136,24 @@ static struct shard_text copy_bound(struct shard_text text)
 	return text.data != NULL ? (struct shard_text){shard_text_copy(text), text.length} : text;
 }
 
+/* While a range is between two shards, each of them names the other, and every try corrects the same route. */
+static bool reassign_in_place(ShardState *state, const struct shard_span *span, const char *owner)
+{
+	for (uint32 i = 0; state->routes.ranges != state->directory->map.ranges && i < state->routes.n; i++)
+	{
+		struct shard_range *route = &state->routes.ranges[i];
+
+		if (shard_text_compare(route->span.partition, span->partition) == 0 &&
+			shard_text_compare(route->span.start, span->start) == 0 &&
+			shard_text_compare(route->span.end, span->end) == 0)
+		{
+			route->owner = route->target = owner;
+			return true;
+		}
+	}
+	return false;
+}
+
 /*
  * Only the part that was routed to that shard is corrected, since its map is out of date about the rest.  A hint that names a
  * removed shard is replaced by what the directory says.
@@ -155,8 +173,10 @@ static void learn_range(ShardState *state, const struct shard_range *route, cons
 	}
 	if (strcmp(owner->name, route->owner) == 0)
 		return;
-	caller = MemoryContextSwitchTo(state->memory);
 	span = shard_span_intersection(&route->span, &hint.span);
+	if (reassign_in_place(state, &span, owner->name))
+		return;
+	caller = MemoryContextSwitchTo(state->memory);
 	span =
 		(struct shard_span){copy_bound(span.partition), copy_bound(span.start), copy_bound(span.end), false};
 	shard_map_assign(&state->routes, &span, owner->name, 0);
@@ -197,9 +217,14 @@ void shard_learn_command(const char *shard, struct shard_reader *reply, const st
 
 /* ---------------------------------------------------------------- what is not possible */
 
-/* Whether the operation concerns this cluster in particular: its tables, its prepared transactions, or its members. */
-static bool is_tied_to_cluster(const struct operation *operation)
+/*
+ * Whether the operation concerns this cluster in particular: its tables, its prepared transactions, or its members.  So does a change
+ * of a lease that a node has put together before it knew that it is not in the first shard.
+ */
+static bool is_tied_to_cluster(const ShardState *state, const struct operation *operation)
 {
+	if (is_leases_partition(operation->partition, operation->partition_length))
+		return !shard_is_first(state) && operation->kind != OPERATION_GET;
 	return (operation_is_of_tables(operation) && operation->kind != OPERATION_STATEMENT) ||
 		   is_members_partition(operation->partition, operation->partition_length) ||
 		   is_commits_partition(operation->partition, operation->partition_length);
@@ -283,7 +308,7 @@ static ClientResult try_command(const Command *command, uint64 deadline, const s
 	if (state == NULL || shard_owns_command(state, command))
 		return command_submit_here(command);
 	for (uint32 i = 0; i < command->n_operations; i++)
-		if (is_tied_to_cluster(&command->operations[i]))
+		if (is_tied_to_cluster(state, &command->operations[i]))
 		{
 			require_own_keys(command);
 			return command_submit_here(command);

@@ -227,11 +227,13 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 
 void shard_serve_rows(struct shard_reader *arguments, ShardReply *reply)
 {
+	Relation table;
+
 	/* A cluster of one node forms at its first command, and has no ID before. */
 	if (shard_live_cluster_id()[0] == '\0')
 		client_look_at_members(palloc(sizeof(MembersView)));
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	PushActiveSnapshot(GetLatestSnapshot());
+	table = shard_begin_snapshot();
 	shard_write_string(&reply->fields, shard_live_cluster_id());
 	shard_write_string(&reply->fields, paxoskv_cluster_name);
 	shard_write_number(&reply->fields, shard_applied_revision());
@@ -249,6 +251,6 @@ void shard_serve_rows(struct shard_reader *arguments, ShardReply *reply)
 			shard_write_number(&reply->fields, (uint64) row->written_at);
 		}
 	}
-	PopActiveSnapshot();
+	shard_end_snapshot(table);
 	shard_check_message(arguments);
 }

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include <limits.h>
 
 #include "access/parallel.h"
@@ -199,6 +200,12 @@ static void define_string(const char *name, const char *text, char **variable, c
 	define_string_at(PGC_POSTMASTER, name, text, variable, value, flags, check);
 }
 
+/* N16: it may have a password, and GUC_SUPERUSER_ONLY would still show it to pg_monitor. */
+static const char *show_shard_conninfo(void)
+{
+	return IsTransactionState() && superuser() ? paxoskv_shard_conninfo : "(hidden)";
+}
+
 static void define_int(const char *name, const char *text, int *variable, int value, int low, int high,
 					   GucContext context, int flags)
 {
@@ -263,10 +270,11 @@ static void define_cluster_settings(void)
 	define_string_at(PGC_SIGHUP, "paxoskv.secret_file",
 					 "Location of the file with the secret shared by all nodes.", &paxoskv_secret_file, "",
 					 GUC_SUPERUSER_ONLY, NULL);
-	define_string_at(
-		PGC_SIGHUP, "paxoskv.shard_conninfo",
-		"Sets the connection options, other than host and port, with which this node calls shards.",
-		&paxoskv_shard_conninfo, "", GUC_SUPERUSER_ONLY, NULL);
+	DefineCustomStringVariable(
+		"paxoskv.shard_conninfo",
+		"Sets the connection options, other than host and port, with which this node calls shards.", NULL,
+		&paxoskv_shard_conninfo, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL, NULL, NULL,
+		show_shard_conninfo);
 	define_string("paxoskv.log_directory",
 				  "Sets the directory of the consensus log; if empty, paxoskv/pgsql_tmp_log in the data "
 				  "directory is used.",

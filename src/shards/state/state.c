@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -55,6 +56,20 @@ char *shard_cluster_id_text(const struct paxos_id *id)
 }
 
 /* ---------------------------------------------------------------- rows */
+
+Relation shard_begin_snapshot(void)
+{
+	Relation table = store_open_table("kv");
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	return table;
+}
+
+void shard_end_snapshot(Relation table)
+{
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+}
 
 static void begin_prefix(KvScan *scan, const char *prefix, Snapshot snapshot)
 {
@@ -162,18 +177,26 @@ uint64 shard_applied_revision(void)
 
 static ShardState *cached = NULL;
 
-/* The memory belongs to the transaction until the caller adopts it. */
+static uint64 revision_of(const char *key, Snapshot snapshot)
+{
+	uint64 revision = 0;
+	KvScan scan;
+
+	begin_prefix(&scan, key, snapshot);
+	if (kv_scan_next(&scan) && scan.key_length == strlen(key))
+		revision = DatumGetUInt64(scan.columns[KV_REVISION - 1]);
+	kv_scan_end(&scan);
+	return revision;
+}
+
+/* The memory belongs to the transaction until all is read, so that an error leaks nothing. */
 static ShardState *read_state(Snapshot snapshot)
 {
-	MemoryContext caller;
-	ShardState *state;
-	MemoryContext memory;
+	MemoryContext memory =
+		AllocSetContextCreate(TopTransactionContext, "paxoskv shard", ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
+	ShardState *state = palloc0(sizeof(*state));
 
-	if (shard_row_read(SHARD_SELF, snapshot).revision == 0)
-		return NULL;
-	memory = AllocSetContextCreate(TopTransactionContext, "paxoskv shard", ALLOCSET_SMALL_SIZES);
-	caller = MemoryContextSwitchTo(memory);
-	state = palloc0(sizeof(*state));
 	state->memory = memory;
 	state->self = shard_self_decode(shard_row_read(SHARD_SELF, snapshot).value);
 	state->own = shard_own_decode(shard_row_read(SHARD_OWN, snapshot).value);
@@ -183,33 +206,42 @@ static ShardState *read_state(Snapshot snapshot)
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("could not decode the directory of shards"),
 						errhint("It may have been written by a newer version of paxoskv.")));
 	state->routes = state->directory->map;
+	MemoryContextSetParent(memory, TopMemoryContext);
 	return state;
 }
 
+/* If the board's counter cannot vouch for the cache, as on a standby, the revisions of the rows can. */
 ShardState *shard_state_in(Snapshot snapshot, uint64 layout)
 {
-	ShardState *state;
+	uint64 revisions[lengthof(cached->revisions)];
 	bool is_stable;
 
 	pg_memory_barrier();
 	is_stable = layout % 2 == 0 && pg_atomic_read_u64(&paxos_shared->shards.layout) == layout;
 	if (is_stable && cached != NULL && cached->layout == layout)
 		return cached;
-	state = read_state(snapshot);
-	if (state == NULL || !is_stable)
-		return state;
-	/* Callers may still be using the old one. */
-	if (cached != NULL)
-		MemoryContextSetParent(cached->memory, TopTransactionContext);
-	MemoryContextSetParent(state->memory, TopMemoryContext);
-	state->layout = layout;
-	return cached = state;
+	if ((revisions[0] = revision_of(SHARD_SELF, snapshot)) == 0)
+		return NULL;
+	revisions[1] = revision_of(SHARD_OWN, snapshot);
+	revisions[2] = revision_of(SHARD_DIRECTORY, snapshot);
+	if (cached == NULL || memcmp(cached->revisions, revisions, sizeof(revisions)) != 0)
+	{
+		ShardState *state = read_state(snapshot);
+
+		/* Callers may still be using the old one. */
+		if (cached != NULL)
+			MemoryContextSetParent(cached->memory, TopTransactionContext);
+		cached = state;
+		memcpy(cached->revisions, revisions, sizeof(revisions));
+	}
+	cached->layout = is_stable ? layout : 0;
+	return cached;
 }
 
 ShardState *shard_state(void)
 {
 	ShardState *state;
-	Snapshot snapshot;
+	Relation table;
 	uint64 layout;
 
 	if (shards_use() == SHARDS_ABSENT)
@@ -217,9 +249,9 @@ ShardState *shard_state(void)
 	layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
 	if (cached != NULL && cached->layout == layout)
 		return cached;
-	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	state = shard_state_in(snapshot, layout);
-	UnregisterSnapshot(snapshot);
+	table = shard_begin_snapshot();
+	state = shard_state_in(GetActiveSnapshot(), layout);
+	shard_end_snapshot(table);
 	return state;
 }
 

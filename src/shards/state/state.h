@@ -28,6 +28,10 @@ static inline void shards_count(ShardCounter counter)
 
 /* ---------------------------------------------------------------- rows */
 
+/* Locks paxoskv.kv, and then pushes the latest snapshot.  One from before the lock could see a table that was being loaded as empty. */
+extern Relation shard_begin_snapshot(void);
+extern void shard_end_snapshot(Relation table);
+
 typedef struct ShardRow
 {
 	const char *key;
@@ -70,7 +74,8 @@ typedef struct ShardState
 	struct shard_map routes; /* the directory's map, corrected by the refusals that this backend has had */
 	uint64 generations[SHARDS_MAX]; /* of the members, plus one; 0 if not known (N7) */
 	MemoryContext memory;
-	uint64 layout;
+	uint64 layout;       /* the board's counter, if that vouches for this state; otherwise 0 */
+	uint64 revisions[3]; /* of the three rows */
 } ShardState;
 
 /* Returns NULL if this cluster is not a shard.  The result lasts until the end of the transaction, but may become outdated. */

@@ -50,12 +50,18 @@ subtest 'adding shards' => sub {
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '53000', 'password authentication failed', 'a wrong password');
 	configure($_, 'paxoskv.shard_conninfo', 'user=shards password=pear') for 'a', 'c';
 
+	configure('c', 'paxoskv.shard_conninfo', 'user=nobody');
+	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '53000', 'role "nobody" does not exist', 'a cluster that cannot call back');
+	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+
 	on('b', "SELECT paxos_put('k', 'v', 'old')");
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '55000', 'keys in partition "old"', 'a cluster with keys');
 	is(on('b', "SELECT paxos_delete('k', 'old')"), 't', 'which is left as it was');
 	$store->add($_) for 'b', 'c';
 	refused('c', "SELECT paxos_add_shard('b', '$at{c}')", '55000', 'is not shard "b"', "another shard's addresses");
 	is(on('c', "SELECT count(*) FROM paxoskv.kv WHERE value LIKE '%pear%'"), 0, 'no row has the password');
+	is(on('c', "SET ROLE pg_monitor; SELECT current_setting('paxoskv.shard_conninfo'), count(*) FROM pg_settings WHERE reset_val LIKE '%pear%'"),
+		'(hidden)|0', 'and monitoring roles cannot see it');
 	refused('a', "SELECT paxos_move_range('d')", '42704', 'does not exist', 'an unknown shard');
 	refused('a', "SELECT paxos_move_range('b', 'paxoskv:leases')", '22023', 'internal partition', 'an internal partition');
 	refused('a', "SELECT paxoskv.shard_call('1 0: 1 100 0 2:u\\000 0 3:abc ')", '08P01', 'invalid command', 'a malformed call');

@@ -125,6 +125,10 @@ subtest 'leases and locks' => sub {
 	is(on('c', "SELECT paxos_end_lease($token), paxos_end_lease($lease), paxos_get('alive', 'nodes')"), 't|t|', 'leases end');
 	everywhere($fenced, 'false', 'and the token no longer works');
 	is(on('c', "SELECT paxos_lock('job', '1 min') > $token, paxos_unlock('job')"), 't|t', 'tokens rise');
+	my $session = $store->shard('c')->client(1);
+	is($session->ask("SELECT paxos_lock('job', '1 min') = paxos_try_lock('job', '1 min')")->{value}, 't', 'a transaction can take its lock again');
+	on('a', "SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity WHERE query LIKE 'SELECT paxoskv.shard_call%' AND state = 'idle'");
+	is($session->ask("SELECT paxos_unlock('job')")->{value}, 't', 'and a session can release it over a new link');
 };
 
 subtest 'transactions that wait for COMMIT' => sub {
@@ -132,6 +136,14 @@ subtest 'transactions that wait for COMMIT' => sub {
 	refused('a', $joined, '0A000', 'another shard', "another shard's key");
 	on('b', $joined);
 	is(on('a', "SELECT paxos_get('k06', 'users')"), 'joined', "the node's own");
+};
+
+subtest 'an error after a forwarded write was applied' => sub {
+	on('b', "ALTER ROLE shards SET work_mem = 64; ALTER ROLE shards SET temp_file_limit = 0; SELECT paxos_put('k06', repeat('x', 200000), 'users')");
+	my $in = '"partition": "users"';
+	refused('c', qq{SELECT paxos_txn('[]', '[{"op": "get", "key": "k06", $in}, {"op": "put", "key": "k07", $in, "value": "kept"}]', '[]')},
+		'40003', 'temp_file_limit', 'is not reported as a failure');
+	is(on('b', "ALTER ROLE shards RESET ALL; SELECT paxos_get('k07', 'users')"), 'kept', 'since the write is there');
 };
 
 $store->wait_until_settled;
