@@ -116,6 +116,7 @@ void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply)
 {
 	bool was_shard = shard_read_number(arguments) != 0;
 	struct shard_member first = {0};
+	ShardCall call;
 	Relation table;
 
 	first.name = shard_read_string(arguments);
@@ -123,7 +124,15 @@ void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply)
 	first.cluster_id = shard_read_string(arguments);
 	shard_check_message(arguments);
 	/* If the new shard could not call the others, the first move to it would wait forever. */
-	(void) shard_fetch_rows(&first, SHARD_SELF);
+	call = shard_rows_call(&first, SHARD_SELF);
+	if (!shard_try_call(&call))
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the new shard cannot call shard \"%s\"", first.name),
+			 errdetail("Its call to %s failed: %s.", call.address, call.message),
+			 errhint(
+				 "Check paxoskv.shard_conninfo on the new shard's nodes, and pg_hba.conf on the others.")));
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	table = shard_begin_snapshot();
 	shard_write_string(&reply->fields, describe_contents(was_shard));

@@ -51,7 +51,7 @@ subtest 'adding shards' => sub {
 	configure($_, 'paxoskv.shard_conninfo', 'user=shards password=pear') for 'a', 'c';
 
 	configure('c', 'paxoskv.shard_conninfo', 'user=nobody');
-	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '53000', 'role "nobody" does not exist', 'a cluster that cannot call back');
+	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '55000', 'role "nobody" does not exist', 'a cluster that cannot call back');
 	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
 
 	on('b', "SELECT paxos_put('k', 'v', 'old')");
