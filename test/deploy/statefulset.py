@@ -8,6 +8,7 @@ as the controller does it.  A claim outlives its pod.
 from __future__ import annotations
 
 import base64
+import copy
 import ipaddress
 import json
 import os
@@ -70,6 +71,13 @@ class StatefulSet:
         self.template = self.set["spec"]["template"]["spec"]
         self.container = self.template["containers"][0]
         self.secrets_in_chart = [document for document in manifests if document["kind"] == "Secret"]
+
+    def beside(self, manifests: list[Document]) -> StatefulSet:
+        """Another StatefulSet with the same network, Secrets and API."""
+        other = copy.copy(self)
+        other.pods = set()
+        other.update_manifests(manifests)
+        return other
 
     # ---------------------------------------------------------------- Docker
 

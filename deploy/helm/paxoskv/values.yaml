@@ -13,6 +13,12 @@ readReplicas: 0
 # If false, change the membership with `members COUNT`; see docs/operating/kubernetes.md.
 followReplicas: true
 
+# The number of shards, named a, b, and so on.  Each is a cluster with all the pods above, and most stores need only one.  Before you
+# lower it, remove the shard; see docs/operating/kubernetes.md.
+shards: 1
+# If false, new shards stay separate, empty clusters, as a restore requires.
+joinShards: true
+
 # If enabled, each pod takes its zone from a label of its machine, for paxoskv.zones and its alert.  This creates a ClusterRole
 # that may get nodes.
 zones:
@@ -30,13 +36,16 @@ database: postgres
 # The superuser password and the nodes' shared secret.  The chart creates a Secret from these values, or from random ones if
 # they are empty, and never changes or deletes it.  To use your own Secret, with the keys `password` and `nodes`, set
 # `existing`.  Do so if the chart is rendered without access to the cluster (helm template, Argo CD).
+# With several shards, the key `shards` is the password with which they connect to each other.
 secret:
   existing: ""
   password: ""
   nodes: ""
+  shards: ""
 
 # TLS between nodes and for clients.  By default, nodes use self-signed certificates and authenticate by the shared secret.
 # To use a CA, name a Secret with tls.crt, tls.key and ca.crt (cert-manager's format), issued for *.NAME-nodes.NAMESPACE.svc.
+# Further shards need their names too: *.NAME-b-nodes.NAMESPACE.svc, and so on.
 tls:
   mode: require
   secret: ""
@@ -65,13 +74,13 @@ storage:
     size: 50Gi
     storageClass: ""
 
-# Continuous archiving, by one pod with a volume of its own; see docs/operating/backup.md.
+# Continuous archiving, by one pod for each shard, with a volume of its own; see docs/operating/backup.md.
 archive:
   enabled: false
   # The time between base backups, and how far back a restore must be possible.
   backupEvery: 1d
   retain: 7d
-  # A PersistentVolumeClaim to use instead of creating one.
+  # A PersistentVolumeClaim to use instead of creating one.  Shard b uses this name with the suffix -b, and so on.
   existingClaim: ""
   resources:
     requests:

@@ -1,11 +1,15 @@
 {{- if .Values.archive.enabled }}
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
 {{- $name := include "paxoskv.name" . }}
+{{- $claim := print (.Values.archive.existingClaim | default (printf "%s-archive" (include "paxoskv.storeName" .))) (include "paxoskv.suffix" .) }}
+---
 {{- if not .Values.archive.existingClaim }}
 # Like the nodes' volumes, the archive outlives the release.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}-archive
+  name: {{ $claim }}
   labels:
     {{- include "paxoskv.archiverSelector" . | nindent 4 }}
   annotations:
@@ -107,5 +111,7 @@ spec:
       volumes:
         - name: archive
           persistentVolumeClaim:
-            claimName: {{ .Values.archive.existingClaim | default (printf "%s-archive" $name) | quote }}
+            claimName: {{ $claim | quote }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,7 @@
 {{- if .Values.networkPolicy }}
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -19,4 +22,6 @@ spec:
               {{- include "paxoskv.selector" . | nindent 14 }}
       ports:
         - port: nodes
+{{- end }}
+{{- end }}
 {{- end }}

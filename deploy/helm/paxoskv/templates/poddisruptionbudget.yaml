@@ -1,3 +1,6 @@
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
+---
 # A drain evicts only one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -10,3 +13,5 @@ spec:
   selector:
     matchLabels:
       {{- include "paxoskv.selector" . | nindent 6 }}
+{{- end }}
+{{- end }}

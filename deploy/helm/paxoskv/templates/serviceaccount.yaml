@@ -1,5 +1,8 @@
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
 {{- $name := include "paxoskv.name" . }}
 {{- if or .Values.followReplicas .Values.zones.enabled }}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -64,4 +67,6 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace | quote }}
+{{- end }}
+{{- end }}
 {{- end }}

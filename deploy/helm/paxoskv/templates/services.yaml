@@ -1,4 +1,7 @@
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
 {{- $name := include "paxoskv.name" . }}
+---
 # For clients: routes to ready nodes.
 apiVersion: v1
 kind: Service
@@ -38,3 +41,5 @@ spec:
     - name: postgresql
       port: 5432
       targetPort: postgresql
+{{- end }}
+{{- end }}

@@ -1,4 +1,3 @@
-{{- $name := include "paxoskv.name" . }}
 {{- $tls := .Values.tls.mode | toString | replace "false" "off" }}
 {{- $pods := add .Values.replicas .Values.readReplicas }}
 {{- if gt $pods 9 }}
@@ -8,6 +7,19 @@
 {{- fail "zones.preferred requires zones.enabled=true" }}
 {{- end }}
 {{- $hasAccount := or .Values.followReplicas .Values.zones.enabled }}
+{{- $isSharded := gt (int .Values.shards) 1 }}
+{{- if .Release.IsUpgrade }}
+{{- include "paxoskv.refuseToDropShards" . }}
+{{- end }}
+{{- range $shard := include "paxoskv.shards" . | splitList " " }}
+{{- with dict "Values" $.Values "Release" $.Release "shard" $shard }}
+{{- $context := . }}
+{{- $name := include "paxoskv.name" . }}
+{{- $clusterName := .Values.clusterName | default .Release.Name }}
+{{- if ne $shard "a" }}
+{{- $clusterName = printf "%s-%s" (trunc 61 $clusterName) $shard }}
+{{- end }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -88,7 +100,7 @@ spec:
           {{- if not .labelSelector }}
           labelSelector:
             matchLabels:
-              {{- include "paxoskv.selector" $ | nindent 14 }}
+              {{- include "paxoskv.selector" $context | nindent 14 }}
           {{- end }}
         {{- end }}
       {{- end }}
@@ -136,7 +148,7 @@ spec:
             - name: PAXOSKV_SECRET_FILE
               value: /run/secrets/paxoskv/nodes
             - name: PAXOSKV_CLUSTER_NAME
-              value: {{ .Values.clusterName | default .Release.Name | include "paxoskv.text" | quote }}
+              value: {{ include "paxoskv.text" $clusterName | quote }}
             - name: PAXOSKV_NODE_ID
               value: ordinal
             # The initial members.  Scaling does not change this list.
@@ -165,6 +177,24 @@ spec:
               value: {{ .Values.zones.label | quote }}
             - name: PAXOSKV_PREFERRED_ZONE
               value: {{ include "paxoskv.text" .Values.zones.preferred | quote }}
+            {{- end }}
+            {{- if $isSharded }}
+            - name: PAXOSKV_SHARD
+              value: {{ include "paxoskv.shardHosts" . }}
+            {{- if ne $shard "a" }}
+            - name: PAXOSKV_FIRST_SHARD
+              {{- if eq (toString .Values.joinShards) "false" }}
+              value: ""
+              {{- else }}
+              value: {{ include "paxoskv.shardHosts" (dict "Release" .Release "shard" "a") }}
+              {{- end }}
+            {{- end }}
+            - name: PAXOSKV_SHARD_PASSWORD_FILE
+              value: /run/secrets/shards/shards
+            {{- if kindIs "invalid" (.Values.settings | default dict).shard_conninfo }}
+            - name: PAXOSKV_SHARD_CONNINFO
+              value: {{ include "paxoskv.shardConninfo" . | quote }}
+            {{- end }}
             {{- end }}
             - name: PAXOSKV_TLS
               value: {{ $tls | quote }}
@@ -234,6 +264,11 @@ spec:
             - name: secret
               mountPath: /run/secrets/paxoskv
               readOnly: true
+            {{- if $isSharded }}
+            - name: shards
+              mountPath: /run/secrets/shards
+              readOnly: true
+            {{- end }}
             {{- if .Values.tls.secret }}
             - name: tls
               mountPath: /run/secrets/tls
@@ -256,6 +291,12 @@ spec:
           secret:
             secretName: {{ include "paxoskv.secret" . | quote }}
             defaultMode: 0440
+        {{- if $isSharded }}
+        - name: shards
+          secret:
+            secretName: {{ .Values.secret.existing | default (printf "%s-shards" (include "paxoskv.storeName" .)) | quote }}
+            defaultMode: 0440
+        {{- end }}
         {{- with .Values.tls.secret }}
         - name: tls
           secret:
@@ -289,3 +330,5 @@ spec:
           requests:
             storage: {{ $wanted.size }}
     {{- end }}
+{{- end }}
+{{- end }}
