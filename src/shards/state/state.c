@@ -11,11 +11,6 @@
 
 #include "shards/state/state.h"
 
-void *shard_alloc(size_t size)
-{
-	return MemoryContextAllocExtended(CurrentMemoryContext, size, MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO);
-}
-
 KeyRange shard_key_range(const struct shard_span *span)
 {
 	return (KeyRange){span->partition.data, span->partition.length, span->start.data,
