@@ -76,6 +76,38 @@ groups:
           summary: 'Disks are almost full on a majority of cluster {{ $labels.cluster_name }}; writes will stop when they fill up'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#a-disk-is-full
 
+      - alert: PaxoskvShardDetached
+        expr: |
+          max by (cluster_name, shard_name) (
+            paxoskv_shard_detached and ignoring (shard_name) (time() - paxoskv_node_read_timestamp_seconds < 60)) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'Shard {{ $labels.shard_name }} (cluster {{ $labels.cluster_name }}) is detached, and serves no keys'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#a-shard-is-detached
+
+      # Each restart of another shard's node can lose a burst of calls, so half of the scrapes have to find new failures.
+      - alert: PaxoskvShardCallsFail
+        expr: |
+          max by (cluster_name, shard_name) (
+            changes(paxoskv_shard_failed_calls_total[2m]) / count_over_time(paxoskv_shard_failed_calls_total[2m])) >= 0.5
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: 'Calls from shard {{ $labels.shard_name }} (cluster {{ $labels.cluster_name }}) to another shard are failing; see paxoskv.shards'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#calls-to-another-shard-fail
+
+      # The lowest age counts, because a lagging node still has intents that were finished long ago.
+      - alert: PaxoskvIntentOld
+        expr: |
+          min by (cluster_name, shard_name) (
+            paxoskv_shard_intent_age_seconds and ignoring (shard_name) (time() - paxoskv_node_read_timestamp_seconds < 60)) > 60
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'A transaction across shards has held keys of shard {{ $labels.shard_name }} (cluster {{ $labels.cluster_name }}) for {{ $value | humanizeDuration }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#an-intent-is-old
+
       # ---------------------------------------------------------------- ticket
 
       - alert: PaxoskvNodeSilent
@@ -244,3 +276,34 @@ groups:
         annotations:
           summary: 'The certificate of node {{ $labels.peer_id }} of cluster {{ $labels.cluster_name }} expires in {{ $value | humanizeDuration }}'
           runbook_url: https://example.org/paxoskv/docs/operating/tls.md#renewing-certificates
+
+      - alert: PaxoskvShardWorkerFails
+        expr: |
+          max by (cluster_name, shard_name) (
+            paxoskv_shard_trouble and ignoring (shard_name) (time() - paxoskv_node_read_timestamp_seconds < 60)) == 1
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The worker of shard {{ $labels.shard_name }} (cluster {{ $labels.cluster_name }}) keeps failing; see detail in paxoskv.stat_shard'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#a-shard-worker-fails-or-a-move-has-stalled
+
+      # Only copying has a measure of progress.  A move that fails in another state raises PaxoskvShardWorkerFails.
+      - alert: PaxoskvMoveStalled
+        expr: |
+          min by (cluster_name, shard_name) (
+            paxoskv_move_active{state="copying"} and ignoring (shard_name, state) (time() - paxoskv_node_read_timestamp_seconds < 60)) == 1
+          unless max by (cluster_name, shard_name) (changes(paxoskv_shard_copied_keys[2m])) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The move of a range to shard {{ $labels.shard_name }} (cluster {{ $labels.cluster_name }}) is making no progress'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#a-shard-worker-fails-or-a-move-has-stalled
+
+      # All other alerts, and the dashboard, tell clusters apart by their names.
+      - alert: PaxoskvShardsShareName
+        expr: count by (cluster_name) (count by (cluster_name, shard_name) (paxoskv_shard_is_first)) > 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $value }} shards have the cluster name {{ $labels.cluster_name }}, so a healthy one hides the alerts of the others'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#shards-share-a-cluster-name

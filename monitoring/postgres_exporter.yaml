@@ -219,3 +219,40 @@ paxoskv_vacuum:
     - node_id: {usage: LABEL, description: "paxoskv.node_id"}
     - holder: {usage: LABEL, description: "What holds VACUUM back"}
     - held_back_transactions: {usage: GAUGE, description: "Age of its oldest snapshot, in transactions"}
+
+# These two have no rows in a store without shards.  They contact no other node.
+paxoskv_shard:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS shard_name,
+      is_first::int AS is_first, (state = 'detached')::int AS detached, (detail IS NOT NULL)::int AS trouble, intents,
+      coalesce(extract(epoch FROM clock_timestamp() - oldest_intent_at), 0) AS intent_age_seconds, commit_records,
+      coalesce(copied_keys, 0) AS copied_keys, forwarded_calls AS forwarded_calls_total, failed_calls AS failed_calls_total,
+      cross_shard_transactions AS transactions_total, retries AS retries_total
+    FROM paxoskv.stat_shard
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - shard_name: {usage: LABEL, description: "Name of this node's shard"}
+    - is_first: {usage: GAUGE, description: "1 in the first shard"}
+    - detached: {usage: GAUGE, description: "1 while the shard serves no keys, after a restore or paxos_force_new_cluster()"}
+    - trouble: {usage: GAUGE, description: "1 while the shard's worker keeps failing"}
+    - intents: {usage: GAUGE, description: "Transactions across shards that are holding keys in this shard"}
+    - intent_age_seconds: {usage: GAUGE, description: "Age of the oldest of them, or 0 if there is none"}
+    - commit_records: {usage: GAUGE, description: "Decisions kept until the other shards have finished them"}
+    - copied_keys: {usage: GAUGE, description: "Keys that the current move to this shard has copied"}
+    - forwarded_calls_total: {usage: COUNTER, description: "Reads and writes sent to other shards"}
+    - failed_calls_total: {usage: COUNTER, description: "Calls that no node of the other shard answered"}
+    - transactions_total: {usage: COUNTER, description: "Transactions across shards coordinated by this node"}
+    - retries_total: {usage: COUNTER, description: "Retries because keys were held or had moved"}
+
+paxoskv_move:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS shard_name,
+      m.state, (m.state IS NOT DISTINCT FROM move_state)::int AS active
+    FROM paxoskv.stat_shard, unnest('{copying, purging, canceling}'::text[]) AS m (state)
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - shard_name: {usage: LABEL, description: "Name of this node's shard"}
+    - state: {usage: LABEL, description: "copying, purging or canceling"}
+    - active: {usage: GAUGE, description: "1 while a move to this shard is in that state"}

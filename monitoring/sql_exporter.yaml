@@ -163,3 +163,24 @@ jobs:
           FROM unnest('{session, prepared_transaction, replication_slot, standby}'::text[]) AS h (holder)
           LEFT JOIN paxoskv.stat_vacuum_holders AS s ON s.holder = h.holder
           GROUP BY h.holder
+      - name: paxoskv_shard
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, shard_name]
+        values: [is_first, detached, trouble, intents, intent_age_seconds, commit_records, copied_keys, forwarded_calls_total, failed_calls_total, transactions_total, retries_total]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS shard_name,
+            is_first::int AS is_first, (state = 'detached')::int AS detached, (detail IS NOT NULL)::int AS trouble, intents,
+            coalesce(extract(epoch FROM clock_timestamp() - oldest_intent_at), 0) AS intent_age_seconds, commit_records,
+            coalesce(copied_keys, 0) AS copied_keys, forwarded_calls AS forwarded_calls_total, failed_calls AS failed_calls_total,
+            cross_shard_transactions AS transactions_total, retries AS retries_total
+          FROM paxoskv.stat_shard
+      - name: paxoskv_move
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, shard_name, state]
+        values: [active]
+        allow_zero_rows: true
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, name AS shard_name,
+            m.state, (m.state IS NOT DISTINCT FROM move_state)::int AS active
+          FROM paxoskv.stat_shard, unnest('{copying, purging, canceling}'::text[]) AS m (state)

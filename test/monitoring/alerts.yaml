@@ -42,6 +42,14 @@ zone_crowded:
   fires: [PaxoskvDependsOnZone]
 quota_full:
   fires: [PaxoskvQuotaNearlyFull]
+shard_lost:
+  fires: [PaxoskvIntentOld, PaxoskvShardCallsFail, PaxoskvShardWorkerFails, PaxoskvClusterSilent]
+shard_forced:
+  fires: [PaxoskvShardDetached]
+move_stalled:
+  fires: [PaxoskvMoveStalled]
+shards_share_name:
+  fires: [PaxoskvShardsShareName]
 # the alert looks back for ten minutes
 leaders_stall:
   fires: [PaxoskvElections]
@@ -136,3 +144,58 @@ quota_at_the_threshold:
   input_series:
     - {series: 'paxoskv_partition_bytes{cluster_name="a", node_id="1", partition="p"}', values: '80x9'}
     - {series: 'paxoskv_partition_max_bytes{cluster_name="a", node_id="1", partition="p"}', values: '100x9'}
+
+# Node 1 of a healthy shard does not hide node 1 of another.
+one_shard_without_majority:
+  fires: [PaxoskvNoMajority]
+  stays: [PaxoskvNoMajority]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_node_quorum{cluster_name="a", node_id="1"}', values: '1x9'}
+    - {series: 'paxoskv_node_leader_id{cluster_name="a", node_id="1"}', values: '1x9'}
+    - {series: 'paxoskv_shard_is_first{cluster_name="a", node_id="1", shard_name="a"}', values: '1x9'}
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="b", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_node_quorum{cluster_name="b", node_id="1"}', values: '0x9'}
+    - {series: 'paxoskv_node_leader_id{cluster_name="b", node_id="1"}', values: '0x9'}
+    - {series: 'paxoskv_shard_is_first{cluster_name="b", node_id="1", shard_name="b"}', values: '0x9'}
+
+# Node 2 lags, and still has an intent and a move that have ended.
+shard_seen_late:
+  fires: []
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="2"}', values: '0+60x9'}
+    - {series: 'paxoskv_shard_intent_age_seconds{cluster_name="a", node_id="1", shard_name="s"}', values: '0x9'}
+    - {series: 'paxoskv_shard_intent_age_seconds{cluster_name="a", node_id="2", shard_name="s"}', values: '0+60x9'}
+    - {series: 'paxoskv_move_active{cluster_name="a", node_id="1", shard_name="s", state="copying"}', values: '0x9'}
+    - {series: 'paxoskv_move_active{cluster_name="a", node_id="2", shard_name="s", state="copying"}', values: '1x9'}
+
+# sql_exporter still reports that dead node 1 has no intent, is detached, and has a failing worker.
+shard_node_dead:
+  fires: [PaxoskvIntentOld, PaxoskvNodeSilent]
+  stays: [PaxoskvIntentOld, PaxoskvNodeSilent]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0x9'}
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="2"}', values: '0+60x9'}
+    - {series: 'paxoskv_shard_intent_age_seconds{cluster_name="a", node_id="1", shard_name="s"}', values: '0x9'}
+    - {series: 'paxoskv_shard_intent_age_seconds{cluster_name="a", node_id="2", shard_name="s"}', values: '0+60x9'}
+    - {series: 'paxoskv_shard_detached{cluster_name="a", node_id="1", shard_name="s"}', values: '1x9'}
+    - {series: 'paxoskv_shard_trouble{cluster_name="a", node_id="1", shard_name="s"}', values: '1x9'}
+
+long_move:
+  fires: []
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_move_active{cluster_name="a", node_id="1", shard_name="s", state="copying"}', values: '1x9'}
+    - {series: 'paxoskv_shard_copied_keys{cluster_name="a", node_id="1", shard_name="s"}', values: '0+1000x9'}
+
+# The five nodes of another shard are restarted 45 seconds apart.
+other_shard_restarts:
+  fires: []
+  interval: 15s
+  input_series:
+    - {series: 'paxoskv_shard_failed_calls_total{cluster_name="a", node_id="1", shard_name="s"}', values: '0x8 50x2 100x2 150x2 200x2 250x20'}

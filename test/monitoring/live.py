@@ -40,7 +40,7 @@ def said(ok: bool, what: str, why: str = "") -> bool:
 
 def series_of(url: str, job: str) -> set[tuple]:
     """Those of now: a node that led for a moment had more, which one exporter may have missed."""
-    found = [one["metric"] for one in ask(url, "query", query=f'{{__name__=~"paxoskv_.+", node_id="1", job="{job}"}}')]
+    found = [one["metric"] for one in ask(url, "query", query=f'{{__name__=~"paxoskv_.+", node_id="1", job="{job}", cluster_name!="second"}}')]
     return {tuple(sorted(one.items() - {name: one.get(name) for name in HOW_IT_CAME}.items())) for one in found}
 
 

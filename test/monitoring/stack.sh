@@ -3,7 +3,7 @@
 # docs/operating/monitoring.md has it.  Source it after tools/common.sh and tools/servers.sh.
 #
 # All of it listens on the loopback address: the nodes on port+1 to 3, the exporters on port+11 to 13 and port+21, Prometheus
-# on port+31.
+# on port+31.  A second shard has its node on port+41 and its exporter on port+14.
 
 PATH=$PATH:$build/unpacked/usr/bin
 
@@ -35,16 +35,21 @@ start_archiver()
 	stack_run "archiver.$1" bash -c 'eval "$1" && exec paxosctl archive "$2" --name "$3"' - "$("$top/tools/cluster" env 1)" "$stack/$1" "$1"
 }
 
+# start_exporter NUMBER SOCKETS PORT
+start_exporter()
+{
+	stack_run "postgres_exporter.$1" env DATA_SOURCE_NAME="user=monitor host=$2 port=$3 dbname=postgres sslmode=disable" \
+		prometheus-postgres-exporter --web.listen-address="127.0.0.1:$((port + 10 + $1))" \
+		--extend.query-path="$top/monitoring/postgres_exporter.yaml"
+}
+
 start_exporters()
 {
 	local id sockets=$1
 	node_query 1 "SELECT 1" >/dev/null
 	for id in 1 2 3; do
 		node_query "$id" 'CREATE ROLE monitor LOGIN IN ROLE paxoskv_monitor' || return 1
-		stack_run "postgres_exporter.$id" env \
-			DATA_SOURCE_NAME="user=monitor host=$sockets port=$((port + id)) dbname=postgres sslmode=disable" \
-			prometheus-postgres-exporter --web.listen-address="127.0.0.1:$((port + 10 + id))" \
-			--extend.query-path="$top/monitoring/postgres_exporter.yaml"
+		start_exporter "$id" "$sockets" $((port + id))
 	done
 	sed "s|interval: .*|interval: ${interval}s|; s|host=/var/run/postgresql|host=$sockets\&port=$((port + 1))|" \
 		"$top/monitoring/sql_exporter.yaml" >"$stack/sql_exporter.yaml"
@@ -66,6 +71,7 @@ start_prometheus()
 	printf '      - {target_label: cluster_name, replacement: sql}\n' >>"$stack/prometheus.yml"
 	stack_run prometheus prometheus --config.file="$stack/prometheus.yml" --storage.tsdb.path="$stack/data" \
 		--web.listen-address="127.0.0.1:$((port + 31))"
+	prometheus_pid=${stack_pids[-1]}
 }
 
 # stack_start SECONDS [tools/cluster up's arguments...]: scrapes as often as that
@@ -77,15 +83,33 @@ stack_start()
 	for needed in prometheus prometheus-postgres-exporter prometheus-sql-exporter; do
 		command -v $needed >/dev/null || die "$needed is missing: tools/install-deps monitoring brings it"
 	done
-	port=$(free_base "${PAXOSKV_PORT:-27700}" 1 2 3 11 12 13 21 31 101 102 103)
+	port=$(free_base "${PAXOSKV_PORT:-27700}" 1 2 3 11 12 13 14 21 31 41 101 102 103 141)
 	rm -rf "$stack"
 	mkdir -p "$stack"
-	"$top/tools/cluster" up 3 --port "$port" "$@" >"$stack/cluster.log" 2>&1 || {
+	"$top/tools/cluster" up 3 --port "$port" -c paxoskv.shard_conninfo=user=postgres "$@" >"$stack/cluster.log" 2>&1 || {
 		cat "$stack/cluster.log"
 		return 1
 	}
 	base=$(sed -n 's/^base=//p' "$PAXOSKV_CLUSTER")
 	start_exporters "$base/s" && start_prometheus
+}
+
+# second COMMAND...: runs it with the second shard as the cluster of tools/cluster
+second() { PAXOSKV_CLUSTER=$stack/second "$@"; }
+
+# Makes the cluster shard "a", and adds a single node as shard "b", which has partition "far".  The same Prometheus scrapes both.
+stack_add_shard()
+{
+	local second_base
+	second "$top/tools/cluster" up 1 --port $((port + 40)) -c paxoskv.cluster_name=second -c paxoskv.shard_conninfo=user=postgres \
+		>>"$stack/cluster.log" || return 1
+	second_base=$(second "$top/tools/cluster" directory)
+	second node_query 1 'CREATE ROLE monitor LOGIN IN ROLE paxoskv_monitor' || return 1
+	start_exporter 4 "$second_base/s" $((port + 41))
+	sed -i "s|'127.0.0.1:$((port + 13))'|&, '127.0.0.1:$((port + 14))'|" "$stack/prometheus.yml"
+	kill -HUP "$prometheus_pid"
+	node_query 1 "SELECT paxos_add_shard('a', '$base/s:$((port + 1)),$base/s:$((port + 2)),$base/s:$((port + 3))')" >/dev/null &&
+		node_query 1 "SELECT paxos_add_shard('b', '$second_base/s:$((port + 41))'), paxos_move_range('b', 'far')" >/dev/null
 }
 
 stack_stop()
@@ -94,4 +118,5 @@ stack_stop()
 	wait "${stack_pids[@]}" 2>/dev/null
 	stack_pids=()
 	"$top/tools/cluster" down >/dev/null 2>&1
+	second "$top/tools/cluster" down >/dev/null 2>&1
 }
