@@ -24,6 +24,7 @@ WIRE := $(TRANSPORT)/paxoskv.pb-c
 SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c) \
 	$(addprefix $(TRANSPORT)/,frame.c wire.c wire_formation.c wire_state.c wire_relay.c handshake.c secret.c) $(WIRE).c \
 	$(patsubst %,$(ROOT)/src/bin/paxosctl/%.c,archive_directory backup_contents backup_file memory progress say terminal wait)
+SOURCES += $(wildcard $(ROOT)/src/shards/rules/*.c)
 UNITS := $(SOURCES:$(ROOT)/src/%.c=src/%.o) $(HELPERS:.c=.o)
 
 all: $(TARGETS:%=$(BUILD)/%)
@@ -109,7 +110,7 @@ coverage: $(TARGETS:%=$(BUILD)/%-cover)
 clean:
 	rm -rf $(BUILD)
 
--include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/bin/*/*.d)
+-include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/*/*/*.d)
 
 .PHONY: all run replay coverage clean
 .SECONDARY:

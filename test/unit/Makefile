@@ -1,4 +1,4 @@
-# Unit tests of src/paxos, src/log and src/transport: no PostgreSQL needed.  Run from anywhere: make -C test/unit run
+# Unit tests of the code that needs no PostgreSQL.  Run from anywhere: make -C test/unit run
 #
 #   make run                                   builds and runs all
 #   make run TESTS="test_command"              only these
@@ -12,10 +12,11 @@ override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 LDLIBS += -lpthread -lm
 
 SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c)
+SOURCES += $(wildcard $(ROOT)/src/shards/rules/*.c)
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o)
 HELPERS := $(filter-out test_%.c,$(wildcard *.c))
 OBJECTS += $(HELPERS:%.c=$(BUILD)/%.o)
-TESTS ?= $(basename $(wildcard test_*.c))
+TESTS ?= $(basename $(wildcard test_*.c)) test_shard_model
 PROGRAMS := $(TESTS:%=$(BUILD)/%)
 
 # Only what speaks of the transport is linked with it, and with its libraries.
@@ -47,8 +48,17 @@ $(TRANSPORT_PROGRAMS): LDLIBS += -lprotobuf-c -lssl -lcrypto
 $(TRANSPORT_PROGRAMS): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/transport.a $(BUILD)/core.a
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-$(filter-out $(TRANSPORT_PROGRAMS),$(PROGRAMS)): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/core.a
+$(filter-out $(TRANSPORT_PROGRAMS) %/test_shard_model,$(PROGRAMS)): $(BUILD)/%: $(BUILD)/%.o $(BUILD)/core.a
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
+# Without arguments, the model of test/shards does its short run.
+MODEL_OBJECTS := $(patsubst ../shards/%.c,$(BUILD)/model/%.o,$(wildcard ../shards/*.c))
+$(BUILD)/test_shard_model: $(MODEL_OBJECTS) $(BUILD)/core.a
+	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
+$(BUILD)/model/%.o: ../shards/%.c
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 
 # It runs code that includes PostgreSQL's headers.
 $(BUILD)/test_watch.o: override CPPFLAGS += -Iserver
@@ -84,7 +94,7 @@ run-transport run-others:
 clean:
 	rm -rf $(BUILD)
 
--include $(OBJECTS:.o=.d) $(TRANSPORT_OBJECTS:.o=.d) $(TESTS:%=$(BUILD)/%.d)
+-include $(OBJECTS:.o=.d) $(TRANSPORT_OBJECTS:.o=.d) $(MODEL_OBJECTS:.o=.d) $(TESTS:%=$(BUILD)/%.d)
 
 .PHONY: all run run-transport run-others clean
 .SECONDARY:

@@ -1,0 +1,71 @@
+/*
+ * requests.c - a shard's history of request IDs, and how they arrive with a move and expire (N13).
+ */
+#include "model.h"
+
+#define IMPORT_HEADROOM 3
+
+const struct request *find_request(const struct shard *shard, int id)
+{
+	for (int i = 0; i < shard->n_requests && id != 0; i++)
+		if (shard->requests[i].id == id)
+			return &shard->requests[i];
+	return NULL;
+}
+
+static void append_request(struct shard *shard, int id, struct remembered remembered)
+{
+	struct request *requests = shard_alloc((size_t) (shard->n_requests + 1) * sizeof(*requests));
+	int n = 0;
+
+	for (int i = 0; i < shard->n_requests; i++)
+		if (shard->requests[i].id != id)
+			requests[n++] = shard->requests[i];
+	remembered.slot = shard->revision;
+	requests[n++] = (struct request){id, remembered, shard->n_commands};
+	shard->requests = requests;
+	shard->n_requests = n;
+}
+
+/* After an import, the shard's own IDs are the oldest, however recent they are.  So the limit is higher for a while. */
+static int limit_of(const struct shard *shard)
+{
+	bool has_headroom = shard->n_commands <= shard->headroom_until && planted != BUG_recent_ids_expire;
+
+	return has_headroom ? IMPORT_HEADROOM * options.ids_kept : options.ids_kept;
+}
+
+static void expire_oldest(struct shard *shard)
+{
+	if (shard->n_requests <= limit_of(shard))
+		return;
+	if (shard->n_commands - shard->requests[0].commands_before < options.ids_kept / 2 &&
+		shard->n_requests <= IMPORT_HEADROOM * options.ids_kept)
+		fail("a move made its destination forget a recent request ID");
+	oracle_note_expired(shard->requests[0].id);
+	shard->has_expired_ids = true;
+	shard->requests++;
+	shard->n_requests--;
+}
+
+/* A command expires two IDs, so that the limit holds again some time after an import. */
+void remember_request(struct shard *shard, int id, struct remembered remembered)
+{
+	shard->n_commands++;
+	append_request(shard, id, remembered);
+	expire_oldest(shard);
+	expire_oldest(shard);
+}
+
+/* A result replaces "given up", which only said that this shard had not seen the command. */
+void import_request(struct shard *shard, int id, struct remembered remembered)
+{
+	const struct request *known = find_request(shard, id);
+
+	if (known != NULL && (known->remembered.kind == REMEMBERED_COMMAND ||
+						  remembered.kind != REMEMBERED_COMMAND || planted == BUG_fence_beats_result))
+		return;
+	shard->revision++;
+	shard->headroom_until = shard->n_commands + options.ids_kept;
+	append_request(shard, id, remembered);
+}
