@@ -31,32 +31,34 @@ struct store_restore
 
 /* ---------------------------------------------------------------- the clusters */
 
-/* Returns the ID of the cluster of the pinned node, which the caller frees, or NULL after reporting an error. */
+/* Returns what identifies the cluster of the pinned node, which the caller frees, or NULL after reporting an error. */
 static char *identify_node(struct store_restore *store, struct connection *connection)
 {
-	/* A single node forms its cluster at the first call.  One that awaits the rest of a restore refuses it. */
+	/* This proves that it has a majority.  A cluster that awaits the rest of a restore refuses it. */
 	static const struct statement sync = {
 		.query = {"SELECT @paxos_sync()"}, .handled_sqlstate = "55000", .keeps_interrupt = true};
+	/* A single node has no cluster ID before its first write, so its start time stands in for that. */
 	static const struct statement identify = {
 		.query =
-			{"SELECT cluster_id, pg_catalog.current_setting('is_superuser')::boolean FROM @paxos_status()"},
+			{"SELECT cluster_id, pg_catalog.current_setting('is_superuser')::boolean,"
+			 " pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()) FROM @paxos_status()"},
 		.keeps_interrupt = true};
-	enum exit_status status;
+	enum exit_status synced, status;
 	char *id = NULL;
 	PGresult *row;
 
-	PQclear(ask(connection, &sync, store->timeout_ms, &status));
-	if ((status != EXIT_DONE && strcmp(connection->sqlstate, sync.handled_sqlstate) != 0) ||
+	PQclear(ask(connection, &sync, store->timeout_ms, &synced));
+	if ((synced != EXIT_DONE && strcmp(connection->sqlstate, sync.handled_sqlstate) != 0) ||
 		(row = ask(connection, &identify, store->timeout_ms, &status)) == NULL)
 		return NULL;
 	if (PQgetvalue(row, 0, 1)[0] != 't')
 		complain("must be superuser to restore a backup");
-	else if (PQgetisnull(row, 0, 0))
+	else if (PQgetisnull(row, 0, 0) && synced != EXIT_DONE)
 		complain("a node belongs to no cluster yet\nHINT:  See \"paxosctl status\".");
 	else if (!server_supports_shards(connection))
 		complain("paxoskv %s on this server does not support shards", connection->version);
 	else
-		id = copy_text(PQgetvalue(row, 0, 0));
+		id = copy_text(PQgetvalue(row, 0, PQgetisnull(row, 0, 0) ? 2 : 0));
 	PQclear(row);
 	return id;
 }
