@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/caller.h"
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -281,7 +282,7 @@ static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 Datum paxos_lock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_lock()");
-	if (IsolationUsesXactSnapshot())
+	if (IsolationUsesXactSnapshot() && !caller_is_remote())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_lock()"),

@@ -19,6 +19,7 @@
 #include "api/arguments.h"
 #include "api/result.h"
 #include "api/shard_calls.h"
+#include "catalog/caller.h"
 #include "catalog/kv_scan.h"
 #include "client/privileges.h"
 #include "client/watch_wait.h"
@@ -191,7 +192,8 @@ static pg_noinline void give_answer(Watch *watch, int64 after)
 
 static void check_state(void)
 {
-	if (IsolationUsesXactSnapshot())
+	/* A call from another shard has this server's default isolation level, and waits for a second at most. */
+	if (IsolationUsesXactSnapshot() && !caller_is_remote())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_watch()"),

@@ -6,6 +6,9 @@
 #include "postgres.h"
 
 #include "shards/route.h"
+#include "shared/clock.h"
+
+#define PREPARE_MIN_MS 500
 
 typedef struct Attempt
 {
@@ -18,6 +21,7 @@ typedef struct Attempt
 	struct shard_votes votes;
 	ShardCall *prepares; /* one for each part but the home's */
 	int n_prepares;
+	bool has_sent_decision;
 } Attempt;
 
 static const struct shard_member *shard_of_part(const Attempt *attempt, uint32 part)
@@ -51,7 +55,7 @@ static void finish(const Attempt *attempt, uint8 branch)
 	{
 		ShardCall call;
 
-		if (attempt->prepares[i].status != CALL_ANSWERED && !shard_result_is_lost(&attempt->prepares[i]))
+		if (attempt->prepares[i].status != CALL_ANSWERED && attempt->prepares[i].status != CALL_LOST)
 			continue;
 		call = shard_submit_call(attempt->prepares[i].shard,
 								 &(Command){.operations = &operation, .n_operations = 1}, EFFECT_INTERNAL);
@@ -77,12 +81,16 @@ static bool has_too_large_result(const ShardCall *call)
 
 /* ---------------------------------------------------------------- preparing */
 
-/* Even this shard's part goes over a link, so that it runs in parallel, and a cancel is not taken for a late one (W19). */
+/*
+ * Even this shard's part goes over a link, so that it runs in parallel, and a cancel is not taken for a late one (W19).  A prepare
+ * that times out holds its keys until the workers settle it, so a very short paxoskv.commit_timeout does not apply to it.
+ */
 static void send_prepares(Attempt *attempt)
 {
-	attempt->n_prepares = (int) attempt->split->n_parts - 1;
-	attempt->prepares = palloc(attempt->n_prepares * sizeof(ShardCall));
-	for (int i = 0; i < attempt->n_prepares; i++)
+	int n = (int) attempt->split->n_parts - 1;
+
+	attempt->prepares = palloc(n * sizeof(ShardCall));
+	for (int i = 0; i < n; i++)
 	{
 		const struct shard_part *part = &attempt->split->parts[i + 1];
 		Command command = {.checked = attempt->command->checked != NULL ? part->operations : NULL,
@@ -92,12 +100,13 @@ static void send_prepares(Attempt *attempt)
 			shard_prepare_command(part, attempt->name, attempt->split->parts[0].shard, &command.n_operations);
 		attempt->prepares[i] =
 			shard_submit_call(shard_of_part(attempt, (uint32) i + 1), &command, EFFECT_INTERNAL);
-		attempt->prepares[i].deadline = attempt->deadline;
+		attempt->prepares[i].deadline = Max(attempt->deadline, clock_ms() + PREPARE_MIN_MS);
 		if (attempt->command->request_id_length > 0)
 			attempt->prepares[i].request_id =
 				pnstrdup(attempt->command->request_id, attempt->command->request_id_length);
 	}
-	shard_try_calls(attempt->prepares, attempt->n_prepares);
+	attempt->n_prepares = n;
+	shard_try_calls(attempt->prepares, n);
 }
 
 /* A shard that has refused is marked as unreached, because it has no intent to abort. */
@@ -118,7 +127,7 @@ static enum shard_verdict count_vote(Attempt *attempt, int index)
 	return result.verdict == SHARD_REQUIRED ? SHARD_BUSY : (enum shard_verdict) result.verdict;
 }
 
-/* Aborts the attempt unless all parts are prepared.  Without a decision, nothing can take effect, even after a lost answer (N6). */
+/* Returns SHARD_DONE if all parts are prepared.  Without a decision, nothing can take effect, even after a lost answer (N6). */
 static enum shard_verdict prepare(Attempt *attempt)
 {
 	enum shard_verdict verdict = SHARD_DONE;
@@ -136,8 +145,6 @@ static enum shard_verdict prepare(Attempt *attempt)
 		if (vote != SHARD_DONE)
 			verdict = vote;
 	}
-	if (verdict != SHARD_DONE)
-		finish(attempt, SHARD_ABORTED);
 	if (failed != NULL && failed->status == CALL_LOST)
 		refuse_large_result(failed);
 	if (failed != NULL)
@@ -191,20 +198,33 @@ static bool is_refusal(int sqlstate)
 		   sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
 }
 
-static pg_noinline void decide(const Attempt *attempt, const struct shard_decision *decision,
-							   ClientResult *result)
+static ClientResult prepare_and_decide(Attempt *attempt, const struct shard_decision *decision)
+{
+	enum shard_verdict verdict = prepare(attempt);
+
+	if (verdict != SHARD_DONE)
+		return (ClientResult){.verdict = (uint8) verdict};
+	shard_suspend_at("prepared");
+	attempt->has_sent_decision = true;
+	return send_decision(attempt, decision);
+}
+
+/* An error releases the keys at once if that is safe.  Otherwise a client that cancels its calls could stall all others. */
+static pg_noinline void run_attempt(Attempt *attempt, const struct shard_decision *decision,
+									ClientResult *result)
 {
 	MemoryContext context = CurrentMemoryContext;
 	uint64 applied = client_commands_applied();
 
 	PG_TRY();
 	{
-		*result = send_decision(attempt, decision);
+		*result = prepare_and_decide(attempt, decision);
 	}
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		if (is_refusal(geterrcode()) && client_commands_applied() == applied)
+		if (attempt->is_read || !attempt->has_sent_decision ||
+			(is_refusal(geterrcode()) && client_commands_applied() == applied))
 			finish(attempt, SHARD_ABORTED);
 		PG_RE_THROW();
 	}
@@ -224,17 +244,14 @@ static const char *digest_of(const Command *command)
 ClientResult shard_commit_across(ShardState *state, const Command *command, const struct shard_split *split,
 								 uint64 deadline, bool is_read)
 {
-	Attempt attempt = {state, command, split, shard_random_name(), deadline, is_read, {0}, NULL, 0};
+	Attempt attempt = {state, command, split, shard_random_name(), deadline, is_read, {0}, NULL, 0, false};
 	struct shard_decision decision = {.attempt = attempt.name, .digest = digest_of(command)};
 	ClientResult result = {0};
 	struct shard_text details;
 	uint8 branch;
 
 	decision.generation = generation_of_home(&attempt);
-	if ((result.verdict = (uint8) prepare(&attempt)) != SHARD_DONE)
-		return result;
-	shard_suspend_at("prepared");
-	decide(&attempt, &decision, &result);
+	run_attempt(&attempt, &decision, &result);
 	if (result.verdict != SHARD_DONE || result.is_repeated)
 	{
 		finish(&attempt, SHARD_ABORTED);

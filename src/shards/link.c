@@ -422,6 +422,7 @@ static bool begin_call(ShardCall *call)
 		{
 			/* If this fails, a part may have been sent.  Waiting for the reply will show that the connection has ended. */
 			(void) send_request(call, caller_identity());
+			call->status = CALL_LOST;
 			return true;
 		}
 	}
@@ -449,6 +450,7 @@ static bool is_trouble_of_node(int sqlstate)
 static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 {
 	const char *code = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+	const char *source = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
 
 	if (code == NULL || strlen(code) != 5 || strncmp(code, "08", 2) == 0 || strncmp(code, "XX", 2) == 0)
 	{
@@ -469,6 +471,10 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 		call->hint =
 			"Upgrade the server, and run CREATE EXTENSION paxoskv or ALTER EXTENSION paxoskv UPDATE there.";
 	}
+	/* paxoskv's own privilege checks do not use this function, so the login itself was refused. */
+	if (source != NULL && strcmp(source, "aclcheck_error") == 0)
+		call->hint = "On the nodes of that shard, update extension paxoskv, and grant paxoskv_shard to the role in "
+					 "paxoskv.shard_conninfo.";
 	if (call->sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
 		return CALL_LOST;
 	return is_trouble_of_node(call->sqlstate) ? CALL_UNREACHED : CALL_REJECTED;
@@ -543,7 +549,10 @@ static void mark_as_unknown(void *argument)
 	add_unknown_hint(call);
 }
 
-/* Closing the connection after an interrupt is what ends a wait at the other node. */
+/*
+ * Closing the connection after an interrupt is what ends a wait at the other node.  The link of a prepare stays open, because the
+ * abort must follow it in order.
+ */
 static void await_reply(ShardCall *call)
 {
 	ErrorContextCallback callback = {error_context_stack, mark_as_unknown, call};
@@ -559,7 +568,8 @@ static void await_reply(ShardCall *call)
 	PG_CATCH();
 	{
 		PQclear(result);
-		close_link(call->link);
+		if (call->effect != EFFECT_INTERNAL)
+			close_link(call->link);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -670,7 +680,9 @@ void shard_post_call(ShardCall *call)
 	static char nobody[] = "u";
 	Link *link = call->link = link_to(call->shard);
 
-	if (link->connection == NULL || link->state != LINK_IDLE)
+	if (link->connection != NULL && link->state != LINK_IDLE)
+		drain_link(link);
+	if (link->connection == NULL)
 		return;
 	call->deadline = request_deadline();
 	if (send_request(call, &(StringInfoData){.data = nobody, .len = sizeof(nobody)}))

@@ -49,6 +49,9 @@ subtest 'adding shards' => sub {
 	configure('a', 'paxoskv.shard_conninfo', 'user=shards password=apple');
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '53000', 'password authentication failed', 'a wrong password');
 	configure($_, 'paxoskv.shard_conninfo', 'user=shards password=pear') for 'a', 'c';
+	on('b', 'REVOKE paxoskv_shard FROM shards');
+	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '42501', 'grant paxoskv_shard', 'a login without the role');
+	on('b', 'GRANT paxoskv_shard TO shards');
 
 	configure('c', 'paxoskv.shard_conninfo', 'user=nobody');
 	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '55000', 'role "nobody" does not exist', 'a cluster that cannot call back');
@@ -110,6 +113,11 @@ subtest 'quotas' => sub {
 	refused('b', "SELECT paxos_put('4', 'x', 'team')", '53400', 'quota exceeded', 'and has taken');
 	on('a', "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_txn%' AND state = 'active'");
 	is(($store->shard('a')->answers_of($coordinator))[0]{state}, '40003', 'a cancel after the decision is not reported as a failure');
+
+	configure('b', 'paxoskv.shard_suspend_at', 'settled');
+	refused('a', "SET statement_timeout = 500; SET paxoskv.shard_suspend_at = 'prepared'; " . $txn->(3), '57014', 'timeout', 'a cancel before it is');
+	is(on('b', "SELECT paxos_put('3', 'y', 'team') > 0"), 't', 'and releases the keys without the help of a worker');
+	configure('b', 'paxoskv.shard_suspend_at', '');
 	on('a', "SELECT paxos_drop_quota('team'); SELECT paxos_split('m', 'team')");
 	refused('c', "SELECT paxos_set_quota('team', 100)", '0A000', 'because it is split', 'a quota on a split partition');
 	on('a', "SELECT paxos_move_range('a', 'team'); SELECT paxos_clear('team'); SELECT paxos_clear('default')");

@@ -146,6 +146,13 @@ subtest 'an error after a forwarded write was applied' => sub {
 	is(on('b', "ALTER ROLE shards RESET ALL; SELECT paxos_get('k07', 'users')"), 'kept', 'since the write is there');
 };
 
+subtest "the other server's default isolation level" => sub {
+	on($_, "ALTER ROLE shards SET default_transaction_isolation = 'serializable'") for qw(a b);
+	is(on('c', "SELECT count(*) > 0 FROM paxos_watch(NULL, 'k0', partition => 'users')"), 't', 'does not affect a watch');
+	is(on('c', "SELECT paxos_lock('isolated', '1 min') > 0"), 't', 'or a lock');
+	on($_, 'ALTER ROLE shards RESET ALL') for qw(a b);
+};
+
 $store->wait_until_settled;
 is(local_keys('users'), '0 38 0', 'no rows are left behind');
 everywhere('SELECT bool_and(agrees) FROM paxos_verify()', 't', 'the state hashes fit the rows');
