@@ -314,7 +314,7 @@ sub judge
 	my @rows = map { [ split /\t/, substr($_, 2), -1 ] } grep { /^=\t/ } @{ $answer->{rows} };
 	$self->anomaly("$call->{sql} failed with $state: @{ $answer->{rows} }") if $state ne '00000' && !$is_refusal{$state} && !$is_unknown{$state};
 	$self->note_event($state) if $state ne '00000';
-	$client->{psql} = undef if $state ne '00000' || $random->chance(1);
+	$client->{psql} = undef if $state ne '00000' || $random->chance(4);
 	$client->{free_at} = time + ($state ne '00000' ? 0.1 : $self->{think_seconds} * $random->between(0, 200) / 100);
 
 	if (delete $call->{is_giving_up})

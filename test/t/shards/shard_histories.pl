@@ -48,8 +48,8 @@ ok(!has_order(@{ $_->[1] }), "the checker rejects $_->[0]")
 my %nodes = map { $_ => 3 } $random->sample($seconds < 60 ? 1 : 2, qw(a b c));
 note 'shards with three nodes: ', join ' ', sort keys %nodes;
 my $store = PaxosKV::ShardFaults->new(shards => 3, nodes => \%nodes, conf => "paxoskv.watch_buffer = '1MB'\n");
-# A short timeout makes unknown outcomes common, and a long one lets a client get through on a slow machine.
-my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed, qw(300ms 2s 60s));
+# Short timeouts make unknown outcomes common, and the long one lets a client get through on a slow machine.
+my $history = PaxosKV::ShardHistory->new([ $store->clusters ], $seed, qw(3ms 15ms 300ms 2s 60s));
 my @boundaries = PaxosKV::ShardHistory::boundaries();
 $store->query('a', "SELECT paxos_split('$boundaries[4]', 'spread'); SELECT paxos_move_range('b', 'spread', '$boundaries[4]')");
 
@@ -116,6 +116,14 @@ sub stop_for_a_while
 	return;
 }
 
+# One node has too few calls in flight, so this signal goes to each node of the shard, twice.
+sub interrupt
+{
+	my ($cluster, $signal, $condition) = @_;
+	strike($cluster, $_, $signal, processes($cluster, $_, $condition)) for ($cluster->ids) x 2;
+	return;
+}
+
 my $coordinators = "backend_type = 'client backend' AND usename <> 'shards'";
 my $links = "backend_type = 'client backend' AND usename = 'shards'";
 my $worker = "backend_type = 'paxoskv shard worker'";
@@ -139,9 +147,9 @@ my %faults = (
 	'stop coordinators' => sub { stop_for_a_while(@_, processes(@_, $coordinators)) },
 	'stop links' => sub { stop_for_a_while(@_, processes(@_, $links)) },
 	'stop the shard worker' => sub { stop_for_a_while(@_, processes(@_, $worker)) },
-	'cancel calls' => sub { strike(@_, 'INT', processes(@_, "backend_type = 'client backend'")) for 1 .. 5 },
-	'terminate coordinators' => sub { strike(@_, 'TERM', processes(@_, $coordinators)) for 1 .. 5 },
-	'terminate links' => sub { strike(@_, 'TERM', processes(@_, $links)) for 1 .. 5 },
+	'cancel calls' => sub { interrupt($_[0], 'INT', "backend_type = 'client backend'") },
+	'terminate coordinators' => sub { interrupt($_[0], 'TERM', $coordinators) },
+	'terminate links' => sub { interrupt($_[0], 'TERM', $links) },
 	'terminate the shard worker' => sub { strike(@_, 'TERM', processes(@_, $worker)) });
 
 # ---------------------------------------------------------------- rounds
