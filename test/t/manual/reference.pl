@@ -93,6 +93,8 @@ sub amount { my ($text) = @_; return $text =~ /^(\d+) ?([a-zA-Z]+)$/ && $unit{$2
 
 my %setting = map { split /\|/, $_, 2 }
   split /\n/, $cluster->query(1, "SELECT name, boot_val || coalesce(unit, '') FROM pg_settings WHERE name LIKE 'paxoskv.%'");
+# pg_settings hides this one, because it can contain a password.
+$setting{'paxoskv.shard_conninfo'} = $cluster->query(1, 'SHOW paxoskv.shard_conninfo');
 my %described;
 while ($document{'docs/reference/settings.md'} =~ /^\| (`paxoskv\..*?) \| (.*?) ?\|/mg)
 {
