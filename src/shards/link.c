@@ -473,8 +473,9 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	}
 	/* paxoskv's own privilege checks do not use this function, so the login itself was refused. */
 	if (source != NULL && strcmp(source, "aclcheck_error") == 0)
-		call->hint = "On the nodes of that shard, update extension paxoskv, and grant paxoskv_shard to the role in "
-					 "paxoskv.shard_conninfo.";
+		call->hint =
+			"On the nodes of that shard, update extension paxoskv, and grant paxoskv_shard to the role in "
+			"paxoskv.shard_conninfo.";
 	if (call->sqlstate == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
 		return CALL_LOST;
 	return is_trouble_of_node(call->sqlstate) ? CALL_UNREACHED : CALL_REJECTED;

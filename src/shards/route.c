@@ -80,7 +80,7 @@ pg_noreturn static void refuse_late(const ShardRetry *retry, enum shard_verdict 
 	ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 					errmsg("could not get past transactions across shards within paxoskv.commit_timeout"),
 					errdetail("Such a transaction holds its keys until its outcome is known, and a backup "
-"that is starting holds back new ones. %s",
+							  "that is starting holds back new ones. %s",
 							  client_explain_refusal(retry->refused)),
 					errhint("Retry the call. See paxoskv.shards for old intents and unreachable shards.")));
 }
