@@ -79,8 +79,12 @@ static bool only_calls(const PlannedStmt *plan)
 /* Whether nothing that runs now will look at a table with the snapshot that it has. */
 static bool can_hide(const PlannedStmt *plan)
 {
-	return plan != NULL && plan->planTree != NULL && statement_is_top_level(statement_nesting - 1) &&
-		   only_calls(plan) && !IsTransactionBlock() && XactIsoLevel == XACT_READ_COMMITTED &&
+	if (plan == NULL || plan->planTree == NULL || !statement_is_top_level(statement_nesting - 1) ||
+		!only_calls(plan))
+		return false;
+	/* Any catalog lookup leaves this snapshot registered, and the next one takes a new one. */
+	InvalidateCatalogSnapshot();
+	return !IsTransactionBlock() && XactIsoLevel == XACT_READ_COMMITTED &&
 		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && ThereAreNoPriorRegisteredSnapshots();
 }
 
@@ -97,11 +101,9 @@ static void set_hidden(bool hidden)
 
 void client_sleep_without_snapshot(long ms)
 {
-	bool hides;
+	bool hides = ActivePortal != NULL && ActivePortal->queryDesc != NULL &&
+				 can_hide(ActivePortal->queryDesc->plannedstmt);
 
-	InvalidateCatalogSnapshot();
-	hides = ActivePortal != NULL && ActivePortal->queryDesc != NULL &&
-			can_hide(ActivePortal->queryDesc->plannedstmt);
 	if (hides)
 		set_hidden(true);
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,

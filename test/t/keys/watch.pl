@@ -122,6 +122,14 @@ $cluster->wait_for('a wait that outlasts the puts', sub {
 cmp_ok($seen, '>=', $last, 'an idle watcher has seen what others wrote while it waited');
 is($cluster->query(1, "SELECT kind FROM paxos_watch($seen, 'quiet/', '0 s')"), 'idle', '... and needs no listing, though that was more than the ring holds');
 
+# A wait that holds back VACUUM ends after a second.  A session's first call has the most catalog lookups.
+my $first_call = $cluster->client(1);
+my $asked_at = time;
+$first_call->send("SELECT kind FROM paxos_watch($seen, 'quiet/', '2 s')");
+$first_call->await($cluster->patience);
+cmp_ok(time - $asked_at, '>', 1.9, "a session's first watch waits as long as it should");
+$first_call->close;
+
 # They cost a put nothing, as they are not even woken.
 my @sleepers = map { $cluster->client(1) } 10 .. 29;
 $seen = $cluster->put(1, 'other', 6);
