@@ -11,6 +11,7 @@ use warnings;
 
 use parent 'PaxosKV::Cluster';
 
+use File::Temp;
 use IPC::Run;
 use PaxosKV::Wire;
 
@@ -77,8 +78,11 @@ sub login
 	my ($out, $err) = ('', '');
 	$script //= "SELECT session_user || ' on ' || current_setting('paxoskv.node_id')";
 	my @command = ($node->installed_command('psql'), '-XAtqw', '-d', "host=127.0.0.1 port=${\$node->port} dbname=postgres $connection");
-	# psql may have exited before the script is written to it.
-	eval { IPC::Run::run(\@command, \$script, \$out, \$err, IPC::Run::timeout($self->patience)); 1 } or $@ =~ /Broken pipe/ or die $@;
+	# With a pipe, a psql that exits before it reads the script would end the run early, and its error message would be lost.
+	my $input = File::Temp->new;
+	print {$input} $script;
+	$input->flush;
+	IPC::Run::run(\@command, '<', $input->filename, '>', \$out, '2>', \$err, IPC::Run::timeout($self->patience));
 	return "$out$err" =~ s/\n\z//r;
 }
 
