@@ -337,7 +337,7 @@ struct operation *shard_decide_command(const struct shard_split *split, const st
 		operations[*n] = shard_row_operation(OPERATION_CHECK, SHARD_SELF);
 		operations[(*n)++].precondition = PRECONDITION_ABSENT;
 	}
-	for (uint8_t branch = BRANCH_ALWAYS; branch <= BRANCH_ELSE; branch++)
+	for (uint8_t branch = BRANCH_ALWAYS; branch <= (uint8_t) BRANCH_ELSE; branch++)
 	{
 		if ((branch == BRANCH_ALWAYS) != is_plain)
 			continue;

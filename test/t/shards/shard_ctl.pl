@@ -34,7 +34,7 @@ sub suspend_worker
 	return $store->query($shard, 'SELECT pg_reload_conf()');
 }
 
-sub pump_until
+sub await_output
 {
 	my ($run, $what, $pattern) = @_;
 	return $store->shard('a')->wait_for($what, sub { $run->{handle}->pump_nb; $run->{out} =~ $pattern });
@@ -64,7 +64,7 @@ like(run('a', 'ranges', 'move', 'c'), qr/^2\|\|.*"c"/, 'a move to an unknown sha
 
 $store->query('a', q{SELECT paxos_put('job/' || i, 'new', 'jobs') FROM generate_series(1, 3) AS i});
 my $watch = $ctl{b}->start('watch', 'job/1', '--partition', 'jobs');
-pump_until($watch, 'the first listing', qr/put job\/1 new\n/);
+await_output($watch, 'the first listing', qr/put job\/1 new\n/);
 suspend_worker('b', 'imported');
 my $move = $ctl{a}->start('ranges', 'move', 'b', '--partition', 'jobs');
 $store->shard('a')->wait_for('progress', sub { out('a', 'ranges', '--partition', 'jobs', '-At') eq 'jobs|||a|b|copying|3' });
@@ -75,7 +75,7 @@ is(run('a', 'ranges', 'move', 'b', '--partition', 'jobs'), '0||', '... and the s
 is(ranges('jobs'), ':b', '... until the partition has moved');
 
 out('a', 'put', 'job/1', 'done', '--partition', 'jobs');
-pump_until($watch, 'the change after the move', qr/put job\/1 done\n/);
+await_output($watch, 'the change after the move', qr/put job\/1 done\n/);
 $watch->{handle}->signal('INT');
 like((PaxosKV::Ctl::finish($watch))[1], qr/\Aclear\nput job\/1 new\nclear\n(put job\/1 new\n)?put job\/1 done\n\z/, 'a watch follows its keys to their new shard');
 
