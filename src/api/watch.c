@@ -253,7 +253,12 @@ static bool watch_here(void *argument)
 		watch->layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
 		if (!is_owned(watch, &watch->since))
 			return false;
-		wait_for_revision(watch->level, watch->after);
+		/*
+		 * An earlier owner's revision only calls for a listing.  It can be above the revision that apply has published, because
+		 * the takeover that raises this shard's revisions is visible a moment sooner.
+		 */
+		if (watch->after >= (int64) watch->since)
+			wait_for_revision(watch->level, watch->after);
 		check_state();
 		privileges_check_range(&watch->range);
 		give_answer(watch, watch->after < (int64) watch->since ? -1 : watch->after);
