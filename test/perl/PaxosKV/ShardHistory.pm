@@ -256,7 +256,7 @@ sub repeat
 	my ($self) = @_;
 	my $first = $self->{random}->pick(@{ $self->{repeatable} }) or return;
 	return { name => 'repeat', sql => $first->{sql},
-		on_rows => sub { $_[0][0] eq $first->{answer} ? () : $self->anomaly("$first->{sql} returned $first->{answer}, and then $_[0][0]") } };
+		on_rows => sub { ($_[0][0] // '') eq $first->{answer} ? () : $self->anomaly("$first->{sql} returned $first->{answer}, and then $_[0][0]") } };
 }
 
 my @mix = ((\&transfer) x 6, (\&put, \&get, \&range, \&repeat, \&get_many) x 2, \&overwrite, \&audit, \&batch, \&remove);
@@ -336,7 +336,7 @@ sub succeeded
 	$self->note_event('success after an unknown outcome') if $call->{was_unknown};
 	$self->anomaly("$call->{sql} succeeded after it was given up") if ($call->{outcome} // '') eq 'not applied';
 	return 1 if !$call->{id};
-	push @{ $self->{repeatable} }, { sql => $call->{sql}, answer => $rows[0][0] };
+	push @{ $self->{repeatable} }, { sql => $call->{sql}, answer => $rows[0][0] // '' };
 	shift @{ $self->{repeatable} } if @{ $self->{repeatable} } > REPEATABLE_CALLS;
 	return 1;
 }
