@@ -222,7 +222,7 @@ static bool is_split(const struct shard_directory *directory, const char *partit
 	return partition != NULL && shard_directory_count_ranges(directory, shard_text_of(partition)) > 1;
 }
 
-/* A split requires that there is no quota.  If one gets in first all the same, the quota is taken back. */
+/* A split partition cannot have a quota.  If a concurrent split commits first, the new quota is dropped again. */
 ClientResult directory_change_policy(const Command *command, const char *quota_partition)
 {
 	DirectoryEdit before = directory_edit();
