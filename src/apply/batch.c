@@ -228,6 +228,8 @@ static void add_detail(Fold *fold, Details *details, const struct operation *ope
 	}
 	else if (operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_ANSWER)
 		value = (Value){operation->value, operation->value_length, NULL};
+	else if (operation->kind == OPERATION_PURGE)
+		value = fold->purged_key;
 	append_detail(details, operation->kind, (uint64) count, row, value);
 	fold_release_value(value);
 }

@@ -348,7 +348,8 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 
 	fold_write_rows(fold);
 	kv_scan_begin(&scan, &range, NULL);
-	while (!(is_purge && deleted.keys == SHARD_PURGE_KEYS) && kv_scan_next(&scan))
+	fold->purged_key = (Value){0};
+	while (fold->purged_key.bytes == NULL && kv_scan_next(&scan))
 	{
 		ApplyRow unnamed;
 		ApplyRow *row = row_to_delete(fold, operation, &scan, &unnamed);
@@ -360,6 +361,8 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 		fold->state->hash = state_hash_subtract(fold->state->hash, store_hash_of(scan.columns[KV_HASH - 1]));
 		deleted.keys++;
 		deleted.bytes += (int64) scan.key_length + scan.value_length;
+		if (is_purge && deleted.keys == SHARD_PURGE_KEYS)
+			fold->purged_key = (Value){pnstrdup(scan.key, scan.key_length), scan.key_length, NULL};
 		store_delete_row(store, &scan.place);
 	}
 	kv_scan_end(&scan);

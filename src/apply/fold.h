@@ -8,6 +8,14 @@
 #include "catalog/policy_rows.h"
 #include "replicated/replay.h"
 
+/* A row's value for as long as it is looked at. */
+typedef struct Value
+{
+	const char *bytes;
+	uint32 length;
+	MemoryContext memory; /* NULL: it is in memory anyway */
+} Value;
+
 typedef struct Fold
 {
 	struct row_table_hash *table;
@@ -21,15 +29,8 @@ typedef struct Fold
 	MemoryContext details_context;
 	Replay replay;
 	bool policy_changed; /* by the last command, which therefore ends the batch (V4) */
+	Value purged_key;    /* at which the last purge has reached its limit, or empty */
 } Fold;
-
-/* A row's value for as long as it is looked at. */
-typedef struct Value
-{
-	const char *bytes;
-	uint32 length;
-	MemoryContext memory; /* NULL: it is in memory anyway */
-} Value;
 
 extern void fold_init(Fold *fold, ApplyState *state, int n_entries);
 /* Writes the rows and closes the table. */

@@ -9,7 +9,7 @@
  *	 FINISH     the intent's row; operand: 1 the branch to run, or SHARD_ABORTED
  *	 ANSWER     key: the digest of the whole transaction; value: the other shards' results, which go into the details
  *	 IMPORT     partition, key, and the value or none; operand: 8 revision, 8 create revision, 8 written at
- *	 PURGE      range.  Deletes up to SHARD_PURGE_KEYS keys, without events.
+ *	 PURGE      range.  Deletes up to SHARD_PURGE_KEYS keys, without events.  At that limit, its detail has the last of them.
  *	 RELEASE    range.  Has no effect, but is refused if an intent or a lease names one of its keys.
  *	 REMEMBER   key: a request ID; value: what is remembered of it (remembered_encode())
  *	 RAISE      operand: 8 the least revision of this command, 1 whether request IDs have expired elsewhere

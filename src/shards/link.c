@@ -8,7 +8,6 @@
 
 #include "libpq-fe.h"
 #include "miscadmin.h"
-#include "postmaster/interrupt.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
@@ -690,35 +689,4 @@ void shard_post_call(ShardCall *call)
 		link->state = LINK_POSTED;
 	else
 		close_link(link);
-}
-
-/* ---------------------------------------------------------------- waiting */
-
-void shard_sleep(long microseconds)
-{
-	if (microseconds < 2000)
-		pg_usleep(microseconds);
-	else
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, microseconds / 1000,
-						 compat_wait_event("PaxoskvShard"));
-		ResetLatch(MyLatch);
-	}
-	CHECK_FOR_INTERRUPTS();
-}
-
-void shard_suspend_at(const char *step)
-{
-	if (strcmp(paxoskv_shard_suspend_at, step) != 0)
-		return;
-	ereport(LOG, (errmsg("paxoskv is suspended at step \"%s\"", step)));
-	while (strcmp(paxoskv_shard_suspend_at, step) == 0)
-	{
-		shard_sleep(20 * 1000L);
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
-	}
 }

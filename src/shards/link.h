@@ -115,9 +115,4 @@ extern void shard_disconnect(const struct shard_member *shard);
 /* Returns the list of addresses without spaces, as strings.  Raises 22023 if one is malformed. */
 extern List *shard_parse_addresses(const char *addresses);
 
-/* Sleeps interruptibly. */
-extern void shard_sleep(long microseconds);
-/* For tests: waits while paxoskv.shard_suspend_at names this step. */
-extern void shard_suspend_at(const char *step);
-
 #endif /* PAXOSKV_SHARDS_LINK_H */

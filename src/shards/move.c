@@ -28,6 +28,7 @@ static struct
 	uint64 number;
 	uint32 n_catch_up_steps;
 	uint32 n_restarts;
+	struct shard_purge_cursor purged;
 } progress;
 
 /* A shard's rows "move" and "own", of one snapshot. */
@@ -109,11 +110,18 @@ static struct operation assign(const Side *side, const struct shard_span *span, 
 /* Returns whether the range is empty now. */
 static bool purge_part(Side *side, const struct shard_move *move)
 {
-	struct operation operations[1 + ADVANCE_OPERATIONS] = {
-		shard_span_operation(OPERATION_PURGE, &move->span)};
+	const char *cluster_id = side->shard->cluster_id;
+	struct shard_span rest = shard_purge_rest(&progress.purged, cluster_id, side->move_revision, move->span);
+	struct operation operations[1 + ADVANCE_OPERATIONS] = {shard_span_operation(OPERATION_PURGE, &rest)};
 	ClientResult result = advance(side, move, operations, 1);
+	ClientDetail purge;
+	uint32 at = 0;
 
-	return result.verdict == SHARD_DONE && result.rows_removed < SHARD_PURGE_KEYS;
+	if (result.verdict != SHARD_DONE || !client_next_detail(&result, &at, &purge))
+		return false;
+	shard_purge_advance(&progress.purged, cluster_id, side->move_revision,
+						(struct shard_text){purge.value, purge.value_length});
+	return result.rows_removed < SHARD_PURGE_KEYS;
 }
 
 /* ---------------------------------------------------------------- beginning and ending */

@@ -464,7 +464,7 @@ void paxoskv_settings_define(void)
 			   0, 60000, PGC_SIGHUP, GUC_UNIT_MS | GUC_NOT_IN_SAMPLE);
 	define_string_at(
 		PGC_SUSET, "paxoskv.shard_suspend_at",
-		"Names the step of a transaction across shards or of a move at which to suspend, for testing.",
+		"Lists the steps of a transaction across shards or of a move at which to suspend, for testing.",
 		&paxoskv_shard_suspend_at, "", GUC_NOT_IN_SAMPLE, NULL);
 	find_unknown_settings();
 	MarkGUCPrefixReserved("paxoskv");

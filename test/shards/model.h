@@ -198,8 +198,8 @@ struct answer
 	enum status status;
 	bool succeeded;
 	struct shard_text details;
-	bool has_purged;
-	const struct shard *shard; /* as the call left it; NULL if it was lost or the shard is gone */
+	struct shard_text purged_key; /* empty if the range had none */
+	const struct shard *shard;    /* as the call left it; NULL if it was lost or the shard is gone */
 };
 
 /* A command, a fence on a request ID, or else a linearizable read of everything. */
@@ -308,6 +308,7 @@ const struct shard *route_watch(struct router *router, int key);
 void settle_round(int me);
 void expire_holds_round(int me);
 void copy_directory_round(int me);
+void movers_begin(void);
 void move_round(int me);
 void remove_round(int me);
 void reattach_round(int me);

@@ -16,6 +16,14 @@ struct step
 	struct shard_move move;
 };
 
+/* All workers share the cursor of a shard, which makes it more likely that one of them finds it outdated. */
+static struct shard_purge_cursor purge_cursors[SHARDS];
+
+void movers_begin(void)
+{
+	memset(purge_cursors, 0, sizeof(purge_cursors));
+}
+
 /* Every change of a shard's part in a move requires its rows to be unchanged, and rewrites the row "move" (N9). */
 void add_move_row(struct command *command, const struct shard *seen, const struct shard_move *move)
 {
@@ -53,16 +61,24 @@ static const struct shard *purge(const struct shard *seen, const struct shard_mo
 								 bool is_unconditional, bool *is_empty)
 {
 	struct command command = {.n = 0};
+	struct shard_purge_cursor *cursor = &purge_cursors[shard_number(seen->name)];
+	uint64_t revision =
+		planted == BUG_purge_cursor_kept ? cursor->move_revision : row_revision(seen, SHARD_MOVE);
+	struct shard_span rest = shard_purge_rest(cursor, seen->cluster_id, revision, move->span);
 	struct answer answer;
 
-	add_operation(&command, shard_span_operation(OPERATION_PURGE, &move->span));
+	add_operation(&command, shard_span_operation(OPERATION_PURGE, &rest));
 	if (!is_unconditional)
 		add_move_row(&command, seen, move);
 	if (options.theme == THEME_MOVES || (options.theme == THEME_FORCED && move->is_complete))
 		maybe_stall();
 	answer = submit(shard_number(seen->name), &command);
-	*is_empty = answer.status == STATUS_DONE && !answer.has_purged;
-	return answer.status == STATUS_DONE ? answer.shard : NULL;
+	*is_empty = answer.status == STATUS_DONE && answer.purged_key.length == 0;
+	if (answer.status != STATUS_DONE)
+		return NULL;
+	shard_purge_advance(cursor, answer.shard->cluster_id, row_revision(answer.shard, SHARD_MOVE),
+						answer.purged_key);
+	return answer.shard;
 }
 
 /* ---------------------------------------------------------------- the source's decision */

@@ -283,6 +283,7 @@ const char *run_seed(long seed)
 	world_begin(seed);
 	history_begin();
 	oracle_begin();
+	movers_begin();
 	draw_options((enum theme)(seed % N_THEMES));
 	apply_theme();
 	draw_store();

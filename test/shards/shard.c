@@ -264,7 +264,7 @@ static enum status guard(const struct shard *shard, const struct call *call, str
 /* ---------------------------------------------------------------- executing a command */
 
 /* A part of a purge is one key here, so that every purge takes several commands. */
-static bool purge(struct shard *shard, const struct operation *operation)
+static struct shard_text purge(struct shard *shard, const struct operation *operation)
 {
 	struct shard_span span = shard_span_of_operation(operation);
 
@@ -272,9 +272,9 @@ static bool purge(struct shard *shard, const struct operation *operation)
 		if (shard->values[key] != 0)
 		{
 			shard->values[key] = 0;
-			return true;
+			return span_of_key(key).start;
 		}
-	return false;
+	return shard_text_of("");
 }
 
 static void apply_move_operation(struct shard *shard, const struct operation *operation,
@@ -284,7 +284,7 @@ static void apply_move_operation(struct shard *shard, const struct operation *op
 	struct remembered remembered = {0};
 
 	if (operation->kind == OPERATION_PURGE)
-		answer->has_purged = purge(shard, operation);
+		answer->purged_key = purge(shard, operation);
 	else if (operation->kind == OPERATION_IMPORT)
 	{
 		shard->values[user_key_of(operation)] = value_of(operation->value, operation->value_length);

@@ -29,6 +29,32 @@ enum shard_step shard_next_step(const struct shard_directory *directory, const c
 	return shard_directory_is_canceled(directory) ? MOVE_STEP_CANCEL : MOVE_STEP_COPY;
 }
 
+/* ---------------------------------------------------------------- purging */
+
+void shard_purge_advance(struct shard_purge_cursor *cursor, const char *cluster_id, uint64_t move_revision,
+						 struct shard_text key)
+{
+	*cursor = (struct shard_purge_cursor){0};
+	if (key.length == 0 || key.length > sizeof(cursor->key) || strlen(cluster_id) > SHARD_CLUSTER_ID_DIGITS)
+		return;
+	memcpy(cursor->cluster_id, cluster_id, strlen(cluster_id) + 1);
+	memcpy(cursor->key, key.data, key.length);
+	cursor->key_length = key.length;
+	cursor->move_revision = move_revision;
+}
+
+/* Only an import can add rows to a range that the shard does not own, and each import rewrites the row "move" (N9). */
+struct shard_span shard_purge_rest(const struct shard_purge_cursor *cursor, const char *cluster_id,
+								   uint64_t move_revision, struct shard_span span)
+{
+	struct shard_text key = {cursor->key, cursor->key_length};
+
+	if (key.length > 0 && cursor->move_revision == move_revision &&
+		strcmp(cursor->cluster_id, cluster_id) == 0 && shard_span_contains(&span, span.partition, key))
+		span.start = (struct shard_text){shard_text_copy(key), key.length};
+	return span;
+}
+
 /* ---------------------------------------------------------------- reattaching */
 
 /* Adds all boundaries of the other map, so that each range has one owner in both. */

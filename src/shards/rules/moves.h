@@ -7,6 +7,8 @@
 #include "shards/rules/directory.h"
 #include "shards/rules/rows.h"
 
+#define SHARD_CLUSTER_ID_DIGITS 32
+
 enum shard_step
 {
 	MOVE_STEP_NONE,
@@ -22,6 +24,24 @@ enum shard_step
 /* The directory may be out of date.  Each step requires the revision of the row that "move" was read from (N9). */
 enum shard_step shard_next_step(const struct shard_directory *directory, const char *name,
 								const struct shard_move *move);
+
+/*
+ * Where a worker's last purge has stopped.  Deleted rows stay in the index until VACUUM, so if each part began at the start of the
+ * range, the whole purge would take quadratic time.
+ */
+struct shard_purge_cursor
+{
+	char cluster_id[SHARD_CLUSTER_ID_DIGITS + 1];
+	uint64_t move_revision; /* that this purge gave the row "move" */
+	uint32_t key_length;
+	char key[COMMAND_KEY_BYTES_MAX]; /* the last one that it deleted */
+};
+
+void shard_purge_advance(struct shard_purge_cursor *cursor, const char *cluster_id, uint64_t move_revision,
+						 struct shard_text key);
+/* N11: returns the part of the span that may still have rows in a shard whose row "move" has that revision. */
+struct shard_span shard_purge_rest(const struct shard_purge_cursor *cursor, const char *cluster_id,
+								   uint64_t move_revision, struct shard_span span);
 
 /* What a shard has said, in one snapshot that was taken after its copy, if any, had been restarted (N14). */
 struct shard_report

@@ -94,4 +94,11 @@ static inline bool shard_is_first(const ShardState *state)
 	return strcmp(state->self.name, state->directory->members[0].name) == 0;
 }
 
+/* ---------------------------------------------------------------- sleep.c */
+
+/* Sleeps interruptibly. */
+extern void shard_sleep(long microseconds);
+/* For tests: waits while paxoskv.shard_suspend_at names this step. */
+extern void shard_suspend_at(const char *step);
+
 #endif /* PAXOSKV_SHARDS_STATE_STATE_H */

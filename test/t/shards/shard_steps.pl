@@ -3,19 +3,24 @@
 use strict;
 use warnings;
 
-use PaxosKV::Shards;
+use PaxosKV::ShardFaults;
 use Test::More;
 
-my $store = PaxosKV::Shards->new(shards => 2);
-my $home = $store->shard('a');
+my $store = PaxosKV::ShardFaults->new(shards => 2, nodes => { b => 3 });
+my ($home, $far) = $store->clusters;
 
 sub on { my ($shard, $sql) = @_; return $store->query($shard, $sql); }
 
-sub suspend_worker
+sub suspend_worker { my ($step) = @_; return $store->suspend_at('b', $step); }
+
+# Starts to move a partition to shard b.  Returns the client that waits for it, and the node and PID of the suspended worker.
+sub move_until
 {
-	my ($step) = @_;
-	on('b', "ALTER SYSTEM SET paxoskv.shard_suspend_at = '$step'");
-	return on('b', 'SELECT pg_reload_conf()');
+	my ($step, $partition) = @_;
+	suspend_worker($step);
+	my $mover = $home->patient_client(1);
+	$mover->send("SELECT paxos_move_range('b', '$partition')");
+	return ($mover, $store->wait_until_suspended('b'));
 }
 
 sub has_to_wait
@@ -51,15 +56,59 @@ subtest 'a transaction that is decided, but not finished' => sub {
 subtest 'writes to rows that a move has copied already' => sub {
 	on('a', "SELECT paxos_put(k, 'old', 'moving') FROM unnest('{deleted,kept,updated}'::text[]) k");
 	my $rows = "SELECT string_agg(key || '=' || value, ' ' ORDER BY key) FROM paxoskv.kv WHERE partition = 'moving'";
-	suspend_worker('imported');
-	my $mover = $home->patient_client(1);
-	$mover->send("SELECT paxos_move_range('b', 'moving')");
-	$store->shard('b')->comes_to_show(1, $rows, 'deleted=old kept=old updated=old', 'the destination has a copy');
+	my ($mover) = move_until('imported', 'moving');
+	$far->comes_to_show(1, $rows, 'deleted=old kept=old updated=old', 'the destination has a copy');
 	on('b', "SELECT paxos_delete('deleted', 'moving'), paxos_put('updated', 'new', 'moving'), paxos_put('added', 'new', 'moving')");
 
 	suspend_worker('');
 	is($mover->await($home->patience)->{state}, '00000', 'the move ends');
-	is(on('b', $rows), 'added=new kept=old updated=new', 'and the destination has all the writes');
+	$far->comes_to_show(1, $rows, 'added=new kept=old updated=new', 'and the destination has all the writes');
+};
+
+subtest 'a watch that arrives before apply has published the revision of a takeover' => sub {
+	my $behind = on('b', 'SELECT paxos_sync()') + 100 - on('a', 'SELECT paxos_sync()');
+	my $seen = on('a', "SELECT max(paxos_put('k', 'v', 'watched')) FROM generate_series(1, greatest($behind, 1))");
+	my ($mover, $id) = move_until('released', 'watched');
+	# Apply must have the new step before the worker continues.
+	$store->suspend_at('b', $_, $id) for 'released, ranges_changed', 'ranges_changed';
+	$store->wait_until_suspended('b');
+	my $answer = $far->try($id,
+		"SET paxoskv.commit_timeout = '2s'; SELECT string_agg(kind, ' ') FROM paxos_watch($seen, '', '0', 'watched', 'local')");
+	is($answer->{out}, 'clear put', 'it gets a listing') or diag($answer->{err});
+	suspend_worker('');
+	$home->answers_of($mover);
+};
+
+subtest 'the takeover of a deposed leader, after the range has come and gone' => sub {
+	on('a', "SELECT paxos_put('k', 'old', 'returning')");
+	my ($mover, $deposed, $pid) = move_until('released', 'returning');
+	$store->suspend_at('b', 'exported', $deposed);
+	$store->wait_until_suspended('b');
+	my @others = grep { $_ != $deposed } $far->ids;
+	$store->wake('b', @others);
+	$store->retry('b', "SELECT paxos_transfer_leader($others[0])");
+	is($mover->await($home->patience)->{state}, '00000', "the new leader's worker ends the move");
+	on('a', "SELECT paxos_move_range('a', 'returning'); SELECT paxos_put('k', 'new', 'returning')");
+
+	$store->wake('b');
+	$far->comes_to_show($deposed, "SELECT state FROM pg_stat_activity WHERE pid = $pid", 'idle', 'the old worker ends its step');
+	is(on('b', "SELECT paxos_sync() > 0, paxos_get('k', 'returning')"), 't|new', 'and has not taken the range over again');
+};
+
+subtest 'a purge beside an old snapshot' => sub {
+	my $rows = 30_000;
+	my $statistics = "FROM pg_stat_all_tables AS t JOIN pg_stat_all_indexes USING (relid) WHERE indexrelname = 'kv_key'";
+	on('a', "SELECT paxos_batch(array_agg(k::text), array_agg(''::text), 'large') FROM generate_series(1, $rows) AS k");
+	my $reader = $home->patient_client(1);
+	$reader->ask($_) for 'BEGIN ISOLATION LEVEL REPEATABLE READ', 'SELECT 1';
+	my $before = on('a', "SELECT idx_tup_read $statistics");
+	on('a', "SELECT paxos_move_range('b', 'large')");
+	$home->wait_for('the statistics', sub { on('a', "SELECT n_tup_del $statistics") >= $rows });
+
+	# The export reads each row once, too.  If each part of the purge began at the start, it alone would read each 3.5 times.
+	cmp_ok(on('a', "SELECT idx_tup_read $statistics") - $before, '<', 3 * $rows, 'it does not scan the deleted rows again');
+	is(on('a', "SELECT count(*) FROM paxos_prefix('', partition => 'large')"), $rows, 'the destination has all rows');
+	is_deeply([ $store->leftovers ], [], 'and the source has none');
 };
 
 done_testing;
