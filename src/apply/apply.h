@@ -115,7 +115,8 @@ typedef struct ApplyRow
 	const char *key;
 	uint32 partition_length;
 	uint32 key_length;
-	uint32 key_hash; /* of both */
+	uint32 key_hash;  /* of both */
+	bool is_imported; /* by a move, which names its keys in order */
 	/* in the table */
 	bool stored;
 	ItemPointerData place;

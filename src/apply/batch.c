@@ -429,7 +429,7 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 		while (command_next(&reader, &operation) == DECODE_OK)
 		{
 			if (has_key(&operation))
-				(void) fold_find_row(fold, &operation);
+				fold_find_row(fold, &operation)->is_imported = operation.kind == OPERATION_IMPORT;
 			if (operation.kind == OPERATION_PREPARE)
 				shards_name_rows(fold, &operation);
 		}

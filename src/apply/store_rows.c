@@ -31,8 +31,12 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/kv_scan.h"
 #include "catalog/store_tables.h"
+#include "command/condition.h"
 #include "paxos/formation.h"
 #include "shared/tid_cache.h"
+
+#define BULK_ROWS 64
+#define BULK_VALUE_BYTES 1000
 
 /* One table, open in the transaction that runs. */
 typedef struct OpenTable
@@ -48,6 +52,7 @@ struct StoreRows
 {
 	OpenTable table;
 	Lookup lookup;
+	TupleTableSlot *bulk[BULK_ROWS]; /* created when they are first needed */
 };
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -80,7 +85,7 @@ static void close_table(OpenTable *table)
 
 StoreRows *store_open_rows(void)
 {
-	StoreRows *rows = palloc(sizeof(StoreRows));
+	StoreRows *rows = palloc0(sizeof(StoreRows));
 
 	rows->table = open_table("kv", KV_COLUMNS);
 	rows->lookup = lookup_begin(rows->table.relation);
@@ -89,6 +94,8 @@ StoreRows *store_open_rows(void)
 
 void store_close_rows(StoreRows *rows)
 {
+	for (int i = 0; i < BULK_ROWS && rows->bulk[i] != NULL; i++)
+		ExecDropSingleTupleTableSlot(rows->bulk[i]);
 	lookup_end(&rows->lookup);
 	close_table(&rows->table);
 	pfree(rows);
@@ -107,7 +114,7 @@ static void open_indexes(OpenTable *table)
  * compared with those of its other versions: while somebody's old snapshot keeps these, there are more and more of them.  The
  * indexes are those of the install script, of columns alone and of all rows, and REINDEX CONCURRENTLY's copies of them.
  */
-static void insert_entries_unchecked(OpenTable *table)
+static void insert_entries_unchecked(OpenTable *table, TupleTableSlot *slot)
 {
 	ResultRelInfo *result = table->result;
 	Datum values[INDEX_MAX_KEYS];
@@ -120,24 +127,22 @@ static void insert_entries_unchecked(OpenTable *table)
 
 		if (!index->ii_ReadyForInserts)
 			continue;
-		FormIndexDatum(index, table->slot, table->executor, values, nulls);
-		(void) index_insert(result->ri_IndexRelationDescs[i], values, nulls, &table->slot->tts_tid,
-							table->relation, UNIQUE_CHECK_NO, true, index);
+		FormIndexDatum(index, slot, table->executor, values, nulls);
+		(void) index_insert(result->ri_IndexRelationDescs[i], values, nulls, &slot->tts_tid, table->relation,
+							UNIQUE_CHECK_NO, true, index);
 	}
 }
 
-/* The new row is in table->slot, as a virtual tuple; *place becomes its place. */
-static void insert_tuple(OpenTable *table, ItemPointer place, bool was_deleted)
+/* Indexes a row that has just been inserted from the slot, and notes its place. */
+static void finish_insert(OpenTable *table, TupleTableSlot *slot, ApplyRow *row)
 {
-	simple_table_tuple_insert(table->relation, table->slot);
 	open_indexes(table);
-	if (was_deleted)
-		insert_entries_unchecked(table);
+	if (deleted_take(row))
+		insert_entries_unchecked(table, slot);
 	else
-		list_free(compat_insert_index_tuples(table->result, table->slot, table->executor, false));
-	*place = table->slot->tts_tid;
-	ExecClearTuple(table->slot);
-	ResetPerTupleExprContext(table->executor);
+		list_free(compat_insert_index_tuples(table->result, slot, table->executor, false));
+	row->place = slot->tts_tid;
+	ExecClearTuple(slot);
 }
 
 /* What the new row takes on its page, or a little less. */
@@ -170,7 +175,7 @@ static void update_tuple(OpenTable *table, ItemPointer place)
 	make_room(table, place);
 	simple_table_tuple_update(table->relation, place, table->slot, GetActiveSnapshot(), &update_indexes);
 	if (compat_update_all_indexes(update_indexes))
-		insert_entries_unchecked(table);
+		insert_entries_unchecked(table, table->slot);
 	*place = table->slot->tts_tid;
 	ExecClearTuple(table->slot);
 	ResetPerTupleExprContext(table->executor);
@@ -217,13 +222,66 @@ static void find_row(StoreRows *rows, ApplyRow *row)
 		read_row(rows->lookup.found, row);
 }
 
+static int compare_key(const ApplyRow *row, const char *key, uint32 key_length)
+{
+	return compare_bytes(row->key, row->key_length, key, key_length);
+}
+
+/* Returns how many of the leading rows are imported keys of one partition in ascending order, but at least 1. */
+static int count_sorted_imports(ApplyRow *const *rows, int n)
+{
+	int i = 1;
+
+	while (i < n && rows[0]->is_imported && rows[i]->is_imported &&
+		   compare_bytes(rows[0]->partition, rows[0]->partition_length, rows[i]->partition,
+						 rows[i]->partition_length) == 0 &&
+		   compare_key(rows[i - 1], rows[i]->key, rows[i]->key_length) < 0)
+		i++;
+	return i;
+}
+
+/*
+ * Returns how many of the leading rows of a sorted run are certainly not in the table.  A page of a move consists of new keys, so this
+ * one scan replaces thousands of lookups.  The last row only bounds the scan.  Other commands do not take this path, because
+ * their keys can be far apart, with any number of dead rows in between.
+ */
+static int count_absent(ApplyRow *const *rows, int n)
+{
+	KeyRange range = {rows[0]->partition,  rows[0]->partition_length, rows[0]->key,
+					  rows[0]->key_length, rows[n - 1]->key,          rows[n - 1]->key_length};
+	int n_absent = 0;
+	bool has_row;
+	KvScan scan;
+
+	kv_scan_begin(&scan, &range, GetActiveSnapshot());
+	has_row = kv_scan_next(&scan);
+	while (n_absent < n - 1 && (!has_row || compare_key(rows[n_absent], scan.key, scan.key_length) < 0))
+		n_absent++;
+	kv_scan_end(&scan);
+	return n_absent;
+}
+
+/* A row starts out as absent, so those that are skipped need no change. */
+static void find_sorted_rows(StoreRows *open, ApplyRow **rows, int n)
+{
+	for (int i = 0; i < n; i++)
+	{
+		find_row(open, rows[i]);
+		if (!rows[i]->stored && i + 2 < n)
+			i += count_absent(rows + i + 1, n - i - 1);
+	}
+}
+
 void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
 {
 	/* All places first: the processor waits for many cache misses at once then. */
 	for (int i = 0; i < n; i++)
 		rows[i]->place = tid_cache_find(rows[i]->key_hash);
-	for (int i = 0; i < n; i++)
-		find_row(open, rows[i]);
+	for (int i = 0, n_sorted; i < n; i += n_sorted)
+	{
+		n_sorted = count_sorted_imports(rows + i, n - i);
+		find_sorted_rows(open, rows + i, n_sorted);
+	}
 }
 
 /*
@@ -243,11 +301,10 @@ const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *lengt
 	return VARDATA(value);
 }
 
-/* The row as a tuple in table->slot; its bytes live until the executor's next reset. */
-static void fill_slot(OpenTable *table, const ApplyRow *row)
+/* The row as a tuple in the slot; its bytes live until the executor's next reset. */
+static void fill_slot(OpenTable *table, TupleTableSlot *slot, const ApplyRow *row)
 {
 	MemoryContext context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->executor));
-	TupleTableSlot *slot = table->slot;
 	Datum *values = slot->tts_values;
 
 	ExecClearTuple(slot);
@@ -275,17 +332,57 @@ static void write_row(OpenTable *table, ApplyRow *row)
 		deleted_add(row);
 		return;
 	}
-	fill_slot(table, row);
+	fill_slot(table, table->slot, row);
 	if (row->stored)
+	{
 		update_tuple(table, &row->place);
-	else
-		insert_tuple(table, &row->place, deleted_take(row));
+		return;
+	}
+	simple_table_tuple_insert(table->relation, table->slot);
+	finish_insert(table, table->slot, row);
+	ResetPerTupleExprContext(table->executor);
+}
+
+/* Whether the first BULK_ROWS rows are all new, and small enough to share pages. */
+static bool begins_with_bulk(ApplyRow *const *rows, int n)
+{
+	int i = 0;
+
+	while (n >= BULK_ROWS && i < BULK_ROWS && !rows[i]->stored && rows[i]->value_length <= BULK_VALUE_BYTES)
+		i++;
+	return i == BULK_ROWS;
+}
+
+/* Inserts BULK_ROWS rows as COPY does, with one lock and one WAL record for each page instead of each row. */
+static void insert_bulk(StoreRows *open, ApplyRow **rows)
+{
+	OpenTable *table = &open->table;
+	MemoryContext caller = MemoryContextSwitchTo(table->executor->es_query_cxt);
+
+	for (int i = 0; i < BULK_ROWS; i++)
+	{
+		if (open->bulk[i] == NULL)
+			open->bulk[i] = table_slot_create(table->relation, NULL);
+		fill_slot(table, open->bulk[i], rows[i]);
+	}
+	MemoryContextSwitchTo(GetPerTupleMemoryContext(table->executor));
+	table_multi_insert(table->relation, open->bulk, BULK_ROWS, GetCurrentCommandId(true), 0, NULL);
+	MemoryContextSwitchTo(caller);
+	for (int i = 0; i < BULK_ROWS; i++)
+		finish_insert(table, open->bulk[i], rows[i]);
+	ResetPerTupleExprContext(table->executor);
 }
 
 void store_write_rows(StoreRows *open, ApplyRow **rows, int n)
 {
-	for (int i = 0; i < n; i++)
-		write_row(&open->table, rows[i]);
+	for (int i = 0; i < n;)
+		if (begins_with_bulk(rows + i, n - i))
+		{
+			insert_bulk(open, rows + i);
+			i += BULK_ROWS;
+		}
+		else
+			write_row(&open->table, rows[i++]);
 	for (int i = 0; i < n; i++)
 		if (rows[i]->exists)
 			tid_cache_note(rows[i]->key_hash, &rows[i]->place);
