@@ -8,6 +8,7 @@
 
 #include "libpq-fe.h"
 #include "miscadmin.h"
+#include "port/pg_bswap.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
@@ -32,6 +33,8 @@
 /* The one 40003 that says more than "unknown" (client/errors.c). */
 #define RESULT_LOST_MESSAGE "the command was applied, but its result is not available"
 #define NO_DEADLINE PG_UINT64_MAX
+#define CALL_QUERY "SELECT paxoskv.shard_call($1)"
+#define CALL_STATEMENT "paxoskv_shard_call"
 
 typedef enum LinkState
 {
@@ -39,6 +42,18 @@ typedef enum LinkState
 	LINK_CALLING,
 	LINK_POSTED
 } LinkState;
+
+/*
+ * Parsing and planning its query takes a good part of a call's CPU time, but a prepared statement is session state, which a pooler may
+ * not keep.  A pooler makes up the process ID that libpq is told, so a connection's first call also asks for the real one.
+ */
+typedef enum LinkSession
+{
+	SESSION_UNKNOWN,
+	SESSION_POOLED,
+	SESSION_DIRECT,
+	SESSION_PREPARED
+} LinkSession;
 
 typedef struct Link
 {
@@ -48,10 +63,13 @@ typedef struct Link
 	PGconn *connection;
 	char *conninfo; /* that it was made with */
 	LinkState state;
+	LinkSession session;
+	WaitEventSet *input; /* for an established connection, which saves five system calls in each wait */
 } Link;
 
 void (*shard_dispatch)(ShardMethod method, struct shard_reader *arguments, ShardReply *reply) = NULL;
 
+static const Oid request_type = BYTEAOID;
 static List *links = NIL;
 
 /* ---------------------------------------------------------------- replies */
@@ -160,12 +178,16 @@ static Link *link_to(const struct shard_member *shard)
 
 static void close_link(Link *link)
 {
+	if (link->input != NULL)
+		FreeWaitEventSet(link->input);
 	if (link->connection != NULL)
 	{
 		PQfinish(link->connection);
 		ReleaseExternalFD();
 	}
+	link->input = NULL;
 	link->connection = NULL;
+	link->session = SESSION_UNKNOWN;
 	link->state = LINK_IDLE;
 }
 
@@ -174,14 +196,25 @@ void shard_disconnect(const struct shard_member *shard)
 	close_link(link_to(shard));
 }
 
+static int wait_once(const Link *link, int events, long timeout_ms)
+{
+	uint32 reason = compat_wait_event("PaxoskvShard");
+	WaitEvent ready[2] = {0};
+
+	if (link->input == NULL || events != WL_SOCKET_READABLE)
+		return WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | events,
+								 PQsocket(link->connection), timeout_ms, reason);
+	(void) WaitEventSetWait(link->input, timeout_ms, ready, lengthof(ready), reason);
+	return (int) (ready[0].events | ready[1].events);
+}
+
 /* Returns the socket's events, or 0 at the deadline. */
 static int wait_for_socket(const Link *link, int events, uint64 deadline)
 {
 	for (;;)
 	{
 		long left = deadline == NO_DEADLINE ? INT_MAX : request_time_left(deadline);
-		int ready = WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | events,
-									  PQsocket(link->connection), left, compat_wait_event("PaxoskvShard"));
+		int ready = wait_once(link, events, left);
 
 		if ((ready & events) != 0)
 			return ready & events;
@@ -263,6 +296,10 @@ static const char *open_link(Link *link, uint64 deadline)
 	}
 	(void) PQsetNoticeProcessor(link->connection, ignore_notice, NULL);
 	(void) PQsetnonblocking(link->connection, 1);
+	link->input = compat_create_wait_event_set(3);
+	AddWaitEventToSet(link->input, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
+	AddWaitEventToSet(link->input, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
+	AddWaitEventToSet(link->input, WL_SOCKET_READABLE, PQsocket(link->connection), NULL, NULL);
 	link->state = LINK_IDLE;
 	return NULL;
 }
@@ -291,9 +328,10 @@ static bool await_result(const Link *link, uint64 *deadline, uint64 patience_ms)
 	}
 }
 
-static void drain_link(Link *link)
+/* Discards the results of the running query, or closes the link at the deadline.  Returns whether the query has succeeded. */
+static bool discard_results(Link *link, uint64 deadline)
 {
-	uint64 deadline = clock_ms() + POSTED_WAIT_MS;
+	bool has_failed = false;
 	PGresult *result;
 
 	while (await_result(link, &deadline, 0) && PQstatus(link->connection) == CONNECTION_OK)
@@ -301,11 +339,18 @@ static void drain_link(Link *link)
 		if ((result = PQgetResult(link->connection)) == NULL)
 		{
 			link->state = LINK_IDLE;
-			return;
+			return !has_failed;
 		}
+		has_failed |= PQresultStatus(result) == PGRES_FATAL_ERROR;
 		PQclear(result);
 	}
 	close_link(link);
+	return false;
+}
+
+static void drain_link(Link *link)
+{
+	(void) discard_results(link, clock_ms() + POSTED_WAIT_MS);
 }
 
 void shard_await_posted(void)
@@ -342,6 +387,24 @@ static bool is_usable(Link *link)
 	return true;
 }
 
+/* Returns NULL if the link is ready for a call, or else why not. */
+static const char *make_ready(Link *link, uint64 deadline)
+{
+	if (!is_usable(link))
+	{
+		close_link(link);
+		return open_link(link, deadline);
+	}
+	if (link->session != SESSION_DIRECT)
+		return NULL;
+	link->state = LINK_CALLING;
+	link->session = SESSION_POOLED; /* if preparing fails, the call itself will report why */
+	if (PQsendPrepare(link->connection, CALL_STATEMENT, CALL_QUERY, 1, &request_type) &&
+		discard_results(link, deadline))
+		link->session = SESSION_PREPARED;
+	return link->connection != NULL && link->state == LINK_IDLE ? NULL : "the node did not answer";
+}
+
 /* ---------------------------------------------------------------- one attempt */
 
 /* A call that can be repeated does not spend all its time on one silent node. */
@@ -354,13 +417,21 @@ static uint64 time_for_attempt(const ShardCall *call)
 	return left;
 }
 
+static bool send_query(const Link *link, const char *request, int length)
+{
+	static const int binary = 1;
+
+	if (link->session == SESSION_PREPARED)
+		return PQsendQueryPrepared(link->connection, CALL_STATEMENT, 1, &request, &length, &binary, binary);
+	return PQsendQueryParams(link->connection,
+							 link->session == SESSION_UNKNOWN ? CALL_QUERY ", pg_catalog.pg_backend_pid()"
+															  : CALL_QUERY,
+							 1, &request_type, &request, &length, &binary, binary);
+}
+
 static bool send_request(ShardCall *call, const StringInfoData *identity)
 {
-	static const Oid type = BYTEAOID;
-	static const int binary = 1;
 	struct shard_writer request = {0};
-	const char *value;
-	int length;
 
 	shard_write_number(&request, SHARD_FORMAT);
 	shard_write_string(&request, call->shard->cluster_id);
@@ -369,11 +440,8 @@ static bool send_request(ShardCall *call, const StringInfoData *identity)
 	shard_write_number(&request, (uint64) LockTimeout);
 	shard_write_text(&request, (struct shard_text){identity->data, (uint32) identity->len});
 	shard_write_bytes(&request, call->arguments.data, call->arguments.length);
-	value = request.data;
-	length = (int) request.length;
 	call->link->state = LINK_CALLING;
-	return PQsendQueryParams(call->link->connection, "SELECT paxoskv.shard_call($1)", 1, &type, &value,
-							 &length, &binary, binary) &&
+	return send_query(call->link, request.data, (int) request.length) &&
 		   PQsetSingleRowMode(call->link->connection);
 }
 
@@ -406,16 +474,11 @@ static bool begin_call(ShardCall *call)
 		   (call->n_tried == 0 || request_time_left(call->deadline) > 0))
 	{
 		uint64 until = clock_ms() + 2 * (uint64) paxoskv_election_timeout;
-		const char *why = NULL;
+		const char *why;
 
 		if (++call->n_tried == list_length(link->addresses))
 			until = Max(until, call->deadline);
-		if (!is_usable(link))
-		{
-			close_link(link);
-			why = open_link(link, until);
-		}
-		if (why != NULL)
+		if ((why = make_ready(link, until)) != NULL)
 			note_connection_failure(call, why);
 		else
 		{
@@ -480,11 +543,23 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	return is_trouble_of_node(call->sqlstate) ? CALL_UNREACHED : CALL_REJECTED;
 }
 
+static LinkSession session_of_reply(const Link *link, const PGresult *result)
+{
+	uint32 pid = pg_hton32((uint32) PQbackendPID(link->connection));
+
+	return PQnfields(result) == 2 && PQgetlength(result, 0, 1) == sizeof(pid) &&
+				   memcmp(PQgetvalue(result, 0, 1), &pid, sizeof(pid)) == 0
+			   ? SESSION_DIRECT
+			   : SESSION_POOLED;
+}
+
 static void take_row(ShardCall *call, const PGresult *result)
 {
-	const char *row = PQnfields(result) == 1 ? PQgetvalue(result, 0, 0) : "";
+	const char *row = PQnfields(result) >= 1 ? PQgetvalue(result, 0, 0) : "";
 	struct shard_text rest = {row + 1, row[0] != '\0' ? (uint32) PQgetlength(result, 0, 0) - 1 : 0};
 
+	if (call->link->session == SESSION_UNKNOWN)
+		call->link->session = session_of_reply(call->link, result);
 	if (row[0] == REPLY_END)
 	{
 		call->reply = shard_reader_of((struct shard_text){shard_text_copy(rest), rest.length});

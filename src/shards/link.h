@@ -1,7 +1,7 @@
 /*
  * link.h - calls to other shards, over libpq connections that each process keeps.
  *
- * A call is one execution of paxoskv.shard_call(), and leaves no state in its session, so a pooler can stand between shards.  The
+ * A call is one execution of paxoskv.shard_call(), and needs no state in its session, so a pooler can stand between shards.  The
  * request has these fields (rules/codec.h): the format's version, the cluster ID that it means or "" for any, the method, the
  * milliseconds that it may take, lock_timeout, the caller's identity (catalog/caller.h), and the method's arguments.  Each row of
  * the reply is REPLY_PART followed by some of the results, except for the last, which begins with REPLY_END.
