@@ -19,8 +19,7 @@
 
 #include "pg_compat.h"
 #include "apply/apply.h"
-
-#define UNIX_EPOCH_US ((POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY)
+#include "shared/clock.h"
 
 /* ---- manifest.c */
 

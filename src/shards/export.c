@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "client/request_history.h"
 #include "shards/worker.h"
+#include "shared/clock.h"
 #include "shared/watch.h"
 
 /* The destination applies nothing else while it imports a command, so that should take only milliseconds. */
@@ -106,7 +107,7 @@ static void add_row(Export *export, const ShardKeyValue *row)
 	put_u64(operand, row->revision);
 	put_u64(operand + 8, row->create_revision);
 	put_u64(operand + 16,
-			(uint64) (row->written_at + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY));
+			(uint64) (row->written_at + UNIX_EPOCH_US));
 	import.operand = (const char *) operand;
 	import.operand_length = SHARD_IMPORT_BYTES;
 	add_operation(export, import);

@@ -11,11 +11,11 @@
 
 #include "client/privileges.h"
 #include "shards/route.h"
+#include "shared/clock.h"
 
 #define PART_BYTES (128 * 1024)
 /* The commands of a transaction have a few operations of their own. */
 #define KEYS_ACROSS_MAX 65000
-#define UNIX_EPOCH_US ((POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY)
 
 static struct shard_span span_of_key(const ShardRead *read, int index)
 {

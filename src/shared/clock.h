@@ -8,7 +8,11 @@
 
 #include <time.h>
 
+#include "datatype/timestamp.h"
 #include "portability/instr_time.h"
+
+/* Added to a TimestampTz, this gives microseconds since 1970. */
+#define UNIX_EPOCH_US ((POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY)
 
 static inline uint64 clock_ms(void)
 {
