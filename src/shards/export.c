@@ -106,8 +106,7 @@ static void add_row(Export *export, const ShardKeyValue *row)
 
 	put_u64(operand, row->revision);
 	put_u64(operand + 8, row->create_revision);
-	put_u64(operand + 16,
-			(uint64) (row->written_at + UNIX_EPOCH_US));
+	put_u64(operand + 16, (uint64) (row->written_at + UNIX_EPOCH_US));
 	import.operand = (const char *) operand;
 	import.operand_length = SHARD_IMPORT_BYTES;
 	add_operation(export, import);

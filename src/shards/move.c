@@ -301,7 +301,13 @@ static void start_over(Side *here)
 		ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 						errmsg("move %llu has started over %u times, because the source's "
 							   "paxoskv.watch_buffer did not hold all changes",
-							   (unsigned long long) progress.number, progress.n_restarts)));
+							   (unsigned long long) progress.number, progress.n_restarts),
+						errdetail("Clearing the partition has the same effect.")));
+}
+
+bool shard_move_is_stuck(void)
+{
+	return progress.n_restarts >= RESTARTS_REPORTED;
 }
 
 /* Exports and imports once.  Returns whether the range should be released now. */
@@ -377,6 +383,7 @@ long shard_move(ShardState *state, const struct shard_member *self)
 			(void) set_state(&move.here, MOVE_DROPPING, false);
 			return 0;
 		case MOVE_STEP_PURGE:
+			progress.n_restarts = 0;
 			return purge_source(&move) ? 0 : SHARD_IDLE_MS;
 		case MOVE_STEP_CLOSE:
 			close_move(&move);

@@ -103,6 +103,7 @@ typedef struct Duty
 {
 	const char *activity;
 	long (*run)(ShardState *state, const struct shard_member *self);
+	bool (*is_stuck)(void); /* optional: whether its last error still stands, even if its runs succeed */
 	uint64 due_ms;
 	uint64 failing_since_ms; /* 0 if its last run succeeded */
 	char error[TROUBLE_MAX];
@@ -115,12 +116,18 @@ static Duty duties[] = {
 	{.activity = "deleting expired pauses and holds", .run = shard_expire_rows},
 	{.activity = "settling transactions across shards", .run = shard_settle_intents},
 	{.activity = "copying the directory to other shards", .run = distribute},
-	{.activity = "moving a range", .run = shard_move},
+	{.activity = "moving a range", .run = shard_move, .is_stuck = shard_move_is_stuck},
 	{.activity = "deleting commit records", .run = shard_forget_records},
 	{.activity = "removing a shard", .run = remove_vacant_shards},
 	{.activity = "rebalancing shards", .run = rebalance_if_due},
 	{.activity = "recording its own errors", .run = report_trouble},
 };
+
+static bool is_in_trouble(const Duty *duty)
+{
+	return (duty->failing_since_ms != 0 && clock_ms() >= duty->failing_since_ms + TROUBLE_AFTER_MS) ||
+		   (duty->is_stuck != NULL && duty->is_stuck());
+}
 
 /* The error is kept in a row, so that the views show it on every node.  It is written once, however its text varies. */
 static long report_trouble(ShardState *state, const struct shard_member *self)
@@ -132,7 +139,7 @@ static long report_trouble(ShardState *state, const struct shard_member *self)
 	{
 		const char *prefix = psprintf("Error while %s: ", duty->activity);
 
-		if (duty->failing_since_ms == 0 || clock_ms() < duty->failing_since_ms + TROUBLE_AFTER_MS)
+		if (!is_in_trouble(duty))
 			continue;
 		if (strncmp(row.value.data, prefix, strlen(prefix)) == 0)
 			return SHARD_IDLE_MS;

@@ -109,6 +109,28 @@ subtest 'a purge beside an old snapshot' => sub {
 	cmp_ok(on('a', "SELECT idx_tup_read $statistics") - $before, '<', 3 * $rows, 'it does not scan the deleted rows again');
 	is(on('a', "SELECT count(*) FROM paxos_prefix('', partition => 'large')"), $rows, 'the destination has all rows');
 	is_deeply([ $store->leftovers ], [], 'and the source has none');
+	$reader->ask('COMMIT');
+};
+
+subtest 'a move that keeps starting over' => sub {
+	my $refill = "SELECT paxos_clear('churning'); "
+	  . "SELECT paxos_batch(array_agg(k::text), array_agg(''::text), 'churning') FROM generate_series(1, 4000) AS k";
+	my $detail = "SELECT detail FROM paxoskv.shards WHERE name = 'b'";
+	on('a', $refill);
+	my ($mover, $id) = move_until('imported', 'churning');
+	for (1 .. 4)
+	{
+		on('a', $refill);
+		for my $step (qw(cleared imported))
+		{
+			$store->suspend_at('b', $step, $id);
+			$store->wait_until_suspended('b');
+		}
+	}
+	like(on('a', $detail), qr/has started over 3 times/, 'paxoskv.shards reports it, although each step succeeds');
+	suspend_worker('');
+	is($mover->await($home->patience)->{state}, '00000', 'it ends when the partition is left alone');
+	$home->comes_to_show(1, $detail, '', 'and the report goes away');
 };
 
 done_testing;
