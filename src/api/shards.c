@@ -171,7 +171,7 @@ Datum paxos_rebalance(PG_FUNCTION_ARGS)
 		shard_set_rebalance_interval(interval_argument(fcinfo, 0));
 	if (!PG_ARGISNULL(0) && interval_argument(fcinfo, 0) == 0)
 		PG_RETURN_NULL();
-	foreach (cell, shard_declare_balance())
+	foreach (cell, shard_declare_balance(NULL))
 	{
 		const struct shard_range *move = lfirst(cell);
 		RowBuilder row = row_begin(REBALANCE_COLUMNS);

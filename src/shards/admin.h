@@ -35,7 +35,8 @@ typedef enum ShardMeasure
 {
 	MEASURE_LEASES,
 	MEASURE_SIZE,
-	MEASURE_MEDIAN
+	MEASURE_MEDIAN,
+	MEASURE_SLICE /* the size of the leading keys; "median" is the key that follows them, if any */
 } ShardMeasure;
 
 extern ShardCall shard_measure_call(const struct shard_member *shard, const struct shard_span *span,
@@ -51,8 +52,11 @@ extern struct shard_text shard_split_range(struct shard_text partition, const st
 /* The span is a key, or a whole partition. */
 extern void shard_move_range(const char *destination, const struct shard_span *span);
 
-/* Returns the struct shard_ranges that it has declared moves for; "since" has their bytes. */
-extern List *shard_declare_balance(void);
+/*
+ * Returns the struct shard_ranges that it has declared moves for; "since" has their bytes.  It scans all keys of the store, and calls
+ * "yield", unless that is NULL, every few milliseconds.
+ */
+extern List *shard_declare_balance(void (*yield)(void));
 extern void shard_set_rebalance_interval(uint64 interval_ms);
 /* Waits until the range is with its target.  Raises 55000 if its move is canceled. */
 extern void shard_await_move(const struct shard_span *span, const char *destination);

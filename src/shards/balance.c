@@ -15,6 +15,7 @@
 /* A waiter asks the first shard itself this often, in case that cannot reach the waiter's shard. */
 #define POLLS_PER_FETCH 400
 #define KEYS_PER_HEARTBEAT 1024
+#define KEYS_PER_SLICE 10000
 
 /* ---------------------------------------------------------------- measuring */
 
@@ -56,10 +57,13 @@ static ShardSize scan_range(const struct shard_span *span, uint64 max_keys, Shar
 	KvScan scan;
 
 	kv_scan_begin(&scan, &range, GetActiveSnapshot());
-	while (kv_scan_next(&scan) && size.median.length == 0)
+	while (kv_scan_next(&scan))
 	{
 		if (size.keys == max_keys)
+		{
 			size.median = (struct shard_text){pnstrdup(scan.key, scan.key_length), scan.key_length};
+			break;
+		}
 		if (++size.keys % KEYS_PER_HEARTBEAT == 0)
 			shard_reply_heartbeat(reply);
 		size.bytes += (uint64) scan.key_length + scan.value_length;
@@ -71,7 +75,7 @@ static ShardSize scan_range(const struct shard_span *span, uint64 max_keys, Shar
 void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 {
 	struct shard_span span = shard_span_read(arguments);
-	ShardMeasure what = (ShardMeasure) shard_read_small(arguments, MEASURE_MEDIAN);
+	ShardMeasure what = (ShardMeasure) shard_read_small(arguments, MEASURE_SLICE);
 	ShardSize size = {0};
 	Relation table;
 
@@ -79,7 +83,7 @@ void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	table = shard_begin_snapshot();
 	if (what != MEASURE_LEASES)
-		size = scan_range(&span, PG_UINT64_MAX, reply);
+		size = scan_range(&span, what == MEASURE_SLICE ? KEYS_PER_SLICE : PG_UINT64_MAX, reply);
 	if (what == MEASURE_MEDIAN && size.keys >= 2)
 		size.median = scan_range(&span, size.keys / 2, reply).median;
 	shard_write_number(&reply->fields, size.keys);
@@ -331,8 +335,26 @@ void shard_move_range(const char *destination, const struct shard_span *span)
 
 /* ---------------------------------------------------------------- rebalancing */
 
+static ShardSize measure_in_slices(const struct shard_directory *directory, struct shard_range rest,
+								   void (*yield)(void))
+{
+	ShardSize total = {0};
+
+	do
+	{
+		ShardSize slice = measure(directory, &rest, MEASURE_SLICE);
+
+		total.bytes += slice.bytes;
+		total.is_leased |= slice.is_leased;
+		rest.span.start = slice.median;
+		if (yield != NULL)
+			yield();
+	} while (rest.span.start.length > 0);
+	return total;
+}
+
 /* Returns the ranges that should move, with their bytes in "since". */
-static List *choose_moves(struct shard_directory *directory)
+static List *choose_moves(struct shard_directory *directory, void (*yield)(void))
 {
 	ShardCall call = {.shard = &directory->members[0], .method = METHOD_PARTITIONS};
 	struct shard_range *ranges;
@@ -346,7 +368,7 @@ static List *choose_moves(struct shard_directory *directory)
 	is_pinned = shard_alloc(directory->map.n + 1);
 	for (uint32 i = 0; i < directory->map.n; i++)
 	{
-		ShardSize size = measure(directory, &ranges[i], MEASURE_SIZE);
+		ShardSize size = measure_in_slices(directory, ranges[i], yield);
 
 		ranges[i].since = bytes[i] = size.bytes;
 		is_pinned[i] = size.is_leased || strcmp(ranges[i].owner, ranges[i].target) != 0;
@@ -370,9 +392,9 @@ static bool is_still_possible(const struct shard_directory *directory, const str
 		   shard_text_compare(range.span.end, move->span.end) == 0;
 }
 
-List *shard_declare_balance(void)
+List *shard_declare_balance(void (*yield)(void))
 {
-	List *moves = choose_moves(directory_edit().directory);
+	List *moves = choose_moves(directory_edit().directory, yield);
 	DirectoryEdit edit;
 	List *declared;
 

@@ -23,6 +23,7 @@
 #include "shared/workers.h"
 
 #define ERROR_RETRY_MS 500
+#define URGENT_POLL_MS 100
 /* A failover makes a duty fail for a moment, which is not worth reporting. */
 #define TROUBLE_AFTER_MS 3000
 #define TROUBLE_MAX 512
@@ -81,6 +82,23 @@ static long remove_vacant_shards(ShardState *state, const struct shard_member *s
 	return SHARD_IDLE_MS;
 }
 
+/* Measuring a large store takes minutes, and clients cannot wait that long for these.  An error ends this round of rebalancing. */
+static void run_urgent_duties(void)
+{
+	static uint64 due_ms = 0;
+	const struct shard_member *self;
+	ShardState *state;
+
+	if (clock_ms() < due_ms)
+		return;
+	state = shard_require_state();
+	self = shard_directory_member(state->directory, state->self.name);
+	(void) shard_expire_rows(state, self);
+	(void) shard_settle_intents(state, self);
+	(void) distribute(state, self);
+	due_ms = clock_ms() + URGENT_POLL_MS;
+}
+
 /* A new leader counts the interval from its own start. */
 static long rebalance_if_due(ShardState *state, const struct shard_member *self)
 {
@@ -92,7 +110,7 @@ static long rebalance_if_due(ShardState *state, const struct shard_member *self)
 	else if (clock_ms() >= last_ms + state->directory->rebalance_ms)
 	{
 		last_ms = clock_ms();
-		(void) shard_declare_balance();
+		(void) shard_declare_balance(run_urgent_duties);
 	}
 	return SHARD_IDLE_MS;
 }

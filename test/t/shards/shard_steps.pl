@@ -133,4 +133,25 @@ subtest 'a move that keeps starting over' => sub {
 	$home->comes_to_show(1, $detail, '', 'and the report goes away');
 };
 
+subtest 'a rebalancing that takes long to measure the ranges' => sub {
+	on('a', "SELECT paxos_split(NULL, 'large'); SELECT paxos_move_range('b', 'empty'); "
+		  . "SELECT count(paxos_split(k::text, 'empty')) FROM generate_series(1, 80) AS k");
+	is( on('a', "SELECT bytes FROM paxos_rebalance('1 s') WHERE partition = 'large'"),
+		on('a', "SELECT bytes FROM paxoskv.ranges WHERE partition = 'large' AND shard = 'a'"),
+		'it adds up the slices of a large range');
+
+	# Each of the empty ranges now costs a slow read in shard b.
+	$far->query($_, "ALTER SYSTEM SET paxoskv.delay = 150; SELECT pg_reload_conf()") for $far->ids;
+	my $measuring = "SELECT xact_start FROM pg_stat_activity WHERE query = 'rebalancing shards' AND xact_start < now() - interval '0.3 s'";
+	my $coordinator = $home->patient_client(1);
+	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	my $began;
+	$home->wait_for('the worker to measure', sub { $began = on('a', $measuring) });
+	$coordinator->send(q{SELECT paxos_txn('[]', '[{"op": "put", "key": "k", "partition": "empty", "value": ""},}
+		  . q{ {"op": "put", "key": "k", "partition": "near", "value": ""}]', '[]')});
+	$home->node(1)->wait_for_log('suspended at step "prepared"');
+	$store->retry('a', "SELECT paxos_put('k', 'free', 'near')");
+	is(on('a', $measuring), $began, 'the worker settles an abandoned transaction meanwhile');
+};
+
 done_testing;
