@@ -41,7 +41,7 @@ bool sync_directory(int shard)
 
 	if (first == NULL)
 		return shard == FIRST_SHARD;
-	if (has_same_directory(copy, first))
+	if (has_same_directory(copy, first) || first->directory->version < copy->directory->version)
 		return true;
 	add_directory_row(&command, copy, first->directory);
 	return submit(shard, &command).status == STATUS_DONE;

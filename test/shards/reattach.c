@@ -70,6 +70,8 @@ static bool fetch_report(struct reattachment *job, uint32_t index)
 
 	if (seen == NULL)
 		return false;
+	if (job->directory->version < seen->directory->version)
+		job->directory->version = seen->directory->version;
 	*report =
 		(struct shard_report){.is_reattached = !seen->is_attached, .own = seen->own, .move = seen->move};
 	if (seen->is_attached && planted == BUG_claims_ignored)
@@ -130,6 +132,24 @@ static void reattach(struct reattachment *job)
 			return;
 }
 
+/* A worker detaches its cluster if another shard lists a replacement.  Replaced clusters never return here, so that must not happen. */
+static void check_not_replaced(const struct shard *shard)
+{
+	foreach (number, shard->is_attached ? members_of(shard->directory) : 0)
+	{
+		const struct shard *other = &shards[number];
+		const struct shard_member *listed = shard_directory_member(other->directory, shard->name);
+		bool is_current =
+			other->directory->version >= shard->directory->version || planted == BUG_old_copy_detaches;
+		bool is_asked =
+			(number == FIRST_SHARD) != (shard == &shards[FIRST_SHARD]) &&
+			strcmp(shard_directory_member(shard->directory, other->name)->cluster_id, other->cluster_id) == 0;
+
+		if (is_asked && is_current && listed != NULL && strcmp(listed->cluster_id, shard->cluster_id) != 0)
+			fail("a shard takes itself for replaced");
+	}
+}
+
 /* The first shard may also have lost an earlier reattachment, so that it knows an attached shard by an old cluster ID. */
 void reattach_round(int me)
 {
@@ -137,6 +157,7 @@ void reattach_round(int me)
 	bool is_needed = false;
 
 	sleep_for(ONE_OF(1, 10, 50));
+	check_not_replaced(&shards[me]);
 	foreach (shard, members_of(shards[me].directory))
 	{
 		const struct shard_member *member = shard_directory_member(shards[me].directory, shard_name(shard));
