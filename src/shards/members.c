@@ -16,7 +16,7 @@
 
 /* A reattached shard has lost its latest revisions, and this jump keeps them from being used again. */
 #define REATTACH_JUMP (UINT64CONST(1) << 32)
-#define STATE_ROWS SHARD_SELF " " SHARD_OWN " " SHARD_MOVE " " SHARD_DIRECTORY
+#define STATE_ROWS SHARD_SELF " " SHARD_OWN " " SHARD_MOVE " " SHARD_DIRECTORY " " SHARD_FLOOR
 
 /* A cluster that an administrator has named. */
 typedef struct Candidate
@@ -403,6 +403,30 @@ static bool attach(const Reattachment *job, uint32 index, struct shard_map own, 
 	return shard_submit(shard, operations, n).verdict == SHARD_DONE;
 }
 
+static uint64 number_in_row(const ShardRows *found, const char *key)
+{
+	return strtou64(shard_rows_find(found->rows, key).value.data, NULL, 10);
+}
+
+/* Returns the revision at which the reattached shards continue.  All shards record it, because the same one can be lost again. */
+static uint64 reserve_revisions(const Reattachment *job)
+{
+	const struct shard_directory *directory = job->edit.directory;
+	struct operation put;
+	uint64 revision = 0;
+
+	for (uint32 i = 0; i < directory->n_members; i++)
+	{
+		revision = Max(revision, job->rows[i].revision);
+		revision = Max(revision, number_in_row(&job->rows[i], SHARD_FLOOR));
+	}
+	revision += REATTACH_JUMP;
+	put = shard_row_put(SHARD_FLOOR, shard_text_of(psprintf(UINT64_FORMAT, revision)));
+	for (uint32 i = 0; i < directory->n_members; i++)
+		(void) shard_submit(&directory->members[i], &put, 1);
+	return revision;
+}
+
 /* The directory is stored first.  If it has not changed since it was read, no move has ended while the reports were collected. */
 static bool try_reattach(Reattachment *job)
 {
@@ -429,12 +453,13 @@ static bool try_reattach(Reattachment *job)
 		if (!fetch_report(job, i))
 			return false;
 		has_detached |= job->reports[i].is_reattached;
-		revision = Max(revision, job->rows[i].revision + REATTACH_JUMP);
 	}
 	if (has_detached)
 		own = shard_reattach(directory, job->reports);
 	if (!directory_store(&job->edit))
 		return false;
+	if (has_detached)
+		revision = reserve_revisions(job);
 	for (uint32 i = 0; i < directory->n_members; i++)
 		if (job->reports[i].is_reattached && !attach(job, i, own, revision))
 			return false;

@@ -9,6 +9,7 @@
  *	 shard/directory       the directory (directory.h); a copy, except in the first shard
  *	 shard/move            struct shard_move: the last move in which this shard took part
  *	 shard/offset          what is added to a slot to get its revision (N12); only apply writes it
+ *	 shard/floor           the revision at which the last reattached shard of the store has continued, in decimal (N14)
  *	 shard/intent/<name>   the home's name, a space, and the shard's part of the command in hexadecimal; only apply writes it
  *	 shard/record/<name>   the branch that was decided, and the names of the other shards
  *	 shard/generation      empty; decisions require its revision (N7)
@@ -31,6 +32,7 @@
 #define SHARD_DIRECTORY SHARD_PREFIX "directory"
 #define SHARD_MOVE SHARD_PREFIX "move"
 #define SHARD_OFFSET SHARD_PREFIX "offset"
+#define SHARD_FLOOR SHARD_PREFIX "floor"
 #define SHARD_RECORD SHARD_PREFIX "record/"
 #define SHARD_GENERATION SHARD_PREFIX "generation"
 #define SHARD_PAUSE SHARD_PREFIX "pause"

@@ -164,6 +164,13 @@ subtest 'shards that are down or lost' => sub {
 	$lost->stop(1);
 	on('a', "$replace, force => true)");
 	is(on('b', "SELECT paxos_get('1', 'p2'), paxos_put('1', 'new', 'p2') > $revision"), '|t', 'it replaces a lost shard, with higher revisions');
+
+	$revision = on('c', "SELECT max(paxos_put('1', 'lost', 'p2')) FROM generate_series(1, 50)");
+	$store->shard('c')->stop(1);
+	$store->new_cluster('c');
+	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+	on('a', "SELECT paxos_add_shard('c', '" . $store->addresses('c') . "', force => true)");
+	cmp_ok(on('b', "SELECT paxos_put('1', 'new', 'p2')"), '>', $revision, 'also if it is lost again');
 };
 
 # The replaced shard's revisions are above 2^32, and a range from there raises the first shard's far above its slots.
