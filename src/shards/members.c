@@ -279,25 +279,48 @@ static bool is_detached(const Candidate *candidate)
 	return candidate != NULL && strcmp(candidate->self.cluster_id, candidate->member.cluster_id) != 0;
 }
 
-/* A detached first shard may have lost changes of the directory that other shards still have. */
+static bool adopt_if_newer(Reattachment *job, struct shard_text text)
+{
+	struct shard_directory *copy = shard_directory_decode(text);
+
+	if (copy == NULL || copy->version <= job->edit.directory->version)
+		return false;
+	job->edit.directory = copy;
+	return true;
+}
+
+/*
+ * A detached first shard may have lost changes of the directory that other shards still have.  Its own list can lack shards, and
+ * can name some that are gone.  So only the shards of the newest list have to answer.
+ */
 static void find_newest_directory(Reattachment *job)
 {
 	const struct shard_member *first = &job->state->directory->members[0];
+	ShardCall failed = {0};
 
 	job->edit = directory_fetch(current_member(job, first));
-	for (uint32 i = 1; is_detached(candidate_named(job, first->name)) && i < job->edit.directory->n_members;
-		 i++)
+	if (!is_detached(candidate_named(job, first->name)))
+		return;
+	if (candidate_named(job, job->state->self.name) == NULL)
+		(void) adopt_if_newer(job, shard_directory_encode(job->state->directory));
+	for (int i = 0; i < job->n_candidates; i++)
+		(void) adopt_if_newer(job, shard_rows_find(job->candidates[i].found.rows, SHARD_DIRECTORY).value);
+	for (uint32 i = 1; i < job->edit.directory->n_members; i++)
 	{
-		List *rows =
-			shard_fetch_rows(current_member(job, &job->edit.directory->members[i]), SHARD_DIRECTORY).rows;
-		struct shard_directory *copy = shard_directory_decode(shard_rows_find(rows, SHARD_DIRECTORY).value);
+		ShardCall call =
+			shard_rows_call(current_member(job, &job->edit.directory->members[i]), SHARD_DIRECTORY);
 
-		if (copy != NULL && copy->version > job->edit.directory->version)
+		if (!shard_try_call(&call))
+			failed = call;
+		else if (adopt_if_newer(job,
+								shard_rows_find(shard_rows_result(&call.reply).rows, SHARD_DIRECTORY).value))
 		{
-			job->edit.directory = copy;
+			failed.shard = NULL;
 			i = 0;
 		}
 	}
+	if (failed.shard != NULL)
+		shard_raise_failure(&failed);
 }
 
 static void check_identity(const Reattachment *job, const Candidate *candidate)

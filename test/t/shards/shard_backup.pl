@@ -222,4 +222,24 @@ like(
 like(run('a', 'shards', 'add', 'b', $store->addresses('b')), qr/^0\|/, '... and added again');
 is(listing($store, 'docs'), 'changed=later kept=after leased=x', '... with its keys as of the backup');
 
+# ---------------------------------------------------------------- a lost first shard
+
+# Returns the cluster that is replaced.
+sub restore_first
+{
+	my ($backup, $through) = @_;
+	my $lost = $store->shard('a');
+	$lost->stop(1);
+	PaxosKV::Ctl->new($store->new_cluster('a'))->run('restore', $backup, '--shard', 'a');
+	is($store->try($through, "SELECT paxos_add_shard('a', '" . $store->addresses('a') . "')")->{err}, '', "the first shard is reattached through $through");
+	return $lost;
+}
+
+my $lock = q{SELECT paxos_lock('fence', '1 h')};
+run('a', 'backup', "$directory/first.pxb");
+restore_first("$directory/first.pxb", 'a');
+my $token = $store->query('a', $lock);
+restore_first($file, 'b');    # this backup does not know the present shard b
+cmp_ok($store->query('a', $lock), '>', $token, '... and its fencing tokens rise even after a second restore');
+
 done_testing();
