@@ -217,6 +217,19 @@ void directory_sync_all(const struct shard_directory *directory, int level)
 
 /* ---------------------------------------------------------------- changes of the policy */
 
+/* This is one command, because the new revision of the policy also says that nothing is left to recover. */
+void directory_recover_policy(const struct shard_member *first, const struct shard_member *shard)
+{
+	struct shard_writer command = {0};
+	struct shard_writer diff = diff_policy(shard_fetch_rows(shard, POLICY_PREFIX).rows,
+										   shard_fetch_rows(first, POLICY_PREFIX).rows, PG_UINT64_MAX, NULL);
+
+	add(&command, shard_row_put(POLICY_VERSION_KEY, shard_text_of(POLICY_VERSION)));
+	shard_write_bytes(&command, diff.data, diff.length);
+	(void) shard_submit(first, (struct operation *) command.data,
+						(uint32) (command.length / sizeof(struct operation)));
+}
+
 static bool is_split(const struct shard_directory *directory, const char *partition)
 {
 	return partition != NULL && shard_directory_count_ranges(directory, shard_text_of(partition)) > 1;

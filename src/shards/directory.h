@@ -37,6 +37,8 @@ extern void directory_sync(const struct shard_member *first, const struct shard_
 /* The same for all shards.  Reports those that cannot be reached at that level; the first shard's worker catches up on them. */
 extern void directory_sync_all(const struct shard_directory *directory, int level);
 
+/* N17: replaces the policy of a detached first shard with that shard's copy. */
+extern void directory_recover_policy(const struct shard_member *first, const struct shard_member *shard);
 /* N17: submits a change of the policy to the first shard, and copies it to the others.  The partition is one that gets a quota. */
 extern ClientResult directory_change_policy(const Command *command, const char *quota_partition);
 

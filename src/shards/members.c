@@ -16,7 +16,9 @@
 
 /* A reattached shard has lost its latest revisions, and this jump keeps them from being used again. */
 #define REATTACH_JUMP (UINT64CONST(1) << 32)
-#define STATE_ROWS SHARD_SELF " " SHARD_OWN " " SHARD_MOVE " " SHARD_DIRECTORY " " SHARD_FLOOR
+#define STATE_ROWS                                                                                           \
+	SHARD_SELF " " SHARD_OWN " " SHARD_MOVE " " SHARD_DIRECTORY " " SHARD_FLOOR " " SHARD_POLICY             \
+			   " " POLICY_VERSION_KEY
 
 /* A cluster that an administrator has named. */
 typedef struct Candidate
@@ -393,14 +395,24 @@ static bool fetch_report(Reattachment *job, uint32 index)
 	return shard_submit(shard, restart, lengthof(restart)).verdict == SHARD_DONE;
 }
 
+/* The request IDs of the lost commands are lost too, so "not applied" can no longer be certain (O5). */
+static struct operation raise_to(uint64 revision)
+{
+	uint8 *operand = palloc(SHARD_RAISE_BYTES);
+
+	put_u64(operand, revision);
+	operand[8] = true;
+	return (struct operation){
+		.kind = OPERATION_RAISE, .operand = (const char *) operand, .operand_length = SHARD_RAISE_BYTES};
+}
+
 static bool attach(const Reattachment *job, uint32 index, struct shard_map own, uint64 revision)
 {
 	const struct shard_member *shard = &job->edit.directory->members[index];
 	struct shard_self self = {shard->name, shard->cluster_id, job->state->self.store_id};
-	uint8 operand[SHARD_RAISE_BYTES];
 	struct operation operations[] = {
 		shard_row_require(SHARD_SELF, shard_rows_find(job->rows[index].rows, SHARD_SELF).revision),
-		{.kind = OPERATION_RAISE, .operand = (const char *) operand, .operand_length = sizeof(operand)},
+		raise_to(revision),
 		shard_row_put(SHARD_SELF, shard_self_encode(&self)),
 		shard_row_put(SHARD_GENERATION, shard_text_of("")),
 		shard_row_operation(OPERATION_DELETE, SHARD_HOLD_MOVES),
@@ -410,9 +422,6 @@ static bool attach(const Reattachment *job, uint32 index, struct shard_map own, 
 	const struct shard_plan *plan = &job->edit.directory->plan;
 	uint32 n = lengthof(operations) - 2;
 
-	/* The request IDs of the lost commands are lost too, so "not applied" can no longer be certain (O5). */
-	put_u64(operand, revision);
-	operand[8] = true;
 	for (uint32 i = 0; i < own.n; i++)
 		own.ranges[i].since = revision;
 	operations[n++] = shard_row_put(SHARD_OWN, shard_own_encode(&own));
@@ -450,6 +459,28 @@ static uint64 reserve_revisions(const Reattachment *job)
 	return revision;
 }
 
+/*
+ * N17: the first shard takes the newest copy of the policy, or it would undo the revokes that it has lost in all shards.  Its
+ * revisions jump first, so that the recovered policy is newer than every copy.
+ */
+static void recover_policy(const Reattachment *job, uint64 revision)
+{
+	uint64 newest = shard_rows_find(job->rows[0].rows, POLICY_VERSION_KEY).revision;
+	struct operation jump = raise_to(revision);
+	const struct shard_member *source = NULL;
+
+	for (uint32 i = 1; i < job->edit.directory->n_members; i++)
+		if (number_in_row(&job->rows[i], SHARD_POLICY) > newest)
+		{
+			newest = number_in_row(&job->rows[i], SHARD_POLICY);
+			source = &job->edit.directory->members[i];
+		}
+	if (source == NULL)
+		return;
+	(void) shard_submit(&job->edit.first, &jump, 1);
+	directory_recover_policy(&job->edit.first, source);
+}
+
 /* The directory is stored first.  If it has not changed since it was read, no move has ended while the reports were collected. */
 static bool try_reattach(Reattachment *job)
 {
@@ -483,6 +514,8 @@ static bool try_reattach(Reattachment *job)
 		return false;
 	if (has_detached)
 		revision = reserve_revisions(job);
+	if (job->reports[0].is_reattached)
+		recover_policy(job, revision);
 	for (uint32 i = 0; i < directory->n_members; i++)
 		if (job->reports[i].is_reattached && !attach(job, i, own, revision))
 			return false;

@@ -237,7 +237,10 @@ sub restore_first
 
 my $lock = q{SELECT paxos_lock('fence', '1 h')};
 run('a', 'backup', "$directory/first.pxb");
+$store->query('b', q{CREATE ROLE app IN ROLE paxoskv_reader; SELECT paxos_restrict('docs')});
 restore_first("$directory/first.pxb", 'a');
+is($store->try('b', "SET ROLE app; SELECT paxos_get('$_', 'docs')")->{state}, '42501', "... and a later restriction still protects key $_")
+  for qw(changed kept);
 my $token = $store->query('a', $lock);
 restore_first($file, 'b');    # this backup does not know the present shard b
 cmp_ok($store->query('a', $lock), '>', $token, '... and its fencing tokens rise even after a second restore');
