@@ -17,6 +17,8 @@
 extern void shard_add(const char *name, const char *addresses, bool is_forced);
 /* Both lists have strings. */
 extern void shard_reattach_all(const List *names, const List *addresses);
+/* Makes that cluster serve nothing until it is added again, unless its row "self" has changed since it was read. */
+extern void shard_detach(const struct shard_member *shard, ShardRow self);
 extern void shard_remove(const char *name);
 /* The part of METHOD_CHECK_JOIN that follows the check of the members' versions. */
 extern void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply);

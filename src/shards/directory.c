@@ -165,6 +165,13 @@ static void sync_policy(Sync *sync)
 	sync->is_outdated |= diff.length > room;
 }
 
+static uint64 version_of(ShardRow row)
+{
+	const struct shard_directory *directory = shard_directory_decode(row.value);
+
+	return directory != NULL ? directory->version : 0;
+}
+
 /* The policy comes first, so that a new shard has it before it begins to serve. */
 static void sync_once(Sync *sync)
 {
@@ -175,6 +182,9 @@ static void sync_once(Sync *sync)
 	struct operation operations[] = {shard_row_require(SHARD_DIRECTORY, copy.revision),
 									 shard_row_put(SHARD_DIRECTORY, original.value)};
 
+	/* N14: the original is older only in a first shard that has been replaced. */
+	if (version_of(original) < version_of(copy))
+		return;
 	if (strtou64(shard_rows_find(copies, SHARD_POLICY).value.data, NULL, 10) !=
 		shard_rows_find(originals, POLICY_VERSION_KEY).revision)
 		sync_policy(sync);

@@ -253,7 +253,7 @@ static bool add_new(const ShardState *state, DirectoryEdit *edit, const Candidat
 typedef struct Reattachment
 {
 	const ShardState *state;
-	const Candidate *candidates;
+	Candidate *candidates;
 	int n_candidates;
 	bool is_forced;
 	DirectoryEdit edit;
@@ -301,7 +301,8 @@ static void find_newest_directory(Reattachment *job)
 	ShardCall failed = {0};
 
 	job->edit = directory_fetch(current_member(job, first));
-	if (!is_detached(candidate_named(job, first->name)))
+	if (!is_detached(candidate_named(job, first->name)) &&
+		strcmp(job->edit.first.cluster_id, first->cluster_id) == 0)
 		return;
 	if (candidate_named(job, job->state->self.name) == NULL)
 		(void) adopt_if_newer(job, shard_directory_encode(job->state->directory));
@@ -365,6 +366,29 @@ static void check_originals_are_gone(const Reattachment *job)
 	}
 }
 
+void shard_detach(const struct shard_member *shard, ShardRow self)
+{
+	struct shard_self detached = shard_self_decode(self.value);
+	struct operation operations[2];
+
+	detached.cluster_id = "";
+	operations[0] = shard_row_require(SHARD_SELF, self.revision);
+	operations[1] = shard_row_put(SHARD_SELF, shard_self_encode(&detached));
+	(void) shard_submit(shard, operations, lengthof(operations));
+}
+
+/* A cluster that takes its place back from its replacement has missed moves, just as a restored one has. */
+static void detach_if_returning(const struct shard_directory *directory, Candidate *candidate)
+{
+	const struct shard_member *listed = directory_require_member(directory, candidate->member.name);
+
+	while (!is_detached(candidate) && strcmp(listed->cluster_id, candidate->member.cluster_id) != 0)
+	{
+		shard_detach(&candidate->member, shard_rows_find(candidate->found.rows, SHARD_SELF));
+		take_rows(candidate, shard_fetch_rows(&candidate->member, STATE_ROWS));
+	}
+}
+
 /*
  * A copy that may rest on revisions which its source has lost starts over.  That also refuses a takeover that is on its way, so the
  * report stays true.  Returns false if the shard's worker was faster.
@@ -376,8 +400,12 @@ static bool fetch_report(Reattachment *job, uint32 index)
 	List *rows = (job->rows[index] = shard_fetch_rows(shard, STATE_ROWS)).rows;
 	ShardRow row = shard_rows_find(rows, SHARD_MOVE);
 	struct shard_report *report = &job->reports[index];
+	const struct shard_directory *copy = shard_directory_decode(shard_rows_find(rows, SHARD_DIRECTORY).value);
 	struct operation restart[2];
 
+	/* A copy is never replaced by a lower version, and a restored shard can have any. */
+	if (copy != NULL)
+		job->edit.directory->version = Max(job->edit.directory->version, copy->version);
 	report->is_reattached =
 		strcmp(shard_self_decode(shard_rows_find(rows, SHARD_SELF).value).cluster_id, shard->cluster_id) != 0;
 	report->own = shard_own_decode(shard_rows_find(rows, SHARD_OWN).value);
@@ -494,7 +522,7 @@ static bool try_reattach(Reattachment *job)
 	check_originals_are_gone(job);
 	for (int i = 0; i < job->n_candidates; i++)
 	{
-		(void) directory_require_member(directory, job->candidates[i].member.name);
+		detach_if_returning(directory, &job->candidates[i]);
 		directory->members[shard_directory_index(directory, job->candidates[i].member.name)] =
 			job->candidates[i].member;
 		has_detached |= is_detached(&job->candidates[i]);
@@ -522,7 +550,7 @@ static bool try_reattach(Reattachment *job)
 	return true;
 }
 
-static void reattach(const ShardState *state, const Candidate *candidates, int n, bool is_forced)
+static void reattach(const ShardState *state, Candidate *candidates, int n, bool is_forced)
 {
 	Reattachment *job = palloc0(sizeof(*job));
 

@@ -27,6 +27,47 @@
 /* A failover makes a duty fail for a moment, which is not worth reporting. */
 #define TROUBLE_AFTER_MS 3000
 #define TROUBLE_MAX 512
+#define REPLACEMENT_CHECK_MS 10000
+
+/* ---------------------------------------------------------------- every shard */
+
+/*
+ * N14: the nodes of a replaced cluster must stay down.  If they come back anyway, this limits how long they serve old keys.  It asks
+ * one other shard at a time, and only briefly, because the other duties wait meanwhile.
+ */
+static long detach_if_replaced(ShardState *state, const struct shard_member *self)
+{
+	static uint64 due_ms = 0;
+	static uint32 turn = 0;
+	const struct shard_directory *directory = state->directory;
+	const struct shard_member *listed = NULL;
+	ShardCall call;
+	ShardRow row;
+
+	if (directory->n_members == 1 || clock_ms() < due_ms)
+		return SHARD_IDLE_MS;
+	due_ms = clock_ms() + REPLACEMENT_CHECK_MS;
+	row = shard_row_read(SHARD_SELF, NULL);
+	call = shard_rows_call(
+		&directory->members[shard_is_first(state) ? 1 + turn++ % (directory->n_members - 1) : 0],
+		SHARD_DIRECTORY);
+	call.deadline = clock_ms() + (uint64) paxoskv_election_timeout;
+	if (shard_try_call(&call))
+		directory = shard_directory_decode(
+			shard_rows_find(shard_rows_result(&call.reply).rows, SHARD_DIRECTORY).value);
+	if (directory != NULL && directory->version >= state->directory->version)
+		listed = shard_directory_member(directory, self->name);
+	if (listed != NULL && strcmp(listed->cluster_id, state->self.cluster_id) != 0)
+	{
+		ereport(
+			LOG,
+			(errmsg(
+				"paxoskv is detaching this cluster, because the one at %s has replaced it as shard \"%s\"",
+				listed->addresses, self->name)));
+		shard_detach(&(struct shard_member){self->name, self->addresses, state->self.cluster_id, false}, row);
+	}
+	return SHARD_IDLE_MS;
+}
 
 /* ---------------------------------------------------------------- the first shard */
 
@@ -131,6 +172,7 @@ typedef struct Duty
 static long report_trouble(ShardState *state, const struct shard_member *self);
 
 static Duty duties[] = {
+	{.activity = "checking whether this shard was replaced", .run = detach_if_replaced},
 	{.activity = "deleting expired pauses and holds", .run = shard_expire_rows},
 	{.activity = "settling transactions across shards", .run = shard_settle_intents},
 	{.activity = "copying the directory to other shards", .run = distribute},

@@ -145,6 +145,7 @@ subtest 'queries over all shards' => sub {
 	is(on('b', 'SELECT count(*), count(DISTINCT shard), count(DISTINCT (partition, key)) FROM all_shards.kv'), '36000|3|36000', 'each key once');
 };
 
+my $lost;
 subtest 'shards that are down or lost' => sub {
 	on('a', "SELECT paxos_move_range('b', 'p1'), paxos_move_range('c', 'p2'), paxos_move_range('a', 'p3')");
 	$store->shard('a')->stop(1);
@@ -155,7 +156,7 @@ subtest 'shards that are down or lost' => sub {
 	$store->shard('a')->start(1);
 
 	my $revision = on('a', "SELECT paxos_put('1', 'z', 'p2')");
-	my $lost = $store->shard('c');
+	$lost = $store->shard('c');
 	$store->new_cluster('c');
 	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
 	my $replace = "SELECT paxos_add_shard('c', '" . $store->addresses('c') . "'";
@@ -187,6 +188,14 @@ subtest 'revisions that are not slots' => sub {
 	$store->shard('a')->stop(1);
 	$store->shard('a')->start(1);
 	is(on('a', "SELECT paxos_put('k', 'v') > $revision, bool_and(agrees) FROM paxos_verify()"), 't|t', 'a restart');
+};
+
+subtest 'a lost shard that takes its place back' => sub {
+	on('a', "SELECT paxos_move_range('c', 'since')");
+	$store->shard('c')->stop(1);
+	($store->{cluster_of}{c} = $lost)->start(1);
+	$store->add('c');
+	is(on('c', "SELECT paxos_get('1', 'p2'), paxoskv.owns('since', 'k')"), 'new|t', 'owns what its replacement has owned');
 };
 
 done_testing;

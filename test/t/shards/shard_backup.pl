@@ -242,7 +242,12 @@ restore_first("$directory/first.pxb", 'a');
 is($store->try('b', "SET ROLE app; SELECT paxos_get('$_', 'docs')")->{state}, '42501', "... and a later restriction still protects key $_")
   for qw(changed kept);
 my $token = $store->query('a', $lock);
-restore_first($file, 'b');    # this backup does not know the present shard b
+my $replaced = restore_first($file, 'b');    # this backup does not know the present shard b
 cmp_ok($store->query('a', $lock), '>', $token, '... and its fencing tokens rise even after a second restore');
+
+$store->query('a', q{SELECT paxos_put('k', 'new')});
+$replaced->start(1);
+$replaced->comes_to_show(1, 'SELECT state FROM paxoskv.stat_shard', 'detached', 'a replaced first shard that comes back detaches itself');
+is($store->query('b', q{SELECT paxos_get('k')}), 'new', '... and the other shard stays with its replacement');
 
 done_testing();
