@@ -344,6 +344,26 @@ static void check_identity(const Reattachment *job, const Candidate *candidate)
 			 "replaces it with an empty cluster.")));
 }
 
+/* A node without a majority counts, because it will serve again when the others return.  The replacement may reuse addresses. */
+static bool is_running(const struct shard_member *old, const struct shard_member *replacement)
+{
+	ListCell *cell;
+
+	foreach (cell, shard_parse_addresses(old->addresses))
+	{
+		struct shard_member node = {old->name, lfirst(cell), old->cluster_id, false};
+		bool is_reused =
+			strstr(psprintf(",%s,", replacement->addresses), psprintf(",%s,", node.addresses)) != NULL;
+		ShardCall call = shard_rows_call(&node, SHARD_SELF);
+		bool answers = shard_try_call(&call);
+
+		shard_disconnect(&node);
+		if (answers || (call.sqlstate == ERRCODE_INSUFFICIENT_RESOURCES && !is_reused))
+			return true;
+	}
+	return false;
+}
+
 /* Only a copy of the whole store may exist beside its original. */
 static void check_originals_are_gone(const Reattachment *job)
 {
@@ -356,9 +376,9 @@ static void check_originals_are_gone(const Reattachment *job)
 	for (const struct shard_member *old = directory->members;
 		 !is_whole_copy && old < directory->members + directory->n_members; old++)
 	{
-		ShardCall call = shard_rows_call(old, SHARD_SELF);
+		const struct shard_member *replacement = current_member(job, old);
 
-		if (strcmp(current_member(job, old)->cluster_id, old->cluster_id) != 0 && shard_try_call(&call))
+		if (strcmp(replacement->cluster_id, old->cluster_id) != 0 && is_running(old, replacement))
 			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 							errmsg("shard \"%s\" is still running at %s", old->name, old->addresses),
 							errdetail("Its keys would have two owners. Nothing was changed."),

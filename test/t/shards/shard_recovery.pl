@@ -117,6 +117,10 @@ subtest 'a shard without a majority' => sub {
 	refused('a', put_both('stale', 'a_kept', 'b_kept'), '53000 .*shard "b" is unavailable', 'a transaction across shards');
 	is(on('a', "SELECT paxos_get('k', 'a_kept'), paxos_put('k', 'newer', 'a_home') > 0"), 'old|t', 'the other shard works');
 	is(on('a', "SELECT state, detail ~ 'majority' FROM paxoskv.shards WHERE name = 'b'"), 'unreachable|t', 'and shows the reason');
+
+	my $empty = PaxosKV::Shards->new(shards => 1, join => 0);
+	refused('a', "SELECT paxos_add_shard('b', '" . $empty->addresses('a') . "', force => true)", '55000 .*still running', 'it cannot be replaced');
+	$empty->shard('a')->stop(1);
 };
 
 subtest 'a forced shard' => sub {
