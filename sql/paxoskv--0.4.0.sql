@@ -1679,7 +1679,7 @@ RETURNS void
 AS 'MODULE_PATHNAME', 'paxos_add_shard'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
-CREATE FUNCTION @extschema@.paxos_reattach_shards(names text[], addresses text[])
+CREATE FUNCTION @extschema@.paxos_reattach_shards(names text[], addresses text[], force boolean DEFAULT false)
 RETURNS void
 AS 'MODULE_PATHNAME', 'paxos_reattach_shards'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
@@ -1775,7 +1775,7 @@ SELECT * FROM paxoskv.read_stat_shard();
 
 COMMENT ON FUNCTION @extschema@.paxos_add_shard(text, text, boolean) IS
 	'makes a cluster a shard of this store, or changes the addresses of a shard; the first call names this cluster';
-COMMENT ON FUNCTION @extschema@.paxos_reattach_shards(text[], text[]) IS
+COMMENT ON FUNCTION @extschema@.paxos_reattach_shards(text[], text[], boolean) IS
 	'adds several shards again at once, after they were restored or forced';
 COMMENT ON FUNCTION @extschema@.paxos_remove_shard(text) IS 'moves all ranges off a shard, and then removes it from the store';
 COMMENT ON FUNCTION @extschema@.paxos_split(text, text) IS
@@ -1903,7 +1903,7 @@ REVOKE ALL ON paxoskv.shards, paxoskv.ranges, paxoskv.stat_shard, paxoskv.owned_
 REVOKE ALL ON FUNCTION
 	@extschema@.paxos_link_shards(),
 	@extschema@.paxos_add_shard(text, text, boolean),
-	@extschema@.paxos_reattach_shards(text[], text[]),
+	@extschema@.paxos_reattach_shards(text[], text[], boolean),
 	@extschema@.paxos_remove_shard(text),
 	@extschema@.paxos_split(text, text),
 	@extschema@.paxos_move_range(text, text, text),

@@ -110,7 +110,7 @@ Datum paxos_reattach_shards(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("parameters \"%s\" and \"%s\" must have the same length", "names", "addresses"),
 				 errdetail("They have %d and %d elements.", list_length(names), list_length(addresses))));
-	shard_reattach_all(names, addresses);
+	shard_reattach_all(names, addresses, !PG_ARGISNULL(2) && PG_GETARG_BOOL(2));
 	PG_RETURN_VOID();
 }
 

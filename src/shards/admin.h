@@ -16,7 +16,7 @@
 
 extern void shard_add(const char *name, const char *addresses, bool is_forced);
 /* Both lists have strings. */
-extern void shard_reattach_all(const List *names, const List *addresses);
+extern void shard_reattach_all(const List *names, const List *addresses, bool is_forced);
 /* Makes that cluster serve nothing until it is added again, unless its row "self" has changed since it was read. */
 extern void shard_detach(const struct shard_member *shard, ShardRow self);
 extern void shard_remove(const char *name);

@@ -628,7 +628,7 @@ void shard_add(const char *name, const char *addresses, bool is_forced)
 	}
 }
 
-void shard_reattach_all(const List *names, const List *addresses)
+void shard_reattach_all(const List *names, const List *addresses, bool is_forced)
 {
 	Candidate *candidates = palloc(list_length(names) * sizeof(*candidates));
 
@@ -642,7 +642,7 @@ void shard_reattach_all(const List *names, const List *addresses)
 								errmsg("shard \"%s\" is listed more than once", candidates[i].member.name)));
 	}
 	reattach(shard_state() != NULL ? shard_state() : shard_require_state(), candidates, list_length(names),
-			 false);
+			 is_forced);
 }
 
 void shard_remove(const char *name)

@@ -182,7 +182,7 @@ const struct command commands[] = {
 	 run_shards_add},
 	{"shards remove", "NAME", 1, 1, 0, COMPLETE_SHARDS, "move all ranges off a shard, and remove it",
 	 "Ctrl-C ends the wait, with exit status 3, but the removal continues.", run_shards_remove},
-	{"shards reattach", "NAME=ADDRESSES...", 1, WORDS_MAX, 0, COMPLETE_NOTHING,
+	{"shards reattach", "NAME=ADDRESSES...", 1, WORDS_MAX, ONE(OPTION_FORCE), COMPLETE_NOTHING,
 	 "add several restored or forced shards again at once",
 	 "Run this as a superuser, on the first shard if that is among them. \"restore\" does it\n"
 	 "automatically for the backup of a whole store.",

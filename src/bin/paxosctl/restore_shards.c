@@ -216,7 +216,7 @@ static enum exit_status reattach(struct store_restore *store, const char *first_
 		first++;
 	if (interrupt_came())
 		return EXIT_NOT_DONE;
-	return shards_reattach(&first->connection, &store->shards, store->timeout_ms);
+	return shards_reattach(&first->connection, &store->shards, false, store->timeout_ms);
 }
 
 static void explain_failure(const struct store_restore *store)

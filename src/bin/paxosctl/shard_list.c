@@ -129,14 +129,14 @@ static char *array_text(const struct texts *elements)
 }
 
 enum exit_status shards_reattach(struct connection *connection, const struct shard_arguments *shards,
-								 int64_t timeout_ms)
+								 bool is_forced, int64_t timeout_ms)
 {
 	char *names = array_text(&shards->names);
 	char *addresses = array_text(&shards->addresses);
 	const struct statement reattach = {
-		.query = {"SELECT @paxos_reattach_shards($1::pg_catalog.text[], $2::pg_catalog.text[])",
-				  {names, addresses},
-				  2},
+		.query = {"SELECT @paxos_reattach_shards($1::pg_catalog.text[], $2::pg_catalog.text[], $3::boolean)",
+				  {names, addresses, is_forced ? "true" : "false"},
+				  3},
 		.effect = EFFECT_SHARDS,
 		.no_limit = true};
 	enum exit_status status;

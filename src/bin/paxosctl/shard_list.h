@@ -50,6 +50,6 @@ void shard_arguments_free(struct shard_arguments *shards);
 
 /* Calls paxos_reattach_shards(). */
 enum exit_status shards_reattach(struct connection *connection, const struct shard_arguments *shards,
-								 int64_t timeout_ms);
+								 bool is_forced, int64_t timeout_ms);
 
 #endif /* SHARD_LIST_H */

@@ -56,7 +56,8 @@ enum exit_status run_shards_reattach(struct session *session, const struct argum
 	enum exit_status status = EXIT_NOT_DONE;
 
 	if (shard_arguments_parse(&shards, arguments->words, arguments->count))
-		status = shards_reattach(&session->connection, &shards, timeout_of(arguments));
+		status = shards_reattach(&session->connection, &shards, arguments->option[OPTION_FORCE] != NULL,
+								 timeout_of(arguments));
 	shard_arguments_free(&shards);
 	return status;
 }

@@ -198,4 +198,13 @@ subtest 'a lost shard that takes its place back' => sub {
 	is(on('c', "SELECT paxos_get('1', 'p2'), paxoskv.owns('since', 'k')"), 'new|t', 'owns what its replacement has owned');
 };
 
+subtest 'two lost shards' => sub {
+	$store->shard($_)->stop(1) for qw(b c);
+	$store->new_cluster($_) for qw(b c);
+	my $replace = "SELECT paxos_reattach_shards('{b,c}', '{" . join(',', map { $store->addresses($_) } qw(b c)) . "}'";
+	refused('a', "$replace)", '55000', 'is not shard "b"', 'are not replaced by mistake');
+	on('a', "$replace, force => true)");
+	is(on('c', "SELECT paxos_put('k', 'v', 'p1') > 0, paxos_put('k', 'v', 'since') > 0"), 't|t', 'but together, with force');
+};
+
 done_testing;
