@@ -54,6 +54,8 @@ extern struct shard_text shard_split_range(struct shard_text partition, const st
 /* The span is a key, or a whole partition. */
 extern void shard_move_range(const char *destination, const struct shard_span *span);
 
+/* Raises an error unless all staying shards answer.  Only its destination can end a move, and all other moves wait for that. */
+extern void shard_check_destinations(const struct shard_directory *directory);
 /*
  * Returns the struct shard_ranges that it has declared moves for; "since" has their bytes.  It scans all keys of the store, and calls
  * "yield", unless that is NULL, every few milliseconds.

@@ -353,6 +353,13 @@ static ShardSize measure_in_slices(const struct shard_directory *directory, stru
 	return total;
 }
 
+void shard_check_destinations(const struct shard_directory *directory)
+{
+	for (uint32 i = 1; i < directory->n_members; i++)
+		if (!directory->members[i].is_leaving)
+			(void) shard_fetch_rows(&directory->members[i], SHARD_SELF);
+}
+
 /* Returns the ranges that should move, with their bytes in "since". */
 static List *choose_moves(struct shard_directory *directory, void (*yield)(void))
 {
@@ -362,6 +369,7 @@ static List *choose_moves(struct shard_directory *directory, void (*yield)(void)
 	bool *is_pinned;
 	uint64 *bytes;
 
+	shard_check_destinations(directory);
 	shard_add_partitions(&directory->map, shard_call(&call));
 	ranges = directory->map.ranges;
 	bytes = shard_alloc((directory->map.n + 1) * sizeof(*bytes));

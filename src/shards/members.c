@@ -664,6 +664,8 @@ void shard_remove(const char *name)
 					 errhint("To move it to other servers, replace its nodes with paxos_replace_node().")));
 		(void) shard_fetch_rows(&shard, SHARD_SELF);
 		edit.directory->members[shard_directory_index(edit.directory, name)].is_leaving = true;
+		if (!shard_directory_is_vacant(edit.directory, name))
+			shard_check_destinations(edit.directory);
 	} while (!directory_store(&edit));
 	for (directory = edit.directory; (listed = shard_directory_member(directory, name)) != NULL;
 		 directory = shard_await_directory(directory->version + 1))

@@ -133,6 +133,10 @@ subtest 'rebalancing and removal' => sub {
 	is(on('a', $sizes) =~ s/(\d+) (\d+)/$1 + $2/er, 36000, 'a removed shard has left its keys');
 	refused('c', "SELECT paxos_put('k', 'v')", '55000', 'not part of its store', 'and takes no writes');
 	$store->add('c');
+	$store->shard('c')->stop(1);
+	refused('a', "SELECT $_", '53000', 'shard "c" is unavailable', "$_ moves nothing to a shard that is down")
+	  for 'paxos_rebalance()', "paxos_remove_shard('b')";
+	$store->shard('c')->start(1);
 	on('a', "SELECT count(*) FROM paxos_rebalance('1 s'); SELECT paxos_move_range('a', 'p' || p) FROM generate_series(1, 2) p");
 	$store->shard('a')->comes_to_show(1, $sizes, '12000 12000 12000', 'it is added again, and rebalancing repeats by itself');
 	on('a', "SELECT count(*) FROM paxos_rebalance('0')");
