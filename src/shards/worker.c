@@ -165,6 +165,8 @@ typedef struct Duty
 	bool (*is_stuck)(void); /* optional: whether its last error still stands, even if its runs succeed */
 	uint64 due_ms;
 	uint64 failing_since_ms; /* 0 if its last run succeeded */
+	uint64 yields_until_ms;  /* after a failure, it gives way to a busy duty until then */
+	bool is_busy;            /* its last run has left more to do at once */
 	char error[TROUBLE_MAX];
 	struct log_limit errors;
 } Duty;
@@ -239,12 +241,14 @@ static void run_in_transaction(Duty *duty)
 		pause_ms = duty->run(state, self);
 	worker_end_transaction();
 	duty->due_ms = clock_ms() + (uint64) pause_ms;
-	duty->failing_since_ms = 0;
+	duty->failing_since_ms = duty->yields_until_ms = 0;
+	duty->is_busy = pause_ms == 0;
 }
 
 static void run_duty(Duty *duty)
 {
 	MemoryContext context = CurrentMemoryContext;
+	uint64 begun_ms = clock_ms();
 
 	PG_TRY();
 	{
@@ -253,6 +257,8 @@ static void run_duty(Duty *duty)
 	PG_CATCH();
 	{
 		note_error(duty, worker_abort_transaction(context));
+		duty->yields_until_ms = clock_ms() + 2 * (clock_ms() - begun_ms);
+		duty->is_busy = false;
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
@@ -270,6 +276,15 @@ static bool is_leader(void)
 	return leads;
 }
 
+/* Each call to a silent shard takes seconds, which would leave almost no time for a move between two others. */
+static bool must_yield(const Duty *duty)
+{
+	for (const Duty *other = duties; other < duties + lengthof(duties); other++)
+		if (other->is_busy)
+			return clock_ms() < duty->yields_until_ms;
+	return false;
+}
+
 /* Returns the milliseconds until the next duty is due.  A new directory makes all of them due that are not failing. */
 static long run_due_duties(void)
 {
@@ -279,7 +294,8 @@ static long run_due_duties(void)
 
 	for (Duty *duty = duties; duty < duties + lengthof(duties); duty++)
 	{
-		if (clock_ms() >= duty->due_ms || (layout != seen_layout && duty->failing_since_ms == 0))
+		if ((clock_ms() >= duty->due_ms && !must_yield(duty)) ||
+			(layout != seen_layout && duty->failing_since_ms == 0))
 			run_duty(duty);
 		next_ms = Min(next_ms, duty->due_ms);
 	}
