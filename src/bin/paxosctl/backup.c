@@ -134,7 +134,8 @@ static bool find_shards(struct connection *connection, const struct arguments *a
 	*shards = NULL;
 	if (arguments->option[OPTION_THIS_SHARD] != NULL)
 		return true;
-	if (!shard_list_read(connection, timeout_of(arguments), shards))
+	if (!shard_list_read(connection, timeout_of(arguments), shards) ||
+		!shard_list_override(*shards, arguments->words + 1, arguments->count - 1))
 		return false;
 	if (*shards == NULL)
 		return true;
@@ -304,6 +305,13 @@ static enum exit_status inspect_backup(struct session *session, const struct arg
 
 enum exit_status run_backup(struct session *session, const struct arguments *arguments)
 {
+	if (arguments->count > 1 &&
+		(arguments->option[OPTION_VERIFY] != NULL || arguments->option[OPTION_LIST] != NULL ||
+		 arguments->option[OPTION_THIS_SHARD] != NULL))
+	{
+		complain("--verify, --list and --this-shard take only one FILE");
+		return EXIT_NOT_DONE;
+	}
 	if (arguments->option[OPTION_VERIFY] == NULL && arguments->option[OPTION_LIST] == NULL)
 		return take_backup(session, arguments);
 	if (!is_directory(arguments->words[0]))

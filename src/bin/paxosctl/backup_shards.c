@@ -82,10 +82,10 @@ static bool connect_to_shard(struct store_backup *backup, struct connection *con
 				 name, addresses);
 	else if (!interrupt_came())
 		complain("could not back up shard \"%s\" at %s\n"
-				 "HINT:  paxosctl must be able to log in to each shard with the same credentials. To back up "
-				 "only the shard "
-				 "of --host, add --this-shard.",
-				 name, addresses);
+				 "HINT:  paxosctl must be able to log in to each shard with the same credentials. "
+				 "To use other addresses, or to bypass a pooler, add %s=ADDRESSES. "
+				 "To back up only the shard of --host, add --this-shard.",
+				 name, addresses, name);
 	return false;
 }
 

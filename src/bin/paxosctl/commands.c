@@ -225,7 +225,7 @@ const struct command commands[] = {
 	 "Open transactions get paxoskv.commit_timeout to finish. Then the old primary ends\n"
 	 "the sessions that have written to replicated schemas or were relayed to it.",
 	 run_transfer_primary},
-	{"backup", "FILE", 1, 1,
+	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
 	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
 		 ONE(OPTION_THIS_SHARD),
 	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
@@ -234,7 +234,8 @@ const struct command commands[] = {
 	 "\"-\" is standard output.\n"
 	 "\n"
 	 "In a sharded store, FILE gets all shards, with no partial transaction or move.\n"
-	 "paxosctl connects to each of them with the same credentials.\n"
+	 "paxosctl connects to each of them with the same credentials. SHARD=ADDRESSES\n"
+	 "overrides the addresses that the store lists, for example to bypass a pooler.\n"
 	 "\n"
 	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
 	 "cannot be read.",

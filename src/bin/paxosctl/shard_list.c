@@ -111,6 +111,28 @@ void shard_arguments_free(struct shard_arguments *shards)
 	texts_free(&shards->addresses);
 }
 
+static bool override_addresses(PGresult *shards, const char *name, char *addresses)
+{
+	for (int i = 0; i < PQntuples(shards); i++)
+	{
+		if (strcmp(PQgetvalue(shards, i, SHARD_NAME), name) == 0)
+			return PQsetvalue(shards, i, SHARD_ADDRESSES, addresses, (int) strlen(addresses)) != 0;
+	}
+	complain("the store has no shard \"%s\"", name);
+	return false;
+}
+
+bool shard_list_override(PGresult *shards, char *const *words, int count)
+{
+	struct shard_arguments given = {0};
+	bool ok = shard_arguments_parse(&given, words, count);
+
+	for (int i = 0; i < given.names.count && ok; i++)
+		ok = override_addresses(shards, given.names.item[i], given.addresses.item[i]);
+	shard_arguments_free(&given);
+	return ok;
+}
+
 /* Returns the text of an SQL array.  The caller frees it. */
 static char *array_text(const struct texts *elements)
 {

@@ -48,6 +48,9 @@ struct shard_arguments
 bool shard_arguments_parse(struct shard_arguments *shards, char *const *words, int count);
 void shard_arguments_free(struct shard_arguments *shards);
 
+/* Overrides addresses in a list, which may be NULL, by NAME=ADDRESSES.  Returns false after reporting an error. */
+bool shard_list_override(PGresult *shards, char *const *words, int count);
+
 /* Calls paxos_reattach_shards(). */
 enum exit_status shards_reattach(struct connection *connection, const struct shard_arguments *shards,
 								 bool is_forced, int64_t timeout_ms);

@@ -209,6 +209,9 @@ is(listing($store, 'docs'), 'changed=later kept=new leased=x', '... and those of
 $store->query('a', "SELECT paxos_add_shard('b', '$nowhere," . $store->addresses('b') . "')");
 like(run('a', 'backup', $file), qr/^0\|/, "a backup tries a shard's next address");
 like(run('a', 'backup', $file, '--consistency', 'local'), qr/^2\|\|.*--this-shard/s, '... but needs a majority');
+like(run('a', 'backup', $file, 'b=' . $store->addresses('b')), qr/^0\|/, 'addresses can be overridden');
+like(run('a', 'backup', $file, 'b=' . $store->addresses('a')), qr/^2\|\|.*another cluster answers/s, '... but not with those of another shard');
+like(run('a', 'backup', $file, "c=$nowhere"), qr/^2\|\|.*no shard "c"/s, '... or for an unknown one');
 $store->query('a', q{SELECT paxos_put(k, 'after', 'docs') FROM unnest('{changed,kept}'::text[]) AS k});
 $store->shard('b')->stop(1);
 like(run('a', 'backup', "$directory/failed.pxb"), qr/^2\|\|.*could not back up shard "b"/s, 'a backup fails while a shard is down');
