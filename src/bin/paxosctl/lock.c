@@ -153,6 +153,28 @@ static enum exit_status run_under_lock(const struct lock *lock, char *const *pro
 }
 
 /*
+ * The store may list a transaction pooler as the first shard's address, whose clients would all hold the lock of a shared session.
+ * A pooler announces a process ID of its own.  So does the relay, which is therefore turned off.
+ */
+static bool connect_directly(struct connection *first_shard, int64_t timeout_ms, enum exit_status *status)
+{
+	static const struct statement identify = {.query = {"SELECT pg_catalog.pg_backend_pid()"}};
+	PGresult *row;
+	bool is_direct;
+
+	*first_shard = connection_duplicate(first_shard, "-c paxoskv.relay=off");
+	row = ask(first_shard, &identify, timeout_ms, status);
+	is_direct = row != NULL && strtol(PQgetvalue(row, 0, 0), NULL, 10) == PQbackendPID(first_shard->server);
+	PQclear(row);
+	if (is_direct)
+		return true;
+	complain("could not connect directly to the first shard\n"
+			 "HINT:  A lock cannot be held through a pooler. Give the first shard's nodes in --host.");
+	*status = EXIT_NOT_DONE;
+	return false;
+}
+
+/*
  * A wait that is broken off leaves nothing, so any node may be asked again.  In a sharded store, only the first shard can tie a lock
  * to a connection, and the others refuse.
  */
@@ -166,6 +188,8 @@ static PGresult *acquire_lock(struct lock *lock, struct connection *first_shard,
 	if (granted != NULL || strcmp(lock->connection->sqlstate, statement.handled_sqlstate) != 0 ||
 		!connect_to_first_shard(first_shard, lock->connection, timeout_ms, NULL))
 		return granted;
+	if (first_shard->n_nodes > 0 && !connect_directly(first_shard, timeout_ms, status))
+		return NULL;
 	if (first_shard->n_nodes > 0)
 		lock->connection = first_shard;
 	statement.handled_sqlstate = NULL;

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IPC::Run;
+use PaxosKV::Ctl;
 use PaxosKV::Shards;
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
@@ -43,5 +44,18 @@ is($store->query('a', "$transaction; $transaction; SELECT paxos_get('k'), paxos_
 $store->query('a', "SELECT paxos_move_range('a', 'far')");
 is($store->query('a', "SELECT count(*) FROM paxoskv.owned_keys WHERE partition = 'far'"), 10, 'a range moves');
 like(slurp_file($node->logfile), qr/DISCARD ALL/, 'while the pooler discarded the state of its sessions');
+
+# The pooler now stands before the first shard, and ignores startup options.
+my $first = $store->shard('a')->node(1);
+$store->query('a', "SELECT paxos_add_shard('b', '" . $store->addresses('b') . "')");
+$store->query($_, 'GRANT paxoskv_locker TO shards') for $store->names;
+$pooler->kill_kill(grace => 1);
+append_to_file("$directory/first.ini",
+	slurp_file("$directory/pgbouncer.ini") =~ s/ port=\d+/ port=@{[ $first->port ]}/r =~ s/= 6432/= 6433/r . "ignore_startup_parameters = options\n");
+$pooler = IPC::Run::start([ $pgbouncer, "$directory/first.ini" ]);
+$store->shard('a')->wait_for('the pooler', sub { -S "$directory/.s.PGSQL.6433" });
+$store->query('a', "SELECT paxos_add_shard('a', '$directory:6433')");
+like(join('|', PaxosKV::Ctl->new($store->shard('b'))->run('-U', 'shards', 'lock', 'job', '--', 'echo', 'ran')),
+	qr/^2\|\|.*through a pooler/s, 'paxosctl does not follow that address to take a lock');
 
 done_testing;
