@@ -38,12 +38,12 @@ def work(name: str, task: str) -> str:
 
 
 def do_jobs(node: psycopg.Connection, name: str) -> None:
+    seen: int | None = None
     while True:
-        seen = node.execute("SELECT paxos_sync()").fetchone()[0]
         taken = take(node)
         if taken is None:
             # Wait for new jobs, but only briefly: no event announces that a crashed worker's job is free.
-            node.execute("SELECT paxos_watch(%s, 'jobs/', '1 s')", (seen,))
+            seen = node.execute("SELECT max(seen) FROM paxos_watch(%s, 'jobs/', '1 s')", (seen,)).fetchone()[0]
             continue
         job, task, token = taken
         print(name, "has", job, flush=True)

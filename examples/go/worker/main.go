@@ -71,15 +71,12 @@ func doJobs(ctx context.Context, name, url string) error {
 		return err
 	}
 	defer node.Close(ctx)
+	var seen *int64
 	for {
-		var seen int64
-		if err := node.QueryRow(ctx, "SELECT paxos_sync()").Scan(&seen); err != nil {
-			return err
-		}
 		job, err := take(ctx, node)
 		if err == nil && job == nil {
 			// Wait for new jobs, but only briefly: no event announces that a crashed worker's job is free.
-			_, err = node.Exec(ctx, "SELECT paxos_watch($1, 'jobs/', '1 s')", seen)
+			err = node.QueryRow(ctx, "SELECT max(seen) FROM paxos_watch($1, 'jobs/', '1 s')", seen).Scan(&seen)
 		}
 		if err != nil {
 			return err
