@@ -370,7 +370,7 @@ static void warn_of_single_shard(const struct restore *restore)
 		"since the backup "
 		"are then half undone, and ranges that have moved to this shard since are lost.\n"
 		"HINT:  Make sure that the old cluster of this shard stays down, and run \"paxosctl shards add %s "
-		"ADDRESSES\".",
+		"ADDRESSES\" on another shard, if there is one.",
 		restore->restored_shard);
 }
 
