@@ -596,6 +596,18 @@ static void reattach(const ShardState *state, Candidate *candidates, int n, bool
 
 /* ---------------------------------------------------------------- the functions */
 
+/* A first shard that lists no other has nobody to ask whether shards were added in the time that it has lost. */
+static void refuse_if_alone(const ShardState *state)
+{
+	if (!shard_is_attached(state) && shard_is_first(state) && state->directory->n_members == 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("shard \"%s\" cannot tell whether its store has other shards", state->self.name),
+				 errdetail(
+					 "If it has lost the addition of one, keys would have two owners. Nothing was changed."),
+				 errhint("Make this call on another shard. If there is none, add force => true.")));
+}
+
 void shard_add(const char *name, const char *addresses, bool is_forced)
 {
 	for (;;)
@@ -623,6 +635,8 @@ void shard_add(const char *name, const char *addresses, bool is_forced)
 				return;
 			}
 		}
+		if (!is_forced)
+			refuse_if_alone(state);
 		reattach(state, &candidate, 1, is_forced);
 		return;
 	}

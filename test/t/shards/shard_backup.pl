@@ -11,7 +11,7 @@ use Test::More;
 local $ENV{TMPDIR} = PostgreSQL::Test::Utils::tempdir_short();
 my $rounds = $ENV{PAXOSKV_TEST_ROUNDS} // 2;
 my $directory = PostgreSQL::Test::Utils::tempdir();
-my $store = PaxosKV::Shards->new(shards => 2);
+my $store = PaxosKV::Shards->new(shards => 2, join => 0);
 my %ctl = map { $_ => PaxosKV::Ctl->new($store->shard($_)) } $store->names;
 
 # "status|output|errors"
@@ -44,6 +44,10 @@ sub listing
 	my ($of, $partition) = @_;
 	return $of->query('a', "SELECT string_agg(key || '=' || value, ' ') FROM paxos_prefix('', partition => '$partition')");
 }
+
+$store->add('a');
+run('a', 'backup', "$directory/alone.pxb");
+$store->add('b');
 
 # The ballast gives each shard's backup several chunks.
 $store->query($_, 'CREATE ROLE archiver LOGIN IN ROLE paxoskv_backup') for $store->names;
@@ -234,6 +238,8 @@ sub restore_first
 	my $lost = $store->shard('a');
 	$lost->stop(1);
 	PaxosKV::Ctl->new($store->new_cluster('a'))->run('restore', $backup, '--shard', 'a');
+	like($store->try('a', "SELECT paxos_add_shard('a', '" . $store->addresses('a') . "')")->{err}, qr/55000.*on another shard/s,
+		'a first shard that knows no other does not reattach itself') if $through ne 'a';
 	is($store->try($through, "SELECT paxos_add_shard('a', '" . $store->addresses('a') . "')")->{err}, '', "the first shard is reattached through $through");
 	return $lost;
 }
@@ -245,7 +251,8 @@ restore_first("$directory/first.pxb", 'a');
 is($store->try('b', "SET ROLE app; SELECT paxos_get('$_', 'docs')")->{state}, '42501', "... and a later restriction still protects key $_")
   for qw(changed kept);
 my $token = $store->query('a', $lock);
-my $replaced = restore_first($file, 'b');    # this backup does not know the present shard b
+my $replaced = restore_first("$directory/alone.pxb", 'b');
+is($store->query('a', q{SELECT paxoskv.owns('docs', 'changed')}), 'f', '... and leaves the ranges of the later shard alone');
 cmp_ok($store->query('a', $lock), '>', $token, '... and its fencing tokens rise even after a second restore');
 
 $store->query('a', q{SELECT paxos_put('k', 'new')});
