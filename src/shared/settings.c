@@ -273,8 +273,8 @@ static void define_cluster_settings(void)
 	DefineCustomStringVariable(
 		"paxoskv.shard_conninfo",
 		"Sets the connection options, other than host and port, with which this node calls shards.", NULL,
-		&paxoskv_shard_conninfo, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL, NULL, NULL,
-		show_shard_conninfo);
+		&paxoskv_shard_conninfo, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE,
+		NULL, NULL, show_shard_conninfo);
 	define_string("paxoskv.log_directory",
 				  "Sets the directory of the consensus log; if empty, paxoskv/pgsql_tmp_log in the data "
 				  "directory is used.",
