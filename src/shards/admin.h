@@ -1,7 +1,9 @@
 /*
  * admin.h - what administrators and backups ask of a store with shards.
  *
- *	 members.c	 adds, reattaches and removes shards (N14)
+ *	 members.c	 adds and removes shards (N14)
+ *	 candidate.c inspects a cluster before it is added
+ *	 reattach.c	 puts restored, forced and replaced shards back
  *	 balance.c	 measures, splits and moves ranges
  *	 hold.c		 holds all shards for a backup (N18)
  *
@@ -12,7 +14,7 @@
 
 #include "shards/submit.h"
 
-/* ---- members.c */
+/* ---- members.c, candidate.c and reattach.c */
 
 extern void shard_add(const char *name, const char *addresses, bool is_forced);
 /* Both lists have strings. */

@@ -28,7 +28,7 @@ typedef enum ShardMethod
 	METHOD_MEASURE = 6,    /* balance.c */
 	METHOD_PARTITIONS = 7, /* balance.c */
 	METHOD_FUNCTION = 8,   /* api/shard_calls.c */
-	METHOD_CHECK_JOIN = 9  /* members.c, and api/shard_calls.c */
+	METHOD_CHECK_JOIN = 9  /* candidate.c, and api/shard_calls.c */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */
