@@ -152,6 +152,7 @@ static long rebalance_if_due(ShardState *state, const struct shard_member *self)
 	{
 		last_ms = clock_ms();
 		(void) shard_declare_balance(run_urgent_duties);
+		last_ms = clock_ms(); /* measuring may have taken longer than the interval */
 	}
 	return SHARD_IDLE_MS;
 }
