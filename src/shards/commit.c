@@ -22,6 +22,7 @@ typedef struct Attempt
 	ShardCall *prepares; /* one for each part but the home's */
 	int n_prepares;
 	bool has_sent_decision;
+	const ShardCall *over_quota; /* a prepare that a quota has refused, if the command has a request ID */
 } Attempt;
 
 static const struct shard_member *shard_of_part(const Attempt *attempt, uint32 part)
@@ -127,7 +128,10 @@ static enum shard_verdict count_vote(Attempt *attempt, int index)
 	return result.verdict == SHARD_REQUIRED ? SHARD_BUSY : (enum shard_verdict) result.verdict;
 }
 
-/* Returns SHARD_DONE if all parts are prepared.  Without a decision, nothing can take effect, even after a lost answer (N6). */
+/*
+ * Returns SHARD_DONE if all parts are prepared, except for those that have set attempt->over_quota.  Without a decision, nothing can
+ * take effect, even after a lost answer (N6).
+ */
 static enum shard_verdict prepare(Attempt *attempt)
 {
 	enum shard_verdict verdict = SHARD_DONE;
@@ -139,6 +143,12 @@ static enum shard_verdict prepare(Attempt *attempt)
 		ShardCallStatus status = attempt->prepares[i].status;
 		enum shard_verdict vote = status == CALL_ANSWERED ? count_vote(attempt, i) : SHARD_BUSY;
 
+		if (status == CALL_REJECTED && attempt->command->request_id_length > 0 &&
+			attempt->prepares[i].sqlstate == ERRCODE_CONFIGURATION_LIMIT_EXCEEDED)
+		{
+			attempt->over_quota = &attempt->prepares[i];
+			continue;
+		}
 		if (status == CALL_UNREACHED || status == CALL_REJECTED ||
 			has_too_large_result(&attempt->prepares[i]))
 			failed = &attempt->prepares[i];
@@ -198,12 +208,31 @@ static bool is_refusal(int sqlstate)
 		   sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || sqlstate == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
 }
 
+/*
+ * O2: a retry gets its first result even if a quota would refuse it now, and only the home remembers that result.  A node looks up
+ * the request ID before it submits a command, so this lets the home's node catch up, and sends it a decision that apply is certain to
+ * refuse.  Every participant has checked the caller's privileges by now, which matters because the result can contain its values.
+ */
+static ClientResult repeat_or_refuse(const Attempt *attempt, struct shard_decision decision)
+{
+	ClientResult result;
+
+	decision.generation = SHARD_REVISION_MAX;
+	(void) shard_fetch_rows(shard_of_part(attempt, 0), SHARD_GENERATION);
+	result = send_decision(attempt, &decision);
+	if (result.verdict == SHARD_REQUIRED)
+		shard_raise_failure(attempt->over_quota);
+	return result;
+}
+
 static ClientResult prepare_and_decide(Attempt *attempt, const struct shard_decision *decision)
 {
 	enum shard_verdict verdict = prepare(attempt);
 
 	if (verdict != SHARD_DONE)
 		return (ClientResult){.verdict = (uint8) verdict};
+	if (attempt->over_quota != NULL)
+		return repeat_or_refuse(attempt, *decision);
 	shard_suspend_at("prepared");
 	attempt->has_sent_decision = true;
 	return send_decision(attempt, decision);
@@ -244,7 +273,12 @@ static const char *digest_of(const Command *command)
 ClientResult shard_commit_across(ShardState *state, const Command *command, const struct shard_split *split,
 								 uint64 deadline, bool is_read)
 {
-	Attempt attempt = {state, command, split, shard_random_name(), deadline, is_read, {0}, NULL, 0, false};
+	Attempt attempt = {.state = state,
+					   .command = command,
+					   .split = split,
+					   .name = shard_random_name(),
+					   .deadline = deadline,
+					   .is_read = is_read};
 	struct shard_decision decision = {.attempt = attempt.name, .digest = digest_of(command)};
 	ClientResult result = {0};
 	struct shard_text details;

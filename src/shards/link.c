@@ -57,7 +57,8 @@ typedef enum LinkSession
 
 typedef struct Link
 {
-	char *key; /* the shard's addresses */
+	char *key;                      /* the shard's addresses */
+	char shard[SHARD_NAME_MAX + 1]; /* that it last connected to */
 	List *addresses;
 	int current;
 	PGconn *connection;
@@ -387,12 +388,24 @@ static bool is_usable(Link *link)
 	return true;
 }
 
+/* Each list of addresses has a link of its own, and those of the shard's former lists would keep their backends forever. */
+static void close_former_links(Link *link, const char *shard)
+{
+	ListCell *cell;
+
+	foreach (cell, links)
+		if (((Link *) lfirst(cell))->state == LINK_IDLE && strcmp(((Link *) lfirst(cell))->shard, shard) == 0)
+			close_link(lfirst(cell));
+	strlcpy(link->shard, shard, sizeof(link->shard));
+}
+
 /* Returns NULL if the link is ready for a call, or else why not. */
-static const char *make_ready(Link *link, uint64 deadline)
+static const char *make_ready(Link *link, const char *shard, uint64 deadline)
 {
 	if (!is_usable(link))
 	{
 		close_link(link);
+		close_former_links(link, shard);
 		return open_link(link, deadline);
 	}
 	if (link->session != SESSION_DIRECT)
@@ -478,7 +491,7 @@ static bool begin_call(ShardCall *call)
 
 		if (++call->n_tried == list_length(link->addresses))
 			until = Max(until, call->deadline);
-		if ((why = make_ready(link, until)) != NULL)
+		if ((why = make_ready(link, call->shard->name, until)) != NULL)
 			note_connection_failure(call, why);
 		else
 		{
@@ -711,6 +724,17 @@ static const char *explain_refusal(const ShardCall *call)
 	return client_explain_refusal(call->request_id != NULL ? REFUSED_ATTEMPT : REFUSED_COMMAND);
 }
 
+/* A prepare has no request ID, so its shard says "not applied" of a command that an earlier attempt may have applied. */
+static int add_remote_detail(const ShardCall *call)
+{
+	const char *refusal = client_explain_refusal(REFUSED_COMMAND);
+	int kept = (int) strlen(call->detail) - (int) strlen(refusal);
+
+	if (call->request_id == NULL || kept < 0 || strcmp(call->detail + kept, refusal) != 0)
+		return errdetail_internal("%s", call->detail);
+	return errdetail_internal("%.*s%s", kept, call->detail, client_explain_refusal(REFUSED_ATTEMPT));
+}
+
 /* The other shard's DETAIL of a 40003 is dropped, because the command that it names would be a different one here. */
 void shard_raise_failure(const ShardCall *call)
 {
@@ -737,7 +761,7 @@ void shard_raise_failure(const ShardCall *call)
 									  "paxoskv.shard_conninfo on "
 									  "this node, and pg_hba.conf on its nodes.")));
 	ereport(ERROR, (errcode(call->sqlstate), errmsg_internal("%s", call->message),
-					call->detail != NULL ? errdetail_internal("%s", call->detail) : 0,
+					call->detail != NULL ? add_remote_detail(call) : 0,
 					call->hint != NULL ? errhint("%s", call->hint) : 0,
 					errcontext("call to shard \"%s\" at %s", name, call->address)));
 }

@@ -28,9 +28,8 @@ ShardState *shard_active_state(void)
 			ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("shard \"%s\" is detached", state->self.name),
-			 errdetail(
-				 "It was restored from a backup or forced into a new cluster, so other shards may own its "
-				 "keys by now. Nothing was changed."),
+			 errdetail("It was restored, forced into a new cluster or replaced, so other shards may own its "
+					   "keys by now. Nothing was changed."),
 			 errhint(
 				 "Call paxos_add_shard() with its name and addresses, or paxos_reattach_shards() if several "
 				 "shards are detached.")));

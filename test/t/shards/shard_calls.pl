@@ -97,6 +97,29 @@ subtest 'transactions across shards' => sub {
 	refused('a', txn('33', 'late'), '55000', 'given up', 'and an ID that was given up has moved, too');
 };
 
+subtest "a retry that a participant's quota would refuse" => sub {
+	my $puts = q{'[{"op": "put", "key": "k", "value": "x"}, {"op": "put", "key": "k", "partition": "full", "value": "x"}]'};
+	on('a', "SELECT paxos_move_range('b', 'full')");
+	my $first = on('a', "SELECT paxos_txn('[]', $puts, '[]', 'before the quota')");
+	on('a', "SELECT paxos_delete('k'), paxos_delete('k', 'full'), paxos_set_quota('full', max_keys => 0)");
+	everywhere("SELECT paxos_txn('[]', $puts, '[]', 'before the quota')", $first, 'gets the first result');
+	refused($_, "SELECT paxos_txn('[]', $puts, '[]', 'new')", '53400', 'This attempt was not applied', "a new ID is refused on $_") for qw(a c);
+	everywhere("SELECT paxos_get('k'), paxos_get('k', 'full')", '|', 'and neither has an effect');
+};
+
+subtest 'a change of addresses' => sub {
+	my $session = $store->shard('a')->client(1);
+	my $links = "FROM pg_stat_activity WHERE usename = 'shards'";
+	my $address = $store->addresses('b');
+	my $began = on('b', 'SELECT now()');
+	for my $count (2 .. 9, 1)
+	{
+		on('a', "SELECT paxos_add_shard('b', '" . join(',', ($address) x $count) . "')");
+		$session->ask("SELECT paxos_get('k', 'full')");
+	}
+	$store->shard('b')->comes_to_show(1, "SELECT count(*) <= 4 $links AND backend_start > '$began'", 't', 'closes the links to the old ones');
+};
+
 subtest 'watches' => sub {
 	my $seen = on('a', "SELECT max(seen) FROM paxos_watch(NULL, 'k0', partition => 'users')");
 	on('b', "SELECT paxos_put('k01', 'watched', 'users')");
