@@ -118,7 +118,8 @@ for my $version (@earlier)
 
 # ---------------------------------------------------------------- what users have built on paxos_status()
 
-for my $version (@earlier)
+# Version 0.4.0 added columns to its result.
+for my $version (grep { $_ lt '0.4.0' } @earlier)
 {
 	create_extension($version);
 	$cluster->query(
