@@ -52,14 +52,42 @@ match_tap_tests()
 	done
 }
 
-# select_tap_tests [NAME...]: those tests, or all, once each.  The slow ones come first, so that none of them runs alone at
-# the end.
+# tap_tests_mentioning TEXT
+tap_tests_mentioning() { (cd "$top/test/t" && grep -rlF --include='*.pl' -e "$1" -- *); }
+
+# The files that make check leaves out.  Building the released versions alone would take up much of its time.
+large_tap_tests()
+{
+	# shellcheck disable=SC2046
+	match_tap_tests $(sed 's/#.*//' "$top/test/t/large-tests") && tap_tests_mentioning /released/
+}
+
+# tap_set NAME: the files of a set; see TAP_SET in tools/check.
+tap_set()
+{
+	local large
+	large=$(large_tap_tests) || return 1
+	case "$1" in
+		core) all_tap_tests | grep -vFx "$large" ;;
+		large) say "$large" && tap_tests_mentioning PAXOSKV_TEST_ALL ;;
+		all) all_tap_tests ;;
+		*) say "error: TAP_SET must be core, large or all" >&2 && return 1 ;;
+	esac
+}
+
+# select_tap_tests [NAME...]: those tests, or all, narrowed to TAP_SET, once each.  The slow ones come first, so that none of
+# them runs alone at the end.
 select_tap_tests()
 {
-	local duplicates selected slow
+	local duplicates members selected slow
 	duplicates=$(all_tap_tests | sed 's,.*/,,' | sort | uniq -d | xargs)
 	[ -z "$duplicates" ] || { say "error: file names in test/t must be unique, because they name the logs: $duplicates" >&2; return 1; }
-	if [ $# -gt 0 ]; then selected=$(match_tap_tests "$@") || return 1; else selected=$(all_tap_tests); fi
+	if [ $# -gt 0 ]; then
+		selected=$(match_tap_tests "$@") && members=$(tap_set "${TAP_SET:-all}") || return 1
+	else
+		selected=$(all_tap_tests) && members=$(tap_set "${TAP_SET:-core}") || return 1
+	fi
+	selected=$(grep -Fx "$members" <<<"$selected") || return 0
 	slow=$(grep -Fx -f <(say "$selected") "$top/test/t/slow-tests")
 	printf '%s\n' "$slow" "$selected" | awk 'NF && !seen[$0]++'
 }
@@ -97,7 +125,7 @@ make_older_majors()
 }
 
 # tests_mention PATTERN TEST...
-tests_mention() { (cd "$top/test/t" && grep -qE "$@"); }
+tests_mention() { (cd "$top/test/t" && grep -qE "$@" /dev/null); }
 
 # make_fixtures DIRECTORY TEST...: the example clients and the released versions, if one of the tests mentions them.  Their
 # builds are cached under build/.
@@ -130,4 +158,6 @@ prepare_tap()
 		TESTDIR="$tap" TESTDATADIR="$tap/tmp_check" TESTLOGDIR="$tap/tmp_check/log"
 		PG_TEST_PORT_DIR="$tap/ports" top_builddir="$tap" PG_REGRESS="$pgxs_tests/regress/pg_regress" PGPORT=65432
 		PG_TEST_TIMEOUT_DEFAULT="${PG_TEST_TIMEOUT_DEFAULT:-180}" PGCTLTIMEOUT="${PGCTLTIMEOUT:-180}")
+	# All faults of shards take so long that they run only if the caller sets PAXOSKV_TEST_ALL.
+	[ "${TAP_SET:-core}" = core ] || [ -n "${PAXOSKV_TEST_ALL:-}" ] || tap_environment+=(PAXOSKV_TEST_ALL=1 PAXOSKV_TEST_SAMPLE_FAULTS=1)
 }

@@ -18,12 +18,12 @@ use parent 'PaxosKV::Shards';
 use PaxosKV::Random;
 use PostgreSQL::Test::Utils qw(slurp_file);
 
-# With PAXOSKV_TEST_ALL=1, all cases of these groups; otherwise one of each group, chosen by the seed.  PAXOSKV_TEST_CASE
-# selects by a pattern instead.  A case is a hash with a name.
+# With PAXOSKV_TEST_ALL=1, all cases of these groups; otherwise, or with PAXOSKV_TEST_SAMPLE_FAULTS=1, one of each group, chosen
+# by the seed.  PAXOSKV_TEST_CASE selects by a pattern instead.  A case is a hash with a name.
 sub choose_cases
 {
 	my ($seed, @groups) = @_;
-	my $pattern = $ENV{PAXOSKV_TEST_CASE} // ($ENV{PAXOSKV_TEST_ALL} ? '.' : undef);
+	my $pattern = $ENV{PAXOSKV_TEST_CASE} // ($ENV{PAXOSKV_TEST_ALL} && !$ENV{PAXOSKV_TEST_SAMPLE_FAULTS} ? '.' : undef);
 	return grep { $_->{name} =~ /$pattern/ } map { @$_ } @groups if defined $pattern;
 	my $random = PaxosKV::Random->new("$seed cases");
 	return map { $random->pick(@$_) } @groups;
