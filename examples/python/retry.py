@@ -6,8 +6,8 @@ import uuid
 
 import psycopg
 
-# None means that the connection failed or was lost; 57P01 and 57P02 mean that the server is shutting down.
-RETRYABLE = (None, "40003", "53000", "57P01", "57P02")
+# None means that the connection failed or was lost; 08006, 57P01 and 57P02 mean that the server has ended it.
+RETRYABLE = (None, "08006", "40003", "53000", "57P01", "57P02")
 
 
 def put(nodes: list[str], key: str, value: str, request_id: str) -> int:
