@@ -3,3 +3,77 @@
 -- The result is the same as a fresh install by paxoskv--0.5.0.sql; test/t/upgrade/extension_update.pl compares them.
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
+
+-- The library of 0.4.0 would not find the DDL history after this script, so its apply worker would stop.
+DO $$
+BEGIN
+	CREATE FUNCTION paxoskv.library_0_5_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_library_0_5_0' LANGUAGE C;
+	DROP FUNCTION paxoskv.library_0_5_0();
+EXCEPTION WHEN undefined_function THEN
+	RAISE object_not_in_prerequisite_state USING
+		MESSAGE = 'cannot update extension paxoskv while the server runs an older library',
+		HINT = 'Restart the server, and run ALTER EXTENSION paxoskv UPDATE again.';
+END
+$$;
+
+-- ---------------------------------------------------------------- the DDL history
+
+ALTER TABLE paxoskv.definitions RENAME TO ddl_history;
+
+-- Besides the primary key, these are the NOT NULL constraints, which have names from PostgreSQL 18 on.
+DO $$
+DECLARE
+	old_name text;
+BEGIN
+	FOR old_name IN SELECT conname FROM pg_catalog.pg_constraint WHERE conrelid = 'paxoskv.ddl_history'::pg_catalog.regclass::pg_catalog.oid
+	LOOP
+		EXECUTE 'ALTER TABLE paxoskv.ddl_history RENAME CONSTRAINT ' || pg_catalog.quote_ident(old_name) || ' TO '
+			|| pg_catalog.quote_ident(pg_catalog.replace(old_name, 'definitions', 'ddl_history'));
+	END LOOP;
+END
+$$;
+
+-- The switch to table format 2 is recorded as an empty statement, and is the first one with inputs.  No user issued it.
+CREATE VIEW paxoskv.definitions AS
+SELECT h.slot, h.sql, h.inputs
+FROM paxoskv.ddl_history AS h
+WHERE h.sql OPERATOR(pg_catalog.<>) '' OR h.inputs IS NULL
+	OR EXISTS (SELECT FROM paxoskv.ddl_history AS e WHERE e.slot OPERATOR(pg_catalog.<) h.slot AND e.inputs IS NOT NULL);
+
+COMMENT ON TABLE paxoskv.ddl_history IS 'the rows of paxoskv.definitions, and internal markers';
+COMMENT ON COLUMN paxoskv.ddl_history.slot IS 'as in paxoskv.definitions';
+COMMENT ON COLUMN paxoskv.ddl_history.sql IS 'as in paxoskv.definitions';
+COMMENT ON COLUMN paxoskv.ddl_history.inputs IS 'as in paxoskv.definitions';
+COMMENT ON VIEW paxoskv.definitions IS 'history of replicated DDL statements';
+COMMENT ON COLUMN paxoskv.definitions.slot IS 'slot of the command';
+COMMENT ON COLUMN paxoskv.definitions.sql IS
+	'text of the statement; empty if existing rows prevented it from taking effect';
+COMMENT ON COLUMN paxoskv.definitions.inputs IS 'timestamp and column values from the node that issued the statement';
+
+REVOKE ALL ON paxoskv.definitions FROM PUBLIC;
+
+-- Roles that could read the table, or some of its columns, can read the view.
+DO $$
+DECLARE
+	history pg_catalog.oid := 'paxoskv.ddl_history'::pg_catalog.regclass;
+	command text;
+BEGIN
+	FOR command IN
+		SELECT pg_catalog.format('GRANT SELECT %s ON paxoskv.definitions TO %s %s', p.columns,
+			CASE a.grantee WHEN 0::pg_catalog.oid THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::text END,
+			CASE WHEN a.is_grantable THEN 'WITH GRANT OPTION' END)
+		FROM (SELECT '', relacl FROM pg_catalog.pg_class WHERE oid = history
+			UNION ALL
+			SELECT pg_catalog.format('(%I)', attname), attacl FROM pg_catalog.pg_attribute WHERE attrelid = history AND attnum > 0
+		) AS p (columns, acl), pg_catalog.aclexplode(p.acl) AS a
+		WHERE a.privilege_type = 'SELECT'
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END
+$$;
+
+-- pg_dump refuses to read views, so this has to name the table.
+SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
+	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
+		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');

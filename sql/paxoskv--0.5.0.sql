@@ -1091,7 +1091,7 @@ BEGIN
 END
 $$;
 
-CREATE TABLE paxoskv.definitions (
+CREATE TABLE paxoskv.ddl_history (
 	slot bigint PRIMARY KEY,
 	sql text NOT NULL,
 	inputs bytea
@@ -1108,7 +1108,18 @@ CREATE TABLE paxoskv.table_state (
 	vacuum_truncate = off
 );
 
-COMMENT ON TABLE paxoskv.definitions IS 'history of replicated DDL statements';
+-- The switch to table format 2 is recorded as an empty statement, and is the first one with inputs.  No user issued it.
+CREATE VIEW paxoskv.definitions AS
+SELECT h.slot, h.sql, h.inputs
+FROM paxoskv.ddl_history AS h
+WHERE h.sql OPERATOR(pg_catalog.<>) '' OR h.inputs IS NULL
+	OR EXISTS (SELECT FROM paxoskv.ddl_history AS e WHERE e.slot OPERATOR(pg_catalog.<) h.slot AND e.inputs IS NOT NULL);
+
+COMMENT ON TABLE paxoskv.ddl_history IS 'the rows of paxoskv.definitions, and internal markers';
+COMMENT ON COLUMN paxoskv.ddl_history.slot IS 'as in paxoskv.definitions';
+COMMENT ON COLUMN paxoskv.ddl_history.sql IS 'as in paxoskv.definitions';
+COMMENT ON COLUMN paxoskv.ddl_history.inputs IS 'as in paxoskv.definitions';
+COMMENT ON VIEW paxoskv.definitions IS 'history of replicated DDL statements';
 COMMENT ON COLUMN paxoskv.definitions.slot IS 'slot of the command';
 COMMENT ON COLUMN paxoskv.definitions.sql IS
 	'text of the statement; empty if existing rows prevented it from taking effect';
@@ -1155,7 +1166,7 @@ COMMENT ON FUNCTION @extschema@.paxos_define(text, text) IS
 COMMENT ON FUNCTION @extschema@.paxos_execute(text, text[], text, text) IS
 	'runs SQL on replicated tables as one transaction; takes effect immediately and is not undone by ROLLBACK';
 
-REVOKE ALL ON paxoskv.definitions, paxoskv.table_state, paxoskv.tables FROM PUBLIC;
+REVOKE ALL ON paxoskv.ddl_history, paxoskv.definitions, paxoskv.table_state, paxoskv.tables FROM PUBLIC;
 REVOKE ALL ON FUNCTION
 	paxoskv.capture(),
 	@extschema@.paxos_define(text, text),
@@ -1174,14 +1185,15 @@ CREATE TABLE paxoskv.recent_writes (
 CREATE INDEX recent_writes_slot_idx ON paxoskv.recent_writes (slot);
 ALTER TABLE paxoskv.recent_writes ALTER entries SET STORAGE EXTERNAL, REPLICA IDENTITY FULL;
 
--- paxoskv.definitions cannot be restored, because it must match the log.  pg_dump takes its rows as those of this table instead.
+-- paxoskv.ddl_history cannot be restored, because it must match the log.  pg_dump takes its rows as those of this table instead.
 CREATE TABLE paxoskv.dumped_definitions (
 	slot bigint PRIMARY KEY,
 	sql text NOT NULL,
 	inputs bytea
 );
 SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
-	'WHERE NOT EXISTS (SELECT FROM paxoskv.definitions) UNION ALL SELECT slot, sql, inputs FROM paxoskv.definitions');
+	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
+		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');
 
 CREATE FUNCTION @extschema@.paxos_dump_tables()
 RETURNS SETOF text

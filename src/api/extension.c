@@ -20,6 +20,7 @@
 #include "shared/settings.h"
 
 PG_FUNCTION_INFO_V1(paxoskv_extension_created);
+PG_FUNCTION_INFO_V1(paxoskv_library_0_5_0);
 
 /* The worker would not find an extension that is not committed yet. */
 static bool created_here = false;
@@ -75,6 +76,12 @@ Datum paxoskv_extension_created(PG_FUNCTION_ARGS)
 		warn_not_preloaded();
 	check_encoding();
 	created_here = true;
+	PG_RETURN_VOID();
+}
+
+/* The update script looks up this symbol, to make sure that the server no longer runs an older library. */
+Datum paxoskv_library_0_5_0(PG_FUNCTION_ARGS)
+{
 	PG_RETURN_VOID();
 }
 

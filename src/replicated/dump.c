@@ -233,7 +233,7 @@ void replicated_dump(ReturnSetInfo *result)
 {
 	Oid schema = get_namespace_oid(REPLICATED_SCHEMA, false);
 	List *tables = lock_tables(schema);
-	List *history = definitions_read(OidIsValid(replicated_schema()) ? "definitions" : "dumped_definitions");
+	List *history = definitions_read(OidIsValid(replicated_schema()) ? "ddl_history" : "dumped_definitions");
 	int settings = replicated_pin_settings();
 	Dump dump = {.result = result};
 	ListCell *cell;

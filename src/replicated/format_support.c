@@ -22,12 +22,12 @@
 
 static bool has_table(const char *name)
 {
-	return OidIsValid(get_relname_relid(name, get_namespace_oid(PAXOSKV_SCHEMA, true)));
+	return OidIsValid(store_find_relation(name));
 }
 
 static enum table_support find_support(void)
 {
-	if (!has_table("definitions"))
+	if (!has_table("ddl_history"))
 		return TABLES_OLD_EXTENSION;
 	if (!OidIsValid(replicated_schema()) && release_slot() == 0)
 		return TABLES_SCHEMA_TAKEN;

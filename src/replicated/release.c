@@ -47,7 +47,7 @@ void release_schema(struct state_hash *hash)
 		sequence_unite(lfirst_oid(cell));
 	*hash = state_hash_subtract(*hash, definitions_hash());
 	store_table_empty("table_state");
-	store_table_empty("definitions");
+	store_table_empty("ddl_history");
 	PopActiveSnapshot();
 	DeleteComments(schema, NamespaceRelationId, 0);
 	(void) deleteDependencyRecordsForClass(NamespaceRelationId, schema, ExtensionRelationId,
@@ -64,7 +64,7 @@ uint64 release_slot(void)
 	if (OidIsValid(replicated_schema()))
 		return 0;
 	PushActiveSnapshot(GetLatestSnapshot());
-	definitions = definitions_read("definitions");
+	definitions = definitions_read("ddl_history");
 	PopActiveSnapshot();
 	if (definitions == NIL || strcmp(((Definition *) linitial(definitions))->sql, RELEASE_SQL) != 0)
 		return 0;

@@ -258,7 +258,7 @@ static void replace_released_definitions(const List *incoming)
 				 backup_board_is_restorer(&paxos_shared->backup)
 					 ? errhint("An interrupted restore has moved it. Restore into a new cluster.")
 					 : errhint("Replace this node with an empty one.")));
-	store_table_empty("definitions");
+	store_table_empty("ddl_history");
 	foreach (cell, incoming)
 		definition_remember(lfirst(cell));
 	CommandCounterIncrement();
@@ -267,7 +267,7 @@ static void replace_released_definitions(const List *incoming)
 
 static void load_definitions(bool rebuild)
 {
-	List *own = definitions_read("definitions");
+	List *own = definitions_read("ddl_history");
 	List *incoming = read_definitions();
 	int known = list_length(own);
 
@@ -279,7 +279,7 @@ static void load_definitions(bool rebuild)
 	if (rebuild || !is_prefix(own, incoming))
 	{
 		empty_schema();
-		store_table_empty("definitions");
+		store_table_empty("ddl_history");
 		known = 0;
 	}
 	else if (known < list_length(incoming))

@@ -43,7 +43,7 @@ static void send_definitions(void)
 	ListCell *cell;
 
 	initStringInfo(&chunk);
-	foreach (cell, definitions_read("definitions"))
+	foreach (cell, definitions_read("ddl_history"))
 	{
 		const Definition *definition = lfirst(cell);
 

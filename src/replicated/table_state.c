@@ -1,5 +1,5 @@
 /*
- * table_state.c - reads and writes paxoskv.table_state and paxoskv.definitions, the DDL history.
+ * table_state.c - reads and writes paxoskv.table_state and paxoskv.ddl_history.
  *
  * Until ALTER EXTENSION UPDATE, these tables have the columns of an older version, so the last column of each
  * may be missing.
@@ -118,7 +118,16 @@ void table_state_delete(const char *name)
 /* Version 0.2.0 of the extension has no such table. */
 static bool has_definitions(void)
 {
-	return OidIsValid(get_relname_relid("definitions", get_namespace_oid(PAXOSKV_SCHEMA, true)));
+	return OidIsValid(store_find_relation("ddl_history"));
+}
+
+/* The name of the index follows that of the table, which depends on the extension's version. */
+static Relation open_primary_key(Relation table)
+{
+	char name[2 * NAMEDATALEN];
+
+	snprintf(name, sizeof(name), "%s_pkey", RelationGetRelationName(table));
+	return index_open(store_relation_id(name), AccessShareLock);
 }
 
 uint64 definition_newest_with_format(bool *is_format_2)
@@ -133,8 +142,8 @@ uint64 definition_newest_with_format(bool *is_format_2)
 	*is_format_2 = false;
 	if (!has_definitions())
 		return 0;
-	relation = table_open(store_relation_id("definitions"), AccessShareLock);
-	index = index_open(store_relation_id("definitions_pkey"), AccessShareLock);
+	relation = table_open(store_relation_id("ddl_history"), AccessShareLock);
+	index = open_primary_key(relation);
 	scan = systable_beginscan_ordered(relation, index, GetActiveSnapshot(), 0, NULL);
 	tuple = systable_getnext_ordered(scan, BackwardScanDirection);
 	if (HeapTupleIsValid(tuple))
@@ -167,7 +176,7 @@ List *definitions_read(const char *table)
 	if (!has_definitions())
 		return NIL;
 	relation = table_open(store_relation_id(table), AccessShareLock);
-	index = index_open(store_relation_id(psprintf("%s_pkey", table)), AccessShareLock);
+	index = open_primary_key(relation);
 	scan = systable_beginscan_ordered(relation, index, GetActiveSnapshot(), 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
 	{
@@ -208,14 +217,14 @@ struct state_hash definitions_hash(void)
 	struct state_hash sum = {0, 0};
 	ListCell *cell;
 
-	foreach (cell, definitions_read("definitions"))
+	foreach (cell, definitions_read("ddl_history"))
 		sum = state_hash_add(sum, definition_state_hash(lfirst(cell)));
 	return sum;
 }
 
 void definition_remember(const Definition *definition)
 {
-	Relation relation = table_open(store_relation_id("definitions"), RowExclusiveLock);
+	Relation relation = table_open(store_relation_id("ddl_history"), RowExclusiveLock);
 	Datum values[DEFINITION_COLUMNS] = {0};
 	bool nulls[DEFINITION_COLUMNS] = {[DEFINITION_INPUTS - 1] = definition->inputs == NULL};
 

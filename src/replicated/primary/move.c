@@ -124,7 +124,7 @@ static void record_objects(void)
 	history_is_passive = true;
 	record_action(LIST_ADOPT);
 	PushActiveSnapshot(GetLatestSnapshot());
-	foreach (cell, definitions_read("definitions"))
+	foreach (cell, definitions_read("ddl_history"))
 		record_definition(lfirst(cell));
 	PopActiveSnapshot();
 	history_record_generated(

@@ -148,6 +148,21 @@ for my $version (grep { $_ lt '0.4.0' } @earlier)
 	drop_extension();
 }
 
+# ---------------------------------------------------------------- paxoskv.definitions becomes a view
+
+create_extension('0.4.0');
+is( $cluster->query(
+		1, q{
+		CREATE ROLE auditor;
+		GRANT SELECT ON paxoskv.definitions TO auditor WITH GRANT OPTION;
+		GRANT SELECT (slot) ON paxoskv.definitions TO PUBLIC;
+		ALTER EXTENSION paxoskv UPDATE;
+		SELECT has_table_privilege('auditor', 'paxoskv.definitions', 'SELECT WITH GRANT OPTION'),
+			has_column_privilege('public', 'paxoskv.definitions', 'slot', 'SELECT'),
+			has_column_privilege('public', 'paxoskv.definitions', 'sql', 'SELECT')}),
+	't|t|f', 'UPDATE keeps the privileges on paxoskv.definitions');
+drop_extension();
+
 # ---------------------------------------------------------------- a newer library, with which the server is started
 
 my $oldest = $earlier[0];

@@ -76,7 +76,7 @@ SQL
 	return all_agree($cluster, $name);
 }
 
-sub is_format_2 { return run_sql($cluster, 1, 'SELECT bool_or(inputs IS NOT NULL) FROM paxoskv.definitions') eq 't'; }
+sub is_format_2 { return run_sql($cluster, 1, 'SELECT bool_or(inputs IS NOT NULL) FROM paxoskv.ddl_history') eq 't'; }
 
 define($cluster, 'CREATE TABLE items (id bigserial PRIMARY KEY, code int UNIQUE, x xml, q tsquery)',
 	'CREATE TABLE events (id int PRIMARY KEY, n int)', 'CREATE INDEX ON events USING brin (id int4_minmax_multi_ops, n)');
@@ -86,10 +86,10 @@ work('all nodes of 0.3.0');
 upgrade($_) for $cluster->ids;
 work('new libraries with the old extension');
 my $lease = $cluster->query(1, q{SELECT paxos_lease('1 day')});
-$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', '0.4.0')");
+$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', 'the new version')");
 restart_with($_, "$released/pg") for $cluster->ids;
 work('downgraded');
-is($cluster->get(2, 'written by'), '0.4.0', '... with its keys');
+is($cluster->get(2, 'written by'), 'the new version', '... with its keys');
 is($cluster->query(2, "SELECT ttl = '1 day', keys FROM paxoskv.leases WHERE lease = $lease"), 't|1', '... and its leases');
 
 upgrade(1);
@@ -117,8 +117,13 @@ $cluster->query(2, 'ALTER EXTENSION paxoskv UPDATE');
 work('one node with the new library and the old objects');
 ok(!is_format_2(), '... which keeps the old format');
 
+my $history = 'SELECT paxos_sync() > 0; SELECT slot, sql FROM paxoskv.definitions ORDER BY slot';
+my $old_history = $cluster->query(3, $history);
 $cluster->query(3, 'ALTER EXTENSION paxoskv UPDATE');
 $cluster->wait_for('the switch', \&is_format_2);
+is($cluster->query(3, $history), $old_history, 'the switch of the format adds no row to paxoskv.definitions');
+my ($dump) = run_command([ 'pg_dump', '-d', $cluster->node(3)->connstr('postgres') ]);
+like($dump, qr/^COPY paxoskv\.dumped_definitions .*\n(?:\d+\t\w.*\n)+\\\.$/m, '... or to a dump');
 work('all nodes upgraded');
 is(state_of($cluster, 1, defining('ALTER TABLE events ADD note text')), '00000', 'an index that only 0.3.0 would create is not in the way of DDL');
 is(state_of($cluster, 1, q{SELECT paxoskv.restore_ddl('CREATE INDEX ON events USING brin (id int4_minmax_multi_ops, n)', NULL)}), '00000', '... or of a restore');
