@@ -7,7 +7,7 @@
  *	 4	length, then a row (row.h) with one column for each ADD COLUMN of the statement: the value that existing rows get,
  *		or ROW_UNCHANGED if the clause runs as written
  *
- * That much is kept in paxoskv.definitions.  If the statement rewrote its table, the result may follow:
+ * That much is kept in paxoskv.ddl_history.  If the statement rewrote its table, the result may follow:
  *
  *	 1	'R', then any number of rows, each as 4 length and its bytes
  *
@@ -27,7 +27,7 @@ struct ddl_inputs
 {
 	int64_t clock_us;
 	const char *added_values;
-	uint32_t kept_length; /* of the part that paxoskv.definitions keeps */
+	uint32_t kept_length; /* of the part that paxoskv.ddl_history keeps */
 	const char *rows;     /* NULL: none follow */
 	uint32_t rows_length;
 };

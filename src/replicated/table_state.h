@@ -36,7 +36,7 @@ typedef struct Definition
 	uint32 inputs_length;
 } Definition;
 
-/* Returns all statements in slot order, from paxoskv.definitions or a table like it. */
+/* Returns all statements in slot order, from paxoskv.ddl_history or a table like it. */
 extern List *definitions_read(const char *table);
 
 /* Returns the schema version, which is the slot of the latest DDL command, or 0 if there is none. */
