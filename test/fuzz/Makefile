@@ -31,7 +31,7 @@ all: $(TARGETS:%=$(BUILD)/%)
 
 # Archives, so that each target takes only the objects it needs: clang/ to fuzz, plain/ to replay, cover/ to measure.
 $(BUILD)/%/code.a:
-	@rm -f $@
+	@mkdir -p $(@D) && rm -f $@
 	$(AR) rcs $@ $^
 $(BUILD)/clang/code.a: $(UNITS:%=$(BUILD)/clang/%)
 $(BUILD)/plain/code.a: $(UNITS:%=$(BUILD)/plain/%)
@@ -40,7 +40,12 @@ $(BUILD)/cover/code.a: $(UNITS:%=$(BUILD)/cover/%)
 $(TARGETS:%=$(BUILD)/%): $(BUILD)/%: $(BUILD)/clang/%.o $(BUILD)/clang/options.o $(BUILD)/clang/code.a
 	$(CLANG) $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
 
-$(BUILD)/%-replay: $(BUILD)/plain/%.o $(BUILD)/plain/replay.o $(BUILD)/plain/code.a
+# CORE_ARCHIVE can name an archive that already has these folders, compiled.
+IN_CORE_ARCHIVE := src/base/% src/paxos/% src/command/% src/log/% src/shards/rules/%
+$(BUILD)/rest/code.a: $(addprefix $(BUILD)/plain/,$(filter-out $(IN_CORE_ARCHIVE),$(UNITS)))
+REPLAYED := $(if $(CORE_ARCHIVE),$(BUILD)/rest/code.a $(CORE_ARCHIVE),$(BUILD)/plain/code.a)
+
+$(BUILD)/%-replay: $(BUILD)/plain/%.o $(BUILD)/plain/replay.o $(REPLAYED)
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 COVER_FLAGS := -g -O1 -fprofile-instr-generate -fcoverage-mapping

@@ -4,12 +4,14 @@ BUILD = $(TOP)/build/scenario
 CFLAGS ?= -g -O1
 ALL_CFLAGS = -std=c11 -Wall -Wextra -Wno-unused-parameter -Werror -I$(TOP)/src $(CFLAGS)
 STORIES = $(sort $(wildcard *.txt))
+# CORE_ARCHIVE can name an archive that already has these files, compiled.
+CORE = $(or $(CORE_ARCHIVE),$(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/command/*.c))
 
 all: $(BUILD)/scenario
 
 $(BUILD)/scenario: scenario.c $(wildcard $(TOP)/src/base/*.[ch] $(TOP)/src/paxos/*.[ch] $(TOP)/src/command/*.[ch])
 	@mkdir -p $(BUILD)
-	$(CC) $(ALL_CFLAGS) $(LDFLAGS) scenario.c $(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/command/*.c) -o $@
+	$(CC) $(ALL_CFLAGS) $(LDFLAGS) scenario.c $(CORE) -o $@
 
 run: all
 	ASAN_OPTIONS=detect_leaks=0 $(BUILD)/scenario $(STORIES)

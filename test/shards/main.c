@@ -6,7 +6,7 @@
 
 #include "model.h"
 
-#define SHORT_RUN_SEEDS 2100
+#define SHORT_RUN_SEEDS (getenv("PAXOSKV_TEST_FEW_SEEDS") != NULL ? 210 : 2100)
 /* How many more seeds a planted bug gets if its kept seed no longer catches it. */
 #define SEARCHED_SEEDS 50000
 

@@ -2,17 +2,18 @@
 TOP := ../..
 SOURCE ?= $(TOP)/src
 BUILD ?= $(TOP)/build/sim
-CFLAGS ?= -O2 -g
+CFLAGS ?= -O2 -g1
 FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror \
 	-I../unit/server -I$(SOURCE) -I. -MMD -MP
 
-SOURCES := $(foreach folder,base paxos command log,$(wildcard $(SOURCE)/$(folder)/*.c))
+# CORE_ARCHIVE can name an archive that already has these files, compiled.
+SOURCES := $(if $(CORE_ARCHIVE),,$(foreach folder,base paxos command log,$(wildcard $(SOURCE)/$(folder)/*.c)))
 OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(SOURCES)) \
 	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
-$(BUILD)/sim: $(OBJECTS)
-	@$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $(OBJECTS)
+$(BUILD)/sim: $(OBJECTS) $(CORE_ARCHIVE)
+	@$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^
 
 $(BUILD)/src/%.o: $(SOURCE)/%.c
 	@mkdir -p $(@D)

@@ -6,7 +6,8 @@
 
 ROOT := ../..
 BUILD ?= $(ROOT)/build/unit
-CFLAGS ?= -g -O2
+# Optimizing a test's own file takes longer than it saves.  Full debug information adds a third to an optimized build.
+CFLAGS ?= $(if $(filter test_%.o,$(@F)),-g -O0,-g1 -O2)
 override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -Werror
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 LDLIBS += -lpthread -lm
@@ -27,6 +28,7 @@ TRANSPORT_TESTS := $(basename $(shell grep -l 'include "transport/' test_*.c))
 TRANSPORT_PROGRAMS := $(filter $(TRANSPORT_TESTS:%=$(BUILD)/%),$(PROGRAMS))
 
 all: $(PROGRAMS)
+core: $(BUILD)/core.a
 
 # An archive (of test helpers too), so that a program takes only the objects it needs.
 $(BUILD)/core.a: $(OBJECTS)
@@ -96,5 +98,5 @@ clean:
 
 -include $(OBJECTS:.o=.d) $(TRANSPORT_OBJECTS:.o=.d) $(MODEL_OBJECTS:.o=.d) $(TESTS:%=$(BUILD)/%.d)
 
-.PHONY: all run run-transport run-others clean
+.PHONY: all core run run-transport run-others clean
 .SECONDARY:

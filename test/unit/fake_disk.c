@@ -439,7 +439,7 @@ struct fake_disk *fake_disk_new(uint64_t seed)
 		.lock = fake_lock,
 	};
 	disk->random = seed;
-	disk->journal = calloc(JOURNAL_MAX, sizeof *disk->journal);
+	disk->journal = malloc(JOURNAL_MAX * sizeof *disk->journal);
 	disk->capacity = UINT64_MAX / 2;
 	for (int i = 0; i < FILES_MAX; i++)
 		disk->names[i].node = disk->held[i].node = -1;
@@ -486,7 +486,8 @@ struct fake_disk *fake_disk_clone(const struct fake_disk *disk, uint64_t seed)
 		node->held = copy_of(node->held, node->room);
 		node->sectors = copy_of(node->sectors, node->room / SECTOR);
 	}
-	clone->journal = copy_of(disk->journal, JOURNAL_MAX * sizeof *disk->journal);
+	clone->journal = malloc(JOURNAL_MAX * sizeof *disk->journal);
+	memcpy(clone->journal, disk->journal, disk->journal_length * sizeof *disk->journal);
 	clone->ops.context = clone;
 	clone->random = seed;
 	fake_disk_kill(clone);
@@ -550,8 +551,11 @@ void fake_disk_crash(struct fake_disk *disk)
 			if (node->sectors[sector] != SECTOR_SYNCED)
 				settle_sector(disk, node, sector);
 		}
-		for (uint64_t at = node->size; at < node->room; at++)
-			node->seen[at] = node->held[at] = 0;
+		if (node->size < node->room)
+		{
+			memset(node->seen + node->size, 0, node->room - node->size);
+			memset(node->held + node->size, 0, node->room - node->size);
+		}
 	}
 }
 

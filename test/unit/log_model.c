@@ -31,8 +31,10 @@ void model_fill(uint8_t *bytes, uint32_t length, uint64_t content)
 
 struct model *model_new(uint64_t seed, uint64_t segment_bytes, uint64_t cache_bytes)
 {
-	struct model *model = calloc(1, sizeof *model);
+	struct model *model = malloc(sizeof *model);
 
+	/* Each later snapshot begins as a copy.  Clearing their megabytes would take most of a test's time. */
+	memset(model, 0, offsetof(struct model, after) + sizeof model->after[0]);
 	model->random = seed * 7919 + 1;
 	model->options = (struct plog_options){
 		.segment_bytes = segment_bytes, .cache_bytes = cache_bytes, .min_free_segments = 1};

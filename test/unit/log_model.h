@@ -38,14 +38,16 @@ struct model
 	uint64_t random;
 	uint64_t contents; /* handed out */
 
-	struct model_log after[MODEL_STEPS]; /* after record i; 0: as recovered */
-	uint64_t step_of[MODEL_STEPS];       /* of write ids: their last step */
-	uint64_t id;                         /* of the last write tried */
-	uint64_t last;                       /* step */
-	uint64_t durable;                    /* step, reported */
-	uint64_t trimmed;                    /* highest first slot asked for */
-	struct paxos_ballot highest;         /* ballot ever written */
+	uint64_t step_of[MODEL_STEPS]; /* of write ids: their last step */
+	uint64_t id;                   /* of the last write tried */
+	uint64_t last;                 /* step */
+	uint64_t durable;              /* step, reported */
+	uint64_t trimmed;              /* highest first slot asked for */
+	struct paxos_ballot highest;   /* ballot ever written */
 	uint64_t run;
+
+	/* The log after record i, or as recovered for 0.  It comes last: see model_new(). */
+	struct model_log after[MODEL_STEPS];
 };
 
 /* Fills bytes as the content's name says. */

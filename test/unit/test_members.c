@@ -383,12 +383,13 @@ static const char *run_to_the_end(uint64_t seed)
 
 static void test_many(void)
 {
+	unsigned n_seeds = getenv("PAXOSKV_TEST_FEW_SEEDS") != NULL ? 2000 : 20000;
 	uint64_t seed = 0;
 	const char *bad = NULL;
 
-	while (bad == NULL && seed < 20000)
+	while (bad == NULL && seed < n_seeds)
 		bad = run_to_the_end(++seed);
-	ok(bad == NULL, "20,000 times members are declared, die and lose their disks%s%s",
+	ok(bad == NULL, "%u times members are declared, die and lose their disks%s%s", n_seeds,
 	   bad != NULL ? ": " : "", bad != NULL ? bad : "");
 	if (bad != NULL)
 		printf("# seed %llu, members %s\n", (unsigned long long) seed, text(&config));
