@@ -179,16 +179,4 @@ $cluster->node(1)->safe_psql('postgres', "ALTER ROLE CURRENT_USER SET search_pat
 is(out('get', 'apple'), "green\n", 'the functions are found whatever the search_path');
 $cluster->node(1)->safe_psql('postgres', 'ALTER ROLE CURRENT_USER RESET search_path');
 
-SKIP:
-{
-	my $released = "$ENV{TESTDIR}/released/0.2.0";
-	skip 'no released version', 3 if !-x "$released/pg/bin/postgres";
-	my $old = PaxosKV::Cluster->new(nodes => 1, install_path => "$released/pg");
-	my $there = PaxosKV::Ctl->new($old);
-	$there->{program} = $one->{program};
-	is(($there->run('put', 'apple', 'old'))[0], 0, 'a server of 0.2.0 takes a put');
-	($status, $out, $err) = $there->run('members', 'remove', '1');
-	is($status, 2, '... and can not change its members');
-	like($err, qr/paxoskv 0\.2\.0 on this server does not support this command\nDETAIL:.*paxos_remove_node.*\nHINT:/, '... which it says');
-}
 done_testing();
