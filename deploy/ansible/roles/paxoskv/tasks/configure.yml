@@ -64,6 +64,12 @@
   register: paxoskv_preloaded
   changed_when: false
 
+- name: Read the existing max_worker_processes
+  ansible.builtin.command:
+    argv: "{{ paxoskv_do + ['workers'] }}"
+  register: paxoskv_workers
+  changed_when: false
+
 - name: Write paxoskv.conf
   ansible.builtin.template:
     src: paxoskv.conf.j2
