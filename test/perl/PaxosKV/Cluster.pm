@@ -16,6 +16,7 @@ package PaxosKV::Cluster;
 use strict;
 use warnings;
 
+use PaxosKV::Config;
 use PaxosKV::Node;
 use PaxosKV::Psql;
 use PaxosKV::Session;
@@ -27,9 +28,8 @@ use Time::HiRes qw(time sleep);
 # How long anything here waits; PG_TEST_TIMEOUT_DEFAULT of the environment raises it.
 my $timeout = $PostgreSQL::Test::Utils::timeout_default || 60;
 
-# Seconds for which a statement may wait for its outcome, unless a test of time outs sets less: the 5 s that a server has by
-# itself can pass on a busy machine where nothing is wrong.  Those that have to succeed wait so long whatever a test sets.
-my $commit_timeout = 60;
+# Statements that have to succeed wait this long, whatever a test sets.
+my $commit_timeout = PaxosKV::Config::COMMIT_TIMEOUT_SECONDS;
 
 my @clusters;
 
@@ -78,18 +78,10 @@ sub write_secret
 	return $file;
 }
 
-# init() makes a server fast and unsafe; here it has to survive kill -9 and restart automatically.  Shared buffers and log
-# segments are small, because every start initializes them.
 sub common_settings
 {
 	my ($self, $id) = @_;
-	return <<SETTINGS;
-fsync = on
-restart_after_crash = on
-dynamic_shared_memory_type = mmap
-shared_buffers = '32MB'
-shared_preload_libraries = 'paxoskv'
-paxoskv.segment_size = '2MB'
+	return PaxosKV::Config::guide_settings() . PaxosKV::Config::deviations('all') . <<SETTINGS;
 paxoskv.node_id = $id
 paxoskv.cluster_name = '$self->{name}'
 SETTINGS
@@ -101,6 +93,7 @@ sub add_node
 	my $node = PaxosKV::Node->new("$self->{name}_node$id",
 		defined $self->{install_path} ? (install_path => $self->{install_path}) : ());
 	$node->init($self->{node_init}{$id} ? (extra => [ '--encoding=UTF8', @{ $self->{node_init}{$id} } ]) : ());
+	write_lines($node->data_dir . '/pg_hba.conf', PaxosKV::Config::hba_lines());
 	$node->append_conf('postgresql.conf', $self->common_settings($id));
 	# whoever makes disks fail waits for refusals: there the 5 s stay
 	$node->append_conf('postgresql.conf', "paxoskv.commit_timeout = '${commit_timeout}s'\n") if !$self->{faults};
@@ -131,6 +124,7 @@ sub new_server
 	$self->{peer_port}{$id} = PostgreSQL::Test::Cluster::get_free_port();
 	my $node = PaxosKV::Node->new("$self->{name}_node${id}" . ($count > 1 ? "_$count" : '') . '_new');
 	$node->init;
+	write_lines($node->data_dir . '/pg_hba.conf', PaxosKV::Config::hba_lines());
 	$node->append_conf('postgresql.conf', $self->common_settings($id) . <<SETTINGS . $self->{conf} . ($settings // ''));
 paxoskv.commit_timeout = '${commit_timeout}s'
 paxoskv.join = '$join'

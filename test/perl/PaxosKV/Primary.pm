@@ -12,14 +12,14 @@ use warnings;
 use parent 'PaxosKV::Cluster';
 
 use IPC::Run;
+use PaxosKV::Config;
 use Test::More;
 
-# The options are those of PaxosKV::Cluster, and replicate => 0 leaves the first paxos_replicate() to the test.  The primary's
-# timeout is long unless a test sets it, because eight test files share two cores.
+# The options are those of PaxosKV::Cluster, and replicate => 0 leaves the first paxos_replicate() to the test.
 sub new
 {
 	my ($class, %options) = @_;
-	$options{conf} = "paxoskv.primary_timeout = '20s'\nmax_worker_processes = 12\n" . ($options{conf} // '');
+	$options{conf} = PaxosKV::Config::deviations('primary') . ($options{conf} // '');
 	my $self = $class->SUPER::new(%options);
 	return $self if !($options{replicate} // 1);
 	$self->query(

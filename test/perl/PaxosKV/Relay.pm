@@ -13,6 +13,7 @@ use parent 'PaxosKV::Cluster';
 
 use File::Temp;
 use IPC::Run;
+use PaxosKV::Config;
 use PaxosKV::Wire;
 
 use constant ROLE => 'paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes';
@@ -20,11 +21,8 @@ use constant ROLE => 'paxoskv_relay_carries_the_sessions_of_other_roles_between_
 sub new
 {
 	my ($class, %options) = @_;
-	my $self = $class->SUPER::new(%options, conf => <<SETTINGS . ($options{conf} // ''));
-listen_addresses = '127.0.0.1'
-paxoskv.relay_roles = 'app, +apps'
-paxoskv.primary_timeout = '120s'
-SETTINGS
+	my $settings = PaxosKV::Config::deviations('relay') . "paxoskv.relay_roles = 'app, +apps'\n";
+	my $self = $class->SUPER::new(%options, conf => $settings . ($options{conf} // ''));
 	$self->query(1, "SELECT paxos_replicate('public')");
 	$self->change("CREATE ROLE app LOGIN PASSWORD 'apple'; CREATE ROLE apps; GRANT ALL ON SCHEMA public TO app");
 	$self->wait_for("the relay role on node $_", sub { $self->query($_, "SELECT to_regrole('${\ROLE}')") }) for $self->ids;

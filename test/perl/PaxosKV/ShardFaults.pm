@@ -15,6 +15,7 @@ use warnings;
 
 use parent 'PaxosKV::Shards';
 
+use PaxosKV::Config;
 use PaxosKV::Random;
 use PostgreSQL::Test::Utils qw(slurp_file);
 
@@ -29,17 +30,10 @@ sub choose_cases
 	return map { $random->pick(@$_) } @groups;
 }
 
-# As the inherited method.  The logs and the WAL stay small in a long run.
 sub new
 {
 	my ($class, %options) = @_;
-	return $class->SUPER::new(%options, conf => <<'SETTINGS' . ($options{conf} // ''));
-log_line_prefix = '%m [%p] %e '
-log_statement = none
-max_wal_size = '48MB'
-min_wal_size = '32MB'
-paxoskv.log_retention = '16MB'
-SETTINGS
+	return $class->SUPER::new(%options, conf => PaxosKV::Config::deviations('shard_faults') . ($options{conf} // ''));
 }
 
 sub clusters { my ($self) = @_; return map { $self->shard($_) } $self->names; }

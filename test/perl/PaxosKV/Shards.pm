@@ -11,12 +11,15 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PostgreSQL::Test::Utils ();
 
 # new(shards => 2, nodes => 1 or { a => 3 }, conf => 'settings of all', join => 1, cluster => { more options of each cluster })
 sub new
 {
 	my ($class, %options) = @_;
 	my $self = bless { shards => 2, nodes => 1, conf => '', join => 1, cluster => {}, %options }, $class;
+	# The servers inherit this password file.  It also has the administrator's password, with which paxosctl reaches other shards.
+	$ENV{PGPASSFILE} //= PaxosKV::Cluster->write_secret(PostgreSQL::Test::Utils::tempdir() . '/pgpass', '*:*:*:*:secret');
 	for my $name (map { chr(ord('a') + $_) } 0 .. $self->{shards} - 1)
 	{
 		$self->new_cluster($name);
@@ -25,15 +28,18 @@ sub new
 	return $self;
 }
 
-# Starts a cluster that can become the shard of that name.  The shards log in to each other as an ordinary role.
+# Starts a cluster that can become the shard of that name.  The shards log in to each other as an ordinary role, and over
+# TCP, so that the manual's pg_hba.conf applies.
 sub new_cluster
 {
 	my ($self, $name, %options) = @_;
 	my $cluster = PaxosKV::Cluster->new(
 		nodes => ref $self->{nodes} ? $self->{nodes}{$name} // 1 : $self->{nodes},
-		conf => "paxoskv.shard_conninfo = 'user=shards'\nmax_connections = 60\n$self->{conf}",
+		conf => "paxoskv.shard_conninfo = 'user=shards'\n$self->{conf}",
+		sql_host => '127.0.0.1',
 		%{ $self->{cluster} }, %options);
-	$cluster->query($_, 'CREATE ROLE shards LOGIN IN ROLE paxoskv_shard') for $cluster->ids;
+	$cluster->query($_, "CREATE ROLE shards LOGIN PASSWORD 'secret' IN ROLE paxoskv_shard; ALTER ROLE CURRENT_USER PASSWORD 'secret'")
+	  for $cluster->ids;
 	return $self->{cluster_of}{$name} = $cluster;
 }
 
@@ -55,7 +61,7 @@ sub addresses
 {
 	my ($self, $name) = @_;
 	my $cluster = $self->shard($name);
-	return join ',', map { $cluster->node($_)->host . ':' . $cluster->node($_)->port } $cluster->ids;
+	return join ',', map { ($cluster->{sql_host} // $cluster->node($_)->host) . ':' . $cluster->node($_)->port } $cluster->ids;
 }
 
 sub add

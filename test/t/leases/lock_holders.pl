@@ -7,7 +7,7 @@ use warnings;
 use PaxosKV::Cluster;
 use Test::More;
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\ntcp_keepalives_idle = 600\n");
+my $cluster = PaxosKV::Cluster->new(nodes => 3, conf => "tcp_keepalives_idle = 600\n");
 
 sub value { my ($client, $statement) = @_; return $cluster->ask($client, $statement)->{value}; }
 sub in_queue { my ($name) = @_; return $cluster->query(1, "SELECT paxos_sync() \\g /dev/null\nSELECT count(*) FROM paxoskv.locks WHERE name = '$name'"); }
@@ -41,6 +41,8 @@ $token = value($idle, q{SELECT paxos_lock('kept')});
 
 # ---------------------------------------------------------------- a client that is gone
 
+$cluster->query(1, "ALTER ROLE CURRENT_USER PASSWORD 'apple'");
+local $ENV{PGPASSWORD} = 'apple';
 my $remote = PaxosKV::Psql->new(host => '127.0.0.1', port => $cluster->node(1)->port, user => scalar getpwuid($<),
 	psql => $cluster->node(1)->installed_command('psql'), connect_timeout => $cluster->patience);
 value($remote, q{SELECT paxos_lock('remote')});

@@ -11,7 +11,7 @@ use Test::More;
 
 my $cluster = PaxosKV::Primary->new(
 	nodes => 1, grows => 1, start => 0, replicate => 0,
-	conf => "paxoskv.relay_roles = 'app'\nlisten_addresses = '127.0.0.1'\n");
+	conf => "paxoskv.relay_roles = 'app'\n");
 $cluster->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $cluster->start(1);
 

@@ -7,7 +7,7 @@ use PaxosKV::Ctl;
 use PaxosKV::Primary;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(replicate => 0, grows => 1, conf => "listen_addresses = '127.0.0.1'\n");
+my $cluster = PaxosKV::Primary->new(replicate => 0, grows => 1);
 $cluster->wait_for_leader;
 $cluster->query(1, 'SET app.tenant = 7; SELECT paxos_define(' . PaxosKV::Cluster::quote($_) . ')')
   for (

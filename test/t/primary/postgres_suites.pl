@@ -89,7 +89,6 @@ for my $suite (split ' ', $ENV{PAXOSKV_TEST_SUITES})
 {
 	run_on_plain_server($suite);
 	my $cluster = PaxosKV::Primary->new(conf => $settings . <<'SETTINGS');
-listen_addresses = '127.0.0.1'
 paxoskv.relay_roles = 'suite'
 paxoskv.verify_interval = 0
 SETTINGS

@@ -7,7 +7,8 @@ use warnings;
 use PaxosKV::Primary;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new;
+# Existing installations have PostgreSQL's default number of worker slots, and primary mode must keep working there.
+my $cluster = PaxosKV::Primary->new(conf => "max_worker_processes = 8\n");
 my ($secondary) = $cluster->secondaries;
 
 sub replicates

@@ -30,6 +30,7 @@ my $cluster = PaxosKV::Relay->new(
 	nodes => 2,
 	conf => "ssl_cert_file = '${\$certificates->file('foreign.crt')}'\nssl_key_file = '${\$certificates->file('foreign.key')}'\n",
 	node_conf => { map { $_ => $certificates->settings("node$_", 'ca') . "paxoskv.secret_file = '${\set_secrets($_, 'apple')}'\n" } 1, 2 });
+$cluster->set_hba($_, 'local all all trust', 'host all all 127.0.0.1/32 trust') for 1, 2;
 
 sub login { return $cluster->login(2, 'user=app', @_); }
 sub is_encrypted { return login('SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'); }

@@ -12,7 +12,7 @@ alarm 10 * PaxosKV::Cluster::patience();
 
 my $cluster = PaxosKV::Relay->new(nodes => 3);
 my $node_id = query('SHOW paxoskv.node_id');
-
+local $ENV{PGPASSWORD} = 'apple';
 
 sub wait_for_activity
 {

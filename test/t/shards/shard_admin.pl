@@ -40,30 +40,25 @@ subtest 'adding shards' => sub {
 	my $nowhere = $store->shard('b')->node(1)->host . ':1';
 	refused('a', "SELECT paxos_add_shard('b', '$nowhere')", '53000', 'shard "b" is unavailable', 'a wrong address');
 
-	my $node = $store->shard('b')->node(1);
-	my $hba = PostgreSQL::Test::Utils::slurp_file($node->data_dir . '/pg_hba.conf');
-	on('b', "ALTER ROLE shards PASSWORD 'pear'");
-	unlink $node->data_dir . '/pg_hba.conf';
-	$node->append_conf('pg_hba.conf', "local all shards scram-sha-256\n$hba");
-	configure('b', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+	configure('b', 'paxoskv.shard_conninfo', 'user=shards password=secret');
 	configure('a', 'paxoskv.shard_conninfo', 'user=shards password=apple');
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '53000', 'password authentication failed', 'a wrong password');
-	configure($_, 'paxoskv.shard_conninfo', 'user=shards password=pear') for 'a', 'c';
+	configure($_, 'paxoskv.shard_conninfo', 'user=shards password=secret') for 'a', 'c';
 	on('b', 'REVOKE paxoskv_shard FROM shards');
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '42501', 'grant paxoskv_shard', 'a login without the role');
 	on('b', 'GRANT paxoskv_shard TO shards');
 
 	configure('c', 'paxoskv.shard_conninfo', 'user=nobody');
-	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '55000', 'role "nobody" does not exist', 'a cluster that cannot call back');
-	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+	refused('a', "SELECT paxos_add_shard('c', '$at{c}')", '55000', 'no pg_hba.conf entry for host "127.0.0.1", user "nobody"', 'a cluster that cannot call back');
+	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=secret');
 
 	on('b', "SELECT paxos_put('k', 'v', 'old')");
 	refused('a', "SELECT paxos_add_shard('b', '$at{b}')", '55000', 'keys in partition "old"', 'a cluster with keys');
 	is(on('b', "SELECT paxos_delete('k', 'old')"), 't', 'which is left as it was');
 	$store->add($_) for 'b', 'c';
 	refused('c', "SELECT paxos_add_shard('b', '$at{c}')", '55000', 'is not shard "b"', "another shard's addresses");
-	is(on('c', "SELECT count(*) FROM paxoskv.kv WHERE value LIKE '%pear%'"), 0, 'no row has the password');
-	is(on('c', "SET ROLE pg_monitor; SELECT current_setting('paxoskv.shard_conninfo'), count(*) FROM pg_settings WHERE reset_val LIKE '%pear%'"),
+	is(on('c', "SELECT count(*) FROM paxoskv.kv WHERE value LIKE '%secret%'"), 0, 'no row has the password');
+	is(on('c', "SET ROLE pg_monitor; SELECT current_setting('paxoskv.shard_conninfo'), count(*) FROM pg_settings WHERE reset_val LIKE '%=secret%'"),
 		'(hidden)|0', 'and monitoring roles cannot see it');
 	refused('a', "SELECT paxos_move_range('d')", '42704', 'does not exist', 'an unknown shard');
 	refused('a', "SELECT paxos_move_range('b', 'paxoskv:leases')", '22023', 'internal partition', 'an internal partition');
@@ -162,7 +157,7 @@ subtest 'shards that are down or lost' => sub {
 	my $revision = on('a', "SELECT paxos_put('1', 'z', 'p2')");
 	$lost = $store->shard('c');
 	$store->new_cluster('c');
-	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=secret');
 	my $replace = "SELECT paxos_add_shard('c', '" . $store->addresses('c') . "'";
 	refused('a', "$replace)", '55000', 'is not shard "c"', 'an empty cluster under a known name');
 	refused('a', "$replace, force => true)", '55000', 'still running', 'beside the original');
@@ -173,7 +168,7 @@ subtest 'shards that are down or lost' => sub {
 	$revision = on('c', "SELECT max(paxos_put('1', 'lost', 'p2')) FROM generate_series(1, 50)");
 	$store->shard('c')->stop(1);
 	$store->new_cluster('c');
-	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=pear');
+	configure('c', 'paxoskv.shard_conninfo', 'user=shards password=secret');
 	on('a', "SELECT paxos_add_shard('c', '" . $store->addresses('c') . "', force => true)");
 	cmp_ok(on('b', "SELECT paxos_put('1', 'new', 'p2')"), '>', $revision, 'also if it is lost again');
 };

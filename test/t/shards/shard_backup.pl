@@ -50,7 +50,8 @@ run('a', 'backup', "$directory/alone.pxb");
 $store->add('b');
 
 # The ballast gives each shard's backup several chunks.
-$store->query($_, 'CREATE ROLE archiver LOGIN IN ROLE paxoskv_backup') for $store->names;
+$store->shard($_)->node(1)->append_conf('pg_hba.conf', 'host all archiver 127.0.0.1/32 scram-sha-256') for $store->names;
+$store->query($_, "SELECT pg_reload_conf(); CREATE ROLE archiver LOGIN PASSWORD 'secret' IN ROLE paxoskv_backup") for $store->names;
 $store->query(
 	'a', q{
 	SELECT paxos_put(i::text, '100', 'bank') FROM generate_series(10, 39) AS i;

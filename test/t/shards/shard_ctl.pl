@@ -103,9 +103,9 @@ for my $shard ($store->names)
 	is(out($shard, 'end', $lease) . ($ctl{$shard}->run('get', 'leased'))[0], '11', '... and ends with its key');
 }
 
-$store->query($_, 'CREATE ROLE worker LOGIN IN ROLE paxoskv_locker') for $store->names;
+$store->query($_, "CREATE ROLE app LOGIN PASSWORD 'secret' IN ROLE paxoskv_locker") for $store->names;
 my @inner = $ctl{a}->command('lock', 'report', '-d', 'options=-clock_timeout=100ms', '--', 'true');
-like(run('b', '-U', 'worker', 'lock', 'report', '--', 'sh', '-c', '"$@" 2>/dev/null; echo $PAXOS_TOKEN $?', 'sh', @inner),
+like(run('b', '-U', 'app', 'lock', 'report', '--', 'sh', '-c', '"$@" 2>/dev/null; echo $PAXOS_TOKEN $?', 'sh', @inner),
 	qr/^0\|\d+ 2\n\|\z/, 'a lock that is taken through the second shard excludes a client of the first');
 is(run('a', 'lock', 'report', '--', 'true'), '0||', '... and is released');
 
