@@ -16,6 +16,7 @@ package PaxosKV::Cluster;
 use strict;
 use warnings;
 
+use List::Util qw(min);
 use PaxosKV::Config;
 use PaxosKV::Node;
 use PaxosKV::Psql;
@@ -348,17 +349,26 @@ sub hold_table
 
 # ---------------------------------------------------------------- waiting
 
+# Sleeps between two attempts.  Each can cost a backend, so the pause grows with the time that has passed since the first.
+sub back_off
+{
+	my ($begun) = @_;
+	sleep min(0.02 + (time - $begun) / 8, 0.25);
+	return;
+}
+
 # wait_for('what is awaited', sub { ... true at last }, seconds): dies with that text when it never is
 sub wait_for
 {
 	my ($self, $what, $condition, $seconds) = @_;
-	my $until = time + ($seconds // $timeout);
+	my $begun = time;
+	my $until = $begun + ($seconds // $timeout);
 	local $self->{pollers} = $self->{pollers} // {};
 	while (time < $until)
 	{
 		my $result = $condition->();
 		return $result if $result;
-		sleep 0.02;
+		back_off($begun);
 	}
 	die "waited in vain for $what\n" . $self->describe;
 }
@@ -584,7 +594,7 @@ sub write_lines
 sub stop
 {
 	my ($self, $id, $mode) = @_;
-	%{ $self->{pollers} } = () if $self->{pollers};    # a smart shutdown would wait for them
+	%$_ = () for grep { defined } $self->{pollers}, $self->{term_pollers}{$$};    # a smart shutdown would wait for them
 	$self->node($id)->stop($mode // 'fast');
 	return;
 }

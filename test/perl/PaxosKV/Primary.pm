@@ -45,6 +45,8 @@ sub primary
 {
 	my ($self, %options) = @_;
 	my $primary;
+	# Most statements of a test begin with this call, so its sessions stay open.  A forked process needs its own.
+	local $self->{pollers} = $self->{term_pollers}{$$} //= {};
 	$self->wait_for(
 		'a primary',
 		sub {
