@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Ctl;
+use PaxosKV::Node;
 use PaxosKV::Primary;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -14,6 +15,7 @@ my $primary = $cluster->primary;
 my $ctl = PaxosKV::Ctl->new($cluster, $cluster->secondaries, $primary);
 
 sub restore { return join ' ', $ctl->run('restore', $file, @_); }
+sub restore_staff { return join ' ', $ctl->run('restore', "$file.large", '--table', 'staff', @_); }
 sub rows_of { my ($table) = @_; return "SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM $table AS t"; }
 
 $cluster->as_app(
@@ -47,17 +49,24 @@ $cluster->query(
 	SET paxoskv.replicate_definitions = on;
 	SET search_path = replicated;
 	CREATE TABLE staff (key bigserial PRIMARY KEY, boss bigint REFERENCES staff, action text);
+	CREATE INDEX staff_boss ON staff (boss);
 	INSERT INTO staff VALUES (1, NULL, 'boss');
-	INSERT INTO staff SELECT i, 1, repeat('x', 1000) FROM generate_series(2, 3000) AS i;
-	INSERT INTO staff SELECT i, 1, repeat('y', 1000) FROM generate_series(3001, 6000) AS i;
 	CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN 1 / 0; END';
 	CREATE TABLE desks (id int PRIMARY KEY, owner bigint REFERENCES staff);
 	CREATE TABLE gone (id int PRIMARY KEY)});
-my $staff = q{SELECT md5(string_agg(s::text, '' ORDER BY key)) FROM replicated.staff AS s};
-my $staff_before = $cluster->query($primary, $staff);
 $cluster->query($primary, q{SELECT paxos_put(k, 'old') FROM unnest(ARRAY['a/1', 'a/2', 'a/3', 'b/1']) AS k});
 my %before = map { $_ => $cluster->as_app(rows_of($_)) } q{"it's"}, 'dropped';
 is(($ctl->run('backup', $file))[0], 0, 'a backup');
+
+# Each restore loads its whole backup into a temporary server, so only those that need the large table get it.
+$cluster->query(
+	$primary, q{
+	INSERT INTO replicated.staff SELECT i, 1, repeat('x', 1000) FROM generate_series(2, 3000) AS i;
+	INSERT INTO replicated.staff SELECT i, 1, repeat('y', 1000) FROM generate_series(3001, 6000) AS i});
+my $staff = q{SELECT md5(string_agg(s::text, '' ORDER BY key)) FROM replicated.staff AS s};
+my $staff_before = $cluster->query($primary, $staff);
+is(($ctl->run('backup', "$file.large"))[0], 0, '... and one with a table that exceeds a command');
+
 $cluster->as_app(
 	q{
 	DELETE FROM "it's" WHERE id < 3;
@@ -92,9 +101,9 @@ $cluster->query(
 	INSERT INTO desks VALUES (1, 7000);
 	CREATE TRIGGER fail BEFORE INSERT ON staff FOR EACH ROW EXECUTE FUNCTION fail();
 	DROP TABLE gone});
-like(restore('--table', 'staff'), qr/^2 .*violate foreign key "desks_owner_fkey"/s, 'a multi-writer table keeps its foreign keys');
+like(restore_staff(), qr/^2 .*violate foreign key "desks_owner_fkey"/s, 'a multi-writer table keeps its foreign keys');
 $cluster->query($primary, 'DELETE FROM replicated.desks');
-like(restore('--table', 'staff'), qr/^0 .*5998 to insert, 2 to update, 1 to delete/s, '... and can exceed a command');
+like(restore_staff(), qr/^0 .*5998 to insert, 2 to update, 1 to delete/s, '... and can exceed a command');
 is($cluster->query($_, "SELECT paxos_sync() > 0; $staff"), "t\n$staff_before", "... node $_ has its old rows") for $cluster->ids;
 like(restore('--table', 'gone'), qr/^2 .*\nCREATE TABLE gone \(id.*paxos_define/s, 'if it was dropped, its DDL is shown');
 
@@ -140,14 +149,14 @@ $holder->signal('INT');
 $holder->finish;
 $cluster->is_same_everywhere('after these restores');
 
-my $plain = PostgreSQL::Test::Cluster->new('plain');
+my $plain = PaxosKV::Node->new('plain');
 $plain->init;
 $plain->start;
 like(restore('--partition', 'default', '--into', $plain->connstr('postgres')), qr/^0 /, 'a partition into an ordinary database');
 is($plain->safe_psql('postgres', q{SELECT count(*) FROM restored_keys WHERE value = 'old'}), 4, '... becomes a table');
 like(restore('--table', "it's", '--into', $plain->connstr('postgres')), qr/^0 /, 'a table into an ordinary database');
 is($plain->safe_psql('postgres', rows_of(q{"it's"})), $before{q{"it's"}}, '... has its old rows');
-like(restore('--table', 'staff', '--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
+like(restore_staff('--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
 is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows');
 
 like(restore('--table', 'dropped', '--prefix', 'a'), qr/^2 .*either keys/, 'keys and a table at once are refused');
