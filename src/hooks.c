@@ -22,31 +22,32 @@
 
 #include "pg_compat.h"
 #include "api/extension.h"
-#include "api/shard_calls.h"
 #include "apply/deleted_keys.h"
 #include "client/client.h"
 #include "client/deferred_writes.h"
 #include "client/late_errors.h"
 #include "hooks.h"
+#include "multiwriter/ddl_execute.h"
+#include "multiwriter/optimistic/autocommit.h"
+#include "multiwriter/optimistic/commit.h"
+#include "multiwriter/optimistic/ddl_submit.h"
+#include "multiwriter/optimistic/local_effects.h"
+#include "multiwriter/optimistic/serializable.h"
+#include "multiwriter/optimistic/two_phase.h"
+#include "multiwriter/preempt.h"
+#include "multiwriter/size_limits.h"
 #include "planner/planner.h"
+#include "primary/capture/commit.h"
+#include "primary/capture/send_rows.h"
+#include "primary/capture/statements.h"
+#include "primary/relay/relay.h"
+#include "primary/replay/replay.h"
+#include "primary/replay/validation.h"
+#include "primary/term/blockers.h"
 #include "protect/protect.h"
-#include "relay/relay.h"
-#include "replicated/capture.h"
-#include "replicated/ddl_execute.h"
-#include "replicated/optimistic/autocommit.h"
-#include "replicated/optimistic/commit.h"
-#include "replicated/optimistic/ddl_submit.h"
-#include "replicated/optimistic/local_effects.h"
-#include "replicated/optimistic/serializable.h"
-#include "replicated/optimistic/two_phase.h"
-#include "replicated/preempt.h"
-#include "replicated/primary/blockers.h"
-#include "replicated/primary/commit.h"
-#include "replicated/primary/replay.h"
-#include "replicated/primary/replay_validation.h"
-#include "replicated/primary/send_rows.h"
-#include "replicated/primary/statements.h"
-#include "replicated/size_limits.h"
+#include "rows/capture.h"
+#include "shards/route.h"
+#include "shards/serve.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
@@ -135,7 +136,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		local_effects_note_statement(true);
 	next_executor_start(query, flags);
-	if (query->plannedstmt->resultRelations != NIL && !am_replay_worker())
+	if (query->plannedstmt->resultRelations != NIL && !am_state_writer())
 		size_limits_watch_executor(query->estate);
 }
 
@@ -165,7 +166,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	MemoryContext context = CurrentMemoryContext;
 
 	bool is_autocommit =
-		statement_is_top_level(statement_nesting) && !am_replay_worker() && autocommit_handles_query(query);
+		statement_is_top_level(statement_nesting) && !am_state_writer() && autocommit_handles_query(query);
 
 	if (statement_nesting == 0 && ActivePortal != NULL)
 	{
@@ -452,7 +453,7 @@ void hooks_install(void)
 
 	primary_note_hook = send_rows_note;
 	command_router = shard_route_command;
-	shard_dispatch = sql_dispatch_shard_call;
+	shard_dispatch = shard_serve_method;
 	RegisterXactCallback(on_xact_event, NULL);
 	RegisterSubXactCallback(on_subxact_event, NULL);
 	next_emit_log = emit_log_hook;

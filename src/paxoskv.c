@@ -11,6 +11,8 @@
 
 #include "pg_compat.h"
 #include "hooks.h"
+#include "leases/lease.h"
+#include "multiwriter/optimistic/maintenance.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
 
@@ -28,4 +30,10 @@ void _PG_init(void)
 	paxoskv_settings_check();
 	hooks_install();
 	workers_register();
+}
+
+/* The maintenance of multi-writer tables shares the lease keeper's process, so that it needs no worker slot of its own. */
+void paxoskv_lease_main(Datum arg)
+{
+	lease_keeper_run(replicated_maintain);
 }

@@ -16,11 +16,11 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
-#include "api/shard_calls.h"
 #include "client/command.h"
 #include "client/errors.h"
 #include "leases/holds.h"
 #include "leases/lease.h"
+#include "shards/functions.h"
 #include "shared/clock.h"
 
 /* The renewal of this many leases fits in one command of the default size, unless they are locks with long names. */
@@ -73,7 +73,7 @@ static uint64 lease_ttl_argument(FunctionCallInfo fcinfo, int position)
 /* The first shard cannot tell when a connection to another shard ends. */
 static bool begins_elsewhere(uint64 ttl_ms)
 {
-	if (!sql_leases_are_elsewhere())
+	if (!shard_leases_are_elsewhere())
 		return false;
 	if (ttl_ms == 0)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -99,7 +99,7 @@ Datum paxos_lease(PG_FUNCTION_ARGS)
 	client_check_may_write("paxos_lease()");
 	ttl_ms = lease_ttl_argument(fcinfo, 0);
 	if (begins_elsewhere(ttl_ms))
-		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 1), false);
+		return shard_call_first(fcinfo, sql_request_id_argument(fcinfo, 1), false);
 	request = request_argument(fcinfo, 1, psprintf("lease " UINT64_FORMAT, ttl_ms));
 	lease_begin(&lease, lease_terms_of(ttl_ms), &request);
 	PG_RETURN_INT64((int64) lease.number);
@@ -125,8 +125,8 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	bool found;
 
 	client_check_may_write("paxos_lease_put()");
-	if (sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 4), false);
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, sql_request_id_argument(fcinfo, 4), false);
 	number = lease_argument(fcinfo, 0);
 	key = sql_text_argument(fcinfo, 1, "key");
 	sql_operation_set_value(&put, sql_text_argument(fcinfo, 2, "value"));
@@ -173,8 +173,8 @@ Datum paxos_keep_alive(PG_FUNCTION_ARGS)
 	Lease lease;
 
 	client_check_may_write("paxos_keep_alive()");
-	if (sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, (TextArgument){0}, false);
 	number = lease_argument(fcinfo, 0);
 	if (!lease_look_up(number, &lease) || !lease_renew_with_others(&lease))
 		lease_raise_ended((int64) number);
@@ -218,8 +218,8 @@ Datum paxos_keep_alive_many(PG_FUNCTION_ARGS)
 	int n;
 
 	client_check_may_write("paxos_keep_alive_many()");
-	if (sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, (TextArgument){0}, false);
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, (TextArgument){0}, false);
 	numbers = lease_array_argument(fcinfo, 0, &n);
 	InitMaterializedSRF(fcinfo, 0);
 	leases = palloc0(n * sizeof(Lease));
@@ -244,8 +244,8 @@ Datum paxos_end_lease(PG_FUNCTION_ARGS)
 	uint64 number;
 
 	client_check_may_write("paxos_end_lease()");
-	if (sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, sql_request_id_argument(fcinfo, 1), false);
+	if (shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, sql_request_id_argument(fcinfo, 1), false);
 	if (!PG_ARGISNULL(0) && PG_GETARG_INT64(0) <= 0)
 		PG_RETURN_BOOL(false);
 	number = lease_argument(fcinfo, 0);
@@ -272,7 +272,7 @@ static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 	uint64 token;
 
 	if (begins_elsewhere(ttl_ms))
-		return sql_lock_in_first_shard(fcinfo, name, waits);
+		return shard_lock_in_first(fcinfo, name, waits);
 	token = lock_acquire(name, ttl_ms, waits);
 	if (token == 0)
 		PG_RETURN_NULL();
@@ -300,8 +300,8 @@ Datum paxos_try_lock(PG_FUNCTION_ARGS)
 Datum paxos_unlock(PG_FUNCTION_ARGS)
 {
 	client_check_may_write("paxos_unlock()");
-	if (sql_leases_are_elsewhere())
-		PG_RETURN_BOOL(sql_unlock_in_first_shard(lock_name_argument(fcinfo)));
+	if (shard_leases_are_elsewhere())
+		PG_RETURN_BOOL(shard_unlock_in_first(lock_name_argument(fcinfo)));
 	PG_RETURN_BOOL(lock_release(lock_name_argument(fcinfo)));
 }
 

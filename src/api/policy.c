@@ -13,11 +13,11 @@
 #include "utils/varlena.h"
 
 #include "api/arguments.h"
-#include "api/features.h"
 #include "api/result.h"
 #include "catalog/predefined_roles.h"
 #include "client/command.h"
 #include "client/privileges.h"
+#include "features/features.h"
 #include "shards/directory.h"
 #include "shards/route.h"
 
@@ -77,7 +77,7 @@ static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo f
 {
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
-	sql_require_upgraded_members(feature);
+	require_upgraded_members(feature);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (shard_active_state() != NULL)
 	{

@@ -10,8 +10,8 @@
 
 #include "pg_compat.h"
 #include "client/errors.h"
-#include "replicated/primary/replicate.h"
-#include "replicated/primary/term.h"
+#include "primary/copies/replicate.h"
+#include "primary/term/term.h"
 
 PG_FUNCTION_INFO_V1(paxos_replicate);
 PG_FUNCTION_INFO_V1(paxos_replicate_many);

@@ -21,10 +21,10 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/store_tables.h"
 #include "client/privileges.h"
+#include "primary/capture/statements.h"
 #include "shards/route.h"
 #include "shared/absent_cache.h"
 #include "shared/tid_cache.h"
-#include "replicated/primary/statements.h"
 
 PG_FUNCTION_INFO_V1(paxos_get);
 PG_FUNCTION_INFO_V1(paxos_get_bytea);

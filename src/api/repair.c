@@ -13,7 +13,7 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
-#include "replicated/primary/checker.h"
+#include "primary/term/comparison.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 

@@ -11,9 +11,9 @@
 
 #include "pg_compat.h"
 #include "api/arguments.h"
-#include "replicated/optimistic/ddl_submit.h"
-#include "replicated/optimistic/paxos_execute.h"
-#include "replicated/snapshot.h"
+#include "multiwriter/optimistic/ddl_submit.h"
+#include "multiwriter/optimistic/paxos_execute.h"
+#include "multiwriter/snapshot.h"
 
 PG_FUNCTION_INFO_V1(paxos_execute);
 PG_FUNCTION_INFO_V1(paxos_define);

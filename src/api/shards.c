@@ -14,6 +14,7 @@
 #include "catalog/predefined_roles.h"
 #include "shards/admin.h"
 #include "shards/route.h"
+#include "shards/serve.h"
 
 #define REBALANCE_COLUMNS 6
 #define REBALANCE_INTERVAL_MIN_MS 1000
@@ -27,6 +28,7 @@ PG_FUNCTION_INFO_V1(paxos_move_range);
 PG_FUNCTION_INFO_V1(paxos_rebalance);
 PG_FUNCTION_INFO_V1(paxos_hold_shards);
 PG_FUNCTION_INFO_V1(paxos_release_shards);
+PG_FUNCTION_INFO_V1(paxoskv_shard_call);
 
 /* ---------------------------------------------------------------- privileges and arguments */
 
@@ -200,4 +202,12 @@ Datum paxos_release_shards(PG_FUNCTION_ARGS)
 {
 	sql_check_may_back_up();
 	PG_RETURN_BOOL(shard_release_hold(text_argument(fcinfo, 0, "token").data));
+}
+
+/* ---------------------------------------------------------------- calls from other shards */
+
+Datum paxoskv_shard_call(PG_FUNCTION_ARGS)
+{
+	shard_serve_request(fcinfo, sql_text_argument(fcinfo, 0, "request")); /* a bytea is stored as text is */
+	PG_RETURN_NULL();
 }

@@ -16,11 +16,11 @@
 #include "utils/timestamp.h"
 
 #include "api/arguments.h"
-#include "api/features.h"
-#include "api/shard_calls.h"
 #include "client/deferred_writes.h"
 #include "command/condition.h"
+#include "features/features.h"
 #include "leases/commands.h"
+#include "shards/functions.h"
 
 PG_FUNCTION_INFO_V1(paxos_txn);
 
@@ -615,11 +615,11 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
 						errhint("Specify at least one check or operation.")));
 	if (transaction.range_deletes != NIL)
-		sql_require_upgraded_members("range deletes");
+		require_upgraded_members("range deletes");
 	/* Only the first shard can tell which rows a lease has. */
 	if ((transaction.checks_lease || transaction.n_leased > 0) && !deferred_writes_is_wanted() &&
-		sql_leases_are_elsewhere())
-		return sql_call_first_shard(fcinfo, request_id, false);
+		shard_leases_are_elsewhere())
+		return shard_call_first(fcinfo, request_id, false);
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

@@ -18,11 +18,11 @@
 #include "pg_compat.h"
 #include "api/arguments.h"
 #include "api/result.h"
-#include "api/shard_calls.h"
 #include "catalog/caller.h"
 #include "catalog/kv_scan.h"
 #include "client/privileges.h"
 #include "client/watch_wait.h"
+#include "shards/functions.h"
 #include "shared/clock.h"
 #include "shared/watch_answer.h"
 
@@ -287,6 +287,6 @@ Datum paxos_watch(PG_FUNCTION_ARGS)
 									 {watch.prefix.data, watch.prefix.length},
 									 {watch.range.end, watch.range.end_length},
 									 false};
-	sql_route_watch(fcinfo, &watch.span, watch_here, &watch);
+	shard_route_watch(fcinfo, &watch.span, watch_here, &watch);
 	PG_RETURN_NULL();
 }

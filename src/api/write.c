@@ -20,9 +20,9 @@
 
 #include "pg_compat.h"
 #include "api/arguments.h"
-#include "api/features.h"
 #include "client/deferred_writes.h"
 #include "command/partitions.h"
+#include "features/features.h"
 
 PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);
@@ -104,7 +104,7 @@ static Datum delete_range(FunctionCallInfo fcinfo, enum operation_kind kind, Tex
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
 	sql_operation_set_range(&operation, partition, start, end);
-	sql_require_upgraded_members("range deletes");
+	require_upgraded_members("range deletes");
 	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
 }
 

@@ -17,8 +17,8 @@
 #include "base/bytes.h"
 #include "command/condition.h"
 #include "command/row.h"
-#include "replicated/primary/move.h"
-#include "replicated/replay.h"
+#include "multiwriter/apply.h"
+#include "primary/capture/move.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
 

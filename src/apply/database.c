@@ -19,7 +19,7 @@
 
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
 

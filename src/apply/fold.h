@@ -6,7 +6,7 @@
 
 #include "apply/apply.h"
 #include "catalog/policy_rows.h"
-#include "replicated/replay.h"
+#include "multiwriter/apply.h"
 
 /* A row's value for as long as it is looked at. */
 typedef struct Value

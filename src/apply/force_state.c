@@ -12,8 +12,8 @@
 #include "apply/events.h"
 #include "apply/recount.h"
 #include "apply/worker.h"
-#include "replicated/primary/term.h"
-#include "replicated/replay.h"
+#include "multiwriter/apply.h"
+#include "primary/term/term.h"
 #include "shared/workers.h"
 
 /* ---------------------------------------------------------------- the command that is given up */

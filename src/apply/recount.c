@@ -16,7 +16,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
-#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -27,10 +26,10 @@
 #include "apply/recount.h"
 #include "catalog/store_tables.h"
 #include "command/outcome.h"
-#include "replicated/ddl_execute.h"
-#include "replicated/ddl_rehash.h"
-#include "replicated/table.h"
-#include "replicated/table_state.h"
+#include "multiwriter/ddl_execute.h"
+#include "multiwriter/ddl_rehash.h"
+#include "multiwriter/table_state.h"
+#include "rows/table.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
@@ -327,10 +326,7 @@ void paxoskv_recount_main(Datum arg)
 	StateBoard *board = &paxos_shared->state;
 	Recount recount;
 
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
-	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-	worker_override_settings(NULL, 0);
+	worker_start(NULL);
 	worker_begin_transaction("recomputing the state hash");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	recount_tables(&recount);

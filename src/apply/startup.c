@@ -17,8 +17,8 @@
 #include "apply/steps.h"
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
-#include "replicated/format_support.h"
-#include "replicated/recent_writes.h"
+#include "multiwriter/format_support.h"
+#include "multiwriter/recent_writes.h"
 #include "shared/watch.h"
 #include "shared/workers.h"
 
@@ -199,7 +199,7 @@ static void report_base_error(ApplyWorker *apply, ErrorData *error)
 					  errmsg("paxoskv could not determine the cluster's initial data: %s", error->message),
 					  error->sqlerrcode == ERRCODE_DATA_EXCEPTION
 						  ? errhint("Run DROP EXTENSION paxoskv to discard these rows, and then restore a "
-									"dump as described in docs/operating/backup.md.")
+									"dump as described in docs/operating/dumps.md.")
 						  : 0));
 }
 

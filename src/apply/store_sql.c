@@ -10,8 +10,8 @@
 
 #include "apply/apply.h"
 #include "catalog/store_tables.h"
+#include "multiwriter/table_state.h"
 #include "paxos/formation.h"
-#include "replicated/table_state.h"
 
 enum
 {

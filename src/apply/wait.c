@@ -14,7 +14,7 @@
 #include "apply/deleted_keys.h"
 #include "apply/flush.h"
 #include "apply/worker.h"
-#include "replicated/preempt.h"
+#include "multiwriter/preempt.h"
 #include "shared/workers.h"
 
 /* How often to look whether the server has flushed what was committed. */

@@ -13,7 +13,6 @@
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
-#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -28,7 +27,7 @@
 #include "apply/worker.h"
 #include "catalog/store_tables.h"
 #include "log/log.h"
-#include "replicated/replay.h"
+#include "multiwriter/apply.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
 
@@ -349,10 +348,7 @@ static ApplyWorker *start(void)
 {
 	ApplyWorker *apply = MemoryContextAllocZero(TopMemoryContext, sizeof(*apply));
 
-	pqsignal(SIGTERM, die);
-	worker_handle_reloads();
-	BackgroundWorkerUnblockSignals();
-	worker_kind = WORKER_APPLY;
+	worker_start(NULL);
 	flush_forget();
 	before_shmem_exit(detach, (Datum) 0);
 	apply_connect(apply);
@@ -402,7 +398,7 @@ static void settle_if_asked(void)
 {
 	if (pg_atomic_read_u32(&paxos_shared->settle_asked) == 0 || max_prepared_xacts == 0)
 		return;
-	if (workers_start_settle())
+	if (worker_launch(SETTLE_WORKER))
 		pg_atomic_write_u32(&paxos_shared->settle_asked, 0);
 }
 

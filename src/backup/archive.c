@@ -11,7 +11,7 @@
 #include "catalog/kv_lookup.h"
 #include "client/members.h"
 #include "client/request.h"
-#include "replicated/primary/term.h"
+#include "primary/term/term.h"
 
 #define NAME_BYTES_MAX 63
 

@@ -10,9 +10,9 @@
 #include "backup/job.h"
 #include "catalog/kv_lookup.h"
 #include "catalog/replay_queue.h"
-#include "replicated/ddl_execute.h"
-#include "replicated/primary/snapshot.h"
-#include "replicated/snapshot.h"
+#include "multiwriter/ddl_execute.h"
+#include "multiwriter/snapshot.h"
+#include "primary/copies/snapshot.h"
 #include "shared/shmem.h"
 #include "shared/throttle.h"
 #include "shared/workers.h"
@@ -95,5 +95,5 @@ static JobResult make_backup(void)
 
 void paxoskv_backup_main(Datum arg)
 {
-	job_run(arg, make_backup);
+	job_run(make_backup);
 }

@@ -10,7 +10,6 @@
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "storage/shm_mq.h"
-#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
@@ -82,12 +81,13 @@ BackupJob *job_start(JobKind kind)
 		shm_mq_set_sender(queue, MyProc);
 	else
 		shm_mq_set_receiver(queue, MyProc);
-	job->worker = workers_start_backup(restores, dsm_segment_handle(job->segment));
+	job->worker =
+		worker_launch_job(restores ? RESTORE_WORKER : BACKUP_WORKER, dsm_segment_handle(job->segment));
 	if (job->worker == NULL)
 		ereport(ERROR, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 						errmsg("could not start the %s: all background workers are in use",
 							   restores ? "restore" : "backup"),
-						errhint("Retry later, or increase max_worker_processes.")));
+						errhint_worker_slots()));
 	job->queue = shm_mq_attach(queue, job->segment, job->worker);
 	return job;
 }
@@ -145,7 +145,7 @@ void job_send(BackupJob *job, const void *bytes, Size length)
 /* ---------------------------------------------------------------- in the worker */
 
 static shm_mq_handle *own_queue;
-static const JobShared *own_job;
+static JobShared *own_job;
 
 JobKind job_kind(void)
 {
@@ -217,7 +217,7 @@ static void report_error(JobShared *shared)
 	shared->sqlstate = error->sqlerrcode;
 }
 
-static pg_noinline JobShared *attach(Datum argument)
+static void attach(Datum argument)
 {
 	dsm_segment *segment = dsm_attach(DatumGetUInt32(argument));
 	JobShared *shared;
@@ -231,29 +231,21 @@ static pg_noinline JobShared *attach(Datum argument)
 	else
 		shm_mq_set_sender(queue_of(shared), MyProc);
 	own_queue = shm_mq_attach(queue_of(shared), segment, NULL);
-	return shared;
 }
 
-void job_run(Datum argument, JobResult (*work)(void))
+void job_run(JobResult (*work)(void))
 {
-	static const WorkerSetting settings[] = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}};
-	JobShared *shared;
-
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
-	shared = attach(argument);
-	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-	worker_override_settings(settings, lengthof(settings));
+	worker_start(attach);
 	PG_TRY();
 	{
-		shared->result = work();
-		shared->has_succeeded = true;
+		own_job->result = work();
+		own_job->has_succeeded = true;
 		/* Unlike the detach at exit, this one publishes the last messages. */
 		shm_mq_detach(own_queue);
 	}
 	PG_CATCH();
 	{
-		report_error(shared);
+		report_error(own_job);
 	}
 	PG_END_TRY();
 	proc_exit(0);

@@ -39,7 +39,7 @@ extern JobResult job_finish(BackupJob *job);
 /* ---- in the worker */
 
 /* Connects to the database, calls "work", and reports its result or error. */
-extern void job_run(Datum argument, JobResult (*work)(void));
+extern void job_run(JobResult (*work)(void));
 extern JobKind job_kind(void);
 /* Returns the role that has started the job. */
 extern Oid job_user(void);

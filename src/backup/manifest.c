@@ -18,10 +18,10 @@
 
 #include "backup/backup.h"
 #include "command/row.h"
-#include "replicated/primary/objects.h"
-#include "replicated/primary/spool.h"
-#include "replicated/primary/term.h"
-#include "replicated/table.h"
+#include "primary/objects.h"
+#include "primary/spool.h"
+#include "primary/term/term.h"
+#include "rows/table.h"
 #include "shared/settings.h"
 
 /* A row has at most 65535 fields.  Schemas and extensions beyond this number are only checked when they are loaded. */

@@ -17,9 +17,9 @@
 #include "client/members.h"
 #include "client/request.h"
 #include "command/shards.h"
-#include "replicated/primary/objects.h"
-#include "replicated/release.h"
-#include "replicated/table.h"
+#include "multiwriter/release.h"
+#include "primary/objects.h"
+#include "rows/table.h"
 #include "shared/clock.h"
 
 #define POLL_MS 20

@@ -21,11 +21,11 @@
 #include "apply/worker.h"
 #include "backup/backup.h"
 #include "backup/job.h"
-#include "replicated/preempt.h"
-#include "replicated/primary/replay.h"
-#include "replicated/primary/snapshot.h"
-#include "replicated/replay.h"
-#include "replicated/table.h"
+#include "multiwriter/apply.h"
+#include "multiwriter/preempt.h"
+#include "primary/copies/snapshot.h"
+#include "primary/replay/replay.h"
+#include "rows/table.h"
 #include "shared/workers.h"
 #include "snapshot/load.h"
 
@@ -126,7 +126,7 @@ static void load_base(Restore *restore)
 	ApplyState *state = &restore->state;
 
 	worker_begin_transaction("restoring a backup");
-	primary_snapshot_exclude_replay();
+	replay_lock_for_life();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_still_awaited(restore);
 	restore->user_name = MemoryContextStrdup(TopMemoryContext, GetUserNameFromId(job_user(), false));
@@ -335,5 +335,5 @@ static JobResult restore_backup(void)
 
 void paxoskv_restore_main(Datum arg)
 {
-	job_run(arg, restore_backup);
+	job_run(restore_backup);
 }

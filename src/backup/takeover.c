@@ -15,7 +15,7 @@
 #include "catalog/replay_queue.h"
 #include "client/deferred_writes.h"
 #include "command/shards.h"
-#include "replicated/primary/term.h"
+#include "primary/term/term.h"
 #include "shared/backup_board.h"
 #include "shared/settings.h"
 

@@ -22,7 +22,7 @@
  *		 (command/ddl_inputs.h), its text
  *	 'A' in version 3, right after a 'T' whose table has them: the values that its last columns were added with (W23)
  *	 'S' in version 3, after the tables: a sequence: 8 the next number of the sender's copy, its name
- *	 'W' in version 3, after those: recent writes (replicated/recent_writes.h)
+ *	 'W' in version 3, after those: recent writes (multiwriter/recent_writes.h)
  *	 'P' in any version, once primary mode is in use: a piece of the steps that rebuild its schemas (command/steps.h)
  *	 'Q' after those: a row of the replay queue: 8 slot, 8 term, 8 slot of the previous part, 1 is last, the steps
  *	 'E' once, last: 8 number of rows of each table
@@ -39,8 +39,8 @@
 #ifndef PAXOSKV_COMMAND_SNAPSHOT_FORMAT_H
 #define PAXOSKV_COMMAND_SNAPSHOT_FORMAT_H
 
-#include "paxos/formation.h"
 #include "base/state_hash.h"
+#include "paxos/formation.h"
 
 #define SNAPSHOT_VERSION 1
 #define SNAPSHOT_VERSION_WITH_TABLES 2

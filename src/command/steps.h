@@ -39,7 +39,7 @@ enum step_kind
 
 	/* The next three make up the DDL history. */
 	STEP_DDL = 'S',    /* enum ddl_field, and then pairs of a setting's name and value */
-	STEP_OBJECT = 'O', /* an action, a kind, a name and a new name (replicated/primary/objects.h) */
+	STEP_OBJECT = 'O', /* an action, a kind, a name and a new name (primary/objects.h) */
 	STEP_SETTINGS =
 		'G', /* a role or null, "t" if for this database only, and the settings as a text[] or null */
 

@@ -394,7 +394,7 @@ static void start_recount(ConsensusWorker *consensus)
 	consensus->exchange->counting = ++board->counting;
 	LWLockRelease(paxos_shared->status_lock);
 	context = MemoryContextSwitchTo(TopMemoryContext);
-	consensus->exchange->worker = workers_start_recount(consensus->exchange->counting);
+	consensus->exchange->worker = worker_launch_job(RECOUNT_WORKER, consensus->exchange->counting);
 	MemoryContextSwitchTo(context);
 	if (consensus->exchange->worker != NULL)
 		return;
@@ -405,7 +405,7 @@ static void start_recount(ConsensusWorker *consensus)
 	consensus->exchange->warned_ms = consensus->now_ms;
 	ereport(WARNING, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					  errmsg("paxoskv could not recompute the state hash: all background workers are in use"),
-					  errhint("You might need to increase max_worker_processes.")));
+					  errhint_worker_slots()));
 }
 
 /* Its answers go out with the next message, to this node's own backends at once. */

@@ -81,6 +81,6 @@ void damage_settle(ConsensusWorker *consensus)
 	consensus_stay_dormant(consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the log is corrupt",
 						   detail,
 						   "No other node has a copy. Dump this database with pg_dump and restore it into a "
-						   "new cluster, as described in docs/operating/backup.md. Keep the log directory, "
+						   "new cluster, as described in docs/operating/dumps.md. Keep the log directory, "
 						   "because the dump lacks any writes that were not applied.");
 }

@@ -51,7 +51,7 @@ static void on_unrecoverable(ConsensusWorker *consensus, uint64 slot)
 		consensus, "damaged", ADMIT_DORMANT, ERRCODE_DATA_CORRUPTED, "the cluster's log cannot be recovered",
 		detail,
 		"Run pg_dump on the node with the highest applied_slot and restore the dump into a new cluster, as "
-		"described in docs/operating/backup.md. Keep all log directories, because the dump lacks any writes "
+		"described in docs/operating/dumps.md. Keep all log directories, because the dump lacks any writes "
 		"that were not applied. Never restore a log directory from a backup.");
 }
 

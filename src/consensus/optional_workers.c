@@ -33,17 +33,17 @@ void optional_workers_step(ConsensusWorker *consensus)
 	if (consensus->now_ms < next_launch_ms || !is_worker_missing() || ending_is_asked())
 		return;
 	next_launch_ms = consensus->now_ms + LAUNCH_INTERVAL_MS;
-	if (is_shard_worker_missing() && !workers_start_shard() &&
+	if (is_shard_worker_missing() && !worker_launch(SHARD_WORKER) &&
 		log_limit_pass(&failures, consensus->now_ms, NULL))
 		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
-					  errmsg("paxoskv could not start the shard worker"),
-					  errhint("Increase max_worker_processes.")));
+					  errmsg("paxoskv could not start the shard worker"), errhint_worker_slots()));
 	for (PrimaryWorker worker = PRIMARY_KEEPER; worker <= PRIMARY_REPLAY && primary_is_in_use(); worker++)
-		if (!primary_worker_is_running(worker) && !workers_start_primary(worker) &&
+		if (!primary_worker_is_running(worker) &&
+			!worker_launch(worker == PRIMARY_KEEPER ? TERM_KEEPER : REPLAY_WORKER) &&
 			log_limit_pass(&failures, consensus->now_ms, NULL))
 			ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 						  errmsg("paxoskv could not start the workers for replicated schemas"),
-						  errhint("Increase max_worker_processes.")));
+						  errhint_worker_slots()));
 }
 
 uint64 optional_workers_next_deadline(ConsensusWorker *consensus)

@@ -5,6 +5,7 @@
 
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "consensus/consensus.h"
 #include "shared/settings.h"
 
@@ -42,7 +43,7 @@ void own_address_guess(char address[PAXOS_ADDRESS_MAX + 1])
 			return;
 		}
 	if (gethostname(host, sizeof(host) - 1) == 0)
-		snprintf(address, PAXOS_ADDRESS_MAX + 1, "%s%s", host, strrchr(listen[0], ':'));
+		snprintf(address, PAXOS_ADDRESS_MAX + 1, "%s:%s", host, host_port_parse(listen[0]).port);
 	if (!transport_address_valid(address, false))
 		address[0] = '\0';
 }

@@ -79,13 +79,14 @@ bool snapshot_start_worker(ConsensusWorker *consensus, SnapshotRole role, Backgr
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
 
-	*worker = workers_start_snapshot(role, pg_atomic_read_u32(&side_of(role)->job));
+	*worker = worker_launch_job(role == SNAPSHOT_SENDING ? SNAPSHOT_SENDER : SNAPSHOT_RECEIVER,
+								pg_atomic_read_u32(&side_of(role)->job));
 	MemoryContextSwitchTo(context);
 	if (*worker == NULL && log_limit_pass(&consensus->jobs->no_worker[role], consensus->now_ms, NULL))
 		ereport(WARNING, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 						  errmsg("paxoskv could not %s: all background workers are in use",
 								 role == SNAPSHOT_SENDING ? "send a snapshot" : "load a snapshot"),
-						  errhint("You might need to increase max_worker_processes.")));
+						  errhint_worker_slots()));
 	return *worker != NULL;
 }
 

@@ -11,7 +11,6 @@
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
-#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
 #include "pg_compat.h"
@@ -101,10 +100,8 @@ static ConsensusWorker *start(void)
 {
 	ConsensusWorker *consensus = consensus_part(NULL, sizeof(*consensus));
 
-	pqsignal(SIGTERM, die);
 	pqsignal(SIGINT, SIG_IGN); /* it runs no statement that a cancel could be meant for */
-	worker_handle_reloads();
-	BackgroundWorkerUnblockSignals();
+	worker_start(NULL);
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	worker_is_idle();
 	consensus->admission = ADMIT_STARTING;

@@ -14,8 +14,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
-#include "tcop/tcopprot.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
@@ -26,7 +24,6 @@
 #include "leases/keeper_cache.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
-#include "replicated/optimistic/maintenance.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -197,6 +194,7 @@ typedef struct LeaseWorker
 	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
 	struct log_limit errors;
+	void (*other_duty)(bool leads);
 } LeaseWorker;
 
 /* ---------------------------------------------------------------- connections of this node */
@@ -365,8 +363,10 @@ static void end_those(LeaseWorker *worker)
 
 /* ---------------------------------------------------------------- turns */
 
-static void do_turn(LeaseWorker *worker)
+static void do_turn(void *state)
 {
+	LeaseWorker *worker = state;
+
 	worker->has_more = false;
 	worker_begin_transaction("maintaining leases");
 	known_follow(&worker->known);
@@ -380,34 +380,23 @@ static void do_turn(LeaseWorker *worker)
 /* What can't be done now, mostly for want of a majority, is tried again at the next turn. */
 static void try_turn(LeaseWorker *worker)
 {
-	MemoryContext context = CurrentMemoryContext;
+	ErrorData *error = worker_try(do_turn, worker);
 
-	PG_TRY();
-	{
-		do_turn(worker);
-		pg_atomic_write_u32(&paxos_shared->keeper_fails, 0);
-	}
-	PG_CATCH();
-	{
-		ErrorData *error = worker_abort_transaction(context);
-
-		pg_atomic_write_u32(&paxos_shared->keeper_fails, 1);
-		/* somebody may have locked the table here, which is no reason to end connections */
-		if (worker->asked_ms != 0 && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN &&
-			command_will_be_applied())
-			worker->chosen_ms = worker->asked_ms;
-		worker->asked_ms = 0;
-		if (log_limit_pass(&worker->errors, clock_ms(), NULL))
-			ereport(LOG, (errcode(error->sqlerrcode),
-						  errmsg("paxoskv could not maintain leases and will retry: %s", error->message)));
-		FreeErrorData(error);
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
+	pg_atomic_write_u32(&paxos_shared->keeper_fails, error != NULL);
+	if (error == NULL)
+		return;
+	/* somebody may have locked the table here, which is no reason to end connections */
+	if (worker->asked_ms != 0 && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN &&
+		command_will_be_applied())
+		worker->chosen_ms = worker->asked_ms;
+	worker->asked_ms = 0;
+	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv could not maintain leases and will retry: %s", error->message)));
 }
 
 /* Before there are tables and a cluster there are no leases. */
-static void wait_for_database(void)
+static void wait_for_database(Datum argument)
 {
 	for (;;)
 	{
@@ -423,19 +412,6 @@ static void wait_for_database(void)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
-}
-
-/* So that neither a lost majority nor a locked table keeps it from what it has to do in time. */
-static void override_settings(void)
-{
-	char timeout[32];
-	const WorkerSetting settings[] = {
-		{"paxoskv.commit_timeout", timeout}, {"lock_timeout", timeout}, {"paxoskv.in_transaction", "allow"}};
-
-	snprintf(timeout, sizeof(timeout), "%dms", paxoskv_election_timeout);
-	worker_override_settings(settings, lengthof(settings));
-	/* what ends a lease with many keys may be larger than what clients may submit */
-	paxoskv_max_command_size = Max(paxoskv_max_command_size, 4 * 1024 * 1024);
 }
 
 static bool is_busy(const LeaseWorker *worker)
@@ -458,42 +434,36 @@ static void wait_for_next(const LeaseWorker *worker, LeaseWait *wait, uint64 beg
 	for (uint64 now = clock_ms();
 		 pg_atomic_read_u32(&paxos_shared->keeper_fails) != 0 && now < begun_ms + BUSY_MS; now = clock_ms())
 		lease_nap(begun_ms + BUSY_MS - now);
-	CHECK_FOR_INTERRUPTS();
 	RESUME_CANCEL_INTERRUPTS();
-	QueryCancelPending = false;
 }
 
-void paxoskv_lease_main(Datum arg)
+/* The turn does its own waiting, because it has to watch the leases from before it reads them. */
+static long take_turn(void *state, bool has_new_settings)
 {
-	LeaseWorker worker = {0};
-	MemoryContext context;
+	LeaseWorker *worker = state;
+	uint64 begun_ms = clock_ms();
+	LeaseWait wait;
 
-	pqsignal(SIGTERM, die);
-	worker_handle_reloads();
-	BackgroundWorkerUnblockSignals();
-	wait_for_database();
-	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-	override_settings();
+	/* The command that ends a lease with many keys may be larger than what clients may submit. */
+	paxoskv_max_command_size = Max(paxoskv_max_command_size, 4 * 1024 * 1024);
+	lease_wait_begin(&wait, is_busy(worker) ? LEASES_LET_GO : "");
+	end_cut_off(worker);
+	sweep_holds(worker);
+	try_turn(worker);
+	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
+	end_cut_off(worker);
+	worker->other_duty(worker->leads);
+	pg_usleep(COLLECT_US);
+	wait_for_next(worker, &wait, begun_ms);
+	return 0;
+}
+
+void lease_keeper_run(void (*other_duty)(bool leads))
+{
+	LeaseWorker worker = {.other_duty = other_duty};
+
+	worker_start(wait_for_database);
 	known_create(&worker.known);
 	lease_keeper_announce();
-	context = AllocSetContextCreate(TopMemoryContext, "paxoskv leases", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextSwitchTo(context);
-	for (;;)
-	{
-		uint64 begun_ms = clock_ms();
-		LeaseWait wait;
-
-		lease_wait_begin(&wait, is_busy(&worker) ? LEASES_LET_GO : "");
-		end_cut_off(&worker);
-		sweep_holds(&worker);
-		try_turn(&worker);
-		/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
-		end_cut_off(&worker);
-		replicated_maintain(worker.leads);
-		MemoryContextReset(context);
-		pg_usleep(COLLECT_US);
-		wait_for_next(&worker, &wait, begun_ms);
-		if (worker_reload_settings())
-			override_settings();
-	}
+	worker_loop(take_turn, &worker);
 }

@@ -59,4 +59,10 @@ extern bool lock_release(TextArgument name);
 /* lease_renew(), up to a twentieth of an election timeout later where the cluster has many leases. */
 extern bool lease_renew_with_others(const Lease *lease);
 
+/*
+ * The lease keeper's main function.  "other_duty" runs after each turn, outside a transaction.  It must catch its own errors, and
+ * may wait for one election timeout at most (K8).
+ */
+extern void lease_keeper_run(void (*other_duty)(bool leads));
+
 #endif /* PAXOSKV_LEASES_LEASE_H */

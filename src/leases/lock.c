@@ -20,7 +20,7 @@
 #include "client/relation_locks.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 

@@ -28,8 +28,8 @@
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
+#include "primary/objects.h"
 #include "protect/protect.h"
-#include "replicated/primary/objects.h"
 
 /* ---------------------------------------------------------------- what may be adjusted */
 

@@ -23,10 +23,10 @@
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "client/request.h"
+#include "multiwriter/preempt.h"
+#include "primary/objects.h"
 #include "protect/protect.h"
-#include "replicated/preempt.h"
-#include "replicated/primary/objects.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/snapshot.h"
 #include "shared/workers.h"
 
@@ -71,7 +71,7 @@ bool protect_is_protected(Oid relation)
 	Oid extension;
 
 	/* Cheap tests first: this runs for each result relation of every statement of the server. */
-	if (!OidIsValid(relation) || am_replay_worker())
+	if (!OidIsValid(relation) || am_state_writer())
 		return false;
 	schema = get_namespace_oid(PAXOSKV_SCHEMA, true);
 	home = OidIsValid(schema) ? get_rel_namespace(relation) : InvalidOid;
@@ -231,7 +231,7 @@ void protect_check_plan(const PlannedStmt *plan)
 
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
-		if (replicated_is_table(relation) && !am_replay_worker())
+		if (replicated_is_table(relation) && !am_state_writer())
 			preempt_register_table(relation);
 	}
 	foreach (cell, plan->rowMarks)
@@ -242,7 +242,7 @@ void protect_check_plan(const PlannedStmt *plan)
 		if (RowMarkRequiresRowShareLock(mark->markType) && protect_keeps_state(relation))
 			protect_refuse_row_locks(relation);
 		if (!RowMarkRequiresRowShareLock(mark->markType) || !replicated_is_table(relation) ||
-			am_replay_worker())
+			am_state_writer())
 			continue;
 		/* Foreign keys ask for the weakest one, which hinders nobody but who deletes the row. */
 		if (mark->markType == ROW_MARK_KEYSHARE)

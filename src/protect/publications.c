@@ -21,7 +21,7 @@
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "protect/protect.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 
 ReplicationChange protect_replication_change(const PlannedStmt *statement)
 {

@@ -18,11 +18,11 @@
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
+#include "multiwriter/ddl_execute.h"
+#include "multiwriter/ddl_validate.h"
+#include "primary/objects.h"
 #include "protect/protect.h"
-#include "replicated/ddl_execute.h"
-#include "replicated/ddl_validate.h"
-#include "replicated/primary/objects.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/settings.h"
 #include "shared/snapshot.h"
 #include "shared/workers.h"
@@ -95,7 +95,7 @@ static Oid schema_of(Oid catalog, Oid object, Snapshot snapshot)
 
 static bool may_define(void)
 {
-	return am_replay_worker() || !client_in_store_database() ||
+	return am_state_writer() || !client_in_store_database() ||
 		   (creating_extension && CurrentExtensionObject == get_extension_oid(PAXOSKV_EXTENSION, true));
 }
 

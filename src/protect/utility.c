@@ -26,9 +26,9 @@
 
 #include "catalog/store_tables.h"
 #include "client/client.h"
+#include "multiwriter/preempt.h"
 #include "protect/protect.h"
-#include "replicated/preempt.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/settings.h"
 
 static Oid relation_named(const RangeVar *name)

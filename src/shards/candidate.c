@@ -5,6 +5,7 @@
 
 #include "utils/snapmgr.h"
 
+#include "features/features.h"
 #include "shards/candidate.h"
 
 static void check_name(const char *name)
@@ -96,6 +97,7 @@ void shard_serve_check_join(struct shard_reader *arguments, ShardReply *reply)
 	ShardCall call;
 	Relation table;
 
+	require_upgraded_members("shards");
 	first.name = shard_read_string(arguments);
 	first.addresses = shard_read_string(arguments);
 	first.cluster_id = shard_read_string(arguments);

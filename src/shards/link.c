@@ -18,6 +18,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
+#include "base/host_port.h"
 #include "catalog/caller.h"
 #include "client/request.h"
 #include "shards/link.h"
@@ -103,20 +104,18 @@ void shard_check_message(const struct shard_reader *reader)
 /* Returns false if the address is malformed.  Only a socket's directory may have other characters than a host name. */
 static bool split_address(const char *address, const char **host, const char **port)
 {
-	const char *bracket = address[0] == '[' ? strchr(address, ']') : NULL;
-	const char *colon = strrchr(bracket != NULL ? bracket : address, ':');
-	const char *end = colon != NULL ? colon : address + strlen(address);
-	const char *allowed = bracket != NULL
+	struct host_port parsed = host_port_parse(address);
+	const char *allowed = parsed.kind == HOST_IPV6
 							  ? "0123456789abcdefABCDEF:."
 							  : "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_";
 
-	*host = bracket != NULL ? pnstrdup(address + 1, bracket - address - 1) : pnstrdup(address, end - address);
-	*port = colon != NULL ? colon + 1 : DEFAULT_PORT;
-	if (**host == '\0' || (bracket != NULL && end != bracket + 1) ||
-		(address[0] != '/' && strspn(*host, allowed) != strlen(*host)))
+	*host = pnstrdup(parsed.host, parsed.host_length);
+	*port = parsed.port != NULL ? parsed.port : DEFAULT_PORT;
+	if (parsed.kind == HOST_INVALID || port_parse(*port) < 1)
 		return false;
-	return strspn(*port, "0123456789") == strlen(*port) && strlen(*port) <= 5 &&
-		   strtol(*port, NULL, 10) >= 1 && strtol(*port, NULL, 10) <= PG_UINT16_MAX;
+	if (parsed.kind == HOST_DIRECTORY)
+		return parsed.port != NULL || strchr(address, ':') == NULL;
+	return strspn(*host, allowed) == parsed.host_length;
 }
 
 List *shard_parse_addresses(const char *addresses)

@@ -27,8 +27,8 @@ typedef enum ShardMethod
 	METHOD_EXPORT = 5,     /* export.c */
 	METHOD_MEASURE = 6,    /* balance.c */
 	METHOD_PARTITIONS = 7, /* balance.c */
-	METHOD_FUNCTION = 8,   /* api/shard_calls.c */
-	METHOD_CHECK_JOIN = 9  /* candidate.c, and api/shard_calls.c */
+	METHOD_FUNCTION = 8,   /* functions.c */
+	METHOD_CHECK_JOIN = 9  /* candidate.c */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */

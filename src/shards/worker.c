@@ -6,13 +6,9 @@
 #include "access/xact.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
-#include "utils/memutils.h"
 
 #include "base/log_limit.h"
 #include "client/request.h"
@@ -229,8 +225,9 @@ static void note_error(Duty *duty, const ErrorData *error)
 }
 
 /* A shard that is detached or removed does nothing, and contacts nobody. */
-static void run_in_transaction(Duty *duty)
+static void run_in_transaction(void *argument)
 {
+	Duty *duty = argument;
 	const struct shard_member *self = NULL;
 	ShardState *state;
 	long pause_ms = SHARD_IDLE_MS;
@@ -248,21 +245,14 @@ static void run_in_transaction(Duty *duty)
 
 static void run_duty(Duty *duty)
 {
-	MemoryContext context = CurrentMemoryContext;
 	uint64 begun_ms = clock_ms();
+	ErrorData *error = worker_try(run_in_transaction, duty);
 
-	PG_TRY();
-	{
-		run_in_transaction(duty);
-	}
-	PG_CATCH();
-	{
-		note_error(duty, worker_abort_transaction(context));
-		duty->yields_until_ms = clock_ms() + 2 * (clock_ms() - begun_ms);
-		duty->is_busy = false;
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
+	if (error == NULL)
+		return;
+	note_error(duty, error);
+	duty->yields_until_ms = clock_ms() + 2 * (clock_ms() - begun_ms);
+	duty->is_busy = false;
 }
 
 /* ---------------------------------------------------------------- the main loop */
@@ -310,43 +300,24 @@ static void detach(int code, Datum argument)
 	shmem_wake_consensus();
 }
 
-static void override_settings(void)
+static void attach(Datum argument)
 {
-	char timeout[32];
-	const WorkerSetting settings[] = {{"paxoskv.commit_timeout", timeout}, {"lock_timeout", timeout}};
+	uint32 none = 0;
 
-	snprintf(timeout, sizeof(timeout), "%dms", 5 * paxoskv_election_timeout);
-	worker_override_settings(settings, lengthof(settings));
+	if (!pg_atomic_compare_exchange_u32(&paxos_shared->shards.worker, &none, (uint32) compat_my_procno() + 1))
+		proc_exit(0);
+	before_shmem_exit(detach, (Datum) 0);
+}
+
+static long take_turn(void *state, bool has_new_settings)
+{
+	if (shards_use() == SHARDS_ABSENT)
+		return WORKER_DONE;
+	return is_leader() ? run_due_duties() : SHARD_IDLE_MS;
 }
 
 void paxoskv_shard_main(Datum arg)
 {
-	uint32 none = 0;
-	MemoryContext context;
-
-	pqsignal(SIGTERM, die);
-	worker_handle_reloads();
-	BackgroundWorkerUnblockSignals();
-	if (!pg_atomic_compare_exchange_u32(&paxos_shared->shards.worker, &none, (uint32) compat_my_procno() + 1))
-		return;
-	before_shmem_exit(detach, (Datum) 0);
-	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-	override_settings();
-	context = AllocSetContextCreate(TopMemoryContext, "paxoskv shard worker", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextSwitchTo(context);
-	while (shards_use() != SHARDS_ABSENT)
-	{
-		long pause_ms = is_leader() ? run_due_duties() : SHARD_IDLE_MS;
-
-		MemoryContextReset(context);
-		pgstat_report_stat(false);
-		if (pause_ms > 0)
-			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms,
-							 compat_wait_event("PaxoskvShard"));
-		ResetLatch(MyLatch);
-		QueryCancelPending = false; /* a cancel is meant for a duty */
-		CHECK_FOR_INTERRUPTS();
-		if (worker_reload_settings())
-			override_settings();
-	}
+	worker_start(attach);
+	worker_loop(take_turn, NULL);
 }

@@ -1,9 +1,9 @@
 /*
  * primary_board.h - the state of primary mode in shared memory: who holds the term, whether this node may write, and how far
- * replay has come.  Section M of docs/internals/protocol.md has the rules, and src/replicated/primary/README.md the overview.
+ * replay has come.  Section M of docs/internals/protocol.md has the rules, and src/primary/README.md the overview.
  *
  *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/steps.c)
- *	 the term keeper	 claims, renews and releases this node's term (replicated/primary/term_keeper.c)
+ *	 the term keeper	 claims, renews and releases this node's term (primary/term/keeper.c)
  *	 the consensus worker extends the lease by pulses (consensus/pulses.c)
  *	 the replay worker	 replays other primaries' transactions, and then activates a term that the keeper has claimed
  *	 backends			 register while they write, so that the end of a term can wait for them

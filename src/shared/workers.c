@@ -1,5 +1,5 @@
 /*
- * workers.c - registration of the background workers, their settings, and what pg_stat_activity says of them.
+ * workers.c - the table of background workers, and the start-up, settings and main loop that they share.
  */
 #include "postgres.h"
 
@@ -8,116 +8,151 @@
 #include "access/xlog_internal.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
+#include "storage/latch.h"
+#include "tcop/tcopprot.h"
 #include "utils/backend_status.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 
+#include "pg_compat.h"
+#include "shared/settings.h"
 #include "shared/workers.h"
 
 WorkerKind worker_kind = WORKER_OTHER;
 
-/* ---------------------------------------------------------------- registration */
+/* ---------------------------------------------------------------- the table */
 
-static BackgroundWorker worker_of(const char *name, const char *function, int restart_s)
+typedef enum WorkerLifetime
 {
-	BackgroundWorker worker = {0};
+	FOR_ONE_JOB,  /* launched on demand, and ignores reloads of the configuration */
+	WHILE_IN_USE, /* launched by the consensus worker whenever its feature is in use */
+	PERMANENT     /* registered at server start, so that parallel queries cannot take its slot */
+} WorkerLifetime;
 
-	strlcpy(worker.bgw_name, name, BGW_MAXLEN);
-	strlcpy(worker.bgw_type, name, BGW_MAXLEN);
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = restart_s;
-	strlcpy(worker.bgw_library_name, "paxoskv", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, function, BGW_MAXLEN);
+typedef struct WorkerType
+{
+	const char *name;     /* pg_stat_activity.backend_type */
+	const char *function; /* its entry point */
+	WorkerLifetime lifetime;
+	WorkerKind kind;
+	bool connects_itself;      /* it must also run while the store's database does not exist */
+	bool notifies_launcher;    /* the launcher's latch is set when it starts and exits */
+	const char *wait_event;    /* between the turns of worker_loop() */
+	int election_timeouts;     /* if not 0, how long it may wait for a lock or a majority */
+	WorkerSetting settings[2]; /* in addition to those of worker_override_settings() */
+} WorkerType;
+
+/* Monitoring queries count the names that end in "worker", so no name may change. */
+static const WorkerType worker_types[] = {
+	[CONSENSUS_WORKER] = {"paxoskv consensus worker", "paxoskv_consensus_main", PERMANENT,
+						  .connects_itself = true},
+	[APPLY_WORKER] = {"paxoskv apply worker", "paxoskv_apply_main", PERMANENT, .kind = WORKER_APPLY,
+					  .connects_itself = true},
+	[LEASE_KEEPER] = {"paxoskv lease keeper", "paxoskv_lease_main", PERMANENT, .wait_event = "PaxoskvLease",
+					  .election_timeouts = 1, .settings = {{"paxoskv.in_transaction", "allow"}}},
+	[TERM_KEEPER] = {"paxoskv term keeper", "paxoskv_term_keeper_main", WHILE_IN_USE,
+					 .wait_event = "PaxoskvPrimary",
+					 .settings = {{"lock_timeout", "50ms"}, {"paxoskv.new_objects", "local"}}},
+	[REPLAY_WORKER] = {"paxoskv replay worker", "paxoskv_replay_main", WHILE_IN_USE,
+					   .kind = WORKER_SCHEMA_REPLAY, .wait_event = "PaxoskvReplay",
+					   .settings = {{"synchronous_commit", "off"}}},
+	[SHARD_WORKER] = {"paxoskv shard worker", "paxoskv_shard_main", WHILE_IN_USE,
+					  .wait_event = "PaxoskvShard", .election_timeouts = 5},
+	[RECOUNT_WORKER] = {"paxoskv recount worker", "paxoskv_recount_main", .lifetime = FOR_ONE_JOB},
+	[SETTLE_WORKER] = {"paxoskv settle worker", "paxoskv_settle_main", FOR_ONE_JOB,
+					   .wait_event = "PaxoskvSettle"},
+	[SNAPSHOT_SENDER] = {"paxoskv snapshot sender", "paxoskv_snapshot_send_main", FOR_ONE_JOB,
+						 .notifies_launcher = true, .settings = {{"synchronous_commit", "local"}}},
+	[SNAPSHOT_RECEIVER] = {"paxoskv snapshot receiver", "paxoskv_snapshot_load_main", FOR_ONE_JOB,
+						   .kind = WORKER_SNAPSHOT_LOADER, .notifies_launcher = true,
+						   .settings = {{"synchronous_commit", "local"}}},
+	[BACKUP_WORKER] = {"paxoskv backup", "paxoskv_backup_main", FOR_ONE_JOB, .notifies_launcher = true,
+					   .settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
+	[RESTORE_WORKER] = {"paxoskv restore", "paxoskv_restore_main", FOR_ONE_JOB, .notifies_launcher = true,
+						.settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
+	[SCHEMA_CHECKER] = {"paxoskv schema checker", "paxoskv_checker_main", FOR_ONE_JOB,
+						.settings = {{"lock_timeout", "200ms"}, {"paxoskv.transaction_id", ""}}},
+	[INDEX_BUILDER] = {"paxoskv index builder", "paxoskv_index_builder_main", FOR_ONE_JOB,
+					   .kind = WORKER_SCHEMA_REPLAY, .settings = {{"synchronous_commit", "off"}}},
+};
+
+StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
+
+const char *worker_name(WorkerId id)
+{
+	return worker_types[id].name;
+}
+
+/* One worker of each type runs at a time, unless users start several backups at once. */
+int errhint_worker_slots(void)
+{
+	return errhint(
+		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
+		"in addition to those of parallel queries and other extensions.",
+		(int) lengthof(worker_types));
+}
+
+/* ---------------------------------------------------------------- launching */
+
+/* No worker starts before the end of recovery, so a hot standby has none. */
+static BackgroundWorker describe(WorkerId id, uint32 argument)
+{
+	const WorkerType *type = &worker_types[id];
+	BackgroundWorker worker = {.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
+							   .bgw_start_time = BgWorkerStart_RecoveryFinished,
+							   .bgw_restart_time = type->lifetime == PERMANENT ? 1 : BGW_NEVER_RESTART,
+							   .bgw_library_name = "paxoskv",
+							   .bgw_main_arg = UInt32GetDatum(argument),
+							   .bgw_extra = {(char) id},
+							   .bgw_notify_pid = type->notifies_launcher ? MyProcPid : 0};
+
+	strlcpy(worker.bgw_name, type->name, BGW_MAXLEN);
+	strlcpy(worker.bgw_type, type->name, BGW_MAXLEN);
+	strlcpy(worker.bgw_function_name, type->function, BGW_MAXLEN);
 	return worker;
 }
 
-/*
- * Static, so that they can't find all slots taken; restarted after a second; not before recovery is over,
- * so a hot standby has none.
- */
-static void register_one(const char *name, const char *function)
+static const WorkerType *own_type(void)
 {
-	BackgroundWorker worker = worker_of(name, function, 1);
-
-	RegisterBackgroundWorker(&worker);
-}
-
-BackgroundWorkerHandle *workers_start_recount(uint32 number)
-{
-	BackgroundWorker worker = worker_of("paxoskv recount worker", "paxoskv_recount_main", BGW_NEVER_RESTART);
-	BackgroundWorkerHandle *handle = NULL;
-
-	worker.bgw_main_arg = UInt32GetDatum(number);
-	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
-}
-
-bool workers_start_settle(void)
-{
-	BackgroundWorker worker = worker_of("paxoskv settle worker", "paxoskv_settle_main", BGW_NEVER_RESTART);
-
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
-}
-
-bool workers_start_shard(void)
-{
-	BackgroundWorker worker = worker_of("paxoskv shard worker", "paxoskv_shard_main", BGW_NEVER_RESTART);
-
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
-}
-
-bool workers_start_primary(PrimaryWorker kind)
-{
-	static const char *const workers[PRIMARY_WORKERS][2] = {
-		[PRIMARY_KEEPER] = {"paxoskv term keeper", "paxoskv_term_keeper_main"},
-		[PRIMARY_REPLAY] = {"paxoskv replay worker", "paxoskv_replay_main"},
-		[PRIMARY_CHECKER] = {"paxoskv schema checker", "paxoskv_checker_main"},
-		[PRIMARY_INDEX_BUILDER] = {"paxoskv index builder", "paxoskv_index_builder_main"},
-	};
-	BackgroundWorker worker = worker_of(workers[kind][0], workers[kind][1], BGW_NEVER_RESTART);
-
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
-}
-
-BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job)
-{
-	bool sends = role == SNAPSHOT_SENDING;
-	BackgroundWorker worker =
-		worker_of(sends ? SENDER_WORKER_TYPE : "paxoskv snapshot receiver",
-				  sends ? "paxoskv_snapshot_send_main" : "paxoskv_snapshot_load_main", BGW_NEVER_RESTART);
-	BackgroundWorkerHandle *handle = NULL;
-
-	worker.bgw_main_arg = UInt32GetDatum(job);
-	worker.bgw_notify_pid = MyProcPid; /* that it ended is noticed at once */
-	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
-}
-
-BackgroundWorkerHandle *workers_start_backup(bool restores, dsm_handle segment)
-{
-	BackgroundWorker worker =
-		worker_of(restores ? "paxoskv restore" : BACKUP_WORKER_TYPE,
-				  restores ? "paxoskv_restore_main" : "paxoskv_backup_main", BGW_NEVER_RESTART);
-	BackgroundWorkerHandle *handle = NULL;
-
-	worker.bgw_main_arg = UInt32GetDatum(segment);
-	worker.bgw_notify_pid = MyProcPid;
-	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
+	return &worker_types[(uint8) MyBgworkerEntry->bgw_extra[0]];
 }
 
 void workers_register(void)
 {
-	register_one("paxoskv consensus worker", "paxoskv_consensus_main");
-	register_one("paxoskv apply worker", "paxoskv_apply_main");
-	/* not "worker": who has counted those, as the manual of 0.2.0 says, finds as many as before */
-	register_one("paxoskv lease keeper", "paxoskv_lease_main");
+	for (WorkerId id = 0; id < WORKER_IDS; id++)
+	{
+		BackgroundWorker worker = describe(id, 0);
+
+		if (worker_types[id].lifetime == PERMANENT)
+			RegisterBackgroundWorker(&worker);
+	}
+}
+
+bool worker_launch(WorkerId id)
+{
+	BackgroundWorker worker = describe(id, 0);
+
+	Assert(worker_types[id].lifetime != PERMANENT);
+	return RegisterDynamicBackgroundWorker(&worker, NULL);
+}
+
+BackgroundWorkerHandle *worker_launch_job(WorkerId id, uint32 argument)
+{
+	BackgroundWorker worker = describe(id, argument);
+	BackgroundWorkerHandle *handle;
+
+	Assert(worker_types[id].lifetime == FOR_ONE_JOB);
+	return RegisterDynamicBackgroundWorker(&worker, &handle) ? handle : NULL;
 }
 
 /* ---------------------------------------------------------------- settings */
 
 static void override_settings(const WorkerSetting *settings, int n)
 {
-	for (int i = 0; i < n; i++)
+	for (int i = 0; i < n && settings[i][0] != NULL; i++)
 		if (GetConfigOption(settings[i][0], true, false) != NULL) /* not all majors have all */
 			SetConfigOption(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
 }
@@ -150,14 +185,16 @@ void worker_override_settings(const WorkerSetting *own, int n)
 	override_settings(own, n);
 }
 
-/*
- * PostgreSQL ignores SIGHUP in a new background worker until the worker installs a handler.  A reload since the fork would be
- * lost, leaving the worker with the old settings for good, so it reads the files once itself.
- */
-void worker_handle_reloads(void)
+/* Neither a lost majority nor a locked table may keep such a worker from its other duties. */
+static void limit_waits(void)
 {
-	pqsignal(SIGHUP, SignalHandlerForConfigReload);
-	ProcessConfigFile(PGC_SIGHUP);
+	char timeout[32];
+	const WorkerSetting settings[] = {{"paxoskv.commit_timeout", timeout}, {"lock_timeout", timeout}};
+
+	if (own_type()->election_timeouts == 0)
+		return;
+	snprintf(timeout, sizeof(timeout), "%dms", own_type()->election_timeouts * paxoskv_election_timeout);
+	override_settings(settings, lengthof(settings));
 }
 
 bool worker_reload_settings(void)
@@ -166,7 +203,80 @@ bool worker_reload_settings(void)
 		return false;
 	ConfigReloadPending = false;
 	ProcessConfigFile(PGC_SIGHUP);
+	limit_waits();
 	return true;
+}
+
+/* ---------------------------------------------------------------- a worker's life */
+
+void worker_start(void (*before_connecting)(Datum argument))
+{
+	const WorkerType *type = own_type();
+
+	pqsignal(SIGTERM, die);
+	/*
+	 * PostgreSQL ignores SIGHUP in a new background worker until the worker installs a handler.  A reload since the fork would be
+	 * lost, leaving the worker with the old settings for good, so it reads the files once itself.
+	 */
+	if (type->lifetime != FOR_ONE_JOB)
+	{
+		pqsignal(SIGHUP, SignalHandlerForConfigReload);
+		ProcessConfigFile(PGC_SIGHUP);
+	}
+	BackgroundWorkerUnblockSignals();
+	if (before_connecting != NULL)
+		before_connecting(MyBgworkerEntry->bgw_main_arg);
+	if (!type->connects_itself)
+	{
+		BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
+		worker_override_settings(type->settings, lengthof(type->settings));
+		limit_waits();
+	}
+	worker_kind = type->kind;
+}
+
+void worker_loop(long (*turn)(void *state, bool has_new_settings), void *state)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(TopMemoryContext, "paxoskv worker turn", ALLOCSET_DEFAULT_SIZES);
+
+	for (;;)
+	{
+		long pause_ms;
+
+		MemoryContextSwitchTo(memory);
+		ResetLatch(MyLatch);
+		/* A cancel aborts the work in progress.  Between two turns there is none, and the error would end the worker. */
+		HOLD_CANCEL_INTERRUPTS();
+		CHECK_FOR_INTERRUPTS();
+		RESUME_CANCEL_INTERRUPTS();
+		QueryCancelPending = false;
+		if ((pause_ms = turn(state, worker_reload_settings())) == WORKER_DONE)
+			return;
+		MemoryContextReset(memory);
+		(void) pgstat_report_stat(false);
+		if (pause_ms > 0)
+			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause_ms,
+							 compat_wait_event(own_type()->wait_event));
+	}
+}
+
+ErrorData *worker_try(void (*work)(void *argument), void *argument)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ErrorData *volatile error = NULL;
+
+	PG_TRY();
+	{
+		work(argument);
+	}
+	PG_CATCH();
+	{
+		error = worker_abort_transaction(caller);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller);
+	return error;
 }
 
 /* ---------------------------------------------------------------- activity */

@@ -1,5 +1,5 @@
 /*
- * workers.h - the background workers: their registration and their mains.
+ * workers.h - the background workers: launching them, and the start-up and main loop that they share.
  */
 #ifndef PAXOSKV_SHARED_WORKERS_H
 #define PAXOSKV_SHARED_WORKERS_H
@@ -12,12 +12,67 @@
 #include "shared/primary_board.h"
 #include "shared/snapshot.h"
 
-/* Registers the static workers; in _PG_init while preloading. */
-extern void workers_register(void);
+/* The rows of the table in workers.c. */
+typedef enum WorkerId
+{
+	CONSENSUS_WORKER,
+	APPLY_WORKER,
+	LEASE_KEEPER,
+	TERM_KEEPER,
+	REPLAY_WORKER,
+	SHARD_WORKER,
+	RECOUNT_WORKER,
+	SETTLE_WORKER,
+	SNAPSHOT_SENDER,
+	SNAPSHOT_RECEIVER,
+	BACKUP_WORKER,
+	RESTORE_WORKER,
+	SCHEMA_CHECKER,
+	INDEX_BUILDER,
+	WORKER_IDS
+} WorkerId;
 
 extern PGDLLEXPORT void paxoskv_consensus_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_apply_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_lease_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_recount_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_snapshot_send_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_snapshot_load_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_backup_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_restore_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
+
+/* As pg_stat_activity.backend_type shows it. */
+extern const char *worker_name(WorkerId id);
+
+/* Registers the permanent workers; in _PG_init while preloading. */
+extern void workers_register(void);
+/* Starts one of the others.  Returns false if no worker slot is free. */
+extern bool worker_launch(WorkerId id);
+/* The same with an argument for its entry point.  Returns a palloc'd handle, or NULL. */
+extern BackgroundWorkerHandle *worker_launch_job(WorkerId id, uint32 argument);
+/* For ereport() if no worker slot is free: a hint that says how many a node needs. */
+extern int errhint_worker_slots(void);
+
+/*
+ * Every entry point calls this to set up its signals, connection and settings.  The optional callback gets the entry point's
+ * argument, and may wait or exit.
+ */
+extern void worker_start(void (*before_connecting)(Datum argument));
+
+/*
+ * Calls "turn" until it returns WORKER_DONE.  Any other result is the longest time to sleep on the latch before the next turn, in
+ * milliseconds.  Each turn begins with an empty memory context, and must end outside a transaction.
+ */
+#define WORKER_DONE (-1L)
+extern void worker_loop(long (*turn)(void *state, bool has_new_settings), void *state);
+/* Runs "work", and returns NULL.  After an error, aborts the transaction and returns the error in the caller's memory context. */
+extern ErrorData *worker_try(void (*work)(void *argument), void *argument);
 
 /* A setting's name and value. */
 typedef const char *const WorkerSetting[2];
@@ -26,9 +81,6 @@ typedef const char *const WorkerSetting[2];
  * ... SET say; n more of its own.
  */
 extern void worker_override_settings(const WorkerSetting *own, int n);
-
-/* Installs the SIGHUP handler.  A long-lived worker calls it before it unblocks signals. */
-extern void worker_handle_reloads(void);
 
 /* Reads the configuration files again if that was asked for; whether it was. */
 extern bool worker_reload_settings(void);
@@ -43,37 +95,8 @@ extern void worker_is_idle(void);
 /* For PG_CATCH(): aborts the transaction, and returns a copy of the error in the given memory context. */
 extern ErrorData *worker_abort_transaction(MemoryContext context);
 
-/* T3: starts a worker that recounts the state once and ends; its result is to carry that number.  NULL: there is no
- * room for one. */
-extern BackgroundWorkerHandle *workers_start_recount(uint32 number);
-extern PGDLLEXPORT void paxoskv_recount_main(Datum arg);
-
-/* T5: starts a worker that sends or loads a table once; job: shared memory has it.  NULL: there is no room for one. */
-extern BackgroundWorkerHandle *workers_start_snapshot(SnapshotRole role, uint32 job);
-extern PGDLLEXPORT void paxoskv_snapshot_send_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_snapshot_load_main(Datum arg);
-
-/* Starts the worker of a backup or restore, which finds its job in that segment.  Returns NULL if no worker slot is free. */
-extern BackgroundWorkerHandle *workers_start_backup(bool restores, dsm_handle segment);
-extern PGDLLEXPORT void paxoskv_backup_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_restore_main(Datum arg);
-
-/* Starts a worker that settles transactions that are prepared and wait for a command.  False: there is no room for one. */
-extern bool workers_start_settle(void);
-/* How the names of the prepared transactions begin that it settles. */
+/* The prefix of the names of the prepared transactions that the settle worker finishes. */
 #define PREPARED_PREFIX "paxoskv:"
-extern PGDLLEXPORT void paxoskv_settle_main(Datum arg);
-
-/* Starts a worker of primary mode.  Returns false if no background worker slot is free. */
-extern bool workers_start_primary(PrimaryWorker worker);
-extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
-extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
-
-/* Starts the worker that settles transactions across shards and moves ranges.  Returns false if no worker slot is free. */
-extern bool workers_start_shard(void);
-extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* Waits until all that this server has committed is on its disk. */
 extern void worker_flush_wal(void);
@@ -86,7 +109,7 @@ typedef enum WorkerKind
 	WORKER_SCHEMA_REPLAY /* runs users' code, so it gets none of the exemptions of the two above */
 } WorkerKind;
 
-/* Set by the worker's main function. */
+/* Set by worker_start(). */
 extern WorkerKind worker_kind;
 
 static inline bool am_apply_worker(void)
@@ -95,13 +118,9 @@ static inline bool am_apply_worker(void)
 }
 
 /* Whether this process changes rows as the log or a snapshot dictates, which no other process may do. */
-static inline bool am_replay_worker(void)
+static inline bool am_state_writer(void)
 {
 	return worker_kind == WORKER_APPLY || worker_kind == WORKER_SNAPSHOT_LOADER;
 }
-
-/* As pg_stat_activity.backend_type shows them. */
-#define SENDER_WORKER_TYPE "paxoskv snapshot sender"
-#define BACKUP_WORKER_TYPE "paxoskv backup"
 
 #endif /* PAXOSKV_SHARED_WORKERS_H */

@@ -11,7 +11,7 @@
 #include "utils/resowner.h"
 
 #include "catalog/store_tables.h"
-#include "replicated/table.h"
+#include "rows/table.h"
 #include "shared/shmem.h"
 #include "snapshot/displaced_rows.h"
 

@@ -23,8 +23,8 @@
 #include "catalog/policy_rows.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
-#include "replicated/primary/snapshot.h"
-#include "replicated/snapshot.h"
+#include "multiwriter/snapshot.h"
+#include "primary/copies/snapshot.h"
 #include "shared/shmem.h"
 #include "snapshot/load.h"
 

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "replicated/snapshot.h"
+#include "multiwriter/snapshot.h"
 
 /* Writes what the active MVCC snapshot sees.  "relations" is the result of primary_snapshot_lock(). */
 extern void snapshot_write_all(ChunkWriter writer, const List *relations);

@@ -10,7 +10,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
 #include "pg_compat.h"
@@ -69,8 +68,9 @@ static void detach(int code, Datum arg)
 }
 
 /* Another one's life may not be over yet, or this one's job is: whoever is there alone may work. */
-static void take_place(uint32 job)
+static void take_place(Datum argument)
 {
+	uint32 job = DatumGetUInt32(argument);
 	uint32 nobody = 0;
 
 	if (pg_atomic_read_u32(&own_side->job) != job ||
@@ -84,17 +84,9 @@ static void take_place(uint32 job)
 
 void snapshot_worker_start(SnapshotWorker *worker, SnapshotRole role, uint32 job)
 {
-	static const WorkerSetting settings[] = {{"synchronous_commit", "local"}};
-
 	worker->side = own_side = &paxos_shared->snapshot.sides[role];
 	worker->job = job;
-	pqsignal(SIGTERM, die);
-	BackgroundWorkerUnblockSignals();
-	take_place(job);
-	BackgroundWorkerInitializeConnection(paxoskv_database, NULL, BGWORKER_BYPASS_ALLOWCONN);
-	worker_override_settings(settings, lengthof(settings));
-	if (role == SNAPSHOT_RECEIVING)
-		worker_kind = WORKER_SNAPSHOT_LOADER;
+	worker_start(take_place);
 }
 
 void snapshot_worker_step(SnapshotWorker *worker, SnapshotStep step)

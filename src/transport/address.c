@@ -10,53 +10,26 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/host_port.h"
 #include "transport/transport.h"
-
-static bool port_valid(const char *port)
-{
-	size_t length = strlen(port);
-
-	if (length == 0 || length > ADDRESS_PORT_MAX || strspn(port, "0123456789") != length)
-		return false;
-	return atoi(port) >= 1 && atoi(port) <= 65535;
-}
-
-static bool host_valid(const char *host)
-{
-	/* Names and numbers; what a name may hold in earnest is the resolver's business. */
-	return host[0] != '\0' && strcspn(host, " \t\r\n:,=/[]") == strlen(host);
-}
 
 bool address_split(const char *text, struct address_parts *parts)
 {
-	const char *host = text;
-	const char *colon = strrchr(text, ':');
-	size_t length;
-	bool brackets = text[0] == '[';
+	struct host_port address = host_port_parse(text);
+	struct address_list list;
 
-	if (colon == NULL || strlen(text) > PAXOS_ADDRESS_MAX || !port_valid(colon + 1))
+	if (strlen(text) > PAXOS_ADDRESS_MAX || port_parse(address.port) < 1 ||
+		strlen(address.port) > ADDRESS_PORT_MAX)
 		return false;
-	length = (size_t) (colon - text);
-	if (brackets)
-	{
-		if (length < 3 || text[length - 1] != ']')
-			return false;
-		host++;
-		length -= 2;
-	}
-	memcpy(parts->host, host, length);
-	parts->host[length] = '\0';
-	memcpy(parts->port, colon + 1, strlen(colon + 1) + 1);
-	if (brackets)
-	{
-		struct address_list list;
-
+	memcpy(parts->host, address.host, address.host_length);
+	parts->host[address.host_length] = '\0';
+	memcpy(parts->port, address.port, strlen(address.port) + 1);
+	if (address.kind == HOST_IPV6)
 		return strchr(parts->host, ':') != NULL && address_numeric(parts, &list);
-	}
-	return host_valid(parts->host);
+	/* Beyond the separators of our settings, the resolver decides what a name may contain. */
+	return address.kind == HOST_NAME && strpbrk(parts->host, ",=/") == NULL;
 }
 
 static int resolve(const struct address_parts *parts, struct address_list *list, int flags)

@@ -12,7 +12,7 @@ SECONDS_EACH ?= 60
 CLANG ?= clang
 CFLAGS ?= -g -O1
 override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -Werror
-override CPPFLAGS += -I$(ROOT)/src -MMD -MP
+override CPPFLAGS += -I$(ROOT)/src -iquote $(ROOT)/src/bin/paxosctl -MMD -MP
 SANITIZE_FLAGS := -g -O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all
 FUZZ_FLAGS := $(SANITIZE_FLAGS) -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -Werror
 LDLIBS += -lprotobuf-c -lcrypto -lzstd
@@ -23,7 +23,7 @@ TRANSPORT := $(ROOT)/src/transport
 WIRE := $(TRANSPORT)/paxoskv.pb-c
 SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c) \
 	$(addprefix $(TRANSPORT)/,frame.c wire.c wire_formation.c wire_state.c wire_relay.c handshake.c secret.c) $(WIRE).c \
-	$(patsubst %,$(ROOT)/src/bin/paxosctl/%.c,archive_directory backup_contents backup_file memory progress say terminal wait)
+	$(patsubst %,$(ROOT)/src/bin/paxosctl/%.c,$(addprefix backup/,archive_directory backup_contents backup_file progress) memory say terminal wait)
 SOURCES += $(wildcard $(ROOT)/src/shards/rules/*.c)
 UNITS := $(SOURCES:$(ROOT)/src/%.c=src/%.o) $(HELPERS:.c=.o)
 
@@ -115,7 +115,7 @@ coverage: $(TARGETS:%=$(BUILD)/%-cover)
 clean:
 	rm -rf $(BUILD)
 
--include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/*/*/*.d)
+-include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/*/*/*.d $(BUILD)/*/src/*/*/*/*.d)
 
 .PHONY: all run replay coverage clean
 .SECONDARY:

@@ -6,8 +6,8 @@
  */
 #include <unistd.h>
 
-#include "bin/paxosctl/archive_directory.h"
-#include "bin/paxosctl/backup_contents.h"
+#include "bin/paxosctl/backup/archive_directory.h"
+#include "bin/paxosctl/backup/backup_contents.h"
 #include "bin/paxosctl/say.h"
 
 #include "fuzz.h"

@@ -18,7 +18,7 @@ LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir
 SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c \
 	$(ROOT)/src/shards/rules/*.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
-OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c ui/*.c))
+OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c backup/*.c ui/*.c))
 TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)
 PAGE := $(sort $(wildcard $(addprefix ui/page/*.,html css js svg)))
 

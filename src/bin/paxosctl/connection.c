@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "connection.h"
 #include "memory.h"
 #include "password.h"
@@ -132,16 +133,17 @@ static struct texts split_list(const char *list)
 	return parts;
 }
 
-/* HOST:PORT is how others write it.  An IPv6 address has more colons, and a directory of sockets begins with a slash. */
+/* Accepts HOST:PORT and [IPV6][:PORT] where libpq takes only a host.  Socket directories and bare IPv6 addresses stay as they are. */
 static void split_port(struct node *node)
 {
-	char *colon = node->host != NULL ? strchr(node->host, ':') : NULL;
+	struct host_port address = host_port_parse(node->host != NULL ? node->host : "");
 
-	if (colon == NULL || node->host[0] == '/' || colon[1] == '\0' ||
-		colon[1 + strspn(colon + 1, "0123456789")] != '\0')
+	if (address.kind == HOST_DIRECTORY ||
+		(address.kind == HOST_INVALID && (address.host_length > 0 || address.port == NULL)))
 		return;
-	*colon = '\0';
-	node->port = colon + 1;
+	node->host = copy_bytes(address.host, address.host_length);
+	if (address.port != NULL)
+		node->port = copy_text(address.port);
 }
 
 static char *part_of(const struct texts *parts, int i)
@@ -395,14 +397,11 @@ struct connection connection_to_node(const struct connection *model, struct node
 /* Parses HOST[:PORT], [IPV6][:PORT] or /DIRECTORY[:PORT].  The node owns its strings. */
 static bool parse_address(const char *text, struct node *node)
 {
-	const char *colon = strrchr(text, ':');
-	bool has_port = colon != NULL && colon[1] != '\0' && colon[1 + strspn(colon + 1, "0123456789")] == '\0';
-	size_t length = has_port ? (size_t) (colon - text) : strlen(text);
-	bool is_bracketed = length >= 2 && text[0] == '[' && text[length - 1] == ']';
+	struct host_port address = host_port_parse(text);
 
-	*node = (struct node){.host = is_bracketed ? copy_bytes(text + 1, length - 2) : copy_bytes(text, length),
-						  .port = copy_text(has_port ? colon + 1 : "5432")};
-	return node->host[0] != '\0' && (is_bracketed || text[0] == '/' || strpbrk(node->host, ":[] ") == NULL);
+	*node = (struct node){.host = copy_bytes(address.host, address.host_length),
+						  .port = copy_text(address.port != NULL ? address.port : "5432")};
+	return address.kind != HOST_INVALID;
 }
 
 bool connection_to_addresses(struct connection *connection, const struct connection *model,

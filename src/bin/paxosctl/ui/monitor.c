@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/host_port.h"
 #include "ui.h"
 #include "wait.h"
 
@@ -99,21 +100,12 @@ static void add_node(struct ui *ui, struct node address, int expected_id, const 
 
 /* ---------------------------------------------------------------- finding members */
 
-/* Returns the host of a member's "host:port" or "[address]:port". */
-static char *host_of(const char *address)
-{
-	const char *colon = strrchr(address, ':');
-	size_t length = colon != NULL ? (size_t) (colon - address) : strlen(address);
-
-	return address[0] == '[' && length >= 2 ? copy_bytes(address + 1, length - 2)
-											: copy_bytes(address, length);
-}
-
 /* The list of members has no SQL ports, but they usually share one.  No other port is tried, as it would get the password. */
 static void find_member(struct ui *ui, int id, const char *peer_address, const char *port,
 						const char *cluster)
 {
-	struct node address = {host_of(peer_address), NULL, copy_text(port), NULL};
+	struct host_port peer = host_port_parse(peer_address);
+	struct node address = {copy_bytes(peer.host, peer.host_length), NULL, copy_text(port), NULL};
 	bool known = ui->n_nodes == UI_MAX_NODES;
 	char label[sizeof ui->nodes[0].label];
 

@@ -14,6 +14,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "command.h"
 #include "request.h"
 #include "say.h"
@@ -239,10 +240,10 @@ static const char *header(struct MHD_Connection *http, const char *name)
 /* Only a name can be rebound, so any IP address passes.  So does any port, since a tunnel may change it. */
 static bool is_own_host(const struct server *server, const char *host)
 {
-	bool is_ipv6 = host[0] == '[';
-	char *name = copy_bytes(host + is_ipv6, strcspn(host + is_ipv6, is_ipv6 ? "]" : ":"));
+	struct host_port parsed = host_port_parse(host);
+	char *name = copy_bytes(parsed.host, parsed.host_length);
 	struct in6_addr address;
-	bool own = inet_pton(is_ipv6 ? AF_INET6 : AF_INET, name, &address) == 1 ||
+	bool own = inet_pton(parsed.kind == HOST_IPV6 ? AF_INET6 : AF_INET, name, &address) == 1 ||
 			   strcasecmp(name, "localhost") == 0 || strcasecmp(name, server->host) == 0;
 
 	free(name);
@@ -347,19 +348,17 @@ static bool make_token(struct server *server)
 /* Takes "[HOST:]PORT" apart, into server->host and the result.  Returns NULL if it is invalid. */
 static const char *parse_address(struct server *server, const char *address)
 {
-	const char *colon = strrchr(address, ':');
-	const char *port = colon != NULL ? colon + 1 : address;
-	int length = colon != NULL ? (int) (colon - address) : 0;
-	int bracket = length >= 2 && address[0] == '[' && address[length - 1] == ']';
+	struct host_port parsed = host_port_parse(address);
+	const char *port = parsed.port != NULL ? parsed.port : address;
 
-	if (port[0] == '\0' || port[strspn(port, "0123456789")] != '\0' || strtoul(port, NULL, 10) > 65535)
+	if (port_parse(port) == PORT_INVALID)
 	{
 		complain("invalid address \"%s\" in --listen\nHINT:  Specify a port, such as 8432, or HOST:PORT.",
 				 address);
 		return NULL;
 	}
-	if (length > 0)
-		snprintf(server->host, sizeof server->host, "%.*s", length - 2 * bracket, address + bracket);
+	if (parsed.port != NULL && parsed.host_length > 0)
+		snprintf(server->host, sizeof server->host, "%.*s", (int) parsed.host_length, parsed.host);
 	else
 		snprintf(server->host, sizeof server->host, "127.0.0.1");
 	return port;

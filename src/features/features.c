@@ -1,0 +1,78 @@
+/*
+ * features.c - keeps new features from being used before all members support them (X7).
+ *
+ * The first use records in a key that they do.  From then on, a member that is down does not stand in the way.
+ */
+#include "postgres.h"
+
+#include "catalog/policy_rows.h"
+#include "client/members.h"
+#include "features/features.h"
+#include "multiwriter/format_support.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+
+/* A node notices its updated extension within a second, and then tells the others. */
+#define UPDATE_WAIT_MS 3000
+#define POLL_MS 100
+
+static bool is_recorded(void)
+{
+	uint64 revision;
+
+	return policy_read(FEATURE_POLICIES_KEY, &revision) != NULL;
+}
+
+/*
+ * Returns a member that is not known to have the SQL objects of 0.4.0, or 0.  Its views would ignore privileges.  The table format
+ * is what nodes report about their extension.
+ */
+static uint32 member_without_update(void)
+{
+	uint64 deadline = clock_ms() + UPDATE_WAIT_MS;
+	enum table_support support;
+	uint32 node_id;
+
+	(void) table_support_publish();
+	ConditionVariablePrepareToSleep(&paxos_shared->state.heard_cv);
+	while ((support = table_support_of_cluster(&node_id)) != TABLES_FORMAT_2 &&
+		   support != TABLES_SCHEMA_TAKEN && clock_ms() < deadline)
+		(void) ConditionVariableTimedSleep(&paxos_shared->state.heard_cv, POLL_MS,
+										   compat_wait_event("PaxoskvMembers"));
+	ConditionVariableCancelSleep();
+	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
+}
+
+static void check_members(const char *feature)
+{
+	uint32 node_id;
+
+	client_look_at_members(palloc(sizeof(MembersView)));
+	if ((node_id = client_member_without(FEATURE_POLICIES)) != 0)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("node %u is not known to support %s", node_id, feature),
+			 errdetail("It runs an older version of paxoskv, or has not connected since this node started. "
+					   "Nothing was changed."),
+			 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
+	if ((node_id = member_without_update()) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u is not known to support %s", node_id, feature),
+				 errdetail("It has not reported that its extension is up to date. Nothing was changed."),
+				 errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
+}
+
+void require_upgraded_members(const char *feature)
+{
+	struct operation record = policy_operation(OPERATION_PUT, FEATURE_POLICIES_KEY, "");
+
+	if (is_recorded())
+		return;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (is_recorded())
+		return;
+	check_members(feature);
+	(void) client_submit_own(&record, 1, "", 0);
+}

@@ -1,0 +1,22 @@
+/*
+ * commit.h - COMMIT of a transaction block that changed replicated tables or has pending writes to keys.
+ */
+#ifndef PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
+#define PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H
+
+#include "postgres.h"
+
+#include "nodes/parsenodes.h"
+#include "nodes/plannodes.h"
+
+#include "pg_compat.h"
+
+/* Returns whether a top-level command is the COMMIT of such a block. */
+extern bool commit_is_replicated(const PlannedStmt *command);
+/* Commits the block through the log, and returns once this node has applied it.  Raises 40001 on a conflict. */
+extern void commit_run(void);
+
+/* Raises the 40001 of a COMMIT whose command had no effect. */
+pg_noreturn extern void commit_refuse_conflict(void);
+
+#endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_COMMIT_H */

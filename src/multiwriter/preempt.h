@@ -1,0 +1,59 @@
+/*
+ * preempt.h - makes local transactions yield the rows and tables that the apply worker needs (W8).
+ *
+ * When apply has waited for PREEMPT_MS, the blocking backend cancels its statement, or ends its transaction
+ * or session if it is idle.  Otherwise one idle client could stop all writes on its node.
+ */
+#ifndef PAXOSKV_MULTIWRITER_PREEMPT_H
+#define PAXOSKV_MULTIWRITER_PREEMPT_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
+
+/* Between these calls, apply publishes what it waits for.  The second is also needed after an error. */
+extern void preempt_begin_apply(void);
+extern void preempt_end_apply(void);
+
+/* Names the sequences that DDL may wait for.  The list must stay valid until preempt_end_apply(). */
+extern void preempt_expect_sequences(const List *sequences);
+
+/* ---------------------------------------------------------------- backends */
+
+/*
+ * Called before a statement changes rows of a replicated table, or locks them for a foreign key.  The
+ * transaction can be preempted from then until it ends.
+ */
+extern void preempt_register_table(Oid table);
+
+/*
+ * Called before each statement.  Raises 40001 if the transaction was rolled back while it was idle.  "command"
+ * is NULL except for a utility statement.
+ */
+extern void preempt_check_statement(const Node *command);
+
+/* Returns whether a registered table is still locked.  A statement can lock rows without changing any. */
+extern bool preempt_may_hold_rows(void);
+
+/* Save and restore the number of registered tables around a subtransaction that is rolled back. */
+extern int preempt_table_count(void);
+extern void preempt_keep_tables(int n);
+
+/*
+ * Returns true, once, if a cancel (57014) came from preemption and this transaction no longer blocks apply.
+ * The statement can then be retried.
+ */
+extern bool preempt_is_resolved(void);
+
+/* Returns true, once, if a cancel (57014) came from preemption. */
+extern bool preempt_was_requested(void);
+/* Raises 40001 in place of that cancel. */
+pg_noreturn extern void preempt_raise(void);
+
+/* Called by hooks.c. */
+extern void preempt_xact_event(XactEvent event);
+extern void preempt_subxact_event(SubXactEvent event);
+
+#endif /* PAXOSKV_MULTIWRITER_PREEMPT_H */

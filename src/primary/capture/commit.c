@@ -1,0 +1,445 @@
+/*
+ * commit.c - commits a transaction on the primary.
+ *
+ * At XACT_EVENT_PRE_COMMIT, which every way of committing passes, the backend submits its steps and waits with all its locks held.
+ * Apply checks the term and puts the steps into the replay queue.  The backend then deletes them from the queue, and commits.
+ *
+ * From the moment that the last part is submitted, the transaction must not abort: the other nodes may replay it.  If it aborts
+ * all the same, it is an orphan.  Its steps stay in the queue, the term ends, and this node replays them like a secondary.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/transam.h"
+#include "catalog/namespace.h"
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "storage/predicate.h"
+#include "tcop/tcopprot.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "client/command.h"
+#include "client/deferred_writes.h"
+#include "client/errors.h"
+#include "client/relation_locks.h"
+#include "primary/capture/commit.h"
+#include "primary/capture/send_rows.h"
+#include "primary/capture/sequences.h"
+#include "primary/term/term.h"
+#include "rows/capture.h"
+#include "shared/clock.h"
+#include "shared/metrics.h"
+#include "shared/workers.h"
+
+#define RETRY_US 10000
+/* A commit that has waited this long checks whether its own locks are what holds up apply. */
+#define SLOW_COMMIT_MS 50
+/* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
+#define COMPRESSED_BYTES_MIN (32 * 1024)
+
+static struct
+{
+	struct steps_key key;
+	uint64 submitted_ms;
+	const CommitExtension *extension;
+	bool adopts;
+	bool compresses;
+	bool has_local_changes;
+	bool has_released_locks;
+	bool is_in_doubt;      /* the last part may take effect */
+	bool holds_interrupts; /* from the submission of the last part until the local commit */
+	bool skips_wal_flush;
+	int synchronous_commit; /* the session's value, if skips_wal_flush */
+} xact;
+
+static uint64 last_slot = 0;
+
+bool primary_commit_is_needed(void)
+{
+	return term_of_transaction() != 0;
+}
+
+void primary_commit_note_local_change(void)
+{
+	xact.has_local_changes = true;
+}
+
+void primary_commit_note_adoption(void)
+{
+	xact.adopts = xact.has_local_changes = true;
+}
+
+void primary_commit_extend(const CommitExtension *extension)
+{
+	xact.extension = extension;
+}
+
+uint64 primary_commit_last_slot(void)
+{
+	return last_slot;
+}
+
+static LOCKTAG commit_gate(void)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_COMMIT);
+	return tag;
+}
+
+void primary_commit_hold_back(bool hold)
+{
+	LOCKTAG gate = commit_gate();
+
+	if (hold)
+		(void) LockAcquire(&gate, ExclusiveLock, true, false);
+	else
+		(void) LockRelease(&gate, ExclusiveLock, true);
+}
+
+/* ---------------------------------------------------------------- orphans (M7) */
+
+/* Whatever fails after the submission, such as a full NOTIFY queue, must not tell the client that nothing was changed. */
+static void report_as_unknown(void *argument)
+{
+	int category = ERRCODE_TO_CATEGORY(geterrcode());
+
+	if (category == ERRCODE_SUCCESSFUL_COMPLETION || category == ERRCODE_WARNING)
+		return;
+	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	errdetail("The transaction was submitted to the cluster, and may or may not be committed.");
+}
+
+/* On the stack from the verdict until XACT_EVENT_COMMIT.  An error unwinds the stack by itself. */
+static ErrorContextCallback late_error_callback = {.callback = report_as_unknown};
+
+static void set_in_doubt(bool is_in_doubt)
+{
+	xact.is_in_doubt = is_in_doubt;
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->xid,
+								  is_in_doubt ? GetTopTransactionId() : InvalidTransactionId);
+}
+
+/*
+ * Others can see that an orphan has aborted, and change its rows, before its own abort callback has ended the term.  No secondary
+ * could replay such a change after the orphan's.  So every commit looks for orphans first.
+ */
+static void check_for_orphans(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pg_atomic_uint32 *slot = &primary_board->backends[i].xid;
+		TransactionId xid = pg_atomic_read_u32(slot);
+
+		if (TransactionIdIsValid(xid) && TransactionIdDidAbort(xid) && pg_atomic_read_u32(slot) == xid)
+			primary_end_term();
+	}
+	pg_memory_barrier();
+	term_check_session();
+}
+
+/* ---------------------------------------------------------------- submitting */
+
+/* Apply may be queued behind DDL or VACUUM FULL on one of its tables, which this transaction has only read. */
+static void release_locks_that_block_apply(void)
+{
+	Oid store_schema = get_namespace_oid(PAXOSKV_SCHEMA, true);
+	List *relations = NIL;
+	ListCell *cell;
+
+	xact.has_released_locks = true;
+	foreach (cell, locks_relations())
+	{
+		Oid schema = get_rel_namespace(lfirst_oid(cell));
+
+		if (OidIsValid(schema) && (schema == replicated_schema() || schema == store_schema))
+			relations = lappend_oid(relations, lfirst_oid(cell));
+	}
+	locks_release(relations, AccessShareLock);
+}
+
+/* Cancel requests, timeouts and termination do not end the wait for the last part: any role could create orphans at will. */
+static bool keep_waiting(bool is_chosen, void *argument)
+{
+	if (!xact.has_released_locks && clock_ms() > xact.submitted_ms + SLOW_COMMIT_MS)
+		release_locks_that_block_apply();
+	if ((xact.key.flags & STEPS_LAST) == 0 && (QueryCancelPending || ProcDiePending))
+		return false;
+	return primary_active_term() == xact.key.term;
+}
+
+static void before_submit(void *argument)
+{
+	xact.submitted_ms = clock_ms();
+	if ((xact.key.flags & STEPS_LAST) == 0)
+		return;
+	HOLD_INTERRUPTS();
+	xact.holds_interrupts = true;
+	set_in_doubt(true);
+}
+
+pg_noreturn static void raise_unknown_outcome(void)
+{
+	ereport(FATAL,
+			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
+			 errmsg("terminating connection because this node's term as primary ended during COMMIT"),
+			 errdetail("The transaction was submitted to the cluster, and may or may not be committed."),
+			 paxoskv_transaction_id[0] != '\0'
+				 ? errhint("Reconnect, and pass the transaction ID to paxos_outcome().")
+				 : errhint("Reconnect, and check whether the changes are there before repeating them.")));
+}
+
+/* Raises the error for a part that has had no effect, or returns if it should be submitted again. */
+static void handle_rejection(CommandFate fate)
+{
+	CHECK_FOR_INTERRUPTS();
+	term_check_session();
+	if (fate == FATE_ID_USED)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("transaction ID \"%s\" has already been used", paxoskv_transaction_id),
+						errdetail("This transaction was rolled back."),
+						errhint("Call paxos_outcome() to see whether the earlier one was committed.")));
+	if (fate == FATE_OVER_QUOTA)
+		command_raise_over_quota();
+	if (fate == FATE_FAILED)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not commit because of concurrent changes"),
+				 errdetail("A key that the transaction has read was changed, or the primary has changed. "
+						   "Nothing was changed."),
+				 errhint("Retry the transaction.")));
+	if (fate != FATE_REFUSED)
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not submit a part of the transaction"),
+						errdetail("Nothing was changed."), errhint("Retry the transaction.")));
+	pg_usleep(RETRY_US);
+}
+
+/* A refused command is submitted again, so it has no outcome yet. */
+static void count_commit(CommandFate fate, uint64 begun_us)
+{
+	CallOutcome outcome = fate == FATE_UNKNOWN || fate == FATE_CHOSEN ? CALL_UNKNOWN : CALL_NOT_DONE;
+
+	if (fate != FATE_REFUSED)
+		metrics_count_call(CALL_COMMIT, fate == FATE_APPLIED ? CALL_DONE : outcome,
+						   metrics_clock_us() - begun_us);
+}
+
+/* A command has the check of the term first, and the steps last. */
+static uint64 submit_command(struct operation *operations, uint32 n, const char *request_id)
+{
+	const CommandWatch watch = {.before_submit = before_submit, .keep_waiting = keep_waiting};
+
+	for (;;)
+	{
+		uint64 slot;
+		uint64 begun_us = metrics_clock_us();
+		CommandFate fate = command_submit_watched(operations, n, request_id, &watch, &slot);
+
+		count_commit(fate, begun_us);
+		if (fate == FATE_APPLIED)
+			return slot;
+		if (xact.is_in_doubt && (fate == FATE_UNKNOWN || fate == FATE_CHOSEN))
+			raise_unknown_outcome();
+		if (xact.is_in_doubt)
+		{
+			set_in_doubt(false);
+			xact.holds_interrupts = false;
+			RESUME_INTERRUPTS();
+		}
+		handle_rejection(fate);
+	}
+}
+
+static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
+{
+	uint32 n_added = is_last && xact.extension != NULL ? lengthof(xact.extension->operations) : 0;
+	uint32 n_keys = 0;
+	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
+	struct operation *operations = palloc((n_keys + n_added + 3) * sizeof(struct operation));
+	uint32 n = 0;
+	char operand[PRECONDITION_NUMBER_BYTES];
+	uint8 key[STEPS_KEY_BYTES];
+	char *compressed = xact.compresses ? replay_queue_compress(bytes, &length) : NULL;
+	uint64 slot;
+
+	xact.key.flags = (is_last ? STEPS_LAST : 0) | (compressed != NULL ? STEPS_COMPRESSED : 0);
+	steps_key_encode(key, &xact.key);
+	operations[n++] = term_check(PRIMARY_KEY_TERM, xact.key.term, operand);
+	for (uint32 i = 0; i < n_added; i++)
+		operations[n++] = xact.extension->operations[i];
+	if (is_last && xact.adopts)
+		operations[n++] = term_put(PRIMARY_KEY_ADOPTED, "");
+	for (uint32 i = 0; i < n_keys; i++)
+		operations[n++] = keys[i];
+	operations[n++] = (struct operation){.kind = OPERATION_STEPS,
+										 .key = (const char *) key,
+										 .key_length = sizeof(key),
+										 .value_kind = VALUE_STEPS,
+										 .value = compressed != NULL ? compressed : bytes,
+										 .value_length = length};
+	slot = submit_command(operations, n, is_last ? paxoskv_transaction_id : "");
+	if (compressed != NULL)
+		pfree(compressed);
+	return slot;
+}
+
+/* ---------------------------------------------------------------- committing */
+
+static void refuse_both_modes(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot change schema \"%s\" and a schema of the primary in one transaction",
+						   REPLICATED_SCHEMA),
+					errhint("Use separate transactions.")));
+}
+
+/* Submits all parts but the last, and returns that. */
+static const char *submit_leading_parts(uint32 *length)
+{
+	uint64 n_parts = spool_parts();
+	const char *last;
+
+	if (n_parts > 1)
+		(void) pg_atomic_exchange_u32(&primary_own_backend()->has_parts, 1);
+	for (uint64 i = 0; i + 1 < n_parts; i++)
+	{
+		const char *part = spool_part(i, length);
+
+		CHECK_FOR_INTERRUPTS();
+		xact.key.previous = submit_part(part, *length, false);
+	}
+	*length = 0;
+	last = n_parts > 0 ? spool_part(n_parts - 1, length) : "";
+	spool_close();
+	return last;
+}
+
+static void take_from_queue(uint64 slot)
+{
+	Relation queue = replay_queue_open(RowExclusiveLock);
+
+	/* Deleting a toasted value needs a snapshot. */
+	PushActiveSnapshot(GetTransactionSnapshot());
+	replay_queue_remove(queue, slot);
+	PopActiveSnapshot();
+	table_close(queue, NoLock);
+}
+
+static void commit_through_log(void)
+{
+	LOCKTAG gate = commit_gate();
+	uint32 length;
+	const char *last;
+
+	xact.key = (struct steps_key){.term = term_of_transaction(),
+								  .transaction = pg_atomic_add_fetch_u64(&primary_board->transactions, 1)};
+	xact.compresses = spool_length() >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
+	(void) GetTopTransactionId();
+	last = submit_leading_parts(&length);
+	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */
+	PreCommit_on_commit_actions();
+	(void) LockAcquire(&gate, ShareLock, false, false);
+	PreCommit_CheckForSerializationFailure();
+	check_for_orphans();
+	last_slot = submit_part(last, length, true);
+	late_error_callback.previous = error_context_stack;
+	error_context_stack = &late_error_callback;
+	take_from_queue(last_slot);
+	moved_sequences_confirm();
+	deferred_writes_forget();
+	if (xact.has_local_changes)
+		return;
+	/* A majority has the transaction on disk.  If a crash loses the local commit, the steps are back in the queue. */
+	xact.synchronous_commit = synchronous_commit;
+	xact.skips_wal_flush = true;
+	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
+}
+
+static void pre_commit(void)
+{
+	uint32 n_keys;
+
+	if (xact.extension != NULL)
+		xact.extension->check();
+	(void) deferred_writes_operations(&n_keys);
+	if (spool_length() > 0 || n_keys > 0)
+		commit_through_log();
+	else
+		spool_close();
+}
+
+void primary_check_xact_event(XactEvent event)
+{
+	int n_optimistic_notes;
+
+	if (worker_kind != WORKER_OTHER || (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE))
+		return;
+	send_changes(true);
+	moved_sequences_send();
+	if (term_of_transaction() == 0)
+		return;
+	if (event == XACT_EVENT_PRE_PREPARE)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot prepare a transaction that has changed or locked replicated objects"),
+						errhint("Use COMMIT instead.")));
+	(void) capture_notes(&n_optimistic_notes);
+	if (n_optimistic_notes > 0)
+		refuse_both_modes();
+}
+
+static void end_transaction(bool is_commit)
+{
+	PrimaryBackend *own = primary_own_backend();
+
+	if (error_context_stack == &late_error_callback)
+		error_context_stack = late_error_callback.previous;
+	if (xact.skips_wal_flush)
+		synchronous_commit = xact.synchronous_commit;
+	if (xact.is_in_doubt && !is_commit)
+	{
+		ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s",
+							 "a transaction was aborted after it had been submitted")));
+		if (pg_atomic_read_u64(&primary_board->claimed_term) == xact.key.term)
+			primary_end_term();
+		ProcDiePending = InterruptPending = true;
+	}
+	if (!is_commit && pg_atomic_read_u32(&own->has_parts) != 0)
+		pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
+	pg_memory_barrier();
+	pg_atomic_write_u32(&own->xid, InvalidTransactionId);
+	pg_atomic_write_u32(&own->has_parts, 0);
+	/* An error has already reset the count of held interrupts. */
+	if (xact.holds_interrupts && is_commit)
+	{
+		/* A cancel request that came too late must not be reported as the failure of this COMMIT. */
+		if (statement_nesting == 0)
+			QueryCancelPending = false;
+		RESUME_INTERRUPTS();
+	}
+	term_end_write();
+}
+
+void primary_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_PRE_COMMIT && term_of_transaction() != 0)
+		pre_commit();
+	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
+		return;
+	if (term_of_transaction() != 0)
+		end_transaction(event == XACT_EVENT_COMMIT);
+	memset(&xact, 0, sizeof(xact));
+	spool_xact_event(event);
+	send_rows_xact_event(event);
+	moved_sequences_xact_event(event);
+}
+
+void primary_subxact_event(SubXactEvent event, SubTransactionId id)
+{
+	spool_subxact_event(event, id);
+	send_rows_subxact_event(event, id);
+	moved_sequences_subxact_event(event);
+}

@@ -1,0 +1,746 @@
+/*
+ * ddl_capture.c - runs DDL in a database with replicated schemas, and records what other nodes have to replay.
+ *
+ * A statement runs as on any server.  What it named and what it touched then decide whether it was local, is replicated, or is
+ * refused.  A replicated statement is sent as its own text, with the role, settings and clock that gave it its meaning.  Whatever it
+ * computed comes from the primary: a table that it rewrote is emptied before it, and filled after it.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_type.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "parser/parser.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/ruleutils.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/store_tables.h"
+#include "command/row.h"
+#include "multiwriter/ddl_execute.h"
+#include "primary/capture/commit.h"
+#include "primary/capture/ddl_capture.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/capture/index_check.h"
+#include "primary/capture/row_sizes.h"
+#include "primary/capture/send_rows.h"
+#include "primary/capture/sequences.h"
+#include "primary/pending_index.h"
+#include "primary/roles.h"
+#include "primary/term/blockers.h"
+#include "primary/term/term.h"
+
+#define WHAT_IS_REFUSED "change replicated objects"
+
+/* In memory of its own, because a CONCURRENTLY statement commits on its way. */
+typedef struct Ddl
+{
+	Node *statement; /* a copy, as running it may change the original */
+	char *sql;
+	List *settings;    /* names and values, from before the statement */
+	Placement named;   /* according to its text */
+	Oid table;         /* the relation that it names as its target, if any */
+	List *named_roles; /* OIDs */
+	bool is_concurrent;
+	bool holds_lock;
+	StatementEffects effects;
+} Ddl;
+
+/* ---------------------------------------------------------------- the statement's environment (M12) */
+
+/* The path has no "$user", which may resolve differently elsewhere, and no schema that other nodes may lack. */
+static char *resolved_search_path(void)
+{
+	Oid home = extension_schema(get_extension_oid(PAXOSKV_EXTENSION, false));
+	StringInfoData path;
+	ListCell *cell;
+
+	initStringInfo(&path);
+	foreach (cell, fetch_search_path(false))
+		if (lfirst_oid(cell) == home ||
+			object_placement(NamespaceRelationId, lfirst_oid(cell)) != PLACED_LOCAL)
+			appendStringInfo(&path, "%s%s", path.len > 0 ? "," : "",
+							 quote_identifier(get_namespace_name(lfirst_oid(cell))));
+	return path.data;
+}
+
+static List *current_settings(void)
+{
+	static const char *const names[] = {"array_nulls",
+										"backslash_quote",
+										"bytea_output",
+										"datestyle",
+										"default_table_access_method",
+										"default_text_search_config",
+										"extra_float_digits",
+										"intervalstyle",
+										"lc_monetary",
+										"standard_conforming_strings",
+										"timezone",
+										"timezone_abbreviations",
+										"transform_null_equals",
+										"xmloption"};
+	List *settings = list_make2("search_path", resolved_search_path());
+
+	for (int i = 0; i < (int) lengthof(names); i++)
+		settings = list_concat(settings, list_make2(unconstify(char *, names[i]),
+													pstrdup(GetConfigOption(names[i], false, false))));
+	return settings;
+}
+
+static bool parses_as(const Ddl *ddl, const char *conforming_strings)
+{
+	int settings = NewGUCNestLevel();
+	List *parsed;
+
+	(void) set_config_option("standard_conforming_strings", conforming_strings, PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("escape_string_warning", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+							 true, 0, false);
+	parsed = raw_parser(ddl->sql, RAW_PARSE_DEFAULT);
+	AtEOXact_GUC(true, settings);
+	return list_length(parsed) == 1 && equal(linitial_node(RawStmt, parsed)->stmt, ddl->statement);
+}
+
+/* A string of several statements is parsed before any of them runs, so an earlier one may have changed the setting since. */
+static void correct_string_syntax(Ddl *ddl)
+{
+	char *current = standard_conforming_strings ? "on" : "off";
+	char *other = standard_conforming_strings ? "off" : "on";
+
+	if (strchr(ddl->sql, '\\') != NULL && !IsA(ddl->statement, CreateTableAsStmt) &&
+		!parses_as(ddl, current) && parses_as(ddl, other))
+		ddl->settings = list_concat(ddl->settings, list_make2("standard_conforming_strings", other));
+}
+
+/* ---------------------------------------------------------------- what cannot be replicated (M15, M18) */
+
+static void check_dependencies(Oid catalog, Oid object)
+{
+	const ObjectAddress address = {catalog, object, 0};
+	ListCell *cell;
+
+	foreach (cell, dependencies_of(catalog, object))
+	{
+		const Dependency *dependency = lfirst(cell);
+
+		if (object_placement(dependency->object.classId, dependency->object.objectId) == PLACED_LOCAL)
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+							errmsg("cannot replicate %s", getObjectDescription(&address, false)),
+							errdetail("It depends on %s, which exists only on this node.",
+									  getObjectDescription(&dependency->object, false)),
+							errhint("Use a local schema, remove the dependency, or first replicate that "
+									"object's schema if it has one.")));
+	}
+}
+
+static void check_relation(Oid id)
+{
+	Relation relation = relation_open(id, AccessShareLock);
+	ListCell *cell;
+
+	if (OidIsValid(relation->rd_rel->reltablespace))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot replicate relation \"%s\" in a tablespace",
+							   RelationGetRelationName(relation)),
+						errdetail("Tablespaces are not replicated."),
+						errhint("Use the database's default tablespace.")));
+	relation_close(relation, AccessShareLock);
+	foreach (cell, dependents_of(RelationRelationId, id))
+	{
+		const Dependency *dependent = lfirst(cell);
+
+		if (dependent->object.classId == AttrDefaultRelationId && dependent->type != DEPENDENCY_NORMAL)
+			check_dependencies(AttrDefaultRelationId, dependent->object.objectId);
+	}
+}
+
+void ddl_check_replicable(Oid catalog, Oid object)
+{
+	check_dependencies(catalog, object);
+	if (catalog == RelationRelationId)
+		check_relation(object);
+}
+
+/*
+ * On a secondary, such an object could make the replay of DDL fail.  Writing also binds the session to the term, so that its temporary
+ * objects are gone by the time that this node replays.
+ */
+static void check_local_object(const ObjectAddress *address)
+{
+	ListCell *cell;
+
+	foreach (cell, dependencies_of(address->classId, address->objectId))
+	{
+		const Dependency *dependency = lfirst(cell);
+
+		if (object_placement(dependency->object.classId, dependency->object.objectId) != PLACED_REPLICATED)
+			continue;
+		blockers_note_dependency();
+		if (!superuser())
+			(void) term_begin_write("create an object that depends on a replicated one");
+	}
+}
+
+#define INVALID_PARTITIONS                                                                                   \
+	"SELECT oid FROM pg_class JOIN pg_index ON indexrelid = oid WHERE relkind = 'i' AND relispartition AND " \
+	"NOT indisvalid"
+
+/* A new partitioned index takes over matching indexes of the partitions, valid or not, and the hook does not report that. */
+static void check_attached_indexes(const Ddl *ddl)
+{
+	List *parents = lappend_oid(effects_objects(&ddl->effects, RelationRelationId, true), ddl->table);
+	char kind = get_rel_relkind(ddl->table);
+	ListCell *ancestor;
+	ListCell *cell;
+
+	if (kind != RELKIND_PARTITIONED_TABLE && kind != RELKIND_PARTITIONED_INDEX)
+		return;
+	foreach (cell, catalog_query(INVALID_PARTITIONS, NULL))
+	{
+		Oid index = (Oid) strtoul(lfirst(cell), NULL, 10);
+
+		foreach (ancestor, get_partition_ancestors(index))
+			if (list_member_oid(parents, lfirst_oid(ancestor)))
+				refuse_invalid_index(get_rel_name(index));
+	}
+}
+
+/* ---------------------------------------------------------------- local or replicated */
+
+static bool is_extension_statement(const Node *statement)
+{
+	return IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
+}
+
+static void take_lock(Ddl *ddl)
+{
+	(void) term_begin_write(WHAT_IS_REFUSED);
+	if (!ddl->holds_lock)
+		(void) ddl_lock(ExclusiveLock, true);
+	ddl->holds_lock = true;
+}
+
+static bool is_new_extension_replicated(Oid extension, const List *new_schemas)
+{
+	Oid schema = extension_schema(extension);
+	Placement placement = object_placement(NamespaceRelationId, schema);
+
+	if (paxoskv_new_objects != NEW_OBJECTS_LOCAL)
+		return placement != PLACED_LOCAL || list_member_oid(new_schemas, schema);
+	if (placement == PLACED_REPLICATED)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot create a local extension in replicated schema \"%s\"",
+							   get_namespace_name(schema)),
+						errhint("Specify a local schema, or set paxoskv.new_objects to \"replicated\".")));
+	return false;
+}
+
+/* New schemas and extensions are listed before anything is classified, and before the statement is recorded. */
+static void list_new_objects(Ddl *ddl)
+{
+	List *schemas = effects_objects(&ddl->effects, NamespaceRelationId, true);
+	bool replicates_schemas =
+		IsA(ddl->statement, CreateSchemaStmt) || IsA(ddl->statement, AlterExtensionStmt);
+	ListCell *cell;
+
+	foreach (cell, effects_objects(&ddl->effects, ExtensionRelationId, true))
+		if (is_new_extension_replicated(lfirst_oid(cell), schemas))
+		{
+			take_lock(ddl);
+			term_check_members(get_extension_name(lfirst_oid(cell)));
+			history_record_object(LIST_ADD, LISTED_EXTENSION, get_extension_name(lfirst_oid(cell)), NULL);
+			replicates_schemas = true;
+		}
+	foreach (cell, schemas)
+		if (replicates_schemas && !isAnyTempNamespace(lfirst_oid(cell)))
+		{
+			take_lock(ddl);
+			history_record_object(LIST_ADD, LISTED_SCHEMA, get_namespace_name(lfirst_oid(cell)), NULL);
+		}
+}
+
+static bool is_temporary_schema(const ObjectAddress *address)
+{
+	return address->classId == NamespaceRelationId && isAnyTempNamespace(address->objectId);
+}
+
+static bool is_replicated(const Ddl *ddl)
+{
+	bool replicated = ddl->effects.drops_replicated;
+	bool local = false;
+	ListCell *cell;
+
+	foreach (cell, ddl->effects.touched)
+	{
+		const ObjectAddress *address = &((TouchedObject *) lfirst(cell))->address;
+		Placement placement = object_placement(address->classId, address->objectId);
+
+		replicated |= placement == PLACED_REPLICATED;
+		local |= (placement == PLACED_LOCAL || placement == PLACED_BUILTIN) && !is_temporary_schema(address);
+		if (placement == PLACED_LOCAL)
+			check_local_object(address);
+	}
+	/* These name only roles.  Each node applies them to whatever it has, within the limits of M27. */
+	if (IsA(ddl->statement, ReassignOwnedStmt) || IsA(ddl->statement, DropOwnedStmt) ||
+		is_extension_statement(ddl->statement) || statement_is_about_roles(ddl->statement))
+		return ddl->named == PLACED_REPLICATED || (ddl->named == PLACED_NOWHERE && replicated);
+	replicated |= ddl->named == PLACED_REPLICATED;
+	local |= ddl->named == PLACED_LOCAL;
+	/* A local object may be dropped by CASCADE, which other nodes do to theirs as well. */
+	if (replicated && local)
+		refuse_mixed_statement();
+	if (!replicated && !local && !ddl->effects.drops_local)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("could not determine whether the statement changes replicated objects")));
+	return replicated;
+}
+
+/* ---------------------------------------------------------------- names and labels in rows (M11) */
+
+/* Locks the tables that store values of the type, in whatever array, domain or row. */
+static void lock_tables_of_type(Oid type)
+{
+	ListCell *cell;
+
+	check_stack_depth();
+	foreach (cell, dependents_of(TypeRelationId, type))
+	{
+		const ObjectAddress *object = &((Dependency *) lfirst(cell))->object;
+
+		if (object->classId == TypeRelationId)
+			lock_tables_of_type(object->objectId);
+		if (object->classId != RelationRelationId || object->objectSubId == 0)
+			continue;
+		if (relation_has_replicated_rows(object->objectId))
+			LockRelationOid(object->objectId, ShareLock);
+		if (OidIsValid(get_rel_type_id(object->objectId)))
+			lock_tables_of_type(get_rel_type_id(object->objectId));
+	}
+}
+
+/*
+ * Some DDL changes the text of other transactions' steps without locking their tables.  Those transactions must be in the log
+ * before this one, or begin after it.
+ */
+static void wait_for_affected_writers(const Ddl *ddl)
+{
+	const Node *statement = ddl->statement;
+	ListCell *cell;
+
+	if (IsA(statement, RenameStmt) && ((const RenameStmt *) statement)->renameType == OBJECT_SCHEMA)
+		foreach (cell,
+				 relations_of_schema(get_namespace_oid(((const RenameStmt *) statement)->newname, false), 0))
+			if (get_rel_relkind(lfirst_oid(cell)) != RELKIND_INDEX)
+				LockRelationOid(lfirst_oid(cell), ShareLock);
+	if (IsA(statement, AlterEnumStmt) && ((const AlterEnumStmt *) statement)->oldVal != NULL)
+		foreach (cell, effects_objects(&ddl->effects, TypeRelationId, false))
+			lock_tables_of_type(lfirst_oid(cell));
+	if (IsA(statement, AlterTableStmt) && OidIsValid(get_rel_type_id(ddl->table)))
+		lock_tables_of_type(get_rel_type_id(ddl->table));
+}
+
+/* ---------------------------------------------------------------- what the primary has computed (M13) */
+
+#define TABLE_DEFINITION                                                                                     \
+	"SELECT format('CREATE %sTABLE %s (%s)%s', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, "          \
+	"c.oid::regclass, (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), "      \
+	"' COLLATE ' || nullif(attcollation, typcollation)::regcollation::text), ', ' ORDER BY attnum) "         \
+	"FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0), "       \
+	"' WITH (' || nullif(array_to_string(reloptions || ARRAY(SELECT 'toast.' || unnest(reloptions) "         \
+	"FROM pg_class WHERE oid = c.reltoastrelid), ', '), '') || ')') FROM pg_class AS c WHERE c.oid = "       \
+	"$1::oid"
+#define CONCURRENT_INDEX "SELECT regexp_replace(pg_get_indexdef($1::oid), 'INDEX', 'INDEX CONCURRENTLY')"
+#define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
+#define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
+
+static char *describe_object(const char *query, Oid object)
+{
+	List *values = catalog_query(query, psprintf("%u", object));
+
+	return values != NIL ? linitial(values) : NULL;
+}
+
+static Oid first_new_relation(const Ddl *ddl, const char *kinds)
+{
+	ListCell *cell;
+
+	foreach (cell, effects_objects(&ddl->effects, RelationRelationId, true))
+		if (get_rel_relkind(lfirst_oid(cell)) != '\0' &&
+			strchr(kinds, get_rel_relkind(lfirst_oid(cell))) != NULL)
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+/* Returns the value of DDL_RESULT. */
+static char *computed_result(const Ddl *ddl)
+{
+	const Node *statement = ddl->statement;
+	const AlterTableCmd *command =
+		IsA(statement, AlterTableStmt) ? linitial(((const AlterTableStmt *) statement)->cmds) : NULL;
+
+	if (IsA(statement, IndexStmt))
+		return get_rel_name(first_new_relation(ddl, "iI"));
+	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
+		return describe_object(FUNCTION_SETTINGS, effects_function(&ddl->effects));
+	if (IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound != NULL)
+		return describe_object(PARTITION_BOUND, first_new_relation(ddl, "rp"));
+	if (command != NULL && command->subtype == AT_AttachPartition)
+		return describe_object(PARTITION_BOUND,
+							   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
+	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
+}
+
+/* Returns the first new column of a table that stores rows, and that was rewritten or not.  Returns NULL if there is none. */
+static const ObjectAddress *first_new_column(const Ddl *ddl, bool is_rewritten)
+{
+	ListCell *cell;
+
+	foreach (cell, ddl->effects.touched)
+	{
+		const TouchedObject *touched = lfirst(cell);
+		Oid table = touched->address.objectId;
+
+		if (touched->is_new && touched->address.objectSubId != 0 &&
+			get_rel_relkind(table) == RELKIND_RELATION &&
+			list_member_oid(ddl->effects.rewritten, table) == is_rewritten)
+			return &touched->address;
+	}
+	return NULL;
+}
+
+/* A rewritten table needs no values, but gets nulls, because ADD COLUMN evaluates a default even for an empty table. */
+static char *added_values(const Ddl *ddl)
+{
+	const ObjectAddress *stored = first_new_column(ddl, false);
+	const ObjectAddress *column = stored != NULL ? stored : first_new_column(ddl, true);
+	StringInfoData values;
+	int settings;
+	bool replaces;
+
+	if (column == NULL)
+		return NULL;
+	initStringInfo(&values);
+	settings = replicated_pin_settings();
+	replaces =
+		added_columns_append(&values, ddl->statement, column->objectId, (AttrNumber) column->objectSubId,
+							 stored != NULL ? ADDED_STORED : ADDED_NULL);
+	replicated_unpin_settings(settings);
+	return replaces ? step_hex(values.data, (Size) values.len) : NULL;
+}
+
+/* Returns the tables whose rows the statement has computed. */
+static List *filled_tables(const Ddl *ddl)
+{
+	List *tables = list_copy(ddl->effects.rewritten);
+	ListCell *extension;
+	ListCell *cell;
+
+	if (IsA(ddl->statement, CreateTableAsStmt))
+		tables = list_append_unique_oid(tables, first_new_relation(ddl, "rm"));
+	if (is_extension_statement(ddl->statement))
+		foreach (extension, effects_objects(&ddl->effects, ExtensionRelationId, false))
+			foreach (cell, dependents_of(ExtensionRelationId, lfirst_oid(extension)))
+				if (((Dependency *) lfirst(cell))->object.classId == RelationRelationId)
+					tables = list_append_unique_oid(tables, ((Dependency *) lfirst(cell))->object.objectId);
+	return tables;
+}
+
+/* ---------------------------------------------------------------- recording */
+
+static void record_text(const Ddl *ddl)
+{
+	const Node *statement = ddl->statement;
+	Oid created = IsA(statement, CreateTableAsStmt) ? first_new_relation(ddl, "r") : InvalidOid;
+	/* The query of CREATE TABLE AS may read anything, and its rows follow anyway. */
+	char *sql = OidIsValid(created) ? describe_object(TABLE_DEFINITION, created) : ddl->sql;
+	List *fields;
+
+	/* The table was unlocked for a moment, and may have been renamed. */
+	if (ddl->is_concurrent && IsA(statement, IndexStmt))
+		sql = describe_object(CONCURRENT_INDEX, first_new_relation(ddl, "i"));
+	if (sql == NULL)
+		return;
+	fields =
+		list_make4(sql, GetUserNameFromId(GetUserId(), false), GetUserNameFromId(GetSessionUserId(), false),
+				   GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false));
+	fields = list_concat(fields, list_make4(psprintf(INT64_FORMAT, GetCurrentTransactionStartTimestamp()),
+											psprintf(INT64_FORMAT, GetCurrentStatementStartTimestamp()),
+											computed_result(ddl), added_values(ddl)));
+	fields = list_concat(fields, ddl->settings);
+	if (sql != ddl->sql)
+		fields = list_concat(fields, list_make2("standard_conforming_strings", "on"));
+	history_record(STEP_DDL, fields);
+}
+
+static bool changes_members(const AlterRoleStmt *alter)
+{
+	return alter->options != NIL &&
+		   strcmp(linitial_node(DefElem, alter->options)->defname, "rolemembers") == 0;
+}
+
+/* Returns false if the statement has to be sent as text. */
+static bool record_role_state(const Ddl *ddl)
+{
+	const Node *statement = ddl->statement;
+	Oid role = ddl->named_roles != NIL ? linitial_oid(ddl->named_roles) : InvalidOid;
+
+	if (IsA(statement, CreateRoleStmt))
+		roles_replicate(effects_objects(&ddl->effects, AuthIdRelationId, true), false);
+	else if (IsA(statement, AlterRoleStmt) && !changes_members((const AlterRoleStmt *) statement))
+		role_record_attributes(role);
+	else if (IsA(statement, AlterRoleSetStmt))
+		role_record_settings(role, ((const AlterRoleSetStmt *) statement)->database != NULL);
+	else if (IsA(statement, AlterDatabaseSetStmt))
+		role_record_settings(InvalidOid, true);
+	else
+		return IsA(statement, DropRoleStmt) ||
+			   (IsA(statement, RenameStmt) && ((const RenameStmt *) statement)->renameType == OBJECT_ROLE);
+	return true;
+}
+
+static void record_dropped(ListedKind kind, const List *names)
+{
+	ListCell *cell;
+
+	foreach (cell, names)
+		history_record_object(LIST_REMOVE, kind, lfirst(cell), NULL);
+}
+
+static void check_replicable(const Ddl *ddl)
+{
+	ListCell *cell;
+
+	if (effects_are_observed())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot replicate DDL that runs inside another DDL statement"),
+				 errhint("Run it separately instead of from an event trigger, a default or a query.")));
+	term_check_members(NULL);
+	statement_check_sources(ddl->statement);
+	check_attached_indexes(ddl);
+	/* ALTER COLUMN ... TYPE has dropped it, and created a valid one in its place. */
+	if (ddl->effects.dropped_invalid_index != NULL && IsA(ddl->statement, AlterTableStmt) &&
+		OidIsValid(first_new_relation(ddl, "i")))
+		refuse_invalid_index(ddl->effects.dropped_invalid_index);
+	foreach (cell, ddl->effects.touched)
+	{
+		const TouchedObject *touched = lfirst(cell);
+
+		if (object_placement(touched->address.classId, touched->address.objectId) != PLACED_REPLICATED)
+			continue;
+		ddl_check_replicable(touched->address.classId, touched->address.objectId);
+		if (touched->address.classId == RelationRelationId && !IsA(ddl->statement, DropStmt) &&
+			!IsA(ddl->statement, ReassignOwnedStmt))
+			check_not_invalid_index(touched->address.objectId);
+	}
+	foreach (cell, effects_objects(&ddl->effects, RelationRelationId, true))
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && relation_is_replicated(lfirst_oid(cell)))
+			index_check_sample(IndexGetRelation(lfirst_oid(cell), false));
+	row_sizes_check_ddl(ddl->statement, ddl->table, &ddl->effects);
+}
+
+static void record(Ddl *ddl)
+{
+	List *filled = filled_tables(ddl);
+	List *created = effects_objects(&ddl->effects, RelationRelationId, true);
+	ListCell *cell;
+
+	take_lock(ddl);
+	check_replicable(ddl);
+	correct_string_syntax(ddl);
+	wait_for_affected_writers(ddl);
+	roles_require_replicated(lappend_oid(list_copy(ddl->named_roles), GetUserId()));
+	effects_ensure_triggers(&ddl->effects, IsA(ddl->statement, AlterTableStmt) ? ddl->table : InvalidOid);
+	moved_sequences_expect();
+	if (!is_extension_statement(ddl->statement))
+		foreach (cell, list_difference_oid(ddl->effects.rewritten, created))
+			if (relation_is_replicated(lfirst_oid(cell)))
+				send_empty(spool_write, lfirst_oid(cell));
+	if (!record_role_state(ddl))
+		record_text(ddl);
+	record_dropped(LISTED_SCHEMA, ddl->effects.dropped_schemas);
+	record_dropped(LISTED_EXTENSION, ddl->effects.dropped_extensions);
+	record_dropped(LISTED_ROLE, ddl->effects.dropped_roles);
+	foreach (cell, filled)
+		if (relation_has_replicated_rows(lfirst_oid(cell)))
+		{
+			send_empty(spool_write, lfirst_oid(cell));
+			send_contents(lfirst_oid(cell));
+		}
+}
+
+/* ---------------------------------------------------------------- running */
+
+static bool is_concurrent(const Node *statement)
+{
+	const AlterTableCmd *command =
+		IsA(statement, AlterTableStmt) ? linitial(((const AlterTableStmt *) statement)->cmds) : NULL;
+
+	if (command != NULL && command->subtype == AT_DetachPartition)
+		return ((PartitionCmd *) command->def)->concurrent;
+	return (IsA(statement, IndexStmt) && ((const IndexStmt *) statement)->concurrent) ||
+		   (IsA(statement, DropStmt) && ((const DropStmt *) statement)->concurrent);
+}
+
+/* Another transaction's DDL may have changed what the names mean while we waited for the lock. */
+static void prepare(Ddl *ddl)
+{
+	ddl->is_concurrent = is_concurrent(ddl->statement);
+	ddl->named = statement_placement(ddl->statement);
+	if (ddl->named == PLACED_REPLICATED)
+		(void) term_begin_write(WHAT_IS_REFUSED);
+	if (ddl->named != PLACED_LOCAL && term_is_ours())
+		pending_index_check_ddl();
+	if (ddl->named != PLACED_LOCAL && term_is_ours() && !ddl->is_concurrent)
+	{
+		ddl->holds_lock = ddl_lock(ExclusiveLock, true);
+		ddl->named = statement_placement(ddl->statement);
+	}
+	if (ddl->named == PLACED_REPLICATED && ddl->is_concurrent)
+		term_check_members(NULL);
+	if (ddl->named == PLACED_REPLICATED && ddl->is_concurrent && IsA(ddl->statement, AlterTableStmt))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot detach a partition of a replicated table concurrently"),
+						errhint("Omit CONCURRENTLY.")));
+	ddl->table = statement_relation(ddl->statement);
+	if (ddl->named == PLACED_LOCAL)
+		return;
+	statement_check_triggers(ddl->statement);
+	ddl->named_roles = ddl_named_roles(ddl->statement);
+	ddl->settings = current_settings();
+	send_changes(statement_nesting <= 1);
+}
+
+/* The list has names, so it has to follow a renamed schema or role before anything can be classified. */
+static void follow_rename(Ddl *ddl)
+{
+	const RenameStmt *rename = (const RenameStmt *) ddl->statement;
+
+	if (!IsA(rename, RenameStmt) || ddl->named != PLACED_REPLICATED ||
+		(rename->renameType != OBJECT_SCHEMA && rename->renameType != OBJECT_ROLE))
+		return;
+	history_record_object(LIST_RENAME, rename->renameType == OBJECT_SCHEMA ? LISTED_SCHEMA : LISTED_ROLE,
+						  rename->subname, rename->newname);
+}
+
+static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryContext caller)
+{
+	CommandId before;
+	bool replicated = false;
+
+	prepare(ddl);
+	CommandCounterIncrement();
+	before = GetCurrentCommandId(false);
+	MemoryContextSwitchTo(caller);
+	effects_observe(&ddl->effects, run, argument);
+	MemoryContextSwitchTo(ddl->effects.memory);
+	/* A statement that has written nothing, as with IF NOT EXISTS, need not be replayed. */
+	if (ddl->is_concurrent || GetCurrentCommandId(false) != before)
+	{
+		PushActiveSnapshot(GetTransactionSnapshot());
+		follow_rename(ddl);
+		if (ddl->named != PLACED_LOCAL)
+			list_new_objects(ddl);
+		replicated = (ddl->named != PLACED_NOWHERE || !ddl->is_concurrent) && is_replicated(ddl);
+		if (replicated)
+			record(ddl);
+		else
+			primary_commit_note_local_change();
+		PopActiveSnapshot();
+	}
+	if (ddl->holds_lock && !replicated)
+		ddl_unlock(ExclusiveLock);
+}
+
+void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument)
+{
+	MemoryContext memory = AllocSetContextCreate(TopMemoryContext, "paxoskv DDL", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
+	/* The caller's context may not survive a statement that commits on its way. */
+	bool commits = is_concurrent(plan->utilityStmt);
+
+	PG_TRY();
+	{
+		const char *begin = text + Max(plan->stmt_location, 0);
+		Ddl ddl = {.statement = copyObjectImpl(plan->utilityStmt),
+				   .sql = plan->stmt_len > 0 ? pnstrdup(begin, plan->stmt_len) : pstrdup(begin),
+				   .effects.memory = memory};
+
+		run_and_record(&ddl, run, argument, caller);
+	}
+	PG_FINALLY();
+	{
+		MemoryContextSwitchTo(commits ? CurTransactionContext : caller);
+		MemoryContextDelete(memory);
+	}
+	PG_END_TRY();
+}
+
+void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
+{
+	StatementEffects effects = {.memory = CurrentMemoryContext};
+	List *names = IsA(statement, TruncateStmt)
+					  ? ((const TruncateStmt *) statement)->relations
+					  : list_make1(((const RefreshMatViewStmt *) statement)->relation);
+	RangeVar *view = IsA(statement, TruncateStmt) ? NULL : copyObjectImpl(linitial(names));
+	ListCell *cell;
+
+	foreach (cell, names)
+		if (relation_is_replicated(RangeVarGetRelid(lfirst(cell), NoLock, true)))
+			(void) term_begin_write("change a replicated table");
+	send_changes(statement_nesting <= 1);
+	effects_observe(&effects, run, argument);
+	moved_sequences_expect();
+	foreach (cell, view != NULL ? list_make1_oid(RangeVarGetRelid(view, NoLock, false)) : effects.truncated)
+	{
+		if (!relation_is_replicated(lfirst_oid(cell)))
+			primary_commit_note_local_change();
+		if (!relation_has_replicated_rows(lfirst_oid(cell)))
+			continue;
+		(void) term_begin_write("change a replicated table");
+		send_empty(spool_write, lfirst_oid(cell));
+		send_contents(lfirst_oid(cell));
+	}
+}
+
+#define CLUSTER_ON                                                                                           \
+	"SELECT format('ALTER TABLE %s CLUSTER ON %I', indrelid::regclass, relname) FROM pg_index "              \
+	"JOIN pg_class ON oid = indexrelid WHERE oid = $1::oid"
+
+void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, void *argument)
+{
+	Oid table = cluster->indexname != NULL ? RangeVarGetRelid(cluster->relation, NoLock, true) : InvalidOid;
+	Oid index = relation_is_replicated(table)
+					? get_relname_relid(cluster->indexname, get_rel_namespace(table))
+					: InvalidOid;
+	bool marks_index = get_rel_relkind(index) == RELKIND_INDEX && !get_index_isclustered(index);
+	const char *sql;
+
+	if (marks_index)
+	{
+		(void) term_begin_write(WHAT_IS_REFUSED);
+		(void) ddl_lock(ExclusiveLock, true);
+	}
+	send_changes(statement_nesting <= 1); /* it moves rows */
+	run(argument);
+	if (marks_index && (sql = describe_object(CLUSTER_ON, index)) != NULL)
+		history_record_sql(sql, NULL);
+}

@@ -1,0 +1,191 @@
+/*
+ * ddl_effects.c - records what a DDL statement does, as the object access hook reports it.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/pg_attrdef.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "primary/capture/ddl_effects.h"
+
+static StatementEffects *observed = NULL;
+
+/* Rebuilding a table's indexes marks them as valid, but other nodes do not have one that was invalid (M12). */
+static void keep_invalid(const List *indexes)
+{
+	ListCell *cell;
+
+	foreach (cell, indexes)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && get_index_isvalid(lfirst_oid(cell)))
+		{
+			index_set_state_flags(lfirst_oid(cell), INDEX_DROP_CLEAR_VALID);
+			CacheInvalidateRelcacheByRelid(IndexGetRelation(lfirst_oid(cell), false));
+			CommandCounterIncrement();
+		}
+}
+
+void effects_observe(StatementEffects *effects, RunStatement run, void *argument)
+{
+	StatementEffects *outer = observed;
+
+	observed = effects;
+	PG_TRY();
+	{
+		run(argument);
+	}
+	PG_FINALLY();
+	{
+		observed = outer;
+	}
+	PG_END_TRY();
+	CommandCounterIncrement();
+	keep_invalid(effects->invalid_indexes);
+}
+
+bool effects_are_observed(void)
+{
+	return observed != NULL;
+}
+
+/* ---------------------------------------------------------------- the hook */
+
+static void add_touched(Oid catalog, Oid object, int column, bool is_new)
+{
+	TouchedObject *touched = palloc(sizeof(*touched));
+
+	*touched = (TouchedObject){{catalog, object, column}, is_new};
+	observed->touched = lappend(observed->touched, touched);
+}
+
+static void note_drop(Oid catalog, Oid object)
+{
+	Placement placement = object_placement(catalog, object);
+
+	observed->drops_local |= placement == PLACED_LOCAL || placement == PLACED_BUILTIN;
+	if (placement != PLACED_REPLICATED)
+		return;
+	observed->drops_replicated = true;
+	if (catalog == NamespaceRelationId)
+		observed->dropped_schemas = lappend(observed->dropped_schemas, get_namespace_name(object));
+	else if (catalog == ExtensionRelationId)
+		observed->dropped_extensions = lappend(observed->dropped_extensions, get_extension_name(object));
+	else if (catalog == AuthIdRelationId)
+		observed->dropped_roles = lappend(observed->dropped_roles, GetUserNameFromId(object, false));
+	else if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX &&
+			 !get_index_isvalid(object))
+		observed->dropped_invalid_index = get_rel_name(object);
+}
+
+static void note_invalid_indexes(Oid id)
+{
+	Relation table = RelationIdGetRelation(id);
+	ListCell *cell;
+
+	if (relation_is_replicated(id) && table->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		foreach (cell, RelationGetIndexList(table))
+			if (!get_index_isvalid(lfirst_oid(cell)))
+				observed->invalid_indexes =
+					list_append_unique_oid(observed->invalid_indexes, lfirst_oid(cell));
+	RelationClose(table);
+}
+
+/* The heap into which a table is rewritten names that table.  Its catalog row is not visible yet, but its relcache entry is. */
+static void note_new_relation(Oid id)
+{
+	Relation relation = RelationIdGetRelation(id);
+
+	if (OidIsValid(relation->rd_rel->relrewrite))
+	{
+		observed->rewritten = list_append_unique_oid(observed->rewritten, relation->rd_rel->relrewrite);
+		note_invalid_indexes(relation->rd_rel->relrewrite);
+	}
+	RelationClose(relation);
+}
+
+static void note_change(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	/* These catalogs have no OIDs of their own, and report that of a role or relation. */
+	if (catalog == DbRoleSettingRelationId || catalog == AuthMemRelationId)
+		return;
+	if (catalog == InheritsRelationId && access == OAT_POST_ALTER)
+		add_touched(RelationRelationId, ((ObjectAccessPostAlter *) argument)->auxiliary_id, 0, false);
+	if (catalog == InheritsRelationId || catalog == IndexRelationId || catalog == AttrDefaultRelationId)
+	{
+		add_touched(RelationRelationId, object, 0, false);
+		return;
+	}
+	if (catalog == RelationRelationId && access == OAT_POST_CREATE && column == 0)
+		note_new_relation(object);
+	add_touched(catalog, object, column, access == OAT_POST_CREATE);
+}
+
+void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	MemoryContext context;
+
+	if (observed == NULL)
+		return;
+	context = MemoryContextSwitchTo(observed->memory);
+	if (access == OAT_DROP)
+		note_drop(catalog, object);
+	else if (access == OAT_TRUNCATE)
+	{
+		observed->truncated = list_append_unique_oid(observed->truncated, object);
+		note_invalid_indexes(object);
+	}
+	else if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
+		note_change(access, catalog, object, column, argument);
+	MemoryContextSwitchTo(context);
+}
+
+/* ---------------------------------------------------------------- afterwards */
+
+List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new)
+{
+	List *objects = NIL;
+	ListCell *cell;
+
+	foreach (cell, effects->touched)
+	{
+		const TouchedObject *touched = lfirst(cell);
+
+		if (touched->address.classId == catalog &&
+			(!only_new || (touched->is_new && touched->address.objectSubId == 0)))
+			objects = list_append_unique_oid(objects, touched->address.objectId);
+	}
+	return objects;
+}
+
+Oid effects_function(const StatementEffects *effects)
+{
+	List *functions = effects_objects(effects, ProcedureRelationId, false);
+
+	if (list_length(functions) != 1)
+		elog(ERROR, "statement has changed %d functions instead of one", list_length(functions));
+	return linitial_oid(functions);
+}
+
+void effects_ensure_triggers(const StatementEffects *effects, Oid table)
+{
+	List *tables = effects_objects(effects, RelationRelationId, true);
+	ListCell *cell;
+
+	if (get_rel_relkind(table) == RELKIND_RELATION || get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE)
+		tables = list_concat(tables, find_all_inheritors(table, NoLock, NULL));
+	foreach (cell, tables)
+		capture_trigger_ensure(lfirst_oid(cell));
+}

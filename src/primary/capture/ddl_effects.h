@@ -1,0 +1,52 @@
+/*
+ * ddl_effects.h - records what a DDL statement does, as the object access hook reports it.
+ */
+#ifndef PAXOSKV_PRIMARY_CAPTURE_DDL_EFFECTS_H
+#define PAXOSKV_PRIMARY_CAPTURE_DDL_EFFECTS_H
+
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+
+#include "primary/objects.h"
+
+/* Runs the statement, by way of the next utility hook. */
+typedef void (*RunStatement)(void *argument);
+
+typedef struct TouchedObject
+{
+	ObjectAddress address; /* with the column number of an added column */
+	bool is_new;
+} TouchedObject;
+
+typedef struct StatementEffects
+{
+	MemoryContext memory;
+	List *touched;         /* TouchedObject: created or altered; some may be gone again */
+	List *rewritten;       /* OIDs of tables that got a new heap */
+	List *truncated;       /* OIDs */
+	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
+	/* Dropped objects cannot be looked up afterwards. */
+	bool drops_replicated;
+	bool drops_local;
+	char *dropped_invalid_index; /* the name of a replicated one */
+	List *dropped_schemas;       /* names of replicated ones */
+	List *dropped_extensions;
+	List *dropped_roles;
+} StatementEffects;
+
+/* Runs the statement, and fills in *effects, allocating in effects->memory. */
+extern void effects_observe(StatementEffects *effects, RunStatement run, void *argument);
+/* Whether the caller is inside effects_observe(). */
+extern bool effects_are_observed(void);
+/* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
+extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
+/* Returns the function that CREATE FUNCTION or ALTER FUNCTION was about. */
+extern Oid effects_function(const StatementEffects *effects);
+/* Gives new tables their capture trigger, and enables it again after ALTER TABLE ... DISABLE TRIGGER ALL on "table". */
+extern void effects_ensure_triggers(const StatementEffects *effects, Oid table);
+
+/* Called by hooks.c. */
+extern void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument);
+
+#endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_EFFECTS_H */

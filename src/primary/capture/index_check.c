@@ -1,0 +1,237 @@
+/*
+ * index_check.c - on the primary, runs users' index functions as replay will run them.
+ *
+ * Replay runs them as the table's owner and without the writer's search_path (M16).  A function that works only for the writer would
+ * stop replay on every secondary, and no snapshot with that row could be loaded either.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "executor/executor.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "primary/capture/index_check.h"
+#include "primary/spool.h"
+#include "rows/table.h"
+
+typedef struct CheckedIndex
+{
+	List *expressions;
+	Expr *predicate;
+	List *expression_states;
+	ExprState *predicate_state;
+} CheckedIndex;
+
+struct IndexCheck
+{
+	Relation table;
+	List *indexes;
+	EState *executor; /* NULL until the first row */
+	MemoryContext memory;
+	int settings; /* pinned as in replay */
+};
+
+static bool is_rehearsing = false;
+
+void rehearse_replay(void (*run)(void *), void *argument)
+{
+	bool was_rehearsing = is_rehearsing;
+	bool was_read_only = XactReadOnly;
+
+	is_rehearsing = XactReadOnly = true;
+	PG_TRY();
+	{
+		run(argument);
+	}
+	PG_FINALLY();
+	{
+		is_rehearsing = was_rehearsing;
+		XactReadOnly = was_read_only;
+	}
+	PG_END_TRY();
+}
+
+bool is_rehearsing_replay(void)
+{
+	return is_rehearsing;
+}
+
+static bool is_interpreted(Oid function, void *unused)
+{
+	HeapTuple tuple =
+		function >= FirstNormalObjectId ? SearchSysCache1(PROCOID, ObjectIdGetDatum(function)) : NULL;
+	Oid language;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	language = ((Form_pg_proc) GETSTRUCT(tuple))->prolang;
+	ReleaseSysCache(tuple);
+	return language != INTERNALlanguageId && language != ClanguageId;
+}
+
+static bool calls_interpreted(Node *node, void *unused)
+{
+	return node != NULL && (check_functions_in_node(node, is_interpreted, NULL) ||
+							expression_tree_walker(node, calls_interpreted, NULL));
+}
+
+/* The relcache's copy will not do, because SQL functions in it were inlined with the writer's search_path. */
+static void *stored_expression(Oid index, AttrNumber column)
+{
+	HeapTuple tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+	bool is_null;
+	Datum value;
+	void *node;
+
+	if (!HeapTupleIsValid(tuple))
+		return NULL;
+	value = SysCacheGetAttr(INDEXRELID, tuple, column, &is_null);
+	node = is_null ? NULL : stringToNode(TextDatumGetCString(value));
+	ReleaseSysCache(tuple);
+	return node;
+}
+
+IndexCheck *index_check_begin(Relation table)
+{
+	IndexCheck check = {.table = table, .memory = CurrentMemoryContext};
+	ListCell *cell;
+
+	foreach (cell, RelationGetIndexList(table))
+	{
+		CheckedIndex index = {.expressions = stored_expression(lfirst_oid(cell), Anum_pg_index_indexprs),
+							  .predicate = stored_expression(lfirst_oid(cell), Anum_pg_index_indpred)};
+
+		if (calls_interpreted((Node *) index.expressions, NULL) ||
+			calls_interpreted((Node *) index.predicate, NULL))
+			check.indexes = lappend(check.indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
+	}
+	if (check.indexes == NIL)
+		return NULL;
+	check.settings = replicated_pin_settings();
+	replicated_limit_stack();
+	return memcpy(palloc(sizeof(check)), &check, sizeof(check));
+}
+
+static void prepare(IndexCheck *check)
+{
+	MemoryContext context = MemoryContextSwitchTo(check->memory);
+	ListCell *cell;
+
+	check->executor = CreateExecutorState();
+	foreach (cell, check->indexes)
+	{
+		CheckedIndex *index = lfirst(cell);
+
+		index->expression_states = ExecPrepareExprList(index->expressions, check->executor);
+		index->predicate_state = ExecPrepareQual(make_ands_implicit(index->predicate), check->executor);
+	}
+	MemoryContextSwitchTo(context);
+}
+
+static void evaluate(const CheckedIndex *index, ExprContext *context)
+{
+	ListCell *cell;
+	bool is_null;
+
+	if (ExecQual(index->predicate_state, context))
+		foreach (cell, index->expression_states)
+			(void) ExecEvalExprSwitchContext(lfirst(cell), context, &is_null);
+}
+
+/*
+ * A session can choose code for a function to call: PL/pgSQL keeps the types that it has once resolved, even temporary ones.  So the
+ * functions run as the owner only if that gives the session no new privileges.
+ */
+bool index_check_become(Oid table, Identity *identity)
+{
+	Oid user = GetUserId();
+	bool is_owner = has_privs_of_role(user, relation_owner(table));
+	int security;
+	Oid owner;
+
+	/* It has written through a view or function, and may not be allowed to call the index functions. */
+	if (!is_owner && pg_class_aclmask(table, user, ACL_INSERT | ACL_UPDATE, ACLMASK_ANY) == 0)
+		return false;
+	*identity = replay_become_owner(table);
+	GetUserIdAndSecContext(&owner, &security);
+	SetUserIdAndSecContext(is_owner ? owner : user, security);
+	return true;
+}
+
+static void describe_check(void *table)
+{
+	errcontext("checking that other nodes can compute the indexes of table \"%s\"", (const char *) table);
+	if (ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+		errhint("Other nodes run index functions as the table's owner, without this session's search_path. "
+				"Qualify the names in the function, or give it a search_path with ALTER FUNCTION.");
+}
+
+void index_check_row(IndexCheck *check, TupleTableSlot *row)
+{
+	ErrorContextCallback callback = {.previous = error_context_stack, .callback = describe_check};
+	ExprContext *context;
+	Identity identity;
+	ListCell *cell;
+
+	if (check == NULL || !index_check_become(RelationGetRelid(check->table), &identity))
+		return;
+	callback.arg = RelationGetRelationName(check->table);
+	error_context_stack = &callback;
+	if (check->executor == NULL)
+		prepare(check);
+	context = GetPerTupleExprContext(check->executor);
+	context->ecxt_scantuple = row;
+	foreach (cell, check->indexes)
+		evaluate(lfirst(cell), context);
+	ResetExprContext(context);
+	error_context_stack = callback.previous;
+	replay_restore(identity);
+}
+
+void index_check_end(IndexCheck *check)
+{
+	if (check == NULL)
+		return;
+	if (check->executor != NULL)
+		FreeExecutorState(check->executor);
+	replicated_unpin_settings(check->settings);
+}
+
+static void check_first_row(void *argument)
+{
+	Relation table = argument;
+	IndexCheck *check = index_check_begin(table);
+
+	if (check != NULL)
+	{
+		TupleTableSlot *row = table_slot_create(table, NULL);
+		TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+
+		if (table_scan_getnextslot(scan, ForwardScanDirection, row))
+			index_check_row(check, row);
+		index_check_end(check);
+		ExecDropSingleTupleTableSlot(row);
+		table_endscan(scan);
+	}
+}
+
+void index_check_sample(Oid id)
+{
+	Relation table = table_open(id, AccessShareLock);
+
+	rehearse_replay(check_first_row, table);
+	table_close(table, NoLock);
+}

@@ -1,0 +1,32 @@
+/*
+ * index_check.h - on the primary, runs users' index functions as replay will run them (M18).
+ */
+#ifndef PAXOSKV_PRIMARY_CAPTURE_INDEX_CHECK_H
+#define PAXOSKV_PRIMARY_CAPTURE_INDEX_CHECK_H
+
+#include "postgres.h"
+
+#include "executor/tuptable.h"
+#include "utils/relcache.h"
+
+#include "primary/identity.h"
+
+typedef struct IndexCheck IndexCheck;
+
+/* Calls "run", during which users' functions can neither write nor run utility statements, as they cannot during replay. */
+extern void rehearse_replay(void (*run)(void *), void *argument);
+extern bool is_rehearsing_replay(void);
+
+/* Returns NULL if no index of the table calls a function that is written in SQL or a procedural language. */
+extern IndexCheck *index_check_begin(Relation table);
+/* Raises the error that would stop replay of the row.  This and the next function accept NULL. */
+extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
+extern void index_check_end(IndexCheck *check);
+
+/* Sets the role and search_path for the table's index functions, until replay_restore().  Returns false if no role is safe. */
+extern bool index_check_become(Oid table, Identity *identity);
+
+/* Checks one existing row, if there is any. */
+extern void index_check_sample(Oid table);
+
+#endif /* PAXOSKV_PRIMARY_CAPTURE_INDEX_CHECK_H */

@@ -1,0 +1,635 @@
+/*
+ * send_rows.c - turns the rows that a transaction has changed into steps.
+ *
+ * The capture trigger notes only TIDs.  They are converted before each DDL statement, which may change what a TID means, after a
+ * large statement, and at COMMIT.  Each note links one row version to the next, and only the ends of each chain are sent (W3).
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/relation.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_operator.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_ts_config.h"
+#include "catalog/pg_ts_dict.h"
+#include "catalog/pg_type.h"
+#include "commands/trigger.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/datum.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "base/crc32c.h"
+#include "primary/capture/index_check.h"
+#include "primary/capture/row_sizes.h"
+#include "primary/capture/send_rows.h"
+#include "primary/term/term.h"
+#include "rows/capture.h"
+
+#define MANY_NOTES 50000
+/* Up to this many old rows, a lookup in a non-unique index is cheaper than a scan. */
+#define FEW_OLD_ROWS 100
+
+/* ---------------------------------------------------------------- a table and its key */
+
+typedef struct Source
+{
+	StepSink sink;
+	ReplicatedTable *table;
+	bool has_unique_key;
+	IndexCheck *index_check;
+	TupleTableSlot *old;
+	TupleTableSlot *new;
+	StringInfoData step;
+} Source;
+
+uint32 columns_checksum(const ReplicatedTable *table)
+{
+	uint32 checksum = 0;
+
+	for (int i = 0; i < table->n_columns; i++)
+	{
+		const char *name =
+			NameStr(TupleDescAttr(table->relation->rd_att, table->columns[i].number - 1)->attname);
+
+		checksum = crc32c(checksum, name, strlen(name) + 1);
+	}
+	return checksum;
+}
+
+enum
+{
+	KEY_UNUSABLE,
+	KEY_AMBIGUOUS,
+	KEY_NULLABLE,
+	KEY_UNIQUE,
+	KEY_PRIMARY
+};
+
+static int rank_index(Relation table, Relation index)
+{
+	Form_pg_index form = index->rd_index;
+	bool is_nullable = false;
+
+	if (!replicated_index_is_plain(index))
+		return KEY_UNUSABLE;
+	if (!form->indisunique || !form->indimmediate)
+		return form->indisunique ? KEY_NULLABLE : KEY_AMBIGUOUS;
+	for (int i = 0; i < form->indnkeyatts; i++)
+		is_nullable |= !TupleDescAttr(RelationGetDescr(table), form->indkey.values[i] - 1)->attnotnull;
+	if (is_nullable)
+		return KEY_NULLABLE;
+	return form->indisprimary ? KEY_PRIMARY : KEY_UNIQUE;
+}
+
+/* An index that may have many rows per key is only worth it for few rows: otherwise one scan finds them all. */
+static void choose_key(Source *source, int n_old_rows)
+{
+	Relation table = source->table->relation;
+	bool prefers_scan = n_old_rows > FEW_OLD_ROWS && n_old_rows > table->rd_rel->reltuples / 1000;
+	int best = prefers_scan ? KEY_NULLABLE : KEY_UNUSABLE;
+	List *indexes = n_old_rows > 0 ? RelationGetIndexList(table) : NIL;
+	ListCell *cell;
+
+	foreach (cell, indexes)
+	{
+		/* The index may be in the process of being dropped concurrently. */
+		Relation index = try_relation_open(lfirst_oid(cell), AccessShareLock);
+		int rank = index != NULL ? rank_index(table, index) : KEY_UNUSABLE;
+
+		if (rank > best)
+			replicated_use_key(source->table, index);
+		best = Max(best, rank);
+		if (index != NULL)
+			relation_close(index, NoLock);
+		if (best == KEY_PRIMARY)
+			break;
+	}
+	source->has_unique_key = best >= KEY_UNIQUE;
+}
+
+static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows)
+{
+	Source source = {.sink = sink, .table = table};
+	Relation relation = table->relation;
+	List *fields;
+
+	choose_key(&source, n_old_rows);
+	fields = list_make4(get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
+						psprintf("%u", columns_checksum(table)), source.has_unique_key ? "unique" : "hashed");
+	for (int i = 0; i < table->n_keys; i++)
+		fields = lappend(fields, psprintf("%d", table->keys[i]));
+	step_send(sink, STEP_TABLE, fields);
+	source.index_check = sink == spool_write ? index_check_begin(relation) : NULL;
+	source.old = table_slot_create(relation, NULL);
+	source.new = table_slot_create(relation, NULL);
+	initStringInfo(&source.step);
+	return source;
+}
+
+static void close_source(Source *source)
+{
+	index_check_end(source->index_check);
+	ExecDropSingleTupleTableSlot(source->old);
+	ExecDropSingleTupleTableSlot(source->new);
+	pfree(source->step.data);
+}
+
+/* ---------------------------------------------------------------- single rows */
+
+static Oid catalog_of_alias_type(Oid type)
+{
+	static const Oid catalogs[][2] = {
+		{REGCLASSOID, RelationRelationId},      {REGTYPEOID, TypeRelationId},
+		{REGPROCOID, ProcedureRelationId},      {REGPROCEDUREOID, ProcedureRelationId},
+		{REGOPEROID, OperatorRelationId},       {REGOPERATOROID, OperatorRelationId},
+		{REGCONFIGOID, TSConfigRelationId},     {REGDICTIONARYOID, TSDictionaryRelationId},
+		{REGROLEOID, AuthIdRelationId},         {REGNAMESPACEOID, NamespaceRelationId},
+		{REGCOLLATIONOID, CollationRelationId},
+	};
+
+	for (int i = 0; i < (int) lengthof(catalogs); i++)
+		if (catalogs[i][0] == type)
+			return catalogs[i][1];
+	return InvalidOid;
+}
+
+static bool names_local_object(Oid catalog, Datum value, bool is_array)
+{
+	ArrayIterator elements = is_array ? array_create_iterator(DatumGetArrayTypeP(value), 0, NULL) : NULL;
+	bool is_null;
+
+	if (!is_array)
+		return object_placement(catalog, DatumGetObjectId(value)) == PLACED_LOCAL;
+	while (array_iterate(elements, &value, &is_null))
+		if (!is_null && names_local_object(catalog, value, false))
+			return true;
+	return false;
+}
+
+/* A regclass or similar value is sent as a name, which other nodes could not look up if the object is local. */
+static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row)
+{
+	for (int i = 0; i < table->n_columns; i++)
+	{
+		const ReplicatedColumn *column = &table->columns[i];
+		Oid catalog = column->is_plain ? InvalidOid : catalog_of_alias_type(column->input_type);
+		bool is_null = true;
+		Datum value = OidIsValid(catalog) ? slot_getattr(row, column->number, &is_null) : (Datum) 0;
+
+		/* The input type of an array is that of its elements. */
+		if (!is_null &&
+			names_local_object(catalog, value,
+							   TupleDescAttr(row->tts_tupleDescriptor, column->number - 1)->attlen == -1))
+			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+							errmsg("column \"%s\" of replicated table \"%s\" cannot refer to a local object",
+								   get_attname(RelationGetRelid(table->relation), column->number, false),
+								   RelationGetRelationName(table->relation)),
+							errhint("Store the name as text instead.")));
+	}
+}
+
+static void finish_step(Source *source)
+{
+	step_end(&source->step);
+	source->sink(source->step.data, (Size) source->step.len);
+}
+
+/* The primary refuses a value that other nodes could not read back, before it is committed anywhere. */
+static void append_new_row(Source *source, TupleTableSlot *row, TupleTableSlot *old)
+{
+	int begin = source->step.len;
+
+	replicated_append_changes(&source->step, source->table, row, old);
+	if (source->sink != spool_write)
+		return;
+	replicated_check_row(source->table, source->step.data + begin);
+	check_object_names(source->table, row);
+	index_check_row(source->index_check, row);
+	row_sizes_check(source->table->relation, row);
+}
+
+static void send_insert(ReplicatedTable *table, TupleTableSlot *row, void *argument)
+{
+	Source *source = argument;
+
+	step_begin(&source->step, STEP_INSERT);
+	append_new_row(source, row, NULL);
+	finish_step(source);
+}
+
+static void send_update(Source *source)
+{
+	step_begin(&source->step, STEP_UPDATE);
+	appendStringInfoSpaces(&source->step, 4);
+	replicated_append_key(&source->step, source->table, source->old);
+	put_u32((uint8 *) source->step.data + STEP_HEADER_BYTES,
+			(uint32) source->step.len - STEP_HEADER_BYTES - 4);
+	append_new_row(source, source->new, source->old);
+	finish_step(source);
+}
+
+static void send_delete(Source *source)
+{
+	uint8 hash[STEP_HASH_BYTES];
+
+	step_begin(&source->step, STEP_DELETE);
+	if (!source->has_unique_key)
+	{
+		state_hash_to_bytes(replicated_row_hashes(source->table, source->old, NULL).whole, hash);
+		appendBinaryStringInfo(&source->step, (char *) hash, sizeof(hash));
+	}
+	replicated_append_key(&source->step, source->table, source->old);
+	finish_step(source);
+}
+
+/* ---------------------------------------------------------------- the net change of a table */
+
+static int compare_notes(const void *a, const void *b)
+{
+	const RowNote *left = a;
+	const RowNote *right = b;
+	int order;
+
+	if (left->table != right->table)
+		return left->table < right->table ? -1 : 1;
+	order = memcmp(&left->old, &right->old, sizeof(ItemPointerData));
+	/* Insertions keep their physical order, so that the other nodes' tables are clustered like ours. */
+	if (order != 0 || !ItemPointerIsValid(&left->new) || !ItemPointerIsValid(&right->new))
+		return order;
+	return ItemPointerCompare(unconstify(ItemPointerData *, &left->new),
+							  unconstify(ItemPointerData *, &right->new));
+}
+
+static int compare_old_versions(const void *a, const void *b)
+{
+	return memcmp(&((const RowNote *) a)->old, &((const RowNote *) b)->old, sizeof(ItemPointerData));
+}
+
+/* Once a note has been taken, its subtransaction field holds what is to be sent for it. */
+enum
+{
+	SEND_NOTHING,
+	SEND_UNDECIDED,
+	SEND_UPDATE,
+	SEND_INSERT
+};
+
+/* Makes the first note of each chain point to the chain's last version.  Returns the number of old rows. */
+static int join_chains(RowNote *notes, int n)
+{
+	int n_old_rows = 0;
+
+	for (int i = 0; i < n; i++)
+		notes[i].subtransaction = SEND_UNDECIDED;
+	for (int i = 0; i < n; i++)
+		while (notes[i].subtransaction != SEND_NOTHING && ItemPointerIsValid(&notes[i].new))
+		{
+			RowNote *next =
+				bsearch(&(RowNote){.old = notes[i].new}, notes, n, sizeof(RowNote), compare_old_versions);
+
+			if (next == NULL)
+				break;
+			notes[i].new = next->new;
+			next->subtransaction = SEND_NOTHING;
+		}
+	for (int i = 0; i < n; i++)
+		n_old_rows += notes[i].subtransaction != SEND_NOTHING && ItemPointerIsValid(&notes[i].old);
+	return n_old_rows;
+}
+
+static void fetch_version(Source *source, ItemPointerData tid, TupleTableSlot *slot)
+{
+	if (!table_tuple_fetch_row_version(source->table->relation, &tid, SnapshotAny, slot))
+		elog(ERROR, "could not find a changed row of table \"%s\"",
+			 RelationGetRelationName(source->table->relation));
+}
+
+static bool keeps_unique_key(Source *source, const RowNote *note)
+{
+	if (!source->has_unique_key || !ItemPointerIsValid(&note->new))
+		return false;
+	fetch_version(source, note->new, source->new);
+	for (int i = 0; i < source->table->n_keys; i++)
+		if (!replicated_value_is_same(&source->table->columns[source->table->keys[i]], source->new,
+									  source->old))
+			return false;
+	return true;
+}
+
+/* An update that does not keep a unique key is sent as a deletion and an insertion. */
+static void send_old_version(Source *source, RowNote *note)
+{
+	note->subtransaction = ItemPointerIsValid(&note->new) ? SEND_INSERT : SEND_NOTHING;
+	if (!ItemPointerIsValid(&note->old))
+		return;
+	fetch_version(source, note->old, source->old);
+	if (keeps_unique_key(source, note))
+		note->subtransaction = SEND_UPDATE;
+	else
+		send_delete(source);
+}
+
+static void send_note(Source *source, RowNote *note)
+{
+	if (note->subtransaction == SEND_UNDECIDED)
+	{
+		send_old_version(source, note);
+		return;
+	}
+	fetch_version(source, note->new, source->new);
+	if (note->subtransaction == SEND_INSERT)
+		send_insert(source->table, source->new, source);
+	else
+	{
+		fetch_version(source, note->old, source->old);
+		send_update(source);
+	}
+}
+
+static void send_notes(ReplicatedTable *table, RowNote *notes, int n, MemoryContext row_memory)
+{
+	Source source = open_source(spool_write, table, join_chains(notes, n));
+	MemoryContext context = MemoryContextSwitchTo(row_memory);
+
+	for (SubTransactionId pass = SEND_UNDECIDED; pass <= SEND_INSERT; pass++)
+		for (int i = 0; i < n; i++)
+			if (notes[i].subtransaction == pass)
+			{
+				CHECK_FOR_INTERRUPTS();
+				send_note(&source, &notes[i]);
+				MemoryContextReset(row_memory);
+			}
+	MemoryContextSwitchTo(context);
+	close_source(&source);
+}
+
+/* ---------------------------------------------------------------- savepoints */
+
+/*
+ * Notes of outer transaction levels that were turned into steps inside a subtransaction.  If that is rolled back, its steps are
+ * discarded, and these notes have to be sent again.
+ */
+typedef struct SentNotes
+{
+	SubTransactionId sent_in;
+	int n;
+	RowNote notes[FLEXIBLE_ARRAY_MEMBER];
+} SentNotes;
+
+static List *sent_notes = NIL; /* in TopTransactionContext */
+
+static void remember_outer_notes(const RowNote *notes, int n, const List *postponed)
+{
+	SubTransactionId current = GetCurrentSubTransactionId();
+	MemoryContext context;
+	SentNotes *sent;
+	int n_outer = 0;
+
+	while (n_outer < n && notes[n_outer].subtransaction < current)
+		n_outer++;
+	if (n_outer == 0)
+		return;
+	sent =
+		MemoryContextAllocHuge(TopTransactionContext, offsetof(SentNotes, notes) + n_outer * sizeof(RowNote));
+	sent->sent_in = current;
+	sent->n = 0;
+	for (int i = 0; i < n_outer; i++)
+		if (!list_member_oid(postponed, notes[i].table))
+			sent->notes[sent->n++] = notes[i];
+	context = MemoryContextSwitchTo(TopTransactionContext);
+	sent_notes = lappend(sent_notes, sent);
+	MemoryContextSwitchTo(context);
+}
+
+static int compare_subtransactions(const void *a, const void *b)
+{
+	SubTransactionId left = ((const RowNote *) a)->subtransaction;
+	SubTransactionId right = ((const RowNote *) b)->subtransaction;
+
+	return left < right ? -1 : left > right;
+}
+
+/* The notes of each open subtransaction must stay after those of its parents, hence the sort. */
+void send_rows_subxact_event(SubXactEvent event, SubTransactionId id)
+{
+	bool restored = false;
+
+	while (event == SUBXACT_EVENT_ABORT_SUB && sent_notes != NIL &&
+		   ((SentNotes *) llast(sent_notes))->sent_in >= id)
+	{
+		SentNotes *sent = llast(sent_notes);
+
+		for (int i = 0; i < sent->n; i++)
+			if (sent->notes[i].subtransaction < id)
+				notes_add(&primary_notes, &sent->notes[i]);
+		sent_notes = list_delete_last(sent_notes);
+		pfree(sent);
+		restored = true;
+	}
+	if (restored)
+		qsort(primary_notes.notes, primary_notes.n, sizeof(RowNote), compare_subtransactions);
+}
+
+void send_rows_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		sent_notes = NIL;
+}
+
+/* ---------------------------------------------------------------- all changes */
+
+static List *tables_with_pending_triggers(void)
+{
+	List *seen = NIL;
+	List *pending = NIL;
+
+	for (int i = 0; i < primary_notes.n; i++)
+	{
+		Oid table = primary_notes.notes[i].table;
+
+		if (list_member_oid(seen, table))
+			continue;
+		seen = lappend_oid(seen, table);
+		if (AfterTriggerPendingOnRel(table))
+			pending = lappend_oid(pending, table);
+	}
+	return pending;
+}
+
+/* Moves the notes of the other tables behind the end of the list, keeping the order of those that stay.  Returns their number. */
+static int take_notes(const List *postponed)
+{
+	RowNote *notes = primary_notes.notes;
+	int n = primary_notes.n;
+	int kept = 0;
+
+	remember_outer_notes(notes, n, postponed);
+	for (int i = 0; i < n && postponed != NIL; i++)
+		if (list_member_oid(postponed, notes[i].table))
+		{
+			RowNote note = notes[i];
+
+			notes[i] = notes[kept];
+			notes[kept++] = note;
+		}
+	primary_notes.n = kept;
+	return n - kept;
+}
+
+static void send_taken_notes(RowNote *notes, int n)
+{
+	MemoryContext row_memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	int settings = 0;
+
+	qsort(notes, n, sizeof(RowNote), compare_notes);
+	for (int first = 0, end = 0; first < n; first = end)
+	{
+		ReplicatedTable *table;
+
+		while (end < n && notes[end].table == notes[first].table)
+			end++;
+		if (!relation_has_replicated_rows(notes[first].table))
+			continue;
+		(void) term_begin_write("change a replicated table");
+		table = replicated_open_keyless(notes[first].table, AccessShareLock);
+		if (settings == 0 && replicated_needs_pinning(table))
+		{
+			settings = replicated_pin_settings();
+			replicated_limit_stack();
+		}
+		send_notes(table, notes + first, end - first, row_memory);
+		replicated_close(table);
+	}
+	if (settings != 0)
+		replicated_unpin_settings(settings);
+}
+
+static void send_taken(void *n)
+{
+	send_taken_notes(primary_notes.notes + primary_notes.n, *(int *) n);
+}
+
+void send_changes(bool all_triggers_fired)
+{
+	MemoryContext memory;
+	MemoryContext context;
+	int n;
+
+	if (primary_notes.n == 0)
+		return;
+	memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv changes", ALLOCSET_DEFAULT_SIZES);
+	context = MemoryContextSwitchTo(memory);
+	n = take_notes(all_triggers_fired ? NIL : tables_with_pending_triggers());
+	PushActiveSnapshot(GetTransactionSnapshot());
+	/*
+	 * Checking a value can run a user's function, in a domain's constraint.  If that wrote rows, their notes would overwrite the
+	 * taken ones.
+	 */
+	rehearse_replay(send_taken, &n);
+	PopActiveSnapshot();
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+}
+
+/* Of the current top-level statement. */
+static struct
+{
+	int n_inserted; /* rows, since the last update or deletion */
+	bool has_nested_changes;
+} statement;
+
+/*
+ * A bulk load is sent while its triggers are still firing, so that its notes do not grow with it.  That is safe as long as only the
+ * top-level statement itself has changed rows: its events fire in the order of its changes, so the notes so far describe a state
+ * that the tables were in.  A nested statement's events fire before those of earlier changes.
+ */
+void send_rows_note(const RowNote *note)
+{
+	notes_add(&primary_notes, note);
+	statement.has_nested_changes |= statement_nesting != 1;
+	statement.n_inserted = ItemPointerIsValid(&note->old) ? 0 : statement.n_inserted + 1;
+	if (statement.n_inserted < MANY_NOTES)
+		return;
+	statement.n_inserted = 0;
+	if (!statement.has_nested_changes)
+		send_changes(true);
+}
+
+void send_changes_if_many(void)
+{
+	memset(&statement, 0, sizeof(statement));
+	if (primary_notes.n >= MANY_NOTES)
+		send_changes(true);
+}
+
+/* ---------------------------------------------------------------- whole tables */
+
+void send_empty(StepSink sink, Oid id)
+{
+	Relation table = table_open(id, AccessShareLock);
+
+	step_send(sink, STEP_EMPTY,
+			  list_make3(get_namespace_name(RelationGetNamespace(table)), RelationGetRelationName(table),
+						 RelationIsPopulated(table) ? "t" : "f"));
+	table_close(table, NoLock);
+}
+
+static bool has_rows(Relation table)
+{
+	TupleTableSlot *row = table_slot_create(table, NULL);
+	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	bool found = table_scan_getnextslot(scan, ForwardScanDirection, row);
+
+	ExecDropSingleTupleTableSlot(row);
+	table_endscan(scan);
+	return found;
+}
+
+/* Replay would open the indexes of an empty table, and no row has shown that it can run their functions (M18). */
+void send_all_rows(StepSink sink, Oid id)
+{
+	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
+
+	if (has_rows(table->relation))
+	{
+		Source source = open_source(sink, table, 0);
+
+		replicated_scan(table, send_insert, &source);
+		close_source(&source);
+	}
+	replicated_close(table);
+}
+
+static void spool_all_rows(void *table)
+{
+	send_all_rows(spool_write, *(Oid *) table);
+}
+
+void send_contents(Oid table)
+{
+	int settings = replicated_pin_settings();
+	int kept = 0;
+
+	/* These were made by the current statement: earlier ones were sent before it began. */
+	for (int i = 0; i < primary_notes.n; i++)
+		if (primary_notes.notes[i].table != table)
+			primary_notes.notes[kept++] = primary_notes.notes[i];
+	primary_notes.n = kept;
+	replicated_limit_stack();
+	PushActiveSnapshot(GetLatestSnapshot());
+	rehearse_replay(spool_all_rows, &table);
+	PopActiveSnapshot();
+	replicated_unpin_settings(settings);
+}

@@ -1,0 +1,35 @@
+/*
+ * send_rows.h - turns the rows that a transaction has changed into steps (M9, M10, M13).
+ */
+#ifndef PAXOSKV_PRIMARY_CAPTURE_SEND_ROWS_H
+#define PAXOSKV_PRIMARY_CAPTURE_SEND_ROWS_H
+
+#include "postgres.h"
+
+#include "primary/spool.h"
+#include "rows/capture.h"
+#include "rows/table.h"
+
+/* Called by the capture trigger. */
+extern void send_rows_note(const RowNote *note);
+/*
+ * Spools the net change of each table since the last call.  Unless "all_triggers_fired", a table with pending trigger events is
+ * left for a later call, because its notes may be incomplete.
+ */
+extern void send_changes(bool all_triggers_fired);
+/* Calls send_changes() if the notes take much memory.  For the end of a top-level statement. */
+extern void send_changes_if_many(void);
+
+extern void send_empty(StepSink sink, Oid table);
+/* Sends the rows that the active snapshot sees, as insertions.  The settings must be pinned. */
+extern void send_all_rows(StepSink sink, Oid table);
+/* Spools all current rows of a table that the transaction has locked, and forgets the table's notes. */
+extern void send_contents(Oid table);
+
+/* Guards against rows being read into other columns than they were written from. */
+extern uint32 columns_checksum(const ReplicatedTable *table);
+
+extern void send_rows_xact_event(XactEvent event);
+extern void send_rows_subxact_event(SubXactEvent event, SubTransactionId id);
+
+#endif /* PAXOSKV_PRIMARY_CAPTURE_SEND_ROWS_H */

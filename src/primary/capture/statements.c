@@ -1,0 +1,534 @@
+/*
+ * statements.c - primary mode's view of a session's statements.
+ *
+ * This runs for every statement of the server, so each entry point first checks whether any schema is replicated.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/table.h"
+#include "catalog/catalog.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_statistic.h"
+#include "catalog/pg_namespace.h"
+#include "commands/defrem.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "parser/parsetree.h"
+#include "storage/proc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "client/request.h"
+#include "primary/capture/commit.h"
+#include "primary/capture/ddl_capture.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/capture/index_check.h"
+#include "primary/capture/send_rows.h"
+#include "primary/capture/sequences.h"
+#include "primary/capture/statements.h"
+#include "primary/local_objects.h"
+#include "primary/roles.h"
+#include "primary/term/term.h"
+#include "shared/workers.h"
+
+#define POLL_MS 20
+
+/* The transaction in which this session has last waited for replay, and whether that wait succeeded. */
+static struct
+{
+	TimestampTz statement_start;
+	TimestampTz transaction_start;
+	bool is_stale;
+} last_wait;
+
+/* ---------------------------------------------------------------- reads on a secondary (M21) */
+
+static bool is_replayed(uint64 slot)
+{
+	return pg_atomic_read_u64(&primary_board->replayed_slot) >= slot || primary_active_term() != 0;
+}
+
+/* Returns false if replay has stopped, or has not got there within paxoskv.commit_timeout. */
+static bool wait_for_replay(uint64 applied)
+{
+	uint64 slot = Min(applied, pg_atomic_read_u64(&primary_board->queued_slot));
+	uint64 deadline = request_deadline();
+
+	if (!is_replayed(slot))
+		primary_wake(PRIMARY_REPLAY);
+	while (!is_replayed(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0 &&
+		   request_time_left(deadline) > 0)
+		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
+										   compat_wait_event("PaxoskvReplay"));
+	ConditionVariableCancelSleep();
+	return is_replayed(slot);
+}
+
+pg_noreturn static void refuse_stale_read(void)
+{
+	const char *error = primary_read_replay_error();
+
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+		 errmsg("this node has not yet replayed the primary's latest transactions"),
+		 error[0] != '\0' && superuser() ? errdetail("%s", error) : 0,
+		 errhint(
+			 "Retry, use another node, or set paxoskv.read_consistency to \"local\" to read stale data.")));
+}
+
+void primary_wait_for_replay(uint64 slot)
+{
+	if (!wait_for_replay(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+		refuse_stale_read();
+}
+
+static bool needs_wait(void)
+{
+	return paxoskv_read_consistency != READ_LOCAL && worker_kind == WORKER_OTHER &&
+		   primary_active_term() == 0 && !RecoveryInProgress();
+}
+
+static bool catch_up(void)
+{
+	bool is_fresh = wait_for_replay(client_wait_for_read((ReadLevel) paxoskv_read_consistency));
+
+	last_wait.statement_start = GetCurrentStatementStartTimestamp();
+	last_wait.transaction_start = GetCurrentTransactionStartTimestamp();
+	last_wait.is_stale = !is_fresh;
+	return is_fresh;
+}
+
+/*
+ * A transaction snapshot is taken before we know what will be read, so the wait has to come first.  If replay is behind, only a
+ * later read of a replicated table fails.
+ */
+static void wait_before_transaction_snapshot(void)
+{
+	if (IsolationUsesXactSnapshot() && !FirstSnapshotSet && needs_wait() &&
+		last_wait.transaction_start != GetCurrentTransactionStartTimestamp() &&
+		pg_atomic_read_u32(&paxos_shared->admission) == ADMIT)
+		(void) catch_up();
+}
+
+static TransactionId *copy_xids(const TransactionId *xids, Size n)
+{
+	return n == 0 ? NULL
+				  : memcpy(MemoryContextAlloc(TopTransactionContext, n * sizeof(*xids)), xids,
+						   n * sizeof(*xids));
+}
+
+/*
+ * Makes a statement's snapshot see what has been committed until now.  The portal and the snapshot stack point to it, so it is
+ * changed in place.  Its xmin stays, as snapshots are ordered by it, and an older one is still a valid lower bound.
+ */
+static void renew_snapshot(Snapshot snapshot)
+{
+	Snapshot latest;
+
+	if (snapshot == NULL || snapshot->snapshot_type != SNAPSHOT_MVCC || !snapshot->copied ||
+		IsInParallelMode())
+		return;
+	latest = GetLatestSnapshot();
+	snapshot->xip = copy_xids(latest->xip, latest->xcnt);
+	snapshot->subxip = copy_xids(latest->subxip, latest->suboverflowed ? 0 : (Size) latest->subxcnt);
+	snapshot->xcnt = latest->xcnt;
+	snapshot->subxcnt = latest->suboverflowed ? 0 : latest->subxcnt;
+	snapshot->suboverflowed = latest->suboverflowed;
+	snapshot->xmax = latest->xmax;
+}
+
+static bool has_transaction_snapshot(void)
+{
+	return IsolationUsesXactSnapshot() && IsTransactionBlock();
+}
+
+/* A statement that began while this node was catching up must not run on the primary with the snapshot that it took then. */
+static void check_snapshot_is_of_term(QueryDesc *query)
+{
+	static uint64 seen_term = 0;
+	uint64 term = pg_atomic_read_u64(&primary_board->active_term);
+
+	if (term == 0 || term == seen_term)
+		return;
+	if (!has_transaction_snapshot())
+		renew_snapshot(query->snapshot);
+	else if (GetCurrentTransactionStartTimestamp() <=
+			 (TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access because this node has just become the primary"),
+						errhint("Retry the transaction.")));
+	if (GetCurrentTransactionStartTimestamp() >
+		(TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
+		seen_term = term;
+}
+
+/* Under READ COMMITTED, the first query of each of the client's statements waits, and then gets a new snapshot. */
+static void wait_before_query(QueryDesc *query)
+{
+	bool has_waited = IsolationUsesXactSnapshot()
+						  ? last_wait.transaction_start == GetCurrentTransactionStartTimestamp()
+						  : last_wait.statement_start == GetCurrentStatementStartTimestamp();
+
+	if (has_waited ? last_wait.is_stale : !catch_up())
+		refuse_stale_read();
+	if (!has_waited && !has_transaction_snapshot())
+		renew_snapshot(query->snapshot);
+}
+
+/* ---------------------------------------------------------------- queries */
+
+/* An identity column calls no function that we could see. */
+static bool may_have_identity_column(Oid id)
+{
+	Relation relation = table_open(id, NoLock);
+	bool found = false;
+
+	for (int i = 0; i < RelationGetNumberOfAttributes(relation); i++)
+		found |= TupleDescAttr(RelationGetDescr(relation), i)->attidentity != '\0';
+	table_close(relation, NoLock);
+	return found;
+}
+
+static void begin_write(const char *what)
+{
+	/* An extension's script does run on secondaries.  The rows of its tables are replaced afterwards. */
+	if (worker_kind != WORKER_SCHEMA_REPLAY || !creating_extension)
+		(void) term_begin_write(what);
+}
+
+static void refuse_unless_local(const char *what, const char *detail)
+{
+	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
+				 errdetail_internal("%s", detail),
+				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
+						 "\"local\".")));
+}
+
+static void check_new_database_object(const char *what)
+{
+	refuse_unless_local(
+		what, psprintf("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database));
+}
+
+/* Only DDL is replicated.  The exceptions hold the planner's statistics, which are each node's own. */
+static void check_catalog_change(Oid relation)
+{
+	if (IsCatalogRelationOid(relation) && relation != RelationRelationId && relation != StatisticRelationId &&
+		!creating_extension && superuser())
+		refuse_unless_local("a direct change to a system catalog",
+							"Only the changes that DDL makes are replicated.");
+}
+
+static void note_target(Oid relation)
+{
+	if (!relation_is_replicated(relation))
+	{
+		check_catalog_change(relation);
+		if (get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT)
+			primary_commit_note_local_change();
+		return;
+	}
+	begin_write("change a replicated table");
+	if (may_have_identity_column(relation))
+		moved_sequences_expect();
+}
+
+static bool reads_replicated(const PlannedStmt *plan)
+{
+	ListCell *cell;
+
+	foreach (cell, plan->rtable)
+		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_RELATION &&
+			relation_is_replicated(lfirst_node(RangeTblEntry, cell)->relid))
+			return true;
+	return false;
+}
+
+void primary_executor_start(QueryDesc *query)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+	ListCell *cell;
+
+	term_check_session();
+	if (IsParallelWorker() || am_state_writer() || !objects_are_replicated())
+		return;
+	foreach (cell, plan->resultRelations)
+		note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
+	foreach (cell, plan->rowMarks)
+	{
+		const PlanRowMark *mark = lfirst(cell);
+
+		if (RowMarkRequiresRowShareLock(mark->markType) &&
+			relation_is_replicated(rt_fetch(mark->rti, plan->rtable)->relid))
+			begin_write("lock rows of a replicated table");
+	}
+	if (!reads_replicated(plan))
+		return;
+	if (needs_wait())
+		wait_before_query(query);
+	check_snapshot_is_of_term(query);
+}
+
+void primary_statement_end(bool is_finished)
+{
+	if (worker_kind != WORKER_OTHER || IsParallelWorker() || !IsTransactionState())
+		return;
+	moved_sequences_publish();
+	if (is_finished)
+		send_changes_if_many();
+}
+
+/* ---------------------------------------------------------------- utility statements */
+
+static void check_copy(const CopyStmt *copy)
+{
+	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
+
+	if (copy->is_from && relation_is_replicated(relation))
+	{
+		begin_write("change a replicated table");
+		moved_sequences_expect();
+	}
+	else if (copy->is_from)
+		primary_commit_note_local_change();
+	else if (relation_is_replicated(relation) && needs_wait() && !IsolationUsesXactSnapshot())
+	{
+		if (!catch_up())
+			refuse_stale_read();
+		renew_snapshot(GetActiveSnapshot());
+	}
+}
+
+static void check_lock(const LockStmt *lock)
+{
+	ListCell *cell;
+
+	foreach (cell, lock->relations)
+		if (lock->mode > AccessShareLock &&
+			relation_is_replicated(RangeVarGetRelid(lfirst(cell), NoLock, true)))
+			begin_write("lock a replicated table");
+}
+
+static bool has_option(const List *options, const char *name)
+{
+	ListCell *cell;
+
+	foreach (cell, options)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0 && defGetBoolean(lfirst(cell)))
+			return true;
+	return false;
+}
+
+pg_noreturn static void refuse_explain(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot create a replicated relation with EXPLAIN ANALYZE"),
+					errhint("Explain the query alone, or create a temporary table.")));
+}
+
+/* EXPLAIN ANALYZE runs CREATE TABLE AS without passing it to the utility hook. */
+static void check_explain(const ExplainStmt *explain)
+{
+	const Query *query = (const Query *) explain->query;
+
+	if (IsA(query, Query) && query->utilityStmt != NULL && IsA(query->utilityStmt, CreateTableAsStmt) &&
+		has_option(explain->options, "analyze") &&
+		statement_placement(query->utilityStmt) == PLACED_REPLICATED)
+		refuse_explain();
+}
+
+/* This catches a prepared SELECT INTO, and any other way of creating a table that is not captured. */
+static void check_new_relation(Oid id)
+{
+	Relation relation = RelationIdGetRelation(id);
+	char kind = relation->rd_rel->relkind;
+	Oid schema = RelationGetNamespace(relation);
+
+	RelationClose(relation);
+	if ((kind == RELKIND_RELATION || kind == RELKIND_MATVIEW) &&
+		object_placement(NamespaceRelationId, schema) == PLACED_REPLICATED)
+		refuse_explain();
+}
+
+/* Rebuilding an invalid index would make it valid on this node, which alone has it.  InvalidOid stands for all relations. */
+static void check_rebuild(Oid relation)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query("SELECT indexrelid FROM pg_index WHERE NOT indisvalid", NULL))
+	{
+		Oid index = (Oid) strtoul(lfirst(cell), NULL, 10);
+		Oid table = IndexGetRelation(index, true);
+
+		if (get_rel_relkind(index) == RELKIND_INDEX && relation_is_replicated(index) &&
+			(!OidIsValid(relation) || relation == index || relation == table ||
+			 list_member_oid(get_partition_ancestors(index), relation) ||
+			 list_member_oid(get_partition_ancestors(table), relation)))
+			refuse_invalid_index(get_rel_name(index));
+	}
+}
+
+static void check_rebuild_of(const RangeVar *name)
+{
+	Oid relation = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (name == NULL || OidIsValid(relation))
+		check_rebuild(relation);
+}
+
+/* With CONCURRENTLY, PostgreSQL skips invalid indexes unless one is named. */
+static void check_reindex(const ReindexStmt *reindex)
+{
+	if (reindex->kind == REINDEX_OBJECT_INDEX || !has_option(reindex->params, "concurrently"))
+		check_rebuild_of(reindex->relation);
+}
+
+static void check_vacuum(const VacuumStmt *vacuum)
+{
+	ListCell *cell;
+
+	if (!has_option(vacuum->options, "full"))
+		return;
+	if (vacuum->rels == NIL)
+		check_rebuild(InvalidOid);
+	foreach (cell, vacuum->rels)
+		check_rebuild_of(lfirst_node(VacuumRelation, cell)->relation);
+}
+
+static void check_other_statement(const Node *statement)
+{
+	if (IsA(statement, CopyStmt))
+		check_copy((const CopyStmt *) statement);
+	else if (IsA(statement, LockStmt))
+		check_lock((const LockStmt *) statement);
+	else if (IsA(statement, ExplainStmt))
+		check_explain((const ExplainStmt *) statement);
+	else if (IsA(statement, ReindexStmt))
+		check_reindex((const ReindexStmt *) statement);
+	else if (IsA(statement, VacuumStmt))
+		check_vacuum((const VacuumStmt *) statement);
+}
+
+PlannedStmt *primary_spare_capture_trigger(PlannedStmt *plan)
+{
+	AlterTableStmt *alter = (AlterTableStmt *) plan->utilityStmt;
+	bool is_for_all = false;
+	ListCell *cell;
+	Oid table;
+
+	if (IsA(alter, AlterTableStmt))
+		foreach (cell, alter->cmds)
+			is_for_all |= lfirst_node(AlterTableCmd, cell)->subtype == AT_EnableTrigAll ||
+						  lfirst_node(AlterTableCmd, cell)->subtype == AT_DisableTrigAll;
+	if (!is_for_all || superuser())
+		return plan;
+	table = statement_relation((Node *) alter);
+	/* The triggers of constraints are left for PostgreSQL to refuse, unless the primary has accepted the statement. */
+	if (!relation_is_replicated(table) || get_rel_relkind(table) != RELKIND_RELATION ||
+		(worker_kind == WORKER_OTHER && list_length(internal_triggers_of(table)) > 1))
+		return plan;
+	plan = copyObjectImpl(plan);
+	foreach (cell, ((AlterTableStmt *) plan->utilityStmt)->cmds)
+	{
+		AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype == AT_EnableTrigAll)
+			command->subtype = AT_EnableTrigUser;
+		else if (command->subtype == AT_DisableTrigAll)
+			command->subtype = AT_DisableTrigUser;
+	}
+	return plan;
+}
+
+/* Users' functions can run during replay.  What they changed would be changed on this node alone (M16). */
+static bool is_allowed_in_replay(const Node *statement)
+{
+	return IsA(statement, VariableSetStmt) || IsA(statement, VariableShowStmt) || IsA(statement, DoStmt) ||
+		   IsA(statement, CallStmt);
+}
+
+static void check_statement_in_replay(const Node *statement)
+{
+	bool is_expected = replay_expects_statement;
+
+	replay_expects_statement = false;
+	if (!is_expected && !is_allowed_in_replay(statement))
+		(void) term_begin_write("run a utility statement in a function");
+}
+
+void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
+					 RunStatement run, void *argument)
+{
+	const Node *statement = plan->utilityStmt;
+	bool is_part_of_other = context == PROCESS_UTILITY_SUBCOMMAND || creating_extension;
+	bool starts_transaction = (IsA(statement, TransactionStmt) &&
+							   ((const TransactionStmt *) statement)->kind <= TRANS_STMT_START) ||
+							  IsA(statement, VariableSetStmt);
+
+	term_check_session();
+	if (worker_kind == WORKER_SCHEMA_REPLAY && !is_part_of_other)
+		check_statement_in_replay(statement);
+	if (is_rehearsing_replay() && !is_allowed_in_replay(statement))
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+						errmsg("cannot run a utility statement in a function that other nodes have to call"),
+						errhint("Remove the statement from the function of the index or domain.")));
+	/* ROLLBACK may run in an aborted transaction, where catalogs cannot be read. */
+	if (is_part_of_other || worker_kind != WORKER_OTHER ||
+		(IsA(statement, TransactionStmt) && !starts_transaction))
+	{
+		run(argument);
+		return;
+	}
+	if (IsA(statement, CreatedbStmt))
+		check_new_database_object("a new database");
+	if (statement_is_about_roles(statement) && !client_in_store_database())
+		check_new_database_object("a change to roles that is made in another database");
+	/* The first paxos_replicate() has to wait for DDL that nobody has captured. */
+	if (!objects_are_replicated() && statement_is_ddl(statement) && client_in_store_database() &&
+		!RecoveryInProgress())
+		(void) ddl_lock(ShareLock, true);
+	if (!objects_are_replicated())
+		run(argument);
+	else if (statement_is_ddl(statement))
+		ddl_capture(plan, text, run, argument);
+	else if (IsA(statement, TruncateStmt) || IsA(statement, RefreshMatViewStmt))
+		ddl_capture_refill(statement, run, argument);
+	else if (IsA(statement, ClusterStmt))
+	{
+		check_rebuild_of(((const ClusterStmt *) statement)->relation);
+		ddl_capture_cluster((const ClusterStmt *) statement, run, argument);
+	}
+	else
+	{
+		check_other_statement(statement);
+		run(argument);
+		if (starts_transaction)
+			wait_before_transaction_snapshot();
+	}
+}
+
+void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
+{
+	effects_note_access(access, catalog, object, column, argument);
+	if (access == OAT_DROP && worker_kind == WORKER_SCHEMA_REPLAY)
+		local_objects_check_drop(catalog, object, column);
+	if (am_state_writer() || (worker_kind == WORKER_SCHEMA_REPLAY && creating_extension))
+		return;
+	if (access == OAT_FUNCTION_EXECUTE)
+		moved_sequences_note_function(object);
+	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
+		check_new_database_object("a large object");
+	else if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0 &&
+			 !((ObjectAccessPostCreate *) argument)->is_internal && !effects_are_observed() &&
+			 objects_are_replicated())
+		check_new_relation(object);
+}

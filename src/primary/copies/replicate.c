@@ -1,0 +1,437 @@
+/*
+ * replicate.c - puts a schema under primary mode, and takes it out again.
+ *
+ * A schema that already has objects is adopted in place.  Its dump goes into the DDL history, and its rows do not go through the
+ * log at all: the other nodes load a snapshot, as a new node would.  So the primary's writers wait only for the capture triggers.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/resowner.h"
+
+#include "catalog/store_tables.h"
+#include "client/members.h"
+#include "client/request.h"
+#include "multiwriter/format_support.h"
+#include "primary/capture/commit.h"
+#include "primary/capture/ddl_capture.h"
+#include "primary/capture/move.h"
+#include "primary/capture/send_rows.h"
+#include "primary/copies/replicate.h"
+#include "primary/copies/schema_dump.h"
+#include "primary/pending_index.h"
+#include "primary/replay/replay.h"
+#include "primary/roles.h"
+#include "primary/term/term.h"
+#include "rows/table.h"
+#include "shared/clock.h"
+
+#define MEMBERS_POLL_US 20000
+
+/* ---------------------------------------------------------------- what can be replicated */
+
+static void require_superuser(const char *function)
+{
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("must be superuser to call %s", function)));
+}
+
+/* X7: an older node would stop at the first transaction. */
+static void check_members(void)
+{
+	uint64 deadline = request_deadline();
+	enum table_support support;
+	uint32 node_id;
+
+	client_look_at_members(palloc(sizeof(MembersView)));
+	if ((node_id = client_member_without(FEATURE_PRIMARY)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u does not support replicated schemas", node_id),
+				 errdetail("It runs an older version of paxoskv, or has not been seen since it was updated."),
+				 errhint("Update paxoskv on all nodes, and start them.")));
+	while ((support = table_support_of_cluster(&node_id)) == TABLES_UNKNOWN &&
+		   request_time_left(deadline) > 0)
+	{
+		CHECK_FOR_INTERRUPTS();
+		pg_usleep(MEMBERS_POLL_US);
+	}
+	if (support < TABLES_FORMAT_2)
+		table_support_refuse(node_id, support);
+}
+
+static Oid find_schema(const char *name)
+{
+	Oid schema = get_namespace_oid(name, false);
+
+	if (strncmp(name, "pg_", 3) == 0 || strcmp(name, "information_schema") == 0 ||
+		strcmp(name, PAXOSKV_SCHEMA) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_RESERVED_NAME), errmsg("cannot replicate system schema \"%s\"", name)));
+	return schema;
+}
+
+/* Also checks what belongs to the object without being in a schema, such as constraints, triggers and a view's query. */
+static void check_object(const ObjectAddress *object)
+{
+	ListCell *cell;
+
+	ddl_check_replicable(object->classId, object->objectId);
+	if (object->classId == RelationRelationId)
+		foreach (cell, find_inheritance_children(object->objectId, NoLock))
+			if (!relation_is_replicated(lfirst_oid(cell)))
+				ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+								errmsg("cannot replicate table \"%s\" without its partition or child \"%s\"",
+									   get_rel_name(object->objectId), get_rel_name(lfirst_oid(cell))),
+								errhint("Move them into the same schema.")));
+	foreach (cell, dependents_of(object->classId, object->objectId))
+	{
+		const ObjectAddress *dependent = &((Dependency *) lfirst(cell))->object;
+
+		if (object_placement(dependent->classId, dependent->objectId) == PLACED_REPLICATED)
+			ddl_check_replicable(dependent->classId, dependent->objectId);
+	}
+}
+
+/* ---------------------------------------------------------------- locking tables under load */
+
+static List *relations_in(const List *schemas, char kind)
+{
+	List *relations = NIL;
+	ListCell *cell;
+
+	foreach (cell, schemas)
+		relations = list_concat(relations, relations_of_schema(get_namespace_oid(lfirst(cell), false), kind));
+	return relations;
+}
+
+static void set_timeout(const char *name, int64 ms)
+{
+	(void) set_config_option(name, psprintf(INT64_FORMAT, Max(ms, 1)), PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+}
+
+/*
+ * Locks all relations within the time given, or none.  Returns the one that was not available, or InvalidOid.  Our deadlock
+ * check runs early, because it is also what cancels autovacuum.
+ */
+static Oid try_lock_all(const List *relations, LOCKMODE mode, int64 time_ms)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	int64 deadline = (int64) clock_ms() + time_ms;
+	volatile Oid busy = InvalidOid;
+
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		int settings = NewGUCNestLevel();
+		ListCell *cell;
+
+		set_timeout("deadlock_timeout", time_ms / 10);
+		foreach (cell, relations)
+		{
+			busy = lfirst_oid(cell);
+			set_timeout("lock_timeout", deadline - (int64) clock_ms());
+			LockRelationOid(busy, mode);
+		}
+		/* The timeout may have fired just as the last lock was granted. */
+		CHECK_FOR_INTERRUPTS();
+		busy = InvalidOid;
+		AtEOXact_GUC(true, settings);
+		ReleaseCurrentSubTransaction();
+	}
+	PG_CATCH();
+	{
+		ErrorData *error;
+
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+		MemoryContextSwitchTo(context);
+		CurrentResourceOwner = owner;
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+			error->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED)
+			ReThrowError(error);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	return busy;
+}
+
+/*
+ * Simply locking one table after another would deadlock with the application, or stall it behind a long transaction.  So each
+ * attempt times out before a session that is waiting for us runs its deadlock check, and we then sleep for as long as the attempt
+ * took.  The next attempt begins with the table that was busy, so the order converges on the application's own lock order.
+ */
+static void lock_all(List *relations, LOCKMODE mode)
+{
+	uint64 start = clock_ms();
+	uint64 attempt_start = start;
+	Oid busy;
+
+	while (OidIsValid(busy = try_lock_all(relations, mode, DeadlockTimeout / 2)))
+	{
+		uint64 now = clock_ms();
+
+		if (LockTimeout > 0 && now - start >= (uint64) LockTimeout)
+			ereport(
+				ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("could not lock relation \"%s\" within lock_timeout", get_rel_name(busy)),
+				 errdetail(
+					 "Each attempt waits half of deadlock_timeout for the transactions that are using it."),
+				 errhint("Retry when long transactions have ended, or raise deadlock_timeout for this "
+						 "session.")));
+		relations = lcons_oid(busy, list_delete_oid(relations, busy));
+		pg_usleep((long) (now - attempt_start) * 1000);
+		CHECK_FOR_INTERRUPTS();
+		attempt_start = clock_ms();
+	}
+}
+
+/* ---------------------------------------------------------------- recording schemas */
+
+#define EXTENSIONS_IN_ORDER "SELECT extname FROM pg_extension ORDER BY oid"
+
+/* Lists the schema and its extensions on this node only, so that the checks and the search for roles can see them. */
+static void list_here(const char *name)
+{
+	Oid schema = get_namespace_oid(name, false);
+	ListCell *cell;
+
+	objects_change(LIST_ADOPT, LISTED_SCHEMA, name, NULL);
+	foreach (cell, objects_in_schema(schema))
+		if (((ObjectAddress *) lfirst(cell))->classId == ExtensionRelationId)
+			objects_change(LIST_ADD, LISTED_EXTENSION,
+						   get_extension_name(((ObjectAddress *) lfirst(cell))->objectId), NULL);
+}
+
+/* A new history needs all extensions, and any other only those of the new schemas. */
+static void record_extensions(const List *schemas, bool all)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(EXTENSIONS_IN_ORDER, NULL))
+	{
+		const char *name = lfirst(cell);
+		char *schema = get_namespace_name(extension_schema(get_extension_oid(name, false)));
+
+		if (!objects_contain(LISTED_EXTENSION, name) || (!all && !names_contain(schemas, schema)))
+			continue;
+		term_check_members(name);
+		history_record_object(LIST_ADD, LISTED_EXTENSION, name, NULL);
+		history_record_sql(
+			psprintf("CREATE EXTENSION %s SCHEMA %s", quote_identifier(name), quote_identifier(schema)),
+			NULL);
+	}
+}
+
+static void record_schemas(const List *schemas, const List *more_roles, bool is_new_history)
+{
+	List *roles = list_concat(roles_in_use(), more_roles);
+	ListCell *cell;
+
+	if (is_new_history)
+	{
+		history_clear();
+		step_send(spool_write, STEP_NEW_HISTORY, NIL);
+		foreach (cell, objects_names(LISTED_ROLE))
+			roles = lappend_oid(roles, get_role_oid(lfirst(cell), true));
+	}
+	roles_replicate(roles, is_new_history);
+	foreach (cell, schemas)
+	{
+		history_record_object(LIST_ADOPT, LISTED_SCHEMA, lfirst(cell), NULL);
+		privileges_record_for_schema(lfirst(cell));
+	}
+	if (is_new_history)
+		privileges_record_for_database();
+	record_extensions(schemas, is_new_history);
+}
+
+/* Waits for the transactions that are writing, and holds off new ones until we commit. */
+static void capture_tables(const List *schemas)
+{
+	ListCell *cell;
+
+	lock_all(relations_in(schemas, RELKIND_RELATION), ShareRowExclusiveLock);
+	foreach (cell, relations_in(schemas, RELKIND_RELATION))
+		capture_trigger_ensure(lfirst_oid(cell));
+}
+
+static void adopt(const List *new_schemas, const char *text)
+{
+	List *dump = dump_parse(text);
+	bool replaces_history;
+	ListCell *cell;
+	ListCell *object;
+
+	capture_tables(new_schemas);
+	replaces_history = dump_check(dump, new_schemas);
+	foreach (cell, new_schemas)
+	{
+		List *objects = objects_in_schema(get_namespace_oid(lfirst(cell), false));
+
+		foreach (object, objects)
+			check_object(lfirst(object));
+		if (objects != NIL)
+			step_send(spool_write, STEP_COPY_NEEDED,
+					  list_make2(lfirst(cell), psprintf("%d", paxoskv_node_id)));
+	}
+	if (new_schemas == NIL)
+		roles_replicate(roles_in_use(), false);
+	primary_commit_note_adoption();
+	history_is_passive = true;
+	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, NIL, replaces_history);
+	dump_record(dump, replaces_history);
+	history_is_passive = false;
+	if (new_schemas != NIL && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
+		ereport(WARNING, (errmsg("the database has large objects, which are not replicated"),
+						  errhint("Store them in bytea columns instead.")));
+}
+
+/* Returns whether the schema has objects, and raises an error if there is no dump of them. */
+static bool check_contents(const char *name, const char *dump)
+{
+	List *objects = objects_in_schema(find_schema(name));
+
+	if (objects != NIL && dump == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("schema \"%s\" is not empty", name),
+				 errdetail("It contains %s. The other nodes need a dump of the schema to create its objects.",
+						   getObjectDescription(linitial(objects), false)),
+				 errhint(DUMP_HINT)));
+	return objects != NIL;
+}
+
+/* Returns whether the call asks to move schema "replicated" to this mode. */
+static bool is_move(const List *names)
+{
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, names)
+		found |= find_schema(lfirst(cell)) == replicated_schema();
+	if (found &&
+		(list_length(names) > 1 || IsSubTransaction() || TransactionIdIsValid(GetTopTransactionIdIfAny())))
+		move_refuse_company();
+	return found;
+}
+
+uint64 replicate_schemas(const List *names, const char *dump)
+{
+	List *new_schemas = NIL;
+	bool has_objects = false;
+	uint64 term;
+	bool is_first;
+	ListCell *cell;
+
+	require_superuser("paxos_replicate()");
+	/* Wrong arguments are reported before the first term is claimed. */
+	(void) is_move(names);
+	check_members();
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	(void) ddl_lock(ExclusiveLock, true);
+	term_claim_first();
+	term = term_begin_write("call paxos_replicate()");
+	pending_index_check_ddl();
+	is_first = !objects_are_replicated();
+	term_check_members(NULL);
+	if (is_move(names))
+	{
+		record_schemas(NIL, move_roles(), is_first);
+		move_record();
+		return term;
+	}
+	foreach (cell, names)
+	{
+		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
+			continue;
+		/* Waits for the transactions that are creating objects in it. */
+		LockDatabaseObject(NamespaceRelationId, find_schema(lfirst(cell)), 0, AccessExclusiveLock);
+		has_objects |= check_contents(lfirst(cell), dump);
+		list_here(lfirst(cell));
+		new_schemas = lappend(new_schemas, lfirst(cell));
+	}
+	if (has_objects || (new_schemas == NIL && dump != NULL))
+		adopt(new_schemas, dump);
+	else if (new_schemas != NIL)
+		record_schemas(new_schemas, NIL, is_first);
+	return term;
+}
+
+/* ---------------------------------------------------------------- stopping */
+
+static void stop_schema(const char *name)
+{
+	ListCell *cell;
+
+	replay_stop_replicating(name);
+	history_record_object(LIST_STOP, LISTED_SCHEMA, name, NULL);
+	foreach (cell, objects_names(LISTED_EXTENSION))
+		if (extension_schema(get_extension_oid(lfirst(cell), false)) == get_namespace_oid(name, false))
+			history_record_object(LIST_STOP, LISTED_EXTENSION, lfirst(cell), NULL);
+}
+
+static void stop_all(ListedKind kind)
+{
+	ListCell *cell;
+
+	foreach (cell, objects_names(kind))
+		history_record_object(LIST_STOP, kind, lfirst(cell), NULL);
+}
+
+uint64 replicate_stop(const char *name)
+{
+	List *schemas;
+	List *relations;
+	uint64 term;
+	ListCell *cell;
+	ListCell *object;
+
+	require_superuser("paxos_stop_replicating()");
+	if (name != NULL ? !objects_contain(LISTED_SCHEMA, name) : !objects_are_replicated())
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						name != NULL ? errmsg("schema \"%s\" is not replicated", name)
+									 : errmsg("no schema is replicated"),
+						errhint("View paxoskv.schemas lists the replicated schemas.")));
+	term = term_begin_write("call paxos_stop_replicating()");
+	pending_index_check_ddl();
+	(void) ddl_lock(ExclusiveLock, true);
+	send_changes(statement_nesting <= 1);
+	schemas = name != NULL ? list_make1(unconstify(char *, name)) : objects_names(LISTED_SCHEMA);
+	/* Commits carry the positions of sequences by name, and must not do so after us. */
+	relations = list_concat(relations_in(schemas, RELKIND_RELATION), relations_in(schemas, RELKIND_MATVIEW));
+	lock_all(list_concat(relations, relations_in(schemas, RELKIND_SEQUENCE)), AccessExclusiveLock);
+	foreach (cell, schemas)
+		stop_schema(lfirst(cell));
+	foreach (cell, objects_names(LISTED_SCHEMA))
+		foreach (object, objects_in_schema(get_namespace_oid(lfirst(cell), false)))
+			check_object(lfirst(object));
+	if (objects_are_replicated())
+		return term;
+	stop_all(LISTED_EXTENSION);
+	stop_all(LISTED_ROLE);
+	history_clear();
+	step_send(spool_write, STEP_NEW_HISTORY, NIL);
+	return term;
+}

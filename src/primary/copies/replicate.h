@@ -1,0 +1,16 @@
+/*
+ * replicate.h - puts a schema under primary mode, and takes it out again.  Both take effect when the transaction commits.
+ */
+#ifndef PAXOSKV_PRIMARY_COPIES_REPLICATE_H
+#define PAXOSKV_PRIMARY_COPIES_REPLICATE_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* "names" has C strings.  "dump" is the output of pg_dump --schema-only, or NULL if they are empty.  Returns the term. */
+extern uint64 replicate_schemas(const List *names, const char *dump);
+/* NULL stops all schemas.  Returns the term. */
+extern uint64 replicate_stop(const char *schema);
+
+#endif /* PAXOSKV_PRIMARY_COPIES_REPLICATE_H */

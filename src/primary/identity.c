@@ -1,0 +1,125 @@
+/*
+ * identity.c - the role and the search_path with which users' code runs during replay, and when the primary rehearses it.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "primary/identity.h"
+#include "primary/objects.h"
+#include "primary/spool.h"
+
+Identity replay_become(Oid role)
+{
+	Identity identity = {.settings = NewGUCNestLevel()};
+
+	GetUserIdAndSecContext(&identity.user, &identity.security);
+	SetUserIdAndSecContext(role,
+						   identity.security | SECURITY_RESTRICTED_OPERATION | SECURITY_LOCAL_USERID_CHANGE);
+	return identity;
+}
+
+void replay_restore(Identity identity)
+{
+	AtEOXact_GUC(false, identity.settings);
+	SetUserIdAndSecContext(identity.user, identity.security);
+}
+
+/* The schemas in which only roles that have the privileges of role $1 can create objects. */
+#define TRUSTED_SCHEMAS                                                                                      \
+	"SELECT nspname FROM pg_namespace WHERE NOT EXISTS (SELECT FROM (SELECT nspowner UNION SELECT grantee "  \
+	"FROM aclexplode(nspacl) WHERE privilege_type = 'CREATE') AS c (creator) WHERE CASE creator WHEN 0 "     \
+	"THEN true "                                                                                             \
+	"WHEN 'pg_database_owner'::regrole THEN NOT pg_has_role((SELECT datdba FROM pg_database "                \
+	"WHERE datname = current_database()), $1::oid, 'MEMBER') ELSE NOT pg_has_role(creator, $1::oid, "        \
+	"'MEMBER') END) "                                                                                        \
+	"ORDER BY nspname <> 'public', nspname"
+
+/*
+ * An index function may call others by unqualified names.  Neither the writer's search_path nor a schema in which others can create
+ * functions is used, because either would let them choose code that runs as the table's owner.
+ */
+static const char *search_path_of_owner(Oid owner)
+{
+	static char *path = NULL;
+	static Oid path_owner = InvalidOid;
+	static uint64 path_invalidations = 0;
+	uint64 invalidations = objects_invalidations();
+	StringInfoData text;
+	ListCell *cell;
+
+	if (path != NULL && path_owner == owner && path_invalidations == invalidations)
+		return path;
+	initStringInfo(&text);
+	appendStringInfoString(&text, "pg_catalog");
+	foreach (cell, catalog_query(TRUSTED_SCHEMAS, psprintf("%u", owner)))
+		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
+			appendStringInfo(&text, ", %s", quote_identifier(lfirst(cell)));
+	if (path != NULL)
+		pfree(path);
+	path = NULL;
+	path = MemoryContextStrdup(TopMemoryContext, text.data);
+	path_owner = owner;
+	path_invalidations = invalidations;
+	return path;
+}
+
+static bool has_computed_index(Oid id)
+{
+	Relation table = table_open(id, NoLock);
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, RelationGetIndexList(table))
+	{
+		HeapTuple index = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(lfirst_oid(cell)));
+
+		if (!HeapTupleIsValid(index))
+			continue;
+		found |= !heap_attisnull(index, Anum_pg_index_indexprs, NULL) ||
+				 !heap_attisnull(index, Anum_pg_index_indpred, NULL);
+		ReleaseSysCache(index);
+	}
+	table_close(table, NoLock);
+	return found;
+}
+
+TableOwner replay_find_owner(Oid table)
+{
+	return (TableOwner){relation_owner(table), has_computed_index(table)};
+}
+
+/* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
+Identity replay_become_found(TableOwner owner)
+{
+	const char *path = owner.needs_search_path ? search_path_of_owner(owner.role) : NULL;
+	Identity identity = replay_become(owner.role);
+
+	if (path != NULL)
+		(void) set_config_option("search_path", path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 false);
+	return identity;
+}
+
+Identity replay_become_owner(Oid table)
+{
+	return replay_become_found(replay_find_owner(table));
+}
+
+void replay_set_settings(const List *fields, GucAction action)
+{
+	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)
+		(void) set_config_option(list_nth(fields, i), list_nth(fields, i + 1), PGC_SUSET, PGC_S_SESSION,
+								 action, true, 0, false);
+	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, action, true, 0,
+							 false);
+	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
+	(void) set_config_option("row_security", "on", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
+}

@@ -1,0 +1,38 @@
+/*
+ * identity.h - the role and the search_path with which users' code runs during replay (M16).
+ */
+#ifndef PAXOSKV_PRIMARY_IDENTITY_H
+#define PAXOSKV_PRIMARY_IDENTITY_H
+
+#include "postgres.h"
+
+#include "utils/guc.h"
+
+typedef struct Identity
+{
+	Oid user;
+	int security;
+	int settings;
+} Identity;
+
+/* Users' code runs as that role, and whatever it sets is taken back. */
+extern Identity replay_become(Oid role);
+/* Also sets the search_path for the table's index functions. */
+extern Identity replay_become_owner(Oid table);
+
+/* The same in two steps, for a caller that keeps the table and its indexes open. */
+typedef struct TableOwner
+{
+	Oid role;
+	bool needs_search_path;
+} TableOwner;
+
+extern TableOwner replay_find_owner(Oid table);
+extern Identity replay_become_found(TableOwner owner);
+
+extern void replay_restore(Identity identity);
+
+/* Applies the settings in the fields of a STEP_DDL. */
+extern void replay_set_settings(const List *fields, GucAction action);
+
+#endif /* PAXOSKV_PRIMARY_IDENTITY_H */

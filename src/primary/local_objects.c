@@ -1,0 +1,126 @@
+/*
+ * local_objects.c - what replay and snapshots may do to a node's own objects.
+ *
+ * The primary cannot know them.  A view that is in the way is dropped and logged, because a node that stops replay is of no use for
+ * a failover.  A table is never dropped, because its rows exist nowhere else.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_rewrite.h"
+#include "catalog/pg_shdepend.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+
+#include "primary/local_objects.h"
+#include "primary/objects.h"
+
+/* ---------------------------------------------------------------- DROP ... CASCADE */
+
+/* Returns the object of which this one is an internal part, or NULL. */
+static const ObjectAddress *whole_of(const ObjectAddress *part)
+{
+	ListCell *cell;
+
+	foreach (cell, dependencies_of(part->classId, part->objectId))
+		if (((Dependency *) lfirst(cell))->type == DEPENDENCY_INTERNAL)
+			return &((Dependency *) lfirst(cell))->object;
+	return NULL;
+}
+
+static void log_drop(const ObjectAddress *object, const List *definition)
+{
+	ereport(WARNING, (errmsg("paxoskv is dropping local %s", getObjectDescription(object, false)),
+					  errdetail("It is in the way of a change to the replicated schemas, or of a snapshot."),
+					  definition != NIL ? errhint("To create it again, use this query:\n%s",
+												  (const char *) linitial(definition))
+										: 0));
+}
+
+void local_objects_check_drop(Oid catalog, Oid object, int column)
+{
+	const ObjectAddress address = {catalog, object, column};
+	char kind = catalog == RelationRelationId ? get_rel_relkind(object) : '\0';
+	const ObjectAddress *whole;
+
+	/* protect_check_own_column() refuses to drop a column. */
+	if (column != 0 || catalog == AuthMemRelationId || object_placement(catalog, object) != PLACED_LOCAL)
+		return;
+	if (kind == RELKIND_RELATION && get_rel_persistence(object) != RELPERSISTENCE_TEMP)
+		ereport(ERROR, (errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+						errmsg("cannot drop %s along with a replicated object",
+							   getObjectDescription(&address, false)),
+						errdetail("It depends on a replicated object, and its rows exist only on this node."),
+						errhint("Remove the dependency, or drop the table.")));
+	whole = whole_of(&address);
+	/* A view is logged when its rule is dropped, because its query is gone afterwards. */
+	if (whole != NULL && catalog == RewriteRelationId)
+		log_drop(whole, catalog_query("SELECT pg_get_viewdef($1::oid)", psprintf("%u", whole->objectId)));
+	else if (whole == NULL && kind != RELKIND_VIEW && kind != RELKIND_MATVIEW)
+		log_drop(&address, NIL);
+}
+
+/* ---------------------------------------------------------------- DROP OWNED and REASSIGN OWNED */
+
+/*
+ * These statements find their objects in pg_shdepend, by the role's catalog and OID.  A hidden row has no catalog there, but is still
+ * deleted with its object.
+ */
+#define HIDDEN InvalidOid
+
+static bool is_of_local_object(Form_pg_shdepend row)
+{
+	return (row->dbid == MyDatabaseId || !OidIsValid(row->dbid)) && row->classid != AuthMemRelationId &&
+		   object_placement(row->classid, row->objid) == PLACED_LOCAL;
+}
+
+static void move_references(Oid role, Oid from, Oid to, bool with_privileges)
+{
+	Relation catalog = table_open(SharedDependRelationId, RowExclusiveLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_shdepend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(from));
+	ScanKeyInit(&keys[1], Anum_pg_shdepend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(role));
+	scan = systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		HeapTuple copy = heap_copytuple(tuple);
+		Form_pg_shdepend row = (Form_pg_shdepend) GETSTRUCT(copy);
+
+		row->refclassid = to;
+		if (from == HIDDEN ||
+			((with_privileges || row->deptype == SHARED_DEPENDENCY_OWNER) && is_of_local_object(row)))
+			CatalogTupleUpdate(catalog, &copy->t_self, copy);
+	}
+	systable_endscan(scan);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+void local_objects_hide(const List *roles, bool with_privileges)
+{
+	ListCell *cell;
+
+	foreach (cell, roles)
+		move_references(lfirst_oid(cell), AuthIdRelationId, HIDDEN, with_privileges);
+}
+
+void local_objects_reveal(const List *roles)
+{
+	ListCell *cell;
+
+	foreach (cell, roles)
+		move_references(lfirst_oid(cell), HIDDEN, AuthIdRelationId, true);
+}

@@ -1,0 +1,21 @@
+/*
+ * local_objects.h - what replay and snapshots may do to a node's own objects (M27).
+ */
+#ifndef PAXOSKV_PRIMARY_LOCAL_OBJECTS_H
+#define PAXOSKV_PRIMARY_LOCAL_OBJECTS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Replay is about to drop the object.  If it is a local one, this raises an error for a table, and otherwise logs a warning. */
+extern void local_objects_check_drop(Oid catalog, Oid object, int column);
+
+/*
+ * Hides from DROP OWNED and REASSIGN OWNED which local objects the roles (OIDs) own and, if "with_privileges", on which they have
+ * privileges.  The same transaction must reveal them again.
+ */
+extern void local_objects_hide(const List *roles, bool with_privileges);
+extern void local_objects_reveal(const List *roles);
+
+#endif /* PAXOSKV_PRIMARY_LOCAL_OBJECTS_H */

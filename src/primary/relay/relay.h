@@ -1,0 +1,27 @@
+/*
+ * relay.h - runs the sessions of paxoskv.relay_roles on the primary, whichever node they connect to (M22, M23).
+ *
+ * The client's node admits the session as it would any other.  Then its backend connects to the primary's SQL port, and from
+ * there on only copies bytes.
+ *
+ *	 login.c	decides where a session runs; on the primary, turns a relayed connection into the client's session
+ *	 dial.c		logs in at the primary as the relay role
+ *	 proof.c	lets the two nodes authenticate each other, independently of pg_hba.conf
+ *	 forward.c	copies bytes and cancel requests until the session or the term ends
+ *	 link.c		the connection to the primary: a nonblocking socket, with or without TLS
+ */
+#ifndef PAXOSKV_PRIMARY_RELAY_RELAY_H
+#define PAXOSKV_PRIMARY_RELAY_RELAY_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "primary/relay/port.h"
+
+/* For ClientAuthentication_hook, once pg_hba.conf has admitted the connection. */
+extern void relay_client_authenticated(Port *port);
+/* Does not return from the end of the startup transaction if the session is relayed. */
+extern void relay_xact_event(XactEvent event);
+
+#endif /* PAXOSKV_PRIMARY_RELAY_RELAY_H */

@@ -1,0 +1,22 @@
+/*
+ * relay_role.h - the role under which a secondary connects to the primary to relay a session (M23).
+ *
+ * The role exists only so that such a connection can pass the primary's pg_hba.conf.  It cannot log in, and its password is
+ * public and grants nothing: the nodes authenticate each other afterwards (primary/relay/proof.c).
+ */
+#ifndef PAXOSKV_PRIMARY_RELAY_ROLE_H
+#define PAXOSKV_PRIMARY_RELAY_ROLE_H
+
+#include "postgres.h"
+
+/* The primary overwrites this name in place with that of the client's role, so it is as long as a name can be. */
+#define RELAY_ROLE "paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes"
+
+#define RELAY_PASSWORD "not a secret"
+#define RELAY_SALT "paxoskv relay role"
+#define RELAY_SALT_BASE64 "cGF4b3NrdiByZWxheSByb2xl"
+
+/* Creates the role on this node, or restores its attributes.  Needs a transaction, with paxoskv.new_objects = local. */
+extern void relay_role_maintain(void);
+
+#endif /* PAXOSKV_PRIMARY_RELAY_ROLE_H */

@@ -1,0 +1,90 @@
+/*
+ * replay.h - runs the primary's steps on another node: for the replay worker, and for the snapshot loader.
+ *
+ * Nothing is judged here.  The primary's locks and constraints have settled every conflict, so a step that fails means that this
+ * node differs from the primary.
+ */
+#ifndef PAXOSKV_PRIMARY_REPLAY_REPLAY_H
+#define PAXOSKV_PRIMARY_REPLAY_REPLAY_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "lib/stringinfo.h"
+#include "utils/guc.h"
+
+#include "primary/identity.h"
+#include "primary/spool.h"
+
+/* ---- steps.c */
+
+typedef struct StepReplay
+{
+	StringInfoData pending; /* the beginning of a step that continues in the next piece */
+	MemoryContext step_memory;
+	bool is_snapshot;
+	int history_steps;   /* of a snapshot, so far */
+	List *schemas_aside; /* String nodes: this node's own schemas that are in the history's way */
+	StringInfoData
+		deferred; /* the payload of a STEP_DDL that is left to the index builder, unless more steps follow */
+	/* What the steps have asked for. */
+	bool has_ddl;
+	bool wants_check;
+	uint64 sweep_slot;
+} StepReplay;
+
+/* Needs a transaction, and pinned settings.  The stream may be fed in pieces that are cut anywhere. */
+extern void replay_begin(StepReplay *replay, bool is_snapshot);
+extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
+/* A transaction's steps are complete. */
+extern void replay_end_stream(StepReplay *replay);
+extern void replay_finish(StepReplay *replay);
+
+/* These take the fields of a STEP_DDL. */
+extern void replay_ddl(const List *fields, bool is_snapshot);
+extern Oid replay_ddl_role(const List *fields);
+/* Drops the table's index of that name if it is invalid. */
+extern void replay_drop_invalid_index(Oid table, const char *name);
+
+/* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
+#define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
+
+/* Whether the query validates a foreign key in replayed DDL, so that hooks.c has to skip it (M14). */
+extern bool replay_skips_query(const QueryDesc *query);
+
+/* Called by hooks.c, as needs_fmgr_hook and fmgr_hook: an ordinary role's function never runs as a superuser in replayed DDL. */
+extern bool replay_confines_function(Oid function);
+extern void replay_confine_function(FmgrHookEventType event, const FmgrInfo *function);
+
+/* Makes the schemas ordinary ones on this node. */
+extern void replay_stop_replicating(const char *schema);
+/* Drops everything in a replicated schema, and the schema too unless paxoskv's functions are in it. */
+extern void replay_drop_schema(const char *schema);
+
+/* ---- worker.c */
+
+/* Replay takes this lock in ShareLock mode, and the snapshot loader in ExclusiveLock mode, until the end of the transaction. */
+extern void replay_lock(LOCKMODE mode);
+/* Keeps the replay worker out until this process exits. */
+extern void replay_lock_for_life(void);
+
+/* For a restore: replays the transactions that end after that slot in the current transaction, and advances it. */
+extern void replay_whole_queue(uint64 *position);
+
+/* ---- rows.c */
+
+extern Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock);
+
+extern void replay_empty_table(Oid table);
+
+extern void replay_rows_begin(void);
+/* Announces that each table is only emptied and then filled, so that its indexes can be built afterwards. */
+extern void replay_rows_expect_copy(void);
+extern void replay_select_table(const List *fields);
+extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
+/* Ends the steps of the selected table, if any. */
+extern void replay_leave_table(void);
+/* Closes all tables, which DDL requires. */
+extern void replay_close_tables(void);
+
+#endif /* PAXOSKV_PRIMARY_REPLAY_REPLAY_H */

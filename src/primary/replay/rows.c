@@ -1,0 +1,503 @@
+/*
+ * rows.c - replays the row steps of the primary's transactions (M10).
+ *
+ * No trigger, default or constraint is evaluated.  The functions of indexes do run, as the table's owner.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "nodes/makefuncs.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "command/row.h"
+#include "primary/capture/send_rows.h"
+#include "primary/replay/index_build.h"
+#include "primary/replay/replay.h"
+#include "rows/row_writer.h"
+
+#define OPEN_TABLES_MAX 64
+#define UPDATED_ROWS 512
+/* Beyond this many rows in a snapshot, sorting a table for its indexes is cheaper than inserting each entry. */
+#define REBUILD_INDEXES_ROWS 10000
+
+enum
+{
+	TABLE_SCHEMA,
+	TABLE_NAME,
+	TABLE_CHECKSUM,
+	TABLE_KEY_KIND,
+	TABLE_FIRST_KEY
+};
+
+typedef struct Target
+{
+	ReplicatedTable *table;
+	const char *schema;
+	RowWriter writer;
+	TableOwner owner;
+	uint32 checksum;
+	Relation index; /* on the key columns, or NULL */
+	bool has_unique_key;
+	uint64 n_copied;
+	ItemPointerData
+		updated[UPDATED_ROWS]; /* the newest versions of recently updated rows, by the hash of their key */
+} Target;
+
+/* Tables stay open from one transaction of a batch to the next. */
+static struct
+{
+	MemoryContext memory;
+	List *targets;
+	Target *selected;
+	Identity identity;
+	bool is_copy;
+	/* Hashes of the rows to delete from the selected table, which has no key. */
+	struct state_hash *doomed;
+	Size n_doomed;
+	Size doomed_room;
+} rows;
+
+/* ---------------------------------------------------------------- tables */
+
+Oid replay_find_relation(const char *schema, const char *name, LOCKMODE lock)
+{
+	Oid relation;
+
+	if (schema == NULL || name == NULL)
+		step_refuse_malformed();
+	relation = RangeVarGetRelid(makeRangeVar(pstrdup(schema), pstrdup(name), -1), lock, false);
+	if (!relation_is_replicated(relation))
+		step_refuse_malformed();
+	return relation;
+}
+
+void replay_empty_table(Oid table)
+{
+	Identity identity;
+
+	LockRelationOid(table, AccessExclusiveLock);
+	identity = replay_become_owner(table);
+	rewrite_table(table, false);
+	replay_restore(identity);
+}
+
+void replay_rows_begin(void)
+{
+	memset(&rows, 0, sizeof(rows));
+	rows.memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv replay tables", ALLOCSET_DEFAULT_SIZES);
+}
+
+void replay_rows_expect_copy(void)
+{
+	rows.is_copy = true;
+}
+
+/* An open table keeps its name, because DDL closes all tables and others cannot get the lock. */
+static Target *find_open_target(const char *schema, const char *name)
+{
+	ListCell *cell;
+
+	foreach (cell, rows.targets)
+	{
+		Target *target = lfirst(cell);
+
+		if (strcmp(RelationGetRelationName(target->table->relation), name) == 0 &&
+			strcmp(target->schema, schema) == 0)
+			return target;
+	}
+	return NULL;
+}
+
+static Target *open_target(Oid id, const char *schema)
+{
+	MemoryContext context = MemoryContextSwitchTo(rows.memory);
+	Target *target = palloc0(sizeof(*target));
+
+	target->schema = pstrdup(schema);
+	target->table = replicated_open_keyless(id, NoLock);
+	target->table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
+	target->checksum = columns_checksum(target->table);
+	row_writer_open(&target->writer, target->table);
+	target->writer.checks_constraints = false;
+	rows.targets = lappend(rows.targets, target);
+	MemoryContextSwitchTo(context);
+	return target;
+}
+
+static bool is_on_key(const ReplicatedTable *table, Relation index)
+{
+	if (IndexRelationGetNumberOfKeyAttributes(index) != table->n_keys || !replicated_index_is_plain(index))
+		return false;
+	for (int i = 0; i < table->n_keys; i++)
+		if (index->rd_index->indkey.values[i] != table->columns[table->keys[i]].number)
+			return false;
+	return true;
+}
+
+/* The primary names columns and not an index, because indexes can be created, renamed and dropped beside open transactions. */
+static void use_key(Target *target, const List *fields)
+{
+	ReplicatedTable *table = target->table;
+	const ResultRelInfo *result = target->writer.result;
+
+	table->n_keys = list_length(fields) - TABLE_FIRST_KEY;
+	if (table->n_keys > INDEX_MAX_KEYS)
+		step_refuse_malformed();
+	for (int i = 0; i < table->n_keys; i++)
+	{
+		table->keys[i] = pg_strtoint32(list_nth(fields, TABLE_FIRST_KEY + i));
+		if (table->keys[i] < 0 || table->keys[i] >= table->n_columns)
+			step_refuse_malformed();
+	}
+	target->has_unique_key = strcmp(list_nth(fields, TABLE_KEY_KIND), "unique") == 0;
+	target->index = NULL;
+	for (int i = 0; i < result->ri_NumIndices && target->index == NULL; i++)
+		if (is_on_key(table, result->ri_IndexRelationDescs[i]))
+			target->index = result->ri_IndexRelationDescs[i];
+	/* Waiting for the index is faster than a scan for each row, which would also hold up the build. */
+	if (table->n_keys > 0 && target->index == NULL)
+		index_build_check_replay(RelationGetRelid(table->relation));
+}
+
+void replay_select_table(const List *fields)
+{
+	const char *schema;
+	const char *name;
+	Target *target;
+	TableOwner owner;
+	Oid id;
+
+	replay_leave_table();
+	if (list_length(rows.targets) == OPEN_TABLES_MAX)
+		replay_close_tables();
+	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
+		step_refuse_malformed();
+	schema = list_nth(fields, TABLE_SCHEMA);
+	name = list_nth(fields, TABLE_NAME);
+	target = find_open_target(schema, name);
+	id = target != NULL ? RelationGetRelid(target->table->relation)
+						: replay_find_relation(schema, name, RowExclusiveLock);
+	owner = target != NULL ? target->owner : replay_find_owner(id);
+	rows.identity = replay_become_found(owner);
+	if (target == NULL)
+		target = open_target(id, schema);
+	target->owner = owner;
+	if (target->checksum != strtoul(list_nth(fields, TABLE_CHECKSUM), NULL, 10))
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
+	use_key(target, fields);
+	rows.selected = target;
+}
+
+/* ---------------------------------------------------------------- finding old rows */
+
+typedef struct OldRow
+{
+	const char *key;
+	uint32 key_length;
+	struct state_hash hash; /* unless the key is unique */
+} OldRow;
+
+pg_noreturn static void refuse_missing_row(const Target *target)
+{
+	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+					errmsg("a row of table \"%s\" that the primary has changed is missing or different here",
+						   RelationGetRelationName(target->table->relation))));
+}
+
+/* An index's equality may be looser than identity, as with a case-insensitive collation, so the key's text is compared too. */
+static bool is_wanted_row(Target *target, const OldRow *wanted)
+{
+	StringInfoData key;
+	struct state_hash hash;
+	bool is_same;
+
+	if (!target->has_unique_key)
+	{
+		hash = replicated_row_hashes(target->table, target->writer.old, NULL).whole;
+		return hash.low == wanted->hash.low && hash.high == wanted->hash.high;
+	}
+	initStringInfo(&key);
+	replicated_append_key(&key, target->table, target->writer.old);
+	is_same =
+		(uint32) key.len == wanted->key_length && memcmp(key.data, wanted->key, wanted->key_length) == 0;
+	pfree(key.data);
+	return is_same;
+}
+
+/* SnapshotSelf, so that of two identical rows the one that was just deleted is not found again. */
+static bool find_by_index(Target *target, const OldRow *wanted)
+{
+	Relation index = target->index;
+	int n = target->table->n_keys;
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	Datum values[INDEX_MAX_KEYS];
+	bool nulls[INDEX_MAX_KEYS];
+	IndexScanDesc scan;
+	bool found = false;
+
+	replicated_read_key(target->table, wanted->key, values, nulls);
+	for (int i = 0; i < n; i++)
+	{
+		Oid type = index->rd_opcintype[i];
+		Oid equal = get_opfamily_member(index->rd_opfamily[i], type, type, BTEqualStrategyNumber);
+
+		ScanKeyEntryInitialize(&keys[i], nulls[i] ? SK_ISNULL | SK_SEARCHNULL : 0, (AttrNumber) (i + 1),
+							   BTEqualStrategyNumber, InvalidOid, index->rd_indcollation[i],
+							   get_opcode(equal), values[i]);
+	}
+	scan = compat_index_beginscan(target->table->relation, index, SnapshotSelf, n);
+	index_rescan(scan, keys, n, NULL, 0);
+	while (!found && index_getnext_slot(scan, ForwardScanDirection, target->writer.old))
+		found = is_wanted_row(target, wanted);
+	index_endscan(scan);
+	return found;
+}
+
+/* Only while the primary has an index that this node has not built yet, or has dropped already. */
+static bool find_by_scan(Target *target, const OldRow *wanted)
+{
+	TableScanDesc scan = table_beginscan(target->table->relation, SnapshotSelf, 0, NULL);
+	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	bool found = false;
+
+	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, target->writer.old))
+	{
+		MemoryContext context = MemoryContextSwitchTo(memory);
+
+		found = is_wanted_row(target, wanted);
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(memory);
+	}
+	if (found)
+		ExecMaterializeSlot(target->writer.old);
+	table_endscan(scan);
+	return found;
+}
+
+/*
+ * The versions that a batch leaves of a hot row cannot be pruned before it commits, and the index would lead through all of them.
+ * The place is only a guess, so the key is compared.
+ */
+static bool find_at(Target *target, const OldRow *wanted, ItemPointer place)
+{
+	return ItemPointerIsValid(place) &&
+		   table_tuple_fetch_row_version(target->table->relation, place, SnapshotSelf, target->writer.old) &&
+		   is_wanted_row(target, wanted);
+}
+
+static void find_old_row(Target *target, const OldRow *wanted)
+{
+	if (!row_is_whole(wanted->key, wanted->key_length))
+		step_refuse_malformed();
+	if (!(target->index != NULL ? find_by_index(target, wanted) : find_by_scan(target, wanted)))
+		refuse_missing_row(target);
+}
+
+/* ---------------------------------------------------------------- tables without a key */
+
+static int compare_hashes(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct state_hash));
+}
+
+static void doom_row(struct state_hash hash)
+{
+	if (rows.n_doomed == rows.doomed_room)
+	{
+		Size room = Max(2 * rows.doomed_room, 64);
+
+		rows.doomed = rows.doomed == NULL ? MemoryContextAlloc(rows.memory, room * sizeof(hash))
+										  : repalloc_huge(rows.doomed, room * sizeof(hash));
+		rows.doomed_room = room;
+	}
+	rows.doomed[rows.n_doomed++] = hash;
+}
+
+/* Returns whether a row with this hash is still to be deleted.  "taken" counts, at the first of equal hashes, those that were. */
+static bool take_doomed(struct state_hash hash, uint32 *taken)
+{
+	Size first = 0;
+
+	for (Size end = rows.n_doomed; first < end;)
+	{
+		Size middle = first + (end - first) / 2;
+
+		if (compare_hashes(&rows.doomed[middle], &hash) < 0)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	if (first == rows.n_doomed || first + taken[first] == rows.n_doomed ||
+		compare_hashes(&rows.doomed[first + taken[first]], &hash) != 0)
+		return false;
+	taken[first]++;
+	return true;
+}
+
+static void delete_doomed(Target *target)
+{
+	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	uint32 *taken = palloc_extended(rows.n_doomed * sizeof(uint32), MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO);
+	TableScanDesc scan = table_beginscan(target->table->relation, GetActiveSnapshot(), 0, NULL);
+	TupleTableSlot *row = target->writer.old;
+	Size left = rows.n_doomed;
+
+	qsort(rows.doomed, rows.n_doomed, sizeof(struct state_hash), compare_hashes);
+	while (left > 0 && table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		MemoryContext context = MemoryContextSwitchTo(memory);
+
+		CHECK_FOR_INTERRUPTS();
+		if (take_doomed(replicated_row_hashes(target->table, row, NULL).whole, taken))
+		{
+			simple_table_tuple_delete(target->table->relation, &row->tts_tid, GetActiveSnapshot());
+			left--;
+		}
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(memory);
+	}
+	ExecClearTuple(row);
+	table_endscan(scan);
+	pfree(taken);
+	MemoryContextDelete(memory);
+	if (left > 0)
+		refuse_missing_row(target);
+	rows.n_doomed = 0;
+}
+
+/* ---------------------------------------------------------------- steps */
+
+static void replay_delete(Target *target, const char *payload, uint32 length)
+{
+	OldRow wanted = {.key = payload, .key_length = length};
+
+	if (!target->has_unique_key)
+	{
+		if (length < STEP_HASH_BYTES)
+			step_refuse_malformed();
+		wanted = (OldRow){payload + STEP_HASH_BYTES, length - STEP_HASH_BYTES,
+						  state_hash_from_bytes((const uint8 *) payload)};
+	}
+	if (!target->has_unique_key && target->index == NULL)
+	{
+		doom_row(wanted.hash);
+		return;
+	}
+	find_old_row(target, &wanted);
+	simple_table_tuple_delete(target->table->relation, &target->writer.old->tts_tid, GetActiveSnapshot());
+}
+
+static void replay_update(Target *target, const char *payload, uint32 length)
+{
+	OldRow wanted = {.key = payload + 4, .key_length = length >= 4 ? get_u32((const uint8 *) payload) : 0};
+	CompatUpdateIndexes which;
+	ItemPointer place;
+
+	if (!target->has_unique_key || length < 4 || wanted.key_length > length - 4 ||
+		!row_is_whole(wanted.key + wanted.key_length, length - 4 - wanted.key_length))
+		step_refuse_malformed();
+	place = &target->updated[hash_bytes((const unsigned char *) wanted.key, (int) wanted.key_length) %
+							 UPDATED_ROWS];
+	if (!find_at(target, &wanted, place))
+		find_old_row(target, &wanted);
+	which = row_writer_update(&target->writer, wanted.key + wanted.key_length);
+	*place = target->writer.new->tts_tid;
+	row_writer_index_new(&target->writer, which);
+}
+
+/* Rebuilding any other index could fail where inserting does not: it runs users' functions, or the index is invalid for a reason. */
+static bool has_only_plain_indexes(const Target *target)
+{
+	const ResultRelInfo *result = target->writer.result;
+
+	for (int i = 0; i < result->ri_NumIndices; i++)
+	{
+		const IndexInfo *info = result->ri_IndexRelationInfo[i];
+
+		if (info->ii_Expressions != NIL || info->ii_Predicate != NIL || info->ii_ExclusionOps != NULL ||
+			!result->ri_IndexRelationDescs[i]->rd_index->indisvalid)
+			return false;
+	}
+	return result->ri_NumIndices > 0;
+}
+
+void replay_row(enum step_kind kind, const char *payload, uint32 length)
+{
+	Target *target = rows.selected;
+
+	if (target == NULL || (kind == STEP_INSERT ? !row_is_whole(payload, length) : rows.is_copy))
+		step_refuse_malformed();
+	if (rows.is_copy && ++target->n_copied == REBUILD_INDEXES_ROWS)
+		target->writer.skips_indexes = has_only_plain_indexes(target);
+	if (kind != STEP_DELETE && rows.n_doomed > 0)
+		delete_doomed(target);
+	if (kind != STEP_INSERT)
+		row_writer_flush(&target->writer);
+	if (kind == STEP_DELETE)
+		replay_delete(target, payload, length);
+	else if (kind == STEP_UPDATE)
+		replay_update(target, payload, length);
+	else
+		row_writer_append(&target->writer, payload);
+	/* The slots point into memory that is reset after each step. */
+	ExecClearTuple(target->writer.new);
+	ExecClearTuple(target->writer.old);
+}
+
+void replay_leave_table(void)
+{
+	if (rows.selected == NULL)
+		return;
+	if (rows.n_doomed > 0)
+		delete_doomed(rows.selected);
+	row_writer_flush(&rows.selected->writer);
+	rows.selected = NULL;
+	replay_restore(rows.identity);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
+/* The table has been locked since it was emptied.  Constraints are not checked, just as they are not for single rows. */
+static void rebuild_indexes(Oid table)
+{
+	Identity identity = replay_become_owner(table);
+
+	compat_reindex_table(table);
+	replay_restore(identity);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+}
+
+void replay_close_tables(void)
+{
+	ListCell *cell;
+
+	replay_leave_table();
+	foreach (cell, rows.targets)
+	{
+		Target *target = lfirst(cell);
+		Oid id = RelationGetRelid(target->table->relation);
+
+		row_writer_close(&target->writer);
+		replicated_close(target->table);
+		if (target->writer.skips_indexes)
+			rebuild_indexes(id);
+	}
+	MemoryContextReset(rows.memory);
+	rows.targets = NIL;
+	rows.doomed = NULL;
+	rows.doomed_room = 0;
+}

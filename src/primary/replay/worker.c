@@ -1,0 +1,447 @@
+/*
+ * worker.c - the background worker that moves transactions from the replay queue into the tables (M5, M6).
+ *
+ * It runs apart from the apply worker, so that a long index build or a step that fails delays no key, lock or lease.  It rests while
+ * this node is the primary.  When the node has won a term, the worker first drains the queue, and then lets sessions write.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/table.h"
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "base/log_limit.h"
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "client/relation_locks.h"
+#include "multiwriter/snapshot.h"
+#include "primary/replay/index_build.h"
+#include "primary/replay/replay.h"
+#include "primary/term/comparison.h"
+#include "primary/term/term.h"
+#include "rows/table.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+#define BATCH_TRANSACTIONS 256
+/* A batch costs more than replaying a transaction, so the next one waits this long, unless a reader wakes the worker. */
+#define GATHER_MS 10
+#define IDLE_MS 1000
+#define WRITERS_POLL_MS 10
+#define INDEX_POLL_MS 50
+#define RETRY_FIRST_MS 100
+#define RETRY_MAX_MS 10000
+/* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
+#define COPY_FIRST_MS 10000
+/* If nothing else can help, the first request is made at once.  It fails if the only source is busy with another node. */
+#define COPY_URGENT_MS 1000
+#define COPY_MAX_MS (60 * 60 * 1000)
+
+typedef struct ReplayWorker
+{
+	uint64 position; /* no transaction in the queue ends at or before this slot */
+	uint32 loads;    /* the board's count when "position" was last valid */
+	uint64 swept_term;
+	bool has_no_unlogged_rows;
+	bool knows_index; /* the board says which index is pending */
+	int batch_limit;
+	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
+	uint64 pause_ms;
+	uint64 copy_ms; /* when to ask for a snapshot; 0 while replay works */
+	uint64 copy_pause_ms;
+	struct log_limit errors;
+	long sleep_ms; /* after the current turn */
+} ReplayWorker;
+
+/* ---------------------------------------------------------------- excluding the snapshot loader */
+
+static LOCKTAG lock_tag(void)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_REPLAY);
+	return tag;
+}
+
+void replay_lock(LOCKMODE mode)
+{
+	LOCKTAG tag = lock_tag();
+
+	(void) LockAcquire(&tag, mode, false, false);
+	AcceptInvalidationMessages();
+}
+
+void replay_lock_for_life(void)
+{
+	LOCKTAG tag = lock_tag();
+
+	(void) LockAcquire(&tag, ExclusiveLock, true, false);
+}
+
+/* ---------------------------------------------------------------- one transaction */
+
+static void feed_part(StepReplay *replay, const QueuedPart *part)
+{
+	bytea *steps = DatumGetByteaPP(part->steps);
+
+	replay_feed(replay, VARDATA_ANY(steps), VARSIZE_ANY_EXHDR(steps));
+	if ((Pointer) steps != DatumGetPointer(part->steps))
+		pfree(steps);
+}
+
+/* Returns the slot of the part before it.  Feeds the part to "replay" unless that is NULL. */
+static uint64 visit_part(Relation queue, uint64 slot, StepReplay *replay)
+{
+	QueueScan scan = replay_queue_scan(queue, slot, SnapshotSelf);
+	QueuedPart part;
+
+	if (!replay_queue_next(&scan, &part) || part.slot != slot)
+		step_refuse_malformed();
+	if (replay != NULL)
+		feed_part(replay, &part);
+	replay_queue_end(&scan);
+	return part.previous;
+}
+
+static void replay_transaction(StepReplay *replay, Relation queue, const QueuedPart *last)
+{
+	List *slots = NIL;
+
+	for (uint64 slot = last->previous; slot != 0; slot = visit_part(queue, slot, NULL))
+		slots = lappend(slots, memcpy(palloc(sizeof(slot)), &slot, sizeof(slot)));
+	for (int i = list_length(slots) - 1; i >= 0; i--)
+		(void) visit_part(queue, *(uint64 *) list_nth(slots, i), replay);
+	feed_part(replay, last);
+	replay_end_stream(replay);
+	simple_heap_delete(queue, unconstify(ItemPointerData *, &last->tid));
+	replay_queue_remove(queue, last->previous);
+	if (replay->sweep_slot != 0)
+		replay_queue_sweep(queue, 0, replay->sweep_slot);
+	replay->sweep_slot = 0;
+}
+
+/* ---------------------------------------------------------------- one batch */
+
+/* The loader counts itself and then resets the position, so a position of the old tables cannot outlast that. */
+static void publish_position(const ReplayWorker *worker, uint64 slot)
+{
+	(void) pg_atomic_exchange_u64(&primary_board->replayed_slot, slot);
+	if (pg_atomic_read_u32(&primary_board->loads) != worker->loads)
+		pg_atomic_write_u64(&primary_board->replayed_slot, 0);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+}
+
+/* Takes the lock that excludes the snapshot loader. */
+static void begin_transaction(ReplayWorker *worker, const char *activity)
+{
+	uint32 loads;
+
+	worker_begin_transaction(activity);
+	replay_lock(ShareLock);
+	loads = pg_atomic_read_u32(&primary_board->loads);
+	if (loads != worker->loads)
+		worker->position = 0;
+	if (loads != worker->loads || !worker->knows_index)
+		index_build_publish();
+	worker->knows_index = true;
+	worker->loads = loads;
+}
+
+/* DDL ends its batch, because a new enum label cannot be used before it is committed.  Returns whether the queue is drained. */
+static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *position)
+{
+	Relation queue = replay_queue_open(RowExclusiveLock);
+	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+	QueueScan scan = replay_queue_scan(queue, *position + 1, snapshot);
+	bool is_drained = false;
+	QueuedPart part;
+
+	for (int n = 0; n < worker->batch_limit && !replay->has_ddl && !replay->wants_check && !is_drained;)
+	{
+		is_drained = !replay_queue_next(&scan, &part);
+		if (is_drained || !part.is_last)
+			continue;
+		replay_transaction(replay, queue, &part);
+		*position = part.slot;
+		n++;
+	}
+	replay_queue_end(&scan);
+	UnregisterSnapshot(snapshot);
+	table_close(queue, NoLock);
+	return is_drained;
+}
+
+void replay_whole_queue(uint64 *position)
+{
+	ReplayWorker worker = {.batch_limit = INT_MAX};
+	StepReplay replay;
+
+	snapshot_begin_creating(NIL);
+	replay_begin(&replay, true);
+	while (!replay_queued(&worker, &replay, position))
+		replay.has_ddl = replay.wants_check = false;
+	replay_finish(&replay);
+}
+
+/* Parts of an earlier term that are left when the queue is drained will never get their last part. */
+static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
+{
+	Relation queue = replay_queue_open(RowExclusiveLock);
+
+	replay_queue_sweep(queue, term, 0);
+	table_close(queue, NoLock);
+}
+
+/* Returns whether the queue is drained. */
+static bool replay_batch(ReplayWorker *worker)
+{
+	uint64 term = pg_atomic_read_u64(&primary_board->term);
+	uint64 position;
+	uint64 queued;
+	StepReplay replay;
+	bool is_drained;
+
+	begin_transaction(worker, "replaying the primary's transactions");
+	position = worker->position;
+	/* Read before the snapshot is taken, which therefore sees everything up to it. */
+	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	pg_read_barrier();
+	replay_begin(&replay, false);
+	is_drained = replay_queued(worker, &replay, &position);
+	if (is_drained && term != worker->swept_term)
+		sweep_earlier_terms(worker, term);
+	replay_finish(&replay);
+	if (replay.has_ddl)
+		index_build_publish();
+	worker_end_transaction();
+	worker->position = position;
+	if (is_drained)
+		worker->swept_term = term;
+	publish_position(worker, is_drained ? Max(queued, position) : position);
+	if (replay.wants_check)
+		checker_start_at(position);
+	return is_drained;
+}
+
+/* Returns whether an index is still pending.  Afterwards the board says so too. */
+static bool tend_index(ReplayWorker *worker)
+{
+	IndexBuild *build = &primary_board->index_build;
+
+	if (worker->knows_index &&
+		(pg_atomic_read_u32(&build->table) == InvalidOid || primary_worker_is_running(PRIMARY_INDEX_BUILDER)))
+		return pg_atomic_read_u32(&build->table) != InvalidOid;
+	worker->knows_index = false;
+	begin_transaction(worker, "looking for an index to build");
+	if (index_build_tend())
+		index_build_run_here();
+	worker_end_transaction();
+	return pg_atomic_read_u32(&build->table) != InvalidOid;
+}
+
+/* ---------------------------------------------------------------- becoming the primary */
+
+/* pg_upgrade drops internal triggers.  Unlogged tables start empty, as after a crash, because their rows are not replicated. */
+static void prepare_tables(ReplayWorker *worker)
+{
+	ListCell *cell;
+
+	begin_transaction(worker, "preparing the replicated tables");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach (cell, objects_relations())
+	{
+		Oid id = lfirst_oid(cell);
+
+		capture_trigger_ensure(id);
+		if (get_rel_relkind(id) == RELKIND_RELATION && get_rel_persistence(id) == RELPERSISTENCE_UNLOGGED)
+			replay_empty_table(id);
+	}
+	PopActiveSnapshot();
+	worker_end_transaction();
+	worker->has_no_unlogged_rows = true;
+}
+
+static void activate(ReplayWorker *worker, uint64 term)
+{
+	prepare_tables(worker);
+	worker->has_no_unlogged_rows = false;
+	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
+	pg_atomic_write_u64(&primary_board->active_since, (uint64) GetCurrentTimestamp());
+	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
+	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
+	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
+	{
+		pg_atomic_write_u64(&primary_board->active_term, 0);
+		return;
+	}
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
+}
+
+/* ---------------------------------------------------------------- errors */
+
+static void set_status(bool is_stopped, const char *error)
+{
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	strlcpy(primary_board->replay_error, error, sizeof(primary_board->replay_error));
+	LWLockRelease(primary_board->lock);
+	pg_atomic_write_u32(&primary_board->replay_stopped, is_stopped);
+	primary_wake(PRIMARY_KEEPER);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+}
+
+/* As paxos_resync() does, but without waiting. */
+static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
+{
+	uint64 now = clock_ms();
+
+	if (worker->copy_ms == 0)
+		worker->copy_ms = is_urgent ? now : now + COPY_FIRST_MS;
+	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0)
+		return;
+	worker->copy_pause_ms =
+		Min(Max(2 * worker->copy_pause_ms, is_urgent ? COPY_URGENT_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
+	worker->copy_ms = now + worker->copy_pause_ms;
+	ereport(LOG, (errmsg("paxoskv is requesting a snapshot from another node, because replay has stopped")));
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	paxos_shared->snapshot.asked++;
+	LWLockRelease(paxos_shared->status_lock);
+	shmem_wake_consensus();
+}
+
+static void handle_error(ReplayWorker *worker, const ErrorData *error)
+{
+	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+	bool needs_index = index_build_was_needed();
+
+	/* The transactions before the one that fails can still be replayed. */
+	if (worker->batch_limit > 1)
+	{
+		worker->batch_limit = 1;
+		return;
+	}
+	if (needs_index)
+	{
+		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
+		return;
+	}
+	set_status(is_stopped, psprintf("Replay %s after slot " UINT64_FORMAT ": %s.",
+									is_stopped ? "has stopped" : "is waiting",
+									pg_atomic_read_u64(&primary_board->replayed_slot), error->message));
+	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
+		ereport(
+			LOG,
+			(errcode(error->sqlerrcode),
+			 errmsg("paxoskv could not replay a transaction of the primary and will retry: %s",
+					error->message),
+			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+			 error->context != NULL ? errcontext("%s", error->context) : 0,
+			 is_stopped
+				 ? errhint("This node keeps serving keys, but cannot become the primary. Unless the cause "
+						   "is fixed, it loads a snapshot from another node.")
+				 : 0));
+	worker->pause_ms = Min(Max(2 * worker->pause_ms, RETRY_FIRST_MS), RETRY_MAX_MS);
+	worker->retry_ms = clock_ms() + worker->pause_ms;
+	if (is_stopped)
+		ask_for_copy_if_due(worker, error->sqlerrcode == ERRCODE_COPY_NEEDED);
+}
+
+static void note_success(ReplayWorker *worker)
+{
+	worker->batch_limit = Min(2 * worker->batch_limit, BATCH_TRANSACTIONS);
+	if (worker->pause_ms == 0 && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+		return;
+	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
+	worker->errors = (struct log_limit){0};
+	set_status(false, "");
+}
+
+/* ---------------------------------------------------------------- main loop */
+
+/* Returns how long to sleep. */
+static long take_turn(ReplayWorker *worker)
+{
+	/* Read first: every transaction of earlier terms is in the queue by the time that a term is claimed. */
+	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+	bool is_building;
+
+	if (checker_has_found_divergence())
+		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
+						errmsg("this node's replicated tables differ from those of the majority")));
+	is_building = tend_index(worker);
+	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
+		return IDLE_MS;
+	if (is_building && pg_atomic_read_u32(&primary_board->index_build.is_awaited) != 0)
+		return INDEX_POLL_MS;
+	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
+	if (primary_has_writers())
+		return WRITERS_POLL_MS;
+	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
+		return is_building ? INDEX_POLL_MS : IDLE_MS;
+	/* A former primary's rows in unlogged tables could make DDL fail. */
+	if (!worker->has_no_unlogged_rows)
+		prepare_tables(worker);
+	if (!replay_batch(worker))
+	{
+		note_success(worker);
+		return 0;
+	}
+	/* Without its unique index, the table would accept duplicates. */
+	if (claimed != 0 && pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0)
+		activate(worker, claimed);
+	note_success(worker);
+	/* The keeper may be waiting for the backlog to end before it claims a vacant term. */
+	if (primary_read_view().primary_id == 0)
+		primary_wake(PRIMARY_KEEPER);
+	pg_atomic_write_u32(&primary_board->replay_gathers, 1);
+	return GATHER_MS;
+}
+
+static void run_turn(void *state)
+{
+	ReplayWorker *worker = state;
+
+	worker->sleep_ms = take_turn(worker);
+}
+
+static long try_turn(void *state, bool has_new_settings)
+{
+	ReplayWorker *worker = state;
+	ErrorData *error;
+
+	if (!primary_is_in_use())
+		return WORKER_DONE;
+	(void) pg_atomic_exchange_u32(&primary_board->replay_gathers, 0);
+	if (has_new_settings)
+		worker->retry_ms = 0;
+	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads && clock_ms() < worker->retry_ms)
+		return RETRY_FIRST_MS;
+	if ((error = worker_try(run_turn, worker)) == NULL)
+		return worker->sleep_ms;
+	worker->loads = pg_atomic_read_u32(&primary_board->loads);
+	worker->position = 0;
+	worker->knows_index = false;
+	handle_error(worker, error);
+	return 0;
+}
+
+void paxoskv_replay_main(Datum arg)
+{
+	ReplayWorker worker = {.batch_limit = BATCH_TRANSACTIONS};
+
+	worker_start(NULL);
+	if (!primary_worker_attach(PRIMARY_REPLAY))
+		return;
+	replicated_pin_settings_for_life();
+	worker_loop(try_turn, &worker);
+}

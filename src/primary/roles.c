@@ -1,0 +1,347 @@
+/*
+ * roles.c - replicates roles, their memberships and settings, and privileges that predate replication.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_default_acl.h"
+#include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "primary/roles.h"
+#include "primary/spool.h"
+
+#define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
+
+static Oid parse_oid(const char *text)
+{
+	return (Oid) strtoul(text, NULL, 10);
+}
+
+/* ---------------------------------------------------------------- recording */
+
+void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings,
+							 char *added_values)
+{
+	char *bootstrap = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
+	char *now = psprintf(INT64_FORMAT, clock);
+	List *fields = list_make4(unconstify(char *, sql), role != NULL ? unconstify(char *, role) : bootstrap,
+							  bootstrap, bootstrap);
+
+	fields = list_concat(fields, list_make4(now, now, NULL, added_values));
+	history_record(STEP_DDL, list_concat(fields, settings));
+}
+
+void history_record_sql(const char *sql, const char *role)
+{
+	history_record_sql_with(sql, role, GetCurrentTransactionStartTimestamp(),
+							list_make4("search_path", "", "standard_conforming_strings", "on"), NULL);
+}
+
+void history_record_generated(const char *query, const char *argument)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, argument))
+		history_record_sql(lfirst(cell), NULL);
+}
+
+/* PostgreSQL stores a password as it is given if it already has the form of a verifier. */
+#define ROLE_ATTRIBUTES                                                                                      \
+	"SELECT format('ALTER ROLE %I %sSUPERUSER %sINHERIT %sCREATEROLE %sCREATEDB %sLOGIN %sREPLICATION "      \
+	"%sBYPASSRLS CONNECTION LIMIT %s PASSWORD %L', rolname, "                                                \
+	"left('NO', 2 * (NOT rolsuper)::int), left('NO', 2 * (NOT rolinherit)::int), "                           \
+	"left('NO', 2 * (NOT rolcreaterole)::int), left('NO', 2 * (NOT rolcreatedb)::int), "                     \
+	"left('NO', 2 * (NOT rolcanlogin)::int), left('NO', 2 * (NOT rolreplication)::int), "                    \
+	"left('NO', 2 * (NOT rolbypassrls)::int), rolconnlimit, rolpassword) || "                                \
+	"coalesce(' VALID UNTIL ' || quote_literal(rolvaliduntil), '') FROM pg_authid WHERE oid = $1::oid"
+
+void role_record_attributes(Oid role)
+{
+	history_record_generated(ROLE_ATTRIBUTES, psprintf("%u", role));
+}
+
+void role_record_settings(Oid role, bool for_this_database)
+{
+	List *settings =
+		catalog_query(psprintf("SELECT setconfig::text FROM pg_db_role_setting WHERE setrole = %u "
+							   "AND setdatabase = %u",
+							   role, for_this_database ? MyDatabaseId : InvalidOid),
+					  NULL);
+
+	history_record(STEP_SETTINGS,
+				   list_make3(OidIsValid(role) ? GetUserNameFromId(role, false) : NULL,
+							  for_this_database ? "t" : "f", settings != NIL ? linitial(settings) : NULL));
+}
+
+/* From PostgreSQL 16 on, a membership has options and a grantor, who must have got the ADMIN option before. */
+#define MEMBERSHIPS                                                                                          \
+	"SELECT format('GRANT %s TO %s', roleid::regrole, member::regrole) || CASE "                             \
+	"WHEN j ? 'set_option' THEN format(' WITH ADMIN %s, INHERIT %s, SET %s GRANTED BY %s', "                 \
+	"admin_option::text, j ->> 'inherit_option', j ->> 'set_option', grantor::regrole) "                     \
+	"WHEN admin_option THEN ' WITH ADMIN OPTION' ELSE '' END "                                               \
+	"FROM pg_auth_members AS m, to_jsonb(m) AS j WHERE ARRAY[roleid, member] && $1::oid[] "                  \
+	"ORDER BY (j ->> 'oid')::oid"
+
+/* A global entry replaces the built-in defaults, so those are revoked first. */
+#define DEFAULT_PRIVILEGES(condition)                                                                        \
+	"SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s ', defaclrole::regrole, "                         \
+	"' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace::text) || action "                            \
+	"FROM pg_default_acl AS d, LATERAL (SELECT " DEFAULT_PRIVILEGES_KIND ") AS k (kind), "                   \
+	"LATERAL (SELECT 0, format('REVOKE ALL ON %s FROM PUBLIC, %s', kind, defaclrole::regrole) UNION ALL "    \
+	"SELECT 1, format('GRANT %s ON %s TO %s%s', a.privilege_type, kind, " GRANTEE ", " GRANT_OPTION ") "     \
+	"FROM aclexplode(defaclacl) AS a) AS s (position, action) "                                              \
+	"WHERE kind IS NOT NULL AND " condition " ORDER BY d.oid, s.position"
+
+#define CONNECTED_ROLES                                                                                      \
+	"SELECT unnest(ARRAY[roleid, member]) FROM pg_auth_members WHERE $1::oid IN (roleid, member) UNION "     \
+	"SELECT a.grantee FROM pg_default_acl, aclexplode(defaclacl) AS a "                                      \
+	"WHERE defaclrole = $1::oid AND defaclnamespace = 0"
+
+static List *add_connected_roles(List *found, Oid role, bool again)
+{
+	Placement placement = object_placement(AuthIdRelationId, role);
+	ListCell *cell;
+
+	check_stack_depth();
+	if ((placement != PLACED_LOCAL && !(again && placement == PLACED_REPLICATED)) ||
+		list_member_oid(found, role))
+		return found;
+	found = lappend_oid(found, role);
+	foreach (cell, catalog_query(CONNECTED_ROLES, psprintf("%u", role)))
+		found = add_connected_roles(found, parse_oid(lfirst(cell)), again);
+	return found;
+}
+
+void roles_replicate(const List *roles, bool again)
+{
+	List *found = NIL;
+	StringInfoData array;
+	ListCell *cell;
+
+	foreach (cell, roles)
+		found = add_connected_roles(found, lfirst_oid(cell), again);
+	if (found == NIL)
+		return;
+	initStringInfo(&array);
+	foreach (cell, found)
+	{
+		history_record_object(superuser() ? LIST_ADOPT : LIST_ADD, LISTED_ROLE,
+							  GetUserNameFromId(lfirst_oid(cell), false), NULL);
+		role_record_attributes(lfirst_oid(cell));
+		role_record_settings(lfirst_oid(cell), false);
+		role_record_settings(lfirst_oid(cell), true);
+		appendStringInfo(&array, "%c%u", array.len == 0 ? '{' : ',', lfirst_oid(cell));
+	}
+	appendStringInfoChar(&array, '}');
+	history_record_generated(MEMBERSHIPS, array.data);
+	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
+							 array.data);
+}
+
+/* Replicating a role overwrites its namesakes on the other nodes, which is for a superuser to decide. */
+void roles_require_replicated(const List *roles)
+{
+	ListCell *cell;
+
+	foreach (cell, roles)
+		if (object_placement(AuthIdRelationId, lfirst_oid(cell)) == PLACED_LOCAL && !superuser())
+			ereport(
+				ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("role \"%s\" is not replicated", GetUserNameFromId(lfirst_oid(cell), false)),
+				 errdetail("The statement changes replicated objects, so its roles must exist on all nodes."),
+				 errhint("A role becomes replicated when a superuser grants it a privilege on a replicated "
+						 "object, such as USAGE on the schema.")));
+	roles_replicate(roles, false);
+}
+
+/* ---------------------------------------------------------------- privileges that predate replication */
+
+#define ROLE_REFERENCES                                                                                      \
+	"SELECT concat_ws(' ', classid, objid, refobjid) FROM pg_shdepend WHERE refclassid = "                   \
+	"'pg_authid'::regclass "                                                                                 \
+	"AND (dbid = " THIS_DATABASE " OR (classid = 'pg_database'::regclass AND objid = " THIS_DATABASE "))"
+
+List *roles_in_use(void)
+{
+	List *roles = NIL;
+	ListCell *cell;
+
+	foreach (cell, catalog_query(ROLE_REFERENCES, NULL))
+	{
+		char *field = lfirst(cell);
+		Oid catalog = (Oid) strtoul(field, &field, 10);
+		Oid object = (Oid) strtoul(field, &field, 10);
+
+		if (object_placement(catalog, object) == PLACED_REPLICATED)
+			roles = list_append_unique_oid(roles, parse_oid(field));
+	}
+	foreach (cell, catalog_query(CONNECTED_ROLES, CppAsString2(BOOTSTRAP_SUPERUSERID)))
+		roles = list_append_unique_oid(roles, parse_oid(lfirst(cell)));
+	return roles;
+}
+
+#define OWNER_AND_GRANTS(kind, objects)                                                                      \
+	"SELECT action FROM (" objects ") AS o (name, owner, acl), LATERAL ("                                    \
+	"SELECT 0, format('ALTER " kind " %I OWNER TO %s', name, owner::regrole) UNION ALL "                     \
+	"SELECT 1, format('REVOKE ALL ON " kind " %I FROM PUBLIC', name) UNION ALL "                             \
+	"SELECT 2, format('GRANT %s ON " kind " %I TO %s%s', a.privilege_type, name, " GRANTEE ", " GRANT_OPTION \
+	") FROM aclexplode(acl) AS a) AS s (position, action) ORDER BY s.position"
+
+void privileges_record_for_database(void)
+{
+	history_record_generated(
+		OWNER_AND_GRANTS("DATABASE", "SELECT datname, datdba, coalesce(datacl, acldefault('d', datdba)) "
+									 "FROM pg_database WHERE datname = current_database()"),
+		NULL);
+	role_record_settings(InvalidOid, true);
+	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
+							 CppAsString2(BOOTSTRAP_SUPERUSERID));
+}
+
+void privileges_record_for_schema(const char *schema)
+{
+	history_record_generated(
+		OWNER_AND_GRANTS("SCHEMA", "SELECT nspname, nspowner, nspacl FROM pg_namespace WHERE nspname = $1"),
+		schema);
+	history_record_generated(
+		DEFAULT_PRIVILEGES("defaclnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1)"), schema);
+}
+
+/* ---------------------------------------------------------------- replay */
+
+bool replay_expects_statement = false;
+
+void run_sql(const char *sql)
+{
+	SPI_connect();
+	replay_expects_statement = true;
+	if (SPI_execute(sql, false, 0) < 0)
+		elog(ERROR, "could not run \"%s\"", sql);
+	SPI_finish();
+	CommandCounterIncrement();
+}
+
+void run_generated(const char *query, const char *argument)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, argument))
+		run_sql(lfirst(cell));
+}
+
+/* A namesake must not keep privileges that the primary's role lacks, or the primary's DDL would run with them. */
+void role_replay_adopt(const char *name, bool may_take_over)
+{
+	Oid role = get_role_oid(name, true);
+
+	if (role == BOOTSTRAP_SUPERUSERID)
+		ereport(ERROR,
+				(errcode(ERRCODE_RESERVED_NAME),
+				 errmsg("replicated role \"%s\" has the name of this node's bootstrap superuser", name)));
+	/* Only a superuser may take over a local role, with all that it owns. */
+	if (OidIsValid(role) && !may_take_over && !objects_contain(LISTED_ROLE, name))
+	{
+		run_sql(psprintf("ALTER ROLE %s RENAME TO paxoskv_replaced_%u", quote_identifier(name), role));
+		role = InvalidOid;
+	}
+	if (!OidIsValid(role))
+		run_sql(psprintf("CREATE ROLE %s", quote_identifier(name)));
+	else if (!objects_contain(LISTED_ROLE, name))
+		run_generated("SELECT format('REVOKE %s FROM %s CASCADE', roleid::regrole, member::regrole) "
+					  "FROM pg_auth_members WHERE member = $1::oid",
+					  psprintf("%u", role));
+}
+
+/* When a snapshot's history is replayed, the role is still there under its new name from the first time. */
+void role_replay_rename(const char *name, const char *new_name)
+{
+	Oid obstacle = get_role_oid(new_name, true);
+
+	if (OidIsValid(obstacle) && objects_contain(LISTED_ROLE, new_name))
+		role_replay_drop(new_name);
+	if (OidIsValid(obstacle) && OidIsValid(get_role_oid(new_name, true)) && obstacle != BOOTSTRAP_SUPERUSERID)
+		run_sql(
+			psprintf("ALTER ROLE %s RENAME TO paxoskv_replaced_%u", quote_identifier(new_name), obstacle));
+	run_sql(psprintf("ALTER ROLE %s RENAME TO %s", quote_identifier(name), quote_identifier(new_name)));
+}
+
+/* Dropping what the role owns on this node would lose data, and giving it to another role could escalate privileges. */
+void role_replay_drop(const char *name)
+{
+	Oid role = get_role_oid(name, true);
+	char *detail;
+	char *log_detail;
+
+	if (!OidIsValid(role))
+		return;
+	if (!checkSharedDependencies(AuthIdRelationId, role, &detail, &log_detail))
+	{
+		run_sql(psprintf("DROP ROLE %s", quote_identifier(name)));
+		return;
+	}
+	run_sql(psprintf("ALTER ROLE %s NOLOGIN PASSWORD NULL", quote_identifier(name)));
+	ereport(
+		LOG,
+		(errmsg("paxoskv has disabled role \"%s\" instead of dropping it, because local objects depend on it",
+				name),
+		 errdetail_internal("%s", detail)));
+}
+
+void role_replay_settings(const char *name, bool for_this_database, const char *settings)
+{
+	Oid role = name != NULL ? get_role_oid(name, false) : InvalidOid;
+	Oid database = for_this_database ? MyDatabaseId : InvalidOid;
+	Relation catalog = table_open(DbRoleSettingRelationId, RowExclusiveLock);
+	VariableSetStmt reset = {.type = T_VariableSetStmt, .kind = VAR_RESET_ALL};
+	Datum values[Natts_pg_db_role_setting] = {ObjectIdGetDatum(database), ObjectIdGetDatum(role)};
+	bool nulls[Natts_pg_db_role_setting] = {false};
+
+	AlterSetting(database, role, &reset);
+	CommandCounterIncrement();
+	if (settings != NULL)
+	{
+		values[Anum_pg_db_role_setting_setconfig - 1] =
+			OidInputFunctionCall(F_ARRAY_IN, unconstify(char *, settings), TEXTOID, -1);
+		CatalogTupleInsert(catalog, heap_form_tuple(RelationGetDescr(catalog), values, nulls));
+	}
+	table_close(catalog, RowExclusiveLock);
+}
+
+void privileges_reset_for_schema(const char *schema)
+{
+	run_generated("SELECT DISTINCT format('REVOKE ALL ON SCHEMA %I FROM %s CASCADE', nspname, " GRANTEE ") "
+				  "FROM pg_namespace, aclexplode(nspacl) AS a WHERE nspname = $1 AND a.grantee <> nspowner",
+				  schema);
+}
+
+/* Otherwise they would apply to objects that the history creates before it grants them. */
+void privileges_reset_defaults(void)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(
+					   "SELECT concat_ws(' ', oid, defaclrole, defaclnamespace) FROM pg_default_acl", NULL))
+	{
+		char *field = lfirst(cell);
+		ObjectAddress entry = {.classId = DefaultAclRelationId, .objectId = (Oid) strtoul(field, &field, 10)};
+		Oid role = (Oid) strtoul(field, &field, 10);
+
+		if (OidIsValid(parse_oid(field))
+				? object_placement(entry.classId, entry.objectId) == PLACED_REPLICATED
+				: object_placement(AuthIdRelationId, role) != PLACED_LOCAL)
+			performDeletion(&entry, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	}
+}

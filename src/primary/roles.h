@@ -1,0 +1,67 @@
+/*
+ * roles.h - replicates roles, their memberships and settings, and privileges that predate replication (M17).
+ *
+ * A role travels as its state in the primary's catalog, never as the user's statement, which may contain a plaintext password.
+ */
+#ifndef PAXOSKV_PRIMARY_ROLES_H
+#define PAXOSKV_PRIMARY_ROLES_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "nodes/pg_list.h"
+
+/* Parts of queries that generate GRANT statements from "aclexplode() AS a" and from pg_default_acl. */
+#define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
+#define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
+#define DEFAULT_PRIVILEGES_KIND                                                                              \
+	"CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS' "         \
+	"WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' END"
+
+/* ---- on the primary, under the DDL lock */
+
+/*
+ * Replicates those of the roles (OIDs) that are still local, and all roles connected to them by membership.  With "again", sends
+ * the replicated ones too, for a new history.
+ */
+extern void roles_replicate(const List *roles, bool again);
+/* The same for a superuser.  For anybody else, a local role is an error. */
+extern void roles_require_replicated(const List *roles);
+
+extern void role_record_attributes(Oid role);
+/* InvalidOid stands for all roles. */
+extern void role_record_settings(Oid role, bool for_this_database);
+
+/* Returns the roles that own, or have privileges on, the database or any replicated object. */
+extern List *roles_in_use(void);
+/* These record the owner and the privileges. */
+extern void privileges_record_for_database(void);
+extern void privileges_record_for_schema(const char *schema);
+
+/* Records a statement that other nodes run as their bootstrap superuser, with an empty search_path. */
+extern void history_record_sql(const char *sql, const char *role);
+/* The same with a clock, settings as names and values, and the value of DDL_ADDED_VALUES. */
+extern void history_record_sql_with(const char *sql, const char *role, TimestampTz clock,
+									const List *settings, char *added_values);
+/* Records each statement that a catalog query returns. */
+extern void history_record_generated(const char *query, const char *argument);
+
+/* ---- on other nodes */
+
+extern void role_replay_adopt(const char *name, bool may_take_over);
+extern void role_replay_rename(const char *name, const char *new_name);
+extern void role_replay_drop(const char *name);
+extern void role_replay_settings(const char *name, bool for_this_database, const char *settings);
+/* Revokes everything on a schema, and removes the default privileges of replicated roles and schemas. */
+extern void privileges_reset_for_schema(const char *schema);
+extern void privileges_reset_defaults(void);
+
+/* Set right before replay runs a utility statement, and reset by the utility hook, which refuses all others. */
+extern bool replay_expects_statement;
+
+/* Runs one statement as the current user. */
+extern void run_sql(const char *sql);
+/* Runs each statement that a catalog query returns. */
+extern void run_generated(const char *query, const char *argument);
+
+#endif /* PAXOSKV_PRIMARY_ROLES_H */

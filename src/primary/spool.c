@@ -1,0 +1,346 @@
+/*
+ * spool.c - encodes steps, keeps those of the current transaction, and maintains the DDL history.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "miscadmin.h"
+#include "storage/buffile.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/store_tables.h"
+#include "command/row.h"
+#include "primary/spool.h"
+#include "shared/settings.h"
+
+#define HISTORY_TABLE "schema_history"
+
+/* ---------------------------------------------------------------- building a step */
+
+void step_begin(StringInfo step, enum step_kind kind)
+{
+	resetStringInfo(step);
+	appendStringInfoSpaces(step, STEP_HEADER_BYTES);
+	step->data[0] = (char) kind;
+}
+
+void step_end(StringInfo step)
+{
+	put_u32((uint8 *) step->data + 1, (uint32) (step->len - STEP_HEADER_BYTES));
+}
+
+StringInfo step_of_fields(enum step_kind kind, const List *fields)
+{
+	StringInfo step = makeStringInfo();
+	uint8 head[ROW_COLUMN_BYTES];
+	ListCell *cell;
+
+	step_begin(step, kind);
+	put_u16(head, (uint16) list_length(fields));
+	appendBinaryStringInfo(step, (char *) head, ROW_HEADER_BYTES);
+	foreach (cell, fields)
+	{
+		const char *text = lfirst(cell);
+
+		row_put_column(head, text != NULL ? ROW_TEXT : ROW_NULL, text != NULL ? (uint32) strlen(text) : 0);
+		appendBinaryStringInfo(step, (char *) head, sizeof(head));
+		appendStringInfoString(step, text != NULL ? text : "");
+	}
+	step_end(step);
+	return step;
+}
+
+char *step_hex(const char *bytes, Size length)
+{
+	char *hex = palloc0(2 * length + 1);
+
+	(void) hex_encode(bytes, length, hex);
+	return hex;
+}
+
+void step_refuse_malformed(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+					errmsg("transaction of the primary contains a malformed step")));
+}
+
+List *step_fields(const char *payload, uint32 length, int least)
+{
+	List *fields = NIL;
+	struct row_reader reader;
+
+	if (!row_is_whole(payload, length) || row_open(payload).n_columns < least)
+		step_refuse_malformed();
+	reader = row_open(payload);
+	for (int i = reader.n_columns; i > 0; i--)
+	{
+		struct row_column field = row_next(&reader);
+
+		fields = lappend(fields, field.format == ROW_TEXT ? pnstrdup(field.bytes, field.length) : NULL);
+	}
+	return fields;
+}
+
+void step_send(StepSink sink, enum step_kind kind, const List *fields)
+{
+	StringInfo step = step_of_fields(kind, fields);
+
+	sink(step->data, (Size) step->len);
+	pfree(step->data);
+	pfree(step);
+}
+
+/* ---------------------------------------------------------------- the transaction's steps */
+
+/* The length of the steps when a subtransaction added its first one. */
+typedef struct SpoolMark
+{
+	SubTransactionId subtransaction;
+	uint64 length;
+} SpoolMark;
+
+/* Everything is in TopTransactionContext.  The first "in_file" bytes are in the file, and the rest in "tail". */
+static struct
+{
+	StringInfoData tail;
+	BufFile *file;
+	uint64 in_file;
+	uint64 length;
+	List *marks;
+} spool;
+
+/* A part leaves room in its command for the transaction's keys. */
+static uint64 part_bytes(void)
+{
+	return (uint64) Min(STEPS_PART_BYTES_MAX, paxoskv_max_command_size / 4);
+}
+
+static void seek_file(uint64 position)
+{
+	if (BufFileSeek(spool.file, 0, 0, SEEK_SET) != 0 ||
+		BufFileSeek(spool.file, 0, (off_t) position, SEEK_CUR) != 0)
+		ereport(ERROR, (errcode_for_file_access(),
+						errmsg("could not seek in the transaction's temporary file: %m")));
+}
+
+/* The file must outlive the current subtransaction.  It opens further segments under the owner that it was created with. */
+static void spill_tail(void)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+	ResourceOwner owner = CurrentResourceOwner;
+
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	if (spool.file == NULL)
+		spool.file = BufFileCreateTemp(false);
+	CurrentResourceOwner = owner;
+	seek_file(spool.in_file);
+	BufFileWrite(spool.file, spool.tail.data, (size_t) spool.tail.len);
+	MemoryContextSwitchTo(context);
+	spool.in_file += (uint64) spool.tail.len;
+	resetStringInfo(&spool.tail);
+}
+
+static void mark_subtransaction(void)
+{
+	SubTransactionId id = GetCurrentSubTransactionId();
+	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+
+	if (spool.tail.data == NULL)
+		initStringInfo(&spool.tail);
+	if (spool.marks == NIL || ((SpoolMark *) llast(spool.marks))->subtransaction < id)
+	{
+		SpoolMark *mark = palloc(sizeof(*mark));
+
+		*mark = (SpoolMark){id, spool.length};
+		spool.marks = lappend(spool.marks, mark);
+	}
+	MemoryContextSwitchTo(context);
+}
+
+void spool_write(const char *bytes, Size length)
+{
+	mark_subtransaction();
+	while (length > 0)
+	{
+		Size piece;
+
+		if ((uint64) spool.tail.len == part_bytes())
+			spill_tail();
+		piece = Min(length, part_bytes() - (uint64) spool.tail.len);
+		appendBinaryStringInfo(&spool.tail, bytes, (int) piece);
+		spool.length += piece;
+		bytes += piece;
+		length -= piece;
+	}
+}
+
+uint64 spool_length(void)
+{
+	return spool.length;
+}
+
+uint64 spool_parts(void)
+{
+	return (spool.length + part_bytes() - 1) / part_bytes();
+}
+
+const char *spool_part(uint64 number, uint32 *length)
+{
+	uint64 position = number * part_bytes();
+
+	*length = (uint32) Min(part_bytes(), spool.length - position);
+	if (spool.in_file == 0)
+		return spool.tail.data;
+	/* From here on, the tail only serves as the buffer. */
+	if (spool.in_file < spool.length)
+		spill_tail();
+	enlargeStringInfo(&spool.tail, (int) *length);
+	seek_file(position);
+	if (BufFileRead(spool.file, spool.tail.data, *length) != *length)
+		ereport(ERROR,
+				(errcode_for_file_access(), errmsg("could not read the transaction's temporary file")));
+	return spool.tail.data;
+}
+
+void spool_close(void)
+{
+	if (spool.file != NULL)
+		BufFileClose(spool.file);
+	spool.file = NULL;
+}
+
+void spool_xact_event(XactEvent event)
+{
+	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
+		return;
+	memset(&spool, 0, sizeof(spool));
+	history_is_passive = false;
+}
+
+/* Subtransaction IDs only increase, so the marks of an aborted one and its children are the last ones. */
+void spool_subxact_event(SubXactEvent event, SubTransactionId id)
+{
+	if (event != SUBXACT_EVENT_ABORT_SUB)
+		return;
+	history_is_passive = false;
+	while (spool.marks != NIL && ((SpoolMark *) llast(spool.marks))->subtransaction >= id)
+	{
+		spool.length = ((SpoolMark *) llast(spool.marks))->length;
+		spool.in_file = Min(spool.in_file, spool.length);
+		spool.tail.len = (int) (spool.length - spool.in_file);
+		pfree(llast(spool.marks));
+		spool.marks = list_delete_last(spool.marks);
+	}
+}
+
+/* ---------------------------------------------------------------- the DDL history */
+
+bool history_is_passive = false;
+
+static SysScanDesc scan_history(Relation table, Relation *index, Snapshot snapshot)
+{
+	*index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
+	return systable_beginscan_ordered(table, *index, snapshot, 0, NULL);
+}
+
+void history_append(const char *step, Size length)
+{
+	Relation table = table_open(store_relation_id(HISTORY_TABLE), RowExclusiveLock);
+	Relation index;
+	SysScanDesc scan = scan_history(table, &index, SnapshotSelf);
+	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
+	bool nulls[] = {false, false};
+	int64 number =
+		last != NULL ? DatumGetInt64(heap_getattr(last, 1, RelationGetDescr(table), &nulls[0])) : 0;
+	Datum values[] = {Int64GetDatum(number + 1), store_bytes_datum(step, length)};
+
+	systable_endscan_ordered(scan);
+	index_close(index, NoLock);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	CatalogTupleInsert(table, heap_form_tuple(RelationGetDescr(table), values, nulls));
+	PopActiveSnapshot();
+	table_close(table, NoLock);
+	CommandCounterIncrement();
+}
+
+void history_clear(void)
+{
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetLatestSnapshot());
+	store_table_empty(HISTORY_TABLE);
+	PopActiveSnapshot();
+	CommandCounterIncrement();
+}
+
+void history_send(StepSink sink)
+{
+	Relation table = store_open_table(HISTORY_TABLE);
+	Relation index;
+	SysScanDesc scan = scan_history(table, &index, GetActiveSnapshot());
+	HeapTuple tuple;
+	bool is_null;
+
+	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
+	{
+		bytea *step = DatumGetByteaPCopy(heap_getattr(tuple, 2, RelationGetDescr(table), &is_null));
+
+		CHECK_FOR_INTERRUPTS();
+		sink(VARDATA(step), VARSIZE(step) - VARHDRSZ);
+		pfree(step);
+	}
+	systable_endscan_ordered(scan);
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+}
+
+List *history_last_ddl(void)
+{
+	Relation table = store_open_table(HISTORY_TABLE);
+	Relation index;
+	SysScanDesc scan = scan_history(table, &index, SnapshotSelf);
+	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
+	List *fields = NIL;
+	bool is_null;
+
+	if (HeapTupleIsValid(last))
+	{
+		bytea *step = DatumGetByteaPCopy(heap_getattr(last, 2, RelationGetDescr(table), &is_null));
+		uint32 length = VARSIZE(step) - VARHDRSZ;
+
+		if (length >= STEP_HEADER_BYTES && VARDATA(step)[0] == STEP_DDL)
+			fields = step_fields(VARDATA(step) + STEP_HEADER_BYTES, length - STEP_HEADER_BYTES, DDL_FIELDS);
+	}
+	systable_endscan_ordered(scan);
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+	return fields;
+}
+
+void history_record(enum step_kind kind, const List *fields)
+{
+	StringInfo step = step_of_fields(kind, fields);
+
+	history_append(step->data, (Size) step->len);
+	if (history_is_passive)
+	{
+		char header[STEP_HEADER_BYTES] = {STEP_HISTORY};
+
+		put_u32((uint8 *) header + 1, (uint32) step->len);
+		spool_write(header, sizeof(header));
+	}
+	spool_write(step->data, (Size) step->len);
+}
+
+void history_record_object(ListAction action, ListedKind kind, const char *name, const char *new_name)
+{
+	objects_change(action, kind, name, new_name);
+	history_record(STEP_OBJECT, list_make4(psprintf("%c", action), psprintf("%c", kind),
+										   unconstify(char *, name), unconstify(char *, new_name)));
+}

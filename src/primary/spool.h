@@ -1,0 +1,66 @@
+/*
+ * spool.h - the steps of the current transaction, until COMMIT submits them (M9, M20), and the DDL history.
+ *
+ * Steps are kept in memory up to the size of one part, and beyond that in a temporary file.  Rolling back a subtransaction
+ * discards its steps.
+ */
+#ifndef PAXOSKV_PRIMARY_SPOOL_H
+#define PAXOSKV_PRIMARY_SPOOL_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
+
+#include "pg_compat.h"
+#include "command/steps.h"
+#include "primary/objects.h"
+
+/* Where steps go: to spool_write(), or into a snapshot. */
+typedef void (*StepSink)(const char *bytes, Size length);
+
+/* ---- building a step */
+
+extern void step_begin(StringInfo step, enum step_kind kind);
+extern void step_end(StringInfo step);
+/* Makes a whole step from a list of C strings, in which NULL stands for null. */
+extern StringInfo step_of_fields(enum step_kind kind, const List *fields);
+/* The reverse, for a payload.  Raises XX001 if there are fewer than "least" fields. */
+extern List *step_fields(const char *payload, uint32 length, int least);
+/* Returns bytes as the text of a field. */
+extern char *step_hex(const char *bytes, Size length);
+extern void step_send(StepSink sink, enum step_kind kind, const List *fields);
+pg_noreturn extern void step_refuse_malformed(void);
+
+/* ---- the transaction's steps */
+
+extern void spool_write(const char *bytes, Size length);
+extern uint64 spool_length(void);
+/* Returns the number of parts, and one of them, which is valid until the next call. */
+extern uint64 spool_parts(void);
+extern const char *spool_part(uint64 number, uint32 *length);
+/* Closes the temporary file, which has to happen before the transaction commits. */
+extern void spool_close(void);
+
+extern void spool_xact_event(XactEvent event);
+extern void spool_subxact_event(SubXactEvent event, SubTransactionId id);
+
+/* ---- the DDL history, from which a node that loads a snapshot rebuilds the schemas */
+
+/* Adds a step to the history and to the transaction.  The caller holds the DDL lock. */
+extern void history_record(enum step_kind kind, const List *fields);
+/* While this is set, other nodes only add recorded steps to their history, and do not run them. */
+extern bool history_is_passive;
+/* Changes the list of replicated objects here, and records the change. */
+extern void history_record_object(ListAction action, ListedKind kind, const char *name, const char *new_name);
+
+/* These affect only this node's table. */
+extern void history_append(const char *step, Size length);
+extern void history_clear(void);
+/* Passes each step that the active snapshot sees to the sink, in order. */
+extern void history_send(StepSink sink);
+/* Returns the fields of the last step if that is a STEP_DDL, or else NIL.  Needs an active snapshot. */
+extern List *history_last_ddl(void);
+
+#endif /* PAXOSKV_PRIMARY_SPOOL_H */

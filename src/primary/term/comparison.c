@@ -1,0 +1,241 @@
+/*
+ * comparison.c - schedules the comparisons of the nodes' replicated tables, and judges their results (M24).
+ *
+ * Each node's checker (copies/checker.c) publishes a hash of the same state.  A secondary that differs from both the primary and the
+ * majority stops replay and loads a snapshot.  The primary is never outvoted: secondaries replay the same steps, so they are no
+ * independent witnesses, and the primary may have the only copy of an acknowledged row.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/kv_lookup.h"
+#include "client/command.h"
+#include "client/members.h"
+#include "client/request.h"
+#include "command/steps.h"
+#include "primary/term/comparison.h"
+#include "primary/term/term.h"
+#include "shared/clock.h"
+#include "shared/workers.h"
+
+#define START_TIMEOUT_MS 2000
+#define POLL_US 2000
+#define VERIFY_POLL_US 20000
+#define REQUEST_TIMEOUT_MS 100
+/* After a check that did not finish, the next attempt waits for this long, and then for twice as long each time. */
+#define RETRY_FIRST_MS 1000
+
+/* ---------------------------------------------------------------- results */
+
+typedef struct CheckResult
+{
+	uint64 slot; /* 0: none */
+	const char *hash;
+} CheckResult;
+
+static CheckResult result_of(uint32 node_id)
+{
+	char *value = term_read_key(psprintf(PRIMARY_KEY_CHECK "%u", node_id));
+	CheckResult result = {0, ""};
+
+	if (value != NULL)
+	{
+		result.slot = strtou64(value, &value, 10);
+		result.hash = value;
+	}
+	return result;
+}
+
+/* Returns the hash that a majority of the voters has reported for that slot, or NULL. */
+static const char *majority_hash(uint64 slot)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *hashes[PAXOS_MAX_MEMBERS];
+	int n_voters = 0;
+	int n = 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		CheckResult result = result_of(view->config.members[i].node_id);
+
+		n_voters += !view->config.members[i].learner;
+		if (!view->config.members[i].learner && result.slot == slot)
+			hashes[n++] = result.hash;
+	}
+	pfree(view);
+	for (int i = 0; i < n; i++)
+	{
+		int votes = 0;
+
+		for (int j = 0; j < n; j++)
+			votes += strcmp(hashes[i], hashes[j]) == 0;
+		if (2 * votes > n_voters)
+			return hashes[i];
+	}
+	return NULL;
+}
+
+/* The board's slot is reset by a snapshot, after which this node's published result no longer describes its tables. */
+static void compare_own_result(void)
+{
+	uint64 slot = pg_atomic_read_u64(&primary_board->hashed_slot);
+	CheckResult own = slot != 0 ? result_of((uint32) paxoskv_node_id) : (CheckResult){0};
+	const char *majority = slot != 0 && own.slot == slot ? majority_hash(slot) : NULL;
+	CheckResult primary = majority != NULL ? result_of(primary_read_view().primary_id) : (CheckResult){0};
+
+	if (majority == NULL || primary.slot != slot ||
+		!pg_atomic_compare_exchange_u64(&primary_board->hashed_slot, &slot, 0))
+		return;
+	if (strcmp(majority, primary.hash) != 0)
+		ereport(
+			WARNING,
+			(errcode(ERRCODE_DATA_CORRUPTED),
+			 errmsg(
+				 "paxoskv has found that the primary's replicated tables differ from those of the majority"),
+			 errhint("Dump both copies, and compare them. Then call paxos_resync() on each node whose copy "
+					 "is wrong.")));
+	if (strcmp(majority, primary.hash) != 0 || strcmp(majority, own.hash) == 0)
+		return;
+	pg_atomic_write_u32(&primary_board->has_diverged, 1);
+	primary_wake(PRIMARY_REPLAY);
+}
+
+bool checker_has_found_divergence(void)
+{
+	return pg_atomic_read_u32(&primary_board->has_diverged) != 0;
+}
+
+/* ---------------------------------------------------------------- starting a check */
+
+static bool keep_waiting(bool is_chosen, void *deadline)
+{
+	return request_time_left(*(uint64 *) deadline) > 0;
+}
+
+/* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
+static uint64 put_key(const char *key, const char *value, uint64 deadline)
+{
+	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
+	struct operation put = term_put(key, value);
+	uint64 slot;
+
+	return command_submit_watched(&put, 1, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
+}
+
+void checker_publish(uint64 slot, struct state_hash sum)
+{
+	(void) put_key(psprintf(PRIMARY_KEY_CHECK "%d", paxoskv_node_id),
+				   psprintf(UINT64_FORMAT " %016llx%016llx", slot, (unsigned long long) sum.high,
+							(unsigned long long) sum.low),
+				   request_deadline());
+}
+
+bool checker_is_requested(void)
+{
+	uint64 requested;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_CHECK_REQUEST, &requested);
+	PopActiveSnapshot();
+	return requested > result_of((uint32) paxoskv_node_id).slot;
+}
+
+void checker_schedule(void)
+{
+	static uint64 requested_ms = 0;
+	static uint64 retry_ms = 0;
+	static uint64 pause_ms = 0;
+	uint64 now = clock_ms();
+
+	compare_own_result();
+	if (requested_ms == 0)
+		requested_ms = now;
+	if (primary_active_term() == 0 || primary_worker_is_running(PRIMARY_CHECKER))
+		return;
+	if (paxoskv_verify_interval > 0 && now - requested_ms >= (uint64) paxoskv_verify_interval * 1000 &&
+		put_key(PRIMARY_KEY_CHECK_REQUEST, "", now + REQUEST_TIMEOUT_MS) != 0)
+		requested_ms = now;
+	if (!checker_is_requested() && pg_atomic_read_u32(&primary_board->needs_cleanup) == 0)
+		retry_ms = pause_ms = 0;
+	else if (now >= retry_ms)
+	{
+		pause_ms = Min(Max(2 * pause_ms, RETRY_FIRST_MS), 60 * RETRY_FIRST_MS);
+		retry_ms = now + pause_ms;
+		(void) worker_launch(SCHEMA_CHECKER);
+	}
+}
+
+/* Whoever resets check_slot first decides whether the checker's snapshot was taken in time. */
+void checker_start_at(uint64 slot)
+{
+	uint64 deadline = clock_ms() + START_TIMEOUT_MS;
+
+	if (primary_worker_is_running(PRIMARY_CHECKER) || term_is_ours())
+		return;
+	pg_atomic_write_u64(&primary_board->check_slot, slot);
+	if (worker_launch(SCHEMA_CHECKER))
+		while (pg_atomic_read_u64(&primary_board->check_slot) != 0 && clock_ms() < deadline)
+		{
+			CHECK_FOR_INTERRUPTS();
+			pg_usleep(POLL_US);
+		}
+	(void) pg_atomic_exchange_u64(&primary_board->check_slot, 0);
+}
+
+/* Returns the slot of a check after "requested" that all answering nodes have finished, or 0. */
+static uint64 finished_check(const ClientVerified *nodes, int n, uint64 requested)
+{
+	uint64 slot = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		const char *replay = term_node_fact(nodes[i].node_id, NODE_REPLAY);
+		uint64 own = result_of(nodes[i].node_id).slot;
+
+		if (!nodes[i].answered || (replay != NULL && strcmp(replay, "ok") != 0))
+			continue;
+		if (own < requested || (slot != 0 && own != slot))
+			return 0;
+		slot = own;
+	}
+	return slot;
+}
+
+void checker_verify(ClientVerified *nodes, int n)
+{
+	uint64 deadline = request_deadline();
+	uint64 requested;
+	uint64 slot = 0;
+	const char *majority;
+	bool all_compared = true;
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		return;
+	requested = put_key(PRIMARY_KEY_CHECK_REQUEST, "", deadline);
+	while (requested != 0 && (slot = finished_check(nodes, n, requested)) == 0 &&
+		   request_time_left(deadline) > 0)
+	{
+		CHECK_FOR_INTERRUPTS();
+		pg_usleep(VERIFY_POLL_US);
+	}
+	if (slot == 0)
+		ereport(WARNING, (errmsg("the replicated schemas were not compared within paxoskv.commit_timeout"),
+						  errdetail("The comparison continues in the background."),
+						  errhint("Increase paxoskv.commit_timeout for this session to wait for it.")));
+	majority = slot != 0 ? majority_hash(slot) : NULL;
+	for (int i = 0; i < n; i++)
+		all_compared &= result_of(nodes[i].node_id).slot == slot;
+	for (int i = 0; i < n; i++)
+	{
+		CheckResult result = result_of(nodes[i].node_id);
+
+		if (!nodes[i].agrees)
+			continue;
+		/* A node that waits for its copy or has stopped replaying has no result.  That says nothing about any node's rows. */
+		nodes[i].judged = slot != 0 && result.slot == slot && (majority != NULL || all_compared);
+		nodes[i].agrees = majority != NULL && result.slot == slot && strcmp(result.hash, majority) == 0;
+	}
+}

@@ -1,0 +1,26 @@
+/*
+ * comparison.h - finds divergence between the nodes' copies of the replicated schemas (M24).
+ */
+#ifndef PAXOSKV_PRIMARY_TERM_COMPARISON_H
+#define PAXOSKV_PRIMARY_TERM_COMPARISON_H
+
+#include "postgres.h"
+
+#include "base/state_hash.h"
+#include "client/client.h"
+
+/* For the term keeper, in a transaction: starts the checker if it has work on the primary, and compares the results. */
+extern void checker_schedule(void);
+/* For the replay worker, right after it has committed a STEP_CHECK: returns when the checker has its snapshot. */
+extern void checker_start_at(uint64 slot);
+/* True from a failed comparison until a snapshot is loaded. */
+extern bool checker_has_found_divergence(void);
+
+/* For the checker: whether a comparison was requested after this node's last one, and publishing this node's hash. */
+extern bool checker_is_requested(void);
+extern void checker_publish(uint64 slot, struct state_hash sum);
+
+/* For paxos_verify(): runs a check, waits for it up to paxoskv.commit_timeout, and adds its verdicts to those for the store. */
+extern void checker_verify(ClientVerified *nodes, int n);
+
+#endif /* PAXOSKV_PRIMARY_TERM_COMPARISON_H */

@@ -1,0 +1,501 @@
+/*
+ * keeper.c - the background worker that claims, renews and releases this node's term (M2).
+ *
+ * command/term_lease.c makes the decisions, and this worker gathers the facts and submits the commands.  Data never depends on
+ * their timing, because every command checks the term (M1); advisory locks and the freshness of reads do.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "base/log_limit.h"
+#include "client/command.h"
+#include "client/members.h"
+#include "command/preference.h"
+#include "primary/objects.h"
+#include "primary/relay_role.h"
+#include "primary/term/blockers.h"
+#include "primary/term/comparison.h"
+#include "primary/term/term.h"
+#include "shared/clock.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+#define TURN_MS 25
+#define CHORES_MS 1000
+#define CHECKER_MS 200
+/* How long terminated sessions get to release their locks before the term is given away. */
+#define SESSIONS_EXIT_MS 100
+/* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
+#define PREFERRED_LAG_MS 200
+#define PREFERRED_RETRY_MS 10000
+
+/* All times are by boot_clock_ms(). */
+typedef struct Keeper
+{
+	struct term_keeper state;
+	uint64 chores_ms;
+	uint64 checker_ms;
+	uint64 term_asked_ms;
+	uint64 term_retry_ms;
+	unsigned int first_chore;
+	bool is_described;
+	bool described_as_stopped;
+	struct log_limit errors;
+} Keeper;
+
+static volatile sig_atomic_t exit_is_requested = false;
+
+/* ---------------------------------------------------------------- submitting */
+
+typedef struct Patience
+{
+	uint64 until_ms;
+	bool needs_verdict;
+} Patience;
+
+static bool keep_waiting(bool is_chosen, void *argument)
+{
+	const Patience *patience = argument;
+
+	return boot_clock_ms() < patience->until_ms && (patience->needs_verdict || !is_chosen);
+}
+
+static CommandFate submit(const struct operation *operations, uint32 n, Patience patience, uint64 *slot)
+{
+	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &patience};
+
+	return command_submit_watched(operations, n, "", &watch, slot);
+}
+
+static uint64 lease_ms(void)
+{
+	return term_lease_ms((uint32) paxoskv_primary_timeout);
+}
+
+/* ---------------------------------------------------------------- the state of this node */
+
+static bool is_being_replaced(void)
+{
+	return pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
+		   pg_atomic_read_u32(&paxos_shared->state.diverged) != 0 ||
+		   pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+}
+
+static bool is_voter(bool *leads)
+{
+	const NodeStatus *status = &paxos_shared->status;
+	bool votes = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	*leads = status->leader_id == status->node_id;
+	for (int i = 0; i < status->n_nodes; i++)
+		votes |= status->nodes[i].self && status->nodes[i].voter;
+	LWLockRelease(paxos_shared->status_lock);
+	return votes;
+}
+
+/* Once it has lost its vote, the node could no longer release the term, and the others would wait for the timeout. */
+static bool is_leaving(void)
+{
+	const struct declared_set *declared = &paxos_shared->members.declared;
+	const struct declared_node *node;
+	bool leaves;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	node = declared_find(declared, (uint32) paxoskv_node_id);
+	leaves = (node != NULL && !node->wanted) || declared_options(declared, (uint32) paxoskv_node_id)->replica;
+	LWLockRelease(paxos_shared->status_lock);
+	return leaves;
+}
+
+static bool is_outranked(uint32 primary_id)
+{
+	const MembersView *view = &paxos_shared->members.view;
+	bool outranked = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const struct paxos_member *member = &view->config.members[i];
+
+		outranked |= !member->learner && view->servers[i].live && member->node_id != primary_id &&
+					 preference_outranks(&view->declared, member->node_id, (uint32) paxoskv_node_id);
+	}
+	LWLockRelease(paxos_shared->status_lock);
+	return outranked;
+}
+
+static struct term_facts gather_facts(const TermView *view)
+{
+	struct term_facts facts = {.keys = {.term = view->term,
+										.primary_id = view->primary_id,
+										.successor = view->successor,
+										.alive = view->alive,
+										.timeout_ms = view->timeout_ms},
+							   .node_id = (uint32) paxoskv_node_id,
+							   .is_outranked = is_outranked(view->primary_id),
+							   .is_leaving = is_leaving(),
+							   .needs_copy = is_being_replaced(),
+							   .has_backlog = primary_has_backlog(),
+							   .replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
+							   .wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
+
+	facts.is_voter = is_voter(&facts.leads);
+	facts.now_ms = boot_clock_ms();
+	return facts;
+}
+
+/* ---------------------------------------------------------------- as a secondary */
+
+static void claim(Keeper *keeper)
+{
+	char operands[2][PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {
+		term_check(PRIMARY_KEY_TERM, keeper->state.keys.term, operands[0]),
+		term_check(PRIMARY_KEY_ALIVE, keeper->state.keys.alive, operands[1]),
+		term_put(PRIMARY_KEY_TERM, psprintf("%d", paxoskv_node_id)),
+		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
+	};
+	uint64 now = boot_clock_ms();
+	uint64 term;
+
+	if (submit(operations, lengthof(operations), (Patience){now + lease_ms() / 2, true}, &term) !=
+		FATE_APPLIED)
+		return;
+	keeper->chores_ms = 0;
+	pg_atomic_write_u32(&primary_board->is_draining, 0);
+	term_claimed(&keeper->state, primary_lock_lease(), term, now, (uint32) paxoskv_primary_timeout);
+	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
+	primary_unlock_lease();
+	shmem_wake_consensus();
+	primary_wake(PRIMARY_REPLAY);
+}
+
+/* ---------------------------------------------------------------- as the primary */
+
+static void end_term(const char *reason)
+{
+	primary_end_term();
+	ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s", reason)));
+}
+
+/* Pulses may extend the lease meanwhile, but they stop after TERM_STALL_TIMEOUTS. */
+static bool keep_waiting_for_renewal(bool is_chosen, void *argument)
+{
+	return !is_chosen && !exit_is_requested && term_is_ours() &&
+		   boot_clock_ms() < pg_atomic_read_u64(&primary_board->valid_until_ms);
+}
+
+static void renew(Keeper *keeper, uint64 term)
+{
+	char operand[PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {
+		term_check(PRIMARY_KEY_TERM, term, operand),
+		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
+	};
+	const CommandWatch watch = {.keep_waiting = keep_waiting_for_renewal};
+	uint32 timeout = (uint32) paxoskv_primary_timeout;
+	uint64 submitted = boot_clock_ms();
+	struct term_lease *lease;
+	CommandFate fate;
+	uint64 slot;
+
+	term_begin_renewal(primary_lock_lease(), submitted, timeout);
+	primary_unlock_lease();
+	fate = command_submit_watched(operations, lengthof(operations), "", &watch, &slot);
+	if (fate != FATE_APPLIED && fate != FATE_CHOSEN)
+		return;
+	lease = primary_lock_lease();
+	term_renewed(&keeper->state, lease, submitted, timeout, boot_clock_ms());
+	primary_unlock_lease();
+}
+
+static bool has_bound_sessions(void)
+{
+	for (int i = 0; i < MaxBackends; i++)
+		if (i != compat_my_procno() && pg_atomic_read_u32(&primary_board->backends[i].pid) != 0)
+			return true;
+	return false;
+}
+
+/* Ends the term and marks it vacant, so that the others need not wait for the timeout. */
+static void release(uint64 term, uint32 successor, const char *reason)
+{
+	char operand[PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
+									 term_put(PRIMARY_KEY_TERM, psprintf("0 %u", successor))};
+	uint64 until = boot_clock_ms() + SESSIONS_EXIT_MS;
+	uint64 slot;
+
+	end_term(reason);
+	while (has_bound_sessions() && boot_clock_ms() < until)
+		pg_usleep(1000);
+	/* At shutdown the apply worker may be gone already. */
+	(void) submit(operations, lengthof(operations),
+				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
+}
+
+static void transfer(Keeper *keeper, uint64 term)
+{
+	(void) pg_atomic_exchange_u32(&primary_board->is_draining, 1);
+	if (term_is_drained(&keeper->state, boot_clock_ms(), (uint64) paxoskv_commit_timeout,
+						primary_has_writers()))
+		release(term, keeper->state.keys.successor, "a transfer was requested");
+}
+
+static void act(Keeper *keeper, enum term_action action, uint64 term)
+{
+	switch (action)
+	{
+		case TERM_WAIT:
+			break;
+		case TERM_CLAIM:
+			claim(keeper);
+			break;
+		case TERM_RENEW:
+			renew(keeper, term);
+			break;
+		case TERM_TRANSFER:
+			transfer(keeper, term);
+			break;
+		case TERM_RELEASE_LEAVING:
+			release(term, 0, "this node is leaving the cluster or becoming a replica");
+			break;
+		case TERM_RELEASE_NEEDS_COPY:
+			release(term, 0, "this node needs a new copy of the data");
+			break;
+		case TERM_END_DEPOSED:
+			end_term("another node has taken over");
+			break;
+		case TERM_END_LAPSED:
+			end_term("it could not be renewed in time");
+			break;
+		case TERM_END_STALLED:
+			end_term("the log or the apply worker is not making progress");
+			break;
+	}
+}
+
+/* ---------------------------------------------------------------- chores, in a transaction */
+
+/* Publishes this node's key when the worker starts, after a reload, and when replay stops or resumes. */
+static void describe_node(Keeper *keeper)
+{
+	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
+	const char *published;
+	const char *description;
+	struct operation put;
+	uint64 slot;
+
+	if (keeper->is_described && keeper->described_as_stopped == is_stopped)
+		return;
+	published = term_read_key(key);
+	description = term_describe_node();
+	put = term_put(key, description);
+	keeper->described_as_stopped = is_stopped;
+	keeper->is_described =
+		(published != NULL && strcmp(published, description) == 0) ||
+		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}, &slot) == FATE_APPLIED;
+}
+
+/*
+ * With no schema left, primary mode ends, and no session needs to.  A paxos_replicate() that is still running holds the DDL
+ * lock.
+ */
+static void dissolve_if_unused(Keeper *keeper)
+{
+	uint64 term = primary_active_term();
+	char operand[PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
+									 term_put(PRIMARY_KEY_TERM, NULL), term_put(PRIMARY_KEY_ALIVE, NULL),
+									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
+	uint64 slot;
+
+	if (term == 0 || objects_are_replicated() || !ddl_lock(ShareLock, false) || objects_are_replicated())
+		return;
+	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) !=
+		FATE_APPLIED)
+		return;
+	pg_atomic_write_u64(&primary_board->claimed_term, 0);
+	pg_atomic_write_u64(&primary_board->active_term, 0);
+}
+
+/* If another node led, its failure would delay renewals by an election, and could end the term. */
+static void ask_to_lead(Keeper *keeper)
+{
+	int timeout = paxoskv_commit_timeout;
+	bool leads;
+
+	(void) is_voter(&leads);
+	if (leads || primary_active_term() == 0 || !term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
+		return;
+	paxoskv_commit_timeout = (int) lease_ms() / 4;
+	PG_TRY();
+	{
+		(void) client_transfer_leader((uint32) paxoskv_node_id, TRANSFER_FOR_PRIMARY);
+	}
+	PG_FINALLY();
+	{
+		paxoskv_commit_timeout = timeout;
+	}
+	PG_END_TRY();
+}
+
+static bool leads_and_outranks(uint32 primary_id)
+{
+	bool outranks;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	outranks = paxos_shared->status.leader_id == (uint32) paxoskv_node_id &&
+			   preference_outranks(&paxos_shared->members.declared, (uint32) paxoskv_node_id, primary_id);
+	LWLockRelease(paxos_shared->status_lock);
+	return outranks;
+}
+
+/* The lag is measured in time, because a single slot can be an index build of many minutes. */
+static bool replay_keeps_up(void)
+{
+	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 until = boot_clock_ms() + PREFERRED_LAG_MS;
+
+	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued)
+	{
+		if (boot_clock_ms() >= until)
+			return false;
+		pg_usleep(2000);
+	}
+	return pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0;
+}
+
+/*
+ * G8: the primary follows the leadership to a preferred node.  Every transfer ends the application's sessions, so only a node that
+ * could take over at once asks for one, and less and less often.
+ */
+static void ask_for_term(Keeper *keeper)
+{
+	TermView view = primary_read_view();
+	uint64 now = boot_clock_ms();
+	struct operation request;
+	uint64 slot;
+
+	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
+		now < keeper->term_asked_ms + keeper->term_retry_ms)
+		return;
+	if (is_being_replaced() || is_leaving() || !primary_worker_is_running(PRIMARY_REPLAY) ||
+		!replay_keeps_up())
+		return;
+	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
+		keeper->term_retry_ms = 0;
+	keeper->term_retry_ms = Max(2 * keeper->term_retry_ms, PREFERRED_RETRY_MS);
+	keeper->term_asked_ms = now;
+	ereport(LOG, (errmsg("paxoskv is asking node %u to transfer the primary to this node, which is preferred",
+						 view.primary_id)));
+	request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%d", paxoskv_node_id));
+	(void) submit(&request, 1, (Patience){now + lease_ms() / 4, true}, &slot);
+}
+
+static void maintain_relay_role(Keeper *keeper)
+{
+	relay_role_maintain();
+}
+
+static void do_chores(Keeper *keeper)
+{
+	static void (*const chores[])(Keeper * keeper) = {describe_node, maintain_relay_role, dissolve_if_unused,
+													  ask_to_lead, ask_for_term};
+
+	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
+	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */
+	keeper->first_chore++;
+	for (int i = 0; i < (int) lengthof(chores); i++)
+	{
+		worker_begin_transaction("maintaining the primary's term");
+		chores[(keeper->first_chore + i) % lengthof(chores)](keeper);
+		worker_end_transaction();
+	}
+}
+
+static void tend_checker(Keeper *keeper)
+{
+	keeper->checker_ms = boot_clock_ms() + CHECKER_MS;
+	worker_begin_transaction("scheduling the comparison of the replicated schemas");
+	checker_schedule();
+	worker_end_transaction();
+}
+
+/* ---------------------------------------------------------------- main loop */
+
+static void take_turn(void *state)
+{
+	Keeper *keeper = state;
+	TermView view = primary_read_view();
+	struct term_facts facts = gather_facts(&view);
+	struct term_lease *lease = primary_lock_lease();
+	enum term_action action = term_decide(&keeper->state, lease, &facts);
+	uint64 heard_ms = term_last_heard_ms(&keeper->state, lease);
+	uint64 term = lease->term;
+
+	primary_unlock_lease();
+	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
+		primary_wake(PRIMARY_REPLAY);
+	if (term != 0 && keeper->state.drain_until_ms == 0)
+		pg_atomic_write_u32(&primary_board->is_draining, 0);
+	act(keeper, action, term);
+	blockers_cancel(&view, heard_ms);
+	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
+		do_chores(keeper);
+	else if (view.term != 0 && boot_clock_ms() >= keeper->checker_ms)
+		tend_checker(keeper);
+}
+
+static long try_turn(void *state, bool has_new_settings)
+{
+	Keeper *keeper = state;
+	ErrorData *error;
+
+	if (exit_is_requested || !primary_is_in_use())
+		return WORKER_DONE;
+	if (has_new_settings)
+		keeper->is_described = false;
+	if ((error = worker_try(take_turn, keeper)) != NULL && log_limit_pass(&keeper->errors, clock_ms(), NULL))
+		ereport(LOG,
+				(errcode(error->sqlerrcode),
+				 errmsg("paxoskv could not maintain the primary's term and will retry: %s", error->message)));
+	return TURN_MS;
+}
+
+static void request_exit(SIGNAL_ARGS)
+{
+	int saved_errno = errno;
+
+	exit_is_requested = true;
+	SetLatch(MyLatch);
+	errno = saved_errno;
+}
+
+static void end_term_at_exit(int code, Datum argument)
+{
+	primary_end_term();
+}
+
+void paxoskv_term_keeper_main(Datum arg)
+{
+	Keeper keeper = {0};
+	uint64 term;
+
+	worker_start(NULL);
+	pqsignal(SIGTERM, request_exit); /* so that the term is released before the exit */
+	if (!primary_worker_attach(PRIMARY_KEEPER))
+		return;
+	before_shmem_exit(end_term_at_exit, (Datum) 0);
+	worker_loop(try_turn, &keeper);
+	if ((term = pg_atomic_read_u64(&primary_board->claimed_term)) != 0)
+		release(term, 0, "the term keeper is shutting down");
+}

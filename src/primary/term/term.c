@@ -1,0 +1,447 @@
+/*
+ * term.c - a session's side of the term, and the keys in which nodes describe themselves.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_database.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "base/host_port.h"
+#include "catalog/kv_lookup.h"
+#include "client/command.h"
+#include "client/members.h"
+#include "client/request.h"
+#include "command/preference.h"
+#include "primary/objects.h"
+#include "primary/term/term.h"
+#include "shared/workers.h"
+
+#define POLL_MS 20
+
+static uint64 session_term = 0;
+static uint64 transaction_term = 0;
+/* The session stays bound when it transfers the primary, because it was bound at login. */
+static bool is_bound_for_good = false;
+
+/* ---------------------------------------------------------------- sessions */
+
+static void unbind(int code, Datum argument)
+{
+	session_term = 0;
+	pg_atomic_write_u32(&primary_own_backend()->pid, 0);
+}
+
+/* See primary_end_term() for why the term is read again after registering. */
+static bool bind_session(void)
+{
+	static bool is_registered = false;
+	uint64 term = primary_active_term();
+
+	if (term == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
+		return false;
+	if (!is_registered)
+		before_shmem_exit(unbind, (Datum) 0);
+	is_registered = true;
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->pid, (uint32) MyProcPid);
+	if (session_term == 0)
+		session_term = term;
+	return primary_active_term() == session_term;
+}
+
+bool term_bind_session(void)
+{
+	is_bound_for_good = bind_session();
+	if (!is_bound_for_good)
+		unbind(0, (Datum) 0);
+	return is_bound_for_good;
+}
+
+void term_check_session(void)
+{
+	if (session_term == 0 || primary_active_term() == session_term)
+		return;
+	/* The last schema is no longer replicated, and this node's copy is as good as any. */
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+	{
+		unbind(0, (Datum) 0);
+		return;
+	}
+	ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
+					errmsg("terminating connection because this node is no longer the primary"),
+					errhint("Reconnect, and repeat the transaction.")));
+}
+
+bool term_is_ours(void)
+{
+	return pg_atomic_read_u64(&primary_board->claimed_term) != 0;
+}
+
+static void wait_for_change(void)
+{
+	(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
+									   compat_wait_event("PaxoskvPrimary"));
+}
+
+/* ---------------------------------------------------------------- transactions */
+
+static bool may_become_primary(void)
+{
+	if (RecoveryInProgress())
+		return false;
+	return term_is_ours() || pg_atomic_read_u32(&primary_board->is_loaded) == 0 ||
+		   primary_read_view().primary_id == (uint32) paxoskv_node_id;
+}
+
+pg_noreturn static void refuse_on_secondary(const char *what)
+{
+	uint32 primary_id = primary_read_view().primary_id;
+
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s on a secondary", what),
+		 primary_id != 0 && primary_id != (uint32) paxoskv_node_id
+			 ? errdetail("Only the primary, node %u, can change replicated schemas and roles.", primary_id)
+			 : errdetail("The cluster has no primary at the moment."),
+		 errhint("Connect to the primary, or add the role to paxoskv.relay_roles. To create a schema, role "
+				 "or extension on this node only, set paxoskv.new_objects to \"local\".")));
+}
+
+static bool try_begin_write(void)
+{
+	term_check_session();
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->is_writing, 1);
+	if (bind_session())
+		return true;
+	pg_atomic_write_u32(&primary_own_backend()->is_writing, 0);
+	return false;
+}
+
+uint64 term_begin_write(const char *what)
+{
+	uint64 deadline = 0;
+
+	if (transaction_term != 0)
+		return transaction_term;
+	if (worker_kind != WORKER_OTHER)
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s during replay", what)));
+	while (!try_begin_write())
+	{
+		if (deadline == 0)
+			deadline = request_deadline();
+		if (!may_become_primary() || request_time_left(deadline) <= 0)
+			refuse_on_secondary(what);
+		wait_for_change();
+	}
+	ConditionVariableCancelSleep();
+	transaction_term = session_term;
+	return transaction_term;
+}
+
+uint64 term_of_transaction(void)
+{
+	return transaction_term;
+}
+
+void term_end_write(void)
+{
+	if (transaction_term == 0)
+		return;
+	transaction_term = 0;
+	pg_atomic_write_u32(&primary_own_backend()->is_writing, 0);
+	if (primary_active_term() == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
+	{
+		primary_wake(PRIMARY_KEEPER);
+		primary_wake(PRIMARY_REPLAY);
+	}
+}
+
+/* ---------------------------------------------------------------- the first term, and transfers */
+
+static void withdraw_wish(int code, Datum argument)
+{
+	pg_atomic_fetch_sub_u32(&primary_board->is_wanted, 1);
+}
+
+static void check_not_replica(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (declared_options(&view->declared, (uint32) paxoskv_node_id)->replica)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("a replica cannot become the primary"),
+						errhint("Connect to a voter; paxoskv.nodes lists them.")));
+}
+
+void term_claim_first(void)
+{
+	uint64 deadline = request_deadline();
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		check_not_replica();
+	pg_atomic_fetch_add_u32(&primary_board->is_wanted, 1);
+	PG_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
+	{
+		shmem_wake_consensus();
+		while (pg_atomic_read_u64(&primary_board->term) == 0 && request_time_left(deadline) > 0)
+			wait_for_change();
+		ConditionVariableCancelSleep();
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
+	withdraw_wish(0, (Datum) 0);
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node could not become the primary within paxoskv.commit_timeout"),
+			 errhint("Check that a majority of the nodes is reachable, and that max_worker_processes leaves "
+					 "room for two more workers.")));
+}
+
+/* Returns why the node cannot take over, or NULL. */
+static const char *find_obstacle(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *replay = term_node_fact(node_id, NODE_REPLAY);
+
+	client_look_at_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		if (view->config.members[i].node_id != node_id)
+			continue;
+		if (view->config.members[i].learner)
+			return "It is not a voting member.";
+		if (!view->servers[i].live)
+			return "It is not reachable.";
+		return replay != NULL && strcmp(replay, "ok") != 0 ? "Its replay has stopped." : NULL;
+	}
+	return "It is not a member of the cluster.";
+}
+
+static void check_transfer(uint32 node_id)
+{
+	const char *obstacle;
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("the cluster has no primary"),
+				 errdetail("No schema is replicated."), errhint("Call paxos_replicate() first.")));
+	if (transaction_term != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
+	if ((obstacle = find_obstacle(node_id)) != NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("%s Nothing was changed.", obstacle),
+						errhint("See paxoskv.nodes for the state of each node.")));
+}
+
+/* G9: otherwise a preferred leader would ask for the term back at once. */
+static void override_preferences(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (preference_is_outranked(&view->declared, &view->config, node_id))
+		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
+}
+
+uint64 term_transfer(uint32 node_id)
+{
+	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
+	uint64 deadline;
+	uint64 asked;
+	TermView view;
+
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	check_transfer(node_id);
+	override_preferences(node_id);
+	view = primary_read_view();
+	if (view.primary_id == node_id)
+		return view.term;
+	if (!is_bound_for_good)
+		unbind(0, (Datum) 0);
+	asked = client_submit_own(&request, 1, "", 0).revision;
+	/* The primary may wait that long for open transactions, and the successor needs time too. */
+	deadline = request_deadline() + (uint64) paxoskv_commit_timeout;
+	while (((view = primary_read_view()).term < asked || view.primary_id == 0) &&
+		   request_time_left(deadline) > 0)
+		wait_for_change();
+	ConditionVariableCancelSleep();
+	if (view.primary_id != node_id)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u did not become the primary", node_id),
+				 errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
+	return view.term;
+}
+
+/* ---------------------------------------------------------------- keys */
+
+char *term_read_key(const char *key)
+{
+	uint64 revision;
+	char *value;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	value = lookup_text(MEMBERS_PARTITION, key, &revision);
+	PopActiveSnapshot();
+	return value;
+}
+
+static struct operation operation_on(enum operation_kind kind, const char *key)
+{
+	return (struct operation){.kind = kind,
+							  .partition = MEMBERS_PARTITION,
+							  .partition_length = strlen(MEMBERS_PARTITION),
+							  .key = key,
+							  .key_length = (uint32) strlen(key)};
+}
+
+struct operation term_put(const char *key, const char *value)
+{
+	struct operation put = operation_on(value != NULL ? OPERATION_PUT : OPERATION_DELETE, key);
+
+	if (value == NULL)
+		return put;
+	put.value_kind = VALUE_TEXT;
+	put.value = value;
+	put.value_length = (uint32) strlen(value);
+	return put;
+}
+
+struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES])
+{
+	struct operation check = operation_on(OPERATION_CHECK, key);
+
+	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, revision, operand);
+	return check;
+}
+
+/* ---------------------------------------------------------------- what nodes say about themselves (M18) */
+
+char *term_node_fact(uint32 node_id, NodeFact fact)
+{
+	char *line = term_read_key(psprintf(PRIMARY_KEY_NODE "%u", node_id));
+
+	for (NodeFact skipped = 0; line != NULL && skipped < fact; skipped++)
+		if ((line = strchr(line, '\n')) != NULL)
+			line++;
+	return line == NULL ? NULL : pnstrdup(line, strcspn(line, "\n"));
+}
+
+static char *own_sql_address(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	if (paxoskv_sql_address[0] != '\0')
+		return paxoskv_sql_address;
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const char *address = view->config.members[i].address;
+		const char *port = host_port_parse(address).port;
+
+		if (view->config.members[i].node_id == (uint32) paxoskv_node_id && port != NULL)
+			return psprintf("%.*s%d", (int) (port - address), address, PostPortNumber);
+	}
+	return "";
+}
+
+/* The spellings "en_US.UTF-8" and "en_US.utf8" name the same locale. */
+#define OWN_LOCALE                                                                                           \
+	"SELECT replace(lower(concat_ws(' ', datcollate, datctype, datlocprovider, "                             \
+	"to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale')), 'utf-8', 'utf8') "                       \
+	"FROM pg_database AS d WHERE datname = current_database()"
+#define OWN_EXTENSIONS                                                                                       \
+	"SELECT string_agg(format(' %s=%s ', name, default_version), '' ORDER BY name) FROM "                    \
+	"pg_available_extensions"
+
+#ifdef USE_LZ4
+#define OWN_COMPRESSION "lz4"
+#else
+#define OWN_COMPRESSION "none"
+#endif
+
+char *term_own_locale(void)
+{
+	return linitial(catalog_query(OWN_LOCALE, NULL));
+}
+
+char *term_describe_node(void)
+{
+	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION, own_sql_address(), is_stopped ? "stopped" : "ok",
+					PG_MAJORVERSION_NUM, term_own_locale(),
+					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)));
+}
+
+static void check_same_fact(uint32 node_id, NodeFact fact, const char *own, const char *name)
+{
+	const char *other = term_node_fact(node_id, fact);
+
+	if (own != NULL && other != NULL && strcmp(own, other) != 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot replicate DDL while node %u has a different %s", node_id, name),
+						errdetail("That node has \"%s\", and this one has \"%s\".", other, own),
+						errhint("Make the nodes the same, or remove that one from the cluster.")));
+}
+
+static void check_extension(uint32 node_id, const char *extension)
+{
+	const char *available = term_node_fact(node_id, NODE_EXTENSIONS);
+	List *own = catalog_query("SELECT format(' %s=%s ', name, default_version) FROM pg_available_extensions "
+							  "WHERE name = $1",
+							  extension);
+
+	if (available != NULL && own != NIL && strstr(available, linitial(own)) == NULL)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("extension \"%s\" is not available in the same version on node %u", extension, node_id),
+			 errhint("Install the same package on every node, and reload the configuration there.")));
+}
+
+void term_check_members(const char *extension)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *locale = term_node_fact((uint32) paxoskv_node_id, NODE_LOCALE);
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 node_id = view->config.members[i].node_id;
+
+		if (node_id == (uint32) paxoskv_node_id)
+			continue;
+		check_same_fact(node_id, NODE_MAJOR, PG_MAJORVERSION, "major version of PostgreSQL");
+		check_same_fact(node_id, NODE_LOCALE, locale, "locale");
+		if (extension != NULL)
+			check_extension(node_id, extension);
+	}
+	pfree(view);
+}
+
+bool term_members_have_lz4(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool have = strcmp(OWN_COMPRESSION, "lz4") == 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; have && i < view->config.n_members; i++)
+	{
+		const char *method = term_node_fact(view->config.members[i].node_id, NODE_COMPRESSION);
+
+		have = method == NULL || strcmp(method, "lz4") == 0;
+	}
+	pfree(view);
+	return have;
+}

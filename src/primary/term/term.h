@@ -1,0 +1,68 @@
+/*
+ * term.h - a session's side of the term: whether it may write here, and ending it when the term ends (M1 to M3).
+ */
+#ifndef PAXOSKV_PRIMARY_TERM_TERM_H
+#define PAXOSKV_PRIMARY_TERM_TERM_H
+
+#include "postgres.h"
+
+#include "pg_compat.h"
+#include "client/client.h"
+#include "shared/primary_board.h"
+
+/*
+ * Ties this session to the node's active term, so that it is terminated when that term ends.  Returns false if the node is not
+ * the primary.  Needs no database connection.
+ */
+extern bool term_bind_session(void);
+/* Raises FATAL if the session is bound to a term that has ended.  Cheap enough to call for each statement. */
+extern void term_check_session(void);
+
+/*
+ * Registers the transaction as one that may change or lock replicated objects, and returns its term.  Waits if this node is
+ * about to become the primary, and raises 25006 if it is a secondary.  "what" completes "cannot ... on a secondary".
+ */
+extern uint64 term_begin_write(const char *what);
+/* Returns the term in which the transaction has registered, or 0. */
+extern uint64 term_of_transaction(void);
+extern void term_end_write(void);
+/* Whether this node is the primary, or has won the term and is still catching up. */
+extern bool term_is_ours(void);
+
+/* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
+extern void term_claim_first(void);
+/* Implements paxos_transfer_primary(), and returns the new term. */
+extern uint64 term_transfer(uint32 node_id);
+
+/* ---------------------------------------------------------------- the keys under "primary/" */
+
+/* Returns a palloc'd copy of the value as this node has applied it, or NULL. */
+extern char *term_read_key(const char *key);
+/* A null value deletes the key. */
+extern struct operation term_put(const char *key, const char *value);
+/* The operand must stay valid until the operation has been submitted. */
+extern struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES]);
+
+/* The lines of a key "primary/node/<ID>". */
+typedef enum NodeFact
+{
+	NODE_ADDRESS,
+	NODE_REPLAY,
+	NODE_MAJOR,
+	NODE_LOCALE,
+	NODE_EXTENSIONS,
+	NODE_COMPRESSION
+} NodeFact;
+
+/* Returns that line of the node's key, or NULL if the node has not published one. */
+extern char *term_node_fact(uint32 node_id, NodeFact fact);
+/* Returns the value that this node should publish. */
+extern char *term_describe_node(void);
+/* Returns the database's locale settings in a form that can be compared. */
+extern char *term_own_locale(void);
+/* M18: raises an error if some member could not replay DDL, or the creation of this extension (which may be NULL). */
+extern void term_check_members(const char *extension);
+/* Whether this node and all members that have described themselves were built with LZ4. */
+extern bool term_members_have_lz4(void);
+
+#endif /* PAXOSKV_PRIMARY_TERM_TERM_H */

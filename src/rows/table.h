@@ -1,0 +1,141 @@
+/*
+ * table.h - opens replicated tables (table.c), and converts their rows to and from the bytes of command/row.h
+ * (row_format.c).
+ *
+ * A value is written as its type's text, under settings that are the same on all nodes (W12).  Code that
+ * writes or parses such text must run between replicated_pin_settings() and replicated_unpin_settings(), or
+ * in a worker that has pinned them permanently.
+ */
+#ifndef PAXOSKV_ROWS_TABLE_H
+#define PAXOSKV_ROWS_TABLE_H
+
+#include "postgres.h"
+
+#include "executor/tuptable.h"
+#include "fmgr.h"
+#include "lib/stringinfo.h"
+#include "storage/lockdefs.h"
+#include "utils/relcache.h"
+
+#include "base/state_hash.h"
+
+/*
+ * Text that reads back as the same value, for the types whose output function loses something (W12).
+ *
+ * xml_out() drops the XML declaration and a line break, and tsqueryout() drops the grouping of a & (b & c).  The input functions
+ * read the text made here on every version, so it needs no format change.
+ */
+
+/* Returns a palloc'd string. */
+typedef char *(*ExactOutput)(Datum value);
+
+/* Returns the lossless output function for a base type, or NULL if the type's own is exact. */
+extern ExactOutput exact_output_of(Oid type);
+
+#define REPLICATED_SCHEMA "replicated"
+
+typedef struct ReplicatedColumn
+{
+	AttrNumber number;
+	bool is_key;   /* part of the primary key */
+	bool is_text;  /* stored as its text, so it needs no output function */
+	bool is_plain; /* every value reads back as it was written, so the origin need not check that */
+	ExactOutput exact_output; /* NULL if "output" is exact */
+	FmgrInfo output;
+	FmgrInfo input;
+	Oid input_type;
+	int32 modifier;
+} ReplicatedColumn;
+
+/* An open replicated table.  The struct and its arrays are palloc'd. */
+typedef struct ReplicatedTable
+{
+	Relation relation;
+	Oid primary_key; /* OID of its index */
+	int n_columns;   /* not counting dropped ones */
+	ReplicatedColumn *columns;
+	int n_keys;
+	int *keys;           /* the primary key, as indexes into "columns" */
+	bool needs_settings; /* its text depends on replicated_pin_settings() */
+} ReplicatedTable;
+
+/* Returns the schema's OID, or InvalidOid if it does not belong to the extension or this is another database. */
+extern Oid replicated_schema(void);
+extern bool replicated_is_table(Oid relation);
+/* Returns the OIDs of the schema's relations of that relkind, or of all if it is 0. */
+extern List *replicated_relations(char kind);
+/* Returns the OIDs of the replicated tables, ordered by name. */
+extern List *replicated_tables(void);
+
+/* Raises 42P01 if there is no such table.  Both functions raise 0A000 if it has no primary key. */
+extern ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock);
+extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
+/* Opens any table or materialized view, and leaves the choice of its key to replicated_use_key(). */
+extern ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock);
+/* Whether rows can be looked up in the index: it is a valid B-tree without expressions or a predicate. */
+extern bool replicated_index_is_plain(Relation index);
+extern void replicated_use_key(ReplicatedTable *table, Relation index);
+extern void replicated_close(ReplicatedTable *table);
+
+/* Pins the settings in a new GUC nesting level, which is returned, or for the life of the process. */
+extern int replicated_pin_settings(void);
+extern void replicated_unpin_settings(int level);
+extern void replicated_pin_settings_for_life(void);
+/* Whether the session's current settings could give the table's rows another text than the pinned ones. */
+extern bool replicated_needs_pinning(const ReplicatedTable *table);
+
+/*
+ * Parsing nested values, such as JSON, needs stack.  Workers permanently get more than the origin allows
+ * itself while the settings are pinned, so they can parse whatever the origin could.
+ */
+extern void replicated_deepen_stack(void);
+extern void replicated_limit_stack(void);
+
+/*
+ * Appends the slot's row.  Out-of-line values that it shares with unchanged_from, an older version or NULL,
+ * are only marked as unchanged.
+ */
+extern void replicated_append_row(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
+								  TupleTableSlot *unchanged_from);
+/* The same, but marks every value as unchanged that is the same in "old", unless that is NULL. */
+extern void replicated_append_changes(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot,
+									  TupleTableSlot *old);
+extern bool replicated_value_is_same(const ReplicatedColumn *column, TupleTableSlot *slot,
+									 TupleTableSlot *old);
+extern void replicated_append_key(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot);
+
+/* Parses a row into a virtual slot, allocating in the current context.  Unchanged values come from "old". */
+extern void replicated_read_row(const ReplicatedTable *table, const char *bytes, TupleTableSlot *old,
+								TupleTableSlot *slot);
+/*
+ * Reads a row's bytes as apply and the snapshot loader will, and raises an error unless each value comes back the same.  A value
+ * can exceed the length or precision of its column, its type may not read its own text, and casts can produce invalid UTF8.
+ */
+extern void replicated_check_row(const ReplicatedTable *table, const char *bytes);
+/* Raises 54000 if a row of that many bytes cannot be sent to a joining node. */
+extern void replicated_check_size(const ReplicatedTable *table, int bytes);
+/* Parses a key into "values", in the order of the key's columns.  Nulls are an error if "nulls" is NULL. */
+extern void replicated_read_key(const ReplicatedTable *table, const char *bytes, Datum *values, bool *nulls);
+
+typedef struct RowHashes
+{
+	struct state_hash whole;   /* identifies the old row in a command (W4) */
+	struct state_hash counted; /* its part of the state hash */
+	int bytes;                 /* the row's length as text */
+} RowHashes;
+
+/* "added" is that of the table's TableState, or NULL.  Only "counted" depends on it (W23). */
+extern RowHashes replicated_row_hashes(const ReplicatedTable *table, TupleTableSlot *slot,
+									   const bytea *added);
+/* Returns the new value of "added" after the columns from index "first" on were added to the table. */
+extern bytea *replicated_extend_added(const ReplicatedTable *table, const bytea *added, int first);
+
+/* Calls "visit" for each row that the active snapshot sees, in a memory context that is reset after each. */
+typedef void (*RowVisitor)(ReplicatedTable *table, TupleTableSlot *row, void *argument);
+extern void replicated_scan(ReplicatedTable *table, RowVisitor visit, void *argument);
+/* Appends a row with its length in front, as DDL and snapshots carry it. */
+extern void replicated_append_listed_row(StringInfo to, const ReplicatedTable *table, TupleTableSlot *slot);
+/* The text of a value that is not null, palloc'd, and checked as by replicated_check_row(). */
+extern char *replicated_checked_text(const ReplicatedTable *table, ReplicatedColumn *column, Datum value);
+
+#endif /* PAXOSKV_ROWS_TABLE_H */
