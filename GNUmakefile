@@ -41,11 +41,12 @@ $(CHECKS:%=check-%): check-%:
 check-majors:
 	@tools/check-majors $(MAJORS)
 
-#: make check-large    all tests, which takes many hours (as root); PARTS="mutants fuzz" runs some parts, each under an hour
+#: make check-large    all tests, which takes many hours (as root), and resumes if interrupted;
+#:                     PARTS="mutants fuzz" runs some parts, each under an hour
 check-large:
 	@tools/check-large $(PARTS)
 
-#: make list-parts     the parts of make check-large, and which share of .ci/run runs each
+#: make list-parts     the parts of make check-large, with their durations; .ci/run --plan shows which ones CI would run
 list-parts:
 	@tools/check-large --list
 

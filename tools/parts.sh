@@ -4,26 +4,27 @@
 
 parts_file=${PAXOSKV_PARTS_FILE:-$top/test/parts}
 
-part_rows() { grep -Ev '^(#|$)' "$parts_file"; }
+part_rows() { grep '^[a-z0-9]' "$parts_file"; }
 
 part_names() { part_rows | awk '{ print $1 }'; }
 
 # part_command NAME: prints nothing if there is no such part
-part_command() { part_rows | awk -v name="$1" '$1 == name' | sed -E 's/^(\S+\s+){3}//'; }
+part_command() { part_rows | awk -v name="$1" '$1 == name' | sed -E 's/^(\S+\s+){4}//'; }
 
-share_count() { part_rows | awk '$2 + 0 > count { count = $2 + 0 } END { print count }'; }
-
-# parts_of_share SHARE LANE
-parts_of_share() { part_rows | awk -v share="$1" -v lane="$2" '($2 == share || $2 == "all") && $3 == lane { print $1 }'; }
-
-# share_of_commit HASH
-share_of_commit() { echo $((16#${1:0:8} % $(share_count) + 1)); }
+# Prints a line "NAME RANK SECONDS LANE PATH..." for each part, with the groups of paths expanded.
+parts_with_paths()
+{
+	awk '/^@/ { name = $1; $1 = ""; group[name] = $0; next }
+		/^[a-z0-9]/ { row[++n] = $1 " " $2 " " $3 " " $4 }
+		/^[ \t]/ { for (i = 1; i <= NF; i++) row[n] = row[n] " " ($i in group ? group[$i] : $i) }
+		END { for (i = 1; i <= n; i++) print row[i] }' "$parts_file"
+}
 
 # Creates the directory in which steps leave their results.  It is on disk because steps also run in background shells.
 begin_steps()
 {
 	steps_begun=$(now_us)
-	results=$(mktemp -d) || exit 1
+	results=$(mktemp -d) && touch "$results/steps" "$results/failures" || exit 1
 	trap 'trap "" INT TERM; [ -z "$attended_pid" ] || kill_tree "$attended_pid"; rm -rf "$results"' EXIT
 	trap 'exit 130' INT TERM
 }
@@ -59,10 +60,12 @@ run_parts()
 	for name; do step "$name" "$(part_command "$name")"; done
 }
 
+print_failures() { cat "$results/failures"; }
+
 # Repeats the failures, and prints a line for each step.
 print_steps()
 {
-	[ ! -e "$results/failures" ] || cat "$results/failures"
+	print_failures
 	say '== summary'
 	awk '{ printf "  %-18s %-7s %7s s\n", $1, $2, $3 }' "$results/steps"
 }
@@ -71,11 +74,11 @@ print_steps()
 warn_over_budget()
 {
 	[ "${2%.*}" -lt $(($3 * 60)) ] ||
-		say "WARNING: $1 took $2 s, over its budget of $3 minutes; make its tests cheaper, or split it in test/parts"
+		say "WARNING: $1 took $2 s, over its budget of $3 minutes; make its tests cheaper, or correct test/parts"
 }
 
 # Prints the closing line, and fails if a test has failed.
 print_counts()
 {
-	awk '{ passed += $4; failed += $5 } END { print passed " passed, " failed " failed"; exit failed > 0 }' "$results/steps"
+	awk '{ passed += $4; failed += $5 } END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$results/steps"
 }
