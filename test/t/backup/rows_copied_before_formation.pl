@@ -35,16 +35,23 @@ sub refused
 	return;
 }
 
+# The refused put has asked the node to form a cluster.  Without a restart, it could do so before the next COPY begins.
+sub discard_rows
+{
+	$cluster->query(1, 'DROP EXTENSION paxoskv');
+	$node->restart;
+	$cluster->create_extension(1);
+	return;
+}
+
 copy_in(1, 1);
 refused(qr/A row of paxoskv\.kv differs from what was written: "default" "k"/, 'a wrong hash');
 $cluster->wait_for('the log to have the way out', sub { slurp_file($node->logfile) =~ /HINT:  Run DROP EXTENSION paxoskv to discard these rows/ });
-$cluster->query(1, 'DROP EXTENSION paxoskv');
-$cluster->create_extension(1);
+discard_rows();
 
 $cluster->query(1, "COPY paxoskv.closed_sessions FROM PROGRAM 'printf \"7\\t1\\t3\\n\"'");
 refused(qr/paxoskv\.closed_sessions is not empty/, "another cluster's sessions");
-$cluster->query(1, 'DROP EXTENSION paxoskv');
-$cluster->create_extension(1);
+discard_rows();
 
 # a restore that is still under way when the first command comes, and one that is given up
 my $loader = $cluster->client(1);
