@@ -106,3 +106,9 @@ SELECT paxos_txn('[]', (SELECT jsonb_agg('{"op": "get", "key": "t4"}'::jsonb) FR
 	'{"op": "put", "key": "t5", "value": "applied"}', '[]');
 \set VERBOSITY default
 SELECT paxos_get('t5');
+
+-- each get reports the time of its own key
+SELECT paxos_put('earlier', '') < paxos_put('later', '') AS put;
+SELECT count(*) FROM jsonb_array_elements(paxos_txn('[]', '[{"op": "get", "key": "earlier"}, {"op": "get", "key": "later"}]', '[]')
+	-> 'results') AS r JOIN paxoskv.kv ON key = r ->> 'key' AND written_at = (r ->> 'written_at')::timestamptz;
+SELECT paxos_delete('earlier') AND paxos_delete('later') AS deleted;

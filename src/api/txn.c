@@ -491,7 +491,7 @@ static void push_bool(JsonbParseState **state, const char *name, bool boolean)
 
 static void push_row(JsonbParseState **state, const ClientDetail *detail)
 {
-	char written_at[MAXDATELEN + 1];
+	char *written_at = palloc(MAXDATELEN + 1); /* pushJsonbValue() does not copy strings */
 	TimestampTz time = detail->written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 
 	JsonEncodeDateTime(written_at, TimestampTzGetDatum(time), TIMESTAMPTZOID, NULL);
