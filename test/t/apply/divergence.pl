@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Config;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -224,6 +225,9 @@ is($full->{out}, '1||||', 'without a place for a recount nothing is known');
 like($full->{err}, qr/WARNING: .*could not verify node 1/, '... which is said');
 $alone->wait_for('the log to say why',
 	sub { slurp_file($alone->node(1)->logfile) =~ /paxoskv could not recompute the state hash: all background workers are in use/ });
+my ($slots) = slurp_file($alone->node(1)->logfile) =~ /paxoskv needs up to (\d+) worker slots/;
+like(PaxosKV::Config::guide_settings(), qr/^max_worker_processes = ${\ (8 + $slots)}\b/m,
+	"the installation guide adds the slots that the hint asks for to PostgreSQL's default");
 $alone->node(1)->append_conf('postgresql.conf', "max_worker_processes = 5\n");
 $alone->node(1)->restart;
 $alone->put(1, 'second', 'command');

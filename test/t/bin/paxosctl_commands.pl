@@ -38,6 +38,9 @@ sub check
 chomp(my $revision = out('put', 'apple', 'green'));
 is($cluster->query(2, "SELECT value, revision FROM paxos_get_row('apple')"), "green|$revision", 'put prints the revision');
 check('get', [ 'get', 'apple' ], 0, "green\n", qr/^$/);
+# Nothing listens on that port, and not every machine has IPv6, so this looks at where libpq has tried to connect.
+like((run_command([ $ctl->{program}, '--timeout', 1, '-h', '[::1]:' . $cluster->peer_port(1), 'get', 'apple' ]))[1],
+	qr/server at "::1", port ${\ $cluster->peer_port(1)} /, '-h takes an IPv6 address with a port');
 check('get of an absent key', [ 'get', 'nokey' ], 1, '', qr/^paxosctl: key "nokey" does not exist$/);
 check('... quietly', [ '-q', 'get', 'nokey' ], 1, '', qr/^$/);
 for my $key ("it's", 'a "b"', ' ', "two\nlines", "\$x `y`", '%s\\n', "caf\xc3\xa9", '-- x', "'; DROP TABLE x; --")
