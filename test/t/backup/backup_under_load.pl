@@ -12,7 +12,7 @@ use Test::More;
 use Time::HiRes qw(time);
 
 my $rounds = $ENV{PAXOSKV_TEST_ROUNDS} // 0;
-my $seed = $ENV{PAXOSKV_TEST_SEED} // int time;
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 srand $seed;
 note "PAXOSKV_TEST_SEED=$seed";
 

@@ -16,7 +16,7 @@ use Time::HiRes qw(time);
 
 use constant { WRITERS => 4, READERS => 2, LISTS => 3, APPENDS_PER_GROUP => 150 };
 
-my $seed = $ENV{PAXOSKV_TEST_SEED} // int time;
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 note "seed $seed";
 my $random = PaxosKV::Random->new($seed);
 my $choices = PaxosKV::Random->new("$seed clients");

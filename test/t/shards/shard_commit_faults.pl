@@ -9,7 +9,7 @@ use warnings;
 use PaxosKV::ShardFaults;
 use Test::More;
 
-my $seed = $ENV{PAXOSKV_TEST_SEED} // int time;
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 note "seed $seed";
 
 # Shard a coordinates, and shard c looks on.  Shard b can fail over, and the keys decide whether it is the home.

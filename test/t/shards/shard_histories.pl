@@ -15,7 +15,7 @@ use PaxosKV::ShardHistory;
 use Test::More;
 use Time::HiRes qw(time);
 
-my $seed = $ENV{PAXOSKV_TEST_SEED} // int time;
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 my $seconds = $ENV{PAXOSKV_TEST_SECONDS} // 8;
 note "seed $seed";
 my $random = PaxosKV::Random->new($seed);

@@ -13,7 +13,7 @@ use PaxosKV::ShardFaults;
 use PaxosKV::ShardHistory;
 use Test::More;
 
-my $seed = $ENV{PAXOSKV_TEST_SEED} // int time;
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 note "seed $seed";
 my $random = PaxosKV::Random->new($seed);
 
