@@ -19,6 +19,7 @@
 #include "nodes/nodeFuncs.h"
 #include "nodes/value.h"
 #include "rewrite/rewriteHandler.h"
+#include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
@@ -196,6 +197,13 @@ static void check_truncate(const TruncateStmt *truncate)
 	}
 }
 
+/* base_read() waits for loads by locking paxoskv.kv, so a load into any other table needs that lock too. */
+static bool begin_load(void)
+{
+	LockRelationOid(store_relation_id("kv"), RowExclusiveLock);
+	return client_begin_load();
+}
+
 /*
  * COPY has no executor start.  A superuser may load a node that belongs to no cluster yet.  The lock is the one
  * that COPY takes first itself, and keeps the name's meaning until then.
@@ -215,7 +223,7 @@ static void check_copy(const CopyStmt *copy)
 	if (replicated_is_table(relation))
 		preempt_register_table(relation);
 	if (!protect_keeps_state(relation) ||
-		(superuser() && !is_member() && !protect_store_has_state() && client_begin_load()))
+		(superuser() && !is_member() && !protect_store_has_state() && begin_load()))
 		return;
 	if (!client_in_store_database())
 		protect_refuse_rows(relation);

@@ -49,7 +49,10 @@ refused(qr/A row of paxoskv\.kv differs from what was written: "default" "k"/, '
 $cluster->wait_for('the log to have the way out', sub { slurp_file($node->logfile) =~ /HINT:  Run DROP EXTENSION paxoskv to discard these rows/ });
 discard_rows();
 
-$cluster->query(1, "COPY paxoskv.closed_sessions FROM PROGRAM 'printf \"7\\t1\\t3\\n\"'");
+my $session = $cluster->client(1);
+$session->ask($_) for 'BEGIN', "COPY paxoskv.closed_sessions FROM PROGRAM 'echo 7,1,3' CSV";
+$cluster->comes_to_show(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1, 'apply waits for a load into any of its tables');
+$session->ask('COMMIT');
 refused(qr/paxoskv\.closed_sessions is not empty/, "another cluster's sessions");
 discard_rows();
 
