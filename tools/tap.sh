@@ -70,8 +70,10 @@ tap_set()
 	case "$1" in
 		core) all_tap_tests | grep -vFx "$large" ;;
 		large) say "$large" && tap_tests_mentioning PAXOSKV_TEST_ALL ;;
+		rare) tap_set large | grep -vFx "$(tap_set released)" ;;
+		released) tap_tests_mentioning /released/ ;;
 		all) all_tap_tests ;;
-		*) say "error: TAP_SET must be core, large or all" >&2 && return 1 ;;
+		*) say "error: TAP_SET must be core, large, rare, released or all" >&2 && return 1 ;;
 	esac
 }
 
