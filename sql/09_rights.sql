@@ -3,7 +3,7 @@
 
 -- Of all that the extension made, nothing is granted to PUBLIC: no function, table, view, type or schema.  Row types of
 -- tables and views have the rights that PostgreSQL gives them, as pg_dump warns of others.  The exceptions are the functions for
--- backups and archives, which check the role instead, and the row filter.
+-- backups and archives, which check the role instead, the row filter, and pg_dump's helper, which needs SELECT on its view.
 WITH members AS (
 	SELECT classid, objid FROM pg_depend
 	WHERE deptype = 'e' AND refclassid = 'pg_extension'::regclass

@@ -73,7 +73,58 @@ BEGIN
 END
 $$;
 
--- pg_dump refuses to read views, so this has to name the table.
+-- Privileges left on the table would outlast a REVOKE on the view.  They stay only if a user's view or function now reads the table.
+DO $$
+DECLARE
+	history pg_catalog.oid := 'paxoskv.ddl_history'::pg_catalog.regclass;
+	reader text;
+BEGIN
+	IF EXISTS (SELECT FROM pg_catalog.pg_depend
+		WHERE refclassid = 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid AND refobjid = history AND deptype = 'n'
+			AND (classid, objid) NOT IN (
+				SELECT tableoid, oid FROM pg_catalog.pg_rewrite WHERE ev_class = 'paxoskv.definitions'::pg_catalog.regclass::pg_catalog.oid))
+	THEN
+		RETURN;
+	END IF;
+	FOR reader IN
+		SELECT DISTINCT CASE a.grantee WHEN 0::pg_catalog.oid THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::text END
+		FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_attribute AS t ON t.attrelid = c.oid,
+			LATERAL (VALUES (c.relacl), (t.attacl)) AS p (acl), pg_catalog.aclexplode(p.acl) AS a
+		WHERE c.oid = history AND a.grantee <> c.relowner
+	LOOP
+		EXECUTE 'REVOKE ALL ON paxoskv.ddl_history FROM ' || reader || ' CASCADE';
+	END LOOP;
+END
+$$;
+
+-- PostgreSQL records what an update script grants as the extension's initial privileges, which pg_dump omits.  On these relations
+-- all grants are the user's, including those of the update to 0.4.0.  No command removes the records.
+WITH forgotten AS (
+	DELETE FROM pg_catalog.pg_init_privs
+	WHERE classoid = 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid
+		AND objoid = ANY ('{paxoskv.ddl_history,paxoskv.definitions,paxoskv.dumped_definitions}'::pg_catalog.regclass[]::pg_catalog.oid[])
+	RETURNING classoid, objoid)
+DELETE FROM pg_catalog.pg_shdepend
+WHERE deptype = 'i' AND (classid, objid) IN (SELECT classoid, objoid FROM forgotten)
+	AND dbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database());
+
+-- Roles that run pg_dump have privileges on the view, not on its table, but pg_dump forbids reading views.  This function allows
+-- that for one query, which runs with the caller's privileges.  A SET clause would fail before PostgreSQL 15.8 and 16.4.
+CREATE FUNCTION paxoskv.read_definitions()
+RETURNS SETOF paxoskv.dumped_definitions
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	restricted text := current_setting('restrict_nonsystem_relation_kind', true);
+BEGIN
+	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
+	RETURN QUERY SELECT slot, sql, inputs FROM paxoskv.definitions;
+	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
+END
+$$;
+COMMENT ON FUNCTION paxoskv.read_definitions() IS 'the rows of paxoskv.definitions, for pg_dump';
+GRANT EXECUTE ON FUNCTION paxoskv.read_definitions() TO PUBLIC;
+
 SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
-	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
-		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');
+	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
+		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');

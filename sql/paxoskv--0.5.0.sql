@@ -1191,9 +1191,27 @@ CREATE TABLE paxoskv.dumped_definitions (
 	sql text NOT NULL,
 	inputs bytea
 );
+
+-- Roles that run pg_dump have privileges on the view, not on its table, but pg_dump forbids reading views.  This function allows
+-- that for one query, which runs with the caller's privileges.  A SET clause would fail before PostgreSQL 15.8 and 16.4.
+CREATE FUNCTION paxoskv.read_definitions()
+RETURNS SETOF paxoskv.dumped_definitions
+LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	restricted text := current_setting('restrict_nonsystem_relation_kind', true);
+BEGIN
+	PERFORM set_config('restrict_nonsystem_relation_kind', '', true) WHERE restricted IS NOT NULL;
+	RETURN QUERY SELECT slot, sql, inputs FROM paxoskv.definitions;
+	PERFORM set_config('restrict_nonsystem_relation_kind', restricted, true) WHERE restricted IS NOT NULL;
+END
+$$;
+COMMENT ON FUNCTION paxoskv.read_definitions() IS 'the rows of paxoskv.definitions, for pg_dump';
+GRANT EXECUTE ON FUNCTION paxoskv.read_definitions() TO PUBLIC;
+
 SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
-	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
-		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');
+	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
+		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');
 
 CREATE FUNCTION @extschema@.paxos_dump_tables()
 RETURNS SETOF text

@@ -161,6 +161,27 @@ is( $cluster->query(
 			has_column_privilege('public', 'paxoskv.definitions', 'slot', 'SELECT'),
 			has_column_privilege('public', 'paxoskv.definitions', 'sql', 'SELECT')}),
 	't|t|f', 'UPDATE keeps the privileges on paxoskv.definitions');
+my @pg_dump = ('pg_dump', '-d', $cluster->node(1)->connstr('postgres'));
+my ($dump) = run_command(\@pg_dump);
+like($dump, qr/^GRANT SELECT ON TABLE paxoskv\.definitions TO auditor WITH GRANT OPTION;/m, '... and a dump has them');
+like($dump, qr/^GRANT SELECT\(slot\) ON TABLE paxoskv\.definitions TO PUBLIC;/m, '... also those on columns');
+is( $cluster->query(
+		1, q{
+		REVOKE ALL ON paxoskv.definitions FROM auditor, PUBLIC;
+		SELECT has_any_column_privilege('auditor', 'paxoskv.ddl_history', 'SELECT')}),
+	'f', '... and REVOKE leaves none on the table');
+drop_extension();
+
+create_extension('0.4.0');
+is( $cluster->query(
+		1, q{
+		GRANT SELECT ON paxoskv.definitions TO auditor;
+		CREATE VIEW own_history AS TABLE paxoskv.definitions;
+		ALTER VIEW own_history OWNER TO auditor;
+		ALTER EXTENSION paxoskv UPDATE;
+		SELECT count(*) FROM own_history;
+		DROP VIEW own_history}),
+	0, "an ordinary role's view on paxoskv.definitions works after UPDATE");
 drop_extension();
 
 # ---------------------------------------------------------------- a newer library, with which the server is started
@@ -175,5 +196,25 @@ is($cluster->try(1, "SELECT paxos_insert('pear', 1)")->{state}, '42883', '... wi
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
 is($cluster->query(1, "SELECT paxos_get('apple'), paxos_insert('pear', 1)"), 'green|t', '... and after UPDATE also with what is new, without a restart');
 is($cluster->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '00000', 'a second UPDATE is harmless');
+
+# ---------------------------------------------------------------- pg_dump by a new role, with the grants that 0.4.0 needed
+
+$cluster->wait_for('DDL', sub { $cluster->try(1, "SELECT paxos_define('CREATE TABLE fruit (id int PRIMARY KEY)')")->{ok} });
+$cluster->query(
+	1, q{
+	CREATE ROLE dumper;
+	GRANT USAGE ON SCHEMA paxoskv, replicated TO dumper;
+	GRANT SELECT ON paxoskv.kv, paxoskv.definitions, paxoskv.dumped_definitions, replicated.fruit TO dumper});
+command_like([ @pg_dump, '--role=dumper' ], qr/^\d+\tCREATE TABLE fruit/m, 'SELECT on the view is enough to dump the DDL history');
+$cluster->query(1, 'REVOKE SELECT ON paxoskv.definitions FROM dumper');
+command_fails_like([ @pg_dump, '--role=dumper' ], qr/permission denied for view definitions/, '... and is required');
+is( $cluster->query(
+		1, q{
+		BEGIN;
+		SELECT count(set_config(name, 'view', false)) >= 0 FROM pg_settings WHERE name = 'restrict_nonsystem_relation_kind';
+		SELECT count(*) FROM paxoskv.read_definitions();
+		SELECT coalesce(current_setting('restrict_nonsystem_relation_kind', true), 'view');
+		COMMIT}),
+	"t\n1\nview", "... and pg_dump's ban on views holds afterwards");
 
 done_testing();
