@@ -216,19 +216,22 @@ like($cluster->try_as_app($_)->{err}, qr/invalid index "unfinished"/, "it cannot
   'BEGIN; CREATE INDEX whole ON ONLY events ((1 / (pid - pid))); ALTER INDEX whole ATTACH PARTITION unfinished';
 $cluster->as_app('DROP INDEX unfinished');
 
-# Replay does not search a schema in which everyone can create functions.
+# Replay does not search a schema in which everyone can create functions.  From PostgreSQL 17 on, CREATE INDEX does not
+# either: it fails by itself if it has to inline or call such a function.
 $cluster->as_app(<<'SQL');
 CREATE SCHEMA open;
 GRANT CREATE ON SCHEMA open TO PUBLIC;
 CREATE FUNCTION open.helper(int) RETURNS int IMMUTABLE RETURN $1;
 SET search_path = public, open;
-CREATE FUNCTION unqualified(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT helper($1)';
+CREATE FUNCTION unqualified(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN helper($1); END';
 CREATE INDEX ON rebuilt (unqualified(a));
+CREATE OR REPLACE FUNCTION unqualified(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT helper($1)';
 SQL
 for my $sql ('INSERT INTO rebuilt VALUES (1)', 'CREATE INDEX ON renamed (id) WHERE unqualified(id) > 0')
 {
+	my $hint = $sql =~ /^CREATE/ && $cluster->node(1)->pg_version >= 17 ? '' : 'Qualify the names';
 	like($cluster->try_as_app("SET search_path = public, open; $sql")->{err},
-		qr/helper\(integer\) does not exist.*Qualify the names/s, "an index function that needs the writer's search_path: $sql");
+		qr/helper\(integer\) does not exist.*$hint/s, "an index function that needs the writer's search_path: $sql");
 }
 $cluster->as_app('ALTER FUNCTION unqualified SET search_path = open; INSERT INTO rebuilt VALUES (1)');
 for my $action ('ANALYZE public.keyless', 'INSERT INTO public.keyless DEFAULT VALUES', 'SELECT FROM public.renamed FOR SHARE')
