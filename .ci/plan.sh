@@ -7,12 +7,12 @@
 recent_hours=4
 recent_commits_min=10
 
-# The hours count back from the last commit.
+# The hours count back from the last commit.  A merge counts as one commit, however old its branch is.
 recent_commits()
 {
 	local last
 	last=$(git log -1 --format=%ct 2>/dev/null) || return 0
-	git log --format='%H %ct' |
+	git log --first-parent --format='%H %ct' |
 		awk -v since=$((last - recent_hours * 3600)) -v min=$recent_commits_min 'NR <= min || $2 >= since { print $1 }'
 }
 
@@ -24,12 +24,12 @@ age_of_change()
 	shift
 	[ -n "$commits" ] || return 0
 	[ -z "$(git status --porcelain --untracked-files=all -- "$@")" ] || { echo 0; return; }
-	newest=$(git rev-list -1 HEAD -- "$@")
+	newest=$(git rev-list -1 --first-parent HEAD -- "$@")
 	grep -nxF "${newest:-none}" <<<"$commits" | cut -d: -f1
 }
 
-# ranked_parts TURN: prints "REASON NAME LANE SECONDS" for all parts, the most urgent first.  Among changed parts of one rank, the
-# latest change comes first, and then the shortest part.  The rotation starts one part further on with each turn.
+# ranked_parts TURN: prints "REASON NAME LANE SECONDS" for all parts, the most urgent first.  Among changed parts of rank "more", the
+# latest change comes first, and then the table's order counts.  The rotation starts one part further on with each turn.
 ranked_parts()
 {
 	local turn=$1 commits count position=0 name rank seconds lane list paths age order
@@ -40,8 +40,8 @@ ranked_parts()
 		age=$(age_of_change "$commits" "${paths[@]}")
 		case $rank/$age in
 			first/* | always/*) order="0 $position 0 $rank" ;;
-			only/?*) order="1 $age $seconds changed" ;;
-			more/?*) order="2 $age $seconds changed" ;;
+			only/?*) order="1 $position 0 changed" ;;
+			more/?*) order="2 $age $position changed" ;;
 			*) order="3 $(((position + count - turn % count) % count)) 0 rotating" ;;
 		esac
 		echo "$order $name $lane $seconds"

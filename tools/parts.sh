@@ -23,6 +23,8 @@ parts_with_paths()
 # Creates the directory in which steps leave their results.  It is on disk because steps also run in background shells.
 begin_steps()
 {
+	# Each part selects its own tests.
+	unset PROVE_TESTS TAP_SET LAYERS
 	steps_begun=$(now_us)
 	results=$(mktemp -d) && touch "$results/steps" "$results/failures" || exit 1
 	trap 'trap "" INT TERM; [ -z "$attended_pid" ] || kill_tree "$attended_pid"; rm -rf "$results"' EXIT
@@ -42,6 +44,7 @@ step()
 	read -r passed _ failed _ < <(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$output" | tail -n 1) ||
 		passed=$((status == 0)) failed=0
 	[ "$status" -eq 0 ] || [ "$failed" -gt 0 ] || failed=1
+	[ "$passed" -gt 0 ] || state=skipped
 	if [ "$failed" -gt 0 ]; then
 		state=FAILED
 		{

@@ -136,7 +136,9 @@ make_fixtures()
 	local directory=$1
 	shift
 	! tests_mention 'TESTDIR\}?/drivers|PaxosKV::Recipes' "$@" || "$top/test/drivers/make-retry" "$directory/drivers"
-	! tests_mention '/released/' "$@" || "$top/test/upgrade/make-released" "$directory/released"
+	! tests_mention '/released/' "$@" || "$top/test/upgrade/make-released" "$directory/released" || return
+	# In other sets these tests skip themselves, but this one would then pass without testing anything.
+	[ "${TAP_SET:-}" != released ] || ! grep -hs . "$directory"/released/*/missing
 }
 
 # prepare_tap DIRECTORY TEST...: creates the tests' $TESTDIR, since the servers' user may not be able to enter the clone, and

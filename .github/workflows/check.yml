@@ -46,6 +46,7 @@ jobs:
       - name: Build without warnings
         run: make pgtree WERROR=1
       - run: make check
+      - run: make check-tap TAP_SET=large
       - uses: actions/upload-artifact@v5
         if: failure()
         with:
