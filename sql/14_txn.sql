@@ -88,7 +88,7 @@ SELECT paxos_txn('[{"key": "a", "revision": 9223372036854775808}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "version": 1}]', '[]', '[]');
 SELECT paxos_txn('[{"key": "a", "exists": true, "op": "get"}]', '[]', '[]');
 SELECT paxos_txn('[]', '[{"op": "get", "key": "a"}, {"key": "a"}]', '[]');
-SELECT paxos_txn('[]', '[{"op": "increment", "key": "a"}]', '[]');
+SELECT paxos_txn('[]', '[{"op": "append", "key": "a"}]', '[]');
 SELECT paxos_txn('[]', '[{"op": "put", "key": "a"}]', '[]');
 SELECT paxos_txn('[]', '[{"op": "get", "key": "a", "value": "x"}]', '[]');
 SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "x", "revision": 1}]', '[]');
@@ -112,3 +112,9 @@ SELECT paxos_put('earlier', '') < paxos_put('later', '') AS put;
 SELECT count(*) FROM jsonb_array_elements(paxos_txn('[]', '[{"op": "get", "key": "earlier"}, {"op": "get", "key": "later"}]', '[]')
 	-> 'results') AS r JOIN paxoskv.kv ON key = r ->> 'key' AND written_at = (r ->> 'written_at')::timestamptz;
 SELECT paxos_delete('earlier') AND paxos_delete('later') AS deleted;
+
+-- a check reads only the beginning of a long value; reading all of it each time would be 60 GB
+SELECT paxos_put('long', repeat('x', 3000000)) > 0 AS put;
+SELECT paxos_txn(jsonb_agg(jsonb_build_object('key', 'long', 'value', repeat('x', n % 50), 'compare', '>')), '[]', '[]') -> 'succeeded' AS longer
+FROM generate_series(1, 20000) AS n;
+SELECT paxos_cas('long', repeat('x', 2999999), ''), paxos_cas('long', repeat('x', 3000000), ''), paxos_delete('long');

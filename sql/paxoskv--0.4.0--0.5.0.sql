@@ -128,3 +128,27 @@ GRANT EXECUTE ON FUNCTION paxoskv.read_definitions() TO PUBLIC;
 SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
 	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
 		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');
+	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
+		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');
+
+-- ---------------------------------------------------------------- increments
+
+CREATE FUNCTION @extschema@.paxos_increment(
+	key text, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_increment'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) IS
+	'adds to the integer in a key, atomically, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) FROM PUBLIC;
+
+-- An administrator may have dropped or renamed the predefined role.
+DO $$
+BEGIN
+	IF pg_catalog.to_regrole('paxoskv_writer') IS NOT NULL THEN
+		GRANT EXECUTE ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) TO paxoskv_writer;
+	END IF;
+END
+$$;

@@ -1539,6 +1539,19 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_restore_begin(bytea, bigint), @extschem
 	@extschema@.paxos_restore_finish() FROM PUBLIC;
 GRANT SELECT ON paxoskv.archives TO pg_monitor;
 
+-- ---------------------------------------------------------------- increments
+
+CREATE FUNCTION @extschema@.paxos_increment(
+	key text, by bigint DEFAULT 1, partition text DEFAULT 'default', request_id text DEFAULT NULL)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxos_increment'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) IS
+	'adds to the integer in a key, atomically, and returns the sum; by default takes effect immediately and is not undone by ROLLBACK';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) FROM PUBLIC;
+
 -- ---------------------------------------------------------------- range deletes and binary values
 
 CREATE FUNCTION @extschema@.paxos_delete_prefix(prefix text, partition text DEFAULT 'default', request_id text DEFAULT NULL)
@@ -1966,7 +1979,7 @@ BEGIN
 		('paxoskv_writer', 'paxoskv: reads and writes keys, and uses leases', '{paxoskv_reader}',
 			'{paxos_put, paxos_put_bytea, paxos_batch, paxos_batch_json, paxos_insert, paxos_update, paxos_cas, paxos_cas_revision,
 				paxos_txn, paxos_delete, paxos_delete_prefix, paxos_delete_range, paxos_outcome, paxos_execute, paxos_lease,
-				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease}'),
+				paxos_lease_put, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_increment}'),
 		('paxoskv_locker', 'paxoskv: takes locks', '{}',
 			'{paxos_lock, paxos_try_lock, paxos_unlock, paxos_keep_alive, paxos_keep_alive_many, paxos_end_lease, paxos_sync}'),
 		('paxoskv_monitor', 'paxoskv: sees status and statistics', '{pg_monitor}', '{paxos_sync}'),

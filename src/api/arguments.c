@@ -187,7 +187,7 @@ void sql_operation_set_range(struct operation *operation, TextArgument partition
 {
 	if (start.length == 0 && end == NULL)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-						operation->kind == OPERATION_DELETE_PREFIX
+						operation_type(operation)->scope == SCOPE_PREFIX
 							? errmsg("the prefix to delete must not be empty")
 							: errmsg("the range to delete must have a start or an end"),
 						errhint("Use paxos_clear() to delete all keys of a partition.")));

@@ -125,8 +125,7 @@ static void add_record(RowBuilder *row, const char *bytes, uint32 length)
 /* Columns key and value. */
 static void add_contents(RowBuilder *row, const struct operation *operation)
 {
-	bool has_key = operation->kind != OPERATION_CLEAR && operation->kind != OPERATION_CLEAR_ALL &&
-				   operation_key_form(operation) != FORM_BYTES &&
+	bool has_key = !operation_is_clear(operation) && operation_key_form(operation) != FORM_BYTES &&
 				   (operation->key_length > 0 || !operation_is_of_tables(operation));
 
 	if (operation->precondition == PRECONDITION_ROW)
@@ -150,8 +149,7 @@ static bool may_read_keys(const struct operation *operation)
 
 	if (!privileges_are_limited(PRIVILEGE_READ))
 		return true;
-	if (operation_is_of_tables(operation) || operation_is_of_shards(operation) ||
-		operation->kind == OPERATION_STEPS || operation->kind == OPERATION_CLEAR_ALL)
+	if (!operation_is_of_keys(operation) || operation_type(operation)->scope == SCOPE_STORE)
 		return false;
 	if (!operation_is_range_delete(operation))
 		return privileges_allow_key(PRIVILEGE_READ,
@@ -171,7 +169,7 @@ static void add_operation(RowBuilder *row, LogCursor *cursor, const struct opera
 	else
 		row_add_null(row);
 	row_add_int32(row, (uint32) ++cursor->operation);
-	if (operation->kind == OPERATION_CLEAR_ALL)
+	if (operation_type(operation)->scope == SCOPE_STORE)
 		row_add_null(row);
 	else
 		row_add_bytes_as_text(row, operation->partition, operation->partition_length);

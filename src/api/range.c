@@ -35,7 +35,6 @@ static void open_scan(RowScan *scan)
 	memcpy(conditions, scan->query.conditions, sizeof(conditions));
 	scan->scan = systable_beginscan_ordered(scan->table, scan->index, scan->snapshot,
 											scan->query.n_conditions, conditions);
-	scan->n_rows = 0;
 }
 
 static void check_privileges(const RowQuery *query)
@@ -100,6 +99,33 @@ static void fetch_from_shards(RowScan *scan, const ShardRead *read)
 	shard_read(read, store_row, scan);
 }
 
+static int compare_own_writes(const ListCell *left, const ListCell *right)
+{
+	TextArgument a = ((const OwnWrite *) lfirst(left))->key;
+	TextArgument b = ((const OwnWrite *) lfirst(right))->key;
+
+	return compare_bytes(a.data, a.length, b.data, b.length);
+}
+
+/* They are collected at the start, so a query that writes while it reads does not meet its own rows. */
+static List *collect_own_writes(const RowQuery *query)
+{
+	TextArgument partition = {query->range.partition, query->range.partition_length};
+	List *found = query->keys == NULL ? deferred_writes_in_range(&query->range) : NIL;
+	List *distinct = NIL;
+	OwnWrite *write;
+	ListCell *cell;
+
+	for (int i = 0; i < query->n_keys; i++)
+		if ((write = deferred_writes_find(partition, query->keys[i])) != NULL)
+			found = lappend(found, write);
+	list_sort(found, compare_own_writes);
+	foreach (cell, found)
+		if (distinct == NIL || compare_own_writes(list_tail(distinct), cell) != 0)
+			distinct = lappend(distinct, lfirst(cell));
+	return distinct;
+}
+
 RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
 {
 	RowScan *scan = palloc0(sizeof(RowScan));
@@ -109,6 +135,8 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
 
 	scan->memory = CurrentMemoryContext;
 	read_query(fcinfo, &scan->query);
+	scan->own_writes = collect_own_writes(query);
+	/* Each of those may hide a stored row. */
 	read = (ShardRead){{{range->partition, range->partition_length},
 						{range->start, range->start_length},
 						{range->end, range->end_length},
@@ -116,7 +144,7 @@ RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
 					   query->keys,
 					   query->n_keys,
 					   query->level,
-					   query->limited ? query->max_rows : PG_UINT64_MAX};
+					   query->limited ? query->max_rows + list_length(scan->own_writes) : PG_UINT64_MAX};
 	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
 		fetch_from_shards(scan, &read);
 	return scan;
@@ -132,13 +160,11 @@ static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
 	return true;
 }
 
-bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
+static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
 {
 	MemoryContext caller;
 	HeapTuple tuple;
 
-	if (scan->query.limited && scan->n_rows >= scan->query.max_rows)
-		return false;
 	/* The index notes things for later as it steps. */
 	caller = MemoryContextSwitchTo(scan->memory);
 	if (scan->fetched != NULL)
@@ -152,7 +178,6 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 	MemoryContextSwitchTo(caller);
 	if (!HeapTupleIsValid(tuple))
 		return false;
-	scan->n_rows++;
 	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, scan->column_nulls);
 	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
 	{
@@ -162,10 +187,71 @@ bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
 	return true;
 }
 
+/* Compares the next stored row's key with that of an own write, which may be NULL.  The end of either comes last. */
+static int compare_ahead(RowScan *scan, const OwnWrite *write)
+{
+	TextArgument key;
+
+	if (!scan->has_ahead && !scan->is_at_end)
+		scan->has_ahead = next_stored(scan, scan->ahead, scan->ahead_nulls);
+	scan->is_at_end = !scan->has_ahead;
+	if (scan->is_at_end || write == NULL)
+		return scan->is_at_end ? 1 : -1;
+	Assert(key_value_columns[KV_KEY - 1] == KV_KEY);
+	key = sql_text_of_datum(scan->ahead[KV_KEY - 1]);
+	return compare_bytes(key.data, key.length, write->key.data, write->key.length);
+}
+
+static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
+{
+	Datum columns[KV_COLUMNS];
+	bool column_nulls[KV_COLUMNS];
+	const OwnWrite *write;
+
+	do
+	{
+		int order;
+
+		write = scan->next_own < list_length(scan->own_writes) ? list_nth(scan->own_writes, scan->next_own)
+															   : NULL;
+		if ((order = compare_ahead(scan, write)) <= 0)
+			scan->has_ahead = false;
+		if (order < 0)
+		{
+			memcpy(values, scan->ahead, sizeof(scan->ahead));
+			memcpy(nulls, scan->ahead_nulls, sizeof(scan->ahead_nulls));
+			return true;
+		}
+		if (write == NULL)
+			return false;
+		scan->next_own++;
+	} while (!write->state.exists);
+	sql_columns_of_own_write(columns, column_nulls,
+							 (TextArgument){scan->query.range.partition, scan->query.range.partition_length},
+							 write);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+	{
+		values[i] = columns[key_value_columns[i] - 1];
+		nulls[i] = column_nulls[key_value_columns[i] - 1];
+	}
+	return true;
+}
+
+bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
+{
+	if (scan->query.limited && scan->n_rows >= scan->query.max_rows)
+		return false;
+	scan->n_rows++;
+	return scan->own_writes == NIL ? next_stored(scan, values, nulls) : next_merged(scan, values, nulls);
+}
+
 void row_scan_restart(RowScan *scan)
 {
 	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
 
+	scan->n_rows = 0;
+	scan->next_own = 0;
+	scan->has_ahead = scan->is_at_end = false;
 	if (scan->fetched != NULL)
 		tuplestore_rescan(scan->fetched);
 	else

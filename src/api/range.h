@@ -16,6 +16,7 @@
 #include "utils/tuplestore.h"
 
 #include "api/arguments.h"
+#include "api/result.h"
 #include "catalog/kv_scan.h"
 
 /* Partition, and two bounds or a list of keys. */
@@ -64,6 +65,14 @@ typedef struct RowScan
 	/* Instead of all that, if other shards own some of the keys: their rows as paxoskv.key_value, and the one in hand. */
 	Tuplestorestate *fetched;
 	TupleTableSlot *slot;
+	/* The transaction's deferred writes, as OwnWrites in key order.  They replace the stored rows of their keys. */
+	List *own_writes;
+	int next_own;
+	/* While they are merged: the next stored row, if it has been read ahead. */
+	bool has_ahead;
+	bool is_at_end;
+	Datum ahead[KEY_VALUE_COLUMNS];
+	bool ahead_nulls[KEY_VALUE_COLUMNS];
 } RowScan;
 
 /*

@@ -97,6 +97,23 @@ static void receive_row(const ShardKeyValue *row, void *argument)
 	MemoryContextSwitchTo(caller);
 }
 
+static bool read_own_write(KeyRead *read, const OwnWrite *write)
+{
+	Datum columns[KV_COLUMNS];
+	bool nulls[KV_COLUMNS];
+
+	privileges_check_read(read->partition, read->key);
+	if (!write->state.exists)
+		return false;
+	sql_columns_of_own_write(columns, nulls, read->partition, write);
+	for (int i = 0; i < read->n_columns; i++)
+	{
+		read->values[i] = columns[read->columns[i] - 1];
+		read->nulls[i] = nulls[read->columns[i] - 1];
+	}
+	return true;
+}
+
 /* Waits for what the level must see, and reads the row in the shard that owns it.  Returns false if there is no such key. */
 static bool read_key(KeyRead *read, ReadLevel level)
 {
@@ -104,9 +121,12 @@ static bool read_key(KeyRead *read, ReadLevel level)
 						.keys = &read->key,
 						.n_keys = 1,
 						.level = level};
-	bool is_here = shard_read_seems_local(&wanted);
+	const OwnWrite *write = deferred_writes_find(read->partition, read->key);
+	bool is_here;
 
-	if (is_here)
+	if (write != NULL)
+		return read_own_write(read, write);
+	if ((is_here = shard_read_seems_local(&wanted)))
 	{
 		Relation table;
 

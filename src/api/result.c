@@ -163,3 +163,14 @@ void sql_check_key_value(TupleDesc descriptor)
 						errmsg("type \"%s.key_value\" has been altered", PAXOSKV_SCHEMA),
 						errhint("Revert the changes made with ALTER TYPE.")));
 }
+
+void sql_columns_of_own_write(Datum *columns, bool *nulls, TextArgument partition, const OwnWrite *write)
+{
+	sql_columns_of_shard_row(columns, partition,
+							 &(ShardKeyValue){.key = {write->key.data, write->key.length},
+											  .value = {write->state.value, write->state.value_length},
+											  .create_revision = write->state.create_revision});
+	memset(nulls, false, KV_COLUMNS * sizeof(*nulls));
+	nulls[KV_REVISION - 1] = nulls[KV_WRITTEN_AT - 1] = true;
+	nulls[KV_CREATE_REVISION - 1] = write->state.create_revision == 0;
+}

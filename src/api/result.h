@@ -12,6 +12,7 @@
 #include "fmgr.h"
 
 #include "client/client.h"
+#include "client/deferred_writes.h"
 #include "shards/route.h"
 
 /* A row that is filled in one column at a time. */
@@ -57,6 +58,9 @@ extern const Oid key_value_types[KEY_VALUE_COLUMNS];
 
 /* Fills in those columns of paxoskv.kv, palloc'd, from a row that another shard has sent. */
 extern void sql_columns_of_shard_row(Datum *columns, TextArgument partition, const ShardKeyValue *row);
+/* The same from a deferred write of this transaction.  Whatever only COMMIT decides is null. */
+extern void sql_columns_of_own_write(Datum *columns, bool *nulls, TextArgument partition,
+									 const OwnWrite *write);
 
 /*
  * The type may have been changed with ALTER TYPE.  Attributes added after ours are harmless, and are returned as NULL.

@@ -56,20 +56,13 @@ typedef enum Member
 	MEMBER_PREFIX,
 	MEMBER_START_KEY,
 	MEMBER_END_KEY,
+	MEMBER_BY,
 	N_MEMBERS
 } Member;
 
 static const char *const member_names[N_MEMBERS] = {
-	"op",      "key",   "partition", "value", "revision", "create_revision", "exists",
-	"compare", "lease", "lock",      "token", "prefix",   "start_key",       "end_key"};
-
-static const char *const operation_names[] = {
-	[OPERATION_PUT] = "put",
-	[OPERATION_DELETE] = "delete",
-	[OPERATION_GET] = "get",
-	[OPERATION_DELETE_RANGE] = "delete_range",
-	[OPERATION_DELETE_PREFIX] = "delete_prefix",
-};
+	"op",    "key",  "partition", "value",  "revision",  "create_revision", "exists", "compare",
+	"lease", "lock", "token",     "prefix", "start_key", "end_key",         "by"};
 
 /* One object of a list; jbvNull in "type" and absent are told apart by "given". */
 typedef struct Element
@@ -131,7 +124,7 @@ static Member member_of(const Element *element, const JsonbValue *name)
 			? "A check has \"key\", \"partition\", one of \"value\", \"revision\", \"create_revision\" and "
 			  "\"exists\", and \"compare\"; or \"lease\"; or \"lock\" and \"token\"."
 			: "An operation has \"op\", \"key\", \"partition\", \"value\", \"lease\", \"prefix\", "
-			  "\"start_key\" and \"end_key\".");
+			  "\"start_key\", \"end_key\" and \"by\".");
 }
 
 static void read_element(Element *element, JsonbValue *json)
@@ -188,7 +181,7 @@ static TextArgument value_member(const Element *element)
 	return (TextArgument){text, (uint32) strlen(text)};
 }
 
-static uint64 revision_member(const Element *element, Member member)
+static int64 integer_member(const Element *element, Member member, int64 least)
 {
 	const JsonbValue *value = &element->members[member];
 	char *text = "";
@@ -199,10 +192,15 @@ static uint64 revision_member(const Element *element, Member member)
 		text = DatumGetCString(DirectFunctionCall1(numeric_out, NumericGetDatum(value->val.numeric)));
 	errno = 0;
 	number = strtoi64(text, &end, 10);
-	if (value->type != jbvNumeric || *end != '\0' || errno != 0 || number < 0)
+	if (value->type != jbvNumeric || *end != '\0' || errno != 0 || number < least)
 		invalid(path_of(element, member_names[member]),
-				"It must be an integer from 0 to 9223372036854775807.");
-	return (uint64) number;
+				psprintf("It must be an integer from " INT64_FORMAT " to 9223372036854775807.", least));
+	return number;
+}
+
+static uint64 revision_member(const Element *element, Member member)
+{
+	return (uint64) integer_member(element, member, 0);
 }
 
 static enum operation_comparison comparison_member(const Element *element)
@@ -324,6 +322,7 @@ static void set_check(struct operation *operation, Element *element)
 
 	refuse_members(element, MEMBER_OP, MEMBER_OP, "\"op\" is not allowed in a check.");
 	refuse_members(element, MEMBER_PREFIX, MEMBER_END_KEY, "A check tests a single key.");
+	refuse_members(element, MEMBER_BY, MEMBER_BY, "\"by\" is not allowed in a check.");
 	if (element->given[MEMBER_LEASE] || element->given[MEMBER_LOCK] || element->given[MEMBER_TOKEN])
 	{
 		set_lease_check(operation, element);
@@ -352,12 +351,24 @@ static uint8 op_member(const Element *element)
 	if (!element->given[MEMBER_OP])
 		invalid(path_of(element, NULL), "It has no \"op\".");
 	op = string_member(element, MEMBER_OP);
-	for (size_t kind = 0; kind < lengthof(operation_names); kind++)
-		if (operation_names[kind] != NULL && strlen(operation_names[kind]) == op.length &&
-			memcmp(operation_names[kind], op.data, op.length) == 0)
-			return (uint8) kind;
+	for (struct operation candidate = {.kind = 1}; candidate.kind != 0; candidate.kind++)
+	{
+		const struct operation_type *type = operation_type(&candidate);
+
+		if (type->family == FAMILY_KEYS && !type->is_condition && !operation_is_clear(&candidate) &&
+			compare_bytes(type->name, (uint32) strlen(type->name), op.data, op.length) == 0)
+			return candidate.kind;
+	}
 	invalid(path_of(element, "op"),
-			"It must be \"put\", \"delete\", \"delete_prefix\", \"delete_range\" or \"get\".");
+			"It must be \"put\", \"increment\", \"delete\", \"delete_prefix\", \"delete_range\" or \"get\".");
+}
+
+static void set_amount(struct operation *operation, const Element *element)
+{
+	const char *amount = psprintf(
+		INT64_FORMAT, element->given[MEMBER_BY] ? integer_member(element, MEMBER_BY, PG_INT64_MIN) : 1);
+
+	sql_operation_set_value(operation, (TextArgument){amount, (uint32) strlen(amount)});
 }
 
 static void set_operation(struct operation *operation, Element *element)
@@ -376,6 +387,10 @@ static void set_operation(struct operation *operation, Element *element)
 					   "Use \"delete_prefix\" or \"delete_range\" to delete several keys.");
 		set_names(operation, element);
 	}
+	if (operation->kind == OPERATION_INCREMENT)
+		set_amount(operation, element);
+	else
+		refuse_members(element, MEMBER_BY, MEMBER_BY, "Only an increment can have \"by\".");
 	if (operation->kind != OPERATION_PUT)
 		refuse_members(element, MEMBER_VALUE, MEMBER_VALUE, "Only a put can have a value.");
 	else if (!element->given[MEMBER_VALUE])
@@ -489,19 +504,38 @@ static void push_bool(JsonbParseState **state, const char *name, bool boolean)
 	pushJsonbValue(state, WJB_VALUE, &value);
 }
 
-static void push_row(JsonbParseState **state, const ClientDetail *detail)
+static void push_null(JsonbParseState **state, const char *name)
 {
-	char *written_at = palloc(MAXDATELEN + 1); /* pushJsonbValue() does not copy strings */
-	TimestampTz time = detail->written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
-
-	JsonEncodeDateTime(written_at, TimestampTzGetDatum(time), TIMESTAMPTZOID, NULL);
-	push_text(state, "value", detail->value, detail->value_length);
-	push_number(state, "revision", detail->revision);
-	push_number(state, "create_revision", detail->create_revision);
-	push_text(state, "written_at", written_at, (uint32) strlen(written_at));
+	push_key(state, name);
+	pushJsonbValue(state, WJB_VALUE, &(JsonbValue){.type = jbvNull});
 }
 
-static void push_range(JsonbParseState **state, const struct operation *operation, const ClientDetail *detail)
+/* A write that waits for its transaction, or is prepared in another shard, has no revision yet. */
+static void push_revision(JsonbParseState **state, const char *name, uint64 revision)
+{
+	if (revision > 0)
+		push_number(state, name, revision);
+	else
+		push_null(state, name);
+}
+
+static void push_row(JsonbParseState **state, const struct operation_result *detail)
+{
+	char *written_at = palloc(MAXDATELEN + 1); /* pushJsonbValue() does not copy strings */
+	TimestampTz time = detail->row.written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+
+	JsonEncodeDateTime(written_at, TimestampTzGetDatum(time), TIMESTAMPTZOID, NULL);
+	push_text(state, "value", detail->row.value, detail->row.value_length);
+	push_revision(state, "revision", detail->row.revision);
+	push_revision(state, "create_revision", detail->row.create_revision);
+	if (detail->row.revision == 0)
+		push_null(state, "written_at");
+	else
+		push_text(state, "written_at", written_at, (uint32) strlen(written_at));
+}
+
+static void push_range(JsonbParseState **state, const struct operation *operation,
+					   const struct operation_result *detail)
 {
 	if (operation->key_length > 0)
 		push_text(state, operation->kind == OPERATION_DELETE_PREFIX ? "prefix" : "start_key", operation->key,
@@ -512,9 +546,9 @@ static void push_range(JsonbParseState **state, const struct operation *operatio
 }
 
 static void push_result(JsonbParseState **state, const struct operation *operation,
-						const ClientDetail *detail)
+						const struct operation_result *detail)
 {
-	const char *name = operation_names[operation->kind];
+	const char *name = operation_type(operation)->name;
 
 	pushJsonbValue(state, WJB_BEGIN_OBJECT, NULL);
 	push_text(state, "op", name, (uint32) strlen(name));
@@ -527,7 +561,7 @@ static void push_result(JsonbParseState **state, const struct operation *operati
 		push_bool(state, "deleted", detail->count > 0);
 	if (operation->kind == OPERATION_GET)
 		push_bool(state, "exists", detail->count > 0);
-	if (operation->kind == OPERATION_GET && detail->count > 0)
+	if (detail->row.exists)
 		push_row(state, detail);
 	pushJsonbValue(state, WJB_END_OBJECT, NULL);
 }
@@ -535,18 +569,12 @@ static void push_result(JsonbParseState **state, const struct operation *operati
 static Jsonb *result_of(const Transaction *transaction, const ClientResult *result)
 {
 	JsonbParseState *state = NULL;
-	ClientDetail detail;
+	struct operation_result detail;
 	uint32 at = 0;
 
 	pushJsonbValue(&state, WJB_BEGIN_OBJECT, NULL);
 	push_bool(&state, "succeeded", result->succeeded);
-	if (result->revision > 0)
-		push_number(&state, "revision", result->revision);
-	else /* it waits for its transaction, or spans shards */
-	{
-		push_key(&state, "revision");
-		pushJsonbValue(&state, WJB_VALUE, &(JsonbValue){.type = jbvNull});
-	}
+	push_revision(&state, "revision", result->revision);
 	push_key(&state, "results");
 	pushJsonbValue(&state, WJB_BEGIN_ARRAY, NULL);
 	for (uint32 i = 0; i < transaction->n; i++)
@@ -614,8 +642,7 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 	if (transaction.n == 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the transaction is empty"),
 						errhint("Specify at least one check or operation.")));
-	if (transaction.range_deletes != NIL)
-		require_upgraded_members("range deletes");
+	require_known_operations(transaction.operations, transaction.n);
 	/* Only the first shard can tell which rows a lease has. */
 	if ((transaction.checks_lease || transaction.n_leased > 0) && !deferred_writes_is_wanted() &&
 		shard_leases_are_elsewhere())

@@ -27,6 +27,7 @@
 PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);
 PG_FUNCTION_INFO_V1(paxos_delete);
+PG_FUNCTION_INFO_V1(paxos_increment);
 PG_FUNCTION_INFO_V1(paxos_delete_prefix);
 PG_FUNCTION_INFO_V1(paxos_delete_range);
 PG_FUNCTION_INFO_V1(paxos_clear);
@@ -74,6 +75,33 @@ Datum paxos_put(PG_FUNCTION_ARGS)
 Datum paxos_put_any(PG_FUNCTION_ARGS)
 {
 	return put_argument(fcinfo, sql_any_argument);
+}
+
+Datum paxos_increment(PG_FUNCTION_ARGS)
+{
+	struct operation operation = {.kind = OPERATION_INCREMENT};
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument partition = sql_text_argument(fcinfo, 2, "partition");
+	TextArgument request_id = sql_request_id_argument(fcinfo, 3);
+	char amount[MAXINT8LEN + 1];
+	struct operation_result sum;
+	ClientResult result;
+	uint32 at = 0;
+
+	client_check_may_write("paxos_increment()");
+	if (PG_ARGISNULL(1))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", "by")));
+	sql_check_key(partition, key);
+	sql_operation_set_partition(&operation, partition);
+	sql_operation_set_key(&operation, key);
+	sql_operation_set_value(&operation,
+							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});
+	require_known_operations(&operation, 1);
+	result = sql_submit_operations(&operation, 1, request_id);
+	if (!client_next_detail(&result, &at, &sum))
+		elog(ERROR, "increment has no result");
+	PG_RETURN_INT64(pg_strtoint64(pnstrdup(sum.row.value, sum.row.value_length)));
 }
 
 Datum paxos_delete(PG_FUNCTION_ARGS)

@@ -85,6 +85,7 @@ typedef enum ApplyOutcome
 	APPLY_TOO_OLD,   /* O3: no effect */
 	APPLY_STALE,     /* V3: no effect */
 	APPLY_GUARDED,   /* N1: no effect; the result's verdict says why */
+	APPLY_FAILED,    /* no effect; the details are a FailedOperation */
 	APPLY_OVER_QUOTA /* V5: no effect; the details are a QuotaExcess */
 } ApplyOutcome;
 
@@ -137,8 +138,8 @@ typedef struct ApplyRow
 	/* its last event of this batch (events.c), and of which slot that is; 0: it has none */
 	int event;
 	uint64 event_slot;
-	/* its size after the command that quotas.c is admitting, if plan_number is that of its plan */
-	int64 planned_bytes;
+	/* its state in the dry run with this number */
+	struct key_state *planned;
 	uint64 plan_number;
 } ApplyRow;
 
@@ -169,7 +170,7 @@ extern void store_close_rows(StoreRows *open);
 /* Fills in what the table has of n rows. */
 extern void store_read_rows(StoreRows *open, ApplyRow **rows, int n);
 /* The value of a stored row that was not folded yet; palloc'd. */
-extern const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *length);
+extern const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 limit, uint32 *length);
 /* Puts the rows that exist in their places, and deletes those that do not; sets their places. */
 extern void store_write_rows(StoreRows *open, ApplyRow **rows, int n);
 extern void store_delete_row(StoreRows *open, ItemPointer place);

@@ -9,6 +9,7 @@
 #include "utils/timestamp.h"
 
 #include "apply/archives.h"
+#include "apply/dry_run.h"
 #include "apply/fold.h"
 #include "apply/policy.h"
 #include "apply/quotas.h"
@@ -19,6 +20,7 @@
 #include "command/row.h"
 #include "multiwriter/apply.h"
 #include "primary/capture/move.h"
+#include "shared/failed_operation.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
 
@@ -133,7 +135,8 @@ static struct command_reader open_command(const ApplyEntry *entry)
 static bool operation_condition_holds(Fold *fold, const struct operation *operation)
 {
 	const ApplyRow *row;
-	Value value = {0};
+	struct key_state state;
+	Value value;
 	bool holds;
 
 	if (operation->precondition == PRECONDITION_ROW) /* when the row's turn comes */
@@ -141,30 +144,27 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 	if (operation_is_of_tables(operation))
 		return replay_check(&fold->replay, operation);
 	row = fold_find_row(fold, operation);
-	if (operation->precondition == PRECONDITION_VALUE)
-		value = fold_fetch_value(fold, row);
-	holds = condition_holds(operation, &(struct condition_row){
-										   .exists = row->exists,
-										   .revision = row->revision,
-										   .create_revision = row->create_revision,
-										   .value = value.bytes,
-										   .value_length = value.length,
-									   });
+	value = fold_fetch_prefix(fold, row, condition_value_bytes(operation));
+	state = fold_state(row);
+	state.value = value.bytes;
+	state.value_length = value.length;
+	holds = condition_holds(operation, &state);
 	fold_release_value(value);
 	return holds;
 }
 
 /* Whether all preconditions hold for the rows as they are now; *detailed: the caller wants to know what each did. */
-static bool command_succeeds(Fold *fold, const ApplyEntry *entry, bool *detailed)
+static bool command_succeeds(Fold *fold, const ApplyEntry *entry, bool *detailed, bool *can_fail)
 {
 	struct command_reader reader = open_command(entry);
 	struct operation operation;
 	bool succeeds = true;
 
-	*detailed = false;
+	*detailed = *can_fail = false;
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
-		*detailed |= operation.kind == OPERATION_GET || operation.branch != BRANCH_ALWAYS ||
+		*can_fail |= operation_can_fail(&operation);
+		*detailed |= operation_type(&operation)->reads || operation.branch != BRANCH_ALWAYS ||
 					 (operation.kind == OPERATION_STATEMENT && operation.value_length > 0);
 		if (operation.precondition != PRECONDITION_NONE && succeeds)
 			succeeds = operation_condition_holds(fold, &operation);
@@ -191,8 +191,7 @@ static void begin_details(Fold *fold, const struct command_reader *reader, Detai
 		reader->header.session == fold->own_session ? RESULT_DETAILS_MAX : REMEMBERED_DETAILS_MAX;
 }
 
-/* See ClientDetail for the format. */
-static void append_detail(Details *details, uint8 kind, uint64 count, const ApplyRow *row, Value value)
+static void append_detail(Details *details, struct operation_result result, Value value)
 {
 	uint8 head[RESULT_DETAIL_BYTES];
 
@@ -203,90 +202,114 @@ static void append_detail(Details *details, uint8 kind, uint64 count, const Appl
 		details->bytes = (StringInfoData){0};
 		return;
 	}
-	head[0] = kind;
-	put_u64(head + 1, count);
-	put_u64(head + 9, row == NULL ? 0 : row->revision);
-	put_u64(head + 17, row == NULL ? 0 : row->create_revision);
-	put_u64(head + 25, row == NULL ? 0 : (uint64) row->written_at_us);
-	put_u32(head + 33, value.length);
+	result.row.value_length = value.length;
+	result_encode(head, &result);
 	appendBinaryStringInfo(&details->bytes, (char *) head, sizeof(head));
 	if (value.length > 0)
 		appendBinaryStringInfo(&details->bytes, value.bytes, (int) value.length);
 }
 
-static void add_detail(Fold *fold, Details *details, const struct operation *operation, int64 count)
+static void add_detail(Fold *fold, Details *details, const struct operation *operation,
+					   struct operation_result result)
 {
-	const ApplyRow *row = NULL;
 	Value value = {0};
 
 	if (details->lost)
 		return;
-	if (operation->kind == OPERATION_GET && count > 0)
-	{
-		row = fold_find_row(fold, operation);
-		value = fold_fetch_value(fold, row);
-	}
-	else if (operation->kind == OPERATION_STATEMENT || operation->kind == OPERATION_ANSWER)
+	if (result.row.exists)
+		value = fold_fetch_value(fold, fold_find_row(fold, operation));
+	else if (operation_type(operation)->answers)
 		value = (Value){operation->value, operation->value_length, NULL};
 	else if (operation->kind == OPERATION_PURGE)
 		value = fold->purged_key;
-	append_detail(details, operation->kind, (uint64) count, row, value);
+	append_detail(details, result, value);
 	fold_release_value(value);
 }
 
-static int64 execute_operation(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
-							   const struct operation *operation)
+/* Runs any operation that is not on one key, and returns the number of keys that it has removed. */
+static int64 execute_other(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+						   const struct operation *operation)
 {
-	Usage deleted;
+	Usage deleted = {0};
 
-	switch (operation->kind)
-	{
-		case OPERATION_PUT:
-			quotas_count_write(fold, operation);
-			fold_put(fold, entry, header, operation);
-			return 0;
-		case OPERATION_DELETE:
-			quotas_count_write(fold, operation);
-			return fold_delete(fold, entry, operation);
-		case OPERATION_DELETE_RANGE:
-		case OPERATION_DELETE_PREFIX:
-			deleted = fold_delete_range(fold, entry, operation);
-			quotas_count_deleted(operation, deleted);
-			return deleted.keys;
-		case OPERATION_CLEAR:
-		case OPERATION_CLEAR_ALL:
-			quotas_count_clear(fold, operation);
-			return fold_clear(fold, entry, operation);
-		case OPERATION_STEPS:
-			steps_enqueue(entry->slot, operation);
-			return 0;
-		case OPERATION_GET:
-			return fold_find_row(fold, operation)->exists ? 1 : 0;
-		default:
-			elog(ERROR, "entry of slot %llu has an operation of unknown kind %d",
-				 (unsigned long long) entry->slot, operation->kind);
-	}
-}
-
-static int64 fold_operation(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
-							const struct operation *operation)
-{
-	if (operation_is_of_tables(operation)) /* replay_command() has done it */
-		return 0;
 	if (operation_is_of_shards(operation))
 		return shards_execute(fold, entry, header, operation);
-	if (operation->kind == OPERATION_PUT && is_own_key_with_prefix(operation, FEATURE_POLICIES_KEY))
-		policy_note_enabled();
+	if (operation_is_range_delete(operation))
+	{
+		deleted = fold_delete_range(fold, entry, operation);
+		quotas_count_deleted(operation, deleted);
+	}
+	else if (operation_is_clear(operation))
+	{
+		quotas_count_clear(fold, operation);
+		deleted.keys = fold_clear(fold, entry, operation);
+	}
+	else if (operation->kind == OPERATION_STEPS)
+		steps_enqueue(entry->slot, operation);
+	else if (!operation_is_of_tables(operation)) /* replay_command() has done those */
+		fold_raise_unknown(entry, operation);
+	return deleted.keys;
+}
+
+/* Several parts of apply cache keys of the cluster's own partition. */
+static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+					   const struct operation *operation)
+{
+	if (operation_type(operation)->stores && is_own_key_with_prefix(operation, FEATURE_PREFIX))
+		policy_note_feature(operation);
 	if (operation_changes_policy(operation))
 	{
 		fold->policy_changed = true;
 		quotas_note_policy(fold, entry, header, operation);
 	}
-	else if (operation->kind != OPERATION_GET && !steps_note_key(operation) &&
-			 !archives_note_key(operation) && !shards_note_row(fold->state, operation))
+	else if (!steps_note_key(operation) && !archives_note_key(operation) &&
+			 !shards_note_row(fold->state, operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
-	return execute_operation(fold, entry, header, operation);
+}
+
+static struct operation_result fold_operation(Fold *fold, const ApplyEntry *entry,
+											  const struct entry_header *header,
+											  const struct operation *operation)
+{
+	struct operation_result result;
+	CountedWrite write;
+
+	if (operation_is_of_keys(operation) && operation_type(operation)->writes)
+		note_write(fold, entry, header, operation);
+	if (!operation_is_on_one_key(operation))
+		return (struct operation_result){.kind = operation->kind,
+										 .count = (uint64) execute_other(fold, entry, header, operation)};
+	write = quotas_before_write(fold, operation);
+	result = fold_key(fold, entry, header, operation);
+	quotas_after_write(&write);
+	return result;
+}
+
+/* The command has no effect, and its request ID stays unused.  The reason is passed on to its client. */
+static void refuse(Fold *fold, const struct command_reader *reader, ApplyResult *result, const void *reason,
+				   uint32 length)
+{
+	if (length > 0)
+		result->details = memcpy(MemoryContextAlloc(fold->details_context, length), reason, length);
+	result->details_length = length;
+	result->verdict = SHARD_BUSY;
+	result->succeeded = false;
+	request_history_refuse(fold->state, reader->header.session, reader->header.number);
+}
+
+/* Returns true, with the reason in *result, if an operation of the chosen branch would fail. */
+static bool would_fail(Fold *fold, const struct command_reader *reader, ApplyResult *result)
+{
+	DryRun run = dry_run(fold, *reader, result->succeeded, NULL);
+	FailedOperation failed;
+
+	if (run.failure == FAILURE_NONE)
+		return false;
+	failed = failed_operation(run.failure, &run.failed);
+	result->outcome = APPLY_FAILED;
+	refuse(fold, reader, result, &failed, sizeof(failed));
+	return true;
 }
 
 /* V3, V5, N17: returns false, with the reason in *result, if the policy keeps the command from having any effect. */
@@ -303,15 +326,7 @@ static bool is_admitted(Fold *fold, const struct command_reader *reader, ApplyRe
 		result->outcome = quotas_admit(fold, governed, !result->succeeded, &excess);
 	if (result->outcome == APPLY_DONE)
 		return true;
-	if (result->outcome == APPLY_OVER_QUOTA)
-	{
-		result->details =
-			memcpy(MemoryContextAlloc(fold->details_context, sizeof(excess)), &excess, sizeof(excess));
-		result->details_length = sizeof(excess);
-	}
-	result->verdict = SHARD_BUSY;
-	result->succeeded = false;
-	request_history_refuse(fold->state, reader->header.session, reader->header.number);
+	refuse(fold, reader, result, &excess, result->outcome == APPLY_OVER_QUOTA ? sizeof(excess) : 0);
 	return false;
 }
 
@@ -342,10 +357,12 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	struct operation operation;
 	Details details = {0};
 	bool detailed;
+	bool can_fail;
 
 	policy_load(fold->state);
-	result->succeeded = command_succeeds(fold, entry, &detailed);
-	if (policy_is_in_use() && !is_admitted(fold, &reader, result))
+	result->succeeded = command_succeeds(fold, entry, &detailed, &can_fail);
+	if ((policy_is_in_use() && !is_admitted(fold, &reader, result)) ||
+		(can_fail && would_fail(fold, &reader, result)))
 		return;
 	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
 		result->succeeded = replay_command(&fold->replay, entry->slot, &entry->entry);
@@ -356,15 +373,15 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	quotas_begin_counting();
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
-		int64 count;
+		struct operation_result done;
 
 		if (!operation_is_done(&operation, result->succeeded))
 			continue;
-		count = fold_operation(fold, entry, &reader.header, &operation);
-		if (operation.kind != OPERATION_GET)
-			result->rows_removed += count;
+		done = fold_operation(fold, entry, &reader.header, &operation);
+		if (!operation_type(&operation)->reads)
+			result->rows_removed += (int64) done.count;
 		if (detailed)
-			add_detail(fold, &details, &operation, count);
+			add_detail(fold, &details, &operation, done);
 	}
 	quotas_store_usage(fold, entry, &reader.header);
 	result->revision = revision_of_command(fold, entry);
@@ -372,15 +389,6 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	result->details = details.bytes.data;
 	result->details_length = (uint32) details.bytes.len;
 	fold->details_bytes += result->details_length;
-}
-
-static bool has_key(const struct operation *operation)
-{
-	return !operation_is_of_tables(operation) && operation->kind != OPERATION_CLEAR &&
-		   operation->kind != OPERATION_CLEAR_ALL && operation->kind != OPERATION_STEPS &&
-		   !operation_is_range_delete(operation) &&
-		   (!operation_is_of_shards(operation) || operation->kind == OPERATION_IMPORT ||
-			is_own_key_with_prefix(operation, ""));
 }
 
 static bool is_definition(const ApplyEntry *entry)
@@ -428,7 +436,7 @@ static void load_rows(Fold *fold, const ApplyEntry *entries, int n)
 			continue;
 		while (command_next(&reader, &operation) == DECODE_OK)
 		{
-			if (has_key(&operation))
+			if (operation_type(&operation)->scope == SCOPE_KEY && !operation_is_of_tables(&operation))
 				fold_find_row(fold, &operation)->is_imported = operation.kind == OPERATION_IMPORT;
 			if (operation.kind == OPERATION_PREPARE)
 				shards_name_rows(fold, &operation);

@@ -202,18 +202,23 @@ void fold_end(Fold *fold)
 
 /* ---------------------------------------------------------------- folding */
 
-Value fold_fetch_value(Fold *fold, const ApplyRow *row)
+Value fold_fetch_prefix(Fold *fold, const ApplyRow *row, uint32 limit)
 {
 	Value value = {row->value, row->value_length, NULL};
 	MemoryContext context;
 
-	if (!row->exists || row->value != NULL)
+	if (!row->exists || row->value != NULL || limit == 0)
 		return value;
 	value.memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv value", ALLOCSET_SMALL_SIZES);
 	context = MemoryContextSwitchTo(value.memory);
-	value.bytes = store_read_value(fold->store, row, &value.length);
+	value.bytes = store_read_value(fold->store, row, limit, &value.length);
 	MemoryContextSwitchTo(context);
 	return value;
+}
+
+Value fold_fetch_value(Fold *fold, const ApplyRow *row)
+{
+	return fold_fetch_prefix(fold, row, PG_UINT32_MAX);
 }
 
 void fold_release_value(Value value)
@@ -228,58 +233,97 @@ static bool is_watched(const ApplyRow *row)
 	return events_are_wanted() && !is_members_partition(row->partition, row->partition_length);
 }
 
-static void set_value(ApplyRow *row, const struct operation *operation)
+static void set_state(ApplyRow *row, const struct key_state *state)
 {
-	row->exists = operation->value_kind != VALUE_NONE;
 	row->dirty = row->uncounted = true;
-	row->value = operation->value;
-	row->value_length = operation->value_length;
-	row->value_kind = operation->value_kind;
+	row->exists = state->exists;
+	row->value = state->value;
+	row->value_length = state->value_length;
+	row->value_kind = state->exists ? VALUE_TEXT : VALUE_NONE;
+	row->revision = state->revision;
+	row->create_revision = state->create_revision;
+	row->written_at_us = state->written_at_us;
 }
 
-void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
-			  const struct operation *operation)
+enum operation_failure fold_evaluate(Fold *fold, const ApplyRow *row, const struct operation *operation,
+									 struct write_context write, struct key_state *state,
+									 struct operation_result *result)
+{
+	enum operation_failure failure;
+	struct key_state loaded;
+	Value value = {0};
+
+	if (!operation_type(operation)->computes)
+		return evaluate(operation, write, state, result);
+	loaded = *state;
+	if (state->exists && state->value == NULL)
+	{
+		value = fold_fetch_prefix(fold, row, COMPUTED_INPUT_BYTES);
+		loaded.value = value.bytes;
+		loaded.value_length = value.length;
+	}
+	write.buffer = palloc(COMPUTED_VALUE_BYTES);
+	if ((failure = evaluate(operation, write, &loaded, result)) == FAILURE_NONE)
+		*state = loaded;
+	fold_release_value(value);
+	return failure;
+}
+
+static void add_delete_event(Fold *fold, ApplyRow *row, uint64 revision)
+{
+	Value value = fold_fetch_value(fold, row);
+
+	events_add(WATCH_DELETE, row, revision, value.bytes, value.length);
+	fold_release_value(value);
+}
+
+/*
+ * The dry run has refused any command that would fail here, and a coordinator commits no branch that would.  If a faulty shard
+ * sends one anyway, every node skips that operation alike, since an error would stop them all.
+ */
+struct operation_result fold_key(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
+								 const struct operation *operation)
 {
 	ApplyRow *row = fold_find_row(fold, operation);
+	struct write_context write = {.revision = fold_revision(fold, entry),
+								  .written_at_us = header->origin_time_us};
+	struct key_state state = fold_state(row);
+	struct operation_result result;
+	enum operation_failure failure;
 
-	row->revision = fold_revision(fold, entry);
-	if (row->revision != entry->slot &&
+	if (write.revision != entry->slot &&
 		row_counts_in_slots(row->partition, row->partition_length, row->key, row->key_length))
-		row->revision = entry->slot;
-	if (!row->exists)
-		row->create_revision = row->revision;
-	set_value(row, operation);
-	row->written_at_us = header->origin_time_us;
-	if (is_watched(row))
+		write.revision = entry->slot;
+	failure = fold_evaluate(fold, row, operation, write, &state, &result);
+	if (failure == FAILURE_UNKNOWN_KIND)
+		fold_raise_unknown(entry, operation);
+	if (failure != FAILURE_NONE || !operation_type(operation)->writes)
+		return result;
+	if (row->exists && !state.exists && is_watched(row))
+		add_delete_event(fold, row, write.revision);
+	set_state(row, &state);
+	if (row->exists && is_watched(row))
 		events_add(WATCH_PUT, row, row->revision, row->value, row->value_length);
+	return result;
+}
+
+void fold_raise_unknown(const ApplyEntry *entry, const struct operation *operation)
+{
+	elog(ERROR, "entry of slot %llu has an operation of unknown kind %d", (unsigned long long) entry->slot,
+		 operation->kind);
 }
 
 void fold_import(Fold *fold, const struct operation *operation)
 {
-	ApplyRow *row = fold_find_row(fold, operation);
 	const uint8 *operand = (const uint8 *) operation->operand;
 
-	set_value(row, operation);
-	row->revision = get_u64(operand);
-	row->create_revision = get_u64(operand + 8);
-	row->written_at_us = (int64) get_u64(operand + 16);
-}
-
-int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *operation)
-{
-	ApplyRow *row = fold_find_row(fold, operation);
-	int64 removed = row->exists ? 1 : 0;
-
-	if (row->exists && is_watched(row))
-	{
-		Value value = fold_fetch_value(fold, row);
-
-		events_add(WATCH_DELETE, row, fold_revision(fold, entry), value.bytes, value.length);
-		fold_release_value(value);
-	}
-	row->exists = false;
-	row->dirty = row->uncounted = true;
-	return removed;
+	set_state(fold_find_row(fold, operation),
+			  &(struct key_state){.exists = operation->value_kind != VALUE_NONE,
+								  .revision = get_u64(operand),
+								  .create_revision = get_u64(operand + 8),
+								  .value = operation->value,
+								  .value_length = operation->value_length,
+								  .written_at_us = (int64) get_u64(operand + 16)});
 }
 
 /*
@@ -289,7 +333,7 @@ int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *o
  */
 static StoreClear what_is_cleared(const ApplyState *state, const struct operation *operation)
 {
-	if (operation->kind == OPERATION_CLEAR)
+	if (operation_type(operation)->scope == SCOPE_PARTITION)
 		return CLEAR_PARTITION;
 	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || steps_term_exists())
 		return CLEAR_ALL_BUT_MEMBERS;
@@ -342,7 +386,7 @@ Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operat
 {
 	KeyRange range = key_range_of_operation(operation);
 	StoreRows *store = open_store(fold);
-	bool is_purge = operation->kind == OPERATION_PURGE;
+	bool is_purge = operation_is_of_shards(operation);
 	Usage deleted = {0};
 	KvScan scan;
 

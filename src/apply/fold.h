@@ -4,6 +4,7 @@
 #ifndef PAXOSKV_APPLY_FOLD_H
 #define PAXOSKV_APPLY_FOLD_H
 
+#include "pg_compat.h"
 #include "apply/apply.h"
 #include "catalog/policy_rows.h"
 #include "multiwriter/apply.h"
@@ -46,7 +47,16 @@ extern ApplyRow *fold_named_row(Fold *fold, const struct operation *operation, c
 								uint32 key_length);
 
 extern Value fold_fetch_value(Fold *fold, const ApplyRow *row);
+/* The same, but reads at most "limit" bytes from the table, so that a short operation cannot cause much work. */
+extern Value fold_fetch_prefix(Fold *fold, const ApplyRow *row, uint32 limit);
 extern void fold_release_value(Value value);
+
+/* The value is NULL unless it is in memory. */
+static inline struct key_state fold_state(const ApplyRow *row)
+{
+	return (struct key_state){row->exists, row->revision,     row->create_revision,
+							  row->value,  row->value_length, row->written_at_us};
+}
 
 /* Brings the state's hash and row count up to date. */
 extern void fold_count_rows(Fold *fold);
@@ -60,10 +70,15 @@ static inline uint64 fold_revision(const Fold *fold, const ApplyEntry *entry)
 
 /* Writes or deletes a row as another shard has it, without an event. */
 extern void fold_import(Fold *fold, const struct operation *operation);
-/* The deletes return what they have removed. */
-extern void fold_put(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
-					 const struct operation *operation);
-extern int64 fold_delete(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
+/* Runs an operation on one key.  A value in the result is NULL unless it is in memory. */
+extern struct operation_result fold_key(Fold *fold, const ApplyEntry *entry,
+										const struct entry_header *header, const struct operation *operation);
+/* As evaluate(), for a state of this row.  It fetches the stored value if that is needed, and does not change the row. */
+extern enum operation_failure fold_evaluate(Fold *fold, const ApplyRow *row,
+											const struct operation *operation, struct write_context write,
+											struct key_state *state, struct operation_result *result);
+pg_noreturn extern void fold_raise_unknown(const ApplyEntry *entry, const struct operation *operation);
+/* These return what they have removed. */
 extern int64 fold_clear(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
 extern Usage fold_delete_range(Fold *fold, const ApplyEntry *entry, const struct operation *operation);
 

@@ -28,9 +28,9 @@ static void describe_operations(StringInfo text, const ApplyEntry *entry)
 		return;
 	while (command_next(&reader, &operation) == DECODE_OK)
 	{
-		if (operation.kind == OPERATION_DEFINE)
+		if (operation.value_kind == VALUE_SQL)
 			appendStringInfoString(text, ", a DDL statement");
-		else if (operation.kind != OPERATION_CHECK && operation.kind != OPERATION_STATEMENT)
+		else if (!operation_type(&operation)->is_condition && !operation_type(&operation)->answers)
 			n++;
 	}
 	if (n > 0)

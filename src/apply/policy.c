@@ -57,9 +57,11 @@ static void empty_cache(void)
 								   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
 }
 
-void policy_note_enabled(void)
+void policy_note_feature(const struct operation *put)
 {
-	pg_atomic_write_u32(&paxos_shared->policy.is_enabled, 1);
+	for (int i = 0; i < RECORDED_FEATURES; i++)
+		if (is_own_key_with_prefix(put, recorded_features[i].key))
+			pg_atomic_fetch_or_u32(&paxos_shared->policy.features, recorded_features[i].feature);
 }
 
 void policy_load(ApplyState *state)
@@ -70,8 +72,9 @@ void policy_load(ApplyState *state)
 		(!cache.is_in_use || hash_get_num_entries(cache.partitions) <= CACHED_PARTITIONS_MAX))
 		return;
 	empty_cache();
-	if (policy_read(FEATURE_POLICIES_KEY, &revision) != NULL)
-		policy_note_enabled();
+	for (int i = 0; i < RECORDED_FEATURES; i++)
+		if (policy_read(recorded_features[i].key, &revision) != NULL)
+			pg_atomic_fetch_or_u32(&paxos_shared->policy.features, recorded_features[i].feature);
 	cache.is_in_use = policy_exists();
 	if (cache.is_in_use)
 	{
@@ -137,7 +140,7 @@ bool policy_is_newer_than(struct command_reader command)
 		return false;
 	while (command_next(&command, &operation) == DECODE_OK)
 		if (policy_governs(&operation, &governed) &&
-			(governed.kind == OPERATION_CLEAR_ALL ||
+			(operation_type(&governed)->scope == SCOPE_STORE ||
 			 stamp < policy_of_partition(governed.partition, governed.partition_length)->restricted_at))
 			return true;
 	return false;

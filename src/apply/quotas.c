@@ -8,6 +8,7 @@
 
 #include "mb/pg_wchar.h"
 
+#include "apply/dry_run.h"
 #include "apply/policy.h"
 #include "apply/quotas.h"
 #include "apply/shards.h"
@@ -55,14 +56,9 @@ static void add_resize(PartitionPolicy *policy, int64 old_bytes, int64 new_bytes
 	add_change(policy, (new_bytes > 0) - (old_bytes > 0), new_bytes - old_bytes);
 }
 
-static int64 size_of(const ApplyRow *row)
+static int64 size_of(const ApplyRow *row, struct key_state state)
 {
-	return row->exists ? (int64) row->key_length + row->value_length : 0;
-}
-
-static int64 size_after(const struct operation *operation)
-{
-	return operation->value_kind != VALUE_NONE ? (int64) operation->key_length + operation->value_length : 0;
+	return state.exists ? (int64) row->key_length + state.value_length : 0;
 }
 
 /* ---------------------------------------------------------------- the stored usage */
@@ -82,7 +78,7 @@ static void write_usage(Fold *fold, const ApplyEntry *entry, const struct entry_
 {
 	struct operation put = policy_operation(OPERATION_PUT, key, usage_to_text(usage));
 
-	fold_put(fold, entry, header, &put);
+	(void) fold_key(fold, entry, header, &put);
 }
 
 void quotas_store_usage(Fold *fold, const ApplyEntry *entry, const struct entry_header *header)
@@ -102,12 +98,22 @@ void quotas_store_usage(Fold *fold, const ApplyEntry *entry, const struct entry_
 	}
 }
 
-void quotas_count_write(Fold *fold, const struct operation *operation)
+CountedWrite quotas_before_write(Fold *fold, const struct operation *operation)
 {
-	PartitionPolicy *policy = quota_of(operation);
+	CountedWrite write = {.policy = quota_of(operation)};
 
-	if (policy != NULL)
-		add_resize(policy, size_of(fold_find_row(fold, operation)), size_after(operation));
+	if (write.policy != NULL)
+	{
+		write.row = fold_find_row(fold, operation);
+		write.old_bytes = size_of(write.row, fold_state(write.row));
+	}
+	return write;
+}
+
+void quotas_after_write(const CountedWrite *write)
+{
+	if (write->policy != NULL)
+		add_resize(write->policy, write->old_bytes, size_of(write->row, fold_state(write->row)));
 }
 
 void quotas_count_deleted(const struct operation *operation, Usage deleted)
@@ -130,9 +136,9 @@ void quotas_count_clear(Fold *fold, const struct operation *operation)
 {
 	ListCell *cell;
 
-	if (operation->kind == OPERATION_CLEAR && quota_of(operation) != NULL)
+	if (operation_type(operation)->scope == SCOPE_PARTITION && quota_of(operation) != NULL)
 		count_emptied(fold, quota_of(operation));
-	if (operation->kind == OPERATION_CLEAR_ALL && policy_is_in_use())
+	if (operation_type(operation)->scope == SCOPE_STORE && policy_is_in_use())
 		foreach (cell, policy_partitions(POLICY_QUOTA, 0))
 			count_emptied(fold, policy_of_partition(lfirst(cell), (uint32) strlen(lfirst(cell))));
 }
@@ -161,7 +167,7 @@ void quotas_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_
 	const char *partition;
 	struct operation usage_row;
 
-	if (operation->kind != OPERATION_PUT || !is_own_key_with_prefix(operation, POLICY_QUOTA))
+	if (!operation_type(operation)->stores || !is_own_key_with_prefix(operation, POLICY_QUOTA))
 		return;
 	partition = pnstrdup(operation->key, operation->key_length) + strlen(POLICY_QUOTA);
 	usage_row = policy_operation(OPERATION_GET, policy_key(POLICY_USAGE, partition), NULL);
@@ -171,38 +177,10 @@ void quotas_note_policy(Fold *fold, const ApplyEntry *entry, const struct entry_
 
 /* ---------------------------------------------------------------- admission */
 
-/* What a command would do to partitions that have a quota. */
-typedef struct CommandPlan
+static bool has_quota(const struct operation *operation)
 {
-	uint64 number;
-	List *rows;   /* the ApplyRows that it puts or deletes by name */
-	List *ranges; /* copies of its range deletes */
-} CommandPlan;
-
-static void plan_row(CommandPlan *plan, PartitionPolicy *policy, ApplyRow *row, int64 bytes)
-{
-	if (row->plan_number != plan->number)
-	{
-		row->plan_number = plan->number;
-		row->planned_bytes = size_of(row);
-		plan->rows = lappend(plan->rows, row);
-	}
-	add_resize(policy, row->planned_bytes, bytes);
-	row->planned_bytes = bytes;
-}
-
-static void plan_range(CommandPlan *plan, PartitionPolicy *policy, const struct operation *range)
-{
-	ListCell *cell;
-
-	foreach (cell, plan->rows)
-	{
-		ApplyRow *row = lfirst(cell);
-
-		if (operation_covers_key(range, row->partition, row->partition_length, row->key, row->key_length))
-			plan_row(plan, policy, row, 0);
-	}
-	plan->ranges = lappend(plan->ranges, memcpy(palloc(sizeof(*range)), range, sizeof(*range)));
+	return operation_is_of_keys(operation) && operation_type(operation)->writes &&
+		   quota_of(operation) != NULL;
 }
 
 /* Only growth can exceed a limit, so a partition that is over its quota can still shrink. */
@@ -218,7 +196,7 @@ static bool exceeds_quota(const PartitionPolicy *policy, Usage usage)
 }
 
 /* Whether the key was counted already, by name or with an earlier range. */
-static bool is_planned(Fold *fold, const CommandPlan *plan, const struct operation *range, const KvScan *scan)
+static bool is_planned(Fold *fold, const DryRun *plan, const struct operation *range, const KvScan *scan)
 {
 	const ApplyRow *row = fold_named_row(fold, range, scan->key, scan->key_length);
 
@@ -230,7 +208,7 @@ static bool is_planned(Fold *fold, const CommandPlan *plan, const struct operati
 }
 
 /* Subtracts what the command's range deletes would free, but reads only as many keys as it takes to fit the quota. */
-static void credit_ranges(Fold *fold, const CommandPlan *plan, PartitionPolicy *policy, Usage usage)
+static void credit_ranges(Fold *fold, const DryRun *plan, PartitionPolicy *policy, Usage usage)
 {
 	ListCell *cell;
 
@@ -263,24 +241,16 @@ static QuotaExcess describe_excess(const PartitionPolicy *policy, Usage usage)
 
 ApplyOutcome quotas_admit(Fold *fold, struct command_reader command, bool succeeds, QuotaExcess *excess)
 {
-	CommandPlan plan = {0};
-	struct operation operation;
+	DryRun plan = dry_run(fold, command, succeeds, has_quota);
 	ListCell *cell;
 
 	quotas_begin_counting();
-	plan.number = count_number;
-	while (command_next(&command, &operation) == DECODE_OK)
+	foreach (cell, plan.rows)
 	{
-		bool is_named = operation.kind == OPERATION_PUT || operation.kind == OPERATION_DELETE;
-		PartitionPolicy *policy =
-			is_named || operation_is_range_delete(&operation) ? quota_of(&operation) : NULL;
+		const ApplyRow *row = lfirst(cell);
 
-		if (policy == NULL || !operation_is_done(&operation, succeeds))
-			continue;
-		if (is_named)
-			plan_row(&plan, policy, fold_find_row(fold, &operation), size_after(&operation));
-		else
-			plan_range(&plan, policy, &operation);
+		add_resize(policy_of_partition(row->partition, row->partition_length), size_of(row, fold_state(row)),
+				   size_of(row, *row->planned));
 	}
 	foreach (cell, changed)
 	{

@@ -5,6 +5,7 @@
 #define PAXOSKV_APPLY_QUOTAS_H
 
 #include "apply/fold.h"
+#include "apply/policy.h"
 #include "shared/policy_board.h"
 
 /*
@@ -18,8 +19,18 @@ extern ApplyOutcome quotas_admit(Fold *fold, struct command_reader command, bool
 extern void quotas_begin_counting(void);
 extern void quotas_store_usage(Fold *fold, const ApplyEntry *entry, const struct entry_header *header);
 
-/* These are called before a put or delete, before a clear, and after a range delete. */
-extern void quotas_count_write(Fold *fold, const struct operation *operation);
+typedef struct CountedWrite
+{
+	PartitionPolicy *policy; /* NULL if the partition has no quota */
+	const ApplyRow *row;
+	int64 old_bytes;
+} CountedWrite;
+
+/* These go around any operation on one key, and count what has really become of the key. */
+extern CountedWrite quotas_before_write(Fold *fold, const struct operation *operation);
+extern void quotas_after_write(const CountedWrite *write);
+
+/* These are called before a clear, and after a range delete. */
 extern void quotas_count_clear(Fold *fold, const struct operation *operation);
 extern void quotas_count_deleted(const struct operation *operation, Usage deleted);
 

@@ -7,6 +7,7 @@
 #include "utils/memutils.h"
 
 #include "apply/worker.h"
+#include "shared/failed_operation.h"
 
 void apply_publish_points(ApplyWorker *apply)
 {
@@ -116,12 +117,12 @@ static RequestOutcome hand_over(Request *request, ApplyResult *result)
 		return OUTCOME_STALE;
 	if (result->outcome == APPLY_GUARDED)
 		return OUTCOME_GUARDED;
-	if (result->outcome == APPLY_OVER_QUOTA)
+	if (result->outcome == APPLY_OVER_QUOTA || result->outcome == APPLY_FAILED)
 	{
-		StaticAssertStmt(sizeof(QuotaExcess) <= REQUEST_INLINE_DETAILS,
-						 "a QuotaExcess must fit in a request");
-		memcpy(request->details, result->details, sizeof(QuotaExcess));
-		return OUTCOME_OVER_QUOTA;
+		StaticAssertStmt(Max(sizeof(QuotaExcess), sizeof(FailedOperation)) <= REQUEST_INLINE_DETAILS,
+						 "the reason for a refusal must fit in a request");
+		memcpy(request->details, result->details, result->details_length);
+		return result->outcome == APPLY_FAILED ? OUTCOME_FAILED : OUTCOME_OVER_QUOTA;
 	}
 	request->details_lost = result->details_lost;
 	if (result->details_lost)
@@ -184,7 +185,7 @@ static bool may_be_void(ApplyWorker *apply, const Request *request)
 {
 	const struct session *session = session_find(&apply->state.sessions, request->session);
 
-	return request->has_request_id || session == NULL || session->has_void ||
+	return request->has_request_id || request->can_fail || session == NULL || session->has_void ||
 		   (request->is_governed && shmem_policy_use() != POLICY_ABSENT);
 }
 

@@ -237,7 +237,7 @@ static enum shard_verdict check_rows(Fold *fold, struct command_reader command)
 		if (operation.kind == OPERATION_PREPARE
 				? row->exists
 				: !condition_holds(&operation,
-								   &(struct condition_row){.exists = row->exists, .revision = row->revision}))
+								   &(struct key_state){.exists = row->exists, .revision = row->revision}))
 			return SHARD_REQUIRED;
 	}
 	return SHARD_DONE;
@@ -316,7 +316,7 @@ static void prepare(Fold *fold, const ApplyEntry *entry, const struct entry_head
 
 	note_change(fold->state);
 	add_intent(key, (struct shard_text){operation->value, operation->value_length});
-	fold_put(fold, entry, header, &put);
+	(void) fold_key(fold, entry, header, &put);
 }
 
 /* The batch's rows point into the part, so it is copied out of the cache. */
@@ -330,14 +330,14 @@ static void run_branch(Fold *fold, const ApplyEntry *entry, const struct entry_h
 	for (bool is_open = command_open(&reader, &part) == DECODE_OK;
 		 is_open && command_next(&reader, &operation) == DECODE_OK;)
 	{
-		if (operation.kind == OPERATION_GET || !operation_is_done(&operation, succeeds))
+		CountedWrite write;
+
+		if (!operation_type(&operation)->writes || !operation_is_done(&operation, succeeds))
 			continue;
 		(void) fold_load_row(fold, &operation);
-		quotas_count_write(fold, &operation);
-		if (operation.kind == OPERATION_PUT)
-			fold_put(fold, entry, header, &operation);
-		else
-			(void) fold_delete(fold, entry, &operation);
+		write = quotas_before_write(fold, &operation);
+		(void) fold_key(fold, entry, header, &operation);
+		quotas_after_write(&write);
 	}
 }
 
@@ -346,6 +346,7 @@ static void finish(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 				   const struct operation *operation)
 {
 	struct shard_text key = {operation->key, operation->key_length};
+	struct operation delete = shard_row_operation(OPERATION_DELETE, shard_text_copy(key));
 
 	for (uint32 i = 0; i < cache.n_intents; i++)
 	{
@@ -354,7 +355,7 @@ static void finish(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 		note_change(fold->state);
 		if (operation->operand[0] != SHARD_ABORTED)
 			run_branch(fold, entry, header, cache.intents[i].part, operation->operand[0] == BRANCH_THEN);
-		(void) fold_delete(fold, entry, operation);
+		(void) fold_key(fold, entry, header, &delete);
 		MemoryContextDelete(cache.intents[i].memory);
 		cache.n_intents--;
 		cache.intents[i] = cache.intents[cache.n_intents];
@@ -373,7 +374,7 @@ static void set_offset(Fold *fold, const ApplyEntry *entry, const struct entry_h
 	fold->state->revision_offset = offset;
 	cache.imported_at = entry->slot;
 	(void) fold_load_row(fold, &put);
-	fold_put(fold, entry, header, &put);
+	(void) fold_key(fold, entry, header, &put);
 }
 
 /* N12, N13 */
@@ -456,6 +457,7 @@ int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct entry_hea
 					 const struct operation *operation)
 {
 	Usage purged = {0};
+	CountedWrite write;
 
 	switch (operation->kind)
 	{
@@ -466,8 +468,9 @@ int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct entry_hea
 			finish(fold, entry, header, operation);
 			break;
 		case OPERATION_IMPORT:
-			quotas_count_write(fold, operation);
+			write = quotas_before_write(fold, operation);
 			fold_import(fold, operation);
+			quotas_after_write(&write);
 			break;
 		case OPERATION_PURGE:
 			purged = fold_delete_range(fold, entry, operation);
@@ -479,8 +482,11 @@ int64 shards_execute(Fold *fold, const ApplyEntry *entry, const struct entry_hea
 		case OPERATION_RAISE:
 			raise_revision(fold, entry, header, operation);
 			break;
-		default:
+		case OPERATION_ANSWER:
+		case OPERATION_RELEASE:
 			break;
+		default:
+			fold_raise_unknown(entry, operation);
 	}
 	return purged.keys;
 }

@@ -288,14 +288,17 @@ void store_read_rows(StoreRows *open, ApplyRow **rows, int n)
  * One at a time, when it is looked at: a short command can name more and larger values than there is memory for.
  * The row's place is that of its version before this transaction: one that was written has its value in memory.
  */
-const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 *length)
+const char *store_read_value(StoreRows *open, const ApplyRow *row, uint32 limit, uint32 *length)
 {
 	ItemPointerData place = row->place;
 	text *value;
 
 	if (!table_tuple_fetch_row_version(open->table.relation, &place, GetActiveSnapshot(), open->lookup.found))
 		elog(ERROR, "could not refetch a row of the store");
-	value = DatumGetTextPCopy(column(open->lookup.found, KV_VALUE));
+	if (limit < row->value_length)
+		value = (text *) PG_DETOAST_DATUM_SLICE(column(open->lookup.found, KV_VALUE), 0, limit);
+	else
+		value = DatumGetTextPCopy(column(open->lookup.found, KV_VALUE));
 	ExecClearTuple(open->lookup.found);
 	*length = VARSIZE(value) - VARHDRSZ;
 	return VARDATA(value);

@@ -17,30 +17,20 @@
 #include "catalog/kv_scan.h"
 #include "command/partitions.h"
 
-/* UTF8 has no byte 0xFF, so exactly the keys that begin with the prefix lie between these bounds. */
+KeyRange key_range_of_operation(const struct operation *operation)
+{
+	return operation_range(operation, palloc((Size) operation->key_length + 1));
+}
+
 KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
 							 uint32 prefix_length)
 {
-	char *end = palloc((Size) prefix_length + 1);
+	KeyRange range = key_range_of_operation(
+		&(struct operation){.kind = OPERATION_DELETE_PREFIX, .key = prefix, .key_length = prefix_length});
 
-	memcpy(end, prefix, prefix_length);
-	end[prefix_length] = (char) 0xFF;
-	return (KeyRange){partition, partition_length, prefix, prefix_length, end, prefix_length + 1};
-}
-
-KeyRange key_range_of_operation(const struct operation *operation)
-{
-	const char *start = operation->key_length > 0 ? operation->key : "";
-
-	if (operation->kind == OPERATION_DELETE_PREFIX)
-		return key_range_of_prefix(operation->partition, operation->partition_length, start,
-								   operation->key_length);
-	return (KeyRange){operation->partition,
-					  operation->partition_length,
-					  start,
-					  operation->key_length,
-					  operation->value_kind == VALUE_NONE ? NULL : operation->value,
-					  operation->value_length};
+	range.partition = partition;
+	range.partition_length = partition_length;
+	return range;
 }
 
 void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)

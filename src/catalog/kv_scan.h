@@ -11,16 +11,7 @@
 #include "catalog/store_tables.h"
 #include "command/command.h"
 
-/* The keys of a partition from "start" up to but excluding "end". */
-typedef struct KeyRange
-{
-	const char *partition;
-	uint32 partition_length;
-	const char *start;
-	uint32 start_length;
-	const char *end; /* NULL if there is no upper bound; not necessarily valid UTF8 */
-	uint32 end_length;
-} KeyRange;
+typedef struct key_range KeyRange;
 
 /* These allocate the end of a prefix in the current memory context. */
 extern KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,

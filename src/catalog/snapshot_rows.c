@@ -194,7 +194,7 @@ void snapshot_row_read(SnapshotRow *row, const SnapshotTable *table, const uint8
 	}
 }
 
-static int compare_bytes(Datum a, Datum b)
+static int compare_datums(Datum a, Datum b)
 {
 	struct varlena *x = PG_DETOAST_DATUM_PACKED(a);
 	struct varlena *y = PG_DETOAST_DATUM_PACKED(b);
@@ -210,7 +210,8 @@ int snapshot_row_compare(const SnapshotTable *table, const SnapshotRow *a, const
 	for (int i = 0; i < table->n_keys; i++)
 	{
 		char letter = table->columns[i];
-		int64 x = letter == 'v' ? compare_bytes(a->values[i], b->values[i]) : number_of(letter, a->values[i]);
+		int64 x =
+			letter == 'v' ? compare_datums(a->values[i], b->values[i]) : number_of(letter, a->values[i]);
 		int64 y = letter == 'v' ? 0 : number_of(letter, b->values[i]);
 
 		if (x != y)
@@ -229,7 +230,7 @@ bool snapshot_row_equal(const SnapshotTable *table, const SnapshotRow *a, const 
 			return false;
 		if (a->nulls[i])
 			continue;
-		if (letter == 'v' ? compare_bytes(a->values[i], b->values[i]) != 0
+		if (letter == 'v' ? compare_datums(a->values[i], b->values[i]) != 0
 						  : number_of(letter, a->values[i]) != number_of(letter, b->values[i]))
 			return false;
 	}

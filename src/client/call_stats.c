@@ -82,17 +82,17 @@ CallKind call_kind_of(const struct operation *operations, uint32 n_operations)
 	for (uint32 i = 0; i < n_operations; i++)
 		if (operation_is_of_shards(&operations[i]))
 			return CALL_TRANSACTION;
-		else if (operations[i].kind >= OPERATION_ROW_INSERT && operations[i].kind != OPERATION_STATEMENT)
-			return operations[i].kind == OPERATION_DEFINE ? CALL_DEFINITION : CALL_ROWS;
+		else if (operation_type(&operations[i])->writes && !operation_is_of_keys(&operations[i]))
+			return operations[i].value_kind == VALUE_SQL ? CALL_DEFINITION : CALL_ROWS;
 	for (uint32 i = 0; i < n_operations; i++)
-		if (operations[i].branch != BRANCH_ALWAYS || operations[i].kind == OPERATION_GET ||
-			operations[i].kind == OPERATION_CHECK)
+		if (operations[i].branch != BRANCH_ALWAYS || operation_only_reads(&operations[i]) ||
+			operation_type(&operations[i])->is_condition)
 			return CALL_TRANSACTION;
 	if (n_operations != 1)
 		return CALL_BATCH;
 	if (operations[0].precondition != PRECONDITION_NONE)
 		return CALL_CONDITIONAL;
-	if (operations[0].kind == OPERATION_PUT)
+	if (operation_type(&operations[0])->stores)
 		return CALL_PUT;
-	return operations[0].kind == OPERATION_DELETE ? CALL_DELETE : CALL_CLEAR;
+	return operation_is_on_one_key(&operations[0]) ? CALL_DELETE : CALL_CLEAR;
 }

@@ -45,20 +45,8 @@ typedef struct ClientResult
 	uint32 details_length;
 } ClientResult;
 
-/* See RESULT_DETAIL_BYTES. */
-typedef struct ClientDetail
-{
-	uint8 kind;
-	uint64 count;
-	uint64 revision;
-	uint64 create_revision;
-	int64 written_at_us;
-	const char *value;
-	uint32 value_length;
-} ClientDetail;
-
 /* Takes the next detail; false: there is none.  *at counts bytes, from 0. */
-extern bool client_next_detail(const ClientResult *result, uint32 *at, ClientDetail *detail);
+extern bool client_next_detail(const ClientResult *result, uint32 *at, struct operation_result *detail);
 
 /*
  * Submits one command and waits until this node has applied it.  The operations have been checked.

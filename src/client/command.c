@@ -11,7 +11,6 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "base/bytes.h"
 #include "catalog/caller.h"
 #include "client/call_stats.h"
 #include "client/client.h"
@@ -111,8 +110,7 @@ void client_check_write_allowed(void)
 static bool slot_is_the_result(const struct operation *operations, uint32 n_operations)
 {
 	for (uint32 i = 0; i < n_operations; i++)
-		if (operations[i].kind != OPERATION_PUT || operations[i].precondition != PRECONDITION_NONE ||
-			operations[i].branch != BRANCH_ALWAYS)
+		if (!operation_is_plain_write(&operations[i]))
 			return false;
 	return true;
 }
@@ -253,21 +251,9 @@ static void take_details(const Request *request, ClientResult *result)
 	result->details_length = length;
 }
 
-bool client_next_detail(const ClientResult *result, uint32 *at, ClientDetail *detail)
+bool client_next_detail(const ClientResult *result, uint32 *at, struct operation_result *detail)
 {
-	const uint8 *p = (const uint8 *) result->details + *at;
-
-	if (*at >= result->details_length)
-		return false;
-	detail->kind = p[0];
-	detail->count = get_u64(p + 1);
-	detail->revision = get_u64(p + 9);
-	detail->create_revision = get_u64(p + 17);
-	detail->written_at_us = (int64) get_u64(p + 25);
-	detail->value_length = get_u32(p + 33);
-	detail->value = (const char *) p + RESULT_DETAIL_BYTES;
-	*at += RESULT_DETAIL_BYTES + detail->value_length;
-	return true;
+	return result_decode(result->details, result->details_length, at, detail);
 }
 
 /*
@@ -329,7 +315,7 @@ static bool is_of_tables(const Submission *submission)
 
 	for (uint32 i = 0; i < submission->command.n_operations; i++)
 	{
-		if (submission->command.operations[i].kind == OPERATION_DEFINE)
+		if (submission->command.operations[i].value_kind == VALUE_SQL)
 			return false;
 		checks |= submission->command.operations[i].precondition == PRECONDITION_DEFINITION;
 	}
@@ -377,6 +363,7 @@ static pg_noinline bool submit(const Submission *submission, uint32 size, uint64
 		encode(submission, shmem_request_data(request), size);
 		request->of_tables = is_of_tables(submission);
 		request->is_governed = is_governed(submission);
+		request->can_fail = has_operation(&submission->command, operation_can_fail);
 		request_run(request, deadline);
 		is_stale = request->outcome == OUTCOME_STALE;
 		if (!is_stale)
@@ -484,7 +471,7 @@ ClientResult client_submit_own(const struct operation *operations, uint32 n_oper
 /* Leases are changed by functions that know what they mean; anybody may make sure that one is there. */
 static void check_leases(const struct operation *operation)
 {
-	if (operation->kind != OPERATION_CHECK &&
+	if (!operation_type(operation)->is_condition &&
 		is_leases_partition(operation->partition, operation->partition_length))
 		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 						errmsg("partition \"%s\" is reserved for paxoskv", LEASES_PARTITION),
@@ -504,7 +491,7 @@ static void check_commits(const struct operation *operation)
 /* A grant there is meant for locks, and the partition cannot have a quota.  Keys that an older version accepted can be deleted. */
 static void check_locks(const struct operation *operation)
 {
-	if (operation->kind == OPERATION_PUT &&
+	if (operation_type(operation)->stores &&
 		is_locks_partition(operation->partition, operation->partition_length))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -515,7 +502,7 @@ static void check_locks(const struct operation *operation)
 /* What is declared of the nodes is changed by functions that know what it means. */
 void client_check_partition(const struct operation *operation)
 {
-	if (operation->kind == OPERATION_GET || operation->kind == OPERATION_CLEAR_ALL ||
+	if (operation_only_reads(operation) || operation_type(operation)->scope == SCOPE_STORE ||
 		operation_is_of_tables(operation))
 		return;
 	check_leases(operation);

@@ -16,7 +16,6 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "base/bytes.h"
 #include "catalog/store_tables.h"
 #include "client/errors.h"
 #include "client/deferred_writes.h"
@@ -27,9 +26,10 @@
 typedef struct SeenKey
 {
 	struct state_hash name; /* of partition and key */
-	struct condition_row row;
-	int64 written_at_us;
-	bool written; /* by this transaction: it has no revision yet */
+	struct key_state row;
+	bool written;  /* by this transaction: it has no revision yet */
+	bool is_blind; /* it was overwritten without being read, so its create revision is yet to be looked up */
+	uint32 last_write; /* if written: the index of that operation */
 } SeenKey;
 
 /* All of it in the transaction's memory. */
@@ -86,8 +86,8 @@ static void take_row(SeenKey *seen, HeapTuple tuple, TupleDesc columns)
 	seen->row.revision = (uint64) DatumGetInt64(heap_getattr(tuple, KV_REVISION, columns, &is_null));
 	seen->row.create_revision =
 		(uint64) DatumGetInt64(heap_getattr(tuple, KV_CREATE_REVISION, columns, &is_null));
-	seen->written_at_us = DatumGetTimestampTz(heap_getattr(tuple, KV_WRITTEN_AT, columns, &is_null)) +
-						  (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+	seen->row.written_at_us = DatumGetTimestampTz(heap_getattr(tuple, KV_WRITTEN_AT, columns, &is_null)) +
+							  (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 }
 
 /* As this node has it, in the snapshot that the transaction's queries have. */
@@ -129,16 +129,29 @@ static SeenKey *find_seen(const struct operation *operation, bool *found)
 	return seen;
 }
 
-/* What a write of its own does to what the transaction sees. */
-static void see_write(const struct operation *operation)
+/* Applies one of the waiting writes to what the transaction sees.  Their values are final, so this cannot fail. */
+static void see_write(uint32 index)
 {
 	bool found;
-	SeenKey *seen = find_seen(operation, &found);
+	SeenKey *seen = find_seen(&joined.operations[index], &found);
+	struct operation_result result;
 
+	Assert(!operation_can_fail(&joined.operations[index]));
+	(void) evaluate(&joined.operations[index], (struct write_context){0}, &seen->row, &result);
+	seen->is_blind = seen->row.exists && (seen->is_blind || !found);
 	seen->written = true;
-	seen->row = (struct condition_row){.exists = operation->kind == OPERATION_PUT,
-									   .value = operation->value,
-									   .value_length = operation->value_length};
+	seen->last_write = index;
+}
+
+static void look_up_creation(SeenKey *seen)
+{
+	SeenKey stored = {0};
+
+	if (!seen->is_blind)
+		return;
+	read_row(&stored, &joined.operations[seen->last_write]);
+	seen->row.create_revision = stored.row.create_revision;
+	seen->is_blind = false;
 }
 
 /* What was seen of keys that were only looked at is looked up again when it is needed. */
@@ -149,8 +162,59 @@ static void see_anew(void)
 
 	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	for (uint32 i = 0; i < joined.n; i++)
-		if (joined.operations[i].kind != OPERATION_CHECK)
-			see_write(&joined.operations[i]);
+		if (operation_type(&joined.operations[i])->writes)
+			see_write(i);
+}
+
+static SeenKey *find_written(const struct operation *operation)
+{
+	struct state_hash name = name_of(operation);
+	SeenKey *seen;
+
+	if (joined.seen == NULL)
+		see_anew();
+	seen = hash_search(joined.seen, &name, HASH_FIND, NULL);
+	return seen != NULL && seen->written ? seen : NULL;
+}
+
+static OwnWrite *own_write(SeenKey *seen)
+{
+	const struct operation *write = &joined.operations[seen->last_write];
+	OwnWrite *own = palloc(sizeof(*own));
+
+	look_up_creation(seen);
+	*own = (OwnWrite){{write->key, write->key_length}, seen->row};
+	return own;
+}
+
+OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key)
+{
+	SeenKey *seen;
+
+	if (joined.n == 0)
+		return NULL;
+	seen = find_written(&(struct operation){.partition = partition.data,
+											.partition_length = (uint16) partition.length,
+											.key = key.data,
+											.key_length = key.length});
+	return seen != NULL ? own_write(seen) : NULL;
+}
+
+List *deferred_writes_in_range(const struct key_range *range)
+{
+	List *writes = NIL;
+
+	for (uint32 i = 0; i < joined.n; i++)
+	{
+		const struct operation *operation = &joined.operations[i];
+		SeenKey *seen;
+
+		if (key_range_contains(range, operation->partition, operation->partition_length, operation->key,
+							   operation->key_length) &&
+			(seen = find_written(operation)) != NULL && seen->last_write == i)
+			writes = lappend(writes, own_write(seen));
+	}
+	return writes;
 }
 
 /* ---------------------------------------------------------------- what waits */
@@ -176,7 +240,7 @@ static void check_room(const struct operation *operation)
 						errhint("Split the work into several transactions.")));
 }
 
-static const struct operation *wait_for_commit(const struct operation *operation)
+static void wait_for_commit(const struct operation *operation)
 {
 	struct operation *waiting;
 
@@ -202,7 +266,6 @@ static const struct operation *wait_for_commit(const struct operation *operation
 	waiting->key = copy(operation->key, operation->key_length);
 	waiting->value = copy(operation->value, operation->value_length);
 	waiting->operand = copy(operation->operand, operation->operand_length);
-	return waiting;
 }
 
 /* The key as the transaction sees it; from now on it commits only if that holds. */
@@ -236,60 +299,65 @@ pg_noreturn static void refuse(const char *what, const char *instead)
 					errmsg("%s cannot take part in a transaction", what), errhint("%s", instead)));
 }
 
-static bool is_written(const struct operation *operation)
-{
-	struct state_hash name = name_of(operation);
-	const SeenKey *seen = hash_search(joined.seen, &name, HASH_FIND, NULL);
-
-	return seen != NULL && seen->written;
-}
-
 static void check_operation(const struct operation *operation)
 {
-	if (operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL)
+	if (operation_is_clear(operation))
 		refuse("paxos_clear() or paxos_clear_all()", "Call it outside the transaction.");
-	if (operation_is_range_delete(operation))
+	if (!operation_is_on_one_key(operation))
 		refuse("a range or prefix delete", "Call it outside the transaction, or delete the keys one by one.");
 	if ((operation->precondition == PRECONDITION_REVISION ||
 		 operation->precondition == PRECONDITION_CREATE_REVISION) &&
-		is_written(operation))
+		find_written(operation) != NULL)
 		refuse("a condition on the revision of a key that the transaction has written",
 			   "Compare the value instead. The key's new revision is not assigned until COMMIT.");
 }
 
-static void append_detail(StringInfo details, const struct operation *operation, const SeenKey *seen)
+/* What waits for COMMIT is the operation's outcome.  The check that look_at() has added makes sure that it still holds then. */
+static void defer_outcome(const struct operation *operation, const struct key_state *state)
 {
-	uint8 head[RESULT_DETAIL_BYTES];
-	bool reads = operation->kind == OPERATION_GET && seen->row.exists;
-
-	head[0] = operation->kind;
-	put_u64(head + 1, operation->kind != OPERATION_PUT && seen->row.exists ? 1 : 0);
-	put_u64(head + 9, reads ? seen->row.revision : 0);
-	put_u64(head + 17, reads ? seen->row.create_revision : 0);
-	put_u64(head + 25, reads ? (uint64) seen->written_at_us : 0);
-	put_u32(head + 33, reads ? seen->row.value_length : 0);
-	appendBinaryStringInfo(details, (char *) head, sizeof(head));
-	if (reads)
-		appendBinaryStringInfo(details, seen->row.value, (int) seen->row.value_length);
+	wait_for_commit(&(struct operation){.kind = state->exists ? OPERATION_PUT : OPERATION_DELETE,
+										.value_kind = state->exists ? VALUE_TEXT : VALUE_NONE,
+										.partition = operation->partition,
+										.partition_length = operation->partition_length,
+										.key = operation->key,
+										.key_length = operation->key_length,
+										.value = state->value,
+										.value_length = state->value_length});
+	see_write(joined.n - 1);
 }
 
 static void do_operation(const struct operation *operation, ClientResult *result, StringInfo details)
 {
-	struct operation plain = *operation;
-	SeenKey *seen = NULL;
+	const struct operation_type *type = operation_type(operation);
+	char computed[COMPUTED_VALUE_BYTES];
+	uint8 head[RESULT_DETAIL_BYTES];
+	struct key_state state = {0};
+	struct operation_result done;
+	enum operation_failure failure;
 
-	if (operation->kind != OPERATION_PUT || operation->branch != BRANCH_ALWAYS)
-		seen = look_at(operation);
-	if (seen != NULL)
-		append_detail(details, operation, seen);
-	if (operation->kind == OPERATION_GET)
-		return;
-	result->rows_removed += operation->kind == OPERATION_DELETE && seen->row.exists;
-	plain.precondition = PRECONDITION_NONE;
-	plain.branch = BRANCH_ALWAYS;
-	plain.operand = NULL;
-	plain.operand_length = 0;
-	see_write(wait_for_commit(&plain));
+	if (!operation_is_plain_write(operation))
+	{
+		SeenKey *seen = look_at(operation);
+
+		if (type->reads)
+			look_up_creation(seen);
+		state = seen->row;
+	}
+	if ((failure = evaluate(operation, (struct write_context){.buffer = computed}, &state, &done)) !=
+		FAILURE_NONE)
+	{
+		FailedOperation failed = failed_operation(failure, operation);
+
+		client_raise_failed(&failed, REFUSED_COMMAND);
+	}
+	result_encode(head, &done);
+	appendBinaryStringInfo(details, (char *) head, sizeof(head));
+	if (done.row.exists)
+		appendBinaryStringInfo(details, done.row.value, (int) done.row.value_length);
+	else
+		result->rows_removed += (int64) done.count;
+	if (type->writes)
+		defer_outcome(operation, &state);
 }
 
 ClientResult deferred_writes_add(const struct operation *operations, uint32 n_operations,

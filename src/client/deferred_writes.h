@@ -21,6 +21,18 @@ extern bool deferred_writes_is_wanted(void);
 extern ClientResult deferred_writes_add(const struct operation *operations, uint32 n_operations,
 										uint32 request_id_length);
 
+/* A key as this transaction has left it.  The bytes last until the transaction ends. */
+typedef struct OwnWrite
+{
+	TextArgument key;
+	struct key_state state;
+} OwnWrite;
+
+/* For the read functions.  Returns NULL unless the transaction has written or deleted the key. */
+extern OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key);
+/* Returns one OwnWrite for each such key in the range, in no particular order. */
+extern List *deferred_writes_in_range(const struct key_range *range);
+
 /* From now on until deferred_writes_end() every write joins; they nest, and end with the subtransaction around them. */
 extern void deferred_writes_begin(void);
 extern void deferred_writes_end(void);

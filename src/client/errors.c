@@ -317,6 +317,24 @@ void client_raise_given_up(void)
 	pg_unreachable();
 }
 
+void client_raise_failed(const FailedOperation *failed, Refused refused)
+{
+	if (failed->failure == FAILURE_NOT_INTEGER)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_TEXT_REPRESENTATION),
+						errmsg("value of key \"%s\" in partition \"%s\" is not an integer", failed->key,
+							   failed->partition),
+						errdetail("%s", client_explain_refusal(refused)),
+						errhint("Set the key to an integer, or delete it to count from 0.")));
+	if (failed->failure == FAILURE_OVERFLOW)
+		ereport(ERROR,
+				(errcode(ERRCODE_NUMERIC_VALUE_OUT_OF_RANGE),
+				 errmsg("value of key \"%s\" in partition \"%s\" would be out of range for type bigint",
+						failed->key, failed->partition),
+				 errdetail("%s", client_explain_refusal(refused)),
+				 errhint("Set the key to a number closer to 0, or delete it.")));
+	elog(ERROR, "could not evaluate an operation on key \"%s\"", failed->key);
+}
+
 void client_raise_over_quota(const QuotaExcess *excess, Refused refused)
 {
 	call_note_refusal(REFUSAL_QUOTA);

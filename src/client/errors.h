@@ -12,6 +12,7 @@
 
 #include "pg_compat.h"
 
+#include "shared/failed_operation.h"
 #include "shared/shmem.h"
 
 typedef enum Refused
@@ -75,5 +76,8 @@ pg_noreturn extern void client_raise_cancelled(uint64 session, uint64 number, ui
 
 /* 53000: a read or wait that has not applied far enough. */
 pg_noreturn extern void client_refuse_not_applied(uint64 slot, uint64 applied);
+
+/* Raises 22P02 or 22003. */
+pg_noreturn extern void client_raise_failed(const FailedOperation *failed, Refused refused);
 
 #endif /* PAXOSKV_CLIENT_ERRORS_H */

@@ -302,12 +302,12 @@ pg_noreturn static void deny(KeyPrivilege privilege, const struct operation *ope
 	const char *role = caller_name();
 	const char *space = outcome[0] != '\0' ? " " : "";
 
-	if (operation->kind == OPERATION_CLEAR_ALL)
+	if (operation_type(operation)->scope == SCOPE_STORE)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied to clear all partitions"),
 				 errdetail("Some partitions are restricted.%s%s", space, outcome),
 				 errhint("Use a role with the privileges of %s.", ADMIN_ROLE)));
-	if (operation->kind == OPERATION_CLEAR || operation_is_range_delete(operation))
+	if (operation_type(operation)->scope != SCOPE_KEY)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -368,16 +368,16 @@ static bool lacks_privilege(const struct operation *operation, KeyPrivilege *mis
 	KeyRange range;
 
 	*missing = PRIVILEGE_READ;
-	if ((operation->kind == OPERATION_GET || operation->precondition == PRECONDITION_VALUE) &&
+	if ((operation_type(operation)->reads || operation->precondition == PRECONDITION_VALUE) &&
 		!privileges_allow_key(PRIVILEGE_READ, partition, key))
 		return true;
-	if (operation->kind == OPERATION_GET || operation->kind == OPERATION_CHECK)
+	if (!operation_type(operation)->writes)
 		return !privileges_allow_key(PRIVILEGE_READ, partition, key) &&
 			   !privileges_allow_key(PRIVILEGE_WRITE, partition, key);
 	*missing = PRIVILEGE_WRITE;
-	if (operation->kind == OPERATION_PUT || operation->kind == OPERATION_DELETE)
+	if (operation_type(operation)->scope == SCOPE_KEY)
 		return !privileges_allow_key(PRIVILEGE_WRITE, partition, key);
-	if (operation->kind == OPERATION_CLEAR_ALL)
+	if (operation_type(operation)->scope == SCOPE_STORE)
 		return !is_exempt(PRIVILEGE_WRITE);
 	range = key_range_of_operation(operation);
 	return !privileges_allow_range(PRIVILEGE_WRITE, &range);
@@ -389,8 +389,7 @@ static bool lacks_privilege(const struct operation *operation, KeyPrivilege *mis
  */
 static bool reads_internal_key(const struct operation *operation)
 {
-	if ((operation->kind != OPERATION_GET && operation->kind != OPERATION_CHECK) ||
-		operation_is_of_tables(operation))
+	if (operation_type(operation)->writes || !operation_is_of_keys(operation))
 		return false;
 	return !is_leases_partition(operation->partition, operation->partition_length) ||
 		   (operation->precondition != PRECONDITION_CREATE_REVISION &&

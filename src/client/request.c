@@ -212,7 +212,8 @@ static bool is_without_effect(Request *request)
 	return request->outcome == OUTCOME_REFUSED || request->outcome == OUTCOME_CONFLICT ||
 		   request->outcome == OUTCOME_GIVEN_UP || request->outcome == OUTCOME_TOO_OLD ||
 		   request->outcome == OUTCOME_STALE || request->outcome == OUTCOME_OVER_QUOTA ||
-		   request->outcome == OUTCOME_GUARDED || request_has_lost_conflict(request);
+		   request->outcome == OUTCOME_GUARDED || request->outcome == OUTCOME_FAILED ||
+		   request_has_lost_conflict(request);
 }
 
 /* An interrupt came after the command was handed over; by now it may be applied. */
@@ -399,6 +400,7 @@ static void wait_until_done(Request *request, uint64 deadline)
 /* Raises what was refused or is unknown. */
 static void check_outcome(Request *request)
 {
+	FailedOperation failed;
 	QuotaExcess excess;
 
 	switch (request->outcome)
@@ -409,6 +411,9 @@ static void check_outcome(Request *request)
 		case OUTCOME_STALE:
 		case OUTCOME_GUARDED:
 			return;
+		case OUTCOME_FAILED:
+			memcpy(&failed, request->details, sizeof(failed));
+			client_raise_failed(&failed, refused_as(request->kind, request->has_request_id));
 		case OUTCOME_OVER_QUOTA:
 			memcpy(&excess, request->details, sizeof(excess));
 			client_raise_over_quota(&excess, refused_as(request->kind, request->has_request_id));
@@ -448,9 +453,9 @@ bool request_is_chosen(Request *request)
 {
 	uint64 slot = pg_atomic_read_u64(&request->chosen_slot);
 
-	/* A command that has a request ID, or that was given up, may have no effect even if it is chosen. */
+	/* A command that has a request ID, was given up or can fail may have no effect even if it is chosen. */
 	pg_read_barrier();
-	return slot != 0 && !request->has_request_id && !request->may_be_void &&
+	return slot != 0 && !request->has_request_id && !request->may_be_void && !request->can_fail &&
 		   !(request->is_governed && may_meet_policy(slot));
 }
 

@@ -20,36 +20,6 @@
 /* A command's fixed part: length of the request id, number of operations. */
 #define COMMAND_FIXED_BYTES 3
 
-const char *operation_kind_name(uint8_t kind)
-{
-	static const char *const names[] = {[OPERATION_PUT] = "put",
-										[OPERATION_DELETE] = "delete",
-										[OPERATION_CLEAR] = "clear",
-										[OPERATION_CLEAR_ALL] = "clear_all",
-										[OPERATION_GET] = "get",
-										[OPERATION_CHECK] = "check",
-										[OPERATION_DELETE_RANGE] = "delete_range",
-										[OPERATION_DELETE_PREFIX] = "delete_prefix",
-										[OPERATION_ROW_INSERT] = "row_insert",
-										[OPERATION_ROW_UPDATE] = "row_update",
-										[OPERATION_ROW_DELETE] = "row_delete",
-										[OPERATION_DEFINE] = "define",
-										[OPERATION_STATEMENT] = "statement",
-										[OPERATION_SEQUENCE] = "sequence",
-										[OPERATION_REQUIRE] = "require",
-										[OPERATION_PREPARE] = "prepare",
-										[OPERATION_FINISH] = "finish",
-										[OPERATION_ANSWER] = "answer",
-										[OPERATION_IMPORT] = "import",
-										[OPERATION_PURGE] = "purge",
-										[OPERATION_RELEASE] = "release",
-										[OPERATION_REMEMBER] = "remember",
-										[OPERATION_RAISE] = "raise",
-										[OPERATION_STEPS] = "transaction"};
-
-	return kind < sizeof(names) / sizeof(names[0]) && names[kind] != NULL ? names[kind] : "unknown";
-}
-
 /* ---------------------------------------------------------------- making a command */
 
 static uint64_t operation_bytes(const struct operation *operation)
@@ -280,9 +250,7 @@ static enum decode_result precondition_check(const struct operation *operation, 
 		return decode_malformed(what, "an operation has an operand but nothing to compare it with");
 	if (operation->precondition != PRECONDITION_NONE && operation->branch != BRANCH_ALWAYS)
 		return decode_malformed(what, "an operation of a branch has a precondition");
-	if (operation->precondition != PRECONDITION_NONE &&
-		(operation->kind == OPERATION_CLEAR || operation->kind == OPERATION_CLEAR_ALL ||
-		 operation_is_range_delete(operation)))
+	if (operation->precondition != PRECONDITION_NONE && operation_type(operation)->scope != SCOPE_KEY)
 		return decode_malformed(what, "an operation without a key has a precondition");
 	if (operation->kind == OPERATION_CHECK && operation->precondition == PRECONDITION_NONE)
 		return decode_malformed(what, "a check has no precondition");
@@ -296,11 +264,11 @@ static enum decode_result operation_check(const struct operation *operation, con
 		return steps_check(operation, what);
 	if (operation_is_of_shards(operation))
 		return shard_operation_check(operation, what);
-	if (operation->kind >= OPERATION_ROW_INSERT && operation->kind <= OPERATION_SEQUENCE)
+	if (operation_type(operation)->family == FAMILY_TABLES)
 		return tables_check(operation, what);
 	if (operation->precondition == PRECONDITION_DEFINITION || operation->precondition == PRECONDITION_TABLE)
 		return slot_check(operation, what);
-	if (operation->kind < OPERATION_PUT || operation->kind > OPERATION_DELETE_PREFIX)
+	if (operation_type(operation)->family != FAMILY_KEYS)
 		return decode_unknown(
 			what, "the command has a kind of operation that this version of paxoskv does not support");
 	if (operation->value_kind > VALUE_TEXT)
@@ -311,9 +279,9 @@ static enum decode_result operation_check(const struct operation *operation, con
 
 	if ((uint32_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX)
 		return decode_malformed(what, "an operation's partition and key are too long");
-	if (operation->kind == OPERATION_PUT && operation->value_kind != VALUE_TEXT)
+	if (operation_type(operation)->stores && operation->value_kind != VALUE_TEXT)
 		return decode_malformed(what, "a put has no value");
-	if (operation->kind != OPERATION_PUT && operation->kind != OPERATION_DELETE_RANGE &&
+	if (!operation_type(operation)->stores && operation_type(operation)->scope != SCOPE_RANGE &&
 		operation->value_kind != VALUE_NONE)
 		return decode_malformed(what, "an operation other than a put has a value");
 	if (operation->value_kind == VALUE_NONE && operation->value_length != 0)

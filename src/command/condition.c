@@ -7,16 +7,6 @@
 
 #include "base/bytes.h"
 
-int compare_bytes(const char *a, uint32_t a_length, const char *b, uint32_t b_length)
-{
-	uint32_t common = a_length < b_length ? a_length : b_length;
-	int order = common > 0 ? memcmp(a, b, common) : 0;
-
-	if (order != 0)
-		return order;
-	return a_length < b_length ? -1 : a_length > b_length;
-}
-
 static int compare_numbers(uint64_t a, uint64_t b)
 {
 	return a < b ? -1 : a > b;
@@ -38,7 +28,7 @@ static bool comparison_holds(uint8_t comparison, int order)
 	}
 }
 
-bool condition_holds(const struct operation *operation, const struct condition_row *row)
+bool condition_holds(const struct operation *operation, const struct key_state *row)
 {
 	const char *operand = operation->operand;
 	uint64_t number;
@@ -68,22 +58,9 @@ bool condition_holds(const struct operation *operation, const struct condition_r
 
 bool operation_is_done(const struct operation *operation, bool succeeds)
 {
-	if (operation->kind == OPERATION_CHECK || operation->kind == OPERATION_REQUIRE)
+	if (operation_type(operation)->is_condition)
 		return false;
 	return (operation->branch != BRANCH_ELSE) == succeeds;
-}
-
-bool operation_covers_key(const struct operation *range, const char *partition, uint32_t partition_length,
-						  const char *key, uint32_t key_length)
-{
-	if (compare_bytes(range->partition, range->partition_length, partition, partition_length) != 0)
-		return false;
-	if (range->kind == OPERATION_DELETE_PREFIX)
-		return key_length >= range->key_length &&
-			   compare_bytes(key, range->key_length, range->key, range->key_length) == 0;
-	return compare_bytes(key, key_length, range->key, range->key_length) >= 0 &&
-		   (range->value_kind == VALUE_NONE ||
-			compare_bytes(key, key_length, range->value, range->value_length) < 0);
 }
 
 void condition_set_number(struct operation *operation, enum operation_precondition precondition,

@@ -12,31 +12,32 @@
 
 #include "command/command.h"
 
-/* A row as a precondition sees it; where it is absent its revisions count as 0. */
-struct condition_row
+/* A key at one moment.  A missing key's revisions count as 0, and a write that is not committed yet has no revision or time. */
+struct key_state
 {
 	bool exists;
 	uint64_t revision;
 	uint64_t create_revision;
 	const char *value;
 	uint32_t value_length;
+	int64_t written_at_us; /* since 1970 */
 };
 
 /*
  * Whether the operation's precondition holds for its row; one without a precondition always does.  Values are
  * compared bytewise; an absent key has no value, so no comparison with it holds, "not equal" neither.
  */
-bool condition_holds(const struct operation *operation, const struct condition_row *row);
+bool condition_holds(const struct operation *operation, const struct key_state *row);
+
+/* The precondition has the same result if the key's value is cut off after this many bytes. */
+static inline uint32_t condition_value_bytes(const struct operation *operation)
+{
+	/* The operand is one byte longer than the text in it, which is enough to tell a longer value from an equal one. */
+	return operation->precondition == PRECONDITION_VALUE ? operation->operand_length : 0;
+}
 
 /* Whether an operation is to be done, given whether its command succeeds.  Never for a check. */
 bool operation_is_done(const struct operation *operation, bool succeeds);
-
-/* Whether a range or prefix delete covers this key of that partition. */
-bool operation_covers_key(const struct operation *range, const char *partition, uint32_t partition_length,
-						  const char *key, uint32_t key_length);
-
-/* Compares bytewise, as keys and values are ordered. */
-int compare_bytes(const char *a, uint32_t a_length, const char *b, uint32_t b_length);
 
 /*
  * Writes an operand into bytes (PRECONDITION_NUMBER_BYTES of them) for a precondition on a revision, and sets the

@@ -25,26 +25,15 @@ static bool note_operation(struct heard_keys *keys, const struct operation *oper
 	/* A grant or a revoke can change the outcome of any read. */
 	if (operation_changes_policy(operation))
 		return false;
-	switch (operation->kind)
-	{
-		case OPERATION_PUT:
-		case OPERATION_DELETE:
-			last = &keys->slots[heard_keys_bucket(operation->partition, operation->partition_length,
-												  operation->key, operation->key_length)];
-			*last = larger(*last, slot);
-			return true;
-		case OPERATION_GET:
-		case OPERATION_CHECK:
-		case OPERATION_ROW_INSERT:
-		case OPERATION_ROW_UPDATE:
-		case OPERATION_ROW_DELETE:
-		case OPERATION_STATEMENT:
-		case OPERATION_SEQUENCE:
-		case OPERATION_STEPS:
-			return true;
-		default:
-			return false;
-	}
+	if (operation_is_of_tables(operation) || operation_type(operation)->family == FAMILY_STEPS)
+		return operation->value_kind != VALUE_SQL;
+	if (!operation_is_on_one_key(operation))
+		return false;
+	last = &keys->slots[heard_keys_bucket(operation->partition, operation->partition_length, operation->key,
+										  operation->key_length)];
+	if (operation_type(operation)->writes)
+		*last = larger(*last, slot);
+	return true;
 }
 
 static bool note_entry(struct heard_keys *keys, const struct paxos_entry *entry, uint64_t slot)

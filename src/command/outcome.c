@@ -44,7 +44,7 @@ static const char *statement_digest(const struct paxos_entry *entry)
 		(reader.header.features & (ENTRY_FEATURE_TABLES | ENTRY_FEATURE_SHARDS)) == 0)
 		return NULL;
 	while (command_next(&reader, &operation) == DECODE_OK)
-		if (operation.kind == OPERATION_STATEMENT || operation.kind == OPERATION_ANSWER)
+		if (operation_type(&operation)->answers)
 			return operation.key;
 	return NULL;
 }
@@ -99,11 +99,11 @@ void remembered_encode(uint8_t *bytes, const struct remembered *remembered)
 
 static bool are_whole_details(const char *details, uint32_t length)
 {
-	uint64_t at = 0;
+	struct operation_result result;
+	uint32_t at = 0;
 
-	while (at + RESULT_DETAIL_BYTES <= length)
-		at += (uint64_t) RESULT_DETAIL_BYTES +
-			  get_u32((const uint8_t *) details + at + RESULT_DETAIL_BYTES - 4);
+	while (result_decode(details, length, &at, &result))
+		continue;
 	return at == length;
 }
 

@@ -13,15 +13,9 @@
 #ifndef PAXOSKV_COMMAND_OUTCOME_H
 #define PAXOSKV_COMMAND_OUTCOME_H
 
-#include "command/command.h"
+#include "command/evaluate.h"
 #include "base/state_hash.h"
 
-/*
- * A detail, little-endian: 1 kind of operation, 8 count (delete, clear: keys removed; get: 1 if the key is there),
- * 8 revision, 8 create revision, 8 written at (microseconds since 1970), 4 length of the value, the value: those
- * of a get that found its key, else zero.  Only commands with gets or branches have details.
- */
-#define RESULT_DETAIL_BYTES 37
 /* All details of a command, at most; beyond that they are not handed over. */
 #define RESULT_DETAILS_MAX (64u << 20)
 /* Details of a result (what the command's gets read) up to this size are remembered with it. */

@@ -3,6 +3,11 @@
  */
 #include "command/policy.h"
 
+const struct recorded_feature recorded_features[RECORDED_FEATURES] = {
+	{FEATURE_POLICIES, FEATURE_POLICIES_KEY, "range deletes"},
+	{FEATURE_INCREMENTS, FEATURE_INCREMENTS_KEY, "increments"},
+};
+
 bool entry_changes_policy(const struct paxos_entry *entry)
 {
 	struct command_reader reader;
@@ -18,7 +23,7 @@ static bool requests_lock(const struct operation *operation, struct operation *g
 	uint32_t at = sizeof("lock/") - 1;
 	uint64_t length;
 
-	if (operation->kind != OPERATION_PUT || operation->key_length <= at ||
+	if (!operation_type(operation)->stores || operation->key_length <= at ||
 		memcmp(operation->key, "lock/", at) != 0)
 		return false;
 	at += lease_read_number(operation->key + at, operation->key_length - at, &length) + 1;
@@ -34,8 +39,7 @@ static bool requests_lock(const struct operation *operation, struct operation *g
 
 bool policy_governs(const struct operation *operation, struct operation *governed)
 {
-	if (operation_is_of_tables(operation) || operation_is_of_shards(operation) ||
-		operation->kind == OPERATION_STEPS)
+	if (!operation_is_of_keys(operation))
 		return false;
 	if (is_internal_partition(operation->partition, operation->partition_length))
 		return is_leases_partition(operation->partition, operation->partition_length) &&

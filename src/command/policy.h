@@ -16,10 +16,20 @@
 
 #include "command/partitions.h"
 
-/* X7: the node enforces the policy, and applies range and prefix deletes. */
-#define FEATURE_POLICIES 512u
-/* This key of MEMBERS_PARTITION records that all members have announced the feature. */
-#define FEATURE_POLICIES_KEY "feature/policies"
+/* These keys of MEMBERS_PARTITION record that all members have announced a feature (X7). */
+#define FEATURE_PREFIX "feature/"
+#define FEATURE_POLICIES_KEY FEATURE_PREFIX "policies"
+#define FEATURE_INCREMENTS_KEY FEATURE_PREFIX "increments"
+
+struct recorded_feature
+{
+	uint32_t feature;
+	const char *key;
+	const char *operations; /* that need it, for messages */
+};
+
+#define RECORDED_FEATURES 2
+extern const struct recorded_feature recorded_features[RECORDED_FEATURES];
 
 #define POLICY_VERSION "1"
 #define POLICY_PREFIX "policy/"
@@ -39,8 +49,7 @@ static inline bool is_locks_partition(const char *partition, uint32_t length)
 
 static inline bool operation_changes_policy(const struct operation *operation)
 {
-	return operation->kind != OPERATION_GET && operation->kind != OPERATION_CHECK &&
-		   operation->kind != OPERATION_REQUIRE && is_own_key_with_prefix(operation, POLICY_PREFIX);
+	return operation_type(operation)->writes && is_own_key_with_prefix(operation, POLICY_PREFIX);
 }
 
 bool entry_changes_policy(const struct paxos_entry *entry);

@@ -4,7 +4,6 @@
 #include "command/shards.h"
 
 #include "base/bytes.h"
-#include "command/condition.h"
 
 static bool is_lease_row(const struct operation *operation, const char *prefix)
 {
@@ -14,7 +13,7 @@ static bool is_lease_row(const struct operation *operation, const char *prefix)
 
 bool operation_has_owner(const struct operation *operation)
 {
-	if (operation->kind > OPERATION_DELETE_PREFIX || operation_is_of_tables(operation))
+	if (!operation_is_of_keys(operation))
 		return false;
 	/* No transaction can hold the keeper's other rows, and K8 relies on their commands never being refused. */
 	return !is_internal_partition(operation->partition, operation->partition_length) ||
@@ -63,6 +62,12 @@ bool shard_attached_key(const struct operation *row, struct operation *attached)
 	return true;
 }
 
+enum operation_failure shard_reported_failure(const struct operation *operation)
+{
+	return operation->kind == OPERATION_FAIL ? (enum operation_failure)(uint8_t) operation->operand[0]
+											 : FAILURE_NONE;
+}
+
 bool shard_open_part(struct command_reader *part, const struct operation *prepare)
 {
 	struct paxos_entry entry = {(const uint8_t *) prepare->value, prepare->value_length};
@@ -80,8 +85,7 @@ static bool is_valid_part(const struct operation *prepare)
 	if (!shard_open_part(&part, prepare) || part.header.features != 0)
 		return false;
 	while ((result = command_next(&part, &operation)) == DECODE_OK)
-		if (!operation_has_owner(&operation) || operation.kind == OPERATION_CLEAR ||
-			operation.kind == OPERATION_CLEAR_ALL || operation_is_range_delete(&operation))
+		if (!operation_has_owner(&operation) || !operation_is_on_one_key(&operation))
 			return false;
 	return result == DECODE_END;
 }
@@ -125,8 +129,13 @@ static bool has_fields_of_its_kind(const struct operation *operation)
 		case OPERATION_RAISE:
 			return operation->value_kind == VALUE_NONE && operation->operand_length == SHARD_RAISE_BYTES &&
 				   get_u64(operand) <= SHARD_REVISION_MAX;
-		default:
+		case OPERATION_FAIL:
+			return is_on_keys && operation->operand_length == 1 && operand[0] != FAILURE_NONE;
+		case OPERATION_PURGE:
+		case OPERATION_RELEASE:
 			return is_on_keys;
+		default:
+			return false;
 	}
 }
 
@@ -134,7 +143,9 @@ enum decode_result shard_operation_check(const struct operation *operation, cons
 {
 	if ((uint32_t) operation->partition_length + operation->key_length > COMMAND_KEY_BYTES_MAX ||
 		(operation->value_kind == VALUE_NONE && operation->value_length != 0) ||
-		operation->branch > (operation->kind == OPERATION_ANSWER ? BRANCH_ELSE : BRANCH_ALWAYS) ||
+		operation->branch > (operation->kind == OPERATION_ANSWER || operation->kind == OPERATION_FAIL
+								 ? BRANCH_ELSE
+								 : BRANCH_ALWAYS) ||
 		(operation->precondition != PRECONDITION_NONE && operation->kind != OPERATION_REQUIRE) ||
 		!has_fields_of_its_kind(operation))
 		return decode_malformed(what, "an operation of a shard lacks required fields");

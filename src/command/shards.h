@@ -13,10 +13,12 @@
  *	 RELEASE    range.  Has no effect, but is refused if an intent or a lease names one of its keys.
  *	 REMEMBER   key: a request ID; value: what is remembered of it (remembered_encode())
  *	 RAISE      operand: 8 the least revision of this command, 1 whether request IDs have expired elsewhere
+ *	 FAIL       partition and key; operand: 1 an operation_failure.  It fails as an operation of its branch would in another shard.
  */
 #ifndef PAXOSKV_COMMAND_SHARDS_H
 #define PAXOSKV_COMMAND_SHARDS_H
 
+#include "command/evaluate.h"
 #include "command/policy.h"
 
 #define SHARD_PREFIX "shard/"
@@ -51,6 +53,9 @@ void shard_note_smallest(struct operation *smallest, const struct operation *ope
 
 /* If the operation's key and value are a row that attaches a key to a lease, returns a get of that key. */
 bool shard_attached_key(const struct operation *row, struct operation *attached);
+
+/* Returns the failure that an OPERATION_FAIL stands for, and FAILURE_NONE for any other operation. */
+enum operation_failure shard_reported_failure(const struct operation *operation);
 
 /* Opens the command inside an OPERATION_PREPARE. */
 bool shard_open_part(struct command_reader *part, const struct operation *prepare);

@@ -92,11 +92,14 @@ static bool knows_declarations(const struct plan_view *view, uint64 features)
 	return (features & FEATURE_SITES) != 0 || !declared_uses_sites(view->declared);
 }
 
-/* V7: an older version would ignore grants and quotas, and stop at a range delete. */
+/* V7: an older version would ignore grants and quotas, and stop at an operation that it does not know. */
 static bool knows_policy(uint64 features)
 {
-	return (features & FEATURE_POLICIES) != 0 ||
-		   (shmem_policy_use() == POLICY_ABSENT && pg_atomic_read_u32(&paxos_shared->policy.is_enabled) == 0);
+	uint32 needed = pg_atomic_read_u32(&paxos_shared->policy.features);
+
+	if (shmem_policy_use() != POLICY_ABSENT)
+		needed |= FEATURE_POLICIES;
+	return (features & needed) == needed;
 }
 
 static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint32 place)

@@ -16,11 +16,11 @@
 #define UPDATE_WAIT_MS 3000
 #define POLL_MS 100
 
-static bool is_recorded(void)
+static bool is_recorded(const char *key)
 {
 	uint64 revision;
 
-	return policy_read(FEATURE_POLICIES_KEY, &revision) != NULL;
+	return policy_read(key, &revision) != NULL;
 }
 
 /*
@@ -43,12 +43,12 @@ static uint32 member_without_update(void)
 	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
 }
 
-static void check_members(const char *feature)
+static void check_members(uint32 bit, const char *feature)
 {
 	uint32 node_id;
 
 	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = client_member_without(FEATURE_POLICIES)) != 0)
+	if ((node_id = client_member_without(bit)) != 0)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -64,15 +64,32 @@ static void check_members(const char *feature)
 				 errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
 }
 
-void require_upgraded_members(const char *feature)
+static void require_feature(uint32 bit, const char *key, const char *feature)
 {
-	struct operation record = policy_operation(OPERATION_PUT, FEATURE_POLICIES_KEY, "");
+	struct operation record = policy_operation(OPERATION_PUT, key, "");
 
-	if (is_recorded())
+	if (is_recorded(key))
 		return;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (is_recorded())
+	if (is_recorded(key))
 		return;
-	check_members(feature);
+	check_members(bit, feature);
 	(void) client_submit_own(&record, 1, "", 0);
+}
+
+void require_upgraded_members(const char *feature)
+{
+	require_feature(FEATURE_POLICIES, FEATURE_POLICIES_KEY, feature);
+}
+
+void require_known_operations(const struct operation *operations, uint32 n)
+{
+	uint32 needed = 0;
+
+	for (uint32 i = 0; i < n; i++)
+		needed |= operation_type(&operations[i])->feature;
+	for (int i = 0; needed != 0 && i < RECORDED_FEATURES; i++)
+		if ((needed & recorded_features[i].feature) != 0)
+			require_feature(recorded_features[i].feature, recorded_features[i].key,
+							recorded_features[i].operations);
 }

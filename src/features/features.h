@@ -6,7 +6,11 @@
 
 #include "postgres.h"
 
+#include "command/operation.h"
+
 /* Raises 55000 unless all members support privileges on keys, quotas and range deletes.  "feature" names one for the message. */
 extern void require_upgraded_members(const char *feature);
+/* Raises 55000 unless all members can apply these operations. */
+extern void require_known_operations(const struct operation *operations, uint32 n);
 
 #endif /* PAXOSKV_FEATURES_FEATURES_H */

@@ -384,7 +384,7 @@ void lease_change_attach(LeaseChange *change, const Lease *lease, const struct o
 
 static bool attaches_new_key(const struct operation *operation, const char *prefix)
 {
-	return operation->kind == OPERATION_PUT &&
+	return operation_type(operation)->stores &&
 		   is_leases_partition(operation->partition, operation->partition_length) &&
 		   strncmp(operation->key, prefix, strlen(prefix)) == 0 &&
 		   client_revision_of_key(operation->partition, operation->partition_length, operation->key,
@@ -608,12 +608,8 @@ static int compare_leases(const void *left, const void *right)
 
 static bool writes_key_of(const struct operation *write, const struct operation *put)
 {
-	if (operation_is_range_delete(write))
-		return operation_covers_key(write, put->partition, put->partition_length, put->key, put->key_length);
-	return write->kind != OPERATION_GET && write->key_length == put->key_length &&
-		   write->partition_length == put->partition_length &&
-		   memcmp(write->key, put->key, put->key_length) == 0 &&
-		   memcmp(write->partition, put->partition, put->partition_length) == 0;
+	return operation_type(write)->writes &&
+		   operation_covers_key(write, put->partition, put->partition_length, put->key, put->key_length);
 }
 
 /* All writes of a command have one revision, so a later one would not take the key off the lease by itself. */

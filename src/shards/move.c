@@ -70,7 +70,7 @@ static Side fetch_side(const struct shard_member *shard)
 static ClientResult advance(Side *side, const struct shard_move *move, struct operation *operations, uint32 n)
 {
 	ClientResult result;
-	ClientDetail detail;
+	struct operation_result detail;
 	uint32 at = 0;
 
 	operations[n++] = shard_row_require(SHARD_MOVE, side->move_revision);
@@ -79,7 +79,7 @@ static ClientResult advance(Side *side, const struct shard_move *move, struct op
 	operations[n++] = shard_row_operation(OPERATION_GET, SHARD_MOVE);
 	result = shard_submit(side->shard, operations, n);
 	while (client_next_detail(&result, &at, &detail))
-		side->move_revision = detail.revision;
+		side->move_revision = detail.row.revision;
 	if (result.verdict == SHARD_DONE)
 		side->move = *move;
 	return result;
@@ -114,13 +114,13 @@ static bool purge_part(Side *side, const struct shard_move *move)
 	struct shard_span rest = shard_purge_rest(&progress.purged, cluster_id, side->move_revision, move->span);
 	struct operation operations[1 + ADVANCE_OPERATIONS] = {shard_span_operation(OPERATION_PURGE, &rest)};
 	ClientResult result = advance(side, move, operations, 1);
-	ClientDetail purge;
+	struct operation_result purge;
 	uint32 at = 0;
 
 	if (result.verdict != SHARD_DONE || !client_next_detail(&result, &at, &purge))
 		return false;
 	shard_purge_advance(&progress.purged, cluster_id, side->move_revision,
-						(struct shard_text){purge.value, purge.value_length});
+						(struct shard_text){purge.row.value, purge.row.value_length});
 	return result.rows_removed < SHARD_PURGE_KEYS;
 }
 

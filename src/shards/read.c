@@ -332,16 +332,16 @@ static enum shard_verdict read_piece(ShardState *state, Reading *reading, const 
 
 static void receive_details(Reading *reading, const ClientResult *result)
 {
-	ClientDetail detail;
+	struct operation_result detail;
 	uint32 at = 0;
 
 	for (int i = 0; i < reading->read.n_keys && client_next_detail(result, &at, &detail); i++)
 		if (detail.count > 0)
 			reading->receiver(&(ShardKeyValue){span_of_key(&reading->read, i).start,
-											   {detail.value, detail.value_length},
-											   detail.revision,
-											   detail.create_revision,
-											   detail.written_at_us - UNIX_EPOCH_US},
+											   {detail.row.value, detail.row.value_length},
+											   detail.row.revision,
+											   detail.row.create_revision,
+											   detail.row.written_at_us - UNIX_EPOCH_US},
 							  reading->argument);
 }
 

@@ -224,8 +224,8 @@ void shard_learn_command(const char *shard, struct shard_reader *reply, const st
 static bool is_tied_to_cluster(const ShardState *state, const struct operation *operation)
 {
 	if (is_leases_partition(operation->partition, operation->partition_length))
-		return !shard_is_first(state) && operation->kind != OPERATION_GET;
-	return (operation_is_of_tables(operation) && operation->kind != OPERATION_STATEMENT) ||
+		return !shard_is_first(state) && !operation_only_reads(operation);
+	return (operation_is_of_tables(operation) && !operation_type(operation)->answers) ||
 		   is_members_partition(operation->partition, operation->partition_length) ||
 		   is_commits_partition(operation->partition, operation->partition_length);
 }
@@ -275,8 +275,7 @@ static void check_split(enum shard_split_result result)
 static bool has_range_delete(const Command *command)
 {
 	for (uint32 i = 0; i < command->n_operations; i++)
-		if (operation_is_range_delete(&command->operations[i]) ||
-			command->operations[i].kind == OPERATION_CLEAR)
+		if (operation_is_range_delete(&command->operations[i]) || operation_is_clear(&command->operations[i]))
 			return true;
 	return false;
 }
@@ -341,7 +340,7 @@ ClientResult shard_route_command(const Command *command)
 	const struct shard_member *shard;
 	ClientResult result;
 
-	if (command->operations[0].kind == OPERATION_CLEAR_ALL)
+	if (operation_type(&command->operations[0])->scope == SCOPE_STORE)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot clear all partitions of a store with shards"),

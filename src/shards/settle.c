@@ -131,7 +131,7 @@ static bool ask_home(Others *others, const struct shard_member *home, const char
 									 shard_row_put(SHARD_GENERATION, shard_text_of("")),
 									 shard_row_operation(OPERATION_GET, record)};
 	ClientResult result;
-	ClientDetail detail;
+	struct operation_result detail;
 	ShardCall call;
 	uint32 at = 0;
 
@@ -147,7 +147,8 @@ static bool ask_home(Others *others, const struct shard_member *home, const char
 		return false;
 	if (!result.succeeded)
 	{
-		struct shard_reader reader = shard_reader_of((struct shard_text){detail.value, detail.value_length});
+		struct shard_reader reader =
+			shard_reader_of((struct shard_text){detail.row.value, detail.row.value_length});
 
 		*branch = (uint8) shard_read_small(&reader, BRANCH_ELSE);
 		shard_check_message(&reader);

@@ -7,6 +7,7 @@
 
 #include "apply/apply.h"
 #include "client/members.h"
+#include "features/features.h"
 #include "shards/submit.h"
 
 /* ---------------------------------------------------------------- calling */
@@ -213,6 +214,7 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 		(void) shard_decode_command((struct shard_text){last->value, last->value_length}, 0, &part);
 	command.checked = n_checked > 0 ? part.operations : NULL;
 	command.n_checked = Min(n_checked, part.n_operations);
+	require_known_operations(part.operations, part.n_operations);
 	if (may_own(&part))
 		result = command_submit_here(&command);
 	shard_reply_verdict(reply, (enum shard_verdict) result.verdict);

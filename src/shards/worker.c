@@ -204,7 +204,7 @@ static long report_trouble(ShardState *state, const struct shard_member *self)
 			return SHARD_IDLE_MS;
 		operation = shard_row_put(SHARD_TROUBLE, shard_text_of(psprintf("%s%s", prefix, duty->error)));
 	}
-	if (operation.kind == OPERATION_PUT || row.revision != 0)
+	if (operation_type(&operation)->stores || row.revision != 0)
 		(void) shard_submit(self, &operation, 1);
 	return SHARD_IDLE_MS;
 }

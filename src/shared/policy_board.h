@@ -20,8 +20,8 @@ typedef struct PolicyBoard
 {
 	/* A PolicyUse.  Whichever worker writes the table leaves POLICY_ABSENT before it commits a policy. */
 	pg_atomic_uint32 use;
-	/* Written by apply: nonzero once the cluster has recorded that all members support the policy and range deletes (V7). */
-	pg_atomic_uint32 is_enabled;
+	/* Written by apply: the features of which the cluster has recorded that all members support them (V7). */
+	pg_atomic_uint32 features;
 	/* Written by the consensus worker: no entry that apply has yet to apply, through this slot, changes the policy (V6). */
 	pg_atomic_uint64 unchanged_through;
 } PolicyBoard;

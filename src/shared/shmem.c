@@ -137,7 +137,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
 	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
-	pg_atomic_init_u32(&shared->policy.is_enabled, 0);
+	pg_atomic_init_u32(&shared->policy.features, 0);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
 	pg_atomic_init_u32(&shared->state.diverged, 0);
@@ -261,6 +261,7 @@ Request *shmem_request_allocate(uint32 length, Full *full)
 	request->has_request_id = false;
 	request->may_be_void = false;
 	request->is_governed = false;
+	request->can_fail = false;
 	request->details_length = 0;
 	request->details_segment = DSM_HANDLE_INVALID;
 	return request;

@@ -80,6 +80,7 @@ typedef enum RequestOutcome
 	OUTCOME_GIVEN_UP,    /* O4: nor this */
 	OUTCOME_TOO_OLD,     /* O3: nor this copy; an earlier one may have been */
 	OUTCOME_STALE,       /* V3: not applied, because privileges were revoked after they had been checked */
+	OUTCOME_FAILED,      /* not applied; the details are a FailedOperation */
 	OUTCOME_OVER_QUOTA,  /* V5: not applied; the details are a QuotaExcess */
 	OUTCOME_GUARDED,     /* N1: not applied; "verdict" says why */
 	OUTCOME_BEHIND       /* log request: nothing is known to be chosen there */
@@ -137,6 +138,7 @@ typedef struct Request
 	int procno;
 	bool leader_only; /* REQUEST_READ */
 	bool has_request_id;
+	bool can_fail;      /* one of its operations can make apply refuse the command */
 	bool is_governed;   /* the policy can make apply refuse the command (V6) */
 	bool of_tables;     /* a command on replicated tables, made under the newest definition */
 	uint32 length;      /* of the command; REQUEST_LOG: capacity of the buffer */

@@ -103,7 +103,7 @@ static void insert(struct call_set *set, int call)
 }
 
 /* What a transaction does in a single store.  This uses none of the product's code. */
-static struct result evaluate(const struct transaction *transaction, int values[KEYS])
+static struct result run_transaction(const struct transaction *transaction, int values[KEYS])
 {
 	struct result result = {.branch = 1};
 
@@ -168,7 +168,7 @@ static bool extend(const struct prefix *prefix, int *sooner, int *later)
 		if (answered[i].ended < first_end)
 			first_end = answered[i].ended;
 		next = *prefix;
-		result = evaluate(answered[i].transaction, next.point.values);
+		result = run_transaction(answered[i].transaction, next.point.values);
 		insert(&next.point.placed, i);
 		if (memcmp(&result, &answered[i].result, sizeof(result)) == 0)
 			push(sooner, next, &prefix->point);
@@ -178,7 +178,7 @@ static bool extend(const struct prefix *prefix, int *sooner, int *later)
 		{
 			struct prefix next = *prefix;
 
-			(void) evaluate(unknown[i].transaction, next.point.values);
+			(void) run_transaction(unknown[i].transaction, next.point.values);
 			next.unknown_used |= 1ull << i;
 			push(later, next, &prefix->point);
 		}

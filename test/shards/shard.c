@@ -107,7 +107,7 @@ static int user_key_of(const struct operation *operation)
 	return operation->partition_length == 1 ? operation->key[0] - 'a' : NOBODY;
 }
 
-static struct condition_row read_row(const struct shard *shard, const struct operation *operation)
+static struct key_state read_row(const struct shard *shard, const struct operation *operation)
 {
 	int key = user_key_of(operation);
 	struct row row = {0};
@@ -117,7 +117,7 @@ static struct condition_row read_row(const struct shard *shard, const struct ope
 		row = (struct row){NULL, text_of_value(shard->values[key]), shard->revisions[key]};
 	else if (key == NOBODY && (found = find_row(shard, key_of(operation))) != NULL)
 		row = *found;
-	return (struct condition_row){row.value.data != NULL, row.revision, 0, row.value.data, row.value.length};
+	return (struct key_state){row.value.data != NULL, row.revision, 0, row.value.data, row.value.length, 0};
 }
 
 /* ---------------------------------------------------------------- intents */
@@ -249,7 +249,7 @@ static enum status guard(const struct shard *shard, const struct call *call, str
 	{
 		if (operation.kind == OPERATION_REQUIRE)
 		{
-			struct condition_row row = read_row(shard, &operation);
+			struct key_state row = read_row(shard, &operation);
 
 			if (!condition_holds(&operation, &row))
 				return STATUS_REQUIRED;
@@ -308,12 +308,12 @@ static void write_detail(struct shard_writer *details, const struct shard *shard
 						 const struct operation *operation)
 {
 	uint8_t head[RESULT_DETAIL_BYTES] = {operation->kind};
-	struct condition_row row = {0};
+	struct key_state row = {0};
 
 	if (operation->kind == OPERATION_GET)
 		row = read_row(shard, operation);
 	else if (operation->kind == OPERATION_ANSWER)
-		row = (struct condition_row){.value = operation->value, .value_length = operation->value_length};
+		row = (struct key_state){.value = operation->value, .value_length = operation->value_length};
 	put_u64(head + 1, row.exists);
 	put_u64(head + 9, row.revision);
 	put_u32(head + RESULT_DETAIL_BYTES - 4, row.value_length);
@@ -328,7 +328,7 @@ static bool checks_hold(const struct shard *shard, struct command_reader command
 	while (command_next(&command, &operation) == DECODE_OK)
 		if (operation.kind == OPERATION_CHECK)
 		{
-			struct condition_row row = read_row(shard, &operation);
+			struct key_state row = read_row(shard, &operation);
 
 			if (!condition_holds(&operation, &row))
 				return false;

@@ -171,10 +171,9 @@ static bool command_succeeds(struct world *w, const struct table *table, struct 
 		if (operation.precondition == PRECONDITION_NONE)
 			continue;
 		row = &table->rows[row_of(w, &operation)];
-		succeeds &=
-			condition_holds(&operation, &(struct condition_row){.exists = row->present,
-																.revision = row->revision,
-																.create_revision = row->create_revision});
+		succeeds &= condition_holds(&operation, &(struct key_state){.exists = row->present,
+																	.revision = row->revision,
+																	.create_revision = row->create_revision});
 	}
 	return succeeds;
 }

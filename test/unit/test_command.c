@@ -190,7 +190,7 @@ static void test_unknown(void)
 	expect_byte(1, ENTRY_STOP_SIGN, DECODE_UNKNOWN, "a stop sign");
 	expect_byte(1, ENTRY_FENCE, DECODE_MALFORMED, "a fence that is none");
 	expect_byte(OP_START + 4, 0, DECODE_UNKNOWN, "operation kind 0");
-	expect_byte(OP_START + 4, 9, DECODE_UNKNOWN, "operation kind 9");
+	expect_byte(OP_START + 4, 10, DECODE_UNKNOWN, "operation kind 10");
 	expect_byte(OP_START + 5, 2, DECODE_UNKNOWN, "value kind 2");
 	expect_byte(OP_START + 6, 6, DECODE_UNKNOWN, "precondition 6");
 	expect_byte(OP_START + 7, 3, DECODE_UNKNOWN, "branch 3");
@@ -489,7 +489,7 @@ static void test_malformed_tables(void)
 	operation.kind = OPERATION_PUT;
 	expect_operation(operation, DECODE_MALFORMED, "a put on the condition of a definition");
 	operation = tables_operation(OPERATION_STATEMENT);
-	operation.kind = OPERATION_RAISE + 1;
+	operation.kind = OPERATION_FAIL + 1;
 	expect_operation(operation, DECODE_UNKNOWN, "a kind that does not exist yet");
 }
 

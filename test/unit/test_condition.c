@@ -7,8 +7,8 @@
 
 #include "unit.h"
 
-static const struct condition_row absent = {.exists = false};
-static const struct condition_row green = {
+static const struct key_state absent = {.exists = false};
+static const struct key_state green = {
 	.exists = true, .revision = 7, .create_revision = 5, .value = "green", .value_length = 5};
 
 static struct operation check(uint8_t precondition, const char *operand, uint32_t length)
@@ -17,7 +17,7 @@ static struct operation check(uint8_t precondition, const char *operand, uint32_
 		.kind = OPERATION_CHECK, .precondition = precondition, .operand = operand, .operand_length = length};
 }
 
-static bool value_holds(uint8_t comparison, const char *value, const struct condition_row *row)
+static bool value_holds(uint8_t comparison, const char *value, const struct key_state *row)
 {
 	struct operation operation = {.kind = OPERATION_CHECK};
 	char operand[32];
@@ -27,7 +27,7 @@ static bool value_holds(uint8_t comparison, const char *value, const struct cond
 }
 
 static bool number_holds(uint8_t precondition, uint8_t comparison, uint64_t number,
-						 const struct condition_row *row)
+						 const struct key_state *row)
 {
 	struct operation operation = {.kind = OPERATION_CHECK};
 	char bytes[PRECONDITION_NUMBER_BYTES];

@@ -18,7 +18,7 @@ static const char *const names[] = {"a", "b", "c"};
 /* Each key has one owner, so one array serves all shards. */
 struct store
 {
-	struct condition_row rows[KEYS];
+	struct key_state rows[KEYS];
 };
 
 struct outcome
@@ -36,7 +36,7 @@ static bool is_on_keys(const struct operation *operation)
 }
 
 /* A row's time is ten times its revision here. */
-static void write_detail(struct shard_writer *details, uint8_t kind, uint64_t count, struct condition_row row)
+static void write_detail(struct shard_writer *details, uint8_t kind, uint64_t count, struct key_state row)
 {
 	uint8_t head[RESULT_DETAIL_BYTES] = {kind};
 
@@ -58,10 +58,10 @@ static struct outcome run_branch(struct store *store, const struct operation *op
 
 	for (const struct operation *operation = operations; operation < operations + n; operation++)
 	{
-		struct condition_row none = {0};
-		struct condition_row *row = is_on_keys(operation) ? &store->rows[operation->key[0] - 'a'] : &none;
-		struct condition_row written = {true, 0, row->create_revision, operation->value,
-										operation->value_length};
+		struct key_state none = {0};
+		struct key_state *row = is_on_keys(operation) ? &store->rows[operation->key[0] - 'a'] : &none;
+		struct key_state written = {true, 0, row->create_revision, operation->value, operation->value_length,
+									0};
 
 		if (!operation_is_done(operation, succeeded) || operation->kind == OPERATION_PREPARE)
 			continue;
@@ -80,7 +80,7 @@ static struct outcome run_branch(struct store *store, const struct operation *op
 
 static struct outcome run(struct store *store, const struct operation *operations, uint32_t n)
 {
-	static const struct condition_row self = {.exists = true};
+	static const struct key_state self = {.exists = true};
 	bool succeeded = true;
 
 	for (const struct operation *operation = operations; operation < operations + n; operation++)
@@ -148,8 +148,8 @@ static void draw_store(struct store *store, struct shard_map *map)
 
 		shard_map_assign(map, &from_here, names[random_below(3)], 0);
 		if (random_below(3) > 0)
-			store->rows[key] = (struct condition_row){true, 2 + random_below(3), 1 + random_below(2), value,
-													  (uint32_t) strlen(value)};
+			store->rows[key] = (struct key_state){true,  2 + random_below(3),      1 + random_below(2),
+												  value, (uint32_t) strlen(value), 0};
 	}
 }
 
@@ -300,7 +300,7 @@ static void test_short_details(void)
 {
 	struct operation get = operation_on(OPERATION_GET, "p", "a", NULL);
 	struct shard_part part = {"b", &get, &(uint32_t){0}, 1};
-	struct store store = {{{true, 2, 1, "yy", 2}}};
+	struct store store = {{{true, 2, 1, "yy", 2, 0}}};
 	struct shard_text details = run(&store, &get, 1).details;
 	struct shard_votes votes = {0};
 	struct shard_text answers;

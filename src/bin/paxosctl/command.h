@@ -44,6 +44,7 @@ enum exit_status command_run(struct session *session, const struct arguments *ar
 /* keys.c */
 enum exit_status run_get(struct session *session, const struct arguments *arguments);
 enum exit_status run_put(struct session *session, const struct arguments *arguments);
+enum exit_status run_increment(struct session *session, const struct arguments *arguments);
 enum exit_status run_delete(struct session *session, const struct arguments *arguments);
 enum exit_status run_clear(struct session *session, const struct arguments *arguments);
 enum exit_status run_txn(struct session *session, const struct arguments *arguments);

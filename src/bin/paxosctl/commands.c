@@ -46,6 +46,10 @@ const struct command commands[] = {
 	 "\n"
 	 "If a condition is false, nothing is printed and the exit status is 1.",
 	 run_put},
+	{"increment", "KEY [AMOUNT]", 1, 2, WRITES, COMPLETE_KEYS,
+	 "add to an integer atomically, and print the sum",
+	 "The amount is 1 by default, and a missing key counts as 0. Put -- before a negative amount.",
+	 run_increment},
 	{"delete", "KEY | --prefix TEXT | --from KEY --to KEY", 0, 1,
 	 WRITES | CONDITIONS | ONE(OPTION_PREFIX) | ONE(OPTION_FROM) | ONE(OPTION_TO), COMPLETE_KEYS,
 	 "delete a key or a range of keys, and print the number deleted",

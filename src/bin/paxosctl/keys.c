@@ -367,6 +367,19 @@ enum exit_status run_delete(struct session *session, const struct arguments *arg
 
 /* ---------------------------------------------------------------- and the rest */
 
+enum exit_status run_increment(struct session *session, const struct arguments *arguments)
+{
+	struct statement increment = {.effect = EFFECT_WRITE};
+	const char *id = request_name(&increment, arguments);
+
+	increment.query =
+		(struct query){.text = "SELECT @paxos_increment($1, $2::bigint, $3, $4) AS value",
+					   .values = {arguments->words[0], arguments->count > 1 ? arguments->words[1] : "1",
+								  partition_of(arguments), id},
+					   .count = 4};
+	return request_value(session, arguments, &increment);
+}
+
 enum exit_status run_clear(struct session *session, const struct arguments *arguments)
 {
 	struct statement clear = {.effect = EFFECT_WRITE};

@@ -57,7 +57,7 @@ static void explain_table(FILE *out, const struct operation *operation)
 	static const char *const kinds[] = {"insert into", "update", "delete from",
 										"define",      "answer", "advance"};
 
-	if (operation->kind == OPERATION_CHECK)
+	if (operation_type(operation)->is_condition)
 		fputs(operation->precondition == PRECONDITION_TABLE ? "if unchanged" : "if no DDL has run", out);
 	else
 		fputs(kinds[operation->kind - OPERATION_ROW_INSERT], out);
@@ -94,12 +94,11 @@ static void explain_precondition(FILE *out, uint8_t precondition)
 
 static void explain_operation(FILE *out, const struct operation *operation)
 {
-	static const char *const kinds[] = {"?",   "put",   "delete",       "clear",        "clear all",
-										"get", "check", "delete range", "delete prefix"};
 	static const char *const branches[] = {"", "then ", "else "};
+	const struct operation_type *type = operation_type(operation);
 
 	/* The steps are not shown, because they may contain password verifiers. */
-	if (operation->kind == OPERATION_STEPS)
+	if (type->family == FAMILY_STEPS)
 	{
 		fprintf(out, "%u bytes of a transaction of the primary", (unsigned) operation->value_length);
 		return;
@@ -115,23 +114,22 @@ static void explain_operation(FILE *out, const struct operation *operation)
 		explain_table(out, operation);
 		return;
 	}
-	fprintf(out, "%s%s", operation->branch < 3 ? branches[operation->branch] : "? ",
-			operation->kind < sizeof kinds / sizeof kinds[0] ? kinds[operation->kind]
-															 : operation_kind_name(operation->kind));
-	if (operation->kind != OPERATION_CLEAR_ALL)
+	fputs(operation->branch < 3 ? branches[operation->branch] : "? ", out);
+	for (const char *letter = type->name; *letter != '\0'; letter++)
+		fputc(*letter == '_' ? ' ' : *letter, out);
+	if (type->scope != SCOPE_STORE)
 	{
 		fputc(' ', out);
 		explain_text(out, operation->partition, operation->partition_length);
 	}
-	if (operation->kind != OPERATION_CLEAR)
+	if (type->scope != SCOPE_PARTITION)
 	{
-		fputs(operation->kind == OPERATION_CLEAR_ALL ? " " : " / ", out);
+		fputs(type->scope == SCOPE_STORE ? " " : " / ", out);
 		explain_text(out, operation->key, operation->key_length);
 	}
 	if (operation->value_kind != VALUE_NONE)
 	{
-		fputs(operation->kind == OPERATION_PUT || operation->kind == OPERATION_IMPORT ? " = " : " up to ",
-			  out);
+		fputs(type->scope == SCOPE_RANGE ? " up to " : type->computes ? " by " : " = ", out);
 		explain_text(out, operation->value, operation->value_length);
 	}
 	explain_precondition(out, operation->precondition);

@@ -252,13 +252,13 @@ static void add_statement(const Attempt *attempt, WriteSet *change)
 /* Replaces this call's result with the one stored for the first call with its request ID (W14). */
 static void take_answer(const ClientResult *result, StringInfo answer)
 {
-	ClientDetail detail;
+	struct operation_result detail;
 	uint32 at = 0;
 
 	resetStringInfo(answer);
 	while (client_next_detail(result, &at, &detail))
-		if (detail.kind == OPERATION_STATEMENT)
-			appendBinaryStringInfo(answer, detail.value, (int) detail.value_length);
+		if (operation_types[detail.kind].answers)
+			appendBinaryStringInfo(answer, detail.row.value, (int) detail.row.value_length);
 }
 
 bool attempt_find_answer(const Attempt *attempt, uint64 *revision)

@@ -205,7 +205,7 @@ static void add_record(WriteSet *change, uint8 kind, const char *name)
 {
 	const struct operation record = {
 		.kind = kind,
-		.value_kind = kind == OPERATION_PUT ? VALUE_TEXT : VALUE_NONE,
+		.value_kind = operation_types[kind].stores ? VALUE_TEXT : VALUE_NONE,
 		.partition = COMMITS_PARTITION,
 		.partition_length = sizeof(COMMITS_PARTITION) - 1,
 		.key = name,

@@ -64,13 +64,11 @@ struct shard_intent shard_intent_of(const struct paxos_entry *part)
 		return intent;
 	intent.keys = shard_alloc(reader.n_operations * sizeof(*intent.keys));
 	while (command_next(&reader, &operation) == DECODE_OK)
-		intent.keys[intent.n_keys++] = (struct shard_held_key){
-			.partition = {operation.partition, operation.partition_length},
-			.key = {operation.key, operation.key_length},
-			.is_written = operation.kind == OPERATION_PUT || operation.kind == OPERATION_DELETE,
-			.put_bytes = operation.kind == OPERATION_PUT
-							 ? (uint64_t) operation.key_length + operation.value_length
-							 : 0};
+		intent.keys[intent.n_keys++] =
+			(struct shard_held_key){.partition = {operation.partition, operation.partition_length},
+									.key = {operation.key, operation.key_length},
+									.is_written = operation_type(&operation)->writes,
+									.put_bytes = evaluate_stored_bytes(&operation)};
 	shard_sort_keys(intent.keys, intent.n_keys);
 	return intent;
 }

@@ -20,24 +20,18 @@ struct shard_span shard_span_of_partition(struct shard_text partition)
 
 struct shard_span shard_span_of_operation(const struct operation *operation)
 {
+	uint8_t scope = operation_type(operation)->scope;
 	struct shard_span span = {
 		.partition = {operation->partition, operation->partition_length},
-		.start = {operation->key_length > 0 ? operation->key : "", operation->key_length}};
+		.start = {operation->key_length > 0 ? operation->key : "", operation->key_length},
+		.is_key = scope != SCOPE_RANGE && scope != SCOPE_PREFIX && scope != SCOPE_PARTITION};
 
-	if (operation->kind == OPERATION_DELETE_PREFIX)
+	if (!span.is_key)
 	{
-		/* UTF8 has no byte 0xFF. */
-		char *end = shard_text_copy(span.start);
+		struct key_range range = operation_range(operation, shard_alloc(operation->key_length + 1));
 
-		end[span.start.length] = (char) 0xFF;
-		span.end = (struct shard_text){end, span.start.length + 1};
+		span.end = (struct shard_text){range.end, range.end_length};
 	}
-	else if (operation->kind != OPERATION_DELETE_RANGE && operation->kind != OPERATION_PURGE &&
-			 operation->kind != OPERATION_RELEASE)
-		span.is_key = operation->kind != OPERATION_CLEAR;
-	else if (operation->value_kind != VALUE_NONE)
-		span.end =
-			(struct shard_text){operation->value_length > 0 ? operation->value : "", operation->value_length};
 	return span;
 }
 

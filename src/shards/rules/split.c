@@ -17,7 +17,7 @@ static bool attaches_foreign_key(const struct shard_map *map, const struct opera
 	struct operation attached;
 	struct shard_span span;
 
-	if (operation->kind != OPERATION_PUT || !shard_attached_key(operation, &attached))
+	if (!operation_type(operation)->stores || !shard_attached_key(operation, &attached))
 		return false;
 	span = shard_span_of_operation(&attached);
 	return !shard_map_owns_all(map, map->first_shard, &span);
@@ -106,7 +106,7 @@ static struct shard_held_key *keys_to_read(const struct shard_part *part, uint32
 	{
 		struct shard_span span = shard_span_of_operation(&part->operations[i]);
 
-		if (part->operations[i].kind != OPERATION_PUT ||
+		if (!operation_overwrites(&part->operations[i]) ||
 			part->operations[i].precondition != PRECONDITION_NONE)
 			keys[n++] = (struct shard_held_key){.partition = span.partition, .key = span.start};
 	}
@@ -157,49 +157,15 @@ struct operation shard_finish_operation(const char *attempt, uint8_t branch)
 
 /* ---------------------------------------------------------------- evaluating a prepared part */
 
-/* Takes the first detail off the text.  Its data is NULL if there is no whole one. */
-static struct shard_text take_detail(struct shard_text *details)
-{
-	struct shard_text detail = {details->data, RESULT_DETAIL_BYTES};
-	uint32_t value_length;
-
-	if (details->length < RESULT_DETAIL_BYTES)
-		return (struct shard_text){0};
-	value_length = get_u32((const uint8_t *) details->data + RESULT_DETAIL_BYTES - 4);
-	if (value_length > details->length - RESULT_DETAIL_BYTES)
-		return (struct shard_text){0};
-	detail.length += value_length;
-	*details = (struct shard_text){details->data + detail.length, details->length - detail.length};
-	return detail;
-}
-
-struct known_row
-{
-	struct condition_row row;
-	uint64_t written_at_us;
-};
-
 struct known_rows
 {
 	const struct shard_held_key *keys;
-	struct known_row *rows;
+	struct key_state *rows;
 	uint32_t n;
 };
 
-static struct known_row row_of_detail(struct shard_text detail)
-{
-	const uint8_t *bytes = (const uint8_t *) detail.data;
-
-	return (struct known_row){{.exists = get_u64(bytes + 1) > 0,
-							   .revision = get_u64(bytes + 9),
-							   .create_revision = get_u64(bytes + 17),
-							   .value = detail.data + RESULT_DETAIL_BYTES,
-							   .value_length = detail.length - RESULT_DETAIL_BYTES},
-							  get_u64(bytes + 25)};
-}
-
 /* A key that is only overwritten was not read.  It gets the spare row after the last. */
-static struct known_row *row_of(const struct known_rows *known, const struct operation *operation)
+static struct key_state *row_of(const struct known_rows *known, const struct operation *operation)
 {
 	struct shard_span span = shard_span_of_operation(operation);
 	uint32_t i = shard_search_keys(known->keys, known->n, &span);
@@ -210,31 +176,34 @@ static struct known_row *row_of(const struct known_rows *known, const struct ope
 							: known->n];
 }
 
-static void write_answer(struct shard_writer *answers, uint32_t position, uint8_t kind,
-						 const struct known_row *known)
+static void write_answer(struct shard_writer *answers, uint32_t position,
+						 const struct operation_result *result)
 {
-	uint8_t head[POSITION_BYTES + RESULT_DETAIL_BYTES] = {0};
-	uint8_t *detail = head + POSITION_BYTES;
-	bool has_row = kind == OPERATION_GET && known->row.exists;
+	uint8_t head[POSITION_BYTES + RESULT_DETAIL_BYTES];
 
 	put_u32(head, position);
-	detail[0] = kind;
-	put_u64(detail + 1, kind != OPERATION_PUT && known->row.exists);
-	if (has_row)
-	{
-		put_u64(detail + 9, known->row.revision);
-		put_u64(detail + 17, known->row.create_revision);
-		put_u64(detail + 25, known->written_at_us);
-		put_u32(detail + 33, known->row.value_length);
-	}
+	result_encode(head + POSITION_BYTES, result);
 	shard_write_bytes(answers, head, sizeof(head));
-	if (has_row)
-		shard_write_bytes(answers, known->row.value, known->row.value_length);
+	if (result->row.exists)
+		shard_write_bytes(answers, result->row.value, result->row.value_length);
+}
+
+/* Only the home knows which branch is taken, and whether the command is a retry, so the failure has to happen there. */
+static struct operation *failure_for_home(const struct operation *failed, uint8_t failure, uint8_t branch)
+{
+	struct shard_span span = shard_span_of_operation(failed);
+	struct operation *fail = shard_alloc(sizeof(*fail));
+
+	*fail = shard_span_operation(OPERATION_FAIL, &span);
+	fail->branch = branch;
+	fail->operand = memcpy(shard_alloc(1), &failure, 1);
+	fail->operand_length = 1;
+	return fail;
 }
 
 /* Runs one branch on a copy of the rows.  What the branch itself writes has no revision until the finish. */
-static void run_branch(struct shard_writer *answers, const struct shard_part *part, struct known_rows known,
-					   bool succeeds)
+static void run_branch(struct shard_votes *votes, const struct shard_part *part, struct known_rows known,
+					   uint8_t branch)
 {
 	size_t size = (known.n + 1) * sizeof(*known.rows);
 
@@ -242,18 +211,18 @@ static void run_branch(struct shard_writer *answers, const struct shard_part *pa
 	for (uint32_t i = 0; i < part->n; i++)
 	{
 		const struct operation *operation = &part->operations[i];
-		struct known_row *row = row_of(&known, operation);
+		struct write_context write = {0};
+		struct operation_result result;
+		enum operation_failure failure;
 
-		if (!operation_is_done(operation, succeeds))
+		if (!operation_is_done(operation, branch == BRANCH_THEN))
 			continue;
-		write_answer(answers, part->positions[i], operation->kind, row);
-		if (operation->kind == OPERATION_DELETE)
-			*row = (struct known_row){0};
-		else if (operation->kind == OPERATION_PUT)
-			*row = (struct known_row){.row = {.exists = true,
-											  .create_revision = row->row.create_revision,
-											  .value = operation->value,
-											  .value_length = operation->value_length}};
+		if (operation_type(operation)->computes)
+			write.buffer = shard_alloc(COMPUTED_VALUE_BYTES);
+		failure = evaluate(operation, write, row_of(&known, operation), &result);
+		if (failure != FAILURE_NONE && votes->failures[branch] == NULL)
+			votes->failures[branch] = failure_for_home(operation, (uint8_t) failure, branch);
+		write_answer(&votes->answers[branch], part->positions[i], &result);
 	}
 }
 
@@ -263,19 +232,19 @@ bool shard_add_vote(struct shard_votes *votes, const struct shard_part *part, st
 
 	known.keys = keys_to_read(part, &known.n);
 	known.rows = shard_alloc((known.n + 1) * sizeof(*known.rows));
-	for (uint32_t i = 0; i < known.n; i++)
+	for (uint32_t i = 0, at = 0; i < known.n; i++)
 	{
-		struct shard_text detail = take_detail(&details);
+		struct operation_result read;
 
-		if (detail.data == NULL)
+		if (!result_decode(details.data, details.length, &at, &read))
 			return false;
-		known.rows[i] = row_of_detail(detail);
+		known.rows[i] = read.row;
 	}
 	for (uint32_t i = 0; i < part->n; i++)
 		votes->has_failed_check |=
-			!condition_holds(&part->operations[i], &row_of(&known, &part->operations[i])->row);
-	run_branch(&votes->answers[BRANCH_THEN], part, known, true);
-	run_branch(&votes->answers[BRANCH_ELSE], part, known, false);
+			!condition_holds(&part->operations[i], row_of(&known, &part->operations[i]));
+	run_branch(votes, part, known, BRANCH_THEN);
+	run_branch(votes, part, known, BRANCH_ELSE);
 	return true;
 }
 
@@ -286,8 +255,7 @@ static bool is_plain_batch(const struct shard_split *split)
 {
 	for (const struct shard_part *part = split->parts; part < split->parts + split->n_parts; part++)
 		for (uint32_t i = 0; i < part->n; i++)
-			if (part->operations[i].kind != OPERATION_PUT || part->operations[i].branch != BRANCH_ALWAYS ||
-				part->operations[i].precondition != PRECONDITION_NONE)
+			if (!operation_is_plain_write(&part->operations[i]))
 				return false;
 	return true;
 }
@@ -325,7 +293,7 @@ struct operation *shard_decide_command(const struct shard_split *split, const st
 									   const struct shard_decision *decision, uint32_t *n)
 {
 	const struct shard_part *home = &split->parts[0];
-	struct operation *operations = shard_alloc((home->n + 6) * sizeof(*operations));
+	struct operation *operations = shard_alloc((home->n + 8) * sizeof(*operations));
 	bool is_plain = is_plain_batch(split);
 
 	memcpy(operations, home->operations, home->n * sizeof(*operations));
@@ -341,6 +309,8 @@ struct operation *shard_decide_command(const struct shard_split *split, const st
 	{
 		if ((branch == BRANCH_ALWAYS) != is_plain)
 			continue;
+		if (votes->failures[branch] != NULL)
+			operations[(*n)++] = *votes->failures[branch];
 		operations[(*n)++] = record_of(split, decision->attempt, branch);
 		if (decision->digest != NULL)
 			operations[(*n)++] = answer_of(votes, decision->digest, branch);
@@ -352,14 +322,27 @@ struct operation *shard_decide_command(const struct shard_split *split, const st
 
 bool shard_find_answers(struct shard_text details, struct shard_text *answers)
 {
-	for (struct shard_text detail; (detail = take_detail(&details)).data != NULL;)
-		if (detail.data[0] == OPERATION_ANSWER)
+	struct operation_result result;
+
+	for (uint32_t at = 0; result_decode(details.data, details.length, &at, &result);)
+		if (operation_types[result.kind].answers && operation_types[result.kind].family == FAMILY_SHARDS)
 		{
-			*answers =
-				(struct shard_text){detail.data + RESULT_DETAIL_BYTES, detail.length - RESULT_DETAIL_BYTES};
+			*answers = (struct shard_text){result.row.value, result.row.value_length};
 			return true;
 		}
 	return false;
+}
+
+/* Takes the first detail off the text.  Its data is NULL if there is no whole one. */
+static struct shard_text take_detail(struct shard_text *details)
+{
+	struct shard_text detail = {details->data, 0};
+	struct operation_result result;
+
+	if (!result_decode(details->data, details->length, &detail.length, &result))
+		return (struct shard_text){0};
+	*details = (struct shard_text){details->data + detail.length, details->length - detail.length};
+	return detail;
 }
 
 struct shard_text shard_merge_details(const struct operation *operations, uint32_t n, bool succeeded,

@@ -43,8 +43,10 @@ struct operation shard_finish_operation(const char *attempt, uint8_t branch);
 struct shard_votes
 {
 	bool has_failed_check;
-	/* For BRANCH_THEN and BRANCH_ELSE, what their operations would return: each 4 position, and a detail (outcome.h). */
+	/* For BRANCH_THEN and BRANCH_ELSE, what their operations would return: each 4 position, and a result (evaluate.h). */
 	struct shard_writer answers[BRANCH_ELSE + 1];
+	/* For each of them, an OPERATION_FAIL if one of its operations would fail, or else NULL. */
+	const struct operation *failures[BRANCH_ELSE + 1];
 };
 
 /* Evaluates a part on the details that its prepare has returned.  Returns false if these do not fit the part. */

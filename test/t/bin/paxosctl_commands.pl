@@ -41,6 +41,9 @@ check('get', [ 'get', 'apple' ], 0, "green\n", qr/^$/);
 # Nothing listens on that port, and not every machine has IPv6, so this looks at where libpq has tried to connect.
 like((run_command([ $ctl->{program}, '--timeout', 1, '-h', '[::1]:' . $cluster->peer_port(1), 'get', 'apple' ]))[1],
 	qr/server at "::1", port ${\ $cluster->peer_port(1)} /, '-h takes an IPv6 address with a port');
+is(out('increment', 'count') . out('increment', '--', 'count', -3), "1\n-2\n", 'increment prints the sum');
+out('delete', 'count');
+check('increment of a text', [ 'increment', 'apple' ], 2, '', qr/is not an integer/);
 check('get of an absent key', [ 'get', 'nokey' ], 1, '', qr/^paxosctl: key "nokey" does not exist$/);
 check('... quietly', [ '-q', 'get', 'nokey' ], 1, '', qr/^$/);
 for my $key ("it's", 'a "b"', ' ', "two\nlines", "\$x `y`", '%s\\n', "caf\xc3\xa9", '-- x', "'; DROP TABLE x; --")

@@ -53,11 +53,11 @@ same("SELECT put_if('$name', 0, 'another') IS NULL", 't', '... and nobody else h
 
 # ---------------------------------------------------------------- a counter
 
-@answers = $cluster->at_once(("SELECT count(increment('counter')) FROM generate_series(1, 20)") x 6);
+@answers = $cluster->at_once(("SELECT count(paxos_increment('counter')) FROM generate_series(1, 20)") x 6);
 is($cluster->get(3, 'counter'), 120, 'six clients count to twenty each, and every count counts') or diag text(@answers);
-@answers = $cluster->at_once(("SELECT increment_once('counter', 'vote 1')") x 6);
+@answers = $cluster->at_once(("SELECT paxos_increment('counter', request_id => 'vote 1')") x 6);
 is(join(' ', map { $_->{value} } @answers), join(' ', (121) x 6), 'one thing that six count at once is counted once');
-same("SELECT increment_once('counter', 'vote 2'), increment_once('counter', 'vote 1'), paxos_get('counter')", '122|121|122', '... and later, too', 2);
+same("SELECT paxos_increment('counter', request_id => 'vote 2'), paxos_increment('counter', request_id => 'vote 1'), paxos_get('counter')", '122|121|122', '... and later, too', 2);
 
 # ---------------------------------------------------------------- a unique name
 

@@ -314,28 +314,26 @@ static void note_part(struct search *search, const struct operation *part)
 
 static void note_operation(struct search *search, const struct operation *operation)
 {
-	static const char *const names[] = {[OPERATION_PUT] = "put",
-										[OPERATION_DELETE] = "delete",
-										[OPERATION_CLEAR] = "clear",
-										[OPERATION_CLEAR_ALL] = "clear",
-										[OPERATION_ROW_INSERT] = "insert",
-										[OPERATION_ROW_UPDATE] = "update",
-										[OPERATION_ROW_DELETE] = "delete",
-										[OPERATION_DEFINE] = "ddl",
-										[OPERATION_DELETE_RANGE] = "delete_range",
-										[OPERATION_DELETE_PREFIX] = "delete_prefix"};
-	const char *name = operation->kind < sizeof names / sizeof names[0] ? names[operation->kind] : NULL;
+	static const char *const own_names[UINT8_MAX + 1] = {[OPERATION_CLEAR_ALL] = "clear",
+														 [OPERATION_ROW_INSERT] = "insert",
+														 [OPERATION_ROW_UPDATE] = "update",
+														 [OPERATION_ROW_DELETE] = "delete",
+														 [OPERATION_DEFINE] = "ddl"};
+	const struct operation_type *type = operation_type(operation);
+	const char *name = own_names[operation->kind];
 
-	if (operation->kind == OPERATION_STEPS)
+	if (name == NULL && type->family == FAMILY_KEYS && type->writes)
+		name = type->name;
+	if (type->family == FAMILY_STEPS)
 		note_part(search, operation);
-	else if (name != NULL && operation->kind >= OPERATION_ROW_INSERT && operation->kind != OPERATION_DEFINE)
+	else if (name != NULL && type->family == FAMILY_TABLES && operation->value_kind != VALUE_SQL)
 		note(search, (struct change){
 						 name, false,
 						 format_text("replicated.%.*s", operation->partition_length, operation->partition),
 						 row_text(operation->key, operation->key_length),
 						 row_text(operation->value, operation->value_length)});
 	else if (name != NULL)
-		note(search, (struct change){name, operation->kind != OPERATION_DEFINE,
+		note(search, (struct change){name, type->family == FAMILY_KEYS,
 									 copy_bytes(operation->partition, operation->partition_length),
 									 copy_bytes(operation->key, operation->key_length),
 									 copy_bytes(operation->value, operation->value_length)});
