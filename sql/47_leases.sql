@@ -128,3 +128,13 @@ BEGIN;
 SET LOCAL paxoskv.in_transaction = 'join';
 SELECT paxos_txn('[]', '[{"op": "put", "key": "a", "value": "1", "lease": 1}]', '[]');
 ROLLBACK;
+
+-- keys that were deleted or overwritten do not count toward the limit of a lease
+SELECT paxos_lease('1 hour') AS worker \gset
+SELECT paxos_txn('[]', jsonb_agg(jsonb_build_object('op', 'put', 'key', 'job/' || n, 'value', '', 'lease', :worker)), '[]') -> 'succeeded' AS full
+FROM generate_series(1, 1000) AS n;
+SELECT paxos_delete('job/1'), paxos_put('job/2', 'permanent') > 0 AS put;
+SELECT paxos_lease_put(:worker, 'job/a', '') > 0 AS put, paxos_lease_put(:worker, 'job/1', '') > 0 AS put;
+\set VERBOSITY sqlstate
+SELECT paxos_lease_put(:worker, 'job/b', '');
+SELECT paxos_end_lease(:worker), paxos_get('job/2'), paxos_delete_prefix('job/');

@@ -272,7 +272,7 @@ static Datum acquire(FunctionCallInfo fcinfo, bool waits)
 	uint64 token;
 
 	if (begins_elsewhere(ttl_ms))
-		return shard_lock_in_first(fcinfo, name, waits);
+		return shard_lock_in_first(fcinfo, name, ttl_ms, waits);
 	token = lock_acquire(name, ttl_ms, waits);
 	if (token == 0)
 		PG_RETURN_NULL();

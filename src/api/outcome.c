@@ -32,6 +32,36 @@ static void give_up(TextArgument id)
 	client_give_up(&fence);
 }
 
+/* Removes this shard's tag from a command's name, and refuses the name of another shard's command. */
+static TextArgument untagged(TextArgument id)
+{
+	const ShardState *state;
+	uint64 session;
+	uint64 number;
+	char *name;
+
+	if (!parse_command_name(id.data, id.length, &session, &number) || (session & SESSION_TAG_MASK) == 0 ||
+		(state = shard_state()) == NULL)
+		return id;
+	for (uint32 i = 0; i < state->directory->n_members; i++)
+	{
+		const char *shard = state->directory->members[i].name;
+
+		if ((session & SESSION_TAG_MASK) == session_tag_of_shard(shard) &&
+			strcmp(shard, state->self.name) != 0)
+			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+							errmsg("command %.*s belongs to shard \"%s\"", (int) id.length, id.data, shard),
+							errdetail("Only that shard knows its outcome."),
+							errhint("Call paxos_outcome() on a node of that shard. A request ID can be "
+									"looked up in any shard.")));
+	}
+	if ((session & SESSION_TAG_MASK) != session_tag_of_shard(state->self.name))
+		return id;
+	name = palloc(COMMAND_NAME_MAX);
+	command_name(session & ~SESSION_TAG_MASK, number, name);
+	return (TextArgument){name, (uint32) strlen(name)};
+}
+
 /* Whether this cluster is a shard is certain only after the wait.  A command's name always means a command of this cluster. */
 static ClientOutcome find_outcome(TextArgument id, bool gives_up, uint64 *revision)
 {
@@ -64,7 +94,7 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 	client_require_database();
 	if (PG_GETARG_BOOL(1))
 		client_check_may_write("paxos_outcome()");
-	outcome = find_outcome(id, PG_GETARG_BOOL(1), &revision);
+	outcome = find_outcome(untagged(id), PG_GETARG_BOOL(1), &revision);
 	row_add_text_or_null(&row, outcome_names[outcome]);
 	row_add_int64_or_null(&row, revision);
 	return row_as_result(&row, fcinfo);

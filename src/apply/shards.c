@@ -155,6 +155,7 @@ void shards_publish(void)
 	if (!cache.has_new_layout)
 		return;
 	cache.has_new_layout = false;
+	pg_atomic_write_u64(&board->session_tag, cache.is_in_use ? session_tag_of_shard(cache.self.name) : 0);
 	(void) pg_atomic_exchange_u32(&board->use, cache.is_in_use ? SHARDS_PRESENT : SHARDS_ABSENT);
 	make_even(&board->layout);
 	if (!cache.is_in_use)

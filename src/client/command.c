@@ -468,6 +468,31 @@ ClientResult client_submit_own(const struct operation *operations, uint32 n_oper
 	return result;
 }
 
+void command_submit_preparatory(const struct operation *operations, uint32 n_operations)
+{
+	MemoryContext context = CurrentMemoryContext;
+	uint64 count = applied.count;
+
+	PG_TRY();
+	{
+		(void) command_submit(operations, n_operations, "", 0);
+	}
+	PG_CATCH();
+	{
+		command_discount(count);
+		if (geterrcode() != ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(context);
+		FlushErrorState();
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+				 errmsg("an internal command that must precede this call timed out or was canceled"),
+				 errdetail("%s", client_explain_refusal(REFUSED_ATTEMPT)), errhint("Retry the call.")));
+	}
+	PG_END_TRY();
+	command_discount(count);
+}
+
 /* Leases are changed by functions that know what they mean; anybody may make sure that one is there. */
 static void check_leases(const struct operation *operation)
 {

@@ -77,4 +77,10 @@ extern bool command_will_be_applied(void);
 /* 42501 if the operation changes what belongs to the store. */
 extern void client_check_partition(const struct operation *operation);
 
+/*
+ * Submits a command that only prepares for the client's own, and is harmless to repeat.  If its outcome is unknown, this raises
+ * 53000, because the client would take 40003 and its command name to be about its own write.
+ */
+extern void command_submit_preparatory(const struct operation *operations, uint32 n_operations);
+
 #endif /* PAXOSKV_CLIENT_COMMAND_H */

@@ -242,12 +242,19 @@ uint32 request_id_length_of(Request *request)
 	return request->has_request_id ? shmem_request_data(request)[ENTRY_HEADER_BYTES] : 0;
 }
 
+static void tagged_name(uint64 session, uint64 number, char *name)
+{
+	if ((session & SESSION_TAG_MASK) == 0)
+		session |= pg_atomic_read_u64(&paxos_shared->shards.session_tag);
+	command_name(session, number, name);
+}
+
 /* "s12-34", or "s12-34 (request id "mine")". */
 static const char *name_of(Request *request)
 {
 	char name[COMMAND_NAME_MAX];
 
-	command_name(request->session, request->number, name);
+	tagged_name(request->session, request->number, name);
 	if (request->has_request_id)
 		return psprintf("%s (request ID \"%.*s\")", name, (int) request_id_length_of(request),
 						request_id_of(request));
@@ -259,7 +266,7 @@ static const char *question_of(Request *request)
 {
 	char name[COMMAND_NAME_MAX];
 
-	command_name(request->session, request->number, name);
+	tagged_name(request->session, request->number, name);
 	if (request->has_request_id)
 		return quote_literal_cstr(pnstrdup(request_id_of(request), request_id_length_of(request)));
 	return quote_literal_cstr(name);
@@ -366,7 +373,7 @@ void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const 
 {
 	char name[COMMAND_NAME_MAX];
 
-	command_name(session, number, name);
+	tagged_name(session, number, name);
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 			 errmsg("the command was applied, but its result is not available"),
@@ -393,7 +400,7 @@ void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const ch
 	if (number != 0)
 	{
 		name[0] = ' ';
-		command_name(session, number, name + 1);
+		tagged_name(session, number, name + 1);
 	}
 	ereport(ERROR, (errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN),
 					errmsg("the statement was canceled after its command was applied"),

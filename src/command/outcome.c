@@ -181,6 +181,13 @@ static const char *read_number(const char *at, const char *end, uint64_t *number
 	return at == begin || *begin == '0' ? NULL : at;
 }
 
+uint64_t session_tag_of_shard(const char *shard)
+{
+	uint64_t hash = state_hash_bytes(0, shard, (uint32_t) strlen(shard)).low;
+
+	return (1 + hash % (INT64_MAX >> SESSION_TAG_SHIFT)) << SESSION_TAG_SHIFT;
+}
+
 bool parse_command_name(const char *name, uint32_t length, uint64_t *session, uint64_t *number)
 {
 	const char *end = name + length;

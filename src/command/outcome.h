@@ -95,6 +95,15 @@ enum remembered_kind fence_kind(uint64_t newest_dropped);
 void command_name(uint64_t session, uint64_t number, char name[COMMAND_NAME_MAX]);
 bool parse_command_name(const char *name, uint32_t length, uint64_t *session, uint64_t *number);
 
+/*
+ * Every shard counts its own sessions, so in a shard the names that clients see have a tag in the session's upper bits.  They keep
+ * their form, and a node that knows no tags takes such a session for one of the distant future, whose outcomes are unknown.
+ */
+#define SESSION_TAG_SHIFT 44
+#define SESSION_TAG_MASK (UINT64_MAX << SESSION_TAG_SHIFT)
+/* Returns those bits for the shard of that name.  They are never all zero. */
+uint64_t session_tag_of_shard(const char *shard);
+
 /* Parts of the state hash. */
 struct state_hash remembered_hash(const struct remembered *remembered);
 struct state_hash void_number_hash(uint64_t session, uint64_t number);

@@ -4,8 +4,8 @@
 #include "command/policy.h"
 
 const struct recorded_feature recorded_features[RECORDED_FEATURES] = {
-	{FEATURE_POLICIES, FEATURE_POLICIES_KEY, "range deletes"},
-	{FEATURE_INCREMENTS, FEATURE_INCREMENTS_KEY, "increments"},
+	[RECORDED_POLICIES] = {FEATURE_POLICIES, FEATURE_POLICIES_KEY, "0.4.0", "range deletes"},
+	[RECORDED_INCREMENTS] = {FEATURE_INCREMENTS, FEATURE_INCREMENTS_KEY, "0.5.0", "increments"},
 };
 
 bool entry_changes_policy(const struct paxos_entry *entry)

@@ -25,10 +25,17 @@ struct recorded_feature
 {
 	uint32_t feature;
 	const char *key;
+	const char *since;      /* the version of the extension that brought it */
 	const char *operations; /* that need it, for messages */
 };
 
-#define RECORDED_FEATURES 2
+enum
+{
+	RECORDED_POLICIES,
+	RECORDED_INCREMENTS,
+	RECORDED_FEATURES
+};
+
 extern const struct recorded_feature recorded_features[RECORDED_FEATURES];
 
 #define POLICY_VERSION "1"

@@ -5,7 +5,17 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/objectaddress.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+
 #include "catalog/policy_rows.h"
+#include "catalog/store_tables.h"
+#include "client/command.h"
 #include "client/members.h"
 #include "features/features.h"
 #include "multiwriter/format_support.h"
@@ -43,6 +53,26 @@ static uint32 member_without_update(void)
 	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
 }
 
+/* Until some node has updated its extension, the cluster can be downgraded, so its log must hold nothing that is new. */
+static void check_own_extension(const char *since, const char *feature)
+{
+	Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
+	HeapTuple row = get_catalog_object_by_oid(catalog, Anum_pg_extension_oid,
+											  get_extension_oid(PAXOSKV_EXTENSION, false));
+	const char *version = "";
+	bool is_null;
+
+	if (row != NULL)
+		version = TextDatumGetCString(
+			heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null));
+	table_close(catalog, AccessShareLock);
+	if (strverscmp(version, since) < 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u is not known to support %s", (uint32) paxoskv_node_id, feature),
+						errdetail("Its extension is older than version %s. Nothing was changed.", since),
+						errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
+}
+
 static void check_members(uint32 bit, const char *feature)
 {
 	uint32 node_id;
@@ -64,22 +94,23 @@ static void check_members(uint32 bit, const char *feature)
 				 errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
 }
 
-static void require_feature(uint32 bit, const char *key, const char *feature)
+static void require_feature(const struct recorded_feature *wanted, const char *feature)
 {
-	struct operation record = policy_operation(OPERATION_PUT, key, "");
+	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
 
-	if (is_recorded(key))
+	if (is_recorded(wanted->key))
 		return;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (is_recorded(key))
+	if (is_recorded(wanted->key))
 		return;
-	check_members(bit, feature);
-	(void) client_submit_own(&record, 1, "", 0);
+	check_members(wanted->feature, feature);
+	check_own_extension(wanted->since, feature);
+	command_submit_preparatory(&record, 1);
 }
 
 void require_upgraded_members(const char *feature)
 {
-	require_feature(FEATURE_POLICIES, FEATURE_POLICIES_KEY, feature);
+	require_feature(&recorded_features[RECORDED_POLICIES], feature);
 }
 
 void require_known_operations(const struct operation *operations, uint32 n)
@@ -90,6 +121,5 @@ void require_known_operations(const struct operation *operations, uint32 n)
 		needed |= operation_type(&operations[i])->feature;
 	for (int i = 0; needed != 0 && i < RECORDED_FEATURES; i++)
 		if ((needed & recorded_features[i].feature) != 0)
-			require_feature(recorded_features[i].feature, recorded_features[i].key,
-							recorded_features[i].operations);
+			require_feature(&recorded_features[i], recorded_features[i].operations);
 }

@@ -31,6 +31,8 @@
 #define KEYS_MAX 1000
 /* Calls at the same moment can each come up to that limit.  So many keys end in one command. */
 #define KEYS_ENDED_MAX (2 * KEYS_MAX)
+/* Deleting this many rows takes a command of about 60 kB. */
+#define KEYS_FORGOTTEN_MAX 500
 
 /* ---------------------------------------------------------------- reading */
 
@@ -248,7 +250,7 @@ void lease_change_renew_node(LeaseChange *change)
 	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
 }
 
-/* Reads which key a row attaches to its lease.  Returns false if the row is malformed. */
+/* Reads which key a row attaches to its lease.  Returns false if the key has been written or deleted since. */
 static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
 {
 	uint64 length;
@@ -258,7 +260,8 @@ static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextAr
 		return false;
 	*partition = (TextArgument){row->value + at, (uint32) length};
 	*key = (TextArgument){partition->data + length, row->value_length - at - (uint32) length};
-	return true;
+	return client_revision_of_key(partition->data, partition->length, key->data, key->length) ==
+		   row->revision;
 }
 
 /* The key of that row, unless it has been written otherwise since, and the row itself. */
@@ -269,8 +272,7 @@ static void end_key(LeaseChange *change, const LeaseRow *row)
 	struct operation *operation;
 
 	(void) lease_change_add(change, OPERATION_DELETE, row->key);
-	if (!read_attachment(row, &partition, &key) ||
-		client_revision_of_key(partition.data, partition.length, key.data, key.length) != row->revision)
+	if (!read_attachment(row, &partition, &key))
 		return;
 	operation = add_operation(change, OPERATION_DELETE);
 	set_name(operation, partition.data, partition.length, key.data, key.length);
@@ -391,7 +393,8 @@ static bool attaches_new_key(const struct operation *operation, const char *pref
 								  operation->key_length) == 0;
 }
 
-void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
+/* Returns the number of rows of keys that the lease would have after the change, or 0 if that adds none. */
+static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
 {
 	const char *prefix = psprintf("key/%s/", lease->name);
 	LeaseWalk walk;
@@ -405,11 +408,45 @@ void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
 		n++;
 	lease_walk_end(&walk);
 	PopActiveSnapshot();
-	if (n > KEYS_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("too many keys are attached to lease %llu", (unsigned long long) lease->number),
-				 errdetail("The limit is %d.", KEYS_MAX), errhint("Attach further keys to another lease.")));
+	return n;
+}
+
+/*
+ * Deletes the rows of keys that have left the lease, and returns whether there were any.  This is a command of its own, because
+ * it must have no effect if one of the keys is attached again meanwhile, and that is no reason for the caller's command to fail.
+ */
+static bool forget_detached_keys(const Lease *lease)
+{
+	LeaseChange change = {0};
+	TextArgument partition;
+	TextArgument key;
+	LeaseWalk walk;
+	LeaseRow row;
+
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	PushActiveSnapshot(GetLatestSnapshot());
+	begin_keys(&walk, lease->name);
+	while (change.n < KEYS_FORGOTTEN_MAX && lease_walk_next(&walk, &row))
+		if (!read_attachment(&row, &partition, &key))
+			lease_change_require(lease_change_add(&change, OPERATION_DELETE, row.key), PRECONDITION_REVISION,
+								 row.revision);
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	if (change.n > 0)
+		command_submit_preparatory(change.operations, change.n);
+	return change.n > 0;
+}
+
+void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
+{
+	for (bool may_shrink = true; count_attachments(change, lease) > KEYS_MAX;
+		 may_shrink = forget_detached_keys(lease))
+		if (!may_shrink)
+			ereport(ERROR,
+					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+					 errmsg("too many keys are attached to lease %llu", (unsigned long long) lease->number),
+					 errdetail("The limit is %d.", KEYS_MAX),
+					 errhint("Attach further keys to another lease.")));
 }
 
 void lease_change_append(LeaseChange *change, const struct operation *operation)

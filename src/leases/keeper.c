@@ -24,6 +24,7 @@
 #include "leases/keeper_cache.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
+#include "shards/state/state.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -189,6 +190,7 @@ typedef struct LeaseWorker
 	uint64 chosen_ms;  /* the last such time whose command was chosen */
 	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
 	uint64 swept_ms;   /* turn_ms of the last sweep of the holds */
+	uint64 turn_slot;  /* the applied slot at the last turn */
 	bool leads;        /* in this turn, with a majority */
 	bool has_holders;
 	bool has_long; /* in this turn, where it leads */
@@ -307,11 +309,44 @@ static bool has_run_out(LeaseWorker *worker, KnownLease *lease)
 	return lease_has_run_out(&worker->clock, &lease->life, lease->ttl_ms);
 }
 
+/* Returns the intents that were there at the last turn already.  Their shards may be down, whereas newer ones are about to end. */
+static struct shard_holdings lasting_intents(LeaseWorker *worker)
+{
+	struct shard_holdings lasting = {0};
+
+	if (shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.intents) % 2 != 0)
+		shard_intents_read(&lasting, NULL, worker->turn_slot);
+	worker->turn_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	return lasting;
+}
+
+/* N1: apply would refuse the end of such a lease, and with it the ends of all others in the same command. */
+static bool is_held_by_intent(const LeaseWorker *worker, const KnownLease *lease,
+							  const struct shard_holdings *intents)
+{
+	LeaseChange change = {0};
+
+	if (intents->n_intents == 0)
+		return false;
+	PushActiveSnapshot(GetLatestSnapshot());
+	add_end(&change, worker, lease, false);
+	PopActiveSnapshot();
+	for (uint32 i = 0; i < change.n; i++)
+	{
+		struct shard_span span = shard_span_of_operation(&change.operations[i]);
+
+		if (shard_holds(intents, &span, false))
+			return true;
+	}
+	return false;
+}
+
 /* Those that have ended by now, up to BATCH; notes whether connections here have any that live. */
 static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 {
 	HASH_SEQ_STATUS all;
 	KnownLease *lease;
+	struct shard_holdings intents;
 	bool has_own = false;
 	bool has_holders = false;
 	int n = 0;
@@ -321,6 +356,7 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 	worker->has_long = false;
 	if (!worker->leads && !worker->known.may_have_own)
 		return 0;
+	intents = lasting_intents(worker);
 	hash_seq_init(&all, worker->known.leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 	{
@@ -331,7 +367,7 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 		has_own |= is_here;
 		has_holders |= is_held;
 		worker->has_long |= lease_is_long(lease->ttl_ms);
-		if (n == BATCH || !(is_over || (is_here && !is_held)))
+		if (n == BATCH || !(is_over || (is_here && !is_held)) || is_held_by_intent(worker, lease, &intents))
 			continue;
 		run_out[n] = is_over;
 		ended[n++] = lease;

@@ -242,6 +242,22 @@ uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits)
 	return lock->place.number;
 }
 
+/* The session in the other shard vouches that its current transaction took the lock.  Another backend may have served that call. */
+bool lock_acquire_again(TextArgument name, uint64 token, uint64 ttl_ms)
+{
+	Lock lock = {.name = name, .ttl_ms = ttl_ms};
+
+	Assert(ttl_ms > 0);
+	privileges_check_lock(name);
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	/* A waiter's lease is tied to its connection, so one with a TTL has the lock. */
+	if (!lease_look_up(token, &lock.place) || lock.place.terms.node_id != 0 ||
+		compare_bytes(lock.place.terms.lock, lock.place.terms.lock_length, name.data, name.length) != 0)
+		return false;
+	lock.place.terms = terms_of(&lock, ttl_ms);
+	return lease_renew(&lock.place, true);
+}
+
 bool lock_release(TextArgument name)
 {
 	Lock lock = {.name = name};

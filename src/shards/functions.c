@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "leases/lease.h"
 #include "shards/functions.h"
 #include "shared/clock.h"
 
@@ -152,45 +153,46 @@ Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool ma
 typedef struct HeldLock
 {
 	uint64 token;
+	uint64 ttl_ms;           /* 0 if the outcome of changing it is unknown */
 	TimestampTz transaction; /* the start of the one that took it */
 	char name[FLEXIBLE_ARRAY_MEMBER];
 } HeldLock;
 
 static List *held_locks = NIL;
 
-/* Forgets the lock.  The token is 0 if this session has not taken it. */
-static HeldLock take_held_lock(TextArgument name)
+/* Returns NULL if this session has not taken the lock. */
+static HeldLock *find_held_lock(TextArgument name)
 {
-	HeldLock found = {0};
 	ListCell *cell;
 
 	foreach (cell, held_locks)
 	{
 		HeldLock *held = lfirst(cell);
 
-		if (compare_bytes(held->name, (uint32) strlen(held->name), name.data, name.length) != 0)
-			continue;
-		found = *held;
-		held_locks = foreach_delete_current(held_locks, cell);
-		pfree(held);
+		if (compare_bytes(held->name, (uint32) strlen(held->name), name.data, name.length) == 0)
+			return held;
 	}
-	return found;
+	return NULL;
 }
 
-static void note_held_lock(TextArgument name, uint64 token)
+static void forget_held_lock(HeldLock *held)
+{
+	held_locks = list_delete_ptr(held_locks, held);
+	pfree(held);
+}
+
+static void note_held_lock(TextArgument name, uint64 token, uint64 ttl_ms)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 	HeldLock *held = palloc0(sizeof(*held) + name.length + 1);
 
 	held->token = token;
+	held->ttl_ms = ttl_ms;
 	held->transaction = GetCurrentTransactionStartTimestamp();
 	memcpy(held->name, name.data, name.length);
 	held_locks = lappend(held_locks, held);
 	if (list_length(held_locks) > HELD_LOCKS_MAX)
-	{
-		pfree(linitial(held_locks));
-		held_locks = list_delete_first(held_locks);
-	}
+		forget_held_lock(linitial(held_locks));
 	MemoryContextSwitchTo(caller);
 }
 
@@ -217,31 +219,75 @@ static bool call_on_lease(const char *function, uint64 lease)
 	return !ends || DatumGetBool(read_value(&call.reply, BOOLOID, &is_null));
 }
 
-/* As in the first shard, a lock with a TTL is reentrant only within the transaction that took it. */
-Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, bool waits)
+void shard_serve_relock(struct shard_reader *arguments, ShardReply *reply)
 {
-	HeldLock held = take_held_lock(name);
-	Datum token = UInt64GetDatum(held.token);
+	struct shard_text name = shard_read_text(arguments);
+	uint64 token = shard_read_number(arguments);
+	uint64 ttl_ms = shard_read_number(arguments);
 
-	if (held.token == 0 || held.transaction != GetCurrentTransactionStartTimestamp() ||
-		!call_on_lease("paxos_keep_alive", held.token))
-		token = shard_call_first(fcinfo, (TextArgument){0}, waits);
+	arguments->failed |= name.length == 0 || ttl_ms == 0;
+	shard_check_message(arguments);
+	client_check_may_write("paxos_lock()");
+	shard_write_number(&reply->fields,
+					   lock_acquire_again((TextArgument){name.data, name.length}, token, ttl_ms));
+}
+
+/* Returns false if the lock has ended.  With the same TTL this is a keep-alive, which a first shard of 0.4.0 can serve too. */
+static bool lock_again(HeldLock *held, uint64 ttl_ms)
+{
+	ShardCall call = {.shard = &shard_require_state()->directory->members[0],
+					  .method = METHOD_RELOCK,
+					  .effect = EFFECT_WRITE,
+					  .needs_link = true};
+	uint64 old_ttl_ms = held->ttl_ms;
+
+	if (old_ttl_ms == ttl_ms)
+		return call_on_lease("paxos_keep_alive", held->token);
+	client_check_write_allowed();
+	shard_write_string(&call.arguments, held->name);
+	shard_write_number(&call.arguments, held->token);
+	shard_write_number(&call.arguments, ttl_ms);
+	held->ttl_ms = 0;
+	if (!shard_try_call(&call))
+	{
+		if (call.status != CALL_LOST)
+			held->ttl_ms = old_ttl_ms;
+		shard_raise_failure(&call);
+	}
+	if (shard_read_number(&call.reply) == 0)
+		return false;
+	command_note_forwarded();
+	held->ttl_ms = ttl_ms;
+	return true;
+}
+
+/* As in the first shard, a lock with a TTL is reentrant only within the transaction that took it. */
+Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, uint64 ttl_ms, bool waits)
+{
+	HeldLock *held = find_held_lock(name);
+	Datum token;
+
+	if (held != NULL && held->transaction == GetCurrentTransactionStartTimestamp() &&
+		lock_again(held, ttl_ms))
+		return UInt64GetDatum(held->token);
+	if (held != NULL)
+		forget_held_lock(held);
+	token = shard_call_first(fcinfo, (TextArgument){0}, waits);
 	if (!fcinfo->isnull)
-		note_held_lock(name, DatumGetUInt64(token));
+		note_held_lock(name, DatumGetUInt64(token), ttl_ms);
 	return token;
 }
 
 /* If the call fails, the lock stays on the list, so that it can be repeated. */
 bool shard_unlock_in_first(TextArgument name)
 {
-	HeldLock held = take_held_lock(name);
+	HeldLock *held = find_held_lock(name);
 	bool was_held;
 
-	if (held.token == 0)
+	if (held == NULL)
 		return false;
-	note_held_lock(name, held.token);
-	was_held = call_on_lease("paxos_end_lease", held.token);
-	(void) take_held_lock(name);
+	was_held = call_on_lease("paxos_end_lease", held->token);
+	forget_held_lock(held);
 	return was_held;
 }
 

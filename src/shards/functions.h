@@ -16,7 +16,7 @@ extern bool shard_leases_are_elsewhere(void);
 extern Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block);
 
 /* The same for paxos_lock() and paxos_try_lock() with a TTL, and for paxos_unlock(). */
-extern Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, bool waits);
+extern Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, uint64 ttl_ms, bool waits);
 extern bool shard_unlock_in_first(TextArgument name);
 
 /*
@@ -29,5 +29,6 @@ extern void shard_route_watch(FunctionCallInfo fcinfo, const struct shard_span *
 /* Serves METHOD_FUNCTION.  shard_end_function() must follow, also after an error. */
 extern void shard_serve_function(struct shard_reader *arguments, ShardReply *reply);
 extern void shard_end_function(void);
+extern void shard_serve_relock(struct shard_reader *arguments, ShardReply *reply);
 
 #endif /* PAXOSKV_SHARDS_FUNCTIONS_H */

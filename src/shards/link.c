@@ -526,6 +526,15 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	const char *code = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *source = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
 
+	/* This is how every version, 0.4.0 included, rejects an operation that it does not know.  It has submitted nothing. */
+	if (source != NULL && strcmp(source, "shard_decode_command") == 0)
+	{
+		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+		call->message = copy_field(result, PG_DIAG_MESSAGE_PRIMARY);
+		call->detail = client_explain_refusal(REFUSED_ATTEMPT);
+		call->hint = "Upgrade paxoskv on all shards.";
+		return CALL_REJECTED;
+	}
 	if (code == NULL || strlen(code) != 5 || strncmp(code, "08", 2) == 0 || strncmp(code, "XX", 2) == 0)
 	{
 		call->sqlstate = 0;

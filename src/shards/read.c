@@ -76,7 +76,7 @@ static enum shard_verdict try_snapshot(const ShardRead *read)
 		return SHARD_DONE;
 	shard = shard_holdings_of(state);
 	if (read->level != READ_LOCAL && (intents % 2 != 0 || pg_atomic_read_u64(&board->intents) != intents))
-		shard_intents_read(&shard, GetActiveSnapshot());
+		shard_intents_read(&shard, GetActiveSnapshot(), PG_UINT64_MAX);
 	if ((verdict = guard_read(&shard, read)) != SHARD_DONE)
 		PopActiveSnapshot();
 	return verdict;
@@ -89,23 +89,33 @@ static const struct shard_member *this_shard(void)
 	return state != NULL ? shard_directory_member(state->directory, state->self.name) : NULL;
 }
 
+/* N3: pausing new prepares would only hold up other clients while the read waits for an intent that is older than itself. */
+static bool waits_for_old_intent(const ShardRead *read, uint64 first_slot)
+{
+	struct shard_holdings shard = shard_holdings_of(shard_require_state());
+
+	shard_intents_read(&shard, NULL, first_slot);
+	return guard_read(&shard, read) == SHARD_BUSY;
+}
+
 bool shard_push_snapshot(const ShardRead *read)
 {
 	enum shard_verdict verdict = try_snapshot(read);
 	ShardRetry retry;
+	uint64 first_slot;
 
 	if (verdict != SHARD_BUSY)
 		return verdict == SHARD_DONE;
 	retry = shard_retry_begin(REFUSED_READ);
+	first_slot = pg_atomic_read_u64(&paxos_shared->chosen_slot);
 	do
 	{
-		(void) shard_retry_pause(&retry, this_shard());
+		if (shard_retry_may_pause(&retry) && !waits_for_old_intent(read, first_slot))
+			shard_retry_pause(&retry, this_shard());
 		/* A follower would otherwise gather more entries before it applies the finish. */
 		shmem_await_slot(pg_atomic_read_u64(&paxos_shared->chosen_slot));
 		shard_retry_wait(&retry, SHARD_BUSY);
 	} while ((verdict = try_snapshot(read)) == SHARD_BUSY);
-	if (retry.has_paused && this_shard() != NULL)
-		shard_set_pause(this_shard(), false);
 	shard_retry_end(&retry);
 	return verdict == SHARD_DONE;
 }

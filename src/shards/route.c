@@ -18,6 +18,7 @@
 #define SLOW_AFTER_MS 500
 #define SLOW_BACKOFF_US 50000
 #define PAUSE_AFTER_MS 50
+#define PAUSE_MAX_MS 200
 
 ShardState *shard_active_state(void)
 {
@@ -84,12 +85,23 @@ pg_noreturn static void refuse_late(const ShardRetry *retry, enum shard_verdict 
 					errhint("Retry the call. See paxoskv.shards for old intents and unreachable shards.")));
 }
 
+/* The shard's worker also lifts pauses, but it may be waiting for the very shard that keeps this call waiting. */
+static void lift_pause(ShardRetry *retry)
+{
+	if (retry->paused != NULL)
+		shard_set_pause(retry->paused, false);
+	retry->paused = NULL;
+}
+
 /* The wait is random, so that two transactions that have refused each other do not meet again. */
 void shard_retry_wait(ShardRetry *retry, enum shard_verdict verdict)
 {
 	long longest = Min(BACKOFF_MIN_US << Min(retry->n_tries, 10), BACKOFF_MAX_US);
+	bool is_late = request_time_left(retry->deadline) <= 0;
 
-	if (request_time_left(retry->deadline) <= 0)
+	if (is_late || clock_ms() >= retry->paused_ms + PAUSE_MAX_MS)
+		lift_pause(retry);
+	if (is_late)
 		refuse_late(retry, verdict);
 	if (clock_ms() > retry->begun_ms + SLOW_AFTER_MS)
 		longest = SLOW_BACKOFF_US;
@@ -104,6 +116,7 @@ void shard_retry_wait(ShardRetry *retry, enum shard_verdict verdict)
 
 void shard_retry_end(ShardRetry *retry)
 {
+	lift_pause(retry);
 	MemoryContextSwitchTo(retry->caller);
 }
 
@@ -121,12 +134,18 @@ void shard_set_pause(const struct shard_member *shard, bool is_paused)
 		shard_post_call(&call);
 }
 
-bool shard_retry_pause(ShardRetry *retry, const struct shard_member *shard)
+bool shard_retry_may_pause(const ShardRetry *retry)
 {
-	if (retry->has_paused || shard == NULL || clock_ms() < retry->begun_ms + PAUSE_AFTER_MS)
-		return false;
+	return retry->paused_ms == 0 && clock_ms() >= retry->begun_ms + PAUSE_AFTER_MS;
+}
+
+void shard_retry_pause(ShardRetry *retry, const struct shard_member *shard)
+{
+	if (shard == NULL)
+		return;
 	shard_set_pause(shard, true);
-	return retry->has_paused = true;
+	retry->paused = shard;
+	retry->paused_ms = clock_ms();
 }
 
 /* ---------------------------------------------------------------- routes */
@@ -297,11 +316,33 @@ static ClientResult forward(const struct shard_member *shard, const Command *com
 	return result;
 }
 
+/*
+ * N13: a command that no longer fits the ranges may have been applied when it did, and its home then has the result.  The home does
+ * not own all of the keys, so it cannot run the command again.
+ */
+static ClientResult repeat_or_refuse(ShardState *state, const Command *command, struct shard_split *split,
+									 uint64 deadline)
+{
+	const char *home = split->parts[0].shard;
+	ClientResult result = forward(shard_directory_member(state->directory, home), command, deadline);
+	enum shard_split_result fit;
+
+	if (result.verdict != SHARD_NOT_HERE)
+		return result;
+	/* The refusal may have corrected the route to the home, and then the next try asks there. */
+	fit = shard_split_command(&shard_require_state()->routes, command->operations, command->n_operations,
+							  split);
+	if (strcmp(home, split->parts[0].shard) == 0)
+		check_split(fit);
+	return result;
+}
+
 /* *shard is set to the one that got the command, unless there were several. */
 static ClientResult try_command(const Command *command, uint64 deadline, const struct shard_member **shard)
 {
 	ShardState *state = shard_active_state();
 	struct shard_split *split;
+	enum shard_split_result fit;
 
 	*shard = state != NULL ? shard_directory_member(state->directory, state->self.name) : NULL;
 	if (state == NULL || shard_owns_command(state, command))
@@ -313,7 +354,10 @@ static ClientResult try_command(const Command *command, uint64 deadline, const s
 			return command_submit_here(command);
 		}
 	split = palloc(sizeof(*split));
-	check_split(shard_split_command(&state->routes, command->operations, command->n_operations, split));
+	fit = shard_split_command(&state->routes, command->operations, command->n_operations, split);
+	if (fit == SPLIT_RANGE_ACROSS && command->request_id_length > 0)
+		return repeat_or_refuse(state, command, split, deadline);
+	check_split(fit);
 	*shard = split->n_parts == 1 ? shard_directory_member(state->directory, split->parts[0].shard) : NULL;
 	if (*shard != NULL)
 		return forward(*shard, command, deadline);
@@ -349,12 +393,10 @@ ClientResult shard_route_command(const Command *command)
 	shard_await_posted();
 	while ((result = try_command(command, retry.deadline, &shard)).verdict != SHARD_DONE)
 	{
-		if (result.verdict == SHARD_BUSY && has_range_delete(command))
-			(void) shard_retry_pause(&retry, shard);
+		if (result.verdict == SHARD_BUSY && has_range_delete(command) && shard_retry_may_pause(&retry))
+			shard_retry_pause(&retry, shard);
 		shard_retry_wait(&retry, (enum shard_verdict) result.verdict);
 	}
-	if (retry.has_paused && shard != NULL)
-		shard_set_pause(shard, false);
 	shard_retry_end(&retry);
 	complete_repeated(command, &result);
 	return result;

@@ -27,7 +27,8 @@ typedef struct ShardRetry
 	uint64 begun_ms;
 	uint64 deadline;
 	uint32 n_tries;
-	bool has_paused;
+	uint64 paused_ms;                  /* when it has paused prepares, or 0 */
+	const struct shard_member *paused; /* where, until it has lifted the pause */
 	MemoryContext caller;
 	MemoryContext memory;
 } ShardRetry;
@@ -35,8 +36,9 @@ typedef struct ShardRetry
 extern ShardRetry shard_retry_begin(Refused refused);
 /* Waits before the next try, or raises 53000 at the deadline. */
 extern void shard_retry_wait(ShardRetry *retry, enum shard_verdict verdict);
-/* N3: pauses that shard's prepares, once, if the call has waited long enough.  Returns whether it has. */
-extern bool shard_retry_pause(ShardRetry *retry, const struct shard_member *shard);
+/* N3: a call may pause the prepares of a shard once, after it has waited for a while.  The pause is lifted automatically. */
+extern bool shard_retry_may_pause(const ShardRetry *retry);
+extern void shard_retry_pause(ShardRetry *retry, const struct shard_member *shard);
 /* What the last try has allocated stays. */
 extern void shard_retry_end(ShardRetry *retry);
 extern void shard_set_pause(const struct shard_member *shard, bool is_paused);

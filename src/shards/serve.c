@@ -30,7 +30,8 @@ void shard_serve_method(ShardMethod method, struct shard_reader *arguments, Shar
 														  [METHOD_MEASURE] = shard_serve_measure,
 														  [METHOD_PARTITIONS] = shard_serve_partitions,
 														  [METHOD_FUNCTION] = shard_serve_function,
-														  [METHOD_CHECK_JOIN] = shard_serve_check_join};
+														  [METHOD_CHECK_JOIN] = shard_serve_check_join,
+														  [METHOD_RELOCK] = shard_serve_relock};
 
 	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

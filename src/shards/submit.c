@@ -7,6 +7,7 @@
 
 #include "apply/apply.h"
 #include "client/members.h"
+#include "client/request_history.h"
 #include "features/features.h"
 #include "shards/submit.h"
 
@@ -196,6 +197,17 @@ void shard_reply_verdict(ShardReply *reply, enum shard_verdict verdict)
 		shard_map_write(&reply->fields, &state->own);
 }
 
+/* A retry gets its first result here even if some of its keys have left.  may_own() has let this node catch up. */
+static bool knows_request(const Command *command)
+{
+	struct remembered remembered;
+	uint64 applied;
+
+	return command->request_id_length > 0 &&
+		   client_look_up_request(command->request_id, command->request_id_length, &remembered, &applied) &&
+		   remembered.kind == REMEMBERED_COMMAND;
+}
+
 void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 {
 	uint32 n_checked = shard_read_small(arguments, COMMAND_OPERATIONS_MAX);
@@ -215,7 +227,7 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 	command.checked = n_checked > 0 ? part.operations : NULL;
 	command.n_checked = Min(n_checked, part.n_operations);
 	require_known_operations(part.operations, part.n_operations);
-	if (may_own(&part))
+	if (may_own(&part) || knows_request(&command))
 		result = command_submit_here(&command);
 	shard_reply_verdict(reply, (enum shard_verdict) result.verdict);
 	if (result.verdict != SHARD_DONE)

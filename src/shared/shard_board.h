@@ -34,6 +34,7 @@ typedef struct ShardBoard
 	pg_atomic_uint64 layout;  /* odd while the rows self, own or directory may be changing */
 	pg_atomic_uint64 intents; /* odd while there may be an intent */
 	pg_atomic_uint32 worker;  /* the shard worker's process number plus one, or 0; written by that worker */
+	pg_atomic_uint64 session_tag; /* for the names of commands, or 0 outside of a shard; written by apply */
 	pg_atomic_uint64 counters[SHARD_COUNTERS];
 } ShardBoard;
 
@@ -43,6 +44,7 @@ static inline void shard_board_init(ShardBoard *board)
 	pg_atomic_init_u64(&board->layout, 1);
 	pg_atomic_init_u64(&board->intents, 1);
 	pg_atomic_init_u32(&board->worker, 0);
+	pg_atomic_init_u64(&board->session_tag, 0);
 	for (int i = 0; i < SHARD_COUNTERS; i++)
 		pg_atomic_init_u64(&board->counters[i], 0);
 }

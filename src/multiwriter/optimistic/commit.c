@@ -160,6 +160,7 @@ static bool take_and_check(WriteSet *change)
 	MemoryContextSwitchTo(context);
 	if (change->n_rows == 0 && !preempt_may_hold_rows() && needs_two_phases())
 	{
+		read_set_refuse_keys();
 		two_phase_check();
 		return true;
 	}

@@ -34,6 +34,7 @@
 #include "pg_compat.h"
 #include "base/bytes.h"
 #include "catalog/store_tables.h"
+#include "client/deferred_writes.h"
 #include "client/relation_locks.h"
 #include "command/command.h"
 #include "multiwriter/optimistic/local_effects.h"
@@ -48,6 +49,7 @@ static struct
 {
 	List *tables; /* OIDs of replicated tables, in TopTransactionContext */
 	LocalTables local_tables;
+	bool has_keys;    /* a plain query has read paxoskv.kv */
 	bool in_parallel; /* workers may have read tables that are not noted yet */
 } reads;
 
@@ -60,7 +62,10 @@ static void reads_note_table(Oid table)
 {
 	MemoryContext context;
 
-	if (!IsolationIsSerializable() || table < FirstNormalObjectId || !OidIsValid(replicated_schema()))
+	if (!IsolationIsSerializable() || table < FirstNormalObjectId)
+		return;
+	reads.has_keys |= table == store_find_relation("kv");
+	if (!OidIsValid(replicated_schema()))
 		return;
 	if (!replicated_is_table(table))
 	{
@@ -102,7 +107,7 @@ static void note_reads_of_workers(void)
 {
 	const PredicateLockData *locks;
 
-	if (!reads.in_parallel || !OidIsValid(replicated_schema()))
+	if (!reads.in_parallel)
 		return;
 	locks = GetPredicateLockStatusData();
 	for (int i = 0; i < locks->nelements; i++)
@@ -250,6 +255,20 @@ pg_noreturn static void refuse_stale_reads(const char *what)
 		 errhint("Retry the transaction.")));
 }
 
+/* Apply writes keys outside of SSI, and a command cannot check that the result of a query on them is unchanged. */
+void read_set_refuse_keys(void)
+{
+	note_reads_of_workers();
+	if (reads.has_keys)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot commit changes after querying keys in a SERIALIZABLE transaction"),
+				 errdetail(
+					 "Conflicts cannot be detected for queries on paxoskv.data, paxoskv.kv and their views."),
+				 errhint("Read the keys with paxos_txn() while paxoskv.in_transaction is \"join\". If "
+						 "they need not be serialized, use paxos_get() or paxos_range().")));
+}
+
 /* ---------------------------------------------------------------- writers of replicated tables */
 
 /*
@@ -284,6 +303,7 @@ static bool has_stale_reads(void)
 
 void serializable_before_submit(bool rolls_back)
 {
+	read_set_refuse_keys();
 	if (!IsolationIsSerializable() || reads_local_tables() == 0)
 		return;
 	acquire_commit_locks(reads_local_tables(), MODE_OF_COMMAND);
@@ -351,6 +371,11 @@ static void assume_overwritten(void)
 
 static void before_local_commit(void)
 {
+	uint32 n_deferred;
+
+	(void) deferred_writes_operations(&n_deferred);
+	if ((reads.has_keys || reads.in_parallel) && (n_deferred > 0 || local_effects_has_changes()))
+		read_set_refuse_keys();
 	if (!IsolationIsSerializable() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
 		!OidIsValid(replicated_schema()) || !local_effects_has_changes())
 		return;

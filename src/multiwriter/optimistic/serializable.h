@@ -22,6 +22,8 @@ extern void read_set_note_utility(const Node *command);
 extern List *read_set_checks(void);
 /* Adds those preconditions to the command of a transaction that read replicated tables and changed none. */
 extern void read_set_add_checks(WriteSet *change);
+/* For a transaction that is about to commit changes: raises 0A000 if a plain query in it has read keys. */
+extern void read_set_refuse_keys(void);
 
 /*
  * Called before a command is submitted.  Raises 40001 if what the transaction has read from local tables is

@@ -103,15 +103,20 @@ bool shard_owns(const struct shard_holdings *shard, const struct shard_span *spa
 	return shard->is_attached && shard_map_owns_all(&shard->own, shard->name, span);
 }
 
+bool shard_holds(const struct shard_holdings *shard, const struct shard_span *span, bool only_if_written)
+{
+	for (uint32_t i = 0; i < shard->n_intents; i++)
+		if (shard_intent_holds(&shard->intents[i], span, only_if_written))
+			return true;
+	return false;
+}
+
 static enum shard_verdict guard_span(const struct shard_holdings *shard, const struct shard_span *span,
 									 bool is_read)
 {
 	if (!shard_owns(shard, span))
 		return SHARD_NOT_HERE;
-	for (uint32_t i = 0; i < shard->n_intents; i++)
-		if (shard_intent_holds(&shard->intents[i], span, is_read))
-			return SHARD_BUSY;
-	return SHARD_DONE;
+	return shard_holds(shard, span, is_read) ? SHARD_BUSY : SHARD_DONE;
 }
 
 enum shard_verdict shard_guard_read(const struct shard_holdings *shard, const struct shard_span *span)

@@ -40,6 +40,8 @@ struct shard_holdings
 };
 
 bool shard_owns(const struct shard_holdings *shard, const struct shard_span *span);
+/* Whether any of the intents holds a key of the span. */
+bool shard_holds(const struct shard_holdings *shard, const struct shard_span *span, bool only_if_written);
 /* Returns SHARD_DONE, SHARD_NOT_HERE or SHARD_BUSY.  The caller checks OPERATION_REQUIRE, and the leases of a release. */
 enum shard_verdict shard_guard_command(const struct shard_holdings *shard, struct command_reader command);
 enum shard_verdict shard_guard_read(const struct shard_holdings *shard, const struct shard_span *span);

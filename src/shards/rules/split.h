@@ -29,7 +29,7 @@ enum shard_split_result
 	SPLIT_LEASED_KEY    /* it attaches a key outside of the first shard to a lease (N15) */
 };
 
-/* At least one operation must have an owner, and the map must name no more than SHARDS_MAX shards. */
+/* At least one operation must have an owner, and the map must name no more than SHARDS_MAX shards.  The home is set in any case. */
 enum shard_split_result shard_split_command(const struct shard_map *map, const struct operation *operations,
 											uint32_t n, struct shard_split *split);
 

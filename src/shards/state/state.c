@@ -139,7 +139,7 @@ struct paxos_entry shard_intent_decode(const char *value, uint32 length)
 								n_digits > 0 ? (uint32) hex_decode(space + 1, n_digits, bytes) : 0};
 }
 
-void shard_intents_read(struct shard_holdings *shard, Snapshot snapshot)
+void shard_intents_read(struct shard_holdings *shard, Snapshot snapshot, uint64 through_slot)
 {
 	struct shard_writer intents = {0};
 	KvScan scan;
@@ -150,7 +150,8 @@ void shard_intents_read(struct shard_holdings *shard, Snapshot snapshot)
 		struct paxos_entry part = shard_intent_decode(kv_scan_value(&scan), scan.value_length);
 		struct shard_intent intent = shard_intent_of(&part);
 
-		shard_write_bytes(&intents, &intent, sizeof(intent));
+		if (DatumGetUInt64(scan.columns[KV_REVISION - 1]) <= through_slot)
+			shard_write_bytes(&intents, &intent, sizeof(intent));
 	}
 	kv_scan_end(&scan);
 	shard->intents = (const struct shard_intent *) intents.data;

@@ -51,8 +51,8 @@ extern const char *shard_row_suffix(const ShardRow *row, const char *prefix);
 extern struct shard_text shard_intent_encode(const struct operation *prepare);
 /* Returns the part of the command in an intent's row; it is empty if the row is malformed. */
 extern struct paxos_entry shard_intent_decode(const char *value, uint32 length);
-/* Sets the intents of *shard to all that the snapshot has. */
-extern void shard_intents_read(struct shard_holdings *shard, Snapshot snapshot);
+/* Sets the intents of *shard to those in the snapshot that were prepared by that slot. */
+extern void shard_intents_read(struct shard_holdings *shard, Snapshot snapshot, uint64 through_slot);
 
 /* N12: the offset, and the revision that all tables are as of in the active snapshot. */
 extern uint64 shard_offset_read(Snapshot snapshot);

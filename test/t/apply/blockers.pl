@@ -104,7 +104,7 @@ subtest 'a writer that is interrupted while it waits for apply as a lock' => sub
 
 subtest 'a commit in two phases holds nothing that apply needs' => sub {
 	my $client = session('SET paxoskv.in_transaction = join', 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'TABLE replicated.stock', 'SAVEPOINT s',
-		'TABLE paxoskv.data', 'INSERT INTO own VALUES (1)', "SELECT paxos_put('joined', 'key')");
+		'LOCK paxoskv.kv IN ACCESS SHARE MODE', 'INSERT INTO own VALUES (1)', "SELECT paxos_put('joined', 'key')");
 	my @queued = map { blocked(session(), "VACUUM FULL $_") } 'paxoskv.kv', 'replicated.stock';
 	$client->send('COMMIT');
 	is_deeply([ @{ $client->await($cluster->patience) }{qw(state rows)} ], [ '00000', [] ], 'COMMIT succeeds, without a warning');

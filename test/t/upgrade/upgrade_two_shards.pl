@@ -91,6 +91,10 @@ restart_with('a', "$released/pg");
 restart_with('b');
 $store->query('b', 'ALTER EXTENSION paxoskv UPDATE');
 work('only the second shard new');
+like($store->try('b', "SELECT $_")->{err}, qr/55000: .*Upgrade paxoskv on all shards/s, "the old shard refuses $_")
+  for q{paxos_increment('n', 1, 'in a')},
+  map { qq{paxos_txn('[]', '[{"op": "increment", "partition": "in b", "key": "k"}, {"op": "increment", "partition": "$_", "key": "n"}]', '[]')} }
+  'in a', 'later in a';
 restart_with('a');
 $store->query('a', 'ALTER EXTENSION paxoskv UPDATE');
 work('both shards new');
