@@ -21,6 +21,7 @@
 #include "utils/selfuncs.h"
 
 #include "pg_compat.h"
+#include "api/admin_functions.h"
 #include "api/extension.h"
 #include "apply/deleted_keys.h"
 #include "client/client.h"
@@ -245,7 +246,10 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		protect_refuse_rows(object);
 	primary_object_access(access, catalog, object, column, argument);
 	if (access == OAT_FUNCTION_EXECUTE)
+	{
+		admin_functions_check_caller(object);
 		local_effects_note_function(object);
+	}
 	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */
 	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
 		ddl_note_schema(object);
@@ -273,8 +277,9 @@ static void call_next_hook(void *argument)
 {
 	const UtilityCall *call = argument;
 
-	next_utility(call->statement, call->text, call->read_only_tree, call->context, call->parameters,
-				 call->environment, call->receiver, call->completion);
+	/* Rewritten last, because primary mode decides by the schemas of a GRANT whether to replicate it. */
+	next_utility(admin_functions_omit_from_grant(call->statement), call->text, call->read_only_tree,
+				 call->context, call->parameters, call->environment, call->receiver, call->completion);
 }
 
 /* An error resets the setting too. */

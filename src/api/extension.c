@@ -14,6 +14,7 @@
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
 
+#include "api/admin_functions.h"
 #include "api/extension.h"
 #include "client/client.h"
 #include "protect/protect.h"
@@ -67,6 +68,8 @@ static void check_encoding(void)
 /* Called at the end of the install script. */
 Datum paxoskv_extension_created(PG_FUNCTION_ARGS)
 {
+	if (creating_extension)
+		admin_functions_revoke_defaults();
 	if (client_preloaded() && !client_in_store_database())
 	{
 		warn_other_database();
@@ -94,7 +97,7 @@ Datum paxoskv_library_0_5_0(PG_FUNCTION_ARGS)
  * by name; those go on, and mean every form.
  */
 
-static bool is_ours(Oid function)
+bool extension_has_function(Oid function)
 {
 	Oid extension = getExtensionOfObject(ProcedureRelationId, function);
 
@@ -112,7 +115,7 @@ static List *overloads_of(const ObjectWithArgs *name)
 	{
 		ObjectWithArgs *overload;
 
-		if (!OidIsValid(function->oid) || !is_ours(function->oid))
+		if (!OidIsValid(function->oid) || !extension_has_function(function->oid))
 			return NIL;
 		overload = makeNode(ObjectWithArgs);
 		overload->objname = name->objname;

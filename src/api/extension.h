@@ -9,6 +9,8 @@
 #include "access/xact.h"
 #include "nodes/plannodes.h"
 
+extern bool extension_has_function(Oid function);
+
 /*
  * GRANT EXECUTE ON FUNCTION paxos_insert means all functions of that name that the extension made.  Gives the statement
  * to run: this one, or a copy that names each of them with its arguments.

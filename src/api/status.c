@@ -16,6 +16,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "api/admin_functions.h"
 #include "api/arguments.h"
 #include "api/result.h"
 #include "catalog/store_tables.h"
@@ -117,7 +118,7 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_int64(row, status->elections);
 	row_add_int64(row, status->commands);
 	row_add_int64(row, status->syncs);
-	row_add_text_or_null(row, status->detail);
+	row_add_text_or_null(row, status->detail[0] != '\0' ? status->detail : admin_functions_warning());
 }
 
 /* The primary's backends take their own transactions out of the queue, so its replay position stands still. */

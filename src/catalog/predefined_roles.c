@@ -12,7 +12,7 @@ bool is_predefined_role(const char *name)
 {
 	static const char *const roles[] = {"paxoskv_reader",  "paxoskv_writer", "paxoskv_locker",
 										"paxoskv_monitor", BACKUP_ROLE,      ADMIN_ROLE,
-										"paxoskv_shard"};
+										SHARD_ROLE};
 
 	for (size_t i = 0; i < lengthof(roles); i++)
 		if (strcmp(name, roles[i]) == 0)

@@ -8,6 +8,7 @@
 
 #define ADMIN_ROLE "paxoskv_admin"
 #define BACKUP_ROLE "paxoskv_backup"
+#define SHARD_ROLE "paxoskv_shard"
 
 extern bool is_predefined_role(const char *name);
 
