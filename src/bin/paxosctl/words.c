@@ -21,11 +21,16 @@ static const char *take_word(const char *at, char *word, struct line *line)
 	const char *start = at;
 	const char *quoted = at;
 	char quote = '\0';
+	int depth = 0; /* of unquoted braces and brackets */
 
 	for (; *at != '\0' && (quote != '\0' || strchr(BLANKS, *at) == NULL); at++)
 	{
 		if (quote != '\'' && (starts_substitution(at) || (at[0] == '\\' && at[1] == '\0')))
 			line->is_unclear = true;
+		if (quote == '\0')
+			depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
+		if (quote == '\0' && *at == '"' && depth > 0)
+			line->has_unquoted_json = true;
 		if (quote == '\0' && (*at == '\'' || *at == '"'))
 		{
 			quote = *at;

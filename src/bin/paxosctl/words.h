@@ -17,6 +17,7 @@ struct line
 		tail; /* points into the text: what follows that quote, or else the unfinished word as it was typed */
 	bool
 		is_unclear; /* a shell may read the end differently: after $'...', a substitution or a lone backslash */
+	bool has_unquoted_json; /* a double quote opens inside unquoted braces or brackets */
 };
 
 /* The words are the caller's, who frees them. */

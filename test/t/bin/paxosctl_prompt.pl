@@ -68,6 +68,29 @@ like($err, qr/must not be empty.*line 2; the remaining lines were not run/s, '..
 is($cluster->get(1, 'a'), 2, '... the others were not run');
 ($status, $out, $err) = $ctl->run_with("lock x -- sh -c 'cat; echo ran'\n" . "# padding\n" x 2000 . "get a\n");
 is("$status $out$err", "0 ran\n2\n", 'lock runs a program, which does not consume the remaining commands');
+($status, $out, $err) = $ctl->run_with(qq(\xEF\xBB\xBFput json '{"cpu":4}'\r\n\r\nget json));
+like("$status $out$err", qr/^0 \d+\n\{"cpu":4\}\n\z/, 'a byte order mark, CRLF, quoted JSON and a last line without an end');
+
+for (
+	[ 'CR line ends', "# comment\rput a 5\r# end", qr/carriage return/ ],
+	[ 'a zero byte in a value', "put a 5\0 6", qr/zero byte/ ],
+	[ 'a zero byte before a command', "\0put a 5", qr/zero byte/ ],
+	[ 'an endless line', '#' x (33 << 20), qr/line is too long/ ],
+	[ 'an unquoted JSON object', 'put a {"cpu":4}', qr/single quotes/ ],
+	[ 'an unquoted JSON array', 'put a 5 --if-value=[1,"x"]', qr/single quotes/ ])
+{
+	my ($what, $line, $message) = @$_;
+	my $script = PostgreSQL::Test::Utils::tempdir() . '/script';
+	PostgreSQL::Test::Utils::append_to_file($script, "get a\n$line\nput a 6\n");
+	IPC::Run::run([ $ctl->command ], '<', $script, '>', \$out, '2>', \$err);
+	is(($? >> 8) . ' ' . $cluster->get(1, 'a'), '2 2', "a script stops at $what");
+	like($err, qr/$message.*stopped at line 2/s, '... and says why and where');
+}
+for my $input ('<.', '<&-')
+{
+	IPC::Run::run([ 'sh', '-c', qq(exec "\$@" $input), 'sh', $ctl->command ], '2>', \$err);
+	like(($? >> 8) . " $err", qr/^2 .*could not read/, "unreadable input ($input) is an error");
+}
 
 # ---------------------------------------------------------------- completion in a shell
 
