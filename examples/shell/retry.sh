@@ -3,15 +3,17 @@
 # string, such as 'host=db1 dbname=postgres'.
 key=$1 value=$2 id=$(cat /proc/sys/kernel/random/uuid)
 shift 2
+errors=$(mktemp) || exit
+trap 'rm -f "$errors"' EXIT
 for _ in {1..30}; do
-	answer=$(psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=sqlstate -v key="$key" -v value="$value" -v id="$id" "$1" \
-		<<<"SELECT paxos_put(:'key', :'value', request_id => :'id');" 2>&1) && echo "$answer" && exit
+	revision=$(psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=sqlstate -v key="$key" -v value="$value" -v id="$id" "$1" \
+		<<<"SELECT paxos_put(:'key', :'value', request_id => :'id');" 2>"$errors") && echo "$revision" && exit
 	# psql exits with 2 if the connection failed or was lost.
-	[ $? = 2 ] || [[ $answer =~ (40003|53000)$ ]] || break
+	[ $? = 2 ] || grep -Eq '(08006|40003|53000|57P0[123])$' "$errors" || break
 	set -- "${@:2}" "$1"
 	sleep 0.3
 done
-echo "$answer" >&2
+cat "$errors" >&2
 
 # An earlier attempt may have been applied.  Settle the outcome on the first node that answers.
 for node; do

@@ -15,7 +15,7 @@ import (
 
 // put returns the revision of the write.  After an error, an earlier attempt may have been applied: ask paxos_outcome().
 func put(ctx context.Context, nodes []string, key, value, requestID string) (revision int64, err error) {
-	retryable := map[string]bool{"40003": true, "53000": true, "57P01": true, "57P02": true, "57P03": true}
+	retryable := map[string]bool{"08006": true, "40003": true, "53000": true, "57P01": true, "57P02": true, "57P03": true}
 	for attempt := range 30 {
 		var node *pgx.Conn
 		if node, err = pgx.Connect(ctx, nodes[attempt%len(nodes)]); err == nil {

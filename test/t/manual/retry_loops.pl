@@ -68,6 +68,21 @@ sub was_unknown
 }
 
 check_all_answered(begin('first', @ids), 'all are up');
+{
+	local $ENV{PGOPTIONS} = '-c client_min_messages=log -c log_statement=all';
+	check_all_answered(begin('noisy', @ids), 'the server also sends messages');
+}
+
+# A function that hides the real one on node 1 reports a lost connection, as the relay does.
+$cluster->query(1, <<'SQL');
+CREATE SCHEMA lost;
+CREATE FUNCTION lost.paxos_put(key text, value text, partition text DEFAULT '', request_id text DEFAULT NULL) RETURNS bigint
+LANGUAGE plpgsql AS 'BEGIN RAISE connection_failure; END';
+SQL
+{
+	local $ENV{PGOPTIONS} = '-c search_path=lost,public';
+	check_all_answered(begin('relayed', @ids), 'SQLSTATE 08006');
+}
 
 # Its first node has the put chosen and does not come to apply it: the answer is that the outcome is unknown.
 my ($slow, $runs);
@@ -146,7 +161,7 @@ SKIP:
 for node; do :; done
 [ "$node" != gone ] || exit 2
 case "$*" in *paxos_outcome*) echo "settled by $node"; exit 0 ;; esac
-echo 'ERROR:  40003'
+echo 'ERROR:  40003' >&2
 exit 1
 SCRIPT
 	chmod 0755, "$bin/psql";
