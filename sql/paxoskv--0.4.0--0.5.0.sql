@@ -16,6 +16,45 @@ EXCEPTION WHEN undefined_function THEN
 END
 $$;
 
+-- ---------------------------------------------------------------- the keys of leases
+
+CREATE OR REPLACE VIEW paxoskv.leases WITH (security_barrier) AS
+SELECT l.create_revision AS lease,
+	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
+	nullif(pg_catalog.split_part(coalesce(p.value, l.value), ' ', 2), '0')::pg_catalog.int4 AS node_id,
+	n.lock,
+	(SELECT pg_catalog.count(*) FILTER (WHERE a.revision OPERATOR(pg_catalog.=) (
+			SELECT k.revision
+			FROM paxoskv.kv AS k, (SELECT pg_catalog.split_part(a.value, ':', 1)::pg_catalog.int4,
+				pg_catalog.convert_to(pg_catalog.regexp_replace(a.value, '^[0-9]+:', ''), 'UTF8')) AS v (length, bytes)
+			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8') COLLATE pg_catalog."default"
+				AND k.key OPERATOR(pg_catalog.=)
+					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
+		FROM paxoskv.kv AS a
+		WHERE a.partition OPERATOR(pg_catalog.=) l.partition
+			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
+			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
+	l.written_at AS renewed_at
+FROM paxoskv.kv AS l
+	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
+	LEFT JOIN paxoskv.kv AS p ON p.partition OPERATOR(pg_catalog.=) l.partition
+		AND p.key OPERATOR(pg_catalog.=) pg_catalog.concat(
+			'lock/', pg_catalog.octet_length(n.lock), '/', n.lock, '/', pg_catalog.substr(l.key, 7))
+WHERE l.partition OPERATOR(pg_catalog.=) 'paxoskv:leases'::pg_catalog.text
+	AND l.key OPERATOR(pg_catalog.~>=~) 'lease/'::pg_catalog.text AND l.key OPERATOR(pg_catalog.~<~) 'lease0'::pg_catalog.text
+	AND (n.lock IS NULL OR paxoskv.may_read('paxoskv:locks', n.lock));
+
+COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that are attached to the lease';
+
+CREATE FUNCTION paxoskv.lease_of(partition text, key text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxoskv_lease_of'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION paxoskv.lease_of(text, text) IS 'the lease that a key is attached to, or NULL';
+REVOKE ALL ON FUNCTION paxoskv.lease_of(text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.lease_of(text, text) TO paxoskv_writer;
+
 -- ---------------------------------------------------------------- the DDL history
 
 ALTER TABLE paxoskv.definitions RENAME TO ddl_history;

@@ -1387,16 +1387,23 @@ COMMENT ON FUNCTION @extschema@.paxos_try_lock(text, interval) IS
 COMMENT ON FUNCTION @extschema@.paxos_unlock(text) IS
 	'releases a lock and returns true if this connection had acquired it';
 
--- command/leases.h says what the rows are made of.
+-- command/leases.h says what the rows are made of.  The index cannot be used with the collation that convert_from() returns.
 CREATE VIEW paxoskv.leases WITH (security_barrier) AS
 SELECT l.create_revision AS lease,
 	pg_catalog.split_part(coalesce(p.value, l.value), ' ', 1)::pg_catalog.float8 OPERATOR(pg_catalog.*) '1 ms'::pg_catalog.interval AS ttl,
 	nullif(pg_catalog.split_part(coalesce(p.value, l.value), ' ', 2), '0')::pg_catalog.int4 AS node_id,
 	n.lock,
-	(SELECT pg_catalog.count(*) FROM paxoskv.kv AS k
-		WHERE k.partition OPERATOR(pg_catalog.=) l.partition
-			AND k.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
-			AND k.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
+	(SELECT pg_catalog.count(*) FILTER (WHERE a.revision OPERATOR(pg_catalog.=) (
+			SELECT k.revision
+			FROM paxoskv.kv AS k, (SELECT pg_catalog.split_part(a.value, ':', 1)::pg_catalog.int4,
+				pg_catalog.convert_to(pg_catalog.regexp_replace(a.value, '^[0-9]+:', ''), 'UTF8')) AS v (length, bytes)
+			WHERE k.partition OPERATOR(pg_catalog.=) pg_catalog.convert_from(pg_catalog.substr(v.bytes, 1, v.length), 'UTF8') COLLATE pg_catalog."default"
+				AND k.key OPERATOR(pg_catalog.=)
+					pg_catalog.convert_from(pg_catalog.substr(v.bytes, v.length OPERATOR(pg_catalog.+) 1), 'UTF8') COLLATE pg_catalog."default"))
+		FROM paxoskv.kv AS a
+		WHERE a.partition OPERATOR(pg_catalog.=) l.partition
+			AND a.key OPERATOR(pg_catalog.~>=~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '/')
+			AND a.key OPERATOR(pg_catalog.~<~) pg_catalog.concat('key/', pg_catalog.substr(l.key, 7), '0')) AS keys,
 	l.written_at AS renewed_at
 FROM paxoskv.kv AS l
 	CROSS JOIN pg_catalog.substring(l.value, '^0 0 (.*)$') AS n (lock)
@@ -1418,7 +1425,7 @@ COMMENT ON COLUMN paxoskv.leases.lease IS 'lease number, as returned by paxos_le
 COMMENT ON COLUMN paxoskv.leases.ttl IS 'minimum lifetime after each renewal';
 COMMENT ON COLUMN paxoskv.leases.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
 COMMENT ON COLUMN paxoskv.leases.lock IS 'name of the lock, if the lease belongs to one';
-COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that were attached to the lease';
+COMMENT ON COLUMN paxoskv.leases.keys IS 'number of keys that are attached to the lease';
 COMMENT ON COLUMN paxoskv.leases.renewed_at IS
 	'time of the last renewal, by the renewing node''s clock; leases tied to connections are renewed per node';
 COMMENT ON VIEW paxoskv.locks IS 'holders of and waiters for cluster-wide locks';
@@ -1427,6 +1434,14 @@ COMMENT ON COLUMN paxoskv.locks.token IS 'fencing token, which increases with ea
 COMMENT ON COLUMN paxoskv.locks.held IS 'true for the holder, false for a waiter';
 COMMENT ON COLUMN paxoskv.locks.node_id IS 'node of the connection that it is tied to; NULL if it has its own TTL';
 COMMENT ON COLUMN paxoskv.locks.ttl IS 'minimum lifetime after each renewal';
+
+CREATE FUNCTION paxoskv.lease_of(partition text, key text)
+RETURNS bigint
+AS 'MODULE_PATHNAME', 'paxoskv_lease_of'
+LANGUAGE C VOLATILE PARALLEL UNSAFE;
+
+COMMENT ON FUNCTION paxoskv.lease_of(text, text) IS 'the lease that a key is attached to, or NULL';
+REVOKE ALL ON FUNCTION paxoskv.lease_of(text, text) FROM PUBLIC;
 
 CREATE FUNCTION paxoskv.read_lease_sessions(OUT lease bigint, OUT pid integer, OUT since timestamptz)
 RETURNS SETOF record
@@ -2032,6 +2047,7 @@ GRANT SELECT ON paxoskv.data, paxoskv.kv, paxoskv.owned_keys TO paxoskv_reader;
 GRANT SELECT ON paxoskv.leases, paxoskv.locks TO paxoskv_writer, paxoskv_locker;
 GRANT SELECT ON paxoskv.archives TO paxoskv_backup;
 GRANT SELECT ON paxoskv.grants, paxoskv.restrictions TO paxoskv_admin;
+GRANT EXECUTE ON FUNCTION paxoskv.lease_of(text, text) TO paxoskv_writer;
 GRANT EXECUTE ON FUNCTION paxoskv.read_grants() TO paxoskv_admin;
 
 -- ---------------------------------------------------------------- last

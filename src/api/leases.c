@@ -11,6 +11,7 @@
 #include "lib/qunique.h"
 #include "miscadmin.h"
 #include "utils/array.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
@@ -18,6 +19,7 @@
 #include "api/result.h"
 #include "client/command.h"
 #include "client/errors.h"
+#include "client/privileges.h"
 #include "leases/holds.h"
 #include "leases/lease.h"
 #include "shards/functions.h"
@@ -31,6 +33,7 @@ PG_FUNCTION_INFO_V1(paxos_lease_put);
 PG_FUNCTION_INFO_V1(paxos_keep_alive);
 PG_FUNCTION_INFO_V1(paxos_keep_alive_many);
 PG_FUNCTION_INFO_V1(paxos_end_lease);
+PG_FUNCTION_INFO_V1(paxoskv_lease_of);
 PG_FUNCTION_INFO_V1(paxos_lock);
 PG_FUNCTION_INFO_V1(paxos_try_lock);
 PG_FUNCTION_INFO_V1(paxos_unlock);
@@ -251,6 +254,26 @@ Datum paxos_end_lease(PG_FUNCTION_ARGS)
 	number = lease_argument(fcinfo, 0);
 	request = request_argument(fcinfo, 1, psprintf("end " UINT64_FORMAT, number));
 	PG_RETURN_BOOL(lease_end(number, &request));
+}
+
+Datum paxoskv_lease_of(PG_FUNCTION_ARGS)
+{
+	TextArgument partition = sql_text_argument(fcinfo, 0, "partition");
+	TextArgument key = sql_text_argument(fcinfo, 1, "key");
+	Lease lease;
+	bool found;
+
+	client_require_database();
+	if (shard_leases_are_elsewhere())
+		return shard_ask_first(fcinfo);
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	privileges_check_read(partition, key);
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = lease_find_of_key(partition, key, &lease);
+	PopActiveSnapshot();
+	if (!found)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) lease.number);
 }
 
 /* ---------------------------------------------------------------- locks */

@@ -307,6 +307,29 @@ static bool may_write_attached_keys(const Lease *lease)
 	return may_write;
 }
 
+bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease)
+{
+	uint64 revision = client_revision_of_key(partition.data, partition.length, key.data, key.length);
+	TextArgument its_partition;
+	TextArgument its_key;
+	LeaseWalk walk;
+	LeaseRow row;
+	bool found = false;
+
+	lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
+	while (!found && lease_walk_next(&walk, &row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		found =
+			row.revision == revision && read_attachment(&row, &its_partition, &its_key) &&
+			compare_bytes(its_partition.data, its_partition.length, partition.data, partition.length) == 0 &&
+			compare_bytes(its_key.data, its_key.length, key.data, key.length) == 0 &&
+			lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), lease);
+	}
+	lease_walk_end(&walk);
+	return found;
+}
+
 static bool is_own_lock(const Lease *lease)
 {
 	return lease->terms.lock_length > 0 &&

@@ -50,6 +50,8 @@ typedef struct Lease
 extern bool lease_find(uint64 number, Lease *lease);
 extern bool lease_find_named(const char *name, Lease *lease);
 extern uint64 lease_count(void);
+/* Finds the lease that a key is attached to.  This scans the attached keys of all leases. */
+extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
 
 /* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
 extern void lease_check_privileges(const Lease *lease);

@@ -32,7 +32,7 @@
 
 static const char *const forwarded_functions[] = {
 	"paxos_watch",           "paxos_txn",       "paxos_lease", "paxos_lease_put", "paxos_keep_alive",
-	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock"};
+	"paxos_keep_alive_many", "paxos_end_lease", "paxos_lock",  "paxos_try_lock",  "lease_of"};
 
 /* Set while a function runs for another shard: where a watch leaves its verdict instead of being forwarded again. */
 static enum shard_verdict *served_verdict = NULL;
@@ -127,6 +127,15 @@ bool shard_leases_are_elsewhere(void)
 	const ShardState *state = shards_use() != SHARDS_ABSENT ? shard_active_state() : NULL;
 
 	return state != NULL && !shard_is_first(state);
+}
+
+Datum shard_ask_first(FunctionCallInfo fcinfo)
+{
+	ShardCall call = function_call(fcinfo, &shard_require_state()->directory->members[0], EFFECT_NONE);
+
+	(void) shard_call(&call);
+	note_function_reply(&call);
+	return read_value(&call.reply, get_func_rettype(fcinfo->flinfo->fn_oid), &fcinfo->isnull);
 }
 
 Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block)

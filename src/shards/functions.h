@@ -12,6 +12,8 @@
 
 /* Whether this node is in a shard other than the first, which has all leases. */
 extern bool shard_leases_are_elsewhere(void);
+/* As shard_call_first(), for a function that writes nothing and returns one value. */
+extern Datum shard_ask_first(FunctionCallInfo fcinfo);
 /* Runs the called function in the first shard.  A set-returning function must not have set up its result yet. */
 extern Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block);
 

@@ -369,6 +369,27 @@ const consoleAs = (name, memberships) => async () => {
 };
 
 pageTest(
+	"a key stays attached to its lease when a restriction hides the rows of leases",
+	"keys",
+	async (page) => {
+		const lease = await sql(1, "SELECT paxos_lease('1 hour')");
+		await sql(1, "SELECT paxos_restrict('unrelated')", `SELECT paxos_lease_put(${lease}, 'agent', 'up')`);
+		try {
+			await page.press("agent");
+			await page.sees(`ends with lease ${lease}`);
+			await valueField(page).fill("draining");
+			await page.press("Save");
+			await closed(page);
+			assert.equal(await valueOf("agent"), "draining");
+		} finally {
+			await sql(1, "SELECT paxos_unrestrict('unrelated')", `SELECT paxos_end_lease(${lease})`);
+		}
+		assert.equal(await valueOf("agent"), "");
+	},
+	consoleAs("registrar", "IN ROLE paxoskv_writer, paxoskv_monitor"),
+);
+
+pageTest(
 	"a role without privileges is told what it lacks",
 	"cluster",
 	async (page) => {

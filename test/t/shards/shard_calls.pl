@@ -136,6 +136,7 @@ subtest 'watches' => sub {
 subtest 'leases and locks' => sub {
 	my $lease = on('b', "SELECT paxos_lease('1 min')");
 	on('c', "SELECT paxos_lease_put($lease, 'alive', 'yes', 'nodes')");
+	everywhere("SELECT paxoskv.lease_of('nodes', 'alive'), paxoskv.lease_of('users', 'k01')", "$lease|", 'the lease of a key');
 	everywhere("SELECT paxos_keep_alive($lease) > '50 s', (SELECT count(remaining) FROM paxos_keep_alive_many('{$lease,1}'))", 't|1', 'renewals');
 	refused('b', "SELECT paxos_lease_put($lease, 'k01', 'x', 'users')", '0A000', 'outside of the first shard', 'a key elsewhere');
 	refused('b', "SELECT paxos_move_range('b', 'nodes')", '55000', 'keys with a lease', 'leased keys stay');

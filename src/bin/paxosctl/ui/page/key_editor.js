@@ -15,24 +15,34 @@ const PREVIEW_LENGTH = 100000;
 const MAX_FILE_BYTES = 8 * 1024 * 1024;
 const RETRY_MS = 10000;
 
-// A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h).
-const READ = `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
+/** Once anything is restricted, only exempt roles can read the rows of leases. */
+const SEES_LEASES = "paxoskv.may_read('paxoskv:leases'::text, 'key/'::text)";
+const LEASE_OF = "SELECT paxoskv.lease_of($1::text, $2::text) AS lease";
+
+/** A key belongs to a lease while it has the revision of the row that attaches it (command/leases.h). */
+function readLocally() {
+	const hasRestrictions = !/^0\.[23]\./.test(latest.cluster.session?.version ?? "");
+	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
+		${hasRestrictions ? `NOT ${SEES_LEASES}` : "false"} AS lease_hidden,
 		(SELECT l.create_revision FROM paxoskv.kv AS a, paxoskv.kv AS l
 			WHERE a.partition = 'paxoskv:leases' AND a.key ~>=~ 'key/' AND a.key ~<~ 'key0' AND a.revision = k.revision
 				AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key)
 				AND l.partition = a.partition AND l.key = 'lease/' || split_part(a.key, '/', 2) LIMIT 1) AS lease
 	FROM paxoskv.kv AS k WHERE partition = $1 AND key = $2`;
+}
 
 /**
- * The same as READ, through the functions that reach other shards. Only keys of the first shard can have a lease, so a key of
+ * The same, through the functions that reach other shards. Only keys of the first shard can have a lease, so a key of
  * this node's shard can be read while the first shard is down.
  * @param {string} schema
  */
 function readFromShards(schema) {
 	const leases = "'paxoskv:leases'::text";
 	const level = "'linearizable'::text";
+	const mayHaveLease = `(paxoskv.owns(${leases}, ''::text) OR NOT paxoskv.owns(k.partition, k.key))`;
 	return `SELECT value, octet_length(value) AS bytes, revision, extract(epoch FROM written_at) AS written,
-			CASE WHEN (paxoskv.owns(${leases}, ''::text) OR NOT paxoskv.owns(k.partition, k.key)) AND paxoskv.may_read(${leases}, 'key/'::text)
+			${mayHaveLease} AND NOT ${SEES_LEASES} AS lease_hidden,
+			CASE WHEN ${mayHaveLease} AND ${SEES_LEASES}
 			THEN (SELECT l.create_revision FROM ${schema}.paxos_prefix('key/'::text, NULL::bigint, ${leases}, ${level}) AS a,
 					${schema}.paxos_get_row('lease/' || split_part(a.key, '/', 2), ${leases}, ${level}) AS l
 				WHERE a.revision = k.revision AND a.value = concat(octet_length(k.partition), ':', k.partition, k.key) LIMIT 1) END AS lease
@@ -66,9 +76,18 @@ async function submit({ sql, params }, requestId, uncertain) {
  * @param {boolean} sharded
  * @param {number} [server]
  */
-function read(partition, key, sharded, server = (latest.cluster.best ?? latest.cluster.servers[0]).index) {
-	const sql = sharded ? readFromShards(latest.cluster.session?.schema ?? "public") : READ;
-	return run({ server, kind: "view", sql, params: [partition, key] });
+async function read(partition, key, sharded, server = (latest.cluster.best ?? latest.cluster.servers[0]).index) {
+	const sql = sharded ? readFromShards(latest.cluster.session?.schema ?? "public") : readLocally();
+	const params = [partition, key];
+	const answer = await run({ server, kind: "view", sql, params });
+	const row = rowsOf(answer).at(0) ?? null;
+	if (row?.lease_hidden === "t" && latest.cluster.may("paxos_txn")) {
+		// This needs 0.5.0 and a majority, and the key is shown without them. A change in between fails the save's condition.
+		const found = await run({ server, kind: "view", sql: LEASE_OF, params });
+		row.lease = rowsOf(found).at(0)?.lease ?? "";
+		row.lease_error = found.error?.message ?? "";
+	}
+	return { row, error: answer.error };
 }
 
 /** A text area that preserves what a plain one would change: carriage returns, and the part that is not shown. */
@@ -147,6 +166,8 @@ class KeyEditor {
 	#revision = "0";
 	/** The number of the key's lease, or the empty string. */
 	#lease = "";
+	/** Why the lease could not be looked up, or the empty string. */
+	#leaseError = "";
 	/** The last write, if its outcome is unknown. @type {{text: string, requestId: string} | null} */
 	#unsettled = null;
 
@@ -215,6 +236,7 @@ class KeyEditor {
 	#adopt(row) {
 		this.#revision = row?.revision ?? "0";
 		this.#lease = row?.lease ?? "";
+		this.#leaseError = row?.lease_error ?? "";
 		const facts = row ? [bytes(row.bytes), `revision ${row.revision}`, `written ${moment(row.written)}`] : [];
 		if (this.#lease) facts.push(`ends with lease ${this.#lease}`);
 		patch(this.#facts, [`Partition ${visible(this.#partition)}`, ...facts].join(" · "));
@@ -237,6 +259,11 @@ class KeyEditor {
 
 	/** A plain put would detach the key from its lease, and so make it permanent. */
 	#save() {
+		if (this.#leaseError) {
+			const message = "Could not find out whether this key has a lease. Nothing was written.";
+			const hint = "Open the key again. The lookup needs the role paxoskv_writer and paxoskv 0.5.0 or later.";
+			return patch(this.#outcome, report({ message, detail: this.#leaseError, hint }));
+		}
 		const lease = this.#lease && `, "lease": ${this.#lease}`;
 		return this.#write(
 			this.#conditional(`"op": "put", "value": ${JSON.stringify(this.#value.value)}${lease}`, "Saved"),
@@ -280,7 +307,7 @@ class KeyEditor {
 	async #showConflict() {
 		if (!this.#dialog.open) return toast("Nothing was written, because somebody else changed the key first.");
 		const answer = await read(this.#partition, this.#currentKey, this.#sharded, latest.cluster.writer()?.index);
-		const row = rowsOf(answer).at(0) ?? null;
+		const { row } = answer;
 		const verb = this.#revision === "0" ? "created" : row || answer.error ? "changed" : "deleted";
 		const message = `Somebody else ${verb} this key first${row ? ` (revision ${row.revision})` : ""}. Nothing was written.`;
 		/** @param {boolean} discard */
@@ -313,7 +340,7 @@ class KeyEditor {
  */
 export async function openKey(partition, key, sharded, onChange) {
 	const answer = await read(partition, key, sharded);
-	const row = rowsOf(answer).at(0);
+	const { row } = answer;
 	if (document.querySelector("dialog")) return; // a double click
 	if (answer.error) toast(`Could not read the key: ${answer.error.message}`);
 	else if (!row) toast("This key has been deleted.");
