@@ -53,7 +53,6 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
 COMMENT ON FUNCTION paxoskv.lease_of(text, text) IS 'the lease that a key is attached to, or NULL';
 REVOKE ALL ON FUNCTION paxoskv.lease_of(text, text) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION paxoskv.lease_of(text, text) TO paxoskv_writer;
 
 -- ---------------------------------------------------------------- the DDL history
 
@@ -167,8 +166,6 @@ GRANT EXECUTE ON FUNCTION paxoskv.read_definitions() TO PUBLIC;
 SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
 	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
 		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');
-	'WHERE NOT EXISTS (SELECT FROM paxoskv.ddl_history)'
-		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.ddl_history WHERE sql OPERATOR(pg_catalog.<>) ''''');
 
 -- ---------------------------------------------------------------- increments
 
@@ -187,7 +184,30 @@ REVOKE ALL ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) FRO
 DO $$
 BEGIN
 	IF pg_catalog.to_regrole('paxoskv_writer') IS NOT NULL THEN
-		GRANT EXECUTE ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text) TO paxoskv_writer;
+		GRANT EXECUTE ON FUNCTION @extschema@.paxos_increment(text, bigint, text, text), paxoskv.lease_of(text, text) TO paxoskv_writer;
 	END IF;
+END
+$$;
+
+-- ---------------------------------------------------------------- privileges in dumps
+
+-- The update to 0.4.0 granted privileges to the predefined roles, and PostgreSQL then recorded each object's whole ACL as its initial
+-- privileges.  So pg_dump has since omitted the grants that users had made before.  No script grants keys or functions to other roles.
+DO $$
+DECLARE
+	object record;
+	users pg_catalog.oid[];
+BEGIN
+	SELECT pg_catalog.array_agg(oid) INTO users FROM pg_catalog.pg_roles
+	WHERE NOT rolsuper AND rolname::text OPERATOR(pg_catalog.!~) '^(pg_|paxoskv_(reader|writer|locker|monitor|backup|admin|shard)$)';
+	FOR object IN SELECT d.classid, d.objid
+		FROM pg_catalog.pg_extension AS e JOIN pg_catalog.pg_depend AS d ON d.refclassid = e.tableoid AND d.refobjid = e.oid AND d.deptype = 'e'
+		WHERE e.extname = 'paxoskv'
+	LOOP
+		UPDATE pg_catalog.pg_init_privs
+		SET initprivs = ARRAY(SELECT item FROM pg_catalog.unnest(initprivs) AS item WHERE NOT EXISTS (
+			SELECT FROM pg_catalog.aclexplode(ARRAY[item]) AS a WHERE a.grantee = ANY (users) AND a.grantee <> a.grantor))
+		WHERE classoid = object.classid AND objoid = object.objid AND objsubid = 0;
+	END LOOP;
 END
 $$;

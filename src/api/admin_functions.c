@@ -36,7 +36,7 @@ static const char *const ordinary_functions[] = {
 	"paxos_range", "paxos_prefix", "paxos_sync", "paxos_wait", "paxos_watch", "paxos_put_bytea",
 	"paxos_batch", "paxos_batch_json", "paxos_insert", "paxos_update", "paxos_cas", "paxos_cas_revision",
 	"paxos_increment", "paxos_delete", "paxos_delete_prefix", "paxos_delete_range", "paxos_outcome",
-	"paxos_execute", "owns", "paxos_shard_addresses",
+	"paxos_execute", "owns", "read_definitions", "paxos_shard_addresses",
 	/* leases and locks */
 	"paxos_lease", "paxos_lease_put", "paxos_keep_alive", "paxos_keep_alive_many", "paxos_end_lease",
 	"lease_of", "paxos_lock", "paxos_try_lock", "paxos_unlock",
@@ -99,9 +99,14 @@ static List *grantees_of(HeapTuple function)
 	Datum datum = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_proacl, &is_null);
 	Acl *acl = is_null ? NULL : DatumGetAclP(datum);
 	List *roles = NIL;
+	AclItem *items;
 
-	for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
-		roles = list_append_unique_oid(roles, ACL_DAT(acl)[i].ai_grantee);
+	if (acl == NULL)
+		return NIL;
+	/* An ACL contains no nulls.  ACL_DAT() allows for them in a way that -Wsign-compare rejects. */
+	items = (AclItem *) ((char *) acl + ARR_OVERHEAD_NONULLS(1));
+	for (int i = 0; i < ACL_NUM(acl); i++)
+		roles = list_append_unique_oid(roles, items[i].ai_grantee);
 	return roles;
 }
 

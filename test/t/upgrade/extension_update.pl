@@ -172,6 +172,11 @@ is( $cluster->query(
 	'f', '... and REVOKE leaves none on the table');
 drop_extension();
 
+create_extension('0.3.0');
+$cluster->query(1, 'GRANT SELECT ON paxoskv.data TO auditor; GRANT EXECUTE ON FUNCTION paxos_get TO auditor; ALTER EXTENSION paxoskv UPDATE');
+command_like(\@pg_dump, qr/^GRANT .*\b$_\b.* TO auditor;/m, "after the update from 0.3.0, a dump has the user's grant on $_") for qw(data paxos_get);
+drop_extension();
+
 create_extension('0.4.0');
 is( $cluster->query(
 		1, q{
