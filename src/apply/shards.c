@@ -274,6 +274,7 @@ enum shard_verdict shards_guard(Fold *fold, struct command_reader command)
 									   cache.own, cache.held, cache.n_intents};
 
 		verdict = shard_guard_command(&shard, command);
+		shard_note_waiting_writes(&shard, command, verdict);
 		if (verdict == SHARD_DONE && command.request_id_length > 0 && was_stamped_before_takeover(command))
 			verdict = SHARD_BUSY;
 	}

@@ -203,6 +203,16 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 																					  false, false)));
 }
 
+/* N4: each shard decides this for its own log, because another shard may still run an older version. */
+static void encode_for_log(const Submission *submission, uint8 *bytes, uint32 size)
+{
+	encode(submission, bytes, size);
+	if (shard_use() == SHARDS_PRESENT &&
+		(pg_atomic_read_u32(&paxos_shared->policy.features) & FEATURE_SHARING) != 0 &&
+		has_operation(&submission->command, operation_shares_key))
+		command_set_sharing(bytes, size);
+}
+
 /* Copies what lies in a segment; false: it cannot be had. */
 static bool copy_segment(dsm_handle handle, char *to, uint32 length)
 {
@@ -360,7 +370,7 @@ static pg_noinline bool submit(const Submission *submission, uint32 size, uint64
 
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{
-		encode(submission, shmem_request_data(request), size);
+		encode_for_log(submission, shmem_request_data(request), size);
 		request->of_tables = is_of_tables(submission);
 		request->is_governed = is_governed(submission);
 		request->can_fail = has_operation(&submission->command, operation_can_fail);
@@ -643,7 +653,7 @@ CommandFate command_submit_watched(const struct operation *operations, uint32 n_
 	request = request_allocate(REQUEST_COMMAND, has_request_id, size, request_deadline());
 	PG_ENSURE_ERROR_CLEANUP(request_release, PointerGetDatum(request));
 	{
-		encode(&submission, shmem_request_data(request), size);
+		encode_for_log(&submission, shmem_request_data(request), size);
 		request->is_governed = is_governed(&submission);
 		request->of_tables = false;
 		HOLD_INTERRUPTS();

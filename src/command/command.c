@@ -116,6 +116,16 @@ void command_set_stamp(uint8_t *bytes, uint32_t length, uint64_t stamp)
 	entry_encode_header(bytes, &header);
 }
 
+void command_set_sharing(uint8_t *bytes, uint32_t length)
+{
+	struct entry_header header;
+
+	if (!entry_decode_header(&(struct paxos_entry){bytes, length}, &header))
+		return;
+	header.features |= ENTRY_FEATURE_SHARING;
+	entry_encode_header(bytes, &header);
+}
+
 /* ---------------------------------------------------------------- reading one */
 
 static enum decode_result reader_open(struct command_reader *reader, const struct paxos_entry *entry,

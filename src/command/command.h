@@ -41,6 +41,8 @@ void command_encode(uint8_t *bytes, uint32_t node_id, uint64_t stamp, int64_t or
 
 /* Sets the stamp of an encoded command, even if it has no request ID (V3). */
 void command_set_stamp(uint8_t *bytes, uint32_t length, uint64_t stamp);
+/* Adds ENTRY_FEATURE_SHARING to an encoded command.  Its digest stays the same. */
+void command_set_sharing(uint8_t *bytes, uint32_t length);
 
 /* Walks the operations of a command. */
 struct command_reader

@@ -165,6 +165,8 @@ struct operation_type
 #define FEATURE_POLICIES 512u
 /* X7: the node applies increments, and OPERATION_FAIL. */
 #define FEATURE_INCREMENTS 8192u
+/* X7: the node applies commands with ENTRY_FEATURE_SHARING. */
+#define FEATURE_SHARING 16384u
 
 extern const struct operation_type operation_types[UINT8_MAX + 1];
 

@@ -20,6 +20,7 @@
 #define FEATURE_PREFIX "feature/"
 #define FEATURE_POLICIES_KEY FEATURE_PREFIX "policies"
 #define FEATURE_INCREMENTS_KEY FEATURE_PREFIX "increments"
+#define FEATURE_SHARING_KEY FEATURE_PREFIX "sharing"
 
 struct recorded_feature
 {
@@ -33,6 +34,7 @@ enum
 {
 	RECORDED_POLICIES,
 	RECORDED_INCREMENTS,
+	RECORDED_SHARING,
 	RECORDED_FEATURES
 };
 

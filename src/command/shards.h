@@ -44,6 +44,12 @@ enum shard_verdict
 /* Whether only the shard that owns its keys may execute the operation.  The rows of leases belong to the first shard. */
 bool operation_has_owner(const struct operation *operation);
 
+/* N4: whether the operation only reads or checks a key, which other transactions may then read too. */
+static inline bool operation_shares_key(const struct operation *operation)
+{
+	return operation_has_owner(operation) && !operation_type(operation)->writes;
+}
+
 /* N12: whether the row's revision is a plain slot. */
 bool row_counts_in_slots(const char *partition, uint32_t partition_length, const char *key,
 						 uint32_t key_length);

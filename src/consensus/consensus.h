@@ -64,7 +64,7 @@
 #define NODE_FEATURES                                                                                        \
 	(FEATURE_MEMBERS | FEATURE_TABLES | FEATURE_LEASES | FEATURE_LATE_BASE | FEATURE_DISMISSAL |             \
 	 FEATURE_PRIMARY | FEATURE_BACKUP | FEATURE_POLICIES | FEATURE_SITES | FEATURE_INCREMENTS |              \
-	 FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+	 FEATURE_SHARING | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue

@@ -54,7 +54,7 @@ static uint32 member_without_update(void)
 }
 
 /* Until some node has updated its extension, the cluster can be downgraded, so its log must hold nothing that is new. */
-static void check_own_extension(const char *since, const char *feature)
+static bool has_extension_version(const char *since)
 {
 	Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
 	HeapTuple row = get_catalog_object_by_oid(catalog, Anum_pg_extension_oid,
@@ -66,7 +66,12 @@ static void check_own_extension(const char *since, const char *feature)
 		version = TextDatumGetCString(
 			heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null));
 	table_close(catalog, AccessShareLock);
-	if (strverscmp(version, since) < 0)
+	return strverscmp(version, since) >= 0;
+}
+
+static void check_own_extension(const char *since, const char *feature)
+{
+	if (!has_extension_version(since))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u is not known to support %s", (uint32) paxoskv_node_id, feature),
 						errdetail("Its extension is older than version %s. Nothing was changed.", since),
@@ -106,6 +111,17 @@ static void require_feature(const struct recorded_feature *wanted, const char *f
 	check_members(wanted->feature, feature);
 	check_own_extension(wanted->since, feature);
 	command_submit_preparatory(&record, 1);
+}
+
+void enable_feature_if_supported(const struct recorded_feature *wanted)
+{
+	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
+
+	if (is_recorded(wanted->key) || !has_extension_version(wanted->since))
+		return;
+	client_look_at_members(palloc(sizeof(MembersView)));
+	if (client_member_without(wanted->feature) == 0)
+		command_submit_preparatory(&record, 1);
 }
 
 void require_upgraded_members(const char *feature)

@@ -6,8 +6,10 @@
 
 #include "postgres.h"
 
-#include "command/operation.h"
+#include "command/policy.h"
 
+/* For a feature that no call asks for: records it once all members support it. */
+extern void enable_feature_if_supported(const struct recorded_feature *wanted);
 /* Raises 55000 unless all members support privileges on keys, quotas and range deletes.  "feature" names one for the message. */
 extern void require_upgraded_members(const char *feature);
 /* Raises 55000 unless all members can apply these operations. */

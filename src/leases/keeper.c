@@ -190,8 +190,10 @@ typedef struct LeaseWorker
 	uint64 chosen_ms;  /* the last such time whose command was chosen */
 	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
 	uint64 swept_ms;   /* turn_ms of the last sweep of the holds */
-	uint64 turn_slot;  /* the applied slot at the last turn */
-	bool leads;        /* in this turn, with a majority */
+	uint64 sampled_ms;
+	uint64 sampled_slot; /* the applied slot at that time */
+	uint64 old_slot;     /* the sample before that one */
+	bool leads;          /* in this turn, with a majority */
 	bool has_holders;
 	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
@@ -309,14 +311,19 @@ static bool has_run_out(LeaseWorker *worker, KnownLease *lease)
 	return lease_has_run_out(&worker->clock, &lease->life, lease->ttl_ms);
 }
 
-/* Returns the intents that were there at the last turn already.  Their shards may be down, whereas newer ones are about to end. */
+/* Returns the intents that are older than half an election timeout.  Their shards may be down, whereas newer ones are about to end. */
 static struct shard_holdings lasting_intents(LeaseWorker *worker)
 {
 	struct shard_holdings lasting = {0};
 
+	if (clock_ms() >= worker->sampled_ms + (uint64) paxoskv_election_timeout / 2)
+	{
+		worker->old_slot = worker->sampled_slot;
+		worker->sampled_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+		worker->sampled_ms = clock_ms();
+	}
 	if (shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.intents) % 2 != 0)
-		shard_intents_read(&lasting, NULL, worker->turn_slot);
-	worker->turn_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+		shard_intents_read(&lasting, NULL, worker->old_slot);
 	return lasting;
 }
 

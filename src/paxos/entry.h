@@ -29,8 +29,10 @@
 #define ENTRY_FEATURE_TABLES_2 16u /* with the bit above: table format 2 */
 #define ENTRY_FEATURE_STEPS 32u    /* a transaction of the primary (command/steps.h) */
 #define ENTRY_FEATURE_SHARDS 64u   /* operations of shards (command/shards.h) */
+#define ENTRY_FEATURE_SHARING 128u /* its reads pass the intents that only read their keys (N4) */
 #define ENTRY_FEATURES_KNOWN                                                                                 \
-	(ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS | ENTRY_FEATURE_SHARDS)
+	(ENTRY_FEATURE_TABLES | ENTRY_FEATURE_TABLES_2 | ENTRY_FEATURE_STEPS | ENTRY_FEATURE_SHARDS |            \
+	 ENTRY_FEATURE_SHARING)
 
 enum entry_kind
 {

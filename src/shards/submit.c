@@ -227,7 +227,9 @@ void shard_serve_submit(struct shard_reader *arguments, ShardReply *reply)
 	command.checked = n_checked > 0 ? part.operations : NULL;
 	command.n_checked = Min(n_checked, part.n_operations);
 	require_known_operations(part.operations, part.n_operations);
-	if (may_own(&part) || knows_request(&command))
+	if (last->kind == OPERATION_PREPARE && shard_must_yield_to_write(last))
+		result.verdict = SHARD_BUSY;
+	else if (may_own(&part) || knows_request(&command))
 		result = command_submit_here(&command);
 	shard_reply_verdict(reply, (enum shard_verdict) result.verdict);
 	if (result.verdict != SHARD_DONE)

@@ -12,6 +12,8 @@
 
 #include "port/atomics.h"
 
+#define WAITING_WRITE_SLOTS 256
+
 typedef enum ShardUse
 {
 	SHARDS_UNKNOWN,
@@ -36,6 +38,7 @@ typedef struct ShardBoard
 	pg_atomic_uint32 worker;  /* the shard worker's process number plus one, or 0; written by that worker */
 	pg_atomic_uint64 session_tag; /* for the names of commands, or 0 outside of a shard; written by apply */
 	pg_atomic_uint64 counters[SHARD_COUNTERS];
+	pg_atomic_uint64 waiting_writes[WAITING_WRITE_SLOTS]; /* see shards/state/waiting_writes.c */
 } ShardBoard;
 
 static inline void shard_board_init(ShardBoard *board)
@@ -47,6 +50,8 @@ static inline void shard_board_init(ShardBoard *board)
 	pg_atomic_init_u64(&board->session_tag, 0);
 	for (int i = 0; i < SHARD_COUNTERS; i++)
 		pg_atomic_init_u64(&board->counters[i], 0);
+	for (int i = 0; i < WAITING_WRITE_SLOTS; i++)
+		pg_atomic_init_u64(&board->waiting_writes[i], 0);
 }
 
 /* Must be called before the commit of a transaction that may change any of the shard's rows behind apply's back. */

@@ -114,6 +114,8 @@ struct paxos_entry encode_command(const struct operation *operations, uint32_t n
 
 	command_encode(bytes, 1, 0, 0, id.data, id.length, operations, n);
 	entry_set_number(bytes, 1, 1);
+	if (options.shares_holds)
+		command_set_sharing(bytes, (uint32_t) size);
 	return (struct paxos_entry){bytes, (uint32_t) size};
 }
 

@@ -52,6 +52,7 @@ struct options
 	int intent_age;     /* at which a worker settles it */
 	int admin_interval; /* between declarations and faults */
 	int ids_kept;
+	bool shares_holds; /* as since 0.5.0 (N4) */
 };
 
 extern struct options options;

@@ -285,6 +285,7 @@ const char *run_seed(long seed)
 	oracle_begin();
 	movers_begin();
 	draw_options((enum theme)(seed % N_THEMES));
+	options.shares_holds = seed / N_THEMES % 4 != 0;
 	apply_theme();
 	draw_store();
 

@@ -157,6 +157,8 @@ static void prepare(struct shard *shard, const struct operation *operation,
 		if (intent.held.keys[i].is_written || planted != BUG_only_writes_held)
 			intent.held.keys[n_held++] = intent.held.keys[i];
 	intent.held.n_keys = n_held;
+	for (uint32_t i = 0; i < n_held && planted == BUG_written_keys_shared; i++)
+		intent.held.keys[i].is_written = false;
 	put_intent(shard, intent.key, &intent);
 }
 

@@ -125,9 +125,10 @@ enum shard_verdict shard_guard_read(const struct shard_holdings *shard, const st
 }
 
 static enum shard_verdict guard_operation(const struct shard_holdings *shard,
-										  const struct operation *operation)
+										  const struct operation *operation, uint16_t features)
 {
 	struct shard_span span = shard_span_of_operation(operation);
+	bool shares = (features & ENTRY_FEATURE_SHARING) != 0 && operation_shares_key(operation);
 	struct command_reader part;
 
 	switch (operation->kind)
@@ -135,7 +136,10 @@ static enum shard_verdict guard_operation(const struct shard_holdings *shard,
 		case OPERATION_CLEAR_ALL:
 			return SHARD_NOT_HERE;
 		case OPERATION_PREPARE:
-			return shard_open_part(&part, operation) ? shard_guard_command(shard, part) : SHARD_NOT_HERE;
+			if (!shard_open_part(&part, operation))
+				return SHARD_NOT_HERE;
+			part.header.features |= features & ENTRY_FEATURE_SHARING;
+			return shard_guard_command(shard, part);
 		case OPERATION_RELEASE:
 			return guard_span(shard, &span, false);
 		case OPERATION_IMPORT:
@@ -143,7 +147,7 @@ static enum shard_verdict guard_operation(const struct shard_holdings *shard,
 			/* N9 and N11 already rule this out, but a mistake here would destroy acknowledged writes. */
 			return shard_map_owns_any(&shard->own, shard->name, &span) ? SHARD_REQUIRED : SHARD_DONE;
 		default:
-			return operation_has_owner(operation) ? guard_span(shard, &span, false) : SHARD_DONE;
+			return operation_has_owner(operation) ? guard_span(shard, &span, shares) : SHARD_DONE;
 	}
 }
 
@@ -153,6 +157,6 @@ enum shard_verdict shard_guard_command(const struct shard_holdings *shard, struc
 	struct operation operation;
 
 	while (verdict == SHARD_DONE && command_next(&command, &operation) == DECODE_OK)
-		verdict = guard_operation(shard, &operation);
+		verdict = guard_operation(shard, &operation, command.header.features);
 	return verdict;
 }

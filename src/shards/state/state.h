@@ -94,6 +94,14 @@ static inline bool shard_is_first(const ShardState *state)
 	return strcmp(state->self.name, state->directory->members[0].name) == 0;
 }
 
+/* ---------------------------------------------------------------- waiting_writes.c */
+
+/* For apply, after the guard has given its verdict on a command. */
+extern void shard_note_waiting_writes(const struct shard_holdings *shard, struct command_reader command,
+									  enum shard_verdict verdict);
+/* Whether an OPERATION_PREPARE would keep a writer waiting, and should be refused without being submitted. */
+extern bool shard_must_yield_to_write(const struct operation *prepare);
+
 /* ---------------------------------------------------------------- sleep.c */
 
 /* Sleeps interruptibly. */

@@ -44,6 +44,29 @@ subtest 'the outcome of a command by its name' => sub {
 	like($store->try('a', $questions[1])->{err}, qr/55000: .* belongs to shard "b"/, 'another shard refers to that one');
 };
 
+subtest 'a transaction that only reads and checks keys of a shard' => sub {
+	on('a', "SELECT paxos_put('read', 'old', 'stock')");
+	my $reading = q{SELECT paxos_txn('[{"partition": "stock", "key": "checked", "exists": false}]',
+		'[{"op": "get", "partition": "stock", "key": "read"}, {"op": "get", "partition": "orders", "key": "k"}]', '[]') -> 'succeeded'};
+	my $state_of = sub { $store->try('a', "SET paxoskv.commit_timeout = '1s'; $_[0]")->{state} };
+	$store->suspend_at('a', 'settled');
+	my ($coordinator, $writer) = map { $first->patient_client(1) } 1 .. 2;
+	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->send($reading);
+	$store->wait_until_suspended('a');
+
+	is($store->try($_, $reading)->{out}, 'true', "does not delay the same transaction through shard $_") for qw(a b);
+	is($store->try('a', $reading =~ s/orders/stock/r)->{out}, 'true', '... nor one within that shard');
+	is($state_of->("SELECT paxos_put('$_', 'new', 'stock')"), '53000', "a write of the $_ key waits") for qw(checked read);
+	$writer->send("SELECT paxos_put('read', 'new', 'stock')");
+	$first->wait_for('new readers to queue behind the writer', sub { $state_of->($reading) eq '53000' });
+	on('a', "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_txn%'");
+	$store->wake('a');
+	$first->comes_to_show(1, "SELECT paxos_get('read', 'stock')", 'new', 'the write follows the transaction');
+	is($store->try('a', $reading)->{out}, 'true', '... and readers continue');
+	$store->wait_until_settled;
+};
+
 subtest 'a fenced transaction whose home is down' => sub {
 	my ($holder, $bystander) = map { $first->patient_client(1) } 1 .. 2;
 	my $token = $holder->ask("SELECT paxos_lock('fence')")->{value};
