@@ -33,6 +33,8 @@
 #define KEYS_ENDED_MAX (2 * KEYS_MAX)
 /* Deleting this many rows takes a command of about 60 kB. */
 #define KEYS_FORGOTTEN_MAX 500
+/* Clients that keep detaching keys must not be able to prolong that forever. */
+#define FORGETTING_COMMANDS_MAX 100
 
 /* ---------------------------------------------------------------- reading */
 
@@ -435,8 +437,9 @@ static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
 }
 
 /*
- * Deletes the rows of keys that have left the lease, and returns whether there were any.  This is a command of its own, because
- * it must have no effect if one of the keys is attached again meanwhile, and that is no reason for the caller's command to fail.
+ * Deletes the rows of keys that have left the lease, or any lease for NULL, and returns whether there were any.  This is a command of
+ * its own, because it must have no effect if one of the keys is attached again meanwhile, and that is no reason for the caller's
+ * command to fail.
  */
 static bool forget_detached_keys(const Lease *lease)
 {
@@ -448,7 +451,10 @@ static bool forget_detached_keys(const Lease *lease)
 
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	PushActiveSnapshot(GetLatestSnapshot());
-	begin_keys(&walk, lease->name);
+	if (lease != NULL)
+		begin_keys(&walk, lease->name);
+	else
+		lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
 	while (change.n < KEYS_FORGOTTEN_MAX && lease_walk_next(&walk, &row))
 		if (!read_attachment(&row, &partition, &key))
 			lease_change_require(lease_change_add(&change, OPERATION_DELETE, row.key), PRECONDITION_REVISION,
@@ -458,6 +464,12 @@ static bool forget_detached_keys(const Lease *lease)
 	if (change.n > 0)
 		command_submit_preparatory(change.operations, change.n);
 	return change.n > 0;
+}
+
+void leases_forget_detached_keys(void)
+{
+	for (int i = 0; i < FORGETTING_COMMANDS_MAX && forget_detached_keys(NULL); i++)
+		CHECK_FOR_INTERRUPTS();
 }
 
 void lease_change_check_keys(const LeaseChange *change, const Lease *lease)

@@ -84,6 +84,8 @@ extern void lease_change_end(LeaseChange *change, const Lease *lease);
 extern void lease_change_authorize_end(LeaseChange *change, const Lease *lease);
 /* Has the key that the operation puts go with the lease, in that operation's branch.  It takes a renewal, too (K3). */
 extern void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put);
+/* Deletes the rows that still name keys which have been deleted or detached.  They keep a range from moving (N15). */
+extern void leases_forget_detached_keys(void);
 /* 54000: too many keys would go with the lease. */
 extern void lease_change_check_keys(const LeaseChange *change, const Lease *lease);
 /* Adds an operation of the caller's, whose bytes stay his. */

@@ -7,6 +7,7 @@
 
 #include "catalog/policy_rows.h"
 #include "client/watch_wait.h"
+#include "leases/commands.h"
 #include "shards/admin.h"
 #include "shards/directory.h"
 #include "shards/route.h"
@@ -81,6 +82,8 @@ void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 
 	shard_check_message(arguments);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (what == MEASURE_LEASES && shard_has_leased_key(&span, NULL))
+		leases_forget_detached_keys();
 	table = shard_begin_snapshot();
 	if (what != MEASURE_LEASES)
 		size = scan_range(&span, what == MEASURE_SLICE ? KEYS_PER_SLICE : PG_UINT64_MAX, reply);

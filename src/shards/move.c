@@ -18,9 +18,11 @@
 #define PAUSE_POLL_US 1000L
 /* An intent that outlasts a pause is waiting to be settled. */
 #define RELEASE_RETRY_MS 1000
+/* The other duties wait while the worker calls a shard that does not answer. */
+#define CANCEL_RETRY_MS 2000
 #define RESTARTS_REPORTED 3
 /* What advance() adds to a command. */
-#define ADVANCE_OPERATIONS 4
+#define ADVANCE_OPERATIONS 5
 
 /* This worker's experience with the open move. */
 static struct
@@ -39,6 +41,8 @@ typedef struct Side
 	uint64 move_revision;
 	struct shard_map own;
 	uint64 own_revision;
+	bool
+		was_never_complete; /* of the copy at a destination, which therefore has not asked for the release (N10) */
 } Side;
 
 typedef struct Move
@@ -54,8 +58,9 @@ static Side side_of(const struct shard_member *shard, const List *rows)
 	ShardRow move = shard_rows_find(rows, SHARD_MOVE);
 	ShardRow own = shard_rows_find(rows, SHARD_OWN);
 
-	return (Side){shard, shard_move_decode(move.value), move.revision, shard_own_decode(own.value),
-				  own.revision};
+	return (Side){shard,         shard_move_decode(move.value),
+				  move.revision, shard_own_decode(own.value),
+				  own.revision,  shard_rows_find(rows, SHARD_INCOMPLETE).revision == move.revision};
 }
 
 static Side fetch_side(const struct shard_member *shard)
@@ -64,7 +69,7 @@ static Side fetch_side(const struct shard_member *shard)
 }
 
 /*
- * Submits operations together with a new row "move", provided that the side's rows are unchanged.  There must be room for four more
+ * Submits operations together with a new row "move", provided that the side's rows are unchanged.  There must be room for five more
  * operations.  The row is read back, because its revision is a slot, which the result of a command on keys does not tell.
  */
 static ClientResult advance(Side *side, const struct shard_move *move, struct operation *operations, uint32 n)
@@ -73,6 +78,9 @@ static ClientResult advance(Side *side, const struct shard_move *move, struct op
 	struct operation_result detail;
 	uint32 at = 0;
 
+	side->was_never_complete &= shard_move_has_copy(move) && !move->is_complete;
+	if (side->was_never_complete)
+		operations[n++] = shard_row_put(SHARD_INCOMPLETE, shard_text_of(""));
 	operations[n++] = shard_row_require(SHARD_MOVE, side->move_revision);
 	operations[n++] = shard_row_require(SHARD_OWN, side->own_revision);
 	operations[n++] = shard_row_put(SHARD_MOVE, shard_move_encode(move));
@@ -135,6 +143,7 @@ static void begin(Move *move)
 
 	if (shard_map_owns_any(&move->here.own, plan->destination, &plan->span))
 		elog(ERROR, "shard \"%s\" already owns keys of move " UINT64_FORMAT, plan->destination, plan->number);
+	move->here.was_never_complete = true;
 	(void) advance(&move->here, &row, operations, 1);
 }
 
@@ -149,18 +158,18 @@ static void clear(Side *here)
 			shard_suspend_at("cleared");
 }
 
-/* The worker of a cluster that has since been replaced must not close it (N14). */
-static void close_move(const Move *move)
+/* Closes the move as that side's row says, unless the side's cluster has since been replaced (N14). */
+static void close_move(const Move *move, const Side *side)
 {
-	const struct shard_move *row = &move->here.move;
+	const struct shard_move *row = &side->move;
 	DirectoryEdit edit;
 
 	do
 	{
 		edit = directory_fetch(&move->directory->members[0]);
 		if (edit.directory->plan.number != row->number ||
-			strcmp(directory_require_member(edit.directory, move->plan->destination)->cluster_id,
-				   move->here.shard->cluster_id) != 0)
+			strcmp(directory_require_member(edit.directory, side->shard->name)->cluster_id,
+				   side->shard->cluster_id) != 0)
 			return;
 		shard_directory_close_move(edit.directory, row->state == MOVE_TAKEN_OVER, row->has_failed);
 	} while (!directory_store(&edit));
@@ -179,7 +188,7 @@ static bool purge_source(const Move *move)
 	if (source.move.number <= row.number && !purge_part(&source, &row))
 		return true;
 	shard_suspend_at("purged");
-	close_move(move);
+	close_move(move, &move->here);
 	return false;
 }
 
@@ -205,8 +214,7 @@ static bool prepare_source(const Move *move, Side *source)
 	directory_sync(&move->directory->members[0], move->here.shard);
 	directory_sync(&move->directory->members[0], move->source);
 	*source = fetch_side(move->source);
-	return source->move.state != MOVE_CLEARING && source->move.state != MOVE_COPYING &&
-		   source->move.state != MOVE_DROPPING;
+	return !shard_move_has_copy(&source->move);
 }
 
 static enum shard_verdict release(const Move *move)
@@ -227,20 +235,51 @@ static enum shard_verdict release(const Move *move)
 }
 
 /* Returns false if the source has released the range, or may still do so. */
+static bool keep(const struct shard_plan *plan, Side *source)
+{
+	if (source->move.number >= plan->number)
+		return source->move.number == plan->number && source->move.state == MOVE_KEPT;
+	source->move = (struct shard_move){.number = plan->number, .span = plan->span};
+	return set_state(source, MOVE_KEPT, false);
+}
+
+/* A shard that was reattached during the move may have lost the record of its complete copy. */
+static bool may_have_asked_for_release(const Move *move)
+{
+	return !move->here.was_never_complete ||
+		   strtou64(shard_row_read(SHARD_REATTACHED, NULL).value.data, NULL, 10) == move->plan->number;
+}
+
+/* Returns whether the copy is being dropped now. */
 static bool cancel(Move *move, bool has_failed)
 {
+	bool skips_source = !may_have_asked_for_release(move) &&
+						directory_try_sync(&move->directory->members[0], move->source) != NULL;
 	Side source;
 
-	if (!prepare_source(move, &source))
-		return false;
-	if (source.move.number < move->plan->number)
-	{
-		source.move = (struct shard_move){.number = move->plan->number, .span = move->plan->span};
-		if (!set_state(&source, MOVE_KEPT, false))
-			return false;
-	}
-	return source.move.number == move->plan->number && source.move.state == MOVE_KEPT &&
+	return (skips_source || (prepare_source(move, &source) && keep(move->plan, &source))) &&
 		   set_state(&move->here, MOVE_DROPPING, has_failed);
+}
+
+/* A detached source may have lost its release, which only the reattachment can tell (N14). */
+long shard_cancel_stalled_move(ShardState *state, const struct shard_member *self)
+{
+	Move move = {.directory = state->directory, .plan = &state->directory->plan};
+	List *rows;
+	Side source;
+
+	if (!shard_is_first(state) || move.plan->number == 0 || !shard_directory_is_canceled(move.directory) ||
+		directory_try_sync(self, shard_directory_member(move.directory, move.plan->destination)) == NULL)
+		return SHARD_IDLE_MS;
+	move.source = shard_directory_member(move.directory, move.plan->source);
+	directory_sync(self, move.source);
+	rows = shard_fetch_rows(move.source, SHARD_MOVE " " SHARD_OWN " " SHARD_SELF).rows;
+	source = side_of(move.source, rows);
+	if (strcmp(shard_self_decode(shard_rows_find(rows, SHARD_SELF).value).cluster_id,
+			   move.source->cluster_id) == 0 &&
+		!shard_move_has_copy(&source.move) && keep(move.plan, &source))
+		close_move(&move, &source);
+	return CANCEL_RETRY_MS;
 }
 
 /* ---------------------------------------------------------------- copying */
@@ -356,9 +395,9 @@ long shard_move(ShardState *state, const struct shard_member *self)
 {
 	Relation table = shard_begin_snapshot();
 	Snapshot snapshot = GetActiveSnapshot();
+	List *rows = list_concat(shard_rows_read(SHARD_MOVE, snapshot), shard_rows_read(SHARD_OWN, snapshot));
 	Move move = {state->directory, &state->directory->plan, NULL,
-				 side_of(self, list_concat(shard_rows_read(SHARD_MOVE, snapshot),
-										   shard_rows_read(SHARD_OWN, snapshot)))};
+				 side_of(self, list_concat(rows, shard_rows_read(SHARD_INCOMPLETE, snapshot)))};
 	enum shard_step step = shard_next_step(state->directory, self->name, &move.here.move);
 
 	shard_end_snapshot(table);
@@ -386,7 +425,7 @@ long shard_move(ShardState *state, const struct shard_member *self)
 			progress.n_restarts = 0;
 			return purge_source(&move) ? 0 : SHARD_IDLE_MS;
 		case MOVE_STEP_CLOSE:
-			close_move(&move);
+			close_move(&move, &move.here);
 			break;
 		case MOVE_STEP_NONE:
 			break;

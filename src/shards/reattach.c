@@ -223,16 +223,17 @@ static bool attach(const Reattachment *job, uint32 index, struct shard_map own, 
 {
 	const struct shard_member *shard = &job->edit.directory->members[index];
 	struct shard_self self = {shard->name, shard->cluster_id, job->state->self.store_id};
+	const struct shard_plan *plan = &job->edit.directory->plan;
 	struct operation operations[] = {
 		shard_row_require(SHARD_SELF, shard_rows_find(job->rows[index].rows, SHARD_SELF).revision),
 		raise_to(revision),
 		shard_row_put(SHARD_SELF, shard_self_encode(&self)),
 		shard_row_put(SHARD_GENERATION, shard_text_of("")),
+		shard_row_put(SHARD_REATTACHED, shard_text_of(psprintf(UINT64_FORMAT, plan->number))),
 		shard_row_operation(OPERATION_DELETE, SHARD_HOLD_MOVES),
 		shard_row_operation(OPERATION_DELETE, SHARD_HOLD_PREPARES),
 		{0},
 		{0}};
-	const struct shard_plan *plan = &job->edit.directory->plan;
 	uint32 n = lengthof(operations) - 2;
 
 	for (uint32 i = 0; i < own.n; i++)

@@ -15,6 +15,7 @@
 #include "features/features.h"
 #include "shards/admin.h"
 #include "shards/directory.h"
+#include "shards/rules/moves.h"
 #include "shards/worker.h"
 #include "shared/clock.h"
 #include "shared/workers.h"
@@ -106,7 +107,15 @@ static long distribute(ShardState *state, const struct shard_member *self)
 	return SHARD_IDLE_MS;
 }
 
-/* N14.  A shard without ranges gets no new intents or records. */
+/* N14.  A shard without ranges gets no new intents or records.  It may still be dropping the copy of a canceled move. */
+static bool is_drained(const struct shard_member *shard)
+{
+	struct shard_move move =
+		shard_move_decode(shard_rows_find(shard_fetch_rows(shard, SHARD_MOVE).rows, SHARD_MOVE).value);
+
+	return !shard_move_has_copy(&move) && shard_fetch_rows(shard, SHARD_INTENT " " SHARD_RECORD).rows == NIL;
+}
+
 static long remove_vacant_shards(ShardState *state, const struct shard_member *self)
 {
 	for (uint32 i = 1; shard_is_first(state) && i < state->directory->n_members; i++)
@@ -117,8 +126,7 @@ static long remove_vacant_shards(ShardState *state, const struct shard_member *s
 		if (!shard->is_leaving || !shard_directory_is_vacant(state->directory, shard->name))
 			continue;
 		edit = directory_fetch(self);
-		if (edit.directory->version != state->directory->version ||
-			shard_fetch_rows(shard, SHARD_INTENT " " SHARD_RECORD).rows != NIL)
+		if (edit.directory->version != state->directory->version || !is_drained(shard))
 			continue;
 		shard_directory_remove(edit.directory, shard->name);
 		edit.absent_row = SHARD_HOLD_MOVES; /* N18 */
@@ -186,6 +194,7 @@ static Duty duties[] = {
 	{.activity = "settling transactions across shards", .run = shard_settle_intents},
 	{.activity = "copying the directory to other shards", .run = distribute},
 	{.activity = "moving a range", .run = shard_move, .is_stuck = shard_move_is_stuck},
+	{.activity = "canceling a move", .run = shard_cancel_stalled_move},
 	{.activity = "deleting commit records", .run = shard_forget_records},
 	{.activity = "removing a shard", .run = remove_vacant_shards},
 	{.activity = "rebalancing shards", .run = rebalance_if_due},

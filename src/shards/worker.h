@@ -28,6 +28,8 @@ extern long shard_forget_records(ShardState *state, const struct shard_member *s
 /* ---- move.c */
 
 extern long shard_move(ShardState *state, const struct shard_member *self);
+/* In the first shard: ends a canceled move whose destination does not answer (N10). */
+extern long shard_cancel_stalled_move(ShardState *state, const struct shard_member *self);
 /* Whether the open move has started over several times, and has not been taken over since. */
 extern bool shard_move_is_stuck(void);
 

@@ -83,7 +83,8 @@ static void remove_if_drained(const struct shard *first, const char *name)
 	struct shard_directory *directory = editable_directory(first);
 	const struct shard *seen = look_at(shard_number(name));
 
-	if (seen == NULL || seen->n_intents > 0 || (has_records(seen) && planted != BUG_removed_with_records))
+	if (seen == NULL || seen->n_intents > 0 || shard_move_has_copy(&seen->move) ||
+		(has_records(seen) && planted != BUG_removed_with_records))
 		return;
 	shard_directory_remove(directory, name);
 	counts.removed += write_directory(first, directory, true);

@@ -3,6 +3,8 @@
  *
  * This mirrors src/shards/move.c and export.c.
  */
+#include <stdlib.h>
+
 #include "base/bytes.h"
 #include "model.h"
 
@@ -24,12 +26,21 @@ void movers_begin(void)
 	memset(purge_cursors, 0, sizeof(purge_cursors));
 }
 
+static bool was_never_complete(const struct shard *shard)
+{
+	return row_revision(shard, SHARD_INCOMPLETE) == row_revision(shard, SHARD_MOVE);
+}
+
 /* Every change of a shard's part in a move requires its rows to be unchanged, and rewrites the row "move" (N9). */
 void add_move_row(struct command *command, const struct shard *seen, const struct shard_move *move)
 {
 	add_operation(command, shard_row_require(SHARD_MOVE, row_revision(seen, SHARD_MOVE)));
 	add_operation(command, shard_row_require(SHARD_OWN, row_revision(seen, SHARD_OWN)));
 	add_operation(command, shard_row_put(SHARD_MOVE, shard_move_encode(move)));
+	if (shard_move_has_copy(move) && !move->is_complete &&
+		(move->number > seen->move.number || was_never_complete(seen) ||
+		 planted == BUG_restart_forgets_release))
+		add_operation(command, shard_row_put(SHARD_INCOMPLETE, shard_text_of("")));
 }
 
 static void add_own_row(struct command *command, const struct shard *seen, const struct shard_span *span,
@@ -83,13 +94,6 @@ static const struct shard *purge(const struct shard *seen, const struct shard_mo
 
 /* ---------------------------------------------------------------- the source's decision */
 
-/* Only a restored shard can have the copy of an earlier move.  It must drop that before its row is replaced. */
-static bool has_copy(const struct shard *shard)
-{
-	return shard->move.state == MOVE_CLEARING || shard->move.state == MOVE_COPYING ||
-		   shard->move.state == MOVE_DROPPING;
-}
-
 /*
  * Proposes MOVE_RELEASED or MOVE_KEPT to the source, where the first of the two decides the move (N10).  Returns STATUS_DONE if the
  * move is decided that way.  Both ends first get a directory that has the move, from which a forced first shard can recover it (N14).
@@ -108,7 +112,10 @@ static enum status decide_at_source(const struct step *step, enum shard_move_sta
 		return STATUS_LOST;
 	if (source->move.number >= move.number)
 		return has_move_state(source, move.number, state) ? STATUS_DONE : STATUS_REQUIRED;
-	if (has_copy(source) && planted != BUG_abandoned_copy_forgotten)
+	if (!source->is_attached && strcmp(step->own->name, step->plan.destination) != 0)
+		return STATUS_REQUIRED;
+	/* It must drop the copy of an earlier move before its row is replaced. */
+	if (shard_move_has_copy(&source->move) && planted != BUG_abandoned_copy_forgotten)
 		return STATUS_REQUIRED;
 	add_move_row(&command, source, &move);
 	if (state == MOVE_RELEASED)
@@ -122,10 +129,28 @@ static enum status decide_at_source(const struct step *step, enum shard_move_sta
 	return submit(number, &command).status;
 }
 
+static bool may_have_asked_for_release(const struct step *step)
+{
+	const struct row *row = find_row(step->own, SHARD_REATTACHED);
+
+	return !was_never_complete(step->own) ||
+		   (row != NULL && planted != BUG_reattached_cancels_alone &&
+			strtoull(shard_text_copy(row->value), NULL, 10) == step->plan.number);
+}
+
+/* A shard is taken for unreachable much more often than it is. */
+static bool seems_down(const char *shard)
+{
+	return fault_happens(50) || !sync_directory(shard_number(shard));
+}
+
 /* Returns whether the source keeps the range. */
 static bool cancel(const struct step *step)
 {
-	if (planted != BUG_cancel_without_source && decide_at_source(step, MOVE_KEPT) != STATUS_DONE)
+	bool skips_source = planted == BUG_cancel_without_source ||
+						(!may_have_asked_for_release(step) && seems_down(step->plan.source));
+
+	if (!skips_source && decide_at_source(step, MOVE_KEPT) != STATUS_DONE)
 		return false;
 	enter_state(step, MOVE_DROPPING);
 	return true;
@@ -415,6 +440,22 @@ static void purge_source(const struct step *step)
 		close_move(step);
 }
 
+/* The first shard ends a canceled move whose destination does not answer (N10). */
+static void cancel_stalled_move(struct step *step)
+{
+	const struct shard_member *source;
+
+	if (step->me != FIRST_SHARD || step->plan.number == 0 ||
+		!shard_directory_is_canceled(step->own->directory) ||
+		strcmp(step->plan.destination, step->own->name) == 0 || !seems_down(step->plan.destination))
+		return;
+	if (planted != BUG_closed_without_source && decide_at_source(step, MOVE_KEPT) != STATUS_DONE)
+		return;
+	source = shard_directory_member(step->own->directory, step->plan.source);
+	close_move(&(struct step){.own = &(struct shard){.name = source->name, .cluster_id = source->cluster_id},
+							  .move = {.number = step->plan.number, .state = MOVE_DROPPED}});
+}
+
 void move_round(int me)
 {
 	const struct shard *own = copy_of(&shards[me], sizeof(*own));
@@ -423,6 +464,7 @@ void move_round(int me)
 	switch (shard_next_step(own->directory, own->name, &own->move))
 	{
 		case MOVE_STEP_NONE:
+			cancel_stalled_move(&step);
 			sleep_for(15);
 			break;
 		case MOVE_STEP_BEGIN:

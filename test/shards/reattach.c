@@ -89,11 +89,14 @@ static bool fetch_report(struct reattachment *job, uint32_t index)
 static bool attach(const struct shard *seen, const struct shard_map *own, const struct shard_plan *plan)
 {
 	struct shard_self self = {seen->name, seen->cluster_id, "store"};
+	struct shard_writer number = {0};
 	struct command command = {.n = 0};
 
 	add_operation(&command, shard_row_require(SHARD_SELF, row_revision(seen, SHARD_SELF)));
 	add_operation(&command, shard_row_put(SHARD_SELF, shard_self_encode(&self)));
 	add_operation(&command, shard_row_put(SHARD_GENERATION, shard_text_of("")));
+	shard_write_number(&number, plan->number);
+	add_operation(&command, shard_row_put(SHARD_REATTACHED, shard_written(&number)));
 	add_operation(&command, shard_row_operation(OPERATION_DELETE, SHARD_HOLD_MOVES));
 	add_operation(&command, shard_row_operation(OPERATION_DELETE, SHARD_HOLD_PREPARES));
 	add_operation(&command, shard_row_put(SHARD_OWN, shard_own_encode(own)));

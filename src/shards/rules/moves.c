@@ -5,16 +5,20 @@
 
 #define LOST_VERSIONS_MAX (1u << 20)
 
+bool shard_move_has_copy(const struct shard_move *move)
+{
+	return move->state == MOVE_CLEARING || move->state == MOVE_COPYING || move->state == MOVE_DROPPING;
+}
+
 enum shard_step shard_next_step(const struct shard_directory *directory, const char *name,
 								const struct shard_move *move)
 {
 	const struct shard_plan *plan = &directory->plan;
-	bool has_copy = move->state == MOVE_CLEARING || move->state == MOVE_COPYING;
 
 	if (move->state == MOVE_DROPPING)
 		return MOVE_STEP_CLEAR;
-	/* Only a reattachment closes a move behind its destination's back. */
-	if (has_copy && directory->version > move->number && plan->number != move->number)
+	/* A reattachment or a cancellation has closed the move while this shard was away. */
+	if (shard_move_has_copy(move) && directory->version > move->number && plan->number != move->number)
 		return MOVE_STEP_DROP;
 	if (plan->number == 0 || strcmp(plan->destination, name) != 0 || move->number > plan->number)
 		return MOVE_STEP_NONE;

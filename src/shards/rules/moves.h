@@ -21,6 +21,9 @@ enum shard_step
 	MOVE_STEP_CLOSE   /* close a move that has not happened */
 };
 
+/* Whether the shard may have rows of a range that it has not taken over. */
+bool shard_move_has_copy(const struct shard_move *move);
+
 /* The directory may be out of date.  Each step requires the revision of the row that "move" was read from (N9). */
 enum shard_step shard_next_step(const struct shard_directory *directory, const char *name,
 								const struct shard_move *move);

@@ -8,6 +8,8 @@
  *	 shard/own             a map (map.h), whose ranges with this shard's name are what it owns
  *	 shard/directory       the directory (directory.h); a copy, except in the first shard
  *	 shard/move            struct shard_move: the last move in which this shard took part
+ *	 shard/incomplete      empty; if it has the revision of "move", that copy has never been complete (N10)
+ *	 shard/reattached      the number of the move that was open when this shard was last reattached, in decimal (N10)
  *	 shard/offset          what is added to a slot to get its revision (N12); only apply writes it
  *	 shard/floor           the revision at which the last reattached shard of the store has continued, in decimal (N14)
  *	 shard/intent/<name>   the home's name, a space, and the shard's part of the command in hexadecimal; only apply writes it
@@ -31,6 +33,8 @@
 #define SHARD_OWN SHARD_PREFIX "own"
 #define SHARD_DIRECTORY SHARD_PREFIX "directory"
 #define SHARD_MOVE SHARD_PREFIX "move"
+#define SHARD_INCOMPLETE SHARD_PREFIX "incomplete"
+#define SHARD_REATTACHED SHARD_PREFIX "reattached"
 #define SHARD_OFFSET SHARD_PREFIX "offset"
 #define SHARD_FLOOR SHARD_PREFIX "floor"
 #define SHARD_RECORD SHARD_PREFIX "record/"
