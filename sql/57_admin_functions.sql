@@ -29,6 +29,13 @@ GRANT EXECUTE ON ALL ROUTINES IN SCHEMA public TO regress_app;
 EXECUTE others;
 SELECT proname FROM (:functions) AS f WHERE :differs ORDER BY 1;
 
+-- The grantee can still run a REVOKE on the whole schema, as migrations do.
+BEGIN;
+SET LOCAL ROLE regress_app;
+SET LOCAL client_min_messages = error;
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC;
+ROLLBACK;
+
 -- A grant by name works beside it.
 GRANT EXECUTE ON FUNCTION paxos_clear, paxos_stat_reset TO regress_app;
 SET ROLE regress_app;
@@ -54,14 +61,14 @@ $$;
 SET ROLE regress_app;
 WITH f AS MATERIALIZED (SELECT * FROM (:functions) AS f WHERE :differs AND prorettype <> 'internal'::regtype)
 SELECT DISTINCT proname FROM f WHERE NOT pg_temp.is_refused(oid, proargtypes) ORDER BY 1;
-SELECT paxos_stat_reset();
+SELECT count(*) FROM paxoskv.read_grants();
 SELECT paxos_get('none'), paxos_clear('none');
 RESET ROLE;
 
 -- A privilege that comes from another role still counts.
 GRANT paxoskv_admin TO regress_app;
 SET ROLE regress_app;
-SELECT paxos_stat_reset();
+SELECT count(*) FROM paxoskv.read_grants();
 SELECT count(*) FROM paxos_dump_tables();
 RESET ROLE;
 
@@ -73,7 +80,7 @@ BEGIN;
 GRANT EXECUTE ON FUNCTION :every_function TO PUBLIC;
 SELECT detail FROM paxos_status();
 SET ROLE regress_everyday;
-SELECT paxos_stat_reset();
+SELECT count(*) FROM paxos_dump_tables();
 ROLLBACK;
 
 DROP ROUTINE paxos_mine, my_procedure;

@@ -192,22 +192,32 @@ $$;
 -- ---------------------------------------------------------------- privileges in dumps
 
 -- The update to 0.4.0 granted privileges to the predefined roles, and PostgreSQL then recorded each object's whole ACL as its initial
--- privileges.  So pg_dump has since omitted the grants that users had made before.  No script grants keys or functions to other roles.
+-- privileges.  So pg_dump has since omitted the grants that users had made before.  No script grants keys or functions to other roles,
+-- or the same object to both PUBLIC and a predefined role.
 DO $$
 DECLARE
 	object record;
-	users pg_catalog.oid[];
+	predefined pg_catalog.oid[] := ARRAY(SELECT oid FROM pg_catalog.pg_roles
+		WHERE rolname::text OPERATOR(pg_catalog.~) '^paxoskv_(reader|writer|locker|monitor|backup|admin|shard)$');
+	users pg_catalog.oid[] := ARRAY(SELECT oid FROM pg_catalog.pg_roles
+		WHERE NOT rolsuper AND oid <> ALL (predefined) AND rolname::text OPERATOR(pg_catalog.!~) '^pg_');
 BEGIN
-	SELECT pg_catalog.array_agg(oid) INTO users FROM pg_catalog.pg_roles
-	WHERE NOT rolsuper AND rolname::text OPERATOR(pg_catalog.!~) '^(pg_|paxoskv_(reader|writer|locker|monitor|backup|admin|shard)$)';
 	FOR object IN SELECT d.classid, d.objid
 		FROM pg_catalog.pg_extension AS e JOIN pg_catalog.pg_depend AS d ON d.refclassid = e.tableoid AND d.refobjid = e.oid AND d.deptype = 'e'
 		WHERE e.extname = 'paxoskv'
 	LOOP
 		UPDATE pg_catalog.pg_init_privs
 		SET initprivs = ARRAY(SELECT item FROM pg_catalog.unnest(initprivs) AS item WHERE NOT EXISTS (
-			SELECT FROM pg_catalog.aclexplode(ARRAY[item]) AS a WHERE a.grantee = ANY (users) AND a.grantee <> a.grantor))
+			SELECT FROM pg_catalog.aclexplode(ARRAY[item]) AS a
+			WHERE a.grantee <> a.grantor AND (a.grantee = ANY (users) OR a.grantee = 0::pg_catalog.oid AND EXISTS (
+				SELECT FROM pg_catalog.aclexplode(initprivs) AS other WHERE other.grantee = ANY (predefined)))))
 		WHERE classoid = object.classid AND objoid = object.objid AND objsubid = 0;
+		-- Since PostgreSQL 17, these records would keep the roles from being dropped.
+		DELETE FROM pg_catalog.pg_shdepend AS d
+		WHERE deptype = 'i' AND classid = object.classid AND objid = object.objid AND objsubid = 0
+			AND dbid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())
+			AND NOT EXISTS (SELECT FROM pg_catalog.pg_init_privs AS p, pg_catalog.unnest(p.initprivs) AS item, pg_catalog.aclexplode(ARRAY[item]) AS a
+				WHERE p.classoid = d.classid AND p.objoid = d.objid AND d.refobjid IN (a.grantee, a.grantor));
 	END LOOP;
 END
 $$;

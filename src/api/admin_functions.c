@@ -49,16 +49,20 @@ static const char *const ordinary_functions[] = {
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
 	"paxos_release_shards", NULL};
 
-/* The manuals of 0.2.0 and 0.3.0 grant these by name.  A blanket grant may hide such a grant, so calls are not refused. */
+/* Earlier manuals grant these to operators by name.  A blanket grant may hide such a grant, so calls are not refused. */
 static const char *const operator_functions[] = {
 	/* maintenance */
 	"paxos_clear", "paxos_clear_all", "paxos_log", "paxos_trim", "paxos_verify", "paxos_resync",
+	"paxos_stat_reset",
 	/* membership */
 	"paxos_add_node", "paxos_remove_node", "paxos_replace_node", "paxos_move_node", "paxos_set_nodes",
-	"paxos_transfer_leader", NULL};
+	"paxos_transfer_leader", "paxos_alter_node", "paxos_set_write_quorum", "paxos_transfer_primary",
+	/* shards */
+	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
 
-/* One that 0.3.0 added, one that 0.4.0 added, and one in schema paxoskv. */
-static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created", NULL};
+/* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
+static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",
+									  "restore_ddl", NULL};
 
 /* ---------------------------------------------------------------- catalog lookups */
 
@@ -153,6 +157,15 @@ static ObjectWithArgs *signature_of(Form_pg_proc function)
 	return signature;
 }
 
+/* A REVOKE fails on a function on which the user has no privilege at all, and a blanket grant to that user has left these out. */
+static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
+{
+	return is_administrative(function) &&
+		   (grant->is_grant ||
+			!DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(function->oid),
+											  CStringGetTextDatum("EXECUTE"))));
+}
+
 PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
 {
 	GrantStmt *grant = (GrantStmt *) statement->utilityStmt;
@@ -161,7 +174,7 @@ PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
 	bool omits = false;
 	ListCell *cell;
 
-	if (!IsA(grant, GrantStmt) || !grant->is_grant || grant->targtype != ACL_TARGET_ALL_IN_SCHEMA ||
+	if (!IsA(grant, GrantStmt) || grant->targtype != ACL_TARGET_ALL_IN_SCHEMA ||
 		(grant->objtype != OBJECT_FUNCTION && grant->objtype != OBJECT_ROUTINE))
 		return statement;
 	foreach (cell, grant->objects)
@@ -170,7 +183,7 @@ PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
 	{
 		Form_pg_proc routine = (Form_pg_proc) GETSTRUCT((HeapTuple) lfirst(cell));
 
-		if (is_administrative(routine))
+		if (is_omitted(grant, routine))
 			omits = true;
 		else if (grant->objtype == OBJECT_ROUTINE || routine->prokind != PROKIND_PROCEDURE)
 			granted = lappend(granted, signature_of(routine));
@@ -178,7 +191,7 @@ PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
 	if (!omits)
 		return statement;
 	ereport(NOTICE, (errmsg("skipping the administrative functions of paxoskv"),
-					 errhint("Grant them by name, or grant the role %s.", ADMIN_ROLE)));
+					 grant->is_grant ? errhint("Grant them by name, or grant the role %s.", ADMIN_ROLE) : 0));
 	statement = copyObject(statement);
 	grant = (GrantStmt *) statement->utilityStmt;
 	grant->objects = granted;

@@ -8,7 +8,7 @@
 
 #include "nodes/plannodes.h"
 
-/* Returns the statement to run: this one, or a copy of a GRANT ON ALL FUNCTIONS that names all but the administrative ones. */
+/* Returns the statement to run.  A GRANT or REVOKE ON ALL FUNCTIONS may be copied, to leave out administrative functions. */
 extern PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement);
 
 /* Revokes what default privileges have granted on them.  Only for the end of the install script. */

@@ -173,8 +173,11 @@ is( $cluster->query(
 drop_extension();
 
 create_extension('0.3.0');
+$cluster->query(1, 'CREATE ROLE leaver; GRANT EXECUTE ON FUNCTION paxos_sync TO leaver, PUBLIC');
 $cluster->query(1, 'GRANT SELECT ON paxoskv.data TO auditor; GRANT EXECUTE ON FUNCTION paxos_get TO auditor; ALTER EXTENSION paxoskv UPDATE');
 command_like(\@pg_dump, qr/^GRANT .*\b$_\b.* TO auditor;/m, "after the update from 0.3.0, a dump has the user's grant on $_") for qw(data paxos_get);
+command_like(\@pg_dump, qr/^GRANT .*\bpaxos_sync\b.* TO PUBLIC;/m, '... and one to PUBLIC');
+is($cluster->answer(1, 'DROP OWNED BY leaver; DROP ROLE leaver')->{state}, '00000', '... and such a grantee can be dropped');
 drop_extension();
 
 create_extension('0.4.0');
