@@ -90,6 +90,19 @@ static void add_intent(struct shard_text key, struct shard_text part)
 	(void) pg_atomic_fetch_or_u64(&paxos_shared->shards.intents, 1);
 }
 
+static void remove_intent(uint32 index, bool is_aborted)
+{
+	MemoryContext memory = cache.intents[index].memory;
+	struct shard_intent held = cache.held[index];
+
+	cache.n_intents--;
+	cache.intents[index] = cache.intents[cache.n_intents];
+	cache.held[index] = cache.held[cache.n_intents];
+	shard_note_finished(&(struct shard_holdings){.intents = cache.held, .n_intents = cache.n_intents}, &held,
+						is_aborted);
+	MemoryContextDelete(memory);
+}
+
 static void read_intents(void)
 {
 	KeyRange range =
@@ -358,10 +371,7 @@ static void finish(Fold *fold, const ApplyEntry *entry, const struct entry_heade
 		if (operation->operand[0] != SHARD_ABORTED)
 			run_branch(fold, entry, header, cache.intents[i].part, operation->operand[0] == BRANCH_THEN);
 		(void) fold_key(fold, entry, header, &delete);
-		MemoryContextDelete(cache.intents[i].memory);
-		cache.n_intents--;
-		cache.intents[i] = cache.intents[cache.n_intents];
-		cache.held[i] = cache.held[cache.n_intents];
+		remove_intent(i, operation->operand[0] == SHARD_ABORTED);
 		return;
 	}
 }

@@ -12,6 +12,7 @@
 #include "utils/timestamp.h"
 
 #include "catalog/caller.h"
+#include "catalog/policy_rows.h"
 #include "client/call_stats.h"
 #include "client/client.h"
 #include "client/command.h"
@@ -30,6 +31,7 @@
 int statement_nesting = 0;
 bool statement_is_execute = false;
 ClientResult (*command_router)(const Command *command) = NULL;
+int command_retry_limit_ms = 0;
 
 /* ---------------------------------------------------------------- cancelled too late */
 
@@ -206,10 +208,11 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 /* N4: each shard decides this for its own log, because another shard may still run an older version. */
 static void encode_for_log(const Submission *submission, uint8 *bytes, uint32 size)
 {
+	uint64 revision;
+
 	encode(submission, bytes, size);
-	if (shard_use() == SHARDS_PRESENT &&
-		(pg_atomic_read_u32(&paxos_shared->policy.features) & FEATURE_SHARING) != 0 &&
-		has_operation(&submission->command, operation_shares_key))
+	if (shard_use() == SHARDS_PRESENT && has_operation(&submission->command, operation_shares_key) &&
+		policy_read(FEATURE_SHARING_KEY, &revision) != NULL)
 		command_set_sharing(bytes, size);
 }
 

@@ -506,6 +506,8 @@ void lease_keeper_run(void (*other_duty)(bool leads))
 	LeaseWorker worker = {.other_duty = other_duty};
 
 	worker_start(wait_for_database);
+	/* K8: the keeper must not wait long for an intent, because it renews no leases meanwhile. */
+	command_retry_limit_ms = 2 * BUSY_MS;
 	known_create(&worker.known);
 	lease_keeper_announce();
 	worker_loop(take_turn, &worker);

@@ -82,7 +82,7 @@ void shard_serve_measure(struct shard_reader *arguments, ShardReply *reply)
 
 	shard_check_message(arguments);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (what == MEASURE_LEASES && shard_has_leased_key(&span, NULL))
+	if ((what == MEASURE_LEASES || what == MEASURE_SLICE) && shard_has_leased_key(&span, NULL))
 		leases_forget_detached_keys();
 	table = shard_begin_snapshot();
 	if (what != MEASURE_LEASES)

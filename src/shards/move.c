@@ -243,11 +243,18 @@ static bool keep(const struct shard_plan *plan, Side *source)
 	return set_state(source, MOVE_KEPT, false);
 }
 
-/* A shard that was reattached during the move may have lost the record of its complete copy. */
+/*
+ * A shard that was reattached during the move may have lost the record of its complete copy.  Version 0.4.0 rewrites the row "self"
+ * without recording which move is open, so it could have been this one.
+ */
 static bool may_have_asked_for_release(const Move *move)
 {
+	ShardRow self = shard_row_read(SHARD_SELF, NULL);
+	ShardRow reattached = shard_row_read(SHARD_REATTACHED, NULL);
+
 	return !move->here.was_never_complete ||
-		   strtou64(shard_row_read(SHARD_REATTACHED, NULL).value.data, NULL, 10) == move->plan->number;
+		   strtou64(reattached.value.data, NULL, 10) == move->plan->number ||
+		   (self.revision != self.create_revision && self.revision != reattached.revision);
 }
 
 /* Returns whether the copy is being dropped now. */

@@ -63,7 +63,8 @@ ShardRetry shard_retry_begin(Refused refused)
 {
 	return (ShardRetry){.refused = refused,
 						.begun_ms = clock_ms(),
-						.deadline = request_deadline(),
+						.deadline = command_retry_limit_ms > 0 ? clock_ms() + (uint64) command_retry_limit_ms
+															   : request_deadline(),
 						.caller = CurrentMemoryContext};
 }
 

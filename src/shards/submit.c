@@ -85,7 +85,7 @@ ShardRows shard_rows_result(struct shard_reader *reply)
 	result.revision = shard_read_number(reply);
 	while (shard_reader_has_more(reply))
 	{
-		ShardRow *row = palloc(sizeof(*row));
+		ShardRow *row = palloc0(sizeof(*row));
 
 		row->key = shard_read_string(reply);
 		row->value = shard_text_of(shard_read_string(reply));

@@ -96,6 +96,7 @@ List *shard_rows_read(const char *prefix, Snapshot snapshot)
 			value.length = (uint32) (space - value.data);
 		row->value = (struct shard_text){shard_text_copy(value), value.length};
 		row->revision = DatumGetUInt64(scan.columns[KV_REVISION - 1]);
+		row->create_revision = DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1]);
 		row->written_at = DatumGetTimestampTz(scan.columns[KV_WRITTEN_AT - 1]);
 		rows = lappend(rows, row);
 	}

@@ -38,6 +38,7 @@ typedef struct ShardRow
 	struct shard_text value; /* terminated; of an intent, only the home's name */
 	uint64 revision;
 	TimestampTz written_at;
+	uint64 create_revision; /* 0 if the row was fetched by a call */
 } ShardRow;
 
 /* Returns the ShardRows of MEMBERS_PARTITION with that prefix.  Without a snapshot, this sees the latest state. */
@@ -99,6 +100,9 @@ static inline bool shard_is_first(const ShardState *state)
 /* For apply, after the guard has given its verdict on a command. */
 extern void shard_note_waiting_writes(const struct shard_holdings *shard, struct command_reader command,
 									  enum shard_verdict verdict);
+/* Likewise after a finish.  "others" has the remaining intents. */
+extern void shard_note_finished(const struct shard_holdings *others, const struct shard_intent *intent,
+								bool is_aborted);
 /* Whether an OPERATION_PREPARE would keep a writer waiting, and should be refused without being submitted. */
 extern bool shard_must_yield_to_write(const struct operation *prepare);
 

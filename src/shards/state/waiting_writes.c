@@ -33,36 +33,76 @@ static pg_atomic_uint64 *slot_of(uint32 hash)
 
 static bool is_marked(uint32 hash)
 {
-	uint64 mark = pg_atomic_read_u64(slot_of(hash));
+	uint64 found = pg_atomic_read_u64(slot_of(hash));
 
-	return mark >> 32 == hash && (uint32) (clock_ms() - mark) < MARK_MS;
+	return found >> 32 == hash && (uint32) (clock_ms() - found) < MARK_MS;
 }
 
+static bool may_have_marks(void)
+{
+	if (marked_until_ms != 0 && clock_ms() >= marked_until_ms)
+		marked_until_ms = 0;
+	return marked_until_ms != 0;
+}
+
+static void mark(const struct shard_span *key)
+{
+	uint32 hash = hash_of_key(key);
+
+	pg_atomic_write_u64(slot_of(hash), (uint64) hash << 32 | (uint32) clock_ms());
+	marked_until_ms = clock_ms() + MARK_MS;
+}
+
+static void unmark(const struct shard_span *key)
+{
+	uint32 hash = hash_of_key(key);
+
+	if (is_marked(hash))
+		pg_atomic_write_u64(slot_of(hash), 0);
+}
+
+/* A prepare that passes keeps its marks, because its transaction may still be waiting in another shard. */
 void shard_note_waiting_writes(const struct shard_holdings *shard, struct command_reader command,
 							   enum shard_verdict verdict)
 {
 	struct command_reader part;
 	struct operation operation;
 
-	if (marked_until_ms != 0 && clock_ms() >= marked_until_ms)
-		marked_until_ms = 0;
-	while ((verdict == SHARD_BUSY || marked_until_ms != 0) && command_next(&command, &operation) == DECODE_OK)
+	if (verdict != SHARD_BUSY && !(verdict == SHARD_DONE && may_have_marks()))
+		return;
+	while (command_next(&command, &operation) == DECODE_OK)
 	{
 		struct shard_span key = shard_span_of_operation(&operation);
-		uint32 hash;
 
-		if (operation.kind == OPERATION_PREPARE && shard_open_part(&part, &operation))
+		if (verdict == SHARD_BUSY && operation.kind == OPERATION_PREPARE &&
+			shard_open_part(&part, &operation))
 			shard_note_waiting_writes(shard, part, verdict);
 		if (!key.is_key || !operation_has_owner(&operation) || operation_shares_key(&operation))
 			continue;
-		hash = hash_of_key(&key);
-		if (verdict == SHARD_DONE && is_marked(hash))
-			pg_atomic_write_u64(slot_of(hash), 0);
-		else if (verdict == SHARD_BUSY && shard_holds(shard, &key, false) && !shard_holds(shard, &key, true))
-		{
-			pg_atomic_write_u64(slot_of(hash), (uint64) hash << 32 | (uint32) clock_ms());
-			marked_until_ms = clock_ms() + MARK_MS;
-		}
+		if (verdict == SHARD_DONE)
+			unmark(&key);
+		else if (shard_holds(shard, &key, false) && !shard_holds(shard, &key, true))
+			mark(&key);
+	}
+}
+
+/*
+ * Two transactions that each write what the other reads can refuse each other, and would then both yield.  So a mark also ends when
+ * the key's last reader is aborted.
+ */
+void shard_note_finished(const struct shard_holdings *others, const struct shard_intent *intent,
+						 bool is_aborted)
+{
+	if (!may_have_marks())
+		return;
+	for (uint32 i = 0; i < intent->n_keys; i++)
+	{
+		struct shard_span key = shard_span_of_key(intent->keys[i].partition, intent->keys[i].key);
+
+		if (is_aborted ? is_marked(hash_of_key(&key)) && !shard_intent_holds(intent, &key, true) &&
+							 !shard_holds(others, &key, false)
+					   : intent->keys[i].is_written)
+			unmark(&key);
 	}
 }
 

@@ -360,8 +360,8 @@ static enum visit note_entry(void *context, uint64_t revision, const struct paxo
 		search->header = reader.header;
 		search->is_conditional = false;
 		/* Every commit of rows has conditions, and they nearly always hold, so only those of keys are pointed out. */
-		for (conditions = reader;
-			 reader.header.features == 0 && command_next(&conditions, &operation) == DECODE_OK;)
+		for (conditions = reader; (reader.header.features & ~ENTRY_FEATURE_SHARING) == 0 &&
+								  command_next(&conditions, &operation) == DECODE_OK;)
 			search->is_conditional |= operation.precondition != PRECONDITION_NONE;
 		while (!search->is_cut_short && command_next(&reader, &operation) == DECODE_OK)
 			note_operation(search, &operation);
