@@ -5,7 +5,7 @@
  * how an entry was made, so the administrative functions are left out when the grant is made.
  *
  * Blanket grants from before 0.5.0, or from a dump or a loop over pg_proc, do include them.  Such a grant is recognized because it
- * also covers a marker: a function that there is no reason to grant.  It is then ignored at each call, and reported in the status.
+ * also covers a marker: a function that no role needs.  It is then ignored at each call, and reported in the status.
  */
 #include "postgres.h"
 

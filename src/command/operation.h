@@ -226,7 +226,7 @@ static inline bool operation_overwrites(const struct operation *operation)
 	return operation_type(operation)->stores && !operation_type(operation)->computes;
 }
 
-/* Whether it also has no condition and no branch, so that there is nothing to report about it. */
+/* Whether the operation overwrites its key unconditionally.  Such a write has no result of its own. */
 static inline bool operation_is_plain_write(const struct operation *operation)
 {
 	return operation_overwrites(operation) && operation->precondition == PRECONDITION_NONE &&

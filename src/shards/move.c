@@ -41,8 +41,8 @@ typedef struct Side
 	uint64 move_revision;
 	struct shard_map own;
 	uint64 own_revision;
-	bool
-		was_never_complete; /* of the copy at a destination, which therefore has not asked for the release (N10) */
+	/* N10: a destination whose copy was never complete cannot have asked for the release. */
+	bool was_never_complete;
 } Side;
 
 typedef struct Move
