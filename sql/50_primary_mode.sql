@@ -40,6 +40,8 @@ TRUNCATE paxoskv.replay_queue;
 \set VERBOSITY default
 
 SELECT paxos_stop_replicating(NULL) = :term AS stopped;
+-- Primary mode ends while this waits for the comparison.
+SELECT agrees FROM paxos_verify();
 SELECT name FROM paxoskv.schemas;
 TABLE shop.items;
 DROP TABLE shop.items;

@@ -220,6 +220,9 @@ void checker_verify(ClientVerified *nodes, int n)
 	{
 		CHECK_FOR_INTERRUPTS();
 		pg_usleep(VERIFY_POLL_US);
+		/* Primary mode ends shortly after paxos_stop_replicating(), and no comparison runs after that. */
+		if (pg_atomic_read_u64(&primary_board->term) == 0)
+			return;
 	}
 	if (slot == 0)
 		ereport(WARNING, (errmsg("the replicated schemas were not compared within paxoskv.commit_timeout"),
