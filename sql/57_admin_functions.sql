@@ -11,8 +11,12 @@ CREATE ROLE regress_everyday IN ROLE paxoskv_writer, paxoskv_locker, paxoskv_mon
 BEGIN;
 SET LOCAL client_min_messages = error;
 ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO regress_app WITH GRANT OPTION;
+ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO paxoskv_admin, paxoskv_shard;
 CREATE EXTENSION paxoskv;
 SELECT proname FROM (:functions) AS f WHERE :differs ORDER BY 1;
+SELECT string_agg(concat(r, ':', proname), ' ' ORDER BY r) AS granted FROM pg_proc, unnest('{paxoskv_admin,paxoskv_shard}'::name[]) AS r
+	WHERE proname IN ('paxos_dump_tables', 'paxos_trim', 'shard_call') AND has_function_privilege(r, oid, 'EXECUTE') \gset
+\echo :granted
 ROLLBACK;
 \c :database
 

@@ -61,6 +61,11 @@ static const char *const operator_functions[] = {
 	/* shards */
 	"paxos_split", "paxos_move_range", "paxos_rebalance", "paxos_remove_shard", NULL};
 
+/* The install script grants these to paxoskv_admin, along with those above. */
+static const char *const policy_functions[] = {
+	"paxos_grant",     "paxos_revoke",     "paxos_restrict", "paxos_unrestrict",
+	"paxos_set_quota", "paxos_drop_quota", "read_grants",    NULL};
+
 /* For each of the two schemas, one that 0.3.0 had and one that 0.4.0 added. */
 static const char *const markers[] = {"paxos_define", "paxos_restore_finish", "extension_created",
 									  "restore_ddl", NULL};
@@ -115,20 +120,29 @@ static List *grantees_of(HeapTuple function)
 	return roles;
 }
 
-/* The same without those that the install script gives administrative functions to. */
-static List *other_grantees_of(HeapTuple function)
+/* Whether the install script grants this administrative function to the role. */
+static bool is_installed_grant(Form_pg_proc function, Oid role)
 {
-	List *roles = list_delete_oid(grantees_of(function), ((Form_pg_proc) GETSTRUCT(function))->proowner);
+	const char *name = NameStr(function->proname);
+
+	if (role == ACL_ID_PUBLIC)
+		return false;
+	if (strcmp(name, "shard_call") == 0)
+		return role == get_role_oid(SHARD_ROLE, true);
+	return (is_listed(name, operator_functions) || is_listed(name, policy_functions)) &&
+		   role == get_role_oid(ADMIN_ROLE, true);
+}
+
+/* Returns the roles in a function's ACL, except for its owner and those that the install script puts there. */
+static List *other_grantees_of(HeapTuple tuple)
+{
+	Form_pg_proc function = (Form_pg_proc) GETSTRUCT(tuple);
+	List *roles = list_delete_oid(grantees_of(tuple), function->proowner);
 	ListCell *cell;
 
 	foreach (cell, roles)
-	{
-		Oid role = lfirst_oid(cell);
-
-		if (role != ACL_ID_PUBLIC &&
-			(role == get_role_oid(ADMIN_ROLE, true) || role == get_role_oid(SHARD_ROLE, true)))
+		if (is_installed_grant(function, lfirst_oid(cell)))
 			roles = foreach_delete_current(roles, cell);
-	}
 	return roles;
 }
 
@@ -259,10 +273,28 @@ static bool has_blanket_grant(Oid role, Oid schema)
 	return false;
 }
 
+/* A predefined role must get its own functions back. */
 static char *revoke_command(Oid role, Oid schema)
 {
-	return psprintf("REVOKE ALL ON ALL FUNCTIONS IN SCHEMA %s FROM %s",
-					quote_identifier(get_namespace_name(schema)), quote_grantee(role));
+	const char *name = get_namespace_name(schema);
+	char *revoke = psprintf("REVOKE ALL ON ALL FUNCTIONS IN SCHEMA %s FROM %s", quote_identifier(name),
+							quote_grantee(role));
+	List *routines = routines_in(schema);
+	StringInfoData own;
+	ListCell *cell;
+
+	initStringInfo(&own);
+	foreach (cell, routines)
+	{
+		Form_pg_proc function = (Form_pg_proc) GETSTRUCT((HeapTuple) lfirst(cell));
+
+		if (is_installed_grant(function, role) && is_administrative(function))
+			appendStringInfo(&own, "%s%s", own.len > 0 ? ", " : "",
+							 quote_qualified_identifier(name, NameStr(function->proname)));
+	}
+	return own.len == 0
+			   ? revoke
+			   : psprintf("%s; GRANT EXECUTE ON FUNCTION %s TO %s", revoke, own.data, quote_grantee(role));
 }
 
 /* This also runs for the application's own functions, so the uncached lookup in pg_depend comes last. */
@@ -277,7 +309,8 @@ static void check_grants(HeapTuple tuple)
 	{
 		if (lfirst_oid(cell) != ACL_ID_PUBLIC && !has_privs_of_role(GetUserId(), lfirst_oid(cell)))
 			continue;
-		if (!has_blanket_grant(lfirst_oid(cell), function->pronamespace))
+		if (is_installed_grant(function, lfirst_oid(cell)) ||
+			!has_blanket_grant(lfirst_oid(cell), function->pronamespace))
 			return;
 		blanket = cell;
 	}

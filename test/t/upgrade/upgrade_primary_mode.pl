@@ -76,6 +76,17 @@ sub enforces_policy
 	return is("@states", '00000 42501 53400', "$when: node $id enforces the grant and the quota");
 }
 
+my $grant_all = 'GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO app';
+my $revoke_all = 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM app';
+
+# Returns whether each node has granted an ordinary function, and an administrative one.
+sub granted
+{
+	my $sql = q{SELECT paxos_sync(); SELECT count(*) FROM orders;
+		SELECT has_function_privilege('app', 'paxos_unlock'::regproc, 'EXECUTE'), has_function_privilege('app', 'paxos_dump_tables'::regproc, 'EXECUTE')};
+	return join ' ', map { (split /\n/, $cluster->query($_, $sql))[-1] } $cluster->ids;
+}
+
 my $data = q{
 	SELECT paxos_sync() > 0;
 	SELECT * FROM orders ORDER BY id;
@@ -118,6 +129,11 @@ enforces_policy($cluster, $_, 'mixed versions') for 1, 2;
 # The nodes now have different versions of paxoskv available, which must not count as a difference in their extensions.
 is($cluster->answer(1, 'CREATE EXTENSION citext')->{err}, '', 'an extension can be replicated between the versions');
 
+$cluster->query(1, $grant_all);
+is(granted(), 't|f t|t t|t', 'each version replays a blanket grant by its own rules');
+is($cluster->agreeing(1), 3, '... which does not count as a divergence');
+$cluster->query(1, $revoke_all);
+
 $cluster->kill(1);
 $cluster->wait_until_formed;
 work('failover from new to old');
@@ -126,11 +142,18 @@ $cluster->is_same_everywhere('after node 1 has been downgraded');
 
 restart_with($_) for 1, 2;
 make_primary(3);
+$cluster->query(3, $grant_all);
+is(granted(), 't|f t|f t|t', "new secondaries omit the administrative functions from an old primary's blanket grant");
 work('old primary, new secondaries');
 $cluster->kill(3);
 $cluster->wait_until_formed;
 work('failover from old to new');
 restart_with(3);
+
+like($cluster->answer(3, 'SET ROLE app; SELECT paxos_dump_tables()')->{err}, qr/42501.*grant on all/s, 'the upgraded node ignores that grant');
+$cluster->comes_to_show(3, "SELECT detail ~ '$revoke_all' FROM paxos_status()", 't', '... and warns of it');
+$cluster->query($cluster->primary, "BEGIN; $revoke_all; $grant_all; COMMIT");
+is(granted(), 't|f t|f t|f', '... until it is repeated on the primary');
 
 # ---------------------------------------------------------------- the new SQL objects
 
