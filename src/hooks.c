@@ -92,8 +92,10 @@ static void on_authentication(Port *port, int status)
 {
 	if (next_authentication != NULL)
 		next_authentication(port, status);
-	if (status == STATUS_OK)
-		relay_client_authenticated(port);
+	if (status != STATUS_OK)
+		return;
+	shard_client_authenticated(port->application_name);
+	relay_client_authenticated(port);
 }
 
 /* ---------------------------------------------------------------- planner */

@@ -5,6 +5,9 @@
  */
 #include "postgres.h"
 
+#include <math.h>
+#include <time.h>
+
 #include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "lib/stringinfo.h"
@@ -519,19 +522,25 @@ static void push_revision(JsonbParseState **state, const char *name, uint64 revi
 		push_null(state, name);
 }
 
+static JsonbValue json_of_time(TimestampTz time)
+{
+	char *text = JsonEncodeDateTime(NULL, TimestampTzGetDatum(time), TIMESTAMPTZOID, NULL);
+
+	return (JsonbValue){.type = jbvString, .val.string = {(int) strlen(text), text}};
+}
+
 static void push_row(JsonbParseState **state, const struct operation_result *detail)
 {
-	char *written_at = palloc(MAXDATELEN + 1); /* pushJsonbValue() does not copy strings */
-	TimestampTz time = detail->row.written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+	JsonbValue written_at =
+		json_of_time(detail->row.written_at_us - (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
 
-	JsonEncodeDateTime(written_at, TimestampTzGetDatum(time), TIMESTAMPTZOID, NULL);
 	push_text(state, "value", detail->row.value, detail->row.value_length);
 	push_revision(state, "revision", detail->row.revision);
 	push_revision(state, "create_revision", detail->row.create_revision);
 	if (detail->row.revision == 0)
 		push_null(state, "written_at");
 	else
-		push_text(state, "written_at", written_at, (uint32) strlen(written_at));
+		push_text(state, "written_at", written_at.val.string.val, (uint32) written_at.val.string.len);
 }
 
 static void push_range(JsonbParseState **state, const struct operation *operation,
@@ -583,6 +592,54 @@ static Jsonb *result_of(const Transaction *transaction, const ClientResult *resu
 			push_result(&state, &transaction->operations[i], &detail);
 	pushJsonbValue(&state, WJB_END_ARRAY, NULL);
 	return JsonbValueToJsonb(pushJsonbValue(&state, WJB_END_OBJECT, NULL));
+}
+
+/* Unlike timestamptz_in(), this raises no error: the transaction has been applied, and a shard of 0.4.0 can send an invalid time. */
+static bool parse_time(const JsonbValue *json, TimestampTz *time)
+{
+	struct tm fields = {0};
+	char *rest = strptime(pnstrdup(json->val.string.val, json->val.string.len), "%Y-%m-%dT%T", &fields);
+	double seconds = 0;
+	double unit;
+
+	if (rest != NULL && *rest == '.')
+		seconds = strtod(rest, &rest);
+	if (rest == NULL || (*rest != '+' && *rest != '-'))
+		return false;
+	/* The offset has hours, minutes, and sometimes seconds. */
+	unit = *rest == '+' ? SECS_PER_HOUR : -SECS_PER_HOUR;
+	do
+	{
+		seconds -= unit * (double) strtol(rest + 1, &rest, 10);
+		unit /= SECS_PER_MINUTE;
+	} while (*rest == ':');
+	if (*rest != '\0' || fabs(seconds) > SECS_PER_YEAR)
+		return false;
+	*time = time_t_to_timestamptz(timegm(&fields)) + (int64) rint(seconds * USECS_PER_SEC);
+	return true;
+}
+
+/* Another shard renders the times of a result in its own TimeZone. */
+static Jsonb *in_session_time_zone(Jsonb *result)
+{
+	JsonbIterator *iterator = JsonbIteratorInit(&result->root);
+	JsonbParseState *state = NULL;
+	JsonbValue *copy = NULL;
+	bool is_time = false;
+	JsonbIteratorToken token;
+	JsonbValue value;
+
+	while ((token = JsonbIteratorNext(&iterator, &value, false)) != WJB_DONE)
+	{
+		TimestampTz time;
+
+		if (is_time && value.type == jbvString && parse_time(&value, &time))
+			value = json_of_time(time);
+		is_time = token == WJB_KEY && compare_bytes(value.val.string.val, (uint32) value.val.string.len,
+													"written_at", strlen("written_at")) == 0;
+		copy = pushJsonbValue(&state, token, token < WJB_BEGIN_ARRAY ? &value : NULL);
+	}
+	return JsonbValueToJsonb(copy);
 }
 
 /* ---------------------------------------------------------------- the function */
@@ -646,7 +703,7 @@ Datum paxos_txn(PG_FUNCTION_ARGS)
 	/* Only the first shard can tell which rows a lease has. */
 	if ((transaction.checks_lease || transaction.n_leased > 0) && !deferred_writes_is_wanted() &&
 		shard_leases_are_elsewhere())
-		return shard_call_first(fcinfo, request_id, false);
+		PG_RETURN_JSONB_P(in_session_time_zone(DatumGetJsonbP(shard_call_first(fcinfo, request_id, false))));
 	result = submit(&transaction, lists, request_id);
 	PG_RETURN_JSONB_P(result_of(&transaction, &result));
 }

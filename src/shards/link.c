@@ -241,7 +241,7 @@ static PGconn *start_connection(const char *address)
 							  "fallback_application_name",
 							  "client_encoding",
 							  NULL};
-	const char *values[] = {"10", "5", "3", NULL, NULL, NULL, "paxoskv shard", "UTF8", NULL};
+	const char *values[] = {"10", "5", "3", NULL, NULL, NULL, LINK_APPLICATION_NAME, "UTF8", NULL};
 	StringInfoData conninfo;
 
 	initStringInfo(&conninfo);

@@ -14,6 +14,7 @@
 #include "client/errors.h"
 #include "shards/state/state.h"
 
+#define LINK_APPLICATION_NAME "paxoskv shard"
 #define REPLY_PART 'p'
 #define REPLY_END 'e'
 

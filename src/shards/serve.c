@@ -3,9 +3,12 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "access/xlog.h"
 #include "funcapi.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
+#include "utils/guc.h"
 #include "utils/timeout.h"
 
 #include "catalog/caller.h"
@@ -18,6 +21,20 @@
 
 #define HEARTBEAT_AFTER_MS 200
 #define CONNECTION_CHECK_MS 100
+
+/*
+ * These defaults of the database or role would take effect before a call begins.  A link cannot override them with startup options,
+ * because poolers refuse those.  Any user may change them, so it does not matter who else uses this application name.
+ */
+void shard_client_authenticated(const char *application)
+{
+	if (application == NULL || strcmp(application, LINK_APPLICATION_NAME) != 0)
+		return;
+	SetConfigOption("default_transaction_isolation", "read committed", PGC_USERSET, PGC_S_CLIENT);
+	SetConfigOption("statement_timeout", "0", PGC_USERSET, PGC_S_CLIENT);
+	if (GetConfigOption("transaction_timeout", true, false) != NULL)
+		SetConfigOption("transaction_timeout", "0", PGC_USERSET, PGC_S_CLIENT);
+}
 
 void shard_serve_method(ShardMethod method, struct shard_reader *arguments, ShardReply *reply)
 {
@@ -86,12 +103,16 @@ static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply
 	int own_commit_timeout = paxoskv_commit_timeout;
 	int own_lock_timeout = LockTimeout;
 	int own_check_interval = client_connection_check_interval;
+	bool was_read_only = XactReadOnly;
 
 	shard_check_message(request);
 	PG_TRY();
 	{
 		paxoskv_commit_timeout = commit_timeout;
 		LockTimeout = lock_timeout;
+		/* The caller has checked its own mode, and even a read across shards submits commands. */
+		if (DefaultXactReadOnly && !IsTransactionBlock() && !RecoveryInProgress())
+			XactReadOnly = false;
 		client_connection_check_interval = CONNECTION_CHECK_MS;
 		enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, CONNECTION_CHECK_MS);
 		caller_begin_remote(identity.data, identity.length);
@@ -103,6 +124,7 @@ static pg_noinline void serve_as_caller(struct shard_reader *request, ShardReply
 		shard_end_function();
 		paxoskv_commit_timeout = own_commit_timeout;
 		LockTimeout = own_lock_timeout;
+		XactReadOnly = was_read_only;
 		client_connection_check_interval = own_check_interval;
 		disable_timeout(CLIENT_CONNECTION_CHECK_TIMEOUT, false);
 	}
@@ -120,9 +142,9 @@ void shard_serve_request(FunctionCallInfo fcinfo, TextArgument bytes)
 	shard_check_message(&request);
 	client_require_preloaded();
 	client_require_database();
+	compat_disable_statement_timeouts(); /* the caller has its own, and closes the connection when one expires */
 	check_cluster(cluster_id);
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
-	compat_disable_statement_timeouts(); /* the caller has its own, and closes the connection when one expires */
 	serve_as_caller(&request, &reply);
 	/* The caller takes any error but 40003 to mean "not applied", and even storing the reply can fail. */
 	if (client_commands_applied() > applied)
