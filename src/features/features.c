@@ -26,13 +26,6 @@
 #define UPDATE_WAIT_MS 3000
 #define POLL_MS 100
 
-static bool is_recorded(const char *key)
-{
-	uint64 revision;
-
-	return policy_read(key, &revision) != NULL;
-}
-
 /*
  * Returns a member that is not known to have the SQL objects of 0.4.0, or 0.  Its views would ignore privileges.  The table format
  * is what nodes report about their extension.
@@ -103,10 +96,10 @@ static void require_feature(const struct recorded_feature *wanted, const char *f
 {
 	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
 
-	if (is_recorded(wanted->key))
+	if (policy_has_row(wanted->key))
 		return;
 	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (is_recorded(wanted->key))
+	if (policy_has_row(wanted->key))
 		return;
 	check_members(wanted->feature, feature);
 	check_own_extension(wanted->since, feature);
@@ -117,7 +110,7 @@ void enable_feature_if_supported(const struct recorded_feature *wanted)
 {
 	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
 
-	if (is_recorded(wanted->key) || !has_extension_version(wanted->since))
+	if (policy_has_row(wanted->key) || !has_extension_version(wanted->since))
 		return;
 	client_look_at_members(palloc(sizeof(MembersView)));
 	if (client_member_without(wanted->feature) == 0)

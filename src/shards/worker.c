@@ -110,10 +110,11 @@ static long distribute(ShardState *state, const struct shard_member *self)
 /* N14.  A shard without ranges gets no new intents or records.  It may still be dropping the copy of a canceled move. */
 static bool is_drained(const struct shard_member *shard)
 {
-	struct shard_move move =
-		shard_move_decode(shard_rows_find(shard_fetch_rows(shard, SHARD_MOVE).rows, SHARD_MOVE).value);
+	List *rows = shard_fetch_rows(shard, SHARD_MOVE " " SHARD_INTENT " " SHARD_RECORD).rows;
+	ShardRow row = shard_rows_find(rows, SHARD_MOVE);
+	struct shard_move move = shard_move_decode(row.value);
 
-	return !shard_move_has_copy(&move) && shard_fetch_rows(shard, SHARD_INTENT " " SHARD_RECORD).rows == NIL;
+	return !shard_move_has_copy(&move) && list_length(rows) == (row.revision != 0 ? 1 : 0);
 }
 
 static long remove_vacant_shards(ShardState *state, const struct shard_member *self)
