@@ -119,6 +119,8 @@ subtest 'quotas' => sub {
 };
 
 subtest 'rebalancing and removal' => sub {
+	# The batch detaches these keys from their leases, so they must not keep their partitions from moving.
+	on('a', "SELECT paxos_lease_put(paxos_lease('1 h'), '1', 'x', 'p' || p) FROM generate_series(1, 6) p");
 	on('a', "SELECT paxos_batch(array_agg(i::text), array_agg('x'::text), 'p' || p) FROM generate_series(1, 6) p, generate_series(1, 6000) i GROUP BY p");
 	my $sizes = 'SELECT string_agg(n::text, $$ $$) FROM (SELECT sum(keys) n FROM paxoskv.ranges GROUP BY shard ORDER BY shard) s';
 	is(on('b', 'SELECT count(*) FROM paxos_rebalance()') . ': ' . on('a', $sizes), '4: 12000 12000 12000', 'equal sizes');

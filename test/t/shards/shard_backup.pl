@@ -91,6 +91,9 @@ sub wait_for_change
 	return $store->shard('a')->wait_for($what, sub { $store->query('a', $sql) ne $before });
 }
 
+my $shares_holds = q{SELECT count(*) FROM paxoskv.kv WHERE key = 'feature/sharing'};
+$store->shard('b')->wait_for('shared holds', sub { $store->query('b', $shares_holds) });
+
 my @clients = (repeat_until_stopped('a', $move), map { repeat_until_stopped($_, $transfer) } qw(a b a b));
 for my $round (1 .. $rounds)
 {
@@ -191,18 +194,26 @@ is(join(' ', map { $new->try($_, q{SELECT paxos_get('10', 'bank')})->{state} } $
 # This leaves the same state as an interruption between the commits of two shards.
 my $detached = PaxosKV::Ctl->new($new->shard('b'));
 like(join('|', $detached->run('restore', $file, '--shard', 'b')), qr/^0\|restored shard b /, 'one shard is restored');
+is($new->query('b', $shares_holds), 0, '... without the features that its former members supported');
 like(join('|', $detached->run(@$_)), qr/^2\|\|.*detached/s, "... and does not lead $_->[0] to the original store")
   for [ 'backup', "$directory/original.pxb" ], [ 'restore', $file, '--partition', 'docs' ], [ 'lock', 'x', '--', 'true' ];
 like(run('a', 'restore', $moving, $to_a, $to_b), qr/^2\|\|.*not from this backup/s, 'another backup cannot complete it');
 like(run_with($piped, 'restore', '-', $to_a, $to_b), qr/^2\|\|.*not from this backup/s, '... even through a pipe');
 like(run_with($bytes, 'restore', '-', $to_a, $to_b), qr/^0\|restored shard a [^\n]*\n\|.*b has already been restored/s, 'the same backup does');
 check_bank($new, 'the repeated restore');
+$new->shard('b')->comes_to_show(1, $shares_holds, 1, '... and shares holds after checking its own members');
 discard($new);
 
 # ---------------------------------------------------------------- an archive of one shard
 
 my $archiver = $ctl{b}->start('archive', "$directory/archive");
 $store->shard('b')->wait_for('the archiver', sub { $archiver->{handle}->pump_nb; $archiver->{err} =~ /HINT/ });
+$store->shard('b')->wait_for('the base backup', sub { () = glob "$directory/archive/*.pxb" });
+$store->query('b', q{SELECT paxos_txn('[{"partition": "bank", "key": "39", "exists": true}]',
+	'[{"op": "put", "partition": "bank", "key": "checked", "value": 0}]', '[]')});
+my $found;
+$store->shard('b')->wait_for('the archived write', sub { ($found = run('b', 'log', '-At', '--archive', "$directory/archive")) =~ /\|checked\|/ });
+like($found, qr/\|conditional put\|bank\|checked\|/, 'a search points out the condition of a command that shares holds');
 $archiver->{handle}->signal('TERM');
 like(join('|', PaxosKV::Ctl::finish($archiver)), qr/^0\|\|.*only this shard.*no common point in time/s, 'the archiver says that it covers one shard');
 $store->query('a', q{SELECT paxos_put(k, 'new', 'docs') FROM unnest('{changed,kept}'::text[]) AS k});

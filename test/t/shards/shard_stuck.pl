@@ -92,4 +92,68 @@ subtest 'a fenced transaction whose home is down' => sub {
 	$first->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 0, 'its own lock ends once it is settled');
 };
 
+# From here on, no intent gets old enough for the first shard to settle it, or for its lease keeper to skip a lease.
+$store->wait_until_settled;
+$first->stop(1);
+$first->node(1)->append_conf('postgresql.conf', "paxoskv.election_timeout = '1min'");
+$first->start(1);
+$first->wait_until_formed;
+
+# Leaves an intent with that check in the first shard.  Returns a function that aborts it.
+sub hold
+{
+	my ($check) = @_;
+	my $coordinator = $first->patient_client(1);
+	my $pid = $coordinator->ask('SELECT pg_backend_pid()')->{value};
+	my $offset = -s $first->node(1)->logfile;
+	$coordinator->ask("SET paxoskv.shard_suspend_at = 'prepared'");
+	$coordinator->send(qq{SELECT paxos_txn('[$check]', '[{"op": "get", "partition": "orders", "key": "n"}]', '[]')});
+	$first->node(1)->wait_for_log(qr/suspended at step "prepared"/, $offset);
+	return sub { kill 'INT', $pid; $coordinator->await; $coordinator->close; };
+}
+
+subtest 'the lease keeper meets a new intent' => sub {
+	my $holder = $first->patient_client(1);
+	my $token = $holder->ask("SELECT paxos_lock('fence')")->{value};
+	my $abort = hold(qq({"lock": "fence", "token": $token}));
+	my $waiting = "SELECT xact_start FROM pg_stat_activity WHERE backend_type = 'paxoskv lease keeper' AND xact_start < now() - interval '50 ms'";
+	my %turns;
+	$holder->close;
+	$first->wait_for('the keeper to begin new turns', sub { $turns{ on('a', $waiting) } = 1; 4 <= grep { $_ } keys %turns });
+	is(on('a', 'SELECT name FROM paxoskv.locks'), 'fence', 'it gives up its turn instead of waiting for the intent');
+	$abort->();
+	$first->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 0, '... and ends the lock later');
+};
+
+subtest 'readers stop yielding to a writer' => sub {
+	my $session = $first->patient_client(1);
+	my $check = '{"partition": "stock", "key": "read", "exists": true}';
+	my $reading = qq{SELECT paxos_txn('[$check]', '[{"op": "get", "partition": "orders", "key": "n"}]', '[]')};
+	my $value_of = sub { $session->ask($_[0])->{value} };
+	my $retries = 'SELECT retries FROM paxoskv.stat_shard';
+	my $retries_of_reader = sub {
+		$first->wait_for('the finish', sub { $value_of->('SELECT intents FROM paxoskv.stat_shard') == 0 });
+		my ($before, undef, $after) = map { $value_of->($_) } $retries, $reading, $retries;
+		return $after - $before;
+	};
+
+	my $abort = hold($check);
+	$session->ask($_) for $reading, 'SET paxoskv.commit_timeout = 40', "SELECT paxos_put('read', 'x', 'stock')", "SET paxoskv.commit_timeout = '1min'";
+	$abort->();
+	is($retries_of_reader->(), 0, 'once the last reader before it is aborted');
+
+	my $reader = $first->patient_client(1);
+	$session->ask("SET paxoskv.shard_suspend_at = ''");
+	$store->suspend_at('a', 'prepared');
+	$first->wait_for('the setting', sub { $reader->ask('SHOW paxoskv.shard_suspend_at')->{value} });
+	$reader->send($reading);
+	$store->wait_until_suspended('a');
+	my $before = on('a', $retries);
+	my $puts = join ', ', map { qq({"op": "put", "partition": "$_", "key": "read", "value": 1}) } qw(orders stock);
+	$session->send("SELECT paxos_txn('[]', '[$puts]', '[]')");
+	$first->wait_for('the writer to be refused', sub { on('a', $retries) > $before });
+	$store->wake('a');
+	is($session->await->{state} . ' ' . $retries_of_reader->(), '00000 0', 'once its transaction across shards has finished');
+};
+
 done_testing();
