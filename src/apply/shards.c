@@ -303,7 +303,7 @@ bool shards_unwrap_prepare(struct command_reader *command)
 
 	while ((outer.header.features & ENTRY_FEATURE_SHARDS) != 0 &&
 		   command_next(&outer, &operation) == DECODE_OK)
-		if (operation.kind == OPERATION_PREPARE && shard_open_part(command, &operation))
+		if (shard_open_part(command, &operation))
 		{
 			command->header.stamp = outer.header.stamp;
 			return true;

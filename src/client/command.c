@@ -208,11 +208,9 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 /* N4: each shard decides this for its own log, because another shard may still run an older version. */
 static void encode_for_log(const Submission *submission, uint8 *bytes, uint32 size)
 {
-	uint64 revision;
-
 	encode(submission, bytes, size);
 	if (shard_use() == SHARDS_PRESENT && has_operation(&submission->command, operation_shares_key) &&
-		policy_read(FEATURE_SHARING_KEY, &revision) != NULL)
+		policy_has_row(FEATURE_SHARING_KEY))
 		command_set_sharing(bytes, size);
 }
 
@@ -264,6 +262,21 @@ static void take_details(const Request *request, ClientResult *result)
 	result->details_length = length;
 }
 
+/* Returns whether the lost details of a repeated command could be rebuilt. */
+static bool rebuild_details(const Command *command, ClientResult *result)
+{
+	uint32 length =
+		shard_rebuild_details(command->operations, command->n_operations, result->succeeded, NULL);
+	uint8 *details;
+
+	if (length == 0 || (details = palloc_extended(length, MCXT_ALLOC_NO_OOM)) == NULL)
+		return false;
+	result->details_length =
+		shard_rebuild_details(command->operations, command->n_operations, result->succeeded, details);
+	result->details = (const char *) details;
+	return true;
+}
+
 bool client_next_detail(const ClientResult *result, uint32 *at, struct operation_result *detail)
 {
 	return result_decode(result->details, result->details_length, at, detail);
@@ -297,14 +310,14 @@ static bool is_remembered(Submission *submission, uint32 size, ClientResult *res
 	if (verdict == REQUEST_CONFLICT)
 		client_raise_conflict(id, length);
 	note_remembered(remembered.revision);
-	if (remembered.details_lost)
-		client_raise_result_forgotten(remembered.revision);
 	result->revision = remembered.revision;
 	result->is_repeated = true;
 	result->rows_removed = (int64) remembered.rows_removed;
 	result->succeeded = remembered.succeeded;
 	result->details = remembered.details;
 	result->details_length = remembered.details_length;
+	if (remembered.details_lost && !rebuild_details(&submission->command, result))
+		client_raise_result_forgotten(remembered.revision);
 	return true;
 }
 
@@ -355,11 +368,13 @@ static void take_result(const Submission *submission, const Request *request, Cl
 		return;
 	}
 	note_applied(request);
-	check_result(submission, request);
 	result->revision = request->revision;
 	result->is_repeated = request->is_repeated;
 	result->rows_removed = request->rows_removed;
 	result->succeeded = request->succeeded;
+	if (request->is_repeated && request->details_lost && rebuild_details(&submission->command, result))
+		return;
+	check_result(submission, request);
 	take_details(request, result);
 }
 

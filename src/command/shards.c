@@ -4,6 +4,7 @@
 #include "command/shards.h"
 
 #include "base/bytes.h"
+#include "command/outcome.h"
 
 static bool is_lease_row(const struct operation *operation, const char *prefix)
 {
@@ -68,11 +69,54 @@ enum operation_failure shard_reported_failure(const struct operation *operation)
 											 : FAILURE_NONE;
 }
 
+/* Adds the number of an OPERATION_ANSWER's results to *n_puts.  Returns false unless they are all complete, and those of puts. */
+static bool count_answered_puts(const struct operation *answer, uint32_t *n_puts)
+{
+	struct operation_result result;
+
+	for (uint32_t at = 0; at < answer->value_length; (*n_puts)++)
+	{
+		at += SHARD_POSITION_BYTES;
+		if (at > answer->value_length || !result_decode(answer->value, answer->value_length, &at, &result) ||
+			result.kind != OPERATION_PUT)
+			return false;
+	}
+	return true;
+}
+
+uint32_t shard_rebuild_details(const struct operation *operations, uint32_t n, bool succeeded,
+							   uint8_t *details)
+{
+	uint32_t n_puts = 0;
+	uint32_t length = 0;
+
+	for (const struct operation *operation = operations; operation < operations + n; operation++)
+	{
+		struct operation_result result = {.kind = operation->kind};
+
+		if (!operation_is_done(operation, succeeded))
+			continue;
+		if (operation->kind == OPERATION_PUT)
+			n_puts += operation_has_owner(operation);
+		else if (operation->kind == OPERATION_ANSWER && count_answered_puts(operation, &n_puts))
+			result.row.value_length = operation->value_length;
+		else
+			return 0;
+		if (details != NULL)
+			result_encode(details + length, &result);
+		length += RESULT_DETAIL_BYTES;
+		if (details != NULL && result.row.value_length > 0)
+			memcpy(details + length, operation->value, result.row.value_length);
+		length += result.row.value_length;
+	}
+	return n_puts <= REMEMBERED_DETAILS_MAX / RESULT_DETAIL_BYTES ? length : 0;
+}
+
 bool shard_open_part(struct command_reader *part, const struct operation *prepare)
 {
 	struct paxos_entry entry = {(const uint8_t *) prepare->value, prepare->value_length};
 
-	return command_open(part, &entry) == DECODE_OK;
+	return prepare->kind == OPERATION_PREPARE && command_open(part, &entry) == DECODE_OK;
 }
 
 /* A part has no features, so it cannot contain another one. */

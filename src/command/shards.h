@@ -26,6 +26,7 @@
 
 #define SHARD_ABORTED 0
 #define SHARD_IMPORT_BYTES 24
+#define SHARD_POSITION_BYTES 4 /* before each result in an OPERATION_ANSWER */
 #define SHARD_RAISE_BYTES 9
 #define SHARD_REVISION_MAX (1ull << 62)
 #define SHARD_PURGE_KEYS 5000
@@ -63,8 +64,16 @@ bool shard_attached_key(const struct operation *row, struct operation *attached)
 /* Returns the failure that an OPERATION_FAIL stands for, and FAILURE_NONE for any other operation. */
 enum operation_failure shard_reported_failure(const struct operation *operation);
 
-/* Opens the command inside an OPERATION_PREPARE. */
+/* Opens the command inside an OPERATION_PREPARE.  Returns false for any other operation. */
 bool shard_open_part(struct command_reader *part, const struct operation *prepare);
+
+/*
+ * N13: a decision has larger details than the same transaction in one shard, so they can be lost although those would be remembered.
+ * If the branch that was taken has only puts, they follow from the retry itself.  Returns their length, or 0 in any other case, and
+ * writes them unless "details" is NULL.
+ */
+uint32_t shard_rebuild_details(const struct operation *operations, uint32_t n, bool succeeded,
+							   uint8_t *details);
 
 /* For command.c: checks the fields of one of the operations above. */
 enum decode_result shard_operation_check(const struct operation *operation, const char **what);

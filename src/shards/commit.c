@@ -74,6 +74,17 @@ pg_noreturn static void refuse_large_result(const ShardCall *call)
 					errhint("Split it into smaller transactions.")));
 }
 
+/* "n_own" of the command's operations are those that the protocol adds. */
+static void check_operation_count(const char *shard, const Command *command, uint32 n_own)
+{
+	if (command->n_operations > COMMAND_OPERATIONS_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+						errmsg("too many operations in one transaction across shards"),
+						errdetail("Shard \"%s\" has %u of them, and the limit is %u. Nothing was changed.",
+								  shard, command->n_operations - n_own, COMMAND_OPERATIONS_MAX - n_own),
+						errhint("Split it into smaller transactions.")));
+}
+
 /* The other cause of a lost result, a restart of the apply worker, is worth another attempt. */
 static bool has_too_large_result(const ShardCall *call)
 {
@@ -99,6 +110,7 @@ static void send_prepares(Attempt *attempt)
 
 		command.operations =
 			shard_prepare_command(part, attempt->name, attempt->split->parts[0].shard, &command.n_operations);
+		check_operation_count(part->shard, &command, PREPARE_OWN_OPERATIONS);
 		attempt->prepares[i] =
 			shard_submit_call(shard_of_part(attempt, (uint32) i + 1), &command, EFFECT_INTERNAL);
 		attempt->prepares[i].deadline = Max(attempt->deadline, clock_ms() + PREPARE_MIN_MS);
@@ -174,6 +186,7 @@ static ClientResult send_decision(const Attempt *attempt, const struct shard_dec
 
 	command.operations =
 		shard_decide_command(attempt->split, &attempt->votes, decision, &command.n_operations);
+	check_operation_count(home->shard, &command, command.n_operations - home->n);
 	command.n_checked = home->n;
 	call = shard_submit_call(shard_of_part(attempt, 0), &command,
 							 attempt->is_read ? EFFECT_INTERNAL : EFFECT_WRITE);
@@ -281,7 +294,7 @@ ClientResult shard_commit_across(ShardState *state, const Command *command, cons
 					   .name = shard_random_name(),
 					   .deadline = deadline,
 					   .is_read = is_read};
-	struct shard_decision decision = {.attempt = attempt.name, .digest = digest_of(command)};
+	struct shard_decision decision = {.attempt = attempt.name, .digest = is_read ? NULL : digest_of(command)};
 	ClientResult result = {0};
 	struct shard_text details;
 	uint8 branch;

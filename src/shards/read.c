@@ -11,11 +11,13 @@
 
 #include "client/privileges.h"
 #include "shards/route.h"
+#include "shared/arena.h"
 #include "shared/clock.h"
 
 #define PART_BYTES (128 * 1024)
 /* The commands of a transaction have a few operations of their own. */
-#define KEYS_ACROSS_MAX 65000
+#define PART_KEYS_MAX 65000
+#define OWN_OPERATIONS_BYTES 16384
 
 static struct shard_span span_of_key(const ShardRead *read, int index)
 {
@@ -355,6 +357,26 @@ static void receive_details(Reading *reading, const ClientResult *result)
 							  reading->argument);
 }
 
+/* A shard's part must fit in one command, and a prepare names each key twice: to read it, and in its intent. */
+static void check_part(const struct shard_part *part)
+{
+	size_t size = command_size(0, part->operations, part->n);
+	size_t limit = (arena_bytes() - OWN_OPERATIONS_BYTES) / 2;
+
+	if (part->n > PART_KEYS_MAX)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many keys in one read across shards"),
+				 errdetail("Shard \"%s\" has %u of them, and the limit is %d.", part->shard, part->n,
+						   PART_KEYS_MAX),
+				 errhint("Read them in several calls.")));
+	if (size == 0 || size > limit)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+						errmsg("the key names of a read across shards are too large"),
+						errdetail("For the keys in shard \"%s\", the limit is %zu bytes, including overhead.",
+								  part->shard, limit),
+						errhint("Read them in several calls.")));
+}
+
 /* Keys of several shards are read by a transaction, so that they are of one moment. */
 static enum shard_verdict read_keys(ShardState *state, Reading *reading, const ShardRetry *retry)
 {
@@ -375,10 +397,8 @@ static enum shard_verdict read_keys(ShardState *state, Reading *reading, const S
 	if (split->n_parts == 1)
 		return read_from(shard_directory_member(state->directory, split->parts[0].shard), reading,
 						 &reading->read.span, retry->deadline);
-	if (n > KEYS_ACROSS_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many keys in one read across shards"),
-				 errdetail("The limit is %d.", KEYS_ACROSS_MAX), errhint("Read them in several calls.")));
+	for (uint32 i = 0; i < split->n_parts; i++)
+		check_part(&split->parts[i]);
 	result = shard_commit_across(state, &(Command){gets, n, NULL, 0, gets, n}, split, retry->deadline, true);
 	if (result.verdict == SHARD_DONE)
 		receive_details(reading, &result);

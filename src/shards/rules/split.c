@@ -8,7 +8,8 @@
 #include "shards/rules/guard.h"
 #include "shards/rules/rows.h"
 
-#define POSITION_BYTES 4
+#define HOME_OPERATIONS_MAX (COMMAND_OPERATIONS_MAX - DECISION_OWN_OPERATIONS)
+#define ANSWERS_BYTES_MAX (2 * REMEMBERED_DETAILS_MAX)
 
 /* ---------------------------------------------------------------- splitting */
 
@@ -52,6 +53,42 @@ static void fill_parts(struct shard_split *split, const struct operation *operat
 	}
 }
 
+static bool have_same_key(const struct operation *a, const struct operation *b)
+{
+	return operation_covers_key(a, b->partition, b->partition_length, b->key, b->key_length);
+}
+
+/*
+ * N5: makes room in the decision by moving a few keys to a part that the home prepares like any other shard.  The smallest key stays,
+ * because the request ID is remembered under it.  Nothing moves if a key is attached to a lease, which needs both rows in one command.
+ */
+static void relieve_home(struct shard_split *split, const struct operation *operations, uint8_t *parts,
+						 uint32_t n, const struct operation *smallest)
+{
+	struct shard_part *home = &split->parts[0];
+	struct shard_part excess = {.shard = home->shard};
+	struct operation attached;
+
+	for (uint32_t i = 0; i < n; i++)
+		if (operation_type(&operations[i])->stores && shard_attached_key(&operations[i], &attached))
+			return;
+	for (uint32_t i = 0; i < n && home->n > HOME_OPERATIONS_MAX; i++)
+	{
+		if (parts[i] != 0 || !operation_has_owner(&operations[i]) || have_same_key(&operations[i], smallest))
+			continue;
+		for (uint32_t j = i; j < n; j++)
+			if (operation_has_owner(&operations[j]) && have_same_key(&operations[i], &operations[j]))
+			{
+				parts[j] = (uint8_t) split->n_parts;
+				home->n--;
+				excess.n++;
+			}
+	}
+	/* The other shards have so few operations that there is room for another part. */
+	if (excess.n > 0)
+		split->parts[split->n_parts++] = excess;
+}
+
 enum shard_split_result shard_split_command(const struct shard_map *map, const struct operation *operations,
 											uint32_t n, struct shard_split *split)
 {
@@ -81,6 +118,9 @@ enum shard_split_result shard_split_command(const struct shard_map *map, const s
 		}
 		split->parts[parts[i]].n++;
 	}
+	if (split->n_parts > 1 && !deletes_range && split->parts[0].n > HOME_OPERATIONS_MAX &&
+		n <= COMMAND_OPERATIONS_MAX)
+		relieve_home(split, operations, parts, n, &smallest);
 	fill_parts(split, operations, parts, n);
 	return deletes_range && split->n_parts > 1 ? SPLIT_RANGE_ACROSS : SPLIT_DONE;
 }
@@ -123,7 +163,7 @@ struct operation *shard_prepare_command(const struct shard_part *part, const cha
 										uint32_t *n)
 {
 	const struct shard_held_key *keys = keys_to_read(part, n);
-	struct operation *operations = shard_alloc((*n + 3) * sizeof(*operations));
+	struct operation *operations = shard_alloc((*n + PREPARE_OWN_OPERATIONS) * sizeof(*operations));
 	struct operation prepare = shard_row_operation(OPERATION_PREPARE, key_of(SHARD_INTENT, attempt));
 	size_t size = command_size(0, part->operations, part->n);
 	uint8_t *encoded = shard_alloc(size);
@@ -179,10 +219,10 @@ static struct key_state *row_of(const struct known_rows *known, const struct ope
 static void write_answer(struct shard_writer *answers, uint32_t position,
 						 const struct operation_result *result)
 {
-	uint8_t head[POSITION_BYTES + RESULT_DETAIL_BYTES];
+	uint8_t head[SHARD_POSITION_BYTES + RESULT_DETAIL_BYTES];
 
 	put_u32(head, position);
-	result_encode(head + POSITION_BYTES, result);
+	result_encode(head + SHARD_POSITION_BYTES, result);
 	shard_write_bytes(answers, head, sizeof(head));
 	if (result->row.exists)
 		shard_write_bytes(answers, result->row.value, result->row.value_length);
@@ -273,7 +313,7 @@ static struct operation record_of(const struct shard_split *split, const char *a
 	return put;
 }
 
-/* Answers that are too large to be remembered are cut off just past that limit, so that apply records them as lost. */
+/* Answers are cut off at a size that apply records as lost, and that shard_rebuild_details() has no use for. */
 static struct operation answer_of(const struct shard_votes *votes, const char *digest, uint8_t branch)
 {
 	struct shard_text answers = shard_written(&votes->answers[branch]);
@@ -284,16 +324,15 @@ static struct operation answer_of(const struct shard_votes *votes, const char *d
 							  .key_length = STATEMENT_DIGEST_BYTES,
 							  .value_kind = VALUE_BYTES,
 							  .value = answers.data,
-							  .value_length = answers.length > REMEMBERED_DETAILS_MAX
-												  ? REMEMBERED_DETAILS_MAX + 1
-												  : answers.length};
+							  .value_length =
+								  answers.length > ANSWERS_BYTES_MAX ? ANSWERS_BYTES_MAX : answers.length};
 }
 
 struct operation *shard_decide_command(const struct shard_split *split, const struct shard_votes *votes,
 									   const struct shard_decision *decision, uint32_t *n)
 {
 	const struct shard_part *home = &split->parts[0];
-	struct operation *operations = shard_alloc((home->n + 8) * sizeof(*operations));
+	struct operation *operations = shard_alloc((home->n + DECISION_OWN_OPERATIONS) * sizeof(*operations));
 	bool is_plain = is_plain_batch(split);
 
 	memcpy(operations, home->operations, home->n * sizeof(*operations));
@@ -351,12 +390,13 @@ struct shard_text shard_merge_details(const struct operation *operations, uint32
 	struct shard_text *answered = shard_alloc(n * sizeof(*answered));
 	struct shard_writer merged = {0};
 
-	while (answers.length > POSITION_BYTES)
+	while (answers.length > SHARD_POSITION_BYTES)
 	{
 		uint32_t position = get_u32((const uint8_t *) answers.data);
 		struct shard_text detail;
 
-		answers = (struct shard_text){answers.data + POSITION_BYTES, answers.length - POSITION_BYTES};
+		answers =
+			(struct shard_text){answers.data + SHARD_POSITION_BYTES, answers.length - SHARD_POSITION_BYTES};
 		detail = take_detail(&answers);
 		if (position < n)
 			answered[position] = detail;

@@ -7,7 +7,11 @@
 #include "command/outcome.h"
 #include "shards/rules/directory.h"
 
-/* One shard's operations, in their order. */
+/* How many operations a prepare adds to its gets, and a decision at most to the home's part. */
+#define PREPARE_OWN_OPERATIONS 3
+#define DECISION_OWN_OPERATIONS 8
+
+/* One shard's operations, in their order.  The home has a second part if they do not all fit in the decision. */
 struct shard_part
 {
 	const char *shard;

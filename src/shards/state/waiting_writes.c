@@ -74,8 +74,7 @@ void shard_note_waiting_writes(const struct shard_holdings *shard, struct comman
 	{
 		struct shard_span key = shard_span_of_operation(&operation);
 
-		if (verdict == SHARD_BUSY && operation.kind == OPERATION_PREPARE &&
-			shard_open_part(&part, &operation))
+		if (verdict == SHARD_BUSY && shard_open_part(&part, &operation))
 			shard_note_waiting_writes(shard, part, verdict);
 		if (!key.is_key || !operation_has_owner(&operation) || operation_shares_key(&operation))
 			continue;

@@ -177,6 +177,66 @@ subtest "the other server's default isolation level" => sub {
 	on($_, 'ALTER ROLE shards RESET ALL') for qw(a b);
 };
 
+subtest "the other server's other defaults" => sub {
+	on('a', "SELECT paxos_batch('{a,z}', '{1,\xc3\xa9}', 'split'), paxos_split('m', 'split'); SELECT paxos_move_range('b', 'split', 'm')");
+	my $token = on('a', "SELECT paxos_lock('defaults', '1 h')");
+	my $fenced = qq{SET TimeZone = 'Asia/Kathmandu'; SET DateStyle = 'SQL, DMY';
+		SELECT paxos_txn('[{"lock": "defaults", "token": $token}]',
+			'[{"op": "get", "key": "z", "partition": "split"}, {"op": "get", "key": "written_at"}]', '[]')};
+	my $expected = on('a', $fenced);
+	my $set_defaults = sub { my $sql = join ';', map { "ALTER ROLE shards SET $_" } @_; on($_, $sql) for qw(a b); };
+	$set_defaults->("TimeZone = 'America/St_Johns'", 'DateStyle = German', 'IntervalStyle = sql_standard', 'bytea_output = escape',
+		'client_encoding = LATIN1', "search_path = ''", 'paxoskv.in_transaction = error', 'paxoskv.commit_timeout = 10');
+	everywhere($fenced, $expected, "a forwarded transaction follows the caller's settings");
+
+	my $read = "SELECT count(*) FROM paxos_get_many('{a,z}', 'split')";
+	$set_defaults->('default_transaction_read_only = on');
+	is($store->try('c', $read)->{out}, 2, 'a read-only default does not affect a read across shards');
+	is($store->try('c', "SELECT paxos_put('z', '2', 'split')")->{err}, '', '... or a write');
+	refused('c', "BEGIN READ ONLY; SELECT paxos_put('z', '3', 'split')", '25006', 'read-only', "... unlike the caller's own mode");
+
+	my $writer = $store->shard('b')->client(1);
+	$writer->ask($_) for 'BEGIN ISOLATION LEVEL SERIALIZABLE', 'SELECT 1';
+	$set_defaults->('default_transaction_isolation = serializable', 'default_transaction_deferrable = on', 'statement_timeout = 1');
+	is($store->try('c', "SELECT paxos_get('a', 'split'), paxos_get('z', 'split')")->{err}, '', 'a call is neither deferred nor timed out');
+	$writer->close;
+	on($_, 'ALTER ROLE shards RESET ALL') for qw(a b);
+};
+
+subtest 'blanket grants to the predefined roles' => sub {
+	my $functions = "FROM pg_proc WHERE pronamespace::regnamespace::text IN ('public', 'paxoskv')";
+	my $granted = "SELECT count(*) FILTER (WHERE has_function_privilege('paxoskv_admin', oid, 'EXECUTE')),
+		count(*) FILTER (WHERE has_function_privilege('paxoskv_shard', oid, 'EXECUTE')) $functions";
+	my $installed = on('b', $granted);
+	# This is what GRANT ON ALL FUNCTIONS did before 0.5.0.
+	on('b', 'GRANT ALL ON ROUTINE ' . on('b', "SELECT string_agg(oid::regprocedure::text, ',') $functions") . ' TO paxoskv_admin, paxoskv_shard');
+	refused('b', "SET ROLE $_; SELECT paxos_dump_tables()", '42501', 'grant on all', "do not let $_ dump tables") for qw(paxoskv_admin shards);
+	refused('b', "SET ROLE paxoskv_admin; SELECT paxoskv.shard_call('')", '42501', 'grant on all', '... or an administrator act as a shard');
+	is(on('b', 'SET ROLE paxoskv_admin; SELECT count(*) FROM paxoskv.grants'), 0, 'administrators keep their own functions');
+	is(on('c', "SELECT paxos_get('k07', 'users')"), 'kept', '... and so do shards');
+	for (1 .. 4)
+	{
+		my ($remedy) = on('b', 'SELECT detail FROM paxos_status()') =~ /; run (.*), and repeat/ or last;
+		on('b', $remedy);
+	}
+	is(on('b', $granted), $installed, 'the commands in the warnings restore the original privileges');
+};
+
+subtest 'the retry of a large transaction' => sub {
+	my $txn = sub {
+		my ($op, $n) = @_;
+		my $value = $op eq 'put' ? ", 'value', i" : '';
+		return qq{SELECT md5(paxos_txn('[{"key": "a", "partition": "split", "exists": false}]', '[]',
+			jsonb_agg(jsonb_build_object('op', '$op', 'partition', 'split', 'key', 'z' || i $value)), '$op $n')::text)
+			FROM generate_series(1, $n) i};
+	};
+	my ($puts, $deletes) = map { on('c', $txn->(@$_)) } [ put => 221 ], [ delete => 198 ];
+	is($store->try($_, $txn->(put => 221))->{out}, $puts, "returns as many puts as one cluster does, on $_") for qw(a c);
+	is(on('c', $txn->(delete => 198)), $deletes, '... and as many other results as the manual says');
+	on('c', $txn->(delete => 199));
+	refused('c', $txn->(delete => 199), '40003', 'was applied', '... and makes up none beyond that');
+};
+
 $store->wait_until_settled;
 is(local_keys('users'), '0 38 0', 'no rows are left behind');
 everywhere('SELECT bool_and(agrees) FROM paxos_verify()', 't', 'the state hashes fit the rows');
