@@ -19,6 +19,7 @@
 #include "api/result.h"
 #include "client/command.h"
 #include "client/errors.h"
+#include "client/deferred_writes.h"
 #include "client/privileges.h"
 #include "leases/holds.h"
 #include "leases/lease.h"
@@ -264,6 +265,12 @@ Datum paxoskv_lease_of(PG_FUNCTION_ARGS)
 	bool found;
 
 	client_require_database();
+	/* A deferred write always detaches its key. */
+	if (deferred_writes_find(partition, key) != NULL)
+	{
+		privileges_check_read(partition, key);
+		PG_RETURN_NULL();
+	}
 	if (shard_leases_are_elsewhere())
 		return shard_ask_first(fcinfo);
 	(void) client_wait_for_read(READ_LINEARIZABLE);

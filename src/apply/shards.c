@@ -17,12 +17,15 @@
 #include "shared/workers.h"
 
 #define IMPORT_HEADROOM 3
+#include "shared/clock.h"
+#include "shared/settings.h"
 
 typedef struct CachedIntent
 {
 	MemoryContext memory;
 	struct shard_text key;
 	struct paxos_entry part;
+	uint64 added_ms;
 } CachedIntent;
 
 static struct
@@ -76,7 +79,8 @@ static void add_intent(struct shard_text key, struct shard_text part)
 {
 	MemoryContext memory = AllocSetContextCreate(cache.memory, "paxoskv intent", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(memory);
-	CachedIntent intent = {memory, copy_of(key), {(const uint8 *) shard_text_copy(part), part.length}};
+	CachedIntent intent = {
+		memory, copy_of(key), {(const uint8 *) shard_text_copy(part), part.length}, clock_ms()};
 
 	if (cache.n_intents == cache.capacity)
 	{
@@ -276,6 +280,20 @@ static bool was_stamped_before_takeover(struct command_reader command)
 	return smallest.kind != 0 && command.header.stamp < shard_map_find(&cache.own, &span).since;
 }
 
+/* N4: readers need not yield to such a command.  This uses the local clock, so no verdict may depend on it. */
+static bool waits_for_lasting_intent(struct shard_holdings shard, struct command_reader command)
+{
+	shard.n_intents = 1;
+	for (uint32 i = 0; i < cache.n_intents; i++)
+	{
+		shard.intents = &cache.held[i];
+		if (clock_ms() >= cache.intents[i].added_ms + (uint64) paxoskv_election_timeout &&
+			shard_guard_command(&shard, command) == SHARD_BUSY)
+			return true;
+	}
+	return false;
+}
+
 enum shard_verdict shards_guard(Fold *fold, struct command_reader command)
 {
 	enum shard_verdict verdict = SHARD_DONE;
@@ -287,7 +305,8 @@ enum shard_verdict shards_guard(Fold *fold, struct command_reader command)
 									   cache.own, cache.held, cache.n_intents};
 
 		verdict = shard_guard_command(&shard, command);
-		shard_note_waiting_writes(&shard, command, verdict);
+		if (verdict != SHARD_BUSY || !waits_for_lasting_intent(shard, command))
+			shard_note_waiting_writes(&shard, command, verdict);
 		if (verdict == SHARD_DONE && command.request_id_length > 0 && was_stamped_before_takeover(command))
 			verdict = SHARD_BUSY;
 	}

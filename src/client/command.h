@@ -23,7 +23,7 @@ typedef struct Command
 
 /* Set by hooks.c.  In a shard, it submits each command whose keys have an owner, here or elsewhere (section N). */
 extern ClientResult (*command_router)(const Command *command);
-/* If not 0, the router retries a refused command for this long instead of paxoskv.commit_timeout. */
+/* If not 0, the router retries a refused command for only this long, and then returns SHARD_BUSY if its keys are still held. */
 extern int command_retry_limit_ms;
 /* For the router, and for a call from another shard: submits to this cluster's log.  The result's verdict may be a refusal (N1). */
 extern ClientResult command_submit_here(const Command *command);

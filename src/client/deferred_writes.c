@@ -41,23 +41,33 @@ static struct
 	uint32 room;
 	uint64 bytes; /* of their keys and values */
 	HTAB *seen;   /* NULL: it must be rebuilt */
-	int depth;
+	bool in_attempt;
+	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
 } joined;
 
 bool deferred_writes_is_wanted(void)
 {
-	return joined.depth > 0 ||
+	return joined.in_attempt ||
 		   (paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block());
 }
 
 void deferred_writes_begin(void)
 {
-	joined.depth++;
+	Assert(!joined.in_attempt);
+	joined.in_attempt = true;
+	joined.first = joined.n;
+	joined.seen = NULL;
 }
+
+static uint64 bytes_of(const struct operation *operation);
 
 void deferred_writes_end(void)
 {
-	joined.depth--;
+	while (joined.n > joined.first)
+		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
+	joined.in_attempt = false;
+	joined.first = 0;
+	joined.seen = NULL;
 }
 
 const struct operation *deferred_writes_operations(uint32 *n)
@@ -161,7 +171,7 @@ static void see_anew(void)
 		.keysize = sizeof(struct state_hash), .entrysize = sizeof(SeenKey), .hcxt = TopTransactionContext};
 
 	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	for (uint32 i = 0; i < joined.n; i++)
+	for (uint32 i = joined.first; i < joined.n; i++)
 		if (operation_type(&joined.operations[i])->writes)
 			see_write(i);
 }
@@ -204,7 +214,7 @@ List *deferred_writes_in_range(const struct key_range *range)
 {
 	List *writes = NIL;
 
-	for (uint32 i = 0; i < joined.n; i++)
+	for (uint32 i = joined.first; i < joined.n; i++)
 	{
 		const struct operation *operation = &joined.operations[i];
 		SeenKey *seen;
@@ -397,11 +407,20 @@ void deferred_writes_xact_event(XactEvent event)
 		memset(&joined, 0, sizeof(joined));
 }
 
+/* The checks survive a rollback, because the transaction can still act on what it has read. */
 void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 {
+	uint32 kept = joined.n;
+
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;
-	while (joined.n > 0 && joined.subtransactions[joined.n - 1] >= id)
-		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
+	while (kept > 0 && joined.subtransactions[kept - 1] >= id)
+		kept--;
+	for (uint32 i = kept; i < joined.n; i++)
+		if (operation_type(&joined.operations[i])->writes)
+			joined.bytes -= bytes_of(&joined.operations[i]);
+		else
+			joined.operations[kept++] = joined.operations[i];
+	joined.n = kept;
 	joined.seen = NULL;
 }

@@ -33,7 +33,7 @@ extern OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key);
 /* Returns one OwnWrite for each such key in the range, in no particular order. */
 extern List *deferred_writes_in_range(const struct key_range *range);
 
-/* From now on until deferred_writes_end() every write joins; they nest, and end with the subtransaction around them. */
+/* The scope of an attempt: every write is deferred, earlier ones are invisible, and the end drops all that it has added. */
 extern void deferred_writes_begin(void);
 extern void deferred_writes_end(void);
 

@@ -253,8 +253,8 @@ static void renew_node(LeaseWorker *worker)
 		return;
 	worker->asked_ms = boot_clock_ms();
 	lease_change_renew_node(&change);
-	(void) lease_change_submit(&change);
-	worker->chosen_ms = worker->asked_ms;
+	if (lease_change_submit(&change).verdict == SHARD_DONE)
+		worker->chosen_ms = worker->asked_ms;
 	worker->asked_ms = 0;
 }
 
@@ -348,12 +348,12 @@ static bool is_held_by_intent(const LeaseWorker *worker, const KnownLease *lease
 	return false;
 }
 
-/* Those that have ended by now, up to BATCH; notes whether connections here have any that live. */
-static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
+/* Those that have ended by now, up to BATCH, except those that the intents hold; notes whether connections here have any that live. */
+static int find_ended(LeaseWorker *worker, const struct shard_holdings *intents, KnownLease **ended,
+					  bool *run_out)
 {
 	HASH_SEQ_STATUS all;
 	KnownLease *lease;
-	struct shard_holdings intents;
 	bool has_own = false;
 	bool has_holders = false;
 	int n = 0;
@@ -363,7 +363,6 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 	worker->has_long = false;
 	if (!worker->leads && !worker->known.may_have_own)
 		return 0;
-	intents = lasting_intents(worker);
 	hash_seq_init(&all, worker->known.leases);
 	while ((lease = hash_seq_search(&all)) != NULL)
 	{
@@ -374,7 +373,7 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 		has_own |= is_here;
 		has_holders |= is_held;
 		worker->has_long |= lease_is_long(lease->ttl_ms);
-		if (n == BATCH || !(is_over || (is_here && !is_held)) || is_held_by_intent(worker, lease, &intents))
+		if (n == BATCH || !(is_over || (is_here && !is_held)) || is_held_by_intent(worker, lease, intents))
 			continue;
 		run_out[n] = is_over;
 		ended[n++] = lease;
@@ -385,11 +384,11 @@ static int find_ended(LeaseWorker *worker, KnownLease **ended, bool *run_out)
 	return n;
 }
 
-static void end_those(LeaseWorker *worker)
+static void end_unless_held(LeaseWorker *worker, const struct shard_holdings *intents)
 {
 	KnownLease *ended[BATCH];
 	bool run_out[BATCH];
-	int n = find_ended(worker, ended, run_out);
+	int n = find_ended(worker, intents, ended, run_out);
 	bool done;
 
 	if (n == 0)
@@ -402,6 +401,19 @@ static void end_those(LeaseWorker *worker)
 	/* one by one, not for so long that this node's own ones are not kept alive meanwhile */
 	for (int i = 0; i < n && boot_clock_ms() < worker->turn_ms + (uint64) paxoskv_election_timeout; i++)
 		(void) end_leases(worker, &ended[i], &run_out[i], 1);
+}
+
+/* Free leases end first, in their own command, because even a new intent may never finish. */
+static void end_those(LeaseWorker *worker)
+{
+	struct shard_holdings lasting = lasting_intents(worker);
+	struct shard_holdings all = {0};
+
+	if (shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.intents) % 2 != 0)
+		shard_intents_read(&all, NULL, PG_UINT64_MAX);
+	end_unless_held(worker, &all);
+	if (all.n_intents > lasting.n_intents && !worker->has_more)
+		end_unless_held(worker, &lasting);
 }
 
 /* ---------------------------------------------------------------- turns */

@@ -8,6 +8,8 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "client/command.h"
+#include "command/shards.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
 #include "shared/clock.h"
@@ -187,12 +189,29 @@ bool lease_renew(const Lease *lease, bool with_terms)
 	return lease_change_submit(&change).succeeded;
 }
 
+/* Returns SHARD_BUSY as the verdict instead of waiting for an intent. */
+static void submit_unless_held(const LeaseChange *change, ClientResult *result)
+{
+	command_retry_limit_ms = 1;
+	PG_TRY();
+	{
+		*result = lease_change_submit(change);
+	}
+	PG_FINALLY();
+	{
+		command_retry_limit_ms = 0;
+	}
+	PG_END_TRY();
+}
+
 /*
  * The command has no effect if one of the leases ends before it is applied.  While leases keep ending, a retry with all the others
- * could fail until those have expired too, so each half is retried on its own.
+ * could fail until those have expired too, so each half is retried on its own.  The same goes for leases that intents hold, which
+ * are appended to *held.
  */
-void lease_renew_many(Lease *leases, uint32 n)
+static void renew_free(Lease *leases, uint32 n, List **held)
 {
+	ClientResult result;
 	LeaseChange change = {0};
 
 	CHECK_FOR_INTERRUPTS();
@@ -205,15 +224,47 @@ void lease_renew_many(Lease *leases, uint32 n)
 		lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
 							 leases[i].number);
 	}
-	if (change.n == 0 || lease_change_submit(&change).succeeded)
+	if (change.n == 0)
+		return;
+	submit_unless_held(&change, &result);
+	if (result.succeeded)
 		return;
 	if (n == 1)
 	{
-		leases[0].revision = 0;
+		if (result.verdict == SHARD_BUSY)
+			*held = lappend(*held, leases);
+		else
+			leases[0].revision = 0;
 		return;
 	}
-	lease_renew_many(leases, n / 2);
-	lease_renew_many(leases + n / 2, n - n / 2);
+	renew_free(leases, n / 2, held);
+	renew_free(leases + n / 2, n - n / 2, held);
+}
+
+/* Waits for held leases for only a third of the shortest TTL, so that the caller can renew the others again in time. */
+void lease_renew_many(Lease *leases, uint32 n)
+{
+	uint64 until = clock_ms() + (uint64) Min(paxoskv_election_timeout, paxoskv_commit_timeout);
+	List *held = NIL;
+
+	renew_free(leases, n, &held);
+	for (int i = 0; i < list_length(held); i++)
+	{
+		Lease *lease = list_nth(held, i);
+		int n_before = list_length(held);
+
+		renew_free(lease, 1, &held);
+		if (list_length(held) == n_before)
+			continue;
+		if (clock_ms() >= until)
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+					 errmsg("could not renew lease %llu", (unsigned long long) lease->number),
+					 errdetail(
+						 "A transaction across shards holds it. All leases that are not held were renewed."),
+					 errhint("Retry the call. See paxoskv.shards for old intents and unreachable shards.")));
+		lease_nap(20);
+	}
 }
 
 /* Where somebody keeps it alive meanwhile, or has another key go with it, it is tried again. */

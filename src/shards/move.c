@@ -224,7 +224,7 @@ static enum shard_verdict release(const Move *move)
 
 	if (!prepare_source(move, &source) || source.move.number >= move->plan->number)
 		return SHARD_REQUIRED;
-	if ((verdict = try_release(move, &source)) != SHARD_BUSY)
+	if ((verdict = try_release(move, &source)) != SHARD_BUSY || !shard_can_drain(move->source))
 		return verdict;
 	shard_set_pause(move->source, true); /* N3 */
 	for (uint64 until = clock_ms() + PAUSE_MS;
@@ -245,7 +245,8 @@ static bool keep(const struct shard_plan *plan, Side *source)
 
 /*
  * A shard that was reattached during the move may have lost the record of its complete copy.  Version 0.4.0 rewrites the row "self"
- * without recording which move is open, so it could have been this one.
+ * without recording which move is open, so it could have been this one.  Adding a removed shard also rewrites it, but only
+ * a reattachment writes the row "floor" first.
  */
 static bool may_have_asked_for_release(const Move *move)
 {
@@ -254,7 +255,8 @@ static bool may_have_asked_for_release(const Move *move)
 
 	return !move->here.was_never_complete ||
 		   strtou64(reattached.value.data, NULL, 10) == move->plan->number ||
-		   (self.revision != self.create_revision && self.revision != reattached.revision);
+		   (self.revision != self.create_revision && self.revision != reattached.revision &&
+			shard_row_read(SHARD_FLOOR, NULL).revision != 0);
 }
 
 /* Returns whether the copy is being dropped now. */

@@ -6,6 +6,7 @@
 #include "common/pg_prng.h"
 #include "mb/pg_wchar.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "client/call_stats.h"
 #include "client/request.h"
@@ -133,6 +134,21 @@ void shard_set_pause(const struct shard_member *shard, bool is_paused)
 		shard_try_calls(&call, 1);
 	else
 		shard_post_call(&call);
+}
+
+/* Another shard does not report the keys of its intents, so any old one counts.  Clock skew only affects who waits. */
+bool shard_can_drain(const struct shard_member *shard)
+{
+	ShardCall call = shard_rows_call(shard, SHARD_INTENT);
+	ListCell *cell;
+
+	if (!shard_try_call(&call))
+		return false;
+	foreach (cell, shard_rows_result(&call.reply).rows)
+		if (TimestampDifferenceExceeds(((ShardRow *) lfirst(cell))->written_at, GetCurrentTimestamp(),
+									   SLOW_AFTER_MS))
+			return false;
+	return true;
 }
 
 bool shard_retry_may_pause(const ShardRetry *retry)
@@ -394,8 +410,21 @@ ClientResult shard_route_command(const Command *command)
 	shard_await_posted();
 	while ((result = try_command(command, retry.deadline, &shard)).verdict != SHARD_DONE)
 	{
+		if (result.verdict == SHARD_BUSY && command_retry_limit_ms > 0)
+		{
+			if (clock_ms() >= retry.begun_ms + (uint64) command_retry_limit_ms)
+			{
+				shard_retry_end(&retry);
+				return (ClientResult){.verdict = SHARD_BUSY};
+			}
+			retry.deadline = request_deadline();
+		}
 		if (result.verdict == SHARD_BUSY && has_range_delete(command) && shard_retry_may_pause(&retry))
-			shard_retry_pause(&retry, shard);
+		{
+			retry.paused_ms = clock_ms();
+			if (shard != NULL && shard_can_drain(shard))
+				shard_retry_pause(&retry, shard);
+		}
 		shard_retry_wait(&retry, (enum shard_verdict) result.verdict);
 	}
 	shard_retry_end(&retry);

@@ -30,6 +30,10 @@ check: $(BUILD)/model
 run: $(BUILD)/model
 	@$< seeds $(SEED_BASE) $(SEEDS)
 
+# With room for one operation in a decision, the home prepares its other keys as a participant (N5).
+run-small-home:
+	@$(MAKE) run BUILD=$(BUILD)/small-home CFLAGS="$(CFLAGS) -DHOME_OPERATIONS_MAX=1"
+
 write: $(BUILD)/model
 	@$< bugs | sed -n 's|^ok - [^ ]* \([a-z_]*\) is caught by seed \([0-9]*\):.*|s/\\(, \1, [A-Z_]*,\\) [0-9]*/\\1 \2/|p' >$(BUILD)/seeds.sed
 	@sed -i -f $(BUILD)/seeds.sed bugs.def
@@ -39,4 +43,4 @@ clean:
 
 -include $(OBJECTS:.o=.d)
 
-.PHONY: check run write clean
+.PHONY: check run run-small-home write clean

@@ -8,7 +8,10 @@
 #include "shards/rules/guard.h"
 #include "shards/rules/rows.h"
 
+/* The model in test/shards can lower this limit. */
+#ifndef HOME_OPERATIONS_MAX
 #define HOME_OPERATIONS_MAX (COMMAND_OPERATIONS_MAX - DECISION_OWN_OPERATIONS)
+#endif
 #define ANSWERS_BYTES_MAX (2 * REMEMBERED_DETAILS_MAX)
 
 /* ---------------------------------------------------------------- splitting */

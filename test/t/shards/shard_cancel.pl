@@ -40,6 +40,11 @@ is(move('orders', 'b'), '55000', 'a leased key prevents a move');
 $store->query('a', "SELECT paxos_put('k', 'kept', 'orders')");
 is(move('orders', 'b'), '00000', '... until it is detached');
 
+# Being added again must not count as a reattachment.
+my $addresses = $store->query('a', "SELECT addresses FROM paxoskv.shards WHERE name = 'c'");
+$store->query('a', "SELECT paxos_remove_shard('c')");
+$store->retry('a', "SELECT paxos_add_shard('c', '$addresses')");
+
 for my $case ([ 'c', 'imported', 'b' ], [ 'b', 'cleared', 'c' ])
 {
 	my ($lost, $step, $survivor) = @$case;

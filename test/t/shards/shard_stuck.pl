@@ -59,7 +59,7 @@ subtest 'a transaction that only reads and checks keys of a shard' => sub {
 	is($store->try('a', $reading =~ s/orders/stock/r)->{out}, 'true', '... nor one within that shard');
 	is($state_of->("SELECT paxos_put('$_', 'new', 'stock')"), '53000', "a write of the $_ key waits") for qw(checked read);
 	$writer->send("SELECT paxos_put('read', 'new', 'stock')");
-	$first->wait_for('new readers to queue behind the writer', sub { $state_of->($reading) eq '53000' });
+	is($store->try('a', $reading)->{out}, 'true', 'readers do not queue behind a writer that a lasting intent blocks');
 	on('a', "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'SELECT paxos_txn%'");
 	$store->wake('a');
 	$first->comes_to_show(1, "SELECT paxos_get('read', 'stock')", 'new', 'the write follows the transaction');
@@ -83,6 +83,7 @@ subtest 'a fenced transaction whose home is down' => sub {
 	$_->close for $holder, $bystander;
 	$first->comes_to_show(1, 'SELECT name FROM paxoskv.locks', 'fence', 'other locks still end');
 	is($store->try('a', "SET paxoskv.commit_timeout = '1s'; SELECT paxos_get('k', 'stock')")->{state}, '53000', 'a read of its key waits');
+	is($store->try('a', "SET paxoskv.commit_timeout = '1s'; SELECT paxos_delete_prefix('k', 'stock')")->{state}, '53000', '... as does a range delete');
 	is(on('a', "SELECT count(*) FROM paxos_log(${\ ($token + 1)}) WHERE kind = 'put' AND key = 'shard/pause'"), 0,
 		'... without pausing other transactions');
 
@@ -121,8 +122,31 @@ subtest 'the lease keeper meets a new intent' => sub {
 	$holder->close;
 	$first->wait_for('the keeper to begin new turns', sub { $turns{ on('a', $waiting) } = 1; 4 <= grep { $_ } keys %turns });
 	is(on('a', 'SELECT name FROM paxoskv.locks'), 'fence', 'it gives up its turn instead of waiting for the intent');
+	my $bystander = $first->patient_client(1);
+	$bystander->ask("SELECT paxos_lock('free')");
+	$bystander->close;
+	$first->comes_to_show(1, 'SELECT name FROM paxoskv.locks', 'fence', '... ends other locks');
 	$abort->();
 	$first->comes_to_show(1, 'SELECT count(*) FROM paxoskv.locks', 0, '... and ends the lock later');
+};
+
+subtest 'renewing a held lease and a free one' => sub {
+	my ($held, $free) = map { on('a', "SELECT paxos_lease('1 hour')") } 1 .. 2;
+	my $abort = hold(qq({"lease": $held}));
+	is($store->try('a', "SET paxoskv.commit_timeout = '1s'; SELECT paxos_keep_alive_many(ARRAY[$held, $free])")->{state}, '53000', 'fails');
+	is(on('a', "SELECT revision > $free FROM paxoskv.kv WHERE key LIKE 'lease/%' AND create_revision = $free"), 't', '... but renews the free one');
+	$abort->();
+};
+
+subtest 'deferred writes' => sub {
+	my $session = $first->patient_client(1);
+	on('a', "SELECT paxos_lease_put(paxos_lease('1 hour'), 'n', '100')");
+	$session->ask($_) for 'SET paxoskv.in_transaction = "join"', 'BEGIN', 'SAVEPOINT s', "SELECT paxos_increment('n', 1000)";
+	is($session->ask("SELECT count(paxoskv.lease_of('default', 'n'))")->{value}, 0, 'detach their key');
+	$session->ask(q{SELECT paxos_execute($$SELECT paxos_increment('n')$$)});
+	is(on('a', "SELECT paxos_get('n')"), 101, 'are invisible to paxos_execute()');
+	$session->ask($_) for 'ROLLBACK TO s', "SELECT paxos_put('m', '1')";
+	is($session->ask('COMMIT')->{state}, '40001', 'keep their checks after a rollback to a savepoint');
 };
 
 subtest 'readers stop yielding to a writer' => sub {
@@ -141,6 +165,13 @@ subtest 'readers stop yielding to a writer' => sub {
 	$session->ask($_) for $reading, 'SET paxoskv.commit_timeout = 40', "SELECT paxos_put('read', 'x', 'stock')", "SET paxoskv.commit_timeout = '1min'";
 	$abort->();
 	is($retries_of_reader->(), 0, 'once the last reader before it is aborted');
+
+	$abort = hold($check);
+	$session->send("SELECT paxos_put('read', 'y', 'stock')");
+	$first->wait_for('new readers to queue behind the writer',
+		sub { $store->try('a', "SET paxoskv.commit_timeout = '1s'; $reading")->{state} eq '53000' });
+	$abort->();
+	$session->await;
 
 	my $reader = $first->patient_client(1);
 	$session->ask("SET paxoskv.shard_suspend_at = ''");
