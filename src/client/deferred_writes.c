@@ -32,6 +32,13 @@ typedef struct SeenKey
 	uint32 last_write; /* if written: the index of that operation */
 } SeenKey;
 
+/* A check that already waits for COMMIT. */
+typedef struct CheckedKey
+{
+	struct state_hash name;
+	uint64 revision;
+} CheckedKey;
+
 /* All of it in the transaction's memory. */
 static struct
 {
@@ -39,11 +46,18 @@ static struct
 	SubTransactionId *subtransactions; /* of each */
 	uint32 n;
 	uint32 room;
-	uint64 bytes; /* of their keys and values */
-	HTAB *seen;   /* NULL: it must be rebuilt */
+	uint64 bytes;  /* of their keys and values */
+	HTAB *seen;    /* NULL: it must be rebuilt */
+	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
 	bool in_attempt;
 	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
 } joined;
+
+static void discard(HTAB **table)
+{
+	hash_destroy(*table);
+	*table = NULL;
+}
 
 bool deferred_writes_is_wanted(void)
 {
@@ -56,7 +70,8 @@ void deferred_writes_begin(void)
 	Assert(!joined.in_attempt);
 	joined.in_attempt = true;
 	joined.first = joined.n;
-	joined.seen = NULL;
+	discard(&joined.seen);
+	discard(&joined.checked);
 }
 
 static uint64 bytes_of(const struct operation *operation);
@@ -67,7 +82,8 @@ void deferred_writes_end(void)
 		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
 	joined.in_attempt = false;
 	joined.first = 0;
-	joined.seen = NULL;
+	discard(&joined.seen);
+	discard(&joined.checked);
 }
 
 const struct operation *deferred_writes_operations(uint32 *n)
@@ -80,7 +96,8 @@ void deferred_writes_forget(void)
 {
 	joined.n = 0;
 	joined.bytes = 0;
-	joined.seen = NULL;
+	discard(&joined.seen);
+	discard(&joined.checked);
 }
 
 /* ---------------------------------------------------------------- what the transaction sees */
@@ -278,17 +295,34 @@ static void wait_for_commit(const struct operation *operation)
 	waiting->operand = copy(operation->operand, operation->operand_length);
 }
 
-/* The key as the transaction sees it; from now on it commits only if that holds. */
-static SeenKey *look_at(const struct operation *operation)
+/* Adds the check only once, because a loop with an exception block reads its keys again after every error. */
+static void check_at_commit(const struct operation *operation, const SeenKey *seen)
 {
-	bool found;
-	SeenKey *seen = find_seen(operation, &found);
+	HASHCTL control = {
+		.keysize = sizeof(CheckedKey), .entrysize = sizeof(CheckedKey), .hcxt = TopTransactionContext};
+	CheckedKey key = {seen->name, seen->row.revision};
 	struct operation check = {.kind = OPERATION_CHECK,
 							  .partition = operation->partition,
 							  .partition_length = operation->partition_length,
 							  .key = operation->key,
 							  .key_length = operation->key_length};
 	char operand[PRECONDITION_NUMBER_BYTES];
+
+	if (joined.checked == NULL)
+		joined.checked =
+			hash_create("checks of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	if (hash_search(joined.checked, &key, HASH_FIND, NULL) != NULL)
+		return;
+	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, key.revision, operand);
+	wait_for_commit(&check);
+	(void) hash_search(joined.checked, &key, HASH_ENTER, NULL);
+}
+
+/* The key as the transaction sees it; from now on it commits only if that holds. */
+static SeenKey *look_at(const struct operation *operation)
+{
+	bool found;
+	SeenKey *seen = find_seen(operation, &found);
 	MemoryContext context;
 
 	if (found)
@@ -296,8 +330,7 @@ static SeenKey *look_at(const struct operation *operation)
 	context = MemoryContextSwitchTo(TopTransactionContext);
 	read_row(seen, operation);
 	MemoryContextSwitchTo(context);
-	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, seen->row.revision, operand);
-	wait_for_commit(&check);
+	check_at_commit(operation, seen);
 	return seen;
 }
 
@@ -422,5 +455,5 @@ void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 		else
 			joined.operations[kept++] = joined.operations[i];
 	joined.n = kept;
-	joined.seen = NULL;
+	discard(&joined.seen);
 }

@@ -12,6 +12,7 @@
 #include "command/shards.h"
 #include "leases/lease.h"
 #include "leases/wait.h"
+#include "shards/state/state.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 
@@ -241,29 +242,48 @@ static void renew_free(Lease *leases, uint32 n, List **held)
 	renew_free(leases + n / 2, n - n / 2, held);
 }
 
+/* Returns the leases that are still held.  Those of intents up to old_slot cost no command, which leaves the time to the others. */
+static List *renew_held(const List *leases, uint64 old_slot)
+{
+	struct shard_holdings old = {0};
+	List *held = NIL;
+	ListCell *cell;
+
+	shard_intents_read(&old, NULL, old_slot);
+	foreach (cell, leases)
+	{
+		LeaseChange change = {0};
+		struct shard_span row = shard_span_of_operation(lease_change_renew(&change, lfirst(cell)));
+
+		if (shard_holds(&old, &row, false))
+			held = lappend(held, lfirst(cell));
+		else
+			renew_free(lfirst(cell), 1, &held);
+	}
+	return held;
+}
+
 /* Waits for held leases for only a third of the shortest TTL, so that the caller can renew the others again in time. */
 void lease_renew_many(Lease *leases, uint32 n)
 {
 	uint64 until = clock_ms() + (uint64) Min(paxoskv_election_timeout, paxoskv_commit_timeout);
+	uint64 old_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	List *held = NIL;
 
 	renew_free(leases, n, &held);
-	for (int i = 0; i < list_length(held); i++)
+	for (int round = 1; held != NIL; round++)
 	{
-		Lease *lease = list_nth(held, i);
-		int n_before = list_length(held);
-
-		renew_free(lease, 1, &held);
-		if (list_length(held) == n_before)
-			continue;
-		if (clock_ms() >= until)
+		lease_nap(20);
+		held = renew_held(held, old_slot);
+		/* A busy lease needs a few rounds, even if finding the held ones has used up the time. */
+		if (held != NIL && round >= 5 && clock_ms() >= until)
 			ereport(ERROR,
 					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-					 errmsg("could not renew lease %llu", (unsigned long long) lease->number),
+					 errmsg("could not renew lease %llu",
+							(unsigned long long) ((Lease *) linitial(held))->number),
 					 errdetail(
 						 "A transaction across shards holds it. All leases that are not held were renewed."),
 					 errhint("Retry the call. See paxoskv.shards for old intents and unreachable shards.")));
-		lease_nap(20);
 	}
 }
 

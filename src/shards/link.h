@@ -30,7 +30,8 @@ typedef enum ShardMethod
 	METHOD_PARTITIONS = 7, /* balance.c */
 	METHOD_FUNCTION = 8,   /* functions.c */
 	METHOD_CHECK_JOIN = 9, /* candidate.c */
-	METHOD_RELOCK = 10     /* functions.c; since 0.5.0 */
+	METHOD_RELOCK = 10,    /* functions.c; since 0.5.0 */
+	METHOD_IS_HELD = 11    /* route.c; since 0.5.0 */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */

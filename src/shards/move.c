@@ -219,12 +219,13 @@ static bool prepare_source(const Move *move, Side *source)
 
 static enum shard_verdict release(const Move *move)
 {
+	struct operation operation = shard_span_operation(OPERATION_RELEASE, &move->plan->span);
 	enum shard_verdict verdict;
 	Side source;
 
 	if (!prepare_source(move, &source) || source.move.number >= move->plan->number)
 		return SHARD_REQUIRED;
-	if ((verdict = try_release(move, &source)) != SHARD_BUSY || !shard_can_drain(move->source))
+	if ((verdict = try_release(move, &source)) != SHARD_BUSY || !shard_can_drain(move->source, &operation, 1))
 		return verdict;
 	shard_set_pause(move->source, true); /* N3 */
 	for (uint64 until = clock_ms() + PAUSE_MS;

@@ -6,6 +6,7 @@
 #include "common/pg_prng.h"
 #include "mb/pg_wchar.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "client/call_stats.h"
@@ -136,19 +137,66 @@ void shard_set_pause(const struct shard_member *shard, bool is_paused)
 		shard_post_call(&call);
 }
 
-/* Another shard does not report the keys of its intents, so any old one counts.  Clock skew only affects who waits. */
-bool shard_can_drain(const struct shard_member *shard)
+/* Answers whether an intent that was prepared by the given slot holds any of the given spans. */
+void shard_serve_is_held(struct shard_reader *arguments, ShardReply *reply)
+{
+	Relation table = shard_begin_snapshot();
+	struct shard_holdings shard = {0};
+	bool is_held = false;
+
+	shard_intents_read(&shard, GetActiveSnapshot(), shard_read_number(arguments));
+	shard_end_snapshot(table);
+	while (shard_reader_has_more(arguments))
+	{
+		struct shard_span span = shard_span_read(arguments);
+		bool is_shared;
+
+		span.is_key = shard_read_number(arguments) != 0;
+		is_shared = shard_read_number(arguments) != 0;
+		shard_check_message(arguments);
+		is_held |= shard_holds(&shard, &span, is_shared);
+	}
+	shard_check_message(arguments);
+	shard_write_number(&reply->fields, is_held);
+}
+
+/* Returns false if the shard cannot tell, as in version 0.4.0. */
+static bool is_held_since(const struct shard_member *shard, uint64 slot, const struct operation *operations,
+						  uint32 n)
+{
+	ShardCall call = {.shard = shard, .method = METHOD_IS_HELD};
+
+	shard_write_number(&call.arguments, slot);
+	for (uint32 i = 0; i < n; i++)
+	{
+		struct shard_span span = shard_span_of_operation(&operations[i]);
+
+		if (span.partition.length == 0)
+			continue;
+		shard_span_write(&call.arguments, &span);
+		shard_write_number(&call.arguments, span.is_key);
+		shard_write_number(&call.arguments, operation_shares_key(&operations[i]));
+	}
+	return shard_try_call(&call) && shard_read_number(&call.reply) != 0;
+}
+
+/* Clock skew only affects who waits. */
+bool shard_can_drain(const struct shard_member *shard, const struct operation *operations, uint32 n)
 {
 	ShardCall call = shard_rows_call(shard, SHARD_INTENT);
+	uint64 old_slot = 0;
 	ListCell *cell;
 
 	if (!shard_try_call(&call))
 		return false;
 	foreach (cell, shard_rows_result(&call.reply).rows)
-		if (TimestampDifferenceExceeds(((ShardRow *) lfirst(cell))->written_at, GetCurrentTimestamp(),
-									   SLOW_AFTER_MS))
-			return false;
-	return true;
+	{
+		const ShardRow *intent = lfirst(cell);
+
+		if (TimestampDifferenceExceeds(intent->written_at, GetCurrentTimestamp(), SLOW_AFTER_MS))
+			old_slot = Max(old_slot, intent->revision);
+	}
+	return old_slot == 0 || !is_held_since(shard, old_slot, operations, n);
 }
 
 bool shard_retry_may_pause(const ShardRetry *retry)
@@ -422,7 +470,7 @@ ClientResult shard_route_command(const Command *command)
 		if (result.verdict == SHARD_BUSY && has_range_delete(command) && shard_retry_may_pause(&retry))
 		{
 			retry.paused_ms = clock_ms();
-			if (shard != NULL && shard_can_drain(shard))
+			if (shard != NULL && shard_can_drain(shard, command->operations, command->n_operations))
 				shard_retry_pause(&retry, shard);
 		}
 		shard_retry_wait(&retry, (enum shard_verdict) result.verdict);

@@ -41,8 +41,9 @@ extern bool shard_retry_may_pause(const ShardRetry *retry);
 extern void shard_retry_pause(ShardRetry *retry, const struct shard_member *shard);
 /* What the last try has allocated stays. */
 extern void shard_retry_end(ShardRetry *retry);
-/* N3: whether a pause is likely to leave the shard without intents. */
-extern bool shard_can_drain(const struct shard_member *shard);
+/* N3: whether a pause is likely to free the keys of these operations. */
+extern bool shard_can_drain(const struct shard_member *shard, const struct operation *operations, uint32 n);
+extern void shard_serve_is_held(struct shard_reader *arguments, ShardReply *reply);
 extern void shard_set_pause(const struct shard_member *shard, bool is_paused);
 
 /* Corrects the routes of the span by the own map of the shard that has refused it. */

@@ -15,6 +15,7 @@
 #include "client/late_errors.h"
 #include "shards/admin.h"
 #include "shards/functions.h"
+#include "shards/route.h"
 #include "shards/serve.h"
 #include "shards/worker.h"
 #include "shared/clock.h"
@@ -48,7 +49,8 @@ void shard_serve_method(ShardMethod method, struct shard_reader *arguments, Shar
 														  [METHOD_PARTITIONS] = shard_serve_partitions,
 														  [METHOD_FUNCTION] = shard_serve_function,
 														  [METHOD_CHECK_JOIN] = shard_serve_check_join,
-														  [METHOD_RELOCK] = shard_serve_relock};
+														  [METHOD_RELOCK] = shard_serve_relock,
+														  [METHOD_IS_HELD] = shard_serve_is_held};
 
 	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -138,6 +138,23 @@ subtest 'renewing a held lease and a free one' => sub {
 	$abort->();
 };
 
+subtest 'a range delete beside an old intent on other keys' => sub {
+	my $abort_old = hold('{"partition": "stock", "key": "old", "exists": false}');
+	my $since = on('a', "SELECT paxos_put('mark', '') + 1 FROM pg_sleep(0.6)");
+	my $pauses = "SELECT count(*) FROM paxos_log($since) WHERE kind = 'put' AND key = 'shard/pause'";
+	my $session = $first->patient_client(1);
+	$session->ask("SET paxoskv.commit_timeout = '300ms'");
+	# On a slow machine, the second intent can be old as well by the time of the delete.
+	$first->wait_for('a pause', sub {
+		my $abort_new = hold('{"partition": "stock", "key": "new", "exists": false}');
+		$session->ask("SELECT paxos_delete_prefix('new', 'stock')");
+		$abort_new->();
+		return on('a', $pauses);
+	});
+	pass('still pauses new transactions');
+	$abort_old->();
+};
+
 subtest 'deferred writes' => sub {
 	my $session = $first->patient_client(1);
 	on('a', "SELECT paxos_lease_put(paxos_lease('1 hour'), 'n', '100')");
@@ -147,6 +164,10 @@ subtest 'deferred writes' => sub {
 	is(on('a', "SELECT paxos_get('n')"), 101, 'are invisible to paxos_execute()');
 	$session->ask($_) for 'ROLLBACK TO s', "SELECT paxos_put('m', '1')";
 	is($session->ask('COMMIT')->{state}, '40001', 'keep their checks after a rollback to a savepoint');
+
+	$session->ask($_) for 'BEGIN', 'SAVEPOINT s', ("SELECT paxos_increment('often')", 'ROLLBACK TO s') x 3, "SELECT paxos_put('m', '1')", 'COMMIT';
+	my $revision = on('a', "SELECT revision FROM paxoskv.data WHERE key = 'm'");
+	is(on('a', "SELECT count(*) FROM paxos_log($revision) WHERE key = 'often'"), 1, '... but only one for each key');
 };
 
 subtest 'readers stop yielding to a writer' => sub {
