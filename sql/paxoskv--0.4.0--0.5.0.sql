@@ -4,6 +4,29 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
+CREATE FUNCTION paxoskv.read_snapshot_remaining(pid integer)
+RETURNS interval
+AS 'MODULE_PATHNAME', 'paxoskv_read_snapshot_remaining'
+LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION paxoskv.read_snapshot_remaining(integer) IS 'the last column of view paxoskv.snapshot_progress';
+
+REVOKE ALL ON FUNCTION paxoskv.read_snapshot_remaining(integer) FROM PUBLIC;
+-- Whoever has been granted the view has to be able to call it.
+GRANT EXECUTE ON FUNCTION paxoskv.read_snapshot_remaining(integer) TO PUBLIC;
+
+CREATE OR REPLACE VIEW paxoskv.snapshot_progress AS
+SELECT s.pid, s.role, s.node_id, s.phase, s.slot, s.rows_total, s.rows_done, s.bytes_total, s.bytes_done, s.started_at,
+	paxoskv.read_snapshot_remaining(s.pid) AS remaining
+FROM paxoskv.read_snapshot_progress() AS s;
+
+COMMENT ON COLUMN paxoskv.snapshot_progress.remaining IS 'estimated time until the transfer is complete; NULL if unknown';
+
+CREATE OR REPLACE VIEW paxoskv.schemas WITH (security_barrier) AS
+SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_catalog.=) 's'
+	AND NOT EXISTS (SELECT FROM paxoskv.replicated_objects AS incomplete WHERE incomplete.kind OPERATOR(pg_catalog.=) 'i');
+
+COMMENT ON TABLE paxoskv.schema_history IS 'the last replicated DDL statement, if its index may still have to be built';
+
 -- The library of 0.4.0 would not find the DDL history after this script, so its apply worker would stop.
 DO $$
 BEGIN

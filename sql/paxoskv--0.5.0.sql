@@ -724,10 +724,18 @@ COMMENT ON COLUMN paxoskv.stat_log.scrub_slot IS 'position of the running checks
 COMMENT ON COLUMN paxoskv.stat_log.last_scrub_at IS
 	'when a checksum scan, at startup or later, last found the log intact or repaired';
 
+CREATE FUNCTION paxoskv.read_snapshot_remaining(pid integer)
+RETURNS interval
+AS 'MODULE_PATHNAME', 'paxoskv_read_snapshot_remaining'
+LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION paxoskv.read_snapshot_remaining(integer) IS 'the last column of view paxoskv.snapshot_progress';
+
 CREATE VIEW paxoskv.snapshot_progress AS
-SELECT s.pid, s.role, s.node_id, s.phase, s.slot, s.rows_total, s.rows_done, s.bytes_total, s.bytes_done, s.started_at
+SELECT s.pid, s.role, s.node_id, s.phase, s.slot, s.rows_total, s.rows_done, s.bytes_total, s.bytes_done, s.started_at,
+	paxoskv.read_snapshot_remaining(s.pid) AS remaining
 FROM paxoskv.read_snapshot_progress() AS s;
 
+COMMENT ON COLUMN paxoskv.snapshot_progress.remaining IS 'estimated time until the transfer is complete; NULL if unknown';
 COMMENT ON VIEW paxoskv.snapshot_progress IS 'snapshots that this node is sending or receiving';
 COMMENT ON COLUMN paxoskv.snapshot_progress.pid IS 'process that reads or loads the rows; NULL if it is not running';
 COMMENT ON COLUMN paxoskv.snapshot_progress.role IS 'sending or receiving';
@@ -795,6 +803,8 @@ FROM PUBLIC;
 
 GRANT USAGE ON SCHEMA paxoskv TO pg_monitor;
 GRANT SELECT ON paxoskv.nodes, paxoskv.changes, paxoskv.configurations, paxoskv.stat_log, paxoskv.snapshot_progress TO pg_monitor;
+-- Whoever has been granted the view has to be able to call it.
+GRANT EXECUTE ON FUNCTION paxoskv.read_snapshot_remaining(integer) TO PUBLIC;
 GRANT EXECUTE ON FUNCTION paxoskv.read_nodes(), paxoskv.read_changes(), paxoskv.read_configuration(text), paxoskv.read_member(integer), paxoskv.read_stat_log(), paxoskv.read_snapshot_progress(), @extschema@.paxos_status() TO pg_monitor;
 
 -- ---------------------------------------------------------------- sites
@@ -1265,7 +1275,8 @@ CREATE TABLE paxoskv.replay_queue (
 ALTER TABLE paxoskv.replay_queue ALTER steps SET STORAGE EXTERNAL;
 
 CREATE VIEW paxoskv.schemas WITH (security_barrier) AS
-SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_catalog.=) 's';
+SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_catalog.=) 's'
+	AND NOT EXISTS (SELECT FROM paxoskv.replicated_objects AS incomplete WHERE incomplete.kind OPERATOR(pg_catalog.=) 'i');
 
 CREATE FUNCTION @extschema@.paxos_replicate(schema name, definitions text DEFAULT NULL)
 RETURNS bigint
@@ -1290,7 +1301,7 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON TABLE paxoskv.replicated_objects IS 'schemas, roles and extensions that are replicated through the primary';
 COMMENT ON COLUMN paxoskv.replicated_objects.kind IS 's = schema, r = role, e = extension';
 COMMENT ON COLUMN paxoskv.replicated_objects.name IS 'name of the object';
-COMMENT ON TABLE paxoskv.schema_history IS 'DDL from which a new node rebuilds the replicated schemas and roles';
+COMMENT ON TABLE paxoskv.schema_history IS 'the last replicated DDL statement, if its index may still have to be built';
 COMMENT ON COLUMN paxoskv.schema_history.number IS 'position in the history';
 COMMENT ON COLUMN paxoskv.schema_history.step IS 'the statement and its environment, encoded; may contain password verifiers';
 COMMENT ON TABLE paxoskv.replay_queue IS 'committed transactions of the primary that this node has not replayed yet';

@@ -28,16 +28,10 @@ static void check_call(FunctionCallInfo fcinfo, const char *function, const char
 						errmsg("parameter \"%s\" must not be null", required_parameter)));
 }
 
-static const char *dump_argument(FunctionCallInfo fcinfo)
-{
-	return PG_ARGISNULL(1) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(1));
-}
-
 Datum paxos_replicate(PG_FUNCTION_ARGS)
 {
 	check_call(fcinfo, "paxos_replicate()", "schema");
-	PG_RETURN_INT64(
-		(int64) replicate_schemas(list_make1(NameStr(*PG_GETARG_NAME(0))), dump_argument(fcinfo)));
+	PG_RETURN_INT64((int64) replicate_schemas(list_make1(NameStr(*PG_GETARG_NAME(0))), !PG_ARGISNULL(1)));
 }
 
 Datum paxos_replicate_many(PG_FUNCTION_ARGS)
@@ -53,7 +47,7 @@ Datum paxos_replicate_many(PG_FUNCTION_ARGS)
 						errmsg("parameter \"%s\" must not be empty", "schemas")));
 	for (int i = 0; i < n; i++)
 		schemas = lappend(schemas, NameStr(*DatumGetName(names[i])));
-	PG_RETURN_INT64((int64) replicate_schemas(schemas, dump_argument(fcinfo)));
+	PG_RETURN_INT64((int64) replicate_schemas(schemas, !PG_ARGISNULL(1)));
 }
 
 Datum paxos_stop_replicating(PG_FUNCTION_ARGS)

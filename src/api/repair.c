@@ -9,6 +9,7 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lock.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "api/arguments.h"
@@ -99,6 +100,7 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 
 PG_FUNCTION_INFO_V1(paxos_resync);
 PG_FUNCTION_INFO_V1(paxoskv_read_snapshot_progress);
+PG_FUNCTION_INFO_V1(paxoskv_read_snapshot_remaining);
 
 #define PROGRESS_COLUMNS 10
 
@@ -129,6 +131,9 @@ static const char *phase_name(SnapshotPhase phase)
 		[SNAPSHOT_STARTING] = "starting",
 		[SNAPSHOT_WAITING] = "waiting for apply",
 		[SNAPSHOT_LOCKING] = "waiting for a lock",
+		[SNAPSHOT_DROPPING] = "dropping the old copy",
+		[SNAPSHOT_DEFINING] = "creating objects",
+		[SNAPSHOT_INDEXING] = "building indexes",
 		[SNAPSHOT_COPYING] = "copying rows",
 		[SNAPSHOT_VERIFYING] = "verifying",
 		[SNAPSHOT_COMMITTING] = "committing",
@@ -169,6 +174,21 @@ Datum paxoskv_read_snapshot_progress(PG_FUNCTION_ARGS)
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
 	PG_RETURN_NULL();
+}
+
+/* The view's last column, for the worker with this process ID.  It is null once the estimate has proved too short. */
+Datum paxoskv_read_snapshot_remaining(PG_FUNCTION_ARGS)
+{
+	ClientSnapshot snapshots[SNAPSHOT_ROLES];
+	Interval *remaining = palloc0(sizeof(Interval));
+
+	for (int i = client_snapshots(snapshots) - 1; i >= 0; i--)
+		if (snapshots[i].pid == PG_GETARG_UINT32(0))
+			remaining->time = snapshots[i].expected_end - GetCurrentTimestamp();
+	if (remaining->time <= 0)
+		PG_RETURN_NULL();
+	remaining->time += USECS_PER_SEC - remaining->time % USECS_PER_SEC;
+	PG_RETURN_INTERVAL_P(remaining);
 }
 
 /* ---------------------------------------------------------------- paxos_recover() */

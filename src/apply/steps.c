@@ -15,6 +15,7 @@
 #include "catalog/store_tables.h"
 #include "command/members.h"
 #include "command/steps.h"
+#include "primary/objects.h"
 #include "shared/primary_board.h"
 
 /* What the transactions since the last steps_publish() have done, including those that aborted. */
@@ -109,9 +110,10 @@ void steps_note_start(uint64 applied)
 
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
+	primary_assume_incomplete(objects_are_incomplete());
 	/* No page is read, so that damage to this table cannot keep apply from starting. */
 	queue = replay_queue_open(AccessShareLock);
-	if (RelationGetNumberOfBlocks(queue) > 0)
+	if (RelationGetNumberOfBlocks(queue) > 0 || primary_is_incomplete())
 		(void) pg_atomic_exchange_u64(&primary_board->queued_slot, applied);
 	table_close(queue, AccessShareLock);
 }

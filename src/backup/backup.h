@@ -19,12 +19,14 @@
 
 #include "pg_compat.h"
 #include "apply/apply.h"
+#include "catalog/disk_space.h"
 #include "shared/clock.h"
 
 /* ---- manifest.c */
 
-/* Returns the payload of a CHUNK_MANIFEST.  "relations" are the replicated ones, which are locked. */
-extern StringInfo manifest_make(const List *relations);
+/* Returns the fields that have to be read while DDL is locked out, and then the payload of a CHUNK_MANIFEST. */
+extern List *manifest_describe(void);
+extern StringInfo manifest_make(List *fields, TableSize size);
 /* Raises an error if it is already known that the backup cannot be restored on this server. */
 extern void manifest_check(const char *payload, uint32 length);
 /* For a restore that would take the privileges of the role that is running it. */

@@ -59,8 +59,8 @@ static void count_in(void)
 						errhint("Retry later, or use another node.")));
 }
 
-/* Nobody retries a backup, so unlike a node's snapshot it locks the multi-writer tables from the start.  Returns them. */
-static List *push_snapshot(void)
+/* Nobody retries a backup, so unlike a node's snapshot it locks the multi-writer tables from the start. */
+static void push_snapshot(void)
 {
 	for (;;)
 	{
@@ -68,7 +68,7 @@ static List *push_snapshot(void)
 
 		PushActiveSnapshot(GetLatestSnapshot());
 		if (replicated_fix_contents(&tables))
-			return tables;
+			return;
 		PopActiveSnapshot();
 		ddl_unlock_tables(tables);
 	}
@@ -76,18 +76,18 @@ static List *push_snapshot(void)
 
 static JobResult make_backup(void)
 {
-	List *relations;
-	List *tables;
+	List *fields;
 	StringInfo manifest;
 
 	count_in();
 	worker_begin_transaction("making a backup");
-	relations = primary_snapshot_lock();
-	tables = push_snapshot();
+	primary_snapshot_lock();
+	push_snapshot();
 	check_adoption();
-	manifest = manifest_make(list_concat_copy(relations, tables));
+	fields = manifest_describe();
+	manifest = manifest_make(fields, snapshot_prepare());
 	write_chunk(CHUNK_MANIFEST, 0, manifest->data, (uint64) manifest->len);
-	snapshot_write_all(write_chunk, relations);
+	snapshot_write_all(write_chunk);
 	PopActiveSnapshot();
 	worker_end_transaction();
 	return (JobResult){0};

@@ -92,6 +92,22 @@ BackupJob *job_start(JobKind kind)
 	return job;
 }
 
+/*
+ * While the backend waits for a restore, its snapshot must not keep deleted rows alive, because a replayed CREATE INDEX would evaluate its
+ * expressions on them.  The flag would also hide a transaction ID.  The end of the transaction clears it.
+ */
+static void hide_snapshot(const BackupJob *job, bool is_hidden)
+{
+	if (job->shared->kind != JOB_RESTORE || IsSubTransaction() ||
+		TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
+	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
+	MyProc->statusFlags =
+		is_hidden ? MyProc->statusFlags | PROC_IN_VACUUM : MyProc->statusFlags & ~PROC_IN_VACUUM;
+	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;
+	LWLockRelease(ProcArrayLock);
+}
+
 JobResult job_finish(BackupJob *job)
 {
 	const JobShared *shared = job->shared;
@@ -99,8 +115,10 @@ JobResult job_finish(BackupJob *job)
 	if (job->queue != NULL)
 		shm_mq_detach(job->queue);
 	job->queue = NULL;
+	hide_snapshot(job, true);
 	if (WaitForBackgroundWorkerShutdown(job->worker) == BGWH_POSTMASTER_DIED)
 		proc_exit(1);
+	hide_snapshot(job, false);
 	if (shared->has_succeeded)
 		return shared->result;
 	if (shared->sqlstate == 0)
@@ -136,7 +154,12 @@ bytea *job_receive(BackupJob *job)
 
 void job_send(BackupJob *job, const void *bytes, Size length)
 {
-	if (job->queue != NULL && shm_mq_send(job->queue, length, bytes, false, true) == SHM_MQ_SUCCESS)
+	bool is_sent;
+
+	hide_snapshot(job, true);
+	is_sent = job->queue != NULL && shm_mq_send(job->queue, length, bytes, false, true) == SHM_MQ_SUCCESS;
+	hide_snapshot(job, false);
+	if (is_sent)
 		return;
 	(void) job_finish(job);
 	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the backup has data after its end marker")));

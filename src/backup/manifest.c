@@ -55,20 +55,6 @@ static List *database_column(const char *name)
 		NULL);
 }
 
-/* A restore repeats the whole DDL history, so it also needs the extensions that have been dropped. */
-static List *past_extensions = NIL;
-
-static void note_past_extension(const char *step, Size length)
-{
-	List *fields;
-
-	if (step[0] != STEP_OBJECT)
-		return;
-	fields = step_fields(step + STEP_HEADER_BYTES, (uint32) (length - STEP_HEADER_BYTES), 4);
-	if (*(char *) linitial(fields) == LIST_REMOVE && *(char *) lsecond(fields) == LISTED_EXTENSION)
-		past_extensions = lappend(past_extensions, lthird(fields));
-}
-
 static List *ordinary_roles(void)
 {
 	List *names = NIL;
@@ -80,31 +66,14 @@ static List *ordinary_roles(void)
 	return names;
 }
 
-static uint64 size_of(Oid id)
+List *manifest_describe(void)
 {
-	Relation relation = table_open(id, AccessShareLock);
-	uint64 bytes = (uint64) RelationGetNumberOfBlocks(relation) * BLCKSZ;
-
-	if (OidIsValid(relation->rd_rel->reltoastrelid))
-		bytes += size_of(relation->rd_rel->reltoastrelid);
-	table_close(relation, AccessShareLock);
-	return bytes;
-}
-
-StringInfo manifest_make(const List *relations)
-{
-	uint64 bytes = size_of(store_relation_id("kv"));
 	List *fields = NIL;
-	StringInfo row;
-	ListCell *cell;
 
-	foreach (cell, relations)
-		bytes += size_of(lfirst_oid(cell));
 	fields = add(fields, "cluster_name", paxoskv_cluster_name);
 	fields = add(fields, "node_id", psprintf("%d", paxoskv_node_id));
 	fields = add(fields, "time", psprintf(INT64_FORMAT, GetCurrentTimestamp() + UNIX_EPOCH_US));
 	fields = add(fields, "postgres", PG_MAJORVERSION);
-	fields = add(fields, "table_bytes", psprintf(UINT64_FORMAT, bytes));
 	fields = add_all(fields, "locale", database_column("datcollate"));
 	fields = add_all(fields, "ctype", database_column("datctype"));
 	fields = add_all(fields, "locale_provider", database_column("datlocprovider"));
@@ -114,9 +83,15 @@ StringInfo manifest_make(const List *relations)
 	fields = add(fields, "functions_in", own_schema());
 	fields = add_all(fields, "role", ordinary_roles());
 	fields = add_all(fields, "schema", objects_names(LISTED_SCHEMA));
-	fields = add_all(fields, "extension", objects_names(LISTED_EXTENSION));
-	history_send(note_past_extension);
-	fields = add_all(fields, "past_extension", past_extensions);
+	return add_all(fields, "extension", objects_names(LISTED_EXTENSION));
+}
+
+StringInfo manifest_make(List *fields, TableSize size)
+{
+	StringInfo row;
+
+	fields = add(fields, "table_bytes", psprintf(UINT64_FORMAT, size.rows));
+	fields = add(fields, "disk_bytes", psprintf(UINT64_FORMAT, size.rows + size.indexes));
 	row = step_of_fields(STEP_OBJECT, fields);
 	row->data += STEP_HEADER_BYTES;
 	row->len -= STEP_HEADER_BYTES;
@@ -167,7 +142,7 @@ static void check_schema(const char *name)
 						errhint("Drop them, or move them to another schema, on every node.")));
 }
 
-/* Grants, views and defaults in the DDL history name paxoskv's functions with their schema. */
+/* Grants, views and defaults name paxoskv's functions with their schema. */
 static void check_own_schema(const char *name)
 {
 	if (strcmp(name, own_schema()) != 0)
@@ -201,6 +176,8 @@ static void check_field(const char *name, const char *value, bool has_schemas)
 {
 	if (strcmp(name, "postgres") == 0)
 		check_version(value);
+	else if (strcmp(name, "disk_bytes") == 0)
+		disk_check_capacity(strtou64(value, NULL, 10));
 	else if (strcmp(name, "extension") == 0)
 		check_extension(value);
 	else if (strcmp(name, "past_extension") == 0)

@@ -87,19 +87,6 @@ static const char *find_object(void)
 	return NULL;
 }
 
-static bool has_queued_transaction(void)
-{
-	Relation queue = replay_queue_open(AccessShareLock);
-	QueueScan scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
-	QueuedPart part = {0};
-
-	while (!part.is_last && replay_queue_next(&scan, &part))
-		;
-	replay_queue_end(&scan);
-	table_close(queue, AccessShareLock);
-	return part.is_last;
-}
-
 /*
  * Returns a slot at which the cluster held no data, or 0 if that cannot be told yet.  The catalogs are read after the snapshot was
  * taken, so they show every transaction that was no longer in the queue.
@@ -111,7 +98,7 @@ static uint64 check_empty(void)
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	InvalidateCatalogSnapshot();
-	slot = has_queued_transaction() ? 0 : store_applied_slot();
+	slot = replay_queue_has_transaction() ? 0 : store_applied_slot();
 	if ((found = find_key()) != NULL || (found = find_object()) != NULL)
 		ereport(
 			ERROR,

@@ -1,9 +1,8 @@
 /*
  * restore.c - the worker that loads a backup, replays the archived log after it, and makes the result this cluster's state (Z2, Z3).
  *
- * Its input is a snapshot, any number of CHUNK_LOG, and a second end marker.  A backup alone is loaded in one transaction.  The log
- * takes many, because row versions could not be pruned within one.  Only the last one writes paxoskv.state, so until then the node
- * counts as lacking the state, and refuses its readers.
+ * Its input is a snapshot, any number of CHUNK_LOG, and a second end marker.  It can take many transactions, but only the last
+ * one writes paxoskv.state.  Until then the node counts as lacking the state, and refuses its readers.
  */
 #include "postgres.h"
 
@@ -21,11 +20,13 @@
 #include "apply/worker.h"
 #include "backup/backup.h"
 #include "backup/job.h"
+#include "catalog/replay_queue.h"
 #include "multiwriter/apply.h"
 #include "multiwriter/preempt.h"
 #include "primary/copies/snapshot.h"
 #include "primary/replay/replay.h"
 #include "rows/table.h"
+#include "shared/primary_board.h"
 #include "shared/workers.h"
 #include "snapshot/load.h"
 
@@ -39,6 +40,7 @@ typedef struct Restore
 	ApplyState state;           /* that of the old cluster, until takeover_state() */
 	struct paxos_config config; /* this cluster's */
 	List *own_keys;
+	bool has_marker;
 	char *user_name; /* of job_user(), which the log may drop */
 	uint64 replayed; /* the replay queue has no transaction through this slot */
 	ApplyEntry entries[APPLY_BATCH_ENTRIES];
@@ -86,13 +88,42 @@ static void claim_tables(Restore *restore)
 		elog(ERROR, "the cluster is not waiting for a restore");
 }
 
-/* The shared memory may be a moment behind a restore that has just finished, but the table is not. */
+/*
+ * The shared memory may be a moment behind a restore that has just finished, but the table is not.  The consensus worker also withdraws
+ * its word while it has not heard from a majority, or the configuration is changing, and that is no reason to give up.
+ */
 static void check_still_awaited(const Restore *restore)
 {
-	if (store_applied_slot() >= restore->config.base.slot ||
-		pg_atomic_read_u64(&paxos_shared->backup.awaited_slot) != restore->config.base.slot)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("another restore has just finished"),
-						errhint("Check that the cluster has the data that you expect.")));
+	BackupBoard *board = &paxos_shared->backup;
+	uint64 slot = restore->config.base.slot;
+
+	while (store_applied_slot() >= slot || pg_atomic_read_u64(&board->awaited_slot) != slot)
+	{
+		if (store_applied_slot() >= slot || pg_atomic_read_u64(&board->restored_slot) >= slot)
+			ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("another restore has just finished"),
+							errhint("Check that the cluster has the data that you expect.")));
+		pgstat_report_activity(STATE_RUNNING, "waiting for a majority of the nodes");
+		CHECK_FOR_INTERRUPTS();
+		pg_usleep(POLL_US);
+	}
+}
+
+static Restore *running;
+
+/* If that were committed, the client could neither finish the restore nor cancel it. */
+static void check_user(void)
+{
+	if (!superuser_arg(job_user()))
+		manifest_refuse_role(running->user_name);
+}
+
+/* For every transaction but the last. */
+static void before_commit(void)
+{
+	check_user();
+	if (!running->has_marker)
+		takeover_create_marker(running->own_keys);
+	running->has_marker = true;
 }
 
 /* ---------------------------------------------------------------- the base backup */
@@ -121,7 +152,7 @@ static void verify(const ApplyState *state)
 
 static void load_base(Restore *restore)
 {
-	static const SnapshotSource source = {.read = job_read};
+	static const SnapshotSource source = {.read = job_read, .host.before_commit = before_commit};
 	const SnapshotHeader *header = load_begin(&source);
 	ApplyState *state = &restore->state;
 
@@ -139,7 +170,8 @@ static void load_base(Restore *restore)
 	/* "paxosctl restore --cancel" sends the state of a cluster that has applied nothing, and so has no configuration. */
 	if (header->slot > 0)
 		load_decode_header(&state->sessions, &state->config);
-	load_tables();
+	(void) load_tables();
+	load_schemas();
 	verify(state);
 	state->definition = definition_newest();
 	SPI_connect();
@@ -151,15 +183,10 @@ static void load_base(Restore *restore)
 /* Users' functions may run here, so the worker gives up its exemptions (M16). */
 static void replay_queue(Restore *restore)
 {
-	advance_snapshot();
 	SetConfigOption("search_path", "", PGC_SUSET, PGC_S_OVERRIDE);
 	worker_kind = WORKER_SCHEMA_REPLAY;
-	replay_whole_queue(&restore->replayed);
+	replay_whole_queue(&restore->replayed, before_commit);
 	worker_kind = WORKER_SNAPSHOT_LOADER;
-	advance_snapshot();
-	/* If this were committed, the client could neither finish the restore nor cancel it. */
-	if (!superuser_arg(job_user()))
-		manifest_refuse_role(restore->user_name);
 }
 
 /* ---------------------------------------------------------------- the archived log */
@@ -224,9 +251,7 @@ static void apply_entries(Restore *restore, int n)
 			ReThrowError(error);
 		pg_usleep(LOCK_RETRY_US);
 	}
-	begin_batch();
 	replay_queue(restore);
-	end_batch();
 }
 
 static void describe_position(void *restore)
@@ -255,15 +280,16 @@ static void replay_chunk(Restore *restore, const uint8 *payload, uint64 length)
 	}
 }
 
-/* Commits the base, and returns in a new transaction when the chunk after the log has been read. */
+/* Commits the base, replays its queue and the log, and returns in a new transaction when the chunk after the log has been read. */
 static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *chunk, const uint8 *payload)
 {
 	ErrorContextCallback callback = {error_context_stack, describe_position, restore};
 	MemoryContext context =
 		AllocSetContextCreate(TopMemoryContext, "paxoskv restore", ALLOCSET_DEFAULT_SIZES);
 
-	takeover_create_marker(restore->own_keys);
+	before_commit();
 	end_batch();
+	replay_queue(restore);
 	apply_override_settings();
 	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
 	error_context_stack = &callback;
@@ -304,6 +330,7 @@ static void commit_state(const ApplyState *state)
 	HOLD_INTERRUPTS();
 	ForceSyncCommit();
 	worker_end_transaction();
+	primary_set_incomplete(false);
 	pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
 }
 
@@ -316,10 +343,11 @@ static JobResult restore_backup(void)
 
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	claim_tables(restore);
+	running = restore;
 	load_base(restore);
-	replay_queue(restore);
+	check_user();
 	chunk = load_next_chunk(&payload);
-	if (chunk->kind == CHUNK_LOG)
+	if (chunk->kind == CHUNK_LOG || replay_queue_has_transaction())
 		chunk = replay_log(restore, chunk, payload);
 	if (chunk->kind != CHUNK_END || restore->state.applied >= restore->config.base.slot)
 		refuse_input("It does not end where it was announced to.");

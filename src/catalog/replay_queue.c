@@ -168,3 +168,16 @@ bool replay_queue_has(uint64 slot)
 	table_close(queue, AccessShareLock);
 	return is_queued;
 }
+
+bool replay_queue_has_transaction(void)
+{
+	Relation queue = replay_queue_open(AccessShareLock);
+	QueueScan scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
+	QueuedPart part = {0};
+
+	while (!part.is_last && replay_queue_next(&scan, &part))
+		;
+	replay_queue_end(&scan);
+	table_close(queue, AccessShareLock);
+	return part.is_last;
+}

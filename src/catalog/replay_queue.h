@@ -56,5 +56,7 @@ extern bool replay_queue_has(uint64 slot);
 extern void replay_queue_remove(Relation queue, uint64 last_slot);
 /* Deletes the parts of unfinished transactions that are in an earlier term or not after that slot. */
 extern void replay_queue_sweep(Relation queue, uint64 term, uint64 slot);
+/* Whether the active snapshot sees the last part of any transaction. */
+extern bool replay_queue_has_transaction(void);
 
 #endif /* PAXOSKV_CATALOG_REPLAY_QUEUE_H */

@@ -8,8 +8,11 @@
 #include "access/table.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_extension.h"
+#include "commands/extension.h"
 #include "fmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -280,4 +283,19 @@ TableErrorKind table_error_judge(int sqlstate)
 	if (is_of_surroundings(sqlstate))
 		return TABLE_ERROR_PASSES;
 	return is_of_either(sqlstate) ? TABLE_ERROR_DOUBTFUL : TABLE_ERROR_STAYS;
+}
+
+bool store_has_extension_version(const char *since)
+{
+	Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
+	HeapTuple row = get_catalog_object_by_oid(catalog, Anum_pg_extension_oid,
+											  get_extension_oid(PAXOSKV_EXTENSION, false));
+	const char *version = "";
+	bool is_null;
+
+	if (row != NULL)
+		version = TextDatumGetCString(
+			heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null));
+	table_close(catalog, AccessShareLock);
+	return strverscmp(version, since) >= 0;
 }

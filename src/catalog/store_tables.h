@@ -35,6 +35,8 @@ extern Relation store_open_table(const char *name);
 extern Relation store_try_open_table(const char *name);
 /* InvalidOid: the extension has no such relation in this database. */
 extern Oid store_find_relation(const char *name);
+/* Until a node has updated its extension it can be downgraded, so it must store nothing that the older version cannot use. */
+extern bool store_has_extension_version(const char *since);
 
 /* Deletes all rows of paxoskv.<name>. */
 extern void store_table_empty(const char *name);

@@ -190,6 +190,7 @@ typedef struct ClientSnapshot
 	uint64 bytes_total;
 	uint64 bytes_done;
 	TimestampTz started;
+	TimestampTz expected_end;
 } ClientSnapshot;
 
 /* Returns their number. */

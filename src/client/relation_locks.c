@@ -98,3 +98,23 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 		enable_timeout_after(STATEMENT_TIMEOUT, 1);
 	return error;
 }
+
+int locks_capacity(void)
+{
+	return (int) Min((int64) max_locks_per_xact * MaxBackends, PG_INT32_MAX);
+}
+
+/* After an error, the owner is released along with its parent. */
+void locks_release_after(void (*work)(void *argument), void *argument)
+{
+	ResourceOwner parent = CurrentResourceOwner;
+	ResourceOwner owner = ResourceOwnerCreate(parent, "paxoskv temporary locks");
+
+	CurrentResourceOwner = owner;
+	work(argument);
+	CurrentResourceOwner = parent;
+	ResourceOwnerRelease(owner, RESOURCE_RELEASE_BEFORE_LOCKS, true, false);
+	ResourceOwnerRelease(owner, RESOURCE_RELEASE_LOCKS, false, false);
+	ResourceOwnerRelease(owner, RESOURCE_RELEASE_AFTER_LOCKS, true, false);
+	ResourceOwnerDelete(owner);
+}

@@ -18,8 +18,14 @@ typedef enum PrivateLock
 	LOCK_SERIALIZABLE_COMMIT = 31,
 	LOCK_SCHEMA_DDL = 32,
 	LOCK_SCHEMA_REPLAY = 33,
-	LOCK_SCHEMA_COMMIT = 34
+	LOCK_SCHEMA_COMMIT = 34,
+	LOCK_SCHEMA_STORAGE = 35
 } PrivateLock;
+
+/* The number of objects for which the server's lock table is sized. */
+extern int locks_capacity(void);
+/* Calls "work", and releases the locks that it has taken. */
+extern void locks_release_after(void (*work)(void *argument), void *argument);
 
 /* The relations, other than system catalogs, that this backend has locked; possibly with duplicates.  Not cheap. */
 extern List *locks_relations(void);

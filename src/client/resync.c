@@ -92,6 +92,7 @@ static bool look_at(SnapshotRole role, ClientSnapshot *snapshot)
 		snapshot->bytes_total = pg_atomic_read_u64(&side->bytes_total);
 		snapshot->bytes_done = pg_atomic_read_u64(&side->bytes_done);
 		snapshot->started = side->started;
+		snapshot->expected_end = (TimestampTz) pg_atomic_read_u64(&side->expected_end);
 		pg_read_barrier();
 	} while (pg_atomic_read_u32(&side->job) != job);
 	return job != 0;

@@ -15,15 +15,16 @@ void snapshot_put_request(uint8_t bytes[SNAPSHOT_REQUEST_BYTES], uint64_t slot)
 {
 	memcpy(bytes, magic, sizeof(magic));
 	put_u32(bytes + 8, SNAPSHOT_VERSION);
-	put_u32(bytes + 12, 0);
+	put_u32(bytes + 12, SNAPSHOT_WANTS_DUMP);
 	put_u64(bytes + 16, slot);
 }
 
-bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot)
+bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot, uint32_t *flags)
 {
 	if (length != SNAPSHOT_REQUEST_BYTES || memcmp(bytes, magic, sizeof(magic)) != 0 ||
 		get_u32(bytes + 8) != SNAPSHOT_VERSION)
 		return false;
+	*flags = get_u32(bytes + 12);
 	*slot = get_u64(bytes + 16);
 	return true;
 }

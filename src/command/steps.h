@@ -48,7 +48,32 @@ enum step_kind
 	STEP_COPY_NEEDED =
 		'C',          /* a schema, and the one node that has its rows; all others must load a snapshot */
 	STEP_SWEEP = 'W', /* a slot: parts up to it belong to transactions that have ended */
-	STEP_CHECK = 'K'  /* no fields: every node hashes its tables as of this command */
+	STEP_CHECK = 'K', /* no fields: every node hashes its tables as of this command */
+
+	/* The next three occur only in a snapshot that carries the current schema, and are never sent to version 0.4.0. */
+	STEP_COPY_BEGIN = 'B', /* comes first: enum copy_field */
+	STEP_COPY_NOTE = 'N',  /* describes the next step: enum note_field */
+	STEP_COPY_FINISH =
+		'F' /* no fields: the remaining steps are run after the snapshot's end marker has been read */
+};
+
+enum copy_field
+{
+	COPY_STATEMENTS,
+	COPY_DISK_BYTES, /* of tables and indexes */
+	COPY_WORK,       /* the sum of all NOTE_WORK */
+	COPY_FIELDS
+};
+
+/*
+ * More fields can follow.  For a CREATE EXTENSION, they are its name, version, owner and schema.  For the STEP_EMPTY of an extension's
+ * table, they are the extension's name, and then the name and type of each column.
+ */
+enum note_field
+{
+	NOTE_WORK, /* the expected effort, in bytes of rows that take as long */
+	NOTE_IS_OPTIONAL, /* "t" if the step may name something that the receiver's packages lack, and is skipped if it fails */
+	NOTE_FIELDS
 };
 
 enum ddl_field

@@ -9,6 +9,7 @@
 
 #include "consensus/consensus.h"
 #include "paxos/entry.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 /* How long entries that no client of this node waits for may gather. */
@@ -152,9 +153,15 @@ void host_pump_messages(ConsensusWorker *consensus)
 		coalesce_reset(&consensus->coalescer, &consensus->config);
 	}
 	while (paxos_next_message(consensus->core, &message))
+	{
+		/* M28: nobody may count on this node's tables, whether to trim, to promote it or to copy them. */
+		if ((message.type == PAXOS_HEARTBEAT || message.type == PAXOS_HEARTBEAT_REPLY) &&
+			primary_is_incomplete())
+			message.heartbeat.applied = 0;
 		if (consensus->transport != NULL &&
 			!coalesce_outgoing(&consensus->coalescer, &message, consensus->now_ms))
 			transport_send(consensus->transport, &message);
+	}
 	send_held(consensus, consensus->now_ms);
 	if (consensus->transport != NULL)
 		transport_flush(consensus->transport);

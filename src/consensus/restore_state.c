@@ -6,6 +6,7 @@
 #include "consensus/consensus.h"
 #include "paxos/entry.h"
 #include "paxos/quorum.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 struct RestoreWatch
@@ -55,7 +56,8 @@ static Census take_census(const ConsensusWorker *consensus)
 	{
 		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 		bool is_self = peer->node_id == (uint32) paxoskv_node_id;
-		bool has = is_self ? has_state(consensus) : peer->applied >= consensus->config.base.slot;
+		bool has = is_self ? has_state(consensus) && !primary_is_incomplete()
+						   : peer->applied >= consensus->config.base.slot;
 
 		census.somebody_has_it |= has;
 		if (consensus->config.members[i].learner)
@@ -106,6 +108,8 @@ bool restore_is_pending(ConsensusWorker *consensus)
 		(void) unlink(RESTORE_MARKER_FILE);
 	pg_atomic_write_u32(&board->lacks_state, lacks_state);
 	restores = is_pending && is_restorer(consensus, &census);
+	if (census.somebody_has_it || (is_pending && !restores && !consensus->status.changing))
+		pg_atomic_write_u64(&board->restored_slot, base);
 	pg_atomic_write_u32(&board->is_awaited, restores);
 	/* Without a command since, only the other nodes can tell a restorer that has lost its database that they have the state. */
 	pg_atomic_write_u64(&board->awaited_slot,

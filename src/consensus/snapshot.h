@@ -14,6 +14,8 @@
 #include "postmaster/bgworker.h"
 
 #define SNAPSHOT_POLL_MS 50
+/* How often a worker is checked for signs of work. */
+#define SNAPSHOT_WORK_CHECK_MS 1000
 #define SNAPSHOT_RETRY_MS 500
 
 /* ---- consensus/snapshot_job.c */
@@ -42,6 +44,8 @@ extern void snapshot_begin_job(ConsensusWorker *consensus, SnapshotSide *side, u
 							   SnapshotPhase phase);
 extern void snapshot_end_job(SnapshotSide *side);
 extern void snapshot_wake_worker(SnapshotSide *side);
+/* Whether the worker has done anything since the last call. */
+extern bool snapshot_has_worked(ConsensusWorker *consensus, SnapshotRole role);
 /* For the side's job.  False, and said now and then: there is no place for one. */
 extern bool snapshot_start_worker(ConsensusWorker *consensus, SnapshotRole role,
 								  BackgroundWorkerHandle **worker);

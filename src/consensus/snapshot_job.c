@@ -5,7 +5,9 @@
 #include "postgres.h"
 
 #include <signal.h>
+#include <time.h>
 
+#include "storage/proc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -21,6 +23,7 @@ struct SnapshotJobs
 	struct log_limit no_worker[SNAPSHOT_ROLES];
 	uint32 without_job[SNAPSHOT_ROLES]; /* how often a worker was seen whose job is over */
 	uint64 look_ms;
+	struct timespec cpu_time[SNAPSHOT_ROLES];
 };
 
 uint32 snapshot_number(ConsensusWorker *consensus)
@@ -33,7 +36,9 @@ void snapshot_begin_job(ConsensusWorker *consensus, SnapshotSide *side, uint32 p
 	side->peer = peer;
 	side->started = GetCurrentTimestamp();
 	side->error[0] = '\0';
-	side->unfit = false;
+	side->unfit = side->is_staged = false;
+	pg_atomic_write_u64(&side->expected_end, 0);
+	pg_atomic_write_u64(&side->awaited_byte, 0);
 	side->store_id = consensus->state.store_id;
 	side->run = consensus->state.run;
 	side->nonce = consensus->nonce;
@@ -66,6 +71,21 @@ void snapshot_end_job(SnapshotSide *side)
 	snapshot_wake_worker(side);
 	if (pid != 0 && (step == STEP_WORKING || step == STEP_RECEIVED || step == STEP_READY))
 		(void) kill(pid, SIGTERM);
+}
+
+/* CPU time covers all kinds of work, including what PostgreSQL does without telling us.  Waiting for a lock uses a little too. */
+bool snapshot_has_worked(ConsensusWorker *consensus, SnapshotRole role)
+{
+	struct timespec *time = &consensus->jobs->cpu_time[role];
+	struct timespec before = *time;
+	int procno = (int) pg_atomic_read_u32(&side_of(role)->procno);
+	pid_t pid = (pid_t) pg_atomic_read_u32(&side_of(role)->pid);
+	clockid_t clock;
+
+	if (pid == 0 || procno == NO_PROC || GetPGProcByNumber(procno)->waitLock != NULL)
+		return false;
+	return clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, time) != 0 ||
+		   time->tv_sec != before.tv_sec || time->tv_nsec != before.tv_nsec;
 }
 
 bool snapshot_has_stopped(BackgroundWorkerHandle *worker)

@@ -5,6 +5,8 @@
  *	 the apply worker stands still -> a stream is dialed and a worker started -> it has loaded and verified the table
  *	 -> the log says "installing as of that slot", durably -> the worker commits, durably -> the log begins behind the
  *	 slot, the core is told -> the apply worker reads what there is now and goes on
+ *
+ * A staged load (M28) then returns to RECEIVE_LOADING, for the replicated schemas.  If that fails, the node loads another snapshot.
  */
 #include "postgres.h"
 
@@ -13,9 +15,10 @@
 
 #include "command/snapshot_format.h"
 #include "consensus/snapshot.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
-/* A source that gives nothing for so long is dropped. */
+/* A source that is not heard for so long is dropped.  If it is heard, it judges its own worker, which may be dumping a large schema. */
 #define STALL_MS 30000
 /* How long to look for a node that can send its table before somebody who asked is told that there is none. */
 #define PATIENCE_MS 5000
@@ -41,8 +44,10 @@ struct Receiver
 	uint32 source;
 	uint64 wanted;
 	uint64 since_ms;    /* when this step began */
-	uint64 progress_ms; /* when bytes came last */
+	uint64 progress_ms; /* when the source last gave bytes or answered, or none were needed */
 	uint64 progress_at; /* how many had come by then */
+	uint64 check_ms;    /* when the worker was last checked for signs of work */
+	bool is_staging;    /* the first transaction of a staged load is committed */
 	/* merging with this node's own tables failed because of what they are: replace them without reading them */
 	bool replace;
 	bool waited; /* for a better source than there is */
@@ -203,12 +208,13 @@ static uint64 wanted_slot(ConsensusWorker *consensus)
 static void go_to(ConsensusWorker *consensus, Receiving step)
 {
 	consensus->receiver->step = step;
-	consensus->loading = step != RECEIVE_IDLE;
+	consensus->receiver->is_staging &= step != RECEIVE_IDLE;
+	consensus->loading = step != RECEIVE_IDLE && !consensus->receiver->is_staging;
 	consensus->loading_from =
 		step == RECEIVE_DIALING || step == RECEIVE_LOADING ? consensus->receiver->source : 0;
 	consensus->receiver->since_ms = consensus->receiver->progress_ms = consensus->now_ms;
 	consensus->receiver->progress_at = 0;
-	consensus->receiver->ended = false;
+	consensus->receiver->ended &= step != RECEIVE_DIALING;
 	consensus->status_due = true;
 }
 
@@ -221,7 +227,7 @@ static void release(ConsensusWorker *consensus, bool loaded)
 	go_to(consensus, RECEIVE_RELEASING);
 }
 
-/* Nothing was committed: the old table stays. */
+/* Unless a staged load had begun, nothing was committed, and the old tables stay. */
 static void fail(ConsensusWorker *consensus, const char *reason)
 {
 	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
@@ -276,7 +282,7 @@ static void consider(ConsensusWorker *consensus)
 {
 	bool asked = is_asked(consensus);
 
-	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered()) ||
+	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered() && !primary_is_incomplete()) ||
 		consensus->state.restoring != 0 || consensus->now_ms < consensus->receiver->retry_ms ||
 		pg_atomic_read_u32(&paxos_shared->backup.restore_pid) != 0)
 		return;
@@ -302,6 +308,31 @@ static bool is_held(void)
 	SnapshotShared *shared = shared_snapshot();
 
 	return pg_atomic_read_u32(&shared->held) == pg_atomic_read_u32(&shared->hold);
+}
+
+/*
+ * M28: a node that has kept up may hold one of the majority of copies that an acknowledged write must have.  It only gives that up while
+ * as many other voters, or all that there are, have theirs.
+ */
+static bool may_discard(const ConsensusWorker *consensus)
+{
+	uint32 voters = 0;
+	uint32 others = 0;
+	uint32 copies = 0;
+
+	for (uint32 i = 0; i < consensus->status.n_peers; i++)
+	{
+		const struct paxos_peer_status *peer = &consensus->status.peers[i];
+		bool is_other = peer->node_id != (uint32) paxoskv_node_id;
+
+		if (consensus->config.members[i].learner)
+			continue;
+		voters++;
+		others += is_other;
+		copies += is_other && peer->answers && peer->applied != 0 &&
+				  peer->applied + 1 >= consensus->status.first_slot && !state_in_doubt(peer->node_id);
+	}
+	return consensus->status.behind != 0 || copies >= Min(voters / 2 + 1, others);
 }
 
 /* Now this node's table does not get newer by itself. */
@@ -330,6 +361,7 @@ static void dial(ConsensusWorker *consensus)
 	snapshot_begin_job(consensus, side_of(SNAPSHOT_RECEIVING), source, SNAPSHOT_CONNECTING);
 	side_of(SNAPSHOT_RECEIVING)->wanted = consensus->receiver->wanted;
 	side_of(SNAPSHOT_RECEIVING)->replace = consensus->receiver->replace;
+	side_of(SNAPSHOT_RECEIVING)->may_discard = may_discard(consensus);
 	go_to(consensus, RECEIVE_DIALING);
 	if (!transport_stream_dial(consensus->transport, source))
 		fail(consensus, "the node is no longer connected");
@@ -362,6 +394,31 @@ static void announce_loading(ConsensusWorker *consensus)
 					   (double) (GetCurrentTimestamp() - side->started) / 1000000)));
 }
 
+static void succeed(ConsensusWorker *consensus)
+{
+	transport_stream_close(consensus->transport, STREAM_DIALED);
+	announce_loading(consensus);
+	metrics_count_transfer(SNAPSHOT_RECEIVING, true,
+						   pg_atomic_read_u64(&side_of(SNAPSHOT_RECEIVING)->bytes_done));
+	memset(consensus->receiver->failed, 0, sizeof(consensus->receiver->failed));
+	consensus->receiver->replace = consensus->receiver->waited = false;
+	consensus->receiver->pause_ms = 0;
+	snapshot_end_job(side_of(SNAPSHOT_RECEIVING));
+	release(consensus, true);
+}
+
+static void begin_stages(ConsensusWorker *consensus)
+{
+	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
+	uint32 expected = STEP_COMMITTED;
+
+	consensus->receiver->is_staging = true;
+	release(consensus, false);
+	go_to(consensus, RECEIVE_LOADING);
+	(void) pg_atomic_compare_exchange_u32(&side->step, &expected, STEP_WORKING);
+	snapshot_wake_worker(side);
+}
+
 /* T5: the table is committed, durably. */
 static void finish_restore(ConsensusWorker *consensus)
 {
@@ -392,14 +449,10 @@ static void finish_restore(ConsensusWorker *consensus)
 		pg_atomic_write_u64(&paxos_shared->chosen_slot, restored->slot);
 	status_refresh(consensus, true);
 	state_forget_recount(consensus);
-	announce_loading(consensus);
-	metrics_count_transfer(SNAPSHOT_RECEIVING, true,
-						   pg_atomic_read_u64(&side_of(SNAPSHOT_RECEIVING)->bytes_done));
-	memset(consensus->receiver->failed, 0, sizeof(consensus->receiver->failed));
-	consensus->receiver->replace = consensus->receiver->waited = false;
-	consensus->receiver->pause_ms = 0;
-	snapshot_end_job(side_of(SNAPSHOT_RECEIVING));
-	release(consensus, true);
+	if (side_of(SNAPSHOT_RECEIVING)->is_staged)
+		begin_stages(consensus);
+	else
+		succeed(consensus);
 }
 
 /* The worker has verified the table. */
@@ -441,21 +494,37 @@ static void lost_worker(ConsensusWorker *consensus)
 	proc_exit(1);
 }
 
+static bool source_answers(const ConsensusWorker *consensus)
+{
+	for (uint32 i = 0; i < consensus->status.n_peers; i++)
+		if (consensus->status.peers[i].node_id == consensus->receiver->source)
+			return consensus->status.peers[i].answers ||
+				   (consensus->status.peers[i].connected &&
+					consensus->status.peers[i].epoch != consensus->status.epoch);
+	return false;
+}
+
+/* The bytes that we send while waiting make the kernel notice a connection that is broken. */
 static void check_progress(ConsensusWorker *consensus, SnapshotSide *side)
 {
+	struct Receiver *receiver = consensus->receiver;
 	uint64 come = pg_atomic_read_u64(&side->ring.written);
-	bool working = snapshot_ring_filled(&side->ring) > 0 || step_of(side) != STEP_WORKING;
+	bool is_waiting = pg_atomic_read_u64(&side->awaited_byte) > come;
 
-	/* Where the worker has what it has not looked at, it is not the source that is slow. */
-	if (consensus->receiver->ended && !working)
-		fail(consensus, consensus->receiver->reason);
-	else if (come != consensus->receiver->progress_at || working)
-	{
-		consensus->receiver->progress_at = come;
-		consensus->receiver->progress_ms = consensus->now_ms;
-	}
-	else if (consensus->now_ms >= consensus->receiver->progress_ms + STALL_MS)
+	if (!is_waiting || come != receiver->progress_at || source_answers(consensus))
+		receiver->progress_ms = consensus->now_ms;
+	receiver->progress_at = come;
+	if (receiver->ended && is_waiting)
+		fail(consensus, receiver->reason);
+	else if (consensus->now_ms >= receiver->progress_ms + STALL_MS)
 		fail(consensus, "no data received for 30 seconds");
+	else if (!receiver->ended &&
+			 consensus->now_ms >= Max(receiver->check_ms, receiver->since_ms) + SNAPSHOT_WORK_CHECK_MS)
+	{
+		receiver->check_ms = consensus->now_ms;
+		if (is_waiting || snapshot_has_worked(consensus, SNAPSHOT_RECEIVING))
+			(void) transport_stream_send(consensus->transport, STREAM_DIALED, (const uint8 *) "", 1);
+	}
 }
 
 static void watch_worker(ConsensusWorker *consensus)
@@ -471,13 +540,18 @@ static void watch_worker(ConsensusWorker *consensus)
 		go_to(consensus, RECEIVE_TRIMMING);
 		finish_restore(consensus);
 	}
+	else if (step == STEP_COMPLETED)
+		succeed(consensus);
+	else if (step == STEP_FAILED && consensus->receiver->step == RECEIVE_RESTORING && side->is_staged)
+		lost_worker(consensus); /* it may have been canceled just after its commit */
 	else if (step == STEP_FAILED)
 		fail(consensus, side->error);
 	else if (stopped)
 		lost_worker(consensus);
 	else if (consensus->receiver->step == RECEIVE_LOADING && step >= STEP_RECEIVED)
 	{
-		transport_stream_close(consensus->transport, STREAM_DIALED);
+		if (step == STEP_RECEIVED || !side->is_staged)
+			transport_stream_close(consensus->transport, STREAM_DIALED);
 		if (step == STEP_READY)
 			grant(consensus);
 	}
@@ -530,7 +604,7 @@ bool receive_stream_bytes(ConsensusWorker *consensus, const uint8 *bytes, uint32
 {
 	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
 
-	if (consensus->receiver->step != RECEIVE_LOADING)
+	if (consensus->receiver->step < RECEIVE_LOADING || consensus->receiver->step > RECEIVE_TRIMMING)
 		return true;
 	if (length > snapshot_ring_room(&side->ring))
 		return false;
@@ -539,18 +613,16 @@ bool receive_stream_bytes(ConsensusWorker *consensus, const uint8 *bytes, uint32
 	return true;
 }
 
+/* The bytes that have come may be all that the worker needs, or may say why there are no more. */
 void receive_stream_end(ConsensusWorker *consensus, const char *reason)
 {
-	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
-	bool loading = consensus->receiver->step == RECEIVE_LOADING && step_of(side) == STEP_WORKING;
-
-	if (loading && snapshot_ring_filled(&side->ring) > 0) /* what came may say more */
+	if (consensus->receiver->step == RECEIVE_DIALING)
+		fail(consensus, reason);
+	else if (consensus->receiver->step >= RECEIVE_LOADING && consensus->receiver->step <= RECEIVE_TRIMMING)
 	{
 		consensus->receiver->ended = true;
 		strlcpy(consensus->receiver->reason, reason, sizeof(consensus->receiver->reason));
 	}
-	else if (loading || consensus->receiver->step == RECEIVE_DIALING)
-		fail(consensus, reason);
 }
 
 /* ---------------------------------------------------------------- receiving: the loop */
@@ -575,7 +647,7 @@ uint64 receive_next_deadline(ConsensusWorker *consensus)
 {
 	if (consensus->receiver->step != RECEIVE_IDLE)
 		return consensus->now_ms + SNAPSHOT_POLL_MS;
-	if (consensus->status.behind != 0 || consensus->receiver->asked_ms != 0)
+	if (consensus->status.behind != 0 || consensus->receiver->asked_ms != 0 || primary_is_incomplete())
 		return Max(consensus->receiver->retry_ms, consensus->now_ms + SNAPSHOT_POLL_MS);
 	return UINT64_MAX;
 }

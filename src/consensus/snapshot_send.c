@@ -5,9 +5,12 @@
 
 #include "command/snapshot_format.h"
 #include "consensus/snapshot.h"
+#include "shared/primary_board.h"
 
-/* A receiver that takes nothing for so long is dropped: it may wait for a lock, or for its disk. */
+/* A receiver that neither takes bytes nor says that it is at work for so long is dropped. */
 #define STALL_MS 300000
+/* If our own worker does nothing for so long, as when it waits for a lock, the receiver is better off with another node. */
+#define IDLE_MS 30000
 /* In one turn of the loop. */
 #define PIECES_PER_TURN 4
 
@@ -24,6 +27,7 @@ struct Sender
 	Sending step;
 	uint32 receiver;
 	uint64 progress_ms;
+	uint64 worked_ms; /* when our worker was last seen to work, or to be ahead of the receiver */
 	BackgroundWorkerHandle *worker;
 	bool busy; /* there is more to move at once */
 	bool ends; /* when what is queued is sent */
@@ -67,21 +71,24 @@ static void refuse_sending(ConsensusWorker *consensus, const char *reason)
 
 static void take_request(ConsensusWorker *consensus, const uint8 *bytes, uint32 length)
 {
+	uint32 flags = 0;
 	uint64 slot;
+	bool is_supported = snapshot_get_request(bytes, length, &slot, &flags);
 
-	if (!snapshot_get_request(bytes, length, &slot))
+	side_of(SNAPSHOT_SENDING)->is_for_old_version = (flags & SNAPSHOT_WANTS_DUMP) == 0;
+	if (!is_supported)
 		refuse_sending(consensus, "the request is not supported by the sender's version");
 	else if (pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
 		refuse_sending(consensus, "the sender has diverged from the cluster");
 	else if (!snapshot_database_is_ready() || pg_atomic_read_u32(&shared_snapshot()->hold) != 0 ||
-			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot)
+			 pg_atomic_read_u64(&paxos_shared->applied_slot) < slot || primary_is_incomplete())
 		refuse_sending(consensus, "the sender has not applied the requested slot");
 	else if (!snapshot_start_worker(consensus, SNAPSHOT_SENDING, &consensus->sender->worker))
 		refuse_sending(consensus, "all background workers are in use on the sender");
 	else
 	{
 		consensus->sender->step = SEND_READING;
-		consensus->sender->progress_ms = consensus->now_ms;
+		consensus->sender->progress_ms = consensus->sender->worked_ms = consensus->now_ms;
 		ereport(LOG, (errmsg("paxoskv is sending a snapshot to node %u", consensus->sender->receiver)));
 	}
 }
@@ -114,6 +121,19 @@ static void pump_sending(ConsensusWorker *consensus, SnapshotSide *side)
 							  transport_stream_has_room(consensus->transport, STREAM_ACCEPTED);
 }
 
+static bool is_worker_idle(ConsensusWorker *consensus, SnapshotSide *side)
+{
+	struct Sender *sender = consensus->sender;
+
+	if (sender->step != SEND_READING || consensus->now_ms < sender->worked_ms + SNAPSHOT_WORK_CHECK_MS)
+		return false;
+	if (snapshot_ring_filled(&side->ring) > 0)
+		sender->worked_ms = consensus->now_ms;
+	else if (snapshot_has_worked(consensus, SNAPSHOT_SENDING))
+		sender->worked_ms = sender->progress_ms = consensus->now_ms;
+	return consensus->now_ms >= sender->worked_ms + IDLE_MS;
+}
+
 void send_step(ConsensusWorker *consensus)
 {
 	SnapshotSide *side = side_of(SNAPSHOT_SENDING);
@@ -131,9 +151,10 @@ void send_step(ConsensusWorker *consensus)
 	}
 	if (consensus->sender->step == SEND_READING && step_of(side) == STEP_SENT)
 		consensus->sender->step = SEND_LAST;
-	else if (stopped)
+	else if (stopped || is_worker_idle(consensus, side))
 	{
-		say_trouble(consensus, "the snapshot sender was terminated");
+		say_trouble(consensus, stopped ? "the snapshot sender was terminated"
+									   : "the snapshot sender has been blocked for 30 seconds");
 		end_sending(consensus);
 		return;
 	}
@@ -173,6 +194,8 @@ void send_stream_bytes(ConsensusWorker *consensus, const uint8 *bytes, uint32 le
 {
 	if (consensus->sender->step == SEND_ASKED)
 		take_request(consensus, bytes, length);
+	else
+		consensus->sender->progress_ms = consensus->now_ms;
 }
 
 void send_stream_end(ConsensusWorker *consensus, const char *reason)

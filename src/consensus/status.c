@@ -7,6 +7,7 @@
 #include "utils/timestamp.h"
 
 #include "consensus/consensus.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 #define REFRESH_MS 20
@@ -95,6 +96,15 @@ static Admission compute_admission(ConsensusWorker *consensus, bool lost)
 	return ADMIT;
 }
 
+/* M28: a node with incomplete tables counts as having applied nothing, in its own eyes too. */
+static void read_core_status(ConsensusWorker *consensus)
+{
+	paxos_status(consensus->core, &consensus->status);
+	for (uint32 i = 0; primary_is_incomplete() && i < consensus->status.n_peers; i++)
+		if (consensus->status.peers[i].node_id == (uint32) paxoskv_node_id)
+			consensus->status.peers[i].applied = 0;
+}
+
 /* E1: answers count for an election timeout; near it every delay costs the leader its place. */
 static void warn_of_slow_rounds(ConsensusWorker *consensus)
 {
@@ -132,7 +142,7 @@ bool status_refresh(ConsensusWorker *consensus, bool now)
 	consensus->admission_checked_ms = consensus->now_ms;
 	if (consensus->core != NULL)
 	{
-		paxos_status(consensus->core, &consensus->status);
+		read_core_status(consensus);
 		warn_of_slow_rounds(consensus);
 		report_healed(consensus);
 	}

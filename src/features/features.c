@@ -46,25 +46,9 @@ static uint32 member_without_update(void)
 	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
 }
 
-/* Until some node has updated its extension, the cluster can be downgraded, so its log must hold nothing that is new. */
-static bool has_extension_version(const char *since)
-{
-	Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
-	HeapTuple row = get_catalog_object_by_oid(catalog, Anum_pg_extension_oid,
-											  get_extension_oid(PAXOSKV_EXTENSION, false));
-	const char *version = "";
-	bool is_null;
-
-	if (row != NULL)
-		version = TextDatumGetCString(
-			heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null));
-	table_close(catalog, AccessShareLock);
-	return strverscmp(version, since) >= 0;
-}
-
 static void check_own_extension(const char *since, const char *feature)
 {
-	if (!has_extension_version(since))
+	if (!store_has_extension_version(since))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u is not known to support %s", (uint32) paxoskv_node_id, feature),
 						errdetail("Its extension is older than version %s. Nothing was changed.", since),
@@ -110,7 +94,7 @@ void enable_feature_if_supported(const struct recorded_feature *wanted)
 {
 	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
 
-	if (policy_has_row(wanted->key) || !has_extension_version(wanted->since))
+	if (policy_has_row(wanted->key) || !store_has_extension_version(wanted->since))
 		return;
 	client_look_at_members(palloc(sizeof(MembersView)));
 	if (client_member_without(wanted->feature) == 0)

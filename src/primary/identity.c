@@ -42,24 +42,44 @@ void replay_restore(Identity identity)
 	"'MEMBER') END) "                                                                                        \
 	"ORDER BY nspname <> 'public', nspname"
 
+/* The schemas of such roles, or of the database's owner, in which no other role has an object that could be mistaken for somebody else's. */
+#define UNAMBIGUOUS_SCHEMAS                                                                                  \
+	"SELECT nspname FROM pg_namespace WHERE (nspowner = 'pg_database_owner'::regrole OR "                    \
+	"pg_has_role(nspowner, $1::oid, 'MEMBER')) "                                                             \
+	"AND oid NOT IN (SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w AS is_ambiguous "  \
+	"FROM ("                                                                                                 \
+	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL SELECT oprname, oprnamespace, oprowner "  \
+	"FROM pg_operator UNION ALL "                                                                            \
+	"SELECT typname, typnamespace, typowner FROM pg_type) AS o (name, schema, owner) WINDOW w AS "           \
+	"(PARTITION BY name)) AS o "                                                                             \
+	"WHERE is_ambiguous AND NOT pg_has_role(owner, $1::oid, 'MEMBER')) ORDER BY nspname <> 'public', "       \
+	"nspname"
+
+bool replay_trusts_by_contents = false;
+
 /*
  * An index function may call others by unqualified names.  Neither the writer's search_path nor a schema in which others can create
  * functions is used, because either would let them choose code that runs as the table's owner.
  */
-static const char *search_path_of_owner(Oid owner)
+const char *replay_search_path(Oid owner)
 {
 	static char *path = NULL;
 	static Oid path_owner = InvalidOid;
 	static uint64 path_invalidations = 0;
-	uint64 invalidations = objects_invalidations();
+	uint64 invalidations = replay_trusts_by_contents ? PG_UINT64_MAX : objects_invalidations();
+	List *schemas;
 	StringInfoData text;
 	ListCell *cell;
 
-	if (path != NULL && path_owner == owner && path_invalidations == invalidations)
+	if (path != NULL && path_owner == owner && path_invalidations == invalidations &&
+		!replay_trusts_by_contents)
 		return path;
 	initStringInfo(&text);
 	appendStringInfoString(&text, "pg_catalog");
-	foreach (cell, catalog_query(TRUSTED_SCHEMAS, psprintf("%u", owner)))
+	schemas = catalog_query(TRUSTED_SCHEMAS, psprintf("%u", owner));
+	if (replay_trusts_by_contents)
+		schemas = list_concat(schemas, catalog_query(UNAMBIGUOUS_SCHEMAS, psprintf("%u", owner)));
+	foreach (cell, schemas)
 		if (objects_contain(LISTED_SCHEMA, lfirst(cell)))
 			appendStringInfo(&text, ", %s", quote_identifier(lfirst(cell)));
 	if (path != NULL)
@@ -99,7 +119,7 @@ TableOwner replay_find_owner(Oid table)
 /* Even opening an index evaluates the constant parts of its expressions, so this comes first. */
 Identity replay_become_found(TableOwner owner)
 {
-	const char *path = owner.needs_search_path ? search_path_of_owner(owner.role) : NULL;
+	const char *path = owner.needs_search_path ? replay_search_path(owner.role) : NULL;
 	Identity identity = replay_become(owner.role);
 
 	if (path != NULL)

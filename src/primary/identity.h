@@ -32,6 +32,14 @@ extern Identity replay_become_found(TableOwner owner);
 
 extern void replay_restore(Identity identity);
 
+/* The result is valid until the next call. */
+extern const char *replay_search_path(Oid owner);
+/*
+ * Set while a snapshot is loaded.  Nobody can create objects then, so a schema is also safe if its contents are.  Otherwise a GRANT on
+ * the schema would make existing indexes impossible to copy.
+ */
+extern bool replay_trusts_by_contents;
+
 /* Applies the settings in the fields of a STEP_DDL. */
 extern void replay_set_settings(const List *fields, GucAction action);
 

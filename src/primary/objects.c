@@ -43,10 +43,9 @@
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "client/relation_locks.h"
+#include "primary/frozen_catalog.h"
 #include "primary/objects.h"
 #include "rows/table.h"
-
-#define LIST_TABLE "replicated_objects"
 
 /* ---------------------------------------------------------------- the list */
 
@@ -65,6 +64,8 @@ static struct
 	Oid table;
 	List *objects;
 	List *schemas; /* OIDs */
+	bool is_incomplete;
+	bool has_columns;
 } cache;
 
 static void invalidate(Datum argument, int id, uint32 hash)
@@ -92,7 +93,8 @@ static ListedObject *object_of_tuple(HeapTuple tuple, TupleDesc columns)
 static void read_list(void)
 {
 	Relation table = table_open(cache.table, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(table, InvalidOid, false, SnapshotSelf, 0, NULL);
+	SysScanDesc scan =
+		systable_beginscan(table, InvalidOid, false, frozen_snapshot_or(SnapshotSelf), 0, NULL);
 	HeapTuple tuple;
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
@@ -101,6 +103,8 @@ static void read_list(void)
 		ListedObject *object = object_of_tuple(tuple, RelationGetDescr(table));
 
 		cache.objects = lappend(cache.objects, object);
+		cache.is_incomplete |= object->kind == LISTED_INCOMPLETE;
+		cache.has_columns |= object->kind == LISTED_COLUMN;
 		if (object->kind == LISTED_SCHEMA)
 			cache.schemas = lappend_oid(cache.schemas, get_namespace_oid(NameStr(object->name), true));
 		MemoryContextSwitchTo(context);
@@ -125,6 +129,7 @@ static void load_cache(void)
 
 		MemoryContextReset(cache.memory);
 		cache.objects = cache.schemas = NIL;
+		cache.is_incomplete = cache.has_columns = false;
 		/* In a copy of the database, the tables are ordinary ones. */
 		cache.table = client_in_store_database() ? store_find_relation(LIST_TABLE) : InvalidOid;
 		if (OidIsValid(cache.table))
@@ -142,7 +147,13 @@ uint64 objects_invalidations(void)
 bool objects_are_replicated(void)
 {
 	load_cache();
-	return cache.schemas != NIL;
+	return cache.schemas != NIL || cache.is_incomplete;
+}
+
+bool objects_are_incomplete(void)
+{
+	load_cache();
+	return cache.is_incomplete;
 }
 
 static bool schema_is_replicated(Oid schema)
@@ -248,6 +259,49 @@ List *objects_relations(void)
 				relations = lappend_oid(relations, lfirst_oid(cell));
 		}
 	return relations;
+}
+
+/* ---------------------------------------------------------------- the order of columns */
+
+/* pg_upgrade preserves the OIDs of tables and the numbers of columns. */
+void objects_place_column(Oid table, AttrNumber column, int position)
+{
+	objects_change(LIST_ADD, LISTED_COLUMN, psprintf("%u %d %d", table, column, position), NULL);
+}
+
+static int compare_positions(const void *a, const void *b, void *positions)
+{
+	return ((int *) positions)[((const ReplicatedColumn *) a)->number] -
+		   ((int *) positions)[((const ReplicatedColumn *) b)->number];
+}
+
+/* Columns that were added later come last, as they do on the other nodes. */
+ReplicatedTable *objects_open_table(Oid id, LOCKMODE lock)
+{
+	ReplicatedTable *table = replicated_open_keyless(id, lock);
+	int n = RelationGetNumberOfAttributes(table->relation);
+	int *positions;
+	ListCell *cell;
+
+	load_cache();
+	if (!cache.has_columns)
+		return table;
+	positions = palloc((n + 1) * sizeof(int));
+	for (int i = 0; i <= n; i++)
+		positions[i] = MaxHeapAttributeNumber + i;
+	foreach (cell, cache.objects)
+	{
+		ListedObject *object = lfirst(cell);
+		char *field = NameStr(object->name);
+		unsigned long column;
+
+		if (object->kind == LISTED_COLUMN && strtoul(field, &field, 10) == id &&
+			(column = strtoul(field, &field, 10)) <= (unsigned long) n)
+			positions[column] = atoi(field);
+	}
+	qsort_arg(table->columns, table->n_columns, sizeof(ReplicatedColumn), compare_positions, positions);
+	pfree(positions);
+	return table;
 }
 
 /* ---------------------------------------------------------------- dependencies */
@@ -504,23 +558,51 @@ List *internal_triggers_of(Oid relation)
 
 /* ---------------------------------------------------------------- the DDL lock, and catalog queries */
 
-bool ddl_lock(LOCKMODE mode, bool wait)
+static bool acquire(PrivateLock lock, LOCKMODE mode, bool wait)
 {
 	LOCKTAG tag;
 
-	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_DDL);
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, lock);
 	if (LockAcquire(&tag, mode, false, !wait) == LOCKACQUIRE_NOT_AVAIL)
 		return false;
 	AcceptInvalidationMessages();
 	return true;
 }
 
-void ddl_unlock(LOCKMODE mode)
+static void release(PrivateLock lock, LOCKMODE mode)
 {
 	LOCKTAG tag;
 
-	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, LOCK_SCHEMA_DDL);
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, lock);
 	(void) LockRelease(&tag, mode, false);
+}
+
+bool ddl_lock(LOCKMODE mode, bool wait)
+{
+	return acquire(LOCK_SCHEMA_DDL, mode, wait);
+}
+
+void ddl_unlock(LOCKMODE mode)
+{
+	release(LOCK_SCHEMA_DDL, mode);
+}
+
+bool storage_lock(LOCKMODE mode, bool wait)
+{
+	return acquire(LOCK_SCHEMA_STORAGE, mode, wait);
+}
+
+void storage_unlock(LOCKMODE mode)
+{
+	release(LOCK_SCHEMA_STORAGE, mode);
+}
+
+/* A statement that is missing here makes the copy fail in frozen_catalog_open_storage(), but cannot make it wrong. */
+void storage_lock_for_ddl(const Node *statement)
+{
+	if (IsA(statement, DropStmt) || IsA(statement, DropOwnedStmt) || IsA(statement, AlterTableStmt) ||
+		IsA(statement, AlterExtensionStmt))
+		(void) storage_lock(RowExclusiveLock, true);
 }
 
 static List *fetch_first_column(const char *sql, const char *argument)
@@ -561,7 +643,7 @@ List *catalog_query(const char *sql, const char *argument)
 	GetUserIdAndSecContext(&user, &security);
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
 	CommandCounterIncrement();
-	PushActiveSnapshot(GetLatestSnapshot());
+	PushActiveSnapshot(HistoricSnapshotActive() ? frozen_snapshot_or(NULL) : GetLatestSnapshot());
 	values = fetch_first_column(sql, argument);
 	PopActiveSnapshot();
 	SetUserIdAndSecContext(user, security);

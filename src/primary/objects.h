@@ -12,12 +12,19 @@
 #include "nodes/pg_list.h"
 #include "storage/lockdefs.h"
 
+#include "rows/table.h"
+
+#define LIST_TABLE "replicated_objects"
+
 /* The letters are stored in the table, and sent in a STEP_OBJECT. */
 typedef enum ListedKind
 {
 	LISTED_SCHEMA = 's',
 	LISTED_ROLE = 'r',
-	LISTED_EXTENSION = 'e'
+	LISTED_EXTENSION = 'e',
+	/* These two describe this node's copy, and are never sent. */
+	LISTED_INCOMPLETE = 'i', /* a snapshot is partly loaded (M28); the name is empty */
+	LISTED_COLUMN = 'c'      /* "<table's OID> <column number> <position>"; see objects_open_table() */
 } ListedKind;
 
 typedef enum ListAction
@@ -44,6 +51,8 @@ extern bool relation_is_replicated(Oid relation);
 
 extern Placement object_placement(Oid catalog, Oid object);
 
+/* M28: whether a snapshot is partly loaded, so that the replicated objects must not be used. */
+extern bool objects_are_incomplete(void);
 /* Changes whenever the list, a schema or a role membership may have changed. */
 extern uint64 objects_invalidations(void);
 extern bool objects_contain(ListedKind kind, const char *name);
@@ -57,6 +66,13 @@ extern List *objects_relations(void);
 extern List *objects_in_schema(Oid schema);
 /* Whether the relation's rows are replicated: it is a permanent table or materialized view in a replicated schema. */
 extern bool relation_has_replicated_rows(Oid relation);
+
+/*
+ * Opens a table with its columns in the order in which rows carry them.  That differs from their order here if an extension's install
+ * script has created the table on this node, and its update scripts on the others.
+ */
+extern ReplicatedTable *objects_open_table(Oid table, LOCKMODE lock);
+extern void objects_place_column(Oid table, AttrNumber column, int position);
 
 typedef struct Dependency
 {
@@ -80,6 +96,13 @@ extern List *internal_triggers_of(Oid relation);
 /* M11: DDL holds this lock exclusively until its transaction ends.  Returns false only if "wait" is false. */
 extern bool ddl_lock(LOCKMODE mode, bool wait);
 extern void ddl_unlock(LOCKMODE mode);
+/*
+ * M8: a copy holds this lock in ShareLock mode in place of the tables for which the lock table has no room.  A statement that may
+ * discard a replicated table's files first takes it in RowExclusiveLock mode.
+ */
+extern bool storage_lock(LOCKMODE mode, bool wait);
+extern void storage_unlock(LOCKMODE mode);
+extern void storage_lock_for_ddl(const Node *statement);
 
 /*
  * Runs a query on the system catalogs as the bootstrap superuser, with a safe search_path and a current snapshot.  $1 is the

@@ -17,17 +17,13 @@
 #include "primary/spool.h"
 #include "shared/primary_board.h"
 
-/* The primary has generated the text of such a step, so its beginning is known.  Parsing it needs the settings of the step. */
+/* Parsing the statement needs the settings of the step. */
 bool pending_index_read(const List *fields, PendingIndex *index)
 {
-	static const char *const beginnings[] = {"CREATE INDEX CONCURRENTLY ",
-											 "CREATE UNIQUE INDEX CONCURRENTLY "};
 	const char *sql = list_nth(fields, DDL_SQL);
 	int settings;
 
-	if (sql == NULL || list_nth(fields, DDL_RESULT) == NULL ||
-		(strncmp(sql, beginnings[0], strlen(beginnings[0])) != 0 &&
-		 strncmp(sql, beginnings[1], strlen(beginnings[1])) != 0))
+	if (!step_builds_index_concurrently(fields))
 		return false;
 	settings = NewGUCNestLevel();
 	replay_set_settings(fields, GUC_ACTION_SAVE);
@@ -43,7 +39,7 @@ bool pending_index_find(PendingIndex *index)
 	const List *fields;
 	Oid built;
 
-	PushActiveSnapshot(GetLatestSnapshot());
+	PushActiveSnapshot(GetTransactionSnapshot());
 	fields = history_last_ddl();
 	PopActiveSnapshot();
 	if (fields == NIL || !pending_index_read(fields, index))

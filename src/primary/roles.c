@@ -16,12 +16,14 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "primary/roles.h"
 #include "primary/spool.h"
 
+#define BOOTSTRAP_ROLE CppAsString2(BOOTSTRAP_SUPERUSERID) "::oid"
 #define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
 
 static Oid parse_oid(const char *text)
@@ -31,30 +33,44 @@ static Oid parse_oid(const char *text)
 
 /* ---------------------------------------------------------------- recording */
 
-void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings,
-							 char *added_values)
+static List *fields_at(const char *sql, const char *role, TimestampTz clock, char *added_values)
 {
 	char *bootstrap = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
 	char *now = psprintf(INT64_FORMAT, clock);
 	List *fields = list_make4(unconstify(char *, sql), role != NULL ? unconstify(char *, role) : bootstrap,
 							  bootstrap, bootstrap);
 
-	fields = list_concat(fields, list_make4(now, now, NULL, added_values));
-	history_record(STEP_DDL, list_concat(fields, settings));
+	return list_concat(fields, list_make4(now, now, NULL, added_values));
+}
+
+List *ddl_fields_of_sql(const char *sql, const char *role)
+{
+	return list_concat(fields_at(sql, role, GetCurrentTransactionStartTimestamp(), NULL),
+					   list_make4("search_path", "", "standard_conforming_strings", "on"));
+}
+
+void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings,
+							 char *added_values)
+{
+	history_record(STEP_DDL, list_concat(fields_at(sql, role, clock, added_values), settings));
 }
 
 void history_record_sql(const char *sql, const char *role)
 {
-	history_record_sql_with(sql, role, GetCurrentTransactionStartTimestamp(),
-							list_make4("search_path", "", "standard_conforming_strings", "on"), NULL);
+	history_record(STEP_DDL, ddl_fields_of_sql(sql, role));
 }
 
-void history_record_generated(const char *query, const char *argument)
+void send_generated(StepSink sink, const char *query, const char *argument)
 {
 	ListCell *cell;
 
 	foreach (cell, catalog_query(query, argument))
-		history_record_sql(lfirst(cell), NULL);
+		step_send(sink, STEP_DDL, ddl_fields_of_sql(lfirst(cell), NULL));
+}
+
+void history_record_generated(const char *query, const char *argument)
+{
+	send_generated(history_write, query, argument);
 }
 
 /* PostgreSQL stores a password as it is given if it already has the form of a verifier. */
@@ -72,7 +88,7 @@ void role_record_attributes(Oid role)
 	history_record_generated(ROLE_ATTRIBUTES, psprintf("%u", role));
 }
 
-void role_record_settings(Oid role, bool for_this_database)
+static void send_settings(StepSink sink, Oid role, bool for_this_database)
 {
 	List *settings =
 		catalog_query(psprintf("SELECT setconfig::text FROM pg_db_role_setting WHERE setrole = %u "
@@ -80,19 +96,36 @@ void role_record_settings(Oid role, bool for_this_database)
 							   role, for_this_database ? MyDatabaseId : InvalidOid),
 					  NULL);
 
-	history_record(STEP_SETTINGS,
-				   list_make3(OidIsValid(role) ? GetUserNameFromId(role, false) : NULL,
-							  for_this_database ? "t" : "f", settings != NIL ? linitial(settings) : NULL));
+	step_send(sink, STEP_SETTINGS,
+			  list_make3(OidIsValid(role) ? GetUserNameFromId(role, false) : NULL,
+						 for_this_database ? "t" : "f", settings != NIL ? linitial(settings) : NULL));
+}
+
+void role_record_settings(Oid role, bool for_this_database)
+{
+	send_settings(history_write, role, for_this_database);
+}
+
+static void send_role(StepSink sink, Oid role)
+{
+	send_generated(sink, ROLE_ATTRIBUTES, psprintf("%u", role));
+	send_settings(sink, role, false);
+	send_settings(sink, role, true);
 }
 
 /* From PostgreSQL 16 on, a membership has options and a grantor, who must have got the ADMIN option before. */
-#define MEMBERSHIPS                                                                                          \
+#define MEMBERSHIPS(condition, grantor)                                                                      \
 	"SELECT format('GRANT %s TO %s', roleid::regrole, member::regrole) || CASE "                             \
 	"WHEN j ? 'set_option' THEN format(' WITH ADMIN %s, INHERIT %s, SET %s GRANTED BY %s', "                 \
-	"admin_option::text, j ->> 'inherit_option', j ->> 'set_option', grantor::regrole) "                     \
+	"admin_option::text, j ->> 'inherit_option', j ->> 'set_option', (" grantor ")::regrole) "               \
 	"WHEN admin_option THEN ' WITH ADMIN OPTION' ELSE '' END "                                               \
-	"FROM pg_auth_members AS m, to_jsonb(m) AS j WHERE ARRAY[roleid, member] && $1::oid[] "                  \
-	"ORDER BY (j ->> 'oid')::oid"
+	"FROM pg_auth_members AS m, to_jsonb(m) AS j WHERE " condition " ORDER BY (" GRANT_DEPTH                 \
+	"), roleid::regrole::text, member::regrole::text"
+#define GRANT_DEPTH                                                                                          \
+	"WITH RECURSIVE admins (admin, depth) AS (SELECT " BOOTSTRAP_ROLE                                        \
+	", 0 UNION ALL SELECT g.member, depth + 1 "                                                              \
+	"FROM admins, pg_auth_members AS g WHERE g.roleid = m.roleid AND g.grantor = admin AND g.admin_option) " \
+	"CYCLE admin SET is_cycle USING path SELECT depth FROM admins WHERE admin = m.grantor LIMIT 1"
 
 /* A global entry replaces the built-in defaults, so those are revoked first. */
 #define DEFAULT_PRIVILEGES(condition)                                                                        \
@@ -109,29 +142,28 @@ void role_record_settings(Oid role, bool for_this_database)
 	"SELECT a.grantee FROM pg_default_acl, aclexplode(defaclacl) AS a "                                      \
 	"WHERE defaclrole = $1::oid AND defaclnamespace = 0"
 
-static List *add_connected_roles(List *found, Oid role, bool again)
+static List *add_connected_roles(List *found, Oid role)
 {
 	Placement placement = object_placement(AuthIdRelationId, role);
 	ListCell *cell;
 
 	check_stack_depth();
-	if ((placement != PLACED_LOCAL && !(again && placement == PLACED_REPLICATED)) ||
-		list_member_oid(found, role))
+	if (placement != PLACED_LOCAL || list_member_oid(found, role))
 		return found;
 	found = lappend_oid(found, role);
 	foreach (cell, catalog_query(CONNECTED_ROLES, psprintf("%u", role)))
-		found = add_connected_roles(found, parse_oid(lfirst(cell)), again);
+		found = add_connected_roles(found, parse_oid(lfirst(cell)));
 	return found;
 }
 
-void roles_replicate(const List *roles, bool again)
+void roles_replicate(const List *roles)
 {
 	List *found = NIL;
 	StringInfoData array;
 	ListCell *cell;
 
 	foreach (cell, roles)
-		found = add_connected_roles(found, lfirst_oid(cell), again);
+		found = add_connected_roles(found, lfirst_oid(cell));
 	if (found == NIL)
 		return;
 	initStringInfo(&array);
@@ -139,13 +171,11 @@ void roles_replicate(const List *roles, bool again)
 	{
 		history_record_object(superuser() ? LIST_ADOPT : LIST_ADD, LISTED_ROLE,
 							  GetUserNameFromId(lfirst_oid(cell), false), NULL);
-		role_record_attributes(lfirst_oid(cell));
-		role_record_settings(lfirst_oid(cell), false);
-		role_record_settings(lfirst_oid(cell), true);
+		send_role(history_write, lfirst_oid(cell));
 		appendStringInfo(&array, "%c%u", array.len == 0 ? '{' : ',', lfirst_oid(cell));
 	}
 	appendStringInfoChar(&array, '}');
-	history_record_generated(MEMBERSHIPS, array.data);
+	history_record_generated(MEMBERSHIPS("ARRAY[roleid, member] && $1::oid[]", "grantor"), array.data);
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
 							 array.data);
 }
@@ -164,7 +194,7 @@ void roles_require_replicated(const List *roles)
 				 errdetail("The statement changes replicated objects, so its roles must exist on all nodes."),
 				 errhint("A role becomes replicated when a superuser grants it a privilege on a replicated "
 						 "object, such as USAGE on the schema.")));
-	roles_replicate(roles, false);
+	roles_replicate(roles);
 }
 
 /* ---------------------------------------------------------------- privileges that predate replication */
@@ -193,20 +223,40 @@ List *roles_in_use(void)
 	return roles;
 }
 
-#define OWNER_AND_GRANTS(kind, objects)                                                                      \
+/* Returns the text of an oid[]. */
+static char *local_roles(void)
+{
+	StringInfo array = makeStringInfo();
+	ListCell *cell;
+
+	foreach (cell, catalog_query("SELECT oid FROM pg_authid", NULL))
+		if (object_placement(AuthIdRelationId, parse_oid(lfirst(cell))) == PLACED_LOCAL)
+			appendStringInfo(array, "%s%s", array->len > 0 ? "," : "", (char *) lfirst(cell));
+	return psprintf("{%s}", array->data);
+}
+
+#define OWNER_AND_GRANTS(kind, objects, condition)                                                           \
 	"SELECT action FROM (" objects ") AS o (name, owner, acl), LATERAL ("                                    \
-	"SELECT 0, format('ALTER " kind " %I OWNER TO %s', name, owner::regrole) UNION ALL "                     \
-	"SELECT 1, format('REVOKE ALL ON " kind " %I FROM PUBLIC', name) UNION ALL "                             \
-	"SELECT 2, format('GRANT %s ON " kind " %I TO %s%s', a.privilege_type, name, " GRANTEE ", " GRANT_OPTION \
-	") FROM aclexplode(acl) AS a) AS s (position, action) ORDER BY s.position"
+	"SELECT 0, owner, format('ALTER " kind " %I OWNER TO %s', name, owner::regrole) UNION ALL "              \
+	"SELECT 1, 0, format('REVOKE ALL ON " kind " %I FROM PUBLIC', name) UNION ALL "                          \
+	"SELECT 2, a.grantee, format('GRANT %s ON " kind " %I TO %s%s', a.privilege_type, name, " GRANTEE        \
+	", " GRANT_OPTION ") FROM aclexplode(acl) AS a) AS s (position, role, action) WHERE " condition          \
+	" ORDER BY s.position"
+
+static void send_database(StepSink sink)
+{
+	send_generated(sink,
+				   OWNER_AND_GRANTS("DATABASE",
+									"SELECT datname, datdba, coalesce(datacl, acldefault('d', datdba)) "
+									"FROM pg_database WHERE datname = current_database()",
+									"role <> ALL ($1::oid[])"),
+				   local_roles());
+	send_settings(sink, InvalidOid, true);
+}
 
 void privileges_record_for_database(void)
 {
-	history_record_generated(
-		OWNER_AND_GRANTS("DATABASE", "SELECT datname, datdba, coalesce(datacl, acldefault('d', datdba)) "
-									 "FROM pg_database WHERE datname = current_database()"),
-		NULL);
-	role_record_settings(InvalidOid, true);
+	send_database(history_write);
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
 							 CppAsString2(BOOTSTRAP_SUPERUSERID));
 }
@@ -214,10 +264,84 @@ void privileges_record_for_database(void)
 void privileges_record_for_schema(const char *schema)
 {
 	history_record_generated(
-		OWNER_AND_GRANTS("SCHEMA", "SELECT nspname, nspowner, nspacl FROM pg_namespace WHERE nspname = $1"),
+		OWNER_AND_GRANTS("SCHEMA", "SELECT nspname, nspowner, nspacl FROM pg_namespace WHERE nspname = $1",
+						 "true"),
 		schema);
 	history_record_generated(
 		DEFAULT_PRIVILEGES("defaclnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1)"), schema);
+}
+
+/* ---------------------------------------------------------------- snapshots */
+
+#define LISTED_ROLES                                                                                         \
+	"(SELECT r.oid FROM pg_authid AS r JOIN paxoskv.replicated_objects ON kind = 'r' AND name = rolname)"
+/* $1 has the local roles. */
+#define IS_REPLICATED_MEMBERSHIP                                                                             \
+	"NOT ARRAY[roleid, member] && $1::oid[] AND (roleid IN " LISTED_ROLES " OR member IN " LISTED_ROLES ")"
+#define COMMENTS                                                                                             \
+	"SELECT format('COMMENT ON %s %s IS %L', upper(type), identity, description) "                           \
+	"FROM pg_shdescription, pg_identify_object(classoid, objoid, 0) WHERE CASE classoid WHEN "               \
+	"'pg_authid'::regclass "                                                                                 \
+	"THEN objoid IN " LISTED_ROLES " WHEN 'pg_database'::regclass THEN objoid = " THIS_DATABASE              \
+	" END ORDER BY 1"
+
+void roles_send_all(StepSink sink)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(LISTED_ROLES " ORDER BY rolname", NULL))
+	{
+		step_send_object(sink, LIST_ADOPT, LISTED_ROLE, GetUserNameFromId(parse_oid(lfirst(cell)), false),
+						 NULL);
+		send_role(sink, parse_oid(lfirst(cell)));
+	}
+	send_generated(sink,
+				   MEMBERSHIPS(IS_REPLICATED_MEMBERSHIP,
+							   "CASE WHEN grantor = ANY ($1::oid[]) THEN " BOOTSTRAP_ROLE
+							   " ELSE grantor END"),
+				   local_roles());
+	send_database(sink);
+	send_generated(sink, COMMENTS, NULL);
+}
+
+/* What replicated roles and PUBLIC have been granted on objects since these were installed, as "<catalog> <OID> <statement>". */
+#define ADDED_PRIVILEGES                                                                                     \
+	"SELECT format('%s %s REVOKE %s ON %s %s FROM %s CASCADE', class, id, a.privilege_type, what, "          \
+	"(pg_identify_object(class, id, 0)).identity, " GRANTEE ") FROM ("                                       \
+	"SELECT tableoid, oid, 'ROUTINE', proacl, acldefault('f', proowner) FROM pg_proc UNION ALL "             \
+	"SELECT tableoid, oid, 'TABLE', relacl, acldefault('r', relowner) || acldefault('s', relowner) FROM "    \
+	"pg_class "                                                                                              \
+	"WHERE relnamespace <> 'information_schema'::regnamespace UNION ALL "                                    \
+	"SELECT tableoid, oid, 'SCHEMA', nspacl, acldefault('n', nspowner) FROM pg_namespace WHERE nspname <> "  \
+	"'information_schema' UNION ALL "                                                                        \
+	"SELECT tableoid, oid, 'DATABASE', datacl, acldefault('d', datdba) FROM pg_database) AS o (class, id, "  \
+	"what, acl, initial) "                                                                                   \
+	"LEFT JOIN pg_init_privs ON classoid = class AND objoid = id AND objsubid = 0, aclexplode(acl) AS a "    \
+	"WHERE (a.grantee = 0 OR a.grantee IN " LISTED_ROLES ") AND NOT coalesce(initprivs, initial) @> "        \
+	"makeaclitem(a.grantee, a.grantor, a.privilege_type, false)"
+
+void roles_reset_all(void)
+{
+	int settings = NewGUCNestLevel();
+	ListCell *cell;
+
+	/* CASCADE may already have revoked a later one, which causes a warning. */
+	(void) set_config_option("log_min_messages", "error", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
+	run_generated("SELECT format('REVOKE %s FROM %s%s CASCADE', roleid::regrole, member::regrole, "
+				  "CASE WHEN to_jsonb(m) ? 'set_option' THEN ' GRANTED BY ' || grantor::regrole END) "
+				  "FROM pg_auth_members AS m WHERE " IS_REPLICATED_MEMBERSHIP,
+				  local_roles());
+	foreach (cell, catalog_query(ADDED_PRIVILEGES, NULL))
+	{
+		char *field = lfirst(cell);
+		Oid catalog = (Oid) strtoul(field, &field, 10);
+		Oid object = (Oid) strtoul(field, &field, 10);
+
+		if (object_placement(catalog, object) != PLACED_LOCAL)
+			run_sql(field);
+	}
+	AtEOXact_GUC(true, settings);
 }
 
 /* ---------------------------------------------------------------- replay */

@@ -11,6 +11,8 @@
 #include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
 
+#include "primary/spool.h"
+
 /* Parts of queries that generate GRANT statements from "aclexplode() AS a" and from pg_default_acl. */
 #define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
 #define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
@@ -20,11 +22,8 @@
 
 /* ---- on the primary, under the DDL lock */
 
-/*
- * Replicates those of the roles (OIDs) that are still local, and all roles connected to them by membership.  With "again", sends
- * the replicated ones too, for a new history.
- */
-extern void roles_replicate(const List *roles, bool again);
+/* Replicates those of the roles (OIDs) that are still local, and all roles connected to them by membership. */
+extern void roles_replicate(const List *roles);
 /* The same for a superuser.  For anybody else, a local role is an error. */
 extern void roles_require_replicated(const List *roles);
 
@@ -45,6 +44,16 @@ extern void history_record_sql_with(const char *sql, const char *role, Timestamp
 									const List *settings, char *added_values);
 /* Records each statement that a catalog query returns. */
 extern void history_record_generated(const char *query, const char *argument);
+
+/* ---- for snapshots */
+
+/* These make the same steps as history_record_sql() and history_record_generated(). */
+extern List *ddl_fields_of_sql(const char *sql, const char *role);
+extern void send_generated(StepSink sink, const char *query, const char *argument);
+/* Sends what pg_dump leaves out: the replicated roles, and the database's owner, privileges and settings. */
+extern void roles_send_all(StepSink sink);
+/* Revokes the memberships, and the privileges on objects that outlast a load, so that only those of the snapshot remain. */
+extern void roles_reset_all(void);
 
 /* ---- on other nodes */
 

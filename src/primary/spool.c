@@ -17,10 +17,9 @@
 
 #include "catalog/store_tables.h"
 #include "command/row.h"
+#include "primary/frozen_catalog.h"
 #include "primary/spool.h"
 #include "shared/settings.h"
-
-#define HISTORY_TABLE "schema_history"
 
 /* ---------------------------------------------------------------- building a step */
 
@@ -95,6 +94,36 @@ void step_send(StepSink sink, enum step_kind kind, const List *fields)
 	sink(step->data, (Size) step->len);
 	pfree(step->data);
 	pfree(step);
+}
+
+void step_send_object(StepSink sink, ListAction action, ListedKind kind, const char *name,
+					  const char *new_name)
+{
+	step_send(sink, STEP_OBJECT,
+			  list_make4(psprintf("%c", action), psprintf("%c", kind), unconstify(char *, name),
+						 unconstify(char *, new_name)));
+}
+
+void steps_cut(StringInfo pending, const char *bytes, Size length, StepVisitor visit, void *argument)
+{
+	int done = 0;
+
+	appendBinaryStringInfo(pending, bytes, (int) length);
+	while (pending->len - done >= STEP_HEADER_BYTES)
+	{
+		const char *step = pending->data + done;
+		uint32 payload_length = get_u32((const uint8 *) step + 1);
+
+		if (payload_length > (uint32) (pending->len - done - STEP_HEADER_BYTES))
+			break;
+		CHECK_FOR_INTERRUPTS();
+		visit(argument, (enum step_kind) step[0], step + STEP_HEADER_BYTES, payload_length);
+		done += STEP_HEADER_BYTES + (int) payload_length;
+	}
+	if (done == 0)
+		return;
+	pending->len -= done;
+	memmove(pending->data, pending->data + done, (Size) pending->len);
 }
 
 /* ---------------------------------------------------------------- the transaction's steps */
@@ -250,7 +279,12 @@ static SysScanDesc scan_history(Relation table, Relation *index, Snapshot snapsh
 	return systable_beginscan_ordered(table, *index, snapshot, 0, NULL);
 }
 
-void history_append(const char *step, Size length)
+bool history_is_kept(void)
+{
+	return !store_has_extension_version("0.5.0");
+}
+
+static void insert_step(const char *step, Size length)
 {
 	Relation table = table_open(store_relation_id(HISTORY_TABLE), RowExclusiveLock);
 	Relation index;
@@ -279,6 +313,30 @@ void history_clear(void)
 	CommandCounterIncrement();
 }
 
+bool step_builds_index_concurrently(const List *fields)
+{
+	static const char *const beginnings[] = {"CREATE INDEX CONCURRENTLY ",
+											 "CREATE UNIQUE INDEX CONCURRENTLY "};
+	const char *sql = list_nth(fields, DDL_SQL);
+
+	/* The primary has generated the text of such a step, so its beginning is known. */
+	return sql != NULL && list_nth(fields, DDL_RESULT) != NULL &&
+		   (strncmp(sql, beginnings[0], strlen(beginnings[0])) == 0 ||
+			strncmp(sql, beginnings[1], strlen(beginnings[1])) == 0);
+}
+
+void history_append(const char *step, Size length)
+{
+	bool is_kept = history_is_kept();
+
+	if (!is_kept)
+		history_clear();
+	if (is_kept || (length >= STEP_HEADER_BYTES && step[0] == STEP_DDL &&
+					step_builds_index_concurrently(step_fields(
+						step + STEP_HEADER_BYTES, (uint32) length - STEP_HEADER_BYTES, DDL_FIELDS))))
+		insert_step(step, length);
+}
+
 void history_send(StepSink sink)
 {
 	Relation table = store_open_table(HISTORY_TABLE);
@@ -304,7 +362,7 @@ List *history_last_ddl(void)
 {
 	Relation table = store_open_table(HISTORY_TABLE);
 	Relation index;
-	SysScanDesc scan = scan_history(table, &index, SnapshotSelf);
+	SysScanDesc scan = scan_history(table, &index, frozen_snapshot_or(SnapshotSelf));
 	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
 	List *fields = NIL;
 	bool is_null;
@@ -323,24 +381,27 @@ List *history_last_ddl(void)
 	return fields;
 }
 
-void history_record(enum step_kind kind, const List *fields)
+void history_write(const char *step, Size length)
 {
-	StringInfo step = step_of_fields(kind, fields);
-
-	history_append(step->data, (Size) step->len);
+	if (!history_is_passive || history_is_kept())
+		history_append(step, length);
 	if (history_is_passive)
 	{
 		char header[STEP_HEADER_BYTES] = {STEP_HISTORY};
 
-		put_u32((uint8 *) header + 1, (uint32) step->len);
+		put_u32((uint8 *) header + 1, (uint32) length);
 		spool_write(header, sizeof(header));
 	}
-	spool_write(step->data, (Size) step->len);
+	spool_write(step, length);
+}
+
+void history_record(enum step_kind kind, const List *fields)
+{
+	step_send(history_write, kind, fields);
 }
 
 void history_record_object(ListAction action, ListedKind kind, const char *name, const char *new_name)
 {
 	objects_change(action, kind, name, new_name);
-	history_record(STEP_OBJECT, list_make4(psprintf("%c", action), psprintf("%c", kind),
-										   unconstify(char *, name), unconstify(char *, new_name)));
+	step_send_object(history_write, action, kind, name, new_name);
 }

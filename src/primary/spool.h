@@ -31,7 +31,16 @@ extern List *step_fields(const char *payload, uint32 length, int least);
 /* Returns bytes as the text of a field. */
 extern char *step_hex(const char *bytes, Size length);
 extern void step_send(StepSink sink, enum step_kind kind, const List *fields);
+extern void step_send_object(StepSink sink, ListAction action, ListedKind kind, const char *name,
+							 const char *new_name);
 pg_noreturn extern void step_refuse_malformed(void);
+/* Takes the fields of a STEP_DDL. */
+extern bool step_builds_index_concurrently(const List *fields);
+
+/* The step's header precedes the payload in memory. */
+typedef void (*StepVisitor)(void *argument, enum step_kind kind, const char *payload, uint32 length);
+/* Takes a piece of a stream, cut anywhere, and visits the steps that it completes.  "pending" keeps the rest. */
+extern void steps_cut(StringInfo pending, const char *bytes, Size length, StepVisitor visit, void *argument);
 
 /* ---- the transaction's steps */
 
@@ -46,10 +55,19 @@ extern void spool_close(void);
 extern void spool_xact_event(XactEvent event);
 extern void spool_subxact_event(SubXactEvent event, SubTransactionId id);
 
-/* ---- the DDL history, from which a node that loads a snapshot rebuilds the schemas */
+/* ---- the DDL history */
+
+#define HISTORY_TABLE "schema_history"
+
+/*
+ * Version 0.4.0 makes its snapshots from the history, so a node keeps that for as long as it could be downgraded.  Afterwards the
+ * table only holds the last step, and only if its index may be pending (M26).
+ */
+extern bool history_is_kept(void);
 
 /* Adds a step to the history and to the transaction.  The caller holds the DDL lock. */
 extern void history_record(enum step_kind kind, const List *fields);
+extern void history_write(const char *step, Size length);
 /* While this is set, other nodes only add recorded steps to their history, and do not run them. */
 extern bool history_is_passive;
 /* Changes the list of replicated objects here, and records the change. */

@@ -37,6 +37,8 @@ typedef struct BackupBoard
 	pg_atomic_uint64 awaited_slot;
 	/* The consensus worker: whether the cluster has jumped, and this node does not have the restored state yet. */
 	pg_atomic_uint32 lacks_state;
+	/* The consensus worker: a base slot whose state some node is known to have got. */
+	pg_atomic_uint64 restored_slot;
 
 	/* The restore worker's PID.  While it is set, the apply worker stands still, and says so by copying it. */
 	pg_atomic_uint32 restore_pid;
@@ -51,6 +53,7 @@ static inline void backup_board_init(BackupBoard *board)
 	pg_atomic_init_u64(&board->empty_at, 0);
 	pg_atomic_init_u32(&board->is_awaited, 0);
 	pg_atomic_init_u64(&board->awaited_slot, 0);
+	pg_atomic_init_u64(&board->restored_slot, 0);
 	pg_atomic_init_u32(&board->lacks_state, access(RESTORE_MARKER_FILE, F_OK) == 0);
 	pg_atomic_init_u32(&board->backups_running, 0);
 	pg_atomic_init_u32(&board->restore_pid, 0);

@@ -15,6 +15,13 @@
 #include "shared/primary_board.h"
 #include "shared/shmem.h"
 
+enum
+{
+	COPY_UNKNOWN,
+	COPY_COMPLETE,
+	COPY_INCOMPLETE
+};
+
 PrimaryBoard *primary_board = NULL;
 
 Size primary_board_size(void)
@@ -41,6 +48,8 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->loads, 0);
 	pg_atomic_init_u32(&board->replay_gathers, 0);
 	pg_atomic_init_u32(&board->replay_stopped, 0);
+	pg_atomic_init_u32(&board->copy_state, COPY_UNKNOWN);
+	pg_atomic_init_u64(&board->copy_xid, 0);
 	pg_atomic_init_u64(&board->check_slot, 0);
 	pg_atomic_init_u64(&board->hashed_slot, 0);
 	pg_atomic_init_u32(&board->has_diverged, 0);
@@ -167,13 +176,39 @@ bool primary_has_backlog(void)
 {
 	return pg_atomic_read_u64(&primary_board->queued_slot) >
 			   pg_atomic_read_u64(&primary_board->replayed_slot) ||
-		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0;
+		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 || primary_is_incomplete();
+}
+
+bool primary_is_incomplete(void)
+{
+	return pg_atomic_read_u32(&primary_board->copy_state) == COPY_INCOMPLETE;
+}
+
+void primary_set_incomplete(bool is_incomplete)
+{
+	(void) pg_atomic_exchange_u32(&primary_board->copy_state,
+								  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
+}
+
+void primary_assume_incomplete(bool is_incomplete)
+{
+	uint32 expected = COPY_UNKNOWN;
+
+	(void) pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
+										  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
+}
+
+bool primary_cannot_replay(void)
+{
+	return pg_atomic_read_u32(&primary_board->replay_stopped) != 0 || primary_is_incomplete();
 }
 
 char *primary_read_replay_error(void)
 {
 	char *error = palloc(sizeof(primary_board->replay_error));
 
+	if (primary_is_incomplete())
+		return strcpy(error, "Replay is waiting until a snapshot has been loaded.");
 	LWLockAcquire(primary_board->lock, LW_SHARED);
 	strlcpy(error, primary_board->replay_error, sizeof(primary_board->replay_error));
 	LWLockRelease(primary_board->lock);

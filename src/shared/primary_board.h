@@ -118,7 +118,9 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 loads;          /* the snapshot loader adds one before it replaces the queue */
 	pg_atomic_uint32 replay_gathers; /* replay will look at the queue shortly, so apply need not wake it */
 	pg_atomic_uint32 replay_stopped;
-	char replay_error[512]; /* why replay is stopped or retrying, or "" */
+	pg_atomic_uint32 copy_state; /* see primary_set_incomplete() */
+	pg_atomic_uint64 copy_xid;   /* the loader: the full ID of the last transaction of its last load, or 0 */
+	char replay_error[512];      /* why replay is stopped or retrying, or "" */
 
 	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
 	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
@@ -159,6 +161,15 @@ extern bool primary_has_writers(void);
 
 /* Whether the queue may hold transactions that replay has not seen, or a unique index is still being built. */
 extern bool primary_has_backlog(void);
+/*
+ * M28: objects_are_incomplete(), for processes without a transaction.  It is set under the replay lock.  Apply does not hold that, so
+ * it only provides the first value after a server start.
+ */
+extern bool primary_is_incomplete(void);
+extern void primary_set_incomplete(bool is_incomplete);
+extern void primary_assume_incomplete(bool is_incomplete);
+/* Whether replay has stopped, or waits for a staged load. */
+extern bool primary_cannot_replay(void);
 /* Returns a palloc'd copy of replay_error. */
 extern char *primary_read_replay_error(void);
 

@@ -22,6 +22,8 @@ void snapshot_shmem_init(SnapshotShared *shared)
 		pg_atomic_init_u64(&side->rows_done, 0);
 		pg_atomic_init_u64(&side->bytes_total, 0);
 		pg_atomic_init_u64(&side->bytes_done, 0);
+		pg_atomic_init_u64(&side->expected_end, 0);
+		pg_atomic_init_u64(&side->awaited_byte, 0);
 		pg_atomic_init_u64(&side->ring.written, 0);
 		pg_atomic_init_u64(&side->ring.consumed, 0);
 	}

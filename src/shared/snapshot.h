@@ -45,7 +45,10 @@ typedef enum SnapshotPhase
 	SNAPSHOT_CONNECTING,
 	SNAPSHOT_STARTING,
 	SNAPSHOT_WAITING, /* for the apply worker to stand still */
+	SNAPSHOT_DROPPING,
+	SNAPSHOT_DEFINING,
 	SNAPSHOT_COPYING,
+	SNAPSHOT_INDEXING,
 	SNAPSHOT_LOCKING, /* the rows are in new files: waits for transactions that have read or locked the table */
 	SNAPSHOT_VERIFYING,
 	SNAPSHOT_COMMITTING,
@@ -56,12 +59,13 @@ typedef enum SnapshotPhase
 typedef enum SnapshotStep
 {
 	STEP_WORKING = 0,
-	STEP_RECEIVED, /* the loading worker: all bytes have come */
-	STEP_READY,    /* it could commit: "restored" says what */
-	STEP_GRANTED,  /* the consensus worker: the log says so durably, it may */
-	STEP_COMMITTED,
-	STEP_SENT,  /* the sending worker: all bytes are in the ring */
-	STEP_FAILED /* either: "error" says why; nothing was committed */
+	STEP_RECEIVED,  /* the loading worker: all bytes have come */
+	STEP_READY,     /* it could commit: "restored" says what */
+	STEP_GRANTED,   /* the consensus worker: the log says so durably, it may */
+	STEP_COMMITTED, /* for a staged load, the consensus worker then goes back to STEP_WORKING */
+	STEP_COMPLETED, /* the loading worker: the last stage is committed (M28) */
+	STEP_SENT,      /* the sending worker: all bytes are in the ring */
+	STEP_FAILED     /* either: "error" says why */
 } SnapshotStep;
 
 /* Bytes: positions only rise. */
@@ -82,9 +86,11 @@ typedef struct SnapshotSide
 
 	/* the consensus worker, before it starts the worker */
 	uint32 peer;
-	bool is_for_learner; /* sending: no voter waits for it */
-	uint64 wanted;       /* receiving: no older table will do */
-	bool replace;        /* likewise: nothing that is there is to be read */
+	bool is_for_learner;     /* sending: no voter waits for it */
+	bool is_for_old_version; /* sending: the request lacks SNAPSHOT_WANTS_DUMP */
+	bool may_discard;        /* receiving: see CopyHost */
+	uint64 wanted;           /* receiving: no older table will do */
+	bool replace;            /* likewise: nothing that is there is to be read */
 	struct paxos_id store_id;
 	uint64 run;
 	uint64 nonce;
@@ -93,7 +99,8 @@ typedef struct SnapshotSide
 	struct paxos_restored restored;
 	struct paxos_config config; /* C8: as of that slot */
 	char error[SNAPSHOT_TEXT_MAX];
-	bool unfit; /* receiving: it failed because of what this node's tables are */
+	bool is_staged; /* receiving: the replicated schemas follow the commit */
+	bool unfit;     /* receiving: it failed because of what this node's tables are */
 
 	/* progress: who is named in each line, without lock, but for "started", which is written before the job */
 	TimestampTz started;          /* the consensus worker */
@@ -105,6 +112,9 @@ typedef struct SnapshotSide
 	pg_atomic_uint64 bytes_total; /* of the table, as the sender's disk has it: an estimate of ... */
 	pg_atomic_uint64 bytes_done;  /* bytes made, or taken */
 
+	pg_atomic_uint64 expected_end; /* a TimestampTz, or 0 */
+	pg_atomic_uint64
+		awaited_byte; /* receiving: the worker cannot go on until ring.written has reached this */
 	SnapshotRing ring;
 } SnapshotSide;
 
@@ -163,6 +173,8 @@ extern void snapshot_worker_start(SnapshotWorker *worker, SnapshotRole role, uin
 extern void snapshot_worker_step(SnapshotWorker *worker, SnapshotStep step);
 /* Publishes the totals for paxoskv.snapshot_progress. */
 extern void snapshot_worker_report_header(SnapshotWorker *worker, const SnapshotHeader *header);
+/* Estimates the end from the rate since the first call with this total. */
+extern void snapshot_worker_estimate(SnapshotWorker *worker, uint64 done, uint64 total);
 /* Waits for a latch, or that long; ends the process where its job is over. */
 extern void snapshot_worker_wait(SnapshotWorker *worker, long timeout_ms);
 /* In a PG_CATCH block: ends the transaction, says why it failed, ends the process. */

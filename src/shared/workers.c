@@ -68,7 +68,7 @@ static const WorkerType worker_types[] = {
 						 .notifies_launcher = true, .settings = {{"synchronous_commit", "local"}}},
 	[SNAPSHOT_RECEIVER] = {"paxoskv snapshot receiver", "paxoskv_snapshot_load_main", FOR_ONE_JOB,
 						   .kind = WORKER_SNAPSHOT_LOADER, .notifies_launcher = true,
-						   .settings = {{"synchronous_commit", "local"}}},
+						   .settings = {{"synchronous_commit", "local"}, {"temp_file_limit", "-1"}}},
 	[BACKUP_WORKER] = {"paxoskv backup", "paxoskv_backup_main", FOR_ONE_JOB, .notifies_launcher = true,
 					   .settings = {{"synchronous_commit", "off"}, {"temp_file_limit", "-1"}}},
 	[RESTORE_WORKER] = {"paxoskv restore", "paxoskv_restore_main", FOR_ONE_JOB, .notifies_launcher = true,

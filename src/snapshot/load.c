@@ -1,7 +1,7 @@
 /*
  * load.c - replaces this node's tables with those of a snapshot, which comes from another node or from a backup.
  *
- * Everything happens in the caller's transaction, while the apply worker stands still.  Rows of paxoskv.kv arrive in key order,
+ * The keys are loaded in the caller's transaction, while the apply worker stands still.  Rows of paxoskv.kv arrive in key order,
  * and are merged with the existing ones.  A row that is the same stays as it is, so a table that is nearly right costs a read, and
  * an empty one plain inserts.
  *
@@ -161,8 +161,6 @@ static void check_end(void)
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
 		if (get_u64(in.bytes + 8 * i) != in.rows[i])
 			refuse_stream("snapshot row count does not match the number of rows sent");
-	if (in.rows[SNAPSHOT_REQUESTS] != in.header.request_count)
-		refuse_stream("number of request IDs in the snapshot does not match its header");
 	in.taking = false;
 	if (source->after_chunk != NULL)
 		source->after_chunk(in.chunk.length, in.rows[SNAPSHOT_KV]);
@@ -273,7 +271,7 @@ static void merge_table(int number)
 	MemoryContextDelete(row_context);
 }
 
-void load_tables(void)
+bool load_tables(void)
 {
 	const ChunkReader reader = {snapshot_chunk, snapshot_next_chunk};
 
@@ -285,13 +283,25 @@ void load_tables(void)
 		else
 			copy_table(i);
 	}
+	in.taking = true;
+	if (in.rows[SNAPSHOT_REQUESTS] != in.header.request_count)
+		refuse_stream("number of request IDs in the snapshot does not match its header");
+	in.taking = false;
 	replicated_load(reader, in.header.version, source->replace);
-	primary_snapshot_load(reader);
-	check_end();
 	/* The new rows may have other privileges and quotas. */
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_UNKNOWN);
 	policy_invalidate();
 	shard_board_invalidate(&paxos_shared->shards);
+	return primary_load_begin(reader, &source->host);
+}
+
+void load_schemas(void)
+{
+	primary_load_stream();
+	check_end();
+	if (source->host.after_stream != NULL)
+		source->host.after_stream();
+	primary_load_finish();
 }
 
 void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id)

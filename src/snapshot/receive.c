@@ -1,8 +1,9 @@
 /*
  * receive.c - the worker that loads a snapshot from another node (T5).
  *
- * It is one transaction, so readers see either the old rows or the new ones.  The loaded rows are recounted, and must have the hash
- * that the sender's state had.  Only then may the transaction commit, and only when the log says so durably.
+ * The keys are loaded in one transaction, so readers see either the old rows or the new ones.  They are recounted, and must have the hash
+ * that the sender's state had.  Only then may the transaction commit, and only when the log says so durably.  The schemas of primary
+ * mode are either part of it, or follow in stages while apply goes on (M28).
  */
 #include "postgres.h"
 
@@ -17,6 +18,7 @@
 #include "apply/recount.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
@@ -32,6 +34,7 @@
 #define LOCK_POLL_MS 20
 
 static SnapshotWorker worker;
+static bool is_at_schemas = false;
 
 /* ---------------------------------------------------------------- the source */
 
@@ -64,9 +67,26 @@ static void after_chunk(uint64 length, uint64 keys)
 {
 	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
 	pg_atomic_write_u64(&worker.side->rows_done, keys);
+	if (is_at_schemas)
+		return;
+	snapshot_worker_estimate(&worker, pg_atomic_read_u64(&worker.side->bytes_done),
+							 pg_atomic_read_u64(&worker.side->bytes_total));
 	/* During a restore, the cluster has no clients to yield to. */
 	if (pg_atomic_read_u32(&paxos_shared->admission) != ADMIT_RESTORING)
 		rest_from_work();
+}
+
+static void after_stream(void)
+{
+	snapshot_worker_step(&worker, STEP_RECEIVED);
+}
+
+/* A snapshot of version 0.4.0 has no totals. */
+static void report(SnapshotPhase phase, uint64 work_done, uint64 work_total)
+{
+	is_at_schemas = true;
+	pg_atomic_write_u32(&worker.side->phase, phase);
+	snapshot_worker_estimate(&worker, work_done, work_total);
 }
 
 /* ---------------------------------------------------------------- loading */
@@ -122,9 +142,24 @@ static void wait_for_hold(void)
 		snapshot_worker_wait(&worker, 100);
 }
 
+/* Committed or not, nothing may end this process before it has said so. */
+static void commit(SnapshotStep step, bool is_incomplete)
+{
+	HOLD_INTERRUPTS();
+	ForceSyncCommit();
+	CommitTransactionCommand();
+	primary_set_incomplete(is_incomplete);
+	if (step == STEP_COMMITTED)
+		pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
+	snapshot_worker_step(&worker, step);
+	RESUME_INTERRUPTS();
+}
+
 static void load(void)
 {
-	static SnapshotSource source = {.read = read_bytes, .after_chunk = after_chunk};
+	static SnapshotSource source = {.read = read_bytes,
+									.after_chunk = after_chunk,
+									.host = {.after_stream = after_stream, .report = report}};
 	struct session_table *sessions = palloc(sizeof(*sessions));
 	const SnapshotHeader *header;
 	const struct session *session;
@@ -133,15 +168,17 @@ static void load(void)
 	wait_for_hold();
 	source.oldest_slot = worker.side->wanted;
 	source.replace = worker.side->replace;
+	source.host.may_discard = worker.side->may_discard;
 	header = load_begin(&source);
 	snapshot_worker_report_header(&worker, header);
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
 	worker_begin_transaction("loading a snapshot");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	load_decode_header(sessions, &worker.side->config);
+	disk_check_capacity(header->disk_bytes);
 	saves_old_rows = displaced_begin();
-	load_tables();
-	snapshot_worker_step(&worker, STEP_RECEIVED);
+	if (!(worker.side->is_staged = load_tables()))
+		load_schemas();
 	load_write_state(header, &worker.side->store_id);
 	if (worker.side->replace)
 		put_files_in_place();
@@ -163,13 +200,19 @@ static void load(void)
 	snapshot_worker_step(&worker, STEP_READY);
 	while (pg_atomic_read_u32(&worker.side->step) != STEP_GRANTED)
 		snapshot_worker_wait(&worker, -1);
-	/* Committed or not, nothing may end this process before it has said so. */
-	HOLD_INTERRUPTS();
-	ForceSyncCommit();
-	CommitTransactionCommand();
-	pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
-	snapshot_worker_step(&worker, STEP_COMMITTED);
-	RESUME_INTERRUPTS();
+	commit(STEP_COMMITTED, worker.side->is_staged);
+}
+
+static void load_stages(void)
+{
+	while (pg_atomic_read_u32(&worker.side->step) != STEP_WORKING ||
+		   pg_atomic_read_u32(&paxos_shared->snapshot.held) != 0)
+		snapshot_worker_wait(&worker, LOCK_POLL_MS);
+	worker_begin_transaction("loading a snapshot");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	load_schemas();
+	PopActiveSnapshot();
+	commit(STEP_COMPLETED, false);
 }
 
 /*
@@ -178,7 +221,7 @@ static void load(void)
  */
 static bool are_tables_unfit(void)
 {
-	return !load_is_reading_source() &&
+	return !load_is_reading_source() && !(is_at_schemas && worker.side->is_staged) &&
 		   (table_error_judge(geterrcode()) != TABLE_ERROR_PASSES || geterrcode() == ERRCODE_IO_ERROR);
 }
 
@@ -189,6 +232,8 @@ void paxoskv_snapshot_load_main(Datum arg)
 	PG_TRY();
 	{
 		load();
+		if (worker.side->is_staged)
+			load_stages();
 	}
 	PG_CATCH();
 	{

@@ -22,6 +22,7 @@
 #include "command/snapshot_format.h"
 #include "multiwriter/snapshot.h"
 #include "primary/copies/snapshot.h"
+#include "rows/table.h"
 #include "shared/shmem.h"
 #include "shared/snapshot.h"
 #include "shared/throttle.h"
@@ -34,23 +35,23 @@
 /* A process writes only one snapshot.  For a backup, there is no worker.side to report progress to. */
 static SnapshotWorker worker;
 static ChunkWriter write_chunk;
+static TableSize size;
 
 /* ---------------------------------------------------------------- the header */
 
-static uint64 disk_bytes(void)
+TableSize snapshot_prepare(void)
 {
-	Relation table = store_open_table("kv");
-	uint64 blocks = RelationGetNumberOfBlocks(table);
+	ListCell *cell;
 
-	if (OidIsValid(table->rd_rel->reltoastrelid))
+	size = primary_snapshot_prepare();
+	foreach (cell, lappend_oid(replicated_relations(RELKIND_RELATION), store_relation_id("kv")))
 	{
-		Relation toast = table_open(table->rd_rel->reltoastrelid, AccessShareLock);
+		TableSize table = disk_size_of(lfirst_oid(cell));
 
-		blocks += RelationGetNumberOfBlocks(toast);
-		table_close(toast, AccessShareLock);
+		size.rows += table.rows;
+		size.indexes += table.indexes;
 	}
-	table_close(table, AccessShareLock);
-	return blocks * BLCKSZ;
+	return size;
 }
 
 static const uint8 *bytes_of(Datum datum, uint32 *length)
@@ -71,7 +72,7 @@ static void fill_header(SnapshotHeader *header, const Datum *values, const bool 
 	header->rows = (uint64) DatumGetInt64(values[STATE_ROW_COUNT - 1]);
 	header->request_count = (uint64) DatumGetInt64(values[STATE_REQUEST_COUNT - 1]);
 	header->newest_dropped = (uint64) DatumGetInt64(values[STATE_NEWEST_DROPPED - 1]);
-	header->disk_bytes = disk_bytes();
+	header->disk_bytes = size.rows;
 	header->config = bytes_of(values[STATE_CONFIG - 1], &header->config_length);
 	header->sessions = bytes_of(values[STATE_SESSIONS - 1], &header->sessions_length);
 	if (header->config_length > FORMATION_BLOB_MAX || header->sessions_length > SNAPSHOT_SESSIONS_MAX)
@@ -142,7 +143,7 @@ static uint64 send_table(int number)
 	return rows;
 }
 
-void snapshot_write_all(ChunkWriter writer, const List *relations)
+void snapshot_write_all(ChunkWriter writer)
 {
 	uint8 counts[8 * SNAPSHOT_TABLES];
 
@@ -152,7 +153,7 @@ void snapshot_write_all(ChunkWriter writer, const List *relations)
 		put_u64(counts + 8 * i, send_table(i));
 	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
 		replicated_send(writer);
-	primary_snapshot_send(writer, relations);
+	primary_snapshot_send(writer, worker.side != NULL && worker.side->is_for_old_version);
 	writer(CHUNK_END, 0, counts, sizeof(counts));
 }
 
@@ -165,22 +166,22 @@ static void snapshot_send_chunk(SnapshotChunkKind kind, uint8 table, const void 
 	snapshot_put_chunk(header, kind, table, payload, length);
 	snapshot_write(&worker, header, sizeof(header));
 	snapshot_write(&worker, payload, length);
-	pg_atomic_fetch_add_u64(&worker.side->bytes_done, length);
-	if (worker.side->is_for_learner)
+	snapshot_worker_estimate(&worker, pg_atomic_add_fetch_u64(&worker.side->bytes_done, length), size.rows);
+	/* The replicated schemas are sent at full speed, because DDL and VACUUM wait for that. */
+	if (worker.side->is_for_learner && kind != CHUNK_STEPS)
 		throttle(PAUSE_FACTOR);
 }
 
 static void send_all(void)
 {
-	List *relations;
-
 	worker_begin_transaction("sending a snapshot");
 	XactIsoLevel = XACT_REPEATABLE_READ;
 	XactReadOnly = true;
-	relations = primary_snapshot_lock();
+	primary_snapshot_lock();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
-	snapshot_write_all(snapshot_send_chunk, relations);
+	(void) snapshot_prepare();
+	snapshot_write_all(snapshot_send_chunk);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }

@@ -1,14 +1,14 @@
 /*
- * send.h - writes this node's state as a snapshot, for another node or for a backup.
+ * send.h - writes this node's state as a snapshot.
  */
 #ifndef PAXOSKV_SNAPSHOT_SEND_H
 #define PAXOSKV_SNAPSHOT_SEND_H
 
-#include "postgres.h"
-
+#include "catalog/disk_space.h"
 #include "multiwriter/snapshot.h"
 
-/* Writes what the active MVCC snapshot sees.  "relations" is the result of primary_snapshot_lock(). */
-extern void snapshot_write_all(ChunkWriter writer, const List *relations);
+/* Call primary_snapshot_lock(), push an MVCC snapshot, and then call these in order. */
+extern TableSize snapshot_prepare(void);
+extern void snapshot_write_all(ChunkWriter writer);
 
 #endif /* PAXOSKV_SNAPSHOT_SEND_H */

@@ -5,12 +5,14 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "shared/settings.h"
@@ -51,8 +53,11 @@ void snapshot_read(SnapshotWorker *worker, void *bytes, uint64 length)
 		/* Only where it may have waited for room: this is done for each small piece of a chunk. */
 		if (n > 0 && snapshot_ring_room(&worker->side->ring) >= SNAPSHOT_RING_BYTES / 2)
 			shmem_wake_consensus();
-		if (length > 0)
-			snapshot_worker_wait(worker, -1);
+		if (length == 0)
+			break;
+		pg_atomic_write_u64(&worker->side->awaited_byte,
+							pg_atomic_read_u64(&worker->side->ring.consumed) + 1);
+		snapshot_worker_wait(worker, -1);
 	}
 }
 
@@ -103,6 +108,23 @@ void snapshot_worker_report_header(SnapshotWorker *worker, const SnapshotHeader 
 	pg_atomic_write_u64(&worker->side->bytes_total, header->disk_bytes);
 }
 
+void snapshot_worker_estimate(SnapshotWorker *worker, uint64 done, uint64 total)
+{
+	static TimestampTz started;
+	static uint64 started_total = 0;
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (total != started_total || done == 0)
+		started = now;
+	started_total = total;
+	/* The first thousandth says too little. */
+	pg_atomic_write_u64(&worker->side->expected_end,
+						done > total / 1000 && done <= total
+							? (uint64) started +
+								  (uint64) ((double) (now - started) * (double) total / (double) done)
+							: 0);
+}
+
 void snapshot_worker_wait(SnapshotWorker *worker, long timeout_ms)
 {
 	int events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0);
@@ -123,13 +145,20 @@ void snapshot_worker_failed(SnapshotWorker *worker)
 	MemoryContextSwitchTo(TopMemoryContext);
 	error = CopyErrorData();
 	FlushErrorState();
-	AbortCurrentTransaction();
+	AbortOutOfAnyTransaction();
 	strlcpy(worker->side->error, error->message, sizeof(worker->side->error));
 	if (error->detail != NULL)
 	{
 		strlcat(worker->side->error, ": ", sizeof(worker->side->error));
 		strlcat(worker->side->error, error->detail, sizeof(worker->side->error));
 	}
+	if (error->context != NULL)
+	{
+		strlcat(worker->side->error, "; in ", sizeof(worker->side->error));
+		strlcat(worker->side->error, error->context, sizeof(worker->side->error));
+	}
+	worker->side->error[pg_encoding_verifymbstr(GetDatabaseEncoding(), worker->side->error,
+												(int) strlen(worker->side->error))] = '\0';
 	snapshot_worker_step(worker, STEP_FAILED);
 	proc_exit(0);
 }

@@ -32,9 +32,11 @@ enum exit_status run_nodes(struct session *session, const struct arguments *argu
 
 enum exit_status run_snapshots(struct session *session, const struct arguments *arguments)
 {
-	return show(session, arguments,
-				"role, node_id, phase, rows_done, rows_total, bytes_done, bytes_total, started_at",
-				"paxoskv.snapshot_progress");
+	return show(
+		session, arguments,
+		"role, node_id, phase, rows_done, rows_total, bytes_done, bytes_total, started_at,"
+		" pg_catalog.to_jsonb(s) OPERATOR(pg_catalog.->>) 'remaining' AS remaining", /* new in 0.5.0 */
+		"paxoskv.snapshot_progress AS s");
 }
 
 /* ---------------------------------------------------------------- status: of each node that is named */

@@ -195,7 +195,10 @@ static bool dump_if_needed(Adoption *adoption, char **dump)
 
 	for (int row = 0; row < PQntuples(schemas); row++)
 		is_needed |= PQgetvalue(schemas, row, 1)[0] == 't';
-	if (is_needed && (*dump = dump_schemas(adoption, schemas)) == NULL)
+	/* Since 0.5.0, the server makes its own dump. */
+	if (is_needed && strcmp(adoption->session->connection.version, "0.4.0") != 0)
+		*dump = copy_text("");
+	else if (is_needed && (*dump = dump_schemas(adoption, schemas)) == NULL)
 		adoption->status = EXIT_NOT_DONE;
 	PQclear(schemas);
 	return adoption->status == EXIT_DONE;
@@ -230,8 +233,8 @@ typedef struct Copy
 	long node_id; /* 0 until the host has answered */
 	bool is_complete;
 	bool is_unreachable;
-	int64_t bytes; /* the most that it has received of any snapshot */
-	char *error;   /* its replay_error */
+	int64_t seconds; /* the longest that it has worked on any snapshot; a failing one does not get older */
+	char *error;     /* its replay_error */
 } Copy;
 
 /* Returns whether the node has made progress. */
@@ -240,10 +243,11 @@ static bool poll_copy(const Adoption *adoption, int host, Copy *copy)
 	static const char text[] =
 		"SELECT node_id, replay_error IS NULL AND "
 		"pg_catalog.arraycontains(ARRAY(SELECT name FROM paxoskv.schemas), $1::pg_catalog.name[]),"
-		" (SELECT pg_catalog.max(bytes_done) FROM paxoskv.snapshot_progress), replay_error FROM "
+		" (SELECT pg_catalog.max(EXTRACT(epoch FROM pg_catalog.age(pg_catalog.now(), started_at)))"
+		" FROM paxoskv.snapshot_progress WHERE role" IS "'receiving'), replay_error FROM "
 		"@paxos_status()";
 	const struct statement question = {.query = {.text = text, .values = {adoption->names}, .count = 1}};
-	int64_t before = copy->bytes;
+	int64_t before = copy->seconds;
 	enum exit_status status;
 	PGresult *row;
 
@@ -255,11 +259,11 @@ static bool poll_copy(const Adoption *adoption, int host, Copy *copy)
 	copy->node_id = atol(PQgetvalue(row, 0, 0));
 	copy->is_complete = PQgetvalue(row, 0, 1)[0] == 't';
 	if (atoll(PQgetvalue(row, 0, 2)) > before)
-		copy->bytes = atoll(PQgetvalue(row, 0, 2));
+		copy->seconds = atoll(PQgetvalue(row, 0, 2));
 	free(copy->error);
 	copy->error = copy_text(PQgetvalue(row, 0, 3));
 	PQclear(row);
-	return copy->is_complete || copy->bytes > before;
+	return copy->is_complete || copy->seconds > before;
 }
 
 static void poll_copies(const Adoption *adoption, Copy *copies)

@@ -503,7 +503,7 @@ static bool record_role_state(const Ddl *ddl)
 	Oid role = ddl->named_roles != NIL ? linitial_oid(ddl->named_roles) : InvalidOid;
 
 	if (IsA(statement, CreateRoleStmt))
-		roles_replicate(effects_objects(&ddl->effects, AuthIdRelationId, true), false);
+		roles_replicate(effects_objects(&ddl->effects, AuthIdRelationId, true));
 	else if (IsA(statement, AlterRoleStmt) && !changes_members((const AlterRoleStmt *) statement))
 		role_record_attributes(role);
 	else if (IsA(statement, AlterRoleSetStmt))
@@ -606,7 +606,10 @@ static void prepare(Ddl *ddl)
 	ddl->is_concurrent = is_concurrent(ddl->statement);
 	ddl->named = statement_placement(ddl->statement);
 	if (ddl->named == PLACED_REPLICATED)
+	{
 		(void) term_begin_write(WHAT_IS_REFUSED);
+		storage_lock_for_ddl(ddl->statement);
+	}
 	if (ddl->named != PLACED_LOCAL && term_is_ours())
 		pending_index_check_ddl();
 	if (ddl->named != PLACED_LOCAL && term_is_ours() && !ddl->is_concurrent)

@@ -356,6 +356,11 @@ void statement_check_triggers(const Node *statement)
 
 /* ---------------------------------------------------------------- placements of statements */
 
+bool grant_names_local_object(const GrantStmt *grant)
+{
+	return HAS(place_objects(grant->objtype, grant->objects), PLACED_LOCAL);
+}
+
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
 static Placement place_grant(GrantStmt *grant)
 {

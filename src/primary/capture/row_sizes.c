@@ -254,7 +254,7 @@ static void check_scanned_row(ReplicatedTable *table, TupleTableSlot *row, void 
 
 static void check_table(Oid id)
 {
-	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
+	ReplicatedTable *table = objects_open_table(id, AccessShareLock);
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	replicated_scan(table, check_scanned_row, NULL);

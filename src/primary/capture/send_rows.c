@@ -503,7 +503,7 @@ static void send_taken_notes(RowNote *notes, int n)
 		if (!relation_has_replicated_rows(notes[first].table))
 			continue;
 		(void) term_begin_write("change a replicated table");
-		table = replicated_open_keyless(notes[first].table, AccessShareLock);
+		table = objects_open_table(notes[first].table, AccessShareLock);
 		if (settings == 0 && replicated_needs_pinning(table))
 		{
 			settings = replicated_pin_settings();
@@ -600,7 +600,7 @@ static bool has_rows(Relation table)
 /* Replay would open the indexes of an empty table, and no row has shown that it can run their functions (M18). */
 void send_all_rows(StepSink sink, Oid id)
 {
-	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
+	ReplicatedTable *table = objects_open_table(id, AccessShareLock);
 
 	if (has_rows(table->relation))
 	{

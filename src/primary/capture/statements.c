@@ -7,14 +7,15 @@
 
 #include "access/parallel.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "catalog/catalog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
-#include "catalog/pg_statistic.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_statistic.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -182,6 +183,41 @@ static void wait_before_query(QueryDesc *query)
 		renew_snapshot(query->snapshot);
 }
 
+/* ---------------------------------------------------------------- reads beside a snapshot's load (M28) */
+
+/* Functions and views count too: until the load is complete, they may lack their owners and privileges. */
+static void check_is_loaded(Oid catalog, Oid object)
+{
+	if (object < FirstNormalObjectId || worker_kind != WORKER_OTHER || IsParallelWorker() ||
+		MyBackendType == B_AUTOVAC_WORKER || !objects_are_incomplete() ||
+		object_placement(catalog, object) != PLACED_REPLICATED)
+		return;
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("this node has not finished loading a snapshot"),
+		 errdetail("Its copy of the replicated schemas is incomplete."),
+		 errhint(
+			 "Retry later, or use another node. View paxoskv.snapshot_progress shows the remaining time.")));
+}
+
+/* An older MVCC snapshot would find some of the new tables empty.  None is older than an ID that is about to wrap around. */
+static void check_sees_load(Snapshot snapshot)
+{
+	static uint64 seen = 0;
+	uint64 xid = pg_atomic_read_u64(&primary_board->copy_xid);
+
+	if (xid == seen || worker_kind != WORKER_OTHER || snapshot == NULL ||
+		snapshot->snapshot_type != SNAPSHOT_MVCC)
+		return;
+	if (U64FromFullTransactionId(ReadNextFullTransactionId()) - xid >= PG_INT32_MAX / 2 ||
+		TransactionIdPrecedes((TransactionId) xid, TransactionXmin))
+		seen = xid;
+	else if (XidInMVCCSnapshot((TransactionId) xid, snapshot) && TransactionIdDidCommit((TransactionId) xid))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access because this node has just loaded a snapshot"),
+						errhint("Retry the transaction.")));
+}
+
 /* ---------------------------------------------------------------- queries */
 
 /* An identity column calls no function that we could see. */
@@ -261,6 +297,8 @@ void primary_executor_start(QueryDesc *query)
 	term_check_session();
 	if (IsParallelWorker() || am_state_writer() || !objects_are_replicated())
 		return;
+	foreach (cell, plan->rtable)
+		check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
 	foreach (cell, plan->resultRelations)
 		note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 	foreach (cell, plan->rowMarks)
@@ -276,6 +314,7 @@ void primary_executor_start(QueryDesc *query)
 	if (needs_wait())
 		wait_before_query(query);
 	check_snapshot_is_of_term(query);
+	check_sees_load(query->snapshot);
 }
 
 void primary_statement_end(bool is_finished)
@@ -293,6 +332,7 @@ static void check_copy(const CopyStmt *copy)
 {
 	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
 
+	check_is_loaded(RelationRelationId, relation);
 	if (copy->is_from && relation_is_replicated(relation))
 	{
 		begin_write("change a replicated table");
@@ -308,14 +348,28 @@ static void check_copy(const CopyStmt *copy)
 	}
 }
 
+/* COPY only locks its table when it runs, and a load may have replaced the table by then. */
+static void recheck_copy(const CopyStmt *copy)
+{
+	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
+
+	check_is_loaded(RelationRelationId, relation);
+	if (relation_is_replicated(relation))
+		check_sees_load(GetActiveSnapshot());
+}
+
 static void check_lock(const LockStmt *lock)
 {
 	ListCell *cell;
 
 	foreach (cell, lock->relations)
-		if (lock->mode > AccessShareLock &&
-			relation_is_replicated(RangeVarGetRelid(lfirst(cell), NoLock, true)))
+	{
+		Oid relation = RangeVarGetRelid(lfirst(cell), NoLock, true);
+
+		check_is_loaded(RelationRelationId, relation);
+		if (lock->mode > AccessShareLock && relation_is_replicated(relation))
 			begin_write("lock a replicated table");
+	}
 }
 
 static bool has_option(const List *options, const char *name)
@@ -326,6 +380,29 @@ static bool has_option(const List *options, const char *name)
 		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0 && defGetBoolean(lfirst(cell)))
 			return true;
 	return false;
+}
+
+/* See storage_lock().  NULL stands for all tables. */
+static void lock_storage_of(const RangeVar *name)
+{
+	if (name == NULL || relation_has_replicated_rows(RangeVarGetRelid(name, NoLock, true)) ||
+		get_rel_relkind(RangeVarGetRelid(name, NoLock, true)) == RELKIND_PARTITIONED_TABLE)
+		(void) storage_lock(RowExclusiveLock, true);
+}
+
+static void lock_storage_for(const Node *statement)
+{
+	ListCell *cell;
+
+	if (IsA(statement, TruncateStmt))
+		foreach (cell, ((const TruncateStmt *) statement)->relations)
+			lock_storage_of(lfirst(cell));
+	else if (IsA(statement, RefreshMatViewStmt) && !((const RefreshMatViewStmt *) statement)->concurrent)
+		lock_storage_of(((const RefreshMatViewStmt *) statement)->relation);
+	else if (IsA(statement, ClusterStmt))
+		lock_storage_of(((const ClusterStmt *) statement)->relation);
+	else if (IsA(statement, VacuumStmt) && has_option(((const VacuumStmt *) statement)->options, "full"))
+		lock_storage_of(NULL);
 }
 
 pg_noreturn static void refuse_explain(void)
@@ -496,6 +573,8 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 	if (!objects_are_replicated() && statement_is_ddl(statement) && client_in_store_database() &&
 		!RecoveryInProgress())
 		(void) ddl_lock(ShareLock, true);
+	if (objects_are_replicated() && !RecoveryInProgress())
+		lock_storage_for(statement);
 	if (!objects_are_replicated())
 		run(argument);
 	else if (statement_is_ddl(statement))
@@ -509,8 +588,12 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 	}
 	else
 	{
+		bool is_copy = IsA(statement, CopyStmt);
+
 		check_other_statement(statement);
 		run(argument);
+		if (is_copy)
+			recheck_copy((const CopyStmt *) statement);
 		if (starts_transaction)
 			wait_before_transaction_snapshot();
 	}
@@ -524,7 +607,10 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 	if (am_state_writer() || (worker_kind == WORKER_SCHEMA_REPLAY && creating_extension))
 		return;
 	if (access == OAT_FUNCTION_EXECUTE)
+	{
+		check_is_loaded(catalog, object);
 		moved_sequences_note_function(object);
+	}
 	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
 		check_new_database_object("a large object");
 	else if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0 &&

@@ -1,8 +1,8 @@
 /*
  * replicate.c - puts a schema under primary mode, and takes it out again.
  *
- * A schema that already has objects is adopted in place.  Its dump goes into the DDL history, and its rows do not go through the
- * log at all: the other nodes load a snapshot, as a new node would.  So the primary's writers wait only for the capture triggers.
+ * A schema that already has objects is adopted in place.  Its rows do not go through the log at all:
+ * the other nodes load a snapshot, as a new node would.  So the primary's writers wait only for the capture triggers.
  */
 #include "postgres.h"
 
@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
+#include "utils/snapmgr.h"
 
 #include "catalog/store_tables.h"
 #include "client/members.h"
@@ -209,7 +210,11 @@ static void lock_all(List *relations, LOCKMODE mode)
 
 /* ---------------------------------------------------------------- recording schemas */
 
-#define EXTENSIONS_IN_ORDER "SELECT extname FROM pg_extension ORDER BY oid"
+static void list_extension_here(Oid extension)
+{
+	term_check_members(get_extension_name(extension));
+	objects_change(LIST_ADD, LISTED_EXTENSION, get_extension_name(extension), NULL);
+}
 
 /* Lists the schema and its extensions on this node only, so that the checks and the search for roles can see them. */
 static void list_here(const char *name)
@@ -218,53 +223,51 @@ static void list_here(const char *name)
 	ListCell *cell;
 
 	objects_change(LIST_ADOPT, LISTED_SCHEMA, name, NULL);
+	if (OidIsValid(getExtensionOfObject(NamespaceRelationId, schema)))
+		list_extension_here(getExtensionOfObject(NamespaceRelationId, schema));
 	foreach (cell, objects_in_schema(schema))
 		if (((ObjectAddress *) lfirst(cell))->classId == ExtensionRelationId)
-			objects_change(LIST_ADD, LISTED_EXTENSION,
-						   get_extension_name(((ObjectAddress *) lfirst(cell))->objectId), NULL);
+			list_extension_here(((ObjectAddress *) lfirst(cell))->objectId);
 }
 
-/* A new history needs all extensions, and any other only those of the new schemas. */
-static void record_extensions(const List *schemas, bool all)
+static void begin_new_history(void)
+{
+	history_clear();
+	step_send(spool_write, STEP_NEW_HISTORY, NIL);
+}
+
+/* The schemas are empty, so the other nodes can create them from the log. */
+static void record_schemas(const List *schemas, const List *more_roles, bool is_first)
 {
 	ListCell *cell;
 
-	foreach (cell, catalog_query(EXTENSIONS_IN_ORDER, NULL))
-	{
-		const char *name = lfirst(cell);
-		char *schema = get_namespace_name(extension_schema(get_extension_oid(name, false)));
-
-		if (!objects_contain(LISTED_EXTENSION, name) || (!all && !names_contain(schemas, schema)))
-			continue;
-		term_check_members(name);
-		history_record_object(LIST_ADD, LISTED_EXTENSION, name, NULL);
-		history_record_sql(
-			psprintf("CREATE EXTENSION %s SCHEMA %s", quote_identifier(name), quote_identifier(schema)),
-			NULL);
-	}
-}
-
-static void record_schemas(const List *schemas, const List *more_roles, bool is_new_history)
-{
-	List *roles = list_concat(roles_in_use(), more_roles);
-	ListCell *cell;
-
-	if (is_new_history)
-	{
-		history_clear();
-		step_send(spool_write, STEP_NEW_HISTORY, NIL);
-		foreach (cell, objects_names(LISTED_ROLE))
-			roles = lappend_oid(roles, get_role_oid(lfirst(cell), true));
-	}
-	roles_replicate(roles, is_new_history);
+	if (is_first)
+		begin_new_history();
+	roles_replicate(list_concat(roles_in_use(), more_roles));
 	foreach (cell, schemas)
 	{
 		history_record_object(LIST_ADOPT, LISTED_SCHEMA, lfirst(cell), NULL);
 		privileges_record_for_schema(lfirst(cell));
 	}
-	if (is_new_history)
+	if (is_first)
 		privileges_record_for_database();
-	record_extensions(schemas, is_new_history);
+}
+
+/* Version 0.4.0 needs the history for its snapshots.  For later ones, this only shows that pg_dump works before anything relies on it. */
+static void replace_history(void)
+{
+	SchemaDump dump;
+	ListCell *cell;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	dump = dump_make();
+	PopActiveSnapshot();
+	begin_new_history();
+	history_is_passive = true;
+	dump_send_preamble(history_write);
+	foreach (cell, list_concat(list_concat(dump.extensions, dump.before_rows), dump.after_rows))
+		dump_send_statement(history_write, lfirst(cell));
+	history_is_passive = false;
 }
 
 /* Waits for the transactions that are writing, and holds off new ones until we commit. */
@@ -277,50 +280,31 @@ static void capture_tables(const List *schemas)
 		capture_trigger_ensure(lfirst_oid(cell));
 }
 
-static void adopt(const List *new_schemas, const char *text)
+static void adopt(const List *new_schemas)
 {
-	List *dump = dump_parse(text);
-	bool replaces_history;
 	ListCell *cell;
 	ListCell *object;
 
-	capture_tables(new_schemas);
-	replaces_history = dump_check(dump, new_schemas);
 	foreach (cell, new_schemas)
-	{
-		List *objects = objects_in_schema(get_namespace_oid(lfirst(cell), false));
-
-		foreach (object, objects)
-			check_object(lfirst(object));
-		if (objects != NIL)
+		if (objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
 			step_send(spool_write, STEP_COPY_NEEDED,
 					  list_make2(lfirst(cell), psprintf("%d", paxoskv_node_id)));
-	}
-	if (new_schemas == NIL)
-		roles_replicate(roles_in_use(), false);
-	primary_commit_note_adoption();
+	history_is_passive = new_schemas != NIL;
+	roles_replicate(roles_in_use());
+	replace_history();
+	/* Only now are the application's writes blocked. */
+	capture_tables(new_schemas);
+	foreach (cell, new_schemas)
+		foreach (object, objects_in_schema(get_namespace_oid(lfirst(cell), false)))
+			check_object(lfirst(object));
+	/* A table may have got another owner before it was locked. */
 	history_is_passive = true;
-	record_schemas(replaces_history ? objects_names(LISTED_SCHEMA) : new_schemas, NIL, replaces_history);
-	dump_record(dump, replaces_history);
+	roles_replicate(roles_in_use());
 	history_is_passive = false;
+	primary_commit_note_adoption();
 	if (new_schemas != NIL && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
 		ereport(WARNING, (errmsg("the database has large objects, which are not replicated"),
 						  errhint("Store them in bytea columns instead.")));
-}
-
-/* Returns whether the schema has objects, and raises an error if there is no dump of them. */
-static bool check_contents(const char *name, const char *dump)
-{
-	List *objects = objects_in_schema(find_schema(name));
-
-	if (objects != NIL && dump == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("schema \"%s\" is not empty", name),
-				 errdetail("It contains %s. The other nodes need a dump of the schema to create its objects.",
-						   getObjectDescription(linitial(objects), false)),
-				 errhint(DUMP_HINT)));
-	return objects != NIL;
 }
 
 /* Returns whether the call asks to move schema "replicated" to this mode. */
@@ -337,7 +321,7 @@ static bool is_move(const List *names)
 	return found;
 }
 
-uint64 replicate_schemas(const List *names, const char *dump)
+uint64 replicate_schemas(const List *names, bool renews_history)
 {
 	List *new_schemas = NIL;
 	bool has_objects = false;
@@ -368,12 +352,12 @@ uint64 replicate_schemas(const List *names, const char *dump)
 			continue;
 		/* Waits for the transactions that are creating objects in it. */
 		LockDatabaseObject(NamespaceRelationId, find_schema(lfirst(cell)), 0, AccessExclusiveLock);
-		has_objects |= check_contents(lfirst(cell), dump);
+		has_objects |= objects_in_schema(find_schema(lfirst(cell))) != NIL;
 		list_here(lfirst(cell));
 		new_schemas = lappend(new_schemas, lfirst(cell));
 	}
-	if (has_objects || (new_schemas == NIL && dump != NULL))
-		adopt(new_schemas, dump);
+	if (has_objects || (new_schemas == NIL && renews_history))
+		adopt(new_schemas);
 	else if (new_schemas != NIL)
 		record_schemas(new_schemas, NIL, is_first);
 	return term;
@@ -431,7 +415,6 @@ uint64 replicate_stop(const char *name)
 		return term;
 	stop_all(LISTED_EXTENSION);
 	stop_all(LISTED_ROLE);
-	history_clear();
-	step_send(spool_write, STEP_NEW_HISTORY, NIL);
+	begin_new_history();
 	return term;
 }

@@ -8,8 +8,8 @@
 
 #include "nodes/pg_list.h"
 
-/* "names" has C strings.  "dump" is the output of pg_dump --schema-only, or NULL if they are empty.  Returns the term. */
-extern uint64 replicate_schemas(const List *names, const char *dump);
+/* "names" has C strings.  "renews_history" replaces the DDL history by a dump even if no schema is new.  Returns the term. */
+extern uint64 replicate_schemas(const List *names, bool renews_history);
 /* NULL stops all schemas.  Returns the term. */
 extern uint64 replicate_stop(const char *schema);
 

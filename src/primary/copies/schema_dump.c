@@ -1,363 +1,411 @@
 /*
- * schema_dump.c - checks the output of pg_dump --schema-only against the catalog, and turns it into DDL history.
+ * schema_dump.c - turns pg_dump's scripts into steps, and adds what a secondary needs but a dump does not preserve: the versions and
+ * owners of extensions, and the order of inherited columns.
  */
 #include "postgres.h"
 
-#include "access/transam.h"
-#include "catalog/dependency.h"
-#include "catalog/index.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_cast.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "miscadmin.h"
+#include "parser/parse_type.h"
 #include "parser/parser.h"
+#include "parser/scanner.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
 
-#include "catalog/store_tables.h"
-#include "primary/capture/ddl_capture.h"
+#include "client/relation_locks.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/copies/pg_dump.h"
 #include "primary/copies/schema_dump.h"
-#include "primary/objects.h"
 #include "primary/roles.h"
-#include "rows/table.h"
 
-bool names_contain(const List *names, const char *name)
+typedef struct Script
 {
-	ListCell *cell;
+	MemoryContext memory; /* of the result */
+	List *statements;
+	int n_extensions;  /* how many of them there were after the last CREATE EXTENSION */
+	const char *piece; /* the text that is being parsed */
+	const char *role;
+	const char *table_method;
+} Script;
 
-	foreach (cell, names)
-		if (strcmp(lfirst(cell), name) == 0)
-			return true;
-	return false;
+static DumpStatement *add_sql(Script *script, const char *sql)
+{
+	MemoryContext context = MemoryContextSwitchTo(script->memory);
+	DumpStatement *statement = palloc(sizeof(*statement));
+
+	*statement =
+		(DumpStatement){.sql = pstrdup(sql), .role = script->role, .table_method = script->table_method};
+	script->statements = lappend(script->statements, statement);
+	MemoryContextSwitchTo(context);
+	return statement;
 }
 
-typedef struct DumpStatement
+/* ---------------------------------------------------------------- the order of columns */
+
+static List *append_columns(List *numbers, Oid table, Oid source)
 {
-	Node *statement;
-	char *sql;
-} DumpStatement;
-
-/* Blanks out the psql commands with which pg_dump encloses its output, and a byte order mark. */
-static char *without_psql_commands(const char *dump)
-{
-	char *text = pstrdup(dump);
-
-	if (strncmp(text, "\xEF\xBB\xBF", 3) == 0)
-		memset(text, ' ', 3);
-	for (char *line = text; line != NULL; line = strchr(line, '\n'), line += line != NULL)
-		if (strncmp(line, "\\restrict ", strlen("\\restrict ")) == 0 ||
-			strncmp(line, "\\unrestrict ", strlen("\\unrestrict ")) == 0)
-			memset(line, ' ', strcspn(line, "\n"));
-	return text;
-}
-
-List *dump_parse(const char *dump)
-{
-	char *text = without_psql_commands(dump);
-	int settings = NewGUCNestLevel();
-	List *statements = NIL;
-	ListCell *cell;
-
-	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-							 true, 0, false);
-	foreach (cell, raw_parser(text, RAW_PARSE_DEFAULT))
-	{
-		const RawStmt *raw = lfirst(cell);
-		DumpStatement *statement = palloc(sizeof(*statement));
-
-		statement->statement = raw->stmt;
-		statement->sql = raw->stmt_len > 0 ? pnstrdup(text + raw->stmt_location, raw->stmt_len)
-										   : pstrdup(text + raw->stmt_location);
-		statements = lappend(statements, statement);
-	}
-	AtEOXact_GUC(true, settings);
-	return statements;
-}
-
-/* ---------------------------------------------------------------- checking */
-
-static const RangeVar *created_relation(const Node *statement)
-{
-	if (IsA(statement, CreateStmt))
-		return ((const CreateStmt *) statement)->relation;
-	if (IsA(statement, CreateTableAsStmt))
-		return ((const CreateTableAsStmt *) statement)->into->rel;
-	if (IsA(statement, CreateSeqStmt))
-		return ((const CreateSeqStmt *) statement)->sequence;
-	return IsA(statement, ViewStmt) ? ((const ViewStmt *) statement)->view : NULL;
-}
-
-pg_noreturn static void refuse_dump(const char *detail)
-{
-	ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-					errmsg("the dump does not match the replicated schemas"),
-					errdetail_internal("%s", detail), errhint(DUMP_HINT)));
-}
-
-static List *column_numbers(Oid table)
-{
-	ReplicatedTable *open = replicated_open_keyless(table, AccessShareLock);
-	List *numbers = NIL;
+	ReplicatedTable *open = replicated_open_keyless(source, AccessShareLock);
 
 	for (int i = 0; i < open->n_columns; i++)
-		numbers = lappend_int(numbers, open->columns[i].number);
+		numbers = list_append_unique_int(
+			numbers, get_attnum(table, get_attname(source, open->columns[i].number, false)));
 	replicated_close(open);
 	return numbers;
 }
 
-/* Rows travel by position, so the statement must yield the table's columns in their order.  Inherited ones come first. */
-static void check_columns(const CreateStmt *create, Oid table)
+/* CREATE TABLE puts inherited columns first, but one that was added to the parent later follows the child's own. */
+static bool keeps_column_order(const CreateStmt *create, Oid table)
 {
-	List *actual = column_numbers(table);
-	List *dumped = NIL;
+	List *created = NIL;
 	ListCell *cell;
-	ListCell *column;
 
-	if (create->ofTypename != NULL)
-		return;
 	foreach (cell, create->inhRelations)
-	{
-		Oid parent = RangeVarGetRelid(lfirst(cell), AccessShareLock, false);
+		created = append_columns(created, table, RangeVarGetRelid(lfirst(cell), NoLock, false));
+	return equal(append_columns(created, table, table), append_columns(NIL, table, table));
+}
 
-		foreach (column, column_numbers(parent))
-			dumped = list_append_unique_int(
-				dumped, get_attnum(table, get_attname(parent, (AttrNumber) lfirst_int(column), false)));
-	}
-	foreach (cell, create->tableElts)
-		if (IsA(lfirst(cell), ColumnDef))
-			dumped = list_append_unique_int(dumped, get_attnum(table, lfirst_node(ColumnDef, cell)->colname));
-	if (equal(dumped, actual))
+/*
+ * Parents must agree on a column's storage and generation expression.  A generated column of the child's own must be generated in
+ * its parents since PostgreSQL 16, and must not be before that.
+ */
+#define COLUMNS_WITH_ORIGIN                                                                                  \
+	"FROM pg_attribute AS a LEFT JOIN LATERAL (SELECT p.* FROM pg_inherits JOIN pg_attribute AS p ON "       \
+	"p.attrelid = inhparent "                                                                                \
+	"WHERE inhrelid = a.attrelid AND p.attname = a.attname ORDER BY inhseqno LIMIT 1) AS p ON true "         \
+	"WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped"
+#define COLUMN_DEFINITIONS                                                                                   \
+	"SELECT string_agg(format('%I %s%s%s', a.attname, format_type(a.atttypid, a.atttypmod), "                \
+	"' COLLATE ' || nullif(a.attcollation, 0)::regcollation::text, "                                         \
+	"(SELECT format(' GENERATED ALWAYS AS (%s) %s', pg_get_expr(adbin, adrelid), CASE a.attgenerated WHEN "  \
+	"'s' THEN 'STORED' END) "                                                                                \
+	"FROM pg_attrdef WHERE (adrelid, adnum) = (coalesce(p.attrelid, a.attrelid), coalesce(p.attnum, "        \
+	"a.attnum)) "                                                                                            \
+	"AND coalesce(p.attgenerated <> '', a.attgenerated <> '' AND " PG_MAJORVERSION                           \
+	" >= 16))), ', ' ORDER BY a.attnum) " COLUMNS_WITH_ORIGIN
+#define COLUMN_STORAGE                                                                                       \
+	"SELECT string_agg(format('ALTER %I SET STORAGE %s', a.attname, CASE p.attstorage WHEN 'p' THEN "        \
+	"'PLAIN' WHEN 'e' THEN 'EXTERNAL' "                                                                      \
+	"WHEN 'm' THEN 'MAIN' ELSE 'EXTENDED' END), ', ' ORDER BY a.attnum) " COLUMNS_WITH_ORIGIN                \
+	" AND p.attrelid IS NOT NULL"
+
+/* Rows travel by position.  The table gets its order from a first parent that has all its columns, and is dropped at once. */
+static void add_child_table(Script *script, const CreateStmt *create, const char *sql, int parents_at)
+{
+	const RangeVar *name = create->relation;
+	Oid table = RangeVarGetRelid(name, NoLock, false);
+	const char *argument = psprintf("%u", table);
+	const char *parent;
+
+	if (keeps_column_order(create, table))
+	{
+		(void) add_sql(script, sql);
 		return;
-	if (create->inhRelations == NIL || list_length(dumped) != list_length(actual) ||
-		list_member_int(dumped, InvalidAttrNumber))
-		refuse_dump(psprintf("Table \"%s\" has different columns.", get_rel_name(table)));
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot replicate table \"%s\" from a dump", get_rel_name(table)),
-			 errdetail("Its inherited columns do not come first, and a dump does not preserve that order."),
-			 errhint("Create the table again with INHERITS, and move its rows there.")));
+	}
+	parent = "paxoskv_column_order";
+	for (int i = 1; OidIsValid(get_relname_relid(parent, get_rel_namespace(table))) ||
+					SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(parent),
+										  ObjectIdGetDatum(get_rel_namespace(table)));
+		 i++)
+		parent = psprintf("paxoskv_column_order%d", i);
+	parent = quote_qualified_identifier(name->schemaname, parent);
+	(void) add_sql(script, psprintf("CREATE TABLE %s (%s)", parent,
+									(char *) linitial(catalog_query(COLUMN_DEFINITIONS, argument))));
+	(void) add_sql(script, psprintf("ALTER TABLE %s %s", parent,
+									(char *) linitial(catalog_query(COLUMN_STORAGE, argument))));
+	(void) add_sql(script, psprintf("%.*s%s, %s", parents_at, sql, parent, sql + parents_at));
+	(void) add_sql(script, psprintf("ALTER TABLE %s NO INHERIT %s",
+									quote_qualified_identifier(name->schemaname, name->relname), parent));
+	(void) add_sql(script, psprintf("DROP TABLE %s", parent));
 }
 
-/* A constraint's index has the name of the constraint. */
-static List *created_indexes(const Node *statement)
+/* ---------------------------------------------------------------- extensions */
+
+#define EXTENSION_FACTS                                                                                      \
+	"SELECT unnest(ARRAY[extname::text, extversion, pg_get_userbyid(extowner)::text, nspname::text]) "       \
+	"FROM pg_extension JOIN pg_namespace AS n ON n.oid = extnamespace WHERE extname = $1"
+/* A table comes before its sequences, which follow it to the new owner. */
+#define MEMBER_OWNERS                                                                                        \
+	"SELECT format('ALTER %s %s OWNER TO %I', upper(replace(type, '-', ' ')), identity, rolname) "           \
+	"FROM pg_extension AS e JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, "    \
+	"e.oid, 'e') "                                                                                           \
+	"JOIN pg_shdepend AS s ON (s.classid, s.objid, s.deptype) = (d.classid, d.objid, 'o') "                  \
+	"JOIN pg_database AS b ON b.oid = s.dbid AND datname = current_database() JOIN pg_authid AS r ON r.oid " \
+	"= s.refobjid, "                                                                                         \
+	"pg_identify_object(d.classid, d.objid, 0) WHERE NOT (r.oid = extowner AND rolsuper) "                   \
+	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) AND ('r', rolname) IN (TABLE "                 \
+	"paxoskv.replicated_objects) "                                                                           \
+	"ORDER BY type = 'sequence', 1"
+
+/* An ordinary role may no longer be allowed to create its extension, so it only becomes the owner afterwards. */
+static void add_extension(Script *script, const CreateExtensionStmt *create, const char *sql)
 {
-	const RangeVar *table = NULL;
-	List *names = NIL;
-	List *indexes = NIL;
+	MemoryContext context = MemoryContextSwitchTo(script->memory);
+	List *facts = catalog_query(EXTENSION_FACTS, create->extname);
+	DumpStatement *statement =
+		add_sql(script, psprintf("%s VERSION %s", sql, quote_literal_cstr(lsecond(facts))));
+
+	if (!objects_contain(LISTED_ROLE, lthird(facts)))
+		lthird(facts) = NULL;
+	else if (superuser_arg(get_role_oid(lthird(facts), false)))
+		statement->role = lthird(facts);
+	statement->extension = facts;
+	script->n_extensions = list_length(script->statements);
+	MemoryContextSwitchTo(context);
+}
+
+/* ---------------------------------------------------------------- other statements */
+
+/* Replay cannot validate every setting, so it stores them as they are (M13). */
+static char *function_settings(const Script *script, const CreateFunctionStmt *create)
+{
+	Oid types[FUNC_MAX_ARGS];
+	bool has_settings = false;
+	int n = 0;
 	ListCell *cell;
+	Oid function;
 
-	if (IsA(statement, IndexStmt))
+	foreach (cell, create->options)
+		has_settings |= strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0;
+	if (!has_settings)
+		return NULL;
+	foreach (cell, create->parameters)
 	{
-		table = ((const IndexStmt *) statement)->relation;
-		names = list_make1(((const IndexStmt *) statement)->idxname);
+		const FunctionParameter *parameter = lfirst(cell);
+
+		if (parameter->mode != FUNC_PARAM_OUT && parameter->mode != FUNC_PARAM_TABLE)
+			types[n++] = LookupTypeNameOid(NULL, parameter->argType, false);
 	}
-	else if (IsA(statement, AlterTableStmt))
+	function =
+		GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(strVal(llast(create->funcname))),
+						PointerGetDatum(buildoidvector(types, n)),
+						ObjectIdGetDatum(get_namespace_oid(strVal(linitial(create->funcname)), false)));
+	if (!OidIsValid(function))
+		elog(ERROR, "could not find function %s", NameListToString(create->funcname));
+	return MemoryContextStrdup(
+		script->memory, linitial(catalog_query("SELECT proconfig::text FROM pg_proc WHERE oid = $1::oid",
+											   psprintf("%u", function))));
+}
+
+static void add_other(Script *script, const Node *node, const char *sql)
+{
+	DumpStatement *statement = add_sql(script, sql);
+	const AlterTableCmd *command =
+		IsA(node, AlterTableStmt) ? linitial(((const AlterTableStmt *) node)->cmds) : NULL;
+	const Constraint *constraint =
+		command != NULL && command->subtype == AT_AddConstraint ? castNode(Constraint, command->def) : NULL;
+
+	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
+	if (IsA(node, CreateFunctionStmt))
+		statement->function_settings = function_settings(script, (const CreateFunctionStmt *) node);
+	else if (IsA(node, CreateTableAsStmt))
+		statement->view = RangeVarGetRelid(((const CreateTableAsStmt *) node)->into->rel, NoLock, false);
+	else if (IsA(node, IndexStmt))
 	{
-		table = ((const AlterTableStmt *) statement)->relation;
-		foreach (cell, ((const AlterTableStmt *) statement)->cmds)
-			if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AddConstraint)
-				names = lappend(names, castNode(Constraint, lfirst_node(AlterTableCmd, cell)->def)->conname);
+		statement->indexed = RangeVarGetRelid(((const IndexStmt *) node)->relation, NoLock, false);
+		statement->is_btree = strcmp(((const IndexStmt *) node)->accessMethod, "btree") == 0;
 	}
-	foreach (cell, names)
-		if (lfirst(cell) != NULL && table->schemaname != NULL)
-			indexes = lappend_oid(
-				indexes, get_relname_relid(lfirst(cell), get_namespace_oid(table->schemaname, true)));
-	return indexes;
-}
-
-/* Returns the relations that the dump creates.  This catches a stale or wrong dump, but not every difference. */
-static List *relations_of_dump(const List *dump)
-{
-	List *relations = NIL;
-	ListCell *cell;
-
-	foreach (cell, dump)
+	else if (constraint != NULL &&
+			 (constraint->contype == CONSTR_PRIMARY || constraint->contype == CONSTR_UNIQUE ||
+			  constraint->contype == CONSTR_EXCLUSION))
 	{
-		const Node *statement = ((DumpStatement *) lfirst(cell))->statement;
-		const RangeVar *name = created_relation(statement);
-		Oid relation = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
-
-		if (IsA(statement, CopyStmt) || IsA(statement, InsertStmt))
-			refuse_dump("It contains data.");
-		if (IsA(statement, CreateSchemaStmt) &&
-			!objects_contain(LISTED_SCHEMA, ((const CreateSchemaStmt *) statement)->schemaname))
-			refuse_dump(
-				psprintf("It creates schema \"%s\".", ((const CreateSchemaStmt *) statement)->schemaname));
-		relations = list_concat(relations, created_indexes(statement));
-		if (name == NULL)
-			continue;
-		if (!relation_is_replicated(relation))
-			refuse_dump(psprintf("It creates \"%s\", which is not in a replicated schema.", name->relname));
-		if (IsA(statement, CreateStmt))
-			check_columns((const CreateStmt *) statement, relation);
-		relations = lappend_oid(relations, relation);
+		statement->indexed = RangeVarGetRelid(((const AlterTableStmt *) node)->relation, NoLock, false);
+		statement->is_btree = constraint->contype != CONSTR_EXCLUSION;
 	}
-	return relations;
-}
-
-/* pg_dump leaves out what belongs to an extension, and invalid indexes. */
-static bool must_be_dumped(Oid relation)
-{
-	if (get_rel_relkind(relation) == RELKIND_INDEX)
-		return get_index_isvalid(relation) && must_be_dumped(IndexGetRelation(relation, false));
-	return strchr("rpmv", get_rel_relkind(relation)) != NULL &&
-		   !OidIsValid(getExtensionOfObject(RelationRelationId, relation));
-}
-
-/* Returns a table, view or index of the schema that the dump lacks, or InvalidOid. */
-static Oid find_omission(const char *schema, const List *dumped)
-{
-	ListCell *cell;
-
-	foreach (cell, relations_of_schema(get_namespace_oid(schema, false), 0))
-		if (!list_member_oid(dumped, lfirst_oid(cell)) && must_be_dumped(lfirst_oid(cell)))
-			return lfirst_oid(cell);
-	return InvalidOid;
-}
-
-static bool mentions_schema(const List *dump, const char *schema)
-{
-	ListCell *cell;
-
-	foreach (cell, dump)
-	{
-		const Node *statement = ((DumpStatement *) lfirst(cell))->statement;
-
-		if (IsA(statement, CreateSchemaStmt) &&
-			strcmp(((const CreateSchemaStmt *) statement)->schemaname, schema) == 0)
-			return true;
-		if (created_relation(statement) != NULL && created_relation(statement)->schemaname != NULL &&
-			strcmp(created_relation(statement)->schemaname, schema) == 0)
-			return true;
-	}
-	return false;
-}
-
-bool dump_check(const List *dump, const List *new_schemas)
-{
-	List *dumped = relations_of_dump(dump);
-	bool has_old_schema = new_schemas == NIL;
-	bool is_complete = true;
-	ListCell *cell;
-
-	foreach (cell, objects_names(LISTED_SCHEMA))
-		has_old_schema |= !names_contain(new_schemas, lfirst(cell)) && mentions_schema(dump, lfirst(cell));
-	foreach (cell, objects_names(LISTED_SCHEMA))
-	{
-		Oid omission = find_omission(lfirst(cell), dumped);
-
-		/* Appending part of the old schemas to the history would create their objects twice. */
-		if (has_old_schema || names_contain(new_schemas, lfirst(cell)))
-		{
-			if (OidIsValid(omission))
-				refuse_dump(psprintf("It lacks \"%s.%s\".", (char *) lfirst(cell), get_rel_name(omission)));
-			if (!mentions_schema(dump, lfirst(cell)) && strcmp(lfirst(cell), "public") != 0 &&
-				objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
-				refuse_dump(psprintf("It lacks schema \"%s\".", (char *) lfirst(cell)));
-		}
-		else if (objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
-			is_complete = false;
-	}
-	return is_complete;
-}
-
-/* ---------------------------------------------------------------- recording */
-
-/* Returns the unqualified name of the type or function that the statement creates, or "". */
-static const char *created_name(const Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_CreateFunctionStmt:
-			return strVal(llast(((const CreateFunctionStmt *) statement)->funcname));
-		case T_CreateEnumStmt:
-			return strVal(llast(((const CreateEnumStmt *) statement)->typeName));
-		case T_CreateRangeStmt:
-			return strVal(llast(((const CreateRangeStmt *) statement)->typeName));
-		case T_CreateDomainStmt:
-			return strVal(llast(((const CreateDomainStmt *) statement)->domainname));
-		case T_DefineStmt:
-			return strVal(llast(((const DefineStmt *) statement)->defnames));
-		case T_CompositeTypeStmt:
-			return ((const CompositeTypeStmt *) statement)->typevar->relname;
-		default:
-			return created_relation(statement) != NULL ? created_relation(statement)->relname : "";
-	}
-}
-
-#define FIRST_USER_OID CppAsString2(FirstNormalObjectId)
-#define USERS_CASTS                                                                                          \
-	"SELECT oid FROM pg_cast AS c WHERE oid >= " FIRST_USER_OID " AND NOT EXISTS (SELECT FROM pg_depend "    \
-	"WHERE classid = c.tableoid AND objid = c.oid AND deptype IN ('e', 'i')) ORDER BY oid"
-#define CAST_STATEMENT                                                                                       \
-	"SELECT format('CREATE CAST (%s AS %s) %s%s', castsource::regtype, casttarget::regtype, "                \
-	"CASE castmethod WHEN 'f' THEN 'WITH FUNCTION ' || castfunc::regprocedure::text "                        \
-	"WHEN 'i' THEN 'WITH INOUT' ELSE 'WITHOUT FUNCTION' END, "                                               \
-	"CASE castcontext WHEN 'a' THEN ' AS ASSIGNMENT' WHEN 'i' THEN ' AS IMPLICIT' END) "                     \
-	"FROM pg_cast WHERE oid = $1::oid"
-#define CAST_REQUIREMENTS                                                                                    \
-	"SELECT typname FROM pg_cast AS c, pg_type AS t WHERE c.oid = $1::oid AND t.oid >= " FIRST_USER_OID      \
-	" AND ARRAY[t.oid, typarray] && ARRAY[castsource, casttarget] UNION ALL "                                \
-	"SELECT proname FROM pg_cast AS c JOIN pg_proc AS p ON p.oid = castfunc WHERE c.oid = $1::oid"
-
-/* A cast is in no schema, so pg_dump --schema omits it.  It goes right after its types and function, before any view that uses it. */
-static List *add_casts(List *dump, bool is_new_history)
-{
-	ListCell *cast;
-	ListCell *cell;
-
-	foreach (cell, dump)
-		if (IsA(((DumpStatement *) lfirst(cell))->statement, CreateCastStmt))
-			dump = foreach_delete_current(dump, cell);
-	foreach (cast, catalog_query(USERS_CASTS, NULL))
-	{
-		List *requirements = catalog_query(CAST_REQUIREMENTS, lfirst(cast));
-		int position = 0;
-
-		if (object_placement(CastRelationId, (Oid) strtoul(lfirst(cast), NULL, 10)) != PLACED_REPLICATED)
-			continue;
-		foreach (cell, dump)
-			if (names_contain(requirements, created_name(((DumpStatement *) lfirst(cell))->statement)))
-				position = foreach_current_index(cell) + 1;
-		if (position > 0 || is_new_history)
-			dump = list_insert_nth(
-				dump, position, linitial(dump_parse(linitial(catalog_query(CAST_STATEMENT, lfirst(cast))))));
-	}
-	return dump;
-}
-
-/* Schemas and extensions are created by steps of their own, and the rest is about the session or about one server. */
-static bool is_needed(const Node *statement)
-{
-	if (IsA(statement, CommentStmt) && ((const CommentStmt *) statement)->objtype == OBJECT_EXTENSION)
-		return false;
-	return statement_is_ddl(statement) && !IsA(statement, SelectStmt) && !IsA(statement, CreateSchemaStmt) &&
-		   !IsA(statement, CreateExtensionStmt) && !IsA(statement, SecLabelStmt);
 }
 
 /* pg_dump switches the session's user around privileges that were granted by somebody other than the owner. */
-static const char *follow_session_user(const Node *statement, const char *role)
+static void follow_setting(Script *script, const VariableSetStmt *set)
 {
-	const VariableSetStmt *set = (const VariableSetStmt *) statement;
+	const char **value = strcmp(set->name, "session_authorization") == 0         ? &script->role
+						 : strcmp(set->name, "default_table_access_method") == 0 ? &script->table_method
+																				 : NULL;
 
-	if (!IsA(statement, VariableSetStmt) || set->name == NULL ||
-		strcmp(set->name, "session_authorization") != 0)
-		return role;
-	return set->kind == VAR_SET_VALUE ? strVal(&linitial_node(A_Const, set->args)->val) : NULL;
+	if (value != NULL)
+		*value = set->kind == VAR_SET_VALUE
+					 ? MemoryContextStrdup(script->memory, strVal(&linitial_node(A_Const, set->args)->val))
+					 : NULL;
 }
 
-void dump_record(const List *dump, bool is_new_history)
+static bool names_local_role(const Script *script, Node *statement)
 {
-	const char *role = NULL;
 	ListCell *cell;
 
-	foreach (cell, add_casts(list_copy(dump), is_new_history))
-	{
-		const DumpStatement *statement = lfirst(cell);
+	foreach (cell, lappend_oid(ddl_named_roles(statement),
+							   script->role != NULL ? get_role_oid(script->role, false) : InvalidOid))
+		if (object_placement(AuthIdRelationId, lfirst_oid(cell)) == PLACED_LOCAL)
+			return true;
+	return false;
+}
 
-		role = follow_session_user(statement->statement, role);
-		if (!is_needed(statement->statement) || statement_placement(statement->statement) == PLACED_LOCAL)
+/* These statements can be about an object that has no entry in the table of contents. */
+static bool is_local(const Script *script, Node *statement)
+{
+	if (IsA(statement, GrantStmt))
+		return grant_names_local_object((GrantStmt *) statement) || names_local_role(script, statement);
+	if (IsA(statement, AlterDefaultPrivilegesStmt) || IsA(statement, CommentStmt) ||
+		IsA(statement, SecLabelStmt))
+		return statement_placement(statement) == PLACED_LOCAL || names_local_role(script, statement);
+	return IsA(statement, DefineStmt) &&
+		   !objects_contain(LISTED_SCHEMA, strVal(linitial(((DefineStmt *) statement)->defnames)));
+}
+
+/* ---------------------------------------------------------------- splitting a script */
+
+static const char *skip_comments(const char *text)
+{
+	while (text += strspn(text, " \n"), strncmp(text, "--", 2) == 0)
+		text += strcspn(text, "\n");
+	return text;
+}
+
+static void add_piece(void *argument)
+{
+	Script *script = argument;
+	ListCell *cell;
+
+	foreach (cell, raw_parser(script->piece, RAW_PARSE_DEFAULT))
+	{
+		const RawStmt *raw = lfirst(cell);
+		int start = (int) (skip_comments(script->piece + raw->stmt_location) - script->piece);
+		const char *sql = pnstrdup(script->piece + start, raw->stmt_location + raw->stmt_len - start);
+		const CreateStmt *create = (const CreateStmt *) raw->stmt;
+
+		/* The only query sets the search_path, and schemas are created by steps of their own. */
+		if (IsA(raw->stmt, SelectStmt) || IsA(raw->stmt, CreateSchemaStmt) || is_local(script, raw->stmt))
 			continue;
-		roles_replicate(ddl_named_roles(statement->statement), false);
-		history_record_sql(statement->sql, role);
+		if (IsA(raw->stmt, VariableSetStmt))
+			follow_setting(script, (const VariableSetStmt *) raw->stmt);
+		else if (IsA(raw->stmt, CreateExtensionStmt))
+			add_extension(script, (const CreateExtensionStmt *) raw->stmt, sql);
+		else if (IsA(raw->stmt, CreateStmt) && create->inhRelations != NIL)
+			add_child_table(script, create, sql,
+							linitial_node(RangeVar, create->inhRelations)->location - start);
+		else
+			add_other(script, raw->stmt, sql);
 	}
+}
+
+/*
+ * The parse tree of a whole script would take many times its size, so it is parsed in pieces.  A semicolon can be inside a rule or
+ * BEGIN ATOMIC, but not if a comment follows, as it does after each object.  Frees the text.
+ */
+static Script parse_script(char *text)
+{
+	Script script = {.memory = CurrentMemoryContext};
+	MemoryContext scanning = AllocSetContextCreate(script.memory, "paxoskv dump", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext parsing = AllocSetContextCreate(scanning, "paxoskv dump piece", ALLOCSET_DEFAULT_SIZES);
+	core_yy_extra_type state;
+	core_yyscan_t scanner;
+	core_YYSTYPE value;
+	YYLTYPE location;
+	int start = 0;
+	int token;
+
+	MemoryContextSwitchTo(scanning);
+	scanner = scanner_init(text, &state, &ScanKeywords, ScanKeywordTokens);
+	while ((token = core_yylex(&value, &location, scanner)) != 0)
+	{
+		const char *next = text + location + 1;
+
+		if (token != ';' || strncmp(next + strspn(next, "\n"), "--", 2) != 0)
+			continue;
+		CHECK_FOR_INTERRUPTS();
+		MemoryContextSwitchTo(parsing);
+		script.piece = pnstrdup(text + start, location + 1 - start);
+		locks_release_after(add_piece, &script);
+		MemoryContextSwitchTo(scanning);
+		MemoryContextReset(parsing);
+		start = location + 1;
+	}
+	if (*skip_comments(text + start) != '\0')
+		elog(ERROR, "unexpected end of the output of pg_restore");
+	MemoryContextSwitchTo(script.memory);
+	MemoryContextDelete(scanning);
+	pfree(text);
+	return script;
+}
+
+SchemaDump dump_make(void)
+{
+	/* Parallel workers would not share a frozen catalog. */
+	static const char *const fixed[][2] = {{"standard_conforming_strings", "on"},
+										   {"transform_null_equals", "off"},
+										   {"max_parallel_workers_per_gather", "0"},
+										   {"jit", "off"},
+										   {"temp_file_limit", "-1"},
+										   {"search_path", "pg_catalog, pg_temp"}};
+	int settings = replicated_pin_settings();
+	DumpScripts scripts;
+	SchemaDump dump;
+	Script script;
+	Script owners = {.memory = CurrentMemoryContext};
+	ListCell *cell;
+
+	for (int i = 0; i < (int) lengthof(fixed); i++)
+		(void) set_config_option(fixed[i][0], fixed[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+								 false);
+	scripts = pg_dump_schema();
+	/* This only frees memory: the caches now have an entry for every object. */
+	InvalidateSystemCaches();
+	foreach (cell, catalog_query(MEMBER_OWNERS, NULL))
+		add_sql(&owners, lfirst(cell))->is_optional = true;
+	script = parse_script(scripts.before_rows);
+	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
+	dump.extensions = list_truncate(script.statements, script.n_extensions);
+	dump.after_rows = parse_script(scripts.after_rows).statements;
+	replicated_unpin_settings(settings);
+	return dump;
+}
+
+/* ---------------------------------------------------------------- steps */
+
+/* pg_dump only says how schema "public" differs from that of a new database. */
+static void send_schema(StepSink sink, const char *name)
+{
+	static const char *const public_defaults[] = {
+		"ALTER SCHEMA public OWNER TO pg_database_owner", "GRANT ALL ON SCHEMA public TO pg_database_owner",
+		"GRANT USAGE ON SCHEMA public TO PUBLIC", "COMMENT ON SCHEMA public IS 'standard public schema'"};
+	bool is_of_extension =
+		OidIsValid(getExtensionOfObject(NamespaceRelationId, get_namespace_oid(name, false)));
+
+	step_send_object(sink, is_of_extension ? LIST_ADD : LIST_ADOPT, LISTED_SCHEMA, name, NULL);
+	for (int i = 0; strcmp(name, "public") == 0 && i < (int) lengthof(public_defaults); i++)
+		step_send(sink, STEP_DDL, ddl_fields_of_sql(public_defaults[i], NULL));
+}
+
+void dump_send_preamble(StepSink sink)
+{
+	ListCell *cell;
+
+	roles_send_all(sink);
+	foreach (cell, objects_names(LISTED_SCHEMA))
+		send_schema(sink, lfirst(cell));
+	foreach (cell, objects_names(LISTED_EXTENSION))
+		step_send_object(sink, LIST_ADD, LISTED_EXTENSION, lfirst(cell), NULL);
+}
+
+void dump_send_statement(StepSink sink, const DumpStatement *statement)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv step", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
+	List *fields = list_concat(ddl_fields_of_sql(statement->sql, statement->role),
+							   list_make2("transform_null_equals", "off"));
+
+	lfirst(list_nth_cell(fields, DDL_RESULT)) = statement->function_settings;
+	if (statement->table_method != NULL)
+		fields = list_concat(
+			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));
+	step_send(sink, STEP_DDL, fields);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(memory);
 }

@@ -1,26 +1,36 @@
 /*
- * schema_dump.h - the dump with which existing schemas are adopted, or the DDL history is replaced.
+ * schema_dump.h - the steps that create the replicated objects as they are now (M8).
  */
 #ifndef PAXOSKV_PRIMARY_COPIES_SCHEMA_DUMP_H
 #define PAXOSKV_PRIMARY_COPIES_SCHEMA_DUMP_H
 
-#include "postgres.h"
+#include "primary/spool.h"
 
-#include "nodes/pg_list.h"
+typedef struct DumpStatement
+{
+	char *sql;
+	const char *role; /* NULL for the bootstrap superuser */
+	const char *table_method;
+	char *function_settings;
+	bool is_optional; /* NOTE_IS_OPTIONAL */
+	List *extension;  /* for CREATE EXTENSION, the further fields of its note */
+	Oid indexed;      /* the table on which it builds an index */
+	bool is_btree;
+	Oid view; /* the materialized view that it creates */
+} DumpStatement;
 
-#define DUMP_HINT "Use paxosctl replicate, which makes the dump and calls this function."
+/* Lists of DumpStatement. */
+typedef struct SchemaDump
+{
+	List *extensions; /* everything through the last CREATE EXTENSION */
+	List *before_rows;
+	List *after_rows;
+} SchemaDump;
 
-/* Splits the output of pg_dump into statements, for the next two functions. */
-extern List *dump_parse(const char *dump);
-/*
- * Raises an error if the dump is visibly stale or wrong.  The new schemas must be listed as replicated already.  Returns whether
- * the dump has all replicated schemas, and can therefore replace the history.
- */
-extern bool dump_check(const List *dump, const List *new_schemas);
-/* Appends the statements to the DDL history, along with the roles that they name. */
-extern void dump_record(const List *dump, bool is_new_history);
-
-/* Whether a list of C strings has this one. */
-extern bool names_contain(const List *names, const char *name);
+/* The catalogs must not change meanwhile.  Needs an active snapshot. */
+extern SchemaDump dump_make(void);
+/* Sends what the statements rely on: the roles, the schemas, and the names of the extensions. */
+extern void dump_send_preamble(StepSink sink);
+extern void dump_send_statement(StepSink sink, const DumpStatement *statement);
 
 #endif /* PAXOSKV_PRIMARY_COPIES_SCHEMA_DUMP_H */

@@ -178,7 +178,7 @@ void paxoskv_index_builder_main(Datum arg)
 		return;
 	replicated_deepen_stack();
 	worker_begin_transaction("preparing to build an index");
-	replay_lock(ShareLock);
+	replay_lock();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/* The application, replay and the snapshot loader would all queue behind a long wait for dropping a leftover index. */
 	(void) set_config_option("lock_timeout", LEFTOVER_TIMEOUT, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL,

@@ -23,7 +23,6 @@ typedef struct StepReplay
 	StringInfoData pending; /* the beginning of a step that continues in the next piece */
 	MemoryContext step_memory;
 	bool is_snapshot;
-	int history_steps;   /* of a snapshot, so far */
 	List *schemas_aside; /* String nodes: this node's own schemas that are in the history's way */
 	StringInfoData
 		deferred; /* the payload of a STEP_DDL that is left to the index builder, unless more steps follow */
@@ -36,6 +35,8 @@ typedef struct StepReplay
 /* Needs a transaction, and pinned settings.  The stream may be fed in pieces that are cut anywhere. */
 extern void replay_begin(StepReplay *replay, bool is_snapshot);
 extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
+/* A StepVisitor for a StepReplay, for a caller that cuts the stream itself. */
+extern void replay_step(void *replay, enum step_kind kind, const char *payload, uint32 length);
 /* A transaction's steps are complete. */
 extern void replay_end_stream(StepReplay *replay);
 extern void replay_finish(StepReplay *replay);
@@ -63,13 +64,13 @@ extern void replay_drop_schema(const char *schema);
 
 /* ---- worker.c */
 
-/* Replay takes this lock in ShareLock mode, and the snapshot loader in ExclusiveLock mode, until the end of the transaction. */
-extern void replay_lock(LOCKMODE mode);
+/* Keeps the snapshot loader out until the end of the transaction. */
+extern void replay_lock(void);
 /* Keeps the replay worker out until this process exits. */
 extern void replay_lock_for_life(void);
 
-/* For a restore: replays the transactions that end after that slot in the current transaction, and advances it. */
-extern void replay_whole_queue(uint64 *position);
+/* For a restore, outside a transaction: replays the transactions that end after that slot, and advances it. */
+extern void replay_whole_queue(uint64 *position, void (*before_commit)(void));
 
 /* ---- rows.c */
 
@@ -86,5 +87,7 @@ extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
 extern void replay_leave_table(void);
 /* Closes all tables, which DDL requires. */
 extern void replay_close_tables(void);
+/* Builds the indexes that were left out while a copy's tables, which are closed now, were filled. */
+extern void replay_rebuild_indexes(void);
 
 #endif /* PAXOSKV_PRIMARY_REPLAY_REPLAY_H */

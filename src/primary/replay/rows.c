@@ -62,6 +62,7 @@ static struct
 	Target *selected;
 	Identity identity;
 	bool is_copy;
+	List *unindexed; /* OIDs, in the parent of "memory" */
 	/* Hashes of the rows to delete from the selected table, which has no key. */
 	struct state_hash *doomed;
 	Size n_doomed;
@@ -86,6 +87,8 @@ void replay_empty_table(Oid table)
 {
 	Identity identity;
 
+	if (relation_has_replicated_rows(table))
+		(void) storage_lock(RowExclusiveLock, true);
 	LockRelationOid(table, AccessExclusiveLock);
 	identity = replay_become_owner(table);
 	rewrite_table(table, false);
@@ -126,7 +129,7 @@ static Target *open_target(Oid id, const char *schema)
 	Target *target = palloc0(sizeof(*target));
 
 	target->schema = pstrdup(schema);
-	target->table = replicated_open_keyless(id, NoLock);
+	target->table = objects_open_table(id, NoLock);
 	target->table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
 	target->checksum = columns_checksum(target->table);
 	row_writer_open(&target->writer, target->table);
@@ -470,15 +473,28 @@ void replay_leave_table(void)
 	UpdateActiveSnapshotCommandId();
 }
 
-/* The table has been locked since it was emptied.  Constraints are not checked, just as they are not for single rows. */
-static void rebuild_indexes(Oid table)
+/* Constraints are not checked, just as they are not for single rows. */
+void replay_rebuild_indexes(void)
 {
-	Identity identity = replay_become_owner(table);
+	for (; rows.unindexed != NIL; rows.unindexed = list_delete_first(rows.unindexed))
+	{
+		Identity identity;
 
-	compat_reindex_table(table);
-	replay_restore(identity);
-	CommandCounterIncrement();
-	UpdateActiveSnapshotCommandId();
+		LockRelationOid(linitial_oid(rows.unindexed), ShareLock);
+		identity = replay_become_owner(linitial_oid(rows.unindexed));
+		compat_reindex_table(linitial_oid(rows.unindexed));
+		replay_restore(identity);
+		CommandCounterIncrement();
+		UpdateActiveSnapshotCommandId();
+	}
+}
+
+static void note_unindexed(Oid table)
+{
+	MemoryContext context = MemoryContextSwitchTo(MemoryContextGetParent(rows.memory));
+
+	rows.unindexed = lappend_oid(rows.unindexed, table);
+	MemoryContextSwitchTo(context);
 }
 
 void replay_close_tables(void)
@@ -494,7 +510,7 @@ void replay_close_tables(void)
 		row_writer_close(&target->writer);
 		replicated_close(target->table);
 		if (target->writer.skips_indexes)
-			rebuild_indexes(id);
+			note_unindexed(id);
 	}
 	MemoryContextReset(rows.memory);
 	rows.targets = NIL;

@@ -3,18 +3,18 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_enum.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "commands/dbcommands.h"
+#include "commands/defrem.h"
 #include "commands/extension.h"
 #include "commands/matview.h"
-#include "access/table.h"
 #include "commands/schemacmds.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -38,7 +38,6 @@
 #include "catalog/store_tables.h"
 #include "command/row.h"
 #include "multiwriter/ddl_execute.h"
-#include "multiwriter/snapshot.h"
 #include "primary/capture/ddl_effects.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/move.h"
@@ -49,9 +48,6 @@
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
 #include "shared/settings.h"
-
-/* Releasing the locks of a snapshot's new objects means reading the whole lock table, which costs more than most statements. */
-#define STEPS_PER_UNLOCK 8
 
 static bool is_replaying_ddl = false;
 
@@ -234,6 +230,60 @@ static void resolve_column_types(CreateStmt *create)
 	replay_restore(identity);
 }
 
+static bool query_has(const char *query, const char *argument, const char *value)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, argument))
+		if (strcmp(lfirst(cell), value) == 0)
+			return true;
+	return false;
+}
+
+#define DEFAULT_VERSION "SELECT default_version FROM pg_available_extensions WHERE name = $1"
+#define INSTALLABLE_VERSIONS "SELECT version FROM pg_available_extension_versions WHERE name = $1"
+#define REACHABLE_VERSIONS                                                                                   \
+	"SELECT target FROM pg_extension, pg_extension_update_paths(extname) WHERE extname = $1 AND source = "   \
+	"extversion "                                                                                            \
+	"AND path IS NOT NULL UNION ALL SELECT extversion FROM pg_extension WHERE extname = $1"
+
+/*
+ * A package may have been upgraded since a copy's statement ran.  Like pg_restore, we then take the version that it has.  Returns false
+ * if the statement has to be skipped.
+ */
+static bool adapt_extension_version(Node *statement)
+{
+	bool creates = IsA(statement, CreateExtensionStmt);
+	const char *name;
+	List **options;
+	ListCell *cell;
+
+	if (!creates && !IsA(statement, AlterExtensionStmt))
+		return true;
+	name =
+		creates ? ((CreateExtensionStmt *) statement)->extname : ((AlterExtensionStmt *) statement)->extname;
+	options = creates ? &((CreateExtensionStmt *) statement)->options
+					  : &((AlterExtensionStmt *) statement)->options;
+	foreach (cell, *options)
+	{
+		const char *version = strcmp(lfirst_node(DefElem, cell)->defname, "new_version") == 0
+								  ? defGetString(lfirst(cell))
+								  : NULL;
+
+		if (version == NULL || query_has(DEFAULT_VERSION, name, version) ||
+			query_has(creates ? INSTALLABLE_VERSIONS : REACHABLE_VERSIONS, name, version))
+			continue;
+		ereport(
+			WARNING,
+			(errmsg("paxoskv cannot install version \"%s\" of extension \"%s\", and uses another one",
+					version, name),
+			 errhint("If other nodes still have that version, run ALTER EXTENSION UPDATE on the primary.")));
+		*options = list_delete_cell(*options, cell);
+		return creates;
+	}
+	return true;
+}
+
 static void adapt_statement(Node *statement, const List *fields)
 {
 	char *result = list_nth(fields, DDL_RESULT);
@@ -397,8 +447,14 @@ static void run_ddl(void *argument)
 	if (list_length(parsed) != 1)
 		step_refuse_malformed();
 	statement = linitial_node(RawStmt, parsed)->stmt;
+	if (step->is_snapshot && !adapt_extension_version(statement))
+		return;
+	storage_lock_for_ddl(statement);
 	adapt_statement(statement, step->fields);
-	step->table = IsA(statement, AlterTableStmt) ? statement_relation(statement) : InvalidOid;
+	/* Looking at the triggers of all partitions for each one that is attached would take quadratic time. */
+	if (IsA(statement, AlterTableStmt) &&
+		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
+		step->table = statement_relation(statement);
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))
@@ -564,6 +620,14 @@ static void replay_schema(StepReplay *replay, ListAction action, const char *nam
 {
 	const char *needed = action == LIST_RENAME ? new_name : name;
 
+	/* The loader has emptied such a schema, except for the extensions that it keeps. */
+	if (replay->is_snapshot && (action == LIST_ADOPT || action == LIST_ADD) &&
+		objects_contain(LISTED_SCHEMA, name) && OidIsValid(get_namespace_oid(name, true)))
+	{
+		if (action == LIST_ADOPT)
+			privileges_reset_for_schema(name);
+		return;
+	}
 	if (replay->is_snapshot && (action == LIST_ADOPT || action == LIST_ADD || action == LIST_RENAME))
 		set_schema_aside(replay, needed);
 	if (action == LIST_ADOPT)
@@ -653,7 +717,8 @@ static void replay_passive_step(const char *step, uint32 length)
 {
 	List *fields;
 
-	history_append(step, length);
+	if (history_is_kept())
+		history_append(step, length);
 	if (length < STEP_HEADER_BYTES || step[0] != STEP_OBJECT)
 		return;
 	fields = step_fields(step + STEP_HEADER_BYTES, length - STEP_HEADER_BYTES, 4);
@@ -668,7 +733,7 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 		history_clear();
 	else if (kind == STEP_HISTORY)
 		replay_passive_step(payload, length);
-	else
+	else if (!replay->is_snapshot || history_is_kept())
 		history_append(payload - STEP_HEADER_BYTES, STEP_HEADER_BYTES + length);
 	if (kind == STEP_DDL)
 	{
@@ -687,12 +752,6 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 
 		role_replay_settings(linitial(fields), is_true(lsecond(fields)), lthird(fields));
 	}
-	if (!replay->is_snapshot)
-		return;
-	/* The whole history runs in one transaction; see run_definition() in multiwriter/snapshot_load.c. */
-	AtEOXact_Enum();
-	if (++replay->history_steps % STEPS_PER_UNLOCK == 0)
-		snapshot_unlock_created();
 }
 
 static void replay_exclusive_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
@@ -721,7 +780,7 @@ static void replay_deferred(StepReplay *replay)
 	UpdateActiveSnapshotCommandId();
 }
 
-static void replay_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+static void dispatch_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
 {
 	if (kind == STEP_DELETE || kind == STEP_UPDATE || kind == STEP_INSERT)
 	{
@@ -763,40 +822,19 @@ void replay_begin(StepReplay *replay, bool is_snapshot)
 	PushCopiedSnapshot(GetLatestSnapshot());
 }
 
-/* Replays the whole steps at the beginning of the bytes, and returns their length. */
-static Size replay_whole_steps(StepReplay *replay, const char *bytes, Size length)
+void replay_step(void *argument, enum step_kind kind, const char *payload, uint32 length)
 {
-	Size done = 0;
+	StepReplay *replay = argument;
+	MemoryContext context = MemoryContextSwitchTo(replay->step_memory);
 
-	while (length - done >= STEP_HEADER_BYTES)
-	{
-		const char *step = bytes + done;
-		uint32 payload_length = get_u32((const uint8 *) step + 1);
-		MemoryContext context;
-
-		if (payload_length > length - done - STEP_HEADER_BYTES)
-			break;
-		CHECK_FOR_INTERRUPTS();
-		context = MemoryContextSwitchTo(replay->step_memory);
-		replay_step(replay, (enum step_kind) step[0], step + STEP_HEADER_BYTES, payload_length);
-		MemoryContextSwitchTo(context);
-		MemoryContextReset(replay->step_memory);
-		done += STEP_HEADER_BYTES + payload_length;
-	}
-	return done;
+	dispatch_step(replay, kind, payload, length);
+	MemoryContextSwitchTo(context);
+	MemoryContextReset(replay->step_memory);
 }
 
 void replay_feed(StepReplay *replay, const char *bytes, Size length)
 {
-	StringInfo pending = &replay->pending;
-	Size done;
-
-	appendBinaryStringInfo(pending, bytes, (int) length);
-	done = replay_whole_steps(replay, pending->data, (Size) pending->len);
-	if (done == 0)
-		return;
-	pending->len -= (int) done;
-	memmove(pending->data, pending->data + done, (Size) pending->len);
+	steps_cut(&replay->pending, bytes, length, replay_step, replay);
 }
 
 void replay_end_stream(StepReplay *replay)
@@ -811,6 +849,7 @@ void replay_finish(StepReplay *replay)
 	ListCell *cell;
 
 	replay_close_tables();
+	replay_rebuild_indexes();
 	foreach (cell, replay->schemas_aside)
 		restore_schema(strVal(lfirst(cell)));
 	PopActiveSnapshot();

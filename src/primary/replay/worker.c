@@ -23,7 +23,6 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
-#include "multiwriter/snapshot.h"
 #include "primary/replay/index_build.h"
 #include "primary/replay/replay.h"
 #include "primary/term/comparison.h"
@@ -41,6 +40,7 @@
 #define INDEX_POLL_MS 50
 #define RETRY_FIRST_MS 100
 #define RETRY_MAX_MS 10000
+#define RESTORE_RETRY_MAX_MS 2000
 /* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
 #define COPY_FIRST_MS 10000
 /* If nothing else can help, the first request is made at once.  It fails if the only source is busy with another node. */
@@ -60,7 +60,8 @@ typedef struct ReplayWorker
 	uint64 copy_ms; /* when to ask for a snapshot; 0 while replay works */
 	uint64 copy_pause_ms;
 	struct log_limit errors;
-	long sleep_ms; /* after the current turn */
+	long sleep_ms;               /* after the current turn */
+	void (*before_commit)(void); /* set in a restore, which uses only this, "position" and "batch_limit" */
 } ReplayWorker;
 
 /* ---------------------------------------------------------------- excluding the snapshot loader */
@@ -73,11 +74,11 @@ static LOCKTAG lock_tag(void)
 	return tag;
 }
 
-void replay_lock(LOCKMODE mode)
+void replay_lock(void)
 {
 	LOCKTAG tag = lock_tag();
 
-	(void) LockAcquire(&tag, mode, false, false);
+	(void) LockAcquire(&tag, ShareLock, false, false);
 	AcceptInvalidationMessages();
 }
 
@@ -86,6 +87,7 @@ void replay_lock_for_life(void)
 	LOCKTAG tag = lock_tag();
 
 	(void) LockAcquire(&tag, ExclusiveLock, true, false);
+	AcceptInvalidationMessages();
 }
 
 /* ---------------------------------------------------------------- one transaction */
@@ -147,7 +149,10 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	uint32 loads;
 
 	worker_begin_transaction(activity);
-	replay_lock(ShareLock);
+	replay_lock();
+	primary_set_incomplete(objects_are_incomplete());
+	if (objects_are_incomplete())
+		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED), errmsg("the loading of a snapshot was interrupted")));
 	loads = pg_atomic_read_u32(&primary_board->loads);
 	if (loads != worker->loads)
 		worker->position = 0;
@@ -179,18 +184,6 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 	UnregisterSnapshot(snapshot);
 	table_close(queue, NoLock);
 	return is_drained;
-}
-
-void replay_whole_queue(uint64 *position)
-{
-	ReplayWorker worker = {.batch_limit = INT_MAX};
-	StepReplay replay;
-
-	snapshot_begin_creating(NIL);
-	replay_begin(&replay, true);
-	while (!replay_queued(&worker, &replay, position))
-		replay.has_ddl = replay.wants_check = false;
-	replay_finish(&replay);
 }
 
 /* Parts of an earlier term that are left when the queue is drained will never get their last part. */
@@ -231,6 +224,62 @@ static bool replay_batch(ReplayWorker *worker)
 	if (replay.wants_check)
 		checker_start_at(position);
 	return is_drained;
+}
+
+/* The transactions before the one that fails can still be replayed, and it may fail only because they are not committed. */
+static bool retries_singly(ReplayWorker *worker)
+{
+	bool was_batch = worker->batch_limit > 1;
+
+	worker->batch_limit = 1;
+	return was_batch;
+}
+
+static void widen_batch(ReplayWorker *worker)
+{
+	worker->batch_limit = Min(2 * worker->batch_limit, BATCH_TRANSACTIONS);
+}
+
+static void restore_batches(void *state)
+{
+	ReplayWorker *worker = state;
+
+	for (bool is_drained = false; !is_drained; widen_batch(worker))
+	{
+		uint64 position = worker->position;
+		StepReplay replay;
+
+		worker_begin_transaction("replaying the archived log");
+		replay_begin(&replay, true);
+		is_drained = replay_queued(worker, &replay, &position);
+		replay_finish(&replay);
+		worker->before_commit();
+		worker_end_transaction();
+		worker->position = position;
+	}
+}
+
+/* An index build fails on rows that were deleted for its sake as long as any session could see them, so errors get a few retries. */
+void replay_whole_queue(uint64 *position, void (*before_commit)(void))
+{
+	ReplayWorker worker = {
+		.position = *position, .batch_limit = BATCH_TRANSACTIONS, .before_commit = before_commit};
+	long pause_ms = RETRY_FIRST_MS;
+	ErrorData *error;
+
+	while ((error = worker_try(restore_batches, &worker)) != NULL)
+	{
+		if (worker.position != *position)
+			pause_ms = RETRY_FIRST_MS;
+		*position = worker.position;
+		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED || pause_ms > RESTORE_RETRY_MAX_MS)
+			ReThrowError(error);
+		if (retries_singly(&worker))
+			continue;
+		pg_usleep(pause_ms * 1000);
+		pause_ms *= 2;
+	}
+	*position = worker.position;
 }
 
 /* Returns whether an index is still pending.  Afterwards the board says so too. */
@@ -300,14 +349,15 @@ static void set_status(bool is_stopped, const char *error)
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
-/* As paxos_resync() does, but without waiting. */
+/* As paxos_resync() does, but without waiting.  The consensus worker needs no request to complete an interrupted load. */
 static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 {
 	uint64 now = clock_ms();
 
 	if (worker->copy_ms == 0)
 		worker->copy_ms = is_urgent ? now : now + COPY_FIRST_MS;
-	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0)
+	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
+		primary_is_incomplete())
 		return;
 	worker->copy_pause_ms =
 		Min(Max(2 * worker->copy_pause_ms, is_urgent ? COPY_URGENT_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
@@ -324,12 +374,8 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
 	bool needs_index = index_build_was_needed();
 
-	/* The transactions before the one that fails can still be replayed. */
-	if (worker->batch_limit > 1)
-	{
-		worker->batch_limit = 1;
+	if (retries_singly(worker))
 		return;
-	}
 	if (needs_index)
 	{
 		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
@@ -358,7 +404,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 
 static void note_success(ReplayWorker *worker)
 {
-	worker->batch_limit = Min(2 * worker->batch_limit, BATCH_TRANSACTIONS);
+	widen_batch(worker);
 	if (worker->pause_ms == 0 && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
 		return;
 	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;

@@ -83,8 +83,7 @@ static uint64 lease_ms(void)
 static bool is_being_replaced(void)
 {
 	return pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
-		   pg_atomic_read_u32(&paxos_shared->state.diverged) != 0 ||
-		   pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+		   pg_atomic_read_u32(&paxos_shared->state.diverged) != 0 || primary_cannot_replay();
 }
 
 static bool is_voter(bool *leads)
@@ -287,7 +286,7 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 /* Publishes this node's key when the worker starts, after a reload, and when replay stops or resumes. */
 static void describe_node(Keeper *keeper)
 {
-	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+	bool is_stopped = primary_cannot_replay();
 	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
 	const char *published;
 	const char *description;

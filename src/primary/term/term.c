@@ -377,7 +377,7 @@ char *term_own_locale(void)
 
 char *term_describe_node(void)
 {
-	bool is_stopped = pg_atomic_read_u32(&primary_board->replay_stopped) != 0;
+	bool is_stopped = primary_cannot_replay();
 
 	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION, own_sql_address(), is_stopped ? "stopped" : "ok",
 					PG_MAJORVERSION_NUM, term_own_locale(),

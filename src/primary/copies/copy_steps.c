@@ -1,0 +1,266 @@
+/*
+ * copy_steps.c - runs the steps of a snapshot, and gets past those that fail for a reason that a copy must survive.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "commands/defrem.h"
+#include "parser/parser.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/resowner.h"
+
+#include "catalog/store_tables.h"
+#include "command/row.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/capture/send_rows.h"
+#include "primary/copies/copy_steps.h"
+#include "primary/copies/extension_tables.h"
+#include "primary/identity.h"
+#include "primary/roles.h"
+
+/* How the rows of the current table differ from what this node's table takes.  In TopMemoryContext. */
+static struct
+{
+	int n_defaults;
+	StringInfoData defaults;
+	StringInfoData row;
+	List *unmatched; /* the fields of a STEP_TABLE for which a table has yet to be made up */
+} rows;
+
+void copy_steps_read(BufFile *file, StepVisitor visit, void *argument)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+	StringInfoData pending;
+	char piece[BLCKSZ];
+	size_t length;
+
+	initStringInfo(&pending);
+	MemoryContextSwitchTo(context);
+	if (BufFileSeek(file, 0, 0, SEEK_SET) != 0)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not rewind a temporary file: %m")));
+	while ((length = BufFileRead(file, piece, sizeof(piece))) > 0)
+		steps_cut(&pending, piece, length, visit, argument);
+	BufFileClose(file);
+	pfree(pending.data);
+}
+
+/* Returns the step's error, or NULL.  One that another attempt might not have, such as a lack of space, is raised. */
+static ErrorData *try_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData *volatile error = NULL;
+
+	replay_close_tables();
+	if (kind == STEP_DDL)
+		replay_rebuild_indexes();
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		replay_step(replay, kind, payload, length);
+		ReleaseCurrentSubTransaction();
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+		replay_expects_statement = false;
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+		ReThrowError(error);
+	return error;
+}
+
+static ErrorData *try_ddl(StepReplay *replay, const List *fields)
+{
+	StringInfo step = step_of_fields(STEP_DDL, fields);
+
+	return try_step(replay, STEP_DDL, step->data + STEP_HEADER_BYTES, (uint32) step->len - STEP_HEADER_BYTES);
+}
+
+/* ---------------------------------------------------------------- functions that rely on the search_path */
+
+static bool is_about_missing_name(const ErrorData *error)
+{
+	return error != NULL &&
+		   (error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
+			error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT);
+}
+
+static BufFile *rows_aside;
+
+static void write_aside(const char *bytes, Size length)
+{
+	BufFileWrite(rows_aside, unconstify(char *, bytes), length);
+}
+
+/* Since PostgreSQL 17, an index build ignores the search_path.  So the index is created on the empty table, and filled row by row. */
+static ErrorData *try_on_empty_table(StepReplay *replay, const List *fields, Oid table)
+{
+	ErrorData *error;
+
+	rows_aside = BufFileCreateTemp(false);
+	send_all_rows(write_aside, table);
+	replay_empty_table(table);
+	error = try_ddl(replay, fields);
+	copy_steps_read(rows_aside, replay_step, replay);
+	replay_close_tables();
+	return error;
+}
+
+/* pg_restore fails if a function of an index or generated column uses unqualified names.  Replay accepts those (M16), so a copy must too. */
+static ErrorData *retry_with_search_path(StepReplay *replay, List *fields)
+{
+	Oid table = statement_relation(
+		linitial_node(RawStmt, raw_parser(list_nth(fields, DDL_SQL), RAW_PARSE_DEFAULT))->stmt);
+	const char *path = replay_search_path(OidIsValid(table) ? relation_owner(table) : BOOTSTRAP_SUPERUSERID);
+	ErrorData *error;
+
+	fields = list_concat(fields, list_make2("search_path", pstrdup(path)));
+	error = try_ddl(replay, fields);
+	return is_about_missing_name(error) && relation_has_replicated_rows(table)
+			   ? try_on_empty_table(replay, fields, table)
+			   : error;
+}
+
+/* ---------------------------------------------------------------- rows that do not match their table */
+
+/* Returns NULL if there is no such table. */
+static char *own_checksum(const char *schema, const char *name)
+{
+	Oid id = get_relname_relid(name, get_namespace_oid(schema, true));
+	ReplicatedTable *table;
+	uint32 checksum;
+
+	if (!relation_has_replicated_rows(id))
+		return NULL;
+	table = objects_open_table(id, RowExclusiveLock);
+	checksum = columns_checksum(table);
+	replicated_close(table);
+	return psprintf("%u", checksum);
+}
+
+static void select_own_table(char *schema, char *name)
+{
+	replay_select_table(list_make4(schema, name, own_checksum(schema, name), "hashed"));
+}
+
+static void select_table(const CopyStep *step)
+{
+	List *fields = step_fields(step->payload, step->length, 4);
+	const char *checksum;
+	MemoryContext context;
+
+	if (list_member_ptr(fields, NULL))
+		step_refuse_malformed();
+	replay_leave_table();
+	checksum = own_checksum(linitial(fields), lsecond(fields));
+	if (rows.n_defaults > 0 || (checksum != NULL && strcmp(checksum, lthird(fields)) == 0))
+	{
+		select_own_table(linitial(fields), lsecond(fields));
+		return;
+	}
+	context = MemoryContextSwitchTo(TopMemoryContext);
+	rows.unmatched = step_fields(step->payload, step->length, 4);
+	MemoryContextSwitchTo(context);
+}
+
+/* The table's own DDL was skipped, and the rows only tell how many columns it has. */
+static void make_up_table(char *schema, const char *original, int n_columns)
+{
+	StringInfo columns = makeStringInfo();
+	char *name;
+
+	replay_close_tables();
+	replay_ddl(ddl_fields_of_sql(psprintf("CREATE SCHEMA IF NOT EXISTS %s", quote_identifier(schema)), NULL),
+			   true);
+	name = ChooseRelationName(original, NULL, "rescued", get_namespace_oid(schema, false), false);
+	for (int i = 1; i <= n_columns; i++)
+		appendStringInfo(columns, "%scolumn%d text", i > 1 ? ", " : "", i);
+	replay_ddl(
+		ddl_fields_of_sql(
+			psprintf("CREATE TABLE %s (%s)", quote_qualified_identifier(schema, name), columns->data), NULL),
+		true);
+	ereport(WARNING, (errmsg("paxoskv is restoring the rows of table \"%s\" as text into table \"%s.%s\"",
+							 original, schema, name)));
+	select_own_table(schema, name);
+}
+
+void copy_row_insert(StepReplay *replay, const char *row, uint32 length)
+{
+	if (length < ROW_HEADER_BYTES)
+		step_refuse_malformed();
+	if (rows.unmatched != NIL)
+		make_up_table(linitial(rows.unmatched), lsecond(rows.unmatched), row_open(row).n_columns);
+	rows.unmatched = NIL;
+	if (rows.n_defaults == 0)
+	{
+		replay_step(replay, STEP_INSERT, row, length);
+		return;
+	}
+	resetStringInfo(&rows.row);
+	appendBinaryStringInfo(&rows.row, row, (int) length);
+	appendBinaryStringInfo(&rows.row, rows.defaults.data, rows.defaults.len);
+	put_u16((uint8 *) rows.row.data, (uint16) (row_open(row).n_columns + rows.n_defaults));
+	replay_step(replay, STEP_INSERT, rows.row.data, (uint32) rows.row.len);
+}
+
+static void begin_table(const List *fields, const List *description)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (rows.row.data == NULL)
+	{
+		initStringInfo(&rows.row);
+		initStringInfo(&rows.defaults);
+	}
+	MemoryContextSwitchTo(context);
+	resetStringInfo(&rows.defaults);
+	replay_close_tables();
+	rows.n_defaults = description != NIL ? extension_table_adjust(linitial(fields), lsecond(fields),
+																  description, &rows.defaults)
+										 : 0;
+}
+
+/* ---------------------------------------------------------------- steps */
+
+static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optional, const List *more)
+{
+	ErrorData *error = try_step(replay, step->kind, step->payload, step->length);
+
+	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && is_about_missing_name(error))
+		error = retry_with_search_path(replay, step_fields(step->payload, step->length, DDL_FIELDS));
+	if (error == NULL && step->kind == STEP_DDL && more != NIL)
+		extension_adjust(more);
+	if (error != NULL && !is_optional && !step->skips_errors)
+		ReThrowError(error);
+	if (error != NULL)
+		ereport(WARNING,
+				(errcode(error->sqlerrcode),
+				 errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),
+				 error->context != NULL ? errcontext("%s", error->context) : 0));
+}
+
+void copy_step_run(StepReplay *replay, const CopyStep *step)
+{
+	bool is_optional = step->note != NIL && list_nth(step->note, NOTE_IS_OPTIONAL) != NULL;
+	List *more = list_copy_tail(step->note, NOTE_FIELDS);
+
+	if (step->kind == STEP_EMPTY)
+		begin_table(step_fields(step->payload, step->length, 3), more);
+	if (step->kind == STEP_TABLE && (rows.n_defaults > 0 || step->skips_errors))
+		select_table(step);
+	else if (is_optional || step->skips_errors || (step->kind == STEP_DDL && step->is_of_dump))
+		run_fallible(replay, step, is_optional, more);
+	else
+		replay_step(replay, step->kind, step->payload, step->length);
+}

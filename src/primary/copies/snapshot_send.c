@@ -1,0 +1,492 @@
+/*
+ * snapshot_send.c - sends the replicated schemas as part of a snapshot (M8).
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
+#include "client/relation_locks.h"
+#include "primary/capture/move.h"
+#include "primary/capture/send_rows.h"
+#include "primary/capture/sequences.h"
+#include "primary/copies/extension_tables.h"
+#include "primary/copies/schema_dump.h"
+#include "primary/copies/snapshot.h"
+#include "primary/frozen_catalog.h"
+#include "primary/pending_index.h"
+#include "shared/primary_board.h"
+
+/* A copy takes at most this fraction of the lock table. */
+#define LOCK_SHARE 4
+#define TABLES_PER_CACHE_RESET 1000
+/* For NOTE_WORK.  A statement takes about as long as loading this many bytes. */
+#define STATEMENT_WORK 65536
+
+typedef struct CopiedTable
+{
+	Oid id;         /* must be first, for oid_cmp() */
+	int32 pages;    /* according to the statistics */
+	bool is_locked; /* otherwise the storage lock protects it */
+	bool is_late;   /* its rows have to follow the indexes and constraints */
+	bool is_sent;
+	uint64 bytes;
+} CopiedTable;
+
+static struct
+{
+	CopiedTable *tables; /* by OID */
+	int n_tables;
+	int n_unlocked; /* and not yet sent */
+	int n_sent;
+	List *sequences; /* OIDs */
+	List *positions; /* for each, a text value with its step */
+	TableSize size;
+	bool has_schemas;
+	bool has_history;
+	bool has_notes;
+} copy;
+
+static ChunkWriter send_chunk;
+static StringInfoData unsent;
+
+/* ---------------------------------------------------------------- locking */
+
+static int compare_pages(const void *a, const void *b)
+{
+	int32 first = ((const CopiedTable *) a)->pages;
+	int32 second = ((const CopiedTable *) b)->pages;
+
+	return (first < second) - (first > second);
+}
+
+static void add_table(Oid id)
+{
+	HeapTuple tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(id));
+
+	if (!HeapTupleIsValid(tuple))
+		return;
+	copy.tables[copy.n_tables++] =
+		(CopiedTable){.id = id, .pages = ((Form_pg_class) GETSTRUCT(tuple))->relpages};
+	ReleaseSysCache(tuple);
+}
+
+/* Returns the tables to lock: the largest, so that the storage lock is soon released. */
+static List *list_relations(void)
+{
+	List *relations = objects_relations();
+	List *chosen = NIL;
+	ListCell *cell;
+
+	if (copy.tables != NULL)
+		pfree(copy.tables);
+	memset(&copy, 0, sizeof(copy));
+	copy.tables = palloc(list_length(relations) * sizeof(CopiedTable));
+	foreach (cell, relations)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_SEQUENCE)
+			copy.sequences = lappend_oid(copy.sequences, lfirst_oid(cell));
+		else if (relation_has_replicated_rows(lfirst_oid(cell)))
+			add_table(lfirst_oid(cell));
+	qsort(copy.tables, copy.n_tables, sizeof(CopiedTable), compare_pages);
+	for (int i = 0; i < Min(copy.n_tables, locks_capacity() / LOCK_SHARE); i++)
+	{
+		copy.tables[i].is_locked = true;
+		chosen = lappend_oid(chosen, copy.tables[i].id);
+	}
+	copy.n_unlocked = copy.n_tables - list_length(chosen);
+	qsort(copy.tables, copy.n_tables, sizeof(CopiedTable), oid_cmp);
+	return chosen;
+}
+
+/* Returns the position of the first relation that is not available, or the length of the list. */
+static int lock_without_waiting(const List *relations)
+{
+	int n = 0;
+
+	while (n < list_length(relations) &&
+		   ConditionalLockRelationOid(list_nth_oid(relations, n), AccessShareLock))
+		n++;
+	return n;
+}
+
+/*
+ * A transaction that holds a table may go on to DDL, so waiting for the table with the DDL lock would deadlock, and could abort that
+ * transaction.  We therefore wait for one lock at a time, holding no other, and start over.
+ */
+static bool try_lock(void)
+{
+	List *tables;
+	int locked;
+
+	(void) ddl_lock(ShareLock, true);
+	tables = list_relations();
+	locked = lock_without_waiting(tables);
+	if (locked == list_length(tables) && (copy.n_unlocked == 0 || storage_lock(ShareLock, false)))
+		return true;
+	for (int i = 0; i < locked; i++)
+		UnlockRelationOid(list_nth_oid(tables, i), AccessShareLock);
+	ddl_unlock(ShareLock);
+	if (locked < list_length(tables))
+	{
+		LockRelationOid(list_nth_oid(tables, locked), AccessShareLock);
+		UnlockRelationOid(list_nth_oid(tables, locked), AccessShareLock);
+	}
+	else if (storage_lock(ShareLock, true))
+		storage_unlock(ShareLock);
+	return false;
+}
+
+void primary_snapshot_lock(void)
+{
+	if (OidIsValid(store_find_relation(REPLAY_QUEUE)))
+	{
+		frozen_catalog_lock();
+		LockRelationOid(store_relation_id(LIST_TABLE), AccessShareLock);
+		LockRelationOid(store_relation_id(HISTORY_TABLE), AccessShareLock);
+	}
+	while (!try_lock())
+		CHECK_FOR_INTERRUPTS();
+}
+
+static void check_state(void)
+{
+	if (objects_are_incomplete())
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("this node has not finished loading a snapshot"),
+						errhint("Retry later, or use another node.")));
+	if (pg_atomic_read_u32(&primary_board->replay_stopped) != 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("replay has stopped on this node")));
+	if (move_is_incomplete())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node has not yet replayed the move of schema \"%s\"", REPLICATED_SCHEMA)));
+}
+
+static void keep_position(const char *step, Size length)
+{
+	copy.positions = lappend(copy.positions, cstring_to_text_with_len(step, (int) length));
+}
+
+TableSize primary_snapshot_prepare(void)
+{
+	ListCell *cell;
+
+	if (OidIsValid(store_find_relation(REPLAY_QUEUE)))
+		check_state();
+	copy.has_schemas = objects_are_replicated();
+	copy.has_history = history_is_kept();
+	/* Sequences have no old versions, so they are read while DDL cannot restart or drop them. */
+	foreach (cell, copy.sequences)
+	{
+		LockRelationOid(lfirst_oid(cell), AccessShareLock);
+		sequence_send_position(keep_position, lfirst_oid(cell), true);
+		RelationCacheInvalidateEntry(lfirst_oid(cell));
+		UnlockRelationOid(lfirst_oid(cell), AccessShareLock);
+	}
+	ddl_unlock(ShareLock);
+	for (int i = 0; i < copy.n_tables; i++)
+	{
+		TableSize size = disk_size_of(copy.tables[i].id);
+
+		CHECK_FOR_INTERRUPTS();
+		copy.tables[i].bytes = size.rows;
+		copy.size.rows += size.rows;
+		copy.size.indexes += size.indexes;
+	}
+	return copy.size;
+}
+
+/* ---------------------------------------------------------------- the stream */
+
+static void flush_steps(void)
+{
+	send_chunk(CHUNK_STEPS, 0, unsent.data, (uint64) unsent.len);
+	resetStringInfo(&unsent);
+}
+
+static void write_steps(const char *bytes, Size length)
+{
+	while (length > 0)
+	{
+		Size piece = Min(length, SNAPSHOT_CHUNK_BYTES - (Size) unsent.len);
+
+		appendBinaryStringInfo(&unsent, bytes, (int) piece);
+		if (unsent.len == (int) SNAPSHOT_CHUNK_BYTES)
+			flush_steps();
+		bytes += piece;
+		length -= piece;
+	}
+}
+
+static void send_note(uint64 work, bool is_optional, const List *more)
+{
+	char number[MAXINT8LEN + 1];
+	List *fields = list_concat(list_make2(number, is_optional ? "t" : NULL), more);
+
+	(void) pg_lltoa((int64) work, number);
+	if (copy.has_notes)
+		step_send(write_steps, STEP_COPY_NOTE, fields);
+	list_free(fields);
+}
+
+static void send_queue(void)
+{
+	Relation queue = replay_queue_open(AccessShareLock);
+	QueueScan scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
+	QueuedPart part;
+
+	while (replay_queue_next(&scan, &part))
+	{
+		bytea *steps = DatumGetByteaPCopy(part.steps);
+		uint8 header[QUEUED_HEADER_BYTES];
+
+		CHECK_FOR_INTERRUPTS();
+		put_u64(header, part.slot);
+		put_u64(header + 8, part.term);
+		put_u64(header + 16, part.previous);
+		header[24] = part.is_last;
+		appendBinaryStringInfo(&unsent, (char *) header, sizeof(header));
+		appendBinaryStringInfo(&unsent, VARDATA(steps), (int) (VARSIZE(steps) - VARHDRSZ));
+		send_chunk(CHUNK_QUEUED, 0, unsent.data, (uint64) unsent.len);
+		resetStringInfo(&unsent);
+		pfree(steps);
+	}
+	replay_queue_end(&scan);
+	table_close(queue, AccessShareLock);
+}
+
+/* ---------------------------------------------------------------- rows */
+
+static CopiedTable *find_table(Oid id)
+{
+	return bsearch(&id, copy.tables, copy.n_tables, sizeof(CopiedTable), oid_cmp);
+}
+
+static bool is_regclass(const ReplicatedTable *table, int column)
+{
+	return table->columns[column].input.fn_oid == F_REGCLASSIN;
+}
+
+static void look_for_index(ReplicatedTable *table, TupleTableSlot *row, void *is_found)
+{
+	slot_getallattrs(row);
+	for (int i = 0; i < table->n_columns; i++)
+	{
+		int at = table->columns[i].number - 1;
+		char kind = is_regclass(table, i) && !row->tts_isnull[at]
+						? get_rel_relkind(DatumGetObjectId(row->tts_values[at]))
+						: '\0';
+
+		*(bool *) is_found |= kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX;
+	}
+}
+
+/* Such a value cannot be read before the index exists. */
+static bool names_an_index(Oid id)
+{
+	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
+	bool is_possible = false;
+	bool is_found = false;
+
+	for (int i = 0; i < table->n_columns; i++)
+		is_possible |= is_regclass(table, i);
+	if (is_possible)
+		replicated_scan(table, look_for_index, &is_found);
+	replicated_close(table);
+	return is_found;
+}
+
+static void send_rows_unless_late(void *argument)
+{
+	CopiedTable *table = argument;
+	List *storage = frozen_catalog_open_storage(table->id);
+
+	if (!table->is_late && names_an_index(table->id))
+		table->is_late = true;
+	else
+	{
+		send_note(table->bytes, false, extension_table_describe(table->id));
+		send_empty(write_steps, table->id);
+		send_all_rows(write_steps, table->id);
+		table->is_sent = true;
+	}
+	frozen_catalog_close_storage(storage);
+}
+
+/* Once a table has been sent, nothing has to wait for the copy on its account. */
+static void send_table(CopiedTable *table)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv table", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(memory);
+
+	locks_release_after(send_rows_unless_late, table);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(memory);
+	if (!table->is_sent)
+		return;
+	if (table->is_locked)
+		UnlockRelationOid(table->id, AccessShareLock);
+	else if (--copy.n_unlocked == 0)
+		storage_unlock(ShareLock);
+	if (++copy.n_sent % TABLES_PER_CACHE_RESET == 0)
+		InvalidateSystemCaches();
+}
+
+static void send_tables(bool (*is_due)(const CopiedTable *table))
+{
+	for (int i = 0; i < copy.n_tables; i++)
+		if (!copy.tables[i].is_sent && is_due(&copy.tables[i]))
+			send_table(&copy.tables[i]);
+}
+
+static bool is_configuration(const CopiedTable *table)
+{
+	return extension_table_stands_alone(table->id);
+}
+
+/* These are the likeliest to hold up the application: REFRESH needs an exclusive lock, and the storage lock covers many tables. */
+static bool is_urgent(const CopiedTable *table)
+{
+	return !table->is_late && (!table->is_locked || get_rel_relkind(table->id) == RELKIND_MATVIEW);
+}
+
+static bool is_on_time(const CopiedTable *table)
+{
+	return !table->is_late;
+}
+
+static bool is_late(const CopiedTable *table)
+{
+	return table->is_late;
+}
+
+static void send_data(void)
+{
+	for (int i = 0; i < list_length(copy.sequences); i++)
+	{
+		const text *step = list_nth(copy.positions, i);
+
+		if (OidIsValid(getExtensionOfObject(RelationRelationId, list_nth_oid(copy.sequences, i))))
+			send_note(0, true, NIL);
+		write_steps(VARDATA(step), VARSIZE(step) - VARHDRSZ);
+	}
+	send_tables(is_urgent);
+	send_tables(is_on_time);
+}
+
+/* ---------------------------------------------------------------- the schema */
+
+/* A B-tree takes about a quarter of the time that loading its table has taken, and other indexes about as long as that. */
+static uint64 work_of(const DumpStatement *statement)
+{
+	const CopiedTable *table = find_table(statement->indexed);
+
+	return STATEMENT_WORK + (table == NULL ? 0 : statement->is_btree ? table->bytes / 4 : table->bytes);
+}
+
+static void send_statements(const List *statements)
+{
+	ListCell *cell;
+
+	foreach (cell, statements)
+	{
+		const DumpStatement *statement = lfirst(cell);
+
+		send_note(work_of(statement), statement->is_optional, statement->extension);
+		dump_send_statement(write_steps, statement);
+	}
+}
+
+static void send_totals(const SchemaDump *dump)
+{
+	List *statements = list_concat(list_concat_copy(dump->extensions, dump->before_rows), dump->after_rows);
+	uint64 work = copy.size.rows;
+	ListCell *cell;
+
+	foreach (cell, statements)
+		work += work_of(lfirst(cell));
+	step_send(write_steps, STEP_COPY_BEGIN,
+			  list_make3(psprintf("%d", list_length(statements) + list_length(objects_names(LISTED_ROLE))),
+						 psprintf(UINT64_FORMAT, copy.size.rows + copy.size.indexes),
+						 psprintf(UINT64_FORMAT, work)));
+}
+
+static void send_current_schema(void *argument)
+{
+	SchemaDump dump = dump_make();
+	PendingIndex index;
+	ListCell *cell;
+
+	/* pg_dump postpones a materialized view that relies on a primary key. */
+	foreach (cell, dump.after_rows)
+	{
+		CopiedTable *view = find_table(((DumpStatement *) lfirst(cell))->view);
+
+		if (view != NULL)
+			view->is_late = true;
+	}
+	if (copy.has_notes)
+		send_totals(&dump);
+	dump_send_preamble(write_steps);
+	send_statements(dump.extensions);
+	/* Definitions can need an extension's rows, as a column of PostGIS needs its spatial reference system. */
+	send_tables(is_configuration);
+	send_statements(dump.before_rows);
+	send_data();
+	if (copy.has_notes)
+		step_send(write_steps, STEP_COPY_FINISH, NIL);
+	send_statements(dump.after_rows);
+	send_tables(is_late);
+	/* Its step has left the queue, but pg_dump does not see the index yet (M26). */
+	if (pending_index_find(&index))
+		step_send(write_steps, STEP_DDL, index.fields);
+}
+
+static void send_after_history(void *argument)
+{
+	send_data();
+	send_tables(is_late);
+}
+
+/*
+ * Version 0.4.0 can load the current schema too, but learns only from a history which roles were dropped while it was away.
+ * Without primary mode nothing is sent, so that still older versions can read the snapshot.
+ */
+void primary_snapshot_send(ChunkWriter writer, bool is_for_old_version)
+{
+	int settings;
+
+	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
+		return;
+	send_chunk = writer;
+	copy.has_notes = !is_for_old_version;
+	initStringInfo(&unsent);
+	replicated_deepen_stack();
+	settings = replicated_pin_settings();
+	if (copy.has_schemas && is_for_old_version && copy.has_history)
+	{
+		history_send(write_steps);
+		frozen_catalog_run(send_after_history, NULL);
+	}
+	else if (copy.has_schemas)
+		frozen_catalog_run(send_current_schema, NULL);
+	if (unsent.len > 0)
+		flush_steps();
+	send_queue();
+	replicated_unpin_settings(settings);
+}
