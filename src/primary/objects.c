@@ -25,6 +25,7 @@
 #include "catalog/pg_trigger.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
+#include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -600,8 +601,15 @@ void storage_unlock(LOCKMODE mode)
 /* A statement that is missing here makes the copy fail in frozen_catalog_open_storage(), but cannot make it wrong. */
 void storage_lock_for_ddl(const Node *statement)
 {
-	if (IsA(statement, DropStmt) || IsA(statement, DropOwnedStmt) || IsA(statement, AlterTableStmt) ||
-		IsA(statement, AlterExtensionStmt))
+	const DropStmt *drop = IsA(statement, DropStmt) ? (const DropStmt *) statement : NULL;
+
+	if (drop != NULL
+			? drop->behavior == DROP_CASCADE || drop->removeType == OBJECT_TABLE ||
+				  drop->removeType == OBJECT_MATVIEW || drop->removeType == OBJECT_EXTENSION
+			: IsA(statement, DropOwnedStmt) || IsA(statement, AlterExtensionStmt) ||
+				  (IsA(statement, AlterTableStmt) &&
+				   ((const AlterTableStmt *) statement)->objtype == OBJECT_TABLE &&
+				   AlterTableGetLockLevel(((const AlterTableStmt *) statement)->cmds) == AccessExclusiveLock))
 		(void) storage_lock(RowExclusiveLock, true);
 }
 

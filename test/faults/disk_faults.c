@@ -10,6 +10,7 @@
  *	 grow ENOSPC TEXT   writing fails where the file would have to grow, as on a disk that is full
  *	 sync 2000 TEXT     these calls take so many milliseconds longer (write and grow likewise)
  *	 sync hold TEXT     these calls do not begin until the line is gone (likewise)
+ *	 free BYTES         statvfs reports so much free space for the directories of databases
  *	 clock SECONDS      the server's wall clock is so far ahead
  */
 #ifndef _GNU_SOURCE
@@ -24,6 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/time.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -229,6 +231,21 @@ int gettimeofday(struct timeval *restrict now, void *restrict zone)
 	now->tv_usec = real.tv_nsec / 1000;
 	errno = saved;
 	return 0;
+}
+
+int statvfs(const char *path, struct statvfs *disk)
+{
+	char faults[FAULTS_MAX];
+	const char *line =
+		strncmp(path, "base/", strlen("base/")) == 0 && read_faults(faults) ? strstr(faults, "free ") : NULL;
+
+	if (line != NULL)
+	{
+		*disk = (struct statvfs){
+			.f_frsize = 1, .f_blocks = 1ul << 40, .f_bavail = strtoul(line + strlen("free "), NULL, 10)};
+		return 0;
+	}
+	CALL_REAL(statvfs, path, disk);
 }
 
 int fsync(int handle)

@@ -307,6 +307,21 @@ static void adopt(const List *new_schemas)
 						  errhint("Store them in bytea columns instead.")));
 }
 
+/* Returns whether the schema has objects. */
+static bool check_contents(const char *name, bool adopts)
+{
+	List *objects = objects_in_schema(find_schema(name));
+
+	if (objects != NIL && !adopts)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("schema \"%s\" is not empty", name),
+				 errdetail("It contains %s, so every other node would have to load a snapshot.",
+						   getObjectDescription(linitial(objects), false)),
+				 errhint("Use paxosctl replicate, which waits for the copies, or pass definitions => ''.")));
+	return objects != NIL;
+}
+
 /* Returns whether the call asks to move schema "replicated" to this mode. */
 static bool is_move(const List *names)
 {
@@ -321,7 +336,7 @@ static bool is_move(const List *names)
 	return found;
 }
 
-uint64 replicate_schemas(const List *names, bool renews_history)
+uint64 replicate_schemas(const List *names, bool adopts)
 {
 	List *new_schemas = NIL;
 	bool has_objects = false;
@@ -352,11 +367,11 @@ uint64 replicate_schemas(const List *names, bool renews_history)
 			continue;
 		/* Waits for the transactions that are creating objects in it. */
 		LockDatabaseObject(NamespaceRelationId, find_schema(lfirst(cell)), 0, AccessExclusiveLock);
-		has_objects |= objects_in_schema(find_schema(lfirst(cell))) != NIL;
+		has_objects |= check_contents(lfirst(cell), adopts);
 		list_here(lfirst(cell));
 		new_schemas = lappend(new_schemas, lfirst(cell));
 	}
-	if (has_objects || (new_schemas == NIL && renews_history))
+	if (has_objects || (new_schemas == NIL && adopts))
 		adopt(new_schemas);
 	else if (new_schemas != NIL)
 		record_schemas(new_schemas, NIL, is_first);

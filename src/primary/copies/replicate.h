@@ -8,8 +8,8 @@
 
 #include "nodes/pg_list.h"
 
-/* "names" has C strings.  "renews_history" replaces the DDL history by a dump even if no schema is new.  Returns the term. */
-extern uint64 replicate_schemas(const List *names, bool renews_history);
+/* "names" has C strings.  Unless "adopts" is set, they must be empty.  Returns the term. */
+extern uint64 replicate_schemas(const List *names, bool adopts);
 /* NULL stops all schemas.  Returns the term. */
 extern uint64 replicate_stop(const char *schema);
 

@@ -267,6 +267,41 @@ static const char *skip_comments(const char *text)
 	return text;
 }
 
+static bool starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/*
+ * The parser simplifies two common expressions when it reads them back: it moves the cast of "varchar IN (...)" into the array, and merges
+ * the AND of a BETWEEN into an AND that follows.  The nodes' dumps would then differ, and a new partition's constraint or index would not
+ * match its parent's on one of them.  A cast to the type that the expression already has prevents that, and leaves no trace.
+ *
+ * Takes each token in turn.  "groups" has an element for each open parenthesis: if it directly follows another, the first letter
+ * of its operator once that is known.  Returns a cast to insert, or NULL.
+ */
+static const char *find_protecting_cast(const char *token, List **groups, int *offset)
+{
+	static const char array_end[] = "::character varying]";
+	int letter;
+
+	*offset = token[0] == ')' ? 1 : (int) strlen(array_end);
+	if (starts_with(token, array_end) && starts_with(token + *offset, ")::text[]"))
+		return "::character varying[]";
+	if (token[0] == '(')
+		*groups = lappend_int(*groups, token[-1] == '(' ? '(' : '\0');
+	else if (*groups != NIL && llast_int(*groups) == '(' &&
+			 (starts_with(token, "AND ") || starts_with(token, "OR ")))
+		llast_int(*groups) = (unsigned char) token[0];
+	if (token[0] != ')' || *groups == NIL)
+		return NULL;
+	letter = llast_int(*groups);
+	*groups = list_delete_last(*groups);
+	return (letter == 'A' && starts_with(token, ") AND ")) || (letter == 'O' && starts_with(token, ") OR "))
+			   ? "::boolean"
+			   : NULL;
+}
+
 static void add_piece(void *argument)
 {
 	Script *script = argument;
@@ -307,6 +342,8 @@ static Script parse_script(char *text)
 	core_yyscan_t scanner;
 	core_YYSTYPE value;
 	YYLTYPE location;
+	StringInfo piece = makeStringInfo();
+	List *groups = NIL;
 	int start = 0;
 	int token;
 
@@ -315,16 +352,25 @@ static Script parse_script(char *text)
 	while ((token = core_yylex(&value, &location, scanner)) != 0)
 	{
 		const char *next = text + location + 1;
+		bool ends = token == ';' && starts_with(next + strspn(next, "\n"), "--");
+		int offset;
+		const char *cast = find_protecting_cast(text + location, &groups, &offset);
+		int end = location + (ends ? 1 : offset);
 
-		if (token != ';' || strncmp(next + strspn(next, "\n"), "--", 2) != 0)
+		if (!ends && cast == NULL)
+			continue;
+		appendBinaryStringInfo(piece, text + start, end - start);
+		appendStringInfoString(piece, ends ? "" : cast);
+		start = end;
+		if (!ends)
 			continue;
 		CHECK_FOR_INTERRUPTS();
 		MemoryContextSwitchTo(parsing);
-		script.piece = pnstrdup(text + start, location + 1 - start);
+		script.piece = piece->data;
 		locks_release_after(add_piece, &script);
 		MemoryContextSwitchTo(scanning);
 		MemoryContextReset(parsing);
-		start = location + 1;
+		resetStringInfo(piece);
 	}
 	if (*skip_comments(text + start) != '\0')
 		elog(ERROR, "unexpected end of the output of pg_restore");

@@ -13,6 +13,8 @@ use parent 'PaxosKV::Cluster';
 
 use IPC::Run;
 use PaxosKV::Config;
+use PaxosKV::Ctl;
+use PostgreSQL::Test::Utils ();
 use Test::More;
 
 # The options are those of PaxosKV::Cluster, and replicate => 0 leaves the first paxos_replicate() to the test.
@@ -86,8 +88,8 @@ sub contents
 				FROM pg_auth_members WHERE member = a.oid),
 			(SELECT array_agg(setconfig::text ORDER BY setdatabase) FROM pg_db_role_setting WHERE setrole = a.oid)
 		FROM pg_authid AS a JOIN paxoskv.replicated_objects AS o ON o.kind = 'r' AND o.name = a.rolname ORDER BY a.rolname;
-		SELECT kind, name FROM paxoskv.replicated_objects ORDER BY 1, 2;
-		SELECT count(*), md5(string_agg(step, '' ORDER BY number)) FROM paxoskv.schema_history});
+		SELECT kind, name FROM paxoskv.replicated_objects WHERE kind <> 'c' ORDER BY 1, 2;
+		SELECT name, extversion, extowner::regrole FROM paxoskv.replicated_objects JOIN pg_extension ON kind = 'e' AND name = extname ORDER BY 1});
 }
 
 sub first_difference
@@ -111,6 +113,57 @@ sub is_same_everywhere
 	my $expected = $self->contents($self->primary);
 	my @differences = grep { !/: $/ } map { "node $_: " . first_difference($self->contents($_), $expected) } $self->secondaries;
 	return is(join("\n", @differences), '', "all nodes are the same $name");
+}
+
+# Adds an empty server, and returns its ID when it is a voter.
+sub join_node
+{
+	my ($self) = @_;
+	my ($primary, $id) = ($self->primary, ($self->ids)[-1] + 1);
+	$self->query($primary, "SELECT paxos_add_node($id, " . PaxosKV::Cluster::quote($self->new_server($id)) . ')');
+	return $id;
+}
+
+# Takes a backup on the primary, and returns its path.
+sub back_up
+{
+	my ($self) = @_;
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
+	my ($status, undef, $errors) = PaxosKV::Ctl->new($self, $self->primary)->run('backup', '--fast', $file);
+	die "the backup has failed: $errors" if $status != 0;
+	return $file;
+}
+
+# restored([PATH, OPTION...], options of new()): returns a new cluster, by default of one node, that has restored the backup.
+sub restored
+{
+	my ($class, $arguments, %options) = @_;
+	my $self = $class->new(nodes => 1, replicate => 0, %options);
+	my ($status, undef, $errors) = PaxosKV::Ctl->new($self)->run('restore', @$arguments);
+	die "the restore has failed: $errors" if $status != 0;
+	$self->primary;
+	return $self;
+}
+
+# One check: a restored backup has what the primary has.  The options are those of new().  Returns the restored cluster.
+sub is_restorable
+{
+	my ($self, $name, %options) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $restored = PaxosKV::Primary->restored([ $self->back_up ], %options);
+	is(first_difference($restored->contents(1), $self->contents($self->primary)), '', "a restored backup is the same $name");
+	return $restored;
+}
+
+# Installs or replaces the package of a test's own extension: install_package(SHAREDIR, NAME, DEFAULT VERSION, '1' => SQL, '1--2' => SQL, ...).
+# All tests share the directory, so the name must be unique.
+sub install_package
+{
+	my ($share, $name, $default, %scripts) = @_;
+	unlink glob "$share/extension/$name--*.sql";
+	PaxosKV::Cluster::write_lines("$share/extension/$name--$_.sql", $scripts{$_}) for keys %scripts;
+	PaxosKV::Cluster::write_lines("$share/extension/$name.control", "default_version = '$default'");
+	return;
 }
 
 1;

@@ -38,7 +38,7 @@ is((PaxosKV::Ctl::finish($backup))[0], 0, '... and finishes');
 $cluster->query($_, 'SELECT paxos_sync(); SELECT count(*) FROM big') for @secondaries;
 my @backups = map { PaxosKV::Ctl->new($cluster, $_)->start('backup', '-') } @secondaries;
 wait_for_lock($_, q{relation = 'big'::regclass AND backend_type LIKE '%backup%'}) for @secondaries;
-$cluster->as_app('CREATE TABLE later ()');
+$cluster->as_app('ALTER TABLE big ADD later int');
 $cluster->kill($primary);
 my $write = q{SET statement_timeout = '1s'; INSERT INTO t VALUES (1)};
 ok(eval { $cluster->wait_for('a write', sub { grep { $cluster->try($_, $write)->{ok} } @secondaries }); 1 }, 'backups do not block a failover');

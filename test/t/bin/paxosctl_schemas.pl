@@ -26,7 +26,7 @@ like(run('complete', '--', join ' ', $ctl->command('replicate', 'p')), qr/^0\|pu
 {
 	local $ENV{PATH} = '/nonexistent';
 	like(run('replicate', 'public'), qr/^0\|\d+\n\|$/, 'an empty schema is replicated without pg_dump');
-	like(run('replicate', 'public'), qr/^2\|\|.*could not run "pg_dump".*nothing was changed/s, '... which a dump needs');
+	like(run('replicate', 'public'), qr/^0\|\d+\n\|$/, '... and so is any other, because the server makes the dump');
 }
 is($cluster->primary, 2, 'the first host has become the primary');
 $cluster->query(2, 'CREATE TABLE t (a int)');
@@ -42,7 +42,7 @@ is($cluster->status(2, 'replay_lag'), 0, '... and the primary has none');
 $reader->ask('COMMIT');
 $cluster->comes_to_show(3, 'SELECT replay_lag FROM paxos_status()', 0, '... nor has that node, once it has caught up');
 
-# ---------------------------------------------------------------- transfers, and a shorter history
+# ---------------------------------------------------------------- transfers
 
 like(run('transfer-primary', 9), qr/^2\|\|.*not a member/s, 'the primary cannot be transferred to a stranger');
 my ($term) = run('transfer-primary', 1) =~ /^0\|(\d+)\n/;
@@ -50,12 +50,10 @@ $cluster->comes_to_show(3, 'SELECT primary_id, term FROM paxos_status()', "1|$te
 like(run_on(3, 'replicate', 'public'), qr/^2\|\|.*Add the host of node 1/s, 'replicate needs the primary among its hosts');
 
 $cluster->query(1, 'ALTER TABLE t ADD c int; ALTER TABLE t DROP c;' x 10);
-my $steps = 'SELECT count(*) FROM paxoskv.schema_history';
-my $before = $cluster->query(1, $steps);
+is($cluster->query(1, 'SELECT count(*) FROM paxoskv.schema_history'), 0, 'DDL leaves no history');
 like(run('replicate', 'public'), qr/^0\|$term\n\|$/, 'a schema is replicated again');
-cmp_ok($cluster->query(1, $steps), '<=', $before - 15, '... which shortens the history');
 $cluster->query(3, 'SELECT paxos_resync()');
-$cluster->is_same_everywhere('after a snapshot with that history');
+$cluster->is_same_everywhere('after a snapshot');
 
 # ---------------------------------------------------------------- names, passwords, and a node that cannot copy
 
@@ -68,7 +66,7 @@ my $hba = $cluster->node(1)->data_dir . '/pg_hba.conf';
 PaxosKV::Cluster::write_lines($hba, q{local all "o'admin" scram-sha-256}, PostgreSQL::Test::Utils::slurp_file($hba));
 $cluster->node(1)->reload;
 like(run_on(1, '-d', q{user='o\'admin' password='it\'s \\\\ secret'}, 'replicate', $odd),
-	qr/^0\|\d+\n\|.*may not be redundant yet: node 2.*node 3/s, 'odd names and a password reach pg_dump; other nodes are not confirmed');
+	qr/^0\|\d+\n\|.*may not be redundant yet: node 2.*node 3/s, 'odd names and a password work; other nodes are not confirmed');
 $cluster->comes_to_show(2, "SELECT count(*) FROM paxoskv.schemas", 2, 'a node copies that schema');
 is($cluster->query(2, "TABLE $quoted.own"), 1, '... with its rows');
 like(run('replicate', '--timeout', 3, $odd), qr/^0\|\d+\n\|[^\n]*not yet redundant on node 3\nDETAIL:  Replay has stopped[^\n]*\nHINT[^\n]*\n$/,

@@ -66,6 +66,7 @@ ALTER TABLE parent ADD late int DEFAULT 7;
 CREATE TABLE child (own text) INHERITS (parent);
 INSERT INTO parent VALUES (-1, (1, '{a}'));
 INSERT INTO child (id, own) VALUES (2, 'mine');
+INSERT INTO early_child (id, own) VALUES (3, 'first');
 ALTER TABLE parent ADD CHECK (id > 0) NOT VALID;
 CREATE TABLE reordered (at timestamptz, entry text);
 CREATE TABLE events (entry text, at timestamptz, UNIQUE (entry)) PARTITION BY LIST (entry);
@@ -121,23 +122,12 @@ sub wait_for_commits
 	return;
 }
 
-sub dump_of
-{
-	my ($id, @options) = @_;
-	my $node = $cluster->node($id);
-	IPC::Run::run([ $node->installed_command('pg_dump'), @options, $node->connstr('postgres') ], '>', \my $dump) or die 'pg_dump failed';
-	return $dump;
-}
-
 # ---------------------------------------------------------------- one server becomes three
 
 my @loads = map { start_load(1, $_) } 1 .. 3;
 wait_for_commits(@loads);
 $cluster->create_extension(1);
 my $ctl = PaxosKV::Ctl->new($cluster, 1);
-like(join(' ', $ctl->run('replicate', 'public', 'Bill"ing')), qr/^2 .*cannot replicate table "early_child"/,
-	'a table whose column order a dump would change is refused');
-$cluster->query(1, 'DROP TABLE early_child');
 my ($status, $out, $err) = $ctl->run('replicate', 'public');
 like("$status $err", qr/^2 .*depends on/s, 'a schema is refused without the one that it depends on');
 ($status, $out, $err) = $ctl->run('replicate', '--timeout', 60, 'public', 'Bill"ing');
@@ -191,27 +181,8 @@ CREATE SCHEMA unrelated;
 CREATE TABLE archive.letters AS SELECT i AS id, md5(i::text) AS body FROM generate_series(1, 2000) AS i;
 SQL
 
-sub is_refused
-{
-	my ($dump, $pattern, $name) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	my $answer = $cluster->try($primary, "SELECT paxos_replicate('archive', convert_from('\\x" . unpack('H*', $dump) . "', 'UTF8'))");
-	return like("$answer->{state} $answer->{err}", qr/^22023 .*$pattern/s, $name);
-}
-
-is($cluster->try($primary, "SELECT paxos_replicate('archive')")->{state}, '55000', 'a schema with a table needs a dump');
-my $stale = dump_of($primary, '-s', '-n', 'archive');
-$cluster->query($primary, 'ALTER TABLE archive.letters ADD sender text');
-is_refused($stale, qr/"letters" has different columns/, 'a dump from before a new column is refused');
-$stale = dump_of($primary, '-s', '-n', 'archive');
-$cluster->query($primary, 'CREATE TABLE archive.parcels (id serial)');
-is_refused($stale, qr/lacks "archive.parcels"/, '... or from before a new table');
-$stale = dump_of($primary, '-s', '-n', 'archive');
-$cluster->query($primary, 'CREATE UNIQUE INDEX by_id ON archive.letters (id)');
-is_refused($stale, qr/lacks "archive.by_id"/, '... or from before a new index');
-is_refused(dump_of($primary, '-n', 'archive', '--inserts'), qr/contains data/, '... as is one with rows');
-is_refused(dump_of($primary, '-s', '-n', 'archive', '-n', 'unrelated'), qr/creates schema "unrelated"/, '... or with another schema');
-is_refused(dump_of($primary, '-s', '-n', 'archive', '-n', 'public'), qr/lacks "Bill/, '... or with only some replicated schemas');
+is($cluster->try($primary, "SELECT paxos_replicate('archive')")->{state}, '55000', 'a schema with a table is not adopted by accident');
+$cluster->query($primary, 'ALTER TABLE archive.letters ADD sender text; CREATE TABLE archive.parcels (id serial)');
 
 $ctl = PaxosKV::Ctl->new($cluster, @secondaries, $primary);
 my ($long, $writer) = map { $cluster->client($primary) } 1, 2;

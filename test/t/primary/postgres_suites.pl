@@ -1,6 +1,6 @@
 # PostgreSQL's own regression and isolation suites, run on a replicated schema through a secondary.  Only the tests in
 # postgres-suites.differences may have other output than on a plain server, replay never stops, and all nodes end up the same,
-# including one that joins afterwards.  test/postgres-suites/run downloads the suites and runs this file.
+# including one that joins afterwards and a restored backup.  test/postgres-suites/run downloads the suites and runs this file.
 
 use strict;
 use warnings;
@@ -104,9 +104,10 @@ SETTINGS
 	# The last numbers of these went to statements that failed, and only one that succeeds moves a sequence on other nodes (M19).
 	$cluster->query($cluster->primary, "SELECT nextval(to_regclass('clstr_tst_a_seq')), nextval(to_regclass('insert_seq'))");
 	$cluster->is_same_everywhere("after $suite");
-	$cluster->query($cluster->primary, 'SELECT paxos_add_node(4, ' . PaxosKV::Cluster::quote($cluster->new_server(4)) . ')');
+	$cluster->join_node;
 	$cluster->is_same_everywhere("with a node that has joined after $suite");
 	is(failures($cluster), '', "$suite: nothing has failed during the join");
+	$cluster->is_restorable("after $suite", conf => $settings)->stop(1, 'immediate');
 	$cluster->stop($_, 'immediate') for $cluster->ids;
 }
 

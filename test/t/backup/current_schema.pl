@@ -1,0 +1,164 @@
+# Snapshots and backups carry the current schema (M8), including what pg_dump alone would lose or could not restore.
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my ($share) = run_command([ 'pg_config', '--sharedir' ]);
+my $config = "SELECT pg_extension_config_dump('options', '')";
+my %scripts = (
+	1 => "CREATE TABLE options (name text PRIMARY KEY, note text); $config",
+	'1--2' => 'ALTER TABLE options ADD level int',
+	2 => "CREATE TABLE options (name text PRIMARY KEY, level int, note text); $config");
+PaxosKV::Primary::install_package($share, 'copy_sample', 2, %scripts);
+
+my $cluster = PaxosKV::Primary->new(nodes => 1, grows => 1);
+$cluster->as_app(<<'SQL');
+CREATE EXTENSION citext VERSION '1.4';
+CREATE EXTENSION unaccent;
+
+CREATE TABLE tickets (id int PRIMARY KEY, status int);
+CREATE TABLE statuses AS SELECT 1 AS id, 'open' AS name;
+CREATE FUNCTION status_id(text) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT id FROM public.statuses WHERE name = $1';
+CREATE INDEX ON tickets (id) WHERE status = status_id('open');
+INSERT INTO tickets SELECT i, i % 10 FROM generate_series(1, 100) AS i;
+CREATE MATERIALIZED VIEW needs_the_key AS SELECT id, status FROM tickets GROUP BY id;
+CREATE UNIQUE INDEX ON needs_the_key (id);
+CREATE TABLE names_an_index AS SELECT 'tickets_pkey'::regclass;
+
+CREATE TABLE checked (a int, b varchar(9) CHECK (b IN ('x', 'y')), CHECK (a BETWEEN 1 AND 9 AND a <> 5), CHECK (a NOT BETWEEN 1 AND 2 OR b = ''));
+CREATE DOMAIN tag AS text;
+CREATE TABLE posts AS SELECT '{News}'::tag[];
+ALTER DOMAIN tag ADD CHECK (VALUE = lower(VALUE)) NOT VALID;
+
+CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN unaccent($1); END';
+CREATE TABLE countries (name text);
+CREATE INDEX ON countries (plain(name));
+INSERT INTO countries VALUES ('Perú');
+
+CREATE TABLE parent (a text, twice int GENERATED ALWAYS AS (2 * length(a)) STORED);
+ALTER TABLE parent ALTER a SET STORAGE MAIN;
+CREATE TABLE "it's a ""child""" (own int GENERATED ALWAYS AS IDENTITY, half int GENERATED ALWAYS AS (own / 2) STORED) INHERITS (parent);
+ALTER TABLE parent ADD late text COLLATE "C";
+INSERT INTO "it's a ""child""" (a, late) VALUES ('a', 'late');
+
+CREATE FUNCTION looks_like_a_dump(a int, OUT b text, VARIADIC c text[]) SET role = app LANGUAGE sql AS E'SELECT $$;\n\n--\n\\unrestrict x\n$$';
+CREATE PROCEDURE atomic() BEGIN ATOMIC SELECT 1; SELECT 2; END;
+SQL
+$cluster->query(1, <<'SQL');
+CREATE ROLE reports;
+COMMENT ON ROLE reports IS 'monthly';
+GRANT ALL ON SCHEMA public TO reports;
+REVOKE EXECUTE ON FUNCTION unaccent(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION unaccent(text), pg_ls_waldir() TO app;
+CREATE EXTENSION postgres_fdw;
+CREATE EXTENSION copy_sample VERSION '1';
+ALTER EXTENSION copy_sample UPDATE;
+INSERT INTO options VALUES ('size', 'a note', 3);
+CREATE TABLE added AS SELECT 7 AS seven;
+ALTER EXTENSION copy_sample ADD TABLE added;
+SET paxoskv.new_objects = local;
+CREATE ROLE local_role;
+GRANT EXECUTE ON FUNCTION pg_ls_waldir() TO local_role;
+CREATE SCHEMA mine CREATE TABLE secret (a serial PRIMARY KEY) GRANT SELECT ON secret TO app;
+CREATE TYPE mine.shell;
+ALTER TABLE mine.secret ENABLE ROW LEVEL SECURITY;
+COMMENT ON TABLE mine.secret IS 'local';
+SQL
+
+my %expected = (
+	q{SET enable_seqscan = off; SELECT count(*) FROM tickets WHERE status = status_id('open')} => 10,
+	q{SET enable_seqscan = off; SELECT count(*) FROM countries WHERE plain(name) = 'Peru'} => 1,
+	'SELECT count(*) FROM needs_the_key' => 100,
+	q{TABLE "it's a ""child"""} => 'a|2|1|0|late',
+	q{SELECT has_function_privilege('reports', 'unaccent(text)', 'EXECUTE'), has_function_privilege('app', 'pg_ls_waldir()', 'EXECUTE')} => 'f|t',
+	'SELECT name, note, level, seven FROM options, added' => 'size|a note|3|7',
+	q{SELECT to_regnamespace('mine'), to_regrole('local_role'), shobj_description('reports'::regrole, 'pg_authid')} => '||monthly');
+
+sub has_everything
+{
+	my ($of, $id, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is_deeply({ map { $_ => $of->query($id, $_) } keys %expected }, \%expected, $name);
+}
+
+# pg_dump lists the columns of the extension's table in each node's own order.
+sub is_same
+{
+	my ($of, $id, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my @dumps = map { s/^COPY public\.options .*?^\\\.$//msr } $of->contents($id), $cluster->contents(1);
+	return is(PaxosKV::Primary::first_difference(@dumps), '', $name);
+}
+
+# ---------------------------------------------------------------- a new node, and a restore
+
+# A node runs pg_dump without logging in.
+my $hba = $cluster->node(1)->data_dir . '/pg_hba.conf';
+my $rules = slurp_file($hba);
+my $address = $cluster->new_server(2);
+my $admin = $cluster->client(1);
+$admin->ask('SELECT 1');
+PaxosKV::Cluster::write_lines($hba, 'local all all reject');
+$cluster->node(1)->reload;
+is($admin->ask("SELECT paxos_add_node(2, '$address')")->{state}, '00000', 'a node joins while pg_hba.conf rejects everybody');
+PaxosKV::Cluster::write_lines($hba, $rules);
+$cluster->node(1)->reload;
+$cluster->wait_for('a login', sub { $cluster->try(1, 'SELECT 1')->{ok} });
+is_same($cluster, 2, '... and has the same dump');
+has_everything($cluster, 2, '... indexes, columns, privileges and extension tables, and nothing local');
+
+my $backup = $cluster->back_up;
+my $restored = PaxosKV::Primary->restored([$backup]);
+is_same($restored, 1, 'a restored backup has the same dump');
+has_everything($restored, 1, '... and all the rest');
+$restored->stop(1, 'immediate');
+
+$cluster->query(1, q{ALTER TABLE options ADD later int; INSERT INTO options VALUES ('x', 'y', 1, 2); SET ROLE app; DROP EXTENSION citext});
+is($cluster->query(2, q{SELECT paxos_sync() > 0; SELECT note, level, later FROM options WHERE name = 'x'}),
+	"t\ny|1|2", "replay finds columns that are in another order here, and the extension's owner");
+is($cluster->agreeing(1), 2, '... and the nodes agree');
+
+# ---------------------------------------------------------------- a node that was away
+
+$cluster->join_node;
+$cluster->query(1, 'CREATE ROLE leaver LOGIN; GRANT reports TO app; CREATE EXTENSION hstore; CREATE SCHEMA short_lived');
+$cluster->query(3, <<'SQL');
+SELECT paxos_sync();
+SET paxoskv.new_objects = local;
+CREATE SERVER crm FOREIGN DATA WRAPPER postgres_fdw;
+CREATE SCHEMA own CREATE TABLE pairs (h public.hstore);
+INSERT INTO own.pairs VALUES ('a => b');
+SQL
+$cluster->stop(3);
+$cluster->query(1, <<'SQL');
+DROP ROLE leaver;
+DROP SCHEMA short_lived;
+REVOKE reports FROM app;
+REVOKE EXECUTE ON FUNCTION pg_ls_waldir() FROM app;
+REVOKE CREATE ON DATABASE postgres FROM app;
+SQL
+my $slot = $cluster->put(1, 'a', 'b');
+for my $id (1, 2)
+{
+	$cluster->wait_for("node $id to trim its log", sub { $cluster->query($id, 'SELECT paxos_trim()') >= $slot });
+}
+$cluster->start(3);
+is_same($cluster, 3, 'a node that was away has the same dump and roles');
+is( $cluster->query(
+		3, q{SELECT to_regrole('leaver'), to_regnamespace('short_lived'), has_function_privilege('app', 'pg_ls_waldir()', 'EXECUTE'),
+			has_database_privilege('app', 'postgres', 'CREATE')}),
+	'||f|f', '... without what was dropped or revoked meanwhile');
+is($cluster->query(3, q{SELECT srvname, h -> 'a' FROM pg_foreign_server, own.pairs}), 'crm|b', '... and keeps local objects that use extensions');
+$cluster->stop($_, 'immediate') for $cluster->ids;
+
+# ---------------------------------------------------------------- a package without the backup's version
+
+PaxosKV::Primary::install_package($share, 'copy_sample', 3,
+	3 => "CREATE TABLE options (name text PRIMARY KEY, fresh text NOT NULL DEFAULT 'new', level int, note text); $config");
+$restored = PaxosKV::Primary->restored([$backup]);
+is($restored->query(1, 'TABLE options'), 'size|new|3|a note', "a backup is restored with the package's version, and defaults for its new columns");
+
+done_testing();
