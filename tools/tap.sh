@@ -155,6 +155,8 @@ prepare_tap()
 	make_fixtures "$tap" "$@" || return
 	make_older_majors "$tap/majors" || return
 	chmod -R a+rX "$tap"
+	# Some tests install extensions of their own into these private copies of the server.
+	[ "$(id -u)" -ne 0 ] || find "${pg_bin%/bin}" "$tap" -type d -name extension -exec chown "$server_user" {} +
 	! tests_mention PaxosKV::Disk "$@" || make_small_disks "$tap/disks"
 
 	# PostgreSQL 15 knows only TESTDIR; later versions name both directories below it.

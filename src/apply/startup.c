@@ -269,7 +269,9 @@ static void wait_for_cluster(ApplyWorker *apply)
 /* T5: who loads may be about to commit, though nobody waits for it any more; then it has, or never will. */
 static void wait_for_loader(void)
 {
-	while (pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].pid) != 0 &&
+	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
+
+	while (pg_atomic_read_u32(&loader->pid) != 0 && pg_atomic_read_u32(&loader->is_staging) == 0 &&
 		   !apply_is_hold_asked())
 	{
 		apply_wait(APPLY_MISSING_POLL_MS);

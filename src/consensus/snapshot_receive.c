@@ -413,6 +413,7 @@ static void begin_stages(ConsensusWorker *consensus)
 	uint32 expected = STEP_COMMITTED;
 
 	consensus->receiver->is_staging = true;
+	pg_atomic_write_u32(&side->is_staging, 1);
 	release(consensus, false);
 	go_to(consensus, RECEIVE_LOADING);
 	(void) pg_atomic_compare_exchange_u32(&side->step, &expected, STEP_WORKING);

@@ -1,7 +1,7 @@
 /*
  * pending_index.c - finds the index of a CREATE INDEX CONCURRENTLY that this node has yet to build.
  *
- * Replay only adds such a step to the DDL history, and goes on with the rows that follow.  Later DDL waits for the index, so only
+ * Replay only stores such a step in the table of the DDL history, and goes on with the rows that follow.  Later DDL waits for the index, so only
  * the last step of the history can be pending, and it is if its index is missing or invalid.  No other state has to survive a crash.
  */
 #include "postgres.h"

@@ -83,6 +83,8 @@ typedef struct SnapshotSide
 	/* that worker: a PGPROC's number, NO_PROC: there is none */
 	pg_atomic_uint32 procno;
 	pg_atomic_uint32 step; /* as above */
+	/* the consensus worker: the keys of a staged load are committed, so apply need not wait for the worker */
+	pg_atomic_uint32 is_staging;
 
 	/* the consensus worker, before it starts the worker */
 	uint32 peer;

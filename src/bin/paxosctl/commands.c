@@ -211,9 +211,7 @@ const struct command commands[] = {
 	{"replicate", "SCHEMA...", 1, WORDS_MAX, 0, COMPLETE_SCHEMAS,
 	 "replicate schemas with their existing objects, and print the term",
 	 "Run this as a superuser on the primary. If there is none yet, the first host becomes\n"
-	 "the primary, so it must be the one that has the data. The command runs pg_dump,\n"
-	 "unless the schemas are empty. If they are already replicated, the dump replaces the\n"
-	 "DDL history.\n"
+	 "the primary, so it must be the one that has the data.\n"
 	 "\n"
 	 "Writers are blocked for moments only. If long transactions keep the tables locked\n"
 	 "for all of --timeout, nothing is changed. Afterwards, the command waits until the\n"

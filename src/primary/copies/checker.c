@@ -109,7 +109,7 @@ static void finish_scan(Hashing *scan, uint64 slot, uint32 loads)
 {
 	while (scan->tables != NIL)
 	{
-		ReplicatedTable *table = replicated_open_keyless(linitial_oid(scan->tables), NoLock);
+		ReplicatedTable *table = objects_open_table(linitial_oid(scan->tables), NoLock);
 
 		replicated_scan(table, add_row, scan);
 		table_close(table->relation, AccessShareLock);

@@ -149,8 +149,18 @@ static bool try_lock(void)
 	return false;
 }
 
+static void check_is_complete(void)
+{
+	if (objects_are_incomplete())
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("this node has not finished loading a snapshot"),
+						errhint("Retry later, or use another node.")));
+}
+
 void primary_snapshot_lock(void)
 {
+	/* Otherwise the refusal would come only after waiting for the loader's locks. */
+	check_is_complete();
 	if (OidIsValid(store_find_relation(REPLAY_QUEUE)))
 	{
 		frozen_catalog_lock();
@@ -163,10 +173,7 @@ void primary_snapshot_lock(void)
 
 static void check_state(void)
 {
-	if (objects_are_incomplete())
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("this node has not finished loading a snapshot"),
-						errhint("Retry later, or use another node.")));
+	check_is_complete();
 	if (pg_atomic_read_u32(&primary_board->replay_stopped) != 0)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("replay has stopped on this node")));

@@ -55,7 +55,7 @@ $cluster->put(1, 'key', 'meanwhile');
 $cluster->as_app('INSERT INTO t1 VALUES (0); ALTER TABLE t2 ADD b int');
 is($cluster->get(4, 'key'), 'meanwhile', '... but serves keys');
 is($cluster->query(1, 'SELECT voter, coalesce(applied_slot, 0) FROM paxoskv.nodes WHERE node_id = 4'), 'f|0', '... and is not promoted');
-like(join(' ', PaxosKV::Ctl->new($cluster, 4)->run('backup', '-')), qr/^2 .*not finished loading/s, '... nor backed up');
+like(join(' ', PaxosKV::Ctl->new($cluster, 4)->run('backup', PostgreSQL::Test::Utils::tempdir() . '/b')), qr/^2 .*not finished loading/s, '... nor backed up');
 
 my $reader = $cluster->client(4);
 $reader->ask($_) for 'SET paxoskv.read_consistency = local', 'BEGIN ISOLATION LEVEL REPEATABLE READ', 'SELECT 1';
