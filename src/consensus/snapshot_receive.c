@@ -505,7 +505,6 @@ static bool source_answers(const ConsensusWorker *consensus)
 	return false;
 }
 
-/* The bytes that we send while waiting make the kernel notice a connection that is broken. */
 static void check_progress(ConsensusWorker *consensus, SnapshotSide *side)
 {
 	struct Receiver *receiver = consensus->receiver;
@@ -523,7 +522,7 @@ static void check_progress(ConsensusWorker *consensus, SnapshotSide *side)
 			 consensus->now_ms >= Max(receiver->check_ms, receiver->since_ms) + SNAPSHOT_WORK_CHECK_MS)
 	{
 		receiver->check_ms = consensus->now_ms;
-		if (is_waiting || snapshot_has_worked(consensus, SNAPSHOT_RECEIVING))
+		if (snapshot_has_worked(consensus, SNAPSHOT_RECEIVING))
 			(void) transport_stream_send(consensus->transport, STREAM_DIALED, (const uint8 *) "", 1);
 	}
 }

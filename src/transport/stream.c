@@ -22,8 +22,6 @@
 
 /* Queued, beyond what the kernel has; the host gives more when there is less. */
 #define STREAM_QUEUE_BYTES (256u << 10)
-/* How long the dialer's bytes may go unacknowledged.  The other direction has no limit, because the kernel would count a full window too. */
-#define STREAM_USER_TIMEOUT_MS 30000u
 
 static struct stream *stream_of(const struct transport *t, enum transport_stream which)
 {
@@ -96,7 +94,8 @@ enum handshake_refusal stream_admit(struct connection *c, struct peer *p)
 
 void stream_opened(struct connection *c)
 {
-	unsigned int timeout = c->dialed ? STREAM_USER_TIMEOUT_MS : 0;
+	/* The kernel's timeout would also run while a busy receiver keeps its window full.  Pings detect a dead one. */
+	unsigned int timeout = 0;
 
 	(void) setsockopt(c->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof(timeout));
 	if (c->dialed)
