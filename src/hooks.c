@@ -233,6 +233,8 @@ static bool on_needs_fmgr(Oid function)
 
 static void on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *private)
 {
+	if (event == FHET_START)
+		primary_check_function(function->fn_oid);
 	replay_confine_function(event, function);
 	if (next_fmgr != NULL)
 		next_fmgr(event, function, private);

@@ -281,6 +281,8 @@ static void begin_holding(ConsensusWorker *consensus)
 static void consider(ConsensusWorker *consensus)
 {
 	bool asked = is_asked(consensus);
+	/* A node that is still applying can stay ahead of every heartbeat, so its own slot counts only once apply is held. */
+	uint64 wanted = consensus->admission == ADMIT ? consensus->status.first_slot - 1 : wanted_slot(consensus);
 
 	if ((!asked && consensus->status.behind == 0 && !state_awaits_recovered() && !primary_is_incomplete()) ||
 		consensus->state.restoring != 0 || consensus->now_ms < consensus->receiver->retry_ms ||
@@ -288,7 +290,7 @@ static void consider(ConsensusWorker *consensus)
 		return;
 	if (!snapshot_is_free(SNAPSHOT_RECEIVING, &consensus->receiver->worker))
 		return;
-	if (snapshot_database_is_ready() && choose_source(consensus, wanted_slot(consensus)) != 0)
+	if (snapshot_database_is_ready() && choose_source(consensus, wanted) != 0)
 		begin_holding(consensus);
 	else if (asked && consensus->now_ms >= consensus->receiver->asked_ms + PATIENCE_MS)
 		answer_asked(consensus, false, no_source);
@@ -361,7 +363,6 @@ static void dial(ConsensusWorker *consensus)
 	snapshot_begin_job(consensus, side_of(SNAPSHOT_RECEIVING), source, SNAPSHOT_CONNECTING);
 	side_of(SNAPSHOT_RECEIVING)->wanted = consensus->receiver->wanted;
 	side_of(SNAPSHOT_RECEIVING)->replace = consensus->receiver->replace;
-	side_of(SNAPSHOT_RECEIVING)->may_discard = may_discard(consensus);
 	go_to(consensus, RECEIVE_DIALING);
 	if (!transport_stream_dial(consensus->transport, source))
 		fail(consensus, "the node is no longer connected");
@@ -533,6 +534,7 @@ static void watch_worker(ConsensusWorker *consensus)
 	bool stopped = snapshot_has_stopped(consensus->receiver->worker); /* before its last word is looked at */
 	SnapshotStep step = step_of(side);
 
+	pg_atomic_write_u32(&side->may_discard, may_discard(consensus));
 	if (snapshot_ring_room(&side->ring) >= SNAPSHOT_RING_BYTES / 2)
 		transport_stream_resume(consensus->transport, STREAM_DIALED);
 	if (step == STEP_COMMITTED)

@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -57,6 +58,26 @@ void replay_restore(Identity identity)
 
 bool replay_trusts_by_contents = false;
 
+static void count_change(Datum counter, int cache, uint32 hash)
+{
+	(*(uint64 *) DatumGetPointer(counter))++;
+}
+
+/* Changes whenever the result of UNAMBIGUOUS_SCHEMAS may, and is never 0. */
+static uint64 contents_version(void)
+{
+	static uint64 version = 0;
+
+	if (version == 0)
+	{
+		CacheRegisterSyscacheCallback(PROCOID, count_change, PointerGetDatum(&version));
+		CacheRegisterSyscacheCallback(OPEROID, count_change, PointerGetDatum(&version));
+		CacheRegisterSyscacheCallback(TYPEOID, count_change, PointerGetDatum(&version));
+		version++;
+	}
+	return version;
+}
+
 /*
  * An index function may call others by unqualified names.  Neither the writer's search_path nor a schema in which others can create
  * functions is used, because either would let them choose code that runs as the table's owner.
@@ -66,13 +87,15 @@ const char *replay_search_path(Oid owner)
 	static char *path = NULL;
 	static Oid path_owner = InvalidOid;
 	static uint64 path_invalidations = 0;
-	uint64 invalidations = replay_trusts_by_contents ? PG_UINT64_MAX : objects_invalidations();
+	static uint64 path_contents = 0;
+	uint64 invalidations = objects_invalidations();
+	uint64 contents = replay_trusts_by_contents ? contents_version() : 0;
 	List *schemas;
 	StringInfoData text;
 	ListCell *cell;
 
 	if (path != NULL && path_owner == owner && path_invalidations == invalidations &&
-		!replay_trusts_by_contents)
+		path_contents == contents)
 		return path;
 	initStringInfo(&text);
 	appendStringInfoString(&text, "pg_catalog");
@@ -87,6 +110,7 @@ const char *replay_search_path(Oid owner)
 	path = NULL;
 	path = MemoryContextStrdup(TopMemoryContext, text.data);
 	path_owner = owner;
+	path_contents = contents;
 	path_invalidations = invalidations;
 	return path;
 }

@@ -244,22 +244,38 @@ void objects_change(ListAction action, ListedKind kind, const char *name, const 
 	CommandCounterIncrement();
 }
 
-List *objects_relations(void)
+/* pg_class has no index by schema, and there may be thousands of those. */
+List *objects_relations_of(const char *kinds)
 {
 	List *relations = NIL;
-	ListCell *schema;
-	ListCell *cell;
+	List *schemas;
+	Relation classes;
+	SysScanDesc scan;
+	HeapTuple tuple;
 
 	load_cache();
-	foreach (schema, list_copy(cache.schemas))
-		foreach (cell, relations_of_schema(lfirst_oid(schema), 0))
-		{
-			char kind = get_rel_relkind(lfirst_oid(cell));
+	if ((schemas = list_copy(cache.schemas)) == NIL)
+		return NIL;
+	list_sort(schemas, list_oid_cmp);
+	classes = table_open(RelationRelationId, AccessShareLock);
+	scan = systable_beginscan(classes, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_class row = (Form_pg_class) GETSTRUCT(tuple);
 
-			if (kind == RELKIND_RELATION || kind == RELKIND_MATVIEW || kind == RELKIND_SEQUENCE)
-				relations = lappend_oid(relations, lfirst_oid(cell));
-		}
+		if (strchr(kinds, row->relkind) != NULL &&
+			bsearch(&row->relnamespace, list_head(schemas), list_length(schemas), sizeof(ListCell),
+					oid_cmp) != NULL)
+			relations = lappend_oid(relations, row->oid);
+	}
+	systable_endscan(scan);
+	table_close(classes, AccessShareLock);
 	return relations;
+}
+
+List *objects_relations(void)
+{
+	return objects_relations_of((const char[]){RELKIND_RELATION, RELKIND_MATVIEW, RELKIND_SEQUENCE, '\0'});
 }
 
 /* ---------------------------------------------------------------- the order of columns */

@@ -62,6 +62,7 @@ extern void objects_change(ListAction action, ListedKind kind, const char *name,
 
 /* Returns the OIDs of the tables, materialized views and sequences in replicated schemas. */
 extern List *objects_relations(void);
+extern List *objects_relations_of(const char *kinds);
 /* Returns the ObjectAddresses of what the schema contains, apart from paxoskv's own functions. */
 extern List *objects_in_schema(Oid schema);
 /* Whether the relation's rows are replicated: it is a permanent table or materialized view in a replicated schema. */

@@ -85,12 +85,12 @@ typedef struct SnapshotSide
 	pg_atomic_uint32 step; /* as above */
 	/* the consensus worker: the keys of a staged load are committed, so apply need not wait for the worker */
 	pg_atomic_uint32 is_staging;
+	pg_atomic_uint32 may_discard; /* the consensus worker, all the time; see CopyHost */
 
 	/* the consensus worker, before it starts the worker */
 	uint32 peer;
 	bool is_for_learner;     /* sending: no voter waits for it */
 	bool is_for_old_version; /* sending: the request lacks SNAPSHOT_WANTS_DUMP */
-	bool may_discard;        /* receiving: see CopyHost */
 	uint64 wanted;           /* receiving: no older table will do */
 	bool replace;            /* likewise: nothing that is there is to be read */
 	struct paxos_id store_id;

@@ -76,6 +76,11 @@ static void after_chunk(uint64 length, uint64 keys)
 		rest_from_work();
 }
 
+static bool may_discard(void)
+{
+	return pg_atomic_read_u32(&worker.side->may_discard) != 0;
+}
+
 static void after_stream(void)
 {
 	snapshot_worker_step(&worker, STEP_RECEIVED);
@@ -157,9 +162,10 @@ static void commit(SnapshotStep step, bool is_incomplete)
 
 static void load(void)
 {
-	static SnapshotSource source = {.read = read_bytes,
-									.after_chunk = after_chunk,
-									.host = {.after_stream = after_stream, .report = report}};
+	static SnapshotSource source = {
+		.read = read_bytes,
+		.after_chunk = after_chunk,
+		.host = {.may_discard = may_discard, .after_stream = after_stream, .report = report}};
 	struct session_table *sessions = palloc(sizeof(*sessions));
 	const SnapshotHeader *header;
 	const struct session *session;
@@ -168,7 +174,6 @@ static void load(void)
 	wait_for_hold();
 	source.oldest_slot = worker.side->wanted;
 	source.replace = worker.side->replace;
-	source.host.may_discard = worker.side->may_discard;
 	header = load_begin(&source);
 	snapshot_worker_report_header(&worker, header);
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);

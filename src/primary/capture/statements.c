@@ -15,6 +15,7 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_statistic.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -198,6 +199,11 @@ static void check_is_loaded(Oid catalog, Oid object)
 		 errdetail("Its copy of the replicated schemas is incomplete."),
 		 errhint(
 			 "Retry later, or use another node. View paxoskv.snapshot_progress shows the remaining time.")));
+}
+
+void primary_check_function(Oid function)
+{
+	check_is_loaded(ProcedureRelationId, function);
 }
 
 /* An older MVCC snapshot would find some of the new tables empty.  None is older than an ID that is about to wrap around. */
@@ -385,8 +391,7 @@ static bool has_option(const List *options, const char *name)
 /* See storage_lock().  NULL stands for all tables. */
 static void lock_storage_of(const RangeVar *name)
 {
-	if (name == NULL || relation_has_replicated_rows(RangeVarGetRelid(name, NoLock, true)) ||
-		get_rel_relkind(RangeVarGetRelid(name, NoLock, true)) == RELKIND_PARTITIONED_TABLE)
+	if (name == NULL || relation_is_replicated(RangeVarGetRelid(name, NoLock, true)))
 		(void) storage_lock(RowExclusiveLock, true);
 }
 

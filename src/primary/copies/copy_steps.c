@@ -87,13 +87,19 @@ static ErrorData *try_ddl(StepReplay *replay, const List *fields)
 	return try_step(replay, STEP_DDL, step->data + STEP_HEADER_BYTES, (uint32) step->len - STEP_HEADER_BYTES);
 }
 
-/* ---------------------------------------------------------------- functions that rely on the search_path */
+/* ---------------------------------------------------------------- statements that pg_restore could not run */
 
 static bool is_about_missing_name(const ErrorData *error)
 {
 	return error != NULL &&
 		   (error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
 			error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT);
+}
+
+static bool is_about_duplicates(const ErrorData *error)
+{
+	return error != NULL && (error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION ||
+							 error->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION);
 }
 
 static BufFile *rows_aside;
@@ -103,7 +109,7 @@ static void write_aside(const char *bytes, Size length)
 	BufFileWrite(rows_aside, unconstify(char *, bytes), length);
 }
 
-/* Since PostgreSQL 17, an index build ignores the search_path.  So the index is created on the empty table, and filled row by row. */
+/* An index build checks constraints and, since PostgreSQL 17, ignores the search_path.  Inserting the rows afterwards does neither. */
 static ErrorData *try_on_empty_table(StepReplay *replay, const List *fields, Oid table)
 {
 	ErrorData *error;
@@ -117,19 +123,31 @@ static ErrorData *try_on_empty_table(StepReplay *replay, const List *fields, Oid
 	return error;
 }
 
-/* pg_restore fails if a function of an index or generated column uses unqualified names.  Replay accepts those (M16), so a copy must too. */
-static ErrorData *retry_with_search_path(StepReplay *replay, List *fields)
+/*
+ * pg_restore fails if a function of an index or generated column uses unqualified names, or if a changed function or collation has made
+ * keys equal.  Replay accepts both (M14, M16), so a copy must too.
+ */
+static ErrorData *retry(StepReplay *replay, List *fields, ErrorData *error)
 {
 	Oid table = statement_relation(
 		linitial_node(RawStmt, raw_parser(list_nth(fields, DDL_SQL), RAW_PARSE_DEFAULT))->stmt);
-	const char *path = replay_search_path(OidIsValid(table) ? relation_owner(table) : BOOTSTRAP_SUPERUSERID);
-	ErrorData *error;
 
-	fields = list_concat(fields, list_make2("search_path", pstrdup(path)));
-	error = try_ddl(replay, fields);
-	return is_about_missing_name(error) && relation_has_replicated_rows(table)
-			   ? try_on_empty_table(replay, fields, table)
-			   : error;
+	if (is_about_missing_name(error))
+	{
+		const char *path =
+			replay_search_path(OidIsValid(table) ? relation_owner(table) : BOOTSTRAP_SUPERUSERID);
+
+		fields = list_concat(fields, list_make2("search_path", pstrdup(path)));
+		error = try_ddl(replay, fields);
+	}
+	if (is_about_duplicates(error))
+		ereport(
+			WARNING,
+			(errmsg("paxoskv is copying rows of table \"%s\" that violate a unique or exclusion constraint",
+					get_rel_name(table))));
+	if ((is_about_missing_name(error) || is_about_duplicates(error)) && relation_has_replicated_rows(table))
+		return try_on_empty_table(replay, fields, table);
+	return error;
 }
 
 /* ---------------------------------------------------------------- rows that do not match their table */
@@ -237,8 +255,8 @@ static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optio
 {
 	ErrorData *error = try_step(replay, step->kind, step->payload, step->length);
 
-	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && is_about_missing_name(error))
-		error = retry_with_search_path(replay, step_fields(step->payload, step->length, DDL_FIELDS));
+	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && error != NULL)
+		error = retry(replay, step_fields(step->payload, step->length, DDL_FIELDS), error);
 	if (error == NULL && step->kind == STEP_DDL && more != NIL)
 		extension_adjust(more);
 	if (error != NULL && !is_optional && !step->skips_errors)

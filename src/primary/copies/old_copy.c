@@ -9,6 +9,7 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_cast.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
@@ -49,12 +50,50 @@ bool old_copy_survey(void)
 }
 
 /* DROP locks every object, down to defaults and array types.  Local ones are counted too. */
+static long count_locks(void)
+{
+	const char *query = "SELECT count(DISTINCT objid) FROM pg_depend WHERE objid >= $1::oid";
+
+	return schemas == NIL ? 0 : atol(linitial(catalog_query(query, CppAsString2(FirstNormalObjectId))));
+}
+
 bool old_copy_fits_locks(void)
 {
-	List *count = catalog_query("SELECT count(DISTINCT objid) FROM pg_depend WHERE objid >= $1::oid",
-								CppAsString2(FirstNormalObjectId));
+	return count_locks() <= locks_capacity() / 2;
+}
 
-	return schemas == NIL || atol(linitial(count)) <= locks_capacity() / 2;
+/* What tables outside the replicated schemas depend on, as "<catalog> <OID> <table>".  An array stands for its elements' type. */
+#define NEEDED_BY_LOCAL_TABLES                                                                               \
+	"SELECT concat_ws(' ', refclassid, coalesce(nullif(typelem, 0), refobjid), c.oid::regclass) FROM "       \
+	"pg_class AS c "                                                                                         \
+	"JOIN pg_namespace AS n ON n.oid = relnamespace JOIN pg_depend ON (classid, objid) = (c.tableoid, "      \
+	"c.oid) "                                                                                                \
+	"LEFT JOIN pg_type AS t ON (t.tableoid, t.oid) = (refclassid, refobjid) WHERE relkind = 'r' AND "        \
+	"relpersistence <> 't' "                                                                                 \
+	"AND deptype = 'n' AND ('s', nspname) NOT IN (TABLE paxoskv.replicated_objects)"
+
+void old_copy_check_drop(bool is_staged)
+{
+	ListCell *cell;
+
+	if (!is_staged && count_locks() > 2L * locks_capacity())
+		ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+						errmsg("too few other nodes are up for this one to drop its copy"),
+						errdetail("The lock table is too small to replace it in one transaction. Start or "
+								  "remove the other nodes, or increase max_locks_per_transaction.")));
+	foreach (cell, is_staged ? catalog_query(NEEDED_BY_LOCAL_TABLES, NULL) : NIL)
+	{
+		char *field = lfirst(cell);
+		Oid catalog = (Oid) strtoul(field, &field, 10);
+		const ObjectAddress object = {catalog, (Oid) strtoul(field, &field, 10), 0};
+
+		if (object_placement(catalog, object.objectId) == PLACED_REPLICATED &&
+			!OidIsValid(getExtensionOfObject(catalog, object.objectId)))
+			ereport(ERROR, (errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+							errmsg("local table %s depends on replicated %s", field + 1,
+								   getObjectDescription(&object, false)),
+							errhint("Remove the dependency, or drop the table.")));
+	}
 }
 
 uint64 old_copy_bytes(void)

@@ -11,6 +11,8 @@ extern bool old_copy_survey(void);
 /* Whether the lock table has room for dropping them in one transaction. */
 extern bool old_copy_fits_locks(void);
 extern uint64 old_copy_bytes(void);
+/* Raises an error if dropping them is bound to fail halfway. */
+extern void old_copy_check_drop(bool is_staged);
 
 /*
  * Drops the objects one at a time, calling "pause", which may commit, in between.  If the current schema is to be loaded, their names stay

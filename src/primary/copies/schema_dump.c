@@ -1,11 +1,11 @@
 /*
  * schema_dump.c - turns pg_dump's scripts into steps, and adds what a secondary needs but a dump does not preserve: the versions and
- * owners of extensions, and the order of inherited columns.
+ * owners of extensions, the order of inherited columns, and the names and expressions that later DDL depends on.
  */
 #include "postgres.h"
 
-#include "catalog/namespace.h"
 #include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
@@ -19,6 +19,7 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/regproc.h"
 #include "utils/syscache.h"
 
 #include "client/relation_locks.h"
@@ -35,6 +36,8 @@ typedef struct Script
 	const char *piece; /* the text that is being parsed */
 	const char *role;
 	const char *table_method;
+	List *mutable_functions; /* the result of MUTABLE_FUNCTIONS */
+	bool has_index_columns;
 } Script;
 
 static DumpStatement *add_sql(Script *script, const char *sql)
@@ -164,19 +167,13 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 
 /* ---------------------------------------------------------------- other statements */
 
-/* Replay cannot validate every setting, so it stores them as they are (M13). */
-static char *function_settings(const Script *script, const CreateFunctionStmt *create)
+static Oid find_function(const CreateFunctionStmt *create)
 {
 	Oid types[FUNC_MAX_ARGS];
-	bool has_settings = false;
 	int n = 0;
 	ListCell *cell;
 	Oid function;
 
-	foreach (cell, create->options)
-		has_settings |= strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0;
-	if (!has_settings)
-		return NULL;
 	foreach (cell, create->parameters)
 	{
 		const FunctionParameter *parameter = lfirst(cell);
@@ -190,22 +187,119 @@ static char *function_settings(const Script *script, const CreateFunctionStmt *c
 						ObjectIdGetDatum(get_namespace_oid(strVal(linitial(create->funcname)), false)));
 	if (!OidIsValid(function))
 		elog(ERROR, "could not find function %s", NameListToString(create->funcname));
-	return MemoryContextStrdup(
-		script->memory, linitial(catalog_query("SELECT proconfig::text FROM pg_proc WHERE oid = $1::oid",
-											   psprintf("%u", function))));
+	return function;
+}
+
+/* The functions of indexes, partition keys and generated columns that have been replaced by ones that are not IMMUTABLE. */
+#define MUTABLE_FUNCTIONS                                                                                    \
+	"SELECT DISTINCT p.oid FROM pg_proc AS p JOIN pg_depend ON (refclassid, refobjid) = (p.tableoid, "       \
+	"p.oid) "                                                                                                \
+	"LEFT JOIN pg_attrdef AS d ON (d.tableoid, d.oid) = (classid, objid) LEFT JOIN pg_attribute ON "         \
+	"(attrelid, attnum) = (adrelid, adnum) "                                                                 \
+	"WHERE provolatile <> 'i' AND (classid = 'pg_class'::regclass OR attgenerated <> '')"
+
+/* Replay cannot validate every setting, so it stores them as they are (M13). */
+static void complete_function(Script *script, const CreateFunctionStmt *create, DumpStatement *statement)
+{
+	Oid function = find_function(create);
+	bool has_settings = false;
+	ListCell *cell;
+
+	foreach (cell, create->options)
+		has_settings |= strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0;
+	if (has_settings)
+		statement->function_settings = MemoryContextStrdup(
+			script->memory, linitial(catalog_query("SELECT proconfig::text FROM pg_proc WHERE oid = $1::oid",
+												   psprintf("%u", function))));
+	if (list_member_oid(script->mutable_functions, function))
+		(void) add_sql(script, psprintf("ALTER FUNCTION %s IMMUTABLE", format_procedure_qualified(function)));
+}
+
+/*
+ * Later DDL depends on two kinds of names that a dump resets.  An index keeps the old name of a renamed column, and passes it on to the
+ * names of new partitions' indexes.  An attached partition keeps the name of its own foreign key.
+ */
+#define IS_REPLICATED(schema)                                                                                \
+	"(SELECT ('s', nspname) IN (TABLE paxoskv.replicated_objects) FROM pg_namespace WHERE oid = " schema ")"
+#define INDEX_COLUMNS                                                                                        \
+	"SELECT format('ALTER TABLE %s RENAME %I TO %I', indexrelid::regclass, t.attname, i.attname) FROM "      \
+	"pg_index "                                                                                              \
+	"JOIN pg_class AS c ON c.oid = indexrelid JOIN pg_attribute AS i ON i.attrelid = indexrelid "            \
+	"JOIN pg_attribute AS t ON (t.attrelid, t.attnum) = (indrelid, indkey[i.attnum - 1]) WHERE i.attname "   \
+	"<> t.attname "                                                                                          \
+	"AND (indisvalid OR relkind = 'I') AND cardinality(array_positions(indkey::int2[], t.attnum)) = 1 "      \
+	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
+#define FOREIGN_KEY_NAMES                                                                                    \
+	"WITH RECURSIVE k (id, relation, name, root) AS (SELECT oid, conrelid, conname, conname FROM "           \
+	"pg_constraint "                                                                                         \
+	"WHERE contype = 'f' AND conparentid = 0 AND " IS_REPLICATED(                                            \
+		"connamespace") " UNION ALL "                                                                        \
+						"SELECT oid, conrelid, conname, root FROM k JOIN pg_constraint ON conparentid = id " \
+						"AND conrelid <> relation) "                                                         \
+						"SELECT format('ALTER TABLE %s RENAME CONSTRAINT %I TO %I', relation::regclass, "    \
+						"root, name) FROM k WHERE name <> root "                                             \
+						"AND NOT EXISTS (SELECT FROM pg_constraint WHERE (conrelid, conname) = (relation, "  \
+						"root)) ORDER BY 1"
+
+static void add_optional(Script *script, const char *query)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, NULL))
+		add_sql(script, lfirst(cell))->is_optional = true;
+}
+
+/* This has to precede the first ALTER INDEX ... ATTACH PARTITION, or renaming would recurse. */
+static void add_index_columns(Script *script)
+{
+	if (!script->has_index_columns)
+		add_optional(script, INDEX_COLUMNS);
+	script->has_index_columns = true;
+}
+
+static void add_epilogue(Script *script)
+{
+	ListCell *cell;
+
+	add_index_columns(script);
+	add_optional(script, FOREIGN_KEY_NAMES);
+	foreach (cell, script->mutable_functions)
+		(void) add_sql(
+			script, psprintf("ALTER FUNCTION %s %s", format_procedure_qualified(lfirst_oid(cell)),
+							 func_volatile(lfirst_oid(cell)) == PROVOLATILE_STABLE ? "STABLE" : "VOLATILE"));
+}
+
+static List *find_mutable_functions(void)
+{
+	List *functions = NIL;
+	ListCell *cell;
+
+	foreach (cell, catalog_query(MUTABLE_FUNCTIONS, NULL))
+	{
+		Oid function = atooid(lfirst(cell));
+
+		if (object_placement(ProcedureRelationId, function) == PLACED_REPLICATED &&
+			!OidIsValid(getExtensionOfObject(ProcedureRelationId, function)))
+			functions = lappend_oid(functions, function);
+	}
+	return functions;
 }
 
 static void add_other(Script *script, const Node *node, const char *sql)
 {
-	DumpStatement *statement = add_sql(script, sql);
+	DumpStatement *statement;
 	const AlterTableCmd *command =
 		IsA(node, AlterTableStmt) ? linitial(((const AlterTableStmt *) node)->cmds) : NULL;
 	const Constraint *constraint =
 		command != NULL && command->subtype == AT_AddConstraint ? castNode(Constraint, command->def) : NULL;
 
+	if (command != NULL && command->subtype == AT_AttachPartition &&
+		((const AlterTableStmt *) node)->objtype == OBJECT_INDEX)
+		add_index_columns(script);
+	statement = add_sql(script, sql);
 	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
 	if (IsA(node, CreateFunctionStmt))
-		statement->function_settings = function_settings(script, (const CreateFunctionStmt *) node);
+		complete_function(script, (const CreateFunctionStmt *) node, statement);
 	else if (IsA(node, CreateTableAsStmt))
 		statement->view = RangeVarGetRelid(((const CreateTableAsStmt *) node)->into->rel, NoLock, false);
 	else if (IsA(node, IndexStmt))
@@ -335,7 +429,7 @@ static void add_piece(void *argument)
  */
 static Script parse_script(char *text)
 {
-	Script script = {.memory = CurrentMemoryContext};
+	Script script = {.memory = CurrentMemoryContext, .mutable_functions = find_mutable_functions()};
 	MemoryContext scanning = AllocSetContextCreate(script.memory, "paxoskv dump", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext parsing = AllocSetContextCreate(scanning, "paxoskv dump piece", ALLOCSET_DEFAULT_SIZES);
 	core_yy_extra_type state;
@@ -394,7 +488,6 @@ SchemaDump dump_make(void)
 	SchemaDump dump;
 	Script script;
 	Script owners = {.memory = CurrentMemoryContext};
-	ListCell *cell;
 
 	for (int i = 0; i < (int) lengthof(fixed); i++)
 		(void) set_config_option(fixed[i][0], fixed[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
@@ -402,12 +495,13 @@ SchemaDump dump_make(void)
 	scripts = pg_dump_schema();
 	/* This only frees memory: the caches now have an entry for every object. */
 	InvalidateSystemCaches();
-	foreach (cell, catalog_query(MEMBER_OWNERS, NULL))
-		add_sql(&owners, lfirst(cell))->is_optional = true;
+	add_optional(&owners, MEMBER_OWNERS);
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
 	dump.extensions = list_truncate(script.statements, script.n_extensions);
-	dump.after_rows = parse_script(scripts.after_rows).statements;
+	script = parse_script(scripts.after_rows);
+	add_epilogue(&script);
+	dump.after_rows = script.statements;
 	replicated_unpin_settings(settings);
 	return dump;
 }

@@ -27,7 +27,8 @@ extern void primary_snapshot_send(ChunkWriter writer, bool is_for_old_version);
 
 typedef struct CopyHost
 {
-	bool may_discard;            /* the cluster can do without this node's old copy */
+	bool (*may_discard)(
+		void); /* whether the cluster can do without this node's old copy; a restore has none */
 	void (*before_commit)(void); /* may be NULL, like the next two */
 	void (*after_stream)(void);  /* the end marker has been read */
 	void (*report)(SnapshotPhase phase, uint64 work_done, uint64 work_total);

@@ -26,6 +26,7 @@
 #include "primary/copies/snapshot.h"
 #include "primary/identity.h"
 #include "primary/replay/index_build.h"
+#include "primary/replay/validation.h"
 #include "primary/roles.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
@@ -287,10 +288,12 @@ static bool needs_stages(const List *totals, bool has_old_copy)
 	bool fits = old_copy_fits_locks() && needed + wal <= disk_free_bytes() &&
 				number_of(list_nth(totals, COPY_STATEMENTS)) <= UNSTAGED_STATEMENTS_MAX;
 	bool is_staged =
-		has_old_copy ? !fits && load.host->may_discard : !fits || load.work_total >= STAGED_WORK_MIN;
+		has_old_copy ? !fits && load.host->may_discard() : !fits || load.work_total >= STAGED_WORK_MIN;
 
 	if (needed > disk_free_bytes())
 		disk_check_room(needed, is_staged ? old_copy_bytes() : 0);
+	if (has_old_copy)
+		old_copy_check_drop(is_staged);
 	return is_staged;
 }
 
@@ -336,6 +339,7 @@ void primary_load_stream(void)
 	/* Users' functions may run from here on, so the loader gives up its exemptions (M16). */
 	worker_kind = WORKER_SCHEMA_REPLAY;
 	replay_trusts_by_contents = true;
+	replay_suspends_domains = load.is_dump;
 	begin_replay();
 	if (load.has_steps || load.is_leftover)
 	{
@@ -363,7 +367,8 @@ void primary_load_finish(void)
 	if (load.is_dump)
 		old_copy_drop_unconfirmed(commit_if_due);
 	replay_finish(&load.replay);
-	replay_trusts_by_contents = false;
+	domains_resume_checks();
+	replay_trusts_by_contents = replay_suspends_domains = false;
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	objects_change(LIST_REMOVE, LISTED_INCOMPLETE, "", NULL);
 	if (load.has_steps)

@@ -52,6 +52,7 @@ static struct
 	int n_tables;
 	int n_unlocked; /* and not yet sent */
 	int n_sent;
+	List *parents;   /* OIDs of partitioned tables, locked until the schema is dumped */
 	List *sequences; /* OIDs */
 	List *positions; /* for each, a text value with its step */
 	TableSize size;
@@ -108,7 +109,10 @@ static List *list_relations(void)
 	}
 	copy.n_unlocked = copy.n_tables - list_length(chosen);
 	qsort(copy.tables, copy.n_tables, sizeof(CopiedTable), oid_cmp);
-	return chosen;
+	/* pg_dump opens these, while their DDL would hold them and wait for a partition. */
+	copy.parents = list_truncate(objects_relations_of((const char[]){RELKIND_PARTITIONED_TABLE, '\0'}),
+								 locks_capacity() / LOCK_SHARE);
+	return list_concat(chosen, copy.parents);
 }
 
 /* Returns the position of the first relation that is not available, or the length of the list. */
@@ -439,6 +443,8 @@ static void send_current_schema(void *argument)
 	PendingIndex index;
 	ListCell *cell;
 
+	foreach (cell, copy.parents)
+		UnlockRelationOid(lfirst_oid(cell), AccessShareLock);
 	/* pg_dump postpones a materialized view that relies on a primary key. */
 	foreach (cell, dump.after_rows)
 	{

@@ -41,6 +41,9 @@ extern void replay_step(void *replay, enum step_kind kind, const char *payload, 
 extern void replay_end_stream(StepReplay *replay);
 extern void replay_finish(StepReplay *replay);
 
+/* Set while a dump is loaded; see domain_suspend_checks(). */
+extern bool replay_suspends_domains;
+
 /* These take the fields of a STEP_DDL. */
 extern void replay_ddl(const List *fields, bool is_snapshot);
 extern Oid replay_ddl_role(const List *fields);

@@ -50,6 +50,7 @@
 #include "shared/settings.h"
 
 static bool is_replaying_ddl = false;
+bool replay_suspends_domains = false;
 
 static bool is_true(const char *field)
 {
@@ -463,6 +464,8 @@ static void run_ddl(void *argument)
 	spared = roles_with_spared_objects(statement, step->is_snapshot);
 	local_objects_hide(spared, step->is_snapshot);
 	run_without_validation(statement, sql, run_raw);
+	if (replay_suspends_domains)
+		domain_suspend_checks(statement);
 	local_objects_reveal(spared);
 	foreach (cell, restorers)
 		run_raw(lfirst(cell), sql);

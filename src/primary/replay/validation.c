@@ -208,6 +208,41 @@ static void set_domain_not_null(AlterDomainStmt *alter, Oid domain, const char *
 	}
 }
 
+/* A domain cannot really have a constraint trigger, and the type cache skips all constraints but CHECK. */
+#define SUSPENDED_CHECK CONSTRAINT_TRIGGER
+
+static void change_kind(const List *constraints, char kind)
+{
+	ListCell *cell;
+
+	foreach (cell, constraints)
+	{
+		HeapTuple tuple = copy_constraint(atooid(lfirst(cell)));
+
+		((Form_pg_constraint) GETSTRUCT(tuple))->contype = kind;
+		store_tuple(ConstraintRelationId, tuple);
+	}
+}
+
+void domain_suspend_checks(const Node *statement)
+{
+	List *name = IsA(statement, CreateDomainStmt)  ? ((const CreateDomainStmt *) statement)->domainname
+				 : IsA(statement, AlterDomainStmt) ? ((const AlterDomainStmt *) statement)->typeName
+												   : NIL;
+
+	if (name != NIL)
+		change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid = $1::oid AND contype = 'c'",
+								  psprintf("%u", typenameTypeId(NULL, makeTypeNameFromNameList(name)))),
+					SUSPENDED_CHECK);
+}
+
+void domains_resume_checks(void)
+{
+	change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid <> 0 AND contype::text = $1",
+							  psprintf("%c", SUSPENDED_CHECK)),
+				CONSTRAINT_CHECK);
+}
+
 /* The subtypes are ADD CONSTRAINT, SET NOT NULL and VALIDATE CONSTRAINT. */
 static void alter_domain(AlterDomainStmt *alter, const char *sql, RunRawStatement run)
 {

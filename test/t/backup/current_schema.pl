@@ -44,6 +44,20 @@ CREATE TABLE "it's a ""child""" (own int GENERATED ALWAYS AS IDENTITY, half int 
 ALTER TABLE parent ADD late text COLLATE "C";
 INSERT INTO "it's a ""child""" (a, late) VALUES ('a', 'late');
 
+CREATE DOMAIN only_for_app AS text CHECK (1 / (current_user = 'app')::int = 1);
+CREATE VIEW evaluates_a_domain AS SELECT '{a}'::only_for_app[];
+
+CREATE FUNCTION changed(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+CREATE TABLE outdated (a int, b int GENERATED ALWAYS AS (changed(a)) STORED);
+CREATE UNIQUE INDEX ON outdated (changed(a));
+INSERT INTO outdated VALUES (1), (2);
+CREATE OR REPLACE FUNCTION changed(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 0; END';
+
+CREATE TABLE whole (old int UNIQUE REFERENCES tickets) PARTITION BY LIST (old);
+CREATE TABLE attached (old int CONSTRAINT own_name REFERENCES tickets);
+ALTER TABLE whole ATTACH PARTITION attached FOR VALUES IN (1);
+ALTER TABLE whole RENAME old TO new;
+
 CREATE FUNCTION looks_like_a_dump(a int, OUT b text, VARIADIC c text[]) SET role = app LANGUAGE sql AS E'SELECT $$;\n\n--\n\\unrestrict x\n$$';
 CREATE PROCEDURE atomic() BEGIN ATOMIC SELECT 1; SELECT 2; END;
 SQL
@@ -100,7 +114,7 @@ my $hba = $cluster->node(1)->data_dir . '/pg_hba.conf';
 my $rules = slurp_file($hba);
 my $address = $cluster->new_server(2);
 my $admin = $cluster->client(1);
-$admin->ask('SELECT 1');
+$admin->ask('SET statement_timeout = ' . 1000 * $cluster->patience);
 PaxosKV::Cluster::write_lines($hba, 'local all all reject');
 $cluster->node(1)->reload;
 is($admin->ask("SELECT paxos_add_node(2, '$address')")->{state}, '00000', 'a node joins while pg_hba.conf rejects everybody');
@@ -120,6 +134,8 @@ $cluster->query(1, q{ALTER TABLE options ADD later int; INSERT INTO options VALU
 is($cluster->query(2, q{SELECT paxos_sync() > 0; SELECT note, level, later FROM options WHERE name = 'x'}),
 	"t\ny|1|2", "replay finds columns that are in another order here, and the extension's owner");
 is($cluster->agreeing(1), 2, '... and the nodes agree');
+$cluster->as_app('CREATE TABLE part PARTITION OF whole DEFAULT; ALTER TABLE whole DETACH PARTITION attached');
+is_same($cluster, 2, 'later DDL generates the same names on both nodes');
 
 # ---------------------------------------------------------------- a node that was away
 

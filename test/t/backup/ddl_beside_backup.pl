@@ -18,9 +18,12 @@ CREATE TYPE pair AS (a int);
 CREATE FUNCTION f() RETURNS int RETURN 1;
 CREATE TABLE shop.t AS SELECT 'sad'::mood, ROW(1)::pair, 'f'::regproc, string_agg(md5(i::text), '') FROM generate_series(1, 1000) AS i;
 CREATE VIEW gate AS SELECT f();
+CREATE TABLE whole (a int) PARTITION BY LIST (a);
 CREATE SEQUENCE short_lived;
 DO $$ BEGIN FOR i IN 1..120 LOOP EXECUTE format('CREATE TABLE t%s AS SELECT 1', i); COMMIT; END LOOP; END $$;
+RESET SESSION AUTHORIZATION;
 ANALYZE;
+SET ROLE app;
 CREATE TABLE smallest AS SELECT 1;
 SQL
 my $expected = $cluster->contents(1);
@@ -36,6 +39,7 @@ is($cluster->try_as_app("SET lock_timeout = '10s'; $_")->{state}, '00000', "besi
   'ALTER SCHEMA shop RENAME TO store', 'DROP SEQUENCE short_lived';
 is($cluster->query(1, "SELECT count(*) FROM pg_locks WHERE relation = 'smallest'::regclass"), 0, 'the backup has not locked the smallest table');
 is($cluster->try_as_app("SET lock_timeout = '50ms'; $_ smallest")->{state}, '55P03', "... but $_ waits") for 'TRUNCATE', 'DROP TABLE', 'VACUUM FULL';
+is($cluster->try_as_app('BEGIN; LOCK whole NOWAIT')->{state}, '55P03', 'a partitioned table is locked, or its DDL would deadlock with the dump');
 $gate->ask('COMMIT');
 like(join(' ', PaxosKV::Ctl::finish($backup)), qr/^0 /, 'the backup finishes');
 my $restored = PaxosKV::Primary->restored(["$directory/backup"]);

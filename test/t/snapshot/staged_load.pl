@@ -65,6 +65,11 @@ is($reader->ask('TABLE t1')->{state}, '40001', '... and a transaction from befor
 $reader->ask('ROLLBACK');
 is($cluster->query(4, 'SELECT paxos_sync() > 0; SELECT count(*), max(b) FROM t1, t2'), "t\n2|", '... which have the writes that came meanwhile');
 
+$cluster->query(3, 'SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE obstacle (a public.t1)');
+like($cluster->try(3, 'SELECT paxos_resync()')->{err}, qr/obstacle/, 'a local table is in the way of a snapshot');
+is(local_state(3, 'TABLE t300'), '00000', '... which is noticed before the old copy is dropped');
+$cluster->query(3, 'DROP SCHEMA own CASCADE');
+
 # ---------------------------------------------------------------- a crash
 
 $gate = close_gate($cluster, 3);
