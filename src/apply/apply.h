@@ -181,6 +181,8 @@ extern void store_delete_row(StoreRows *open, ItemPointer place);
 extern void store_update_state(ApplyState *state, Datum sessions);
 /* Stores why nothing more is applied, durably when the transaction has committed; NULL: apply goes on. */
 extern void store_write_diverged(const char *why);
+/* Makes the database follow another log, likewise durably. */
+extern void store_write_store_id(const struct paxos_id *store_id);
 /* Deletes the rows of that table that SPI's last statement has found, by the ctid in its first column. */
 extern void store_delete_found(const char *table);
 

@@ -455,6 +455,17 @@ void store_update_state(ApplyState *state, Datum sessions)
 	close_table(&table);
 }
 
+void store_write_store_id(const struct paxos_id *store_id)
+{
+	ItemPointerData place = {0};
+	OpenTable table = open_state(&place);
+
+	table.slot->tts_values[STATE_STORE_ID - 1] = store_bytes_datum(store_id, sizeof(*store_id));
+	update_tuple(&table, &place);
+	close_table(&table);
+	ForceSyncCommit();
+}
+
 void store_write_diverged(const char *why)
 {
 	ItemPointerData place = {0};

@@ -6,6 +6,7 @@
  *	 apply/startup.c	   what the tables have, and what the cluster begins with (F5)
  *	 apply/database.c  the way to the tables: database and extension
  *	 apply/log_location.c where the log is, for a server that pg_upgrade makes of this one
+ *	 apply/clone.c	   a physical copy of another member's database (T9)
  *	 apply/diverged.c  rows that are not the cluster's (T3)
  *	 apply/force_state.c   the way out when all nodes have stopped (T6)
  *	 apply/results.c   the backends whose commands were applied
@@ -101,6 +102,10 @@ extern void apply_wait_for_extension(ApplyWorker *apply);
 extern void log_place_read(const struct paxos_id *store_id, LogPlace *place);
 /* That it is where this server has it; false: there is no table for that yet. */
 extern bool log_place_write(const struct paxos_id *store_id);
+
+/* ---- apply/clone.c */
+
+extern void apply_adopt_clone_if_asked(ApplyWorker *apply);
 
 /* ---- apply/diverged.c */
 

@@ -11,6 +11,7 @@
 #include "catalog/kv_lookup.h"
 #include "client/members.h"
 #include "client/request.h"
+#include "command/clone.h"
 #include "primary/term/term.h"
 
 #define NAME_BYTES_MAX 63
@@ -96,8 +97,9 @@ uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at)
 												  backup_at != 0 ? backup_at + UNIX_EPOCH_US : 0));
 	uint32 node_id;
 
-	/* Only a new archive needs this, and a member that is down must not keep an existing one from reporting. */
-	if (revision_of(key) == 0 && (node_id = client_member_without(FEATURE_BACKUP)) != 0)
+	/* Only a new archive needs this.  A member that is down must not keep an existing one from reporting, nor prevent its own clone. */
+	if (strncmp(name, CLONE_ARCHIVE_PREFIX, strlen(CLONE_ARCHIVE_PREFIX)) != 0 && revision_of(key) == 0 &&
+		(node_id = client_member_without(FEATURE_BACKUP)) != 0)
 		backup_refuse_old_member(node_id);
 	return client_submit_own(&put, 1, "", 0).revision;
 }

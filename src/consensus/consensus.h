@@ -17,6 +17,7 @@
  *	 formation.c		from an empty log to a core (F)
  *	 network.c			the transport, as the settings say
  *	 database.c			whether the database fits the log
+ *	 clone.c			a physical copy of another member's database (T9)
  *	 damage.c			a log found damaged at the start
  *	 find_log.c			the log is not where it should be
  *	 open_log.c			the log is found and read
@@ -210,6 +211,11 @@ extern void find_log(ConsensusWorker *consensus);
 /* Waits where another process has it, or there is no space; goes dormant where it can't be used. */
 extern void open_log(ConsensusWorker *consensus);
 
+/* ---- consensus/clone.c */
+
+/* Turns a signaled copy into a snapshot that has just been committed, or goes dormant if the copy is unusable. */
+extern void clone_adopt_if_signaled(ConsensusWorker *consensus);
+
 /* ---- consensus/damage.c */
 
 /* A cluster of one cuts off what is doubtful, or goes dormant; others are healed by their peers. */
@@ -299,8 +305,6 @@ extern void members_step(ConsensusWorker *consensus);
 extern uint64 members_next_deadline(ConsensusWorker *consensus);
 /* With the next turn of the loop. */
 extern void members_look_again(ConsensusWorker *consensus);
-/* J2: whether the member at that place is a learner that still needs the log since it came.  "was_copying": one did last time. */
-extern bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying);
 /*
  * G7: proposes a leader that has applied at least through min_applied.  "why" continues "as node N".  Returns false if this node
  * does not lead, or no other one could.

@@ -164,10 +164,12 @@ void database_check(ConsensusWorker *consensus)
 	bool foreign;
 	bool replaced;
 	bool ready;
-	uint64 applied = database_applied(consensus);
+	uint64 applied;
 	uint64 end;
 	struct paxos_status status;
 
+	clone_adopt_if_signaled(consensus);
+	applied = database_applied(consensus);
 	LWLockAcquire(shared->status_lock, LW_SHARED);
 	ready = report->database == DATABASE_READY;
 	replaced = is_to_be_replaced(consensus);

@@ -74,18 +74,6 @@ static bool is_caught_up(ConsensusWorker *consensus, const struct paxos_member *
 		   (!member->learner || peer->applied >= consensus->config.start);
 }
 
-/* G10: a replica that has its data is like any other follower. */
-bool members_is_copying(ConsensusWorker *consensus, uint32 place, bool was_copying)
-{
-	const struct paxos_member *member = &consensus->config.members[place];
-	const struct paxos_peer_status *peer = &consensus->status.peers[place];
-
-	if (!member->learner || member->leaving || !peer->answers)
-		return false;
-	return !declared_options(&consensus->declared, member->node_id)->replica || peer->applied == 0 ||
-		   peer->behind || (was_copying && !is_caught_up(consensus, member, peer));
-}
-
 /* X7: an older version would promote replicas, and cannot read a configuration with a write quorum. */
 static bool knows_declarations(const struct plan_view *view, uint64 features)
 {

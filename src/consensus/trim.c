@@ -4,12 +4,16 @@
  * By itself the worker keeps the newest paxoskv.log_retention for nodes that were away, and whatever the table does not
  * hold durably, as the apply worker says (apply/flush.h), or no majority of the nodes has applied.  paxos_trim() keeps
  * only the latter and what connected nodes have not applied yet.  Files go a few at a time, so that heartbeats are
- * never late because of them.
+ * never late because of them.  More is kept for members, clones and archives that are behind (T8).
  */
 #include "postgres.h"
 
+#include <sys/statvfs.h>
+#include <time.h>
+
 #include "miscadmin.h"
 
+#include "command/retention.h"
 #include "paxos/quorum.h"
 #include "consensus/consensus.h"
 #include "shared/settings.h"
@@ -20,8 +24,10 @@
 /* How long paxos_trim() waits for apply and for connected nodes. */
 #define ASKED_WAIT_MIN_MS 1000
 #define ASKED_WAIT_MAX_MS 3000
-/* J2: so many times what is retained may be kept for a new member. */
-#define COPIES_TIMES 4
+/* After a restart, a member has this long to tell this node what it needs. */
+#define STARTUP_WAIT_MS 10000
+/* The limit for an archiver that has stopped, unless paxoskv.max_archive_retention is set. */
+#define STOPPED_ARCHIVE_BYTES (UINT64CONST(4) << 30)
 /* How long a damaged log waits for the others' help before it begins behind what the table holds. */
 #define DAMAGE_WAIT_MS 5000
 
@@ -34,7 +40,10 @@ struct Trimming
 	uint64 until_ms;
 	bool was_damaged;        /* what that left beside the log goes when it is healed */
 	uint64 damaged_until_ms; /* is waited for help; 0: not damaged */
-	uint64 copied_from;      /* J2: what came since then is kept for a new member; 0: there is none */
+	uint64 started_ms;
+	/* These are indexed like the peers.  After a change of members, a stale claim lasts for the grace period at most. */
+	struct retention_member members[PAXOS_MAX_MEMBERS];
+	struct log_limit out_of_room;
 };
 
 /* ---------------------------------------------------------------- what may go */
@@ -145,35 +154,96 @@ static void report_fsync(ConsensusWorker *consensus)
 		 errhint("Turn fsync on and restart the server.")));
 }
 
-/*
- * J2: under load a new member's table is old when it has arrived, and what came since then has to be there.  Not for ever, nor
- * without bounds.
- */
-static uint64 first_for_copies(ConsensusWorker *consensus, uint64 keep)
+/* T8: returns the size to which the log may grow for readers that are behind. */
+static uint64 room_bytes(ConsensusWorker *consensus)
 {
-	bool copying = false;
+	struct statvfs disk;
 
-	for (uint32 i = 0; i < consensus->config.n_members; i++)
-		copying |= members_is_copying(consensus, i, consensus->trim->copied_from != 0);
-	if (!copying)
-		consensus->trim->copied_from = 0;
-	else if (consensus->trim->copied_from == 0)
-		consensus->trim->copied_from = Max(consensus->config.start, 1);
-	return copying && plog_bytes(consensus->log) <= COPIES_TIMES * keep ? consensus->trim->copied_from
-																		: UINT64_MAX;
+	if (statvfs(consensus->log_directory, &disk) != 0)
+		return bytes_to_keep(consensus);
+	return retention_room(plog_bytes(consensus->log), (uint64) disk.f_bavail * disk.f_frsize);
 }
 
-/* Z4: the log is kept for archives up to paxoskv.max_archive_retention.  Returns the first slot to keep. */
-static uint64 first_for_archives(ConsensusWorker *consensus, uint64 trimming_to)
+/* Returns the first slot to keep for a member or a clone. */
+static uint64 first_within_room(ConsensusWorker *consensus, uint64 wanted, uint64 needed, const char *reader)
 {
-	uint64 needed = pg_atomic_read_u64(&paxos_shared->backup.first_unarchived);
 	uint64 first_slot;
 
-	if (needed == 0)
-		return trimming_to;
+	if (needed >= wanted)
+		return wanted;
 	first_slot =
-		Max(needed, plog_retained_from(consensus->log, (uint64) paxoskv_max_archive_retention << 20));
-	first_slot = Min(first_slot, trimming_to);
+		retention_first_slot(wanted, needed, plog_retained_from(consensus->log, room_bytes(consensus)));
+	if (first_slot > Max(needed, consensus->status.first_slot) &&
+		log_limit_pass(&consensus->trim->out_of_room, consensus->now_ms, NULL))
+		ereport(
+			WARNING,
+			(errmsg("paxoskv is trimming log entries that %s may still need", reader),
+			 errdetail("The log takes more space than is left free on its disk."),
+			 errhint("Enlarge the disk, or reduce the write load until the node has caught up. If the node "
+					 "is stuck, repair or stop it.")));
+	return first_slot;
+}
+
+/* The heartbeats of a member that is still in an earlier epoch are not recorded. */
+static bool is_live(ConsensusWorker *consensus, const struct paxos_peer_status *peer)
+{
+	return peer->connected &&
+		   ((peer->epoch != 0 && peer->epoch < consensus->status.epoch) ||
+			consensus->now_ms < peer->last_heard_ms + 2 * (uint64) paxoskv_election_timeout);
+}
+
+static uint64 first_for_members(ConsensusWorker *consensus, uint64 wanted)
+{
+	uint64 lowest = RETENTION_NOTHING;
+	char reader[32] = "";
+
+	for (uint32 i = 0; i < consensus->status.n_peers; i++)
+	{
+		const struct paxos_peer_status *peer = &consensus->status.peers[i];
+		uint64 needed;
+
+		if (peer->node_id == (uint32) paxoskv_node_id || consensus->config.members[i].leaving)
+			continue;
+		needed = retention_member_needs(&consensus->trim->members[i], is_live(consensus, peer), peer->applied,
+										wanted, consensus->now_ms);
+		if (peer->last_heard_ms == 0 && consensus->now_ms < consensus->trim->started_ms + STARTUP_WAIT_MS)
+			needed = 1;
+		if (needed >= lowest)
+			continue;
+		lowest = needed;
+		snprintf(reader, sizeof(reader), "node %u", peer->node_id);
+	}
+	return first_within_room(consensus, wanted, lowest, reader);
+}
+
+static uint64 needed_if_active(pg_atomic_uint64 *position)
+{
+	uint64 needed = pg_atomic_read_u64(position);
+	bool is_active = (uint64) time(NULL) < pg_atomic_read_u64(&paxos_shared->backup.active_until);
+
+	return needed != 0 && is_active ? needed : RETENTION_NOTHING;
+}
+
+/* Z4: returns the first slot to keep for archives, and for clones, which report like them. */
+static uint64 first_for_archives(ConsensusWorker *consensus, uint64 wanted)
+{
+	BackupBoard *board = &paxos_shared->backup;
+	uint64 needed = pg_atomic_read_u64(&board->first_unarchived);
+	uint64 first_slot =
+		first_within_room(consensus, wanted, needed_if_active(&board->first_for_clones), "a clone");
+	uint64 limit;
+
+	if (needed == 0 || needed >= first_slot)
+		return first_slot;
+	if (paxoskv_max_archive_retention >= 0)
+		limit = (uint64) paxoskv_max_archive_retention << 20;
+	else
+	{
+		limit = STOPPED_ARCHIVE_BYTES;
+		first_slot = retention_first_slot(first_slot, needed_if_active(&board->first_for_archivers),
+										  plog_retained_from(consensus->log, room_bytes(consensus)));
+	}
+	first_slot = retention_first_slot(first_slot, needed, plog_retained_from(consensus->log, limit));
 	if (first_slot > needed && consensus->status.first_slot <= needed)
 		ereport(WARNING,
 				(errmsg("paxoskv is trimming log entries that have not been archived, from slot %llu on",
@@ -204,7 +274,7 @@ static bool trim_to_retention(ConsensusWorker *consensus)
 		return true;
 	}
 	first_slot = Min(plog_retained_from(consensus->log, keep), dispensable(consensus) + 1);
-	first_slot = Min(first_slot, first_for_copies(consensus, keep));
+	first_slot = first_for_members(consensus, first_slot);
 	return begin_with(consensus, first_for_archives(consensus, first_slot));
 }
 
@@ -352,4 +422,5 @@ uint64 trim_next_deadline(ConsensusWorker *consensus)
 void trim_start(ConsensusWorker *consensus)
 {
 	consensus->trim = consensus_part(consensus->trim, sizeof(*consensus->trim));
+	consensus->trim->started_ms = consensus->now_ms;
 }

@@ -14,7 +14,9 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/indexing.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_sequence.h"
@@ -536,6 +538,37 @@ int64 sequence_next(Oid sequence)
 void sequence_align(Oid sequence)
 {
 	move_copy(open_copy(sequence));
+}
+
+/* Replaces the donor's offset in the START of an interleaved copy.  The start stays within the sequence's range. */
+static void shift_start(Relation catalog, Oid sequence, uint32 donor)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(sequence));
+	Form_pg_sequence form;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for sequence %u", sequence);
+	form = (Form_pg_sequence) GETSTRUCT(tuple);
+	if (form->seqincrement != SEQUENCE_SHARES)
+		return;
+	form->seqstart -= (int64) Min(usual_share(donor), (uint64) form->seqstart - (uint64) form->seqmin);
+	form->seqstart +=
+		(int64) Min(usual_share((uint32) paxoskv_node_id), (uint64) form->seqmax - (uint64) form->seqstart);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	CommandCounterIncrement();
+}
+
+void sequences_take_over(uint32 donor)
+{
+	Relation catalog = table_open(SequenceRelationId, RowExclusiveLock);
+	ListCell *cell;
+
+	foreach (cell, replicated_relations(RELKIND_SEQUENCE))
+	{
+		shift_start(catalog, lfirst_oid(cell), donor);
+		sequence_align(lfirst_oid(cell));
+	}
+	table_close(catalog, NoLock);
 }
 
 void sequence_advance_past(Oid sequence, int64 number)

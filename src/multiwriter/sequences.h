@@ -49,6 +49,8 @@ extern int64 sequence_next(Oid sequence);
 
 /* Moves this node's copy into its share, after setval(), RESTART or a change of members. */
 extern void sequence_align(Oid sequence);
+/* Moves all copies in a clone of the donor's database from its share into this node's (T9). */
+extern void sequences_take_over(uint32 donor);
 /* Aligns the copy, and advances it to the position of another node's copy. */
 extern void sequence_advance_to(Oid sequence, int64 next);
 /* Aligns the copy, and advances it past a used value.  A value far ahead cannot use up over half the range. */

@@ -17,6 +17,8 @@
  *	 <cluster ID> <last slot archived> <time of the last base backup, in microseconds since 1970, or 0>
  */
 #define ARCHIVE_KEY_PREFIX "archive/"
+/* T8: an archiver or a clone counts as running for this long after a report. */
+#define ARCHIVE_ACTIVE_SECONDS 3600
 
 /*
  * Z3: this file is in the data directory while the tables may hold part of a restore.  It keeps readers out after a restart, until
@@ -28,6 +30,13 @@ typedef struct BackupBoard
 {
 	/* The apply worker: the lowest slot that some archive still lacks, or 0 if there is no archive. */
 	pg_atomic_uint64 first_unarchived;
+	/* The apply worker: the same for running archivers and for running clones.  Both expire at the Unix time active_until. */
+	pg_atomic_uint64 first_for_archivers;
+	pg_atomic_uint64 first_for_clones;
+	pg_atomic_uint64 active_until;
+
+	/* The consensus worker asks for the adoption of a clone (T9) by setting the donor's ID.  The apply worker resets it. */
+	pg_atomic_uint32 clone_donor;
 
 	/* A backend asks for a jump (C16) by setting the slot at which it found no data.  The consensus worker resets it. */
 	pg_atomic_uint64 empty_at;
@@ -50,6 +59,10 @@ typedef struct BackupBoard
 static inline void backup_board_init(BackupBoard *board)
 {
 	pg_atomic_init_u64(&board->first_unarchived, 0);
+	pg_atomic_init_u64(&board->first_for_archivers, 0);
+	pg_atomic_init_u64(&board->first_for_clones, 0);
+	pg_atomic_init_u64(&board->active_until, 0);
+	pg_atomic_init_u32(&board->clone_donor, 0);
 	pg_atomic_init_u64(&board->empty_at, 0);
 	pg_atomic_init_u32(&board->is_awaited, 0);
 	pg_atomic_init_u64(&board->awaited_slot, 0);

@@ -49,7 +49,7 @@ int paxoskv_priority = 0;
 int paxoskv_commit_timeout = 5000;
 int paxoskv_verify_interval = 24 * 60 * 60;
 int paxoskv_log_retention = 1024;
-int paxoskv_max_archive_retention = 4096;
+int paxoskv_max_archive_retention = -1;
 int paxoskv_max_leases = 100000;
 int paxoskv_watch_buffer = 32 * 1024;
 int paxoskv_read_consistency = READ_LINEARIZABLE;
@@ -343,9 +343,10 @@ static void define_size_and_time_settings(void)
 			   16 * 1024 * 1024, 1024 * 1024, 1024 * 1024 * 1024, PGC_POSTMASTER, GUC_UNIT_BYTE);
 	define_int("paxoskv.log_retention", "Sets the amount of log to keep for lagging nodes.",
 			   &paxoskv_log_retention, 1024, 16, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB);
-	define_int("paxoskv.max_archive_retention",
-			   "Sets the size up to which the log is kept for a lagging archive.",
-			   &paxoskv_max_archive_retention, 4096, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB);
+	define_int(
+		"paxoskv.max_archive_retention",
+		"Sets the size up to which the log is kept for a lagging archive; -1 chooses it automatically.",
+		&paxoskv_max_archive_retention, -1, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB);
 	define_int("paxoskv.verify_interval",
 			   "Sets the time between checks of this node's state hash and log; 0 disables the checks.",
 			   &paxoskv_verify_interval, 24 * 60 * 60, 0, 365 * 24 * 60 * 60, PGC_SIGHUP, GUC_UNIT_S);

@@ -70,7 +70,7 @@ extern int paxoskv_max_apply_delay; /* ms; -1: no limit */
 extern char *paxoskv_secret_file;
 extern int paxoskv_verify_interval;       /* s */
 extern int paxoskv_log_retention;         /* MB */
-extern int paxoskv_max_archive_retention; /* MB */
+extern int paxoskv_max_archive_retention; /* MB, or -1 */
 
 /* For tests and demonstrations; with a reload. */
 extern double paxoskv_fail_rate;

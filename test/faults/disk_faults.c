@@ -11,6 +11,7 @@
  *	 sync 2000 TEXT     these calls take so many milliseconds longer (write and grow likewise)
  *	 sync hold TEXT     these calls do not begin until the line is gone (likewise)
  *	 free BYTES         statvfs reports so much free space for the directories of databases
+ *	 room ENOSPC TEXT   statvfs reports no free space
  *	 clock SECONDS      the server's wall clock is so far ahead
  */
 #ifndef _GNU_SOURCE
@@ -235,6 +236,7 @@ int gettimeofday(struct timeval *restrict now, void *restrict zone)
 
 int statvfs(const char *path, struct statvfs *disk)
 {
+	bool held;
 	char faults[FAULTS_MAX];
 	const char *line =
 		strncmp(path, "base/", strlen("base/")) == 0 && read_faults(faults) ? strstr(faults, "free ") : NULL;
@@ -245,7 +247,10 @@ int statvfs(const char *path, struct statvfs *disk)
 			.f_frsize = 1, .f_blocks = 1ul << 40, .f_bavail = strtoul(line + strlen("free "), NULL, 10)};
 		return 0;
 	}
-	CALL_REAL(statvfs, path, disk);
+	if (fault_now("room", path, &held) == 0)
+		CALL_REAL(statvfs, path, disk);
+	memset(disk, 0, sizeof(*disk));
+	return 0;
 }
 
 int fsync(int handle)
