@@ -75,6 +75,8 @@ enum option_id
 	OPTION_THIS_SHARD,
 	OPTION_FORCE,
 	OPTION_EVERY,
+	OPTION_START_COMMAND,
+	OPTION_DISCARD_OLD,
 	OPTION_LISTEN,
 	OPTION_READ_ONLY,
 	N_OPTIONS
@@ -90,10 +92,10 @@ struct option_info
 
 extern const struct option_info options[N_OPTIONS];
 
-/* A set of options. */
-#define ONE(option) (UINT64_C(1) << (option))
-#define OPTIONS_OF_ALL (ONE(OPTION_PARTITION) - 1)
-_Static_assert(N_OPTIONS <= 64, "a set of options is 64 bits");
+/* A set of options.  Those that all commands accept share its lowest bit. */
+#define ONE(option) (UINT64_C(1) << ((option) < OPTION_PARTITION ? 0 : 1 - OPTION_PARTITION + (option)))
+#define OPTIONS_OF_ALL ONE(OPTION_HOST)
+_Static_assert(N_OPTIONS - OPTION_PARTITION < 64, "a set of options is 64 bits");
 
 struct arguments
 {

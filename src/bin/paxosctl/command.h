@@ -115,6 +115,9 @@ enum exit_status run_drop_archive(struct session *session, const struct argument
 /* archive_search.c */
 enum exit_status search_archive(struct session *session, const struct arguments *arguments);
 
+/* clone/clone.c */
+enum exit_status run_clone(struct session *session, const struct arguments *arguments);
+
 /* ui/server.c */
 enum exit_status run_ui(struct session *session, const struct arguments *arguments);
 

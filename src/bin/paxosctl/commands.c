@@ -295,6 +295,21 @@ const struct command commands[] = {
 	 "Use this on a node that has diverged. Follow the HINT of that node's error first:\n"
 	 "the node may hold the only copy of acknowledged writes.",
 	 run_resync},
+	{"clone", "DIRECTORY [ADDRESS]", 1, 2,
+	 ONE(OPTION_START_COMMAND) | ONE(OPTION_DISCARD_OLD) | ONE(OPTION_VERIFY), COMPLETE_NOTHING,
+	 "seed or repair the local node with a physical copy of a member",
+	 "Run this on the node's machine as the server's user, and connect as a superuser.\n"
+	 "DIRECTORY has the node's postgresql.conf. The first healthy member in --host is\n"
+	 "copied with pg_basebackup. The command then restarts the node with the copy, and\n"
+	 "waits until it has caught up. If it is interrupted, run it again.\n"
+	 "\n"
+	 "The node keeps its log and configuration. All its databases are replaced; the old\n"
+	 "files are kept in the data directory unless --discard-old is given.\n"
+	 "\n"
+	 "For an empty server with paxoskv.join, give the ADDRESS as for \"members add\":\n"
+	 "\n"
+	 "    paxosctl -h db2 clone /etc/postgresql/15/main db4:7432",
+	 run_clone},
 	{"snapshots", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING,
 	 "show the snapshots that a node is sending or receiving", NULL, run_snapshots},
 	{"help", "[COMMAND]", 0, 2, 0, COMPLETE_COMMANDS, "list the commands, or describe one", NULL, run_help},

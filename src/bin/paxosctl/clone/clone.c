@@ -1,0 +1,248 @@
+/*
+ * clone.c - the steps of "paxosctl clone": check, copy, exchange the files, start, and verify.
+ *
+ * A member keeps running, and voting, until the copy is complete.  A run that ends before then is repeated from the start, and any
+ * other one is resumed.  The checks here only save time; the server decides whether it can use the copy (command/clone.h).
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "clone.h"
+#include "command.h"
+#include "command/clone.h"
+#include "request.h"
+#include "say.h"
+
+/* The children of a run that was killed keep its lock for a moment. */
+#define LOCK_WAIT_MS 3000
+#define PROGRESS_MS 5000
+/* A session must stay on the node that it has reached, and be able to write the hold there. */
+#define SESSION_OPTIONS "-c paxoskv.relay=off -c default_transaction_read_only=off -c statement_timeout=0"
+
+/* ---------------------------------------------------------------- copying */
+
+static bool has_copy(struct clone *clone)
+{
+	return files_exist(clone, STAGE_COPIED) || files_exist(clone, STAGE_INSTALLING) ||
+		   files_exist(clone, STAGE_INSTALLED);
+}
+
+static bool make_copy(struct clone *clone, struct texts *command)
+{
+	bool discards = clone->arguments->option[OPTION_DISCARD_OLD] != NULL;
+	bool is_new;
+
+	if (!files_abandon_copy(clone) || !donor_choose(clone) || !base_backup_prepare(clone, command) ||
+		!donor_admit(clone, &is_new) || !files_check_log_stays(clone) || !donor_hold_log(clone))
+		return false;
+	/* A new node has no vote yet, and would only load a snapshot in the meantime. */
+	if ((is_new || discards) && !server_stop(clone))
+		return false;
+	if (discards && !files_discard_old(clone))
+		return false;
+	return base_backup_run(clone, command) && server_stop(clone) &&
+		   files_rename(clone, STAGE_COPYING, STAGE_COPIED);
+}
+
+static bool ensure_copy(struct clone *clone)
+{
+	struct texts command = {0};
+
+	if (has_copy(clone))
+	{
+		remark("resuming with the copy of an earlier run");
+		return true;
+	}
+	if (!make_copy(clone, &command) && !has_copy(clone))
+	{
+		if (clone->renew_ms != 0)
+			donor_release_log(clone);
+		(void) files_abandon_copy(clone);
+		complain("node %s was not cloned", clone->node_id);
+	}
+	texts_free(&command);
+	return has_copy(clone);
+}
+
+/* ---------------------------------------------------------------- verifying */
+
+enum
+{
+	STATE_HAS_FAILED,
+	STATE_IS_MEMBER,
+	STATE_LAG,
+	STATE_DETAIL
+};
+
+static const struct statement node_state = {
+	.query =
+		{.text =
+			 "SELECT role OPERATOR(pg_catalog.=) ANY ('{outsider,dormant,fenced,removed}'::pg_catalog.text[])"
+			 "  OR EXISTS (SELECT FROM paxoskv.state WHERE diverged IS NOT NULL),"
+			 " leader_id IS NOT NULL AND EXISTS (SELECT FROM paxoskv.nodes WHERE self AND state "
+			 "OPERATOR(pg_catalog.<>) 'copying'),"
+			 " greatest(chosen_slot, (SELECT pg_catalog.max(n.applied_slot) FROM paxoskv.nodes AS n))"
+			 "  OPERATOR(pg_catalog.-) applied_slot OPERATOR(pg_catalog.+) coalesce(replay_lag, 0),"
+			 " coalesce(replay_error, detail) FROM @paxos_status()"},
+	.keeps_interrupt = true};
+
+/* A linearizable read proves that apply and replay have caught up.  Until then its errors are expected, and not reported. */
+static bool serves_reads(struct connection *local)
+{
+	static const struct statement sync = {
+		.query = {.text = "SELECT @paxos_sync()"}, .no_limit = true, .keeps_interrupt = true};
+	enum exit_status status;
+
+	set_silent(true);
+	PQclear(ask(local, &sync, 1, &status));
+	set_silent(false);
+	return status == EXIT_DONE;
+}
+
+static enum exit_status await_member(struct clone *clone, struct connection *local)
+{
+	enum exit_status outcome = EXIT_UNKNOWN;
+	int64_t show_ms = now_ms() + PROGRESS_MS;
+
+	while (outcome == EXIT_UNKNOWN && clone_pause())
+	{
+		enum exit_status status;
+		PGresult *row = ask(local, &node_state, timeout_of(clone->arguments), &status);
+
+		if (row == NULL)
+			break;
+		donor_renew_hold(clone);
+		if (PQgetvalue(row, 0, STATE_HAS_FAILED)[0] == 't')
+		{
+			complain("node %s cannot take part in the cluster\nDETAIL:  %s\n"
+					 "HINT:  See the server's log. Running this command again takes a new copy.",
+					 clone->node_id, PQgetvalue(row, 0, STATE_DETAIL));
+			outcome = EXIT_NOT_SO;
+		}
+		else if (PQgetvalue(row, 0, STATE_IS_MEMBER)[0] == 't' && !files_exist(clone, CLONE_SIGNAL_FILE) &&
+				 serves_reads(local))
+			outcome = EXIT_DONE;
+		else if (now_ms() >= show_ms)
+		{
+			remark("catching up, %s slots behind%s%s", PQgetvalue(row, 0, STATE_LAG),
+				   PQgetlength(row, 0, STATE_DETAIL) > 0 ? "\nDETAIL:  " : "",
+				   PQgetvalue(row, 0, STATE_DETAIL));
+			show_ms = now_ms() + PROGRESS_MS;
+		}
+		PQclear(row);
+	}
+	return outcome;
+}
+
+/* Only this node's verdict counts, because another member may well be down. */
+static enum exit_status compare_rows(struct clone *clone, struct connection *local)
+{
+	static const struct statement patience = {
+		.query = {.text = "SELECT pg_catalog.set_config(name, max_val, false) FROM pg_catalog.pg_settings"
+						  " WHERE name OPERATOR(pg_catalog.=) 'paxoskv.commit_timeout'"}};
+	const struct statement verify = {
+		.query = {"SELECT agrees FROM @paxos_verify() WHERE node_id OPERATOR(pg_catalog.=) $1::integer",
+				  {clone->node_id},
+				  1},
+		.no_limit = true};
+	enum exit_status status;
+	PGresult *row;
+
+	remark("comparing all rows with the other nodes");
+	PQclear(ask(local, &patience, timeout_of(clone->arguments), &status));
+	row = ask(local, &verify, timeout_of(clone->arguments), &status);
+	if (PQntuples(row) != 1 || PQgetisnull(row, 0, 0))
+		status = EXIT_UNKNOWN;
+	else if (PQgetvalue(row, 0, 0)[0] != 't')
+	{
+		complain("the clone differs from the majority\nHINT:  Check its donor with \"paxosctl verify\", and "
+				 "clone another member.");
+		status = EXIT_NOT_SO;
+	}
+	PQclear(row);
+	return status;
+}
+
+static enum exit_status start_and_verify(struct clone *clone)
+{
+	const char *addresses = server_start(clone, donor_renew_hold);
+	enum exit_status status = EXIT_UNKNOWN;
+	struct connection local = {0};
+
+	if (addresses != NULL && connection_to_addresses(&local, &clone->donor, addresses))
+		status = await_member(clone, &local);
+	if (status == EXIT_DONE && clone->arguments->option[OPTION_VERIFY] != NULL)
+		status = compare_rows(clone, &local);
+	connection_free(&local);
+	if (status == EXIT_UNKNOWN)
+		complain("the copy is installed, but node %s has not been verified\n"
+				 "HINT:  Run the command again to resume. To take a new copy instead, first remove \"%s\".",
+				 clone->node_id, clone_path(clone, WORK_DIRECTORY));
+	return status;
+}
+
+/* ---------------------------------------------------------------- the command */
+
+static enum exit_status take_steps(struct clone *clone)
+{
+	enum exit_status status;
+
+	if (!ensure_copy(clone))
+		return EXIT_NOT_DONE;
+	if (!files_exist(clone, STAGE_INSTALLED) && !(server_stop(clone) && files_install(clone)))
+	{
+		complain("the copy is not completely installed\nHINT:  Run the command again to resume.");
+		return EXIT_UNKNOWN;
+	}
+	if ((status = start_and_verify(clone)) == EXIT_UNKNOWN)
+		return status;
+	donor_release_log(clone);
+	if (!files_finish(clone))
+		return EXIT_UNKNOWN;
+	if (status == EXIT_DONE)
+		printf("node %s is cloned and has caught up\n", clone->node_id);
+	return status;
+}
+
+static enum exit_status run_locked(struct clone *clone)
+{
+	int lock = open(clone->data_directory, O_RDONLY | O_CLOEXEC);
+	int64_t until = now_ms() + LOCK_WAIT_MS;
+	enum exit_status status = EXIT_NOT_DONE;
+	bool is_busy;
+
+	if (!files_check(lock >= 0, "open directory", clone->data_directory))
+		return status;
+	do
+		is_busy = flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+	while (is_busy && now_ms() < until && clone_pause());
+	if (is_busy)
+		complain("another clone into \"%s\" is in progress", clone->data_directory);
+	else
+		status = take_steps(clone);
+	close(lock);
+	return status;
+}
+
+enum exit_status run_clone(struct session *session, const struct arguments *arguments)
+{
+	struct clone clone = {.arguments = arguments,
+						  .donor = connection_duplicate(&session->connection, SESSION_OPTIONS)};
+	enum exit_status status = EXIT_NOT_DONE;
+
+	interrupt_on_termination(true);
+	if (geteuid() == 0)
+		complain("cannot clone as root\nHINT:  Run paxosctl as the owner of the data directory, such as "
+				 "postgres.");
+	else if (server_inspect(&clone, arguments->words[0]))
+		status = run_locked(&clone);
+	interrupt_on_termination(false);
+	connection_leave(&clone.donor, NULL);
+	texts_free(&clone.server_options);
+	texts_free(&clone.strings);
+	return status;
+}

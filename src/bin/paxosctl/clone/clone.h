@@ -1,0 +1,94 @@
+/*
+ * clone.h - the parts of "paxosctl clone", which replaces a node's database with a physical copy of a member's (T9).
+ *
+ * From the top down, a file calls only those below it:
+ *
+ *	 clone.c		the order of the steps, and the final checks
+ *	 base_backup.c	disk space, pg_basebackup and its progress
+ *	 donor.c		the choice of a donor, membership, and the hold on the log
+ *	 server.c		the local server's settings, log identity and processes
+ *	 files.c		the exchange of the database's files
+ *
+ * Unless noted otherwise, a function that returns false or NULL has reported the error.
+ */
+#ifndef CLONE_H
+#define CLONE_H
+
+#include "connection.h"
+#include "log/format.h"
+
+/*
+ * All work happens inside the data directory, which may be a mount point.  Base backups omit names with this prefix.  The name of
+ * the copy's directory records how far the clone has come, so that each step commits with a rename.
+ */
+#define WORK_DIRECTORY "pgsql_tmp_clone"
+#define STAGE_COPYING WORK_DIRECTORY "/copying"
+#define STAGE_COPIED WORK_DIRECTORY "/copied"         /* the old files are being moved out */
+#define STAGE_INSTALLING WORK_DIRECTORY "/installing" /* the new files are being moved in */
+#define STAGE_INSTALLED WORK_DIRECTORY "/installed"
+
+struct clone
+{
+	const struct arguments *arguments;
+	struct texts strings; /* owns all strings of the command */
+
+	const char *config_directory;
+	const char *data_directory;
+	const char *log_directory;
+	const char *programs;
+	const char *node_id;
+	const char *database;
+	const char *server_log;
+	struct texts server_options; /* from its last command line */
+	int major;
+
+	struct connection donor;
+	const char *donor_id;
+	const char *donor_slot; /* the copy will have applied at least this slot */
+	int64_t renew_ms;       /* when to renew the hold on the log; 0 if there is none */
+};
+
+/* files.c */
+const char *clone_keep(struct clone *clone, char *text);
+const char *clone_path(struct clone *clone, const char *name);
+/* Reports errno if "succeeded" is false, and returns "succeeded". */
+bool files_check(bool succeeded, const char *action, const char *path);
+bool files_exist(struct clone *clone, const char *name);
+/* Returns the contents, or "" if the file is unreadable. */
+const char *files_read(struct clone *clone, const char *path);
+bool files_rename(struct clone *clone, const char *from, const char *to);
+/* Creates a directory for the copy's WAL or a tablespace, which files_abandon_copy() will remove too. */
+bool files_add_external(struct clone *clone, const char *path);
+bool files_abandon_copy(struct clone *clone);
+bool files_check_log_stays(struct clone *clone);
+uint64_t files_old_bytes(struct clone *clone, uint64_t device);
+bool files_discard_old(struct clone *clone);
+/* Advances from STAGE_COPIED or STAGE_INSTALLING to STAGE_INSTALLED.  The server must be stopped. */
+bool files_install(struct clone *clone);
+bool files_finish(struct clone *clone);
+
+/* server.c */
+bool server_inspect(struct clone *clone, const char *directory);
+/* Returns false, silently, if there is no readable log. */
+bool server_read_log(struct clone *clone, struct plog_metadata *metadata);
+bool server_stop(struct clone *clone);
+/* Starts the server unless it is running, waits until it is ready, and returns its addresses.  Calls on_wait meanwhile. */
+const char *server_start(struct clone *clone, void (*on_wait)(struct clone *clone));
+/* Sleeps between two polls.  Returns false after Ctrl-C. */
+bool clone_pause(void);
+
+/* donor.c */
+PGresult *donor_ask(struct clone *clone, const char *sql, const char *first, const char *second);
+bool donor_choose(struct clone *clone);
+/* Checks that the local log is that of a member, after adding the node if it is new. */
+bool donor_admit(struct clone *clone, bool *is_new);
+bool donor_hold_log(struct clone *clone);
+void donor_renew_hold(struct clone *clone);
+void donor_release_log(struct clone *clone);
+
+/* base_backup.c */
+/* Creates the directories, checks their free space, and builds pg_basebackup's command line. */
+bool base_backup_prepare(struct clone *clone, struct texts *command);
+bool base_backup_run(struct clone *clone, const struct texts *command);
+
+#endif /* CLONE_H */

@@ -1,0 +1,125 @@
+# paxosctl clone: its checks, an interruption at each stage, a destroyed member in Debian's layout, and new nodes.
+use strict;
+use warnings;
+
+use Cwd qw(realpath);
+use PaxosKV::Ctl;
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(nodes => 3, conf => "wal_level = replica\nmax_wal_senders = 10\n");
+my ($donor, $id) = $cluster->secondaries;
+my $primary = $cluster->primary;
+my $ctl = PaxosKV::Ctl->new($cluster, $donor);
+my $data = $cluster->node($id)->data_dir;
+my $scratch = realpath(PostgreSQL::Test::Utils::tempdir());
+
+# Returns the exit status and all output.  The fixture has to learn of the server that the command has started.
+sub clone
+{
+	my ($node_id, @arguments) = @_;
+	my $result = join ' ', $ctl->run('clone', @arguments);
+	note $result;
+	$cluster->node($node_id)->{_pid} = ($cluster->node($node_id)->pid_file)[0];
+	return $result;
+}
+
+sub with_fault
+{
+	my ($fault, $action) = @_;
+	PaxosKV::Cluster::write_lines("$scratch/faults", $fault);
+	local @ENV{qw(LD_PRELOAD PAXOSKV_DISK_FAULTS)} = ("$ENV{TESTDIR}/disk_faults.so", "$scratch/faults");
+	return $action->();
+}
+
+sub set_hba
+{
+	PaxosKV::Cluster::write_lines($cluster->node($donor)->data_dir . '/pg_hba.conf', @_);
+	$cluster->node($donor)->reload;
+	return;
+}
+
+sub holds { return $cluster->query($donor, 'SELECT count(*) FROM paxoskv.archives'); }
+
+$cluster->as_app('CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t DEFAULT VALUES');
+$cluster->query($id, "ALTER SYSTEM SET work_mem = '7MB'");
+
+# ---------------------------------------------------------------- checks
+
+like(clone($donor, $cluster->node($donor)->data_dir), qr/^2 .*cannot be the donor/s, 'a node is not its own donor');
+like(with_fault('room ENOSPC /', sub { clone($id, $data) }), qr/^2 .*not enough disk space/s, 'disk space is checked');
+set_hba('local all all trust');
+my ($line) = clone($id, $data) =~ /^2 .*Add this line[^:]*: ([^\n]*)/s;
+like($line, qr/^local replication/, 'the missing line of pg_hba.conf is named');
+set_hba(grep({ !/^local replication/ } PaxosKV::Config::hba_lines()), $line);
+
+my $other = PaxosKV::Cluster->new(nodes => 1, conf => "paxoskv.node_id = $id\npaxoskv.peers = '$id=127.0.0.1:1'\n");
+$other->put(1, 'other', 'x');
+like(clone($id, '--discard-old', $other->node(1)->data_dir), qr/^2 .*does not belong/s, 'a node of another cluster is refused');
+is($other->get(1, 'other'), 'x', '... and unharmed');
+$other->stop(1);
+
+# ---------------------------------------------------------------- interruptions
+
+for my $signal (qw(TERM KILL))
+{
+	my $run = with_fault('write hold copying/pg_wal', sub { $ctl->start('clone', $data) });
+	$cluster->wait_for('the copy', sub { -e "$data/pgsql_tmp_clone/copying/PG_VERSION" });
+	is(holds(), 1, 'a clone holds the log');
+	$run->{handle}->signal($signal);
+	PaxosKV::Ctl::finish($run);
+	$cluster->comes_to_show($donor, 'SELECT count(*) FROM pg_stat_replication', 0, "SIG$signal ends the copy");
+	is(holds(), 0, '... and the hold') if $signal eq 'TERM';
+}
+ok($cluster->put($id, 'still', 'there'), 'the node has kept running');
+for my $file (qw(pgsql_tmp_clone/old paxoskv_clone.signal pgsql_tmp_clone/installing))
+{
+	like(with_fault("sync EIO $file", sub { clone($id, $data) }), qr/^3 .*not completely installed/s, "a failure at $file");
+}
+like(clone($id, $data, '--start-command', 'false'), qr/^3 .*did not start/s, 'a failure to start');
+$cluster->as_app('INSERT INTO t DEFAULT VALUES');
+$cluster->query($_, 'SELECT paxos_trim()') for $donor, $primary;
+like(clone($id, $data, '--verify'), qr/^0 .*resuming.*comparing/s, 'the next run completes the clone');
+unlike(slurp_file("$data/paxoskv_clone.log"), qr/has loaded the rows/, '... without a snapshot');
+is($cluster->query($id, 'SHOW work_mem'), '7MB', '... with its own configuration');
+ok(-e "$data/pgsql_tmp_before_clone.1/global/pg_control", '... and keeps the old database');
+is(holds(), 0, '... but not the hold');
+
+# ---------------------------------------------------------------- configuration, log, WAL and a tablespace elsewhere
+
+my $etc = qq{$scratch/it's a "dir" = \$x};
+my $quoted = $etc =~ s/'/''/gr;
+$cluster->stop($id);
+mkdir $_ for $etc, "$scratch/table = space";
+$cluster->query($donor, "CREATE TABLESPACE elsewhere LOCATION '$scratch/table = space'");
+system_or_bail('mv', map({ "$data/$_" } qw(postgresql.conf pg_hba.conf pg_ident.conf paxoskv/pgsql_tmp_log pg_wal)), $etc);
+symlink "$etc/pg_wal", "$data/pg_wal";
+append_to_file("$etc/postgresql.conf", "data_directory = '$data'\npaxoskv.log_directory = '$quoted/pgsql_tmp_log'\n");
+system_or_bail('rm', '-r', "$data/global", "$data/PG_VERSION");
+like(clone($id, $etc, '--discard-old'), qr/^0 .*copied \d+ of \d+ MB.* left/s, 'a destroyed member is cloned, with progress');
+like(readlink "$data/pg_wal", qr/^\Q$etc\E/, '... its WAL stays on the other disk');
+ok(!-e "$data/pgsql_tmp_before_clone.2", '... and the old files are gone');
+
+# ---------------------------------------------------------------- empty servers
+
+my $address = $cluster->new_server(4);
+$data = $cluster->node(4)->data_dir;
+$cluster->query(4, 'DROP EXTENSION paxoskv CASCADE');
+$cluster->stop(4);
+like(clone(4, $data), qr/^2 .*HOST:PORT/s, 'a new node needs an address');
+$cluster->node(4)->append_conf('postgresql.conf', "paxoskv.node_id = $primary");
+like(clone(4, $data, $address), qr/^2 .*another server is running/s, '... and an unused ID');
+$cluster->node(4)->append_conf('postgresql.conf', 'paxoskv.node_id = 4');
+like(clone(4, $data, $address), qr/^0 .*adding node 4/s, 'a new node is added and cloned');
+
+$cluster->forget_node($id);
+$address = $cluster->new_server($id);
+$cluster->stop($id);
+like(clone($id, $cluster->node($id)->data_dir, $address), qr/^0 .*replacing/s, 'so is a node whose log is lost');
+$cluster->comes_to_show($donor, "SELECT count(*) FROM paxoskv.nodes WHERE state = 'voter'", 4, 'both vote');
+$cluster->query(4, 'SELECT paxos_transfer_primary(4)');
+$cluster->as_app('INSERT INTO t DEFAULT VALUES');
+$cluster->is_same_everywhere('with a clone as the primary');
+
+done_testing();
