@@ -105,7 +105,7 @@ while ($document{'docs/reference/settings.md'} =~ /^\| (`paxoskv\..*?) \| (.*?) 
 	next if $default =~ /^(?:in|its) /;    # said in words
 	for my $name (@names)
 	{
-		is(amount($default), amount(($setting{$name} // 'no such setting') =~ s/^0\D*$/0/r), "docs/reference/settings.md has the default of $name: $default");
+		is(amount($default), amount(($setting{$name} // 'no such setting') =~ s/^(0|-1)\D*$/$1/r), "docs/reference/settings.md has the default of $name: $default");
 	}
 }
 is(join(' ', sort keys %described), join(' ', sort keys %setting), '... every setting, and no other');
