@@ -704,13 +704,21 @@ void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
 					  ? ((const TruncateStmt *) statement)->relations
 					  : list_make1(((const RefreshMatViewStmt *) statement)->relation);
 	RangeVar *view = IsA(statement, TruncateStmt) ? NULL : copyObjectImpl(linitial(names));
+	bool keeps_rows = view != NULL && ((const RefreshMatViewStmt *) statement)->concurrent;
+	CommandId first_command;
+	uint64 spooled;
 	ListCell *cell;
 
 	foreach (cell, names)
 		if (relation_is_replicated(RangeVarGetRelid(lfirst(cell), NoLock, true)))
 			(void) term_begin_write("change a replicated table");
 	send_changes(statement_nesting <= 1);
+	CommandCounterIncrement();
+	first_command = GetCurrentCommandId(false);
+	spooled = spool_length();
 	effects_observe(&effects, run, argument);
+	/* An event trigger may have refreshed the view too, and sent a part of the difference. */
+	keeps_rows &= spool_length() == spooled;
 	moved_sequences_expect();
 	foreach (cell, view != NULL ? list_make1_oid(RangeVarGetRelid(view, NoLock, false)) : effects.truncated)
 	{
@@ -719,6 +727,9 @@ void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
 		if (!relation_has_replicated_rows(lfirst_oid(cell)))
 			continue;
 		(void) term_begin_write("change a replicated table");
+		/* Emptying the view would lock out its readers on the secondaries. */
+		if (keeps_rows && send_difference(lfirst_oid(cell), first_command))
+			continue;
 		send_empty(spool_write, lfirst_oid(cell));
 		send_contents(lfirst_oid(cell));
 	}

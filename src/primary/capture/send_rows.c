@@ -6,6 +6,8 @@
  */
 #include "postgres.h"
 
+#include <limits.h>
+
 #include "access/genam.h"
 #include "access/relation.h"
 #include "access/table.h"
@@ -632,4 +634,110 @@ void send_contents(Oid table)
 	rehearse_replay(spool_all_rows, &table);
 	PopActiveSnapshot();
 	replicated_unpin_settings(settings);
+}
+
+/* ---------------------------------------------------------------- REFRESH MATERIALIZED VIEW CONCURRENTLY */
+
+typedef struct Difference
+{
+	ReplicatedTable *view;
+	CommandId first_command;
+	Snapshot other; /* a scan skips the rows that this snapshot sees too */
+	int n_old_rows;
+	Source source; /* opened for the first row that is sent */
+} Difference;
+
+static void count_old_row(ReplicatedTable *view, TupleTableSlot *row, void *argument)
+{
+	Difference *difference = argument;
+
+	if (difference->n_old_rows < INT_MAX &&
+		!table_tuple_satisfies_snapshot(view->relation, row, difference->other))
+		difference->n_old_rows++;
+}
+
+/* Returns NULL if the row has not changed. */
+static Source *source_for_row(Difference *difference, TupleTableSlot *row)
+{
+	if (table_tuple_satisfies_snapshot(difference->view->relation, row, difference->other))
+		return NULL;
+	if (difference->source.table == NULL)
+	{
+		MemoryContext row_memory = MemoryContextSwitchTo(GetMemoryChunkContext(difference->view));
+
+		difference->source = open_source(spool_write, difference->view, difference->n_old_rows);
+		MemoryContextSwitchTo(row_memory);
+	}
+	return &difference->source;
+}
+
+static void send_old_row(ReplicatedTable *view, TupleTableSlot *row, void *difference)
+{
+	Source *source = source_for_row(difference, row);
+
+	if (source == NULL)
+		return;
+	fetch_version(source, row->tts_tid, source->old);
+	send_delete(source);
+}
+
+static void send_new_row(ReplicatedTable *view, TupleTableSlot *row, void *difference)
+{
+	Source *source = source_for_row(difference, row);
+
+	if (source != NULL)
+		send_insert(view, row, source);
+}
+
+/* The view is locked against other writers, so two snapshots that differ only in their command ID see its old and new rows. */
+static void spool_difference(void *argument)
+{
+	Difference *difference = argument;
+	Snapshot after = GetActiveSnapshot();
+	Snapshot before;
+
+	PushCopiedSnapshot(after);
+	before = GetActiveSnapshot();
+	before->curcid = difference->first_command;
+	difference->other = after;
+	replicated_scan(difference->view, count_old_row, difference);
+	if (difference->n_old_rows > 0)
+		replicated_scan(difference->view, send_old_row, difference);
+	PushActiveSnapshot(after);
+	difference->other = before;
+	replicated_scan(difference->view, send_new_row, difference);
+	PopActiveSnapshot();
+	PopActiveSnapshot();
+	if (difference->source.table != NULL)
+		close_source(&difference->source);
+}
+
+/* Once its object has been dropped, such a value reads as an OID, by which no other node would find the row. */
+static bool has_object_names(const ReplicatedTable *table)
+{
+	for (int i = 0; i < table->n_columns; i++)
+		if (OidIsValid(catalog_of_alias_type(table->columns[i].input_type)))
+			return true;
+	return false;
+}
+
+bool send_difference(Oid view, CommandId first_command)
+{
+	Difference difference = {.view = replicated_open_keyless(view, AccessShareLock),
+							 .first_command = first_command};
+	bool is_possible = !has_object_names(difference.view);
+
+	if (is_possible)
+	{
+		int settings = replicated_pin_settings();
+
+		replicated_limit_stack();
+		CommandCounterIncrement();
+		PushActiveSnapshot(GetLatestSnapshot());
+		rehearse_replay(spool_difference, &difference);
+		PopActiveSnapshot();
+		replicated_unpin_settings(settings);
+	}
+	replicated_close(difference.view);
+	return is_possible;
 }
