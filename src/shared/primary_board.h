@@ -26,9 +26,11 @@
  *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
  *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
- *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression.
+ *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds".
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
- *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.
+ *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.  After several rounds, it
+ *				begins with "from <slot of the first> ".
+ *	 round/<ID>	the node's progress in a comparison (primary/term/rounds.h).
  *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.
  */
 #define PRIMARY_KEY_PREFIX "primary/"
@@ -39,6 +41,7 @@
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
 #define PRIMARY_KEY_CHECK "primary/check/"
+#define PRIMARY_KEY_ROUND "primary/round/"
 
 /* The keys as this node has applied them. */
 typedef struct TermView
@@ -95,7 +98,7 @@ typedef struct IndexBuild
 
 typedef struct PrimaryBoard
 {
-	LWLock *lock; /* protects "view", "lease", "replay_error" and "sequences" */
+	LWLock *lock; /* protects "view", "lease", "replay_error", "check_round" and "sequences" */
 	TermView view;
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
 	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
@@ -122,6 +125,7 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 copy_xid;   /* the loader: the full ID of the last transaction of its last load, or 0 */
 	char replay_error[512];      /* why replay is stopped or retrying, or "" */
 
+	char check_round[256];        /* see round_post() */
 	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
 	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
 	pg_atomic_uint32 has_diverged; /* the comparison has failed; reset by the snapshot loader */

@@ -1,25 +1,34 @@
 /*
- * checker.c - a short-lived worker that hashes this node's replicated tables for term/comparison.c (M24).
+ * checker.c - a short-lived worker that hashes this node's replicated tables for one round of a comparison (M24).
  *
  * All nodes hash the same state.  The primary holds back commits while it commits a STEP_CHECK and takes a snapshot, and each
- * secondary pauses replay after that step until it has one.  The scans then run beside the application.
+ * secondary pauses replay after that step until it has one.  The scans then run beside the application, with
+ * read locks on only the tables of the round.  Names and enum labels in rows are looked up as of the snapshot.
  *
  * On the primary, this worker also removes the parts of transactions that were aborted in mid-commit (M20), and aligns the
  * sequences, which a crash or a deposed primary may have left ahead on some node.
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/table.h"
+#include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/fmgrprotos.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/crc32c.h"
 #include "catalog/replay_queue.h"
-#include "client/relation_locks.h"
 #include "primary/capture/commit.h"
 #include "primary/capture/move.h"
 #include "primary/capture/sequences.h"
+#include "primary/frozen_catalog.h"
 #include "primary/spool.h"
 #include "primary/term/comparison.h"
 #include "primary/term/term.h"
@@ -28,16 +37,13 @@
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
+/* A round exceeds this size only if it has a single table. */
+#define ROUND_BYTES (64 * 1024 * 1024)
+#define ROUND_TABLES 500
+/* Later attempts at a round keep their locks, as pg_dump would.  Otherwise regular DDL could keep a table from ever being compared. */
+#define YIELDING_ATTEMPTS 2
 #define YIELD_CHECK_MS 100
-
-/* ---------------------------------------------------------------- hashing */
-
-typedef struct Hashing
-{
-	List *tables; /* those that are still locked */
-	struct state_hash sum;
-	uint64 yield_check_ms;
-} Hashing;
+#define LOCKING_ATTEMPTS 20
 
 pg_noreturn static void yield_to_ddl(void)
 {
@@ -47,17 +53,163 @@ pg_noreturn static void yield_to_ddl(void)
 		 errmsg("paxoskv is postponing the comparison of the replicated schemas because of concurrent DDL")));
 }
 
-static bool is_ours(const Hashing *scan, const LOCKTAG *tag)
+/* ---------------------------------------------------------------- the tables of a round */
+
+typedef struct RoundTable
 {
-	if (tag->locktag_type == LOCKTAG_ADVISORY)
-		return tag->locktag_field4 == LOCK_SCHEMA_DDL;
-	return tag->locktag_type == LOCKTAG_RELATION && tag->locktag_field1 == MyDatabaseId &&
-		   list_member_oid(scan->tables, tag->locktag_field2);
+	Oid id;
+	uint32 position;
+	int64 bytes;
+} RoundTable;
+
+static int compare_positions(const ListCell *a, const ListCell *b)
+{
+	const RoundTable *left = lfirst(a);
+	const RoundTable *right = lfirst(b);
+
+	return (left->position > right->position) - (left->position < right->position);
+}
+
+static int compare_sizes(const ListCell *a, const ListCell *b)
+{
+	const RoundTable *left = lfirst(a);
+	const RoundTable *right = lfirst(b);
+
+	return (left->bytes > right->bytes) - (left->bytes < right->bytes);
+}
+
+/* Returns the tables in the round's range, replicated or not, by position.  The list outlasts the transaction. */
+static List *tables_in_range(const Round *round)
+{
+	Relation classes = table_open(RelationRelationId, AccessShareLock);
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+	List *tables = NIL;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	AcceptInvalidationMessages();
+	scan = systable_beginscan(classes, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_class form = (Form_pg_class) GETSTRUCT(tuple);
+		const char *name = NameStr(form->relname);
+		RoundTable table = {.id = form->oid};
+		char *schema;
+
+		if ((form->relkind != RELKIND_RELATION && form->relkind != RELKIND_MATVIEW) ||
+			(schema = get_namespace_name(form->relnamespace)) == NULL)
+			continue;
+		table.position = crc32c(crc32c(0, schema, strlen(schema) + 1), name, strlen(name));
+		if (table.position >= round->first && table.position <= round->last)
+			tables = lappend(tables, memcpy(palloc(sizeof(table)), &table, sizeof(table)));
+		pfree(schema);
+	}
+	systable_endscan(scan);
+	MemoryContextSwitchTo(context);
+	table_close(classes, AccessShareLock);
+	list_sort(tables, compare_positions);
+	return tables;
+}
+
+/* The lock belongs to the session, because the primary commits its STEP_CHECK before it scans. */
+static bool lock_table(Oid id, bool wait)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, id);
+	if (LockAcquire(&tag, AccessShareLock, true, !wait) == LOCKACQUIRE_NOT_AVAIL)
+		return false;
+	AcceptInvalidationMessages();
+	return true;
+}
+
+/* Returns 0 if the table was dropped before we locked it. */
+static int64 size_of(Oid id)
+{
+	return get_rel_relkind(id) != '\0'
+			   ? DatumGetInt64(DirectFunctionCall1(pg_table_size, ObjectIdGetDatum(id)))
+			   : 0;
 }
 
 /*
- * DDL must not wait for a scan, because the application would queue up behind it.  Reading other processes' lock waits without a
- * lock is good enough: entries of the lock table are reused but never unmapped.
+ * Locks tables from the start of the range, and ends the round before the first that is busy or does not fit.  The wait for the very
+ * first one needs no timeout, because we hold nothing that others could be waiting for.
+ */
+static void choose_tables(Round *round)
+{
+	List *tables = tables_in_range(round);
+	bool is_divisible = round->base != 0 || rounds_are_supported();
+	int timeout_ms = LockTimeout;
+	uint32 position = 0;
+	int64 bytes = 0;
+	int n = 0;
+	ListCell *cell;
+
+	foreach (cell, tables)
+	{
+		const RoundTable *table = lfirst(cell);
+		bool can_end = is_divisible && n > 0 && table->position != position;
+		bool is_locked;
+
+		if (!relation_has_replicated_rows(table->id))
+			continue;
+		LockTimeout = n == 0 ? 0 : timeout_ms;
+		is_locked = lock_table(table->id, !can_end);
+		LockTimeout = timeout_ms;
+		bytes += is_locked ? size_of(table->id) : 0;
+		if (can_end && (!is_locked || n >= ROUND_TABLES || bytes > ROUND_BYTES))
+		{
+			round->last = position;
+			break;
+		}
+		position = table->position;
+		n++;
+	}
+	list_free_deep(tables);
+}
+
+/* Lists and locks the round's tables while no DDL can commit.  Returns false if one of them is busy. */
+static bool lock_round(const Round *round, List **tables)
+{
+	ListCell *cell;
+
+	*tables = tables_in_range(round);
+	foreach (cell, *tables)
+	{
+		Oid id = ((RoundTable *) lfirst(cell))->id;
+
+		if (!relation_has_replicated_rows(id))
+			*tables = foreach_delete_current(*tables, cell);
+		else if (!lock_table(id, false))
+			return false;
+	}
+	return true;
+}
+
+/* ---------------------------------------------------------------- hashing */
+
+typedef struct Hashing
+{
+	Round round;
+	List *tables; /* of RoundTable: those that are still locked */
+	uint64 yield_check_ms;
+} Hashing;
+
+static bool is_ours(const Hashing *scan, const LOCKTAG *tag)
+{
+	ListCell *cell;
+
+	if (tag->locktag_type != LOCKTAG_RELATION || tag->locktag_field1 != MyDatabaseId)
+		return false;
+	foreach (cell, scan->tables)
+		if (((RoundTable *) lfirst(cell))->id == tag->locktag_field2)
+			return true;
+	return false;
+}
+
+/*
+ * The application would queue up behind DDL that waits for a scan.  Reading other processes' lock waits without a lock is good enough:
+ * entries of the lock table are reused but never unmapped.
  */
 static void yield_if_in_the_way(Hashing *scan)
 {
@@ -67,7 +219,7 @@ static void yield_if_in_the_way(Hashing *scan)
 		const volatile PGPROC *process = GetPGProcByNumber(i);
 		const LOCK *awaited = process->waitLock;
 
-		if (awaited != NULL && process->waitLockMode >= ExclusiveLock && is_ours(scan, &awaited->tag))
+		if (awaited != NULL && process->waitLockMode == AccessExclusiveLock && is_ours(scan, &awaited->tag))
 			yield_to_ddl();
 	}
 }
@@ -76,82 +228,124 @@ static void add_row(ReplicatedTable *table, TupleTableSlot *row, void *argument)
 {
 	Hashing *scan = argument;
 
-	scan->sum = state_hash_add(scan->sum, replicated_row_hashes(table, row, NULL).whole);
-	if (clock_ms() >= scan->yield_check_ms)
+	scan->round.sum = state_hash_add(scan->round.sum, replicated_row_hashes(table, row, NULL).whole);
+	if (scan->round.attempt < YIELDING_ATTEMPTS && clock_ms() >= scan->yield_check_ms)
 		yield_if_in_the_way(scan);
 }
 
-/* Begins a transaction, locks the tables, and takes the snapshot. */
-static Hashing begin_scan(void)
+static void hash_tables(void *argument)
 {
-	Hashing scan = {.yield_check_ms = clock_ms() + YIELD_CHECK_MS};
-	ListCell *cell;
+	Hashing *scan = argument;
 
-	worker_begin_transaction("comparing the replicated schemas");
-	if (!ddl_lock(ShareLock, false))
-		yield_to_ddl();
-	foreach (cell, objects_relations())
+	scan->yield_check_ms = clock_ms() + YIELD_CHECK_MS;
+	for (; scan->tables != NIL; scan->tables = list_delete_first(scan->tables))
 	{
-		if (!relation_has_replicated_rows(lfirst_oid(cell)))
-			continue;
-		if (!ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock))
-			yield_to_ddl();
-		scan.tables = lappend_oid(scan.tables, lfirst_oid(cell));
+		Oid id = ((RoundTable *) linitial(scan->tables))->id;
+		List *storage = frozen_catalog_open_storage(id);
+		ReplicatedTable *table = replicated_open_keyless(id, NoLock);
+
+		replicated_scan(table, add_row, scan);
+		frozen_catalog_close_storage(storage);
+		table_close(table->relation, AccessShareLock);
 	}
+}
+
+static void take_snapshot(void)
+{
+	frozen_catalog_lock();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/* Apply is ahead of replay, so the list may already have a schema that the primary's scan did not include. */
 	if (move_is_incomplete())
 		yield_to_ddl();
-	return scan;
 }
 
-static void finish_scan(Hashing *scan, uint64 slot, uint32 loads)
+/* Each table is unlocked once it has been read, so the small ones come first. */
+static void finish_round(Hashing *scan)
 {
-	while (scan->tables != NIL)
-	{
-		ReplicatedTable *table = objects_open_table(linitial_oid(scan->tables), NoLock);
+	Round *round = &scan->round;
+	ListCell *cell;
 
-		replicated_scan(table, add_row, scan);
-		table_close(table->relation, AccessShareLock);
-		scan->tables = list_delete_first(scan->tables);
+	foreach (cell, scan->tables)
+	{
+		RoundTable *table = lfirst(cell);
+
+		LockRelationOid(table->id, AccessShareLock);
+		table->bytes = size_of(table->id);
 	}
+	LockReleaseSession(DEFAULT_LOCKMETHOD);
+	list_sort(scan->tables, compare_sizes);
+	frozen_catalog_run(hash_tables, scan);
 	PopActiveSnapshot();
-	/* The loader cannot have committed yet, because it needs the DDL lock. */
-	if (pg_atomic_read_u32(&primary_board->loads) == loads)
-		pg_atomic_write_u64(&primary_board->hashed_slot, slot);
-	checker_publish(slot, scan->sum);
+	if (round->state == ROUND_UNFINISHED)
+		round->state = ROUND_DONE;
+	if (round->last == LAST_POSITION)
+		(void) pg_atomic_exchange_u64(&primary_board->hashed_slot, round->slot);
+	/* A snapshot loader that counts itself after this check resets hashed_slot on its own. */
+	if (pg_atomic_read_u32(&primary_board->loads) == round->loads)
+		checker_publish(round);
 	worker_end_transaction();
 }
 
 static void check_as_secondary(uint64 slot)
 {
-	uint32 loads = pg_atomic_read_u32(&primary_board->loads);
-	Hashing scan = begin_scan();
+	Hashing scan = {.round = round_posted()};
 	uint64 expected = slot;
+	bool is_ready;
 
+	worker_begin_transaction("comparing the replicated schemas");
+	round_join(&scan.round);
+	/* After a crash, replay can repeat a step that this node has already reported on. */
+	is_ready = scan.round.slot == slot && round_of_node((uint32) paxoskv_node_id).slot < slot &&
+			   scan.round.state != ROUND_ABSENT && lock_round(&scan.round, &scan.tables);
+	take_snapshot();
 	/* A snapshot loader resets replayed_slot before it changes anything. */
-	if (pg_atomic_read_u64(&primary_board->replayed_slot) == slot &&
-		pg_atomic_compare_exchange_u64(&primary_board->check_slot, &expected, 0))
-		finish_scan(&scan, slot, loads);
+	is_ready &= pg_atomic_read_u64(&primary_board->replayed_slot) == slot;
+	if (pg_atomic_compare_exchange_u64(&primary_board->check_slot, &expected, 0) && is_ready)
+		finish_round(&scan);
+}
+
+/*
+ * Commits a STEP_CHECK, and keeps holding back other commits.  Returns false if no round is due.  The tables are locked beforehand,
+ * because a transaction that holds one could not commit afterwards.  Only one that is created in between can still be busy.
+ */
+static bool begin_round(Hashing *scan)
+{
+	for (int i = 0; i < LOCKING_ATTEMPTS; i++)
+	{
+		worker_begin_transaction("starting a comparison of the replicated schemas");
+		if (!round_is_due(&scan->round, checker_is_requested()))
+			return false;
+		choose_tables(&scan->round);
+		(void) term_begin_write("compare the replicated schemas");
+		primary_commit_hold_back(true);
+		if (lock_round(&scan->round, &scan->tables))
+		{
+			step_send(spool_write, STEP_CHECK, list_make1(round_text(&scan->round)));
+			worker_end_transaction();
+			return true;
+		}
+		primary_commit_hold_back(false);
+		LockReleaseSession(DEFAULT_LOCKMETHOD);
+		worker_end_transaction();
+	}
+	yield_to_ddl();
 }
 
 static void check_as_primary(void)
 {
-	uint32 loads = pg_atomic_read_u32(&primary_board->loads);
-	Hashing scan;
+	Hashing scan = {0};
 
-	worker_begin_transaction("starting a comparison of the replicated schemas");
-	if (!checker_is_requested())
+	if (!begin_round(&scan))
 		return;
-	(void) term_begin_write("compare the replicated schemas");
-	primary_commit_hold_back(true);
-	step_send(spool_write, STEP_CHECK, NIL);
-	worker_end_transaction();
-	scan = begin_scan();
+	worker_begin_transaction("comparing the replicated schemas");
+	round_set_slot(&scan.round, primary_commit_last_slot());
+	round_post(&scan.round);
+	round_join(&scan.round);
+	take_snapshot();
 	/* If the term has lasted, no transaction before ours is an orphan, and the snapshot sees them all. */
 	term_check_session();
 	primary_commit_hold_back(false);
-	finish_scan(&scan, primary_commit_last_slot(), loads);
+	finish_round(&scan);
 }
 
 /* ---------------------------------------------------------------- cleanup */

@@ -68,13 +68,17 @@ static void signal_blocker(int pid, bool is_overdue)
 		(void) kill(pid, SIGTERM);
 }
 
-/* A backup is treated like a query.  A new node's snapshot gives way only to a failover, or regular DDL could keep it from finishing. */
+/*
+ * A backup or comparison is treated like a query.  A new node's snapshot gives way only to a failover,
+ * or regular DDL could keep it from finishing.
+ */
 static void terminate_if_copying(int pid, bool is_urgent)
 {
 	const char *type = GetBackgroundWorkerTypeByPid(pid);
 
-	if (type != NULL && (strcmp(type, worker_name(BACKUP_WORKER)) == 0 ||
-						 (is_urgent && strcmp(type, worker_name(SNAPSHOT_SENDER)) == 0)))
+	if (type != NULL &&
+		(strcmp(type, worker_name(BACKUP_WORKER)) == 0 || strcmp(type, worker_name(SCHEMA_CHECKER)) == 0 ||
+		 (is_urgent && strcmp(type, worker_name(SNAPSHOT_SENDER)) == 0)))
 		(void) kill(pid, SIGTERM);
 }
 

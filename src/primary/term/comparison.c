@@ -26,30 +26,41 @@
 #define REQUEST_TIMEOUT_MS 100
 /* After a check that did not finish, the next attempt waits for this long, and then for twice as long each time. */
 #define RETRY_FIRST_MS 1000
+/* Version 0.4.0 takes a result with this prefix for none, and so never compares its own hash with a sum of several rounds. */
+#define ROUNDS_PREFIX "from "
 
 /* ---------------------------------------------------------------- results */
 
 typedef struct CheckResult
 {
-	uint64 slot; /* 0: none */
+	uint64 slot;  /* 0: none */
+	uint64 start; /* the slot of the first round */
 	const char *hash;
 } CheckResult;
 
 static CheckResult result_of(uint32 node_id)
 {
 	char *value = term_read_key(psprintf(PRIMARY_KEY_CHECK "%u", node_id));
-	CheckResult result = {0, ""};
+	CheckResult result = {.hash = ""};
 
-	if (value != NULL)
-	{
-		result.slot = strtou64(value, &value, 10);
-		result.hash = value;
-	}
+	if (value == NULL)
+		return result;
+	if (strncmp(value, ROUNDS_PREFIX, strlen(ROUNDS_PREFIX)) == 0)
+		result.start = strtou64(value + strlen(ROUNDS_PREFIX), &value, 10);
+	result.slot = strtou64(value, &value, 10);
+	result.hash = value;
+	if (result.start == 0)
+		result.start = result.slot;
 	return result;
 }
 
-/* Returns the hash that a majority of the voters has reported for that slot, or NULL. */
-static const char *majority_hash(uint64 slot)
+static bool is_same_check(CheckResult a, CheckResult b)
+{
+	return a.slot == b.slot && a.start == b.start;
+}
+
+/* Returns the hash that a majority of the voters has reported for that comparison, or NULL. */
+static const char *majority_hash(CheckResult check)
 {
 	MembersView *view = palloc(sizeof(MembersView));
 	const char *hashes[PAXOS_MAX_MEMBERS];
@@ -62,7 +73,7 @@ static const char *majority_hash(uint64 slot)
 		CheckResult result = result_of(view->config.members[i].node_id);
 
 		n_voters += !view->config.members[i].learner;
-		if (!view->config.members[i].learner && result.slot == slot)
+		if (!view->config.members[i].learner && is_same_check(result, check))
 			hashes[n++] = result.hash;
 	}
 	pfree(view);
@@ -83,10 +94,10 @@ static void compare_own_result(void)
 {
 	uint64 slot = pg_atomic_read_u64(&primary_board->hashed_slot);
 	CheckResult own = slot != 0 ? result_of((uint32) paxoskv_node_id) : (CheckResult){0};
-	const char *majority = slot != 0 && own.slot == slot ? majority_hash(slot) : NULL;
+	const char *majority = slot != 0 && own.slot == slot ? majority_hash(own) : NULL;
 	CheckResult primary = majority != NULL ? result_of(primary_read_view().primary_id) : (CheckResult){0};
 
-	if (majority == NULL || primary.slot != slot ||
+	if (majority == NULL || !is_same_check(primary, own) ||
 		!pg_atomic_compare_exchange_u64(&primary_board->hashed_slot, &slot, 0))
 		return;
 	if (strcmp(majority, primary.hash) != 0)
@@ -116,21 +127,59 @@ static bool keep_waiting(bool is_chosen, void *deadline)
 }
 
 /* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
-static uint64 put_key(const char *key, const char *value, uint64 deadline)
+static uint64 put_keys(const struct operation *puts, uint32 n, uint64 deadline)
 {
 	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
-	struct operation put = term_put(key, value);
 	uint64 slot;
 
-	return command_submit_watched(&put, 1, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
+	return command_submit_watched(puts, n, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
 }
 
-void checker_publish(uint64 slot, struct state_hash sum)
+static uint64 request_check(uint64 deadline)
 {
-	(void) put_key(psprintf(PRIMARY_KEY_CHECK "%d", paxoskv_node_id),
-				   psprintf(UINT64_FORMAT " %016llx%016llx", slot, (unsigned long long) sum.high,
-							(unsigned long long) sum.low),
-				   request_deadline());
+	struct operation put = term_put(PRIMARY_KEY_CHECK_REQUEST, "");
+
+	return put_keys(&put, 1, deadline);
+}
+
+static void publish(const Round *round, uint64 deadline)
+{
+	const char *prefix = round->base != 0 ? psprintf(ROUNDS_PREFIX UINT64_FORMAT " ", round->start) : "";
+	const struct operation puts[] = {
+		term_put(psprintf(PRIMARY_KEY_ROUND "%d", paxoskv_node_id), round_text(round)),
+		term_put(psprintf(PRIMARY_KEY_CHECK "%d", paxoskv_node_id),
+				 psprintf("%s" UINT64_FORMAT " %016llx%016llx", prefix, round->slot,
+						  (unsigned long long) round->sum.high, (unsigned long long) round->sum.low))};
+
+	(void) put_keys(puts, round->state == ROUND_DONE && round->last == LAST_POSITION ? 2 : 1, deadline);
+}
+
+void checker_publish(const Round *round)
+{
+	publish(round, request_deadline());
+}
+
+/*
+ * The primary waits for each node's report on a round, so the keeper makes it if the checker has failed or was never started.  It looks
+ * twice, because replay publishes its position just before it starts the checker.  Returns whether a report was missing.
+ */
+static bool report_missed_round(void)
+{
+	static uint64 suspected = 0;
+	bool is_primary = primary_active_term() != 0;
+	Round round = is_primary ? round_posted() : round_of_node(primary_read_view().primary_id);
+
+	if ((!is_primary && pg_atomic_read_u64(&primary_board->replayed_slot) < round.slot) ||
+		pg_atomic_read_u64(&primary_board->check_slot) != 0 || primary_worker_is_running(PRIMARY_CHECKER) ||
+		round_of_node((uint32) paxoskv_node_id).slot >= round.slot)
+		return false;
+	if (suspected == round.slot)
+	{
+		round_join(&round);
+		publish(&round, clock_ms() + REQUEST_TIMEOUT_MS);
+	}
+	suspected = round.slot;
+	return true;
 }
 
 bool checker_is_requested(void)
@@ -140,32 +189,56 @@ bool checker_is_requested(void)
 	PushActiveSnapshot(GetLatestSnapshot());
 	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_CHECK_REQUEST, &requested);
 	PopActiveSnapshot();
-	return requested > result_of((uint32) paxoskv_node_id).slot;
+	return requested > result_of((uint32) paxoskv_node_id).start;
+}
+
+static void launch_if_due(void)
+{
+	static uint64 retry_ms = 0;
+	static uint64 pause_ms = 0;
+	static uint64 launched_after = 0;
+	uint64 last_slot = round_of_node((uint32) paxoskv_node_id).slot;
+	bool is_requested = checker_is_requested();
+	Round next;
+
+	if (!round_is_due(&next, is_requested) && pg_atomic_read_u32(&primary_board->needs_cleanup) == 0)
+	{
+		if (!is_requested)
+			retry_ms = pause_ms = 0;
+		return;
+	}
+	if (next.attempt == 0 && last_slot != launched_after)
+		retry_ms = pause_ms = 0;
+	if (clock_ms() < retry_ms)
+		return;
+	launched_after = last_slot;
+	pause_ms = Min(Max(2 * pause_ms, RETRY_FIRST_MS), 60 * RETRY_FIRST_MS);
+	retry_ms = clock_ms() + pause_ms;
+	(void) worker_launch(SCHEMA_CHECKER);
 }
 
 void checker_schedule(void)
 {
 	static uint64 requested_ms = 0;
-	static uint64 retry_ms = 0;
-	static uint64 pause_ms = 0;
 	uint64 now = clock_ms();
 
 	compare_own_result();
 	if (requested_ms == 0)
 		requested_ms = now;
-	if (primary_active_term() == 0 || primary_worker_is_running(PRIMARY_CHECKER))
+	if (primary_worker_is_running(PRIMARY_CHECKER) || report_missed_round() || primary_active_term() == 0)
 		return;
 	if (paxoskv_verify_interval > 0 && now - requested_ms >= (uint64) paxoskv_verify_interval * 1000 &&
-		put_key(PRIMARY_KEY_CHECK_REQUEST, "", now + REQUEST_TIMEOUT_MS) != 0)
+		request_check(now + REQUEST_TIMEOUT_MS) != 0)
 		requested_ms = now;
-	if (!checker_is_requested() && pg_atomic_read_u32(&primary_board->needs_cleanup) == 0)
-		retry_ms = pause_ms = 0;
-	else if (now >= retry_ms)
-	{
-		pause_ms = Min(Max(2 * pause_ms, RETRY_FIRST_MS), 60 * RETRY_FIRST_MS);
-		retry_ms = now + pause_ms;
-		(void) worker_launch(SCHEMA_CHECKER);
-	}
+	launch_if_due();
+}
+
+/* In the replay worker, the round of the last STEP_CHECK. */
+static Round replayed_round;
+
+void checker_note_step(const List *fields)
+{
+	replayed_round = round_parse(fields != NIL ? linitial(fields) : NULL);
 }
 
 /* Whoever resets check_slot first decides whether the checker's snapshot was taken in time. */
@@ -175,6 +248,8 @@ void checker_start_at(uint64 slot)
 
 	if (primary_worker_is_running(PRIMARY_CHECKER) || term_is_ours())
 		return;
+	round_set_slot(&replayed_round, slot);
+	round_post(&replayed_round);
 	pg_atomic_write_u64(&primary_board->check_slot, slot);
 	if (worker_launch(SCHEMA_CHECKER))
 		while (pg_atomic_read_u64(&primary_board->check_slot) != 0 && clock_ms() < deadline)
@@ -185,37 +260,39 @@ void checker_start_at(uint64 slot)
 	(void) pg_atomic_exchange_u64(&primary_board->check_slot, 0);
 }
 
-/* Returns the slot of a check after "requested" that all answering nodes have finished, or 0. */
-static uint64 finished_check(const ClientVerified *nodes, int n, uint64 requested)
+/* Returns a comparison that began after "requested", and that all answering nodes have finished or left.  Otherwise its slot is 0. */
+static CheckResult finished_check(const ClientVerified *nodes, int n, uint64 requested)
 {
-	uint64 slot = 0;
+	CheckResult check = {0};
 
 	for (int i = 0; i < n; i++)
 	{
 		const char *replay = term_node_fact(nodes[i].node_id, NODE_REPLAY);
-		uint64 own = result_of(nodes[i].node_id).slot;
+		CheckResult own = result_of(nodes[i].node_id);
+		Round round = round_of_node(nodes[i].node_id);
 
-		if (!nodes[i].answered || (replay != NULL && strcmp(replay, "ok") != 0))
+		if (!nodes[i].answered || (replay != NULL && strcmp(replay, "ok") != 0) ||
+			(round.state == ROUND_ABSENT && round.start >= requested))
 			continue;
-		if (own < requested || (slot != 0 && own != slot))
-			return 0;
-		slot = own;
+		if (own.start < requested || (check.slot != 0 && !is_same_check(own, check)))
+			return (CheckResult){0};
+		check = own;
 	}
-	return slot;
+	return check;
 }
 
 void checker_verify(ClientVerified *nodes, int n)
 {
 	uint64 deadline = request_deadline();
 	uint64 requested;
-	uint64 slot = 0;
+	CheckResult check = {0};
 	const char *majority;
 	bool all_compared = true;
 
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
 		return;
-	requested = put_key(PRIMARY_KEY_CHECK_REQUEST, "", deadline);
-	while (requested != 0 && (slot = finished_check(nodes, n, requested)) == 0 &&
+	requested = request_check(deadline);
+	while (requested != 0 && (check = finished_check(nodes, n, requested)).slot == 0 &&
 		   request_time_left(deadline) > 0)
 	{
 		CHECK_FOR_INTERRUPTS();
@@ -224,13 +301,13 @@ void checker_verify(ClientVerified *nodes, int n)
 		if (pg_atomic_read_u64(&primary_board->term) == 0)
 			return;
 	}
-	if (slot == 0)
+	if (check.slot == 0)
 		ereport(WARNING, (errmsg("the replicated schemas were not compared within paxoskv.commit_timeout"),
 						  errdetail("The comparison continues in the background."),
 						  errhint("Increase paxoskv.commit_timeout for this session to wait for it.")));
-	majority = slot != 0 ? majority_hash(slot) : NULL;
+	majority = check.slot != 0 ? majority_hash(check) : NULL;
 	for (int i = 0; i < n; i++)
-		all_compared &= result_of(nodes[i].node_id).slot == slot;
+		all_compared &= is_same_check(result_of(nodes[i].node_id), check);
 	for (int i = 0; i < n; i++)
 	{
 		CheckResult result = result_of(nodes[i].node_id);
@@ -238,7 +315,9 @@ void checker_verify(ClientVerified *nodes, int n)
 		if (!nodes[i].agrees)
 			continue;
 		/* A node that waits for its copy or has stopped replaying has no result.  That says nothing about any node's rows. */
-		nodes[i].judged = slot != 0 && result.slot == slot && (majority != NULL || all_compared);
-		nodes[i].agrees = majority != NULL && result.slot == slot && strcmp(result.hash, majority) == 0;
+		nodes[i].judged =
+			check.slot != 0 && is_same_check(result, check) && (majority != NULL || all_compared);
+		nodes[i].agrees =
+			majority != NULL && is_same_check(result, check) && strcmp(result.hash, majority) == 0;
 	}
 }

@@ -6,19 +6,23 @@
 
 #include "postgres.h"
 
-#include "base/state_hash.h"
+#include "nodes/pg_list.h"
+
 #include "client/client.h"
+#include "primary/term/rounds.h"
 
 /* For the term keeper, in a transaction: starts the checker if it has work on the primary, and compares the results. */
 extern void checker_schedule(void);
-/* For the replay worker, right after it has committed a STEP_CHECK: returns when the checker has its snapshot. */
+/* For the replay worker, at a STEP_CHECK. */
+extern void checker_note_step(const List *fields);
+/* Likewise, right after it has committed that step: returns when the checker has its snapshot. */
 extern void checker_start_at(uint64 slot);
 /* True from a failed comparison until a snapshot is loaded. */
 extern bool checker_has_found_divergence(void);
 
-/* For the checker: whether a comparison was requested after this node's last one, and publishing this node's hash. */
+/* For the checker: whether a comparison was requested after this node's last one began, and publishing a round. */
 extern bool checker_is_requested(void);
-extern void checker_publish(uint64 slot, struct state_hash sum);
+extern void checker_publish(const Round *round);
 
 /* For paxos_verify(): runs a check, waits for it up to paxoskv.commit_timeout, and adds its verdicts to those for the store. */
 extern void checker_verify(ClientVerified *nodes, int n);

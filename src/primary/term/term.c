@@ -379,8 +379,8 @@ char *term_describe_node(void)
 {
 	bool is_stopped = primary_cannot_replay();
 
-	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION, own_sql_address(), is_stopped ? "stopped" : "ok",
-					PG_MAJORVERSION_NUM, term_own_locale(),
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds", own_sql_address(),
+					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, term_own_locale(),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)));
 }
 

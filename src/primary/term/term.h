@@ -51,7 +51,8 @@ typedef enum NodeFact
 	NODE_MAJOR,
 	NODE_LOCALE,
 	NODE_EXTENSIONS,
-	NODE_COMPRESSION
+	NODE_COMPRESSION,
+	NODE_COMPARISON /* absent in version 0.4.0 */
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */
