@@ -52,6 +52,7 @@ struct archiver
 	struct archive files;
 	char cluster_id[CLUSTER_ID_DIGITS + 1]; /* "" while the archive is empty */
 	uint64_t next;                          /* the first revision that is not archived, or 0 */
+	uint64_t unbroken_from;                 /* the log has no gap from this revision to "next" */
 
 	struct file_writer *log; /* NULL between files */
 	uint64_t log_first;
@@ -60,7 +61,7 @@ struct archiver
 	int64_t sync_ms; /* NEVER if everything is durable */
 	int64_t report_ms;
 
-	pid_t child; /* takes a scheduled base backup */
+	pid_t child; /* takes a base backup */
 	int64_t backup_retry_ms;
 };
 
@@ -200,6 +201,8 @@ static bool begin_log(struct archiver *archiver)
 	char *path = archive_log_path(archiver->directory, archiver->next, LAST_UNKNOWN);
 
 	archiver->log = writer_open(path, FILE_LOG, archiver->cluster_id);
+	if (archiver->log == NULL)
+		(void) unlink(path);
 	archiver->log_first = archiver->next;
 	archiver->log_bytes = 0;
 	archiver->finish_ms = now_ms() + LOG_FILE_MS;
@@ -310,6 +313,14 @@ static bool is_same_cluster(struct archiver *archiver, struct connection *connec
 	return is_same;
 }
 
+static void remove_base_temporary(const struct archiver *archiver)
+{
+	char *path = format_text("%s/" BASE_TEMPORARY, archiver->directory);
+
+	(void) remove_file(path);
+	free(path);
+}
+
 static bool take_base(struct archiver *archiver, const char *cluster_id)
 {
 	struct connection connection = connection_duplicate(&archiver->connection, "");
@@ -318,7 +329,6 @@ static bool take_base(struct archiver *archiver, const char *cluster_id)
 	bool taken = writer != NULL && backup_download(&connection, archiver->arguments, writer, &contents) &&
 				 is_same_cluster(archiver, &connection, cluster_id);
 	char *path = archive_base_path(archiver->directory, contents.header.slot, contents_time(&contents));
-	char *temporary = format_text("%s/" BASE_TEMPORARY, archiver->directory);
 
 	connection_leave(&connection, NULL);
 	if (taken)
@@ -328,9 +338,8 @@ static bool take_base(struct archiver *archiver, const char *cluster_id)
 	if (taken)
 		remark("took a base backup of revision %" PRIu64, contents.header.slot);
 	else
-		remove_file(temporary);
+		remove_base_temporary(archiver);
 	contents_free(&contents);
-	free(temporary);
 	free(path);
 	return taken;
 }
@@ -342,22 +351,39 @@ static void stop_child(struct archiver *archiver)
 	{
 		kill(archiver->child, SIGKILL);
 		waitpid(archiver->child, NULL, 0);
+		remove_base_temporary(archiver);
 	}
 	archiver->child = 0;
 }
 
-/* A scheduled base backup runs in a child process, so that the log does not fall behind meanwhile. */
+/* Whether the log that is being archived cannot be restored yet. */
+static bool lacks_base(const struct archiver *archiver)
+{
+	return newest_base(archiver) == NULL || newest_base(archiver)->first + 1 < archiver->unbroken_from;
+}
+
+/* A failure of the archive's first base backup is fatal, since it suggests a wrong setup. */
+static bool note_end_of_child(struct archiver *archiver)
+{
+	archiver->child = 0;
+	archiver->report_ms = 0;
+	if (!archive_scan(&archiver->files, archiver->directory) || !expire(archiver))
+		return false;
+	if (lacks_base(archiver))
+		archiver->backup_retry_ms = now_ms() + RETRY_MS;
+	if (newest_base(archiver) != NULL || interrupt_came())
+		return true;
+	complain("could not take the first base backup");
+	return false;
+}
+
+/* A base backup runs in a child process, so that the log does not fall behind meanwhile. */
 static bool tend_base_backups(struct archiver *archiver)
 {
 	if (archiver->child != 0)
-	{
-		if (waitpid(archiver->child, NULL, WNOHANG) == 0)
-			return true;
-		archiver->child = 0;
-		return archive_scan(&archiver->files, archiver->directory) && expire(archiver);
-	}
-	if (time_now() < newest_base(archiver)->time_us + archiver->backup_every_us ||
-		now_ms() < archiver->backup_retry_ms)
+		return waitpid(archiver->child, NULL, WNOHANG) == 0 || note_end_of_child(archiver);
+	if (now_ms() < archiver->backup_retry_ms ||
+		(!lacks_base(archiver) && time_now() < newest_base(archiver)->time_us + archiver->backup_every_us))
 		return true;
 	archiver->backup_retry_ms =
 		now_ms() + (archiver->backup_every_us / 1000 < BACKUP_RETRY_MS ? archiver->backup_every_us / 1000
@@ -375,28 +401,28 @@ static bool tend_base_backups(struct archiver *archiver)
 	return true;
 }
 
-/* Continues from a new base backup, where the log alone cannot. */
+/*
+ * Continues at the end of the cluster's log, which makes a base backup due.  The revisions that are left out keep a restore from
+ * crossing the break (Z5), and tell a restarted archiver that the backup is still missing.
+ */
 static enum step start_over(struct archiver *archiver, const char *cluster_id)
 {
 	struct batch now;
 	bool is_held;
 
 	stop_child(archiver);
-	if (!finish_log(archiver))
+	if (!finish_log(archiver) || !archive_scan(&archiver->files, archiver->directory))
 		return STEP_FATAL;
 	if (!read_batch(archiver, &archiver->connection, 0, &now))
 		return STEP_RETRY;
 	/* The cluster must keep the log that follows the backup, from before that is taken. */
 	is_held = report(archiver, now.first_slot - 1);
 	PQclear(now.result);
-	if (!is_held || !take_base(archiver, cluster_id))
+	if (!is_held || now.first_slot <= archiver->next)
 		return STEP_RETRY;
-	if (!archive_scan(&archiver->files, archiver->directory) || !expire(archiver))
-		return STEP_FATAL;
 	memcpy(archiver->cluster_id, cluster_id, strnlen(cluster_id, CLUSTER_ID_DIGITS));
-	if (archiver->next <= newest_base(archiver)->first)
-		archiver->next = newest_base(archiver)->first + 1;
-	archiver->report_ms = 0;
+	archiver->next = archiver->unbroken_from = now.first_slot;
+	archiver->backup_retry_ms = 0;
 	return STEP_BUSY;
 }
 
@@ -431,19 +457,21 @@ static enum step take_batch(struct archiver *archiver, const struct batch *batch
 				 archiver->directory, archiver->cluster_id, batch->cluster_id);
 		return STEP_FATAL;
 	}
-	if (base != NULL && batch->base_slot >= archiver->next)
+	if (archiver->next == 0)
+		return start_over(archiver, batch->cluster_id);
+	if (batch->base_slot >= archiver->next)
 		remark("the cluster has been restored or recovered; taking a new base backup");
-	else if (base != NULL && batch->first_slot > archiver->next)
+	else if (batch->first_slot > archiver->next)
 		complain("the archive has a gap: the cluster no longer has revisions %" PRIu64 " to %" PRIu64 "\n"
 				 "DETAIL:  No revision from the start of the gap to the new base backup can be restored.\n"
 				 "HINT:  Keep the archiver running, or increase paxoskv.max_archive_retention.",
 				 archiver->next, batch->first_slot - 1);
 	/* Z5: the cluster names only the latest such change, so none of the log before it can be trusted either. */
-	else if (base != NULL && batch->backup_needed >= archiver->next)
+	else if (batch->backup_needed >= archiver->next)
 		complain("revision %" PRIu64 " made a change that is not in the log; taking a new base backup\n"
 				 "DETAIL:  No revision from %" PRIu64 " to that backup can be restored.",
 				 batch->backup_needed, archiver->next);
-	else if (base != NULL)
+	else
 	{
 		if (batch->length > 0 && !append_entries(archiver, batch))
 			return STEP_FATAL;
@@ -521,6 +549,12 @@ static bool find_position(struct archiver *archiver)
 	if ((logs->count > 0 && !continue_after(archiver, &logs->item[logs->count - 1], FILE_LOG)) ||
 		(base != NULL && !continue_after(archiver, base, FILE_BACKUP)))
 		return false;
+	archiver->unbroken_from = archiver->next;
+	for (int i = logs->count - 1; i >= 0; i--)
+	{
+		if (logs->item[i].last + 1 >= archiver->unbroken_from)
+			archiver->unbroken_from = logs->item[i].first;
+	}
 	if (archiver->next != 0)
 		remark("resuming after revision %" PRIu64, archiver->next - 1);
 	return true;
@@ -566,13 +600,17 @@ static void remark_if_sharded(struct archiver *archiver)
 static bool follow(struct archiver *archiver)
 {
 	enum step result = step(archiver);
+	bool has_advised = false;
 
 	if (result == STEP_RETRY && !interrupt_came())
 		return false;
-	if (result != STEP_FATAL)
-		remark_if_sharded(archiver);
 	while (result != STEP_FATAL && !interrupt_came())
 	{
+		if (!has_advised && !lacks_base(archiver))
+		{
+			remark_if_sharded(archiver);
+			has_advised = true;
+		}
 		if (result != STEP_BUSY &&
 			wait_until(-1, 0, now_ms() + (result == STEP_IDLE ? POLL_MS : RETRY_MS)) == WAKE_INTERRUPTED)
 			break;
