@@ -18,6 +18,7 @@ sub restore { return join ' ', $ctl->run('restore', $file, @_); }
 sub restore_staff { return join ' ', $ctl->run('restore', "$file.large", '--table', 'staff', @_); }
 sub rows_of { my ($table) = @_; return "SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM $table AS t"; }
 
+$cluster->query($primary, 'CREATE EXTENSION citext');
 $cluster->as_app(
 	q{
 	CREATE TABLE "it's" (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, "A b" json, twice int GENERATED ALWAYS AS (id * 2) STORED);
@@ -43,6 +44,11 @@ $cluster->as_app(
 	CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id);
 	CREATE TABLE "Low*" PARTITION OF parted FOR VALUES FROM (0) TO (5);
 	CREATE TABLE high PARTITION OF parted DEFAULT;
+	CREATE INDEX ON parted ((-id));
+	CREATE TYPE mood AS ENUM ('sad', 'glad');
+	CREATE TYPE pair AS (a int, b int);
+	CREATE DOMAIN price AS numeric(5, 2);
+	CREATE TABLE typed AS SELECT 'A'::citext AS c, '{glad}'::mood[] AS m, (1, 2)::pair AS p, 3::price AS d;
 	INSERT INTO parted VALUES (1), (8)});
 $cluster->query(
 	$primary, q{
@@ -136,6 +142,13 @@ is($cluster->query($primary, rows_of('tree') . q{; SELECT nextval('down'), relfo
 	"(1,,a,-1) (2,1,b,-2)\n-3|t", '... are restored, with the descending sequence');
 like(restore('-U', 'app', '--table', 'parted'), qr/^0 /, 'a dropped partitioned table');
 is($cluster->as_app('SELECT tableoid::regclass, id FROM parted ORDER BY id'), qq{"Low*"|1\nhigh|8}, '... has its partitions');
+for my $name ('high', 'parted')
+{
+	$cluster->as_app('DROP TABLE high');
+	like(restore('-U', 'app', '--table', $name), qr/^0 /, "a dropped partition, with --table $name");
+	is($cluster->as_app(q{SELECT sum(id) FROM parted; SELECT count(*) FROM pg_index WHERE indrelid IN ('high'::regclass, 'parted'::regclass) AND indisvalid}),
+		"9\n4", '... is attached, and has each index once');
+}
 
 my $holder = IPC::Run::start([ 'psql', '-X', $cluster->node($primary)->connstr('postgres'), '-c', 'LOCK dropped; SELECT pg_sleep(600)' ],
 	'&>', '/dev/null');
@@ -156,6 +169,9 @@ like(restore('--partition', 'default', '--into', $plain->connstr('postgres')), q
 is($plain->safe_psql('postgres', q{SELECT count(*) FROM restored_keys WHERE value = 'old'}), 4, '... becomes a table');
 like(restore('--table', "it's", '--into', $plain->connstr('postgres')), qr/^0 /, 'a table into an ordinary database');
 is($plain->safe_psql('postgres', rows_of(q{"it's"})), $before{q{"it's"}}, '... has its old rows');
+like(restore('--table', $_, '--into', $plain->connstr('postgres')), qr/^0 /, "table $_, which needs what that database lacks") for qw(typed typed high);
+is($plain->safe_psql('postgres', 'SELECT *, pg_typeof(c), pg_typeof(m), pg_typeof(p), pg_typeof(d) FROM typed, high'),
+	'A|{glad}|(1,2)|3.00|8|citext|mood[]|text|numeric', '... gets the closest types');
 like(restore_staff('--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
 is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows');
 

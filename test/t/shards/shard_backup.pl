@@ -132,6 +132,7 @@ for my $round (2 .. $rounds)
 my $file = "$directory/1.pxb";
 my $bytes = slurp_file($file);
 like(run('a', 'backup', '--verify', $file), qr/^0\|verified shard a at slot \d+, state hash \w+\nverified shard b /, '--verify');
+like(run('a', 'backup', '--verify', '--restore', $file), qr/^0\|verified shard a .*compared.*verified shard b .*compared/s, '... with --restore');
 like(run('a', 'backup', '--list', $file, '-At'), qr/^a\|keys\|[1-9].*^b\|keys\|[1-9]/ms, '--list');
 like(run_with(substr($bytes, 0, -1), 'backup', '--verify', '-'), qr/^1\|\|.*truncated/s, 'a truncated file does not verify');
 like(run('a', 'restore', $file, '--dry-run'), qr/^0\|would restore shard a .*\nwould restore shard b /, '--dry-run');

@@ -184,30 +184,6 @@ static char *row_text(const char *bytes, size_t length)
 
 /* ---------------------------------------------------------------- transactions of the primary */
 
-static char *field_text(const char *bytes, uint32_t length, int number)
-{
-	struct row_reader reader;
-
-	if (!row_is_whole(bytes, length) || (reader = row_open(bytes)).n_columns <= number)
-		return copy_text("");
-	for (struct row_column column = row_next(&reader);; column = row_next(&reader))
-	{
-		if (number-- == 0)
-			return copy_bytes(column.bytes, column.length);
-	}
-}
-
-static char *table_name(const char *payload, uint32_t length)
-{
-	char *schema = field_text(payload, length, 0);
-	char *name = field_text(payload, length, 1);
-	char *qualified = format_text("%s.%s", schema, name);
-
-	free(schema);
-	free(name);
-	return qualified;
-}
-
 static void note_step(struct search *search, struct transaction *transaction, char kind, const char *payload,
 					  uint32_t length)
 {
@@ -216,10 +192,10 @@ static void note_step(struct search *search, struct transaction *transaction, ch
 
 	if (kind == STEP_TABLE)
 	{
-		char *identity = field_text(payload, length, 3);
+		char *identity = step_field(payload, length, 3);
 
 		free(transaction->table);
-		transaction->table = table_name(payload, length);
+		transaction->table = step_relation(payload, length);
 		transaction->is_hashed = strcmp(identity, "hashed") == 0;
 		free(identity);
 	}
@@ -234,11 +210,11 @@ static void note_step(struct search *search, struct transaction *transaction, ch
 									 row_text(payload + 4, key_length),
 									 row_text(payload + 4 + key_length, length - 4 - key_length)});
 	else if (kind == STEP_EMPTY)
-		note(search,
-			 (struct change){"truncate", false, table_name(payload, length), copy_text(""), copy_text("")});
+		note(search, (struct change){"truncate", false, step_relation(payload, length), copy_text(""),
+									 copy_text("")});
 	else if (kind == STEP_DDL)
 		note(search, (struct change){"ddl", false, copy_text(""), copy_text(""),
-									 field_text(payload, length, DDL_SQL)});
+									 step_field(payload, length, DDL_SQL)});
 }
 
 static bool append_part(struct transaction *transaction, const struct operation *part, bool is_compressed)

@@ -89,8 +89,7 @@ bool backup_download(struct connection *connection, const struct arguments *argu
 					 struct file_writer *writer, struct contents *contents)
 {
 	struct download download = {.writer = writer, .contents = contents};
-	/* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
-	struct statement statement = {.query = {.text = "SELECT @paxos_backup($1, $2::boolean)",
+	struct statement statement = {.query = {.text = BACKUP_QUERY,
 											.values = {arguments->option[OPTION_CONSISTENCY],
 													   arguments->option[OPTION_FAST] != NULL ? "t" : "f"},
 											.count = 2,
@@ -272,7 +271,7 @@ static void print_contents(struct session *session, const struct arguments *argu
 	PQclear(table);
 }
 
-static void print_verified(const struct contents *contents)
+void backup_print_verified(const struct contents *contents)
 {
 	char *hash = hash_text(contents->header.hash);
 
@@ -293,31 +292,40 @@ static enum exit_status inspect_backup(struct session *session, const struct arg
 	if (is_correct && arguments->option[OPTION_LIST] != NULL)
 		print_contents(session, arguments, &contents);
 	else if (is_correct && contents.n_shards == 0)
-		print_verified(&contents);
+		backup_print_verified(&contents);
 	else if (is_correct)
 	{
 		for (int i = 0; i < contents.n_shards; i++)
-			print_verified(&contents.shards[i]);
+			backup_print_verified(&contents.shards[i]);
 	}
+	if (is_correct && arguments->option[OPTION_VERIFY] != NULL)
+		remark("checked only the checksums and the state hash\nHINT:  To prove that the backup can be "
+			   "restored, add --restore.");
 	contents_free(&contents);
 	return is_correct ? EXIT_DONE : interrupt_came() ? EXIT_NOT_DONE : EXIT_NOT_SO;
 }
 
 enum exit_status run_backup(struct session *session, const struct arguments *arguments)
 {
-	if (arguments->count > 1 &&
-		(arguments->option[OPTION_VERIFY] != NULL || arguments->option[OPTION_LIST] != NULL ||
-		 arguments->option[OPTION_THIS_SHARD] != NULL))
-	{
+	const char *const *option = arguments->option;
+	bool reads = option[OPTION_VERIFY] != NULL || option[OPTION_LIST] != NULL;
+
+	if (arguments->count > 1 && (reads || option[OPTION_THIS_SHARD] != NULL))
 		complain("--verify, --list and --this-shard take only one FILE");
-		return EXIT_NOT_DONE;
-	}
-	if (arguments->option[OPTION_VERIFY] == NULL && arguments->option[OPTION_LIST] == NULL)
+	else if (option[OPTION_RESTORE] != NULL && (option[OPTION_VERIFY] == NULL || option[OPTION_LIST] != NULL))
+		complain("--restore needs --verify, and cannot be used with --list");
+	else if (option[OPTION_RESTORE] != NULL)
+		return backup_prove(arguments);
+	else if (option[OPTION_SKIP_FAILED_DDL] != NULL)
+		complain("--skip-failed-ddl needs --verify --restore");
+	else if (!reads)
 		return take_backup(session, arguments);
-	if (!is_directory(arguments->words[0]))
+	else if (!is_directory(arguments->words[0]))
 		return inspect_backup(session, arguments);
-	complain(
-		"\"%s\" is a directory\nHINT:  To verify an archive, run \"paxosctl restore --dry-run DIRECTORY\".",
-		arguments->words[0]);
+	else
+		complain("\"%s\" is a directory\nHINT:  To verify an archive, run \"paxosctl restore --dry-run "
+				 "DIRECTORY\" for its checksums, "
+				 "or \"paxosctl backup --verify --restore DIRECTORY\".",
+				 arguments->words[0]);
 	return EXIT_NOT_DONE;
 }

@@ -6,6 +6,7 @@
 
 #include "backup_contents.h"
 #include "connection.h"
+#include "exit_status.h"
 
 /*
  * Startup options for a session that streams a backup: no timeout may end it, and it stays on the node that it has reached.  On a
@@ -13,7 +14,15 @@
  */
 #define STREAMING_OPTIONS                                                                                    \
 	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off "                  \
-	"-c default_transaction_read_only=off"
+	"-c idle_session_timeout=0 -c default_transaction_read_only=off"
+
+/* A true condition that turns off transaction_timeout.  Servers before PostgreSQL 17 would reject that as a startup option. */
+#define NO_TRANSACTION_TIMEOUT                                                                               \
+	"(SELECT pg_catalog.count(pg_catalog.set_config('transaction_timeout', '0', false)) "                    \
+	"WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL) OPERATOR(pg_catalog.>=) 0"
+
+/* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
+#define BACKUP_QUERY "SELECT @paxos_backup($1, $2::boolean) WHERE " NO_TRANSACTION_TIMEOUT
 
 /* Copies a backup into the writer, verifying it on the way.  Returns false if it has reported an error. */
 bool backup_download(struct connection *connection, const struct arguments *arguments,
@@ -27,6 +36,12 @@ const char *backup_parse_chunk(const PGresult *row, SnapshotChunk *chunk, const 
 
 /* Reports such a problem. */
 void backup_reject(const char *problem);
+
+/* Prints the result of --verify for a cluster or a shard. */
+void backup_print_verified(const struct contents *contents);
+
+/* prove.c: implements --verify --restore. */
+enum exit_status backup_prove(const struct arguments *arguments);
 
 /* backup_shards.c: as backup_download(), for the shards that shard_list_read() has listed through the connection. */
 bool backup_download_shards(const struct connection *connection, const struct arguments *arguments,

@@ -79,6 +79,30 @@ static struct state_hash take_hash_column(struct cursor *cursor)
 	return cursor->failed ? (struct state_hash){0, 0} : state_hash_from_bytes((const uint8_t *) bytes);
 }
 
+char *step_field(const char *bytes, uint32_t length, int number)
+{
+	struct row_reader reader;
+
+	if (!row_is_whole(bytes, length) || (reader = row_open(bytes)).n_columns <= number)
+		return copy_text("");
+	for (struct row_column column = row_next(&reader);; column = row_next(&reader))
+	{
+		if (number-- == 0)
+			return copy_bytes(column.bytes, column.length);
+	}
+}
+
+char *step_relation(const char *payload, uint32_t length)
+{
+	char *schema = step_field(payload, length, 0);
+	char *name = step_field(payload, length, 1);
+	char *qualified = format_text("%s.%s", schema, name);
+
+	free(schema);
+	free(name);
+	return qualified;
+}
+
 /* ---------------------------------------------------------------- the store's tables, as in catalog/snapshot_rows.c */
 
 static bool equals(const char *bytes, size_t length, const char *text)
@@ -255,6 +279,32 @@ static const char *add_manifest(struct contents *contents, const SnapshotChunk *
 		texts_add(&contents->manifest, copy_bytes(column.bytes, column.length));
 	}
 	return NULL;
+}
+
+static void append_column(uint8_t **row, size_t *length, const char *text)
+{
+	*row = resize(*row, *length + ROW_COLUMN_BYTES + strlen(text));
+	row_put_column(*row + *length, ROW_TEXT, (uint32_t) strlen(text));
+	memcpy(*row + *length + ROW_COLUMN_BYTES, text, strlen(text));
+	*length += ROW_COLUMN_BYTES + strlen(text);
+}
+
+uint8_t *manifest_encode(const struct texts *manifest, const char *omitted, size_t *length)
+{
+	uint8_t *row = resize(NULL, ROW_HEADER_BYTES);
+	uint16_t columns = 0;
+
+	*length = ROW_HEADER_BYTES;
+	for (int i = 0; i + 1 < manifest->count; i += 2)
+	{
+		if (omitted != NULL && strcmp(manifest->item[i], omitted) == 0)
+			continue;
+		append_column(&row, length, manifest->item[i]);
+		append_column(&row, length, manifest->item[i + 1]);
+		columns += 2;
+	}
+	put_u16(row, columns);
+	return row;
 }
 
 static const char *add_header(struct contents *contents, const SnapshotChunk *chunk, const uint8_t *payload)

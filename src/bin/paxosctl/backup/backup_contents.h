@@ -53,6 +53,13 @@ bool contents_verify(struct contents *contents, const char *path);
 /* Returns the first value of that name in the manifest, or "". */
 const char *contents_field(const struct contents *contents, const char *name);
 
+/* Returns the payload of a manifest, without the fields named "omitted", which may be NULL.  The caller frees it. */
+uint8_t *manifest_encode(const struct texts *manifest, const char *omitted, size_t *length);
+
+/* Return a field of a step or "", and the qualified name in its first two fields.  The caller frees the results. */
+char *step_field(const char *bytes, uint32_t length, int number);
+char *step_relation(const char *payload, uint32_t length);
+
 /* When the backup was taken, in microseconds since 1970. */
 int64_t contents_time(const struct contents *contents);
 

@@ -5,12 +5,10 @@
  * is known to have lasted, so a failed attempt can be repeated even on standard output.  The shards' chunks are then interleaved,
  * because a server cancels a backup that is left unread.
  */
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "base/bytes.h"
-#include "command/row.h"
 
 #include "backup.h"
 #include "progress.h"
@@ -91,8 +89,7 @@ static bool connect_to_shard(struct store_backup *backup, struct connection *con
 
 static void start_backup(struct store_backup *backup, struct source *source)
 {
-	/* In the select list, the function's rows are streamed. */
-	char *text = connection_qualify(&source->connection, "SELECT @paxos_backup($1, $2::boolean)");
+	char *text = connection_qualify(&source->connection, BACKUP_QUERY);
 	const struct query query = {
 		.text = text,
 		.values = {"linearizable", backup->arguments->option[OPTION_FAST] != NULL ? "t" : "f"},
@@ -251,28 +248,22 @@ static bool take_consistent_snapshots(struct store_backup *backup)
 
 /* ---------------------------------------------------------------- the file */
 
-static void append_column(uint8_t **row, size_t *length, const char *text)
-{
-	*row = resize(*row, *length + ROW_COLUMN_BYTES + strlen(text));
-	row_put_column(*row + *length, ROW_TEXT, (uint32_t) strlen(text));
-	memcpy(*row + *length + ROW_COLUMN_BYTES, text, strlen(text));
-	*length += ROW_COLUMN_BYTES + strlen(text);
-}
-
 static bool write_manifest(const struct store_backup *backup, struct file_writer *writer,
 						   struct contents *contents)
 {
-	size_t length = ROW_HEADER_BYTES;
-	uint8_t *row = resize(NULL, length);
+	struct texts manifest = {0};
 	const char *problem;
+	size_t length;
+	uint8_t *row;
 	bool written;
 
-	put_u16(row, (uint16_t) (2 * backup->count));
 	for (int i = 0; i < backup->count; i++)
 	{
-		append_column(&row, &length, "shard");
-		append_column(&row, &length, backup->sources[i].name);
+		texts_add(&manifest, copy_text("shard"));
+		texts_add(&manifest, copy_text(backup->sources[i].name));
 	}
+	row = manifest_encode(&manifest, NULL, &length);
+	texts_free(&manifest);
 	problem =
 		contents_add_to_stream(contents, 0, &(SnapshotChunk){.kind = CHUNK_MANIFEST, .length = length}, row);
 	if (problem != NULL)
@@ -283,14 +274,13 @@ static bool write_manifest(const struct store_backup *backup, struct file_writer
 	return written;
 }
 
-/* Writes the chunk that was last received, and waits for the next. */
+/* Writes the chunk that was last received. */
 static bool copy_chunk(struct source *source, uint32_t stream, struct file_writer *writer,
 					   struct contents *contents)
 {
 	const uint8_t *payload;
 	SnapshotChunk chunk;
 	const char *problem = backup_parse_chunk(source->row, &chunk, &payload);
-	char *trouble = NULL;
 	bool copied;
 
 	if (problem == NULL)
@@ -304,14 +294,38 @@ static bool copy_chunk(struct source *source, uint32_t stream, struct file_write
 			 writer_add(writer, PQgetvalue(source->row, 0, 0), (size_t) PQgetlength(source->row, 0, 0));
 	PQclear(source->row);
 	source->row = NULL;
-	if (copied && (trouble = receive(source, NEVER)) != NULL)
-	{
-		progress_end();
-		complain("%s", trouble);
-		copied = false;
-	}
-	free(trouble);
 	return copied;
+}
+
+/* One shard can be silent for a long time, and the others must be read meanwhile.  Returns false if it has reported an error. */
+static bool receive_if_ready(struct source *source)
+{
+	PGconn *server = source->connection.server;
+	char *trouble;
+
+	if (source->has_ended || source->row != NULL ||
+		(!interrupt_came() && PQisBusy(server) && PQconsumeInput(server) && PQisBusy(server)) ||
+		(trouble = receive(source, NEVER)) == NULL)
+		return true;
+	progress_end();
+	complain("%s", trouble);
+	free(trouble);
+	return false;
+}
+
+static void wait_for_any(const struct store_backup *backup)
+{
+	struct pollfd *sockets = resize(NULL, (size_t) backup->count * sizeof *sockets);
+
+	for (int i = 0; i < backup->count; i++)
+	{
+		const struct source *source = &backup->sources[i];
+
+		sockets[i] = (struct pollfd){.fd = source->has_ended ? -1 : PQsocket(source->connection.server),
+									 .events = POLLIN};
+	}
+	(void) poll(sockets, (nfds_t) backup->count, RETRY_MS);
+	free(sockets);
 }
 
 static uint64_t table_bytes(const struct contents *contents)
@@ -329,18 +343,24 @@ static bool copy_chunks(struct store_backup *backup, struct file_writer *writer,
 
 	for (bool has_more = true; has_more; progress_show("backing up", bytes, table_bytes(contents)))
 	{
+		uint64_t before = bytes;
+
 		has_more = false;
 		for (int i = 0; i < backup->count; i++)
 		{
 			struct source *source = &backup->sources[i];
 
-			if (source->has_ended)
+			if (!receive_if_ready(source))
+				return false;
+			has_more |= !source->has_ended;
+			if (source->row == NULL)
 				continue;
 			bytes += (uint64_t) PQgetlength(source->row, 0, 0);
 			if (!copy_chunk(source, (uint32_t) i + 1, writer, contents))
 				return false;
-			has_more = true;
 		}
+		if (has_more && bytes == before)
+			wait_for_any(backup);
 	}
 	if (!contents->is_complete)
 		complain("a shard sent an incomplete backup");

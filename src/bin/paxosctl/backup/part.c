@@ -59,6 +59,22 @@ bool part_run(struct part *part, PGconn *server, char *sql)
 	return result != NULL;
 }
 
+const char *part_try(struct part *part, char *sql)
+{
+	const char *trouble = NULL;
+	PGresult *result;
+
+	/* The savepoint is a statement of its own, so that it also exists after a syntax error. */
+	PQclear(execute_cancelably(part->target, "SAVEPOINT attempt"));
+	result = execute_cancelably(part->target, part_keep(part, sql));
+	if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK)
+		trouble = part_keep(part, trouble_text(result, part->target));
+	PQclear(result);
+	PQclear(execute_cancelably(part->target,
+							   trouble != NULL ? "ROLLBACK TO attempt; RELEASE attempt" : "RELEASE attempt"));
+	return trouble;
+}
+
 const struct connection *part_target_cluster(const struct part *part)
 {
 	return part->first_shard.n_nodes > 0 ? &part->first_shard : &part->cluster;

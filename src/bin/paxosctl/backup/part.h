@@ -4,6 +4,7 @@
 #ifndef PART_H
 #define PART_H
 
+#include "backup.h"
 #include "connection.h"
 #include "memory.h"
 #include "scratch.h"
@@ -22,7 +23,8 @@
 	"SET IntervalStyle = postgres; SET extra_float_digits = 3; SET xmloption = content; "                    \
 	"SET array_nulls = on; SET lc_monetary = 'C'; SET idle_session_timeout = 0; "                            \
 	"SET idle_in_transaction_session_timeout = 0; SET default_transaction_read_only = off; "                 \
-	"SET row_security = off; SET lock_timeout = '10s'"
+	"SET row_security = off; SET lock_timeout = '10s'; SET statement_timeout = 0; "                          \
+	"SELECT " NO_TRANSACTION_TIMEOUT
 
 /* The texts are SQL, and belong to "owned". */
 struct part
@@ -67,6 +69,8 @@ bool part_restore_scratch(struct part *part, struct scratch *scratch, const stru
 
 /* These take over the statement. */
 bool part_run(struct part *part, PGconn *server, char *sql);
+/* Runs statements in the target's open transaction.  Returns NULL, or their error after undoing them, without reporting it. */
+const char *part_try(struct part *part, char *sql);
 /* Runs a query with one value on the target, or on the scratch server. */
 const char *part_value_of(struct part *part, char *sql);
 const char *part_value_in_backup(struct part *part, char *sql);
@@ -82,6 +86,16 @@ bool part_copy(struct part *part, PGconn *from, char *copy_out, PGconn *to, char
 bool part_select_keys(struct part *part, struct restore_plan *plan);
 /* Makes the target's current keys available, which for a sharded store means reading them from their owners. */
 bool part_read_current_keys(struct part *part);
+
+/* ---- part_create.c */
+
+/* Returns a subquery for the OIDs of the table and its partitions. */
+const char *part_tree(struct part *part);
+bool part_create_table(struct part *part);
+/* Creates the partitions that an existing table has lost since the backup, if they still fit. */
+bool part_create_partitions(struct part *part);
+/* Returns a text[] with the name and type of each column that the target table needs. */
+const char *part_needed_columns(struct part *part);
 
 /* ---- part_table.c */
 

@@ -9,15 +9,6 @@
 /* A quarter of the default paxoskv.max_command_size.  It also keeps a batch below the limit on rows. */
 #define BATCH_BYTES "1000000"
 
-/* The table and its partitions, as a list of OIDs. */
-static const char *tree_of(struct part *part)
-{
-	const char *name = part_literal(part, part->table);
-
-	return part_keep(
-		part, format_text("(SELECT %s::regclass UNION SELECT relid FROM pg_partition_tree(%s))", name, name));
-}
-
 /* ---------------------------------------------------------------- the changes */
 
 /* Deletions come first and insertions last, to make room in unique indexes.  Returns the numbers of the batches. */
@@ -50,7 +41,7 @@ static const char *replaces_rows(struct part *part)
 			"AND (SELECT count(*) FROM pg_attribute WHERE attrelid = %s::regclass AND attnum > 0 AND NOT "
 			"attisdropped "
 			"AND attgenerated = '') = (SELECT relnatts FROM pg_class WHERE oid = 'pg_temp.wanted'::regclass)",
-			tree_of(part), tree_of(part), part_literal(part, part->table)));
+			part_tree(part), part_tree(part), part_literal(part, part->table)));
 }
 
 /* Without a lock on the table, another row may have taken the place of a listed one, so its key is compared too. */
@@ -106,7 +97,7 @@ static const char *disable_triggers(struct part *part)
 									"SELECT ev_class, 'RULE', rulename, ev_enabled FROM pg_rewrite) AS a "
 									"(owner, kind, name, enabled) "
 									"WHERE owner IN %s AND enabled IN ('O', 'A')",
-									tree_of(part)));
+									part_tree(part)));
 	const char *enable = part_value_of(
 		part, format_text("SELECT 'SET CONSTRAINTS ALL IMMEDIATE;' || coalesce(string_agg(format('ALTER "
 						  "TABLE ONLY %%s ENABLE %%s %%s %%I;', "
@@ -129,7 +120,7 @@ static bool check_side_effects(struct part *part)
 		part, format_text("SELECT coalesce(min(relid::regclass::text), '') FROM pg_stat_xact_user_tables "
 						  "WHERE n_tup_ins + n_tup_upd + n_tup_del > 0 AND schemaname NOT LIKE 'pg\\_temp%%' "
 						  "AND relid NOT IN %s AND schemaname <> 'paxoskv'",
-						  tree_of(part)));
+						  part_tree(part)));
 
 	if (changed != NULL && changed[0] == '\0')
 		changed = part_value_of(part, format_text("SELECT coalesce(min(%s), '') FROM %s AS c",
@@ -239,55 +230,6 @@ static bool refuse_missing_table(struct part *part)
 	return false;
 }
 
-/* CREATE SCHEMA IF NOT EXISTS would need a privilege even if the schema exists. */
-static bool create_missing_schemas(struct part *part)
-{
-	const char *names =
-		part_value_in_backup(part, format_text("SELECT array_agg(DISTINCT nspname) FROM pg_class AS c JOIN "
-											   "pg_namespace AS n ON n.oid = relnamespace "
-											   "WHERE c.oid IN %s",
-											   tree_of(part)));
-	const char *create =
-		names == NULL
-			? NULL
-			: part_value_of(part, format_text("SELECT coalesce(string_agg(format('CREATE SCHEMA %%I;', "
-											  "name), ''), '') FROM unnest(%s::text[]) AS name "
-											  "WHERE to_regnamespace(quote_ident(name)) IS NULL",
-											  part_literal(part, names)));
-
-	return create != NULL && (create[0] == '\0' || part_run(part, part->target, copy_text(create)));
-}
-
-static bool create_table(struct part *part)
-{
-	const char *create = part->create;
-
-	if (create == NULL)
-	{
-		PGresult *tree = part_execute(
-			part->scratch.server,
-			part_keep(
-				part,
-				format_text(
-					"SELECT format('\"%%s\".\"%%s\"', replace(nspname, '\"', '\"\"'), replace(relname, '\"', "
-					"'\"\"')) "
-					"FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace WHERE c.oid IN %s",
-					tree_of(part))));
-		char *script = tree == NULL ? NULL
-									: scratch_dump_tables(&part->scratch, tree,
-														  part->arguments->option[OPTION_INTO] == NULL);
-
-		PQclear(tree);
-		if (script == NULL)
-			return false;
-		create = part_keep(part, script);
-		if (part->arguments->option[OPTION_INTO] != NULL && !create_missing_schemas(part))
-			return false;
-	}
-	return part_run(part, part->target, copy_text(create)) &&
-		   part_run(part, part->target, copy_text(SESSION_SETTINGS));
-}
-
 /* A sequence that was dropped or restarted would repeat the values that it had issued before the backup. */
 static bool advance_sequences(struct part *part)
 {
@@ -340,7 +282,7 @@ static bool check_is_logged(struct part *part)
 	const char *unlogged =
 		part_value_in_backup(part, format_text("SELECT coalesce(min(oid::regclass::text), '') FROM pg_class "
 											   "WHERE relpersistence = 'u' AND oid IN %s",
-											   tree_of(part)));
+											   part_tree(part)));
 
 	if (unlogged != NULL && unlogged[0] != '\0')
 		complain("the backup does not have the rows of unlogged table %s", unlogged);
@@ -355,7 +297,7 @@ static bool check_columns(struct part *part)
 		format_text("SELECT format('%%I %%s', attname, format_type(atttypid, atttypmod)) FROM pg_attribute "
 					"WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''",
 					part_literal(part, part->table)));
-	const char *needed = part_value_in_backup(part, format_text("SELECT ARRAY(%s)", columns));
+	const char *needed = part_needed_columns(part);
 	const char *missing =
 		needed == NULL
 			? NULL
@@ -402,11 +344,12 @@ bool part_prepare_table(struct part *part, bool is_dry)
 	if (exists[0] == 'f')
 	{
 		remark(is_dry ? "table %s would be created" : "creating table %s", part->table);
-		return create_table(part) && suspend_row_security(part);
+		return part_create_table(part) && suspend_row_security(part);
 	}
 	return (is_dry || part_run(part, part->target,
 							   format_text("LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE", part->current))) &&
-		   (part->create != NULL || check_columns(part)) && suspend_row_security(part);
+		   (part->create != NULL || (check_columns(part) && part_create_partitions(part))) &&
+		   suspend_row_security(part);
 }
 
 bool part_write_table(struct part *part)

@@ -21,6 +21,8 @@
 /* Chunks are collected up to this size, to save round trips. */
 #define SEND_BYTES (1 << 20)
 #define POLL_MS 100
+/* As the table number of a CHUNK_STEPS, this makes the server skip the statements that fail. */
+#define SKIP_FAILED_DDL 1
 
 static void append(struct buffer *buffer, const void *bytes, size_t length)
 {
@@ -69,12 +71,13 @@ static bool begin(struct restore *restore, const void *manifest, size_t length, 
 	if (restore->status != EXIT_DONE)
 		return false;
 	revision = format_text("%" PRIu64, highest);
-	row = run(restore,
-			  (struct query){.text = "SELECT @paxos_restore_begin($1, $2::bigint)",
-							 .values = {manifest, revision},
-							 .count = 2,
-							 .bytea_length = (int) length},
-			  EFFECT_NONE);
+	row = run(
+		restore,
+		(struct query){.text = "SELECT @paxos_restore_begin($1, $2::bigint) WHERE " NO_TRANSACTION_TIMEOUT,
+					   .values = {manifest, revision},
+					   .count = 2,
+					   .bytea_length = (int) length},
+		EFFECT_NONE);
 	restore->has_begun = row != NULL;
 	restore->may_have_begun = row == NULL && (interrupt_came() || restore->connection.server == NULL);
 	if (row != NULL)
@@ -126,23 +129,35 @@ bool restore_check_shards(const struct restore *restores, int count, const struc
 	return false;
 }
 
+/* An extension that has been dropped is needed only by statements that can be skipped. */
+static bool send_manifest(struct restore *restore, const struct contents *contents)
+{
+	const struct restore_plan *plan = restore->plan;
+	uint64_t highest = contents->header.slot > plan->highest ? contents->header.slot : plan->highest;
+	size_t length;
+	uint8_t *manifest =
+		manifest_encode(&contents->manifest, plan->skips_failed_ddl ? "past_extension" : NULL, &length);
+	bool sent = begin(restore, manifest, length, highest);
+
+	free(manifest);
+	return sent;
+}
+
 /* Passes on the chunk that has just been added to the contents. */
 static bool send_chunk(struct restore *restore, const struct contents *contents,
 					   const struct file_reader *reader)
 {
-	uint64_t highest =
-		contents->header.slot > restore->plan->highest ? contents->header.slot : restore->plan->highest;
-	bool sent = true;
+	const SnapshotChunk *chunk = &reader->chunk;
+	size_t start = restore->unsent.length;
+	bool sent;
 
-	if (contents->chunks == 1)
-		append(&restore->manifest, reader->payload, reader->chunk.length);
-	else
-	{
-		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + reader->chunk.length);
-		sent = contents->chunks == 2
-				   ? begin(restore, restore->manifest.bytes, restore->manifest.length, highest)
-				   : send_if_full(restore);
-	}
+	if (chunk->kind == CHUNK_MANIFEST || (chunk->kind == CHUNK_QUEUED && restore->plan->omits_queue))
+		return true;
+	append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
+	if (chunk->kind == CHUNK_STEPS && restore->plan->skips_failed_ddl)
+		snapshot_put_chunk(restore->unsent.bytes + start, CHUNK_STEPS, SKIP_FAILED_DDL, reader->payload,
+						   chunk->length);
+	sent = chunk->kind == CHUNK_HEADER ? send_manifest(restore, contents) : send_if_full(restore);
 	if (!sent && restore->shard != NULL)
 		complain("could not restore shard \"%s\"", restore->shard);
 	return sent;
@@ -314,6 +329,8 @@ static void print_result(const struct restore *restore, const char *slot, const 
 		printf("restored revision %s, state hash %s\n", slot, hash);
 	if (restore->restored_shard == NULL)
 		remark("revisions continue after %" PRIu64, restore->new_base);
+	if (restore->plan->skips_failed_ddl)
+		remark("the server log has a warning for each statement that was skipped");
 }
 
 bool restore_finish(struct restore *restore)
@@ -404,7 +421,6 @@ void restore_release(struct restore *restore)
 	progress_end();
 	connection_leave(&restore->connection, NULL);
 	free(restore->restored_shard);
-	free(restore->manifest.bytes);
 	free(restore->unsent.bytes);
 	free(restore->entries.bytes);
 }
@@ -454,9 +470,9 @@ enum exit_status run_restore(struct session *session, const struct arguments *ar
 							  .connection = connection_duplicate(&session->connection, STREAMING_OPTIONS)};
 	bool done = false;
 
-	if (cancels &&
-		(arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL || restore.shard != NULL ||
-		 option[OPTION_TO_REVISION] != NULL || option[OPTION_TO_TIME] != NULL))
+	if (cancels && (arguments->count > 0 || is_partial || option[OPTION_DRY_RUN] != NULL ||
+					restore.shard != NULL || option[OPTION_TO_REVISION] != NULL ||
+					option[OPTION_TO_TIME] != NULL || option[OPTION_SKIP_FAILED_DDL] != NULL))
 		complain("--cancel cannot be used with a backup or with other options of restore");
 	else if (cancels)
 		done = send_empty_state(&restore) && restore_finish(&restore);

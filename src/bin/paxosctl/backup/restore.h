@@ -25,7 +25,6 @@ struct restore
 	bool is_private;   /* it goes into a scratch server */
 	bool is_skipped;   /* an earlier run has restored it */
 
-	struct buffer manifest;
 	struct buffer unsent;
 	struct buffer entries; /* the payload of the next CHUNK_LOG */
 	bool has_begun;        /* the cluster is closed */

@@ -189,6 +189,7 @@ bool plan_restore(struct restore_plan *plan, const struct arguments *arguments)
 	struct target target = {NO_REVISION, NO_TIME, plan};
 	const char *source = arguments->words[0];
 
+	plan->skips_failed_ddl = arguments->option[OPTION_SKIP_FAILED_DDL] != NULL;
 	if (!parse_target(arguments, &target))
 		return false;
 	if (is_directory(source))
@@ -209,6 +210,11 @@ void plan_select_shard(struct restore_plan *plan, const struct contents *shard)
 {
 	plan->shard = shard->shard_name;
 	describe_base(plan, shard);
+}
+
+const struct contents *plan_base(const struct restore_plan *plan)
+{
+	return plan->shard != NULL ? contents_find_shard(&plan->contents, plan->shard) : &plan->contents;
 }
 
 char *plan_shard_names(const struct contents *store, const char *suffix, const char *separator)

@@ -29,6 +29,8 @@ struct restore_plan
 	int64_t time_us;               /* of the last command through that revision, or of the base backup */
 	uint64_t log_bytes;            /* to be replayed */
 	uint64_t highest;              /* the highest revision that is known to have been used */
+	bool skips_failed_ddl;
+	bool omits_queue; /* the base backup's replay queue is not restored */
 };
 
 /* Returns false if it has reported an error. */
@@ -36,6 +38,9 @@ bool plan_restore(struct restore_plan *plan, const struct arguments *arguments);
 
 /* Makes the plan describe one of plan->contents.shards. */
 void plan_select_shard(struct restore_plan *plan, const struct contents *shard);
+
+/* Returns the contents of the selected shard, or else of the whole base backup. */
+const struct contents *plan_base(const struct restore_plan *plan);
 
 /* Returns the named shard of the backup, or NULL after reporting an error. */
 const struct contents *plan_find_shard(const struct contents *store, const char *name);

@@ -1,17 +1,20 @@
 /*
- * scratch.c - see scratch.h.
+ * scratch.c - sets up a temporary server, restores a backup into it, and dumps its tables.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "backup.h"
 #include "child.h"
 #include "restore.h"
 #include "say.h"
@@ -20,6 +23,20 @@
 
 #define POLL_MS 50
 #define OPEN_DIRECTORIES 16
+/* The catalogs, and the first segments of the WAL and of the log. */
+#define EMPTY_SERVER_MB 100
+
+/* Extensions that cannot be created unless they are preloaded, and the settings that keep them from running jobs. */
+static const struct
+{
+	const char *name;
+	const char *settings;
+} preloaded[] = {
+	{"pg_cron", "cron.max_running_jobs = 0\ncron.log_run = off"},
+	{"pg_squeeze", ""},
+	{"pgaudit", ""},
+	{"timescaledb", "timescaledb.max_background_workers = 0\ntimescaledb.telemetry_level = off"},
+};
 
 /* libpq's variables describe the user's cluster, and must not redirect a connection that is meant for the scratch server. */
 static char **hide_libpq_variables(void)
@@ -73,7 +90,7 @@ static bool run_program(const struct scratch *scratch, const char *const *words)
 	if (child > 0 && child_wait(child, &status) && status == 0)
 		return true;
 	complain("%s failed for the temporary server\n"
-			 "HINT:  Restoring a part needs PostgreSQL's server programs and paxoskv on this machine, and "
+			 "HINT:  This command needs PostgreSQL's server programs and paxoskv on this machine, and "
 			 "space in $TMPDIR.",
 			 words[0]);
 	return false;
@@ -105,6 +122,26 @@ static bool make_directory(struct scratch *scratch)
 	return scratch->directory != NULL;
 }
 
+/* A backup of version 0.4.0 does not record the size of its indexes. */
+static bool check_space(const struct scratch *scratch, const struct contents *base)
+{
+	const char *bytes = contents_field(base, "disk_bytes");
+	uint64_t needed_mb =
+		EMPTY_SERVER_MB +
+		(strtoull(bytes[0] != '\0' ? bytes : contents_field(base, "table_bytes"), NULL, 10) >> 20);
+	struct statvfs disk;
+	uint64_t free_mb;
+
+	if (statvfs(scratch->directory, &disk) != 0 || disk.f_blocks == 0 ||
+		(free_mb = ((uint64_t) disk.f_bavail * disk.f_frsize) >> 20) >= needed_mb)
+		return true;
+	complain("not enough disk space for the temporary server in \"%s\"\n"
+			 "DETAIL:  It needs about %" PRIu64 " MB, and %" PRIu64 " MB are free.\n"
+			 "HINT:  Set TMPDIR to a directory with more space.",
+			 scratch->directory, needed_mb, free_mb);
+	return false;
+}
+
 static bool run_initdb(const struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
 {
 	bool is_icu = plan->locale_provider[0] == 'i';
@@ -132,6 +169,44 @@ static bool run_initdb(const struct scratch *scratch, const struct restore_plan 
 	return run_program(scratch, words);
 }
 
+/* An installation can have been moved as a whole, so the path is relative to its programs. */
+static bool has_library(const struct scratch *scratch, const char *name)
+{
+	char *path = format_text("%s/" SERVER_LIBRARIES "/%s.so", scratch->programs, name);
+	bool exists = access(path, R_OK) == 0;
+
+	free(path);
+	return exists;
+}
+
+/* The manifest does not list what queued or archived transactions create, so every such extension that is installed is preloaded. */
+static bool configure_libraries(const struct scratch *scratch)
+{
+	char *path = format_text("%s/postgresql.conf", scratch->directory);
+	char *libraries = copy_text("paxoskv");
+	FILE *file = fopen(path, "ae");
+	bool written = file != NULL;
+
+	for (size_t i = 0; written && i < sizeof preloaded / sizeof preloaded[0]; i++)
+	{
+		char *shorter = libraries;
+
+		if (!has_library(scratch, preloaded[i].name))
+			continue;
+		written = fprintf(file, "%s\n", preloaded[i].settings) > 0;
+		libraries = format_text("%s,%s", shorter, preloaded[i].name);
+		free(shorter);
+	}
+	written = written && fprintf(file, "shared_preload_libraries = '%s'\n", libraries) > 0;
+	if (file != NULL && fclose(file) != 0)
+		written = false;
+	if (!written)
+		complain("could not write to file \"%s\": %s", path, strerror(errno));
+	free(libraries);
+	free(path);
+	return written;
+}
+
 static bool start_server(struct scratch *scratch)
 {
 	const char *directory = scratch->directory;
@@ -143,9 +218,11 @@ static bool start_server(struct scratch *scratch)
 									"-p",
 									"5432",
 									"--listen_addresses=",
-									"--shared_preload_libraries=paxoskv",
+									"--max_worker_processes=24",
+									"--max_locks_per_transaction=512",
+									"--paxoskv.verify_interval=0",
 									"--paxoskv.node_id=1",
-									"--paxoskv.commit_timeout=60s",
+									"--paxoskv.commit_timeout=1h",
 									"--log_min_messages=panic",
 									"--full_page_writes=off",
 									NULL};
@@ -188,6 +265,7 @@ static bool create_extension(struct scratch *scratch, const char *schema)
 	if (!(created = PQresultStatus(result) == PGRES_COMMAND_OK))
 		complain("could not set up the temporary server: %s", PQerrorMessage(scratch->server));
 	PQclear(result);
+	scratch->schema = copy_text(quoted != NULL ? quoted : "");
 	PQfreemem(quoted);
 	free(sql);
 	return created;
@@ -199,19 +277,21 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, c
 	char **variables = hide_libpq_variables();
 	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = ""};
 	struct connection connection = {0};
-	bool restored = make_directory(scratch);
+	bool restored = make_directory(scratch) && check_space(scratch, plan_base(plan));
 
 	if (restored)
 	{
 		char *host = escape_quotes(scratch->directory, '\'');
 
 		arguments.option[OPTION_DBNAME] = scratch->conninfo =
-			format_text("host='%s' port=5432 dbname=postgres user='%s' client_encoding=UTF8", host, user);
+			format_text("host='%s' port=5432 dbname=postgres user='%s' client_encoding=UTF8 options='%s'",
+						host, user, STREAMING_OPTIONS);
 		free(host);
 	}
-	restored = restored && run_initdb(scratch, plan, superuser) && start_server(scratch) &&
-			   create_extension(scratch, plan->functions_in) && connection_prepare(&connection, &arguments) &&
-			   restore_privately(&connection, &arguments, plan);
+	scratch->is_set_up = restored && run_initdb(scratch, plan, superuser) && configure_libraries(scratch) &&
+						 start_server(scratch) && create_extension(scratch, plan->functions_in) &&
+						 connection_prepare(&connection, &arguments);
+	restored = scratch->is_set_up && restore_privately(&connection, &arguments, plan);
 	restore_variables(variables);
 	free(user);
 	return restored;
@@ -234,7 +314,7 @@ static void blank_psql_commands(char *script)
 static bool run_pg_dump(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete,
 						const char *path)
 {
-	const char *const fixed[] = {"pg_dump", "--schema-only", "--no-sync",      "--file",
+	const char *const fixed[] = {"pg_dump", "--schema-only", "--format=custom", "--no-sync", "--file",
 								 path,      "--dbname",      scratch->conninfo};
 	size_t count = sizeof fixed / sizeof fixed[0];
 	const char **words =
@@ -250,7 +330,6 @@ static bool run_pg_dump(const struct scratch *scratch, const PGresult *quoted_na
 	if (!is_complete)
 	{
 		words[count++] = "--section=pre-data";
-		words[count++] = "--no-owner";
 		words[count] = "--no-privileges";
 	}
 	dumped = run_program(scratch, words);
@@ -258,22 +337,84 @@ static bool run_pg_dump(const struct scratch *scratch, const PGresult *quoted_na
 	return dumped;
 }
 
-char *scratch_dump_tables(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete)
+static char *read_output(const char *path)
 {
-	char *path = format_text("%s/table.sql", scratch->directory);
-	char **variables = hide_libpq_variables();
-	bool dumped = run_pg_dump(scratch, quoted_names, is_complete, path);
-	FILE *file = dumped ? fopen(path, "re") : NULL;
-	char *script = file != NULL ? read_whole_file(file) : NULL;
+	FILE *file = fopen(path, "re");
+	char *text = file != NULL ? read_whole_file(file) : NULL;
 
-	if (dumped && script == NULL)
+	if (text == NULL)
 		complain("could not read file \"%s\": %s", path, strerror(errno));
-	restore_variables(variables);
 	if (file != NULL)
 		fclose(file);
-	if (script != NULL)
+	return text;
+}
+
+/* A line of "pg_restore --list" has the entry's number, the OIDs of its catalog and object, and its type.  An attachment has no OIDs. */
+static bool is_entry(const char *line, const char *type)
+{
+	const char *oids = line + strspn(line, "0123456789;");
+
+	return (strncmp(oids, " 0 0 ", strlen(" 0 0 ")) == 0) == (strstr(type, "ATTACH") != NULL) &&
+		   strncmp(oids + strspn(oids, "0123456789 "), type, strlen(type)) == 0;
+}
+
+/*
+ * pg_dump attaches a partition before it creates its indexes, but a parent that already exists would then have created them too.  If
+ * the indexes come first, attaching the partition attaches them as well.
+ */
+static bool attach_after_indexes(const char *path)
+{
+	char *list = read_output(path);
+	struct texts lines = {0};
+	int last = 0;
+	FILE *file;
+	bool written;
+
+	if (list == NULL)
+		return false;
+	for (char *rest = list, *line; (line = strsep(&rest, "\n")) != NULL;)
+	{
+		if (is_entry(line, "TABLE ATTACH ") || is_entry(line, "INDEX ") || is_entry(line, "CONSTRAINT "))
+			last = lines.count;
+		if (!is_entry(line, "INDEX ATTACH "))
+			texts_add(&lines, copy_text(line));
+	}
+	written = (file = fopen(path, "we")) != NULL;
+	for (int pass = 0; pass < 2; pass++)
+	{
+		for (int i = 0; written && i < lines.count; i++)
+		{
+			if ((i > last || is_entry(lines.item[i], "TABLE ATTACH ")) == (pass == 1))
+				written = fprintf(file, "%s\n", lines.item[i]) > 0;
+		}
+	}
+	if (file != NULL && fclose(file) != 0)
+		written = false;
+	if (!written)
+		complain("could not write to file \"%s\": %s", path, strerror(errno));
+	texts_free(&lines);
+	free(list);
+	return written;
+}
+
+char *scratch_dump_tables(const struct scratch *scratch, const PGresult *quoted_names, bool is_complete)
+{
+	char *dump = format_text("%s/tables.dump", scratch->directory);
+	char *list = format_text("%s/tables.list", scratch->directory);
+	char *sql = format_text("%s/tables.sql", scratch->directory);
+	const char *const write_list[] = {"pg_restore", "--list", "--file", list, dump, NULL};
+	const char *const write_sql[] = {
+		"pg_restore", "--use-list", list, "--file", sql, dump, is_complete ? NULL : "--no-owner", NULL};
+	char **variables = hide_libpq_variables();
+	char *script = NULL;
+
+	if (run_pg_dump(scratch, quoted_names, is_complete, dump) && run_program(scratch, write_list) &&
+		attach_after_indexes(list) && run_program(scratch, write_sql) && (script = read_output(sql)) != NULL)
 		blank_psql_commands(script);
-	free(path);
+	restore_variables(variables);
+	free(dump);
+	free(list);
+	free(sql);
 	return script;
 }
 
@@ -296,4 +437,5 @@ void scratch_remove(struct scratch *scratch)
 	free(scratch->directory);
 	free(scratch->programs);
 	free(scratch->conninfo);
+	free(scratch->schema);
 }

@@ -1,5 +1,5 @@
 /*
- * scratch.h - a private, temporary server with one node, into which a backup is restored to read a part of it.
+ * scratch.h - a private, temporary server with one node, into which a backup is restored to verify it or read a part of it.
  *
  * It is made from the PostgreSQL programs beside paxosctl or else those it was built for, in $TMPDIR, and has only a Unix socket that other users cannot reach.
  */
@@ -17,6 +17,8 @@ struct scratch
 	char *directory;
 	char *programs;
 	char *conninfo;
+	char *schema;   /* of the extension, quoted */
+	bool is_set_up; /* the server was ready for the restore */
 	pid_t postmaster;
 	PGconn *server;
 };
