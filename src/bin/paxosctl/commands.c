@@ -229,7 +229,7 @@ const struct command commands[] = {
 	 run_transfer_primary},
 	{"backup", "FILE [SHARD=ADDRESSES...]", 1, WORDS_MAX,
 	 ONE(OPTION_CONSISTENCY) | ONE(OPTION_FAST) | ONE(OPTION_VERIFY) | ONE(OPTION_LIST) |
-		 ONE(OPTION_THIS_SHARD),
+		 ONE(OPTION_THIS_SHARD) | ONE(OPTION_RESTORE) | ONE(OPTION_SKIP_FAILED_DDL),
 	 COMPLETE_NOTHING, "write everything that is replicated to a file, as of one revision",
 	 "The role must be a member of paxoskv_backup or have the REPLICATION attribute.\n"
 	 "FILE gets its name only once it is complete, and replaces any existing file.\n"
@@ -240,11 +240,12 @@ const struct command commands[] = {
 	 "overrides the addresses that the store lists, for example to bypass a pooler.\n"
 	 "\n"
 	 "--verify and --list read FILE instead. Their exit status is 1 if it is damaged or\n"
-	 "cannot be read.",
+	 "cannot be read. --verify --restore also restores FILE, or an archive's directory,\n"
+	 "into a temporary server in $TMPDIR, and compares the schema and the rows.",
 	 run_backup},
 	{"restore", "FILE [SHARD=ADDRESSES...] | DIRECTORY | --cancel", 0, WORDS_MAX,
 	 ONE(OPTION_TO_REVISION) | ONE(OPTION_TO_TIME) | ONE(OPTION_DRY_RUN) | ONE(OPTION_CANCEL) | PARTS |
-		 ONE(OPTION_INTO) | ONE(OPTION_SHARD),
+		 ONE(OPTION_INTO) | ONE(OPTION_SHARD) | ONE(OPTION_SKIP_FAILED_DDL),
 	 COMPLETE_NOTHING, "load a backup, or an archive up to some point, into an empty cluster",
 	 "Run this as a superuser. Files are verified before the cluster is changed; a pipe\n"
 	 "(\"-\") is verified as it is loaded. The cluster refuses clients until a majority\n"

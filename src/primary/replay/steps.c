@@ -47,6 +47,7 @@
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
+#include "primary/term/comparison.h"
 #include "shared/settings.h"
 
 static bool is_replaying_ddl = false;
@@ -798,7 +799,10 @@ static void dispatch_step(StepReplay *replay, enum step_kind kind, const char *p
 	else if (kind == STEP_SEQUENCE)
 		replay_sequence(step_fields(payload, length, 5));
 	else if (kind == STEP_CHECK)
+	{
+		checker_note_step(step_fields(payload, length, 0));
 		replay->wants_check = true;
+	}
 	else if (kind == STEP_SWEEP)
 		replay->sweep_slot = (uint64) number_of(linitial(step_fields(payload, length, 1)));
 	else if (kind == STEP_COPY_NEEDED)
