@@ -27,7 +27,8 @@ static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload
 	uint8 header[SNAPSHOT_CHUNK_HEADER_BYTES];
 
 	snapshot_put_chunk(header, kind, table, payload, length);
-	job_write(header, sizeof(header), payload, length);
+	/* These tell the client that the snapshot is taken, and other shards must not wait for the dump of the schema (N18). */
+	job_write(header, sizeof(header), payload, length, kind == CHUNK_MANIFEST || kind == CHUNK_HEADER);
 	if (job_kind() != JOB_FAST_BACKUP)
 		throttle(PAUSE_FACTOR);
 }

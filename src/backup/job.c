@@ -3,13 +3,17 @@
  */
 #include "postgres.h"
 
+/* As in client/replies.c, this avoids the Kerberos headers. */
+#undef ENABLE_GSS
 #include "access/xact.h"
+#include "libpq/libpq.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "storage/shm_mq.h"
+#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
 
@@ -140,8 +144,15 @@ bytea *job_receive(BackupJob *job)
 	bytea *message;
 	Size length;
 	void *bytes;
+	shm_mq_result result = shm_mq_receive(job->queue, &length, &bytes, true);
 
-	if (shm_mq_receive(job->queue, &length, &bytes, false) != SHM_MQ_SUCCESS)
+	if (result == SHM_MQ_WOULD_BLOCK)
+	{
+		if (whereToSendOutput == DestRemote)
+			(void) pq_flush();
+		result = shm_mq_receive(job->queue, &length, &bytes, false);
+	}
+	if (result != SHM_MQ_SUCCESS)
 	{
 		(void) job_finish(job);
 		return NULL;
@@ -180,14 +191,14 @@ Oid job_user(void)
 	return own_job->user;
 }
 
-void job_write(const void *head, Size head_length, const void *rest, Size rest_length)
+void job_write(const void *head, Size head_length, const void *rest, Size rest_length, bool is_urgent)
 {
 	shm_mq_iovec parts[] = {{head, head_length}, {rest, rest_length}};
 	uint64 deadline = clock_ms() + STALL_SECONDS * 1000;
 	shm_mq_result result;
 
-	/* The receiver is woken when a quarter of the queue is full, and when we detach. */
-	while ((result = shm_mq_sendv(own_queue, parts, lengthof(parts), true, false)) == SHM_MQ_WOULD_BLOCK)
+	/* Unless the message is urgent, the receiver is woken when a quarter of the queue is full, and when we detach. */
+	while ((result = shm_mq_sendv(own_queue, parts, lengthof(parts), true, is_urgent)) == SHM_MQ_WOULD_BLOCK)
 	{
 		/* The worker's locks would otherwise hold up DDL, and all replay behind it, for as long as the client likes. */
 		if (clock_ms() >= deadline)

@@ -44,7 +44,7 @@ extern JobKind job_kind(void);
 /* Returns the role that has started the job. */
 extern Oid job_user(void);
 /* Sends both parts as one message. */
-extern void job_write(const void *head, Size head_length, const void *rest, Size rest_length);
+extern void job_write(const void *head, Size head_length, const void *rest, Size rest_length, bool is_urgent);
 /* Reads the backend's messages as one stream.  Its end is an error. */
 extern void job_read(void *bytes, uint64 length);
 

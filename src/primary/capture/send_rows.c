@@ -723,7 +723,7 @@ static bool has_object_names(const ReplicatedTable *table)
 
 bool send_difference(Oid view, CommandId first_command)
 {
-	Difference difference = {.view = replicated_open_keyless(view, AccessShareLock),
+	Difference difference = {.view = objects_open_table(view, AccessShareLock),
 							 .first_command = first_command};
 	bool is_possible = !has_object_names(difference.view);
 

@@ -25,6 +25,7 @@
 
 #include "base/crc32c.h"
 #include "catalog/replay_queue.h"
+#include "catalog/store_tables.h"
 #include "primary/capture/commit.h"
 #include "primary/capture/move.h"
 #include "primary/capture/sequences.h"
@@ -242,7 +243,7 @@ static void hash_tables(void *argument)
 	{
 		Oid id = ((RoundTable *) linitial(scan->tables))->id;
 		List *storage = frozen_catalog_open_storage(id);
-		ReplicatedTable *table = replicated_open_keyless(id, NoLock);
+		ReplicatedTable *table = objects_open_table(id, NoLock);
 
 		replicated_scan(table, add_row, scan);
 		frozen_catalog_close_storage(storage);
@@ -253,6 +254,7 @@ static void hash_tables(void *argument)
 static void take_snapshot(void)
 {
 	frozen_catalog_lock();
+	LockRelationOid(store_relation_id(LIST_TABLE), AccessShareLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/* Apply is ahead of replay, so the list may already have a schema that the primary's scan did not include. */
 	if (move_is_incomplete())

@@ -112,7 +112,7 @@ static void add_step(struct inventory *inventory, char kind, const char *payload
 		add_statement(inventory, payload, length);
 	else if (kind == STEP_SETTINGS && inventory->has_dump)
 		add_settings(inventory, payload, length);
-	else if (kind == 'B')
+	else if (kind == STEP_COPY_BEGIN)
 		inventory->has_dump = true;
 }
 

@@ -21,8 +21,6 @@
 /* Chunks are collected up to this size, to save round trips. */
 #define SEND_BYTES (1 << 20)
 #define POLL_MS 100
-/* As the table number of a CHUNK_STEPS, this makes the server skip the statements that fail. */
-#define SKIP_FAILED_DDL 1
 
 static void append(struct buffer *buffer, const void *bytes, size_t length)
 {
@@ -155,7 +153,7 @@ static bool send_chunk(struct restore *restore, const struct contents *contents,
 		return true;
 	append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
 	if (chunk->kind == CHUNK_STEPS && restore->plan->skips_failed_ddl)
-		snapshot_put_chunk(restore->unsent.bytes + start, CHUNK_STEPS, SKIP_FAILED_DDL, reader->payload,
+		snapshot_put_chunk(restore->unsent.bytes + start, CHUNK_STEPS, SNAPSHOT_SKIP_ERRORS, reader->payload,
 						   chunk->length);
 	sent = chunk->kind == CHUNK_HEADER ? send_manifest(restore, contents) : send_if_full(restore);
 	if (!sent && restore->shard != NULL)
