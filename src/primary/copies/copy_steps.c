@@ -129,9 +129,12 @@ static ErrorData *try_on_empty_table(StepReplay *replay, const List *fields, Oid
  */
 static ErrorData *retry(StepReplay *replay, List *fields, ErrorData *error)
 {
-	Oid table = statement_relation(
-		linitial_node(RawStmt, raw_parser(list_nth(fields, DDL_SQL), RAW_PARSE_DEFAULT))->stmt);
+	Node *statement = linitial_node(RawStmt, raw_parser(list_nth(fields, DDL_SQL), RAW_PARSE_DEFAULT))->stmt;
+	Oid table = statement_relation(statement);
 
+	/* This server's package may not be trusted, as the sender's is. */
+	if (IsA(statement, CreateExtensionStmt) && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
+		return try_ddl(replay, ddl_fields_of_sql(list_nth(fields, DDL_SQL), NULL));
 	if (is_about_missing_name(error))
 	{
 		const char *path =

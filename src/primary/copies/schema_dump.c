@@ -148,7 +148,13 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 	"paxoskv.replicated_objects) "                                                                           \
 	"ORDER BY type = 'sequence', 1"
 
-/* An ordinary role may no longer be allowed to create its extension, so it only becomes the owner afterwards. */
+#define IS_CREATABLE_BY_OWNER                                                                                \
+	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
+	"extversion) "                                                                                           \
+	"WHERE extname = $1 AND trusted AND superuser AND has_database_privilege(extowner, current_database(), " \
+	"'CREATE')"
+
+/* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */
 static void add_extension(Script *script, const CreateExtensionStmt *create, const char *sql)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
@@ -158,7 +164,8 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 
 	if (!objects_contain(LISTED_ROLE, lthird(facts)))
 		lthird(facts) = NULL;
-	else if (superuser_arg(get_role_oid(lthird(facts), false)))
+	else if (superuser_arg(get_role_oid(lthird(facts), false)) ||
+			 catalog_query(IS_CREATABLE_BY_OWNER, create->extname) != NIL)
 		statement->role = lthird(facts);
 	statement->extension = facts;
 	script->n_extensions = list_length(script->statements);

@@ -18,7 +18,7 @@ my $old = PaxosKV::Primary->new(nodes => 1, @icu);
 $old->as_app(q{CREATE TABLE names (a text) PARTITION BY RANGE (a); CREATE TABLE most PARTITION OF names FOR VALUES FROM ('a') TO ('Z')});
 $old->query(1, 'CREATE EXTENSION seg; DROP EXTENSION seg');
 like(ctl($old, 'backup', $file), qr/^0 /, 'a backup of a database with an ICU collation');
-like(ctl($old, 'backup', '--list', '-At', $file), qr/^past_extension\|seg$/m, '... names the dropped extension that its history needs');
+unlike(ctl($old, 'backup', '--list', '-At', $file), qr/extension/, '... does not need a dropped extension');
 like(ctl($old, 'restore', $file, '--prefix', 'k'), qr/^0 /, '... and is restored into a temporary server with that collation');
 $old->stop(1);
 
