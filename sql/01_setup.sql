@@ -79,7 +79,7 @@ FROM pg_proc
 WHERE proname IN ('paxos_status', 'paxos_log')
 ORDER BY proname;
 
--- except for the row filters, the size of a range and pg_dump's helper: all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups and shards), and explained
+-- except for the row filters, the size of a range and two helpers of views: all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups and shards), and explained
 SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 	bool_and(p.proparallel = 'u') AS unsafe, bool_or(p.proisstrict) AS strict,
 	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup$|archive_|hold_shards|release_shards|shard_addresses)') AS public,
@@ -87,7 +87,7 @@ SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 FROM pg_proc p
 JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'
 JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'paxoskv'
-WHERE p.proname NOT IN ('may_read', 'owns', 'measure_range', 'read_definitions');
+WHERE p.proname NOT IN ('may_read', 'owns', 'measure_range', 'read_definitions', 'read_snapshot_remaining');
 
 -- each write says when it takes effect
 SELECT p.proname, pg_get_function_identity_arguments(p.oid) AS arguments

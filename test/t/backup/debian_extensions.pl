@@ -22,7 +22,7 @@ CREATE INDEX ON places USING gist (location);
 SELECT partman.create_parent(p_parent_table => 'public.places', p_control => 'id', p_interval => '10',
 	p_type => CASE WHEN extversion < '5' THEN 'native' ELSE 'range' END) FROM pg_extension WHERE extname = 'pg_partman';
 INSERT INTO places SELECT i, ST_SetSRID(ST_MakePoint(i, i), 990001) FROM generate_series(1, 40) AS i;
-INSERT INTO cron.job (schedule, command, active) VALUES ('0 3 * * *', 'SELECT partman.run_maintenance()', false);
+SELECT cron.alter_job(cron.schedule('0 3 * * *', 'SELECT partman.run_maintenance()'), active => false);
 GRANT USAGE ON SCHEMA cron TO app;
 SQL
 like(join(' ', PaxosKV::Ctl->new($cluster)->run('replicate', 'public')), qr/^0 /, 'the schemas can be adopted again');

@@ -47,7 +47,7 @@ my $address = $cluster->new_server(4);
 my $gate = close_gate($cluster, 4);
 my $adding = PaxosKV::Ctl->new($cluster, 1)->start('members', 'add', 4, $address);
 wait_at_gate($cluster, 4);
-is($cluster->query(4, 'SELECT phase FROM paxoskv.snapshot_progress'), 'building indexes', 'a new node builds its indexes last');
+is($cluster->query(4, 'SET ROLE pg_monitor; SELECT phase FROM paxoskv.snapshot_progress'), 'building indexes', 'a new node builds its indexes last');
 $cluster->comes_to_show($_, 'SELECT count(*) FROM paxoskv.snapshot_progress', 0, "... when node $_ is no longer sending") for 1 .. 3;
 is(local_state(4, $_), '53000', "... and refuses $_") for @reads;
 is($cluster->query(4, 'SELECT count(*) FROM paxoskv.schemas'), 0, '... lists no schema');
