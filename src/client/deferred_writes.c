@@ -49,6 +49,7 @@ static struct
 	uint64 bytes;  /* of their keys and values */
 	HTAB *seen;    /* NULL: it must be rebuilt */
 	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
+	SubTransactionId first_call; /* of the earliest call outside an attempt that is not rolled back, if any */
 	bool in_attempt;
 	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
 } joined;
@@ -86,9 +87,17 @@ void deferred_writes_end(void)
 	discard(&joined.checked);
 }
 
+/* If all its calls were rolled back, a transaction commits like one that has made none, unless it is serializable. */
+static uint32 count_operations(void)
+{
+	return joined.in_attempt || joined.first_call != InvalidSubTransactionId || IsolationIsSerializable()
+			   ? joined.n
+			   : 0;
+}
+
 const struct operation *deferred_writes_operations(uint32 *n)
 {
-	*n = joined.n;
+	*n = count_operations();
 	return joined.operations;
 }
 
@@ -412,6 +421,8 @@ ClientResult deferred_writes_add(const struct operation *operations, uint32 n_op
 	if (request_id_length > 0)
 		refuse("a write with a request ID",
 			   "Omit the request ID. COMMIT reports the outcome of the transaction.");
+	if (!joined.in_attempt && joined.first_call == InvalidSubTransactionId)
+		joined.first_call = GetCurrentSubTransactionId();
 	if (joined.seen == NULL)
 		see_anew();
 	for (uint32 i = 0; i < n_operations; i++)
@@ -433,7 +444,7 @@ ClientResult deferred_writes_add(const struct operation *operations, uint32 n_op
 
 void deferred_writes_xact_event(XactEvent event)
 {
-	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && joined.n > 0)
+	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && count_operations() > 0)
 		refuse("a deferred key write",
 			   "End the transaction with a top-level COMMIT, not inside a procedure.");
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
@@ -447,6 +458,8 @@ void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
 
 	if (event != SUBXACT_EVENT_ABORT_SUB)
 		return;
+	if (joined.first_call >= id)
+		joined.first_call = InvalidSubTransactionId;
 	while (kept > 0 && joined.subtransactions[kept - 1] >= id)
 		kept--;
 	for (uint32 i = kept; i < joined.n; i++)

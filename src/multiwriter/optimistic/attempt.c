@@ -179,10 +179,10 @@ static bool run_and_take(const Attempt *attempt, WriteSet *change, ErrorData **e
 	Assert(*error == NULL);
 
 	(void) capture_notes(&first_note);
-	(void) deferred_writes_operations(&first_write);
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(context);
 	deferred_writes_begin();
+	(void) deferred_writes_operations(&first_write);
 	running = true;
 	/* Compress as apply does, so that a value too long for an index fails here and not as a conflict there. */
 	if (default_toast_compression != TOAST_PGLZ_COMPRESSION)

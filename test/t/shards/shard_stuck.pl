@@ -168,6 +168,9 @@ subtest 'deferred writes' => sub {
 	$session->ask($_) for 'BEGIN', 'SAVEPOINT s', ("SELECT paxos_increment('often')", 'ROLLBACK TO s') x 3, "SELECT paxos_put('m', '1')", 'COMMIT';
 	my $revision = on('a', "SELECT revision FROM paxoskv.data WHERE key = 'm'");
 	is(on('a', "SELECT count(*) FROM paxos_log($revision) WHERE key = 'often'"), 1, '... but only one for each key');
+
+	$session->ask($_) for 'BEGIN', 'SAVEPOINT s', "SELECT paxos_increment('often')", 'ROLLBACK TO s', 'NOTIFY done';
+	is($session->ask('COMMIT')->{state}, '00000', '... and none if all of them were rolled back');
 };
 
 subtest 'readers stop yielding to a writer' => sub {
