@@ -267,10 +267,11 @@ static List *renew_held(const List *leases, uint64 old_slot)
 void lease_renew_many(Lease *leases, uint32 n)
 {
 	uint64 until = clock_ms() + (uint64) Min(paxoskv_election_timeout, paxoskv_commit_timeout);
-	uint64 old_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 old_slot;
 	List *held = NIL;
 
 	renew_free(leases, n, &held);
+	old_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	for (int round = 1; held != NIL; round++)
 	{
 		lease_nap(20);

@@ -546,6 +546,9 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	call->message = copy_field(result, PG_DIAG_MESSAGE_PRIMARY);
 	call->detail = copy_field(result, PG_DIAG_MESSAGE_DETAIL);
 	call->hint = copy_field(result, PG_DIAG_MESSAGE_HINT);
+	/* Version 0.4.0 lacks this method, and the answer is not worth trying the shard's other nodes. */
+	if (call->method == METHOD_IS_HELD && call->sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		return CALL_REJECTED;
 	if (call->sqlstate == ERRCODE_UNDEFINED_FUNCTION || call->sqlstate == ERRCODE_UNDEFINED_SCHEMA)
 	{
 		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
