@@ -234,6 +234,9 @@ bool send_history(struct paxos *p, struct peer *peer, struct paxos_message *m)
 		m->n_entries = 1;
 		return true;
 	}
+	/* D7: a corrupt record may have replaced entries of the intact prefix, so those need not be the chosen ones. */
+	if (p->damage.damaged && !p->repair.active)
+		last = min_u64(last, p->damage.lowest_written - 1);
 	if (after + 1 < p->first_slot || after >= last)
 		return true;
 	return load_entries(p, after + 1, last, m, &bytes);
