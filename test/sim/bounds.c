@@ -80,6 +80,8 @@ void oracle_delivered(struct world *w, const struct node *n, const struct paxos_
 	struct flow *flow = &w->oracle->flows[n->id][m->from];
 	uint64_t through;
 
+	if (w->config.disk_bytes != 0 && (m->type == PAXOS_HEARTBEAT || m->type == PAXOS_HEARTBEAT_REPLY))
+		oracle_heartbeat_delivered(w, n, m);
 	if (m->type == PAXOS_ACCEPTED)
 		through = m->accepted.through;
 	else if (m->type == PAXOS_GAP)

@@ -185,6 +185,7 @@ void changes_begin(struct world *w, struct node *n, const struct paxos_config *n
 	if (next->write_quorum != 0)
 		TRACE(&w->trace, "n%u proposes a write quorum of %u", n->id, next->write_quorum);
 	epochs_proposed(w, next);
+	races_note(w, MOMENT_ENDS_EPOCH, n->id, next->first_leader);
 	paxos_change(n->core, next);
 	node_pump(w, n);
 }

@@ -28,6 +28,7 @@ static void forget_log(struct world *w, struct node *n)
 {
 	disk_wipe(&n->disk);
 	oracle_wiped(w, n);
+	clone_forget(n);
 	memset(&n->log_state, 0, sizeof(n->log_state));
 	n->only_recovered = false;
 	n->n_watermarks = 0;

@@ -536,6 +536,8 @@ static int64_t sim_pwrite(void *context, int handle, const void *buffer, size_t 
 		length = rng_below(&d->rng, length + 1);
 		up = false;
 	}
+	if (offset == 0 && length >= DISK_BLOCK && d->on_first_block != NULL)
+		d->on_first_block(d->observer, d->node, buffer);
 	if (length > 0)
 	{
 		grow(inode, offset + length);

@@ -80,6 +80,10 @@ struct disk
 	uint64_t calls;
 	uint64_t syncs;
 
+	/* If set, it sees every write that covers the first block of a file. */
+	void (*on_first_block)(void *observer, uint32_t node, const uint8_t *block);
+	void *observer;
+
 	/* A scenario's: the fate of each unsynced sector in turn, newest file first, at the next power loss. */
 	const uint8_t *fates;
 	uint32_t n_fates;

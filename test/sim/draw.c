@@ -9,6 +9,8 @@
 
 #define LONG_CHAOS_MS 60000
 #define FAR_WINDOW_BYTES (32u << 10)
+/* This stream selects none of the kept seeds that are older than the theme, so they keep their meaning. */
+#define STREAM_RACES 2000096
 
 static uint32_t draw_n_nodes(struct rng *r)
 {
@@ -513,6 +515,78 @@ static void draw_read_leases(uint64_t seed, struct sim_config *c)
 	c->fault_weights[FAULT_ISOLATE] += (uint32_t) rng_below(&r, 10);
 }
 
+/* Each of these themes has a variant in which its own procedures attract most of the strikes. */
+static void draw_race_focus(uint64_t seed, struct rng *r, struct sim_config *c)
+{
+	uint64_t die = rng_below(r, 100);
+
+	c->n_nodes = 5;
+	if (die < 25)
+	{
+		c->themes |= THEME_LONG;
+		c->lossy = true;
+		c->old_news = 900;
+		c->strike_chances[MOMENT_LEADS] = 200;
+		c->strike_chances[MOMENT_ADOPTS] = 1000;
+		c->strike_chances[MOMENT_INSTALLS] /= 8;
+	}
+	else if (die < 50)
+	{
+		c->themes |= THEME_SPOTS;
+		c->rot_twice = true;
+		c->strike_chances[MOMENT_LEADS] = 100;
+		c->strike_chances[MOMENT_INSTALLS] = 500;
+	}
+	else
+	{
+		c->themes |= THEME_CHANGES;
+		c->n_nodes = rng_chance(r, 500) ? 3 : 5;
+		allow_changes(seed, r, c);
+		c->n_nodes -= c->n_empty - 1;
+		c->n_empty = 1;
+		c->change_us = c->election_timeout_ms * (uint32_t) rng_between(r, 1000, 6000);
+		c->strike_chances[MOMENT_LEADS] /= 5;
+		c->strike_chances[MOMENT_REPAIRS] = 1000;
+		c->strike_chances[MOMENT_ENDS_EPOCH] = c->strike_chances[MOMENT_ASKS_HISTORY] = 600;
+	}
+}
+
+/* Races need many procedures rather than many commands, so the load is light and scheduled faults are few. */
+static void draw_races(uint64_t seed, struct sim_config *c)
+{
+	static const uint32_t chances[] = {0, 30, 150, 600};
+	struct rng r;
+
+	rng_seed(&r, seed, STREAM_RACES);
+	if (!rng_chance(&r, 250) || c->themes != 0 || c->n_nodes < 3 || c->chaos_ms >= LONG_CHAOS_MS ||
+		c->rot_anywhere || c->power_storms || c->early_faults || c->fault_weights[FAULT_RESTORE] != 0 ||
+		c->fault_weights[FAULT_CLONE] != 0)
+		return;
+	c->themes = THEME_RACES | (rng_chance(&r, 500) ? THEME_SYNCS : 0);
+	c->election_timeout_ms = 500;
+	c->heartbeat_ms = 50;
+	c->deadline_ms = 500;
+	c->chaos_ms = 20000;
+	c->fault_gap_ms = 5000;
+	c->final = FINAL_WHOLE;
+	c->delay_us = (uint32_t) rng_between(&r, 2000, 20000);
+	c->apply_us = (uint32_t) rng_skewed(&r, 100, 5000);
+	c->drop /= 10;
+	c->n_clients = 4;
+	c->think_us = (uint32_t) rng_between(&r, 300000, 900000);
+	c->big_value_bytes = c->value_bytes;
+	c->tight_apply = false;
+	c->segment_bytes = 32u << 10;
+	c->trim_us = 500000;
+	c->retain_slots = true;
+	c->retention_slots = rng_chance(&r, 400) ? rng_below(&r, 10) : 300;
+	if (rng_chance(&r, 700))
+		c->disk_bytes = c->segment_bytes << rng_between(&r, 1, 5);
+	for (int i = 0; i < MOMENT_KINDS; i++)
+		c->strike_chances[i] = chances[rng_below(&r, 4)];
+	draw_race_focus(seed, &r, c);
+}
+
 void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 {
 	draw_first(r, c);
@@ -528,6 +602,7 @@ void draw_config(uint64_t seed, struct rng *r, struct sim_config *c)
 	draw_restore(seed, c);
 	draw_sites(seed, c);
 	draw_read_leases(seed, c);
+	draw_races(seed, c);
 	draw_unapplied(c);
 }
 
@@ -535,7 +610,7 @@ enum theme draw_find_theme(const char *name)
 {
 	static const char *const names[] = {"far",     "deposed", "long",        "spots", "large",  "members",
 										"starts",  "scrub",   "changes",     "syncs", "leases", "declared",
-										"primary", "restore", "read-leases", "sites"};
+										"primary", "restore", "read-leases", "sites", "races"};
 
 	for (uint32_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (strcmp(name, names[i]) == 0)

@@ -201,6 +201,25 @@ static bool is_borne(const struct world *w, const struct node *n, uint32_t most)
 	return w->config.change_us > 0 ? w->formed && epochs_bear(w, n) : faults_impaired(w, n) < most;
 }
 
+bool faults_may_impair(const struct world *w, const struct node *n)
+{
+	return is_borne(w, n, w->config.rot_anywhere ? w->config.n_nodes : world_minority(w));
+}
+
+/* Corruption could move the log's start past a clone that is half adopted, and the node would need another. */
+bool faults_may_rot(const struct world *w, const struct node *n)
+{
+	return n->config.n_members > 0 && !world_lost(w, n->id) && (w->rotten & (1u << n->id)) == 0 &&
+		   (n->clone == NULL || !n->clone->is_in_place) && faults_may_impair(w, n);
+}
+
+bool faults_settle(struct world *w, struct node *n)
+{
+	node_settle(w, n);
+	return n->state == NODE_RUNNING && !plog_dirty(n->log) && !plog_syncing(n->log) &&
+		   !plog_wants_completion(n->log);
+}
+
 /* Two bad places: mostly a block of markers is one, without which nobody knows what bad records were. */
 static void rot_more(struct world *w, struct node *n)
 {
@@ -218,20 +237,15 @@ static void rot_more(struct world *w, struct node *n)
  */
 static void rot(struct world *w, struct node *n)
 {
-	uint32_t most = w->config.rot_anywhere ? w->config.n_nodes : world_minority(w);
 	bool settled = w->config.rot_anywhere || w->config.rot_twice;
 
-	if (n->config.n_members == 0 || world_lost(w, n->id) || (w->rotten & (1u << n->id)) != 0 ||
-		!is_borne(w, n, most))
+	if (!faults_may_rot(w, n))
 		return;
-	if (settled)
-		node_settle(w, n);
 	/*
 	 * What rots within 50 ms of its sync looks torn (D5), or does where its marker is lost, too: a majority, or a log with
 	 * two bad places, may lose only older records.
 	 */
-	if (settled && (n->state != NODE_RUNNING || plog_dirty(n->log) || plog_syncing(n->log) ||
-					plog_wants_completion(n->log)))
+	if (settled && !faults_settle(w, n))
 		return;
 	if (w->config.scrub_us > 0 && n->state == NODE_RUNNING && !w->config.rot_anywhere)
 	{
@@ -414,7 +428,7 @@ static void inflict_on_store(struct world *w, enum fault fault, struct node *n)
 		copies_clone(w, n);
 }
 
-static void inflict(struct world *w, enum fault fault, struct node *n)
+void faults_inflict(struct world *w, enum fault fault, struct node *n)
 {
 	switch (fault)
 	{
@@ -558,7 +572,7 @@ void faults_next(struct world *w, uint32_t index)
 	TRACE(&w->trace, "---- fault %u: %s, n%u%s", index, TRACE_STRING(fault_names[fault]), node,
 		  TRACE_STRING(left_out(w, index) ? " (left out)" : ""));
 	if (!left_out(w, index))
-		inflict(w, fault, &w->nodes[node]);
+		faults_inflict(w, fault, &w->nodes[node]);
 	schedule_fault(w, index + 1);
 }
 

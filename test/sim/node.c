@@ -107,6 +107,7 @@ void node_drain_writes(struct world *w, struct node *n)
 			  write.n_entries, write.base, write.end);
 		oracle_written(w, n, &write);
 		read_leases_written(w, n, &write);
+		races_written(w, n, &write);
 		/* what damage had hidden is there again */
 		if (write.type == PAXOS_WRITE_INSTALL && write.base + 1 < n->first_slot)
 			n->first_slot = write.base + 1;
@@ -170,6 +171,7 @@ static bool drain_events(struct world *w, struct node *n)
 				apply_schedule(w, n);
 				break;
 			case PAXOS_EVENT_READ:
+				oracle_check_read_index(w, n, event.slot);
 				ring_reads_confirmed(w, n, &event);
 				break;
 			case PAXOS_EVENT_SESSION:
@@ -225,6 +227,7 @@ static void pull_messages(struct world *w, struct node *n)
 			world_fail(w, "L6", "n%u has no end of messages", n->id);
 		oracle_message(w, n, &message);
 		situations_sent(w, n, &message);
+		races_sent(w, &message);
 		net_send_message(w, n->id, &message);
 	}
 }
@@ -504,6 +507,8 @@ void node_init(struct world *w, uint32_t id)
 		n->priority = (uint32_t) rng_below(&w->rng, 3);
 	disk_init(&n->disk, id, w->draws, &w->trace, "/data");
 	n->disk.write_back = (uint32_t) rng_skewed(&w->rng, 0, 300);
+	n->disk.on_first_block = oracle_first_block_written;
+	n->disk.observer = w;
 	database_init(&n->database);
 	world_schedule(w, rng_below(&w->rng, 50 * SIM_MS), (struct event){.kind = EVENT_START, .node = id});
 }
@@ -528,6 +533,7 @@ void node_free(struct world *w, struct node *n)
 	disk_free(&n->disk);
 	database_free(&n->database);
 	free(n->old_table);
+	clone_forget(n);
 }
 
 void node_die(struct world *w, struct node *n, bool power)
@@ -553,6 +559,8 @@ void node_die(struct world *w, struct node *n, bool power)
 	net_forget(w, n->id);
 	if (w->read_leases != NULL && delay % 2 == 0) /* while its grants are still in use (Q5) */
 		delay %= 10 * SIM_MS;
+	if ((w->config.themes & THEME_RACES) != 0 && delay % 8 != 0) /* while the procedure is still under way */
+		delay %= 30 * SIM_MS;
 	if (w->phase > PHASE_PARTIAL)
 		delay = 20 * SIM_MS;
 	if (n->state == NODE_DOWN)
@@ -654,6 +662,7 @@ static void new_life(struct world *w, struct node *n)
 	n->no_space = n->overdue = n->fetch_scheduled = n->rotted = n->joins = false;
 	n->outrun_since = 0;
 	n->scrub_slot = 0;
+	memset(n->retention, 0, sizeof(n->retention));
 	n->chosen = n->session = 0;
 	n->nonce = rng_next(&w->rng);
 	n->followed = (struct paxos_ballot){0, 0, 0};
@@ -709,7 +718,8 @@ void node_start(struct world *w, struct node *n)
 		oracle_recovered(w, n);
 		if (w->phase == PHASE_CHAOS && rng_chance(&w->host_rng, w->config.start_dies / 2))
 			n->disk.dead = n->disk.alone = true;
-		else if (forgive(w, n) && snapshot_finish_at_start(w, n) && restore_trim_at_start(w, n))
+		else if (forgive(w, n) && clone_adopt_at_start(w, n) && snapshot_finish_at_start(w, n) &&
+				 restore_trim_at_start(w, n))
 			begin_formation(w, n);
 	}
 	else
@@ -930,7 +940,7 @@ static void dispatch_running(struct world *w, struct node *n, const struct event
 		case EVENT_TRIM:
 			before_input(w, n);
 			if (!ended(n))
-				trim_run(w, n);
+				trim_run(w, n, event->a != 0);
 			node_pump(w, n);
 			break;
 		case EVENT_SCRUB:
@@ -1063,6 +1073,7 @@ void node_receive(struct world *w, struct node *n, const struct packet *packet)
 		if (packet->message.run > w->network.met[n->id][packet->message.from].run_heard)
 			w->network.met[n->id][packet->message.from].run_heard = packet->message.run;
 		oracle_delivered(w, n, &packet->message);
+		races_received(w, &packet->message);
 		if (!ended(n) && !paxos_recv(n->core, &packet->message) && !may_refuse(n, &packet->message))
 			world_fail(w, "validation", "n%u refuses an honest %s of n%u as impossible", n->id,
 					   message_name(packet->message.type), packet->from);

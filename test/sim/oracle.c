@@ -16,7 +16,7 @@
  *	 S11	 model_check_read(), fold_command(), check_read_reply()
  *	 S12	 fold_command(), ring_applied()	 S13 fold_command(), model_check_write_result() and _withdrawn()
  *	 S14	 check_sender(), join_cluster()	 S15 check_promise(), check_chunk(), check_proposals(), recovered.c
- *	 S16	 read_table()
+ *	 S16	 read_table()				 S24 oracle_check_clone()
  *	 L1 to L5	 liveness.c					 L6	 bounds.c
  */
 #include "oracle.h"
@@ -508,6 +508,21 @@ static void begin_ballot(struct world *w, const struct node *n, const struct pen
 		establish(w, record, config->start);
 }
 
+/* T5, D7: a new log rests on a prefix that is neither trimmed away nor possibly replaced by a corrupt record. */
+static void check_base(struct world *w, const struct node *n, const struct paxos_write *write)
+{
+	const struct image *taken = &w->oracle->witnesses[n->id].taken;
+	bool adopts = write->ballot.node_id == n->node_id; /* D8 lets it adopt its own intact prefix */
+
+	if (!taken->damaged && write->base < taken->before)
+		world_fail(w, "T5", "n%u builds on slot %u, but has trimmed through %u", n->id,
+				   (unsigned) write->base, (unsigned) taken->before);
+	if (taken->damaged && !adopts && write->base > taken->before &&
+		write->base >= taken->damage.lowest_written)
+		world_fail(w, "S15", "n%u builds on slot %u, which a corrupt record may have replaced", n->id,
+				   (unsigned) write->base);
+}
+
 void oracle_written(struct world *w, struct node *n, const struct paxos_write *write)
 {
 	struct witness *witness = &w->oracle->witnesses[n->id];
@@ -528,6 +543,12 @@ void oracle_written(struct world *w, struct node *n, const struct paxos_write *w
 	}
 	witness->pending[witness->n_pending++] = pending;
 	bounds_write(w, n, write);
+	if (write->type == PAXOS_WRITE_STAGE || write->type == PAXOS_WRITE_INSTALL)
+		check_base(w, n, write);
+	if (write->type == PAXOS_WRITE_APPEND && write->epoch == witness->late_epoch &&
+		write->ballot.round == 1 && write->ballot.node_id == n->node_id)
+		world_fail(w, "C5", "n%u entered epoch %u late, and leads it without phase 1", n->id,
+				   (unsigned) write->epoch);
 	if (write->type == PAXOS_WRITE_INSTALL && write->ballot.node_id == n->node_id)
 		adopted_check(w, n, &witness->taken, &pending);
 	wrong = image_apply(&witness->taken, &pending, pending.n);
@@ -714,6 +735,24 @@ static void check_chunk(struct world *w, const struct node *n, const struct paxo
 					   (unsigned) (m->previous_slot + 1 + i));
 }
 
+/* An entry that a corrupt record may have replaced is usually the chosen one, but only by luck. */
+void oracle_check_proven(struct world *w, const struct node *n, const struct paxos_message *m)
+{
+	const struct image *taken = &w->oracle->witnesses[n->id].taken;
+
+	for (uint32_t i = 0; i < m->n_entries; i++)
+	{
+		uint64_t slot = m->previous_slot + 1 + i;
+
+		if (oracle_name(w->oracle, &m->entries[i]) != slots_get(&w->oracle->chosen, slot))
+			world_fail(w, "S7", "n%u sends in %s an entry that is not chosen in slot %u", n->id,
+					   message_name(m->type), (unsigned) slot);
+		if (taken->damaged && taken->holes.n == 0 && slot >= taken->damage.lowest_written)
+			world_fail(w, "S15", "n%u sends in %s slot %u, which a corrupt record may have replaced", n->id,
+					   message_name(m->type), (unsigned) slot);
+	}
+}
+
 /* S15, D7: what the asking log held there, at the ballot that it names. */
 static void check_offered(struct world *w, const struct node *n, const struct paxos_message *m)
 {
@@ -724,6 +763,8 @@ static void check_offered(struct world *w, const struct node *n, const struct pa
 			world_fail(w, "S15", "n%u offers for slot %u what n%u never held there at ballot %u.%u", n->id,
 					   (unsigned) (m->previous_slot + 1 + i), m->to, (unsigned) m->repair.accepted.round,
 					   m->repair.accepted.node_id);
+	if (paxos_ballot_compare(m->repair.accepted, w->oracle->witnesses[n->id].taken.accepted) != 0)
+		oracle_check_proven(w, n, m);
 }
 
 /* S11, P3: an index is given only by a leader of which an entry of its own is chosen. */
@@ -736,6 +777,7 @@ static void check_read_reply(struct world *w, const struct node *n, const struct
 				   (unsigned) w->oracle->chosen_through);
 	if (!record->established || record->chosen_through < record->own_slot)
 		world_fail(w, "S11", "n%u gives a read index and has nothing of its own chosen", n->id);
+	oracle_check_read_index(w, n, m->read_reply.index);
 }
 
 /* Accepts and Syncs: proposals of the sender's ballot. */
@@ -836,6 +878,9 @@ void oracle_message(struct world *w, struct node *n, const struct paxos_message 
 			break;
 		case PAXOS_REPAIR:
 			check_offered(w, n, m);
+			break;
+		case PAXOS_HISTORY:
+			oracle_check_history(w, n, m);
 			break;
 		case PAXOS_SYNC:
 		case PAXOS_ACCEPT:

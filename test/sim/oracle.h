@@ -92,6 +92,16 @@ struct pending
 	bool jumps;       /* C16: it enters an epoch after a jump, and so discards whatever the log holds */
 };
 
+/* T8: what a node has been told by another member.  Times are by the node's own clock. */
+struct claim
+{
+	uint64_t life;
+	uint64_t epoch;
+	uint64_t applied; /* the highest ever */
+	uint64_t live_until_ms;
+	uint64_t kept_until_ms;
+};
+
 struct witness
 {
 	struct image taken;
@@ -111,6 +121,10 @@ struct witness
 	uint64_t trims;              /* the log was to begin there */
 	uint64_t restores;           /* ... and to end there at least (T5) */
 	struct paxos_watermark said; /* of its log, undamaged, in a heartbeat (F6) */
+	uint64_t late_epoch;         /* the last that it entered by History or snapshot (C5) */
+	uint64_t segment_run;        /* in the last segment header that it wrote */
+	uint64_t segment_life;       /* in which it wrote that */
+	struct claim claims[SIM_NODES + 1];
 };
 
 /* What a leader has in flight to a follower. */
@@ -169,6 +183,9 @@ void oracle_put(struct world *w, struct ballot_record *record, uint64_t slot, ui
 /* What node n durably holds counts towards what is chosen. */
 void oracle_count(struct world *w, const struct node *n);
 
+/* S15: the sender presents the entries of the message as chosen. */
+void oracle_check_proven(struct world *w, const struct node *n, const struct paxos_message *m);
+
 /* oracle_epoch.c */
 /* C2: the entry of that name ends its epoch. */
 void oracle_stop_sign_chosen(struct world *w, uint32_t id);
@@ -183,6 +200,12 @@ void oracle_check_ended(struct world *w, const struct node *n, const struct pend
 void oracle_check_epoch(struct world *w, const struct node *n, const struct paxos_message *m);
 /* C2: whether the entry of that slot ends its epoch. */
 bool oracle_is_stop_sign(const struct world *w, uint64_t epoch, uint64_t slot, uint32_t id);
+
+/* C7: History has only chosen entries. */
+void oracle_check_history(struct world *w, const struct node *n, const struct paxos_message *m);
+
+/* oracle_retention.c */
+void oracle_heartbeat_delivered(struct world *w, const struct node *n, const struct paxos_message *m);
 
 /* oracle_table.c */
 /* What its table holds durably, or did until the schedule took it.  No node needs to hold anything before a jump (C16). */

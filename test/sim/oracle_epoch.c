@@ -101,12 +101,15 @@ static void check_prefix(struct world *w, const struct node *n, const struct pax
 void oracle_enters(struct world *w, struct node *n, const struct paxos_write *write, struct pending *pending)
 {
 	const struct paxos_config *config = check_config(w, n, write);
+	struct witness *witness = &w->oracle->witnesses[n->id];
 
 	if (write->base < config->start || write->base > w->oracle->chosen_through)
 		world_fail(w, "C4", "n%u enters epoch %u behind slot %u; it begins behind %u", n->id,
 				   (unsigned) write->epoch, (unsigned) write->base, (unsigned) config->start);
 	check_prefix(w, n, config, write->base);
-	pending->jumps = config_has_jumped(config) && write->base > w->oracle->witnesses[n->id].taken.end;
+	if (epoch_ballot_is_last(witness->taken.accepted) || write->base > config->start)
+		witness->late_epoch = write->epoch;
+	pending->jumps = config_has_jumped(config) && write->base > witness->taken.end;
 	pending->n = (uint32_t) write->base;
 	pending->ids = malloc(write->base * sizeof(*pending->ids));
 	for (uint64_t slot = 1; slot <= write->base; slot++)
@@ -162,4 +165,24 @@ void oracle_check_epoch(struct world *w, const struct node *n, const struct paxo
 	if (member->leaving && m->type != PAXOS_HEARTBEAT && m->type != PAXOS_HEARTBEAT_REPLY &&
 		m->type != PAXOS_HISTORY_ASK && m->type != PAXOS_HISTORY && m->type != PAXOS_TWO_RUNS)
 		world_fail(w, "C10", "n%u has left the cluster and sends %s", n->id, message_name(m->type));
+}
+
+void oracle_check_history(struct world *w, const struct node *n, const struct paxos_message *m)
+{
+	const struct paxos_config *config = epochs_config(w, m->epoch);
+
+	/* C16: the stop sign of a jump is sent in place of any earlier slot. */
+	if (!config_has_jumped(config) || m->previous_slot >= config->start)
+		oracle_check_proven(w, n, m);
+}
+
+/*
+ * C13: a stop sign's slot is never a read index.  The old leader would know that the next epoch may have chosen more, and the
+ * new one would not have chosen its no-op.
+ */
+void oracle_check_read_index(struct world *w, const struct node *n, uint64_t index)
+{
+	if (oracle_is_stop_sign(w, 1, index, slots_get(&w->oracle->chosen, index)))
+		world_fail(w, "C13", "n%u confirms a read at slot %u, where its epoch has ended", n->id,
+				   (unsigned) index);
 }

@@ -153,3 +153,39 @@ void oracle_check_restored(struct world *w, const struct node *n, const struct p
 		world_fail(w, "S10", "n%u installs a table of slot %u: chosen %u, applied %u", n->id, (unsigned) slot,
 				   (unsigned) after.chosen, (unsigned) after.applied);
 }
+
+/* ---------------------------------------------------------------- S24: a physical clone */
+
+/* Returns why the node must refuse its clone, or NULL. */
+static const char *find_flaw(const struct world *w, const struct node *n)
+{
+	const struct image *log = &w->oracle->witnesses[n->id].durable;
+	const struct paxos_config *config = epochs_config(w, n->clone->table.epoch);
+	int donor = config_find(config, n->clone->donor);
+
+	if (n->clone->diverged)
+		return "has diverged";
+	if (n->clone->table.applied < log->before)
+		return "leaves a gap before the log";
+	if (config->epoch < epoch_of_ballot(log->promise))
+		return "is of an earlier epoch";
+	if (n->log_state.config_length == 0 || config_member_of(config, n) == NULL)
+		return "does not belong with this log";
+	if (donor < 0 || !paxos_id_equal(&config->members[donor].store_id, &n->clone->store_id))
+		return "is not that of a member";
+	return NULL;
+}
+
+void oracle_check_clone(struct world *w, const struct node *n, bool accepted)
+{
+	const char *flaw = find_flaw(w, n);
+
+	if (accepted && flaw != NULL)
+		world_fail(w, "S24", "n%u accepts a clone that %s", n->id, flaw);
+	if (!accepted && flaw == NULL)
+		world_fail(w, "S24", "n%u refuses a usable clone", n->id);
+	if (!accepted && n->clone->is_in_place)
+		world_fail(w, "S24", "n%u refuses a clone that it accepted before a crash", n->id);
+	if (accepted)
+		model_check_table(w, n, &n->clone->table);
+}

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "log/format.h"
+
 /*
  * D7: what is behind the first hole is there, too, but for what is said to be missing; that is taken from what was there
  * at the ballot, so that the whole can be judged.
@@ -265,4 +267,23 @@ void oracle_recovered(struct world *w, struct node *n)
 void oracle_forgiven(struct world *w, struct node *n)
 {
 	recovered(w, n, true);
+}
+
+/*
+ * D2: checksums are bound to the run in the segment's header.  If two starts used the same run, the records that the first left
+ * in a file would pass for those of the second.  Run 1 creates the log, and starts over if it is interrupted.
+ */
+void oracle_first_block_written(void *world, uint32_t node, const uint8_t *block)
+{
+	struct world *w = world;
+	struct witness *witness = &w->oracle->witnesses[node];
+	struct plog_segment_header header;
+
+	if (format_get_header(block, &header) != FORMAT_GOOD || header.identity.run == 1)
+		return;
+	if (header.identity.run <= witness->segment_run && w->nodes[node].life != witness->segment_life)
+		world_fail(w, "D2", "n%u creates a segment in run %u, which an earlier start has used", node,
+				   (unsigned) header.identity.run);
+	witness->segment_run = header.identity.run;
+	witness->segment_life = w->nodes[node].life;
 }

@@ -13,6 +13,8 @@
   *	 read_leases.c	 read leases (S23, L12, L13)
  *	 watchers.c		 every client keeps a copy of some keys by watching them (S18)
  *	 faults.c	 what goes wrong, and when
+ *	 races.c	 faults that are triggered by what nodes are doing
+ *	 clone.c	 a database is replaced by a physical copy of another (T9)
  *	 copies.c	 disks that are wiped, restored from an old copy, or run twice (F1, X1)
  *	 trim.c		 logs are trimmed behind what their database holds durably (T2)
  *	 scrub.c	 the old log is read again (D7)
@@ -39,6 +41,7 @@
 #include "command/preference.h"
 #include "command/outcome.h"
 #include "paxos/paxos.h"
+#include "command/retention.h"
 #include "command/session.h"
 #include "command/term_lease.h"
 #include "base/state_hash.h"
@@ -142,7 +145,24 @@ enum theme
 	THEME_PRIMARY = 4096,      /* one node holds the term, and its sessions commit through the log */
 	THEME_RESTORE = 8192,      /* the log jumps to a later slot, and a backup provides the state there */
 	THEME_READ_LEASES = 16384, /* nodes hold read leases, and their clocks are 10% fast or slow */
-	THEME_SITES = 32768        /* small write quorums, replicas, zones and preferences */
+	THEME_SITES = 32768,       /* small write quorums, replicas, zones and preferences */
+	THEME_RACES = 65536        /* trims, corruption, clones and crashes strike in the middle of procedures */
+};
+
+/* What a node is doing when it triggers a fault (races.c). */
+enum moment
+{
+	MOMENT_LEADS,
+	MOMENT_ADOPTS,
+	MOMENT_SERVES,
+	MOMENT_STAGES,
+	MOMENT_INSTALLS,
+	MOMENT_REPAIRS,
+	MOMENT_FALLS_BEHIND,
+	MOMENT_ENDS_EPOCH,
+	MOMENT_ASKS_HISTORY,
+	MOMENT_ENTERS,
+	MOMENT_KINDS
 };
 
 struct sim_config
@@ -187,6 +207,7 @@ struct sim_config
 	bool retain_slots;        /* of the log its newest slots stay, else bytes of it */
 	uint64_t retention_slots;
 	uint64_t retention_bytes;
+	uint64_t disk_bytes;      /* T8: the size of the log's disk; 0: nothing is kept for members */
 	uint32_t trim_files_max;  /* one trim lets so many files go at most; 0: all */
 	uint32_t chunk_rows;      /* of a snapshot */
 	uint32_t spoiled_chunks;  /* per mille of their rows that arrive with a flipped bit */
@@ -204,7 +225,8 @@ struct sim_config
 	uint64_t chaos_ms;
 	uint32_t fault_gap_ms; /* between faults, at most; 0: none at all */
 	uint32_t fault_weights[FAULTS];
-	uint32_t crash_in_call; /* per mille: a crash happens inside a file call */
+	uint32_t strike_chances[MOMENT_KINDS]; /* per mille */
+	uint32_t crash_in_call;                /* per mille: a crash happens inside a file call */
 	uint32_t
 		start_dies;    /* per mille: a start dies, mostly alone; its machine may lose power before the next */
 	bool rot_twice;    /* where bits flip, they do among the log's markers, too */
@@ -263,7 +285,8 @@ enum event_kind
 	EVENT_FULL_ENDS,   /* the disk has room again */
 	EVENT_ABANDON,     /* a: request */
 	EVENT_SOURCE_DIES, /* a: node */
-	EVENT_TRIM,
+	EVENT_STRIKE,      /* a: its kind; b: node; c: the moment that triggered it */
+	EVENT_TRIM,        /* a: it is forced */
 	EVENT_SCRUB,
 	EVENT_CHANGE,    /* leaders look whether they change the members */
 	EVENT_JOIN,      /* an empty server asks whether it is a member */
@@ -480,6 +503,16 @@ struct database
 	bool diverged;         /* a row was changed behind the node's back, and the state hash shows it (T3) */
 };
 
+/* T9: a physical copy of a database, from when it is taken until its signal file is removed. */
+struct clone
+{
+	struct table table;
+	struct paxos_id store_id; /* the donor's, until the node has committed its own */
+	uint32_t donor;
+	bool diverged;
+	bool is_in_place; /* the node's own database is gone */
+};
+
 /* ---------------------------------------------------------------- nodes */
 
 enum node_state
@@ -539,13 +572,16 @@ struct node
 	uint32_t n_watermarks;
 
 	struct database database;
-	struct table *old_table; /* a copy of it, some time ago; NULL: none */
-	uint64_t first_slot;     /* of the log, as this host trimmed it */
-	bool rotted;             /* bits flipped beneath it in this life */
-	uint64_t scrub_slot;     /* the next to be read again; 0: no pass is under way */
-	uint64_t scrub_before;   /* what is before was old when the pass began */
-	bool scrub_judged;       /* ... and bits had flipped */
-	struct fetch *fetch;     /* of another's table; NULL: none */
+	struct retention_member retention[PAXOS_MAX_MEMBERS];
+	sim_time trims_paused_until; /* during chaos, unless they are forced */
+	struct clone *clone;         /* what the next start finds; NULL: none */
+	struct table *old_table;     /* a copy of it, some time ago; NULL: none */
+	uint64_t first_slot;         /* of the log, as this host trimmed it */
+	bool rotted;                 /* bits flipped beneath it in this life */
+	uint64_t scrub_slot;         /* the next to be read again; 0: no pass is under way */
+	uint64_t scrub_before;       /* what is before was old when the pass began */
+	bool scrub_judged;           /* ... and bits had flipped */
+	struct fetch *fetch;         /* of another's table; NULL: none */
 	uint64_t fetches;
 	bool fetch_scheduled;
 	enum snapshot_step dies_before; /* a scenario's */
@@ -733,6 +769,13 @@ struct restore
 	sim_time completed_at; /* when a majority of the voters had the state; 0: not yet */
 };
 
+struct races
+{
+	struct rng rng;
+	uint64_t n_strikes;
+	sim_time quiet_until[MOMENT_KINDS];
+};
+
 struct world
 {
 	uint64_t seed;
@@ -765,6 +808,7 @@ struct world
 	struct rng change_rng; /* changes of the members */
 	struct declarations declarations;
 	struct restore restore;
+	struct races races;
 	struct backup *backup;
 	/* Ordinary ones; then keepers of leases, by node; then term keepers and sessions. */
 	struct client clients[SIM_PRIMARY_CLIENT + SIM_NODES * (1 + SIM_SESSIONS)];
@@ -1010,7 +1054,24 @@ void copies_admin(struct world *w);
 
 /* trim.c */
 void trim_schedule(struct world *w, struct node *n);
-void trim_run(struct world *w, struct node *n);
+/* Schedules one trim of all that T2 allows, regardless of any retention. */
+void trim_force(struct world *w, const struct node *n, sim_time delay);
+void trim_run(struct world *w, struct node *n, bool forced);
+
+/* clone.c */
+void clone_take(struct world *w, struct node *n, const struct node *donor);
+/* Leaves the final trim to snapshot_finish_at_start().  False: this life ends. */
+bool clone_adopt_at_start(struct world *w, struct node *n);
+void clone_forget(struct node *n);
+
+/* races.c */
+void races_init(struct world *w);
+/* May trigger a strike at the node, or at its peer if that is not 0. */
+void races_note(struct world *w, enum moment moment, uint32_t node, uint32_t peer);
+void races_sent(struct world *w, const struct paxos_message *m);
+void races_received(struct world *w, const struct paxos_message *m);
+void races_written(struct world *w, const struct node *n, const struct paxos_write *write);
+void races_strike(struct world *w, const struct event *event);
 
 /* scrub.c */
 void scrub_schedule(struct world *w, struct node *n);
@@ -1175,6 +1236,12 @@ void oracle_primary_converged(struct world *w, const struct node *n);
 /* faults.c */
 void faults_init(struct world *w);
 void faults_next(struct world *w, uint32_t index);
+void faults_inflict(struct world *w, enum fault fault, struct node *n);
+/* Whether the cluster tolerates a loss at this node, and whether its log may be corrupted now. */
+bool faults_may_impair(const struct world *w, const struct node *n);
+bool faults_may_rot(const struct world *w, const struct node *n);
+/* Returns whether the node runs, with all its writes flushed and confirmed by a marker. */
+bool faults_settle(struct world *w, struct node *n);
 /* Often arms crashes in the next file calls of some or all nodes. */
 void faults_strike_soon(struct world *w, struct rng *r);
 void faults_stop(struct world *w);
@@ -1207,6 +1274,13 @@ void oracle_forgiven(struct world *w, struct node *n);
 void oracle_message(struct world *w, struct node *n, const struct paxos_message *message);
 void oracle_delivered(struct world *w, const struct node *n, const struct paxos_message *message);
 void oracle_chosen_event(struct world *w, struct node *n, uint64_t slot);
+void oracle_check_read_index(struct world *w, const struct node *n, uint64_t index);
+/* The callback of a disk for writes to the start of a file. */
+void oracle_first_block_written(void *world, uint32_t node, const uint8_t *block);
+/* T8: the log is to begin at first_slot, and would begin at "wanted" if no member were behind. */
+void oracle_check_retention(struct world *w, const struct node *n, uint64_t wanted, uint64_t first_slot);
+/* S24: the node has accepted or refused its clone. */
+void oracle_check_clone(struct world *w, const struct node *n, bool accepted);
 /* The machine's disk is empty, or holds what it held when the copy was made. */
 struct witness;
 void oracle_wiped(struct world *w, const struct node *n);

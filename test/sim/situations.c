@@ -41,6 +41,12 @@ static const char *const texts[] = {
 	[SITUATION_SNAPSHOT_WHILE_PROPOSING] = "a leader or candidate installs a snapshot",
 	[SITUATION_BACKUP_LOADED] = "the restorer loads a backup after a jump",
 	[SITUATION_JUMP_DAMAGED] = "a log loses the record by which it jumped",
+	[SITUATION_CLONE_STALE] = "a clone is older than the database that it replaces",
+	[SITUATION_CLONE_LATER_EPOCH] = "a clone is of a later epoch than the log",
+	[SITUATION_CLONE_DAMAGED] = "a node with a damaged log adopts a clone",
+	[SITUATION_CLONE_CRASH] = "a node crashes while it adopts a clone",
+	[SITUATION_LOG_KEPT] = "a log is kept for a member that is behind",
+	[SITUATION_LOG_OUT_OF_ROOM] = "a log has no room for what a member needs",
 };
 
 _Static_assert(sizeof(texts) / sizeof(texts[0]) == SITUATIONS, "every situation has a text");

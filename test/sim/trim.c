@@ -48,6 +48,35 @@ static uint64_t dispensable_through(const struct world *w, const struct node *n)
 	return own < majority ? own : majority;
 }
 
+/* T8: returns the first slot to keep for members that are behind, as the worker computes it. */
+static uint64_t first_for_members(struct world *w, struct node *n, uint64_t wanted)
+{
+	uint64_t now_ms = node_clock_ms(w, n);
+	uint64_t bytes = plog_bytes(n->log);
+	uint64_t room = retention_room(bytes, bytes < w->config.disk_bytes ? w->config.disk_bytes - bytes : 0);
+	uint64_t lowest = RETENTION_NOTHING;
+	uint64_t first_slot;
+	struct paxos_status status;
+
+	paxos_status(n->core, &status);
+	for (uint32_t i = 0; i < status.n_peers; i++)
+	{
+		const struct paxos_peer_status *peer = &status.peers[i];
+		bool is_live = peer->connected && ((peer->epoch != 0 && peer->epoch < status.epoch) ||
+										   now_ms < peer->last_heard_ms + 2 * w->config.election_timeout_ms);
+		uint64_t needed;
+
+		if (peer->node_id == n->node_id || n->config.members[i].leaving)
+			continue;
+		needed = retention_member_needs(&n->retention[i], is_live, peer->applied, wanted, now_ms);
+		if (needed < lowest)
+			lowest = needed;
+	}
+	first_slot = retention_first_slot(wanted, lowest, plog_retained_from(n->log, room));
+	oracle_check_retention(w, n, wanted, first_slot);
+	return first_slot;
+}
+
 static bool is_damaged(const struct node *n)
 {
 	struct paxos_status status;
@@ -77,15 +106,17 @@ static void trimmed(struct world *w, struct node *n, uint64_t first_slot)
 	w->n_trims++;
 }
 
-static void trim_log(struct world *w, struct node *n)
+static void trim_log(struct world *w, struct node *n, bool forced)
 {
 	uint64_t first_slot = w->config.trim_us > 0 ? retained_from(w, n) : n->first_slot;
 	bool outgrows = outgrown(n);
 	struct plog_error error;
 	enum plog_code code;
 
-	if (first_slot > dispensable_through(w, n) + 1)
+	if (forced || first_slot > dispensable_through(w, n) + 1)
 		first_slot = dispensable_through(w, n) + 1;
+	if (!forced && w->config.disk_bytes != 0)
+		first_slot = first_for_members(w, n, first_slot);
 	if (first_slot < n->first_slot)
 		first_slot = n->first_slot;
 	if (outgrows) /* also where recovery has made the log begin later, behind what it misses */
@@ -125,6 +156,11 @@ void trim_schedule(struct world *w, struct node *n)
 		world_schedule(w, LOOK_US, event);
 }
 
+void trim_force(struct world *w, const struct node *n, sim_time delay)
+{
+	world_schedule(w, delay, (struct event){.kind = EVENT_TRIM, .node = n->id, .life = n->life, .a = true});
+}
+
 /* Whether the WAL writer came by. */
 static bool is_flushed(struct world *w, const struct node *n)
 {
@@ -135,10 +171,12 @@ static bool is_flushed(struct world *w, const struct node *n)
 	return is_damaged(n);
 }
 
-void trim_run(struct world *w, struct node *n)
+void trim_run(struct world *w, struct node *n, bool forced)
 {
-	if (is_flushed(w, n))
+	if (forced || is_flushed(w, n))
 		database_flush(&n->database);
-	trim_log(w, n);
-	trim_schedule(w, n);
+	if (forced || w->now >= n->trims_paused_until || w->phase != PHASE_CHAOS)
+		trim_log(w, n, forced);
+	if (!forced)
+		trim_schedule(w, n);
 }

@@ -149,6 +149,7 @@ struct world *world_new(uint64_t seed, bool print_trace, const struct sim_overri
 	read_leases_init(w);
 	primary_init(w);
 	faults_init(w);
+	races_init(w);
 	changes_init(w);
 	restore_init(w);
 	world_enter_phase(w, PHASE_CHAOS);
@@ -389,6 +390,9 @@ static void dispatch(struct world *w, const struct event *event)
 			break;
 		case EVENT_FAULT:
 			faults_next(w, (uint32_t) event->a);
+			break;
+		case EVENT_STRIKE:
+			races_strike(w, event);
 			break;
 		case EVENT_SOURCE_DIES:
 			faults_source_dies(w, (uint32_t) event->a);
