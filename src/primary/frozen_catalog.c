@@ -47,7 +47,7 @@ void frozen_catalog_lock(void)
 
 void frozen_catalog_run(void (*work)(void *argument), void *argument)
 {
-	Assert(IsBackgroundWorker);
+	Assert(MyBackendType == B_BG_WORKER);
 	Assert(FirstSnapshotSet);
 	Assert(frozen == NULL);
 

@@ -278,8 +278,8 @@ void privileges_record_for_schema(const char *schema)
 /* $1 has the local roles. */
 #define IS_REPLICATED_MEMBERSHIP                                                                             \
 	"NOT ARRAY[roleid, member] && $1::oid[] AND (roleid IN " LISTED_ROLES " OR member IN " LISTED_ROLES ")"
-#define COMMENTS                                                                                             \
-	"SELECT format('COMMENT ON %s %s IS %L', upper(type), identity, description) "                           \
+#define COMMENTS(text)                                                                                       \
+	"SELECT format('COMMENT ON %s %s IS %L', upper(type), identity, " text ") "                              \
 	"FROM pg_shdescription, pg_identify_object(classoid, objoid, 0) WHERE CASE classoid WHEN "               \
 	"'pg_authid'::regclass "                                                                                 \
 	"THEN objoid IN " LISTED_ROLES " WHEN 'pg_database'::regclass THEN objoid = " THIS_DATABASE              \
@@ -301,7 +301,7 @@ void roles_send_all(StepSink sink)
 							   " ELSE grantor END"),
 				   local_roles());
 	send_database(sink);
-	send_generated(sink, COMMENTS, NULL);
+	send_generated(sink, COMMENTS("description"), NULL);
 }
 
 /* What replicated roles and PUBLIC have been granted on objects since these were installed, as "<catalog> <OID> <statement>". */
@@ -332,6 +332,7 @@ void roles_reset_all(void)
 				  "CASE WHEN to_jsonb(m) ? 'set_option' THEN ' GRANTED BY ' || grantor::regrole END) "
 				  "FROM pg_auth_members AS m WHERE " IS_REPLICATED_MEMBERSHIP,
 				  local_roles());
+	run_generated(COMMENTS("NULL"), NULL);
 	foreach (cell, catalog_query(ADDED_PRIVILEGES, NULL))
 	{
 		char *field = lfirst(cell);

@@ -52,7 +52,7 @@ extern List *ddl_fields_of_sql(const char *sql, const char *role);
 extern void send_generated(StepSink sink, const char *query, const char *argument);
 /* Sends what pg_dump leaves out: the replicated roles, and the database's owner, privileges and settings. */
 extern void roles_send_all(StepSink sink);
-/* Revokes the memberships, and the privileges on objects that outlast a load, so that only those of the snapshot remain. */
+/* Removes the memberships, and the comments and privileges of objects that outlast a load, so that only those of the snapshot remain. */
 extern void roles_reset_all(void);
 
 /* ---- on other nodes */

@@ -704,7 +704,8 @@ void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
 					  ? ((const TruncateStmt *) statement)->relations
 					  : list_make1(((const RefreshMatViewStmt *) statement)->relation);
 	RangeVar *view = IsA(statement, TruncateStmt) ? NULL : copyObjectImpl(linitial(names));
-	bool keeps_rows = view != NULL && ((const RefreshMatViewStmt *) statement)->concurrent;
+	bool keeps_rows =
+		view != NULL && ((const RefreshMatViewStmt *) statement)->concurrent && !effects_are_observed();
 	CommandId first_command;
 	uint64 spooled;
 	ListCell *cell;

@@ -712,12 +712,17 @@ static void spool_difference(void *argument)
 		close_source(&difference->source);
 }
 
-/* Once its object has been dropped, such a value reads as an OID, by which no other node would find the row. */
+/* Once its object has been dropped, such a value reads as an OID, by which no other node would find the row.  Nested values may have one. */
 static bool has_object_names(const ReplicatedTable *table)
 {
 	for (int i = 0; i < table->n_columns; i++)
-		if (OidIsValid(catalog_of_alias_type(table->columns[i].input_type)))
+	{
+		Oid type = getBaseType(table->columns[i].input_type);
+
+		if (OidIsValid(catalog_of_alias_type(type)) || type == ACLITEMOID || type_is_rowtype(type) ||
+			type_is_array(type))
 			return true;
+	}
 	return false;
 }
 

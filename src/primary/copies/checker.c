@@ -318,6 +318,8 @@ static bool begin_round(Hashing *scan)
 		if (!round_is_due(&scan->round, checker_is_requested()))
 			return false;
 		choose_tables(&scan->round);
+		/* Any wait for the catalogs has to come before commits are held back. */
+		frozen_catalog_lock();
 		(void) term_begin_write("compare the replicated schemas");
 		primary_commit_hold_back(true);
 		if (lock_round(&scan->round, &scan->tables))

@@ -21,6 +21,7 @@ like(prove("$FindBin::RealBin/sample-1.pxb", @$_), qr/^0 verified .*tables \(1\)
   for [], ['--skip-failed-ddl'];
 
 # The second dump of this constraint differs from the first.
+$cluster->query($cluster->primary, 'COMMENT ON DATABASE postgres IS NULL');
 $cluster->as_app(
 	q{
 	CREATE TABLE t (id serial PRIMARY KEY, kind varchar CHECK (kind IN ('a'::varchar(5), 'b'::varchar(5))), wide text);

@@ -74,7 +74,7 @@ struct outline outline_of(const char *sql)
 
 	for (; token.length > 0; previous = token, token = token_at(token.text + token.length))
 	{
-		if (is(previous, "DATABASE"))
+		if (is(previous, "DATABASE") || is(token, "CONCURRENTLY"))
 			continue;
 		if (depth > 0 && depth == expression_depth && (is(token, ",") || is(token, ")")))
 			expression_depth = NO_EXPRESSION;
