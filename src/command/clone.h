@@ -16,6 +16,9 @@
 
 /* This file in the data directory says that the database was replaced on purpose. */
 #define CLONE_SIGNAL_FILE "paxoskv_clone.signal"
+/* While "paxosctl clone" takes its copy, the second directory exists, and the command has an exclusive flock() on the data directory. */
+#define CLONE_WORK_DIRECTORY "pgsql_tmp_clone"
+#define CLONE_COPYING_DIRECTORY CLONE_WORK_DIRECTORY "/copying"
 /* A clone in progress holds the log by reporting as an archive, whose name is this prefix and the node's ID. */
 #define CLONE_ARCHIVE_PREFIX "paxoskv:clone/"
 

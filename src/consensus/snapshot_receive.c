@@ -10,9 +10,14 @@
  */
 #include "postgres.h"
 
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
 #include "storage/ipc.h"
 #include "utils/timestamp.h"
 
+#include "command/clone.h"
 #include "command/snapshot_format.h"
 #include "consensus/snapshot.h"
 #include "shared/primary_board.h"
@@ -69,6 +74,7 @@ struct Receiver
 	struct log_limit troubles;
 };
 
+static const char being_cloned[] = "this node is being cloned";
 static const char no_source[] = "No connected node has applied at least as much as this one and has data "
 								"that is not suspected of divergence.";
 
@@ -278,6 +284,19 @@ static void begin_holding(ConsensusWorker *consensus)
 	go_to(consensus, RECEIVE_HOLDING);
 }
 
+/* T9: a snapshot would trim the log past the clone's copy.  A clone that was killed leaves its directory behind, but not its lock. */
+static bool is_being_cloned(void)
+{
+	int directory;
+	bool is_locked;
+
+	if (access(CLONE_COPYING_DIRECTORY, F_OK) != 0 || (directory = open(".", O_RDONLY | O_CLOEXEC)) < 0)
+		return false;
+	is_locked = flock(directory, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+	close(directory);
+	return is_locked;
+}
+
 static void consider(ConsensusWorker *consensus)
 {
 	bool asked = is_asked(consensus);
@@ -290,7 +309,13 @@ static void consider(ConsensusWorker *consensus)
 		return;
 	if (!snapshot_is_free(SNAPSHOT_RECEIVING, &consensus->receiver->worker))
 		return;
-	if (snapshot_database_is_ready() && choose_source(consensus, wanted) != 0)
+	if (is_being_cloned())
+	{
+		consensus->receiver->retry_ms = consensus->now_ms + SNAPSHOT_RETRY_MS;
+		if (asked)
+			answer_asked(consensus, false, "This node is being cloned.");
+	}
+	else if (snapshot_database_is_ready() && choose_source(consensus, wanted) != 0)
 		begin_holding(consensus);
 	else if (asked && consensus->now_ms >= consensus->receiver->asked_ms + PATIENCE_MS)
 		answer_asked(consensus, false, no_source);
@@ -523,7 +548,9 @@ static void check_progress(ConsensusWorker *consensus, SnapshotSide *side)
 			 consensus->now_ms >= Max(receiver->check_ms, receiver->since_ms) + SNAPSHOT_WORK_CHECK_MS)
 	{
 		receiver->check_ms = consensus->now_ms;
-		if (snapshot_has_worked(consensus, SNAPSHOT_RECEIVING))
+		if (is_being_cloned())
+			fail(consensus, being_cloned);
+		else if (snapshot_has_worked(consensus, SNAPSHOT_RECEIVING))
 			(void) transport_stream_send(consensus->transport, STREAM_DIALED, (const uint8 *) "", 1);
 	}
 }
@@ -554,7 +581,9 @@ static void watch_worker(ConsensusWorker *consensus)
 	{
 		if (step == STEP_RECEIVED || !side->is_staged)
 			transport_stream_close(consensus->transport, STREAM_DIALED);
-		if (step == STEP_READY)
+		if (step == STEP_READY && is_being_cloned())
+			fail(consensus, being_cloned);
+		else if (step == STEP_READY)
 			grant(consensus);
 	}
 	else if (consensus->receiver->step == RECEIVE_LOADING)

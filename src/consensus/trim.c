@@ -26,6 +26,8 @@
 #define ASKED_WAIT_MAX_MS 3000
 /* After a restart, a member has this long to tell this node what it needs. */
 #define STARTUP_WAIT_MS 10000
+/* A member is reported once it holds this many times paxoskv.log_retention. */
+#define FAR_BEHIND_FACTOR 4
 /* The limit for an archiver that has stopped, unless paxoskv.max_archive_retention is set. */
 #define STOPPED_ARCHIVE_BYTES (UINT64CONST(4) << 30)
 /* How long a damaged log waits for the others' help before it begins behind what the table holds. */
@@ -44,6 +46,7 @@ struct Trimming
 	/* These are indexed like the peers.  After a change of members, a stale claim lasts for the grace period at most. */
 	struct retention_member members[PAXOS_MAX_MEMBERS];
 	struct log_limit out_of_room;
+	struct log_limit far_behind;
 };
 
 /* ---------------------------------------------------------------- what may go */
@@ -192,6 +195,20 @@ static bool is_live(ConsensusWorker *consensus, const struct paxos_peer_status *
 			consensus->now_ms < peer->last_heard_ms + 2 * (uint64) paxoskv_election_timeout);
 }
 
+static void warn_if_far_behind(ConsensusWorker *consensus, uint64 needed, const char *reader)
+{
+	uint64 megabytes = plog_bytes_from(consensus->log, Max(needed, consensus->status.first_slot)) >> 20;
+
+	if (megabytes > FAR_BEHIND_FACTOR * (uint64) paxoskv_log_retention &&
+		consensus->now_ms >= consensus->trim->started_ms + STARTUP_WAIT_MS &&
+		log_limit_pass(&consensus->trim->far_behind, consensus->now_ms, NULL))
+		ereport(WARNING,
+				(errmsg("paxoskv is keeping %llu MB of log for %s", (unsigned long long) megabytes, reader),
+				 errdetail("The log grows until that node catches up, or until it takes more space than is "
+						   "left free on its disk."),
+				 errhint("Check paxos_status() on that node. If it is stuck, repair or stop it.")));
+}
+
 static uint64 first_for_members(ConsensusWorker *consensus, uint64 wanted)
 {
 	uint64 lowest = RETENTION_NOTHING;
@@ -213,6 +230,8 @@ static uint64 first_for_members(ConsensusWorker *consensus, uint64 wanted)
 		lowest = needed;
 		snprintf(reader, sizeof(reader), "node %u", peer->node_id);
 	}
+	if (lowest <= wanted)
+		warn_if_far_behind(consensus, lowest, reader);
 	return first_within_room(consensus, wanted, lowest, reader);
 }
 

@@ -49,6 +49,9 @@ $cluster->query($id, "ALTER SYSTEM SET work_mem = '7MB'");
 
 like(clone($donor, $cluster->node($donor)->data_dir), qr/^2 .*cannot be the donor/s, 'a node is not its own donor');
 like(with_fault('room ENOSPC /', sub { clone($id, $data) }), qr/^2 .*not enough disk space/s, 'disk space is checked');
+symlink $scratch, "$data/backup_label.old";
+like(clone($id, $data), qr/^2 .*is a symbolic link/s, 'a link among the files is refused');
+unlink "$data/backup_label.old";
 set_hba('local all all trust');
 my ($line) = clone($id, $data) =~ /^2 .*Add this line[^:]*: ([^\n]*)/s;
 like($line, qr/^local replication/, 'the missing line of pg_hba.conf is named');
@@ -67,6 +70,7 @@ for my $signal (qw(TERM KILL))
 	my $run = with_fault('write hold copying/pg_wal', sub { $ctl->start('clone', $data) });
 	$cluster->wait_for('the copy', sub { -e "$data/pgsql_tmp_clone/copying/PG_VERSION" });
 	is(holds(), 1, 'a clone holds the log');
+	like(($cluster->node($id)->psql('postgres', 'SELECT paxos_resync()'))[2], qr/being cloned/, '... and prevents snapshots');
 	$run->{handle}->signal($signal);
 	PaxosKV::Ctl::finish($run);
 	$cluster->comes_to_show($donor, 'SELECT count(*) FROM pg_stat_replication', 0, "SIG$signal ends the copy");
@@ -121,5 +125,17 @@ $cluster->comes_to_show($donor, "SELECT count(*) FROM paxoskv.nodes WHERE state 
 $cluster->query(4, 'SELECT paxos_transfer_primary(4)');
 $cluster->as_app('INSERT INTO t DEFAULT VALUES');
 $cluster->is_same_everywhere('with a clone as the primary');
+
+# ---------------------------------------------------------------- too few other copies
+
+$data = $cluster->node($id)->data_dir;
+$cluster->stop($primary);
+$cluster->comes_to_show($donor, "SELECT connected FROM paxoskv.nodes WHERE node_id = $primary", 'f', 'a voter is down');
+mkdir "$data/$_" for qw(pgsql_tmp_clone pgsql_tmp_clone/installed);
+utime 1, 1, "$data/pgsql_tmp_clone/installed";
+my $refusal = clone($id, $data, '--discard-old');
+unlike($refusal, qr/resuming/, 'a run of long ago is not resumed');
+like($refusal, qr/^2 .*cannot discard.*Too few/s, 'a database that the cluster needs is not discarded');
+ok($cluster->put($id, 'not', 'discarded'), '... and its node keeps running');
 
 done_testing();

@@ -67,24 +67,29 @@ static const char *place_tablespace(struct clone *clone, const char *location, s
 	return NULL;
 }
 
-/* If this node has its WAL on another disk, so will the clone. */
-static const char *place_wal(struct clone *clone, struct texts *command)
-{
-	const char *usual = clone_path(clone, "pg_wal");
-	const char *path = clone_keep(clone, realpath(usual, NULL));
-
-	if (path == NULL || strcmp(path, usual) == 0)
-		return clone->data_directory;
-	path = fresh_path(clone, path, ".paxoskv_clone_");
-	texts_add(command, format_text("--waldir=%s", path));
-	return files_add_external(clone, path) ? path : NULL;
-}
-
 static uint64_t device_of(const char *path)
 {
 	struct stat status;
 
 	return stat(path, &status) == 0 ? status.st_dev : 0;
+}
+
+/* If this node has its WAL on another disk, so will the clone. */
+static const char *place_wal(struct clone *clone, struct texts *command)
+{
+	const char *usual = clone_path(clone, "pg_wal");
+	const char *path = clone_keep(clone, realpath(usual, NULL));
+	const char *parent;
+
+	if (path == NULL || strcmp(path, usual) == 0)
+		return clone->data_directory;
+	parent = clone_keep(clone, format_text("%s/..", path));
+	if (device_of(parent) == device_of(path) && access(parent, W_OK) == 0)
+		path = fresh_path(clone, path, ".paxoskv_clone_");
+	else
+		path = fresh_path(clone, path, "/paxoskv_clone_");
+	texts_add(command, format_text("--waldir=%s", path));
+	return files_add_external(clone, path) ? path : NULL;
 }
 
 /* Checks the file system of "path" against all destinations that are on it. */

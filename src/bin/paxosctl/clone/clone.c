@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "clone.h"
@@ -20,8 +22,11 @@
 /* The children of a run that was killed keep its lock for a moment. */
 #define LOCK_WAIT_MS 3000
 #define PROGRESS_MS 5000
-/* A session must stay on the node that it has reached, and be able to write the hold there. */
-#define SESSION_OPTIONS "-c paxoskv.relay=off -c default_transaction_read_only=off -c statement_timeout=0"
+#define STALE_SECONDS 3600
+/* A session must stay on the node that it has reached, and be able to write the hold there.  A busy disk can stall the WAL stream. */
+#define SESSION_OPTIONS                                                                                      \
+	"-c paxoskv.relay=off -c default_transaction_read_only=off -c statement_timeout=0 -c "                   \
+	"wal_sender_timeout=10min"
 
 /* ---------------------------------------------------------------- copying */
 
@@ -31,16 +36,42 @@ static bool has_copy(struct clone *clone)
 		   files_exist(clone, STAGE_INSTALLED);
 }
 
+/* The server adopted this copy long ago, so the present run is meant to repair something else. */
+static bool has_stale_copy(struct clone *clone)
+{
+	struct stat status;
+
+	return stat(clone_path(clone, STAGE_INSTALLED), &status) == 0 && !files_exist(clone, CLONE_SIGNAL_FILE) &&
+		   time(NULL) - status.st_mtime > STALE_SECONDS;
+}
+
+/* The second check covers what this node acknowledged until it stopped, and proves that the others have a majority without it. */
+static bool stop_for_discard(struct clone *clone)
+{
+	bool was_running = server_is_running(clone);
+
+	if (!donor_check_discard(clone) || !server_stop(clone))
+		return false;
+	if (donor_check_discard(clone))
+		return true;
+	if (was_running)
+		(void) server_start(clone, donor_renew_hold);
+	return false;
+}
+
 static bool make_copy(struct clone *clone, struct texts *command)
 {
 	bool discards = clone->arguments->option[OPTION_DISCARD_OLD] != NULL;
 	bool is_new;
 
-	if (!files_abandon_copy(clone) || !donor_choose(clone) || !base_backup_prepare(clone, command) ||
-		!donor_admit(clone, &is_new) || !files_check_log_stays(clone) || !donor_hold_log(clone))
+	if (!files_abandon_copy(clone) || !files_check_movable(clone) || !donor_choose(clone) ||
+		!base_backup_prepare(clone, command) || !donor_admit(clone, &is_new) ||
+		!files_check_log_stays(clone) || !donor_hold_log(clone))
 		return false;
 	/* A new node has no vote yet, and would only load a snapshot in the meantime. */
-	if ((is_new || discards) && !server_stop(clone))
+	if (is_new && !server_stop(clone))
+		return false;
+	if (!is_new && discards && !stop_for_discard(clone))
 		return false;
 	if (discards && !files_discard_old(clone))
 		return false;
@@ -52,9 +83,12 @@ static bool ensure_copy(struct clone *clone)
 {
 	struct texts command = {0};
 
+	if (has_stale_copy(clone) && !files_finish(clone))
+		return false;
 	if (has_copy(clone))
 	{
 		remark("resuming with the copy of an earlier run");
+		donor_resume_hold(clone);
 		return true;
 	}
 	if (!make_copy(clone, &command) && !has_copy(clone))

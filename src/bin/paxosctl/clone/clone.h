@@ -14,6 +14,7 @@
 #ifndef CLONE_H
 #define CLONE_H
 
+#include "command/clone.h"
 #include "connection.h"
 #include "log/format.h"
 
@@ -21,8 +22,8 @@
  * All work happens inside the data directory, which may be a mount point.  Base backups omit names with this prefix.  The name of
  * the copy's directory records how far the clone has come, so that each step commits with a rename.
  */
-#define WORK_DIRECTORY "pgsql_tmp_clone"
-#define STAGE_COPYING WORK_DIRECTORY "/copying"
+#define WORK_DIRECTORY CLONE_WORK_DIRECTORY
+#define STAGE_COPYING CLONE_COPYING_DIRECTORY
 #define STAGE_COPIED WORK_DIRECTORY "/copied"         /* the old files are being moved out */
 #define STAGE_INSTALLING WORK_DIRECTORY "/installing" /* the new files are being moved in */
 #define STAGE_INSTALLED WORK_DIRECTORY "/installed"
@@ -60,6 +61,7 @@ bool files_rename(struct clone *clone, const char *from, const char *to);
 /* Creates a directory for the copy's WAL or a tablespace, which files_abandon_copy() will remove too. */
 bool files_add_external(struct clone *clone, const char *path);
 bool files_abandon_copy(struct clone *clone);
+bool files_check_movable(struct clone *clone);
 bool files_check_log_stays(struct clone *clone);
 uint64_t files_old_bytes(struct clone *clone, uint64_t device);
 bool files_discard_old(struct clone *clone);
@@ -71,6 +73,7 @@ bool files_finish(struct clone *clone);
 bool server_inspect(struct clone *clone, const char *directory);
 /* Returns false, silently, if there is no readable log. */
 bool server_read_log(struct clone *clone, struct plog_metadata *metadata);
+bool server_is_running(struct clone *clone);
 bool server_stop(struct clone *clone);
 /* Starts the server unless it is running, waits until it is ready, and returns its addresses.  Calls on_wait meanwhile. */
 const char *server_start(struct clone *clone, void (*on_wait)(struct clone *clone));
@@ -82,7 +85,10 @@ PGresult *donor_ask(struct clone *clone, const char *sql, const char *first, con
 bool donor_choose(struct clone *clone);
 /* Checks that the local log is that of a member, after adding the node if it is new. */
 bool donor_admit(struct clone *clone, bool *is_new);
+/* Checks that the donor is current, and that enough other voters have the data for this node to delete its own (M28). */
+bool donor_check_discard(struct clone *clone);
 bool donor_hold_log(struct clone *clone);
+void donor_resume_hold(struct clone *clone);
 void donor_renew_hold(struct clone *clone);
 void donor_release_log(struct clone *clone);
 

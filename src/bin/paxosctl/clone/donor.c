@@ -115,6 +115,32 @@ bool donor_choose(struct clone *clone)
 	return false;
 }
 
+bool donor_check_discard(struct clone *clone)
+{
+	static const char other_voters[] =
+		"SELECT (self OR connected) AND applied_slot OPERATOR(pg_catalog.>) 0,"
+		" (SELECT pg_catalog.count(*) FROM paxoskv.nodes WHERE voter)"
+		" FROM paxoskv.nodes WHERE voter AND node_id OPERATOR(pg_catalog.<>) $1::integer";
+	PGresult *rows = run(clone, "SELECT @paxos_sync()", NULL, NULL)
+						 ? donor_ask(clone, other_voters, clone->node_id, NULL)
+						 : NULL;
+	int others = PQntuples(rows);
+	int copies = 0;
+	bool is_safe;
+
+	for (int i = 0; i < others; i++)
+		copies += PQgetvalue(rows, i, 0)[0] == 't';
+	is_safe = others > 0 && (copies == others || copies > atoi(PQgetvalue(rows, 0, 1)) / 2);
+	if (!is_safe)
+		complain("cannot discard the database of node %s\nDETAIL:  %s\n"
+				 "HINT:  Start or repair the other members first, or clone without --discard-old.",
+				 clone->node_id,
+				 rows == NULL ? "The donor could not confirm that it is up to date."
+							  : "Too few other voters are connected and have all the data.");
+	PQclear(rows);
+	return is_safe;
+}
+
 /* ---------------------------------------------------------------- membership */
 
 static bool read_config(struct clone *clone, struct paxos_config *config)
@@ -233,6 +259,21 @@ bool donor_hold_log(struct clone *clone)
 	clone->renew_ms = now_ms() + RENEW_MS;
 	return run(clone, "SELECT @paxos_archive_report($1, $2::bigint, pg_catalog.now())" IF_QUORUM,
 			   hold_name(clone), clone->donor_slot);
+}
+
+/* Only the hold itself records the slot of an earlier run's copy. */
+void donor_resume_hold(struct clone *clone)
+{
+	PGresult *row =
+		donor_ask(clone, "SELECT revision FROM paxoskv.archives WHERE name OPERATOR(pg_catalog.=) $1",
+				  hold_name(clone), NULL);
+
+	if (PQntuples(row) == 1)
+	{
+		clone->donor_slot = clone_keep(clone, copy_text(PQgetvalue(row, 0, 0)));
+		(void) donor_hold_log(clone);
+	}
+	PQclear(row);
 }
 
 /* A failure is no reason to give up the copy, because the hold outlasts many renewals. */

@@ -160,6 +160,33 @@ bool files_finish(struct clone *clone)
 
 /* ---------------------------------------------------------------- the old database */
 
+/* A mount point cannot be renamed, and the data behind a link would end up on another disk. */
+bool files_check_movable(struct clone *clone)
+{
+	struct stat parent, status;
+
+	if (!files_check(stat(clone->data_directory, &parent) == 0, "open directory", clone->data_directory))
+		return false;
+	for (int i = 0; i < N_DATABASE_FILES; i++)
+	{
+		const char *path = clone_path(clone, database_files[i]);
+		bool is_wal = strcmp(database_files[i], "pg_wal") == 0;
+
+		if (lstat(path, &status) != 0)
+			continue;
+		if ((S_ISLNK(status.st_mode) && !is_wal) ||
+			(S_ISDIR(status.st_mode) && status.st_dev != parent.st_dev))
+		{
+			complain("cannot replace \"%s\", which is a %s\nHINT:  Stop the server, %s.", path,
+					 S_ISLNK(status.st_mode) ? "symbolic link" : "mount point",
+					 is_wal ? "mount that disk elsewhere, and make pg_wal a symbolic link to it"
+							: "and put an ordinary copy of its contents in its place");
+			return false;
+		}
+	}
+	return true;
+}
+
 bool files_check_log_stays(struct clone *clone)
 {
 	const char *real = clone_keep(clone, realpath(clone->log_directory, NULL));
@@ -266,7 +293,9 @@ static bool save_old(struct clone *clone)
 
 	if (!files_exist(clone, OLD_FILES) || clone->arguments->option[OPTION_DISCARD_OLD] != NULL)
 		return true;
-	remark("keeping the old database in \"%s\"; delete it when you no longer need it",
+	remark("keeping the old database in \"%s\"; delete it when you no longer need it\n"
+		   "DETAIL:  Any old WAL and tablespace files outside the data directory stay where its links pg_wal "
+		   "and pg_tblspc/* point.",
 		   clone_path(clone, name));
 	return files_rename(clone, OLD_FILES, name);
 }

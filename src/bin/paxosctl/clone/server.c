@@ -35,19 +35,18 @@ bool clone_pause(void)
 
 /* ---------------------------------------------------------------- running programs */
 
-/* Unlike that of child_start(), this process outlives paxosctl.  It gets no PG variables, which describe the donor. */
+/* Unlike that of child_start(), this process outlives paxosctl.  It gets none of libpq's variables, which describe the donor. */
 static pid_t spawn(char *const *words, int output, int errors, bool is_daemon)
 {
 	pid_t child;
-	int kept = 0;
 
 	fflush(NULL);
 	if ((child = fork()) != 0)
 		return files_check(child > 0, "start", words[0]) ? child : -1;
-	for (int i = 0; environ[i] != NULL; i++)
-		if (strncmp(environ[i], "PG", 2) != 0)
-			environ[kept++] = environ[i];
-	environ[kept] = NULL;
+	for (const PQconninfoOption *option = PQconndefaults(); option != NULL && option->keyword != NULL;
+		 option++)
+		if (option->envvar != NULL)
+			(void) unsetenv(option->envvar);
 	if (is_daemon)
 		(void) setsid();
 	dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
@@ -274,7 +273,7 @@ static const char *pid_file_line(struct clone *clone, int number)
 	return clone_keep(clone, copy_bytes(line, strcspn(line, "\n")));
 }
 
-static bool server_is_running(struct clone *clone)
+bool server_is_running(struct clone *clone)
 {
 	return is_server_process(clone, atoi(pid_file_line(clone, LOCK_FILE_LINE_PID)));
 }
