@@ -57,6 +57,7 @@ enum step_kind
 		'F' /* no fields: the remaining steps are run after the snapshot's end marker has been read */
 };
 
+/* More fields can follow: the letter of a ListedKind with the name of an extension or schema, for checking ahead of the load. */
 enum copy_field
 {
 	COPY_STATEMENTS,

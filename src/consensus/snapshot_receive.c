@@ -31,6 +31,8 @@
 #define FOLLOWER_WAIT_MS 2000
 /* After a failure, at most; a node that failed is passed over as long where there is another. */
 #define RETRY_MAX_MS 10000
+/* If the stages fail, each attempt costs the source a dump, and perhaps all its rows.  paxos_resync() ends this pause. */
+#define STAGED_RETRY_MAX_MS 600000
 
 typedef enum Receiving
 {
@@ -108,6 +110,8 @@ static bool is_asked(ConsensusWorker *consensus)
 	asked = shared->asked != shared->answered;
 	consensus->receiver->answering = shared->asked;
 	LWLockRelease(paxos_shared->status_lock);
+	if (asked)
+		consensus->receiver->retry_ms = Min(consensus->receiver->retry_ms, consensus->now_ms + RETRY_MAX_MS);
 	if (asked && consensus->receiver->asked_ms == 0)
 		consensus->receiver->asked_ms = consensus->now_ms;
 	return asked;
@@ -256,8 +260,8 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 	if (!own_fault)
 		note_failure(consensus, consensus->receiver->source);
 	consensus->receiver->replace |= own_fault;
-	consensus->receiver->pause_ms =
-		Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS), RETRY_MAX_MS);
+	consensus->receiver->pause_ms = Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS),
+										consensus->receiver->is_staging ? STAGED_RETRY_MAX_MS : RETRY_MAX_MS);
 	consensus->receiver->retry_ms = consensus->now_ms + consensus->receiver->pause_ms;
 	release(consensus, false);
 }

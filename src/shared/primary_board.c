@@ -205,9 +205,12 @@ bool primary_cannot_replay(void)
 
 char *primary_read_replay_error(void)
 {
+	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
 	char *error = palloc(sizeof(primary_board->replay_error));
 
-	if (primary_is_incomplete())
+	/* A load that is under way is no cause for an alert. */
+	if (primary_is_incomplete() &&
+		(pg_atomic_read_u32(&loader->job) == 0 || pg_atomic_read_u32(&loader->is_staging) == 0))
 		return strcpy(error, "Replay is waiting until a snapshot has been loaded.");
 	LWLockAcquire(primary_board->lock, LW_SHARED);
 	strlcpy(error, primary_board->replay_error, sizeof(primary_board->replay_error));

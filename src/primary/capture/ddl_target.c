@@ -356,9 +356,9 @@ void statement_check_triggers(const Node *statement)
 
 /* ---------------------------------------------------------------- placements of statements */
 
-bool grant_names_local_object(const GrantStmt *grant)
+bool grant_names_object(const GrantStmt *grant, Placement placement)
 {
-	return HAS(place_objects(grant->objtype, grant->objects), PLACED_LOCAL);
+	return HAS(place_objects(grant->objtype, grant->objects), placement);
 }
 
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */

@@ -21,7 +21,7 @@ extern bool statement_is_about_roles(const Node *statement);
  * 0A000 if it names both kinds.  The statement is not modified.
  */
 extern Placement statement_placement(Node *statement);
-extern bool grant_names_local_object(const GrantStmt *grant);
+extern bool grant_names_object(const GrantStmt *grant, Placement placement);
 
 /* Raises an error if the statement, which is replicated, uses a local relation or an invalid index without changing it. */
 extern void statement_check_sources(const Node *statement);

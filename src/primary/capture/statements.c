@@ -64,8 +64,7 @@ static bool wait_for_replay(uint64 applied)
 
 	if (!is_replayed(slot))
 		primary_wake(PRIMARY_REPLAY);
-	while (!is_replayed(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0 &&
-		   request_time_left(deadline) > 0)
+	while (!is_replayed(slot) && !primary_cannot_replay() && request_time_left(deadline) > 0)
 		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
 										   compat_wait_event("PaxoskvReplay"));
 	ConditionVariableCancelSleep();
@@ -85,9 +84,24 @@ pg_noreturn static void refuse_stale_read(void)
 			 "Retry, use another node, or set paxoskv.read_consistency to \"local\" to read stale data.")));
 }
 
+pg_noreturn static void refuse_incomplete(void)
+{
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("this node has not finished loading a snapshot"),
+		 errdetail("Its copy of the replicated schemas is incomplete."),
+		 errhint(
+			 "Retry later, or use another node. View paxoskv.snapshot_progress shows the remaining time.")));
+}
+
 void primary_wait_for_replay(uint64 slot)
 {
-	if (!wait_for_replay(slot) && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+	bool is_fresh = wait_for_replay(slot);
+
+	/* Readiness probes rely on this. */
+	if (primary_is_incomplete())
+		refuse_incomplete();
+	if (!is_fresh && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
 		refuse_stale_read();
 }
 
@@ -193,12 +207,7 @@ static void check_is_loaded(Oid catalog, Oid object)
 		MyBackendType == B_AUTOVAC_WORKER || !objects_are_incomplete() ||
 		object_placement(catalog, object) != PLACED_REPLICATED)
 		return;
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("this node has not finished loading a snapshot"),
-		 errdetail("Its copy of the replicated schemas is incomplete."),
-		 errhint(
-			 "Retry later, or use another node. View paxoskv.snapshot_progress shows the remaining time.")));
+	refuse_incomplete();
 }
 
 void primary_check_function(Oid function)

@@ -264,8 +264,10 @@ static void replace_history(void)
 	PopActiveSnapshot();
 	begin_new_history();
 	history_is_passive = true;
-	dump_send_preamble(history_write);
-	foreach (cell, list_concat(list_concat(dump.extensions, dump.before_rows), dump.after_rows))
+	roles_send_all(history_write);
+	dump_send_schemas(history_write);
+	foreach (cell, list_concat(list_concat(list_concat(dump.grants, dump.extensions), dump.before_rows),
+							   dump.after_rows))
 		dump_send_statement(history_write, lfirst(cell));
 	history_is_passive = false;
 }

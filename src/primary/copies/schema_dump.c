@@ -32,6 +32,7 @@ typedef struct Script
 {
 	MemoryContext memory; /* of the result */
 	List *statements;
+	List *grants;
 	int n_extensions;  /* how many of them there were after the last CREATE EXTENSION */
 	const char *piece; /* the text that is being parsed */
 	const char *role;
@@ -50,6 +51,68 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
+}
+
+/* ---------------------------------------------------------------- expressions */
+
+static bool starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/*
+ * The parser simplifies two common expressions when it reads them back: it moves the cast of "varchar IN (...)" into the array, and merges
+ * the AND of a BETWEEN into an AND that follows.  The nodes' dumps would then differ, and a new partition's constraint or index would not
+ * match its parent's on one of them.  A cast to the type that the expression already has prevents that, and leaves no trace.
+ *
+ * Takes each token in turn.  "groups" has an element for each open parenthesis: if it directly follows another, the first letter
+ * of its operator once that is known.  Returns a cast to insert, or NULL.
+ */
+static const char *find_protecting_cast(const char *token, List **groups, int *offset)
+{
+	static const char array_end[] = "::character varying]";
+	int letter;
+
+	*offset = token[0] == ')' ? 1 : (int) strlen(array_end);
+	if (starts_with(token, array_end) && starts_with(token + *offset, ")::text[]"))
+		return "::character varying[]";
+	if (token[0] == '(')
+		*groups = lappend_int(*groups, token[-1] == '(' ? '(' : '\0');
+	else if (*groups != NIL && llast_int(*groups) == '(' &&
+			 (starts_with(token, "AND ") || starts_with(token, "OR ")))
+		llast_int(*groups) = (unsigned char) token[0];
+	if (token[0] != ')' || *groups == NIL)
+		return NULL;
+	letter = llast_int(*groups);
+	*groups = list_delete_last(*groups);
+	return (letter == 'A' && starts_with(token, ") AND ")) || (letter == 'O' && starts_with(token, ") OR "))
+			   ? "::boolean"
+			   : NULL;
+}
+
+static char *protect_expressions(const char *sql)
+{
+	StringInfo result = makeStringInfo();
+	core_yy_extra_type state;
+	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE location;
+	List *groups = NIL;
+	int start = 0;
+
+	while (core_yylex(&value, &location, scanner) != 0)
+	{
+		int offset;
+		const char *cast = find_protecting_cast(sql + location, &groups, &offset);
+
+		if (cast == NULL)
+			continue;
+		appendBinaryStringInfo(result, sql + start, location + offset - start);
+		appendStringInfoString(result, cast);
+		start = location + offset;
+	}
+	appendStringInfoString(result, sql + start);
+	return result->data;
 }
 
 /* ---------------------------------------------------------------- the order of columns */
@@ -120,8 +183,9 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 		 i++)
 		parent = psprintf("paxoskv_column_order%d", i);
 	parent = quote_qualified_identifier(name->schemaname, parent);
-	(void) add_sql(script, psprintf("CREATE TABLE %s (%s)", parent,
-									(char *) linitial(catalog_query(COLUMN_DEFINITIONS, argument))));
+	(void) add_sql(script,
+				   psprintf("CREATE TABLE %s (%s)", parent,
+							protect_expressions(linitial(catalog_query(COLUMN_DEFINITIONS, argument)))));
 	(void) add_sql(script, psprintf("ALTER TABLE %s %s", parent,
 									(char *) linitial(catalog_query(COLUMN_STORAGE, argument))));
 	(void) add_sql(script, psprintf("%.*s%s, %s", parents_at, sql, parent, sql + parents_at));
@@ -292,6 +356,15 @@ static List *find_mutable_functions(void)
 	return functions;
 }
 
+static void move_last_to_grants(Script *script)
+{
+	MemoryContext context = MemoryContextSwitchTo(script->memory);
+
+	script->grants = lappend(script->grants, llast(script->statements));
+	script->statements = list_delete_last(script->statements);
+	MemoryContextSwitchTo(context);
+}
+
 static void add_other(Script *script, const Node *node, const char *sql)
 {
 	DumpStatement *statement;
@@ -305,7 +378,9 @@ static void add_other(Script *script, const Node *node, const char *sql)
 		add_index_columns(script);
 	statement = add_sql(script, sql);
 	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
-	if (IsA(node, CreateFunctionStmt))
+	if (IsA(node, GrantStmt) && grant_names_object((const GrantStmt *) node, PLACED_BUILTIN))
+		move_last_to_grants(script);
+	else if (IsA(node, CreateFunctionStmt))
 		complete_function(script, (const CreateFunctionStmt *) node, statement);
 	else if (IsA(node, CreateTableAsStmt))
 		statement->view = RangeVarGetRelid(((const CreateTableAsStmt *) node)->into->rel, NoLock, false);
@@ -351,7 +426,8 @@ static bool names_local_role(const Script *script, Node *statement)
 static bool is_local(const Script *script, Node *statement)
 {
 	if (IsA(statement, GrantStmt))
-		return grant_names_local_object((GrantStmt *) statement) || names_local_role(script, statement);
+		return grant_names_object((GrantStmt *) statement, PLACED_LOCAL) ||
+			   names_local_role(script, statement);
 	if (IsA(statement, AlterDefaultPrivilegesStmt) || IsA(statement, CommentStmt) ||
 		IsA(statement, SecLabelStmt))
 		return statement_placement(statement) == PLACED_LOCAL || names_local_role(script, statement);
@@ -366,41 +442,6 @@ static const char *skip_comments(const char *text)
 	while (text += strspn(text, " \n"), strncmp(text, "--", 2) == 0)
 		text += strcspn(text, "\n");
 	return text;
-}
-
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
-/*
- * The parser simplifies two common expressions when it reads them back: it moves the cast of "varchar IN (...)" into the array, and merges
- * the AND of a BETWEEN into an AND that follows.  The nodes' dumps would then differ, and a new partition's constraint or index would not
- * match its parent's on one of them.  A cast to the type that the expression already has prevents that, and leaves no trace.
- *
- * Takes each token in turn.  "groups" has an element for each open parenthesis: if it directly follows another, the first letter
- * of its operator once that is known.  Returns a cast to insert, or NULL.
- */
-static const char *find_protecting_cast(const char *token, List **groups, int *offset)
-{
-	static const char array_end[] = "::character varying]";
-	int letter;
-
-	*offset = token[0] == ')' ? 1 : (int) strlen(array_end);
-	if (starts_with(token, array_end) && starts_with(token + *offset, ")::text[]"))
-		return "::character varying[]";
-	if (token[0] == '(')
-		*groups = lappend_int(*groups, token[-1] == '(' ? '(' : '\0');
-	else if (*groups != NIL && llast_int(*groups) == '(' &&
-			 (starts_with(token, "AND ") || starts_with(token, "OR ")))
-		llast_int(*groups) = (unsigned char) token[0];
-	if (token[0] != ')' || *groups == NIL)
-		return NULL;
-	letter = llast_int(*groups);
-	*groups = list_delete_last(*groups);
-	return (letter == 'A' && starts_with(token, ") AND ")) || (letter == 'O' && starts_with(token, ") OR "))
-			   ? "::boolean"
-			   : NULL;
 }
 
 static void add_piece(void *argument)
@@ -443,8 +484,6 @@ static Script parse_script(char *text)
 	core_yyscan_t scanner;
 	core_YYSTYPE value;
 	YYLTYPE location;
-	StringInfo piece = makeStringInfo();
-	List *groups = NIL;
 	int start = 0;
 	int token;
 
@@ -453,25 +492,16 @@ static Script parse_script(char *text)
 	while ((token = core_yylex(&value, &location, scanner)) != 0)
 	{
 		const char *next = text + location + 1;
-		bool ends = token == ';' && starts_with(next + strspn(next, "\n"), "--");
-		int offset;
-		const char *cast = find_protecting_cast(text + location, &groups, &offset);
-		int end = location + (ends ? 1 : offset);
 
-		if (!ends && cast == NULL)
-			continue;
-		appendBinaryStringInfo(piece, text + start, end - start);
-		appendStringInfoString(piece, ends ? "" : cast);
-		start = end;
-		if (!ends)
+		if (token != ';' || !starts_with(next + strspn(next, "\n"), "--"))
 			continue;
 		CHECK_FOR_INTERRUPTS();
 		MemoryContextSwitchTo(parsing);
-		script.piece = piece->data;
+		script.piece = protect_expressions(pnstrdup(text + start, location + 1 - start));
 		locks_release_after(add_piece, &script);
 		MemoryContextSwitchTo(scanning);
 		MemoryContextReset(parsing);
-		resetStringInfo(piece);
+		start = location + 1;
 	}
 	if (*skip_comments(text + start) != '\0')
 		elog(ERROR, "unexpected end of the output of pg_restore");
@@ -505,10 +535,11 @@ SchemaDump dump_make(void)
 	add_optional(&owners, MEMBER_OWNERS);
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
+	dump.grants = script.grants;
 	dump.extensions = list_truncate(script.statements, script.n_extensions);
 	script = parse_script(scripts.after_rows);
 	add_epilogue(&script);
-	dump.after_rows = script.statements;
+	dump.after_rows = list_concat(script.statements, script.grants);
 	replicated_unpin_settings(settings);
 	return dump;
 }
@@ -529,11 +560,10 @@ static void send_schema(StepSink sink, const char *name)
 		step_send(sink, STEP_DDL, ddl_fields_of_sql(public_defaults[i], NULL));
 }
 
-void dump_send_preamble(StepSink sink)
+void dump_send_schemas(StepSink sink)
 {
 	ListCell *cell;
 
-	roles_send_all(sink);
 	foreach (cell, objects_names(LISTED_SCHEMA))
 		send_schema(sink, lfirst(cell));
 	foreach (cell, objects_names(LISTED_EXTENSION))

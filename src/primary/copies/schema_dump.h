@@ -22,6 +22,7 @@ typedef struct DumpStatement
 /* Lists of DumpStatement. */
 typedef struct SchemaDump
 {
+	List *grants;     /* on built-in objects, such as the key functions, which a loading node keeps serving */
 	List *extensions; /* everything through the last CREATE EXTENSION */
 	List *before_rows;
 	List *after_rows;
@@ -29,8 +30,8 @@ typedef struct SchemaDump
 
 /* The catalogs must not change meanwhile.  Needs an active snapshot. */
 extern SchemaDump dump_make(void);
-/* Sends what the statements rely on: the roles, the schemas, and the names of the extensions. */
-extern void dump_send_preamble(StepSink sink);
+/* Sends the schemas and the names of the extensions, which all statements but "grants" rely on. */
+extern void dump_send_schemas(StepSink sink);
 extern void dump_send_statement(StepSink sink, const DumpStatement *statement);
 
 #endif /* PAXOSKV_PRIMARY_COPIES_SCHEMA_DUMP_H */

@@ -280,7 +280,20 @@ static List *read_totals(void)
 	return step_fields((const char *) payload + STEP_HEADER_BYTES, get_u32(payload + 1), COPY_FIELDS);
 }
 
-/* Raises an error, before anything is lost, if the disk has no room. */
+static void check_name(const char *field)
+{
+	if (field == NULL)
+		step_refuse_malformed();
+	if (field[0] == LISTED_SCHEMA && !objects_contain(LISTED_SCHEMA, field + 1))
+		(void) replay_find_empty_schema(field + 1);
+	if (field[0] == LISTED_EXTENSION &&
+		catalog_query("SELECT name FROM pg_available_extensions WHERE name = $1", field + 1) == NIL)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("extension \"%s\" is not available", field + 1),
+						errhint("Install its package on every node.")));
+}
+
+/* Raises an error, before anything is lost, if the load is bound to fail. */
 static bool needs_stages(const List *totals, bool has_old_copy)
 {
 	uint64 needed = number_of(list_nth(totals, COPY_DISK_BYTES));
@@ -294,6 +307,8 @@ static bool needs_stages(const List *totals, bool has_old_copy)
 		disk_check_room(needed, is_staged ? old_copy_bytes() : 0);
 	if (has_old_copy)
 		old_copy_check_drop(is_staged);
+	for (int i = COPY_FIELDS; is_staged && i < list_length(totals); i++)
+		check_name(list_nth(totals, i));
 	return is_staged;
 }
 

@@ -28,10 +28,13 @@
 #include "primary/copies/snapshot.h"
 #include "primary/frozen_catalog.h"
 #include "primary/pending_index.h"
+#include "primary/roles.h"
 #include "shared/primary_board.h"
 
 /* A copy takes at most this fraction of the lock table. */
 #define LOCK_SHARE 4
+/* A STEP_COPY_BEGIN has to fit in the first chunk. */
+#define BEGIN_FIELDS_MAX 500
 #define TABLES_PER_CACHE_RESET 1000
 /* For NOTE_WORK.  A statement takes about as long as loading this many bytes. */
 #define STATEMENT_WORK 65536
@@ -426,15 +429,20 @@ static void send_statements(const List *statements)
 static void send_totals(const SchemaDump *dump)
 {
 	List *statements = list_concat(list_concat_copy(dump->extensions, dump->before_rows), dump->after_rows);
-	uint64 work = copy.size.rows;
+	uint64 work = copy.size.rows + (uint64) list_length(dump->grants) * STATEMENT_WORK;
+	List *fields;
 	ListCell *cell;
 
 	foreach (cell, statements)
 		work += work_of(lfirst(cell));
-	step_send(write_steps, STEP_COPY_BEGIN,
-			  list_make3(psprintf("%d", list_length(statements) + list_length(objects_names(LISTED_ROLE))),
-						 psprintf(UINT64_FORMAT, copy.size.rows + copy.size.indexes),
-						 psprintf(UINT64_FORMAT, work)));
+	fields = list_make3(psprintf("%d", list_length(statements) + list_length(objects_names(LISTED_ROLE))),
+						psprintf(UINT64_FORMAT, copy.size.rows + copy.size.indexes),
+						psprintf(UINT64_FORMAT, work));
+	foreach (cell, objects_names(LISTED_EXTENSION))
+		fields = lappend(fields, psprintf("%c%s", LISTED_EXTENSION, (char *) lfirst(cell)));
+	foreach (cell, objects_names(LISTED_SCHEMA))
+		fields = lappend(fields, psprintf("%c%s", LISTED_SCHEMA, (char *) lfirst(cell)));
+	step_send(write_steps, STEP_COPY_BEGIN, list_truncate(fields, BEGIN_FIELDS_MAX));
 }
 
 static void send_current_schema(void *argument)
@@ -455,7 +463,9 @@ static void send_current_schema(void *argument)
 	}
 	if (copy.has_notes)
 		send_totals(&dump);
-	dump_send_preamble(write_steps);
+	roles_send_all(write_steps);
+	send_statements(dump.grants);
+	dump_send_schemas(write_steps);
 	send_statements(dump.extensions);
 	/* Definitions can need an extension's rows, as a column of PostGIS needs its spatial reference system. */
 	send_tables(is_configuration);

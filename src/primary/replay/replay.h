@@ -62,6 +62,8 @@ extern void replay_confine_function(FmgrHookEventType event, const FmgrInfo *fun
 
 /* Makes the schemas ordinary ones on this node. */
 extern void replay_stop_replicating(const char *schema);
+/* Returns InvalidOid if there is no such schema.  Raises an error if it has objects, which are never dropped to make room. */
+extern Oid replay_find_empty_schema(const char *name);
 /* Drops everything in a replicated schema, and the schema too unless paxoskv's functions are in it. */
 extern void replay_drop_schema(const char *schema);
 

@@ -88,6 +88,9 @@ static void adapt_names(Node *statement, const List *fields)
 		if (role->roletype == ROLESPEC_CSTRING)
 			role->rolename = local_role_name(role->rolename, fields);
 	}
+	foreach (cell, IsA(statement, GrantRoleStmt) ? ((GrantRoleStmt *) statement)->granted_roles : NIL)
+		lfirst_node(AccessPriv, cell)->priv_name =
+			local_role_name(lfirst_node(AccessPriv, cell)->priv_name, fields);
 	if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_DATABASE)
 		((GrantStmt *) statement)->objects = list_make1(makeString(get_database_name(MyDatabaseId)));
 	if (IsA(statement, AlterOwnerStmt) && ((AlterOwnerStmt *) statement)->objectType == OBJECT_DATABASE)
@@ -560,8 +563,7 @@ void replay_drop_schema(const char *name)
 	CommandCounterIncrement();
 }
 
-/* This node's own objects are never dropped to make room.  Returns the schema, or InvalidOid if there is none. */
-static Oid find_empty_schema(const char *name)
+Oid replay_find_empty_schema(const char *name)
 {
 	Oid schema = get_namespace_oid(name, true);
 
@@ -575,7 +577,7 @@ static Oid find_empty_schema(const char *name)
 
 static void adopt_schema(const char *name)
 {
-	if (!OidIsValid(find_empty_schema(name)))
+	if (!OidIsValid(replay_find_empty_schema(name)))
 		run_sql(psprintf("CREATE SCHEMA %s", quote_identifier(name)));
 	privileges_reset_for_schema(name);
 }
@@ -583,7 +585,7 @@ static void adopt_schema(const char *name)
 /* With IF NOT EXISTS, the next statement would take over a local schema, and the next snapshot would drop its tables. */
 static void make_room_for_schema(const char *name)
 {
-	if (OidIsValid(find_empty_schema(name)))
+	if (OidIsValid(replay_find_empty_schema(name)))
 		replay_drop_schema(name);
 }
 

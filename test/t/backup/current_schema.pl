@@ -38,7 +38,7 @@ CREATE TABLE countries (name text);
 CREATE INDEX ON countries (plain(name));
 INSERT INTO countries VALUES ('Perú');
 
-CREATE TABLE parent (a text, twice int GENERATED ALWAYS AS (2 * length(a)) STORED);
+CREATE TABLE parent (a text, twice int GENERATED ALWAYS AS (2 * (length(a) BETWEEN 1 AND 5 AND a <> '')::int) STORED);
 ALTER TABLE parent ALTER a SET STORAGE MAIN;
 CREATE TABLE "it's a ""child""" (own int GENERATED ALWAYS AS IDENTITY, half int GENERATED ALWAYS AS (own / 2) STORED) INHERITS (parent);
 ALTER TABLE parent ADD late text COLLATE "C";

@@ -39,17 +39,22 @@ sub wait_at_gate
 }
 
 sub local_state { my ($id, $sql) = @_; return $cluster->try($id, "SET paxoskv.read_consistency = local; $sql")->{state}; }
-my @reads = ('TABLE t1', 'COPY t1 TO STDOUT', 'BEGIN; LOCK t1 IN ACCESS SHARE MODE', 'SELECT whoami()');
+my @reads = ('TABLE t1', 'COPY t1 TO STDOUT', 'BEGIN; LOCK t1 IN ACCESS SHARE MODE', 'SELECT whoami()', "SELECT paxos_sync('linearizable')");
 
 # ---------------------------------------------------------------- a new node
 
 my $address = $cluster->new_server(4);
 my $gate = close_gate($cluster, 4);
+$cluster->query(4, 'CREATE TABLE in_the_way ()');
 my $adding = PaxosKV::Ctl->new($cluster, 1)->start('members', 'add', 4, $address);
+$cluster->node(4)->wait_for_log(qr/this node has its own objects in it/);
+is($cluster->query(4, 'SELECT count(*) FROM paxoskv.replicated_objects'), 0, 'a load that is bound to fail commits nothing');
+$cluster->query(4, 'DROP TABLE in_the_way');
 wait_at_gate($cluster, 4);
 is($cluster->query(4, 'SET ROLE pg_monitor; SELECT phase FROM paxoskv.snapshot_progress'), 'building indexes', 'a new node builds its indexes last');
 $cluster->comes_to_show($_, 'SELECT count(*) FROM paxoskv.snapshot_progress', 0, "... when node $_ is no longer sending") for 1 .. 3;
 is(local_state(4, $_), '53000', "... and refuses $_") for @reads;
+is($cluster->status(4, 'replay_error'), '', '... without raising an alert');
 is($cluster->query(4, 'SELECT count(*) FROM paxoskv.schemas'), 0, '... lists no schema');
 $cluster->put(1, 'key', 'meanwhile');
 $cluster->as_app('INSERT INTO t1 VALUES (0); ALTER TABLE t2 ADD b int');
@@ -86,7 +91,7 @@ $cluster->node(3)->wait_for_log(qr/not enough disk space for the copy: It needs 
 is(local_state(3, $_), '53000', "after a crash, and while its disk has no room, a node refuses $_") for @reads;
 like($cluster->status(3, 'replay_error'), qr/until a snapshot has been loaded/, '... and says why');
 $cluster->fault(3);
-$cluster->comes_to_show(3, 'SELECT replay_error IS NULL FROM paxos_status()', 't', 'it recovers by itself');
+$cluster->comes_to_show(3, 'SELECT count(*) FROM paxoskv.schemas', 1, 'it recovers by itself');
 $cluster->is_same_everywhere('afterwards');
 
 # ---------------------------------------------------------------- the last copies
