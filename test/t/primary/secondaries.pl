@@ -71,8 +71,8 @@ SQL
 	$cluster->is_same_everywhere('after changes to roles');
 	is($cluster->query($other, "SHOW timezone; SELECT has_function_privilege('namesake', 'paxos_sync(text)', 'EXECUTE')"),
 		"Asia/Tokyo\nt", 'database settings and privileges on functions of paxoskv follow');
-	my $log = join '', map { PostgreSQL::Test::Utils::slurp_file($_) } grep { -f } glob $cluster->node($other)->data_dir . '/paxoskv/*';
-	ok($log =~ /PASSWORD 'SCRAM/ && $log !~ /'secret'/, 'the log has the verifier, but no plaintext password');
+	my $log = join '', map { PostgreSQL::Test::Utils::slurp_file($_) } grep { -f } glob $cluster->node($other)->data_dir . '/paxoskv/*/*';
+	ok($log =~ /PASSWORD 'SCRAM/ && $log !~ /(plaintext|own) secret/, 'the log has the verifier, but no plaintext password');
 	is($cluster->query($other, "SELECT count(*) FROM paxos_log(NULL, 100000) AS l WHERE l::text ~ 'SCRAM'"), 0, 'paxos_log() shows no verifier');
 	is($cluster->try($secondary, 'ALTER ROLE app SUPERUSER')->{state}, '25006', 'a secondary cannot change a replicated role');
 	$cluster->node($primary)->psql('template1', 'DROP ROLE readers', stderr => \my $error);
