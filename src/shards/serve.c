@@ -5,6 +5,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/pg_authid.h"
 #include "funcapi.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -29,12 +30,17 @@
  */
 void shard_client_authenticated(const char *application)
 {
+	static const char *const settings[][2] = {{"default_transaction_isolation", "read committed"},
+											  {"statement_timeout", "0"},
+											  {"transaction_timeout", "0"}};
+
 	if (application == NULL || strcmp(application, LINK_APPLICATION_NAME) != 0)
 		return;
-	SetConfigOption("default_transaction_isolation", "read committed", PGC_USERSET, PGC_S_CLIENT);
-	SetConfigOption("statement_timeout", "0", PGC_USERSET, PGC_S_CLIENT);
-	if (GetConfigOption("transaction_timeout", true, false) != NULL)
-		SetConfigOption("transaction_timeout", "0", PGC_USERSET, PGC_S_CLIENT);
+	/* The session has no user yet, and not all major versions have all of these. */
+	for (int i = 0; i < (int) lengthof(settings); i++)
+		if (GetConfigOption(settings[i][0], true, false) != NULL)
+			(void) set_config_option_ext(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_CLIENT,
+										 BOOTSTRAP_SUPERUSERID, GUC_ACTION_SET, true, 0, false);
 }
 
 void shard_serve_method(ShardMethod method, struct shard_reader *arguments, ShardReply *reply)
