@@ -38,7 +38,8 @@ static volatile LOCKMODE awaited_mode = NoLock;
 /* A signal handler.  A lock stays in shared memory for as long as this process waits for it. */
 static void note_awaited(void)
 {
-	const LOCK *lock = MyProc->waitLock;
+	/* If the worker exits while it is watching, the timer keeps running after the PGPROC has been released. */
+	const LOCK *lock = MyProc != NULL ? MyProc->waitLock : NULL;
 
 	if (lock == NULL)
 		return;
