@@ -55,7 +55,8 @@ static void request_preemption(uint32 xid, uint32 queue, uint32 table)
 /* This is a signal handler.  The lock that it reads stays in place while this process is waiting for it. */
 static void on_apply_timer(void)
 {
-	const LOCK *lock = MyProc->waitLock;
+	/* Both timers can still fire while the process exits. */
+	const LOCK *lock = MyProc != NULL ? MyProc->waitLock : NULL;
 
 	if (lock == NULL)
 		return;
@@ -198,7 +199,7 @@ static void end_idle_session(void)
  */
 static void on_timer(void)
 {
-	if (!blocks_apply())
+	if (MyProc == NULL || !blocks_apply())
 		return;
 	yield_requested = true;
 	if (idle)
