@@ -4,6 +4,18 @@
 
 \echo Use "ALTER EXTENSION paxoskv UPDATE" to load this file. \quit
 
+-- The library of 0.4.0 would not find the DDL history after this script, so its apply worker would stop.
+DO $$
+BEGIN
+	CREATE FUNCTION paxoskv.library_0_5_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_library_0_5_0' LANGUAGE C;
+	DROP FUNCTION paxoskv.library_0_5_0();
+EXCEPTION WHEN undefined_function THEN
+	RAISE object_not_in_prerequisite_state USING
+		MESSAGE = 'cannot update extension paxoskv while the server runs an older library',
+		HINT = 'Restart the server, and run ALTER EXTENSION paxoskv UPDATE again.';
+END
+$$;
+
 CREATE FUNCTION paxoskv.read_snapshot_remaining(pid integer)
 RETURNS interval
 AS 'MODULE_PATHNAME', 'paxoskv_read_snapshot_remaining'
@@ -26,18 +38,6 @@ SELECT o.name FROM paxoskv.replicated_objects AS o WHERE o.kind OPERATOR(pg_cata
 	AND NOT EXISTS (SELECT FROM paxoskv.replicated_objects AS incomplete WHERE incomplete.kind OPERATOR(pg_catalog.=) 'i');
 
 COMMENT ON TABLE paxoskv.schema_history IS 'the last replicated DDL statement, if its index may still have to be built';
-
--- The library of 0.4.0 would not find the DDL history after this script, so its apply worker would stop.
-DO $$
-BEGIN
-	CREATE FUNCTION paxoskv.library_0_5_0() RETURNS void AS 'MODULE_PATHNAME', 'paxoskv_library_0_5_0' LANGUAGE C;
-	DROP FUNCTION paxoskv.library_0_5_0();
-EXCEPTION WHEN undefined_function THEN
-	RAISE object_not_in_prerequisite_state USING
-		MESSAGE = 'cannot update extension paxoskv while the server runs an older library',
-		HINT = 'Restart the server, and run ALTER EXTENSION paxoskv UPDATE again.';
-END
-$$;
 
 -- ---------------------------------------------------------------- the keys of leases
 
