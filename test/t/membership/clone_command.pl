@@ -115,7 +115,12 @@ like(clone(4, $data), qr/^2 .*HOST:PORT/s, 'a new node needs an address');
 $cluster->node(4)->append_conf('postgresql.conf', "paxoskv.node_id = $primary");
 like(clone(4, $data, $address), qr/^2 .*another server is running/s, '... and an unused ID');
 $cluster->node(4)->append_conf('postgresql.conf', 'paxoskv.node_id = 4');
-like(clone(4, $data, $address), qr/^0 .*adding node 4/s, 'a new node is added and cloned');
+my $seeding = with_fault('write hold copying/pg_wal', sub { $ctl->start('clone', $data, $address) });
+$cluster->wait_for('the copy', sub { -e "$data/pgsql_tmp_clone/copying/PG_VERSION" });
+ok(-e "$data/postmaster.pid", 'a new node runs during the copy, so it can echo the primary\'s pulses');
+PaxosKV::Cluster::write_lines("$scratch/faults", '');
+like(join(' ', PaxosKV::Ctl::finish($seeding)), qr/^0 .*adding node 4/s, '... and is added and cloned');
+$cluster->node(4)->{_pid} = ($cluster->node(4)->pid_file)[0];
 
 $cluster->forget_node($id);
 $address = $cluster->new_server($id);

@@ -68,10 +68,8 @@ static bool make_copy(struct clone *clone, struct texts *command)
 		!base_backup_prepare(clone, command) || !donor_admit(clone, &is_new) ||
 		!files_check_log_stays(clone) || !donor_hold_log(clone))
 		return false;
-	/* A new node has no vote yet, and would only load a snapshot in the meantime. */
-	if (is_new && !server_stop(clone))
-		return false;
-	if (!is_new && discards && !stop_for_discard(clone))
+	/* A new node keeps running too, because the primary's term survives a stalled disk only while all members answer (M2). */
+	if (discards && !(is_new ? server_stop(clone) : stop_for_discard(clone)))
 		return false;
 	if (discards && !files_discard_old(clone))
 		return false;
