@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 
 version=5.2.7
-APPS_STEPS='install configure alone'
+APPS_STEPS="install configure alone ${APPS_REPLACE:+restore}"
 
 install()
 {
