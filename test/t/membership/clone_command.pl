@@ -130,6 +130,8 @@ $cluster->comes_to_show($donor, "SELECT count(*) FROM paxoskv.nodes WHERE state 
 $cluster->query(4, 'SELECT paxos_transfer_primary(4)');
 $cluster->as_app('INSERT INTO t DEFAULT VALUES');
 $cluster->is_same_everywhere('with a clone as the primary');
+like(clone(4, $data), qr/^0 /, 'the running primary is cloned');
+$cluster->as_app('INSERT INTO t DEFAULT VALUES');
 
 # ---------------------------------------------------------------- too few other copies
 

@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -50,7 +51,7 @@ static bool stop_for_discard(struct clone *clone)
 {
 	bool was_running = server_is_running(clone);
 
-	if (!donor_check_discard(clone) || !server_stop(clone))
+	if (!donor_check_discard(clone) || !server_stop(clone, SIGINT))
 		return false;
 	if (donor_check_discard(clone))
 		return true;
@@ -59,21 +60,24 @@ static bool stop_for_discard(struct clone *clone)
 	return false;
 }
 
+/* In a clean shutdown, a leader or primary hands over its role.  That starts a new epoch, for which the copy would be too old (T9). */
+static bool stop_after_copy(struct clone *clone)
+{
+	return server_stop(clone, server_is_running(clone) && donor_sees_follower(clone) ? SIGINT : SIGQUIT);
+}
+
 static bool make_copy(struct clone *clone, struct texts *command)
 {
 	bool discards = clone->arguments->option[OPTION_DISCARD_OLD] != NULL;
-	bool is_new;
 
 	if (!files_abandon_copy(clone) || !files_check_movable(clone) || !donor_choose(clone) ||
-		!base_backup_prepare(clone, command) || !donor_admit(clone, &is_new) ||
-		!files_check_log_stays(clone) || !donor_hold_log(clone))
+		!base_backup_prepare(clone, command) || !donor_admit(clone) || !files_check_log_stays(clone) ||
+		!donor_hold_log(clone))
 		return false;
-	/* A new node keeps running too, because the primary's term survives a stalled disk only while all members answer (M2). */
-	if (discards && !(is_new ? server_stop(clone) : stop_for_discard(clone)))
+	/* A new node is treated like any member, because it can catch up from the log and become a voter at any time. */
+	if (discards && !(stop_for_discard(clone) && files_discard_old(clone)))
 		return false;
-	if (discards && !files_discard_old(clone))
-		return false;
-	return base_backup_run(clone, command) && server_stop(clone) &&
+	return base_backup_run(clone, command) && stop_after_copy(clone) &&
 		   files_rename(clone, STAGE_COPYING, STAGE_COPIED);
 }
 
@@ -225,7 +229,7 @@ static enum exit_status take_steps(struct clone *clone)
 
 	if (!ensure_copy(clone))
 		return EXIT_NOT_DONE;
-	if (!files_exist(clone, STAGE_INSTALLED) && !(server_stop(clone) && files_install(clone)))
+	if (!files_exist(clone, STAGE_INSTALLED) && !(stop_after_copy(clone) && files_install(clone)))
 	{
 		complain("the copy is not completely installed\nHINT:  Run the command again to resume.");
 		return EXIT_UNKNOWN;

@@ -74,7 +74,8 @@ bool server_inspect(struct clone *clone, const char *directory);
 /* Returns false, silently, if there is no readable log. */
 bool server_read_log(struct clone *clone, struct plog_metadata *metadata);
 bool server_is_running(struct clone *clone);
-bool server_stop(struct clone *clone);
+/* The signal is SIGINT for a fast shutdown, or SIGQUIT for an immediate one. */
+bool server_stop(struct clone *clone, int signal_number);
 /* Starts the server unless it is running, waits until it is ready, and returns its addresses.  Calls on_wait meanwhile. */
 const char *server_start(struct clone *clone, void (*on_wait)(struct clone *clone));
 /* Sleeps between two polls.  Returns false after Ctrl-C. */
@@ -84,9 +85,11 @@ bool clone_pause(void);
 PGresult *donor_ask(struct clone *clone, const char *sql, const char *first, const char *second);
 bool donor_choose(struct clone *clone);
 /* Checks that the local log is that of a member, after adding the node if it is new. */
-bool donor_admit(struct clone *clone, bool *is_new);
+bool donor_admit(struct clone *clone);
 /* Checks that the donor is current, and that enough other voters have the data for this node to delete its own (M28). */
 bool donor_check_discard(struct clone *clone);
+/* Returns true if the donor confirms that this node is neither the leader nor the primary. */
+bool donor_sees_follower(struct clone *clone);
 bool donor_hold_log(struct clone *clone);
 void donor_resume_hold(struct clone *clone);
 void donor_renew_hold(struct clone *clone);

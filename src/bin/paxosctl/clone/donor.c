@@ -159,6 +159,18 @@ static bool read_config(struct clone *clone, struct paxos_config *config)
 	return is_valid;
 }
 
+bool donor_sees_follower(struct clone *clone)
+{
+	PGresult *rows = donor_ask(clone,
+							   "SELECT FROM @paxos_status() WHERE $1::integer"
+							   " OPERATOR(pg_catalog.<>) ALL (ARRAY[leader_id, coalesce(primary_id, 0)])",
+							   clone->node_id, NULL);
+	bool is_follower = PQntuples(rows) == 1;
+
+	PQclear(rows);
+	return is_follower;
+}
+
 static bool has_joined(struct clone *clone)
 {
 	struct plog_metadata log;
@@ -216,14 +228,14 @@ static bool join_cluster(struct clone *clone, bool replaces)
 	return has_joined(clone) && run(clone, "SELECT @paxos_sync()", NULL, NULL);
 }
 
-bool donor_admit(struct clone *clone, bool *is_new)
+bool donor_admit(struct clone *clone)
 {
+	bool is_new = !has_joined(clone);
 	uint32_t node_id = (uint32_t) atoi(clone->node_id);
 	struct paxos_config config;
 	struct plog_metadata log;
 
-	*is_new = !has_joined(clone);
-	if (*is_new && clone->arguments->count < 2)
+	if (is_new && clone->arguments->count < 2)
 	{
 		complain("there is no log of a member in \"%s\"\n"
 				 "HINT:  For a new node, or if the log is lost, set up an empty server with paxoskv.join, "
@@ -232,8 +244,8 @@ bool donor_admit(struct clone *clone, bool *is_new)
 				 clone->log_directory);
 		return false;
 	}
-	if (*is_new && (!check_id_is_free(clone) || server_start(clone, donor_renew_hold) == NULL ||
-					!read_config(clone, &config) || !join_cluster(clone, config_keeps(&config, node_id))))
+	if (is_new && (!check_id_is_free(clone) || server_start(clone, donor_renew_hold) == NULL ||
+				   !read_config(clone, &config) || !join_cluster(clone, config_keeps(&config, node_id))))
 		return false;
 	if (!read_config(clone, &config))
 		return false;

@@ -278,7 +278,7 @@ bool server_is_running(struct clone *clone)
 	return is_server_process(clone, atoi(pid_file_line(clone, LOCK_FILE_LINE_PID)));
 }
 
-bool server_stop(struct clone *clone)
+bool server_stop(struct clone *clone, int signal_number)
 {
 	int pid = atoi(pid_file_line(clone, LOCK_FILE_LINE_PID));
 	int64_t patient_until = 0;
@@ -292,7 +292,7 @@ bool server_stop(struct clone *clone)
 		if (log != NULL && stat(log, &status) == 0 && S_ISREG(status.st_mode) && access(log, W_OK) == 0)
 			clone->server_log = log;
 		remark("stopping the server");
-		(void) kill(pid, SIGINT);
+		(void) kill(pid, signal_number);
 		patient_until = now_ms() + FAST_SHUTDOWN_MS;
 	}
 	while (signal_processes(clone, now_ms() < patient_until ? 0 : SIGQUIT))
