@@ -53,13 +53,28 @@ sub archived
 	return $archive;
 }
 
-like(prove(archived('DELETE FROM t WHERE id > 3')), qr/^0 .*rows \(100\).*not compared: the archived log/s, 'an archive');
+archived('DELETE FROM t WHERE id > 3');
+my ($base) = glob "$archive/*.pxb";
+append_to_file($base =~ s{(\d{10,})([^/]*)$}{'0' x (length($1) - 1) . "1$2"}er, 'damaged');
+$report = prove($archive);
+like($report, qr/^0 .*rows \(100\).*not compared: the archived log/s, 'an archive');
+like($report, qr/not checked: older base backups \(1\)/, '... of which the older files are not read');
 my $fragile = q{
 	CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT $1 / (current_setting('port')::int - 5432)$$;
 	CREATE INDEX fragile ON t (fragile(id))};
 like(prove(archived($fragile)), qr/^1 .*division by zero/s, '... fails if its log cannot be replayed');
 $archiver->{handle}->signal('INT');
 PaxosKV::Ctl::finish($archiver);
+
+$ctl->run('backup', $file);
+like(prove($file, '--skip-failed-ddl'), qr/^1 .*skipping a statement[^\n]*division by zero.*CREATE INDEX fragile.*only the backup/s,
+	'a skipped statement is shown with its error');
+for my $name ('a,b', 'x' x 100)
+{
+	local $ENV{TMPDIR} = "$ENV{TMPDIR}/$name";
+	mkdir $ENV{TMPDIR};
+	like(prove($file), qr/^2 .*Set TMPDIR/s, 'a directory that cannot hold a socket is refused');
+}
 
 # This type no longer reads its text back as the same value.
 $cluster->query(

@@ -34,6 +34,9 @@ $cluster->as_app(
 	INSERT INTO dropped VALUES (2, 'same'), (2, 'same');
 	CREATE VIEW uses_paxoskv AS SELECT paxos_get('a/1');
 	CREATE UNLOGGED TABLE cache AS SELECT 1 AS n;
+	CREATE TABLE sly (n int CHECK (current_setting('is_superuser') = 'off')) PARTITION BY LIST (n);
+	CREATE TABLE sly_part PARTITION OF sly (CONSTRAINT own CHECK (current_setting('is_superuser') <> 'on')) DEFAULT;
+	INSERT INTO sly VALUES (1);
 	CREATE TABLE rounded AS SELECT 1.2345 AS n;
 	CREATE FUNCTION inner_check(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN $1 > 0; END';
 	CREATE FUNCTION outer_check(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN inner_check($1); END';
@@ -174,6 +177,11 @@ is($plain->safe_psql('postgres', 'SELECT *, pg_typeof(c), pg_typeof(m), pg_typeo
 	'A|{glad}|(1,2)|3.00|8|citext|mood[]|text|numeric', '... gets the closest types');
 like(restore_staff('--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
 is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows');
+like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, "the owner's check constraints do not run as the restoring role");
+$plain->safe_psql('postgres', 'DROP TABLE sly_part');
+like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, '... nor do those of a missing partition');
+$plain->safe_psql('postgres', "UPDATE pg_authid SET rolname = 'app' WHERE oid = 10");
+like(restore('--table', 'rounded', '--into', $plain->connstr('postgres') . ' user=app'), qr/^0 /, "that database's superuser can be an ordinary role in the backup");
 
 like(restore('--table', 'dropped', '--prefix', 'a'), qr/^2 .*either keys/, 'keys and a table at once are refused');
 is_deeply([ glob "$ENV{TMPDIR}/paxosctl.*" ], [], 'no temporary server is left');

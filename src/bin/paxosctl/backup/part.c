@@ -82,7 +82,8 @@ const struct connection *part_target_cluster(const struct part *part)
 
 bool part_restore_scratch(struct part *part, struct scratch *scratch, const struct restore_plan *plan)
 {
-	return scratch_restore(scratch, plan, part->superuser) &&
+	return scratch_restore(scratch, plan,
+						   part->arguments->option[OPTION_INTO] == NULL ? part->superuser : NULL) &&
 		   part_run(part, scratch->server, copy_text(SESSION_SETTINGS));
 }
 

@@ -39,7 +39,7 @@ struct part
 	bool is_unknown;          /* whether the target was changed */
 
 	struct connection first_shard; /* replaces "cluster" if keys are restored into a sharded store */
-	const char *superuser;         /* of the target, which the scratch server gets too */
+	const char *superuser;         /* of the target, which the scratch server gets too, except with --into */
 	const char *all_keys;          /* the relation with the target's keys, leased or not */
 
 	const char *table;   /* in the target; NULL for the keys of a cluster */

@@ -136,6 +136,22 @@ const char *part_needed_columns(struct part *part)
 										   columns));
 }
 
+/*
+ * Drops the check constraints that this transaction has created.  They can call any function, and would let the table's original
+ * owner run code as the role that restores it.
+ */
+static bool drop_new_checks(struct part *part)
+{
+	const char *drop =
+		part_value_of(part, format_text("SELECT concat('SELECT;', string_agg(format('ALTER TABLE %%s DROP "
+										"CONSTRAINT %%I;', conrelid::regclass, conname), '')) "
+										"FROM pg_constraint WHERE contype = 'c' AND coninhcount = 0 AND "
+										"age(xmin) <= 0 AND conrelid IN %s",
+										part_tree(part)));
+
+	return drop != NULL && part_run(part, part->target, copy_text(drop));
+}
+
 static bool create_in_other_database(struct part *part, const char *script)
 {
 	const char *trouble;
@@ -144,7 +160,7 @@ static bool create_in_other_database(struct part *part, const char *script)
 	if (!create_missing_schemas(part) || !create_missing_types(part))
 		return false;
 	if ((trouble = part_try(part, copy_text(script))) == NULL)
-		return true;
+		return drop_new_checks(part);
 	if ((columns = part_needed_columns(part)) == NULL ||
 		(columns = part_value_of(part, format_text("SELECT array_to_string(%s::text[], ', ')",
 												   part_literal(part, columns)))) == NULL)
@@ -190,5 +206,6 @@ bool part_create_partitions(struct part *part)
 		remark("could not create the missing partitions of table %s: %s", part->table, trouble);
 	else
 		remark("the restore includes the missing partitions of table %s", part->table);
-	return part_run(part, part->target, copy_text(SESSION_SETTINGS));
+	return part_run(part, part->target, copy_text(SESSION_SETTINGS)) &&
+		   (!is_into(part) || drop_new_checks(part));
 }

@@ -103,8 +103,7 @@ static enum exit_status restore(struct proof *proof, const struct restore_plan *
 	struct scratch scratch = {0};
 	enum exit_status status = EXIT_DONE;
 
-	if (!scratch_restore(&scratch, plan,
-						 proof->backup.superuser != NULL ? proof->backup.superuser : "postgres"))
+	if (!scratch_restore(&scratch, plan, proof->backup.superuser))
 		status = scratch.is_set_up ? EXIT_NOT_SO : EXIT_NOT_DONE;
 	else if (plan->omits_queue && proof->backup.has_steps)
 		status = compare(proof, &scratch);
@@ -156,6 +155,9 @@ static enum exit_status prove_cluster(const struct restore_plan *plan, uint32_t 
 		if (plan->revision > plan->base_revision)
 			printf("replayed, but not compared: the archived log through revision %" PRIu64 "\n",
 				   plan->revision);
+		if (plan->archive.bases.count > 1)
+			printf("not checked: older base backups (%d), and the log before revision %" PRIu64 "\n",
+				   plan->archive.bases.count - 1, plan->base_revision);
 	}
 	else if (plan->shard != NULL)
 		complain("could not verify shard \"%s\"", plan->shard);

@@ -11,16 +11,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "backup.h"
 #include "child.h"
+#include "inventory.h"
 #include "restore.h"
 #include "say.h"
 #include "scratch.h"
 #include "wait.h"
 
+#define SERVER_LOG "server.log"
 #define POLL_MS 50
 #define OPEN_DIRECTORIES 16
 /* The catalogs, and the first segments of the WAL and of the log. */
@@ -106,6 +109,10 @@ static bool make_directory(struct scratch *scratch)
 	if (geteuid() == 0)
 		complain("cannot start a temporary server as root\nHINT:  Run paxosctl as another user, such as "
 				 "postgres.");
+	else if (strchr(directory, ',') != NULL ||
+			 strlen(directory) + sizeof "/.s.PGSQL.5432" > sizeof((struct sockaddr_un){0}.sun_path))
+		complain("cannot create a socket in \"%s\"\nHINT:  Set TMPDIR to a short path without commas.",
+				 directory);
 	else if (self == NULL || mkdtemp(directory) == NULL)
 		complain("could not create directory \"%s\": %s", directory, strerror(errno));
 	else
@@ -207,6 +214,50 @@ static bool configure_libraries(const struct scratch *scratch)
 	return written;
 }
 
+/* Shows the server's messages that begin with the prefix, along with their details. */
+static void show_messages(const struct scratch *scratch, const char *prefix)
+{
+	char *path = format_text("%s/" SERVER_LOG, scratch->directory);
+	FILE *file = fopen(path, "re");
+	bool is_shown = false;
+	char *line = NULL;
+	size_t size = 0;
+
+	while (file != NULL && getline(&line, &size, file) > 0)
+	{
+		if (line[0] != '\t' && strstr(line, "DETAIL:") != line && strstr(line, "CONTEXT:") != line)
+			is_shown = strstr(line, prefix) == line;
+		if (is_shown)
+			complain("temporary server: %.*s", (int) strcspn(line, "\n"), line);
+	}
+	if (file != NULL)
+		fclose(file);
+	free(line);
+	free(path);
+}
+
+/* Like start_program(), but its errors go to SERVER_LOG. */
+static pid_t start_with_log(const struct scratch *scratch, const char *const *words)
+{
+	char *path = format_text("%s/" SERVER_LOG, scratch->directory);
+	int log = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+	int errors = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+	pid_t child = -1;
+
+	if (log < 0)
+		complain("could not create file \"%s\": %s", path, strerror(errno));
+	else
+	{
+		dup2(log, STDERR_FILENO);
+		child = start_program(scratch, words);
+		dup2(errors, STDERR_FILENO);
+		close(log);
+	}
+	close(errors);
+	free(path);
+	return child;
+}
+
 static bool start_server(struct scratch *scratch)
 {
 	const char *directory = scratch->directory;
@@ -223,18 +274,19 @@ static bool start_server(struct scratch *scratch)
 									"--paxoskv.verify_interval=0",
 									"--paxoskv.node_id=1",
 									"--paxoskv.commit_timeout=1h",
-									"--log_min_messages=panic",
+									"--log_line_prefix=",
+									"--lc_messages=C",
 									"--full_page_writes=off",
 									NULL};
 
-	if ((scratch->postmaster = start_program(scratch, postgres)) < 0)
-		return false;
+	scratch->postmaster = start_with_log(scratch, postgres);
 	while (PQping(scratch->conninfo) != PQPING_OK)
 	{
 		if (wait_until(-1, 0, now_ms() + POLL_MS) == WAKE_INTERRUPTED)
 			return false;
-		if (waitpid(scratch->postmaster, NULL, WNOHANG) != 0)
+		if (scratch->postmaster < 0 || waitpid(scratch->postmaster, NULL, WNOHANG) != 0)
 		{
+			show_messages(scratch, "");
 			complain("the temporary server did not start\nHINT:  paxoskv must be installed for the "
 					 "PostgreSQL in \"%s\".",
 					 scratch->programs);
@@ -271,9 +323,32 @@ static bool create_extension(struct scratch *scratch, const char *schema)
 	return created;
 }
 
+/* Every statement of primary mode has the name.  The caller frees the result. */
+static char *read_superuser(const struct restore_plan *plan)
+{
+	const struct contents *base = plan_base(plan);
+	uint32_t stream = plan->shard != NULL ? (uint32_t) (base - plan->contents.shards) + 1 : 0;
+	struct file_reader *reader = base->steps_bytes > 0 ? reader_open(plan->base_path, FILE_BACKUP) : NULL;
+	struct inventory inventory = {0};
+	char *name;
+
+	while (reader != NULL && inventory.superuser == NULL && !interrupt_came() &&
+		   reader_next(reader) == READ_CHUNK)
+	{
+		if (reader->stream == stream)
+			inventory_add(&inventory, &reader->chunk, reader->payload);
+	}
+	if (reader != NULL)
+		reader_close(reader);
+	name = copy_text(inventory.superuser != NULL ? inventory.superuser : "postgres");
+	inventory_free(&inventory);
+	return name;
+}
+
 bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser)
 {
-	char *user = escape_quotes(superuser, '\'');
+	char *name = superuser != NULL ? copy_text(superuser) : read_superuser(plan);
+	char *user = escape_quotes(name, '\'');
 	char **variables = hide_libpq_variables();
 	struct arguments arguments = {.option[OPTION_NO_PASSWORD] = ""};
 	struct connection connection = {0};
@@ -288,11 +363,15 @@ bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, c
 						host, user, STREAMING_OPTIONS);
 		free(host);
 	}
-	scratch->is_set_up = restored && run_initdb(scratch, plan, superuser) && configure_libraries(scratch) &&
+	scratch->is_set_up = restored && run_initdb(scratch, plan, name) && configure_libraries(scratch) &&
 						 start_server(scratch) && create_extension(scratch, plan->functions_in) &&
 						 connection_prepare(&connection, &arguments);
 	restored = scratch->is_set_up && restore_privately(&connection, &arguments, plan);
+	/* Only these warnings tell which statements were skipped, and the log is about to be removed. */
+	if (scratch->is_set_up)
+		show_messages(scratch, "WARNING:");
 	restore_variables(variables);
+	free(name);
 	free(user);
 	return restored;
 }

@@ -23,7 +23,10 @@ struct scratch
 	PGconn *server;
 };
 
-/* Starts the server, restores the plan into it, and connects.  Returns false if it has reported an error. */
+/*
+ * Starts the server, restores the plan into it, and connects.  If "superuser" is NULL, the bootstrap superuser is named as in the
+ * backup.  Returns false if it has reported an error.
+ */
 bool scratch_restore(struct scratch *scratch, const struct restore_plan *plan, const char *superuser);
 
 /*
