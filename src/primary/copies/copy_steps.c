@@ -254,10 +254,25 @@ static void begin_table(const List *fields, const List *description)
 
 /* ---------------------------------------------------------------- steps */
 
+/* The last two are raised for a second primary key, and for a column that already is an identity column. */
+static bool exists_already(const ErrorData *error)
+{
+	return error->sqlerrcode == ERRCODE_DUPLICATE_TABLE || error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT ||
+		   error->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION ||
+		   error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
+}
+
 static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optional, const List *more)
 {
-	ErrorData *error = try_step(replay, step->kind, step->payload, step->length);
+	bool is_table_part = is_optional && more != NIL;
+	ErrorData *error;
 
+	/* Another version of the extension may not work with this one's constraints and triggers. */
+	if (is_table_part && extension_has_other_version(more))
+		return;
+	error = try_step(replay, step->kind, step->payload, step->length);
+	if (is_table_part && (error == NULL || exists_already(error)))
+		return;
 	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && error != NULL)
 		error = retry(replay, step_fields(step->payload, step->length, DDL_FIELDS), error);
 	if (error == NULL && step->kind == STEP_DDL && more != NIL)

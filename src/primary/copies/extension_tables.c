@@ -116,6 +116,13 @@ void extension_adjust(const List *facts)
 	MemoryContextSwitchTo(context);
 }
 
+bool extension_has_other_version(const List *fields)
+{
+	if (linitial(fields) == NULL)
+		step_refuse_malformed();
+	return list_member_oid(other_versions, get_extension_oid(linitial(fields), true));
+}
+
 /* ---------------------------------------------------------------- their tables on the receiver */
 
 static void append_default(StringInfo to, ReplicatedTable *table, ReplicatedColumn *column)
@@ -175,7 +182,7 @@ int extension_table_adjust(const char *schema, const char *name, const List *des
 		list_member_ptr(description, NULL))
 		step_refuse_malformed();
 	qualified = quote_qualified_identifier(schema, name);
-	has_other_version = list_member_oid(other_versions, get_extension_oid(linitial(description), false));
+	has_other_version = extension_has_other_version(description);
 	if (!OidIsValid(get_relname_relid(name, get_namespace_oid(schema, false))))
 	{
 		run(psprintf("CREATE TABLE %s ()", qualified));

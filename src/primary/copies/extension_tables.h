@@ -21,6 +21,7 @@ extern bool extension_table_stands_alone(Oid table);
 
 /* After CREATE EXTENSION IF NOT EXISTS: sets the extension's owner, schema and version. */
 extern void extension_adjust(const List *facts);
+extern bool extension_has_other_version(const List *fields);
 /* Appends to "defaults" the values of the columns that only this node's version has, as those of a row.  Returns their number. */
 extern int extension_table_adjust(const char *schema, const char *name, const List *description,
 								  StringInfo defaults);

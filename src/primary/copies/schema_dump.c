@@ -33,6 +33,8 @@ typedef struct Script
 	MemoryContext memory; /* of the result */
 	List *statements;
 	List *grants;
+	List *public_execute; /* see is_public_execute() */
+	const char *equality_path;
 	int n_extensions;  /* how many of them there were after the last CREATE EXTENSION */
 	const char *piece; /* the text that is being parsed */
 	const char *role;
@@ -41,6 +43,29 @@ typedef struct Script
 	bool has_index_columns;
 } Script;
 
+/*
+ * Some constructs use an operator "=" and have no syntax for its schema.  With a dump's empty search_path they fail for hstore, and
+ * silently become case-sensitive for citext.  They get the schemas of such operators, except those in which an ordinary role has an
+ * object that could be mistaken for somebody else's.
+ */
+#define EQUALITY_PATH                                                                                        \
+	"SELECT coalesce(string_agg(quote_ident(nspname), ', ' ORDER BY nspname), '') FROM pg_namespace "        \
+	"WHERE ('s', nspname) IN (TABLE paxoskv.replicated_objects) "                                            \
+	"AND oid IN (SELECT oprnamespace FROM pg_operator WHERE oprname = '=') AND oid NOT IN ( "                \
+	"SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w AS is_ambiguous FROM ( "           \
+	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL "                                         \
+	"SELECT oprname, oprnamespace, oprowner FROM pg_operator UNION ALL "                                     \
+	"SELECT typname, typnamespace, typowner FROM pg_type WHERE typnamespace NOT IN "                         \
+	"(SELECT oid FROM pg_namespace WHERE nspname ~ '^(pg_|information_schema$|paxoskv$)') "                  \
+	") AS o (name, schema, owner) WINDOW w AS (PARTITION BY name)) AS o "                                    \
+	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper)"
+
+static bool may_imply_equality(const char *sql)
+{
+	return strstr(sql, " DISTINCT FROM ") != NULL || strstr(sql, "NULLIF(") != NULL ||
+		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL;
+}
+
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
@@ -48,6 +73,12 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 
 	*statement =
 		(DumpStatement){.sql = pstrdup(sql), .role = script->role, .table_method = script->table_method};
+	if (may_imply_equality(sql))
+	{
+		if (script->equality_path == NULL)
+			script->equality_path = linitial(catalog_query(EQUALITY_PATH, NULL));
+		statement->search_path = script->equality_path;
+	}
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -236,6 +267,66 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 	MemoryContextSwitchTo(context);
 }
 
+/*
+ * pg_dump omits what users have added to an extension's tables, but later DDL can name it.  The catalogs do not tell it from what the
+ * extension's script has created, so everything is sent.
+ */
+#define MEMBER_TABLES                                                                                        \
+	"WITH t AS (SELECT c.oid::regclass AS id, c.* FROM pg_extension AS e "                                   \
+	"JOIN pg_depend ON (refclassid, refobjid, deptype) = (e.tableoid, e.oid, 'e') "                          \
+	"JOIN pg_class AS c ON (c.tableoid, c.oid) = (classid, objid) "                                          \
+	"WHERE extname = $1 AND relkind = 'r' AND NOT relispartition)"
+#define MEMBER_CONSTRAINTS                                                                                   \
+	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
+	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
+#define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
+#define TABLE_PARTS                                                                                          \
+	MEMBER_TABLES                                                                                            \
+	", a AS (SELECT format('ALTER TABLE ONLY %s ALTER %I ', id, attname) AS head, a.* "                      \
+	"FROM t JOIN pg_attribute AS a ON attrelid = id WHERE attnum > 0 AND NOT attisdropped) "                 \
+	"SELECT sql FROM (SELECT 0, head || 'SET NOT NULL' FROM a WHERE attnotnull "                             \
+	"UNION ALL SELECT 1, head || 'SET DEFAULT ' || pg_get_expr(adbin, adrelid) FROM a "                      \
+	"JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) WHERE attgenerated = '' "                      \
+	"UNION ALL SELECT 1, head || format('ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s "           \
+	"INCREMENT %s MINVALUE %s MAXVALUE %s CACHE %s %s CYCLE)', "                                             \
+	"CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, seqrelid::regclass, seqstart, "          \
+	"seqincrement, seqmin, seqmax, seqcache, CASE WHEN NOT seqcycle THEN 'NO' END) FROM a "                  \
+	"JOIN pg_depend ON (refobjid, refobjsubid, deptype) = (attrelid, attnum, 'i') "                          \
+	"JOIN pg_sequence ON (classid, objid) = ('pg_class'::regclass, seqrelid) "                               \
+	"UNION ALL SELECT 2, " MEMBER_CONSTRAINTS " AND contype IN ('c', 'p', 'u', 'x') "                        \
+	"UNION ALL SELECT 3, pg_get_indexdef(indexrelid) FROM t JOIN pg_index ON indrelid = id "                 \
+	"WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f') "      \
+	"UNION ALL SELECT 3, pg_get_triggerdef(g.oid) FROM t JOIN pg_trigger AS g ON tgrelid = id "              \
+	"WHERE NOT tgisinternal "                                                                                \
+	"UNION ALL SELECT 4, format('ALTER TABLE %s %s TRIGGER %I', id, CASE tgenabled WHEN 'D' THEN "           \
+	"'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' ELSE 'ENABLE REPLICA' END, tgname) "                            \
+	"FROM t JOIN pg_trigger ON tgrelid = id WHERE NOT tgisinternal AND tgenabled <> 'O' "                    \
+	"UNION ALL SELECT 4, format('CREATE POLICY %I ON %s AS %s FOR %s TO %s%s%s', policyname, id, "           \
+	"permissive, cmd, (SELECT string_agg(quote_ident(r), ', ') FROM unnest(roles) AS r), "                   \
+	"' USING (' || qual || ')', ' WITH CHECK (' || with_check || ')') FROM t "                               \
+	"JOIN pg_namespace AS n ON n.oid = relnamespace "                                                        \
+	"JOIN pg_policies ON (schemaname, tablename) = (nspname, relname) "                                      \
+	"UNION ALL SELECT 4, format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY%s', id, "                          \
+	"CASE WHEN relforcerowsecurity THEN ', FORCE ROW LEVEL SECURITY' END) FROM t WHERE relrowsecurity "      \
+	") AS s (rank, sql) ORDER BY rank, sql"
+
+static List *describe_member_tables(const char *query)
+{
+	Script script = {.memory = CurrentMemoryContext};
+	ListCell *extension;
+	ListCell *cell;
+
+	foreach (extension, objects_names(LISTED_EXTENSION))
+		foreach (cell, catalog_query(query, lfirst(extension)))
+		{
+			DumpStatement *statement = add_sql(&script, protect_expressions(lfirst(cell)));
+
+			statement->is_optional = true;
+			statement->extension = list_make1(lfirst(extension));
+		}
+	return script.statements;
+}
+
 /* ---------------------------------------------------------------- other statements */
 
 static Oid find_function(const CreateFunctionStmt *create)
@@ -356,11 +447,18 @@ static List *find_mutable_functions(void)
 	return functions;
 }
 
-static void move_last_to_grants(Script *script)
+/* An index is built as its table's owner, who may since have lost the privilege to call its function.  So these follow the indexes. */
+static bool is_public_execute(const GrantStmt *grant)
+{
+	return grant->objtype == OBJECT_FUNCTION &&
+		   linitial_node(RoleSpec, grant->grantees)->roletype == ROLESPEC_PUBLIC;
+}
+
+static void move_last(Script *script, List **to)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 
-	script->grants = lappend(script->grants, llast(script->statements));
+	*to = lappend(*to, llast(script->statements));
 	script->statements = list_delete_last(script->statements);
 	MemoryContextSwitchTo(context);
 }
@@ -379,7 +477,9 @@ static void add_other(Script *script, const Node *node, const char *sql)
 	statement = add_sql(script, sql);
 	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
 	if (IsA(node, GrantStmt) && grant_names_object((const GrantStmt *) node, PLACED_BUILTIN))
-		move_last_to_grants(script);
+		move_last(script, &script->grants);
+	else if (IsA(node, GrantStmt) && is_public_execute((const GrantStmt *) node))
+		move_last(script, &script->public_execute);
 	else if (IsA(node, CreateFunctionStmt))
 		complete_function(script, (const CreateFunctionStmt *) node, statement);
 	else if (IsA(node, CreateTableAsStmt))
@@ -524,6 +624,7 @@ SchemaDump dump_make(void)
 	DumpScripts scripts;
 	SchemaDump dump;
 	Script script;
+	List *public_execute;
 	Script owners = {.memory = CurrentMemoryContext};
 
 	for (int i = 0; i < (int) lengthof(fixed); i++)
@@ -536,10 +637,14 @@ SchemaDump dump_make(void)
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
 	dump.grants = script.grants;
+	public_execute = script.public_execute;
 	dump.extensions = list_truncate(script.statements, script.n_extensions);
 	script = parse_script(scripts.after_rows);
 	add_epilogue(&script);
 	dump.after_rows = list_concat(script.statements, script.grants);
+	dump.after_rows = list_concat(dump.after_rows, list_concat(public_execute, script.public_execute));
+	dump.table_parts = describe_member_tables(TABLE_PARTS);
+	dump.table_keys = describe_member_tables(TABLE_KEYS);
 	replicated_unpin_settings(settings);
 	return dump;
 }
@@ -579,6 +684,8 @@ void dump_send_statement(StepSink sink, const DumpStatement *statement)
 							   list_make2("transform_null_equals", "off"));
 
 	lfirst(list_nth_cell(fields, DDL_RESULT)) = statement->function_settings;
+	if (statement->search_path != NULL)
+		fields = list_concat(fields, list_make2("search_path", unconstify(char *, statement->search_path)));
 	if (statement->table_method != NULL)
 		fields = list_concat(
 			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));

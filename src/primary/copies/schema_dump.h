@@ -11,9 +11,10 @@ typedef struct DumpStatement
 	char *sql;
 	const char *role; /* NULL for the bootstrap superuser */
 	const char *table_method;
+	const char *search_path; /* NULL for an empty one */
 	char *function_settings;
 	bool is_optional; /* NOTE_IS_OPTIONAL */
-	List *extension;  /* for CREATE EXTENSION, the further fields of its note */
+	List *extension;  /* for CREATE EXTENSION and for "table_parts", the further fields of its note */
 	Oid indexed;      /* the table on which it builds an index */
 	bool is_btree;
 	Oid view; /* the materialized view that it creates */
@@ -26,6 +27,9 @@ typedef struct SchemaDump
 	List *extensions; /* everything through the last CREATE EXTENSION */
 	List *before_rows;
 	List *after_rows;
+	List *
+		table_parts; /* of extensions' tables; they precede "after_rows", and the receiver may have them already */
+	List *table_keys; /* likewise their foreign keys, which follow it */
 } SchemaDump;
 
 /* The catalogs must not change meanwhile.  Needs an active snapshot. */

@@ -16,6 +16,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
@@ -309,7 +310,24 @@ static void look_for_index(ReplicatedTable *table, TupleTableSlot *row, void *is
 	}
 }
 
-/* Such a value cannot be read before the index exists. */
+static bool contains_regclass(Oid type)
+{
+	TupleDesc fields;
+
+	check_stack_depth();
+	type = getBaseType(type);
+	if (type_is_array(type))
+		return contains_regclass(get_element_type(type));
+	if (get_typtype(type) != TYPTYPE_COMPOSITE)
+		return type == REGCLASSOID;
+	fields = lookup_rowtype_tupdesc_copy(type, -1);
+	for (int i = 0; i < fields->natts; i++)
+		if (!TupleDescAttr(fields, i)->attisdropped && contains_regclass(TupleDescAttr(fields, i)->atttypid))
+			return true;
+	return false;
+}
+
+/* Such a value cannot be read before the index exists.  Arrays and composite values are not searched, but assumed to have one. */
 static bool names_an_index(Oid id)
 {
 	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
@@ -317,8 +335,11 @@ static bool names_an_index(Oid id)
 	bool is_found = false;
 
 	for (int i = 0; i < table->n_columns; i++)
-		is_possible |= is_regclass(table, i);
-	if (is_possible)
+		if (is_regclass(table, i))
+			is_possible = true;
+		else
+			is_found |= contains_regclass(get_atttype(id, table->columns[i].number));
+	if (is_possible && !is_found)
 		replicated_scan(table, look_for_index, &is_found);
 	replicated_close(table);
 	return is_found;
@@ -389,16 +410,31 @@ static bool is_late(const CopiedTable *table)
 	return table->is_late;
 }
 
-static void send_data(void)
+static bool is_of_extension(Oid sequence)
+{
+	Oid table;
+	int32 column;
+
+	return OidIsValid(getExtensionOfObject(RelationRelationId, sequence)) ||
+		   (sequenceIsOwned(sequence, DEPENDENCY_INTERNAL, &table, &column) &&
+			OidIsValid(getExtensionOfObject(RelationRelationId, table)));
+}
+
+/* These come last, because the identity columns of an extension's table may be created after its rows. */
+static void send_positions(void)
 {
 	for (int i = 0; i < list_length(copy.sequences); i++)
 	{
 		const text *step = list_nth(copy.positions, i);
 
-		if (OidIsValid(getExtensionOfObject(RelationRelationId, list_nth_oid(copy.sequences, i))))
+		if (is_of_extension(list_nth_oid(copy.sequences, i)))
 			send_note(0, true, NIL);
 		write_steps(VARDATA(step), VARSIZE(step) - VARHDRSZ);
 	}
+}
+
+static void send_data(void)
+{
 	send_tables(is_urgent);
 	send_tables(is_on_time);
 }
@@ -461,8 +497,12 @@ static void send_current_schema(void *argument)
 		if (view != NULL)
 			view->is_late = true;
 	}
+	/* Version 0.4.0 could not skip the parts that it has already. */
 	if (copy.has_notes)
+	{
+		dump.after_rows = list_concat(list_concat(dump.table_parts, dump.after_rows), dump.table_keys);
 		send_totals(&dump);
+	}
 	roles_send_all(write_steps);
 	send_statements(dump.grants);
 	dump_send_schemas(write_steps);
@@ -475,6 +515,7 @@ static void send_current_schema(void *argument)
 		step_send(write_steps, STEP_COPY_FINISH, NIL);
 	send_statements(dump.after_rows);
 	send_tables(is_late);
+	send_positions();
 	/* Its step has left the queue, but pg_dump does not see the index yet (M26). */
 	if (pending_index_find(&index))
 		step_send(write_steps, STEP_DDL, index.fields);
@@ -484,6 +525,7 @@ static void send_after_history(void *argument)
 {
 	send_data();
 	send_tables(is_late);
+	send_positions();
 }
 
 /*

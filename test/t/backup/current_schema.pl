@@ -27,6 +27,15 @@ INSERT INTO tickets SELECT i, i % 10 FROM generate_series(1, 100) AS i;
 CREATE MATERIALIZED VIEW needs_the_key AS SELECT id, status FROM tickets GROUP BY id;
 CREATE UNIQUE INDEX ON needs_the_key (id);
 CREATE TABLE names_an_index AS SELECT 'tickets_pkey'::regclass;
+CREATE TABLE names_indexes AS SELECT ARRAY[n] FROM names_an_index AS n;
+
+CREATE TABLE emails AS SELECT 'A'::citext AS email;
+CREATE VIEW ignores_case AS SELECT count(*) FROM emails JOIN (SELECT 'a'::citext AS email) AS other USING (email);
+CREATE SCHEMA trees;
+CREATE EXTENSION ltree SCHEMA trees;
+SET search_path = public, trees;
+CREATE VIEW needs_equality AS SELECT 'a'::ltree IS DISTINCT FROM 'b' AS differs;
+RESET search_path;
 
 CREATE TABLE checked (a int, b varchar(9) CHECK (b IN ('x', 'y')), CHECK (a BETWEEN 1 AND 9 AND a <> 5), CHECK (a NOT BETWEEN 1 AND 2 OR b = ''));
 CREATE DOMAIN tag AS text;
@@ -73,6 +82,14 @@ ALTER EXTENSION copy_sample UPDATE;
 INSERT INTO options VALUES ('size', 'a note', 3);
 CREATE TABLE added AS SELECT 7 AS seven;
 ALTER EXTENSION copy_sample ADD TABLE added;
+ALTER TABLE added ADD id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY REFERENCES tickets, ALTER seven SET DEFAULT 7, ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own_policy ON added USING (seven = 7);
+CREATE INDEX own_index ON options (level);
+CREATE TRIGGER own_trigger BEFORE UPDATE ON options FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+ALTER TABLE options DISABLE TRIGGER own_trigger;
+CREATE FUNCTION revoked(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+CREATE INDEX ON statuses (revoked(id));
+REVOKE EXECUTE ON FUNCTION revoked FROM PUBLIC;
 SET paxoskv.new_objects = local;
 CREATE ROLE local_role;
 GRANT EXECUTE ON FUNCTION pg_ls_waldir() TO local_role;
@@ -86,6 +103,11 @@ my %expected = (
 	q{SET enable_seqscan = off; SELECT count(*) FROM tickets WHERE status = status_id('open')} => 10,
 	q{SET enable_seqscan = off; SELECT count(*) FROM countries WHERE plain(name) = 'Peru'} => 1,
 	'SELECT count(*) FROM needs_the_key' => 100,
+	'TABLE ignores_case' => 1,
+	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
+		WHERE tgname = 'own_trigger' AND polrelid = 'added'::regclass} => 'own_index|D|own_policy',
+	q{SELECT is_called, relrowsecurity, (SELECT count(*) FROM pg_constraint WHERE conrelid = c.oid AND contype <> 'n'),
+		(SELECT count(*) FROM pg_attrdef WHERE adrelid = c.oid) FROM added_id_seq, pg_class AS c WHERE relname = 'added'} => 't|t|2|1',
 	q{TABLE "it's a ""child"""} => 'a|2|1|0|late',
 	q{SELECT has_function_privilege('reports', 'unaccent(text)', 'EXECUTE'), has_function_privilege('app', 'pg_ls_waldir()', 'EXECUTE')} => 'f|t',
 	'SELECT name, note, level, seven FROM options, added' => 'size|a note|3|7',
@@ -130,7 +152,8 @@ is_same($restored, 1, 'a restored backup has the same dump');
 has_everything($restored, 1, '... and all the rest');
 $restored->stop(1, 'immediate');
 
-$cluster->query(1, q{ALTER TABLE options ADD later int; INSERT INTO options VALUES ('x', 'y', 1, 2); SET ROLE app; DROP EXTENSION citext});
+$cluster->query(1, 'DROP TRIGGER own_trigger ON options; DROP POLICY own_policy ON added');
+$cluster->query(1, q{ALTER TABLE options ADD later int; INSERT INTO options VALUES ('x', 'y', 1, 2); SET ROLE app; DROP EXTENSION citext CASCADE});
 is($cluster->query(2, q{SELECT paxos_sync() > 0; SELECT note, level, later FROM options WHERE name = 'x'}),
 	"t\ny|1|2", "replay finds columns that are in another order here, and the extension's owner");
 is($cluster->agreeing(1), 2, '... and the nodes agree');
@@ -168,6 +191,8 @@ is( $cluster->query(
 			has_database_privilege('app', 'postgres', 'CREATE')}),
 	'||f|f', '... without what was dropped or revoked meanwhile');
 is($cluster->query(3, q{SELECT srvname, h -> 'a' FROM pg_foreign_server, own.pairs}), 'crm|b', '... and keeps local objects that use extensions');
+$cluster->query(1, 'SELECT paxos_transfer_primary(3)');
+is($cluster->query(3, 'INSERT INTO added DEFAULT VALUES RETURNING seven, id > 1'), '7|t', "... and can write to an extension's table as the primary");
 $cluster->stop($_, 'immediate') for $cluster->ids;
 
 # ---------------------------------------------------------------- a package without the backup's version
