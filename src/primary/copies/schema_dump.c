@@ -33,32 +33,52 @@ typedef struct Script
 	MemoryContext memory; /* of the result */
 	List *statements;
 	List *grants;
-	List *public_execute; /* see is_public_execute() */
-	const char *equality_path;
-	int n_extensions;  /* how many of them there were after the last CREATE EXTENSION */
-	const char *piece; /* the text that is being parsed */
+	List *public_execute;          /* see is_public_execute() */
+	const char *equality_paths[2]; /* by may_call_functions() */
+	int n_extensions;              /* how many of them there were after the last CREATE EXTENSION */
+	const char *piece;             /* the text that is being parsed */
 	const char *role;
 	const char *table_method;
 	List *mutable_functions; /* the result of MUTABLE_FUNCTIONS */
 	bool has_index_columns;
 } Script;
 
+static bool starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 /*
  * Some constructs use an operator "=" and have no syntax for its schema.  With a dump's empty search_path they fail for hstore, and
  * silently become case-sensitive for citext.  They get the schemas of such operators, except those in which an ordinary role has an
- * object that could be mistaken for somebody else's.
+ * object that could be mistaken for somebody else's.  Unless $1 says that the statement may call functions, only the names in
+ * pg_catalog count, because it qualifies all others.
  */
 #define EQUALITY_PATH                                                                                        \
 	"SELECT coalesce(string_agg(quote_ident(nspname), ', ' ORDER BY nspname), '') FROM pg_namespace "        \
 	"WHERE ('s', nspname) IN (TABLE paxoskv.replicated_objects) "                                            \
 	"AND oid IN (SELECT oprnamespace FROM pg_operator WHERE oprname = '=') AND oid NOT IN ( "                \
-	"SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w AS is_ambiguous FROM ( "           \
+	"SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w "                                  \
+	"AND ($1::bool OR bool_or(schema = 'pg_catalog'::regnamespace) OVER w) AS is_ambiguous FROM ( "          \
 	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL "                                         \
 	"SELECT oprname, oprnamespace, oprowner FROM pg_operator UNION ALL "                                     \
 	"SELECT typname, typnamespace, typowner FROM pg_type WHERE typnamespace NOT IN "                         \
 	"(SELECT oid FROM pg_namespace WHERE nspname ~ '^(pg_|information_schema$|paxoskv$)') "                  \
 	") AS o (name, schema, owner) WINDOW w AS (PARTITION BY name)) AS o "                                    \
 	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper)"
+
+static bool may_call_functions(const char *sql)
+{
+	static const char *const inert[] = {
+		"CREATE VIEW ",     "CREATE OR REPLACE VIEW ", "CREATE MATERIALIZED VIEW ",
+		"CREATE TRIGGER ",  "CREATE POLICY ",          "CREATE RULE ",
+		"CREATE FUNCTION ", "CREATE PROCEDURE "};
+
+	for (int i = 0; i < (int) lengthof(inert); i++)
+		if (starts_with(sql, inert[i]))
+			return false;
+	return true;
+}
 
 static bool may_imply_equality(const char *sql)
 {
@@ -75,9 +95,11 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 		(DumpStatement){.sql = pstrdup(sql), .role = script->role, .table_method = script->table_method};
 	if (may_imply_equality(sql))
 	{
-		if (script->equality_path == NULL)
-			script->equality_path = linitial(catalog_query(EQUALITY_PATH, NULL));
-		statement->search_path = script->equality_path;
+		bool calls = may_call_functions(sql);
+
+		if (script->equality_paths[calls] == NULL)
+			script->equality_paths[calls] = linitial(catalog_query(EQUALITY_PATH, calls ? "t" : "f"));
+		statement->search_path = script->equality_paths[calls];
 	}
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
@@ -85,11 +107,6 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 }
 
 /* ---------------------------------------------------------------- expressions */
-
-static bool starts_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 /*
  * The parser simplifies two common expressions when it reads them back: it moves the cast of "varchar IN (...)" into the array, and merges

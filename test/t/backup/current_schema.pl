@@ -31,10 +31,14 @@ CREATE TABLE names_indexes AS SELECT ARRAY[n] FROM names_an_index AS n;
 
 CREATE TABLE emails AS SELECT 'A'::citext AS email;
 CREATE VIEW ignores_case AS SELECT count(*) FROM emails JOIN (SELECT 'a'::citext AS email) AS other USING (email);
-CREATE SCHEMA trees;
+CREATE SCHEMA trees CREATE TABLE options ();
 CREATE EXTENSION ltree SCHEMA trees;
 SET search_path = public, trees;
 CREATE VIEW needs_equality AS SELECT 'a'::ltree IS DISTINCT FROM 'b' AS differs;
+CREATE SCHEMA books;
+CREATE EXTENSION seg SCHEMA books;
+CREATE VIEW keeps_its_function AS SELECT nullif(format('%s', 'a'::text), '');
+CREATE FUNCTION books.format(text, text) RETURNS text RETURN 'overloaded';
 RESET search_path;
 
 CREATE TABLE checked (a int, b varchar(9) CHECK (b IN ('x', 'y')), CHECK (a BETWEEN 1 AND 9 AND a <> 5), CHECK (a NOT BETWEEN 1 AND 2 OR b = ''));
