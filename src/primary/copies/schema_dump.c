@@ -420,6 +420,15 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 						"AND NOT EXISTS (SELECT FROM pg_constraint WHERE (conrelid, conname) = (relation, "  \
 						"root)) ORDER BY 1"
 
+/* Before PostgreSQL 18, a child can lack its parent's NOT NULL, which a dump gives it back. */
+#define NULLABLE_CHILDREN                                                                                    \
+	"SELECT DISTINCT format('ALTER TABLE ONLY %s ALTER %I DROP NOT NULL', id::regclass, name) FROM ( "       \
+	"WITH RECURSIVE n (id, name) AS (SELECT inhrelid, attname FROM pg_inherits JOIN pg_attribute "           \
+	"ON attrelid = inhparent WHERE attnotnull AND attnum > 0 UNION "                                         \
+	"SELECT inhrelid, name FROM n JOIN pg_inherits ON inhparent = id) TABLE n) AS n "                        \
+	"JOIN pg_attribute ON (attrelid, attname) = (id, name) JOIN pg_class AS c ON c.oid = id "                \
+	"WHERE NOT attnotnull AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
+
 static void add_optional(Script *script, const char *query)
 {
 	ListCell *cell;
@@ -442,6 +451,7 @@ static void add_epilogue(Script *script)
 
 	add_index_columns(script);
 	add_optional(script, FOREIGN_KEY_NAMES);
+	add_optional(script, NULLABLE_CHILDREN);
 	foreach (cell, script->mutable_functions)
 		(void) add_sql(
 			script, psprintf("ALTER FUNCTION %s %s", format_procedure_qualified(lfirst_oid(cell)),

@@ -57,6 +57,10 @@ CREATE TABLE "it's a ""child""" (own int GENERATED ALWAYS AS IDENTITY, half int 
 ALTER TABLE parent ADD late text COLLATE "C";
 INSERT INTO "it's a ""child""" (a, late) VALUES ('a', 'late');
 
+CREATE TABLE required (a int);
+CREATE TABLE nullable () INHERITS (required);
+DO $$ BEGIN IF current_setting('server_version_num')::int < 180000 THEN ALTER TABLE ONLY required ALTER a SET NOT NULL; END IF; END $$;
+
 CREATE DOMAIN only_for_app AS text CHECK (1 / (current_user = 'app')::int = 1);
 CREATE VIEW evaluates_a_domain AS SELECT '{a}'::only_for_app[];
 
@@ -108,6 +112,7 @@ my %expected = (
 	q{SET enable_seqscan = off; SELECT count(*) FROM countries WHERE plain(name) = 'Peru'} => 1,
 	'SELECT count(*) FROM needs_the_key' => 100,
 	'TABLE ignores_case' => 1,
+	q{SELECT attnotnull FROM pg_attribute WHERE attrelid = 'nullable'::regclass AND attnum = 1} => 'f',
 	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
 		WHERE tgname = 'own_trigger' AND polrelid = 'added'::regclass} => 'own_index|D|own_policy',
 	q{SELECT is_called, relrowsecurity, (SELECT count(*) FROM pg_constraint WHERE conrelid = c.oid AND contype <> 'n'),
