@@ -1,7 +1,8 @@
 # The simulator: the real core and log over a simulated world.  Output under build/sim/ (or BUILD=...).
 TOP := ../..
 SOURCE ?= $(TOP)/src
-BUILD ?= $(TOP)/build/sim
+# The dependency files name their targets by this path, so every caller must spell it the same way.
+BUILD ?= $(abspath $(TOP))/build/sim
 CFLAGS ?= -O2 -g1
 FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror \
 	-I../unit/server -I$(SOURCE) -I. -MMD -MP
