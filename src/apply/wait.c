@@ -21,6 +21,7 @@
 #define FLUSH_POLL_MS 200
 /* What the last transactions changed is reported after so long, if nothing else comes: autovacuum goes by it. */
 #define STATISTICS_MS 1000
+#define RESTART_POLL_MS 1000
 
 /* ---------------------------------------------------------------- saying what for */
 
@@ -93,6 +94,11 @@ void apply_wait(long timeout_ms)
 		timeout_ms = sooner(timeout_ms, FLUSH_POLL_MS);
 	if (pgstat_report_stat(false) > 0)
 		timeout_ms = sooner(timeout_ms, STATISTICS_MS);
+	if (pg_atomic_read_u32(&paxos_shared->consensus_procno) == (uint32) NO_PROC)
+	{
+		workers_remind_postmaster();
+		timeout_ms = sooner(timeout_ms, RESTART_POLL_MS);
+	}
 	events = WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (timeout_ms >= 0 ? WL_TIMEOUT : 0);
 	blockers_watch(false);
 	if (WaitLatch(MyLatch, events, timeout_ms, compat_wait_event("PaxoskvApply")) & WL_TIMEOUT)

@@ -339,6 +339,7 @@ static bool prepare_segments(ApplyWorker *apply)
 static void detach(int code, Datum arg)
 {
 	pg_atomic_write_u32(&paxos_shared->apply_procno, (uint32) NO_PROC);
+	shmem_wake_consensus();
 	/* No lock is safe to take here.  Only this process writes the step while it is "running". */
 	if (paxos_shared->state.recovery.step == RECOVERY_RUNNING)
 		paxos_shared->state.recovery.step = RECOVERY_INTERRUPTED;

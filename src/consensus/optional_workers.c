@@ -20,10 +20,16 @@ static bool is_shard_worker_missing(void)
 		   pg_atomic_read_u32(&paxos_shared->shards.worker) == 0;
 }
 
+static bool is_apply_missing(void)
+{
+	return pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC;
+}
+
 static bool is_worker_missing(void)
 {
-	return is_shard_worker_missing() || (primary_is_in_use() && (!primary_worker_is_running(PRIMARY_KEEPER) ||
-																 !primary_worker_is_running(PRIMARY_REPLAY)));
+	return is_apply_missing() || is_shard_worker_missing() ||
+		   (primary_is_in_use() &&
+			(!primary_worker_is_running(PRIMARY_KEEPER) || !primary_worker_is_running(PRIMARY_REPLAY)));
 }
 
 void optional_workers_step(ConsensusWorker *consensus)
@@ -33,6 +39,8 @@ void optional_workers_step(ConsensusWorker *consensus)
 	if (consensus->now_ms < next_launch_ms || !is_worker_missing() || ending_is_asked())
 		return;
 	next_launch_ms = consensus->now_ms + LAUNCH_INTERVAL_MS;
+	if (is_apply_missing())
+		workers_remind_postmaster();
 	if (is_shard_worker_missing() && !worker_launch(SHARD_WORKER) &&
 		log_limit_pass(&failures, consensus->now_ms, NULL))
 		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),

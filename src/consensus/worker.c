@@ -27,6 +27,7 @@ static void detach(int code, Datum arg)
 
 	pg_atomic_write_u32(&paxos_shared->consensus_procno, (uint32) NO_PROC);
 	pg_atomic_write_u32(&paxos_shared->admission, ADMIT_STARTING); /* until the next life has come up */
+	shmem_wake_apply();
 	read_lease_reset();
 	watermarks_save(consensus);
 	plog_close(consensus->log);

@@ -12,6 +12,7 @@
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/latch.h"
+#include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/backend_status.h"
 #include "utils/guc.h"
@@ -129,6 +130,15 @@ void workers_register(void)
 		if (worker_types[id].lifetime == PERMANENT)
 			RegisterBackgroundWorker(&worker);
 	}
+}
+
+/*
+ * PostgreSQL 15's postmaster decides how long to sleep before it handles pending signals.  If a worker exits just then, it is not
+ * restarted for up to a minute, unless a new connection or another signal arrives.
+ */
+void workers_remind_postmaster(void)
+{
+	SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
 }
 
 bool worker_launch(WorkerId id)

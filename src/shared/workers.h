@@ -52,6 +52,8 @@ extern const char *worker_name(WorkerId id);
 
 /* Registers the permanent workers; in _PG_init while preloading. */
 extern void workers_register(void);
+/* The consensus and apply workers call this about once a second while the other is not running. */
+extern void workers_remind_postmaster(void);
 /* Starts one of the others.  Returns false if no worker slot is free. */
 extern bool worker_launch(WorkerId id);
 /* The same with an argument for its entry point.  Returns a palloc'd handle, or NULL. */
