@@ -149,6 +149,8 @@ extern bool client_is_member(void);
  * what that begins with is settled.
  */
 extern bool client_begin_load(void);
+/* F5: keeps a cluster from forming with rows that are being dropped.  The caller has locked paxoskv.kv. */
+extern void client_begin_drop(void);
 
 /* Tells the apply worker that its extension was just created, so that it looks at once. */
 extern void client_extension_created(void);

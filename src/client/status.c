@@ -92,6 +92,19 @@ bool client_begin_load(void)
 	return !agreed;
 }
 
+void client_begin_drop(void)
+{
+	if (paxos_shared == NULL)
+		return;
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	if (!paxos_shared->agreed)
+	{
+		paxos_shared->loads++;
+		paxos_shared->drops++;
+	}
+	LWLockRelease(paxos_shared->status_lock);
+}
+
 void client_extension_created(void)
 {
 	if (paxos_shared != NULL)

@@ -44,7 +44,7 @@ static void take_base(ConsensusWorker *consensus)
 	known = shared->report.database == DATABASE_READY && shared->report.base_known &&
 			shared->report.base_loads == shared->loads;
 	base = shared->report.base;
-	restored = base.slot > 0 || shared->loads > 0; /* a dump may have no keys */
+	restored = base.slot > 0 || shared->loads > shared->drops; /* a dump may have no keys */
 	LWLockRelease(shared->status_lock);
 	consensus->formation.base_slot_min = restored ? (uint64) Max(GetCurrentTimestamp(), 0) : 0;
 	if (known != consensus->formation.base_known || (known && !base_same(&base, &consensus->formation.base)))

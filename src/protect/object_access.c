@@ -258,6 +258,9 @@ static void check_function_name(Oid function)
 
 void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
+	if (access == OAT_DROP && waiver.drop && catalog == RelationRelationId && client_in_store_database() &&
+		object == store_find_relation("kv"))
+		client_begin_drop();
 	/* ALTER TABLE, which could drop a part of one, is refused before it runs. */
 	if (access == OAT_DROP && (waiver.drop || !client_in_store_database()))
 		return;

@@ -304,7 +304,8 @@ typedef struct PaxosShared
 	uint32 config_length;
 	uint8 config[4096];
 	struct paxos_id store_id; /* of the log */
-	uint64 loads;             /* COPYs into the tables begun before "agreed"; backends, status_lock */
+	uint64 loads; /* COPYs into the tables and drops of them, begun before "agreed"; backends, status_lock */
+	uint64 drops; /* how many of those were drops */
 
 	/* the apply worker; status_lock */
 	ApplyReport report;
