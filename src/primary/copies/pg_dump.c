@@ -260,8 +260,9 @@ static void remove_psql_commands(char *script)
 
 static char *script_of(File archive, File list, char *section)
 {
-	char *words[] = {"pg_restore", "--file=-",         "--no-tablespaces",    section,
-					 "--use-list", FilePathName(list), FilePathName(archive), NULL};
+	char *words[] = {"pg_restore", "--file=-",   "--verbose",        "--no-tablespaces",
+					 section,      "--use-list", FilePathName(list), FilePathName(archive),
+					 NULL};
 	char *script = read_and_close(run_program(words));
 
 	/* pg_restore does not notice if its last write fails. */

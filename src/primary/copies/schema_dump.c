@@ -7,8 +7,10 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
+#include "commands/extension.h"
 #include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "parser/parser.h"
@@ -33,10 +35,11 @@ typedef struct Script
 	MemoryContext memory; /* of the result */
 	List *statements;
 	List *grants;
-	List *public_execute;          /* see is_public_execute() */
-	const char *equality_paths[2]; /* by may_call_functions() */
-	int n_extensions;              /* how many of them there were after the last CREATE EXTENSION */
-	const char *piece;             /* the text that is being parsed */
+	List *public_execute;  /* see is_public_execute() */
+	List *safe_schemas[2]; /* the result of SAFE_SCHEMAS as String nodes, by may_call_functions() */
+	ObjectAddress object;  /* that the current statement defines */
+	int n_extensions;      /* how many of them there were after the last CREATE EXTENSION */
+	const char *piece;     /* the text that is being parsed */
 	const char *role;
 	const char *table_method;
 	List *mutable_functions; /* the result of MUTABLE_FUNCTIONS */
@@ -50,20 +53,30 @@ static bool starts_with(const char *text, const char *prefix)
 
 /*
  * Some constructs use an operator "=" and have no syntax for its schema.  With a dump's empty search_path they fail for hstore, and
- * silently become case-sensitive for citext.  They get the schemas of such operators, except those in which an ordinary role has an
- * object that could be mistaken for somebody else's.  Unless $1 says that the statement may call functions, only the names in
- * pg_catalog count, because it qualifies all others.
+ * silently become case-sensitive for citext.  Any schema in the path can also change what other names mean, so an object only gets
+ * those of the operators that it or its parts depend on.  $1 has its catalog and OID.
  */
-#define EQUALITY_PATH                                                                                        \
-	"SELECT coalesce(string_agg(quote_ident(nspname), ', ' ORDER BY nspname), '') FROM pg_namespace "        \
-	"WHERE ('s', nspname) IN (TABLE paxoskv.replicated_objects) "                                            \
-	"AND oid IN (SELECT oprnamespace FROM pg_operator WHERE oprname = '=') AND oid NOT IN ( "                \
+#define EQUALITY_SCHEMAS                                                                                     \
+	"WITH RECURSIVE o (class, id) AS (SELECT ($1::oid[])[1], ($1::oid[])[2] UNION SELECT classid, objid "    \
+	"FROM o JOIN pg_depend ON (refclassid, refobjid) = (class, id) WHERE deptype IN ('a', 'e', 'i')) "       \
+	"SELECT DISTINCT nspname FROM o JOIN pg_depend ON (classid, objid) = (class, id) "                       \
+	"JOIN pg_operator AS p ON (p.tableoid, p.oid) = (refclassid, refobjid) "                                 \
+	"JOIN pg_namespace AS n ON n.oid = oprnamespace WHERE oprname = '=' ORDER BY 1"
+
+/*
+ * The schemas in which no ordinary role has an object that could be mistaken for somebody else's.  A function can be mistaken for a
+ * cast to a scalar type.  Unless $1 says that the statement may call functions, only overloads of the names in pg_catalog count,
+ * because it qualifies all others.
+ */
+#define SAFE_SCHEMAS                                                                                         \
+	"SELECT nspname FROM pg_namespace WHERE oid NOT IN ( "                                                   \
 	"SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w "                                  \
 	"AND ($1::bool OR bool_or(schema = 'pg_catalog'::regnamespace) OVER w) AS is_ambiguous FROM ( "          \
 	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL "                                         \
 	"SELECT oprname, oprnamespace, oprowner FROM pg_operator UNION ALL "                                     \
-	"SELECT typname, typnamespace, typowner FROM pg_type WHERE typnamespace NOT IN "                         \
+	"SELECT typname, typnamespace, typowner FROM pg_type WHERE CASE WHEN typnamespace IN "                   \
 	"(SELECT oid FROM pg_namespace WHERE nspname ~ '^(pg_|information_schema$|paxoskv$)') "                  \
+	"THEN typtype IN ('b', 'r', 'm') ELSE $1::bool END "                                                     \
 	") AS o (name, schema, owner) WINDOW w AS (PARTITION BY name)) AS o "                                    \
 	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper)"
 
@@ -83,24 +96,43 @@ static bool may_call_functions(const char *sql)
 static bool may_imply_equality(const char *sql)
 {
 	return strstr(sql, " DISTINCT FROM ") != NULL || strstr(sql, "NULLIF(") != NULL ||
-		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL;
+		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL || strstr(sql, ") IN (") != NULL;
+}
+
+static bool is_safe_schema(Script *script, char *schema, bool calls)
+{
+	MemoryContext context = MemoryContextSwitchTo(script->memory);
+	List **safe = &script->safe_schemas[calls];
+	ListCell *cell;
+
+	if (*safe == NIL)
+		foreach (cell, catalog_query(SAFE_SCHEMAS, calls ? "t" : "f"))
+			*safe = lappend(*safe, makeString(lfirst(cell)));
+	MemoryContextSwitchTo(context);
+	return objects_contain(LISTED_SCHEMA, schema) && list_member(*safe, makeString(schema));
+}
+
+static const char *equality_path(Script *script, const char *sql)
+{
+	const char *object = psprintf("{%u,%u}", script->object.classId, script->object.objectId);
+	StringInfo path = makeStringInfo();
+	ListCell *cell;
+
+	foreach (cell, catalog_query(EQUALITY_SCHEMAS, object))
+		if (is_safe_schema(script, lfirst(cell), may_call_functions(sql)))
+			appendStringInfo(path, "%s%s", path->len > 0 ? ", " : "", quote_identifier(lfirst(cell)));
+	return path->data;
 }
 
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
+	const char *path = may_imply_equality(sql) ? equality_path(script, sql) : NULL;
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 	DumpStatement *statement = palloc(sizeof(*statement));
 
 	*statement =
 		(DumpStatement){.sql = pstrdup(sql), .role = script->role, .table_method = script->table_method};
-	if (may_imply_equality(sql))
-	{
-		bool calls = may_call_functions(sql);
-
-		if (script->equality_paths[calls] == NULL)
-			script->equality_paths[calls] = linitial(catalog_query(EQUALITY_PATH, calls ? "t" : "f"));
-		statement->search_path = script->equality_paths[calls];
-	}
+	statement->search_path = path != NULL ? pstrdup(path) : NULL;
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -334,6 +366,8 @@ static List *describe_member_tables(const char *query)
 	ListCell *cell;
 
 	foreach (extension, objects_names(LISTED_EXTENSION))
+	{
+		ObjectAddressSet(script.object, ExtensionRelationId, get_extension_oid(lfirst(extension), true));
 		foreach (cell, catalog_query(query, lfirst(extension)))
 		{
 			DumpStatement *statement = add_sql(&script, protect_expressions(lfirst(cell)));
@@ -341,6 +375,7 @@ static List *describe_member_tables(const char *query)
 			statement->is_optional = true;
 			statement->extension = list_make1(lfirst(extension));
 		}
+	}
 	return script.statements;
 }
 
@@ -571,11 +606,34 @@ static const char *skip_comments(const char *text)
 	return text;
 }
 
+/*
+ * pg_restore --verbose precedes each object with "-- TOC entry ID (class CATALOG OID OID)".  An entry can be empty, so the last such
+ * line before the first statement counts.
+ */
+static ObjectAddress object_of_piece(const char *piece)
+{
+	ObjectAddress object = InvalidObjectAddress;
+	const char *end = skip_comments(piece);
+
+	for (const char *line = piece; line < end; line += strcspn(line, "\n") + 1)
+	{
+		const char *class = starts_with(line, "-- TOC entry ") ? strstr(line, "(class ") : NULL;
+		char *rest;
+
+		if (class == NULL)
+			continue;
+		object.classId = (Oid) strtoul(class + strlen("(class "), &rest, 10);
+		object.objectId = atooid(rest + strlen(" OID "));
+	}
+	return object;
+}
+
 static void add_piece(void *argument)
 {
 	Script *script = argument;
 	ListCell *cell;
 
+	script->object = object_of_piece(script->piece);
 	foreach (cell, raw_parser(script->piece, RAW_PARSE_DEFAULT))
 	{
 		const RawStmt *raw = lfirst(cell);

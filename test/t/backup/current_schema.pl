@@ -31,13 +31,19 @@ CREATE TABLE names_indexes AS SELECT ARRAY[n] FROM names_an_index AS n;
 
 CREATE TABLE emails AS SELECT 'A'::citext AS email;
 CREATE VIEW ignores_case AS SELECT count(*) FROM emails JOIN (SELECT 'a'::citext AS email) AS other USING (email);
+CREATE VIEW compares_rows AS SELECT (1, 'a'::citext) IN (SELECT 1, email FROM emails) AS found;
+CREATE VIEW keeps_its_operator AS SELECT nullif('{1,1}'::int[] @> '{NULL}'::int[], true);
+CREATE EXTENSION intarray;
+CREATE TABLE version ();
+SET search_path = '';
+CREATE VIEW public.respects_case AS SELECT count(*) FROM public.emails JOIN (SELECT 'a'::public.citext AS email) AS other USING (email);
 CREATE SCHEMA trees CREATE TABLE options ();
 CREATE EXTENSION ltree SCHEMA trees;
 SET search_path = public, trees;
 CREATE VIEW needs_equality AS SELECT 'a'::ltree IS DISTINCT FROM 'b' AS differs;
 CREATE SCHEMA books;
 CREATE EXTENSION seg SCHEMA books;
-CREATE VIEW keeps_its_function AS SELECT nullif(format('%s', 'a'::text), '');
+CREATE VIEW keeps_its_function AS SELECT nullif(format('%s', 'a'::text), '') WHERE '1'::books.seg OPERATOR(books.=) '1';
 CREATE FUNCTION books.format(text, text) RETURNS text RETURN 'overloaded';
 RESET search_path;
 
@@ -111,7 +117,7 @@ my %expected = (
 	q{SET enable_seqscan = off; SELECT count(*) FROM tickets WHERE status = status_id('open')} => 10,
 	q{SET enable_seqscan = off; SELECT count(*) FROM countries WHERE plain(name) = 'Peru'} => 1,
 	'SELECT count(*) FROM needs_the_key' => 100,
-	'TABLE ignores_case' => 1,
+	'SELECT * FROM ignores_case, respects_case, compares_rows' => '1|0|t',
 	q{SELECT attnotnull FROM pg_attribute WHERE attrelid = 'nullable'::regclass AND attnum = 1} => 'f',
 	q{SELECT to_regclass('own_index'), tgenabled, polname FROM pg_trigger, pg_policy
 		WHERE tgname = 'own_trigger' AND polrelid = 'added'::regclass} => 'own_index|D|own_policy',
