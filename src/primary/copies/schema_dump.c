@@ -35,6 +35,7 @@ typedef struct Script
 	MemoryContext memory; /* of the result */
 	List *statements;
 	List *grants;
+	List *schema_privileges;
 	List *public_execute;  /* see is_public_execute() */
 	List *safe_schemas[2]; /* the result of SAFE_SCHEMAS as String nodes, by may_call_functions() */
 	ObjectAddress object;  /* that the current statement defines */
@@ -412,21 +413,37 @@ static Oid find_function(const CreateFunctionStmt *create)
 	"(attrelid, attnum) = (adrelid, adnum) "                                                                 \
 	"WHERE provolatile <> 'i' AND (classid = 'pg_class'::regclass OR attgenerated <> '')"
 
+/*
+ * Users' functions run during a load, and must not find a function that runs as its owner still open to PUBLIC.  An immutable one
+ * may be needed for an index: see is_public_execute().
+ */
+#define EARLY_REVOKE                                                                                         \
+	"SELECT format('REVOKE ALL ON ROUTINE %s FROM PUBLIC', oid::regprocedure) FROM pg_proc "                 \
+	"WHERE oid = $1::oid AND prosecdef AND provolatile <> 'i' "                                              \
+	"AND NOT proacl @> makeaclitem(0, proowner, 'EXECUTE', false)"
+
 /* Replay cannot validate every setting, so it stores them as they are (M13). */
 static void complete_function(Script *script, const CreateFunctionStmt *create, DumpStatement *statement)
 {
 	Oid function = find_function(create);
 	bool has_settings = false;
+	bool has_security = false;
 	ListCell *cell;
 
 	foreach (cell, create->options)
+	{
 		has_settings |= strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0;
+		has_security |= strcmp(lfirst_node(DefElem, cell)->defname, "security") == 0;
+	}
 	if (has_settings)
 		statement->function_settings = MemoryContextStrdup(
 			script->memory, linitial(catalog_query("SELECT proconfig::text FROM pg_proc WHERE oid = $1::oid",
 												   psprintf("%u", function))));
 	if (list_member_oid(script->mutable_functions, function))
 		(void) add_sql(script, psprintf("ALTER FUNCTION %s IMMUTABLE", format_procedure_qualified(function)));
+	else if (has_security)
+		foreach (cell, catalog_query(EARLY_REVOKE, psprintf("%u", function)))
+			(void) add_sql(script, lfirst(cell));
 }
 
 /*
@@ -516,6 +533,24 @@ static bool is_public_execute(const GrantStmt *grant)
 		   linitial_node(RoleSpec, grant->grantees)->roletype == ROLESPEC_PUBLIC;
 }
 
+/*
+ * A loading node serves keys through functions that may be in a replicated schema, and users' functions run as their owners (M16).  So
+ * schemas get their owners and privileges first, unless an extension creates them.  Everybody can use "public" from the start.
+ */
+static bool is_schema_privilege(const Node *node)
+{
+	const char *name;
+
+	if (IsA(node, GrantStmt) && ((const GrantStmt *) node)->objtype == OBJECT_SCHEMA)
+		name = strVal(linitial(((const GrantStmt *) node)->objects));
+	else if (IsA(node, AlterOwnerStmt) && ((const AlterOwnerStmt *) node)->objectType == OBJECT_SCHEMA)
+		name = strVal(((const AlterOwnerStmt *) node)->object);
+	else
+		return false;
+	return strcmp(name, "public") != 0 &&
+		   !OidIsValid(getExtensionOfObject(NamespaceRelationId, get_namespace_oid(name, false)));
+}
+
 static void move_last(Script *script, List **to)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
@@ -540,6 +575,8 @@ static void add_other(Script *script, const Node *node, const char *sql)
 	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
 	if (IsA(node, GrantStmt) && grant_names_object((const GrantStmt *) node, PLACED_BUILTIN))
 		move_last(script, &script->grants);
+	else if (is_schema_privilege(node))
+		move_last(script, &script->schema_privileges);
 	else if (IsA(node, GrantStmt) && is_public_execute((const GrantStmt *) node))
 		move_last(script, &script->public_execute);
 	else if (IsA(node, CreateFunctionStmt))
@@ -723,7 +760,8 @@ SchemaDump dump_make(void)
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
 	dump.grants = script.grants;
 	public_execute = script.public_execute;
-	dump.extensions = list_truncate(script.statements, script.n_extensions);
+	dump.extensions =
+		list_concat(script.schema_privileges, list_truncate(script.statements, script.n_extensions));
 	script = parse_script(scripts.after_rows);
 	add_epilogue(&script);
 	dump.after_rows = list_concat(script.statements, script.grants);

@@ -24,11 +24,11 @@ typedef struct DumpStatement
 typedef struct SchemaDump
 {
 	List *grants;     /* on built-in objects, such as the key functions, which a loading node keeps serving */
-	List *extensions; /* everything through the last CREATE EXTENSION */
+	List *extensions; /* schemas' privileges, and everything through the last CREATE EXTENSION */
 	List *before_rows;
 	List *after_rows;
-	List *
-		table_parts; /* of extensions' tables; they precede "after_rows", and the receiver may have them already */
+	/* Those of extensions' tables.  They precede "after_rows", and the receiver may have them already. */
+	List *table_parts;
 	List *table_keys; /* likewise their foreign keys, which follow it */
 } SchemaDump;
 

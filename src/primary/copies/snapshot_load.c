@@ -58,8 +58,8 @@ static struct
 	MemoryContext step_memory;
 	StringInfoData note; /* the payload of the STEP_COPY_NOTE for the next step */
 	BufFile *postponed;  /* the steps after STEP_COPY_FINISH */
-	bool is_at_roles;
-	int n_steps; /* in this transaction, not counting rows */
+	bool is_at_roles;    /* or at the schemas and their privileges */
+	int n_steps;         /* in this transaction, not counting rows */
 	int n_commits;
 	uint64 commit_ms;
 
@@ -98,7 +98,10 @@ static void commit(void)
 	begin_replay();
 }
 
-/* Clients still log in here to be relayed, so the roles get their memberships back in the transaction that revokes them, if locks allow. */
+/*
+ * Clients still log in here to use keys or to be relayed.  So the roles get their memberships and their privileges on schemas back in the
+ * transaction that revokes them, if locks allow.
+ */
 static void commit_if_due(void)
 {
 	load.n_steps++;
@@ -143,15 +146,35 @@ static void confirm_object(const List *fields)
 {
 	if (lsecond(fields) == NULL || lthird(fields) == NULL)
 		step_refuse_malformed();
-	load.is_at_roles = *(char *) lsecond(fields) == LISTED_ROLE;
 	old_copy_confirm((ListedKind) * (char *) lsecond(fields), lthird(fields));
+}
+
+/*
+ * Roles and schemas are created by steps of another kind, so the first CREATE follows them.  The grants on schema "public" come later,
+ * and must commit together with the REVOKE from PUBLIC that precedes them.
+ */
+static void before_statement(const char *payload, uint32 length)
+{
+	const char *sql;
+
+	MemoryContextSwitchTo(load.step_memory);
+	sql = list_nth(step_fields(payload, length, DDL_FIELDS), DDL_SQL);
+	MemoryContextSwitchTo(CurTransactionContext);
+	if (sql == NULL)
+		step_refuse_malformed();
+	if (strncmp(sql, "CREATE ", strlen("CREATE ")) == 0)
+		load.is_at_roles = false;
+	if (strncmp(sql, "GRANT ", strlen("GRANT ")) != 0 || strstr(sql, " ON SCHEMA public TO ") == NULL)
+		between_steps();
 }
 
 static void run_step(enum step_kind kind, const char *payload, uint32 length)
 {
 	CopyStep step = {kind, payload, length, NIL, load.is_dump, load.skips_errors};
 
-	if (kind != STEP_TABLE)
+	if (kind == STEP_DDL && load.is_dump)
+		before_statement(payload, length);
+	else if (kind != STEP_TABLE)
 		between_steps();
 	MemoryContextSwitchTo(load.step_memory);
 	if (load.note.len > 0)

@@ -1,0 +1,69 @@
+# While a snapshot is loaded, roles keep their access to keys, and their code gains no privileges (M16, M28).
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use Test::More;
+
+package InOwnSchema
+{
+	use parent -norequire, 'PaxosKV::Primary';
+
+	sub create_extension
+	{
+		my ($self, $id) = @_;
+		return $self->query($id, 'CREATE SCHEMA kv; CREATE EXTENSION paxoskv SCHEMA kv');
+	}
+}
+
+# The small lock table makes a load commit as it goes.
+my $cluster = InOwnSchema->new(nodes => 1, grows => 1, conf => "search_path = 'public, kv'\nmax_locks_per_transaction = 10\nmax_connections = 20\n");
+$cluster->query(1, <<'SQL');
+SELECT paxos_replicate('kv');
+CREATE ROLE intruder;
+GRANT CREATE ON SCHEMA public TO intruder;
+GRANT USAGE ON SCHEMA kv TO app;
+GRANT paxoskv_reader TO app;
+SELECT paxos_put('k', 'v');
+CREATE EXTENSION citext;
+CREATE FUNCTION for_admins() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$ BEGIN RAISE WARNING 'called as %', 'definer'; END $$;
+REVOKE EXECUTE ON FUNCTION for_admins FROM PUBLIC;
+
+SET ROLE app;
+SELECT format('CREATE TABLE a%s (a text)', i) FROM generate_series(1, 100) AS i \gexec
+CREATE FUNCTION gate() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN 1; END';
+CREATE TABLE waits (a int GENERATED ALWAYS AS (gate()) STORED);
+CREATE FUNCTION address(text) RETURNS inet IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN inet($1); END';
+CREATE TABLE hosts AS SELECT '::1'::citext AS name;
+CREATE INDEX ON hosts (address(nullif(name::text, ''))) WHERE name = '::1';
+
+SET ROLE intruder;
+CREATE FUNCTION inet(text) RETURNS inet LANGUAGE plpgsql AS $$ BEGIN RAISE WARNING 'called as %', current_user; RETURN $1::inet; END $$;
+CREATE FUNCTION intrude(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+	BEGIN IF has_function_privilege('public.for_admins()', 'EXECUTE') THEN PERFORM public.for_admins(); END IF; RETURN 1; END $$;
+CREATE TABLE bait (a int, b int GENERATED ALWAYS AS (intrude(1)) STORED);
+CREATE INDEX ON bait (intrude(a));
+INSERT INTO bait VALUES (1);
+SQL
+$cluster->join_node for 2, 3;
+$cluster->is_same_everywhere('after joining');
+ok(!$cluster->node(2)->log_contains('called as definer'), 'a role cannot call a revoked SECURITY DEFINER function during a load');
+ok(!$cluster->node(2)->log_contains('called as app'), "... or have its function mistaken for another role's cast");
+
+my $read = q{SET SESSION AUTHORIZATION app; SELECT kv.paxos_get('k')};
+my ($gate, $resync) = map { $cluster->client(3) } 1, 2;
+$gate->ask('SELECT pg_advisory_lock(1)');
+$resync->send('SELECT paxos_resync()');
+$cluster->wait_for('the loader to reach the gate',
+	sub { $cluster->query(3, q{SELECT count(*) FROM pg_locks WHERE (locktype, objid, objsubid) = ('advisory', 1, 1) AND NOT granted}) });
+like($cluster->try(3, q{SET lock_timeout = '10s'; TABLE a1})->{err}, qr/has not finished loading/, 'a staged load refuses queries on tables');
+is($cluster->try(3, $read)->{out}, 'v', "... but a role can use the extension's schema");
+
+$cluster->query(3, 'CHECKPOINT');
+$cluster->kill(3);
+$cluster->start(3);
+$cluster->wait_for('the node to recover', sub { $cluster->try(3, 'SELECT paxos_sync(); TABLE hosts')->{ok} });
+is($cluster->try(3, $read)->{out}, 'v', '... and still can after a crash at that point');
+$cluster->is_same_everywhere('after the crash');
+
+done_testing();
