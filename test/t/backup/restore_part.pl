@@ -180,6 +180,8 @@ is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows')
 like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, "the owner's check constraints do not run as the restoring role");
 $plain->safe_psql('postgres', 'DROP TABLE sly_part');
 like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, '... nor do those of a missing partition');
+is($plain->safe_psql('postgres', "SELECT count(*) FROM pg_constraint WHERE conrelid = 'sly_part'::regclass AND NOT convalidated"),
+	2, '... but both exist afterwards');
 $plain->safe_psql('postgres', "UPDATE pg_authid SET rolname = 'app' WHERE oid = 10");
 like(restore('--table', 'rounded', '--into', $plain->connstr('postgres') . ' user=app'), qr/^0 /, "that database's superuser can be an ordinary role in the backup");
 

@@ -94,6 +94,8 @@ const char *part_tree(struct part *part);
 bool part_create_table(struct part *part);
 /* Creates the partitions that an existing table has lost since the backup, if they still fit. */
 bool part_create_partitions(struct part *part);
+/* With --into, drops the check constraints that came from a backup.  Returns the SQL that adds them again. */
+const char *part_suspend_checks(struct part *part);
 /* Returns a text[] with the name and type of each column that the target table needs. */
 const char *part_needed_columns(struct part *part);
 

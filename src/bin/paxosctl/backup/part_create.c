@@ -137,19 +137,39 @@ const char *part_needed_columns(struct part *part)
 }
 
 /*
- * Drops the check constraints that this transaction has created.  They can call any function, and would let the table's original
- * owner run code as the role that restores it.
+ * A check constraint can call any function, and would let the table's original owner run code as the role that restores it.  Adding
+ * one as NOT VALID evaluates nothing.  Its comment lets a later restore tell it from the constraints of the target's own users.
  */
-static bool drop_new_checks(struct part *part)
+const char *part_suspend_checks(struct part *part)
 {
-	const char *drop =
-		part_value_of(part, format_text("SELECT concat('SELECT;', string_agg(format('ALTER TABLE %%s DROP "
-										"CONSTRAINT %%I;', conrelid::regclass, conname), '')) "
-										"FROM pg_constraint WHERE contype = 'c' AND coninhcount = 0 AND "
-										"age(xmin) <= 0 AND conrelid IN %s",
-										part_tree(part)));
+	PGresult *scripts;
+	const char *add = NULL;
 
-	return drop != NULL && part_run(part, part->target, copy_text(drop));
+	if (!is_into(part) || part->create != NULL)
+		return "SELECT";
+	scripts = part_execute(
+		part->target,
+		part_keep(part,
+				  format_text(
+					  SAFE_SEARCH_PATH
+					  "; SELECT concat('SELECT;', "
+					  "string_agg(format('ALTER TABLE %%s DROP CONSTRAINT %%I;', conrelid::regclass, "
+					  "conname), '')), "
+					  "concat('" SAFE_SEARCH_PATH
+					  ";', string_agg(format('ALTER TABLE %%s ADD CONSTRAINT %%I %%s %%s; "
+					  "COMMENT ON CONSTRAINT %%2$I ON %%1$s IS %%5$L;', conrelid::regclass, conname, "
+					  "pg_get_constraintdef(c.oid), CASE WHEN convalidated THEN 'NOT VALID' END, mark), '')) "
+					  "FROM pg_constraint AS c JOIN pg_class AS t ON t.oid = conrelid, "
+					  "CAST('restored by paxosctl' AS text) AS mark "
+					  "WHERE contype = 'c' AND coninhcount = 0 AND conrelid IN %s AND pg_has_role(relowner, "
+					  "'USAGE') "
+					  "AND (age(c.xmin) <= 0 OR (NOT convalidated AND obj_description(c.oid, "
+					  "'pg_constraint') = mark))",
+					  part_tree(part))));
+	if (scripts != NULL && part_run(part, part->target, copy_text(PQgetvalue(scripts, 0, 0))))
+		add = part_field(part, scripts, 1);
+	PQclear(scripts);
+	return add;
 }
 
 static bool create_in_other_database(struct part *part, const char *script)
@@ -160,7 +180,7 @@ static bool create_in_other_database(struct part *part, const char *script)
 	if (!create_missing_schemas(part) || !create_missing_types(part))
 		return false;
 	if ((trouble = part_try(part, copy_text(script))) == NULL)
-		return drop_new_checks(part);
+		return true;
 	if ((columns = part_needed_columns(part)) == NULL ||
 		(columns = part_value_of(part, format_text("SELECT array_to_string(%s::text[], ', ')",
 												   part_literal(part, columns)))) == NULL)
@@ -206,6 +226,5 @@ bool part_create_partitions(struct part *part)
 		remark("could not create the missing partitions of table %s: %s", part->table, trouble);
 	else
 		remark("the restore includes the missing partitions of table %s", part->table);
-	return part_run(part, part->target, copy_text(SESSION_SETTINGS)) &&
-		   (!is_into(part) || drop_new_checks(part));
+	return part_run(part, part->target, copy_text(SESSION_SETTINGS));
 }

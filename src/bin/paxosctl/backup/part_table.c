@@ -147,10 +147,12 @@ static bool check_has_statistics(struct part *part)
 static bool write_at_once(struct part *part)
 {
 	const char *replaces = check_has_statistics(part) ? replaces_rows(part) : NULL;
-	const char *enable_triggers = replaces != NULL ? disable_triggers(part) : NULL;
+	const char *add_checks = replaces != NULL ? part_suspend_checks(part) : NULL;
+	const char *enable_triggers = add_checks != NULL ? disable_triggers(part) : NULL;
 
 	return enable_triggers != NULL && write_changes(part, "true", replaces[0] == 't') &&
 		   part_run(part, part->target, copy_text(enable_triggers)) && check_side_effects(part) &&
+		   part_run(part, part->target, copy_text(add_checks)) &&
 		   (!part->forces_row_security ||
 			part_run(part, part->target,
 					 format_text("ALTER TABLE %s FORCE ROW LEVEL SECURITY", part->table))) &&
