@@ -125,12 +125,12 @@ $cluster->node(4)->{_pid} = ($cluster->node(4)->pid_file)[0];
 $cluster->forget_node($id);
 $address = $cluster->new_server($id);
 $cluster->stop($id);
-like(clone($id, $cluster->node($id)->data_dir, $address), qr/^0 .*replacing/s, 'so is a node whose log is lost');
+like(clone($id, $cluster->node($id)->data_dir, $address), qr/^0 (?!.*paxos_move_node).*replacing/s, 'so is a node whose log is lost');
 $cluster->comes_to_show($donor, "SELECT count(*) FROM paxoskv.nodes WHERE state = 'voter'", 4, 'both vote');
 $cluster->query(4, 'SELECT paxos_transfer_primary(4)');
 $cluster->as_app('INSERT INTO t DEFAULT VALUES');
 $cluster->is_same_everywhere('with a clone as the primary');
-like(clone(4, $data), qr/^0 /, 'the running primary is cloned');
+like(clone(4, $data), qr/^0 (?!.*failover).*making node \d the primary.*copying/s, 'the running primary hands over and is cloned');
 $cluster->as_app('INSERT INTO t DEFAULT VALUES');
 
 # ---------------------------------------------------------------- too few other copies

@@ -156,7 +156,9 @@ bool base_backup_prepare(struct clone *clone, struct texts *command)
 	for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++)
 		texts_add(command, copy_text(fixed[i]));
 	texts_add(command, format_text("--pgdata=%s", copy));
-	texts_add(command, format_text("--dbname=%s", clone_keep(clone, connection_string(&clone->donor))));
+	texts_add(command,
+			  format_text("--dbname=%s application_name=%s",
+						  clone_keep(clone, connection_string(&clone->donor)), donor_hold_name(clone)));
 	tablespaces =
 		donor_ask(clone,
 				  "SELECT pg_catalog.pg_tablespace_location(oid), pg_catalog.pg_tablespace_size(oid)"
@@ -220,6 +222,7 @@ static void follow(struct clone *clone, int output)
 		{
 			line[length] = '\0';
 			show_line(&progress, line);
+			donor_follow_epoch(clone);
 			length = 0;
 		}
 	}

@@ -2,7 +2,7 @@
  * clone.c - the steps of "paxosctl clone": check, copy, exchange the files, start, and verify.
  *
  * A member keeps running, and voting, until the copy is complete.  A run that ends before then is repeated from the start, and any
- * other one is resumed.  The checks here only save time; the server decides whether it can use the copy (command/clone.h).
+ * other one is resumed.  The checks here spare a working node; the server decides whether it can use the copy (command/clone.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,6 +23,7 @@
 /* The children of a run that was killed keep its lock for a moment. */
 #define LOCK_WAIT_MS 3000
 #define PROGRESS_MS 5000
+#define MAX_COPIES 3
 #define STALE_SECONDS 3600
 /* A session must stay on the node that it has reached, and be able to write the hold there.  A busy disk can stall the WAL stream. */
 #define SESSION_OPTIONS                                                                                      \
@@ -63,7 +64,11 @@ static bool stop_for_discard(struct clone *clone)
 /* In a clean shutdown, a leader or primary hands over its role.  That starts a new epoch, for which the copy would be too old (T9). */
 static bool stop_after_copy(struct clone *clone)
 {
-	return server_stop(clone, server_is_running(clone) && donor_sees_follower(clone) ? SIGINT : SIGQUIT);
+	if (!server_is_running(clone) || donor_sees_follower(clone))
+		return server_stop(clone, SIGINT);
+	complain("WARNING:  node %s may be the leader or primary, so its shutdown can cause a failover",
+			 clone->node_id);
+	return server_stop(clone, SIGQUIT);
 }
 
 static bool make_copy(struct clone *clone, struct texts *command)
@@ -74,17 +79,40 @@ static bool make_copy(struct clone *clone, struct texts *command)
 		!base_backup_prepare(clone, command) || !donor_admit(clone) || !files_check_log_stays(clone) ||
 		!donor_hold_log(clone))
 		return false;
-	/* A new node is treated like any member, because it can catch up from the log and become a voter at any time. */
 	if (discards && !(stop_for_discard(clone) && files_discard_old(clone)))
 		return false;
-	return base_backup_run(clone, command) && stop_after_copy(clone) &&
-		   files_rename(clone, STAGE_COPYING, STAGE_COPIED);
+	/* A transfer starts a new epoch, so it cannot wait until the copy is complete (T9). */
+	if (server_is_running(clone))
+		donor_transfer_roles(clone);
+	return donor_read_epoch(clone) && base_backup_run(clone, command);
+}
+
+/* Stops the server and advances to STAGE_COPIED if the copy is of use.  Otherwise the node stays as it was, which is no error. */
+static bool accept_copy(struct clone *clone)
+{
+	bool was_running = server_is_running(clone);
+
+	if (!server_is_past_copy(clone))
+	{
+		if (was_running && donor_needs_vote(clone))
+			complain("WARNING:  the cluster will have no quorum until node %s has restarted", clone->node_id);
+		if (!stop_after_copy(clone))
+			return false;
+		if (!server_is_past_copy(clone))
+			return files_rename(clone, STAGE_COPYING, STAGE_COPIED);
+	}
+	complain("the copy may be too old, because the members or the leader have changed");
+	return !was_running || server_start(clone, donor_renew_hold) != NULL;
 }
 
 static bool ensure_copy(struct clone *clone)
 {
-	struct texts command = {0};
+	bool may_repeat = true;
 
+	/* As long as the old database is in place, its server may have run again and outdated the copy. */
+	if (files_exist(clone, STAGE_COPIED) && files_exist(clone, "PG_VERSION") &&
+		!files_rename(clone, STAGE_COPIED, STAGE_COPYING))
+		return false;
 	if (has_stale_copy(clone) && !files_finish(clone))
 		return false;
 	if (has_copy(clone))
@@ -93,15 +121,20 @@ static bool ensure_copy(struct clone *clone)
 		donor_resume_hold(clone);
 		return true;
 	}
-	if (!make_copy(clone, &command) && !has_copy(clone))
+	for (int i = 0; may_repeat && i < MAX_COPIES; i++)
 	{
-		if (clone->renew_ms != 0)
-			donor_release_log(clone);
-		(void) files_abandon_copy(clone);
-		complain("node %s was not cloned", clone->node_id);
+		struct texts command = {0};
+
+		may_repeat = make_copy(clone, &command) && accept_copy(clone);
+		texts_free(&command);
+		if (has_copy(clone))
+			return true;
 	}
-	texts_free(&command);
-	return has_copy(clone);
+	if (clone->renew_ms != 0)
+		donor_release_log(clone);
+	(void) files_abandon_copy(clone);
+	complain("node %s was not cloned", clone->node_id);
+	return false;
 }
 
 /* ---------------------------------------------------------------- verifying */

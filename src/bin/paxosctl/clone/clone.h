@@ -41,11 +41,13 @@ struct clone
 	const char *database;
 	const char *server_log;
 	struct texts server_options; /* from its last command line */
+	const char *listen;
 	int major;
 
 	struct connection donor;
 	const char *donor_id;
 	const char *donor_slot; /* the copy will have applied at least this slot */
+	uint64_t copy_epoch;    /* and will be of at least this epoch */
 	int64_t renew_ms;       /* when to renew the hold on the log; 0 if there is none */
 };
 
@@ -73,6 +75,10 @@ bool files_finish(struct clone *clone);
 bool server_inspect(struct clone *clone, const char *directory);
 /* Returns false, silently, if there is no readable log. */
 bool server_read_log(struct clone *clone, struct plog_metadata *metadata);
+/* Returns whether the log may be of a later epoch than the copy, which the server would then refuse (T9). */
+bool server_is_past_copy(struct clone *clone);
+/* Warns if other nodes are unlikely to reach the running server at this HOST:PORT. */
+void server_check_address(struct clone *clone, const char *address);
 bool server_is_running(struct clone *clone);
 /* The signal is SIGINT for a fast shutdown, or SIGQUIT for an immediate one. */
 bool server_stop(struct clone *clone, int signal_number);
@@ -90,6 +96,15 @@ bool donor_admit(struct clone *clone);
 bool donor_check_discard(struct clone *clone);
 /* Returns true if the donor confirms that this node is neither the leader nor the primary. */
 bool donor_sees_follower(struct clone *clone);
+/* Tries to move the roles of primary and leader from this node to another voter. */
+void donor_transfer_roles(struct clone *clone);
+/* Returns true if this node is a working voter, and the others have no majority without it. */
+bool donor_needs_vote(struct clone *clone);
+/* These set copy_epoch before the copy, and advance it during the copy. */
+bool donor_read_epoch(struct clone *clone);
+void donor_follow_epoch(struct clone *clone);
+/* Returns the name of the hold, which is also pg_basebackup's application_name. */
+const char *donor_hold_name(struct clone *clone);
 bool donor_hold_log(struct clone *clone);
 void donor_resume_hold(struct clone *clone);
 void donor_renew_hold(struct clone *clone);

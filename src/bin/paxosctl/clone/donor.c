@@ -171,6 +171,86 @@ bool donor_sees_follower(struct clone *clone)
 	return is_follower;
 }
 
+/* The leader belongs on the primary.  The donor comes last among equals, because it is about to be busy. */
+static void transfer_role(struct clone *clone, const char *role)
+{
+	const char *choice = clone_keep(
+		clone,
+		format_text(
+			"SELECT n.node_id FROM paxoskv.nodes AS n, @paxos_status() AS s"
+			" WHERE s.quorum AND s.%s_id OPERATOR(pg_catalog.=) $1::integer"
+			" AND n.node_id OPERATOR(pg_catalog.<>) $1::integer AND n.voter"
+			" AND (n.self OR (n.connected AND n.trouble IS NULL))"
+			" ORDER BY n.node_id OPERATOR(pg_catalog.=) s.primary_id DESC, n.preference DESC, n.self LIMIT 1",
+			role));
+	PGresult *row = donor_ask(clone, choice, clone->node_id, NULL);
+
+	if (PQntuples(row) == 1)
+	{
+		const char *successor = PQgetvalue(row, 0, 0);
+		const char *call = clone_keep(clone, format_text("SELECT @paxos_transfer_%s($1::integer)", role));
+		/* The server limits the wait, which includes the primary's open transactions. */
+		const struct statement transfer = {
+			.query = {call, {successor}, 1}, .no_limit = true, .keeps_interrupt = true};
+		enum exit_status status;
+
+		remark("making node %s the %s", successor, role);
+		PQclear(ask(&clone->donor, &transfer, timeout_of(clone->arguments), &status));
+	}
+	PQclear(row);
+}
+
+/* A failure must not prevent the repair of a node that is too broken to hand over. */
+void donor_transfer_roles(struct clone *clone)
+{
+	transfer_role(clone, "primary");
+	transfer_role(clone, "leader");
+}
+
+bool donor_needs_vote(struct clone *clone)
+{
+	PGresult *rows =
+		donor_ask(clone,
+				  "SELECT FROM paxoskv.nodes WHERE voter HAVING pg_catalog.bool_or(connected"
+				  " AND node_id OPERATOR(pg_catalog.=) $1::integer AND applied_slot OPERATOR(pg_catalog.>) 0)"
+				  " AND (pg_catalog.count(*) FILTER (WHERE self OR connected) OPERATOR(pg_catalog.-) 1)"
+				  " OPERATOR(pg_catalog.<=) (pg_catalog.count(*) OPERATOR(pg_catalog./) 2)",
+				  clone->node_id, NULL);
+	bool is_needed = PQntuples(rows) == 1;
+
+	PQclear(rows);
+	return is_needed;
+}
+
+bool donor_read_epoch(struct clone *clone)
+{
+	struct paxos_config config;
+
+	if (!read_config(clone, &config))
+		return false;
+	clone->copy_epoch = config.epoch;
+	return true;
+}
+
+/* The copy's WAL has whatever the donor commits before it has sent the last file, so the epoch must be read first. */
+void donor_follow_epoch(struct clone *clone)
+{
+	struct paxos_config config;
+	PGresult *rows;
+
+	if (!server_is_past_copy(clone) || !read_config(clone, &config))
+		return;
+	rows = donor_ask(
+		clone,
+		"SELECT FROM pg_catalog.pg_stat_progress_basebackup AS b, pg_catalog.pg_stat_get_activity(b.pid)"
+		" WHERE application_name OPERATOR(pg_catalog.=) $1"
+		" AND phase OPERATOR(pg_catalog.=) 'streaming database files'",
+		donor_hold_name(clone), NULL);
+	if (PQntuples(rows) == 1)
+		clone->copy_epoch = config.epoch;
+	PQclear(rows);
+}
+
 static bool has_joined(struct clone *clone)
 {
 	struct plog_metadata log;
@@ -247,6 +327,8 @@ bool donor_admit(struct clone *clone)
 	if (is_new && (!check_id_is_free(clone) || server_start(clone, donor_renew_hold) == NULL ||
 				   !read_config(clone, &config) || !join_cluster(clone, config_keeps(&config, node_id))))
 		return false;
+	if (is_new)
+		server_check_address(clone, clone->arguments->words[1]);
 	if (!read_config(clone, &config))
 		return false;
 	if (server_read_log(clone, &log) && clone_store_owner(&config, &log.store_id) == node_id &&
@@ -261,7 +343,7 @@ bool donor_admit(struct clone *clone)
 
 /* ---------------------------------------------------------------- the hold on the log (T8) */
 
-static const char *hold_name(struct clone *clone)
+const char *donor_hold_name(struct clone *clone)
 {
 	return clone_keep(clone, format_text(CLONE_ARCHIVE_PREFIX "%s", clone->node_id));
 }
@@ -270,7 +352,7 @@ bool donor_hold_log(struct clone *clone)
 {
 	clone->renew_ms = now_ms() + RENEW_MS;
 	return run(clone, "SELECT @paxos_archive_report($1, $2::bigint, pg_catalog.now())" IF_QUORUM,
-			   hold_name(clone), clone->donor_slot);
+			   donor_hold_name(clone), clone->donor_slot);
 }
 
 /* Only the hold itself records the slot of an earlier run's copy. */
@@ -278,7 +360,7 @@ void donor_resume_hold(struct clone *clone)
 {
 	PGresult *row =
 		donor_ask(clone, "SELECT revision FROM paxoskv.archives WHERE name OPERATOR(pg_catalog.=) $1",
-				  hold_name(clone), NULL);
+				  donor_hold_name(clone), NULL);
 
 	if (PQntuples(row) == 1)
 	{
@@ -299,8 +381,8 @@ void donor_release_log(struct clone *clone)
 {
 	interrupt_forget();
 	connection_pin(&clone->donor, -1);
-	if (!run(clone, "SELECT @paxos_archive_drop($1)", hold_name(clone), NULL))
+	if (!run(clone, "SELECT @paxos_archive_drop($1)", donor_hold_name(clone), NULL))
 		complain(
 			"could not release the log that was kept for the clone\nHINT:  Run: paxosctl drop-archive %s",
-			hold_name(clone));
+			donor_hold_name(clone));
 }

@@ -7,11 +7,14 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <libgen.h>
+#include <netdb.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -177,6 +180,7 @@ bool server_inspect(struct clone *clone, const char *directory)
 		return false;
 	clone->major = atoi(read_setting(clone, "server_version", "0"));
 	clone->node_id = read_setting(clone, "paxoskv.node_id", "1");
+	clone->listen = read_setting(clone, "paxoskv.listen", "");
 	clone->database = read_setting(clone, "paxoskv.database", "postgres");
 	clone->log_directory = read_setting(clone, "paxoskv.log_directory", "paxoskv/pgsql_tmp_log");
 	if (clone->log_directory[0] != '/')
@@ -186,6 +190,48 @@ bool server_inspect(struct clone *clone, const char *directory)
 		remark("WARNING:  archive_mode is on, and the clone will have the donor's system identifier\n"
 			   "HINT:  Give this node a new WAL archive of its own.");
 	return true;
+}
+
+static bool accepts_connections(const char *host, const char *port)
+{
+	const struct timeval timeout = {.tv_sec = 3};
+	struct addrinfo *all;
+	bool accepts = false;
+
+	if (getaddrinfo(host, port, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &all) != 0)
+		return false;
+	for (const struct addrinfo *one = all; one != NULL && !accepts; one = one->ai_next)
+	{
+		int probe = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+		if (probe < 0)
+			continue;
+		(void) setsockopt(probe, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+		accepts = connect(probe, one->ai_addr, one->ai_addrlen) == 0;
+		close(probe);
+	}
+	freeaddrinfo(all);
+	return accepts;
+}
+
+/* This is no error, because the address may be translated on the way from the other nodes. */
+void server_check_address(struct clone *clone, const char *address)
+{
+	const char *colon = strrchr(address, ':');
+	const char *host = address + (address[0] == '[');
+	const char *trouble = NULL;
+
+	if (colon == NULL)
+		return;
+	host = clone_keep(clone, copy_bytes(host, strcspn(host, address[0] == '[' ? "]" : ":")));
+	if (strchr(clone->listen, ':') != NULL && strstr(clone->listen, colon) == NULL)
+		trouble = "does not have the port of paxoskv.listen";
+	else if (!accepts_connections(host, colon + 1))
+		trouble = "does not answer";
+	if (trouble != NULL)
+		complain("WARNING:  address \"%s\" %s\n"
+				 "HINT:  If it is wrong, correct it after the clone with paxos_move_node().",
+				 address, trouble);
 }
 
 /* ---------------------------------------------------------------- the log */
@@ -211,6 +257,14 @@ bool server_read_log(struct clone *clone, struct plog_metadata *metadata)
 		close(file);
 	}
 	return is_valid;
+}
+
+bool server_is_past_copy(struct clone *clone)
+{
+	struct plog_metadata log;
+
+	/* C4: the promise of an epoch is written along with its configuration. */
+	return server_read_log(clone, &log) && log.promise_epoch > clone->copy_epoch;
 }
 
 /* This also detects a server in another container, whose processes are invisible. */
