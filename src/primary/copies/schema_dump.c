@@ -44,6 +44,7 @@ typedef struct Script
 	const char *role;
 	const char *table_method;
 	List *mutable_functions; /* the result of MUTABLE_FUNCTIONS */
+	List *early_revokes;     /* the result of EARLY_REVOKES */
 	bool has_index_columns;
 } Script;
 
@@ -125,14 +126,43 @@ static const char *equality_path(Script *script, const char *sql)
 	return path->data;
 }
 
+/*
+ * A schema in the path may have a closer match for a built-in operator, as intarray has for "@>".  The signs of arithmetic and
+ * comparison are left alone, because they have other roles in the grammar.
+ */
+static char *qualify_operators(const char *sql)
+{
+	StringInfo result = makeStringInfo();
+	core_yy_extra_type state;
+	core_yyscan_t scanner = scanner_init(sql, &state, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE location;
+	int start = 0;
+
+	while (core_yylex(&value, &location, scanner) != 0)
+	{
+		const char *token = sql + location;
+		int length = (int) strspn(token, "+-*/<>=%^~!@#&|`?");
+
+		if ((int) strspn(token, "+-*/<>=%^") == length || token[-1] == '.')
+			continue;
+		appendBinaryStringInfo(result, sql + start, location - start);
+		appendStringInfo(result, "OPERATOR(pg_catalog.%.*s)", length, token);
+		start = location + length;
+	}
+	appendStringInfoString(result, sql + start);
+	return result->data;
+}
+
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
 	const char *path = may_imply_equality(sql) ? equality_path(script, sql) : NULL;
+	const char *text = path != NULL && path[0] != '\0' ? qualify_operators(sql) : sql;
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
 	DumpStatement *statement = palloc(sizeof(*statement));
 
 	*statement =
-		(DumpStatement){.sql = pstrdup(sql), .role = script->role, .table_method = script->table_method};
+		(DumpStatement){.sql = pstrdup(text), .role = script->role, .table_method = script->table_method};
 	statement->search_path = path != NULL ? pstrdup(path) : NULL;
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
@@ -414,36 +444,40 @@ static Oid find_function(const CreateFunctionStmt *create)
 	"WHERE provolatile <> 'i' AND (classid = 'pg_class'::regclass OR attgenerated <> '')"
 
 /*
- * Users' functions run during a load, and must not find a function that runs as its owner still open to PUBLIC.  An immutable one
- * may be needed for an index: see is_public_execute().
+ * Users' functions run during a load, and must not find a function that runs as its owner still open to PUBLIC.  But a definition may
+ * need an immutable one, or one that an immutable function calls: see is_public_execute().  Such a call only counts if that function's
+ * owner may make it, or any role could keep any function open.  A body that is a string has no dependencies, so it is searched for names.
  */
-#define EARLY_REVOKE                                                                                         \
-	"SELECT format('REVOKE ALL ON ROUTINE %s FROM PUBLIC', oid::regprocedure) FROM pg_proc "                 \
-	"WHERE oid = $1::oid AND prosecdef AND provolatile <> 'i' "                                              \
-	"AND NOT proacl @> makeaclitem(0, proowner, 'EXECUTE', false)"
+#define EARLY_REVOKES                                                                                        \
+	"WITH RECURSIVE needed (id, role) AS (SELECT oid, proowner FROM pg_proc "                                \
+	"WHERE provolatile = 'i' AND pronamespace <> 'pg_catalog'::regnamespace UNION "                          \
+	"SELECT callee, role FROM needed JOIN pg_proc AS p ON p.oid = id, LATERAL ( "                            \
+	"SELECT refobjid FROM pg_depend WHERE (classid, objid, refclassid) = (p.tableoid, id, p.tableoid) "      \
+	"UNION ALL SELECT c.oid FROM regexp_matches(p.prosrc COLLATE \"default\", "                              \
+	"'(?:\"([^\"(]+)\"|(\\w+))\\s*[(]', 'g') AS m "                                                          \
+	"JOIN pg_proc AS c ON c.proname = coalesce(m[1], lower(m[2]))::name COLLATE \"C\" "                      \
+	") AS c (callee) WHERE has_function_privilege(role, callee, 'EXECUTE')) "                                \
+	"SELECT oid FROM pg_proc WHERE prosecdef AND NOT proacl @> makeaclitem(0, proowner, 'EXECUTE', false) "  \
+	"AND oid NOT IN (SELECT id FROM needed)"
 
 /* Replay cannot validate every setting, so it stores them as they are (M13). */
 static void complete_function(Script *script, const CreateFunctionStmt *create, DumpStatement *statement)
 {
 	Oid function = find_function(create);
 	bool has_settings = false;
-	bool has_security = false;
 	ListCell *cell;
 
 	foreach (cell, create->options)
-	{
 		has_settings |= strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0;
-		has_security |= strcmp(lfirst_node(DefElem, cell)->defname, "security") == 0;
-	}
 	if (has_settings)
 		statement->function_settings = MemoryContextStrdup(
 			script->memory, linitial(catalog_query("SELECT proconfig::text FROM pg_proc WHERE oid = $1::oid",
 												   psprintf("%u", function))));
 	if (list_member_oid(script->mutable_functions, function))
 		(void) add_sql(script, psprintf("ALTER FUNCTION %s IMMUTABLE", format_procedure_qualified(function)));
-	else if (has_security)
-		foreach (cell, catalog_query(EARLY_REVOKE, psprintf("%u", function)))
-			(void) add_sql(script, lfirst(cell));
+	else if (list_member_oid(script->early_revokes, function))
+		(void) add_sql(
+			script, psprintf("REVOKE ALL ON ROUTINE %s FROM PUBLIC", format_procedure_qualified(function)));
 }
 
 /*
@@ -510,12 +544,12 @@ static void add_epilogue(Script *script)
 							 func_volatile(lfirst_oid(cell)) == PROVOLATILE_STABLE ? "STABLE" : "VOLATILE"));
 }
 
-static List *find_mutable_functions(void)
+static List *find_functions(const char *query)
 {
 	List *functions = NIL;
 	ListCell *cell;
 
-	foreach (cell, catalog_query(MUTABLE_FUNCTIONS, NULL))
+	foreach (cell, catalog_query(query, NULL))
 	{
 		Oid function = atooid(lfirst(cell));
 
@@ -699,7 +733,9 @@ static void add_piece(void *argument)
  */
 static Script parse_script(char *text)
 {
-	Script script = {.memory = CurrentMemoryContext, .mutable_functions = find_mutable_functions()};
+	Script script = {.memory = CurrentMemoryContext,
+					 .mutable_functions = find_functions(MUTABLE_FUNCTIONS),
+					 .early_revokes = find_functions(EARLY_REVOKES)};
 	MemoryContext scanning = AllocSetContextCreate(script.memory, "paxoskv dump", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext parsing = AllocSetContextCreate(scanning, "paxoskv dump piece", ALLOCSET_DEFAULT_SIZES);
 	core_yy_extra_type state;

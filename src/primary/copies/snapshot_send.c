@@ -7,10 +7,11 @@
 #include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/pg_type.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -291,25 +292,6 @@ static CopiedTable *find_table(Oid id)
 	return bsearch(&id, copy.tables, copy.n_tables, sizeof(CopiedTable), oid_cmp);
 }
 
-static bool is_regclass(const ReplicatedTable *table, int column)
-{
-	return table->columns[column].input.fn_oid == F_REGCLASSIN;
-}
-
-static void look_for_index(ReplicatedTable *table, TupleTableSlot *row, void *is_found)
-{
-	slot_getallattrs(row);
-	for (int i = 0; i < table->n_columns; i++)
-	{
-		int at = table->columns[i].number - 1;
-		char kind = is_regclass(table, i) && !row->tts_isnull[at]
-						? get_rel_relkind(DatumGetObjectId(row->tts_values[at]))
-						: '\0';
-
-		*(bool *) is_found |= kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX;
-	}
-}
-
 static bool contains_regclass(Oid type)
 {
 	TupleDesc fields;
@@ -327,22 +309,77 @@ static bool contains_regclass(Oid type)
 	return false;
 }
 
-/* Such a value cannot be read before the index exists.  Arrays and composite values are not searched, but assumed to have one. */
+static bool value_names_index(Oid type, Datum value)
+{
+	bool is_found = false;
+	bool is_null;
+
+	check_stack_depth();
+	type = getBaseType(type);
+	if (type == REGCLASSOID)
+	{
+		char kind = get_rel_relkind(DatumGetObjectId(value));
+
+		return kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX;
+	}
+	if (type_is_array(type))
+	{
+		ArrayIterator elements = array_create_iterator(DatumGetArrayTypeP(value), 0, NULL);
+
+		while (!is_found && array_iterate(elements, &value, &is_null))
+			is_found = !is_null && value_names_index(get_element_type(type), value);
+	}
+	else if (get_typtype(type) == TYPTYPE_COMPOSITE)
+	{
+		HeapTupleHeader row = DatumGetHeapTupleHeader(value);
+		TupleDesc fields = lookup_rowtype_tupdesc_copy(type, -1);
+
+		for (int i = 0; !is_found && i < fields->natts; i++)
+		{
+			Form_pg_attribute field = TupleDescAttr(fields, i);
+
+			value = GetAttributeByNum(row, field->attnum, &is_null);
+			is_found = !is_null && !field->attisdropped && value_names_index(field->atttypid, value);
+		}
+	}
+	return is_found;
+}
+
+typedef struct IndexSearch
+{
+	List *columns; /* the numbers of those that contain a regclass */
+	bool is_found;
+} IndexSearch;
+
+static void look_for_index(ReplicatedTable *table, TupleTableSlot *row, void *argument)
+{
+	IndexSearch *search = argument;
+	ListCell *cell;
+
+	slot_getallattrs(row);
+	foreach (cell, search->columns)
+	{
+		int at = lfirst_int(cell) - 1;
+
+		if (!search->is_found && !row->tts_isnull[at])
+			search->is_found =
+				value_names_index(TupleDescAttr(row->tts_tupleDescriptor, at)->atttypid, row->tts_values[at]);
+	}
+}
+
+/* Such a value cannot be read before the index exists.  No other table may wait for that, because an index's function may read it. */
 static bool names_an_index(Oid id)
 {
 	ReplicatedTable *table = replicated_open_keyless(id, AccessShareLock);
-	bool is_possible = false;
-	bool is_found = false;
+	IndexSearch search = {NIL, false};
 
 	for (int i = 0; i < table->n_columns; i++)
-		if (is_regclass(table, i))
-			is_possible = true;
-		else
-			is_found |= contains_regclass(get_atttype(id, table->columns[i].number));
-	if (is_possible && !is_found)
-		replicated_scan(table, look_for_index, &is_found);
+		if (contains_regclass(get_atttype(id, table->columns[i].number)))
+			search.columns = lappend_int(search.columns, table->columns[i].number);
+	if (search.columns != NIL)
+		replicated_scan(table, look_for_index, &search);
 	replicated_close(table);
-	return is_found;
+	return search.is_found;
 }
 
 static void send_rows_unless_late(void *argument)

@@ -20,7 +20,7 @@ CREATE EXTENSION citext VERSION '1.4';
 CREATE EXTENSION unaccent;
 
 CREATE TABLE tickets (id int PRIMARY KEY, status int);
-CREATE TABLE statuses AS SELECT 1 AS id, 'open' AS name;
+CREATE TABLE statuses AS SELECT 1 AS id, 'open' AS name, '{tickets,NULL}'::regclass[] AS used_by;
 CREATE FUNCTION status_id(text) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT id FROM public.statuses WHERE name = $1';
 CREATE INDEX ON tickets (id) WHERE status = status_id('open');
 INSERT INTO tickets SELECT i, i % 10 FROM generate_series(1, 100) AS i;
@@ -33,6 +33,7 @@ CREATE TABLE emails AS SELECT 'A'::citext AS email;
 CREATE VIEW ignores_case AS SELECT count(*) FROM emails JOIN (SELECT 'a'::citext AS email) AS other USING (email);
 CREATE VIEW compares_rows AS SELECT (1, 'a'::citext) IN (SELECT 1, email FROM emails) AS found;
 CREATE VIEW keeps_its_operator AS SELECT nullif('{1,1}'::int[] @> '{NULL}'::int[], true);
+CREATE VIEW needs_both AS SELECT '{1}'::int[] @> '{NULL}'::int[] AS contains, nullif(email, 'a') || ' @> ' AS rest FROM emails;
 CREATE EXTENSION intarray;
 CREATE TABLE version ();
 SET search_path = '';

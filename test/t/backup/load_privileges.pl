@@ -28,8 +28,19 @@ SELECT paxos_put('k', 'v');
 CREATE EXTENSION citext;
 CREATE FUNCTION for_admins() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$ BEGIN RAISE WARNING 'called as %', 'definer'; END $$;
 REVOKE EXECUTE ON FUNCTION for_admins FROM PUBLIC;
+CREATE FUNCTION "Salt"() RETURNS int SECURITY DEFINER RETURN 1;
+CREATE FUNCTION pepper() RETURNS int SECURITY DEFINER RETURN 2;
+REVOKE EXECUTE ON FUNCTION "Salt", pepper FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION "Salt" TO app;
+CREATE FUNCTION indirect() RETURNS int RETURN pepper();
+CREATE FUNCTION peppered(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 + public.INDIRECT (); END';
+CREATE TABLE given_away AS SELECT 1 AS a;
+CREATE INDEX ON given_away (peppered(a));
+ALTER TABLE given_away OWNER TO app;
 
 SET ROLE app;
+CREATE FUNCTION salted() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public."Salt"(); END';
+CREATE TABLE calls_a_wrapper (a int GENERATED ALWAYS AS (salted()) STORED);
 SELECT format('CREATE TABLE a%s (a text)', i) FROM generate_series(1, 100) AS i \gexec
 CREATE FUNCTION gate() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN 1; END';
 CREATE TABLE waits (a int GENERATED ALWAYS AS (gate()) STORED);
