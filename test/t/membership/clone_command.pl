@@ -52,6 +52,10 @@ like(with_fault('room ENOSPC /', sub { clone($id, $data) }), qr/^2 .*not enough 
 symlink $scratch, "$data/backup_label.old";
 like(clone($id, $data), qr/^2 .*is a symbolic link/s, 'a link among the files is refused');
 unlink "$data/backup_label.old";
+$cluster->query($donor,
+	"SELECT pg_create_physical_replication_slot('s' || i) FROM generate_series(1, current_setting('max_replication_slots')::int) AS i");
+like(clone($id, $data, '--discard-old'), qr/^2 (?!.*deleting).*replication slot/s, 'a lack of slots is found before anything is deleted');
+$cluster->query($donor, 'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots');
 set_hba('local all all trust');
 my ($line) = clone($id, $data) =~ /^2 .*Add this line[^:]*: ([^\n]*)/s;
 like($line, qr/^local replication/, 'the missing line of pg_hba.conf is named');

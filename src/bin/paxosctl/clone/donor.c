@@ -50,6 +50,12 @@ static const char fitness[] =
 	" WHEN replay_error IS NOT NULL THEN replay_error"
 	" WHEN EXISTS (SELECT FROM pg_catalog.pg_subscription WHERE subenabled)"
 	"  THEN 'it has an enabled subscription, whose changes the clone would consume'"
+	" WHEN (SELECT pg_catalog.count(*) OPERATOR(pg_catalog.+) 2 FROM pg_catalog.pg_stat_replication)"
+	"  OPERATOR(pg_catalog.>) pg_catalog.current_setting('max_wal_senders')::integer"
+	"  THEN 'it needs two free WAL senders; check its max_wal_senders and wal_level'"
+	" WHEN (SELECT pg_catalog.count(*) FROM pg_catalog.pg_replication_slots)"
+	"  OPERATOR(pg_catalog.>=) pg_catalog.current_setting('max_replication_slots')::integer"
+	"  THEN 'it needs a free replication slot; increase its max_replication_slots'"
 	" END FROM @paxos_status()";
 
 /* pg_basebackup would find this out too, but only after the node has been changed. */
