@@ -45,10 +45,12 @@ struct part
 	const char *table;   /* in the target; NULL for the keys of a cluster */
 	const char *source;  /* FROM clause in the scratch server */
 	const char *current; /* FROM clause in the target */
+	const char *scope;   /* the condition for its selected rows, or NULL for all */
 	const char *columns; /* those that can be written */
 	const char *key;     /* the columns of the primary key, or NULL */
 	const char *others;  /* the columns outside of it, or NULL */
 	const char *create;  /* creates the table */
+	const char *missing; /* a text[] that names the table or partitions that the target lacked */
 	const char *owner;   /* of the table in the backup, unquoted */
 
 	const char *changes; /* a query with the columns action, key, old_table, old_row, new_row and bytes */

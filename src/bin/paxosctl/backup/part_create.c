@@ -41,11 +41,14 @@ static bool dump_missing_tables(struct part *part, char **script)
 	if (names == NULL)
 		return false;
 	/* If the table itself is missing, a namesake of one of its partitions must be an error. */
-	missing = part_execute(
-		part->target,
-		part_keep(part, format_text("SELECT name FROM unnest(%s::text[]) AS name "
-									"WHERE to_regclass(name) IS NULL OR to_regclass(%s) IS NULL",
-									part_literal(part, names), part_literal(part, part->table))));
+	part->missing =
+		part_value_of(part, format_text("SELECT ARRAY(SELECT name FROM unnest(%s::text[]) AS name "
+										"WHERE to_regclass(name) IS NULL OR to_regclass(%s) IS NULL)",
+										part_literal(part, names), part_literal(part, part->table)));
+	if (part->missing == NULL)
+		return false;
+	missing = part_execute(part->target, part_keep(part, format_text("SELECT unnest(%s::text[])",
+																	 part_literal(part, part->missing))));
 	dumped =
 		missing != NULL && (PQntuples(missing) == 0 ||
 							(*script = scratch_dump_tables(&part->scratch, missing, !is_into(part))) != NULL);
@@ -139,33 +142,34 @@ const char *part_needed_columns(struct part *part)
 /*
  * A check constraint can call any function, and would let the table's original owner run code as the role that restores it.  Adding
  * one as NOT VALID evaluates nothing.  Its comment lets a later restore tell it from the constraints of the target's own users.
+ * An inherited constraint has to be dropped from the ancestor first, and stays if it has been validated there.
  */
 const char *part_suspend_checks(struct part *part)
 {
 	PGresult *scripts;
+	char *sql;
 	const char *add = NULL;
 
 	if (!is_into(part) || part->create != NULL)
 		return "SELECT";
-	scripts = part_execute(
-		part->target,
-		part_keep(part,
-				  format_text(
-					  SAFE_SEARCH_PATH
-					  "; SELECT concat('SELECT;', "
-					  "string_agg(format('ALTER TABLE %%s DROP CONSTRAINT %%I;', conrelid::regclass, "
-					  "conname), '')), "
-					  "concat('" SAFE_SEARCH_PATH
-					  ";', string_agg(format('ALTER TABLE %%s ADD CONSTRAINT %%I %%s %%s; "
-					  "COMMENT ON CONSTRAINT %%2$I ON %%1$s IS %%5$L;', conrelid::regclass, conname, "
-					  "pg_get_constraintdef(c.oid), CASE WHEN convalidated THEN 'NOT VALID' END, mark), '')) "
-					  "FROM pg_constraint AS c JOIN pg_class AS t ON t.oid = conrelid, "
-					  "CAST('restored by paxosctl' AS text) AS mark "
-					  "WHERE contype = 'c' AND coninhcount = 0 AND conrelid IN %s AND pg_has_role(relowner, "
-					  "'USAGE') "
-					  "AND (age(c.xmin) <= 0 OR (NOT convalidated AND obj_description(c.oid, "
-					  "'pg_constraint') = mark))",
-					  part_tree(part))));
+	sql = format_text(
+		SAFE_SEARCH_PATH
+		"; WITH RECURSIVE family (id) AS (%s UNION "
+		"SELECT inhparent::regclass FROM family JOIN pg_inherits ON inhrelid = id) "
+		"SELECT concat('SELECT;', string_agg(format('ALTER TABLE %%s DROP CONSTRAINT %%I;', "
+		"id, conname), '' ORDER BY coninhcount > 0, id)), "
+		"concat('" SAFE_SEARCH_PATH ";', string_agg(format('ALTER TABLE %%s ADD CONSTRAINT %%I %%s %%s; "
+		"COMMENT ON CONSTRAINT %%2$I ON %%1$s IS %%5$L;', id, conname, "
+		"pg_get_constraintdef(c.oid), CASE WHEN convalidated THEN 'NOT VALID' END, mark), '')) "
+		"FROM family JOIN pg_constraint AS c ON conrelid = id JOIN pg_class AS t ON t.oid = id, "
+		"CAST('restored by paxosctl' AS text) AS mark "
+		"WHERE contype = 'c' AND conislocal AND pg_has_role(relowner, 'USAGE') "
+		"AND NOT EXISTS (SELECT FROM pg_inherits JOIN pg_constraint AS p ON p.conrelid = inhparent "
+		"WHERE inhrelid = id AND p.conname = c.conname AND p.convalidated) "
+		"AND (id IN (SELECT to_regclass(unnest(%s::text[]))) "
+		"OR (NOT convalidated AND obj_description(c.oid, 'pg_constraint') = mark))",
+		part_tree(part), part_literal(part, part->missing));
+	scripts = part_execute(part->target, part_keep(part, sql));
 	if (scripts != NULL && part_run(part, part->target, copy_text(PQgetvalue(scripts, 0, 0))))
 		add = part_field(part, scripts, 1);
 	PQclear(scripts);

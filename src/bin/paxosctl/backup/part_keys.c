@@ -173,6 +173,9 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 	if (part->arguments->option[OPTION_INTO] == NULL)
 		return true;
 	part->current = part->table = KEYS_TABLE;
+	part->scope = part_keep(part, format_text("partition = %s AND starts_with(key, %s) AND (%s)",
+											  part_literal(part, partition_of(part->arguments)),
+											  prefix_literal(part), covered));
 	part->others = "value, revision, written_at";
 	part->columns = "partition, key, value, revision, written_at";
 	part->create = "CREATE TABLE " KEYS_TABLE " (partition text, key text, value text, revision bigint, "

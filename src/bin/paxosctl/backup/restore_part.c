@@ -146,11 +146,12 @@ static void describe_changes(struct part *part)
 			"AS action, id AS key, old_table, old_row, new_row, "
 			"coalesce(octet_length(w.content), 0) + coalesce(octet_length(c.content), 0) AS bytes "
 			"FROM (%s, ctid AS new_row FROM pg_temp.wanted) AS w "
-			"FULL JOIN (%s, %s FROM %s AS t) AS c USING (id) WHERE w.content IS DISTINCT FROM c.content)",
+			"FULL JOIN (%s, %s FROM %s AS t WHERE %s) AS c USING (id) "
+			"WHERE w.content IS DISTINCT FROM c.content)",
 			select, select,
 			part->table != NULL ? "tableoid AS old_table, ctid AS old_row"
 								: "partition AS old_table, key AS old_row",
-			part->current));
+			part->current, part->scope != NULL ? part->scope : "true"));
 }
 
 static bool copy_rows(struct part *part)
