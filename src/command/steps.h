@@ -90,6 +90,18 @@ enum ddl_field
 	DDL_FIELDS
 };
 
+/*
+ * Among its settings, a STEP_DDL can have attachments, which version 0.4.0 takes for custom settings without any effect.  The value of
+ * each is a list of texts, written as "<length>:<bytes>".
+ */
+#define ATTACHMENT_PREFIX "paxoskv_step."
+/* A format, and then for each object its name, and "+<hash>" if it was created, "=<hash>" if changed, or "-" if dropped (M29). */
+#define ATTACHED_DIGEST ATTACHMENT_PREFIX "digest"
+/* For each type its name, and its OID followed by those of its labels (M31). */
+#define ATTACHED_TYPE_OIDS ATTACHMENT_PREFIX "type_oids"
+/* For each foreign key that could depend on several indexes: its schema, table, name and index before the statement (M13). */
+#define ATTACHED_KEY_INDEXES ATTACHMENT_PREFIX "key_indexes"
+
 #define STEPS_KEY_BYTES 25
 #define STEPS_LAST 1u
 #define STEPS_COMPRESSED 2u

@@ -160,8 +160,15 @@ Identity replay_become_owner(Oid table)
 void replay_set_settings(const List *fields, GucAction action)
 {
 	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)
-		(void) set_config_option(list_nth(fields, i), list_nth(fields, i + 1), PGC_SUSET, PGC_S_SESSION,
-								 action, true, 0, false);
+	{
+		const char *name = list_nth(fields, i);
+		/* A session keeps its default when that object is dropped, and a statement that needs it fails on the primary. */
+		bool may_be_invalid = strncmp(name, "default_", strlen("default_")) == 0;
+
+		if (strncmp(name, ATTACHMENT_PREFIX, strlen(ATTACHMENT_PREFIX)) != 0)
+			(void) set_config_option(name, list_nth(fields, i + 1), PGC_SUSET, PGC_S_SESSION, action, true,
+									 may_be_invalid ? DEBUG1 : ERROR, false);
+	}
 	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, action, true, 0,
 							 false);
 	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);

@@ -323,6 +323,14 @@ ReplicatedTable *objects_open_table(Oid id, LOCKMODE lock)
 
 /* ---------------------------------------------------------------- dependencies */
 
+ObjectAddress *object_address(Oid catalog, Oid object)
+{
+	ObjectAddress *address = palloc(sizeof(*address));
+
+	ObjectAddressSet(*address, catalog, object);
+	return address;
+}
+
 static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
 {
 	Relation depend = table_open(DependRelationId, AccessShareLock);

@@ -75,6 +75,9 @@ extern bool relation_has_replicated_rows(Oid relation);
 extern ReplicatedTable *objects_open_table(Oid table, LOCKMODE lock);
 extern void objects_place_column(Oid table, AttrNumber column, int position);
 
+/* Returns a palloc'd address. */
+extern ObjectAddress *object_address(Oid catalog, Oid object);
+
 typedef struct Dependency
 {
 	ObjectAddress object;

@@ -87,6 +87,39 @@ List *step_fields(const char *payload, uint32 length, int least)
 	return fields;
 }
 
+List *step_attach(List *fields, const char *name, const List *texts)
+{
+	StringInfoData value;
+	ListCell *cell;
+
+	if (texts == NIL)
+		return fields;
+	initStringInfo(&value);
+	foreach (cell, texts)
+		appendStringInfo(&value, "%zu:%s", strlen(lfirst(cell)), (const char *) lfirst(cell));
+	return lappend(lappend(fields, unconstify(char *, name)), value.data);
+}
+
+List *step_attachment(const List *fields, const char *name)
+{
+	List *texts = NIL;
+	char *rest = "";
+
+	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)
+		if (strcmp(list_nth(fields, i), name) == 0)
+			rest = list_nth(fields, i + 1);
+	while (*rest != '\0')
+	{
+		size_t length = strtoul(rest, &rest, 10);
+
+		if (*rest != ':' || strnlen(rest + 1, length) != length)
+			step_refuse_malformed();
+		texts = lappend(texts, pnstrdup(rest + 1, length));
+		rest += 1 + length;
+	}
+	return texts;
+}
+
 void step_send(StepSink sink, enum step_kind kind, const List *fields)
 {
 	StringInfo step = step_of_fields(kind, fields);

@@ -34,7 +34,9 @@ extern void step_send(StepSink sink, enum step_kind kind, const List *fields);
 extern void step_send_object(StepSink sink, ListAction action, ListedKind kind, const char *name,
 							 const char *new_name);
 pg_noreturn extern void step_refuse_malformed(void);
-/* Takes the fields of a STEP_DDL. */
+/* These take the fields of a STEP_DDL.  An attachment is a list of C strings, and NIL stands for none. */
+extern List *step_attach(List *fields, const char *name, const List *texts);
+extern List *step_attachment(const List *fields, const char *name);
 extern bool step_builds_index_concurrently(const List *fields);
 
 /* The step's header precedes the payload in memory. */

@@ -11,8 +11,14 @@
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_operator.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_ts_config.h"
+#include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
@@ -132,6 +138,23 @@ static bool needs_settings(Oid type)
 		default:
 			return true;
 	}
+}
+
+Oid catalog_of_alias_type(Oid type)
+{
+	static const Oid catalogs[][2] = {
+		{REGCLASSOID, RelationRelationId},      {REGTYPEOID, TypeRelationId},
+		{REGPROCOID, ProcedureRelationId},      {REGPROCEDUREOID, ProcedureRelationId},
+		{REGOPEROID, OperatorRelationId},       {REGOPERATOROID, OperatorRelationId},
+		{REGCONFIGOID, TSConfigRelationId},     {REGDICTIONARYOID, TSDictionaryRelationId},
+		{REGROLEOID, AuthIdRelationId},         {REGNAMESPACEOID, NamespaceRelationId},
+		{REGCOLLATIONOID, CollationRelationId},
+	};
+
+	for (int i = 0; i < (int) lengthof(catalogs); i++)
+		if (catalogs[i][0] == type)
+			return catalogs[i][1];
+	return InvalidOid;
 }
 
 static void fill_functions(ReplicatedColumn *column, Oid type)

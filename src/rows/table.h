@@ -32,6 +32,9 @@ typedef char *(*ExactOutput)(Datum value);
 /* Returns the lossless output function for a base type, or NULL if the type's own is exact. */
 extern ExactOutput exact_output_of(Oid type);
 
+/* Returns the catalog of the objects that regclass or a similar type names, or InvalidOid for other types. */
+extern Oid catalog_of_alias_type(Oid type);
+
 #define REPLICATED_SCHEMA "replicated"
 
 typedef struct ReplicatedColumn

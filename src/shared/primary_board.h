@@ -41,6 +41,8 @@
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
 #define PRIMARY_KEY_CHECK "primary/check/"
+#define PRIMARY_KEY_SCHEMA "primary/schema/"
+#define PRIMARY_KEY_DIFFERENCE "primary/difference/"
 #define PRIMARY_KEY_ROUND "primary/round/"
 
 /* The keys as this node has applied them. */

@@ -17,6 +17,7 @@
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
@@ -37,11 +38,13 @@
 #include "multiwriter/ddl_execute.h"
 #include "primary/capture/commit.h"
 #include "primary/capture/ddl_capture.h"
+#include "primary/capture/ddl_digest.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/index_check.h"
 #include "primary/capture/row_sizes.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
+#include "primary/capture/write_counts.h"
 #include "primary/pending_index.h"
 #include "primary/roles.h"
 #include "primary/term/blockers.h"
@@ -371,7 +374,7 @@ static void wait_for_affected_writers(const Ddl *ddl)
 #define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
 #define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
 
-static char *describe_object(const char *query, Oid object)
+static char *query_about(const char *query, Oid object)
 {
 	List *values = catalog_query(query, psprintf("%u", object));
 
@@ -399,12 +402,12 @@ static char *computed_result(const Ddl *ddl)
 	if (IsA(statement, IndexStmt))
 		return get_rel_name(first_new_relation(ddl, "iI"));
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
-		return describe_object(FUNCTION_SETTINGS, effects_function(&ddl->effects));
+		return query_about(FUNCTION_SETTINGS, effects_function(&ddl->effects));
 	if (IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound != NULL)
-		return describe_object(PARTITION_BOUND, first_new_relation(ddl, "rp"));
+		return query_about(PARTITION_BOUND, first_new_relation(ddl, "rp"));
 	if (command != NULL && command->subtype == AT_AttachPartition)
-		return describe_object(PARTITION_BOUND,
-							   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
+		return query_about(PARTITION_BOUND,
+						   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
 	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
 }
 
@@ -470,12 +473,12 @@ static void record_text(const Ddl *ddl)
 	const Node *statement = ddl->statement;
 	Oid created = IsA(statement, CreateTableAsStmt) ? first_new_relation(ddl, "r") : InvalidOid;
 	/* The query of CREATE TABLE AS may read anything, and its rows follow anyway. */
-	char *sql = OidIsValid(created) ? describe_object(TABLE_DEFINITION, created) : ddl->sql;
+	char *sql = OidIsValid(created) ? query_about(TABLE_DEFINITION, created) : ddl->sql;
 	List *fields;
 
 	/* The table was unlocked for a moment, and may have been renamed. */
 	if (ddl->is_concurrent && IsA(statement, IndexStmt))
-		sql = describe_object(CONCURRENT_INDEX, first_new_relation(ddl, "i"));
+		sql = query_about(CONCURRENT_INDEX, first_new_relation(ddl, "i"));
 	if (sql == NULL)
 		return;
 	fields =
@@ -487,7 +490,7 @@ static void record_text(const Ddl *ddl)
 	fields = list_concat(fields, ddl->settings);
 	if (sql != ddl->sql)
 		fields = list_concat(fields, list_make2("standard_conforming_strings", "on"));
-	history_record(STEP_DDL, fields);
+	history_record(STEP_DDL, step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects)));
 }
 
 static bool changes_members(const AlterRoleStmt *alter)
@@ -629,6 +632,8 @@ static void prepare(Ddl *ddl)
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
+	if (ddl->named == PLACED_REPLICATED || IsA(ddl->statement, AlterEnumStmt))
+		digest_note_targets(&ddl->effects, ddl->statement);
 	send_changes(statement_nesting <= 1);
 }
 
@@ -646,17 +651,17 @@ static void follow_rename(Ddl *ddl)
 
 static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryContext caller)
 {
-	CommandId before;
+	int64 before;
 	bool replicated = false;
 
 	prepare(ddl);
 	CommandCounterIncrement();
-	before = GetCurrentCommandId(false);
+	before = counts_of_catalogs();
 	MemoryContextSwitchTo(caller);
 	effects_observe(&ddl->effects, run, argument);
 	MemoryContextSwitchTo(ddl->effects.memory);
-	/* A statement that has written nothing, as with IF NOT EXISTS, need not be replayed. */
-	if (ddl->is_concurrent || GetCurrentCommandId(false) != before)
+	/* A statement that has changed no catalog, as with IF NOT EXISTS, need not be replayed. */
+	if (ddl->is_concurrent || counts_of_catalogs() != before)
 	{
 		PushActiveSnapshot(GetTransactionSnapshot());
 		follow_rename(ddl);
@@ -669,6 +674,8 @@ static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryCon
 			primary_commit_note_local_change();
 		PopActiveSnapshot();
 	}
+	if (IsA(ddl->statement, DropOwnedStmt))
+		counts_settle(LargeObjectRelationId);
 	if (ddl->holds_lock && !replicated)
 		ddl_unlock(ExclusiveLock);
 }
@@ -756,6 +763,6 @@ void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, void *arg
 	}
 	send_changes(statement_nesting <= 1); /* it moves rows */
 	run(argument);
-	if (marks_index && (sql = describe_object(CLUSTER_ON, index)) != NULL)
+	if (marks_index && (sql = query_about(CLUSTER_ON, index)) != NULL)
 		history_record_sql(sql, NULL);
 }

@@ -21,6 +21,7 @@
 #include "utils/rel.h"
 
 #include "primary/capture/ddl_effects.h"
+#include "primary/catalogs/description.h"
 
 static StatementEffects *observed = NULL;
 
@@ -71,14 +72,19 @@ static void add_touched(Oid catalog, Oid object, int column, bool is_new)
 	observed->touched = lappend(observed->touched, touched);
 }
 
-static void note_drop(Oid catalog, Oid object)
+static void note_drop(Oid catalog, Oid object, int column)
 {
 	Placement placement = object_placement(catalog, object);
+	char *name;
 
 	observed->drops_local |= placement == PLACED_LOCAL || placement == PLACED_BUILTIN;
 	if (placement != PLACED_REPLICATED)
 		return;
 	observed->drops_replicated = true;
+	name = column == 0 ? describe_dropped_object(catalog, object)
+					   : psprintf("column %s", get_attname(object, (AttrNumber) column, false));
+	if (name != NULL)
+		observed->dropped = lappend(observed->dropped, name);
 	if (catalog == NamespaceRelationId)
 		observed->dropped_schemas = lappend(observed->dropped_schemas, get_namespace_name(object));
 	else if (catalog == ExtensionRelationId)
@@ -141,7 +147,7 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 		return;
 	context = MemoryContextSwitchTo(observed->memory);
 	if (access == OAT_DROP)
-		note_drop(catalog, object);
+		note_drop(catalog, object, column);
 	else if (access == OAT_TRUNCATE)
 	{
 		observed->truncated = list_append_unique_oid(observed->truncated, object);

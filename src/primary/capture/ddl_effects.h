@@ -23,10 +23,12 @@ typedef struct StatementEffects
 {
 	MemoryContext memory;
 	List *touched;         /* TouchedObject: created or altered; some may be gone again */
+	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
 	/* Dropped objects cannot be looked up afterwards. */
+	List *dropped; /* the results of describe_dropped_object() */
 	bool drops_replicated;
 	bool drops_local;
 	char *dropped_invalid_index; /* the name of a replicated one */

@@ -12,6 +12,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
@@ -205,28 +206,37 @@ static bool is_relation_type(ObjectType type)
 }
 
 /* "object" has the form that get_object_address() takes.  Relations are not locked before privileges have been checked. */
-static Placements place_object(ObjectType type, Node *object)
+static ObjectAddress *find_object(ObjectType type, Node *object)
 {
 	Relation relation = NULL;
 	ObjectAddress address;
 
+	if (is_relation_type(type) && IsA(object, List))
+		object = (Node *) makeRangeVarFromNameList((List *) object);
 	if (IsA(object, RangeVar))
-		return place_relation((RangeVar *) object);
-	if (is_relation_type(type))
-		return place_relation(makeRangeVarFromNameList((List *) object));
+		return object_address(RelationRelationId, RangeVarGetRelid((RangeVar *) object, NoLock, true));
+	if ((type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(object, List))
+		object = (Node *) makeTypeNameFromNameList((List *) object);
+	address = get_object_address(type, object, &relation, AccessShareLock, true);
+	if (relation != NULL)
+		relation_close(relation, NoLock);
+	return object_address(address.classId, address.objectId);
+}
+
+static Placements place_object(ObjectType type, Node *object)
+{
+	const ObjectAddress *address;
+
 	if (type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_TRIGGER ||
 		type == OBJECT_RULE || type == OBJECT_POLICY)
 		return list_length((List *) object) < 2
 				   ? 0
 				   : place_relation(makeRangeVarFromNameList(
 						 list_truncate(list_copy((List *) object), list_length((List *) object) - 1)));
-	if ((type == OBJECT_TYPE || type == OBJECT_DOMAIN) && IsA(object, List))
-		object = (Node *) makeTypeNameFromNameList((List *) object);
-	address = get_object_address(type, object, &relation, AccessShareLock, true);
-	if (relation != NULL)
-		relation_close(relation, NoLock);
-	return OidIsValid(address.objectId) ? PLACEMENT_BIT(object_placement(address.classId, address.objectId))
-										: 0;
+	address = find_object(type, object);
+	return OidIsValid(address->objectId)
+			   ? PLACEMENT_BIT(object_placement(address->classId, address->objectId))
+			   : 0;
 }
 
 static Placements place_objects(ObjectType type, const List *objects)
@@ -513,6 +523,39 @@ Oid statement_relation(const Node *statement)
 	const RangeVar *name = changed_relation(statement);
 
 	return name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+}
+
+static List *grant_targets(const GrantStmt *grant)
+{
+	Oid catalog = is_relation_type(grant->objtype) ? RelationRelationId : ProcedureRelationId;
+	List *targets = NIL;
+	ListCell *name;
+	ListCell *cell;
+
+	foreach (name, grant->objects)
+		if (grant->targtype == ACL_TARGET_OBJECT)
+			targets = lappend(targets, find_object(grant->objtype, lfirst(name)));
+		else
+			foreach (cell, objects_in_schema(get_namespace_oid(strVal(lfirst(name)), false)))
+				if (((ObjectAddress *) lfirst(cell))->classId == catalog)
+					targets = lappend(targets, lfirst(cell));
+	return targets;
+}
+
+List *statement_targets(Node *statement)
+{
+	List *targets = NIL;
+	ListCell *cell;
+
+	if (IsA(statement, GrantStmt))
+		return grant_targets((GrantStmt *) statement);
+	if (IsA(statement, CommentStmt))
+		return list_make1(
+			find_object(((CommentStmt *) statement)->objtype, ((CommentStmt *) statement)->object));
+	if (IsA(statement, GrantRoleStmt))
+		foreach (cell, ddl_named_roles(statement))
+			targets = lappend(targets, object_address(AuthIdRelationId, lfirst_oid(cell)));
+	return targets;
 }
 
 Placement statement_placement(Node *statement)

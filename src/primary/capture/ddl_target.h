@@ -33,6 +33,8 @@ pg_noreturn extern void refuse_invalid_index(const char *name);
 
 /* Returns the relation that the statement changes, or InvalidOid.  No lock is taken. */
 extern Oid statement_relation(const Node *statement);
+/* Returns the ObjectAddresses of what a GRANT, REVOKE or COMMENT is about. */
+extern List *statement_targets(Node *statement);
 /* Returns the statement's RoleSpec nodes, which the caller may modify. */
 extern List *statement_roles(Node *statement);
 /* Returns the roles (OIDs) that the statement names. */

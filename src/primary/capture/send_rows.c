@@ -13,16 +13,10 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_am.h"
-#include "catalog/pg_authid.h"
-#include "catalog/pg_collation.h"
-#include "catalog/pg_namespace.h"
-#include "catalog/pg_operator.h"
-#include "catalog/pg_proc.h"
-#include "catalog/pg_ts_config.h"
-#include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
@@ -32,9 +26,11 @@
 #include "utils/syscache.h"
 
 #include "base/crc32c.h"
+#include "primary/capture/ddl_effects.h"
 #include "primary/capture/index_check.h"
 #include "primary/capture/row_sizes.h"
 #include "primary/capture/send_rows.h"
+#include "primary/capture/write_counts.h"
 #include "primary/term/term.h"
 #include "rows/capture.h"
 
@@ -148,23 +144,6 @@ static void close_source(Source *source)
 }
 
 /* ---------------------------------------------------------------- single rows */
-
-static Oid catalog_of_alias_type(Oid type)
-{
-	static const Oid catalogs[][2] = {
-		{REGCLASSOID, RelationRelationId},      {REGTYPEOID, TypeRelationId},
-		{REGPROCOID, ProcedureRelationId},      {REGPROCEDUREOID, ProcedureRelationId},
-		{REGOPEROID, OperatorRelationId},       {REGOPERATOROID, OperatorRelationId},
-		{REGCONFIGOID, TSConfigRelationId},     {REGDICTIONARYOID, TSDictionaryRelationId},
-		{REGROLEOID, AuthIdRelationId},         {REGNAMESPACEOID, NamespaceRelationId},
-		{REGCOLLATIONOID, CollationRelationId},
-	};
-
-	for (int i = 0; i < (int) lengthof(catalogs); i++)
-		if (catalogs[i][0] == type)
-			return catalogs[i][1];
-	return InvalidOid;
-}
 
 static bool names_local_object(Oid catalog, Datum value, bool is_array)
 {
@@ -427,6 +406,7 @@ void send_rows_subxact_event(SubXactEvent event, SubTransactionId id)
 {
 	bool restored = false;
 
+	counts_subxact_event(event);
 	while (event == SUBXACT_EVENT_ABORT_SUB && sent_notes != NIL &&
 		   ((SentNotes *) llast(sent_notes))->sent_in >= id)
 	{
@@ -447,6 +427,7 @@ void send_rows_xact_event(XactEvent event)
 {
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 		sent_notes = NIL;
+	counts_xact_event(event);
 }
 
 /* ---------------------------------------------------------------- all changes */
@@ -463,7 +444,7 @@ static List *tables_with_pending_triggers(void)
 		if (list_member_oid(seen, table))
 			continue;
 		seen = lappend_oid(seen, table);
-		if (AfterTriggerPendingOnRel(table))
+		if (AfterTriggerPendingOnRel(table) && !counts_are_complete(table))
 			pending = lappend_oid(pending, table);
 	}
 	return pending;
@@ -489,8 +470,17 @@ static int take_notes(const List *postponed)
 	return n - kept;
 }
 
-static void send_taken_notes(RowNote *notes, int n)
+typedef struct TakenNotes
 {
+	int n;
+	const List *skipped; /* OIDs of tables */
+} TakenNotes;
+
+static void send_taken_notes(void *argument)
+{
+	const TakenNotes *taken = argument;
+	RowNote *notes = primary_notes.notes + primary_notes.n;
+	int n = taken->n;
 	MemoryContext row_memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
 	int settings = 0;
@@ -502,8 +492,10 @@ static void send_taken_notes(RowNote *notes, int n)
 
 		while (end < n && notes[end].table == notes[first].table)
 			end++;
-		if (!relation_has_replicated_rows(notes[first].table))
+		if (!relation_has_replicated_rows(notes[first].table) ||
+			list_member_oid(taken->skipped, notes[first].table))
 			continue;
+		counts_note_sent(notes[first].table);
 		(void) term_begin_write("change a replicated table");
 		table = objects_open_table(notes[first].table, AccessShareLock);
 		if (settings == 0 && replicated_needs_pinning(table))
@@ -518,31 +510,54 @@ static void send_taken_notes(RowNote *notes, int n)
 		replicated_unpin_settings(settings);
 }
 
-static void send_taken(void *n)
-{
-	send_taken_notes(primary_notes.notes + primary_notes.n, *(int *) n);
-}
-
-void send_changes(bool all_triggers_fired)
+static void send_noted_changes(bool all_triggers_fired, const List *skipped)
 {
 	MemoryContext memory;
 	MemoryContext context;
-	int n;
+	TakenNotes taken = {.skipped = skipped};
 
 	if (primary_notes.n == 0)
 		return;
 	memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv changes", ALLOCSET_DEFAULT_SIZES);
 	context = MemoryContextSwitchTo(memory);
-	n = take_notes(all_triggers_fired ? NIL : tables_with_pending_triggers());
+	taken.n = take_notes(all_triggers_fired ? NIL : tables_with_pending_triggers());
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/*
 	 * Checking a value can run a user's function, in a domain's constraint.  If that wrote rows, their notes would overwrite the
 	 * taken ones.
 	 */
-	rehearse_replay(send_taken, &n);
+	rehearse_replay(send_taken_notes, &taken);
 	PopActiveSnapshot();
 	MemoryContextSwitchTo(context);
 	MemoryContextDelete(memory);
+}
+
+/* M30.  If the whole table is sent, other writers have to be in the log before this transaction, or begin after it. */
+static void send_missed_writes(Oid table)
+{
+	(void) term_begin_write("change a replicated table");
+	elog(DEBUG1, "paxoskv is scanning table \"%s\" for writes that have fired no trigger",
+		 get_rel_name(table));
+	if (counts_allow_difference(table) && send_difference(table, FirstCommandId))
+		return;
+	LockRelationOid(table, ShareRowExclusiveLock);
+	CommandCounterIncrement();
+	send_empty(spool_write, table);
+	send_contents(table);
+}
+
+/* A DDL statement that is still running sends the tables that it fills when it ends. */
+void send_changes(bool all_triggers_fired)
+{
+	List *missed = effects_are_observed() ? NIL : counts_find_missed();
+	ListCell *cell;
+
+	foreach (cell, missed)
+		if (!all_triggers_fired && AfterTriggerPendingOnRel(lfirst_oid(cell)))
+			missed = foreach_delete_current(missed, cell);
+	send_noted_changes(all_triggers_fired, missed);
+	foreach (cell, missed)
+		send_missed_writes(lfirst_oid(cell));
 }
 
 /* Of the current top-level statement. */
@@ -560,13 +575,14 @@ static struct
 void send_rows_note(const RowNote *note)
 {
 	notes_add(&primary_notes, note);
+	counts_add_note(note);
 	statement.has_nested_changes |= statement_nesting != 1;
 	statement.n_inserted = ItemPointerIsValid(&note->old) ? 0 : statement.n_inserted + 1;
 	if (statement.n_inserted < MANY_NOTES)
 		return;
 	statement.n_inserted = 0;
 	if (!statement.has_nested_changes)
-		send_changes(true);
+		send_noted_changes(true, NIL);
 }
 
 void send_changes_if_many(void)
@@ -629,6 +645,7 @@ void send_contents(Oid table)
 		if (primary_notes.notes[i].table != table)
 			primary_notes.notes[kept++] = primary_notes.notes[i];
 	primary_notes.n = kept;
+	counts_settle(table);
 	replicated_limit_stack();
 	PushActiveSnapshot(GetLatestSnapshot());
 	rehearse_replay(spool_all_rows, &table);
@@ -636,42 +653,42 @@ void send_contents(Oid table)
 	replicated_unpin_settings(settings);
 }
 
-/* ---------------------------------------------------------------- REFRESH MATERIALIZED VIEW CONCURRENTLY */
+/* ---------------------------------------------------------------- changes without notes */
 
 typedef struct Difference
 {
-	ReplicatedTable *view;
+	ReplicatedTable *table;
 	CommandId first_command;
 	Snapshot other; /* a scan skips the rows that this snapshot sees too */
 	int n_old_rows;
 	Source source; /* opened for the first row that is sent */
 } Difference;
 
-static void count_old_row(ReplicatedTable *view, TupleTableSlot *row, void *argument)
+static void count_old_row(ReplicatedTable *table, TupleTableSlot *row, void *argument)
 {
 	Difference *difference = argument;
 
 	if (difference->n_old_rows < INT_MAX &&
-		!table_tuple_satisfies_snapshot(view->relation, row, difference->other))
+		!table_tuple_satisfies_snapshot(table->relation, row, difference->other))
 		difference->n_old_rows++;
 }
 
 /* Returns NULL if the row has not changed. */
 static Source *source_for_row(Difference *difference, TupleTableSlot *row)
 {
-	if (table_tuple_satisfies_snapshot(difference->view->relation, row, difference->other))
+	if (table_tuple_satisfies_snapshot(difference->table->relation, row, difference->other))
 		return NULL;
 	if (difference->source.table == NULL)
 	{
-		MemoryContext row_memory = MemoryContextSwitchTo(GetMemoryChunkContext(difference->view));
+		MemoryContext row_memory = MemoryContextSwitchTo(GetMemoryChunkContext(difference->table));
 
-		difference->source = open_source(spool_write, difference->view, difference->n_old_rows);
+		difference->source = open_source(spool_write, difference->table, difference->n_old_rows);
 		MemoryContextSwitchTo(row_memory);
 	}
 	return &difference->source;
 }
 
-static void send_old_row(ReplicatedTable *view, TupleTableSlot *row, void *difference)
+static void send_old_row(ReplicatedTable *table, TupleTableSlot *row, void *difference)
 {
 	Source *source = source_for_row(difference, row);
 
@@ -681,15 +698,15 @@ static void send_old_row(ReplicatedTable *view, TupleTableSlot *row, void *diffe
 	send_delete(source);
 }
 
-static void send_new_row(ReplicatedTable *view, TupleTableSlot *row, void *difference)
+static void send_new_row(ReplicatedTable *table, TupleTableSlot *row, void *difference)
 {
 	Source *source = source_for_row(difference, row);
 
 	if (source != NULL)
-		send_insert(view, row, source);
+		send_insert(table, row, source);
 }
 
-/* The view is locked against other writers, so two snapshots that differ only in their command ID see its old and new rows. */
+/* Two snapshots that differ only in their command ID see the rows before and after this transaction's changes. */
 static void spool_difference(void *argument)
 {
 	Difference *difference = argument;
@@ -700,12 +717,12 @@ static void spool_difference(void *argument)
 	before = GetActiveSnapshot();
 	before->curcid = difference->first_command;
 	difference->other = after;
-	replicated_scan(difference->view, count_old_row, difference);
+	replicated_scan(difference->table, count_old_row, difference);
 	if (difference->n_old_rows > 0)
-		replicated_scan(difference->view, send_old_row, difference);
+		replicated_scan(difference->table, send_old_row, difference);
 	PushActiveSnapshot(after);
 	difference->other = before;
-	replicated_scan(difference->view, send_new_row, difference);
+	replicated_scan(difference->table, send_new_row, difference);
 	PopActiveSnapshot();
 	PopActiveSnapshot();
 	if (difference->source.table != NULL)
@@ -726,11 +743,11 @@ static bool has_object_names(const ReplicatedTable *table)
 	return false;
 }
 
-bool send_difference(Oid view, CommandId first_command)
+bool send_difference(Oid table, CommandId first_command)
 {
-	Difference difference = {.view = objects_open_table(view, AccessShareLock),
+	Difference difference = {.table = objects_open_table(table, AccessShareLock),
 							 .first_command = first_command};
-	bool is_possible = !has_object_names(difference.view);
+	bool is_possible = !has_object_names(difference.table);
 
 	if (is_possible)
 	{
@@ -740,9 +757,10 @@ bool send_difference(Oid view, CommandId first_command)
 		CommandCounterIncrement();
 		PushActiveSnapshot(GetLatestSnapshot());
 		rehearse_replay(spool_difference, &difference);
+		counts_settle(table);
 		PopActiveSnapshot();
 		replicated_unpin_settings(settings);
 	}
-	replicated_close(difference.view);
+	replicated_close(difference.table);
 	return is_possible;
 }

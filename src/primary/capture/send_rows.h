@@ -26,10 +26,10 @@ extern void send_all_rows(StepSink sink, Oid table);
 /* Spools all current rows of a table that the transaction has locked, and forgets the table's notes. */
 extern void send_contents(Oid table);
 /*
- * Spools the rows that the transaction has deleted from a materialized view and inserted into it, from that command on.  Returns false
- * if the view has to be sent whole instead.
+ * Spools the rows that the transaction has deleted from a table and inserted into it, from that command on.  Returns false
+ * if the table has to be sent whole instead.
  */
-extern bool send_difference(Oid view, CommandId first_command);
+extern bool send_difference(Oid table, CommandId first_command);
 
 /* Guards against rows being read into other columns than they were written from. */
 extern uint32 columns_checksum(const ReplicatedTable *table);

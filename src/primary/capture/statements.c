@@ -34,6 +34,7 @@
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/statements.h"
+#include "primary/capture/write_counts.h"
 #include "primary/local_objects.h"
 #include "primary/roles.h"
 #include "primary/term/term.h"
@@ -314,6 +315,7 @@ void primary_executor_start(QueryDesc *query)
 		return;
 	foreach (cell, plan->rtable)
 		check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
+	counts_begin_statement(plan);
 	foreach (cell, plan->resultRelations)
 		note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 	foreach (cell, plan->rowMarks)
@@ -588,7 +590,10 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		!RecoveryInProgress())
 		(void) ddl_lock(ShareLock, true);
 	if (objects_are_replicated() && !RecoveryInProgress())
+	{
+		counts_begin_statement(plan);
 		lock_storage_for(statement);
+	}
 	if (!objects_are_replicated())
 		run(argument);
 	else if (statement_is_ddl(statement))

@@ -194,6 +194,7 @@ typedef struct Hashing
 	Round round;
 	List *tables; /* of RoundTable: those that are still locked */
 	uint64 yield_check_ms;
+	SchemaSummary *summary; /* only in the last round */
 } Hashing;
 
 static bool is_ours(const Hashing *scan, const LOCKTAG *tag)
@@ -244,17 +245,23 @@ static void hash_tables(void *argument)
 		Oid id = ((RoundTable *) linitial(scan->tables))->id;
 		List *storage = frozen_catalog_open_storage(id);
 		ReplicatedTable *table = objects_open_table(id, NoLock);
+		uint64 before = scan->round.sum.low;
 
 		replicated_scan(table, add_row, scan);
+		if (scan->summary != NULL)
+			summary_add_rows(scan->summary, id, scan->round.sum.low - before);
 		frozen_catalog_close_storage(storage);
 		table_close(table->relation, AccessShareLock);
 	}
+	if (scan->summary != NULL)
+		summary_add_objects(scan->summary);
 }
 
 static void take_snapshot(void)
 {
 	frozen_catalog_lock();
 	LockRelationOid(store_relation_id(LIST_TABLE), AccessShareLock);
+	LockRelationOid(store_relation_id(HISTORY_TABLE), AccessShareLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	/* Apply is ahead of replay, so the list may already have a schema that the primary's scan did not include. */
 	if (move_is_incomplete())
@@ -276,6 +283,8 @@ static void finish_round(Hashing *scan)
 	}
 	LockReleaseSession(DEFAULT_LOCKMETHOD);
 	list_sort(scan->tables, compare_sizes);
+	if (round->last == LAST_POSITION)
+		scan->summary = summary_begin(round->slot);
 	frozen_catalog_run(hash_tables, scan);
 	PopActiveSnapshot();
 	if (round->state == ROUND_UNFINISHED)
@@ -284,7 +293,7 @@ static void finish_round(Hashing *scan)
 		(void) pg_atomic_exchange_u64(&primary_board->hashed_slot, round->slot);
 	/* A snapshot loader that counts itself after this check resets hashed_slot on its own. */
 	if (pg_atomic_read_u32(&primary_board->loads) == round->loads)
-		checker_publish(round);
+		checker_publish(round, scan->summary);
 	worker_end_transaction();
 }
 

@@ -32,6 +32,7 @@
 #include "primary/capture/ddl_capture.h"
 #include "primary/capture/move.h"
 #include "primary/capture/send_rows.h"
+#include "primary/capture/write_counts.h"
 #include "primary/copies/replicate.h"
 #include "primary/copies/schema_dump.h"
 #include "primary/pending_index.h"
@@ -280,6 +281,19 @@ static void capture_tables(const List *schemas)
 	lock_all(relations_in(schemas, RELKIND_RELATION), ShareRowExclusiveLock);
 	foreach (cell, relations_in(schemas, RELKIND_RELATION))
 		capture_trigger_ensure(lfirst_oid(cell));
+	/* The snapshot has what this transaction has written so far. */
+	foreach (cell, relations_in(schemas, 0))
+		counts_settle(lfirst_oid(cell));
+}
+
+static void check_large_objects(void)
+{
+	if (catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
+		ereport(paxoskv_new_objects == NEW_OBJECTS_LOCAL ? WARNING : ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the database has large objects, which are not replicated"),
+				 errhint("Move them into bytea columns. To keep them on this node only, set "
+						 "paxoskv.new_objects to \"local\", for paxosctl in PGOPTIONS.")));
 }
 
 static void adopt(const List *new_schemas)
@@ -287,6 +301,8 @@ static void adopt(const List *new_schemas)
 	ListCell *cell;
 	ListCell *object;
 
+	if (new_schemas != NIL)
+		check_large_objects();
 	foreach (cell, new_schemas)
 		if (objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
 			step_send(spool_write, STEP_COPY_NEEDED,
@@ -304,9 +320,6 @@ static void adopt(const List *new_schemas)
 	roles_replicate(roles_in_use());
 	history_is_passive = false;
 	primary_commit_note_adoption();
-	if (new_schemas != NIL && catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
-		ereport(WARNING, (errmsg("the database has large objects, which are not replicated"),
-						  errhint("Store them in bytea columns instead.")));
 }
 
 /* Returns whether the schema has objects. */

@@ -38,6 +38,7 @@
 #include "catalog/store_tables.h"
 #include "command/row.h"
 #include "multiwriter/ddl_execute.h"
+#include "primary/capture/ddl_digest.h"
 #include "primary/capture/ddl_effects.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/move.h"
@@ -387,6 +388,8 @@ typedef struct DdlStep
 	bool is_snapshot;
 	Oid table;
 	char *function_settings;
+	List *digest;
+	StatementEffects effects;
 } DdlStep;
 
 static char *decode_added_values(const char *hex)
@@ -456,6 +459,8 @@ static void run_ddl(void *argument)
 		return;
 	storage_lock_for_ddl(statement);
 	adapt_statement(statement, step->fields);
+	if (step->digest != NIL)
+		digest_note_targets(&step->effects, statement);
 	/* Looking at the triggers of all partitions for each one that is attached would take quadratic time. */
 	if (IsA(statement, AlterTableStmt) &&
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
@@ -505,14 +510,14 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
 	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
 	ErrorContextCallback callback = {error_context_stack, describe_ddl, list_nth(fields, DDL_SQL)};
-	StatementEffects effects = {.memory = CurrentMemoryContext};
 	int settings = NewGUCNestLevel();
-	DdlStep step = {.fields = fields, .is_snapshot = is_snapshot};
+	DdlStep step = {.fields = fields, .is_snapshot = is_snapshot, .effects.memory = CurrentMemoryContext};
 	Identity identity;
 
 	for (int i = 0; i < list_length(fields); i++)
 		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
 			step_refuse_malformed();
+	step.digest = step_attachment(fields, ATTACHED_DIGEST);
 	replay_set_settings(fields, GUC_ACTION_SAVE);
 	identity = become_author(fields);
 	PG_TRY();
@@ -521,7 +526,7 @@ void replay_ddl(const List *fields, bool is_snapshot)
 		is_replaying_ddl = true;
 		ddl_set_clock(number_of(list_nth(fields, DDL_TRANSACTION_TIME)),
 					  number_of(list_nth(fields, DDL_STATEMENT_TIME)));
-		effects_observe(&effects, run_ddl, &step);
+		effects_observe(&step.effects, run_ddl, &step);
 	}
 	PG_FINALLY();
 	{
@@ -531,9 +536,14 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	PG_END_TRY();
 	replay_restore(identity);
 	AtEOXact_GUC(false, settings);
-	effects_ensure_triggers(&effects, step.table);
+	effects_ensure_triggers(&step.effects, step.table);
 	if (step.function_settings != NULL)
-		store_function_settings(effects_function(&effects), step.function_settings);
+		store_function_settings(effects_function(&step.effects), step.function_settings);
+	CommandCounterIncrement();
+	/* A restore has no other copy to turn to. */
+	error_context_stack = &callback;
+	digest_check(&step.effects, step.digest, is_snapshot ? WARNING : ERROR);
+	error_context_stack = callback.previous;
 }
 
 /* ---------------------------------------------------------------- the list of replicated objects */

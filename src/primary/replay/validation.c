@@ -11,6 +11,7 @@
 #include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/objectaccess.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
@@ -51,6 +52,7 @@ static void mark_constraint(Oid constraint, bool is_valid)
 	if (OidIsValid(form->conrelid))
 		CacheInvalidateRelcacheByRelid(form->conrelid);
 	store_tuple(ConstraintRelationId, tuple);
+	InvokeObjectPostAlterHook(ConstraintRelationId, constraint, 0);
 }
 
 /* ---------------------------------------------------------------- tables */

@@ -31,6 +31,27 @@
 
 /* ---------------------------------------------------------------- results */
 
+static bool keep_waiting(bool is_chosen, void *deadline)
+{
+	return request_time_left(*(uint64 *) deadline) > 0;
+}
+
+/* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
+static uint64 put_keys(const struct operation *puts, uint32 n, uint64 deadline)
+{
+	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
+	uint64 slot;
+
+	return command_submit_watched(puts, n, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
+}
+
+static bool put_own_key(const char *prefix, const char *value, uint64 deadline)
+{
+	struct operation put = term_put(psprintf("%s%d", prefix, paxoskv_node_id), value);
+
+	return put_keys(&put, 1, deadline) != 0;
+}
+
 typedef struct CheckResult
 {
 	uint64 slot;  /* 0: none */
@@ -89,6 +110,36 @@ static const char *majority_hash(CheckResult check)
 	return NULL;
 }
 
+static void warn_of_difference(uint32 node_id, SchemaDifference difference, const char *hint)
+{
+	ereport(WARNING, (errcode(ERRCODE_DATA_CORRUPTED),
+					  errmsg("the replicated schemas of node %u differ from the primary's", node_id),
+					  difference.detail != NULL ? errdetail_internal("%s", difference.detail) : 0,
+					  hint != NULL ? errhint("%s", hint) : 0));
+}
+
+/*
+ * M29: for a node that has the primary's rows, so that a copy can lose none.  A dump does not preserve everything, so a difference
+ * that is the same after a copy is only reported.
+ */
+static bool needs_copy_of_schema(uint64 slot)
+{
+	SchemaDifference difference =
+		summary_compare((uint32) paxoskv_node_id, primary_read_view().primary_id, slot);
+	const char *last = term_read_key(psprintf(PRIMARY_KEY_DIFFERENCE "%d", paxoskv_node_id));
+	bool is_new = difference.sum != (last != NULL ? strtou64(last, NULL, 10) : 0);
+
+	if (is_new)
+		(void) put_own_key(PRIMARY_KEY_DIFFERENCE, psprintf(UINT64_FORMAT, difference.sum),
+						   clock_ms() + REQUEST_TIMEOUT_MS);
+	if (difference.sum != 0)
+		warn_of_difference((uint32) paxoskv_node_id, difference,
+						   is_new ? NULL
+								  : "A snapshot has not repaired this. Create these objects again, or run "
+									"paxosctl clone on this node.");
+	return is_new && difference.sum != 0;
+}
+
 /* The board's slot is reset by a snapshot, after which this node's published result no longer describes its tables. */
 static void compare_own_result(void)
 {
@@ -108,7 +159,8 @@ static void compare_own_result(void)
 				 "paxoskv has found that the primary's replicated tables differ from those of the majority"),
 			 errhint("Dump both copies, and compare them. Then call paxos_resync() on each node whose copy "
 					 "is wrong.")));
-	if (strcmp(majority, primary.hash) != 0 || strcmp(majority, own.hash) == 0)
+	if (strcmp(majority, primary.hash) != 0 ||
+		(strcmp(majority, own.hash) == 0 && !needs_copy_of_schema(slot)))
 		return;
 	pg_atomic_write_u32(&primary_board->has_diverged, 1);
 	primary_wake(PRIMARY_REPLAY);
@@ -120,20 +172,6 @@ bool checker_has_found_divergence(void)
 }
 
 /* ---------------------------------------------------------------- starting a check */
-
-static bool keep_waiting(bool is_chosen, void *deadline)
-{
-	return request_time_left(*(uint64 *) deadline) > 0;
-}
-
-/* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
-static uint64 put_keys(const struct operation *puts, uint32 n, uint64 deadline)
-{
-	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
-	uint64 slot;
-
-	return command_submit_watched(puts, n, "", &watch, &slot) == FATE_APPLIED ? slot : 0;
-}
 
 static uint64 request_check(uint64 deadline)
 {
@@ -154,9 +192,11 @@ static void publish(const Round *round, uint64 deadline)
 	(void) put_keys(puts, round->state == ROUND_DONE && round->last == LAST_POSITION ? 2 : 1, deadline);
 }
 
-void checker_publish(const Round *round)
+/* The summary comes first, so that whoever sees the result has it too. */
+void checker_publish(const Round *round, const SchemaSummary *summary)
 {
-	publish(round, request_deadline());
+	if (summary == NULL || put_own_key(PRIMARY_KEY_SCHEMA, summary_text(summary), request_deadline()))
+		publish(round, request_deadline());
 }
 
 /*
@@ -281,6 +321,18 @@ static CheckResult finished_check(const ClientVerified *nodes, int n, uint64 req
 	return check;
 }
 
+/* Definitions are compared with the primary's, which the application is using, and not by majority. */
+static void compare_with_primary(ClientVerified *node, CheckResult result)
+{
+	uint32 primary_id = primary_read_view().primary_id;
+	CheckResult primary = result_of(primary_id);
+	SchemaDifference difference = summary_compare(node->node_id, primary_id, result.slot);
+
+	if (difference.sum != 0 || (is_same_check(primary, result) && strcmp(primary.hash, result.hash) != 0))
+		warn_of_difference(node->node_id, difference, NULL);
+	node->agrees &= difference.sum == 0;
+}
+
 void checker_verify(ClientVerified *nodes, int n)
 {
 	uint64 deadline = request_deadline();
@@ -319,5 +371,7 @@ void checker_verify(ClientVerified *nodes, int n)
 			check.slot != 0 && is_same_check(result, check) && (majority != NULL || all_compared);
 		nodes[i].agrees =
 			majority != NULL && is_same_check(result, check) && strcmp(result.hash, majority) == 0;
+		if (nodes[i].judged)
+			compare_with_primary(&nodes[i], result);
 	}
 }

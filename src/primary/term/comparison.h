@@ -10,6 +10,7 @@
 
 #include "client/client.h"
 #include "primary/term/rounds.h"
+#include "primary/term/schema_summary.h"
 
 /* For the term keeper, in a transaction: starts the checker if it has work on the primary, and compares the results. */
 extern void checker_schedule(void);
@@ -22,7 +23,7 @@ extern bool checker_has_found_divergence(void);
 
 /* For the checker: whether a comparison was requested after this node's last one began, and publishing a round. */
 extern bool checker_is_requested(void);
-extern void checker_publish(const Round *round);
+extern void checker_publish(const Round *round, const SchemaSummary *summary);
 
 /* For paxos_verify(): runs a check, waits for it up to paxoskv.commit_timeout, and adds its verdicts to those for the store. */
 extern void checker_verify(ClientVerified *nodes, int n);

@@ -1,0 +1,175 @@
+/*
+ * ddl_digest.c - lists the objects that a statement has created, changed and dropped, and compares two such lists.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "miscadmin.h"
+#include "utils/memutils.h"
+
+#include "primary/capture/ddl_digest.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/catalogs/description.h"
+
+#define CREATED '+'
+#define CHANGED '='
+#define DROPPED '-'
+
+typedef struct Entry
+{
+	char *name;
+	char *effect; /* one of the above, and the hash */
+} Entry;
+
+void digest_note_targets(StatementEffects *effects, Node *statement)
+{
+	ListCell *cell;
+
+	effects->targets = statement_targets(statement);
+	/* The descriptions of these tables have the OIDs of labels. */
+	if (IsA(statement, AlterEnumStmt))
+		foreach (cell,
+				 catalog_query("SELECT partrelid FROM pg_partitioned_table WHERE partstrat = 'h'", NULL))
+			effects->targets =
+				lappend(effects->targets, object_address(RelationRelationId, atooid(lfirst(cell))));
+}
+
+static List *add_entry(List *entries, char *name, char *effect)
+{
+	Entry *entry = palloc(sizeof(*entry));
+
+	*entry = (Entry){name, effect};
+	return lappend(entries, entry);
+}
+
+static int compare_entries(const ListCell *a, const ListCell *b)
+{
+	const Entry *left = lfirst(a);
+	const Entry *right = lfirst(b);
+	int order = (left->effect[0] == DROPPED) - (right->effect[0] == DROPPED);
+
+	return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+static bool is_created(const TouchedObject *object)
+{
+	return object->is_new && object->address.objectSubId == 0;
+}
+
+static int compare_objects(const TouchedObject *a, const TouchedObject *b)
+{
+	return memcmp(&a->address, &b->address, offsetof(ObjectAddress, objectSubId));
+}
+
+/* Of the reports on one object, that of its creation comes first. */
+static int compare_reports(const ListCell *a, const ListCell *b)
+{
+	int order = compare_objects(lfirst(a), lfirst(b));
+
+	return order != 0 ? order : is_created(lfirst(b)) - is_created(lfirst(a));
+}
+
+static List *sorted_reports(const StatementEffects *effects)
+{
+	List *reports = list_copy(effects->touched);
+	ListCell *cell;
+
+	foreach (cell, effects->targets)
+	{
+		TouchedObject *target = palloc0(sizeof(*target));
+
+		target->address = *(ObjectAddress *) lfirst(cell);
+		reports = lappend(reports, target);
+	}
+	list_sort(reports, compare_reports);
+	return reports;
+}
+
+static List *entries_of(const StatementEffects *effects)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MemoryContext memory = AllocSetContextCreate(caller, "paxoskv description", ALLOCSET_DEFAULT_SIZES);
+	int settings = replicated_pin_settings();
+	const TouchedObject *previous = NULL;
+	List *entries = NIL;
+	ListCell *cell;
+
+	foreach (cell, sorted_reports(effects))
+	{
+		const TouchedObject *object = lfirst(cell);
+		Description description;
+		bool is_described;
+
+		CHECK_FOR_INTERRUPTS();
+		MemoryContextSwitchTo(memory);
+		is_described = (previous == NULL || compare_objects(previous, object) != 0) &&
+					   describe_object(object->address.classId, object->address.objectId, &description);
+		MemoryContextSwitchTo(caller);
+		if (is_described)
+			entries = add_entry(entries, pstrdup(description.name),
+								psprintf("%c%llx", is_created(object) ? CREATED : CHANGED,
+										 (unsigned long long) description.hash));
+		MemoryContextReset(memory);
+		previous = object;
+	}
+	MemoryContextDelete(memory);
+	replicated_unpin_settings(settings);
+	foreach (cell, effects->dropped)
+		entries = add_entry(entries, lfirst(cell), psprintf("%c", DROPPED));
+	list_sort(entries, compare_entries);
+	return entries;
+}
+
+List *digest_make(const StatementEffects *effects)
+{
+	List *digest = list_make1(DESCRIPTION_FORMAT);
+	ListCell *cell;
+
+	foreach (cell, entries_of(effects))
+		digest = lappend(lappend(digest, ((Entry *) lfirst(cell))->name), ((Entry *) lfirst(cell))->effect);
+	return digest;
+}
+
+/*
+ * Returns what is wrong, or NULL.  Replay skips validation and adjusts defaults, so it does not alter quite the same objects as the
+ * primary.  It must create and drop the same ones.
+ */
+static const char *judge(const Entry *own, const Entry *primary)
+{
+	if (own != NULL && primary != NULL)
+		return strcmp(own->effect + 1, primary->effect + 1) != 0
+				   ? "The statement has left it with another definition."
+				   : NULL;
+	if ((own != NULL ? own : primary)->effect[0] == CHANGED)
+		return NULL;
+	return psprintf("The statement has %s it only on %s.",
+					(own != NULL ? own : primary)->effect[0] == CREATED ? "created" : "dropped",
+					own != NULL ? "this node" : "the primary");
+}
+
+void digest_check(const StatementEffects *effects, const List *digest, int level)
+{
+	List *expected = NIL;
+	List *found;
+
+	if (digest == NIL || strcmp(linitial(digest), DESCRIPTION_FORMAT) != 0)
+		return;
+	for (int i = 1; i + 1 < list_length(digest); i += 2)
+		expected = add_entry(expected, list_nth(digest, i), list_nth(digest, i + 1));
+	found = entries_of(effects);
+	for (int i = 0, j = 0; i < list_length(found) || j < list_length(expected);)
+	{
+		int order = i == list_length(found) ? 1
+					: j == list_length(expected)
+						? -1
+						: compare_entries(list_nth_cell(found, i), list_nth_cell(expected, j));
+		const Entry *own = order <= 0 ? list_nth(found, i++) : NULL;
+		const Entry *primary = order >= 0 ? list_nth(expected, j++) : NULL;
+		const char *detail = judge(own, primary);
+
+		if (detail != NULL)
+			ereport(level, (errcode(ERRCODE_DATA_CORRUPTED),
+							errmsg("%s differs from the primary's", (order <= 0 ? own : primary)->name),
+							errdetail_internal("%s", detail)));
+	}
+}

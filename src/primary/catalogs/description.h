@@ -1,0 +1,27 @@
+/*
+ * description.h - describes a replicated object in a way that is equal on all nodes that have an exact copy of it (M29).
+ */
+#ifndef PAXOSKV_PRIMARY_CATALOGS_DESCRIPTION_H
+#define PAXOSKV_PRIMARY_CATALOGS_DESCRIPTION_H
+
+#include "postgres.h"
+
+/* Hashes can only be compared between nodes that have the same format.  Raise the number with any change to descriptions. */
+#define DESCRIPTION_FORMAT "1/" PG_MAJORVERSION
+
+typedef struct Description
+{
+	char *name; /* such as "constraint public.orders.orders_pkey"; equal across major versions too */
+	char *text; /* for the server log */
+	uint64 hash;
+	bool is_index;
+} Description;
+
+/* Returns false for an object that is gone or local, or that is not compared.  The settings must be pinned. */
+extern bool describe_object(Oid catalog, Oid object, Description *description);
+extern void describe_all_objects(void (*visit)(const Description *description, void *argument),
+								 void *argument);
+/* For an object that is about to be dropped, and whose parents may be gone: returns its unqualified name, or NULL as above. */
+extern char *describe_dropped_object(Oid catalog, Oid object);
+
+#endif /* PAXOSKV_PRIMARY_CATALOGS_DESCRIPTION_H */
