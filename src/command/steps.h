@@ -85,7 +85,7 @@ enum ddl_field
 	DDL_BOOTSTRAP_ROLE, /* the name of the primary's bootstrap superuser */
 	DDL_TRANSACTION_TIME,
 	DDL_STATEMENT_TIME,
-	DDL_RESULT, /* an index's name, a partition's bound, a function's settings, "rewritten" for ALTER TABLE, or null */
+	DDL_RESULT, /* an index's name, a partition's bound, a function's settings, a foreign table's schema, "rewritten" for ALTER TABLE, or null */
 	DDL_ADDED_VALUES, /* null, or a row: the values that ADD COLUMN gave to existing rows (ddl_inputs.h) */
 	DDL_FIELDS
 };

@@ -17,6 +17,8 @@
 #include "primary/objects.h"
 #include "primary/spool.h"
 
+#define ADAPTED_MEMORY_MAX_KB Min(64 * 1024 * 1024, MAX_KILOBYTES)
+
 Identity replay_become(Oid role)
 {
 	Identity identity = {.settings = NewGUCNestLevel()};
@@ -155,6 +157,29 @@ Identity replay_become_found(TableOwner owner)
 Identity replay_become_owner(Oid table)
 {
 	return replay_become_found(replay_find_owner(table));
+}
+
+bool is_about_missing_name(const ErrorData *error)
+{
+	return error != NULL &&
+		   (error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
+			error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT);
+}
+
+bool replay_adapt_to(const ErrorData *error)
+{
+	if (is_about_missing_name(error) && !replay_trusts_by_contents)
+	{
+		replay_trusts_by_contents = true;
+		return true;
+	}
+	/* An error that a user's function raises has the procedural language's text domain. */
+	if (error == NULL || strstr(error->message, "maintenance_work_mem") == NULL ||
+		strncmp(error->domain, "pl", 2) == 0 || maintenance_work_mem > ADAPTED_MEMORY_MAX_KB / 2)
+		return false;
+	SetConfigOption("maintenance_work_mem", psprintf("%d", 2 * maintenance_work_mem), PGC_SUSET,
+					PGC_S_OVERRIDE);
+	return true;
 }
 
 void replay_set_settings(const List *fields, GucAction action)

@@ -35,10 +35,17 @@ extern void replay_restore(Identity identity);
 /* The result is valid until the next call. */
 extern const char *replay_search_path(Oid owner);
 /*
- * Set while a snapshot is loaded.  Nobody can create objects then, so a schema is also safe if its contents are.  Otherwise a GRANT on
+ * Set while a snapshot is loaded, and once replay has missed a name.  Nobody can create objects then, so a schema is also safe if its contents are.  Otherwise a GRANT on
  * the schema would make existing indexes impossible to copy.
  */
 extern bool replay_trusts_by_contents;
+
+/*
+ * The primary's session may have had more memory, or another search_path.  If the error suggests that, this gives the process more of it
+ * and returns true, and the step should be tried again.
+ */
+extern bool replay_adapt_to(const ErrorData *error);
+extern bool is_about_missing_name(const ErrorData *error);
 
 /* Applies the settings in the fields of a STEP_DDL. */
 extern void replay_set_settings(const List *fields, GucAction action);

@@ -9,6 +9,7 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_am.h"
 #include "catalog/pg_amop.h"
 #include "catalog/pg_amproc.h"
 #include "catalog/pg_attrdef.h"
@@ -17,12 +18,18 @@
 #include "catalog/pg_database.h"
 #include "catalog/pg_default_acl.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_event_trigger.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "catalog/pg_foreign_server.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_rewrite.h"
+#include "catalog/pg_transform.h"
 #include "catalog/pg_trigger.h"
+#include "catalog/pg_user_mapping.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "commands/tablecmds.h"
@@ -49,12 +56,6 @@
 #include "rows/table.h"
 
 /* ---------------------------------------------------------------- the list */
-
-typedef struct ListedObject
-{
-	char kind;
-	NameData name;
-} ListedObject;
 
 /* Reloaded after any change to pg_namespace or to the list.  Nothing in it is used across a catalog access. */
 static struct
@@ -465,18 +466,70 @@ static Placement place_by_owner(Oid catalog, Oid object)
 	return PLACED_NOWHERE;
 }
 
-static Placement place_cast(Oid cast)
+static ListedKind kind_of(Oid catalog)
+{
+	static const Oid kinds[][2] = {{NamespaceRelationId, LISTED_SCHEMA},
+								   {AuthIdRelationId, LISTED_ROLE},
+								   {ExtensionRelationId, LISTED_EXTENSION},
+								   {AccessMethodRelationId, LISTED_ACCESS_METHOD},
+								   {CastRelationId, LISTED_CAST},
+								   {EventTriggerRelationId, LISTED_EVENT_TRIGGER},
+								   {LanguageRelationId, LISTED_LANGUAGE},
+								   {ForeignServerRelationId, LISTED_SERVER},
+								   {ForeignDataWrapperRelationId, LISTED_WRAPPER}};
+
+	for (int i = 0; i < (int) lengthof(kinds); i++)
+		if (kinds[i][0] == catalog)
+			return (ListedKind) kinds[i][1];
+	return 0;
+}
+
+/* In each of these catalogs, the name follows the OID. */
+ListedObject *object_as_listed(Oid catalog, Oid object)
+{
+	ListedObject *listed;
+	Relation table;
+	HeapTuple tuple;
+	Form_pg_cast cast;
+
+	if (kind_of(catalog) == 0)
+		return NULL;
+	table = table_open(catalog, AccessShareLock);
+	tuple = get_catalog_object_by_oid(table, 1, object);
+	table_close(table, AccessShareLock);
+	cast = tuple != NULL && catalog == CastRelationId ? (Form_pg_cast) GETSTRUCT(tuple) : NULL;
+	if (tuple == NULL || (cast != NULL && Max(cast->castsource, cast->casttarget) >= FirstGenbkiObjectId))
+		return NULL;
+	listed = palloc(sizeof(*listed));
+	listed->kind = (char) kind_of(catalog);
+	namestrcpy(&listed->name, cast != NULL ? psprintf("%u %u", cast->castsource, cast->casttarget)
+										   : (char *) GETSTRUCT(tuple) + sizeof(Oid));
+	return listed;
+}
+
+static bool depends_on_replicated(Oid catalog, Oid object)
 {
 	ListCell *cell;
 
-	foreach (cell, dependencies_of(CastRelationId, cast))
+	foreach (cell, dependencies_of(catalog, object))
 	{
 		const Dependency *dependency = lfirst(cell);
 
 		if (object_placement(dependency->object.classId, dependency->object.objectId) == PLACED_REPLICATED)
-			return PLACED_REPLICATED;
+			return true;
 	}
-	return PLACED_LOCAL;
+	return false;
+}
+
+static Placement place_without_schema(Oid catalog, Oid object)
+{
+	const ListedObject *listed;
+
+	if ((catalog == CastRelationId || catalog == TransformRelationId || catalog == UserMappingRelationId) &&
+		depends_on_replicated(catalog, object))
+		return PLACED_REPLICATED;
+	listed = object_as_listed(catalog, object);
+	return listed != NULL ? place_by_name(listed->kind, NameStr(listed->name)) : PLACED_LOCAL;
 }
 
 Placement object_placement(Oid catalog, Oid object)
@@ -499,11 +552,9 @@ Placement object_placement(Oid catalog, Oid object)
 		catalog == AttrDefaultRelationId || catalog == AccessMethodOperatorRelationId ||
 		catalog == AccessMethodProcedureRelationId || catalog == DefaultAclRelationId)
 		return place_by_owner(catalog, object);
-	if (catalog == CastRelationId)
-		return place_cast(object);
 	if (is_objectclass_supported(catalog) && get_object_attnum_namespace(catalog) != InvalidAttrNumber)
 		return place_by_schema(catalog, object);
-	return PLACED_LOCAL;
+	return place_without_schema(catalog, object);
 }
 
 /* ---------------------------------------------------------------- capture triggers */

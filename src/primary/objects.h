@@ -22,10 +22,23 @@ typedef enum ListedKind
 	LISTED_SCHEMA = 's',
 	LISTED_ROLE = 'r',
 	LISTED_EXTENSION = 'e',
+	/* These are described in database_objects.h. */
+	LISTED_ACCESS_METHOD = 'M',
+	LISTED_CAST = 'C', /* the name has the OIDs of two built-in types */
+	LISTED_EVENT_TRIGGER = 'T',
+	LISTED_LANGUAGE = 'L',
+	LISTED_SERVER = 'S',
+	LISTED_WRAPPER = 'W',
 	/* These two describe this node's copy, and are never sent. */
 	LISTED_INCOMPLETE = 'i', /* a snapshot is partly loaded (M28); the name is empty */
 	LISTED_COLUMN = 'c'      /* "<table's OID> <column number> <position>"; see objects_open_table() */
 } ListedKind;
+
+typedef struct ListedObject
+{
+	char kind;
+	NameData name;
+} ListedObject;
 
 typedef enum ListAction
 {
@@ -50,6 +63,8 @@ extern bool objects_are_replicated(void);
 extern bool relation_is_replicated(Oid relation);
 
 extern Placement object_placement(Oid catalog, Oid object);
+/* Returns the entry that the object has or would have in the list, or NULL if it is gone or of another kind. */
+extern ListedObject *object_as_listed(Oid catalog, Oid object);
 
 /* M28: whether a snapshot is partly loaded, so that the replicated objects must not be used. */
 extern bool objects_are_incomplete(void);

@@ -252,6 +252,12 @@ static void send_database(StepSink sink)
 									"role <> ALL ($1::oid[])"),
 				   local_roles());
 	send_settings(sink, InvalidOid, true);
+	/* Version 0.4.0 would not adapt the name. */
+	if (!history_is_kept())
+		send_generated(sink,
+					   "SELECT format('ALTER DATABASE %I CONNECTION LIMIT %s', datname, datconnlimit) "
+					   "FROM pg_database WHERE datname = current_database()",
+					   NULL);
 }
 
 void privileges_record_for_database(void)
@@ -333,6 +339,10 @@ void roles_reset_all(void)
 				  "FROM pg_auth_members AS m WHERE " IS_REPLICATED_MEMBERSHIP,
 				  local_roles());
 	run_generated(COMMENTS("NULL"), NULL);
+	run_generated(
+		"SELECT DISTINCT format('REVOKE ALL ON PARAMETER %I FROM %s CASCADE', parname, " GRANTEE ") "
+		"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 OR a.grantee IN " LISTED_ROLES,
+		NULL);
 	foreach (cell, catalog_query(ADDED_PRIVILEGES, NULL))
 	{
 		char *field = lfirst(cell);
@@ -388,6 +398,10 @@ void role_replay_adopt(const char *name, bool may_take_over)
 		run_generated("SELECT format('REVOKE %s FROM %s CASCADE', roleid::regrole, member::regrole) "
 					  "FROM pg_auth_members WHERE member = $1::oid",
 					  psprintf("%u", role));
+	/* The primary's statement has no VALID UNTIL if its role never expires. */
+	run_generated("SELECT format('ALTER ROLE %I VALID UNTIL %L', rolname, 'infinity') FROM pg_authid "
+				  "WHERE rolname = $1 AND rolvaliduntil < 'infinity'",
+				  name);
 }
 
 /* When a snapshot's history is replayed, the role is still there under its new name from the first time. */

@@ -5,6 +5,7 @@
 
 #include "access/htup_details.h"
 #include "access/tableam.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
@@ -151,6 +152,34 @@ static char *value_text(ReplicatedColumn *column, Datum value)
 										: OutputFunctionCall(&column->output, value);
 }
 
+/* A dropped object is written as its OID, which differs between nodes.  Removes those, and returns whether there were any. */
+static bool remove_oids(char *text)
+{
+	const char *from = text;
+	char *to = text;
+
+	for (bool starts_name = true;; starts_name = to[-1] == '{' || to[-1] == ',')
+	{
+		from += starts_name ? strspn(from, "0123456789") : 0;
+		if ((*to++ = *from++) == '\0')
+			return from != to;
+	}
+}
+
+bool replicated_key_has_oids(const ReplicatedTable *table, TupleTableSlot *slot)
+{
+	for (int i = 0; i < table->n_keys; i++)
+	{
+		ReplicatedColumn *column = &table->columns[table->keys[i]];
+		bool is_null;
+		Datum value = slot_getattr(slot, column->number, &is_null);
+
+		if (column->has_names && !is_null && remove_oids(value_text(column, value)))
+			return true;
+	}
+	return false;
+}
+
 /* A hash is always of the type's own text, even where that is not exact: version 0.3.0 computes it so. */
 static void append_datum(StringInfo to, ReplicatedColumn *column, Datum value, bool is_null, bool for_hash)
 {
@@ -169,6 +198,8 @@ static void append_datum(StringInfo to, ReplicatedColumn *column, Datum value, b
 	else
 	{
 		text = for_hash ? OutputFunctionCall(&column->output, value) : value_text(column, value);
+		if (for_hash && column->has_names)
+			(void) remove_oids(text);
 		append_column(to, ROW_TEXT, text, (uint32) strlen(text));
 		pfree(text);
 	}
@@ -352,6 +383,20 @@ static bool is_stored_as_is(const ReplicatedColumn *column, struct row_column fr
 	return !IS_HIGHBIT_SET(bits);
 }
 
+/* The table's owner need not have access to the schemas that a writer has named.  These input functions run no user's code. */
+static Datum look_up_names(ReplicatedColumn *column, char *text)
+{
+	int security;
+	Oid user;
+	Datum value;
+
+	GetUserIdAndSecContext(&user, &security);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
+	value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);
+	SetUserIdAndSecContext(user, security);
+	return value;
+}
+
 static Datum value_of(ReplicatedColumn *column, struct row_column from)
 {
 	char *text;
@@ -360,7 +405,8 @@ static Datum value_of(ReplicatedColumn *column, struct row_column from)
 	if (is_stored_as_is(column, from) && memchr(from.bytes, '\0', from.length) == NULL)
 		return store_bytes_datum(from.bytes, from.length);
 	text = pnstrdup(from.bytes, from.length);
-	value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);
+	value = column->has_names ? look_up_names(column, text)
+							  : InputFunctionCall(&column->input, text, column->input_type, column->modifier);
 	pfree(text);
 	return value;
 }

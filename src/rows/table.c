@@ -209,6 +209,7 @@ static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 		fill_builtin_functions(column, type);
 	else
 		fill_functions(column, type);
+	column->has_names = needs_settings(type) && OidIsValid(catalog_of_alias_type(column->input_type));
 }
 
 bool replicated_index_is_plain(Relation index)

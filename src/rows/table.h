@@ -40,9 +40,10 @@ extern Oid catalog_of_alias_type(Oid type);
 typedef struct ReplicatedColumn
 {
 	AttrNumber number;
-	bool is_key;   /* part of the primary key */
-	bool is_text;  /* stored as its text, so it needs no output function */
-	bool is_plain; /* every value reads back as it was written, so the origin need not check that */
+	bool is_key;    /* part of the primary key */
+	bool is_text;   /* stored as its text, so it needs no output function */
+	bool is_plain;  /* every value reads back as it was written, so the origin need not check that */
+	bool has_names; /* it has regclass or a similar type, or an array of one */
 	ExactOutput exact_output; /* NULL if "output" is exact */
 	FmgrInfo output;
 	FmgrInfo input;
@@ -75,6 +76,8 @@ extern ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMOD
 extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
 /* Opens any table or materialized view, and leaves the choice of its key to replicated_use_key(). */
 extern ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock);
+/* Whether the key names a dropped object, so that other nodes could not find the row by it. */
+extern bool replicated_key_has_oids(const ReplicatedTable *table, TupleTableSlot *slot);
 /* Whether rows can be looked up in the index: it is a valid B-tree without expressions or a predicate. */
 extern bool replicated_index_is_plain(Relation index);
 extern void replicated_use_key(ReplicatedTable *table, Relation index);

@@ -17,6 +17,7 @@
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
@@ -45,6 +46,9 @@
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/write_counts.h"
+#include "primary/catalogs/key_indexes.h"
+#include "primary/catalogs/type_oids.h"
+#include "primary/database_objects.h"
 #include "primary/pending_index.h"
 #include "primary/roles.h"
 #include "primary/term/blockers.h"
@@ -60,6 +64,7 @@ typedef struct Ddl
 	List *settings;    /* names and values, from before the statement */
 	Placement named;   /* according to its text */
 	Oid table;         /* the relation that it names as its target, if any */
+	List *key_indexes; /* ATTACHED_KEY_INDEXES */
 	List *named_roles; /* OIDs */
 	bool is_concurrent;
 	bool holds_lock;
@@ -256,7 +261,17 @@ static bool is_new_extension_replicated(Oid extension, const List *new_schemas)
 	return false;
 }
 
-/* New schemas and extensions are listed before anything is classified, and before the statement is recorded. */
+static void list_database_object(Ddl *ddl, const ObjectAddress *object)
+{
+	const ListedObject *listed = database_object_if_local(object->classId, object->objectId);
+
+	if (listed == NULL || !database_object_is_replicable(object->classId, object->objectId, term_is_ours()))
+		return;
+	take_lock(ddl);
+	history_record_object(LIST_ADD, listed->kind, NameStr(listed->name), NULL);
+}
+
+/* New objects without a schema are listed before anything is classified, and before the statement is recorded. */
 static void list_new_objects(Ddl *ddl)
 {
 	List *schemas = effects_objects(&ddl->effects, NamespaceRelationId, true);
@@ -278,6 +293,9 @@ static void list_new_objects(Ddl *ddl)
 			take_lock(ddl);
 			history_record_object(LIST_ADD, LISTED_SCHEMA, get_namespace_name(lfirst_oid(cell)), NULL);
 		}
+	foreach (cell, ddl->effects.touched)
+		if (((TouchedObject *) lfirst(cell))->is_new)
+			list_database_object(ddl, &((TouchedObject *) lfirst(cell))->address);
 }
 
 static bool is_temporary_schema(const ObjectAddress *address)
@@ -392,6 +410,18 @@ static Oid first_new_relation(const Ddl *ddl, const char *kinds)
 	return InvalidOid;
 }
 
+static bool has_no_storage(Oid table)
+{
+	ListCell *cell;
+
+	if (get_rel_relkind(table) != RELKIND_PARTITIONED_TABLE)
+		return false;
+	foreach (cell, find_all_inheritors(table, NoLock, NULL))
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_RELATION)
+			return false;
+	return true;
+}
+
 /* Returns the value of DDL_RESULT. */
 static char *computed_result(const Ddl *ddl)
 {
@@ -408,7 +438,10 @@ static char *computed_result(const Ddl *ddl)
 	if (command != NULL && command->subtype == AT_AttachPartition)
 		return query_about(PARTITION_BOUND,
 						   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
-	return command != NULL && ddl->effects.rewritten != NIL ? "rewritten" : NULL;
+	if (IsA(statement, CreateForeignTableStmt))
+		return get_namespace_name(get_rel_namespace(first_new_relation(ddl, "f")));
+	return command != NULL && (ddl->effects.rewritten != NIL || has_no_storage(ddl->table)) ? "rewritten"
+																							: NULL;
 }
 
 /* Returns the first new column of a table that stores rows, and that was rewritten or not.  Returns NULL if there is none. */
@@ -468,6 +501,18 @@ static List *filled_tables(const Ddl *ddl)
 
 /* ---------------------------------------------------------------- recording */
 
+static List *add_attachments(List *fields, const Ddl *ddl)
+{
+	List *type_oids = NIL;
+	ListCell *cell;
+
+	foreach (cell, effects_objects(&ddl->effects, TypeRelationId, false))
+		type_oids = type_oids_append(type_oids, TypeRelationId, lfirst_oid(cell));
+	fields = step_attach(fields, ATTACHED_TYPE_OIDS, type_oids);
+	fields = step_attach(fields, ATTACHED_KEY_INDEXES, ddl->key_indexes);
+	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects));
+}
+
 static void record_text(const Ddl *ddl)
 {
 	const Node *statement = ddl->statement;
@@ -490,7 +535,7 @@ static void record_text(const Ddl *ddl)
 	fields = list_concat(fields, ddl->settings);
 	if (sql != ddl->sql)
 		fields = list_concat(fields, list_make2("standard_conforming_strings", "on"));
-	history_record(STEP_DDL, step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects)));
+	history_record(STEP_DDL, add_attachments(fields, ddl));
 }
 
 static bool changes_members(const AlterRoleStmt *alter)
@@ -517,14 +562,6 @@ static bool record_role_state(const Ddl *ddl)
 		return IsA(statement, DropRoleStmt) ||
 			   (IsA(statement, RenameStmt) && ((const RenameStmt *) statement)->renameType == OBJECT_ROLE);
 	return true;
-}
-
-static void record_dropped(ListedKind kind, const List *names)
-{
-	ListCell *cell;
-
-	foreach (cell, names)
-		history_record_object(LIST_REMOVE, kind, lfirst(cell), NULL);
 }
 
 static void check_replicable(const Ddl *ddl)
@@ -568,6 +605,7 @@ static void record(Ddl *ddl)
 
 	take_lock(ddl);
 	check_replicable(ddl);
+	effects_number_types(&ddl->effects, ddl->statement);
 	correct_string_syntax(ddl);
 	wait_for_affected_writers(ddl);
 	roles_require_replicated(lappend_oid(list_copy(ddl->named_roles), GetUserId()));
@@ -579,9 +617,11 @@ static void record(Ddl *ddl)
 				send_empty(spool_write, lfirst_oid(cell));
 	if (!record_role_state(ddl))
 		record_text(ddl);
-	record_dropped(LISTED_SCHEMA, ddl->effects.dropped_schemas);
-	record_dropped(LISTED_EXTENSION, ddl->effects.dropped_extensions);
-	record_dropped(LISTED_ROLE, ddl->effects.dropped_roles);
+	if (ddl->effects.changes_settings && is_extension_statement(ddl->statement))
+		role_record_settings(InvalidOid, true);
+	foreach (cell, ddl->effects.unlisted)
+		history_record_object(LIST_REMOVE, ((ListedObject *) lfirst(cell))->kind,
+							  NameStr(((ListedObject *) lfirst(cell))->name), NULL);
 	foreach (cell, filled)
 		if (relation_has_replicated_rows(lfirst_oid(cell)))
 		{
@@ -632,21 +672,49 @@ static void prepare(Ddl *ddl)
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
+	ddl->key_indexes = key_indexes_describe(ddl->statement);
+	ddl->effects.chooses_type_oids = ddl->holds_lock;
 	if (ddl->named == PLACED_REPLICATED || IsA(ddl->statement, AlterEnumStmt))
 		digest_note_targets(&ddl->effects, ddl->statement);
 	send_changes(statement_nesting <= 1);
 }
 
-/* The list has names, so it has to follow a renamed schema or role before anything can be classified. */
+/* The list has names, so it has to follow a renamed object before anything can be classified. */
 static void follow_rename(Ddl *ddl)
 {
 	const RenameStmt *rename = (const RenameStmt *) ddl->statement;
+	ListedKind kind = IsA(rename, RenameStmt) ? rename_listed_kind(rename) : 0;
+	const char *name;
 
-	if (!IsA(rename, RenameStmt) || ddl->named != PLACED_REPLICATED ||
-		(rename->renameType != OBJECT_SCHEMA && rename->renameType != OBJECT_ROLE))
+	if (kind == 0 || ddl->named != PLACED_REPLICATED)
 		return;
-	history_record_object(LIST_RENAME, rename->renameType == OBJECT_SCHEMA ? LISTED_SCHEMA : LISTED_ROLE,
-						  rename->subname, rename->newname);
+	name = rename->subname != NULL ? rename->subname : strVal(rename->object);
+	if (objects_contain(kind, name))
+		history_record_object(LIST_RENAME, kind, name, rename->newname);
+}
+
+/* Anything else is local because it is in a local schema, or belongs to a local object. */
+static void note_local_change(const Ddl *ddl)
+{
+	ListCell *cell;
+
+	primary_commit_note_local_change();
+	if (IsA(ddl->statement, SecLabelStmt))
+		warn_unless_local("the security label", "Label providers are loaded on each server.");
+	foreach (cell, ddl->named == PLACED_NOWHERE && !is_extension_statement(ddl->statement)
+					   ? ddl->effects.touched
+					   : NIL)
+	{
+		const ObjectAddress *object = &((TouchedObject *) lfirst(cell))->address;
+
+		if (is_objectclass_supported(object->classId) &&
+			object_placement(object->classId, object->objectId) != PLACED_NOWHERE &&
+			get_object_namespace(object) == PG_CATALOG_NAMESPACE)
+		{
+			warn_unless_local("the change", "Schema pg_catalog is not replicated.");
+			return;
+		}
+	}
 }
 
 static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryContext caller)
@@ -671,7 +739,7 @@ static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryCon
 		if (replicated)
 			record(ddl);
 		else
-			primary_commit_note_local_change();
+			note_local_change(ddl);
 		PopActiveSnapshot();
 	}
 	if (IsA(ddl->statement, DropOwnedStmt))

@@ -7,21 +7,21 @@
 #include "catalog/index.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_auth_members.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_db_role_setting.h"
-#include "catalog/pg_extension.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "primary/capture/ddl_effects.h"
 #include "primary/catalogs/description.h"
+#include "primary/catalogs/type_oids.h"
 
 static StatementEffects *observed = NULL;
 
@@ -75,6 +75,7 @@ static void add_touched(Oid catalog, Oid object, int column, bool is_new)
 static void note_drop(Oid catalog, Oid object, int column)
 {
 	Placement placement = object_placement(catalog, object);
+	ListedObject *listed;
 	char *name;
 
 	observed->drops_local |= placement == PLACED_LOCAL || placement == PLACED_BUILTIN;
@@ -85,14 +86,11 @@ static void note_drop(Oid catalog, Oid object, int column)
 					   : psprintf("column %s", get_attname(object, (AttrNumber) column, false));
 	if (name != NULL)
 		observed->dropped = lappend(observed->dropped, name);
-	if (catalog == NamespaceRelationId)
-		observed->dropped_schemas = lappend(observed->dropped_schemas, get_namespace_name(object));
-	else if (catalog == ExtensionRelationId)
-		observed->dropped_extensions = lappend(observed->dropped_extensions, get_extension_name(object));
-	else if (catalog == AuthIdRelationId)
-		observed->dropped_roles = lappend(observed->dropped_roles, GetUserNameFromId(object, false));
-	else if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX &&
-			 !get_index_isvalid(object))
+	if ((listed = object_as_listed(catalog, object)) != NULL &&
+		objects_contain(listed->kind, NameStr(listed->name)))
+		observed->unlisted = lappend(observed->unlisted, listed);
+	if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX &&
+		!get_index_isvalid(object))
 		observed->dropped_invalid_index = get_rel_name(object);
 }
 
@@ -124,6 +122,7 @@ static void note_new_relation(Oid id)
 
 static void note_change(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
+	observed->changes_settings |= catalog == DbRoleSettingRelationId;
 	/* These catalogs have no OIDs of their own, and report that of a role or relation. */
 	if (catalog == DbRoleSettingRelationId || catalog == AuthMemRelationId)
 		return;
@@ -156,6 +155,60 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 	else if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
 		note_change(access, catalog, object, column, argument);
 	MemoryContextSwitchTo(context);
+}
+
+/* ---------------------------------------------------------------- the OIDs of types (M31) */
+
+static void follow_types(StatementEffects *effects, const List *old, const List *new)
+{
+	ListCell *cell;
+
+	foreach (cell, effects->touched)
+	{
+		ObjectAddress *address = &((TouchedObject *) lfirst(cell))->address;
+		Oid before = address->objectId;
+
+		for (int i = 0; address->classId == TypeRelationId && i < list_length(old); i++)
+			if (before == list_nth_oid(old, i))
+				address->objectId = list_nth_oid(new, i);
+	}
+}
+
+void effects_number_types(StatementEffects *effects, const Node *statement)
+{
+	const AlterEnumStmt *alter = IsA(statement, AlterEnumStmt) ? (const AlterEnumStmt *) statement : NULL;
+	/* A statement of a script is replayed even if it does nothing, and then its label may be in use. */
+	bool adds_label =
+		alter != NULL && alter->oldVal == NULL && !(creating_extension && alter->skipIfNewValExists);
+	List *types = NIL;
+
+	if (!effects->chooses_type_oids && effects->wanted_type_oids == NIL)
+		return;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	while (effects->n_numbered < list_length(effects->touched))
+	{
+		const TouchedObject *touched = list_nth(effects->touched, effects->n_numbered++);
+
+		if (touched->address.classId == TypeRelationId && touched->is_new)
+			types = list_append_unique_oid(types, touched->address.objectId);
+		else if (touched->address.classId == TypeRelationId && adds_label)
+			type_oids_adopt_labels(touched->address.objectId, alter->newVal, effects->wanted_type_oids);
+	}
+	if (types != NIL)
+		follow_types(effects, types,
+					 effects->chooses_type_oids ? type_oids_choose(types)
+												: type_oids_adopt(types, effects->wanted_type_oids));
+	PopActiveSnapshot();
+}
+
+/* A script computes the database's settings from those of its session, so they come from the primary in a step of their own. */
+void effects_run_in_script(const Node *statement, RunStatement run, void *argument)
+{
+	if (observed == NULL || !observed->skips_settings || !IsA(statement, AlterDatabaseSetStmt))
+		run(argument);
+	if (observed != NULL)
+		effects_number_types(observed, statement);
 }
 
 /* ---------------------------------------------------------------- afterwards */

@@ -22,6 +22,12 @@ typedef struct TouchedObject
 typedef struct StatementEffects
 {
 	MemoryContext memory;
+	/* M31: the caller sets one of these two if new types are to get common OIDs. */
+	bool chooses_type_oids;
+	List *wanted_type_oids;
+	int n_numbered;        /* of the touched objects */
+	bool skips_settings;   /* set by the caller; see effects_run_in_script() */
+	bool changes_settings; /* of the database or a role */
 	List *touched;         /* TouchedObject: created or altered; some may be gone again */
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap */
@@ -32,13 +38,15 @@ typedef struct StatementEffects
 	bool drops_replicated;
 	bool drops_local;
 	char *dropped_invalid_index; /* the name of a replicated one */
-	List *dropped_schemas;       /* names of replicated ones */
-	List *dropped_extensions;
-	List *dropped_roles;
+	List *unlisted;              /* ListedObject: those that were in the list of replicated objects */
 } StatementEffects;
 
 /* Runs the statement, and fills in *effects, allocating in effects->memory. */
 extern void effects_observe(StatementEffects *effects, RunStatement run, void *argument);
+/* Called after the observed statement, and after each statement of its extension's script, before anything can use their types. */
+extern void effects_number_types(StatementEffects *effects, const Node *statement);
+/* Runs such a statement of a script. */
+extern void effects_run_in_script(const Node *statement, RunStatement run, void *argument);
 /* Whether the caller is inside effects_observe(). */
 extern bool effects_are_observed(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */

@@ -23,6 +23,7 @@
 
 #include "catalog/store_tables.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/spool.h"
 #include "primary/term/term.h"
 
 /* ---------------------------------------------------------------- kinds of statements */
@@ -37,13 +38,34 @@ static const NodeTag other_statements[] = {
 	/* These are replicated as rows. */
 	T_TruncateStmt, T_RefreshMatViewStmt,
 	/* These concern one server. */
-	T_AlterSystemStmt, T_CreatedbStmt, T_DropdbStmt, T_AlterDatabaseStmt, T_AlterDatabaseRefreshCollStmt,
-	T_CreateTableSpaceStmt, T_DropTableSpaceStmt, T_AlterTableSpaceOptionsStmt, T_CreateSubscriptionStmt,
-	T_AlterSubscriptionStmt, T_DropSubscriptionStmt, T_CreatePublicationStmt, T_AlterPublicationStmt,
-	T_CreateEventTrigStmt, T_AlterEventTrigStmt};
+	T_AlterSystemStmt, T_CreatedbStmt, T_DropdbStmt, T_AlterDatabaseRefreshCollStmt, T_CreateTableSpaceStmt,
+	T_DropTableSpaceStmt, T_AlterTableSpaceOptionsStmt, T_CreateSubscriptionStmt, T_AlterSubscriptionStmt,
+	T_DropSubscriptionStmt, T_CreatePublicationStmt, T_AlterPublicationStmt,
+	/* Its subcommands are DDL. */
+	T_ImportForeignSchemaStmt};
+
+static bool is_this_database(const char *name)
+{
+	return get_database_oid(name, true) == MyDatabaseId;
+}
+
+/* Version 0.4.0 ran some statements on each node, and they stay local on a secondary. */
+static bool replicates_server_changes(void)
+{
+	return term_is_ours() && paxoskv_new_objects != NEW_OBJECTS_LOCAL && objects_are_replicated() &&
+		   !history_is_kept();
+}
+
+static bool sets_connection_limit(const AlterDatabaseStmt *alter)
+{
+	return list_length(alter->options) == 1 && is_this_database(alter->dbname) &&
+		   strcmp(linitial_node(DefElem, alter->options)->defname, "connection_limit") == 0;
+}
 
 bool statement_is_ddl(const Node *statement)
 {
+	if (IsA(statement, AlterDatabaseStmt))
+		return sets_connection_limit((const AlterDatabaseStmt *) statement) && replicates_server_changes();
 	for (int i = 0; i < (int) lengthof(other_statements); i++)
 		if (nodeTag(statement) == other_statements[i])
 			return false;
@@ -122,6 +144,12 @@ List *statement_roles(Node *statement)
 		case T_CreateSchemaStmt:
 			return add_role(roles_of_children(((CreateSchemaStmt *) statement)->schemaElts),
 							((CreateSchemaStmt *) statement)->authrole);
+		case T_CreateUserMappingStmt:
+			return list_make1(((CreateUserMappingStmt *) statement)->user);
+		case T_AlterUserMappingStmt:
+			return list_make1(((AlterUserMappingStmt *) statement)->user);
+		case T_DropUserMappingStmt:
+			return list_make1(((DropUserMappingStmt *) statement)->user);
 		case T_CreatePolicyStmt:
 			return list_copy(((CreatePolicyStmt *) statement)->roles);
 		case T_AlterPolicyStmt:
@@ -376,8 +404,11 @@ static Placement place_grant(GrantStmt *grant)
 {
 	Placements placements;
 
-	if (grant->objtype == OBJECT_LARGEOBJECT || grant->objtype == OBJECT_PARAMETER_ACL ||
-		grant->objtype == OBJECT_TABLESPACE)
+	if (grant->objtype == OBJECT_PARAMETER_ACL)
+		return replicates_server_changes() && !HAS(place_roles(grant->grantees), PLACED_LOCAL)
+				   ? PLACED_REPLICATED
+				   : PLACED_LOCAL;
+	if (grant->objtype == OBJECT_LARGEOBJECT || grant->objtype == OBJECT_TABLESPACE)
 		return PLACED_LOCAL;
 	placements =
 		place_objects(grant->targtype == ACL_TARGET_OBJECT ? grant->objtype : OBJECT_SCHEMA, grant->objects);
@@ -427,11 +458,6 @@ static Placement place_default_privileges(const AlterDefaultPrivilegesStmt *alte
 	return owners == PLACEMENT_BIT(PLACED_BUILTIN) ? PLACED_REPLICATED : only_placement(owners);
 }
 
-static bool is_this_database(const char *name)
-{
-	return get_database_oid(name, true) == MyDatabaseId;
-}
-
 static Placement place_role_settings(const AlterRoleSetStmt *alter)
 {
 	if (alter->database != NULL && !is_this_database(alter->database))
@@ -454,12 +480,29 @@ static Placement place_create_extension(const CreateExtensionStmt *create)
 	return PLACED_NOWHERE;
 }
 
+ListedKind rename_listed_kind(const RenameStmt *rename)
+{
+	static const int kinds[][2] = {{OBJECT_SCHEMA, LISTED_SCHEMA},
+								   {OBJECT_ROLE, LISTED_ROLE},
+								   {OBJECT_EVENT_TRIGGER, LISTED_EVENT_TRIGGER},
+								   {OBJECT_LANGUAGE, LISTED_LANGUAGE},
+								   {OBJECT_FOREIGN_SERVER, LISTED_SERVER},
+								   {OBJECT_FDW, LISTED_WRAPPER}};
+
+	for (int i = 0; i < (int) lengthof(kinds); i++)
+		if (kinds[i][0] == (int) rename->renameType)
+			return (ListedKind) kinds[i][1];
+	return 0;
+}
+
 static Placement place_rename(const RenameStmt *rename)
 {
 	if (rename->relation != NULL)
 		return only_placement(place_relation(rename->relation));
 	if (rename->renameType == OBJECT_SCHEMA || rename->renameType == OBJECT_ROLE)
 		return only_placement(place_object(rename->renameType, (Node *) makeString(rename->subname)));
+	if (rename_listed_kind(rename) != 0)
+		return only_placement(place_object(rename->renameType, rename->object));
 	return rename->renameType == OBJECT_DATABASE ? PLACED_LOCAL : PLACED_NOWHERE;
 }
 
@@ -492,6 +535,10 @@ static Placement place_statement_on_roles(Node *statement)
 		case T_DropRoleStmt:
 		case T_DropOwnedStmt:
 			return only_placement(place_roles(statement_roles(statement)));
+		case T_CreateUserMappingStmt:
+			return only_placement(
+				place_object(OBJECT_FOREIGN_SERVER,
+							 (Node *) makeString(((CreateUserMappingStmt *) statement)->servername)));
 		case T_AlterDefaultPrivilegesStmt:
 			return place_default_privileges((AlterDefaultPrivilegesStmt *) statement);
 		default:

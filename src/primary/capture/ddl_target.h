@@ -21,6 +21,8 @@ extern bool statement_is_about_roles(const Node *statement);
  * 0A000 if it names both kinds.  The statement is not modified.
  */
 extern Placement statement_placement(Node *statement);
+/* Returns 0 unless the object is of a kind that is listed by its name. */
+extern ListedKind rename_listed_kind(const RenameStmt *rename);
 extern bool grant_names_object(const GrantStmt *grant, Placement placement);
 
 /* Raises an error if the statement, which is replicated, uses a local relation or an invalid index without changing it. */

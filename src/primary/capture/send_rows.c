@@ -116,20 +116,50 @@ static void choose_key(Source *source, int n_old_rows)
 	source->has_unique_key = best >= KEY_UNIQUE;
 }
 
-static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows)
+static void fetch_version(Source *source, ItemPointerData tid, TupleTableSlot *slot)
+{
+	if (!table_tuple_fetch_row_version(source->table->relation, &tid, SnapshotAny, slot))
+		elog(ERROR, "could not find a changed row of table \"%s\"",
+			 RelationGetRelationName(source->table->relation));
+}
+
+/* Rows whose keys name dropped objects are found by their hashes. */
+static void check_key(Source *source, const RowNote *notes, int n)
+{
+	ReplicatedTable *table = source->table;
+	bool has_names = false;
+
+	for (int i = 0; i < table->n_keys; i++)
+		has_names |= table->columns[table->keys[i]].has_names;
+	for (int i = 0; has_names && i < n; i++)
+	{
+		if (!ItemPointerIsValid(&notes[i].old))
+			continue;
+		fetch_version(source, notes[i].old, source->old);
+		if (replicated_key_has_oids(table, source->old))
+		{
+			table->n_keys = 0;
+			source->has_unique_key = false;
+			return;
+		}
+	}
+}
+
+static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows, const RowNote *notes, int n)
 {
 	Source source = {.sink = sink, .table = table};
 	Relation relation = table->relation;
 	List *fields;
 
+	source.old = table_slot_create(relation, NULL);
 	choose_key(&source, n_old_rows);
+	check_key(&source, notes, n);
 	fields = list_make4(get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
 						psprintf("%u", columns_checksum(table)), source.has_unique_key ? "unique" : "hashed");
 	for (int i = 0; i < table->n_keys; i++)
 		fields = lappend(fields, psprintf("%d", table->keys[i]));
 	step_send(sink, STEP_TABLE, fields);
 	source.index_check = sink == spool_write ? index_check_begin(relation) : NULL;
-	source.old = table_slot_create(relation, NULL);
 	source.new = table_slot_create(relation, NULL);
 	initStringInfo(&source.step);
 	return source;
@@ -164,7 +194,7 @@ static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row
 	for (int i = 0; i < table->n_columns; i++)
 	{
 		const ReplicatedColumn *column = &table->columns[i];
-		Oid catalog = column->is_plain ? InvalidOid : catalog_of_alias_type(column->input_type);
+		Oid catalog = column->has_names ? catalog_of_alias_type(column->input_type) : InvalidOid;
 		bool is_null = true;
 		Datum value = OidIsValid(catalog) ? slot_getattr(row, column->number, &is_null) : (Datum) 0;
 
@@ -289,13 +319,6 @@ static int join_chains(RowNote *notes, int n)
 	return n_old_rows;
 }
 
-static void fetch_version(Source *source, ItemPointerData tid, TupleTableSlot *slot)
-{
-	if (!table_tuple_fetch_row_version(source->table->relation, &tid, SnapshotAny, slot))
-		elog(ERROR, "could not find a changed row of table \"%s\"",
-			 RelationGetRelationName(source->table->relation));
-}
-
 static bool keeps_unique_key(Source *source, const RowNote *note)
 {
 	if (!source->has_unique_key || !ItemPointerIsValid(&note->new))
@@ -340,7 +363,7 @@ static void send_note(Source *source, RowNote *note)
 
 static void send_notes(ReplicatedTable *table, RowNote *notes, int n, MemoryContext row_memory)
 {
-	Source source = open_source(spool_write, table, join_chains(notes, n));
+	Source source = open_source(spool_write, table, join_chains(notes, n), notes, n);
 	MemoryContext context = MemoryContextSwitchTo(row_memory);
 
 	for (SubTransactionId pass = SEND_UNDECIDED; pass <= SEND_INSERT; pass++)
@@ -622,7 +645,7 @@ void send_all_rows(StepSink sink, Oid id)
 
 	if (has_rows(table->relation))
 	{
-		Source source = open_source(sink, table, 0);
+		Source source = open_source(sink, table, 0, NULL, 0);
 
 		replicated_scan(table, send_insert, &source);
 		close_source(&source);
@@ -682,7 +705,7 @@ static Source *source_for_row(Difference *difference, TupleTableSlot *row)
 	{
 		MemoryContext row_memory = MemoryContextSwitchTo(GetMemoryChunkContext(difference->table));
 
-		difference->source = open_source(spool_write, difference->table, difference->n_old_rows);
+		difference->source = open_source(spool_write, difference->table, difference->n_old_rows, NULL, 0);
 		MemoryContextSwitchTo(row_memory);
 	}
 	return &difference->source;

@@ -16,7 +16,9 @@
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_publication.h"
 #include "catalog/pg_statistic.h"
+#include "catalog/pg_subscription.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
@@ -35,6 +37,8 @@
 #include "primary/capture/sequences.h"
 #include "primary/capture/statements.h"
 #include "primary/capture/write_counts.h"
+#include "primary/catalogs/type_oids.h"
+#include "primary/database_objects.h"
 #include "primary/local_objects.h"
 #include "primary/roles.h"
 #include "primary/term/term.h"
@@ -316,6 +320,7 @@ void primary_executor_start(QueryDesc *query)
 	foreach (cell, plan->rtable)
 		check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
 	counts_begin_statement(plan);
+	type_oids_refresh_cache();
 	foreach (cell, plan->resultRelations)
 		note_target(rt_fetch(lfirst_int(cell), plan->rtable)->relid);
 	foreach (cell, plan->rowMarks)
@@ -562,7 +567,9 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 					 RunStatement run, void *argument)
 {
 	const Node *statement = plan->utilityStmt;
-	bool is_part_of_other = context == PROCESS_UTILITY_SUBCOMMAND || creating_extension;
+	/* IMPORT FOREIGN SCHEMA is replicated as the statements that it has generated. */
+	bool is_part_of_other = creating_extension || (context == PROCESS_UTILITY_SUBCOMMAND &&
+												   !IsA(statement, CreateForeignTableStmt));
 	bool starts_transaction = (IsA(statement, TransactionStmt) &&
 							   ((const TransactionStmt *) statement)->kind <= TRANS_STMT_START) ||
 							  IsA(statement, VariableSetStmt);
@@ -578,7 +585,10 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 	if (is_part_of_other || worker_kind != WORKER_OTHER ||
 		(IsA(statement, TransactionStmt) && !starts_transaction))
 	{
-		run(argument);
+		if (creating_extension && context != PROCESS_UTILITY_SUBCOMMAND)
+			effects_run_in_script(statement, run, argument);
+		else
+			run(argument);
 		return;
 	}
 	if (IsA(statement, CreatedbStmt))
@@ -632,6 +642,11 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 	}
 	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
 		check_new_database_object("a large object");
+	else if (access == OAT_POST_CREATE &&
+			 (catalog == PublicationRelationId || catalog == SubscriptionRelationId) &&
+			 objects_are_replicated())
+		warn_unless_local(catalog == PublicationRelationId ? "the publication" : "the subscription",
+						  "Logical replication is set up on each node.");
 	else if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0 &&
 			 !((ObjectAccessPostCreate *) argument)->is_internal && !effects_are_observed() &&
 			 objects_are_replicated())

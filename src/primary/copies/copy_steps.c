@@ -89,13 +89,6 @@ static ErrorData *try_ddl(StepReplay *replay, const List *fields)
 
 /* ---------------------------------------------------------------- statements that pg_restore could not run */
 
-static bool is_about_missing_name(const ErrorData *error)
-{
-	return error != NULL &&
-		   (error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION || error->sqlerrcode == ERRCODE_UNDEFINED_TABLE ||
-			error->sqlerrcode == ERRCODE_UNDEFINED_OBJECT);
-}
-
 static bool is_about_duplicates(const ErrorData *error)
 {
 	return error != NULL && (error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION ||
@@ -134,7 +127,8 @@ static ErrorData *retry(StepReplay *replay, List *fields, ErrorData *error)
 
 	/* This server's package may not be trusted, as the sender's is. */
 	if (IsA(statement, CreateExtensionStmt) && error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
-		return try_ddl(replay, ddl_fields_of_sql(list_nth(fields, DDL_SQL), NULL));
+		return try_ddl(replay, list_concat(ddl_fields_of_sql(list_nth(fields, DDL_SQL), NULL),
+										   list_copy_tail(fields, DDL_FIELDS)));
 	if (is_about_missing_name(error))
 	{
 		const char *path =
@@ -270,7 +264,9 @@ static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optio
 	/* Another version of the extension may not work with this one's constraints and triggers. */
 	if (is_table_part && extension_has_other_version(more))
 		return;
-	error = try_step(replay, step->kind, step->payload, step->length);
+	do
+		error = try_step(replay, step->kind, step->payload, step->length);
+	while (replay_adapt_to(error));
 	if (is_table_part && (error == NULL || exists_already(error)))
 		return;
 	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && error != NULL)

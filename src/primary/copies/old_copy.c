@@ -8,7 +8,6 @@
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
@@ -19,6 +18,7 @@
 #include "catalog/disk_space.h"
 #include "client/relation_locks.h"
 #include "primary/copies/old_copy.h"
+#include "primary/database_objects.h"
 #include "primary/replay/replay.h"
 #include "primary/roles.h"
 
@@ -191,18 +191,16 @@ static void drop_extension(const char *name)
 	drop_object((ObjectAddress){ExtensionRelationId, get_extension_oid(name, true), 0});
 }
 
-/* A user's cast between the types of extensions is in no schema, and would be in the way if they are kept. */
-static void drop_casts(void)
+static void drop_database_objects(void (*pause)(void))
 {
-	ListCell *cell;
+	List *objects;
 
-	foreach (cell,
-			 catalog_query(
-				 "SELECT oid FROM pg_cast AS c WHERE oid >= $1::oid AND NOT EXISTS (SELECT FROM pg_depend "
-				 "WHERE (classid, objid) = (c.tableoid, c.oid) AND deptype IN ('i', 'e'))",
-				 CppAsString2(FirstNormalObjectId)))
-		if (object_placement(CastRelationId, atooid(lfirst(cell))) == PLACED_REPLICATED)
-			drop_object((ObjectAddress){CastRelationId, atooid(lfirst(cell)), 0});
+	while ((objects = database_objects_find(PLACED_REPLICATED)) != NIL)
+	{
+		drop_object(*(ObjectAddress *) llast(objects));
+		pause();
+	}
+	database_objects_unlist();
 }
 
 /* The names are unlisted last, because they tell the objects from local ones, which must not be dropped. */
@@ -236,13 +234,13 @@ void old_copy_drop(bool is_for_current_schema, void (*pause)(void))
 	privileges_reset_defaults();
 	unlist_all(LISTED_COLUMN);
 	drop_contents(pause);
+	drop_database_objects(pause);
 	if (!is_for_current_schema)
 	{
 		remove_all(LISTED_EXTENSION, &extensions, drop_extension, pause);
 		remove_all(LISTED_SCHEMA, &schemas, replay_drop_schema, pause);
 		return;
 	}
-	drop_casts();
 	foreach (cell, extensions)
 	{
 		if (!is_used_locally(lfirst(cell)))
@@ -264,7 +262,7 @@ void old_copy_confirm(ListedKind kind, const char *name)
 	List **names = kind == LISTED_SCHEMA ? &schemas : kind == LISTED_EXTENSION ? &extensions : &roles;
 	ListCell *cell = find_name(*names, name);
 
-	if (cell != NULL)
+	if (cell != NULL && !is_database_object_kind(kind))
 		*names = list_delete_cell(*names, cell);
 }
 
@@ -281,6 +279,7 @@ void old_copy_keep_as_local(void)
 
 	foreach (cell, schemas)
 		replay_stop_replicating(lfirst(cell));
+	database_objects_unlist();
 	unlist_all(LISTED_EXTENSION);
 	unlist_all(LISTED_SCHEMA);
 	unlist_all(LISTED_ROLE);

@@ -35,6 +35,7 @@
 #include "primary/capture/write_counts.h"
 #include "primary/copies/replicate.h"
 #include "primary/copies/schema_dump.h"
+#include "primary/database_objects.h"
 #include "primary/pending_index.h"
 #include "primary/replay/replay.h"
 #include "primary/roles.h"
@@ -252,6 +253,9 @@ static void record_schemas(const List *schemas, const List *more_roles, bool is_
 	}
 	if (is_first)
 		privileges_record_for_database();
+	foreach (cell, is_first ? database_objects_find(PLACED_LOCAL) : NIL)
+		warn_unless_local(getObjectDescription(lfirst(cell), false),
+						  "It was created before any schema was replicated.");
 }
 
 /* Version 0.4.0 needs the history for its snapshots.  For later ones, this only shows that pg_dump works before anything relies on it. */
@@ -302,7 +306,10 @@ static void adopt(const List *new_schemas)
 	ListCell *object;
 
 	if (new_schemas != NIL)
+	{
 		check_large_objects();
+		database_objects_adopt();
+	}
 	foreach (cell, new_schemas)
 		if (objects_in_schema(get_namespace_oid(lfirst(cell), false)) != NIL)
 			step_send(spool_write, STEP_COPY_NEEDED,
@@ -442,7 +449,13 @@ uint64 replicate_stop(const char *name)
 		foreach (object, objects_in_schema(get_namespace_oid(lfirst(cell), false)))
 			check_object(lfirst(object));
 	if (objects_are_replicated())
+	{
+		foreach (object, database_objects_find(PLACED_REPLICATED))
+			check_object(lfirst(object));
 		return term;
+	}
+	database_objects_send(history_write, LIST_STOP);
+	database_objects_unlist();
 	stop_all(LISTED_EXTENSION);
 	stop_all(LISTED_ROLE);
 	begin_new_history();

@@ -26,8 +26,10 @@
 
 #include "client/relation_locks.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/catalogs/type_oids.h"
 #include "primary/copies/pg_dump.h"
 #include "primary/copies/schema_dump.h"
+#include "primary/database_objects.h"
 #include "primary/roles.h"
 
 typedef struct Script
@@ -164,6 +166,9 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 	*statement =
 		(DumpStatement){.sql = pstrdup(text), .role = script->role, .table_method = script->table_method};
 	statement->search_path = path != NULL ? pstrdup(path) : NULL;
+	if (starts_with(sql, "CREATE TYPE ") || starts_with(sql, "CREATE DOMAIN ") ||
+		starts_with(sql, "CREATE EXTENSION "))
+		statement->type_oids = type_oids_append(NIL, script->object.classId, script->object.objectId);
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -322,6 +327,22 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) AND ('r', rolname) IN (TABLE "                 \
 	"paxoskv.replicated_objects) "                                                                           \
 	"ORDER BY type = 'sequence', 1"
+
+/* Users make functions such as unaccent() immutable in order to index them. */
+#define IMMUTABLE_MEMBERS                                                                                    \
+	"SELECT DISTINCT format('ALTER FUNCTION %s IMMUTABLE', p.oid::regprocedure) FROM pg_extension AS e "     \
+	"JOIN pg_depend AS m ON (m.refclassid, m.refobjid, m.deptype) = (e.tableoid, e.oid, 'e') "               \
+	"JOIN pg_proc AS p ON (p.tableoid, p.oid) = (m.classid, m.objid) "                                       \
+	"JOIN pg_depend AS u ON (u.refclassid, u.refobjid) = (m.classid, m.objid) WHERE provolatile = 'i' "      \
+	"AND u.classid IN ('pg_class'::regclass, 'pg_attrdef'::regclass) "                                       \
+	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
+
+/* Only pg_dumpall has these. */
+#define PARAMETER_PRIVILEGES                                                                                 \
+	"SELECT format('GRANT %s ON PARAMETER %I TO %s%s', privilege_type, parname, " GRANTEE ", " GRANT_OPTION  \
+	") "                                                                                                     \
+	"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 "                                    \
+	"OR ('r', pg_get_userbyid(a.grantee)) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
 
 #define IS_CREATABLE_BY_OWNER                                                                                \
 	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
@@ -662,7 +683,7 @@ static bool is_local(const Script *script, Node *statement)
 		return grant_names_object((GrantStmt *) statement, PLACED_LOCAL) ||
 			   names_local_role(script, statement);
 	if (IsA(statement, AlterDefaultPrivilegesStmt) || IsA(statement, CommentStmt) ||
-		IsA(statement, SecLabelStmt))
+		IsA(statement, SecLabelStmt) || IsA(statement, CreateUserMappingStmt))
 		return statement_placement(statement) == PLACED_LOCAL || names_local_role(script, statement);
 	return IsA(statement, DefineStmt) &&
 		   !objects_contain(LISTED_SCHEMA, strVal(linitial(((DefineStmt *) statement)->defnames)));
@@ -792,6 +813,8 @@ SchemaDump dump_make(void)
 	/* This only frees memory: the caches now have an entry for every object. */
 	InvalidateSystemCaches();
 	add_optional(&owners, MEMBER_OWNERS);
+	add_optional(&owners, IMMUTABLE_MEMBERS);
+	add_optional(&owners, PARAMETER_PRIVILEGES);
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
 	dump.grants = script.grants;
@@ -832,6 +855,7 @@ void dump_send_schemas(StepSink sink)
 		send_schema(sink, lfirst(cell));
 	foreach (cell, objects_names(LISTED_EXTENSION))
 		step_send_object(sink, LIST_ADD, LISTED_EXTENSION, lfirst(cell), NULL);
+	database_objects_send(sink, LIST_ADD);
 }
 
 void dump_send_statement(StepSink sink, const DumpStatement *statement)
@@ -848,7 +872,7 @@ void dump_send_statement(StepSink sink, const DumpStatement *statement)
 	if (statement->table_method != NULL)
 		fields = list_concat(
 			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));
-	step_send(sink, STEP_DDL, fields);
+	step_send(sink, STEP_DDL, step_attach(fields, ATTACHED_TYPE_OIDS, statement->type_oids));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);
 }

@@ -56,9 +56,12 @@ extern void replay_drop_invalid_index(Oid table, const char *name);
 /* Whether the query validates a foreign key in replayed DDL, so that hooks.c has to skip it (M14). */
 extern bool replay_skips_query(const QueryDesc *query);
 
-/* Called by hooks.c, as needs_fmgr_hook and fmgr_hook: an ordinary role's function never runs as a superuser in replayed DDL. */
+/*
+ * Called by hooks.c, as needs_fmgr_hook and fmgr_hook.  An ordinary role's function never runs as a superuser in replayed DDL, and
+ * replicated event triggers fire only on the primary.
+ */
 extern bool replay_confines_function(Oid function);
-extern void replay_confine_function(FmgrHookEventType event, const FmgrInfo *function);
+extern void replay_confine_function(FmgrHookEventType event, FmgrInfo *function);
 
 /* Makes the schemas ordinary ones on this node. */
 extern void replay_stop_replicating(const char *schema);

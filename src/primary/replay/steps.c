@@ -43,12 +43,16 @@
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/move.h"
 #include "primary/capture/sequences.h"
+#include "primary/catalogs/key_indexes.h"
+#include "primary/catalogs/type_oids.h"
+#include "primary/database_objects.h"
 #include "primary/local_objects.h"
 #include "primary/replay/index_build.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
 #include "primary/term/comparison.h"
+#include "primary/term/term.h"
 #include "shared/settings.h"
 
 static bool is_replaying_ddl = false;
@@ -96,6 +100,8 @@ static void adapt_names(Node *statement, const List *fields)
 		((GrantStmt *) statement)->objects = list_make1(makeString(get_database_name(MyDatabaseId)));
 	if (IsA(statement, AlterOwnerStmt) && ((AlterOwnerStmt *) statement)->objectType == OBJECT_DATABASE)
 		((AlterOwnerStmt *) statement)->object = (Node *) makeString(get_database_name(MyDatabaseId));
+	if (IsA(statement, AlterDatabaseStmt))
+		((AlterDatabaseStmt *) statement)->dbname = get_database_name(MyDatabaseId);
 	if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_DATABASE)
 		((CommentStmt *) statement)->object = (Node *) makeString(get_database_name(MyDatabaseId));
 }
@@ -309,6 +315,8 @@ static void adapt_statement(Node *statement, const List *fields)
 		((CreateStmt *) statement)->partbound = parse_bound(result);
 	else if (IsA(statement, CreateStmt))
 		resolve_column_types((CreateStmt *) statement);
+	else if (IsA(statement, CreateForeignTableStmt) && result != NULL)
+		((CreateStmt *) statement)->relation->schemaname = result; /* IMPORT FOREIGN SCHEMA omits it */
 	else if (IsA(statement, DropOwnedStmt))
 		((DropOwnedStmt *) statement)->behavior = DROP_CASCADE;
 	else if (IsA(statement, CreateTableAsStmt))
@@ -342,21 +350,40 @@ static Oid unprivileged_owner(Oid function)
 	return superuser_arg(owner) ? InvalidOid : owner;
 }
 
-bool replay_confines_function(Oid function)
+static bool needs_other_role(Oid function)
 {
 	return is_replaying_ddl && superuser() && OidIsValid(unprivileged_owner(function));
 }
 
+/* What such a trigger writes arrives as rows.  For a secondary's own DDL, it could not write at all. */
+static bool is_silenced(Oid function)
+{
+	return primary_is_in_use() && (worker_kind != WORKER_OTHER || !term_is_ours()) &&
+		   is_replicated_event_trigger(function);
+}
+
+static Datum do_nothing(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_VOID();
+}
+
+bool replay_confines_function(Oid function)
+{
+	return needs_other_role(function) || is_silenced(function);
+}
+
 /* Calls nest, but only the outermost one is made as a superuser, so one saved identity is enough. */
-void replay_confine_function(FmgrHookEventType event, const FmgrInfo *function)
+void replay_confine_function(FmgrHookEventType event, FmgrInfo *function)
 {
 	static int depth = 0;
 	static Oid caller;
 	static int security;
 
+	if (event == FHET_START && is_silenced(function->fn_oid))
+		function->fn_addr = do_nothing;
 	if (event == FHET_START && depth > 0)
 		depth++;
-	else if (event == FHET_START && replay_confines_function(function->fn_oid))
+	else if (event == FHET_START && needs_other_role(function->fn_oid))
 	{
 		GetUserIdAndSecContext(&caller, &security);
 		SetUserIdAndSecContext(unprivileged_owner(function->fn_oid), security);
@@ -380,6 +407,30 @@ static void run_raw(Node *statement, const char *sql)
 	}
 	PopActiveSnapshot();
 	CommandCounterIncrement();
+}
+
+#define DEFAULT_SEARCH_PATH                                                                                  \
+	"SELECT concat_ws(', ', nullif($1, ''), coalesce((SELECT option_value FROM pg_db_role_setting "          \
+	"JOIN pg_database ON oid = setdatabase, pg_options_to_table(setconfig) WHERE setrole = 0 "               \
+	"AND datname = current_database() AND option_name = 'search_path'), 'public'))"
+
+/* An extension's script can look at the value to which RESET would set the search_path, which in a worker has no user's schema. */
+static void run_script(Node *statement, const char *sql)
+{
+	const char *own = pstrdup(GetConfigOptionResetString("search_path"));
+
+	SetConfigOption("search_path",
+					linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))), PGC_SUSET,
+					PGC_S_OVERRIDE);
+	PG_TRY();
+	{
+		run_raw(statement, sql);
+	}
+	PG_FINALLY();
+	{
+		SetConfigOption("search_path", own, PGC_SUSET, PGC_S_OVERRIDE);
+	}
+	PG_END_TRY();
 }
 
 typedef struct DdlStep
@@ -409,18 +460,39 @@ static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
 	return NIL;
 }
 
-/*
- * Returns the statements that restore the defaults of added columns, before these are added.  A child that already has such a column
- * keeps its own default, so if there is one, the statement cannot simply recurse.
- */
-static List *default_restorers(AlterTableStmt *restore, Oid table)
+static bool sets_default(const AlterTableStmt *alter, const char *column)
 {
+	ListCell *cell;
+
+	foreach (cell, alter->cmds)
+	{
+		const AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype == AT_ColumnDefault && command->def != NULL &&
+			strcmp(command->name, column) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Replaces the defaults of added columns with the primary's values, and returns the statements that restore them afterwards.  A child that
+ * already has such a column keeps its own default, so if there is one, the statement cannot simply recurse.
+ */
+static List *default_restorers(AlterTableStmt *alter, const char *values, Oid table)
+{
+	AlterTableStmt *restore = (AlterTableStmt *) added_columns_substitute((Node *) alter, values);
 	List *statements = NIL;
 	bool can_recurse = true;
 	ListCell *member;
 	ListCell *cell;
 
 	if (restore == NULL)
+		return NIL;
+	foreach (cell, restore->cmds)
+		if (sets_default(alter, lfirst_node(AlterTableCmd, cell)->name))
+			restore->cmds = foreach_delete_current(restore->cmds, cell);
+	if (restore->cmds == NIL)
 		return NIL;
 	LockRelationOid(table, AccessExclusiveLock);
 	foreach (member, find_all_inheritors(table, AccessExclusiveLock, NULL))
@@ -468,11 +540,15 @@ static void run_ddl(void *argument)
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))
-		restorers = default_restorers(
-			(AlterTableStmt *) added_columns_substitute(statement, decode_added_values(added)), step->table);
+		restorers = default_restorers((AlterTableStmt *) statement, decode_added_values(added), step->table);
 	spared = roles_with_spared_objects(statement, step->is_snapshot);
 	local_objects_hide(spared, step->is_snapshot);
-	run_without_validation(statement, sql, run_raw);
+	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
+	if (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt))
+		run_script(statement, sql);
+	else
+		run_without_validation(statement, sql, run_raw);
+	effects_number_types(&step->effects, statement);
 	if (replay_suspends_domains)
 		domain_suspend_checks(statement);
 	local_objects_reveal(spared);
@@ -482,8 +558,8 @@ static void run_ddl(void *argument)
 
 static void describe_ddl(void *sql)
 {
-	/* A role's statement contains its password verifier. */
-	if (strncmp(sql, "ALTER ROLE ", strlen("ALTER ROLE ")) != 0)
+	/* A role's statement contains its password verifier, and a user mapping's may contain a password. */
+	if (strncmp(sql, "ALTER ROLE ", strlen("ALTER ROLE ")) != 0 && strcasestr(sql, "OPTIONS") == NULL)
 		errcontext("replay of statement: %.*s", pg_mbcliplen(sql, (int) strlen(sql), 300),
 				   (const char *) sql);
 }
@@ -518,6 +594,9 @@ void replay_ddl(const List *fields, bool is_snapshot)
 		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
 			step_refuse_malformed();
 	step.digest = step_attachment(fields, ATTACHED_DIGEST);
+	step.effects.wanted_type_oids = step_attachment(fields, ATTACHED_TYPE_OIDS);
+	/* Only the steps of version 0.4.0 have neither a digest nor a dump around them. */
+	step.effects.skips_settings = step.digest != NIL || replay_suspends_domains;
 	replay_set_settings(fields, GUC_ACTION_SAVE);
 	identity = become_author(fields);
 	PG_TRY();
@@ -676,6 +755,8 @@ static void replay_object(StepReplay *replay, const List *fields)
 		role_replay_drop(name);
 	else if (kind == LISTED_SCHEMA)
 		replay_schema(replay, action, name, lfourth(fields));
+	else if (is_database_object_kind(kind) && (action == LIST_ADD || action == LIST_RENAME))
+		database_object_make_room(kind, action == LIST_ADD ? name : lfourth(fields));
 	if (action == LIST_MOVE)
 		move_replay();
 	objects_change(action, kind, name, lfourth(fields));
@@ -838,6 +919,7 @@ void replay_begin(StepReplay *replay, bool is_snapshot)
 	initStringInfo(&replay->deferred);
 	replay_expects_statement = false;
 	replay_rows_begin();
+	type_oids_refresh_cache();
 	PushCopiedSnapshot(GetLatestSnapshot());
 }
 

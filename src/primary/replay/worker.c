@@ -274,7 +274,7 @@ void replay_whole_queue(uint64 *position, void (*before_commit)(void))
 		*position = worker.position;
 		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED || pause_ms > RESTORE_RETRY_MAX_MS)
 			ReThrowError(error);
-		if (retries_singly(&worker))
+		if (retries_singly(&worker) || replay_adapt_to(error))
 			continue;
 		pg_usleep(pause_ms * 1000);
 		pause_ms *= 2;
@@ -374,7 +374,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
 	bool needs_index = index_build_was_needed();
 
-	if (retries_singly(worker))
+	if (retries_singly(worker) || replay_adapt_to(error))
 		return;
 	if (needs_index)
 	{

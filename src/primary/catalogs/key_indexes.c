@@ -1,0 +1,106 @@
+/*
+ * key_indexes.c - finds the foreign keys that have a choice of indexes, and moves them to another.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_trigger.h"
+#include "utils/lsyscache.h"
+
+#include "primary/catalogs/catalog_rows.h"
+#include "primary/catalogs/key_indexes.h"
+#include "primary/objects.h"
+
+#define AMBIGUOUS_KEYS                                                                                       \
+	"SELECT unnest(ARRAY[nspname, t.relname, conname, x.relname]) FROM pg_index AS i "                       \
+	"JOIN pg_class AS x ON x.oid = indexrelid "                                                              \
+	"JOIN pg_depend ON (refclassid, refobjid) = ('pg_class'::regclass, x.oid) "                              \
+	"JOIN pg_constraint AS k ON (k.tableoid, k.oid) = (classid, objid) "                                     \
+	"JOIN pg_class AS t ON t.oid = conrelid JOIN pg_namespace AS n ON n.oid = t.relnamespace "               \
+	"WHERE indrelid = $1::oid AND contype = 'f' AND conparentid = 0 "                                        \
+	"AND ('s', nspname) IN (TABLE paxoskv.replicated_objects) AND EXISTS (SELECT FROM pg_index "             \
+	"WHERE indrelid = $1::oid AND indexrelid <> x.oid AND indisunique AND indkey::int2[] @> confkey)"
+
+static List *describe_keys_to(Oid table)
+{
+	int n_unique = 0;
+	ListCell *cell;
+
+	foreach (cell, catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, table))
+		n_unique += ((Form_pg_index) GETSTRUCT(((CatalogRow *) lfirst(cell))->tuple))->indisunique;
+	return n_unique > 1 ? catalog_query(AMBIGUOUS_KEYS, psprintf("%u", table)) : NIL;
+}
+
+List *key_indexes_describe(const Node *statement)
+{
+	const AlterTableStmt *alter = (const AlterTableStmt *) statement;
+	const DropStmt *drop = (const DropStmt *) statement;
+	List *texts = NIL;
+	ListCell *cell;
+
+	foreach (cell, IsA(alter, AlterTableStmt) ? alter->cmds : NIL)
+	{
+		AlterTableType action = lfirst_node(AlterTableCmd, cell)->subtype;
+
+		if (action == AT_DropConstraint || action == AT_DropColumn || action == AT_AlterColumnType)
+			return describe_keys_to(RangeVarGetRelid(alter->relation, NoLock, true));
+	}
+	foreach (cell, IsA(drop, DropStmt) && drop->removeType == OBJECT_INDEX ? drop->objects : NIL)
+	{
+		Oid index = RangeVarGetRelid(makeRangeVarFromNameList(lfirst(cell)), NoLock, true);
+
+		texts = list_concat(texts, describe_keys_to(IndexGetRelation(index, true)));
+	}
+	return texts;
+}
+
+/* A key has a child for each partition of either table. */
+static void move_key(CatalogRow *row, Oid index)
+{
+	Form_pg_constraint key = (Form_pg_constraint) GETSTRUCT(row->tuple);
+	ListCell *cell;
+
+	if (IndexGetRelation(index, false) != key->confrelid)
+	{
+		Relation partition = table_open(key->confrelid, AccessShareLock);
+
+		index = index_get_partition(partition, index);
+		table_close(partition, NoLock);
+	}
+	if (!OidIsValid(index) || index == key->conindid)
+		return;
+	(void) changeDependencyFor(ConstraintRelationId, key->oid, RelationRelationId, key->conindid, index);
+	key->conindid = index;
+	catalog_row_store(row);
+	foreach (cell, catalog_rows(TriggerRelationId, TriggerConstraintIndexId, Anum_pg_trigger_tgconstraint,
+								key->oid))
+	{
+		((Form_pg_trigger) GETSTRUCT(((CatalogRow *) lfirst(cell))->tuple))->tgconstrindid = index;
+		catalog_row_store(lfirst(cell));
+	}
+	foreach (cell, catalog_rows(ConstraintRelationId, ConstraintParentIndexId, Anum_pg_constraint_conparentid,
+								key->oid))
+		move_key(lfirst(cell), index);
+}
+
+/* If this node lacks one of the objects, the statement's digest or the next comparison reports that. */
+void key_indexes_adopt(const List *texts)
+{
+	for (int i = 0; i + 3 < list_length(texts); i += 4)
+	{
+		Oid table = get_relname_relid(list_nth(texts, i + 1), get_namespace_oid(list_nth(texts, i), true));
+		CatalogRow *row = catalog_row(ConstraintRelationId,
+									  get_relation_constraint_oid(table, list_nth(texts, i + 2), true));
+		Oid referenced = row != NULL ? ((Form_pg_constraint) GETSTRUCT(row->tuple))->confrelid : InvalidOid;
+		Oid index = get_relname_relid(list_nth(texts, i + 3), get_rel_namespace(referenced));
+
+		if (row != NULL && OidIsValid(index))
+			move_key(row, index);
+	}
+}

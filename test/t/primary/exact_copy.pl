@@ -1,0 +1,181 @@
+# Statements after which a secondary is hard to keep exact.  None of them may trip a guard (M29), stop replay or need a snapshot, and
+# the result has to survive a switchover, a snapshot and a restore.
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(nodes => 2);
+my $primary = $cluster->primary;
+my ($secondary) = $cluster->secondaries;
+my ($host, $port) = ($cluster->node($primary)->host, $cluster->node($primary)->port);
+my @probes;
+
+# Runs a script, and then a query on the secondary.  The query is repeated on every later copy.
+sub replays
+{
+	my ($name, $script, $query, $expected) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$cluster->query($primary, $script);
+	$expected //= $cluster->query($primary, $query);
+	$cluster->query($secondary, 'SELECT paxos_sync()');
+	my ($error) = slurp_file($cluster->node($secondary)->logfile) =~ /(could not replay .*\n.*)/;
+	is($error // $cluster->query($secondary, $query), $expected, $name) or die "the secondary is of no further use\n";
+	push @probes, [ $query, $expected ];
+	return;
+}
+
+sub probe
+{
+	my ($copy, $id, $name) = @_;
+	return is($copy->query($id, join ";\n", map { $_->[0] } @probes), join("\n", map { $_->[1] } @probes), $name);
+}
+
+replays('a column that gets two defaults', <<'SQL', "SELECT pg_get_expr(adbin, 0) FROM pg_attrdef WHERE adrelid = 'accounts'::regclass", 'false');
+CREATE TABLE accounts AS SELECT 1 AS id;
+ALTER TABLE accounts ADD verified bool NOT NULL DEFAULT true, ALTER verified SET DEFAULT false;
+SQL
+
+replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
+CREATE TABLE customers (a int, b int);
+CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
+ALTER TABLE customers ADD CONSTRAINT a2 UNIQUE (a), ADD CONSTRAINT b2 UNIQUE (b);
+REINDEX INDEX CONCURRENTLY a1; REINDEX INDEX CONCURRENTLY b1;
+CREATE TABLE orders (a int CONSTRAINT kept REFERENCES customers (a), b int REFERENCES customers (b)) PARTITION BY LIST (a);
+CREATE TABLE orders_1 PARTITION OF orders DEFAULT;
+DROP INDEX a1;
+ALTER TABLE customers DROP CONSTRAINT b2 CASCADE;
+DROP TABLE orders_1;
+SQL
+
+replays('hash partitions of an enum', <<'SQL', <<'SQL', 100);
+CREATE TEMP TABLE other_oids (a text);
+CREATE TYPE region AS ENUM ('north', 'south');
+CREATE TABLE sales (region region, id int) PARTITION BY HASH (region, id);
+CREATE TABLE sales_0 PARTITION OF sales FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE sales_1 PARTITION OF sales FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+ALTER TYPE region ADD VALUE 'east' BEFORE 'south'; ALTER TYPE region ADD VALUE IF NOT EXISTS 'west';
+INSERT INTO sales SELECT * FROM unnest(enum_range(NULL::region)), generate_series(1, 25);
+SQL
+SELECT sum((SELECT count(*) FROM sales WHERE region = r AND id = i)) FROM unnest(enum_range(NULL::region)) AS r, generate_series(1, 25) AS i
+SQL
+
+my $range = "SELECT spans(span('a=>1', 'b=>2')) @> 'a=>2'::hstore, '{1}'::positive[]";
+replays('the OIDs of types', <<'SQL', <<"SQL");
+SET ROLE app;
+CREATE EXTENSION hstore;
+CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+CREATE TYPE span AS RANGE (subtype = hstore, multirange_type_name = spans);
+SQL
+$range, '{hstore, hstore[], region, region[], positive, positive[], span, span[], spans, spans[]}'::regtype[]::oid[],
+	(SELECT count(*) FROM pg_shdepend WHERE objid = 'positive'::regtype)
+SQL
+
+$cluster->query($primary, 'CREATE EXTENSION postgres_fdw');
+$cluster->query($secondary, 'SELECT paxos_sync()');
+like($cluster->try($secondary, 'CREATE CAST (varchar AS uuid) WITH INOUT; CREATE SERVER crm FOREIGN DATA WRAPPER postgres_fdw')->{err},
+	qr/WARNING.*cast .* exists only on this node.*WARNING.*server crm/s, 'a secondary warns that its objects stay local');
+replays('objects without a schema', <<"SQL", 'SELECT id, (SELECT count(*) FROM known) FROM remote.accounts', '1|0');
+CREATE CAST (varchar AS uuid) WITH INOUT AS IMPLICIT;
+CREATE ACCESS METHOD pile TYPE TABLE HANDLER heap_tableam_handler;
+CREATE TABLE imports (id uuid, name varchar) USING pile;
+CREATE VIEW known AS SELECT FROM imports WHERE id = name;
+CREATE SERVER "it's" FOREIGN DATA WRAPPER postgres_fdw OPTIONS (port '$port', host '$host', dbname 'postgres');
+CREATE USER MAPPING FOR CURRENT_USER SERVER "it's";
+ALTER SERVER "it's" RENAME TO crm;
+CREATE SCHEMA remote;
+IMPORT FOREIGN SCHEMA public LIMIT TO (accounts) FROM SERVER crm INTO remote;
+SET paxoskv.new_objects = local;
+CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw;
+CREATE USER MAPPING FOR app SERVER own;
+SQL
+
+replays('limits and privileges of the server', <<'SQL', <<'SQL', '77|t');
+ALTER DATABASE postgres CONNECTION LIMIT 77;
+GRANT SET ON PARAMETER log_statement TO app;
+SQL
+SELECT datconnlimit, has_parameter_privilege('app', 'log_statement', 'SET') FROM pg_database WHERE datname = 'postgres'
+SQL
+
+replays('names of hidden and dropped tables', <<'SQL', 'SELECT min(what::text) FILTER (WHERE n = 1), count(*) FROM audit', 'hidden.a|2');
+CREATE SCHEMA hidden CREATE TABLE a () CREATE TABLE b () CREATE TABLE c ();
+CREATE TABLE audit (what regclass PRIMARY KEY, n int, more regclass[] DEFAULT NULL);
+ALTER TABLE audit OWNER TO app;
+INSERT INTO audit VALUES ('hidden.a', 1, NULL), ('hidden.b', 2, '{hidden.a, hidden.b}'), ('hidden.c', 3, NULL);
+DROP TABLE hidden.b, hidden.c;
+DELETE FROM audit WHERE n = 2;
+SQL
+
+replays('a default text search configuration that is gone', <<'SQL', "SELECT 'search'::regconfig");
+CREATE TEXT SEARCH CONFIGURATION search (COPY = english);
+SET default_text_search_config = 'public.search';
+DROP TEXT SEARCH CONFIGURATION search;
+CREATE TEXT SEARCH CONFIGURATION search (COPY = french);
+SQL
+
+replays('partitions beside temporary functions and deferred triggers', <<'SQL', 'TABLE whole', 1);
+CREATE TABLE whole (a int, b int) PARTITION BY LIST (a);
+CREATE FUNCTION pg_temp.f(int) RETURNS text RETURN 'x';
+ALTER TABLE whole ALTER b TYPE text USING pg_temp.f(b);
+ALTER TABLE whole DROP b;
+CREATE TABLE piece AS SELECT 2 AS a;
+CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER later AFTER UPDATE ON piece INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION nothing();
+DO 'BEGIN UPDATE piece SET a = 1; ALTER TABLE whole ATTACH PARTITION piece FOR VALUES IN (1); END';
+SQL
+
+replays('index functions that a dump cannot restore', <<'SQL', 'TABLE words', 'a');
+CREATE EXTENSION unaccent;
+ALTER FUNCTION unaccent(text) IMMUTABLE;
+CREATE TABLE empty (a text); CREATE INDEX ON empty (unaccent(a));
+CREATE FUNCTION inner_key(text) RETURNS text IMMUTABLE RETURN $1;
+CREATE FUNCTION outer_key(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN inner_key($1); END';
+CREATE TABLE words (a text); CREATE INDEX ON words (outer_key(a));
+CREATE FUNCTION add_word() RETURNS void SECURITY DEFINER LANGUAGE sql AS $$INSERT INTO words VALUES ('a')$$;
+SET ROLE app;
+SELECT add_word();
+SQL
+
+# Like pgvector, this raises an error from C that names the setting.
+replays('an index that needs more memory', <<'SQL', "SELECT 'hungry'::regclass");
+CREATE FUNCTION needs_memory(int) RETURNS int IMMUTABLE RETURN
+	CASE WHEN pg_size_bytes(current_setting('maintenance_work_mem')) > 2e8 THEN $1 ELSE ('maintenance_work_mem' || $1)::int END;
+SET maintenance_work_mem = '1GB';
+CREATE INDEX hungry ON accounts (needs_memory(id));
+SQL
+
+my $share = $cluster->query($primary, "SELECT setting FROM pg_config WHERE name = 'SHAREDIR'");
+PaxosKV::Primary::install_package($share, 'extends_path', 1, 1 => <<'SQL');
+DO $$ DECLARE path text := (SELECT reset_val || ', more' FROM pg_settings WHERE name = 'search_path'); BEGIN
+	EXECUTE format('ALTER DATABASE postgres SET search_path = %s; SET search_path = %1$s', path); END $$;
+CREATE TABLE of_script (a int);
+SQL
+$cluster->query($_, 'SELECT pg_reload_conf()') for $cluster->ids;
+$cluster->comes_to_show($primary, "SELECT count(*) FROM paxoskv.kv WHERE value ~ ' extends_path='", 2, 'all nodes have a package');
+replays('... whose script extends the search_path', 'CREATE EXTENSION extends_path', 'SHOW search_path', '"$user", public, more');
+
+replays('an event trigger that writes', <<'SQL', 'SELECT count(*), (SELECT evtname FROM pg_event_trigger) FROM ddl_log', '3|log_ddl');
+CREATE TABLE ddl_log (tag text);
+CREATE FUNCTION log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.ddl_log VALUES (tg_tag); END';
+CREATE EVENT TRIGGER log_ddl ON ddl_command_end EXECUTE FUNCTION log_ddl();
+ALTER EVENT TRIGGER log_ddl ENABLE ALWAYS;
+DROP TABLE IF EXISTS nothing; CREATE SCHEMA IF NOT EXISTS public; CREATE TABLE logged ();
+SQL
+is($cluster->try($secondary, 'CREATE TEMP TABLE scratch ()')->{err}, '', "... is not in the way of a secondary's own DDL");
+
+my $verify = 'SELECT count(*) FROM paxos_verify() WHERE agrees';
+is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, 'the nodes agree');
+my $session = PaxosKV::Session->new($cluster->node($secondary), 'postgres');
+my $before = $session->run(60, $range)->{out};
+$cluster->query($secondary, 'SELECT paxos_resync()');
+probe($cluster, $secondary, 'all of this survives a snapshot');
+is($session->run(60, 'SELECT WHERE false', $range)->{out}, $before, '... also in a session that has used the old types');
+is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, '... after which the nodes agree');
+probe(PaxosKV::Primary->restored([ $cluster->back_up ]), 1, 'it survives a restore');
+$cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DROP SERVER crm CASCADE; DROP TYPE span");
+$cluster->is_same_everywhere('after a switchover');
+
+done_testing();
