@@ -11,9 +11,11 @@
 
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
+#include "catalog/pg_class.h"
 #include "executor/executor.h"
 #include "optimizer/paths.h"
 #include "optimizer/planner.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "tcop/pquery.h"
 #include "tcop/utility.h"
@@ -39,12 +41,15 @@
 #include "multiwriter/size_limits.h"
 #include "planner/planner.h"
 #include "primary/capture/commit.h"
+#include "primary/capture/reads.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/statements.h"
 #include "primary/relay/relay.h"
+#include "primary/replay/decoding.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
 #include "primary/term/blockers.h"
+#include "primary/term/cron.h"
 #include "protect/protect.h"
 #include "rows/capture.h"
 #include "shards/route.h"
@@ -254,6 +259,10 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		admin_functions_check_caller(object);
 		local_effects_note_function(object);
 	}
+	if (access == OAT_NAMESPACE_SEARCH && statement_nesting == 0)
+		reads_before_lookup();
+	if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0)
+		decoding_note_created(object);
 	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */
 	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
 		ddl_note_schema(object);
@@ -364,6 +373,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 						parameters, environment, receiver,       completion};
 
 	preempt_check_statement(statement->utilityStmt);
+	if (statement_nesting == 0)
+		reads_before_utility(statement->utilityStmt);
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		autocommit_check_snapshot();
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
@@ -371,7 +382,11 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	local_effects_note_utility(statement->utilityStmt);
 	call.statement = primary_spare_capture_trigger(grant_name_all_overloads(statement));
 	local_effects_note_statement(false);
+	if (worker_kind == WORKER_SCHEMA_REPLAY)
+		decoding_flush();
 	run_utility(&call);
+	if (worker_kind == WORKER_SCHEMA_REPLAY)
+		decoding_flush();
 	local_effects_note_statement(false);
 	protect_check_replication(change);
 	if (statement_nesting == 0)
@@ -380,12 +395,26 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 
 /* ---------------------------------------------------------------- transactions and errors */
 
+static void on_worker_xact_event(XactEvent event)
+{
+	if (event == XACT_EVENT_PRE_COMMIT)
+	{
+		cron_before_commit();
+		decoding_flush();
+	}
+	else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+		decoding_reset();
+}
+
 /*
  * The order matters before a commit or prepare, when a callback may still raise an error.  Those that refuse the transaction
  * outright come first, so that it fails with their error and not with a serialization failure, which the client would retry.
  */
 static void on_xact_event(XactEvent event, void *argument)
 {
+	if (MyBgworkerEntry != NULL)
+		on_worker_xact_event(event);
+	reads_xact_event(event);
 	relay_xact_event(event);
 	preempt_xact_event(event);
 	primary_check_xact_event(event);

@@ -18,6 +18,7 @@
 #include "storage/proc.h"
 #include "utils/wait_event.h"
 #if PG_VERSION_NUM >= 160000
+#include "utils/guc_hooks.h"
 #include "varatt.h"
 #endif
 #if PG_VERSION_NUM >= 180000

@@ -21,7 +21,7 @@
 #include "catalog/kv_lookup.h"
 #include "catalog/store_tables.h"
 #include "client/privileges.h"
-#include "primary/capture/statements.h"
+#include "primary/capture/reads.h"
 #include "shards/route.h"
 #include "shared/absent_cache.h"
 #include "shared/tid_cache.h"

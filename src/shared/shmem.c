@@ -13,6 +13,7 @@
 #include "shared/arena.h"
 #include "shared/lease_holds.h"
 #include "shared/primary_board.h"
+#include "shared/read_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/tid_cache.h"
@@ -64,7 +65,7 @@ static Size shared_size(void)
 void shmem_request_space(void)
 {
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
-	RequestAddinShmemSpace(primary_board_size());
+	RequestAddinShmemSpace(add_size(primary_board_size(), sizeof(ReadBoard)));
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
 
@@ -180,6 +181,7 @@ void shmem_startup(void)
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
+	read_board_attach();
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);
 }

@@ -33,6 +33,7 @@
 #include "primary/capture/ddl_capture.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/index_check.h"
+#include "primary/capture/reads.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/statements.h"
@@ -44,198 +45,9 @@
 #include "primary/term/term.h"
 #include "shared/workers.h"
 
-#define POLL_MS 20
-
-/* The transaction in which this session has last waited for replay, and whether that wait succeeded. */
-static struct
-{
-	TimestampTz statement_start;
-	TimestampTz transaction_start;
-	bool is_stale;
-} last_wait;
-
-/* ---------------------------------------------------------------- reads on a secondary (M21) */
-
-static bool is_replayed(uint64 slot)
-{
-	return pg_atomic_read_u64(&primary_board->replayed_slot) >= slot || primary_active_term() != 0;
-}
-
-/* Returns false if replay has stopped, or has not got there within paxoskv.commit_timeout. */
-static bool wait_for_replay(uint64 applied)
-{
-	uint64 slot = Min(applied, pg_atomic_read_u64(&primary_board->queued_slot));
-	uint64 deadline = request_deadline();
-
-	if (!is_replayed(slot))
-		primary_wake(PRIMARY_REPLAY);
-	while (!is_replayed(slot) && !primary_cannot_replay() && request_time_left(deadline) > 0)
-		(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
-										   compat_wait_event("PaxoskvReplay"));
-	ConditionVariableCancelSleep();
-	return is_replayed(slot);
-}
-
-pg_noreturn static void refuse_stale_read(void)
-{
-	const char *error = primary_read_replay_error();
-
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
-		 errmsg("this node has not yet replayed the primary's latest transactions"),
-		 error[0] != '\0' && superuser() ? errdetail("%s", error) : 0,
-		 errhint(
-			 "Retry, use another node, or set paxoskv.read_consistency to \"local\" to read stale data.")));
-}
-
-pg_noreturn static void refuse_incomplete(void)
-{
-	ereport(
-		ERROR,
-		(errcode(ERRCODE_INSUFFICIENT_RESOURCES), errmsg("this node has not finished loading a snapshot"),
-		 errdetail("Its copy of the replicated schemas is incomplete."),
-		 errhint(
-			 "Retry later, or use another node. View paxoskv.snapshot_progress shows the remaining time.")));
-}
-
-void primary_wait_for_replay(uint64 slot)
-{
-	bool is_fresh = wait_for_replay(slot);
-
-	/* Readiness probes rely on this. */
-	if (primary_is_incomplete())
-		refuse_incomplete();
-	if (!is_fresh && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
-		refuse_stale_read();
-}
-
-static bool needs_wait(void)
-{
-	return paxoskv_read_consistency != READ_LOCAL && worker_kind == WORKER_OTHER &&
-		   primary_active_term() == 0 && !RecoveryInProgress();
-}
-
-static bool catch_up(void)
-{
-	bool is_fresh = wait_for_replay(client_wait_for_read((ReadLevel) paxoskv_read_consistency));
-
-	last_wait.statement_start = GetCurrentStatementStartTimestamp();
-	last_wait.transaction_start = GetCurrentTransactionStartTimestamp();
-	last_wait.is_stale = !is_fresh;
-	return is_fresh;
-}
-
-/*
- * A transaction snapshot is taken before we know what will be read, so the wait has to come first.  If replay is behind, only a
- * later read of a replicated table fails.
- */
-static void wait_before_transaction_snapshot(void)
-{
-	if (IsolationUsesXactSnapshot() && !FirstSnapshotSet && needs_wait() &&
-		last_wait.transaction_start != GetCurrentTransactionStartTimestamp() &&
-		pg_atomic_read_u32(&paxos_shared->admission) == ADMIT)
-		(void) catch_up();
-}
-
-static TransactionId *copy_xids(const TransactionId *xids, Size n)
-{
-	return n == 0 ? NULL
-				  : memcpy(MemoryContextAlloc(TopTransactionContext, n * sizeof(*xids)), xids,
-						   n * sizeof(*xids));
-}
-
-/*
- * Makes a statement's snapshot see what has been committed until now.  The portal and the snapshot stack point to it, so it is
- * changed in place.  Its xmin stays, as snapshots are ordered by it, and an older one is still a valid lower bound.
- */
-static void renew_snapshot(Snapshot snapshot)
-{
-	Snapshot latest;
-
-	if (snapshot == NULL || snapshot->snapshot_type != SNAPSHOT_MVCC || !snapshot->copied ||
-		IsInParallelMode())
-		return;
-	latest = GetLatestSnapshot();
-	snapshot->xip = copy_xids(latest->xip, latest->xcnt);
-	snapshot->subxip = copy_xids(latest->subxip, latest->suboverflowed ? 0 : (Size) latest->subxcnt);
-	snapshot->xcnt = latest->xcnt;
-	snapshot->subxcnt = latest->suboverflowed ? 0 : latest->subxcnt;
-	snapshot->suboverflowed = latest->suboverflowed;
-	snapshot->xmax = latest->xmax;
-}
-
-static bool has_transaction_snapshot(void)
-{
-	return IsolationUsesXactSnapshot() && IsTransactionBlock();
-}
-
-/* A statement that began while this node was catching up must not run on the primary with the snapshot that it took then. */
-static void check_snapshot_is_of_term(QueryDesc *query)
-{
-	static uint64 seen_term = 0;
-	uint64 term = pg_atomic_read_u64(&primary_board->active_term);
-
-	if (term == 0 || term == seen_term)
-		return;
-	if (!has_transaction_snapshot())
-		renew_snapshot(query->snapshot);
-	else if (GetCurrentTransactionStartTimestamp() <=
-			 (TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
-		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-						errmsg("could not serialize access because this node has just become the primary"),
-						errhint("Retry the transaction.")));
-	if (GetCurrentTransactionStartTimestamp() >
-		(TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
-		seen_term = term;
-}
-
-/* Under READ COMMITTED, the first query of each of the client's statements waits, and then gets a new snapshot. */
-static void wait_before_query(QueryDesc *query)
-{
-	bool has_waited = IsolationUsesXactSnapshot()
-						  ? last_wait.transaction_start == GetCurrentTransactionStartTimestamp()
-						  : last_wait.statement_start == GetCurrentStatementStartTimestamp();
-
-	if (has_waited ? last_wait.is_stale : !catch_up())
-		refuse_stale_read();
-	if (!has_waited && !has_transaction_snapshot())
-		renew_snapshot(query->snapshot);
-}
-
-/* ---------------------------------------------------------------- reads beside a snapshot's load (M28) */
-
-/* Functions and views count too: until the load is complete, they may lack their owners and privileges. */
-static void check_is_loaded(Oid catalog, Oid object)
-{
-	if (object < FirstNormalObjectId || worker_kind != WORKER_OTHER || IsParallelWorker() ||
-		MyBackendType == B_AUTOVAC_WORKER || !objects_are_incomplete() ||
-		object_placement(catalog, object) != PLACED_REPLICATED)
-		return;
-	refuse_incomplete();
-}
-
 void primary_check_function(Oid function)
 {
-	check_is_loaded(ProcedureRelationId, function);
-}
-
-/* An older MVCC snapshot would find some of the new tables empty.  None is older than an ID that is about to wrap around. */
-static void check_sees_load(Snapshot snapshot)
-{
-	static uint64 seen = 0;
-	uint64 xid = pg_atomic_read_u64(&primary_board->copy_xid);
-
-	if (xid == seen || worker_kind != WORKER_OTHER || snapshot == NULL ||
-		snapshot->snapshot_type != SNAPSHOT_MVCC)
-		return;
-	if (U64FromFullTransactionId(ReadNextFullTransactionId()) - xid >= PG_INT32_MAX / 2 ||
-		TransactionIdPrecedes((TransactionId) xid, TransactionXmin))
-		seen = xid;
-	else if (XidInMVCCSnapshot((TransactionId) xid, snapshot) && TransactionIdDidCommit((TransactionId) xid))
-		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-						errmsg("could not serialize access because this node has just loaded a snapshot"),
-						errhint("Retry the transaction.")));
+	reads_check_is_loaded(ProcedureRelationId, function);
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -298,17 +110,6 @@ static void note_target(Oid relation)
 		moved_sequences_expect();
 }
 
-static bool reads_replicated(const PlannedStmt *plan)
-{
-	ListCell *cell;
-
-	foreach (cell, plan->rtable)
-		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_RELATION &&
-			relation_is_replicated(lfirst_node(RangeTblEntry, cell)->relid))
-			return true;
-	return false;
-}
-
 void primary_executor_start(QueryDesc *query)
 {
 	const PlannedStmt *plan = query->plannedstmt;
@@ -318,7 +119,7 @@ void primary_executor_start(QueryDesc *query)
 	if (IsParallelWorker() || am_state_writer() || !objects_are_replicated())
 		return;
 	foreach (cell, plan->rtable)
-		check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
+		reads_check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
 	counts_begin_statement(plan);
 	type_oids_refresh_cache();
 	foreach (cell, plan->resultRelations)
@@ -331,18 +132,14 @@ void primary_executor_start(QueryDesc *query)
 			relation_is_replicated(rt_fetch(mark->rti, plan->rtable)->relid))
 			begin_write("lock rows of a replicated table");
 	}
-	if (!reads_replicated(plan))
-		return;
-	if (needs_wait())
-		wait_before_query(query);
-	check_snapshot_is_of_term(query);
-	check_sees_load(query->snapshot);
+	reads_check_query(query);
 }
 
 void primary_statement_end(bool is_finished)
 {
 	if (worker_kind != WORKER_OTHER || IsParallelWorker() || !IsTransactionState())
 		return;
+	reads_statement_end();
 	moved_sequences_publish();
 	if (is_finished)
 		send_changes_if_many();
@@ -354,7 +151,7 @@ static void check_copy(const CopyStmt *copy)
 {
 	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
 
-	check_is_loaded(RelationRelationId, relation);
+	reads_check_is_loaded(RelationRelationId, relation);
 	if (copy->is_from && relation_is_replicated(relation))
 	{
 		begin_write("change a replicated table");
@@ -362,12 +159,8 @@ static void check_copy(const CopyStmt *copy)
 	}
 	else if (copy->is_from)
 		primary_commit_note_local_change();
-	else if (relation_is_replicated(relation) && needs_wait() && !IsolationUsesXactSnapshot())
-	{
-		if (!catch_up())
-			refuse_stale_read();
-		renew_snapshot(GetActiveSnapshot());
-	}
+	else if (relation_is_replicated(relation))
+		reads_check_copy(copy->relation);
 }
 
 /* COPY only locks its table when it runs, and a load may have replaced the table by then. */
@@ -375,9 +168,9 @@ static void recheck_copy(const CopyStmt *copy)
 {
 	Oid relation = copy->relation != NULL ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
 
-	check_is_loaded(RelationRelationId, relation);
+	reads_check_is_loaded(RelationRelationId, relation);
 	if (relation_is_replicated(relation))
-		check_sees_load(GetActiveSnapshot());
+		reads_check_sees_load(GetActiveSnapshot());
 }
 
 static void check_lock(const LockStmt *lock)
@@ -388,9 +181,11 @@ static void check_lock(const LockStmt *lock)
 	{
 		Oid relation = RangeVarGetRelid(lfirst(cell), NoLock, true);
 
-		check_is_loaded(RelationRelationId, relation);
+		reads_check_is_loaded(RelationRelationId, relation);
 		if (lock->mode > AccessShareLock && relation_is_replicated(relation))
 			begin_write("lock a replicated table");
+		else if (relation_is_replicated(relation))
+			reads_check_lock();
 	}
 }
 
@@ -624,7 +419,7 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		if (is_copy)
 			recheck_copy((const CopyStmt *) statement);
 		if (starts_transaction)
-			wait_before_transaction_snapshot();
+			reads_before_transaction_snapshot();
 	}
 }
 
@@ -637,7 +432,7 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 		return;
 	if (access == OAT_FUNCTION_EXECUTE)
 	{
-		check_is_loaded(catalog, object);
+		reads_check_is_loaded(catalog, object);
 		moved_sequences_note_function(object);
 	}
 	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())

@@ -25,8 +25,6 @@ extern PlannedStmt *primary_spare_capture_trigger(PlannedStmt *plan);
 /* A top-level statement has run, or has returned a batch of rows. */
 extern void primary_statement_end(bool is_finished);
 
-/* For paxos_sync(): waits until replay has reached a slot that is already applied.  Returns at once if replay has stopped. */
-extern void primary_wait_for_replay(uint64 slot);
 /* For fmgr_hook, which sees every call of a SECURITY DEFINER function, even by a trigger or the planner. */
 extern void primary_check_function(Oid function);
 

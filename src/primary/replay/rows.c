@@ -22,6 +22,7 @@
 
 #include "command/row.h"
 #include "primary/capture/send_rows.h"
+#include "primary/replay/decoding.h"
 #include "primary/replay/index_build.h"
 #include "primary/replay/replay.h"
 #include "rows/row_writer.h"
@@ -92,6 +93,7 @@ void replay_empty_table(Oid table)
 	LockRelationOid(table, AccessExclusiveLock);
 	identity = replay_become_owner(table);
 	rewrite_table(table, false);
+	decoding_note_emptied(table);
 	replay_restore(identity);
 }
 
@@ -105,6 +107,7 @@ void replay_rows_begin(void)
 void replay_rows_expect_copy(void)
 {
 	rows.is_copy = true;
+	decoding_expect_copy();
 }
 
 /* An open table keeps its name, because DDL closes all tables and others cannot get the lock. */
@@ -183,6 +186,7 @@ void replay_select_table(const List *fields)
 	Oid id;
 
 	replay_leave_table();
+	decoding_flush();
 	if (list_length(rows.targets) == OPEN_TABLES_MAX)
 		replay_close_tables();
 	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))

@@ -6,11 +6,13 @@
 #include <signal.h>
 
 #include "catalog/pg_type.h"
+#include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
 #include "utils/array.h"
 #include "utils/fmgrprotos.h"
+#include "utils/memutils.h"
 #include "utils/wait_event.h"
 
 #include "client/relation_locks.h"
@@ -30,21 +32,21 @@ static uint64 blocked_since_ms = 0;
 static uint64 canceled_since_ms = 0;
 
 /* A reader may hold up the index builder for as long as nothing waits for that.  A primary's sessions are never canceled. */
-static int awaited_index_builder(void)
+static int awaited_index_builder(bool for_promotion)
 {
 	IndexBuild *build = &primary_board->index_build;
 	int procno = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_INDEX_BUILDER]);
 	int replay = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]);
 	bool is_awaited = pg_atomic_read_u32(&build->is_awaited) != 0 ||
-					  pg_atomic_read_u32(&build->is_unique) != 0 ||
+					  (for_promotion && pg_atomic_read_u32(&build->is_unique) != 0) ||
 					  (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL);
 
 	return is_awaited && pg_atomic_read_u64(&primary_board->active_term) == 0 ? procno : NO_PROC;
 }
 
-static List *blocked_workers(void)
+static List *blocked_workers(bool for_promotion)
 {
-	int procnos[] = {awaited_index_builder(),
+	int procnos[] = {awaited_index_builder(for_promotion),
 					 (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]),
 					 (int) pg_atomic_read_u32(&paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING].procno)};
 	List *pids = NIL;
@@ -82,28 +84,53 @@ static void terminate_if_copying(int pid, bool is_urgent)
 		(void) kill(pid, SIGTERM);
 }
 
-/* They get the error that a hot standby gives its readers. */
-static void cancel_blockers_of(int worker, bool is_urgent, bool is_overdue)
+static List *blockers_of(int worker)
 {
 	/* Given this, the iterator needs no catalog, and so no transaction. */
 	ArrayMetaState integers = {
 		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
 	ArrayIterator pids = array_create_iterator(
 		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(worker))), 0, &integers);
+	List *blockers = NIL;
 	Datum value;
 	bool is_null;
 
 	while (array_iterate(pids, &value, &is_null))
+		blockers = lappend_int(blockers, DatumGetInt32(value));
+	return blockers;
+}
+
+bool blockers_include_me(void)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurTransactionContext, "paxoskv blockers", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = MemoryContextSwitchTo(memory);
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, blocked_workers(false))
+		found |= list_member_int(blockers_of(lfirst_int(cell)), MyProcPid);
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+	return found;
+}
+
+/* They get the error that a hot standby gives its readers. */
+static void cancel_blockers_of(int worker, bool is_urgent, bool is_overdue)
+{
+	ListCell *cell;
+
+	foreach (cell, blockers_of(worker))
 	{
-		signal_blocker(DatumGetInt32(value), is_overdue);
-		terminate_if_copying(DatumGetInt32(value), is_urgent);
+		signal_blocker(lfirst_int(cell), is_overdue);
+		terminate_if_copying(lfirst_int(cell), is_urgent);
 	}
 }
 
 /* Blockers get no time at all if the cluster is waiting for us. */
 void blockers_cancel(const TermView *view, uint64 changed_ms)
 {
-	const List *workers = blocked_workers();
+	const List *workers = blocked_workers(true);
 	uint64 now = boot_clock_ms();
 	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
 	ListCell *cell;

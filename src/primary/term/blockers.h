@@ -21,4 +21,7 @@ extern void blockers_note_dependency(void);
 /* Called by hooks.c.  At PREPARE TRANSACTION, releases the read locks on replicated relations, and raises 0A000 if others remain. */
 extern void blockers_xact_event(XactEvent event);
 
+/* Whether replay cannot go on until this transaction ends. */
+extern bool blockers_include_me(void);
+
 #endif /* PAXOSKV_PRIMARY_TERM_BLOCKERS_H */

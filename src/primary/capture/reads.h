@@ -1,0 +1,31 @@
+/*
+ * reads.h - a read of replicated tables sees every acknowledged transaction, or fails (M21).
+ */
+#ifndef PAXOSKV_PRIMARY_CAPTURE_READS_H
+#define PAXOSKV_PRIMARY_CAPTURE_READS_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/execdesc.h"
+
+/* Called by hooks.c. */
+extern void reads_before_lookup(void);
+extern void reads_before_utility(const Node *statement);
+extern void reads_xact_event(XactEvent event);
+
+/* Called by statements.c. */
+extern void reads_before_transaction_snapshot(void);
+extern void reads_check_query(QueryDesc *query);
+extern void reads_check_copy(const RangeVar *name);
+extern void reads_check_lock(void);
+extern void reads_statement_end(void);
+
+/* M28: these raise an error if the object is still being loaded, or if the MVCC snapshot is older than the last load. */
+extern void reads_check_is_loaded(Oid catalog, Oid object);
+extern void reads_check_sees_load(Snapshot snapshot);
+
+/* For paxos_sync(): waits until replay has reached a slot that is already applied.  Returns at once if replay has stopped. */
+extern void primary_wait_for_replay(uint64 slot);
+
+#endif /* PAXOSKV_PRIMARY_CAPTURE_READS_H */

@@ -1,0 +1,154 @@
+# A read on a secondary sees all of every acknowledged transaction or fails, and does not deadlock with replay (M21).
+
+use strict;
+use warnings;
+
+use IPC::Run;
+use PaxosKV::Primary;
+use PaxosKV::Wire qw(query statement execute sync);
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(conf => "paxoskv.max_apply_delay = -1\nmax_connections = 60\n");
+my $primary = $cluster->primary;
+my ($secondary, $other) = $cluster->secondaries;
+$cluster->as_app(<<'SQL');
+CREATE TABLE obstacle ();
+CREATE TABLE account (id int PRIMARY KEY, n int);
+INSERT INTO account VALUES (1, 0), (2, 0);
+CREATE MATERIALIZED VIEW totals AS TABLE account;
+CREATE UNIQUE INDEX ON totals (id);
+CREATE FUNCTION balance(i int) RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM account WHERE id = i); END';
+CREATE FUNCTION latest(i int) RETURNS int LANGUAGE sql AS 'SELECT n FROM account WHERE id = i';
+CREATE FUNCTION nested_balance(i int) RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN balance(i); END';
+CREATE FUNCTION nested_latest(i int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN latest(i); END';
+SQL
+
+sub session { return PaxosKV::Wire->new($cluster->node($secondary), 'paxoskv.commit_timeout' => $cluster->patience . 's', @_); }
+sub shown { my ($answer) = @_; return $answer->{state} eq '00000' ? "@{ $answer->{values} }" : $answer->{state}; }
+sub ask { my ($session, $sql) = @_; return shown($session->ask(query($sql))); }
+sub run_prepared { return PaxosKV::Wire::message('B', pack 'Z* Z* n3', '', 'prepared', 0, 0, 0) . execute() . sync(); }
+sub replayed { $cluster->as_app($_[0]); return $cluster->query($secondary, 'SELECT paxos_sync()'); }
+
+# Replay stands still until the returned session ends its transaction.
+sub hold_replay
+{
+	my $holder = session();
+	ask($holder, $_) for 'SELECT paxos_sync()', 'BEGIN; TABLE obstacle';
+	$cluster->as_app('TRUNCATE obstacle');
+	return $holder;
+}
+
+sub dumped
+{
+	my ($settings, @options) = @_;
+	my $node = $cluster->node($secondary);
+	local $ENV{PGOPTIONS} = join ' ', map { "-c paxoskv.$_" } @$settings;
+	my @command = ($node->installed_command('pg_dump'), @options, '-d', $node->connstr('postgres'));
+	return IPC::Run::run(\@command, '>', \my $dump, '2>', \my $errors) ? 'dumped' : 'refused';
+}
+
+# Sends each read at each isolation level while replay has yet to run the change.
+sub all_see
+{
+	my ($change, $expected, %reads) = @_;
+	my @cases;
+	$cluster->query($secondary, 'SELECT paxos_sync()');
+	for my $level ('read committed', 'repeatable read', 'serializable')
+	{
+		push @cases, map { [ session(default_transaction_isolation => $level), $reads{$_}, "$_, $level" ] } sort keys %reads;
+	}
+	ask($_->[0], 'PREPARE prepared AS SELECT n FROM account; EXECUTE prepared') for @cases;
+	my $holder = hold_replay();
+	$cluster->as_app($change);
+	$_->[0]->send($_->[1]) for @cases;
+	my $running = "SELECT count(*) FROM pg_stat_activity WHERE wait_event IS NULL AND backend_type = 'client backend'";
+	$cluster->wait_for('the readers to wait', sub { $cluster->query($secondary, $running) == 1 });
+	ask($holder, 'COMMIT');
+	is(shown($_->[0]->await), $expected, $_->[2]) for @cases;
+	return;
+}
+
+subtest 'a pending transaction' => sub {
+	all_see(
+		'UPDATE account SET n = 1', '1 1',
+		'two statements' => query('SELECT n FROM account WHERE id = 1; SELECT n FROM account WHERE id = 2'),
+		'nested functions' => query('SELECT nested_latest(1) UNION ALL SELECT nested_balance(2)'));
+};
+
+subtest 'a pending migration' => sub {
+	all_see(
+		'ALTER TABLE account ADD added int DEFAULT 2; UPDATE account SET n = 2; CREATE TABLE created AS TABLE account', '2 2',
+		'a new column' => query('SELECT added FROM public.account'),
+		'a new table' => statement('SELECT n FROM created') . sync(),
+		'EXECUTE' => query('EXECUTE prepared'),
+		'Bind' => run_prepared(),
+		'functions' => statement('SELECT latest(1) UNION ALL SELECT balance(2)') . sync(),
+		'COPY' => query('COPY created TO STDOUT; VALUES (2), (2)'),
+		'a cursor' => query('BEGIN; DECLARE c CURSOR FOR SELECT n FROM account; FETCH ALL c; COMMIT'));
+};
+
+subtest 'replay is behind' => sub {
+	my $holder = hold_replay();
+	is(dumped(['commit_timeout=1s'], $_, '-t', 'account'), 'refused', "pg_dump $_") for '--data-only', '--schema-only';
+	is($cluster->try($secondary, "SET paxoskv.commit_timeout = '1s'; BEGIN ISOLATION LEVEL REPEATABLE READ; COPY account TO STDOUT")->{state},
+		'53000', 'COPY');
+	my $monitor = session('paxoskv.commit_timeout' => '10min', statement_timeout => $cluster->patience . 's');
+	is(ask($monitor, $_), 1, "no wait in: $_")
+	  for "SELECT count(*) FROM paxos_get('account')", 'WITH s AS (SELECT FROM paxos_status()) SELECT count(*) FROM s',
+	  'CREATE TEMP TABLE mine AS SELECT 1; TABLE mine';
+	is(ask($holder, 'TABLE account'), '40001', 'a reader does not wait for replay that waits for it');
+};
+
+subtest 'older snapshots' => sub {
+	my $reader = session();
+	is(ask($reader, 'BEGIN; DECLARE c CURSOR FOR SELECT nested_balance(i) FROM generate_series(1, 2) AS i; FETCH c'), 2, 'a cursor');
+	replayed('UPDATE account SET n = 3');
+	is(ask($reader, 'FETCH c; SELECT balance(2); COMMIT'), '2 3', '... keeps its snapshot, and the next query gets a new one');
+	for my $case ([ 'CONCURRENTLY', 'SELECT n FROM totals', '0 0' ], [ '', 'TABLE totals', '40001' ], [ '', 'COPY created TO STDOUT', '40001' ])
+	{
+		my ($option, $read, $expected) = @$case;
+		ask($reader, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+		replayed("REFRESH MATERIALIZED VIEW $option totals; ALTER TABLE created ALTER n TYPE int USING n + 1");
+		is(ask($reader, $read), $expected, "not empty after a refill: $read");
+		ask($reader, 'ROLLBACK');
+	}
+	ask($reader, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$cluster->query($secondary, 'SELECT paxos_resync()');
+	is(ask($reader, 'TABLE account'), '40001', 'not empty after a load');
+};
+
+subtest 'a transaction that begins without a quorum' => sub {
+	$cluster->stop($secondary);
+	$cluster->as_app('UPDATE account SET n = 4');
+	$cluster->pause($_) for $primary, $other;
+	$cluster->start($secondary);
+	$cluster->wait_for('the lack of a quorum', sub { $cluster->refuses($secondary) });
+	my $reader = session();
+	is(ask($reader, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM paxos_status()'), 1, 'can read the status');
+	$cluster->resume($_) for $primary, $other;
+	$cluster->query($secondary, 'SELECT paxos_sync()');
+	is(ask($reader, 'SELECT n FROM account'), '40001', '... but no stale rows');
+};
+
+subtest 'a node that differs' => sub {
+	($secondary) = $cluster->secondaries;
+	# The local column keeps the node from repairing itself.
+	$cluster->query($secondary, <<'SQL');
+BEGIN;
+SET paxoskv.new_objects = local;
+CREATE TABLE information_schema.anchor (a account);
+UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 'created'::regclass;
+UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE oid = 'created'::regclass;
+INSERT INTO information_schema.created VALUES (99);
+UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE oid = 'information_schema.created'::regclass;
+UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'created'::regclass;
+COMMIT;
+SQL
+	$cluster->query($cluster->primary, 'SELECT paxos_verify()');
+	$cluster->wait_for('the verdict', sub { $cluster->status($secondary, 'replay_error') =~ /differ/ });
+	my $reader = session('paxoskv.read_consistency' => 'local');
+	is(ask($reader, $_), '53000', "refuses $_") for 'TABLE account', 'COPY account TO STDOUT';
+	is(dumped([ 'read_consistency=local', 'new_objects=local' ], '-n', 'public'), 'dumped', 'a superuser can rescue its copy');
+};
+
+done_testing();
