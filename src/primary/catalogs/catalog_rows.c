@@ -401,6 +401,7 @@ static char *value_text(const CatalogRow *row, AttrNumber column)
 	Oid element = attribute->attlen == -1 ? get_element_type(attribute->atttypid) : InvalidOid;
 	bool is_null;
 	Datum value = heap_getattr(row->tuple, column, row->columns, &is_null);
+	bool are_options = strstr(NameStr(attribute->attname), "options") != NULL;
 	ArrayIterator elements;
 	List *texts = NIL;
 
@@ -412,9 +413,16 @@ static char *value_text(const CatalogRow *row, AttrNumber column)
 		return scalar_text(row, column, attribute->atttypid, value);
 	elements = array_create_iterator(DatumGetArrayTypeP(value), 0, NULL);
 	while (array_iterate(elements, &value, &is_null))
-		texts = lappend(texts, is_null ? "" : scalar_text(row, column, element, value));
-	return psprintf("(%s)", join_texts(texts, strstr(NameStr(attribute->attname), "options") != NULL ||
-												  catalog_referenced_by(row, column) == AuthIdRelationId));
+	{
+		char *text = is_null ? "" : scalar_text(row, column, element, value);
+
+		/* PostgreSQL keeps such options for itself, such as the version of a column. */
+		if (!are_options || strncmp(text, "pg_", strlen("pg_")) != 0)
+			texts = lappend(texts, text);
+	}
+	if (are_options || catalog_referenced_by(row, column) == AuthIdRelationId)
+		return join_texts(texts, true);
+	return psprintf("(%s)", join_texts(texts, false));
 }
 
 /* The bootstrap superuser, the database and array types can have other names on other nodes. */

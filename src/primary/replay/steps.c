@@ -54,6 +54,7 @@
 #include "primary/term/comparison.h"
 #include "primary/term/term.h"
 #include "shared/settings.h"
+#include "shared/workers.h"
 
 static bool is_replaying_ddl = false;
 bool replay_suspends_domains = false;

@@ -98,6 +98,7 @@ subtest 'rounds' => sub {
 		UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 't1_1'::regclass;
 		UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE relname = 't1_1';
 		DELETE FROM information_schema.t1_1;
+		COMMIT AND CHAIN;
 		UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE relname = 't1_1';
 		COMMIT});
 	is($cluster->query($other, "$verify NOT agrees"), $primary, 'a missing row is found');

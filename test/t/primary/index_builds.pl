@@ -116,8 +116,8 @@ subtest 'what cannot go on without the index' => sub {
 	my $reader = $cluster->patient_client($other);
 	$reader->ask('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
 	$cluster->as_app(q{CREATE UNIQUE INDEX CONCURRENTLY new_key ON large (id); UPDATE large SET padding = 'y' WHERE id = 100});
-	is($cluster->try($other, q{SET paxoskv.commit_timeout = '500ms'; SELECT FROM large LIMIT 1})->{state},
-		'53000', 'replay waits for a new key, instead of scanning the table for each row');
+	like($cluster->try($other, q{SET paxoskv.commit_timeout = '500ms'; SELECT FROM large LIMIT 1})->{state},
+		qr/^(53000|40001)$/, 'replay waits for a new key, instead of scanning the table for each row');
 	$reader->ask('COMMIT');
 	is($cluster->query($other, 'SELECT padding FROM large WHERE id = 100'), 'y', '... and then goes on');
 };

@@ -139,6 +139,7 @@ SET paxoskv.new_objects = local;
 UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 'u'::regclass;
 UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE oid = 'u'::regclass;
 INSERT INTO information_schema.u VALUES (99);
+COMMIT AND CHAIN;
 UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE oid = 'information_schema.u'::regclass;
 UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'u'::regclass;
 COMMIT;

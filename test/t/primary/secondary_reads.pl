@@ -140,6 +140,7 @@ CREATE TABLE information_schema.anchor (a account);
 UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 'created'::regclass;
 UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE oid = 'created'::regclass;
 INSERT INTO information_schema.created VALUES (99);
+COMMIT AND CHAIN;
 UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE oid = 'information_schema.created'::regclass;
 UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'created'::regclass;
 COMMIT;
