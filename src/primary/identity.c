@@ -45,16 +45,20 @@ void replay_restore(Identity identity)
 	"'MEMBER') END) "                                                                                        \
 	"ORDER BY nspname <> 'public', nspname"
 
-/* The schemas of such roles, or of the database's owner, in which no other role has an object that could be mistaken for somebody else's. */
+/*
+ * The schemas of such roles, or of the database's owner, in which no other role has an object that could be mistaken for somebody else's.
+ * A function call and a cast to a scalar type look alike.  A range type's constructors always belong to the bootstrap superuser.
+ */
 #define UNAMBIGUOUS_SCHEMAS                                                                                  \
 	"SELECT nspname FROM pg_namespace WHERE (nspowner = 'pg_database_owner'::regrole OR "                    \
-	"pg_has_role(nspowner, $1::oid, 'MEMBER')) "                                                             \
-	"AND oid NOT IN (SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w AS is_ambiguous "  \
-	"FROM ("                                                                                                 \
-	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL SELECT oprname, oprnamespace, oprowner "  \
-	"FROM pg_operator UNION ALL "                                                                            \
-	"SELECT typname, typnamespace, typowner FROM pg_type) AS o (name, schema, owner) WINDOW w AS "           \
-	"(PARTITION BY name)) AS o "                                                                             \
+	"pg_has_role(nspowner, $1::oid, 'MEMBER')) AND oid NOT IN (SELECT schema FROM ("                         \
+	"SELECT *, min(owner) OVER w <> max(owner) OVER w AS is_ambiguous FROM ("                                \
+	"SELECT 'call', proname, pronamespace, proowner FROM pg_proc "                                           \
+	"WHERE NOT (proowner = 10 AND prosrc ~ '^(multi)?range_constructor.$') "                                 \
+	"UNION ALL SELECT 'call', typname, typnamespace, typowner FROM pg_type WHERE typrelid = 0 "              \
+	"UNION ALL SELECT 'type', typname, typnamespace, typowner FROM pg_type "                                 \
+	"UNION ALL SELECT 'operator', oprname, oprnamespace, oprowner FROM pg_operator"                          \
+	") AS o (kind, name, schema, owner) WINDOW w AS (PARTITION BY kind, name)) AS o "                        \
 	"WHERE is_ambiguous AND NOT pg_has_role(owner, $1::oid, 'MEMBER')) ORDER BY nspname <> 'public', "       \
 	"nspname"
 

@@ -57,6 +57,7 @@ static const char ignored_columns[] =
 	/* These depend on the order in which the DDL has run. */
 	" relnatts attnum attndims attinhcount inhseqno enumsortorder typndims typdefault indisvalid conindid"
 	" connoinherit conpfeqop conppeqop conffeqop tgconstraint tgconstrindid oprcom oprnegate grantor"
+	" collencoding"
 	/* These depend on the installed packages. */
 	" collversion extversion extrelocatable extconfig extcondition"
 	/* These follow from other columns, or arrive with the rows. */
