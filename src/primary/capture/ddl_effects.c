@@ -8,6 +8,7 @@
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_proc.h"
@@ -128,7 +129,8 @@ static void note_change(ObjectAccessType access, Oid catalog, Oid object, int co
 		return;
 	if (catalog == InheritsRelationId && access == OAT_POST_ALTER)
 		add_touched(RelationRelationId, ((ObjectAccessPostAlter *) argument)->auxiliary_id, 0, false);
-	if (catalog == InheritsRelationId || catalog == IndexRelationId || catalog == AttrDefaultRelationId)
+	if (catalog == InheritsRelationId || catalog == IndexRelationId || catalog == AttrDefaultRelationId ||
+		catalog == ForeignTableRelationId)
 	{
 		add_touched(RelationRelationId, object, 0, false);
 		return;

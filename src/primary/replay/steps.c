@@ -461,21 +461,6 @@ static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
 	return NIL;
 }
 
-static bool sets_default(const AlterTableStmt *alter, const char *column)
-{
-	ListCell *cell;
-
-	foreach (cell, alter->cmds)
-	{
-		const AlterTableCmd *command = lfirst(cell);
-
-		if (command->subtype == AT_ColumnDefault && command->def != NULL &&
-			strcmp(command->name, column) == 0)
-			return true;
-	}
-	return false;
-}
-
 /*
  * Replaces the defaults of added columns with the primary's values, and returns the statements that restore them afterwards.  A child that
  * already has such a column keeps its own default, so if there is one, the statement cannot simply recurse.
@@ -491,7 +476,7 @@ static List *default_restorers(AlterTableStmt *alter, const char *values, Oid ta
 	if (restore == NULL)
 		return NIL;
 	foreach (cell, restore->cmds)
-		if (sets_default(alter, lfirst_node(AlterTableCmd, cell)->name))
+		if (alter_sets_default(alter, lfirst_node(AlterTableCmd, cell)->name))
 			restore->cmds = foreach_delete_current(restore->cmds, cell);
 	if (restore->cmds == NIL)
 		return NIL;
