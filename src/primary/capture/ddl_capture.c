@@ -381,10 +381,11 @@ static void wait_for_affected_writers(const Ddl *ddl)
 /* ---------------------------------------------------------------- what the primary has computed (M13) */
 
 #define TABLE_DEFINITION                                                                                     \
-	"SELECT format('CREATE %sTABLE %s (%s)%s', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, "          \
+	"SELECT format('CREATE %sTABLE %s (%s) USING %I%s', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, " \
 	"c.oid::regclass, (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), "      \
 	"' COLLATE ' || nullif(attcollation, typcollation)::regcollation::text), ', ' ORDER BY attnum) "         \
 	"FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = c.oid AND attnum > 0), "       \
+	"(SELECT amname FROM pg_am WHERE oid = relam), "                                                         \
 	"' WITH (' || nullif(array_to_string(reloptions || ARRAY(SELECT 'toast.' || unnest(reloptions) "         \
 	"FROM pg_class WHERE oid = c.reltoastrelid), ', '), '') || ')') FROM pg_class AS c WHERE c.oid = "       \
 	"$1::oid"

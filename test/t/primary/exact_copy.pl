@@ -81,13 +81,14 @@ like($cluster->try($secondary, 'CREATE CAST (varchar AS uuid) WITH INOUT; CREATE
 replays('objects without a schema', <<"SQL", 'SELECT id, (SELECT count(*) FROM known) FROM remote.accounts', '1|0');
 CREATE CAST (varchar AS uuid) WITH INOUT AS IMPLICIT;
 CREATE ACCESS METHOD pile TYPE TABLE HANDLER heap_tableam_handler;
-CREATE TABLE imports (id uuid, name varchar) USING pile;
+CREATE TABLE imports USING pile AS SELECT NULL::uuid AS id, NULL::varchar AS name;
 CREATE VIEW known AS SELECT FROM imports WHERE id = name;
 CREATE SERVER "it's" FOREIGN DATA WRAPPER postgres_fdw OPTIONS (port '$port', host '$host', dbname 'postgres');
 CREATE USER MAPPING FOR CURRENT_USER SERVER "it's";
 ALTER SERVER "it's" RENAME TO crm;
 CREATE SCHEMA remote;
 IMPORT FOREIGN SCHEMA public LIMIT TO (accounts) FROM SERVER crm INTO remote;
+ALTER FOREIGN TABLE remote.accounts OPTIONS (fetch_size '9');
 SET paxoskv.new_objects = local;
 CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw;
 CREATE USER MAPPING FOR app SERVER own;
