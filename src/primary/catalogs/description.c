@@ -194,6 +194,8 @@ static bool normalize_part(const Part *part, CatalogRow *row)
 	kind = get_rel_relkind(column->attrelid);
 	if (kind == RELKIND_VIEW || kind == RELKIND_MATVIEW || kind == RELKIND_COMPOSITE_TYPE)
 		column->attstorage = '\0';
+	if (kind == RELKIND_FOREIGN_TABLE)
+		column->attcompression = '\0';
 	if (kind == RELKIND_VIEW)
 		column->atttypmod = -1;
 	return column->attnum > 0 && !column->attisdropped && kind != RELKIND_INDEX &&

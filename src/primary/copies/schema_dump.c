@@ -156,6 +156,17 @@ static char *qualify_operators(const char *sql)
 	return result->data;
 }
 
+static List *column_names(ObjectAddress index)
+{
+	List *names = NIL;
+	char *name;
+
+	while (index.classId == RelationRelationId &&
+		   (name = get_attname(index.objectId, (AttrNumber) (list_length(names) + 1), true)) != NULL)
+		names = lappend(names, name);
+	return names;
+}
+
 static DumpStatement *add_sql(Script *script, const char *sql)
 {
 	const char *path = may_imply_equality(sql) ? equality_path(script, sql) : NULL;
@@ -169,6 +180,8 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 	if (starts_with(sql, "CREATE TYPE ") || starts_with(sql, "CREATE DOMAIN ") ||
 		starts_with(sql, "CREATE EXTENSION "))
 		statement->type_oids = type_oids_append(NIL, script->object.classId, script->object.objectId);
+	if (starts_with(sql, "CREATE INDEX ") || starts_with(sql, "CREATE UNIQUE INDEX "))
+		statement->index_columns = column_names(script->object);
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -502,7 +515,7 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 }
 
 /*
- * Later DDL depends on two kinds of names that a dump resets.  An index keeps the old name of a renamed column, and passes it on to the
+ * Later DDL depends on two kinds of names that a dump resets.  A constraint's index keeps the old name of a renamed column, and passes it on to the
  * names of new partitions' indexes.  An attached partition keeps the name of its own foreign key.
  */
 #define IS_REPLICATED(schema)                                                                                \
@@ -513,6 +526,7 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_class AS c ON c.oid = indexrelid JOIN pg_attribute AS i ON i.attrelid = indexrelid "            \
 	"JOIN pg_attribute AS t ON (t.attrelid, t.attnum) = (indrelid, indkey[i.attnum - 1]) WHERE i.attname "   \
 	"<> t.attname "                                                                                          \
+	"AND indexrelid IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f') "                           \
 	"AND (indisvalid OR relkind = 'I') AND cardinality(array_positions(indkey::int2[], t.attnum)) = 1 "      \
 	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
 #define FOREIGN_KEY_NAMES                                                                                    \
@@ -627,7 +641,10 @@ static void add_other(Script *script, const Node *node, const char *sql)
 		((const AlterTableStmt *) node)->objtype == OBJECT_INDEX)
 		add_index_columns(script);
 	statement = add_sql(script, sql);
-	statement->is_optional = IsA(node, GrantStmt) || IsA(node, SecLabelStmt);
+	/* pg_dump also sets the compression of a foreign table's column, which PostgreSQL rejects. */
+	statement->is_optional =
+		IsA(node, GrantStmt) || IsA(node, SecLabelStmt) ||
+		(command != NULL && command->subtype == AT_SetCompression && starts_with(sql, "ALTER FOREIGN "));
 	if (IsA(node, GrantStmt) && grant_names_object((const GrantStmt *) node, PLACED_BUILTIN))
 		move_last(script, &script->grants);
 	else if (is_schema_privilege(node))
@@ -872,6 +889,7 @@ void dump_send_statement(StepSink sink, const DumpStatement *statement)
 	if (statement->table_method != NULL)
 		fields = list_concat(
 			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));
+	fields = step_attach(fields, ATTACHED_INDEX_COLUMNS, statement->index_columns);
 	step_send(sink, STEP_DDL, step_attach(fields, ATTACHED_TYPE_OIDS, statement->type_oids));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);

@@ -13,10 +13,11 @@ typedef struct DumpStatement
 	const char *table_method;
 	const char *search_path; /* NULL for an empty one */
 	char *function_settings;
-	List *type_oids;  /* ATTACHED_TYPE_OIDS */
-	bool is_optional; /* NOTE_IS_OPTIONAL */
-	List *extension;  /* for CREATE EXTENSION and for "table_parts", the further fields of its note */
-	Oid indexed;      /* the table on which it builds an index */
+	List *index_columns; /* ATTACHED_INDEX_COLUMNS */
+	List *type_oids;     /* ATTACHED_TYPE_OIDS */
+	bool is_optional;    /* NOTE_IS_OPTIONAL */
+	List *extension;     /* for CREATE EXTENSION and for "table_parts", the further fields of its note */
+	Oid indexed;         /* the table on which it builds an index */
 	bool is_btree;
 	Oid view; /* the materialized view that it creates */
 } DumpStatement;

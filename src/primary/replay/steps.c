@@ -178,8 +178,12 @@ void replay_drop_invalid_index(Oid table, const char *name)
 }
 
 /* An interrupted CREATE INDEX CONCURRENTLY, as the primary or in the index builder, may have left an index of that name. */
-static void adapt_index(IndexStmt *index, char *name)
+static void adapt_index(IndexStmt *index, char *name, const List *column_names)
 {
+	List *columns = list_concat_copy(index->indexParams, index->indexIncludingParams);
+
+	for (int i = 0; i < Min(list_length(columns), list_length(column_names)); i++)
+		list_nth_node(IndexElem, columns, i)->indexcolname = list_nth(column_names, i);
 	index->concurrent = false;
 	if (name == NULL)
 		return;
@@ -305,7 +309,7 @@ static void adapt_statement(Node *statement, const List *fields)
 	if (IsA(statement, AlterTableStmt))
 		adapt_alter_table((AlterTableStmt *) statement, result);
 	else if (IsA(statement, IndexStmt))
-		adapt_index((IndexStmt *) statement, result);
+		adapt_index((IndexStmt *) statement, result, step_attachment(fields, ATTACHED_INDEX_COLUMNS));
 	else if (IsA(statement, CreateFunctionStmt) && result != NULL)
 		remove_function_settings(&((CreateFunctionStmt *) statement)->options);
 	else if (IsA(statement, AlterFunctionStmt) && result != NULL)

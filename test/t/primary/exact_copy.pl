@@ -88,7 +88,7 @@ CREATE USER MAPPING FOR CURRENT_USER SERVER "it's";
 ALTER SERVER "it's" RENAME TO crm;
 CREATE SCHEMA remote;
 IMPORT FOREIGN SCHEMA public LIMIT TO (accounts) FROM SERVER crm INTO remote;
-ALTER FOREIGN TABLE remote.accounts OPTIONS (fetch_size '9');
+ALTER FOREIGN TABLE remote.accounts OPTIONS (fetch_size '9'), ADD packed text COMPRESSION pglz;
 SET paxoskv.new_objects = local;
 CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw;
 CREATE USER MAPPING FOR app SERVER own;
@@ -141,11 +141,12 @@ SELECT add_word();
 SQL
 
 # Like pgvector, this raises an error from C that names the setting.
-replays('an index that needs more memory', <<'SQL', "SELECT 'hungry'::regclass");
+replays('an index that needs more memory', <<'SQL', "SELECT attname FROM pg_attribute WHERE attrelid = 'hungry'::regclass");
 CREATE FUNCTION needs_memory(int) RETURNS int IMMUTABLE RETURN
 	CASE WHEN pg_size_bytes(current_setting('maintenance_work_mem')) > 2e8 THEN $1 ELSE ('maintenance_work_mem' || $1)::int END;
 SET maintenance_work_mem = '1GB';
 CREATE INDEX hungry ON accounts (needs_memory(id));
+ALTER FUNCTION needs_memory RENAME TO renamed;
 SQL
 
 my $share = $cluster->query($primary, "SELECT setting FROM pg_config WHERE name = 'SHAREDIR'");
