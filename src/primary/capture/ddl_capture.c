@@ -46,7 +46,7 @@
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/write_counts.h"
-#include "primary/catalogs/key_indexes.h"
+#include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
 #include "primary/pending_index.h"
@@ -511,6 +511,8 @@ static List *add_attachments(List *fields, const Ddl *ddl)
 		type_oids = type_oids_append(type_oids, TypeRelationId, lfirst_oid(cell));
 	fields = step_attach(fields, ATTACHED_TYPE_OIDS, type_oids);
 	fields = step_attach(fields, ATTACHED_KEY_INDEXES, ddl->key_indexes);
+	fields = step_attach(fields, ATTACHED_INDEX_NAMES,
+						 index_names_describe(effects_objects(&ddl->effects, RelationRelationId, true)));
 	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects));
 }
 

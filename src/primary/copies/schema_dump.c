@@ -566,10 +566,49 @@ static void add_index_columns(Script *script)
 	script->has_index_columns = true;
 }
 
+static int compare_tables(const ListCell *a, const ListCell *b)
+{
+	const DumpStatement *left = lfirst(a);
+	const DumpStatement *right = lfirst(b);
+
+	return left->indexed != right->indexed ? oid_cmp(&left->indexed, &right->indexed)
+										   : left->position - right->position;
+}
+
+static int compare_positions(const ListCell *a, const ListCell *b)
+{
+	const DumpStatement *left = lfirst(a);
+	const DumpStatement *right = lfirst(b);
+
+	return left->position != right->position ? left->position - right->position
+											 : oid_cmp(&left->index, &right->index);
+}
+
+/* Later DDL chooses among a table's indexes by their OIDs, so they are all created in that order, at the position of the first. */
+static void order_indexes(List *statements)
+{
+	const DumpStatement *previous = NULL;
+	ListCell *cell;
+
+	foreach (cell, statements)
+		((DumpStatement *) lfirst(cell))->position = foreach_current_index(cell);
+	list_sort(statements, compare_tables);
+	foreach (cell, statements)
+	{
+		DumpStatement *statement = lfirst(cell);
+
+		if (previous != NULL && OidIsValid(statement->indexed) && statement->indexed == previous->indexed)
+			statement->position = previous->position;
+		previous = statement;
+	}
+	list_sort(statements, compare_positions);
+}
+
 static void add_epilogue(Script *script)
 {
 	ListCell *cell;
 
+	order_indexes(script->statements);
 	add_index_columns(script);
 	add_optional(script, FOREIGN_KEY_NAMES);
 	add_optional(script, NULLABLE_CHILDREN);
@@ -658,6 +697,8 @@ static void add_other(Script *script, const Node *node, const char *sql)
 	else if (IsA(node, IndexStmt))
 	{
 		statement->indexed = RangeVarGetRelid(((const IndexStmt *) node)->relation, NoLock, false);
+		statement->index =
+			script->object.classId == RelationRelationId ? script->object.objectId : InvalidOid;
 		statement->is_btree = strcmp(((const IndexStmt *) node)->accessMethod, "btree") == 0;
 	}
 	else if (constraint != NULL &&
@@ -665,6 +706,7 @@ static void add_other(Script *script, const Node *node, const char *sql)
 			  constraint->contype == CONSTR_EXCLUSION))
 	{
 		statement->indexed = RangeVarGetRelid(((const AlterTableStmt *) node)->relation, NoLock, false);
+		statement->index = get_constraint_index(script->object.objectId);
 		statement->is_btree = constraint->contype != CONSTR_EXCLUSION;
 	}
 }

@@ -18,6 +18,8 @@ typedef struct DumpStatement
 	bool is_optional;    /* NOTE_IS_OPTIONAL */
 	List *extension;     /* for CREATE EXTENSION and for "table_parts", the further fields of its note */
 	Oid indexed;         /* the table on which it builds an index */
+	Oid index;
+	int position; /* for sorting */
 	bool is_btree;
 	Oid view; /* the materialized view that it creates */
 } DumpStatement;

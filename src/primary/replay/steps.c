@@ -43,7 +43,7 @@
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/move.h"
 #include "primary/capture/sequences.h"
-#include "primary/catalogs/key_indexes.h"
+#include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
 #include "primary/local_objects.h"
@@ -539,6 +539,8 @@ static void run_ddl(void *argument)
 	else
 		run_without_validation(statement, sql, run_raw);
 	effects_number_types(&step->effects, statement);
+	index_names_adopt(effects_objects(&step->effects, RelationRelationId, true),
+					  step_attachment(step->fields, ATTACHED_INDEX_NAMES));
 	if (replay_suspends_domains)
 		domain_suspend_checks(statement);
 	local_objects_reveal(spared);

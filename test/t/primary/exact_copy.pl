@@ -63,6 +63,10 @@ SQL
 SELECT sum((SELECT count(*) FROM sales WHERE region = r AND id = i)) FROM unnest(enum_range(NULL::region)) AS r, generate_series(1, 25) AS i
 SQL
 
+replays('indexes on the same column', <<'SQL', "SELECT 'z'::regclass::oid < 'a'::regclass::oid", 't');
+CREATE INDEX z ON sales (id); CREATE INDEX a ON sales (id DESC);
+SQL
+
 my $range = "SELECT spans(span('a=>1', 'b=>2')) @> 'a=>2'::hstore, '{1}'::positive[]";
 replays('the OIDs of types', <<'SQL', <<"SQL");
 SET ROLE app;

@@ -1,21 +1,25 @@
 /*
- * key_indexes.c - finds the foreign keys that have a choice of indexes, and moves them to another.
+ * index_choices.c - moves foreign keys to other indexes, and renames partitions' indexes.
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_trigger.h"
+#include "commands/tablecmds.h"
 #include "utils/lsyscache.h"
 
 #include "primary/catalogs/catalog_rows.h"
-#include "primary/catalogs/key_indexes.h"
+#include "primary/catalogs/index_choices.h"
 #include "primary/objects.h"
+
+/* ---------------------------------------------------------------- foreign keys */
 
 #define AMBIGUOUS_KEYS                                                                                       \
 	"SELECT unnest(ARRAY[nspname, t.relname, conname, x.relname]) FROM pg_index AS i "                       \
@@ -102,5 +106,66 @@ void key_indexes_adopt(const List *texts)
 
 		if (row != NULL && OidIsValid(index))
 			move_key(row, index);
+	}
+}
+
+/* ---------------------------------------------------------------- the names of partitions' indexes */
+
+/* Identifies a partition's index by its table and its topmost parent.  Returns NULL for other relations. */
+static char *place_of(Oid index)
+{
+	Oid table = IndexGetRelation(index, true);
+
+	if (!OidIsValid(table) || !get_rel_relispartition(index))
+		return NULL;
+	return psprintf("%s %s", catalog_object_name(RelationRelationId, table),
+					get_rel_name(llast_oid(get_partition_ancestors(index))));
+}
+
+List *index_names_describe(const List *relations)
+{
+	List *texts = NIL;
+	ListCell *cell;
+
+	foreach (cell, relations)
+	{
+		char *place = place_of(lfirst_oid(cell));
+
+		if (place != NULL)
+			texts = lappend(lappend(texts, place), get_rel_name(lfirst_oid(cell)));
+	}
+	return texts;
+}
+
+static void rename_index(Oid index, const char *name)
+{
+	RenameRelationInternal(index, name, true, true);
+	CommandCounterIncrement();
+}
+
+/* Names can be swapped, so all wrong ones are given up first. */
+void index_names_adopt(const List *relations, const List *texts)
+{
+	List *indexes = NIL;
+	List *names = NIL;
+	ListCell *cell;
+	ListCell *name;
+
+	foreach (cell, texts != NIL ? relations : NIL)
+	{
+		const char *place = place_of(lfirst_oid(cell));
+
+		for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
+			if (strcmp(list_nth(texts, i), place) == 0 &&
+				strcmp(list_nth(texts, i + 1), get_rel_name(lfirst_oid(cell))) != 0)
+			{
+				rename_index(lfirst_oid(cell), psprintf("paxoskv_renamed_%u", lfirst_oid(cell)));
+				indexes = lappend_oid(indexes, lfirst_oid(cell));
+				names = lappend(names, list_nth(texts, i + 1));
+			}
+	}
+	forboth(cell, indexes, name, names)
+	{
+		rename_index(lfirst_oid(cell), lfirst(name));
 	}
 }

@@ -1,0 +1,22 @@
+/*
+ * index_choices.h - repeats the choices that PostgreSQL has made on the primary by the order of indexes' OIDs (M13).
+ *
+ * A foreign key gets the first suitable index, and a partition's indexes on the same column are numbered in the order of their parents.
+ * REINDEX CONCURRENTLY and ALTER COLUMN ... TYPE can change that order on one node.
+ */
+#ifndef PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H
+#define PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Before a statement: these return and take the texts of ATTACHED_KEY_INDEXES. */
+extern List *key_indexes_describe(const Node *statement);
+extern void key_indexes_adopt(const List *texts);
+
+/* After a statement that has created these relations: likewise for ATTACHED_INDEX_NAMES. */
+extern List *index_names_describe(const List *relations);
+extern void index_names_adopt(const List *relations, const List *texts);
+
+#endif /* PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H */
