@@ -31,6 +31,14 @@ groups:
           summary: 'Cluster {{ $labels.cluster_name }} has no primary, so writes to its replicated schemas are rejected'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-primary
 
+      - alert: PaxoskvNoSuccessor
+        expr: paxoskv_schemas_no_successor == 1 and time() - paxoskv_node_read_timestamp_seconds < 60
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'No other node of cluster {{ $labels.cluster_name }} could take over from the primary, node {{ $labels.node_id }}'
+          runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-node-could-take-over
+
       - alert: PaxoskvClusterSilent
         expr: |
           time() - max by (cluster_name) (last_over_time(paxoskv_node_read_timestamp_seconds[12h])) > 120

@@ -139,7 +139,8 @@ paxoskv_certificate:
 paxoskv_schemas:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
-      is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error
+      is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error,
+      coalesce(starts_with(detail, 'No other node could take over'), false)::int AS no_successor
     FROM paxoskv.stat_node
     WHERE term IS NOT NULL
   metrics:
@@ -149,6 +150,7 @@ paxoskv_schemas:
     - term: {usage: GAUGE, description: "Term of the primary"}
     - replay_lag_slots: {usage: GAUGE, description: "Slots by which the replicated schemas trail apply"}
     - replay_error: {usage: GAUGE, description: "1 if replay has stopped or is retrying after an error"}
+    - no_successor: {usage: GAUGE, description: "1 on the primary while no other node could take over"}
 
 paxoskv_transfer:
   query: |

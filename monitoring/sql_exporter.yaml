@@ -112,11 +112,12 @@ jobs:
       - name: paxoskv_schemas
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id]
-        values: [is_primary, term, replay_lag_slots, replay_error]
+        values: [is_primary, term, replay_lag_slots, replay_error, no_successor]
         allow_zero_rows: true
         query: |
           SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id,
-            is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error
+            is_primary::int AS is_primary, term, replay_lag AS replay_lag_slots, (replay_error IS NOT NULL)::int AS replay_error,
+            coalesce(starts_with(detail, 'No other node could take over'), false)::int AS no_successor
           FROM paxoskv.stat_node
           WHERE term IS NOT NULL
       - name: paxoskv_transfer

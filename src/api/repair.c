@@ -15,7 +15,9 @@
 #include "api/arguments.h"
 #include "api/result.h"
 #include "primary/term/comparison.h"
+#include "primary/term/recovery.h"
 #include "shared/clock.h"
+#include "shared/primary_board.h"
 #include "shared/shmem.h"
 
 /* ---------------------------------------------------------------- paxos_verify() */
@@ -423,6 +425,22 @@ static void report_other_nodes(FunctionCallInfo fcinfo, const Members *members)
 	}
 }
 
+/* M32: apply works, but replay does not. */
+static void recover_replay(FunctionCallInfo fcinfo, const Members *members, bool force)
+{
+	ListCell *cell;
+
+	foreach (cell, primary_recover(force))
+	{
+		char *error;
+		uint64 slot = strtou64(lfirst(cell), &error, 10);
+
+		add_result(fcinfo, 0, slot, psprintf("a transaction of the primary:%s", error));
+	}
+	for (int i = 0; i < members->n; i++)
+		add_result(fcinfo, members->nodes[i].node_id, 0, "that node's copy of the replicated schemas");
+}
+
 /* A client may have retried the command several times, so this goes on through all that was chosen when it began. */
 Datum paxos_recover(PG_FUNCTION_ARGS)
 {
@@ -434,6 +452,12 @@ Datum paxos_recover(PG_FUNCTION_ARGS)
 
 	check_caller();
 	InitMaterializedSRF(fcinfo, 0);
+	look(members);
+	if (!members->stopped && !members->diverged && primary_cannot_replay())
+	{
+		recover_replay(fcinfo, members, force);
+		PG_RETURN_NULL();
+	}
 	objection = find_objection(members, force);
 	if (objection.detail != NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -98,6 +98,16 @@ static void add_applied(RowBuilder *row, const NodeStatus *status, const Applied
 	}
 }
 
+/* The exporters in monitoring/ look for the beginning of this text. */
+#define NO_SUCCESSOR "No other node could take over as the primary; see replay_error on the other nodes."
+
+static const char *detail_of(const NodeStatus *status)
+{
+	if (primary_board != NULL && pg_atomic_read_u32(&primary_board->lacks_successor) != 0)
+		return status->detail[0] != '\0' ? psprintf(NO_SUCCESSOR " %s", status->detail) : NO_SUCCESSOR;
+	return status->detail[0] != '\0' ? status->detail : admin_functions_warning();
+}
+
 static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedState *state)
 {
 	row_add_int32(row, status->node_id);
@@ -118,7 +128,7 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 	row_add_int64(row, status->elections);
 	row_add_int64(row, status->commands);
 	row_add_int64(row, status->syncs);
-	row_add_text_or_null(row, status->detail[0] != '\0' ? status->detail : admin_functions_warning());
+	row_add_text_or_null(row, detail_of(status));
 }
 
 /* The primary's backends take their own transactions out of the queue, so its replay position stands still. */

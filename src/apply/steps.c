@@ -16,6 +16,7 @@
 #include "command/members.h"
 #include "command/steps.h"
 #include "primary/objects.h"
+#include "primary/term/healing.h"
 #include "shared/primary_board.h"
 
 /* What the transactions since the last steps_publish() have done, including those that aborted. */
@@ -110,7 +111,7 @@ void steps_note_start(uint64 applied)
 
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
-	primary_assume_incomplete(objects_are_incomplete());
+	primary_assume_copy_state(objects_are_incomplete(), healing_saved_divergence());
 	/* No page is read, so that damage to this table cannot keep apply from starting. */
 	queue = replay_queue_open(AccessShareLock);
 	if (RelationGetNumberOfBlocks(queue) > 0 || primary_is_incomplete())

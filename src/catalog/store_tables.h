@@ -159,4 +159,8 @@ typedef enum TableErrorKind
 
 extern TableErrorKind table_error_judge(int sqlstate);
 
+/* This table is local, and is created when it is first needed. */
+#define CREATE_DISPLACED_ROWS                                                                                \
+	"CREATE TABLE paxoskv.displaced_rows (displaced_at timestamptz, slot bigint, relation text, data json)"
+
 #endif /* PAXOSKV_CATALOG_STORE_TABLES_H */

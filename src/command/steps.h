@@ -33,9 +33,8 @@ enum step_kind
 	STEP_UPDATE = 'U', /* 4 length of the key, the key, the new row; only if the table is "unique" */
 	STEP_INSERT = 'I', /* the row */
 
-	STEP_EMPTY = 'E', /* schema, name, "t" or "f" for relispopulated */
-	STEP_SEQUENCE =
-		'Q', /* schema, name, last value, "t" or "f" for is_called, "t" if it may move backwards */
+	STEP_EMPTY = 'E',    /* schema, name, "t" or "f" for relispopulated */
+	STEP_SEQUENCE = 'Q', /* enum sequence_field */
 
 	/* The next three make up the DDL history. */
 	STEP_DDL = 'S',    /* enum ddl_field, and then pairs of a setting's name and value */
@@ -46,7 +45,7 @@ enum step_kind
 	STEP_NEW_HISTORY = 'H', /* no fields: discards the DDL history */
 	STEP_HISTORY = 'h',     /* the payload is a whole step, which is added to the history but not run */
 	STEP_COPY_NEEDED =
-		'C',          /* a schema, and the one node that has its rows; all others must load a snapshot */
+		'C', /* a schema ("" for all), and the one node that has its rows; all others must load a snapshot */
 	STEP_SWEEP = 'W', /* a slot: parts up to it belong to transactions that have ended */
 	STEP_CHECK = 'K', /* no fields: every node hashes its tables as of this command */
 
@@ -55,6 +54,18 @@ enum step_kind
 	STEP_COPY_NOTE = 'N',  /* describes the next step: enum note_field */
 	STEP_COPY_FINISH =
 		'F' /* no fields: the remaining steps are run after the snapshot's end marker has been read */
+};
+
+enum sequence_field
+{
+	SEQUENCE_SCHEMA,
+	SEQUENCE_NAME,
+	SEQUENCE_VALUE,
+	SEQUENCE_IS_CALLED, /* "t" or "f" */
+	SEQUENCE_MODE, /* the letter of a PositionMode (primary/capture/sequences.c); version 0.4.0 knows only "t" */
+	/* A cycling sequence has two more, which order its positions.  Version 0.4.0 ignores them. */
+	SEQUENCE_TERM,
+	SEQUENCE_READING
 };
 
 /* More fields can follow: the letter of a ListedKind with the name of an extension or schema, for checking ahead of the load. */

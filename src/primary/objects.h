@@ -29,7 +29,8 @@ typedef enum ListedKind
 	LISTED_LANGUAGE = 'L',
 	LISTED_SERVER = 'S',
 	LISTED_WRAPPER = 'W',
-	/* These two describe this node's copy, and are never sent. */
+	/* These describe this node's copy, and are never sent. */
+	LISTED_DIVERGED = 'd',   /* it differs from the primary's; the name is the value of has_diverged */
 	LISTED_INCOMPLETE = 'i', /* a snapshot is partly loaded (M28); the name is empty */
 	LISTED_COLUMN = 'c'      /* "<table's OID> <column number> <position>"; see objects_open_table() */
 } ListedKind;

@@ -53,6 +53,12 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->check_slot, 0);
 	pg_atomic_init_u64(&board->hashed_slot, 0);
 	pg_atomic_init_u32(&board->has_diverged, 0);
+	pg_atomic_init_u32(&board->wants_copy, 0);
+	pg_atomic_init_u32(&board->lacks_successor, 0);
+	pg_atomic_init_u64(&board->expired_renewal, 0);
+	pg_atomic_init_u64(&board->recovery_slot, 0);
+	pg_atomic_init_u32(&board->analyze_requests, 0);
+	pg_atomic_init_u64(&board->sequence_readings, 0);
 	pg_atomic_init_u32(&board->index_build.table, InvalidOid);
 	pg_atomic_init_u32(&board->index_build.is_unique, 0);
 	pg_atomic_init_u32(&board->index_build.is_awaited, 0);
@@ -190,17 +196,28 @@ void primary_set_incomplete(bool is_incomplete)
 								  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
 }
 
-void primary_assume_incomplete(bool is_incomplete)
+void primary_assume_copy_state(bool is_incomplete, uint32 divergence)
 {
 	uint32 expected = COPY_UNKNOWN;
 
-	(void) pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
-										  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
+	Assert((divergence & ~(DIVERGED_IN_COMPARISON | DIVERGED_IN_REPLAY)) == 0);
+	if (pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
+									   is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE))
+		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, divergence);
+}
+
+void primary_note_new_copy(void)
+{
+	Assert(!primary_is_incomplete());
+	pg_atomic_write_u32(&primary_board->wants_copy, 0);
+	pg_atomic_write_u32(&primary_board->has_diverged, 0);
+	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
 }
 
 bool primary_cannot_replay(void)
 {
-	return pg_atomic_read_u32(&primary_board->replay_stopped) != 0 || primary_is_incomplete();
+	return pg_atomic_read_u32(&primary_board->replay_stopped) != 0 ||
+		   pg_atomic_read_u32(&primary_board->has_diverged) != 0 || primary_is_incomplete();
 }
 
 char *primary_read_replay_error(void)

@@ -26,7 +26,9 @@
  *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
  *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
- *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds".
+ *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
+ *				and "failing" while replay retries after any error, or else "working".
+ *	 healing	"<node ID>": that node has the turn to replace its copy (primary/term/healing.c).
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.  After several rounds, it
  *				begins with "from <slot of the first> ".
@@ -38,6 +40,7 @@
 #define PRIMARY_KEY_ALIVE "primary/alive"
 #define PRIMARY_KEY_SUCCESSOR "primary/successor"
 #define PRIMARY_KEY_NODE "primary/node/"
+#define PRIMARY_KEY_HEALING "primary/healing"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
 #define PRIMARY_KEY_CHECK "primary/check/"
@@ -71,8 +74,13 @@ typedef enum PrimaryWorker
 	PRIMARY_REPLAY,
 	PRIMARY_CHECKER,
 	PRIMARY_INDEX_BUILDER,
+	PRIMARY_ANALYZER,
 	PRIMARY_WORKERS
 } PrimaryWorker;
+
+/* The bits of has_diverged, which say how this node knows that its copy differs.  Loading a snapshot clears both. */
+#define DIVERGED_IN_COMPARISON 1u
+#define DIVERGED_IN_REPLAY 2u /* also cleared if the step succeeds after all */
 
 #define MOVED_SEQUENCES_MAX 512
 
@@ -130,7 +138,14 @@ typedef struct PrimaryBoard
 	char check_round[256];        /* see round_post() */
 	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
 	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
-	pg_atomic_uint32 has_diverged; /* the comparison has failed; reset by the snapshot loader */
+	pg_atomic_uint32 has_diverged; /* DIVERGED_ bits, which the keeper saves in the list of objects */
+
+	pg_atomic_uint32 wants_copy;      /* set by replay, and reset by the keeper when it is this node's turn */
+	pg_atomic_uint32 lacks_successor; /* the keeper: this is the primary, and no other node could take over */
+	pg_atomic_uint64 expired_renewal; /* the keeper: view.alive if the primary has timed out, or else 0 */
+	pg_atomic_uint64 recovery_slot;   /* paxos_recover(): replay skips what fails before this slot; or 0 */
+	pg_atomic_uint32 analyze_requests;  /* a new term or copy adds one, and the analyzer resets it */
+	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
 
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	MovedSequences sequences;
@@ -173,8 +188,10 @@ extern bool primary_has_backlog(void);
  */
 extern bool primary_is_incomplete(void);
 extern void primary_set_incomplete(bool is_incomplete);
-extern void primary_assume_incomplete(bool is_incomplete);
-/* Whether replay has stopped, or waits for a staged load. */
+extern void primary_assume_copy_state(bool is_incomplete, uint32 divergence);
+/* For the snapshot loader, after its last commit. */
+extern void primary_note_new_copy(void);
+/* Whether replay has stopped or waits for a staged load, or the copy is known to differ. */
 extern bool primary_cannot_replay(void);
 /* Returns a palloc'd copy of replay_error. */
 extern char *primary_read_replay_error(void);

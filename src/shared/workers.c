@@ -78,6 +78,8 @@ static const WorkerType worker_types[] = {
 						.settings = {{"lock_timeout", "200ms"}, {"paxoskv.transaction_id", ""}}},
 	[INDEX_BUILDER] = {"paxoskv index builder", "paxoskv_index_builder_main", FOR_ONE_JOB,
 					   .kind = WORKER_SCHEMA_REPLAY, .settings = {{"synchronous_commit", "off"}}},
+	[ANALYZER] = {"paxoskv analyzer", "paxoskv_analyzer_main", FOR_ONE_JOB, .kind = WORKER_SCHEMA_REPLAY,
+				  .settings = {{"synchronous_commit", "off"}}},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -87,13 +89,13 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once. */
+/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer never runs beside a restore. */
 int errhint_worker_slots(void)
 {
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types));
+		(int) lengthof(worker_types) - 1);
 }
 
 /* ---------------------------------------------------------------- launching */

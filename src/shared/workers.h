@@ -29,6 +29,7 @@ typedef enum WorkerId
 	RESTORE_WORKER,
 	SCHEMA_CHECKER,
 	INDEX_BUILDER,
+	ANALYZER,
 	WORKER_IDS
 } WorkerId;
 
@@ -45,6 +46,7 @@ extern PGDLLEXPORT void paxoskv_term_keeper_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */

@@ -116,8 +116,7 @@ void displaced_end(void)
 	if (run("SELECT FROM " OLD_ROWS " LIMIT 1") == 0)
 		return;
 	if (!OidIsValid(get_relname_relid("displaced_rows", get_namespace_oid(PAXOSKV_SCHEMA, false))))
-		(void) run("CREATE TABLE paxoskv.displaced_rows (displaced_at timestamptz, slot bigint, relation "
-				   "text, data json)");
+		(void) run(CREATE_DISPLACED_ROWS);
 	n = run(psprintf("INSERT INTO paxoskv.displaced_rows SELECT now(), " UINT64_FORMAT
 					 ", relation, data::json FROM " OLD_ROWS,
 					 slot));

@@ -154,6 +154,8 @@ static void commit(SnapshotStep step, bool is_incomplete)
 	ForceSyncCommit();
 	CommitTransactionCommand();
 	primary_set_incomplete(is_incomplete);
+	if (!is_incomplete)
+		primary_note_new_copy();
 	if (step == STEP_COMMITTED)
 		pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
 	snapshot_worker_step(&worker, step);

@@ -76,6 +76,13 @@ primary_dead:
     - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="1"}', values: '1x15'}
     - {series: 'paxoskv_schemas_is_primary{cluster_name="a", node_id="2"}', values: '0x15'}
 
+no_successor:
+  fires: [PaxoskvNoSuccessor]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_schemas_no_successor{cluster_name="a", node_id="1"}', values: '1x4 0x4'}
+
 # Node 2 has old times of a healthy archive.
 archive_seen_late:
   fires: []

@@ -35,6 +35,7 @@
 #include "shared/workers.h"
 
 #define RETRY_US 10000
+#define WARNING_INTERVAL_MS 60000
 /* A commit that has waited this long checks whether its own locks are what holds up apply. */
 #define SLOW_COMMIT_MS 50
 /* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
@@ -329,12 +330,29 @@ static void take_from_queue(uint64 slot)
 	table_close(queue, NoLock);
 }
 
+/* The term keeper reports this in the server log, which short sessions would otherwise flood. */
+static void warn_if_irreplaceable(void)
+{
+	static uint64 next_ms = 0;
+
+	if (pg_atomic_read_u32(&primary_board->lacks_successor) == 0 || clock_ms() < next_ms)
+		return;
+	next_ms = clock_ms() + WARNING_INTERVAL_MS;
+	ereport(WARNING_CLIENT_ONLY,
+			(errmsg("no other node could take over as the primary"),
+			 errdetail("Every other voter is down or cannot replay this node's transactions."),
+			 errhint("See replay_error in paxos_status() on the other nodes.")));
+}
+
 static void commit_through_log(void)
 {
 	LOCKTAG gate = commit_gate();
 	uint32 length;
 	const char *last;
 
+	Assert(term_of_transaction() != 0);
+	Assert(!xact.is_in_doubt);
+	warn_if_irreplaceable();
 	xact.key = (struct steps_key){.term = term_of_transaction(),
 								  .transaction = pg_atomic_add_fetch_u64(&primary_board->transactions, 1)};
 	xact.compresses = spool_length() >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
@@ -346,6 +364,8 @@ static void commit_through_log(void)
 	PreCommit_CheckForSerializationFailure();
 	check_for_orphans();
 	last_slot = submit_part(last, length, true);
+	Assert(xact.is_in_doubt);
+	Assert(xact.holds_interrupts);
 	late_error_callback.previous = error_context_stack;
 	error_context_stack = &late_error_callback;
 	take_from_queue(last_slot);

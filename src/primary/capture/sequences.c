@@ -11,12 +11,20 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/table.h"
+#include "access/transam.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_sequence.h"
 #include "commands/sequence.h"
+#include "lib/ilist.h"
+#include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
+#include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -25,20 +33,54 @@
 
 #include "client/client.h"
 #include "client/relation_locks.h"
+#include "primary/capture/ddl_target.h"
 #include "primary/capture/sequences.h"
 #include "primary/term/term.h"
+#include "shared/workers.h"
+
+#define SEQUENCES_PER_COMMIT 500
+
+/* These are new in PostgreSQL 18. */
+#ifndef FastPathLockSlotsPerBackend
+#define FastPathLockSlotsPerBackend() FP_LOCK_SLOTS_PER_BACKEND
+#endif
+#ifndef F_PG_GET_SEQUENCE_DATA
+#define F_PG_GET_SEQUENCE_DATA InvalidOid
+#endif
+
+typedef enum PositionMode
+{
+	POSITION_AT_LEAST = 'f',
+	POSITION_EXACT = 't',   /* the sequence may move backwards */
+	POSITION_REPEATED = 'r' /* as POSITION_AT_LEAST, but an earlier command has carried it */
+} PositionMode;
 
 static struct
 {
 	bool may_have_moved;
 	bool has_called_setval;
-	uint64 sent_through; /* the shared set's counter when the commit read it */
-	List *skipped;       /* sequences of the set that it could not read, in TopTransactionContext */
+	bool has_inspected;          /* it has called a function that locks a sequence only to read it */
+	bool may_have_stale_numbers; /* which were drawn while this node was not the primary */
+	uint64 sent_through;         /* the shared set's counter when the commit read it */
+	List *skipped;               /* sequences of the set that it could not read, in TopTransactionContext */
 } xact;
 
 /* ---------------------------------------------------------------- positions */
 
-static FormData_pg_sequence_data read_position(Oid id)
+static FormData_pg_sequence read_options(Oid sequence)
+{
+	HeapTuple tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
+	FormData_pg_sequence options = {0};
+
+	if (!HeapTupleIsValid(tuple))
+		step_refuse_malformed();
+	memcpy(&options, GETSTRUCT(tuple), offsetof(FormData_pg_sequence, seqcycle) + sizeof(bool));
+	ReleaseSysCache(tuple);
+	return options;
+}
+
+/* Unless "reading" is NULL, it gets a number that is higher than that of any earlier position. */
+static FormData_pg_sequence_data read_position(Oid id, uint64 *reading)
 {
 	Relation sequence = relation_open(id, NoLock);
 	Buffer buffer = ReadBuffer(sequence, 0);
@@ -46,7 +88,10 @@ static FormData_pg_sequence_data read_position(Oid id)
 	HeapTupleHeader tuple;
 	Page page;
 
+	Assert(sequence->rd_rel->relkind == RELKIND_SEQUENCE);
 	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	if (reading != NULL)
+		*reading = pg_atomic_add_fetch_u64(&primary_board->sequence_readings, 1);
 	page = BufferGetPage(buffer);
 	tuple = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, FirstOffsetNumber));
 	memcpy(&position, (char *) tuple + tuple->t_hoff,
@@ -56,45 +101,172 @@ static FormData_pg_sequence_data read_position(Oid id)
 	return position;
 }
 
-void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back)
+static void send_position(StepSink sink, Oid sequence, PositionMode mode)
 {
-	FormData_pg_sequence_data position = read_position(sequence);
+	bool is_numbered = term_of_transaction() != 0 && read_options(sequence).seqcycle;
+	uint64 reading = 0;
+	FormData_pg_sequence_data position = read_position(sequence, is_numbered ? &reading : NULL);
+	char letter[] = {(char) mode, '\0'};
+	List *fields =
+		list_make5(get_namespace_name(get_rel_namespace(sequence)), get_rel_name(sequence),
+				   psprintf(INT64_FORMAT, position.last_value), position.is_called ? "t" : "f", letter);
 
-	step_send(sink, STEP_SEQUENCE,
-			  list_make5(get_namespace_name(get_rel_namespace(sequence)), get_rel_name(sequence),
-						 psprintf(INT64_FORMAT, position.last_value), position.is_called ? "t" : "f",
-						 may_move_back ? "t" : "f"));
+	if (is_numbered)
+		fields = list_concat(fields, list_make2(psprintf(UINT64_FORMAT, term_of_transaction()),
+												psprintf(UINT64_FORMAT, reading)));
+	step_send(sink, STEP_SEQUENCE, fields);
 }
 
-/* Concurrent commits do not reach the log in the order in which they read a sequence, so an older position is ignored. */
-void sequence_replay_position(Oid sequence, int64 value, bool is_called, bool may_move_back)
+void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back)
 {
-	HeapTuple tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
-	FormData_pg_sequence options;
-	FormData_pg_sequence_data current;
-	bool is_ahead;
+	send_position(sink, sequence, may_move_back ? POSITION_EXACT : POSITION_AT_LEAST);
+}
 
-	if (!HeapTupleIsValid(tuple))
+/* ---------------------------------------------------------------- replay */
+
+typedef struct Position
+{
+	int64 value;
+	bool is_called;
+	PositionMode mode;
+	int64 term; /* 0 unless the step has a reading */
+	int64 reading;
+} Position;
+
+typedef struct LastPosition
+{
+	Oid sequence;
+	Position position;
+} LastPosition;
+
+static Position parse_position(const List *fields)
+{
+	bool is_numbered = list_length(fields) > SEQUENCE_READING;
+
+	Assert(list_length(fields) > SEQUENCE_MODE);
+	if (list_member_ptr(fields, NULL))
 		step_refuse_malformed();
-	options = *(Form_pg_sequence) GETSTRUCT(tuple);
-	ReleaseSysCache(tuple);
-	current = read_position(sequence);
-	if (value == current.last_value)
-		is_ahead = is_called && !current.is_called;
-	else
-		is_ahead = (value > current.last_value) == (options.seqincrement > 0);
-	if (is_ahead || may_move_back || options.seqcycle)
-		(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(value),
-								   BoolGetDatum(is_called));
+	return (Position){.value = pg_strtoint64(list_nth(fields, SEQUENCE_VALUE)),
+					  .is_called = strcmp(list_nth(fields, SEQUENCE_IS_CALLED), "t") == 0,
+					  .mode = (PositionMode) ((const char *) list_nth(fields, SEQUENCE_MODE))[0],
+					  .term = is_numbered ? pg_strtoint64(list_nth(fields, SEQUENCE_TERM)) : 0,
+					  .reading = is_numbered ? pg_strtoint64(list_nth(fields, SEQUENCE_READING)) : 0};
+}
+
+/* Returns the last numbered position that this process has set.  Its term is 0 if there is none. */
+static Position *last_position(Oid sequence)
+{
+	static HTAB *positions = NULL;
+	HASHCTL sizes = {.keysize = sizeof(Oid), .entrysize = sizeof(LastPosition)};
+	LastPosition *last;
+	bool is_found;
+
+	if (positions == NULL)
+		positions = hash_create("paxoskv cycling sequences", 16, &sizes, HASH_ELEM | HASH_BLOBS);
+	last = hash_search(positions, &sequence, HASH_ENTER, &is_found);
+	if (!is_found)
+		last->position = (Position){0};
+	return &last->position;
+}
+
+/* On a cycle, a position counts as ahead if the way there is shorter than the way back. */
+static bool is_ahead(Oid sequence, const FormData_pg_sequence *options, Position position)
+{
+	FormData_pg_sequence_data current = read_position(sequence, NULL);
+	uint64 distance =
+		(uint64) Max(position.value, current.last_value) - (uint64) Min(position.value, current.last_value);
+	bool wraps = options->seqcycle && distance > ((uint64) options->seqmax - (uint64) options->seqmin) / 2;
+
+	if (distance == 0)
+		return position.is_called && !current.is_called;
+	return ((position.value > current.last_value) == (options->seqincrement > 0)) != wraps;
+}
+
+/*
+ * Concurrent commits do not reach the log in the order in which they read a sequence, so an older position is ignored.  The values of
+ * a cycling sequence decide that only until this process has a reading to compare with.  Version 0.4.0 sends no readings.
+ */
+static void move_to(Oid sequence, Position position)
+{
+	FormData_pg_sequence options = read_options(sequence);
+	Position *last = position.term != 0 ? last_position(sequence) : NULL;
+	bool is_newer = is_ahead(sequence, &options, position);
+
+	if (is_newer && position.mode == POSITION_REPEATED)
+		ereport(LOG, (errmsg("paxoskv is advancing sequence \"%s.%s\", which was behind the primary's",
+							 get_namespace_name(get_rel_namespace(sequence)), get_rel_name(sequence))));
+	if (last != NULL && last->term != 0)
+		is_newer =
+			position.term != last->term ? position.term > last->term : position.reading >= last->reading;
+	else if (options.seqcycle && (last == NULL || position.mode == POSITION_REPEATED))
+		is_newer = true;
+	if (!is_newer && position.mode != POSITION_EXACT)
+		return;
+	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(position.value),
+							   BoolGetDatum(position.is_called));
+	if (last != NULL)
+		*last = position;
+}
+
+void sequence_replay_position(Oid sequence, const List *fields)
+{
+	move_to(sequence, parse_position(fields));
+}
+
+bool sequence_salvage_position(const List *fields)
+{
+	Position position = parse_position(fields);
+	Oid sequence = get_relname_relid(list_nth(fields, SEQUENCE_NAME),
+									 get_namespace_oid(list_nth(fields, SEQUENCE_SCHEMA), true));
+
+	if (get_rel_relkind(sequence) != RELKIND_SEQUENCE || !relation_is_replicated(sequence) ||
+		position.value < read_options(sequence).seqmin || position.value > read_options(sequence).seqmax)
+		return false;
+	LockRelationOid(sequence, RowExclusiveLock);
+	position.mode = POSITION_AT_LEAST;
+	move_to(sequence, position);
+	return true;
+}
+
+static void restart_identity(Oid table, const char *column)
+{
+	ListCell *cell;
+
+	foreach (cell, getOwnedSequences(table))
+	{
+		Oid owner;
+		int32 number;
+
+		if (!sequenceIsOwned(lfirst_oid(cell), DEPENDENCY_INTERNAL, &owner, &number) ||
+			number != get_attnum(table, column))
+			continue;
+		LockRelationOid(table, AccessExclusiveLock);
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+		ResetSequence(lfirst_oid(cell));
+	}
+}
+
+/* This node's position may not fit an identity column's new type.  The primary's follows at the end of the transaction. */
+void sequences_prepare_for_ddl(Node *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, IsA(statement, AlterTableStmt) ? ((AlterTableStmt *) statement)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
+			restart_identity(statement_relation(statement), lfirst_node(AlterTableCmd, cell)->name);
 }
 
 /* ---------------------------------------------------------------- the sequences that this transaction has used */
 
-static List *all_sequences = NIL;
+static List *all_sequences = NIL; /* sorted */
 static bool all_sequences_are_known = false;
+/* By the low bits of an OID.  This saves most searches of the list, which every statement would pay for. */
+static bool is_no_sequence[8192];
 
 static void forget_sequences(Datum argument, int cache, uint32 hash)
 {
+	if (all_sequences_are_known)
+		memset(is_no_sequence, false, sizeof(is_no_sequence));
 	all_sequences_are_known = false;
 }
 
@@ -118,11 +290,15 @@ static const List *list_all_sequences(void)
 		found = lappend_oid(found, ((Form_pg_sequence) GETSTRUCT(tuple))->seqrelid);
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
+	list_sort(found, list_oid_cmp);
 	context = MemoryContextSwitchTo(TopMemoryContext);
 	found = list_copy(found);
 	MemoryContextSwitchTo(context);
 	list_free(all_sequences);
 	all_sequences = found;
+	memset(is_no_sequence, true, sizeof(is_no_sequence));
+	for (int i = 0; i < list_length(found); i++)
+		is_no_sequence[list_nth_oid(found, i) % lengthof(is_no_sequence)] = false;
 	all_sequences_are_known = true;
 	return all_sequences;
 }
@@ -135,29 +311,111 @@ static bool holds_lock(Oid sequence, LOCKMODE mode)
 	return compat_lock_is_held(&tag, mode);
 }
 
-/* nextval() and setval() leave a RowExclusiveLock; ALTER SEQUENCE and TRUNCATE ... RESTART IDENTITY a stronger one. */
+/* While the list is out of date, any relation may be a sequence. */
+static List *add_if_sequence(List *found, Oid relation)
+{
+	if (relation < FirstNormalObjectId ||
+		(all_sequences_are_known &&
+		 (all_sequences == NIL || bsearch(&relation, list_head(all_sequences), list_length(all_sequences),
+										  sizeof(ListCell), oid_cmp) == NULL)))
+		return found;
+	return list_append_unique_oid(found, relation);
+}
+
+/*
+ * Returns at least the sequences that this backend has locked, at a cost that does not grow with the number of the others.  Reads no
+ * catalog.  Another backend may move our fast-path locks to the shared table, but it leaves their OIDs in place.  Before PostgreSQL 16,
+ * the lists are SHM_QUEUEs, which have the layout of a dlist.
+ */
+static List *maybe_locked_sequences(void)
+{
+	PGPROC *own = MyProc;
+	List *found = NIL;
+
+	for (int i = 0; i < (int) FastPathLockSlotsPerBackend(); i++)
+		if (!is_no_sequence[own->fpRelId[i] % lengthof(is_no_sequence)])
+			found = add_if_sequence(found, own->fpRelId[i]);
+	for (int i = 0; i < NUM_LOCK_PARTITIONS; i++)
+	{
+		dlist_head *locks = (dlist_head *) &own->myProcLocks[i];
+		dlist_iter iterator;
+
+		if (locks->head.next == &locks->head)
+			continue;
+		LWLockAcquire(LockHashPartitionLockByIndex(i), LW_SHARED);
+		dlist_foreach(iterator, locks)
+		{
+			const PROCLOCK *held = (PROCLOCK *) ((char *) iterator.cur - offsetof(PROCLOCK, procLink));
+
+			Assert(held->tag.myProc == MyProc);
+			if (held->tag.myLock->tag.locktag_type == LOCKTAG_RELATION)
+				found = add_if_sequence(found, held->tag.myLock->tag.locktag_field2);
+		}
+		LWLockRelease(LockHashPartitionLockByIndex(i));
+	}
+	return found;
+}
+
+/* currval() and view pg_sequences take the same lock as nextval(), and have to work on a secondary. */
+static bool has_only_inspected(void)
+{
+	return xact.has_inspected && !xact.may_have_moved && term_of_transaction() == 0;
+}
+
+/*
+ * nextval() and setval() leave a RowExclusiveLock; ALTER SEQUENCE and TRUNCATE ... RESTART IDENTITY a stronger one.  C code can call
+ * them unannounced, so the locks are always looked at.
+ */
 static List *used_sequences(bool with_ddl)
 {
-	List *used = NIL;
+	List *used;
 	ListCell *cell;
 
-	if (!xact.may_have_moved)
+	if (has_only_inspected() || !objects_are_replicated() || list_all_sequences() == NIL)
 		return NIL;
-	foreach (cell, list_all_sequences())
+	used = maybe_locked_sequences();
+	foreach (cell, used)
 	{
 		Oid id = lfirst_oid(cell);
 
-		if ((holds_lock(id, RowExclusiveLock) || (with_ddl && locks_held(id, ShareRowExclusiveLock))) &&
-			relation_is_replicated(id))
-			used = lappend_oid(used, id);
+		if (!(holds_lock(id, RowExclusiveLock) || (with_ddl && locks_held(id, ShareRowExclusiveLock))) ||
+			!relation_is_replicated(id))
+			used = foreach_delete_current(used, cell);
 	}
 	return used;
+}
+
+/* What failed transactions may have drawn from outside a term, in TopMemoryContext. */
+static List *stale_sequences = NIL;
+
+/* A refused nextval() has filled the session's cache.  A reset also makes currval() fail, so local sequences do not cause one. */
+static void discard_stale_numbers(void)
+{
+	for (; stale_sequences != NIL; stale_sequences = list_delete_last(stale_sequences))
+	{
+		Oid id = llast_oid(stale_sequences);
+
+		if (get_rel_relkind(id) != RELKIND_SEQUENCE || !relation_is_replicated(id))
+			continue;
+		xact.may_have_stale_numbers |= holds_lock(id, RowExclusiveLock);
+		ResetSequenceCaches();
+	}
+}
+
+static void begin_write(const List *used)
+{
+	(void) term_begin_write("advance a replicated sequence");
+	if (used != NIL && xact.may_have_stale_numbers)
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access because this node has just become the primary"),
+						errhint("Retry the transaction.")));
 }
 
 /* The list is loaded now, because the catalogs cannot be read if the statement fails. */
 void moved_sequences_expect(void)
 {
 	xact.may_have_moved = true;
+	discard_stale_numbers();
 	(void) list_all_sequences();
 }
 
@@ -165,11 +423,16 @@ void moved_sequences_note_function(Oid function)
 {
 	bool is_setval = function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL;
 
+	if (function == F_CURRVAL || function == F_LASTVAL || function == F_PG_SEQUENCE_LAST_VALUE ||
+		function == F_PG_GET_SEQUENCE_DATA)
+		xact.has_inspected = true;
 	if ((function != F_NEXTVAL && !is_setval) || !objects_are_replicated())
 		return;
 	/* We cannot tell yet which sequence it is, and afterwards the change could not be undone. */
 	if (is_setval && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
 		(void) term_begin_write("call setval()");
+	if (worker_kind == WORKER_OTHER && !term_await())
+		xact.may_have_stale_numbers = true;
 	moved_sequences_expect();
 	xact.has_called_setval |= is_setval;
 }
@@ -182,6 +445,7 @@ static void add_to_set(MovedSequences *set, Oid sequence)
 
 	while (i < set->n && set->entries[i].sequence != sequence)
 		i++;
+	Assert(LWLockHeldByMeInMode(primary_board->lock, LW_EXCLUSIVE));
 	set->moves++;
 	if (i == MOVED_SEQUENCES_MAX)
 	{
@@ -195,12 +459,13 @@ static void add_to_set(MovedSequences *set, Oid sequence)
 
 void moved_sequences_publish(void)
 {
-	List *used = used_sequences(false);
+	List *used;
 	ListCell *cell;
 
-	if (used == NIL)
+	discard_stale_numbers();
+	if ((used = used_sequences(false)) == NIL)
 		return;
-	(void) term_begin_write("advance a replicated sequence");
+	begin_write(used);
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
 	foreach (cell, used)
 		add_to_set(&primary_board->sequences, lfirst_oid(cell));
@@ -209,23 +474,34 @@ void moved_sequences_publish(void)
 }
 
 /*
- * A statement that fails may have shown its numbers to the client.  Its locks are still held.  Local sequences get into the set too,
- * and the commit that reads it skips them.  If the list is out of date, any sequence may have moved.
+ * A statement that fails may have shown its numbers to the client.  Its locks are still held.  Local sequences and other relations can
+ * get into the set too, and the commit that reads it skips them.
  */
 static void publish_after_error(void)
 {
-	MovedSequences *set = &primary_board->sequences;
 	ListCell *cell;
 
-	if (!xact.may_have_moved || primary_active_term() == 0)
+	if (worker_kind != WORKER_OTHER || has_only_inspected() ||
+		(!xact.may_have_moved && pg_atomic_read_u64(&primary_board->term) == 0))
 		return;
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	if (!all_sequences_are_known)
-		set->overflowed = ++set->moves;
-	foreach (cell, all_sequences)
-		if (holds_lock(lfirst_oid(cell), RowExclusiveLock))
-			add_to_set(set, lfirst_oid(cell));
-	LWLockRelease(primary_board->lock);
+	foreach (cell, maybe_locked_sequences())
+	{
+		Oid id = lfirst_oid(cell);
+
+		if (!holds_lock(id, RowExclusiveLock))
+			continue;
+		if (primary_active_term() == 0 || xact.may_have_stale_numbers)
+		{
+			MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+			stale_sequences = list_append_unique_oid(stale_sequences, id);
+			MemoryContextSwitchTo(context);
+			continue;
+		}
+		LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+		add_to_set(&primary_board->sequences, id);
+		LWLockRelease(primary_board->lock);
+	}
 }
 
 static List *read_set(void)
@@ -256,6 +532,11 @@ static bool may_move_back(Oid sequence)
 /* The lock keeps the name valid until our command is chosen.  If DDL has the sequence, its own commit carries the position. */
 static void send_of_other_session(Oid sequence)
 {
+	char kind = get_rel_relkind(sequence);
+
+	/* An unknown relation may be a new sequence, which we see once we have locked it. */
+	if (kind != RELKIND_SEQUENCE && kind != '\0')
+		return;
 	if (ConditionalLockRelationOid(sequence, RowExclusiveLock))
 	{
 		if (get_rel_relkind(sequence) == RELKIND_SEQUENCE && relation_is_replicated(sequence))
@@ -272,13 +553,14 @@ static void send_of_other_session(Oid sequence)
 
 void moved_sequences_send(void)
 {
-	List *used = used_sequences(true);
+	/* Every process gets here, even one without a database.  A statement that has drawn a number has registered the transaction. */
+	List *used = xact.may_have_moved || term_of_transaction() != 0 ? used_sequences(true) : NIL;
 	List *of_others;
 	ListCell *cell;
 
 	if (used == NIL && spool_length() == 0)
 		return;
-	(void) term_begin_write("advance a replicated sequence");
+	begin_write(used);
 	of_others = list_difference_oid(read_set(), used);
 	foreach (cell, used)
 		sequence_send_position(spool_write, lfirst_oid(cell), may_move_back(lfirst_oid(cell)));
@@ -298,6 +580,43 @@ void sequences_send_all(void)
 			get_rel_relkind(id) == RELKIND_SEQUENCE && relation_is_replicated(id))
 			sequence_send_position(spool_write, id, true);
 	}
+}
+
+static bool is_in_set(Oid sequence)
+{
+	const MovedSequences *set = &primary_board->sequences;
+	bool is_found;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	is_found = set->overflowed != 0;
+	for (int i = 0; i < set->n; i++)
+		is_found |= set->entries[i].sequence == sequence;
+	LWLockRelease(primary_board->lock);
+	return is_found;
+}
+
+/* A sequence that is in use is left to the commit that carries it anyway. */
+void sequences_compare(void)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+	List *sequences = objects_relations_of((const char[]){RELKIND_SEQUENCE, '\0'});
+	ListCell *cell;
+
+	MemoryContextSwitchTo(context);
+	foreach (cell, sequences)
+	{
+		Oid id = lfirst_oid(cell);
+
+		(void) term_begin_write("compare the replicated schemas");
+		if (ConditionalLockRelationOid(id, ShareLock) && get_rel_relkind(id) == RELKIND_SEQUENCE &&
+			relation_is_replicated(id))
+			send_position(spool_write, id, is_in_set(id) ? POSITION_AT_LEAST : POSITION_REPEATED);
+		if ((foreach_current_index(cell) + 1) % SEQUENCES_PER_COMMIT != 0)
+			continue;
+		worker_end_transaction();
+		worker_begin_transaction("comparing the replicated sequences");
+	}
+	list_free(sequences);
 }
 
 /* An entry stays until a command that carries it has taken effect, because other commits may overtake that command. */

@@ -23,6 +23,13 @@ extern void moved_sequences_subxact_event(SubXactEvent event);
 /* Spools the position of every replicated sequence.  Waits for no lock. */
 extern void sequences_send_all(void);
 extern void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back);
-extern void sequence_replay_position(Oid sequence, int64 value, bool is_called, bool may_move_back);
+/* For the checker, whose transaction this may commit and begin anew: has each secondary report and advance a sequence that is behind. */
+extern void sequences_compare(void);
+
+/* These take the fields of a STEP_SEQUENCE.  The second is for a skipped transaction, and returns false if the position does not fit. */
+extern void sequence_replay_position(Oid sequence, const List *fields);
+extern bool sequence_salvage_position(const List *fields);
+/* Called before a statement is replayed. */
+extern void sequences_prepare_for_ddl(Node *statement);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SEQUENCES_H */

@@ -389,6 +389,16 @@ static void clean_up(void)
 	worker_end_transaction();
 }
 
+static void compare_sequences(void)
+{
+	Round round;
+
+	worker_begin_transaction("comparing the replicated sequences");
+	if (round_is_due(&round, checker_is_requested()) && round.base == 0)
+		sequences_compare();
+	worker_end_transaction();
+}
+
 void paxoskv_checker_main(Datum arg)
 {
 	uint64 slot;
@@ -402,6 +412,7 @@ void paxoskv_checker_main(Datum arg)
 	else if (primary_active_term() != 0)
 	{
 		clean_up();
+		compare_sequences();
 		check_as_primary();
 	}
 }

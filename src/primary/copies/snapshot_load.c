@@ -28,6 +28,7 @@
 #include "primary/replay/index_build.h"
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
+#include "primary/term/healing.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
 #include "shared/shmem.h"
@@ -286,6 +287,7 @@ static void stop_all_writing(void)
 	}
 	replay_lock_for_life();
 	index_build_terminate();
+	pg_atomic_write_u64(&primary_board->recovery_slot, 0);
 	pg_atomic_fetch_add_u32(&primary_board->loads, 1);
 	pg_atomic_write_u64(&primary_board->replayed_slot, 0);
 }
@@ -411,7 +413,6 @@ void primary_load_finish(void)
 	objects_change(LIST_REMOVE, LISTED_INCOMPLETE, "", NULL);
 	if (load.has_steps)
 		pg_atomic_write_u64(&primary_board->copy_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
-	/* If the load fails after all, the next comparison finds the divergence again. */
 	pg_atomic_write_u64(&primary_board->hashed_slot, 0);
-	pg_atomic_write_u32(&primary_board->has_diverged, 0);
+	healing_save_divergence(0);
 }

@@ -183,7 +183,7 @@ void primary_snapshot_lock(void)
 static void check_state(void)
 {
 	check_is_complete();
-	if (pg_atomic_read_u32(&primary_board->replay_stopped) != 0)
+	if (primary_cannot_replay())
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("replay has stopped on this node")));
 	if (move_is_incomplete())

@@ -32,10 +32,9 @@ typedef struct StepReplay
 	uint64 sweep_slot;
 } StepReplay;
 
-/* Needs a transaction, and pinned settings.  The stream may be fed in pieces that are cut anywhere. */
+/* Needs a transaction, and pinned settings. */
 extern void replay_begin(StepReplay *replay, bool is_snapshot);
-extern void replay_feed(StepReplay *replay, const char *bytes, Size length);
-/* A StepVisitor for a StepReplay, for a caller that cuts the stream itself. */
+/* A StepVisitor for a StepReplay. */
 extern void replay_step(void *replay, enum step_kind kind, const char *payload, uint32 length);
 /* A transaction's steps are complete. */
 extern void replay_end_stream(StepReplay *replay);

@@ -49,6 +49,7 @@
 #include "primary/local_objects.h"
 #include "primary/replay/index_build.h"
 #include "primary/replay/replay.h"
+#include "primary/replay/skipped.h"
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
 #include "primary/term/comparison.h"
@@ -520,6 +521,7 @@ static void run_ddl(void *argument)
 	if (step->is_snapshot && !adapt_extension_version(statement))
 		return;
 	storage_lock_for_ddl(statement);
+	sequences_prepare_for_ddl(statement);
 	adapt_statement(statement, step->fields);
 	if (step->digest != NIL)
 		digest_note_targets(&step->effects, statement);
@@ -773,8 +775,7 @@ static void replay_empty(const StepReplay *replay, const List *fields)
 static void replay_sequence(const List *fields)
 {
 	sequence_replay_position(replay_find_relation(linitial(fields), lsecond(fields), RowExclusiveLock),
-							 number_of(lthird(fields)), is_true(lfourth(fields)),
-							 is_true(list_nth(fields, 4)));
+							 fields);
 }
 
 /* The node that has the rows gets here if it has lost its own commit in a crash.  All other nodes depend on it. */
@@ -784,6 +785,11 @@ static void replay_adoption(const StepReplay *replay, const List *fields)
 	Oid schema = name != NULL ? get_namespace_oid(name, true) : InvalidOid;
 	ListCell *cell;
 
+	if (name != NULL && name[0] == '\0')
+	{
+		skipped_check_recovery(!replay->is_snapshot && number_of(lsecond(fields)) == paxoskv_node_id);
+		return;
+	}
 	if (replay->is_snapshot)
 		ereport(
 			ERROR,
@@ -923,11 +929,6 @@ void replay_step(void *argument, enum step_kind kind, const char *payload, uint3
 	dispatch_step(replay, kind, payload, length);
 	MemoryContextSwitchTo(context);
 	MemoryContextReset(replay->step_memory);
-}
-
-void replay_feed(StepReplay *replay, const char *bytes, Size length)
-{
-	steps_cut(&replay->pending, bytes, length, replay_step, replay);
 }
 
 void replay_end_stream(StepReplay *replay)

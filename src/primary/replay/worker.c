@@ -24,8 +24,11 @@
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
 #include "primary/replay/index_build.h"
+#include "primary/replay/parts.h"
 #include "primary/replay/replay.h"
+#include "primary/replay/skipped.h"
 #include "primary/term/comparison.h"
+#include "primary/term/healing.h"
 #include "primary/term/term.h"
 #include "rows/table.h"
 #include "shared/clock.h"
@@ -52,6 +55,10 @@ typedef struct ReplayWorker
 	uint64 position; /* no transaction in the queue ends at or before this slot */
 	uint32 loads;    /* the board's count when "position" was last valid */
 	uint64 swept_term;
+	uint64 seen_term;
+	uint64 attempted_slot; /* of the last transaction that this turn has begun to replay, or 0 */
+	bool is_at_index;      /* this turn is building a pending index */
+	const char *skip_reason;
 	bool has_no_unlogged_rows;
 	bool knows_index; /* the board says which index is pending */
 	int batch_limit;
@@ -92,38 +99,11 @@ void replay_lock_for_life(void)
 
 /* ---------------------------------------------------------------- one transaction */
 
-static void feed_part(StepReplay *replay, const QueuedPart *part)
-{
-	bytea *steps = DatumGetByteaPP(part->steps);
-
-	replay_feed(replay, VARDATA_ANY(steps), VARSIZE_ANY_EXHDR(steps));
-	if ((Pointer) steps != DatumGetPointer(part->steps))
-		pfree(steps);
-}
-
-/* Returns the slot of the part before it.  Feeds the part to "replay" unless that is NULL. */
-static uint64 visit_part(Relation queue, uint64 slot, StepReplay *replay)
-{
-	QueueScan scan = replay_queue_scan(queue, slot, SnapshotSelf);
-	QueuedPart part;
-
-	if (!replay_queue_next(&scan, &part) || part.slot != slot)
-		step_refuse_malformed();
-	if (replay != NULL)
-		feed_part(replay, &part);
-	replay_queue_end(&scan);
-	return part.previous;
-}
-
 static void replay_transaction(StepReplay *replay, Relation queue, const QueuedPart *last)
 {
-	List *slots = NIL;
-
-	for (uint64 slot = last->previous; slot != 0; slot = visit_part(queue, slot, NULL))
-		slots = lappend(slots, memcpy(palloc(sizeof(slot)), &slot, sizeof(slot)));
-	for (int i = list_length(slots) - 1; i >= 0; i--)
-		(void) visit_part(queue, *(uint64 *) list_nth(slots, i), replay);
-	feed_part(replay, last);
+	Assert(last->is_last);
+	parts_cut_through(queue, last->previous, &replay->pending, replay_step, replay);
+	parts_cut_one(last, &replay->pending, replay_step, replay);
 	replay_end_stream(replay);
 	simple_heap_delete(queue, unconstify(ItemPointerData *, &last->tid));
 	replay_queue_remove(queue, last->previous);
@@ -176,6 +156,8 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 		is_drained = !replay_queue_next(&scan, &part);
 		if (is_drained || !part.is_last)
 			continue;
+		Assert(part.slot > *position);
+		worker->attempted_slot = part.slot;
 		replay_transaction(replay, queue, &part);
 		*position = part.slot;
 		n++;
@@ -217,6 +199,7 @@ static bool replay_batch(ReplayWorker *worker)
 	if (replay.has_ddl)
 		index_build_publish();
 	worker_end_transaction();
+	worker->attempted_slot = 0;
 	worker->position = position;
 	if (is_drained)
 		worker->swept_term = term;
@@ -292,9 +275,10 @@ static bool tend_index(ReplayWorker *worker)
 		return pg_atomic_read_u32(&build->table) != InvalidOid;
 	worker->knows_index = false;
 	begin_transaction(worker, "looking for an index to build");
-	if (index_build_tend())
+	if ((worker->is_at_index = index_build_tend()))
 		index_build_run_here();
 	worker_end_transaction();
+	worker->is_at_index = false;
 	return pg_atomic_read_u32(&build->table) != InvalidOid;
 }
 
@@ -322,6 +306,7 @@ static void prepare_tables(ReplayWorker *worker)
 
 static void activate(ReplayWorker *worker, uint64 term)
 {
+	Assert(term != 0);
 	prepare_tables(worker);
 	worker->has_no_unlogged_rows = false;
 	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
@@ -334,6 +319,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 		return;
 	}
 	ConditionVariableBroadcast(&primary_board->changed_cv);
+	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
 	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
 }
 
@@ -349,7 +335,7 @@ static void set_status(bool is_stopped, const char *error)
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
-/* As paxos_resync() does, but without waiting.  The consensus worker needs no request to complete an interrupted load. */
+/* The consensus worker needs no request to complete an interrupted load. */
 static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 {
 	uint64 now = clock_ms();
@@ -357,16 +343,57 @@ static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 	if (worker->copy_ms == 0)
 		worker->copy_ms = is_urgent ? now : now + COPY_FIRST_MS;
 	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
-		primary_is_incomplete())
+		primary_is_incomplete() || pg_atomic_read_u32(&primary_board->wants_copy) != 0)
 		return;
 	worker->copy_pause_ms =
 		Min(Max(2 * worker->copy_pause_ms, is_urgent ? COPY_URGENT_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
 	worker->copy_ms = now + worker->copy_pause_ms;
-	ereport(LOG, (errmsg("paxoskv is requesting a snapshot from another node, because replay has stopped")));
-	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	paxos_shared->snapshot.asked++;
-	LWLockRelease(paxos_shared->status_lock);
-	shmem_wake_consensus();
+	/* After an adoption or a recovery, only one node has the data, so the others do not take turns. */
+	if (is_urgent && pg_atomic_read_u32(&primary_board->has_diverged) == 0)
+		healing_request_copy();
+	else
+		pg_atomic_write_u32(&primary_board->wants_copy, 1);
+}
+
+/* A user's function can raise any SQLSTATE, but only in the message domain of its procedural language. */
+static bool is_own_error(const ErrorData *error, int sqlstate)
+{
+	return error->sqlerrcode == sqlstate && error->domain != NULL &&
+		   strcmp(error->domain, PG_TEXTDOMAIN("postgres")) == 0;
+}
+
+/* The slot is read under the replay lock, because the snapshot loader resets it. */
+static void skip_failed(void *state)
+{
+	ReplayWorker *worker = state;
+	uint64 recovery;
+
+	Assert(worker->batch_limit == 1);
+	begin_transaction(worker, "skipping a transaction of the primary");
+	recovery = pg_atomic_read_u64(&primary_board->recovery_slot);
+	if (worker->attempted_slot >= recovery || (worker->attempted_slot == 0 && !worker->is_at_index))
+		elog(ERROR, "no transaction that precedes the recovery has failed");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (worker->is_at_index)
+		skip_pending_index(recovery, worker->skip_reason);
+	else
+		skip_transaction(worker->attempted_slot, recovery, worker->skip_reason);
+	PopActiveSnapshot();
+	worker_end_transaction();
+	worker->knows_index = false;
+}
+
+static bool skips_for_recovery(ReplayWorker *worker, const ErrorData *error)
+{
+	if (pg_atomic_read_u64(&primary_board->recovery_slot) == 0)
+		return false;
+	worker->skip_reason = error->message;
+	if ((error = worker_try(skip_failed, worker)) == NULL)
+		return true;
+	ereport(LOG, (errcode(error->sqlerrcode),
+				  errmsg("paxoskv could not skip a transaction of the primary: %s", error->message)));
+	pg_atomic_write_u64(&primary_board->recovery_slot, 0);
+	return false;
 }
 
 static void handle_error(ReplayWorker *worker, const ErrorData *error)
@@ -381,6 +408,10 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
 		return;
 	}
+	if (is_stopped && skips_for_recovery(worker, error))
+		return;
+	if (is_own_error(error, ERRCODE_DATA_CORRUPTED))
+		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, DIVERGED_IN_REPLAY);
 	set_status(is_stopped, psprintf("Replay %s after slot " UINT64_FORMAT ": %s.",
 									is_stopped ? "has stopped" : "is waiting",
 									pg_atomic_read_u64(&primary_board->replayed_slot), error->message));
@@ -399,16 +430,19 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 	worker->pause_ms = Min(Max(2 * worker->pause_ms, RETRY_FIRST_MS), RETRY_MAX_MS);
 	worker->retry_ms = clock_ms() + worker->pause_ms;
 	if (is_stopped)
-		ask_for_copy_if_due(worker, error->sqlerrcode == ERRCODE_COPY_NEEDED);
+		ask_for_copy_if_due(worker, is_own_error(error, ERRCODE_COPY_NEEDED) ||
+										is_own_error(error, ERRCODE_DATA_CORRUPTED));
 }
 
 static void note_success(ReplayWorker *worker)
 {
 	widen_batch(worker);
-	if (worker->pause_ms == 0 && pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+	if (worker->pause_ms == 0 && !primary_cannot_replay())
 		return;
 	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
 	worker->errors = (struct log_limit){0};
+	pg_atomic_write_u32(&primary_board->wants_copy, 0);
+	(void) pg_atomic_fetch_and_u32(&primary_board->has_diverged, ~DIVERGED_IN_REPLAY);
 	set_status(false, "");
 }
 
@@ -432,7 +466,7 @@ static long take_turn(ReplayWorker *worker)
 	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
 	if (primary_has_writers())
 		return WRITERS_POLL_MS;
-	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0)
+	if (claimed == 0 && !primary_has_backlog() && worker->pause_ms == 0 && !primary_cannot_replay())
 		return is_building ? INDEX_POLL_MS : IDLE_MS;
 	/* A former primary's rows in unlogged tables could make DDL fail. */
 	if (!worker->has_no_unlogged_rows)
@@ -457,19 +491,30 @@ static void run_turn(void *state)
 {
 	ReplayWorker *worker = state;
 
+	worker->attempted_slot = 0;
+	worker->is_at_index = false;
 	worker->sleep_ms = take_turn(worker);
 }
 
 static long try_turn(void *state, bool has_new_settings)
 {
 	ReplayWorker *worker = state;
+	uint64 term = pg_atomic_read_u64(&primary_board->term);
 	ErrorData *error;
 
 	if (!primary_is_in_use())
 		return WORKER_DONE;
 	(void) pg_atomic_exchange_u32(&primary_board->replay_gathers, 0);
-	if (has_new_settings)
+	if (has_new_settings || (pg_atomic_read_u64(&primary_board->recovery_slot) != 0 &&
+							 pg_atomic_read_u32(&primary_board->replay_stopped) != 0))
 		worker->retry_ms = 0;
+	/* A new primary may be the first node in a long time that can send a snapshot. */
+	if (term != worker->seen_term && worker->copy_pause_ms != 0)
+	{
+		worker->retry_ms = worker->copy_pause_ms = 0;
+		worker->copy_ms = clock_ms();
+	}
+	worker->seen_term = term;
 	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads && clock_ms() < worker->retry_ms)
 		return RETRY_FIRST_MS;
 	if ((error = worker_try(run_turn, worker)) == NULL)

@@ -162,13 +162,13 @@ static void compare_own_result(void)
 	if (strcmp(majority, primary.hash) != 0 ||
 		(strcmp(majority, own.hash) == 0 && !needs_copy_of_schema(slot)))
 		return;
-	pg_atomic_write_u32(&primary_board->has_diverged, 1);
+	(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, DIVERGED_IN_COMPARISON);
 	primary_wake(PRIMARY_REPLAY);
 }
 
 bool checker_has_found_divergence(void)
 {
-	return pg_atomic_read_u32(&primary_board->has_diverged) != 0;
+	return (pg_atomic_read_u32(&primary_board->has_diverged) & DIVERGED_IN_COMPARISON) != 0;
 }
 
 /* ---------------------------------------------------------------- starting a check */

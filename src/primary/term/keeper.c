@@ -19,8 +19,10 @@
 #include "command/preference.h"
 #include "primary/objects.h"
 #include "primary/relay_role.h"
+#include "primary/term/analyzer.h"
 #include "primary/term/blockers.h"
 #include "primary/term/comparison.h"
+#include "primary/term/healing.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
@@ -34,6 +36,8 @@
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
 #define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
+/* A shorter time without a successor, as after the adoption of a small schema, is not reported. */
+#define NO_SUCCESSOR_MS 5000
 
 /* All times are by boot_clock_ms(). */
 typedef struct Keeper
@@ -46,6 +50,8 @@ typedef struct Keeper
 	unsigned int first_chore;
 	bool is_described;
 	bool described_as_stopped;
+	bool described_as_failing;
+	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
 	struct log_limit errors;
 } Keeper;
 
@@ -287,18 +293,21 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 static void describe_node(Keeper *keeper)
 {
 	bool is_stopped = primary_cannot_replay();
+	bool is_failing = primary_read_replay_error()[0] != '\0';
 	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
 	const char *published;
 	const char *description;
 	struct operation put;
 	uint64 slot;
 
-	if (keeper->is_described && keeper->described_as_stopped == is_stopped)
+	if (keeper->is_described && keeper->described_as_stopped == is_stopped &&
+		keeper->described_as_failing == is_failing)
 		return;
 	published = term_read_key(key);
 	description = term_describe_node();
 	put = term_put(key, description);
 	keeper->described_as_stopped = is_stopped;
+	keeper->described_as_failing = is_failing;
 	keeper->is_described =
 		(published != NULL && strcmp(published, description) == 0) ||
 		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}, &slot) == FATE_APPLIED;
@@ -405,10 +414,32 @@ static void maintain_relay_role(Keeper *keeper)
 	relay_role_maintain();
 }
 
+static void watch_successors(Keeper *keeper)
+{
+	uint64 now = boot_clock_ms();
+	int n_voters;
+	bool is_lacking;
+
+	if (primary_active_term() == 0 || term_find_successor(&n_voters) != 0 || n_voters == 0)
+		keeper->alone_since_ms = 0;
+	else if (keeper->alone_since_ms == 0)
+		keeper->alone_since_ms = now;
+	is_lacking = keeper->alone_since_ms != 0 && now >= keeper->alone_since_ms + NO_SUCCESSOR_MS;
+	if (pg_atomic_exchange_u32(&primary_board->lacks_successor, is_lacking) == 0 && is_lacking)
+		ereport(LOG, (errmsg("paxoskv has found that no other node could take over as the primary"),
+					  errhint("See replay_error in paxos_status() on the other nodes.")));
+}
+
+static void take_healing_turn(Keeper *keeper)
+{
+	healing_take_turn();
+}
+
 static void do_chores(Keeper *keeper)
 {
-	static void (*const chores[])(Keeper * keeper) = {describe_node, maintain_relay_role, dissolve_if_unused,
-													  ask_to_lead, ask_for_term};
+	static void (*const chores[])(Keeper * keeper) = {
+		describe_node, maintain_relay_role, dissolve_if_unused, ask_to_lead,
+		ask_for_term,  watch_successors,    take_healing_turn};
 
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
 	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */
@@ -426,6 +457,7 @@ static void tend_checker(Keeper *keeper)
 	keeper->checker_ms = boot_clock_ms() + CHECKER_MS;
 	worker_begin_transaction("scheduling the comparison of the replicated schemas");
 	checker_schedule();
+	healing_remember();
 	worker_end_transaction();
 }
 
@@ -446,7 +478,10 @@ static void take_turn(void *state)
 		primary_wake(PRIMARY_REPLAY);
 	if (term != 0 && keeper->state.drain_until_ms == 0)
 		pg_atomic_write_u32(&primary_board->is_draining, 0);
+	pg_atomic_write_u64(&primary_board->expired_renewal,
+						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
 	act(keeper, action, term);
+	analyzer_tend();
 	blockers_cancel(&view, heard_ms);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
@@ -482,6 +517,8 @@ static void request_exit(SIGNAL_ARGS)
 static void end_term_at_exit(int code, Datum argument)
 {
 	primary_end_term();
+	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
+	pg_atomic_write_u64(&primary_board->expired_renewal, 0);
 }
 
 void paxoskv_term_keeper_main(Datum arg)

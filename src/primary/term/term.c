@@ -5,6 +5,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_database.h"
+#include "commands/sequence.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
@@ -139,8 +140,22 @@ uint64 term_begin_write(const char *what)
 		wait_for_change();
 	}
 	ConditionVariableCancelSleep();
+	Assert(session_term != 0);
 	transaction_term = session_term;
 	return transaction_term;
+}
+
+bool term_await(void)
+{
+	uint64 deadline;
+
+	if (transaction_term != 0 || primary_active_term() != 0)
+		return true;
+	deadline = request_deadline();
+	while (primary_active_term() == 0 && may_become_primary() && request_time_left(deadline) > 0)
+		wait_for_change();
+	ConditionVariableCancelSleep();
+	return primary_active_term() != 0;
 }
 
 uint64 term_of_transaction(void)
@@ -205,12 +220,10 @@ void term_claim_first(void)
 }
 
 /* Returns why the node cannot take over, or NULL. */
-static const char *find_obstacle(uint32 node_id)
+static const char *find_obstacle(const MembersView *view, uint32 node_id)
 {
-	MembersView *view = palloc(sizeof(MembersView));
 	const char *replay = term_node_fact(node_id, NODE_REPLAY);
 
-	client_look_at_members(view);
 	for (uint32 i = 0; i < view->config.n_members; i++)
 	{
 		if (view->config.members[i].node_id != node_id)
@@ -224,8 +237,44 @@ static const char *find_obstacle(uint32 node_id)
 	return "It is not a member of the cluster.";
 }
 
+bool term_node_is_live(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool is_live = false;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		is_live |= view->config.members[i].node_id == node_id && view->servers[i].live;
+	pfree(view);
+	return is_live;
+}
+
+uint32 term_find_successor(int *n_voters)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	uint32 successor = 0;
+
+	client_copy_members(view);
+	*n_voters = 0;
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 node_id = view->config.members[i].node_id;
+		const char *progress;
+
+		if (node_id == (uint32) paxoskv_node_id || view->config.members[i].learner)
+			continue;
+		(*n_voters)++;
+		progress = term_node_fact(node_id, NODE_PROGRESS);
+		if (find_obstacle(view, node_id) == NULL && (progress == NULL || strcmp(progress, "failing") != 0))
+			successor = node_id;
+	}
+	pfree(view);
+	return successor;
+}
+
 static void check_transfer(uint32 node_id)
 {
+	MembersView *view = palloc(sizeof(MembersView));
 	const char *obstacle;
 
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
@@ -236,7 +285,8 @@ static void check_transfer(uint32 node_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
-	if ((obstacle = find_obstacle(node_id)) != NULL)
+	client_look_at_members(view);
+	if ((obstacle = find_obstacle(view, node_id)) != NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u cannot become the primary now", node_id),
 						errdetail("%s Nothing was changed.", obstacle),
@@ -268,6 +318,8 @@ uint64 term_transfer(uint32 node_id)
 		return view.term;
 	if (!is_bound_for_good)
 		unbind(0, (Datum) 0);
+	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
+	ResetSequenceCaches();
 	asked = client_submit_own(&request, 1, "", 0).revision;
 	/* The primary may wait that long for open transactions, and the successor needs time too. */
 	deadline = request_deadline() + (uint64) paxoskv_commit_timeout;
@@ -379,9 +431,10 @@ char *term_describe_node(void)
 {
 	bool is_stopped = primary_cannot_replay();
 
-	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds", own_sql_address(),
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds\n%s", own_sql_address(),
 					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, term_own_locale(),
-					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)));
+					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
+					primary_read_replay_error()[0] != '\0' ? "failing" : "working");
 }
 
 static void check_same_fact(uint32 node_id, NodeFact fact, const char *own, const char *name)

@@ -23,6 +23,8 @@ extern void term_check_session(void);
  * about to become the primary, and raises 25006 if it is a secondary.  "what" completes "cannot ... on a secondary".
  */
 extern uint64 term_begin_write(const char *what);
+/* Waits as term_begin_write() does, but registers nothing.  Returns whether this node is the primary. */
+extern bool term_await(void);
 /* Returns the term in which the transaction has registered, or 0. */
 extern uint64 term_of_transaction(void);
 extern void term_end_write(void);
@@ -31,6 +33,9 @@ extern bool term_is_ours(void);
 
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);
+extern bool term_node_is_live(uint32 node_id);
+/* Returns another node that could become the primary, or 0.  Also counts the other voters. */
+extern uint32 term_find_successor(int *n_voters);
 /* Implements paxos_transfer_primary(), and returns the new term. */
 extern uint64 term_transfer(uint32 node_id);
 
@@ -52,7 +57,8 @@ typedef enum NodeFact
 	NODE_LOCALE,
 	NODE_EXTENSIONS,
 	NODE_COMPRESSION,
-	NODE_COMPARISON /* absent in version 0.4.0 */
+	NODE_COMPARISON, /* this and the following are absent in version 0.4.0 */
+	NODE_PROGRESS
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */

@@ -1,0 +1,18 @@
+/*
+ * parts.h - reads the steps of a transaction from its parts in the replay queue (M20).
+ */
+#ifndef PAXOSKV_PRIMARY_REPLAY_PARTS_H
+#define PAXOSKV_PRIMARY_REPLAY_PARTS_H
+
+#include "postgres.h"
+
+#include "catalog/replay_queue.h"
+#include "primary/spool.h"
+
+/* Passes the part to steps_cut(). */
+extern void parts_cut_one(const QueuedPart *part, StringInfo pending, StepVisitor visit, void *argument);
+/* The same for all parts of a transaction through the one in that slot, which may be 0. */
+extern void parts_cut_through(Relation queue, uint64 last_slot, StringInfo pending, StepVisitor visit,
+							  void *argument);
+
+#endif /* PAXOSKV_PRIMARY_REPLAY_PARTS_H */
