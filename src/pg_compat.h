@@ -314,4 +314,10 @@ static inline void compat_reindex_table(Oid table)
 #endif
 }
 
+/* These are new in PostgreSQL 18. */
+#if PG_VERSION_NUM < 180000
+#define FastPathLockSlotsPerBackend() FP_LOCK_SLOTS_PER_BACKEND
+#define F_PG_GET_SEQUENCE_DATA InvalidOid
+#endif
+
 #endif /* PAXOSKV_PG_COMPAT_H */

@@ -87,6 +87,13 @@ List *step_fields(const char *payload, uint32 length, int least)
 	return fields;
 }
 
+int64 step_number(const char *field)
+{
+	if (field == NULL)
+		step_refuse_malformed();
+	return pg_strtoint64(field);
+}
+
 List *step_attach(List *fields, const char *name, const List *texts)
 {
 	StringInfoData value;

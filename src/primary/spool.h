@@ -28,6 +28,7 @@ extern void step_end(StringInfo step);
 extern StringInfo step_of_fields(enum step_kind kind, const List *fields);
 /* The reverse, for a payload.  Raises XX001 if there are fewer than "least" fields. */
 extern List *step_fields(const char *payload, uint32 length, int least);
+extern int64 step_number(const char *field);
 /* Returns bytes as the text of a field. */
 extern char *step_hex(const char *bytes, Size length);
 extern void step_send(StepSink sink, enum step_kind kind, const List *fields);

@@ -39,6 +39,7 @@
 #include "primary/capture/reads.h"
 #include "primary/objects.h"
 #include "primary/term/blockers.h"
+#include "primary/term/healing.h"
 #include "primary/term/term.h"
 #include "shared/read_board.h"
 #include "shared/workers.h"
@@ -113,7 +114,9 @@ static void check_outcome(WaitOutcome outcome)
 
 static void check_not_diverged(void)
 {
-	if (pg_atomic_read_u32(&primary_board->has_diverged) == 0 ||
+	bool is_loaded = pg_atomic_read_u32(&primary_board->is_loaded) != 0;
+
+	if ((is_loaded ? pg_atomic_read_u32(&primary_board->has_diverged) : healing_saved_divergence()) == 0 ||
 		(paxoskv_read_consistency == READ_LOCAL && paxoskv_new_objects == NEW_OBJECTS_LOCAL && superuser()))
 		return;
 	ereport(ERROR,

@@ -40,14 +40,6 @@
 
 #define SEQUENCES_PER_COMMIT 500
 
-/* These are new in PostgreSQL 18. */
-#ifndef FastPathLockSlotsPerBackend
-#define FastPathLockSlotsPerBackend() FP_LOCK_SLOTS_PER_BACKEND
-#endif
-#ifndef F_PG_GET_SEQUENCE_DATA
-#define F_PG_GET_SEQUENCE_DATA InvalidOid
-#endif
-
 typedef enum PositionMode
 {
 	POSITION_AT_LEAST = 'f',

@@ -16,7 +16,7 @@
 #include "primary/identity.h"
 #include "primary/spool.h"
 
-/* ---- steps.c */
+/* ---- steps.c, ddl.c and adaptation.c */
 
 typedef struct StepReplay
 {

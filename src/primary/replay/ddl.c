@@ -1,0 +1,285 @@
+/*
+ * ddl.c - runs a STEP_DDL with the role, settings and clock of its author, and checks its effects (M12, M16, M29).
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_proc.h"
+#include "commands/extension.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "parser/parser.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "multiwriter/ddl_execute.h"
+#include "primary/capture/ddl_digest.h"
+#include "primary/capture/ddl_effects.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/capture/sequences.h"
+#include "primary/catalogs/index_choices.h"
+#include "primary/database_objects.h"
+#include "primary/local_objects.h"
+#include "primary/replay/adaptation.h"
+#include "primary/replay/replay.h"
+#include "primary/replay/skipped.h"
+#include "primary/replay/validation.h"
+#include "primary/roles.h"
+#include "primary/term/term.h"
+#include "shared/workers.h"
+
+static bool is_replaying_ddl = false;
+bool replay_suspends_domains = false;
+
+bool replay_skips_query(const QueryDesc *query)
+{
+	return is_replaying_ddl && !creating_extension && is_foreign_key_query(query);
+}
+
+/* M16: a dump runs as a superuser, and PostgreSQL evaluates constant calls of users' functions even for an empty table. */
+static Oid unprivileged_owner(Oid function)
+{
+	HeapTuple tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Oid owner = HeapTupleIsValid(tuple) ? ((Form_pg_proc) GETSTRUCT(tuple))->proowner : BOOTSTRAP_SUPERUSERID;
+
+	if (HeapTupleIsValid(tuple))
+		ReleaseSysCache(tuple);
+	return superuser_arg(owner) ? InvalidOid : owner;
+}
+
+static bool needs_other_role(Oid function)
+{
+	return is_replaying_ddl && superuser() && OidIsValid(unprivileged_owner(function));
+}
+
+/* What such a trigger writes arrives as rows.  For a secondary's own DDL, it could not write at all. */
+static bool is_silenced(Oid function)
+{
+	return primary_is_in_use() && (worker_kind != WORKER_OTHER || !term_is_ours()) &&
+		   is_replicated_event_trigger(function);
+}
+
+static Datum do_nothing(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_VOID();
+}
+
+bool replay_confines_function(Oid function)
+{
+	return needs_other_role(function) || is_silenced(function);
+}
+
+/* Calls nest, but only the outermost one is made as a superuser, so one saved identity is enough. */
+void replay_confine_function(FmgrHookEventType event, FmgrInfo *function)
+{
+	static int depth = 0;
+	static Oid caller;
+	static int security;
+
+	if (event == FHET_START && is_silenced(function->fn_oid))
+		function->fn_addr = do_nothing;
+	if (event == FHET_START && depth > 0)
+		depth++;
+	else if (event == FHET_START && needs_other_role(function->fn_oid))
+	{
+		GetUserIdAndSecContext(&caller, &security);
+		SetUserIdAndSecContext(unprivileged_owner(function->fn_oid), security);
+		depth = 1;
+	}
+	else if (event != FHET_START && depth > 0 && --depth == 0)
+		SetUserIdAndSecContext(caller, security);
+}
+
+static void run_raw(Node *statement, const char *sql)
+{
+	RawStmt raw = {.type = T_RawStmt, .stmt = statement};
+	ListCell *cell;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach (cell,
+			 pg_plan_queries(pg_analyze_and_rewrite_fixedparams(&raw, sql, NULL, 0, NULL), sql, 0, NULL))
+	{
+		replay_expects_statement = true;
+		ProcessUtility(lfirst(cell), sql, false, PROCESS_UTILITY_QUERY, NULL, NULL, None_Receiver, NULL);
+	}
+	PopActiveSnapshot();
+	CommandCounterIncrement();
+}
+
+#define DEFAULT_SEARCH_PATH                                                                                  \
+	"SELECT concat_ws(', ', nullif($1, ''), coalesce((SELECT option_value FROM pg_db_role_setting "          \
+	"JOIN pg_database ON oid = setdatabase, pg_options_to_table(setconfig) WHERE setrole = 0 "               \
+	"AND datname = current_database() AND option_name = 'search_path'), 'public'))"
+
+/* An extension's script can look at the value to which RESET would set the search_path, which in a worker has no user's schema. */
+static void run_script(Node *statement, const char *sql)
+{
+	const char *own = pstrdup(GetConfigOptionResetString("search_path"));
+
+	SetConfigOption("search_path",
+					linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))), PGC_SUSET,
+					PGC_S_OVERRIDE);
+	PG_TRY();
+	{
+		run_raw(statement, sql);
+	}
+	PG_FINALLY();
+	{
+		SetConfigOption("search_path", own, PGC_SUSET, PGC_S_OVERRIDE);
+	}
+	PG_END_TRY();
+}
+
+static void store_function_settings(Oid function, char *settings)
+{
+	Relation catalog = table_open(ProcedureRelationId, RowExclusiveLock);
+	HeapTuple tuple = SearchSysCacheCopy1(PROCOID, ObjectIdGetDatum(function));
+	Datum value = OidInputFunctionCall(F_ARRAY_IN, settings, TEXTOID, -1);
+	bool is_null = strcmp(settings, "{}") == 0;
+	int column = Anum_pg_proc_proconfig;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for function %u", function);
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &value, &is_null);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+}
+
+typedef struct DdlStep
+{
+	const List *fields;
+	bool is_snapshot;
+	Oid table;
+	char *function_settings;
+	List *digest;
+	StatementEffects effects;
+} DdlStep;
+
+/* M27: DROP OWNED would drop local tables, and a snapshot would repeat old statements on objects that were created since. */
+static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
+{
+	if (IsA(statement, DropOwnedStmt) || (is_snapshot && IsA(statement, ReassignOwnedStmt)))
+		return ddl_named_roles(statement);
+	return NIL;
+}
+
+static void run_ddl(void *argument)
+{
+	DdlStep *step = argument;
+	const char *sql = list_nth(step->fields, DDL_SQL);
+	const char *added = list_nth(step->fields, DDL_ADDED_VALUES);
+	List *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
+	Node *statement;
+	List *restorers = NIL;
+	List *spared;
+	ListCell *cell;
+
+	if (list_length(parsed) != 1)
+		step_refuse_malformed();
+	statement = linitial_node(RawStmt, parsed)->stmt;
+	if (step->is_snapshot && !adapt_extension_version(statement))
+		return;
+	storage_lock_for_ddl(statement);
+	sequences_prepare_for_ddl(statement);
+	adapt_statement(statement, step->fields);
+	if (step->digest != NIL)
+		digest_note_targets(&step->effects, statement);
+	/* Looking at the triggers of all partitions for each one that is attached would take quadratic time. */
+	if (IsA(statement, AlterTableStmt) &&
+		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
+		step->table = statement_relation(statement);
+	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
+		step->function_settings = list_nth(step->fields, DDL_RESULT);
+	if (added != NULL && OidIsValid(step->table))
+		restorers = adapt_defaults((AlterTableStmt *) statement, added, step->table);
+	spared = roles_with_spared_objects(statement, step->is_snapshot);
+	local_objects_hide(spared, step->is_snapshot);
+	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
+	if (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt))
+		run_script(statement, sql);
+	else
+		run_without_validation(statement, sql, run_raw);
+	effects_number_types(&step->effects, statement);
+	index_names_adopt(effects_objects(&step->effects, RelationRelationId, true),
+					  step_attachment(step->fields, ATTACHED_INDEX_NAMES));
+	if (replay_suspends_domains)
+		domain_suspend_checks(statement);
+	local_objects_reveal(spared);
+	foreach (cell, restorers)
+		run_raw(lfirst(cell), sql);
+}
+
+static void describe_ddl(void *sql)
+{
+	/* A role's statement contains its password verifier, and a user mapping's may contain a password. */
+	if (strncmp(sql, "ALTER ROLE ", strlen("ALTER ROLE ")) != 0 && strcasestr(sql, "OPTIONS") == NULL)
+		errcontext("replay of statement: %.*s", pg_mbcliplen(sql, (int) strlen(sql), 300),
+				   (const char *) sql);
+}
+
+/* The queries that validate foreign keys are planned although they are skipped, and a policy may need the writer's settings. */
+static Identity become_author(const List *fields)
+{
+	Identity identity = replay_become(replay_ddl_role(fields));
+	int security;
+	Oid role;
+
+	GetUserIdAndSecContext(&role, &security);
+	SetUserIdAndSecContext(role, security | SECURITY_NOFORCE_RLS);
+	return identity;
+}
+
+void replay_ddl(const List *fields, bool is_snapshot)
+{
+	TimestampTz transaction_start = GetCurrentTransactionStartTimestamp();
+	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
+	ErrorContextCallback callback = {error_context_stack, describe_ddl, list_nth(fields, DDL_SQL)};
+	int settings = NewGUCNestLevel();
+	DdlStep step = {.fields = fields, .is_snapshot = is_snapshot, .effects.memory = CurrentMemoryContext};
+	Identity identity;
+
+	for (int i = 0; i < list_length(fields); i++)
+		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
+			step_refuse_malformed();
+	step.digest = step_attachment(fields, ATTACHED_DIGEST);
+	step.effects.wanted_type_oids = step_attachment(fields, ATTACHED_TYPE_OIDS);
+	/* Only the steps of version 0.4.0 have neither a digest nor a dump around them. */
+	step.effects.skips_settings = step.digest != NIL || replay_suspends_domains;
+	replay_set_settings(fields, GUC_ACTION_SAVE);
+	identity = become_author(fields);
+	PG_TRY();
+	{
+		error_context_stack = &callback;
+		is_replaying_ddl = true;
+		ddl_set_clock(step_number(list_nth(fields, DDL_TRANSACTION_TIME)),
+					  step_number(list_nth(fields, DDL_STATEMENT_TIME)));
+		effects_observe(&step.effects, run_ddl, &step);
+	}
+	PG_FINALLY();
+	{
+		is_replaying_ddl = false;
+		ddl_set_clock(transaction_start, statement_start);
+	}
+	PG_END_TRY();
+	replay_restore(identity);
+	AtEOXact_GUC(false, settings);
+	effects_ensure_triggers(&step.effects, step.table);
+	if (step.function_settings != NULL)
+		store_function_settings(effects_function(&step.effects), step.function_settings);
+	CommandCounterIncrement();
+	/* A restore has no other copy to turn to. */
+	error_context_stack = &callback;
+	digest_check(&step.effects, step.digest, is_snapshot ? WARNING : ERROR);
+	error_context_stack = callback.previous;
+}
