@@ -112,7 +112,7 @@ enum ddl_field
 #define ATTACHED_TYPE_OIDS ATTACHMENT_PREFIX "type_oids"
 /* For each foreign key that could depend on several indexes: its schema, table, name and index before the statement (M13). */
 #define ATTACHED_KEY_INDEXES ATTACHMENT_PREFIX "key_indexes"
-/* For each new index of a partition: "<table> <topmost parent index>", and its name. */
+/* For each index that a partition has got: "<table> <topmost parent index>", and its name. */
 #define ATTACHED_INDEX_NAMES ATTACHMENT_PREFIX "index_names"
 /* For a dump's CREATE INDEX: the names of its columns, from which partitions' indexes get their names. */
 #define ATTACHED_INDEX_COLUMNS ATTACHMENT_PREFIX "index_columns"

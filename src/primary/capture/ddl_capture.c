@@ -502,7 +502,7 @@ static List *filled_tables(const Ddl *ddl)
 
 /* ---------------------------------------------------------------- recording */
 
-static List *add_attachments(List *fields, const Ddl *ddl)
+static List *add_attachments(List *fields, Ddl *ddl)
 {
 	List *type_oids = NIL;
 	ListCell *cell;
@@ -512,11 +512,11 @@ static List *add_attachments(List *fields, const Ddl *ddl)
 	fields = step_attach(fields, ATTACHED_TYPE_OIDS, type_oids);
 	fields = step_attach(fields, ATTACHED_KEY_INDEXES, ddl->key_indexes);
 	fields = step_attach(fields, ATTACHED_INDEX_NAMES,
-						 index_names_describe(effects_objects(&ddl->effects, RelationRelationId, true)));
+						 index_names_describe(digest_note_indexes(&ddl->effects, ddl->statement)));
 	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects));
 }
 
-static void record_text(const Ddl *ddl)
+static void record_text(Ddl *ddl)
 {
 	const Node *statement = ddl->statement;
 	Oid created = IsA(statement, CreateTableAsStmt) ? first_new_relation(ddl, "r") : InvalidOid;

@@ -10,6 +10,7 @@
 #include "primary/capture/ddl_digest.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/catalogs/description.h"
+#include "primary/catalogs/index_choices.h"
 
 #define CREATED '+'
 #define CHANGED '='
@@ -32,6 +33,16 @@ void digest_note_targets(StatementEffects *effects, Node *statement)
 				 catalog_query("SELECT partrelid FROM pg_partitioned_table WHERE partstrat = 'h'", NULL))
 			effects->targets =
 				lappend(effects->targets, object_address(RelationRelationId, atooid(lfirst(cell))));
+}
+
+List *digest_note_indexes(StatementEffects *effects, const Node *statement)
+{
+	List *relations = index_names_at_stake(statement, effects_objects(effects, RelationRelationId, true));
+	ListCell *cell;
+
+	foreach (cell, relations)
+		effects->targets = lappend(effects->targets, object_address(RelationRelationId, lfirst_oid(cell)));
+	return relations;
 }
 
 static List *add_entry(List *entries, char *name, char *effect)

@@ -10,6 +10,8 @@
 
 /* Before the statement, with its role and settings: notes the objects that the object access hook does not report. */
 extern void digest_note_targets(StatementEffects *effects, Node *statement);
+/* Likewise after the statement.  Returns the result of index_names_at_stake(). */
+extern List *digest_note_indexes(StatementEffects *effects, const Node *statement);
 /* Returns the texts of ATTACHED_DIGEST. */
 extern List *digest_make(const StatementEffects *effects);
 /* Reports a difference at that level, with SQLSTATE XX001.  Ignores a digest that is empty or has another format. */

@@ -11,6 +11,7 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
 #include "commands/tablecmds.h"
 #include "utils/lsyscache.h"
@@ -122,6 +123,31 @@ static char *place_of(Oid index)
 					get_rel_name(llast_oid(get_partition_ancestors(index))));
 }
 
+List *index_names_at_stake(const Node *statement, const List *created)
+{
+	const List *commands = IsA(statement, AlterTableStmt) ? ((const AlterTableStmt *) statement)->cmds : NIL;
+	const AlterTableCmd *command = commands != NIL ? linitial(commands) : NULL;
+	List *relations = list_copy(created);
+	ListCell *index;
+	ListCell *cell;
+
+	foreach (cell, created)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_PARTITIONED_INDEX)
+			relations = list_concat(relations, find_all_inheritors(lfirst_oid(cell), NoLock, NULL));
+	if (command != NULL && command->subtype == AT_AttachPartition)
+		foreach (cell,
+				 find_all_inheritors(RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false),
+									 NoLock, NULL))
+			foreach (index, catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid,
+										 lfirst_oid(cell)))
+				relations = lappend_oid(
+					relations,
+					((Form_pg_index) GETSTRUCT(((CatalogRow *) lfirst(index))->tuple))->indexrelid);
+	list_sort(relations, list_oid_cmp);
+	list_deduplicate_oid(relations);
+	return relations;
+}
+
 List *index_names_describe(const List *relations)
 {
 	List *texts = NIL;
@@ -143,29 +169,30 @@ static void rename_index(Oid index, const char *name)
 	CommandCounterIncrement();
 }
 
-/* Names can be swapped, so all wrong ones are given up first. */
+/* If this node has attached another of two equal indexes, swapping their names corrects that too. */
+static void take_name(Oid index, const char *name)
+{
+	const char *old_name = get_rel_name(index);
+	Oid holder = get_relname_relid(name, get_rel_namespace(index));
+
+	if (holder == index)
+		return;
+	rename_index(index, psprintf("paxoskv_renamed_%u", index));
+	if (OidIsValid(IndexGetRelation(holder, true)))
+		rename_index(holder, old_name);
+	rename_index(index, name);
+}
+
 void index_names_adopt(const List *relations, const List *texts)
 {
-	List *indexes = NIL;
-	List *names = NIL;
 	ListCell *cell;
-	ListCell *name;
 
 	foreach (cell, texts != NIL ? relations : NIL)
 	{
 		const char *place = place_of(lfirst_oid(cell));
 
 		for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
-			if (strcmp(list_nth(texts, i), place) == 0 &&
-				strcmp(list_nth(texts, i + 1), get_rel_name(lfirst_oid(cell))) != 0)
-			{
-				rename_index(lfirst_oid(cell), psprintf("paxoskv_renamed_%u", lfirst_oid(cell)));
-				indexes = lappend_oid(indexes, lfirst_oid(cell));
-				names = lappend(names, list_nth(texts, i + 1));
-			}
-	}
-	forboth(cell, indexes, name, names)
-	{
-		rename_index(lfirst_oid(cell), lfirst(name));
+			if (strcmp(list_nth(texts, i), place) == 0)
+				take_name(lfirst_oid(cell), list_nth(texts, i + 1));
 	}
 }

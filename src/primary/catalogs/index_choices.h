@@ -15,7 +15,9 @@
 extern List *key_indexes_describe(const Node *statement);
 extern void key_indexes_adopt(const List *texts);
 
-/* After a statement that has created these relations: likewise for ATTACHED_INDEX_NAMES. */
+/* After a statement: returns the relations that it has created, and the existing indexes that it may have attached. */
+extern List *index_names_at_stake(const Node *statement, const List *created);
+/* For those, these return and take the texts of ATTACHED_INDEX_NAMES. */
 extern List *index_names_describe(const List *relations);
 extern void index_names_adopt(const List *relations, const List *texts);
 

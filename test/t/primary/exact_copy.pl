@@ -67,6 +67,12 @@ replays('indexes on the same column', <<'SQL', "SELECT 'z'::regclass::oid < 'a':
 CREATE INDEX z ON sales (id); CREATE INDEX a ON sales (id DESC);
 SQL
 
+replays('a choice of indexes to attach', <<'SQL', "SELECT relispartition FROM pg_class WHERE relname = 'spare'", 't');
+CREATE INDEX first ON sales_0 (region); CREATE INDEX spare ON sales_0 (region);
+REINDEX INDEX CONCURRENTLY first;
+CREATE INDEX ON sales (region);
+SQL
+
 my $range = "SELECT spans(span('a=>1', 'b=>2')) @> 'a=>2'::hstore, '{1}'::positive[]";
 replays('the OIDs of types', <<'SQL', <<"SQL");
 SET ROLE app;
