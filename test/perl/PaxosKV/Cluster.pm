@@ -147,6 +147,19 @@ sub forget_node
 	return;
 }
 
+# Stops these nodes, or all, and deletes their data, for a test that goes through many servers.
+sub discard
+{
+	my ($self, @ids) = @_;
+	for my $id (@ids ? @ids : $self->ids)
+	{
+		my $node = $self->node($id);
+		$self->forget_node($id);
+		$node->clean_node;
+	}
+	return;
+}
+
 sub create_extension
 {
 	my ($self, $id) = @_;

@@ -115,6 +115,35 @@ sub is_same_everywhere
 	return is(join("\n", @differences), '', "all nodes are the same $name");
 }
 
+# Returns what the nodes have logged since the last call about crashes, failed replay, differences and snapshots.  A node that
+# repairs itself ends up with the right contents, so only its log shows the fault.  The given nodes were asked to load one snapshot.
+sub new_complaints
+{
+	my ($self, @loading) = @_;
+	my $crash = qr/TRAP: |PANIC: |was terminated by signal /;
+	my $repair = qr/could not (?:replay|give type) |paxoskv is skipping |(?:requesting|could not load|could not send) a snapshot|has loaded the rows/;
+	my $difference = qr/(?:LOG|WARNING):  (?!statement: ).*\bdiffers? from /;
+	my $complaints = '';
+	$self->{expected_snapshots}{$_}++ for @loading;
+	for my $id ($self->ids)
+	{
+		my $file = $self->node($id)->logfile;
+		my $log = PostgreSQL::Test::Utils::slurp_file($file, $self->{log_offset}{$file} // 0);
+		$self->{log_offset}{$file} += length $log;
+		$self->{expected_snapshots}{$id}-- if $self->{expected_snapshots}{$id} && $log =~ s/has loaded the rows//;
+		$complaints .= "node $id: $1\n" if $log =~ /((?:$crash|$repair|$difference).*(?:\n(?:\t|.*(?:DETAIL|CONTEXT): ).*)*)/;
+	}
+	return $complaints;
+}
+
+# Returns the warnings of paxos_verify() and the nodes that do not agree, or an empty string.
+sub disagreements
+{
+	my ($self) = @_;
+	my $answer = $self->answer($self->primary, q{SELECT format('node %s does not agree', node_id) FROM paxos_verify() WHERE agrees IS NOT TRUE});
+	return join "\n", grep { $_ ne '' } @$answer{qw(out err)}, $answer->{ok} ? () : "paxos_verify() has failed: $answer->{state}";
+}
+
 # Adds an empty server, and returns its ID when it is a voter.
 sub join_node
 {
