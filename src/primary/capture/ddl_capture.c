@@ -486,7 +486,7 @@ static char *added_values(const Ddl *ddl)
 /* Returns the tables whose rows the statement has computed. */
 static List *filled_tables(const Ddl *ddl)
 {
-	List *tables = list_copy(ddl->effects.rewritten);
+	List *tables = list_union_oid(ddl->effects.rewritten, ddl->effects.written);
 	ListCell *extension;
 	ListCell *cell;
 
@@ -628,6 +628,8 @@ static void record(Ddl *ddl)
 	foreach (cell, filled)
 		if (relation_has_replicated_rows(lfirst_oid(cell)))
 		{
+			/* A script need not have locked the table, and these steps would erase a concurrent write. */
+			LockRelationOid(lfirst_oid(cell), ShareRowExclusiveLock);
 			send_empty(spool_write, lfirst_oid(cell));
 			send_contents(lfirst_oid(cell));
 		}

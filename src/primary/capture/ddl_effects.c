@@ -159,6 +159,17 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 	MemoryContextSwitchTo(context);
 }
 
+void effects_note_script_write(Oid table)
+{
+	MemoryContext context;
+
+	if (observed == NULL)
+		return;
+	context = MemoryContextSwitchTo(observed->memory);
+	observed->written = list_append_unique_oid(observed->written, table);
+	MemoryContextSwitchTo(context);
+}
+
 /* ---------------------------------------------------------------- the OIDs of types (M31) */
 
 static void follow_types(StatementEffects *effects, const List *old, const List *new)

@@ -31,6 +31,7 @@ typedef struct StatementEffects
 	List *touched;         /* TouchedObject: created or altered; some may be gone again */
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap */
+	List *written;         /* OIDs of tables whose rows an extension's script has changed */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
 	/* Dropped objects cannot be looked up afterwards. */
@@ -47,6 +48,8 @@ extern void effects_observe(StatementEffects *effects, RunStatement run, void *a
 extern void effects_number_types(StatementEffects *effects, const Node *statement);
 /* Runs such a statement of a script. */
 extern void effects_run_in_script(const Node *statement, RunStatement run, void *argument);
+/* Called for each row that such a script changes. */
+extern void effects_note_script_write(Oid table);
 /* Whether the caller is inside effects_observe(). */
 extern bool effects_are_observed(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */

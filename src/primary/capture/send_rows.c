@@ -14,6 +14,7 @@
 #include "access/tableam.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
@@ -599,6 +600,8 @@ void send_rows_note(const RowNote *note)
 {
 	notes_add(&primary_notes, note);
 	counts_add_note(note);
+	if (creating_extension)
+		effects_note_script_write(note->table);
 	statement.has_nested_changes |= statement_nesting != 1;
 	statement.n_inserted = ItemPointerIsValid(&note->old) ? 0 : statement.n_inserted + 1;
 	if (statement.n_inserted < MANY_NOTES)
