@@ -83,9 +83,10 @@ static void note_drop(Oid catalog, Oid object, int column)
 	if (placement != PLACED_REPLICATED)
 		return;
 	observed->drops_replicated = true;
-	name = column == 0 ? describe_dropped_object(catalog, object)
-					   : psprintf("column %s", get_attname(object, (AttrNumber) column, false));
-	if (name != NULL)
+	/* Whether CASCADE drops a column before its table depends on the node's OIDs, so only what is left of the table counts. */
+	if (column != 0)
+		observed->targets = lappend(observed->targets, object_address(catalog, object));
+	else if ((name = describe_dropped_object(catalog, object)) != NULL)
 		observed->dropped = lappend(observed->dropped, name);
 	if ((listed = object_as_listed(catalog, object)) != NULL &&
 		objects_contain(listed->kind, NameStr(listed->name)))
