@@ -12,10 +12,14 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/transam.h"
+#include "catalog/catalog.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/array.h"
@@ -25,6 +29,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "base/crc32c.h"
 #include "primary/capture/ddl_effects.h"
@@ -176,15 +181,62 @@ static void close_source(Source *source)
 
 /* ---------------------------------------------------------------- single rows */
 
-static bool names_local_object(Oid catalog, Datum value, bool is_array)
+/* The name of a TOAST table contains an OID, and other nodes lack an invalid index. */
+static bool is_own_relation(Oid id)
 {
-	ArrayIterator elements = is_array ? array_create_iterator(DatumGetArrayTypeP(value), 0, NULL) : NULL;
+	return id >= FirstNormalObjectId &&
+		   (IsToastNamespace(get_rel_namespace(id)) || isAnyTempNamespace(get_rel_namespace(id)) ||
+			(get_rel_relkind(id) == RELKIND_INDEX && !get_index_isvalid(id)));
+}
+
+static bool names_local_object(Oid type, Datum value);
+
+static bool may_have_names(Oid type)
+{
+	Oid base = getBaseType(type);
+	Oid element = get_element_type(base);
+
+	return OidIsValid(element) ? may_have_names(element)
+							   : OidIsValid(catalog_of_alias_type(base)) || type_is_rowtype(base);
+}
+
+static bool field_names_local_object(Oid type, HeapTupleHeader row)
+{
+	TupleDesc fields = lookup_rowtype_tupdesc(type, -1);
+	bool found = false;
+
+	for (int i = 0; !found && i < fields->natts; i++)
+	{
+		Form_pg_attribute field = TupleDescAttr(fields, i);
+		bool is_null;
+		Datum value;
+
+		if (field->attisdropped || !may_have_names(field->atttypid))
+			continue;
+		value = GetAttributeByNum(row, field->attnum, &is_null);
+		found = !is_null && names_local_object(field->atttypid, value);
+	}
+	ReleaseTupleDesc(fields);
+	return found;
+}
+
+/* The type must satisfy may_have_names(). */
+static bool names_local_object(Oid type, Datum value)
+{
+	Oid base = getBaseType(type);
+	Oid catalog = catalog_of_alias_type(base);
+	ArrayIterator elements;
 	bool is_null;
 
-	if (!is_array)
-		return object_placement(catalog, DatumGetObjectId(value)) == PLACED_LOCAL;
+	check_stack_depth();
+	if (OidIsValid(catalog))
+		return object_placement(catalog, DatumGetObjectId(value)) == PLACED_LOCAL ||
+			   (catalog == RelationRelationId && is_own_relation(DatumGetObjectId(value)));
+	if (type_is_rowtype(base))
+		return field_names_local_object(base, DatumGetHeapTupleHeader(value));
+	elements = array_create_iterator(DatumGetArrayTypeP(value), 0, NULL);
 	while (array_iterate(elements, &value, &is_null))
-		if (!is_null && names_local_object(catalog, value, false))
+		if (!is_null && names_local_object(get_element_type(base), value))
 			return true;
 	return false;
 }
@@ -195,14 +247,14 @@ static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row
 	for (int i = 0; i < table->n_columns; i++)
 	{
 		const ReplicatedColumn *column = &table->columns[i];
-		Oid catalog = column->has_names ? catalog_of_alias_type(column->input_type) : InvalidOid;
-		bool is_null = true;
-		Datum value = OidIsValid(catalog) ? slot_getattr(row, column->number, &is_null) : (Datum) 0;
+		Oid type = TupleDescAttr(row->tts_tupleDescriptor, column->number - 1)->atttypid;
+		bool is_null;
+		Datum value;
 
-		/* The input type of an array is that of its elements. */
-		if (!is_null &&
-			names_local_object(catalog, value,
-							   TupleDescAttr(row->tts_tupleDescriptor, column->number - 1)->attlen == -1))
+		if (!column->has_names && (type < FirstNormalObjectId || !may_have_names(type)))
+			continue;
+		value = slot_getattr(row, column->number, &is_null);
+		if (!is_null && names_local_object(type, value))
 			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 							errmsg("column \"%s\" of replicated table \"%s\" cannot refer to a local object",
 								   get_attname(RelationGetRelid(table->relation), column->number, false),
