@@ -383,6 +383,36 @@ static bool is_stored_as_is(const ReplicatedColumn *column, struct row_column fr
 	return !IS_HIGHBIT_SET(bits);
 }
 
+/* The OID of an object that the sender has dropped may be that of another object here.  It is then replaced by one that is far away. */
+static char *keep_oids_dangling(const ReplicatedColumn *column, char *text)
+{
+	StringInfo result = makeStringInfo();
+	bool is_quoted = false;
+	bool is_varlena;
+	Oid output;
+
+	getTypeOutputInfo(column->input_type, &output, &is_varlena);
+	for (char *at = text; *at != '\0';)
+		if (!is_quoted && isdigit((unsigned char) *at) && (at == text || at[-1] == '{' || at[-1] == ','))
+		{
+			Oid oid = (Oid) strtoul(at, &at, 10);
+			bool is_dangling =
+				oid == InvalidOid ||
+				isdigit((unsigned char) OidOutputFunctionCall(output, ObjectIdGetDatum(oid))[0]);
+
+			appendStringInfo(result, "%u", is_dangling ? oid : ~oid);
+		}
+		else
+		{
+			if (text[0] == '{' && at[0] == '\\' && at[1] != '\0')
+				appendStringInfoChar(result, *at++);
+			else if (*at == '"')
+				is_quoted = !is_quoted;
+			appendStringInfoChar(result, *at++);
+		}
+	return result->data;
+}
+
 /* The table's owner need not have access to the schemas that a writer has named.  These input functions run no user's code. */
 static Datum look_up_names(ReplicatedColumn *column, char *text)
 {
@@ -390,6 +420,7 @@ static Datum look_up_names(ReplicatedColumn *column, char *text)
 	Oid user;
 	Datum value;
 
+	text = keep_oids_dangling(column, text);
 	GetUserIdAndSecContext(&user, &security);
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
 	value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);

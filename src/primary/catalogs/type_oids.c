@@ -210,6 +210,9 @@ static Oid renumber(Oid from, Oid to)
 	CommandCounterIncrement();
 	(void) changeDependenciesOn(TypeRelationId, from, to);
 	CommandCounterIncrement();
+	/* Since PostgreSQL 17, this notes that the enum is new, so that the transaction can use the labels that it adds. */
+	if (type_is_enum(to))
+		EnumValuesCreate(to, NIL);
 	return to;
 }
 

@@ -120,6 +120,11 @@ DROP TABLE hidden.b, hidden.c;
 DELETE FROM audit WHERE n = 2;
 SQL
 
+my $own = $cluster->query($secondary, "SET paxoskv.new_objects = local; CREATE SCHEMA mine; SELECT 'mine'::regnamespace::oid");
+replays('an OID that is in use only here', "CREATE TABLE stale AS SELECT ${own}::regnamespace AS a", "SELECT a::text = 'mine' FROM stale", 'f');
+replays('a new label of a new enum', "BEGIN; CREATE TYPE size AS ENUM (); ALTER TYPE size ADD VALUE 's'; SELECT 's'::size; COMMIT", "SELECT 's'::size")
+  if $cluster->query($primary, 'SHOW server_version_num') >= 170_000;
+
 replays('a default text search configuration that is gone', <<'SQL', "SELECT 'search'::regconfig");
 CREATE TEXT SEARCH CONFIGURATION search (COPY = english);
 SET default_text_search_config = 'public.search';
@@ -187,7 +192,7 @@ probe($cluster, $secondary, 'all of this survives a snapshot');
 is($session->run(60, 'SELECT WHERE false', $range)->{out}, $before, '... also in a session that has used the old types');
 is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, '... after which the nodes agree');
 probe(PaxosKV::Primary->restored([ $cluster->back_up ]), 1, 'it survives a restore');
-$cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DROP SERVER crm CASCADE; DROP TYPE span");
+$cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DELETE FROM stale; DROP SERVER crm CASCADE; DROP TYPE span");
 $cluster->is_same_everywhere('after a switchover');
 
 done_testing();
