@@ -488,6 +488,45 @@ static bool reads_on_secondary(void)
 	return worker_kind == WORKER_OTHER && primary_active_term() == 0;
 }
 
+/*
+ * A user's function may read tables that the plan does not show, and a parallel worker cannot renew its snapshot.  So unless this node
+ * is known to be current, the leader runs such a plan alone.  The plan may be cached, and is therefore copied.
+ */
+static void restrict_parallelism(QueryDesc *query)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+
+	if (!plan->parallelModeNeeded || plan->invalItems == NIL || !reads_on_secondary() ||
+		(!primary_cannot_replay() && (!wants_current_data() || is_approved(query->snapshot))))
+		return;
+	query->plannedstmt = memcpy(palloc(sizeof(*plan)), plan, sizeof(*plan));
+	query->plannedstmt->parallelModeNeeded = false;
+}
+
+/* The leader has checked the worker's own plan, but not the queries of its functions.  Those of an index build are exempt. */
+void reads_check_worker_query(const QueryDesc *query)
+{
+	static bool works_for_query = false;
+	ListCell *cell;
+
+	Assert(IsParallelWorker());
+
+	if (query->dest != NULL && query->dest->mydest == DestTupleQueue)
+		works_for_query = true;
+	else if (works_for_query && reads_on_secondary())
+		foreach (cell, query->plannedstmt->rtable)
+		{
+			const RangeTblEntry *entry = lfirst(cell);
+
+			if (entry->rtekind != RTE_RELATION || !relation_is_replicated(entry->relid))
+				continue;
+			if (objects_are_incomplete())
+				refuse_incomplete();
+			check_sees_file(entry->relid, query->snapshot);
+			reads_check_sees_load(query->snapshot);
+		}
+}
+
 void reads_check_query(QueryDesc *query)
 {
 	bool has_relations = false;
@@ -515,6 +554,7 @@ void reads_check_query(QueryDesc *query)
 		reads_check_sees_load(query->snapshot);
 	}
 	reads.has_used_snapshot |= has_relations;
+	restrict_parallelism(query);
 }
 
 void reads_check_copy(const RangeVar *name)

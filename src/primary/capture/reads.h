@@ -17,6 +17,7 @@ extern void reads_xact_event(XactEvent event);
 /* Called by statements.c. */
 extern void reads_before_transaction_snapshot(void);
 extern void reads_check_query(QueryDesc *query);
+extern void reads_check_worker_query(const QueryDesc *query);
 extern void reads_check_copy(const RangeVar *name);
 extern void reads_check_lock(void);
 extern void reads_statement_end(void);

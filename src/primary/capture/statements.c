@@ -116,6 +116,8 @@ void primary_executor_start(QueryDesc *query)
 	ListCell *cell;
 
 	term_check_session();
+	if (IsParallelWorker())
+		reads_check_worker_query(query);
 	if (IsParallelWorker() || am_state_writer() || !objects_are_replicated())
 		return;
 	foreach (cell, plan->rtable)

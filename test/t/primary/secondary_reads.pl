@@ -117,6 +117,24 @@ subtest 'older snapshots' => sub {
 	is(ask($reader, 'TABLE account'), '40001', 'not empty after a load');
 };
 
+subtest 'a read that only a parallel worker makes' => sub {
+	replayed(<<'SQL');
+CREATE TABLE hidden AS SELECT 1 AS n;
+CREATE FUNCTION sum_of(t text) RETURNS int STABLE PARALLEL SAFE LANGUAGE plpgsql AS
+	'DECLARE s int; BEGIN EXECUTE ''SELECT coalesce(sum(n), 0) FROM '' || t INTO s; RETURN s; END';
+SQL
+	my $reader = session();
+	ask($reader, "SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')");
+	ask($reader, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	replayed('ALTER TABLE hidden ALTER n TYPE bigint');
+	is(ask($reader, "SELECT sum_of('hidden')"), '40001', 'is not empty after a refill');
+	ask($reader, $_) for 'ROLLBACK', "SET paxoskv.commit_timeout = '1s'";
+	my $holder = hold_replay();
+	$cluster->as_app('UPDATE hidden SET n = 2');
+	is(ask($reader, "SELECT sum_of('hidden')"), '53000', 'is not stale');
+	ask($holder, 'COMMIT');
+};
+
 subtest 'a transaction that begins without a quorum' => sub {
 	$cluster->stop($secondary);
 	$cluster->as_app('UPDATE account SET n = 4');
