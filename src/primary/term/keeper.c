@@ -23,6 +23,7 @@
 #include "primary/term/blockers.h"
 #include "primary/term/comparison.h"
 #include "primary/term/healing.h"
+#include "primary/term/recovery.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
@@ -51,6 +52,7 @@ typedef struct Keeper
 	bool is_described;
 	bool described_as_stopped;
 	bool described_as_failing;
+	uint64 described_stop_slot;
 	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
 	struct log_limit errors;
 } Keeper;
@@ -294,6 +296,7 @@ static void describe_node(Keeper *keeper)
 {
 	bool is_stopped = primary_cannot_replay();
 	bool is_failing = primary_read_replay_error()[0] != '\0';
+	uint64 stop_slot = recovery_stop_slot();
 	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
 	const char *published;
 	const char *description;
@@ -301,13 +304,14 @@ static void describe_node(Keeper *keeper)
 	uint64 slot;
 
 	if (keeper->is_described && keeper->described_as_stopped == is_stopped &&
-		keeper->described_as_failing == is_failing)
+		keeper->described_as_failing == is_failing && keeper->described_stop_slot == stop_slot)
 		return;
 	published = term_read_key(key);
-	description = term_describe_node();
+	description = psprintf("%s\n" UINT64_FORMAT, term_describe_node(), stop_slot);
 	put = term_put(key, description);
 	keeper->described_as_stopped = is_stopped;
 	keeper->described_as_failing = is_failing;
+	keeper->described_stop_slot = stop_slot;
 	keeper->is_described =
 		(published != NULL && strcmp(published, description) == 0) ||
 		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}, &slot) == FATE_APPLIED;

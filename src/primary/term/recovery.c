@@ -6,17 +6,21 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 
+#include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/command.h"
 #include "client/members.h"
 #include "client/request.h"
 #include "primary/spool.h"
+#include "primary/term/comparison.h"
 #include "primary/term/recovery.h"
 #include "primary/term/term.h"
 #include "shared/shmem.h"
@@ -30,15 +34,51 @@ pg_noreturn static void refuse(const char *detail, const char *hint)
 					errhint("%s", hint)));
 }
 
+/* Returns PG_UINT64_MAX if there is none. */
+static uint64 first_queued_transaction(void)
+{
+	Relation queue = replay_queue_open(AccessShareLock);
+	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
+	QueueScan scan = replay_queue_scan(queue, 1, snapshot);
+	uint64 slot = PG_UINT64_MAX;
+	QueuedPart part;
+
+	while (slot == PG_UINT64_MAX && replay_queue_next(&scan, &part))
+		if (part.is_last)
+			slot = part.slot;
+	replay_queue_end(&scan);
+	UnregisterSnapshot(snapshot);
+	table_close(queue, AccessShareLock);
+	return slot;
+}
+
+uint64 recovery_stop_slot(void)
+{
+	if (!primary_cannot_replay() || primary_is_incomplete() || checker_has_found_divergence())
+		return 0;
+	return first_queued_transaction();
+}
+
+/* A lost primary always calls for "force", so that overrides none of this. */
+static void check_has_nothing_more(const struct paxos_member *member)
+{
+	const char *replay = term_node_fact(member->node_id, NODE_REPLAY);
+	const char *stop = term_node_fact(member->node_id, NODE_STOP_SLOT);
+
+	if (replay != NULL ? strcmp(replay, "ok") == 0 : !member->learner)
+		refuse(psprintf("Replay has not stopped on node %u.", member->node_id),
+			   member->learner ? "Make that node a voter. To give up its copy, stop it and use force => true."
+							   : "Wait until that node has become the primary. If it shows a replay_error in "
+								 "paxos_status(), fix the cause.");
+	if (!member->learner && stop != NULL && strtou64(stop, NULL, 10) > first_queued_transaction())
+		refuse(psprintf("Node %u has replayed transactions that this node has not.", member->node_id),
+			   "Call paxos_recover() on that node.");
+}
+
 static void check_members(bool force)
 {
 	MembersView *view = palloc(sizeof(MembersView));
-	int n_voters;
-	uint32 successor = term_find_successor(&n_voters);
 
-	if (successor != 0)
-		refuse(psprintf("Replay has not stopped on node %u.", successor),
-			   "Wait until that node has caught up and become the primary.");
 	client_copy_members(view);
 	for (uint32 i = 0; i < view->config.n_members; i++)
 	{
@@ -51,6 +91,8 @@ static void check_members(bool force)
 				psprintf("Node %u is not reachable, and may have the changes that this node cannot replay.",
 						 member->node_id),
 				"Start that node. If it is lost, use force => true.");
+		if (view->servers[i].live && member->node_id != (uint32) paxoskv_node_id)
+			check_has_nothing_more(member);
 	}
 	pfree(view);
 }
