@@ -15,6 +15,8 @@
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_publication_namespace.h"
+#include "catalog/pg_publication_rel.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
 #include "miscadmin.h"
@@ -23,6 +25,8 @@
 
 #include "primary/local_objects.h"
 #include "primary/objects.h"
+
+bool local_publications_are_saved = false;
 
 /* ---------------------------------------------------------------- DROP ... CASCADE */
 
@@ -52,6 +56,9 @@ void local_objects_check_drop(Oid catalog, Oid object, int column)
 	char kind = catalog == RelationRelationId ? get_rel_relkind(object) : '\0';
 	const ObjectAddress *whole;
 
+	if (local_publications_are_saved &&
+		(catalog == PublicationRelRelationId || catalog == PublicationNamespaceRelationId))
+		return;
 	/* protect_check_own_column() refuses to drop a column. */
 	if (column != 0 || catalog == AuthMemRelationId || object_placement(catalog, object) != PLACED_LOCAL)
 		return;

@@ -8,6 +8,9 @@
 
 #include "nodes/pg_list.h"
 
+/* Set by the snapshot loader, which restores the entries of publications.  Dropping one then logs no warning. */
+extern bool local_publications_are_saved;
+
 /* Replay is about to drop the object.  If it is a local one, this raises an error for a table, and otherwise logs a warning. */
 extern void local_objects_check_drop(Oid catalog, Oid object, int column);
 

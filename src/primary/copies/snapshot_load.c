@@ -23,6 +23,7 @@
 #include "client/relation_locks.h"
 #include "primary/copies/copy_steps.h"
 #include "primary/copies/old_copy.h"
+#include "primary/copies/published.h"
 #include "primary/copies/snapshot.h"
 #include "primary/identity.h"
 #include "primary/replay/index_build.h"
@@ -57,10 +58,11 @@ static struct
 
 	StepReplay replay;
 	MemoryContext step_memory;
-	StringInfoData note; /* the payload of the STEP_COPY_NOTE for the next step */
-	BufFile *postponed;  /* the steps after STEP_COPY_FINISH */
-	bool is_at_roles;    /* or at the schemas and their privileges */
-	int n_steps;         /* in this transaction, not counting rows */
+	StringInfoData note;  /* the payload of the STEP_COPY_NOTE for the next step */
+	BufFile *postponed;   /* the steps after STEP_COPY_FINISH */
+	bool is_at_roles;     /* or at the schemas and their privileges */
+	bool has_new_objects; /* since publications were last restored */
+	int n_steps;          /* in this transaction, not counting rows */
 	int n_commits;
 	uint64 commit_ms;
 
@@ -169,10 +171,20 @@ static void before_statement(const char *payload, uint32 length)
 		between_steps();
 }
 
+static void restore_publications(void)
+{
+	replay_close_tables();
+	published_restore(between_steps);
+	load.has_new_objects = false;
+}
+
 static void run_step(enum step_kind kind, const char *payload, uint32 length)
 {
 	CopyStep step = {kind, payload, length, NIL, load.is_dump, load.skips_errors};
 
+	if (kind == STEP_EMPTY && load.has_new_objects)
+		restore_publications();
+	load.has_new_objects |= kind == STEP_DDL;
 	if (kind == STEP_DDL && load.is_dump)
 		before_statement(payload, length);
 	else if (kind != STEP_TABLE)
@@ -384,6 +396,7 @@ void primary_load_stream(void)
 	if (load.has_steps || load.is_leftover)
 	{
 		report(SNAPSHOT_DROPPING);
+		published_save();
 		old_copy_drop(load.is_dump, commit_if_due);
 	}
 	if (!load.has_steps)
@@ -403,7 +416,8 @@ void primary_load_finish(void)
 		report(SNAPSHOT_INDEXING);
 	if (load.postponed != NULL)
 		copy_steps_read(load.postponed, take_step, NULL);
-	replay_close_tables();
+	restore_publications();
+	published_finish();
 	if (load.is_dump)
 		old_copy_drop_unconfirmed(commit_if_due);
 	replay_finish(&load.replay);
