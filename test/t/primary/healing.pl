@@ -32,6 +32,7 @@ sub lose_row
 		UPDATE pg_trigger SET tgenabled = 'D' WHERE tgrelid = 't'::regclass;
 		UPDATE pg_class SET relnamespace = 'information_schema'::regnamespace WHERE relname = 't';
 		DELETE FROM information_schema.t WHERE id = 1;
+		COMMIT AND CHAIN;
 		UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE relname = 't';
 		UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 't'::regclass;
 		COMMIT});
