@@ -393,7 +393,7 @@ static void check_statistics(const CreateStatsStmt *statistics)
 }
 
 /* PostgreSQL 16 and later say the same, wherever the workers' rights come from. */
-static void check_role(const AlterRoleStmt *alter)
+static void check_alter_role(const AlterRoleStmt *alter)
 {
 	ListCell *cell;
 
@@ -501,7 +501,7 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 			check_statistics((CreateStatsStmt *) command);
 			break;
 		case T_AlterRoleStmt:
-			check_role((AlterRoleStmt *) command);
+			check_alter_role((AlterRoleStmt *) command);
 			break;
 		case T_DropRoleStmt:
 			check_drop_role((DropRoleStmt *) command);

@@ -119,7 +119,7 @@ static const struct config_enum_entry tls_protocol_options[] = {
 
 /* ---------------------------------------------------------------- checks of one value */
 
-static bool check_cluster_name(char **newval, void **extra, GucSource source)
+static bool check_name_of_cluster(char **newval, void **extra, GucSource source)
 {
 	size_t length = strlen(*newval);
 
@@ -264,7 +264,7 @@ static void define_cluster_settings(void)
 				  &paxoskv_join, "", 0, address_list_check_join);
 	define_string("paxoskv.cluster_name",
 				  "Sets the name of the cluster, which must be the same on all nodes.", &paxoskv_cluster_name,
-				  "paxoskv", 0, check_cluster_name);
+				  "paxoskv", 0, check_name_of_cluster);
 	define_string("paxoskv.database", "Sets the database that holds the key-value store.", &paxoskv_database,
 				  "postgres", 0, check_database);
 	define_string_at(PGC_SIGHUP, "paxoskv.secret_file",

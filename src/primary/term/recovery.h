@@ -11,9 +11,6 @@
 /* Lets this node become the primary.  Returns "<slot> <error>" for each transaction that it had to skip. */
 extern List *primary_recover(bool force);
 
-/* The term keeper appends recovery_stop_slot() to the facts of term_describe_node(). */
-#define NODE_STOP_SLOT ((NodeFact) (NODE_PROGRESS + 1))
-
 /* Returns the slot at which replay has stopped.  It is 0 if replay works, or if the copy is incomplete or has failed a comparison. */
 extern uint64 recovery_stop_slot(void);
 

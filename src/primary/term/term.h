@@ -58,7 +58,8 @@ typedef enum NodeFact
 	NODE_EXTENSIONS,
 	NODE_COMPRESSION,
 	NODE_COMPARISON, /* this and the following are absent in version 0.4.0 */
-	NODE_PROGRESS
+	NODE_PROGRESS,
+	NODE_STOP_SLOT /* the term keeper appends this one: see recovery_stop_slot() */
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */
