@@ -145,6 +145,9 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 {
 	MemoryContext context;
 
+	/* Parsing and planning use types too, and these are the first signs of them. */
+	if (access == OAT_NAMESPACE_SEARCH || access == OAT_FUNCTION_EXECUTE)
+		type_oids_refresh_cache();
 	if (observed == NULL)
 		return;
 	context = MemoryContextSwitchTo(observed->memory);

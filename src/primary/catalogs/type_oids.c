@@ -26,7 +26,9 @@
 #include "storage/procarray.h"
 #include "utils/array.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
@@ -308,34 +310,57 @@ void type_oids_adopt_labels(Oid type, const char *label, const List *wanted)
 /* ---------------------------------------------------------------- the type cache */
 
 /*
- * PostgreSQL assumes that an OID is never used for a second type, and keeps these fields forever.  After a snapshot, they can point to
- * functions, collations and row types of the old copy.
+ * PostgreSQL assumes that an OID is never used for a second type, and keeps these fields forever.  After a snapshot, they can describe
+ * the old copy of the type, or another type.
  */
+static void refresh_entry(Oid type)
+{
+	TypeCacheEntry *entry = lookup_type_cache(type, 0);
+
+	entry->enumData = NULL;
+	entry->rngelemtype = entry->rngtype = NULL;
+	entry->rng_canonical_finfo.fn_oid = entry->rng_subdiff_finfo.fn_oid = InvalidOid;
+	entry->domainBaseType = InvalidOid;
+	/* Functions keep pointers to the entry, and expect the fields to stay set. */
+	(void) lookup_type_cache(type,
+							 TYPECACHE_RANGE_INFO | TYPECACHE_MULTIRANGE_INFO | TYPECACHE_DOMAIN_BASE_INFO);
+}
+
+static void refresh_entries(void)
+{
+	Relation catalog = table_open(TypeRelationId, AccessShareLock);
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	/* This makes all entries forget their operators. */
+	InvalidateSystemCaches();
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_type type = (Form_pg_type) GETSTRUCT(tuple);
+
+		if (type->typtype == TYPTYPE_DOMAIN || type->typtype == TYPTYPE_ENUM ||
+			type->typtype == TYPTYPE_RANGE || type->typtype == TYPTYPE_MULTIRANGE)
+			refresh_entry(type->oid);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
 void type_oids_refresh_cache(void)
 {
 	static uint64 seen = PG_UINT64_MAX;
 	uint64 xid = pg_atomic_read_u64(&primary_board->copy_xid);
 	bool is_first_call = seen == PG_UINT64_MAX;
-	ListCell *cell;
 
 	if (xid == seen)
 		return;
 	seen = 0;
-	if (IsInParallelMode() ||
+	if (IsInParallelMode() || !IsTransactionState() || HistoricSnapshotActive() ||
 		(U64FromFullTransactionId(ReadNextFullTransactionId()) - xid < PG_INT32_MAX / 2 &&
 		 TransactionIdIsInProgress((TransactionId) xid)))
 		return;
+	if (!is_first_call)
+		refresh_entries();
 	seen = xid;
-	foreach (cell, is_first_call
-					   ? NIL
-					   : catalog_query("SELECT oid FROM pg_type WHERE typtype IN ('d', 'r', 'm')", NULL))
-	{
-		TypeCacheEntry *entry = lookup_type_cache(atooid(lfirst(cell)), 0);
-
-		entry->rngelemtype = entry->rngtype = NULL;
-		entry->domainBaseType = InvalidOid;
-		/* Functions keep pointers to the entry, and expect the fields to stay set. */
-		(void) lookup_type_cache(entry->type_id, TYPECACHE_RANGE_INFO | TYPECACHE_MULTIRANGE_INFO |
-													 TYPECACHE_DOMAIN_BASE_INFO);
-	}
 }
