@@ -289,11 +289,14 @@ void replicated_close(ReplicatedTable *table)
 
 /* ---------------------------------------------------------------- settings */
 
-/* All settings that affect the input and output functions of the types that a column may have. */
+/*
+ * All settings that affect the input and output functions of the types that a column may have.  Unless pg_temp comes last, a name that
+ * a temporary table hides is written differently.
+ */
 static const char *const pinned_settings[][2] = {
 	{"array_nulls", "on"},         {"bytea_output", "hex"},
 	{"datestyle", "ISO, YMD"},     {"extra_float_digits", "1"},
-	{"intervalstyle", "postgres"}, {"search_path", "pg_catalog"},
+	{"intervalstyle", "postgres"}, {"search_path", "pg_catalog, pg_temp"},
 	{"timezone", "UTC"},           {"xmloption", "content"},
 	{"lc_monetary", "C"},          {"quote_all_identifiers", "off"},
 };
