@@ -14,8 +14,10 @@
 #include "access/tableam.h"
 #include "access/transam.h"
 #include "catalog/catalog.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
@@ -634,6 +636,17 @@ void send_changes(bool all_triggers_fired)
 	send_noted_changes(all_triggers_fired, missed);
 	foreach (cell, missed)
 		send_missed_writes(lfirst_oid(cell));
+}
+
+/* pg_repack swaps the files of a table that it has just written to, without DDL.  The notes would then point to other rows. */
+void send_changes_before_call(Oid function)
+{
+	const char *name =
+		function >= FirstNormalObjectId && primary_notes.n > 0 ? get_func_name(function) : NULL;
+
+	if (name != NULL && strcmp(name, "repack_swap") == 0 && !is_rehearsing_replay() &&
+		OidIsValid(getExtensionOfObject(ProcedureRelationId, function)))
+		send_changes(false);
 }
 
 /* Of the current top-level statement. */

@@ -19,6 +19,8 @@ extern void send_rows_note(const RowNote *note);
 extern void send_changes(bool all_triggers_fired);
 /* Calls send_changes() if the notes take much memory.  For the end of a top-level statement. */
 extern void send_changes_if_many(void);
+/* Does nothing unless the function is known to move rows. */
+extern void send_changes_before_call(Oid function);
 
 extern void send_empty(StepSink sink, Oid table);
 /* Sends the rows that the active snapshot sees, as insertions.  The settings must be pinned. */

@@ -59,6 +59,20 @@ is($cluster->try_as_app("CREATE TEMP TABLE scratch (); INSERT INTO targets VALUE
 $cluster->as_app('DROP SCHEMA tenant CASCADE');
 on_secondary('');
 is($cluster->new_complaints($secondary), '', 'the order in which objects are dropped raises no alarm');
+
+SKIP:
+{
+	skip 'pg_repack is not installed', 1 if !$cluster->query($primary, "SELECT 1 FROM pg_available_extensions WHERE name = 'pg_repack'");
+	my $oid = $cluster->query($primary, "CREATE EXTENSION pg_repack; CREATE TABLE bloated AS SELECT generate_series(1, 9) AS a; SELECT 'bloated'::regclass::oid");
+	$cluster->query($primary, <<"SQL");
+UPDATE bloated SET a = -a; CREATE TABLE repack.table_$oid AS TABLE bloated; DELETE FROM bloated WHERE a = -1;
+BEGIN; LOCK bloated; DELETE FROM repack.table_$oid WHERE a = -1; SELECT repack.repack_swap($oid); COMMIT;
+DROP TABLE repack.table_$oid; DROP EXTENSION pg_repack;
+SQL
+	on_secondary('');
+	is($cluster->new_complaints, '', 'pg_repack can apply its last changes and swap the files in one transaction');
+}
+
 $cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); GRANT SELECT ON ALL TABLES IN SCHEMA public TO PUBLIC");
 $cluster->is_same_everywhere('after a switchover');
 $cluster->is_restorable('at the end');
