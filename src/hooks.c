@@ -260,7 +260,7 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		local_effects_note_function(object);
 	}
 	if (access == OAT_NAMESPACE_SEARCH && statement_nesting == 0)
-		reads_before_lookup();
+		reads_before_lookup(object);
 	if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0)
 		decoding_note_created(object);
 	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */

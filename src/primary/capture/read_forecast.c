@@ -40,7 +40,19 @@ typedef struct Forecast
 	bool may_create;   /* an earlier statement of the text may create what is unknown now */
 } Forecast;
 
-static List *schemas_of_path(void)
+static Oid usable_schema(const char *name)
+{
+	LOCAL_FCINFO(call, 2);
+	Oid schema = get_namespace_oid(name, true);
+
+	/* DirectFunctionCall2() would reject the NULL that a missing schema yields. */
+	InitFunctionCallInfoData(*call, NULL, 2, InvalidOid, NULL, NULL);
+	call->args[0] = (NullableDatum){ObjectIdGetDatum(schema), false};
+	call->args[1] = (NullableDatum){CStringGetTextDatum("USAGE"), false};
+	return OidIsValid(schema) && DatumGetBool(has_schema_privilege_id(call)) ? schema : InvalidOid;
+}
+
+List *forecast_search_path(void)
 {
 	List *schemas;
 	List *names;
@@ -57,7 +69,7 @@ static List *schemas_of_path(void)
 			strcmp(lfirst(cell), "$user") == 0 ? GetUserNameFromId(GetUserId(), true) : lfirst(cell);
 
 		if (name != NULL)
-			schemas = lappend_oid(schemas, get_namespace_oid(name, true));
+			schemas = lappend_oid(schemas, usable_schema(name));
 	}
 	return schemas;
 }
@@ -224,12 +236,12 @@ static List *parse_again(const char *sql)
 	return statements;
 }
 
-static bool text_reads(const char *sql)
+static bool text_reads(const char *sql, List *path)
 {
 	MemoryContext memory =
 		AllocSetContextCreate(CurTransactionContext, "paxoskv forecast", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext context = MemoryContextSwitchTo(memory);
-	Forecast forecast = {.path = schemas_of_path()};
+	Forecast forecast = {.path = path};
 	const List *statements = parse_again(sql);
 	bool reads = false;
 
@@ -241,7 +253,7 @@ static bool text_reads(const char *sql)
 }
 
 /* Texts that read nothing replicated are remembered, so that a prepared call on keys is not parsed each time. */
-bool forecast_reads_replicated(const char *sql)
+bool forecast_reads_replicated(const char *sql, List **path)
 {
 	static uint64 local_texts[LOCAL_TEXTS];
 	uint64 hash =
@@ -249,7 +261,8 @@ bool forecast_reads_replicated(const char *sql)
 
 	if (local_texts[hash % LOCAL_TEXTS] == hash)
 		return false;
-	if (text_reads(sql))
+	*path = forecast_search_path();
+	if (text_reads(sql, *path))
 		return true;
 	local_texts[hash % LOCAL_TEXTS] = hash;
 	return false;

@@ -6,7 +6,12 @@
 
 #include "postgres.h"
 
-/* Locks none of them, and may be called while PostgreSQL is computing the search path. */
-extern bool forecast_reads_replicated(const char *sql);
+#include "nodes/pg_list.h"
+
+/* Locks none of them, and may be called while PostgreSQL is computing the search path.  If true, sets "path" to the one it used. */
+extern bool forecast_reads_replicated(const char *sql, List **path);
+
+/* Returns the OIDs of the search path's schemas.  InvalidOid stands for one that is missing, or that the user may not use. */
+extern List *forecast_search_path(void);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_READ_FORECAST_H */

@@ -28,6 +28,7 @@
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
@@ -356,22 +357,28 @@ static bool bind_has_arrived(void)
 	return type == 'B';
 }
 
-void reads_before_lookup(void)
+/* PostgreSQL has already resolved "schema", unless that is InvalidOid, and perhaps part of the search path.  It will not do so again. */
+void reads_before_lookup(Oid schema)
 {
 	static TimestampTz examined = 0;
 	bool covers_bind;
+	const char *name;
+	List *path;
 
 	if (!is_client_of_secondary() || examined == GetCurrentStatementStartTimestamp() ||
 		debug_query_string == NULL || !IsTransactionState() || !can_wait_early())
 		return;
 	examined = GetCurrentStatementStartTimestamp();
-	if (!objects_are_replicated() || !forecast_reads_replicated(debug_query_string))
+	name = OidIsValid(schema) ? get_namespace_name(schema) : NULL;
+	if (!objects_are_replicated() || !forecast_reads_replicated(debug_query_string, &path))
 		return;
 	/* Parse leaves its locks behind, so Bind should not wait again.  It need not, if it was sent before this wait. */
 	covers_bind = bind_has_arrived();
 	catch_up();
 	reads.bind_text = covers_bind ? hash_of_statement() : 0;
 	AcceptInvalidationMessages();
+	if (name != NULL && (get_namespace_oid(name, true) != schema || !equal(path, forecast_search_path())))
+		refuse_conflict("A schema was changed while the statement was looking up a name.");
 }
 
 /* These statements look up no name before they run. */
@@ -379,7 +386,7 @@ void reads_before_utility(const Node *statement)
 {
 	if (IsA(statement, CopyStmt) || IsA(statement, LockStmt) || IsA(statement, ExecuteStmt) ||
 		IsA(statement, PrepareStmt) || IsA(statement, DoStmt))
-		reads_before_lookup();
+		reads_before_lookup(InvalidOid);
 }
 
 /*

@@ -10,7 +10,7 @@
 #include "executor/execdesc.h"
 
 /* Called by hooks.c. */
-extern void reads_before_lookup(void);
+extern void reads_before_lookup(Oid schema);
 extern void reads_before_utility(const Node *statement);
 extern void reads_xact_event(XactEvent event);
 

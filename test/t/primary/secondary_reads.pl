@@ -47,6 +47,12 @@ sub dumped
 	return IPC::Run::run(\@command, '>', \my $dump, '2>', \my $errors) ? 'dumped' : 'refused';
 }
 
+sub wait_for_readers
+{
+	my $running = "SELECT count(*) FROM pg_stat_activity WHERE wait_event IS NULL AND backend_type = 'client backend'";
+	return $cluster->wait_for('the readers to wait', sub { $cluster->query($secondary, $running) == 1 });
+}
+
 # Sends each read at each isolation level while replay has yet to run the change.
 sub all_see
 {
@@ -61,8 +67,7 @@ sub all_see
 	my $holder = hold_replay();
 	$cluster->as_app($change);
 	$_->[0]->send($_->[1]) for @cases;
-	my $running = "SELECT count(*) FROM pg_stat_activity WHERE wait_event IS NULL AND backend_type = 'client backend'";
-	$cluster->wait_for('the readers to wait', sub { $cluster->query($secondary, $running) == 1 });
+	wait_for_readers();
 	ask($holder, 'COMMIT');
 	is(shown($_->[0]->await), $expected, $_->[2]) for @cases;
 	return;
@@ -85,6 +90,25 @@ subtest 'a pending migration' => sub {
 		'functions' => statement('SELECT latest(1) UNION ALL SELECT balance(2)') . sync(),
 		'COPY' => query('COPY created TO STDOUT; VALUES (2), (2)'),
 		'a cursor' => query('BEGIN; DECLARE c CURSOR FOR SELECT n FROM account; FETCH ALL c; COMMIT'));
+};
+
+subtest 'a pending change of schemas' => sub {
+	my $live = q{CREATE SCHEMA live; CREATE TABLE live.t AS SELECT %d AS n;
+		CREATE FUNCTION live.f() RETURNS int LANGUAGE sql AS 'SELECT %1$d FROM public.t'};
+	replayed('CREATE TABLE t AS SELECT 1 AS n; ' . sprintf $live, 1);
+	my @cases = map { [ session(search_path => $_->[0]), @$_ ] } [ 'tenant, public', 'TABLE t' ], [ 'live', 'TABLE t' ],
+	  [ 'public', 'SELECT live.f()' ];
+	my $holder = hold_replay();
+	$cluster->as_app('CREATE SCHEMA tenant; CREATE TABLE tenant.t AS SELECT 2; ALTER SCHEMA live RENAME TO retired; ' . sprintf $live, 2);
+	$_->[0]->send(query($_->[2])) for @cases;
+	wait_for_readers();
+	ask($holder, 'COMMIT');
+	for my $case (@cases)
+	{
+		my ($reader, $path, $read) = @$case;
+		my $answer = shown($reader->await);
+		is($answer eq '40001' ? ask($reader, $read) : $answer, 2, "$read, with path $path");
+	}
 };
 
 subtest 'replay is behind' => sub {
