@@ -21,6 +21,7 @@
 #include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/selfuncs.h"
+#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "api/admin_functions.h"
@@ -131,6 +132,8 @@ static bool on_relation_stats(PlannerInfo *root, RangeTblEntry *entry, AttrNumbe
 
 static void on_executor_start(QueryDesc *query, int flags)
 {
+	bool has_pushed;
+
 	preempt_check_statement(NULL);
 	protect_check_restore(query->plannedstmt);
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
@@ -143,7 +146,10 @@ static void on_executor_start(QueryDesc *query, int flags)
 	}
 	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		local_effects_note_statement(true);
+	has_pushed = reads_push_snapshot(query);
 	next_executor_start(query, flags);
+	if (has_pushed)
+		PopActiveSnapshot();
 	if (query->plannedstmt->resultRelations != NIL && !am_state_writer())
 		size_limits_watch_executor(query->estate);
 }
@@ -189,7 +195,13 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 		else if (replay_skips_query(query))
 			pass_foreign_key_query(query);
 		else
+		{
+			bool has_pushed = reads_push_snapshot(query);
+
 			next_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARGUMENT);
+			if (has_pushed)
+				PopActiveSnapshot();
+		}
 	}
 	PG_CATCH();
 	{

@@ -49,6 +49,10 @@
 #define EAGER_POLLS 10
 /* In speculativeToken, which MVCC snapshots do not use and their copies inherit: the snapshot is current, and must stay as it is. */
 #define SNAPSHOT_APPROVED 1
+/* A query is scanning local tables with it, and would miss or repeat rows if it were raised. */
+#define SNAPSHOT_SCANNING 2
+/* Such a snapshot was approved, so later queries get a raised copy.  The position in "deferred_floors" is added to this. */
+#define SNAPSHOT_DEFERRED 3
 
 typedef enum WaitOutcome
 {
@@ -66,6 +70,7 @@ static struct
 	TimestampTz message_start; /* of the client's message that has waited */
 	uint64 bind_text; /* if a Bind message had arrived before that wait, the hash of the statement; else 0 */
 	Snapshot floor;   /* NULL if there is nothing to raise */
+	List *deferred_floors;
 	bool has_used_snapshot;
 } reads;
 
@@ -153,22 +158,16 @@ static Snapshot take_floor(void)
 static bool is_approved(Snapshot snapshot)
 {
 	return snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC &&
-		   snapshot->speculativeToken == SNAPSHOT_APPROVED;
+		   (snapshot->speculativeToken == SNAPSHOT_APPROVED ||
+			snapshot->speculativeToken >= SNAPSHOT_DEFERRED);
 }
 
 /*
  * The portal and the snapshot stack point to the snapshot, so it is changed in place.  Its xmin stays, as snapshots are ordered by
  * it, and an older one is still a valid lower bound.
  */
-static void approve(Snapshot snapshot)
+static void raise_to(Snapshot snapshot, const SnapshotData *floor)
 {
-	const SnapshotData *floor = reads.floor;
-
-	Assert(reads.outcome == CAUGHT_UP);
-
-	if (snapshot == NULL || snapshot->snapshot_type != SNAPSHOT_MVCC || !snapshot->copied ||
-		is_approved(snapshot))
-		return;
 	snapshot->speculativeToken = SNAPSHOT_APPROVED;
 	if (floor == NULL || TransactionIdFollows(snapshot->xmax, floor->xmax) ||
 		(snapshot->xmax == floor->xmax && snapshot->xcnt <= floor->xcnt))
@@ -180,6 +179,53 @@ static void approve(Snapshot snapshot)
 	snapshot->subxcnt = floor->subxcnt;
 	snapshot->suboverflowed = floor->suboverflowed;
 	snapshot->xmax = floor->xmax;
+}
+
+static bool awaits_approval(Snapshot snapshot)
+{
+	return snapshot != NULL && snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->copied &&
+		   !is_approved(snapshot);
+}
+
+static void approve(Snapshot snapshot)
+{
+	Assert(reads.outcome == CAUGHT_UP);
+
+	if (!awaits_approval(snapshot))
+		return;
+	if (snapshot->speculativeToken == SNAPSHOT_SCANNING && reads.floor != NULL)
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+
+		reads.deferred_floors = lappend(reads.deferred_floors, reads.floor);
+		snapshot->speculativeToken = SNAPSHOT_DEFERRED + list_length(reads.deferred_floors) - 1;
+		MemoryContextSwitchTo(context);
+	}
+	else
+		raise_to(snapshot, reads.floor);
+}
+
+/* The queries of a STABLE function share the snapshot of the query that calls it. */
+static void raise_copy_if_deferred(QueryDesc *query)
+{
+	Snapshot shared = query->snapshot;
+
+	if (!is_approved(shared) || shared->speculativeToken < SNAPSHOT_DEFERRED)
+		return;
+	PushCopiedSnapshot(shared);
+	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	PopActiveSnapshot();
+	raise_to(query->snapshot,
+			 list_nth(reads.deferred_floors, (int) shared->speculativeToken - SNAPSHOT_DEFERRED));
+	UnregisterSnapshot(shared);
+}
+
+bool reads_push_snapshot(const QueryDesc *query)
+{
+	if (reads.deferred_floors == NIL || !is_approved(query->snapshot))
+		return false;
+	PushActiveSnapshot(query->snapshot);
+	return true;
 }
 
 /* No snapshot is older than an ID that is about to wrap around. */
@@ -504,7 +550,9 @@ static void restrict_parallelism(QueryDesc *query)
 	const PlannedStmt *plan = query->plannedstmt;
 
 	if (!plan->parallelModeNeeded || plan->invalItems == NIL || !reads_on_secondary() ||
-		(!primary_cannot_replay() && (!wants_current_data() || is_approved(query->snapshot))))
+		(!primary_cannot_replay() &&
+		 (!wants_current_data() ||
+		  (is_approved(query->snapshot) && query->snapshot->speculativeToken < SNAPSHOT_DEFERRED))))
 		return;
 	query->plannedstmt = memcpy(palloc(sizeof(*plan)), plan, sizeof(*plan));
 	query->plannedstmt->parallelModeNeeded = false;
@@ -553,13 +601,17 @@ void reads_check_query(QueryDesc *query)
 		if (!reads_on_secondary())
 			break;
 		check_is_current(query->snapshot);
+		raise_copy_if_deferred(query);
 		check_sees_file(entry->relid, query->snapshot);
 	}
 	if (has_replicated)
 	{
 		check_snapshot_is_of_term(query->snapshot);
+		raise_copy_if_deferred(query);
 		reads_check_sees_load(query->snapshot);
 	}
+	else if (has_relations && !IsolationUsesXactSnapshot() && awaits_approval(query->snapshot))
+		query->snapshot->speculativeToken = SNAPSHOT_SCANNING;
 	reads.has_used_snapshot |= has_relations;
 	restrict_parallelism(query);
 }

@@ -14,6 +14,9 @@ extern void reads_before_lookup(Oid schema);
 extern void reads_before_utility(const Node *statement);
 extern void reads_xact_event(XactEvent event);
 
+/* The executor expects a query's snapshot to be the active one, and we may have replaced it.  If true, the caller pops it. */
+extern bool reads_push_snapshot(const QueryDesc *query);
+
 /* Called by statements.c. */
 extern void reads_before_transaction_snapshot(void);
 extern void reads_check_query(QueryDesc *query);

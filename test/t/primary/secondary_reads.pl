@@ -111,6 +111,20 @@ subtest 'a pending change of schemas' => sub {
 	}
 };
 
+subtest 'a wait in the middle of a scan' => sub {
+	$cluster->query($secondary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.t AS SELECT generate_series(1, 1000) AS i');
+	my ($reader, $holder) = (session(), hold_replay());
+	$cluster->as_app('UPDATE account SET n = 5');
+	$reader->send(query('SELECT sum(nested_balance(i % 2 + 1)) FROM own.t'));
+	wait_for_readers();
+	$cluster->query($secondary, 'UPDATE own.t SET i = i');
+	ask($holder, 'COMMIT');
+	is(shown($reader->await), 5000, 'each local row is seen once, and the replicated ones are current');
+	ask($reader, 'BEGIN; DECLARE c CURSOR FOR SELECT nested_balance(i % 2 + 1) FROM own.t; FETCH c');
+	replayed('UPDATE account SET n = 2');
+	is(ask($reader, 'SELECT balance(1); FETCH c; COMMIT'), '2 5', 'the functions of a cursor keep their snapshot');
+};
+
 subtest 'replay is behind' => sub {
 	my $holder = hold_replay();
 	is(dumped(['commit_timeout=1s'], $_, '-t', 'account'), 'refused', "pg_dump $_") for '--data-only', '--schema-only';
