@@ -36,7 +36,6 @@
 #include "command/row.h"
 #include "multiwriter/ddl_execute.h"
 #include "multiwriter/ddl_rehash.h"
-#include "multiwriter/ddl_validate.h"
 #include "multiwriter/format_support.h"
 #include "multiwriter/release.h"
 #include "multiwriter/sequences.h"
@@ -168,32 +167,6 @@ static AlterTableCmd *substitute_default(ColumnDef *column, struct row_column va
 	restore->def = clause->raw_expr; /* NULL means DROP DEFAULT, leaving the domain's */
 	clause->raw_expr = literal_of(value);
 	return restore;
-}
-
-bool alter_sets_default(const AlterTableStmt *alter, const char *column)
-{
-	ListCell *cell;
-
-	foreach (cell, alter->cmds)
-	{
-		const AlterTableCmd *command = lfirst(cell);
-
-		if (command->subtype == AT_ColumnDefault && command->def != NULL &&
-			strcmp(command->name, column) == 0)
-			return true;
-	}
-	return false;
-}
-
-void added_columns_check_defaults(const Node *statement)
-{
-	ListCell *cell;
-
-	foreach (cell, added_columns(statement))
-		if (default_clause(lfirst(cell)) != NULL &&
-			alter_sets_default((const AlterTableStmt *) statement, lfirst_node(ColumnDef, cell)->colname))
-			ddl_refuse("ADD COLUMN with a default together with SET DEFAULT",
-					   "The column would keep its first default.", "Use two statements.");
 }
 
 Node *added_columns_substitute(Node *statement, const char *values)

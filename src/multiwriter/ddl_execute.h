@@ -90,9 +90,5 @@ extern bool added_columns_append(StringInfo to, const Node *statement, Oid table
 
 /* Puts the values into a raw statement.  Returns the statement that sets the real defaults afterwards, or NULL. */
 extern Node *added_columns_substitute(Node *statement, const char *values);
-/* Whether the statement has a SET DEFAULT for that column, which the restoring statement would undo. */
-extern bool alter_sets_default(const AlterTableStmt *alter, const char *column);
-/* The origin refuses such a statement, because apply has to treat it as version 0.4.0 does. */
-extern void added_columns_check_defaults(const Node *statement);
 
 #endif /* PAXOSKV_MULTIWRITER_DDL_EXECUTE_H */

@@ -144,8 +144,6 @@ static void collect_inputs(Run *run, const Node *statement, const DdlEffects *ef
 	run->trial->inputs = inputs_with_clock(run->trial->clock);
 	run->has_values =
 		append_added_values(&run->trial->inputs, statement, effects, which) || which == ADDED_NULL;
-	if (run->has_values)
-		added_columns_check_defaults(statement);
 	if (which == ADDED_NULL)
 		collect_rows(run, effects);
 }

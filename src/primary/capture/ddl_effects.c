@@ -21,7 +21,6 @@
 #include "utils/snapmgr.h"
 
 #include "primary/capture/ddl_effects.h"
-#include "primary/capture/send_rows.h"
 #include "primary/catalogs/description.h"
 #include "primary/catalogs/type_oids.h"
 
@@ -146,11 +145,6 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 {
 	MemoryContext context;
 
-	/* Parsing and planning use types too, and these are the first signs of them. */
-	if (access == OAT_NAMESPACE_SEARCH || access == OAT_FUNCTION_EXECUTE)
-		type_oids_refresh_cache();
-	if (access == OAT_FUNCTION_EXECUTE)
-		send_changes_before_call(object);
 	if (observed == NULL)
 		return;
 	context = MemoryContextSwitchTo(observed->memory);

@@ -427,6 +427,11 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 
 void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument)
 {
+	/* Parsing and planning use types too, and these are the first signs of them. */
+	if (access == OAT_NAMESPACE_SEARCH || access == OAT_FUNCTION_EXECUTE)
+		type_oids_refresh_cache();
+	if (access == OAT_FUNCTION_EXECUTE)
+		send_changes_before_call(object);
 	effects_note_access(access, catalog, object, column, argument);
 	if (access == OAT_DROP && worker_kind == WORKER_SCHEMA_REPLAY)
 		local_objects_check_drop(catalog, object, column);

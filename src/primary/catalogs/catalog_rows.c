@@ -284,14 +284,15 @@ typedef struct Leaves
 	List *texts;
 } Leaves;
 
-/* Other types could have OIDs inside, or need a lock on a row type. */
+/* Other types could have OIDs inside, need a lock on a row type, or change in a dump. */
 static bool has_stable_text(Oid type)
 {
 	Oid element = get_element_type(type);
 
 	if (OidIsValid(element))
 		return !OidIsValid(catalog_of_alias_type(element)) && has_stable_text(element);
-	return type_is_enum(type) || (type < FirstGenbkiObjectId && !type_is_rowtype(type) && type != ACLITEMOID);
+	return type_is_enum(type) || (type < FirstGenbkiObjectId && !type_is_rowtype(type) &&
+								  type != ACLITEMOID && exact_output_of(type) == NULL);
 }
 
 static char *leaf_text(const Node *node, Oid table)

@@ -550,6 +550,12 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_attribute ON (attrelid, attname) = (id, name) JOIN pg_class AS c ON c.oid = id "                \
 	"WHERE NOT attnotnull AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
 
+/* Likewise, a dump gives a domain the default of the domain on which it is based. */
+#define DOMAINS_WITHOUT_DEFAULT                                                                              \
+	"SELECT format('ALTER DOMAIN %s DROP DEFAULT', d.oid::regtype) FROM pg_type AS d "                       \
+	"JOIN pg_type AS b ON b.oid = d.typbasetype WHERE b.typtype = 'd' AND d.typdefault IS NULL "             \
+	"AND " IS_REPLICATED("d.typnamespace") " ORDER BY 1"
+
 static void add_optional(Script *script, const char *query)
 {
 	ListCell *cell;
@@ -612,6 +618,7 @@ static void add_epilogue(Script *script)
 	add_index_columns(script);
 	add_optional(script, FOREIGN_KEY_NAMES);
 	add_optional(script, NULLABLE_CHILDREN);
+	add_optional(script, DOMAINS_WITHOUT_DEFAULT);
 	foreach (cell, script->mutable_functions)
 		(void) add_sql(
 			script, psprintf("ALTER FUNCTION %s %s", format_procedure_qualified(lfirst_oid(cell)),

@@ -280,6 +280,21 @@ void adapt_statement(Node *statement, const List *fields)
 	}
 }
 
+static bool alter_sets_default(const AlterTableStmt *alter, const char *column)
+{
+	ListCell *cell;
+
+	foreach (cell, alter->cmds)
+	{
+		const AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype == AT_ColumnDefault && command->def != NULL &&
+			strcmp(command->name, column) == 0)
+			return true;
+	}
+	return false;
+}
+
 static char *decode_added_values(const char *hex)
 {
 	char *values = palloc(strlen(hex) / 2 + 1);

@@ -78,6 +78,8 @@ replays('the OIDs of types', <<'SQL', <<"SQL");
 SET ROLE app;
 CREATE EXTENSION hstore;
 CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+CREATE DOMAIN amount AS positive;
+ALTER DOMAIN positive SET DEFAULT 1;
 CREATE TYPE span AS RANGE (subtype = hstore, multirange_type_name = spans);
 SQL
 $range, '{hstore, hstore[], region, region[], positive, positive[], span, span[], spans, spans[]}'::regtype[]::oid[],

@@ -100,7 +100,6 @@ subtest 'a function that each node runs' => sub {
 	not_defined('function', 'CREATE INDEX ON items (id) WHERE id > by_block(1)', 'CREATE INDEX ON items ((id::checked))', 'CREATE STATISTICS s ON (by_text(id)) FROM items',
 		map { "ALTER TABLE items $_" } 'ADD CHECK (by_block(id) > 0)', 'ALTER id TYPE int USING by_block(id)');
 	not_defined('schema', map { "ALTER TABLE items $_" } 'ADD a int DEFAULT by_block(1)', 'ADD b checked');
-	not_defined('first default', 'ALTER TABLE items ADD a int DEFAULT 1, ALTER a SET DEFAULT 2');
 	define(q{CREATE FUNCTION by_node() RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('paxoskv.node_id'); END$$},
 		'ALTER TABLE items ADD a int DEFAULT by_node()');
 	everywhere('SELECT a FROM replicated.items', 1, "that of a default runs on the origin alone");
