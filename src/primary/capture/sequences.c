@@ -533,6 +533,8 @@ static void send_of_other_session(Oid sequence)
 	{
 		if (get_rel_relkind(sequence) == RELKIND_SEQUENCE && relation_is_replicated(sequence))
 			sequence_send_position(spool_write, sequence, false);
+		else
+			UnlockRelationOid(sequence, RowExclusiveLock);
 	}
 	else
 	{
