@@ -5,7 +5,6 @@ use strict;
 use warnings;
 
 use PaxosKV::Primary;
-use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $cluster = PaxosKV::Primary->new(nodes => 2);
@@ -21,9 +20,8 @@ sub replays
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$cluster->query($primary, $script);
 	$expected //= $cluster->query($primary, $query);
-	$cluster->query($secondary, 'SELECT paxos_sync()');
-	my ($error) = slurp_file($cluster->node($secondary)->logfile) =~ /(could not replay .*\n.*)/;
-	is($error // $cluster->query($secondary, $query), $expected, $name) or die "the secondary is of no further use\n";
+	my $error = $cluster->query($secondary, 'SELECT replay_error FROM paxos_status() WHERE (SELECT paxos_sync()) > 0');
+	is($error || $cluster->query($secondary, $query), $expected, $name) or die "the secondary is of no further use\n";
 	push @probes, [ $query, $expected ];
 	return;
 }
