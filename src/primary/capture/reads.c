@@ -20,6 +20,8 @@
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
 #include "common/hashfn.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
@@ -360,6 +362,7 @@ static void catch_up(void)
 	Assert(reads.outcome == NOT_WAITED);
 
 	note_outcome(wait_for_replay(client_wait_for_read((ReadLevel) paxoskv_read_consistency)));
+	AcceptInvalidationMessages();
 }
 
 static bool wants_current_data(void)
@@ -422,7 +425,6 @@ void reads_before_lookup(Oid schema)
 	covers_bind = bind_has_arrived();
 	catch_up();
 	reads.bind_text = covers_bind ? hash_of_statement() : 0;
-	AcceptInvalidationMessages();
 	if (name != NULL && (get_namespace_oid(name, true) != schema || !equal(path, forecast_search_path())))
 		refuse_conflict("A schema was changed while the statement was looking up a name.");
 }
@@ -491,6 +493,56 @@ void reads_check_sees_load(Snapshot snapshot)
 		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 						errmsg("could not serialize access because this node has just loaded a snapshot"),
 						errhint("Retry the transaction.")));
+}
+
+/* ---------------------------------------------------------------- waiting late */
+
+/* Unlike the snapshot of a function's query, that of the calling statement was taken before the query was planned. */
+static Snapshot outer_snapshot(const QueryDesc *query)
+{
+	if (ActivePortal != NULL && ActivePortal->queryDesc != NULL)
+		return ActivePortal->queryDesc->snapshot;
+	if (ActivePortal != NULL && ActivePortal->portalSnapshot != NULL)
+		return ActivePortal->portalSnapshot;
+	return query->snapshot;
+}
+
+static bool has_newer_row(Oid catalog, Oid index, AttrNumber column, Oid value, Snapshot snapshot)
+{
+	Relation rows = table_open(catalog, AccessShareLock);
+	bool found = false;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	ScanKeyInit(&key, column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(value));
+	scan = systable_beginscan(rows, index, true, NULL, 1, &key);
+	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+		found = XidInMVCCSnapshot(HeapTupleHeaderGetXmin(tuple->t_data), snapshot);
+	systable_endscan(scan);
+	table_close(rows, AccessShareLock);
+	return found;
+}
+
+static bool has_newer_schema(Oid relation, Snapshot snapshot)
+{
+	return has_newer_row(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid,
+						 get_rel_namespace(relation), snapshot);
+}
+
+/* The plan's lock does not keep replay from attaching a partition, renaming the schema, or hiding the name behind another relation. */
+static void check_plan_holds(Oid relation, Snapshot before)
+{
+	const char *name = get_rel_name(relation);
+	Oid namesake = name != NULL ? RelnameGetRelid(name) : InvalidOid;
+
+	if (has_newer_row(InheritsRelationId, InheritsParentIndexId, Anum_pg_inherits_inhparent, relation,
+					  before) ||
+		has_newer_schema(relation, before) ||
+		(namesake != relation && relation_is_replicated(namesake) &&
+		 (has_newer_schema(namesake, before) ||
+		  has_newer_row(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, namesake, before))))
+		refuse_conflict("A schema or a table's partitions were changed after the query was planned.");
 }
 
 /* ---------------------------------------------------------------- checking each read */
@@ -582,6 +634,41 @@ void reads_check_worker_query(const QueryDesc *query)
 		}
 }
 
+/* "before" is a snapshot from before the wait if the query was planned by then, and otherwise NULL. */
+static void check_relations(const QueryDesc *query, Snapshot before)
+{
+	bool may_be_outdated = before != NULL && !sees_all_replay(before);
+	ListCell *cell;
+
+	foreach (cell, query->plannedstmt->rtable)
+	{
+		const RangeTblEntry *entry = lfirst(cell);
+
+		if (entry->rtekind != RTE_RELATION || !relation_is_replicated(entry->relid))
+			continue;
+		check_sees_file(entry->relid, query->snapshot);
+		if (may_be_outdated)
+			check_plan_holds(entry->relid, before);
+	}
+}
+
+static void check_replicated_query(QueryDesc *query)
+{
+	Snapshot outer = outer_snapshot(query);
+	bool is_late = !has_waited() && awaits_approval(outer);
+	/* A shallow copy will do, because raising a snapshot leaves its old arrays alone. */
+	SnapshotData before = is_late ? *outer : (SnapshotData){0};
+	bool is_secondary = reads_on_secondary();
+
+	if (is_secondary)
+		check_is_current(query->snapshot);
+	check_snapshot_is_of_term(query->snapshot);
+	raise_copy_if_deferred(query);
+	if (is_secondary)
+		check_relations(query, is_late && has_waited() ? &before : NULL);
+	reads_check_sees_load(query->snapshot);
+}
+
 void reads_check_query(QueryDesc *query)
 {
 	bool has_relations = false;
@@ -595,21 +682,11 @@ void reads_check_query(QueryDesc *query)
 		const RangeTblEntry *entry = lfirst(cell);
 
 		has_relations |= entry->rtekind == RTE_RELATION;
-		if (entry->rtekind != RTE_RELATION || !relation_is_replicated(entry->relid))
-			continue;
-		has_replicated = true;
-		if (!reads_on_secondary())
-			break;
-		check_is_current(query->snapshot);
-		raise_copy_if_deferred(query);
-		check_sees_file(entry->relid, query->snapshot);
+		has_replicated =
+			has_replicated || (entry->rtekind == RTE_RELATION && relation_is_replicated(entry->relid));
 	}
 	if (has_replicated)
-	{
-		check_snapshot_is_of_term(query->snapshot);
-		raise_copy_if_deferred(query);
-		reads_check_sees_load(query->snapshot);
-	}
+		check_replicated_query(query);
 	else if (has_relations && !IsolationUsesXactSnapshot() && awaits_approval(query->snapshot))
 		query->snapshot->speculativeToken = SNAPSHOT_SCANNING;
 	reads.has_used_snapshot |= has_relations;

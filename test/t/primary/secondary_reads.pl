@@ -158,8 +158,8 @@ subtest 'older snapshots' => sub {
 subtest 'a read that only a parallel worker makes' => sub {
 	replayed(<<'SQL');
 CREATE TABLE hidden AS SELECT 1 AS n;
-CREATE FUNCTION sum_of(t text) RETURNS int STABLE PARALLEL SAFE LANGUAGE plpgsql AS
-	'DECLARE s int; BEGIN EXECUTE ''SELECT coalesce(sum(n), 0) FROM '' || t INTO s; RETURN s; END';
+CREATE FUNCTION sum_of(source text) RETURNS int STABLE PARALLEL SAFE LANGUAGE plpgsql AS
+	'DECLARE s int; BEGIN EXECUTE ''SELECT coalesce(sum(n), 0) FROM '' || source INTO s; RETURN s; END';
 SQL
 	my $reader = session();
 	ask($reader, "SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')");
@@ -171,6 +171,40 @@ SQL
 	$cluster->as_app('UPDATE hidden SET n = 2');
 	is(ask($reader, "SELECT sum_of('hidden')"), '53000', 'is not stale');
 	ask($holder, 'COMMIT');
+};
+
+subtest 'catalogs that change during a late wait, or one at BEGIN' => sub {
+	replayed(<<'SQL');
+CREATE TABLE parted (n int) PARTITION BY LIST (n);
+CREATE TABLE shadowed AS SELECT 1 AS n;
+CREATE TABLE unaltered AS SELECT 1 AS n;
+CREATE FUNCTION rate() RETURNS int LANGUAGE sql AS 'SELECT 1';
+SQL
+	my %readers = map { $_ => session(search_path => 'tenant, public') } qw(live.t parted shadowed unaltered);
+	my $block = session();
+	ask($block, 'SELECT rate()');
+	my $holder = hold_replay();
+	$cluster->as_app(<<'SQL');
+ALTER SCHEMA live RENAME TO former;
+CREATE SCHEMA live;
+CREATE TABLE live.t AS SELECT 3 AS n;
+CREATE TABLE tenant.shadowed AS SELECT 3 AS n;
+CREATE TABLE part AS SELECT 3 AS n;
+ALTER TABLE parted ATTACH PARTITION part FOR VALUES IN (3);
+UPDATE unaltered SET n = 3;
+CREATE OR REPLACE FUNCTION rate() RETURNS int LANGUAGE sql AS 'SELECT 3';
+SQL
+	$readers{$_}->send(query("SELECT sum_of('$_')")) for keys %readers;
+	$block->send(query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT rate(); COMMIT'));
+	wait_for_readers();
+	ask($holder, 'COMMIT');
+	is(shown($block->await), 3, 'a replaced function');
+	is(shown(delete($readers{unaltered})->await), 3, 'DDL on other tables is no conflict');
+	for my $table (sort keys %readers)
+	{
+		my $answer = shown($readers{$table}->await);
+		is($answer eq '40001' ? ask($readers{$table}, "SELECT sum_of('$table')") : $answer, 3, $table);
+	}
 };
 
 subtest 'a transaction that begins without a quorum' => sub {
