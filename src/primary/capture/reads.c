@@ -593,6 +593,13 @@ static bool reads_on_secondary(void)
 	return worker_kind == WORKER_OTHER && primary_active_term() == 0;
 }
 
+/* The snapshots of such a transaction may be older than what replay did before the promotion. */
+static bool began_before_promotion(void)
+{
+	return worker_kind == WORKER_OTHER && GetCurrentTransactionStartTimestamp() <=
+											  (TimestampTz) pg_atomic_read_u64(&primary_board->active_since);
+}
+
 /*
  * A user's function may read tables that the plan does not show, and a parallel worker cannot renew its snapshot.  So unless this node
  * is known to be current, the leader runs such a plan alone.  The plan may be cached, and is therefore copied.
@@ -620,7 +627,7 @@ void reads_check_worker_query(const QueryDesc *query)
 
 	if (query->dest != NULL && query->dest->mydest == DestTupleQueue)
 		works_for_query = true;
-	else if (works_for_query && reads_on_secondary())
+	else if (works_for_query && (reads_on_secondary() || began_before_promotion()))
 		foreach (cell, query->plannedstmt->rtable)
 		{
 			const RangeTblEntry *entry = lfirst(cell);
@@ -664,7 +671,7 @@ static void check_replicated_query(QueryDesc *query)
 		check_is_current(query->snapshot);
 	check_snapshot_is_of_term(query->snapshot);
 	raise_copy_if_deferred(query);
-	if (is_secondary)
+	if (is_secondary || began_before_promotion())
 		check_relations(query, is_late && has_waited() ? &before : NULL);
 	reads_check_sees_load(query->snapshot);
 }
@@ -698,16 +705,13 @@ void reads_check_copy(const RangeVar *name)
 	Snapshot snapshot = GetActiveSnapshot();
 	Oid relation;
 
-	if (!reads_on_secondary())
-	{
-		/* A dump that began with a current snapshot survives this node's promotion. */
-		if (has_waited() && reads.outcome == CAUGHT_UP)
-			approve(snapshot);
-		else
-			check_snapshot_is_of_term(snapshot);
+	if (reads_on_secondary())
+		check_is_current(NULL);
+	else if (!began_before_promotion())
 		return;
-	}
-	check_is_current(NULL);
+	/* A dump that began with a current snapshot survives this node's promotion. */
+	else if (!has_waited() || reads.outcome != CAUGHT_UP)
+		check_snapshot_is_of_term(snapshot);
 	relation = RangeVarGetRelid(name, AccessShareLock, false);
 	if (has_waited() && reads.outcome == CAUGHT_UP)
 	{

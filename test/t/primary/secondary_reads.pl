@@ -220,6 +220,23 @@ subtest 'a transaction that begins without a quorum' => sub {
 	is(ask($reader, 'SELECT n FROM account'), '40001', '... but no stale rows');
 };
 
+subtest 'a snapshot from before the promotion' => sub {
+	($secondary) = $cluster->secondaries;
+	my ($gate, $block, $copy, $single) = map { session(default_transaction_isolation => 'repeatable read') } 1 .. 4;
+	ask($gate, 'SELECT pg_advisory_lock(1)');
+	ask($_, 'BEGIN; TABLE account') for $block, $copy;
+	$single->send(query("SELECT sum_of('totals' || pg_advisory_lock(1)::text) FROM account WHERE id = 1"));
+	$cluster->wait_for('the reader', sub { $cluster->query($secondary, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted") });
+	replayed('REFRESH MATERIALIZED VIEW totals; ALTER TABLE hidden ALTER n TYPE int');
+	$cluster->query($cluster->primary, "SELECT paxos_transfer_primary($secondary)");
+	$cluster->wait_for('the promotion', sub { $cluster->try($secondary, 'DELETE FROM obstacle')->{ok} });
+	ask($gate, 'SELECT pg_advisory_unlock(1)');
+	is(shown($single->await), '40001', 'a single statement does not find a refilled table empty');
+	is(ask($block, 'TABLE totals'), '40001', '... nor does a transaction block');
+	is($copy->ask(query('COPY account TO STDOUT'))->{state}, '00000', 'COPY goes on');
+	is(ask($copy, 'COPY hidden TO STDOUT'), '40001', '... unless its table was refilled');
+};
+
 subtest 'a node that differs' => sub {
 	($secondary) = $cluster->secondaries;
 	# The local column keeps the node from repairing itself.
