@@ -22,6 +22,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
 #include "common/hashfn.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
@@ -73,6 +74,7 @@ static struct
 	uint64 bind_text; /* if a Bind message had arrived before that wait, the hash of the statement; else 0 */
 	Snapshot floor;   /* NULL if there is nothing to raise */
 	List *deferred_floors;
+	List *functions; /* OIDs of the replicated ones that were called without a wait */
 	bool has_used_snapshot;
 } reads;
 
@@ -447,6 +449,19 @@ static void expect_statement(void)
 		assign_search_path(namespace_search_path, NULL);
 }
 
+/* If the statement waits after all, check_functions_hold() needs to know what it has called. */
+static void note_function(Oid function)
+{
+	MemoryContext context;
+
+	if (function < FirstNormalObjectId || !is_client_of_secondary() || has_waited() ||
+		object_placement(NamespaceRelationId, get_func_namespace(function)) != PLACED_REPLICATED)
+		return;
+	context = MemoryContextSwitchTo(TopTransactionContext);
+	reads.functions = list_append_unique_oid(reads.functions, function);
+	MemoryContextSwitchTo(context);
+}
+
 void reads_statement_end(void)
 {
 	reads.has_used_snapshot = FirstSnapshotSet;
@@ -471,6 +486,8 @@ void reads_xact_event(XactEvent event)
 /* Functions and views count too: until the load is complete, they may lack their owners and privileges. */
 void reads_check_is_loaded(Oid catalog, Oid object)
 {
+	if (catalog == ProcedureRelationId)
+		note_function(object);
 	if (object < FirstNormalObjectId || worker_kind != WORKER_OTHER || IsParallelWorker() ||
 		MyBackendType == B_AUTOVAC_WORKER || !objects_are_incomplete() ||
 		object_placement(catalog, object) != PLACED_REPLICATED)
@@ -524,10 +541,9 @@ static bool has_newer_row(Oid catalog, Oid index, AttrNumber column, Oid value, 
 	return found;
 }
 
-static bool has_newer_schema(Oid relation, Snapshot snapshot)
+static bool is_newer_schema(Oid schema, Snapshot snapshot)
 {
-	return has_newer_row(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid,
-						 get_rel_namespace(relation), snapshot);
+	return has_newer_row(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid, schema, snapshot);
 }
 
 /* The plan's lock does not keep replay from attaching a partition, renaming the schema, or hiding the name behind another relation. */
@@ -538,11 +554,27 @@ static void check_plan_holds(Oid relation, Snapshot before)
 
 	if (has_newer_row(InheritsRelationId, InheritsParentIndexId, Anum_pg_inherits_inhparent, relation,
 					  before) ||
-		has_newer_schema(relation, before) ||
+		is_newer_schema(get_rel_namespace(relation), before) ||
 		(namesake != relation && relation_is_replicated(namesake) &&
-		 (has_newer_schema(namesake, before) ||
+		 (is_newer_schema(get_rel_namespace(namesake), before) ||
 		  has_newer_row(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, namesake, before))))
 		refuse_conflict("A schema or a table's partitions were changed after the query was planned.");
+}
+
+/* A function's old definition must not be applied to the rows of the transaction that has replaced it. */
+static void check_functions_hold(Snapshot before)
+{
+	ListCell *cell;
+
+	foreach (cell, reads.functions)
+	{
+		Oid schema = get_func_namespace(lfirst_oid(cell));
+
+		if (!OidIsValid(schema) || is_newer_schema(schema, before) ||
+			has_newer_row(ProcedureRelationId, ProcedureOidIndexId, Anum_pg_proc_oid, lfirst_oid(cell),
+						  before))
+			refuse_conflict("A function or its schema was changed after the function was called.");
+	}
 }
 
 /* ---------------------------------------------------------------- checking each read */
@@ -647,6 +679,8 @@ static void check_relations(const QueryDesc *query, Snapshot before)
 	bool may_be_outdated = before != NULL && !sees_all_replay(before);
 	ListCell *cell;
 
+	if (may_be_outdated)
+		check_functions_hold(before);
 	foreach (cell, query->plannedstmt->rtable)
 	{
 		const RangeTblEntry *entry = lfirst(cell);

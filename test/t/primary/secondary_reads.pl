@@ -207,6 +207,23 @@ SQL
 	}
 };
 
+subtest 'a function that is replaced during its own wait' => sub {
+	my $define = q{CREATE OR REPLACE FUNCTION %s() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 0 * latest(1) + %d; END';};
+	my %readers = map { $_ => session() } qw(replaced recreated live.swapped);
+	replayed(join '', map { sprintf $define, $_, 1 } keys %readers);
+	my $holder = hold_replay();
+	$cluster->as_app(join '', 'DROP FUNCTION recreated; ALTER SCHEMA live RENAME TO previous; CREATE SCHEMA live;',
+		map { sprintf $define, $_, 2 } keys %readers);
+	$readers{$_}->send(query("SELECT $_()")) for keys %readers;
+	wait_for_readers();
+	ask($holder, 'COMMIT');
+	for my $function (sort keys %readers)
+	{
+		my $answer = shown($readers{$function}->await);
+		is($answer eq '40001' ? ask($readers{$function}, "SELECT $function()") : $answer, 2, $function);
+	}
+};
+
 subtest 'a transaction that begins without a quorum' => sub {
 	$cluster->stop($secondary);
 	$cluster->as_app('UPDATE account SET n = 4');
