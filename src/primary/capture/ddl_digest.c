@@ -3,8 +3,10 @@
  */
 #include "postgres.h"
 
+#include "catalog/index.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "primary/capture/ddl_digest.h"
@@ -90,6 +92,10 @@ static List *sorted_reports(const StatementEffects *effects)
 		TouchedObject *target = palloc0(sizeof(*target));
 
 		target->address = *(ObjectAddress *) lfirst(cell);
+		/* Replay has to attach the same indexes, so they count like new ones. */
+		target->is_new = target->address.classId == RelationRelationId &&
+						 get_rel_relispartition(target->address.objectId) &&
+						 OidIsValid(IndexGetRelation(target->address.objectId, true));
 		reports = lappend(reports, target);
 	}
 	list_sort(reports, compare_reports);

@@ -58,7 +58,7 @@ static const char ignored_columns[] =
 	/* These depend on the order in which the DDL has run. */
 	" relnatts attnum attndims attinhcount inhseqno enumsortorder typndims typdefault indisvalid conindid"
 	" connoinherit conpfeqop conppeqop conffeqop tgconstraint tgconstrindid oprcom oprnegate grantor"
-	" collencoding"
+	" collencoding coninhcount"
 	/* These depend on the installed packages. */
 	" collversion extversion extrelocatable extconfig extcondition"
 	/* These follow from other columns, or arrive with the rows. */
@@ -148,7 +148,8 @@ static bool is_defined_by_user(const CatalogRow *row, Oid object)
 			return !OidIsValid(relation->relrewrite) &&
 				   (relation->relkind != RELKIND_INDEX || get_index_isvalid(object));
 		case ConstraintRelationId:
-			return strchr("cfpux", constraint->contype) != NULL && constraint->coninhcount == 0 &&
+			return strchr("cfpux", constraint->contype) != NULL && constraint->conislocal &&
+				   (constraint->coninhcount == 0 || !get_rel_relispartition(constraint->conrelid)) &&
 				   !OidIsValid(constraint->conparentid);
 		case TriggerRelationId:
 			return !((const FormData_pg_trigger *) form)->tgisinternal;

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -15,8 +16,10 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
+#include "commands/defrem.h"
 #include "commands/tablecmds.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 
 #include "primary/catalogs/catalog_rows.h"
 #include "primary/catalogs/index_choices.h"
@@ -171,30 +174,77 @@ static void rename_index(Oid index, const char *name)
 	CommandCounterIncrement();
 }
 
-/* If this node has attached another of two equal indexes, swapping their names corrects that too. */
-static void take_name(Oid index, const char *name)
+static Oid parent_of(Oid index)
+{
+	return get_rel_relispartition(index) ? get_partition_parent(index, true) : InvalidOid;
+}
+
+/* Attaches an index that has no parent, or detaches one if "parent" is invalid. */
+static void set_parent(Oid id, Oid parent)
+{
+	Relation index = index_open(id, ShareUpdateExclusiveLock);
+	Oid constraint = get_index_constraint(OidIsValid(parent) ? parent : parent_of(id));
+
+	if (OidIsValid(constraint))
+		ConstraintSetParentConstraint(get_index_constraint(id), OidIsValid(parent) ? constraint : InvalidOid,
+									  index->rd_index->indrelid);
+	if (parent != parent_of(id))
+		IndexSetParentIndex(index, parent);
+	index_close(index, NoLock);
+	CommandCounterIncrement();
+}
+
+static void swap_parents(Oid a, Oid b)
+{
+	Oid parents[] = {parent_of(a), parent_of(b)};
+
+	set_parent(a, InvalidOid);
+	set_parent(b, InvalidOid);
+	set_parent(a, parents[1]);
+	set_parent(b, parents[0]);
+}
+
+/* On the primary, an index of that name is in this one's place.  If that is not new, this node has attached another of two equal ones. */
+static void take_name(Oid index, const char *name, const List *created)
 {
 	const char *old_name = get_rel_name(index);
 	Oid holder = get_relname_relid(name, get_rel_namespace(index));
 
-	if (holder == index)
+	if (IndexGetRelation(holder, true) == IndexGetRelation(index, false) &&
+		!(list_member_oid(created, holder) && list_member_oid(created, index)))
+	{
+		swap_parents(index, holder);
 		return;
+	}
 	rename_index(index, psprintf("paxoskv_renamed_%u", index));
-	if (OidIsValid(IndexGetRelation(holder, true)))
+	if (list_member_oid(created, holder))
 		rename_index(holder, old_name);
 	rename_index(index, name);
 }
 
-void index_names_adopt(const List *relations, const List *texts)
+/* Returns whether the index was out of place. */
+static bool correct_index(Oid index, const List *created, const List *texts)
+{
+	const char *place = place_of(index);
+
+	for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
+		if (strcmp(list_nth(texts, i), place) == 0 &&
+			strcmp(list_nth(texts, i + 1), get_rel_name(index)) != 0)
+		{
+			take_name(index, list_nth(texts, i + 1), created);
+			return true;
+		}
+	return false;
+}
+
+/* Partitioned indexes come first, because they take their own partitions along.  Each correction settles one place. */
+void index_names_adopt(const Node *statement, const List *created, const List *texts)
 {
 	ListCell *cell;
 
-	foreach (cell, texts != NIL ? relations : NIL)
-	{
-		const char *place = place_of(lfirst_oid(cell));
-
-		for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
-			if (strcmp(list_nth(texts, i), place) == 0)
-				take_name(lfirst_oid(cell), list_nth(texts, i + 1));
-	}
+	for (const char *kind = "Ii"; texts != NIL && *kind != '\0'; kind++)
+		foreach (cell, index_names_at_stake(statement, created))
+			for (int i = 0; i < list_length(texts) && get_rel_relkind(lfirst_oid(cell)) == *kind; i++)
+				if (!correct_index(lfirst_oid(cell), created, texts))
+					break;
 }

@@ -19,6 +19,6 @@ extern void key_indexes_adopt(const List *texts);
 extern List *index_names_at_stake(const Node *statement, const List *created);
 /* For those, these return and take the texts of ATTACHED_INDEX_NAMES. */
 extern List *index_names_describe(const List *relations);
-extern void index_names_adopt(const List *relations, const List *texts);
+extern void index_names_adopt(const Node *statement, const List *created, const List *texts);
 
 #endif /* PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H */

@@ -211,9 +211,10 @@ static void run_ddl(void *argument)
 	else
 		run_without_validation(statement, sql, run_raw);
 	effects_number_types(&step->effects, statement);
+	index_names_adopt(statement, effects_objects(&step->effects, RelationRelationId, true),
+					  step_attachment(step->fields, ATTACHED_INDEX_NAMES));
 	if (step->digest != NIL)
-		index_names_adopt(digest_note_indexes(&step->effects, statement),
-						  step_attachment(step->fields, ATTACHED_INDEX_NAMES));
+		(void) digest_note_indexes(&step->effects, statement);
 	if (replay_suspends_domains)
 		domain_suspend_checks(statement);
 	local_objects_reveal(spared);

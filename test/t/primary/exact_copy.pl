@@ -68,7 +68,11 @@ SQL
 replays('a choice of indexes to attach', <<'SQL', "SELECT relispartition FROM pg_class WHERE relname = 'spare'", 't');
 CREATE INDEX first ON sales_0 (region); CREATE INDEX spare ON sales_0 (region);
 REINDEX INDEX CONCURRENTLY first;
+CLUSTER sales_0 USING first;
 CREATE INDEX ON sales (region);
+ALTER TABLE sales_0 ADD CONSTRAINT one UNIQUE (id, region), ADD CONSTRAINT two UNIQUE (id, region);
+REINDEX INDEX CONCURRENTLY one;
+ALTER TABLE sales ADD UNIQUE (id, region);
 SQL
 
 my $range = "SELECT spans(span('a=>1', 'b=>2')) @> 'a=>2'::hstore, '{1}'::positive[]";
