@@ -25,6 +25,7 @@
 #include "catalog/store_tables.h"
 #include "command/row.h"
 #include "paxos/paxos.h"
+#include "rows/nested_names.h"
 #include "rows/table.h"
 
 /* ---------------------------------------------------------------- lossless text for xml and tsquery */
@@ -146,8 +147,17 @@ static void append_column(StringInfo to, enum row_format format, const char *byt
 		appendBinaryStringInfo(to, bytes, (int) length);
 }
 
+/* This moves a dropped object's OID far away from those that the receiver is using. */
+#define DISTANT_OID_BIT 0x80000000u
+
+static bool mask_nested_oids(const ReplicatedColumn *column, Datum *value, Oid bits)
+{
+	return OidIsValid(column->nesting_type) && mask_dangling_oids(column->nesting_type, value, bits);
+}
+
 static char *value_text(ReplicatedColumn *column, Datum value)
 {
+	(void) mask_nested_oids(column, &value, DISTANT_OID_BIT);
 	return column->exact_output != NULL ? column->exact_output(value)
 										: OutputFunctionCall(&column->output, value);
 }
@@ -176,6 +186,8 @@ bool replicated_key_has_oids(const ReplicatedTable *table, TupleTableSlot *slot)
 
 		if (column->has_names && !is_null && remove_oids(value_text(column, value)))
 			return true;
+		if (!is_null && mask_nested_oids(column, &value, 0))
+			return true;
 	}
 	return false;
 }
@@ -197,6 +209,8 @@ static void append_datum(StringInfo to, ReplicatedColumn *column, Datum value, b
 	}
 	else
 	{
+		if (for_hash)
+			(void) mask_nested_oids(column, &value, PG_UINT32_MAX);
 		text = for_hash ? OutputFunctionCall(&column->output, value) : value_text(column, value);
 		if (for_hash && column->has_names)
 			(void) remove_oids(text);

@@ -33,6 +33,7 @@
 
 #include "pg_compat.h"
 #include "catalog/store_tables.h"
+#include "rows/nested_names.h"
 #include "rows/table.h"
 #include "shared/settings.h"
 
@@ -210,6 +211,7 @@ static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 	else
 		fill_functions(column, type);
 	column->has_names = needs_settings(type) && OidIsValid(catalog_of_alias_type(column->input_type));
+	column->nesting_type = type >= FirstGenbkiObjectId && type_contains_names(type) ? type : InvalidOid;
 }
 
 bool replicated_index_is_plain(Relation index)

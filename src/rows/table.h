@@ -40,10 +40,11 @@ extern Oid catalog_of_alias_type(Oid type);
 typedef struct ReplicatedColumn
 {
 	AttrNumber number;
-	bool is_key;    /* part of the primary key */
-	bool is_text;   /* stored as its text, so it needs no output function */
-	bool is_plain;  /* every value reads back as it was written, so the origin need not check that */
-	bool has_names; /* it has regclass or a similar type, or an array of one */
+	bool is_key;      /* part of the primary key */
+	bool is_text;     /* stored as its text, so it needs no output function */
+	bool is_plain;    /* every value reads back as it was written, so the origin need not check that */
+	bool has_names;   /* it has regclass or a similar type, or an array of one */
+	Oid nesting_type; /* its type if that has such names further inside, or InvalidOid */
 	ExactOutput exact_output; /* NULL if "output" is exact */
 	FmgrInfo output;
 	FmgrInfo input;

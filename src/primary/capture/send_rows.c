@@ -41,6 +41,7 @@
 #include "primary/capture/write_counts.h"
 #include "primary/term/term.h"
 #include "rows/capture.h"
+#include "rows/nested_names.h"
 
 #define MANY_NOTES 50000
 /* Up to this many old rows, a lookup in a non-unique index is cheaper than a scan. */
@@ -138,7 +139,8 @@ static void check_key(Source *source, const RowNote *notes, int n)
 	bool has_names = false;
 
 	for (int i = 0; i < table->n_keys; i++)
-		has_names |= table->columns[table->keys[i]].has_names;
+		has_names |= table->columns[table->keys[i]].has_names ||
+					 OidIsValid(table->columns[table->keys[i]].nesting_type);
 	for (int i = 0; has_names && i < n; i++)
 	{
 		if (!ItemPointerIsValid(&notes[i].old))
@@ -193,15 +195,6 @@ static bool is_own_relation(Oid id)
 
 static bool names_local_object(Oid type, Datum value);
 
-static bool may_have_names(Oid type)
-{
-	Oid base = getBaseType(type);
-	Oid element = get_element_type(base);
-
-	return OidIsValid(element) ? may_have_names(element)
-							   : OidIsValid(catalog_of_alias_type(base)) || type_is_rowtype(base);
-}
-
 static bool field_names_local_object(Oid type, HeapTupleHeader row)
 {
 	TupleDesc fields = lookup_rowtype_tupdesc(type, -1);
@@ -213,7 +206,7 @@ static bool field_names_local_object(Oid type, HeapTupleHeader row)
 		bool is_null;
 		Datum value;
 
-		if (field->attisdropped || !may_have_names(field->atttypid))
+		if (field->attisdropped || !type_contains_names(field->atttypid))
 			continue;
 		value = GetAttributeByNum(row, field->attnum, &is_null);
 		found = !is_null && names_local_object(field->atttypid, value);
@@ -222,7 +215,7 @@ static bool field_names_local_object(Oid type, HeapTupleHeader row)
 	return found;
 }
 
-/* The type must satisfy may_have_names(). */
+/* The type must satisfy type_contains_names(). */
 static bool names_local_object(Oid type, Datum value)
 {
 	Oid base = getBaseType(type);
@@ -253,7 +246,7 @@ static void check_object_names(const ReplicatedTable *table, TupleTableSlot *row
 		bool is_null;
 		Datum value;
 
-		if (!column->has_names && (type < FirstNormalObjectId || !may_have_names(type)))
+		if (!column->has_names && !OidIsValid(column->nesting_type))
 			continue;
 		value = slot_getattr(row, column->number, &is_null);
 		if (!is_null && names_local_object(type, value))

@@ -1,0 +1,31 @@
+# A regclass value reads as each node's own OID once its table is dropped.  That must do no harm inside other values either.
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(nodes => 2);
+my ($secondary) = $cluster->secondaries;
+
+# The dropped table's OID on the primary is that of another table on the secondary.
+for ([ $cluster->primary, 20003 ], [ $secondary, 20000 ])
+{
+	$cluster->query($_->[0], qq{SELECT paxos_sync();
+		DO \$\$BEGIN WHILE pg_nextoid('pg_am', 'oid', 'pg_am_oid_index') < $_->[1] LOOP END LOOP; END\$\$});
+}
+$cluster->as_app(<<'SQL');
+CREATE TYPE gone AS (); CREATE TYPE kept AS ();
+CREATE DOMAIN relation AS regclass; CREATE TYPE target AS (x int, n int, r regclass); ALTER TYPE target DROP ATTRIBUTE x;
+CREATE TABLE keyless (t target, l relation[]); CREATE TABLE keyed (t target PRIMARY KEY, l target[]);
+INSERT INTO keyless VALUES ((1, 'gone'), '{kept, NULL, gone}'), ((2, 'gone'), '{}'), ((3, NULL), NULL), ((4, 'kept'), '{gone}');
+INSERT INTO keyed SELECT t, ARRAY[t, NULL] FROM keyless;
+DROP TYPE gone;
+SQL
+is($cluster->disagreements, '', 'the nodes agree after the drop');
+$cluster->as_app('DELETE FROM keyless WHERE (t).n = 1; UPDATE keyed SET l = l || t; DELETE FROM keyed WHERE (t).n = 2');
+is($cluster->disagreements . $cluster->new_complaints, '', 'such rows can be changed');
+is($cluster->try($secondary, "SELECT (t).n FROM keyed WHERE (t).r = 'kept'::regclass")->{out}, 4, '... and name no other relation then');
+
+done_testing();
