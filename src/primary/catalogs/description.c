@@ -275,7 +275,7 @@ static List *append_label_oids(List *texts, Oid type)
 }
 
 /* An enum is hashed by the OIDs of its labels, so these decide in which partition a row is looked for (M31). */
-static char *describe_hash_key(Oid table)
+char *describe_hash_key(Oid table)
 {
 	const CatalogRow *row = linitial(catalog_rows(PartitionedRelationId, PartitionedRelidIndexId,
 												  Anum_pg_partitioned_table_partrelid, table));

@@ -23,5 +23,7 @@ extern void describe_all_objects(void (*visit)(const Description *description, v
 								 void *argument);
 /* For an object that is about to be dropped, and whose parents may be gone: returns its unqualified name, or NULL as above. */
 extern char *describe_dropped_object(Oid catalog, Oid object);
+/* Returns the OIDs of the enum labels in a partitioned table's hash key, or an empty string. */
+extern char *describe_hash_key(Oid table);
 
 #endif /* PAXOSKV_PRIMARY_CATALOGS_DESCRIPTION_H */

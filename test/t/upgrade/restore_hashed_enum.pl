@@ -1,0 +1,49 @@
+# A backup of version 0.4.0 lacks the OIDs of enum labels, by which its rows were put into hash partitions.
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $released = "$ENV{TESTDIR}/released/0.4.0";
+plan skip_all => 'version 0.4.0 was not built: test/upgrade/make-released' if !-x "$released/pg/bin/postgres";
+
+my $old = PaxosKV::Primary->new(nodes => 2, start => 0, replicate => 0);
+for my $id ($old->ids)
+{
+	$old->node($id)->{_install_path} = "$released/pg";
+	$old->start($id);
+	$old->create_extension($id);
+}
+$old->wait_until_formed;
+$old->wait_for('primary mode', sub { $old->answer(1, "SELECT paxos_replicate('public')")->{ok} });
+$old->query(1, <<'SQL');
+CREATE TEMP TABLE uses_oids (); DROP TABLE uses_oids;
+CREATE TYPE letter AS ENUM ('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j');
+CREATE TABLE h (l letter PRIMARY KEY) PARTITION BY HASH (l); CREATE TABLE by_number (n int, l letter) PARTITION BY HASH (n);
+CREATE TABLE h0 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 0); CREATE TABLE h1 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+INSERT INTO h SELECT unnest(enum_range(NULL::letter));
+SQL
+
+my $new = PaxosKV::Primary->restored([ $old->back_up ]);
+my $found = 'SELECT count((SELECT 1 FROM h WHERE l = e)) FROM unnest(enum_range(NULL::letter)) AS e';
+note 'rows found by their keys: ', $new->query(1, $found);
+is(join(' ', slurp_file($new->node(1)->logfile) =~ /rows of table (\S+) into the wrong hash partitions/g), 'public.h', 'the restore names the table');
+$new->query(1, 'SET session_replication_role = replica; UPDATE h SET l = l');
+is($new->query(1, $found), 10, 'the hint works');
+
+for my $id ($old->ids)
+{
+	$old->stop($id);
+	$old->node($id)->{_install_path} = undef;
+	$old->start($id);
+}
+$old->wait_for('node 2 as the primary', sub { $old->answer(2, 'SELECT paxos_transfer_primary(2)')->{ok} });
+note 'rows found by their keys: ', $old->query(2, $found);
+$old->query(2, 'SET session_replication_role = replica; UPDATE h SET l = l');
+$old->comes_to_show(2, 'SELECT count(*) FROM paxos_verify() WHERE agrees', 2, 'upgraded nodes come to agree');
+is($old->query($_, $found), 10, "... and the same update repairs node $_") for $old->ids;
+
+done_testing();
