@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "utils/snapmgr.h"
 
 #include "catalog/kv_lookup.h"
@@ -15,9 +16,11 @@
 #include "client/members.h"
 #include "client/request.h"
 #include "command/steps.h"
+#include "primary/objects.h"
 #include "primary/term/comparison.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
+#include "shared/shmem.h"
 #include "shared/workers.h"
 
 #define START_TIMEOUT_MS 2000
@@ -333,9 +336,33 @@ static void compare_with_primary(ClientVerified *node, CheckResult result)
 	node->agrees &= difference.sum == 0;
 }
 
+#define WAITS_FOR_THIS_SESSION                                                                               \
+	"WITH RECURSIVE chain (pid) AS (SELECT $1::int UNION SELECT unnest(pg_blocking_pids(pid)) FROM chain) "  \
+	"SELECT pid FROM chain WHERE pid = pg_backend_pid()"
+
+/*
+ * The checker can queue behind DDL that waits for CREATE INDEX CONCURRENTLY, which waits for our snapshot.  The table's queries queue there
+ * too, and PostgreSQL cannot see the cycle, because we poll.
+ */
+static void check_for_deadlock(uint64 *checked_ms)
+{
+	int checker = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_CHECKER]);
+
+	if (checker == NO_PROC || clock_ms() - *checked_ms < (uint64) DeadlockTimeout)
+		return;
+	*checked_ms = clock_ms();
+	if (catalog_query(WAITS_FOR_THIS_SESSION, psprintf("%d", GetPGProcByNumber(checker)->pid)) != NIL)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
+			 errmsg("the comparison of the replicated schemas is waiting for this transaction"),
+			 errhint("Call paxos_verify() in a transaction of its own after concurrent DDL has finished.")));
+}
+
 void checker_verify(ClientVerified *nodes, int n)
 {
 	uint64 deadline = request_deadline();
+	uint64 checked_ms = clock_ms();
 	uint64 requested;
 	CheckResult check = {0};
 	const char *majority;
@@ -348,6 +375,7 @@ void checker_verify(ClientVerified *nodes, int n)
 		   request_time_left(deadline) > 0)
 	{
 		CHECK_FOR_INTERRUPTS();
+		check_for_deadlock(&checked_ms);
 		pg_usleep(VERIFY_POLL_US);
 		/* Primary mode ends shortly after paxos_stop_replicating(), and no comparison runs after that. */
 		if (pg_atomic_read_u64(&primary_board->term) == 0)
