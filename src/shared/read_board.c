@@ -14,6 +14,8 @@ void read_board_attach(void)
 	bool found;
 
 	read_board = ShmemInitStruct("paxoskv secondary reads", sizeof(ReadBoard), &found);
-	if (!found)
-		pg_atomic_init_u64(&read_board->replay_xid, 0);
+	if (found)
+		return;
+	pg_atomic_init_u64(&read_board->replay_xid, 0);
+	pg_atomic_init_u64(&read_board->ddl_time, 0);
 }

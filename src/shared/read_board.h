@@ -12,6 +12,8 @@ typedef struct ReadBoard
 {
 	/* The full ID of replay's last transaction, or 0.  Written by the replay worker just before it commits; no lock. */
 	pg_atomic_uint64 replay_xid;
+	/* When replay last finished committing DDL, or 0; DT_NOEND during such a commit.  Written by the process that commits; no lock. */
+	pg_atomic_uint64 ddl_time;
 } ReadBoard;
 
 extern ReadBoard *read_board;

@@ -3,7 +3,7 @@
  *
  * A statement waits for replay once; above READ COMMITTED, a transaction does.  The wait should precede name lookups and locks, so it
  * comes early if the statement's text suggests a read.  Safety does not depend on that: every query and COPY is checked when it
- * starts, and waits then if it has not yet.
+ * starts, and waits then if it has not yet.  By then it may have used any definition, so it fails if DDL was replayed since it began.
  *
  * PostgreSQL takes a statement's MVCC snapshot before any hook runs.  So we take another one after the wait, the "floor", and raise
  * all older snapshots to it before they are used.
@@ -20,9 +20,6 @@
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
-#include "catalog/pg_proc.h"
 #include "common/hashfn.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
@@ -35,6 +32,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "client/client.h"
@@ -63,7 +61,8 @@ typedef enum WaitOutcome
 	CAUGHT_UP,
 	REPLAY_BEHIND,
 	REPLAY_BLOCKED, /* by this transaction */
-	SNAPSHOT_STALE  /* and already in use */
+	SNAPSHOT_STALE, /* and already in use */
+	DEFINITIONS_STALE
 } WaitOutcome;
 
 /* Reset at the end of each transaction. */
@@ -74,9 +73,14 @@ static struct
 	uint64 bind_text; /* if a Bind message had arrived before that wait, the hash of the statement; else 0 */
 	Snapshot floor;   /* NULL if there is nothing to raise */
 	List *deferred_floors;
-	List *functions; /* OIDs of the replicated ones that were called without a wait */
 	bool has_used_snapshot;
+	TimestampTz statement_start; /* of the first message that looked up a name for this statement, or 0 */
+	TimestampTz ddl_before_statement; /* the board's ddl_time after this statement's early wait, or 0 */
+	bool has_replayed_ddl;
 } reads;
+
+/* The board's ddl_time when the previous transaction ended. */
+static TimestampTz ddl_before_transaction = 0;
 
 /* ---------------------------------------------------------------- errors */
 
@@ -118,6 +122,8 @@ static void check_outcome(WaitOutcome outcome)
 		refuse_conflict("The statement has to wait for replay, which is waiting for this transaction.");
 	if (outcome == SNAPSHOT_STALE)
 		refuse_conflict("The transaction took its snapshot before this node had caught up.");
+	if (outcome == DEFINITIONS_STALE)
+		refuse_conflict("DDL was replayed after the statement had begun.");
 	if (outcome != CAUGHT_UP)
 		refuse_stale_read();
 }
@@ -358,13 +364,23 @@ static bool has_waited(void)
 	return reads.outcome != NOT_WAITED;
 }
 
-static void catch_up(void)
+static TimestampTz last_ddl_time(void)
 {
+	return (TimestampTz) pg_atomic_read_u64(&read_board->ddl_time);
+}
+
+/* Returns the time of the last DDL that the catalog caches are sure to reflect. */
+static TimestampTz catch_up(void)
+{
+	TimestampTz ddl_time;
+
 	Assert(worker_kind == WORKER_OTHER);
 	Assert(reads.outcome == NOT_WAITED);
 
 	note_outcome(wait_for_replay(client_wait_for_read((ReadLevel) paxoskv_read_consistency)));
+	ddl_time = last_ddl_time();
 	AcceptInvalidationMessages();
+	return ddl_time;
 }
 
 static bool wants_current_data(void)
@@ -393,7 +409,7 @@ void reads_before_transaction_snapshot(void)
 	if (primary_active_term() != 0)
 		note_outcome(CAUGHT_UP);
 	else if (can_wait_early())
-		catch_up();
+		(void) catch_up();
 }
 
 static bool bind_has_arrived(void)
@@ -416,6 +432,8 @@ void reads_before_lookup(Oid schema)
 	const char *name;
 	List *path;
 
+	if (reads.statement_start == 0)
+		reads.statement_start = GetCurrentStatementStartTimestamp();
 	if (!is_client_of_secondary() || examined == GetCurrentStatementStartTimestamp() ||
 		debug_query_string == NULL || !IsTransactionState() || !can_wait_early())
 		return;
@@ -425,7 +443,7 @@ void reads_before_lookup(Oid schema)
 		return;
 	/* Parse leaves its locks behind, so Bind should not wait again.  It need not, if it was sent before this wait. */
 	covers_bind = bind_has_arrived();
-	catch_up();
+	reads.ddl_before_statement = catch_up();
 	reads.bind_text = covers_bind ? hash_of_statement() : 0;
 	if (name != NULL && (get_namespace_oid(name, true) != schema || !equal(path, forecast_search_path())))
 		refuse_conflict("A schema was changed while the statement was looking up a name.");
@@ -449,30 +467,41 @@ static void expect_statement(void)
 		assign_search_path(namespace_search_path, NULL);
 }
 
-/* If the statement waits after all, check_functions_hold() needs to know what it has called. */
-static void note_function(Oid function)
-{
-	MemoryContext context;
-
-	if (function < FirstNormalObjectId || !is_client_of_secondary() || has_waited() ||
-		object_placement(NamespaceRelationId, get_func_namespace(function)) != PLACED_REPLICATED)
-		return;
-	context = MemoryContextSwitchTo(TopTransactionContext);
-	reads.functions = list_append_unique_oid(reads.functions, function);
-	MemoryContextSwitchTo(context);
-}
-
 void reads_statement_end(void)
 {
 	reads.has_used_snapshot = FirstSnapshotSet;
+	reads.statement_start = 0;
+	reads.ddl_before_statement = 0;
 	expect_statement();
+}
+
+void reads_note_replayed_ddl(void)
+{
+	reads.has_replayed_ddl = true;
+}
+
+static void publish_ddl_time(void *argument)
+{
+	pg_atomic_write_u64(&read_board->ddl_time, (uint64) GetCurrentTimestamp());
+}
+
+/* Transaction callbacks run before other backends are told to invalidate their caches.  The transaction's memory is freed after that. */
+static void publish_ddl(void)
+{
+	static MemoryContextCallback callback = {.func = publish_ddl_time};
+
+	pg_atomic_write_u64(&read_board->ddl_time, (uint64) DT_NOEND);
+	MemoryContextRegisterResetCallback(TopTransactionContext, &callback);
 }
 
 void reads_xact_event(XactEvent event)
 {
+	if (event == XACT_EVENT_PRE_COMMIT && reads.has_replayed_ddl)
+		publish_ddl();
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 	{
 		memset(&reads, 0, sizeof(reads));
+		ddl_before_transaction = last_ddl_time();
 		expect_statement();
 	}
 	else if (worker_kind == WORKER_SCHEMA_REPLAY && event == XACT_EVENT_PRE_COMMIT &&
@@ -486,8 +515,6 @@ void reads_xact_event(XactEvent event)
 /* Functions and views count too: until the load is complete, they may lack their owners and privileges. */
 void reads_check_is_loaded(Oid catalog, Oid object)
 {
-	if (catalog == ProcedureRelationId)
-		note_function(object);
 	if (object < FirstNormalObjectId || worker_kind != WORKER_OTHER || IsParallelWorker() ||
 		MyBackendType == B_AUTOVAC_WORKER || !objects_are_incomplete() ||
 		object_placement(catalog, object) != PLACED_REPLICATED)
@@ -514,67 +541,27 @@ void reads_check_sees_load(Snapshot snapshot)
 
 /* ---------------------------------------------------------------- waiting late */
 
-/* Unlike the snapshot of a function's query, that of the calling statement was taken before the query was planned. */
-static Snapshot outer_snapshot(const QueryDesc *query)
+/* An earlier message than the current one may have planned the statement: Parse, Bind or DECLARE. */
+static TimestampTz statement_start(void)
 {
-	if (ActivePortal != NULL && ActivePortal->queryDesc != NULL)
-		return ActivePortal->queryDesc->snapshot;
-	if (ActivePortal != NULL && ActivePortal->portalSnapshot != NULL)
-		return ActivePortal->portalSnapshot;
-	return query->snapshot;
+	TimestampTz start =
+		reads.statement_start != 0 ? reads.statement_start : GetCurrentStatementStartTimestamp();
+
+	return ActivePortal != NULL ? Min(start, ActivePortal->creation_time) : start;
 }
 
-static bool has_newer_row(Oid catalog, Oid index, AttrNumber column, Oid value, Snapshot snapshot)
+/*
+ * The statement has resolved names, made plans and compiled functions, and must not apply them to the rows of a later migration.
+ * The conflict is kept as the outcome, so that a function cannot catch the error and read on.
+ */
+static void note_wait_was_late(void)
 {
-	Relation rows = table_open(catalog, AccessShareLock);
-	bool found = false;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple tuple;
+	TimestampTz ddl_time = last_ddl_time();
+	bool was_known = ddl_time != DT_NOEND &&
+					 (ddl_time == ddl_before_transaction || ddl_time == reads.ddl_before_statement);
 
-	ScanKeyInit(&key, column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(value));
-	scan = systable_beginscan(rows, index, true, NULL, 1, &key);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = XidInMVCCSnapshot(HeapTupleHeaderGetXmin(tuple->t_data), snapshot);
-	systable_endscan(scan);
-	table_close(rows, AccessShareLock);
-	return found;
-}
-
-static bool is_newer_schema(Oid schema, Snapshot snapshot)
-{
-	return has_newer_row(NamespaceRelationId, NamespaceOidIndexId, Anum_pg_namespace_oid, schema, snapshot);
-}
-
-/* The plan's lock does not keep replay from attaching a partition, renaming the schema, or hiding the name behind another relation. */
-static void check_plan_holds(Oid relation, Snapshot before)
-{
-	const char *name = get_rel_name(relation);
-	Oid namesake = name != NULL ? RelnameGetRelid(name) : InvalidOid;
-
-	if (has_newer_row(InheritsRelationId, InheritsParentIndexId, Anum_pg_inherits_inhparent, relation,
-					  before) ||
-		is_newer_schema(get_rel_namespace(relation), before) ||
-		(namesake != relation && relation_is_replicated(namesake) &&
-		 (is_newer_schema(get_rel_namespace(namesake), before) ||
-		  has_newer_row(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid, namesake, before))))
-		refuse_conflict("A schema or a table's partitions were changed after the query was planned.");
-}
-
-/* A function's old definition must not be applied to the rows of the transaction that has replaced it. */
-static void check_functions_hold(Snapshot before)
-{
-	ListCell *cell;
-
-	foreach (cell, reads.functions)
-	{
-		Oid schema = get_func_namespace(lfirst_oid(cell));
-
-		if (!OidIsValid(schema) || is_newer_schema(schema, before) ||
-			has_newer_row(ProcedureRelationId, ProcedureOidIndexId, Anum_pg_proc_oid, lfirst_oid(cell),
-						  before))
-			refuse_conflict("A function or its schema was changed after the function was called.");
-	}
+	if (reads.outcome == CAUGHT_UP && !was_known && ddl_time >= statement_start())
+		reads.outcome = DEFINITIONS_STALE;
 }
 
 /* ---------------------------------------------------------------- checking each read */
@@ -598,7 +585,10 @@ static void check_snapshot_is_of_term(Snapshot snapshot)
 						errmsg("could not serialize access because this node has just become the primary"),
 						errhint("Retry the transaction.")));
 	if (!has_waited() || reads.outcome != CAUGHT_UP)
+	{
 		note_outcome(CAUGHT_UP);
+		note_wait_was_late();
+	}
 	check_outcome(reads.outcome);
 	approve(snapshot);
 }
@@ -614,7 +604,8 @@ static void check_is_current(Snapshot snapshot)
 		if (ActivePortal != NULL && ActivePortal->queryDesc != NULL &&
 			is_approved(ActivePortal->queryDesc->snapshot))
 			return;
-		catch_up();
+		(void) catch_up();
+		note_wait_was_late();
 	}
 	check_outcome(reads.outcome);
 	approve(snapshot);
@@ -673,32 +664,21 @@ void reads_check_worker_query(const QueryDesc *query)
 		}
 }
 
-/* "before" is a snapshot from before the wait if the query was planned by then, and otherwise NULL. */
-static void check_relations(const QueryDesc *query, Snapshot before)
+static void check_sees_files(const QueryDesc *query)
 {
-	bool may_be_outdated = before != NULL && !sees_all_replay(before);
 	ListCell *cell;
 
-	if (may_be_outdated)
-		check_functions_hold(before);
 	foreach (cell, query->plannedstmt->rtable)
 	{
 		const RangeTblEntry *entry = lfirst(cell);
 
-		if (entry->rtekind != RTE_RELATION || !relation_is_replicated(entry->relid))
-			continue;
-		check_sees_file(entry->relid, query->snapshot);
-		if (may_be_outdated)
-			check_plan_holds(entry->relid, before);
+		if (entry->rtekind == RTE_RELATION && relation_is_replicated(entry->relid))
+			check_sees_file(entry->relid, query->snapshot);
 	}
 }
 
 static void check_replicated_query(QueryDesc *query)
 {
-	Snapshot outer = outer_snapshot(query);
-	bool is_late = !has_waited() && awaits_approval(outer);
-	/* A shallow copy will do, because raising a snapshot leaves its old arrays alone. */
-	SnapshotData before = is_late ? *outer : (SnapshotData){0};
 	bool is_secondary = reads_on_secondary();
 
 	if (is_secondary)
@@ -706,7 +686,7 @@ static void check_replicated_query(QueryDesc *query)
 	check_snapshot_is_of_term(query->snapshot);
 	raise_copy_if_deferred(query);
 	if (is_secondary || began_before_promotion())
-		check_relations(query, is_late && has_waited() ? &before : NULL);
+		check_sees_files(query);
 	reads_check_sees_load(query->snapshot);
 }
 

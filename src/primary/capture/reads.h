@@ -25,6 +25,9 @@ extern void reads_check_copy(const RangeVar *name);
 extern void reads_check_lock(void);
 extern void reads_statement_end(void);
 
+/* Called by replay in each transaction that changes definitions. */
+extern void reads_note_replayed_ddl(void);
+
 /* M28: these raise an error if the object is still being loaded, or if the MVCC snapshot is older than the last load. */
 extern void reads_check_is_loaded(Oid catalog, Oid object);
 extern void reads_check_sees_load(Snapshot snapshot);

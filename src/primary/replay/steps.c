@@ -20,6 +20,7 @@
 #include "base/crc32c.h"
 #include "catalog/store_tables.h"
 #include "primary/capture/move.h"
+#include "primary/capture/reads.h"
 #include "primary/capture/sequences.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
@@ -240,6 +241,8 @@ static void replay_passive_step(const char *step, uint32 length)
 
 static void replay_history_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
 {
+	if (kind == STEP_DDL || kind == STEP_OBJECT)
+		reads_note_replayed_ddl();
 	if (kind == STEP_NEW_HISTORY)
 		history_clear();
 	else if (kind == STEP_HISTORY)

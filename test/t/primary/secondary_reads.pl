@@ -199,7 +199,6 @@ SQL
 	wait_for_readers();
 	ask($holder, 'COMMIT');
 	is(shown($block->await), 3, 'a replaced function');
-	is(shown(delete($readers{unaltered})->await), 3, 'DDL on other tables is no conflict');
 	for my $table (sort keys %readers)
 	{
 		my $answer = shown($readers{$table}->await);
@@ -222,6 +221,30 @@ subtest 'a function that is replaced during its own wait' => sub {
 		my $answer = shown($readers{$function}->await);
 		is($answer eq '40001' ? ask($readers{$function}, "SELECT $function()") : $answer, 2, $function);
 	}
+};
+
+subtest 'definitions that were used before a late wait' => sub {
+	my $define = q{CREATE OR REPLACE FUNCTION factor() RETURNS int STABLE LANGUAGE sql AS 'SELECT %1$d'; UPDATE price SET n = %1$d;};
+	replayed('CREATE TABLE price AS SELECT 1 AS n;' . sprintf($define, 1) . <<'SQL');
+CREATE FUNCTION cost() RETURNS int LANGUAGE plpgsql AS
+	$$DECLARE n int; BEGIN FOR n IN SELECT nested_latest(1) LOOP END LOOP; EXECUTE 'TABLE pri' || 'ce' INTO n; RETURN n; END$$;
+CREATE FUNCTION stubborn() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN cost(); EXCEPTION WHEN OTHERS THEN RETURN cost(); END';
+SQL
+	my @late = map { [ session(), "SELECT factor() * $_" ] } 'n FROM mine', 'cost()', 'stubborn()';
+	my ($early, $cursor, $block) = map { session() } 1 .. 3;
+	ask($late[0][0], 'CREATE TEMP VIEW mine AS TABLE price');
+	ask($block, 'BEGIN; SELECT cost()');
+	my $holder = hold_replay();
+	$cluster->as_app(sprintf $define, 2);
+	ask($cursor, 'BEGIN; DECLARE c CURSOR FOR SELECT factor() * nested_balance(1)');
+	$_->[0]->send(query($_->[1])) for @late;
+	$early->send(query('BEGIN; SELECT factor() * n FROM price; COMMIT; SELECT factor() * cost()'));
+	wait_for_readers();
+	ask($holder, 'COMMIT');
+	is(shown($_->[0]->await) . ' ' . ask(@$_), '40001 4', "fails once: $_->[1]") for @late;
+	is(ask($cursor, 'FETCH c'), '40001', 'a plan from an earlier message');
+	is(shown($early->await), '4 4', 'an early wait is no conflict, even for the next transaction of its message');
+	is(ask($block, 'SELECT cost(); COMMIT'), 2, '... nor is DDL between two statements');
 };
 
 subtest 'a transaction that begins without a quorum' => sub {
