@@ -365,6 +365,10 @@ char *describe_dropped_object(Oid catalog, Oid object)
 
 	if (row == NULL)
 		return NULL;
+	/* DETACH PARTITION separates a foreign key's child from its parent, and then drops it.  Each node has chosen its name. */
+	if (catalog == ConstraintRelationId &&
+		get_rel_relispartition(((Form_pg_constraint) GETSTRUCT(row->tuple))->confrelid))
+		return pstrdup("a foreign key to a partition");
 	if ((column = get_object_attnum_name(catalog)) == InvalidAttrNumber)
 		return pstrdup(named_catalog(catalog)->noun);
 	return psprintf("%s %s", named_catalog(catalog)->noun,

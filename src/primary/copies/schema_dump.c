@@ -556,6 +556,14 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_type AS b ON b.oid = d.typbasetype WHERE b.typtype = 'd' AND d.typdefault IS NULL "             \
 	"AND " IS_REPLICATED("d.typnamespace") " ORDER BY 1"
 
+/* It also gives an identity column's sequence the type of the column, which it need not have after CREATE TABLE ... LIKE. */
+#define IDENTITY_TYPES                                                                                       \
+	"SELECT format('ALTER SEQUENCE %s AS %s MINVALUE %s MAXVALUE %s', seqrelid::regclass, "                  \
+	"seqtypid::regtype, seqmin, seqmax) FROM pg_sequence JOIN pg_class AS c ON c.oid = seqrelid "            \
+	"JOIN pg_depend ON (classid, objid, deptype) = (c.tableoid, c.oid, 'i') "                                \
+	"JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid) WHERE atttypid <> seqtypid "          \
+	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
+
 static void add_optional(Script *script, const char *query)
 {
 	ListCell *cell;
@@ -618,6 +626,7 @@ static void add_epilogue(Script *script)
 	add_index_columns(script);
 	add_optional(script, FOREIGN_KEY_NAMES);
 	add_optional(script, NULLABLE_CHILDREN);
+	add_optional(script, IDENTITY_TYPES);
 	add_optional(script, DOMAINS_WITHOUT_DEFAULT);
 	foreach (cell, script->mutable_functions)
 		(void) add_sql(

@@ -304,27 +304,40 @@ static char *decode_added_values(const char *hex)
 	return values;
 }
 
-/*
- * Replaces the defaults of added columns with the primary's values, and returns the statements that restore them afterwards.  A child that
- * already has such a column keeps its own default, so if there is one, the statement cannot simply recurse.
- */
-List *adapt_defaults(AlterTableStmt *alter, const char *values, Oid table)
+AlterTableStmt *adapt_defaults(AlterTableStmt *alter, const char *values)
 {
 	AlterTableStmt *restore =
 		(AlterTableStmt *) added_columns_substitute((Node *) alter, decode_added_values(values));
+	ListCell *cell;
+
+	if (restore == NULL)
+		return NULL;
+	foreach (cell, restore->cmds)
+		if (alter_sets_default(alter, lfirst_node(AlterTableCmd, cell)->name))
+			restore->cmds = foreach_delete_current(restore->cmds, cell);
+	return restore->cmds != NIL ? restore : NULL;
+}
+
+static bool is_new_column(const StatementEffects *effects, Oid table, const char *name)
+{
+	const ObjectAddress column = {RelationRelationId, table, get_attnum(table, name)};
+	ListCell *cell;
+
+	foreach (cell, effects->touched)
+		if (((TouchedObject *) lfirst(cell))->is_new &&
+			memcmp(&((TouchedObject *) lfirst(cell))->address, &column, sizeof(column)) == 0)
+			return true;
+	return false;
+}
+
+/* A child that already had such a column keeps its own default, so if there is one, the statement cannot simply recurse. */
+List *default_restorers(AlterTableStmt *restore, Oid table, const StatementEffects *effects)
+{
 	List *statements = NIL;
 	bool can_recurse = true;
 	ListCell *member;
 	ListCell *cell;
 
-	if (restore == NULL)
-		return NIL;
-	foreach (cell, restore->cmds)
-		if (alter_sets_default(alter, lfirst_node(AlterTableCmd, cell)->name))
-			restore->cmds = foreach_delete_current(restore->cmds, cell);
-	if (restore->cmds == NIL)
-		return NIL;
-	LockRelationOid(table, AccessExclusiveLock);
 	foreach (member, find_all_inheritors(table, AccessExclusiveLock, NULL))
 	{
 		AlterTableStmt *own = makeNode(AlterTableStmt);
@@ -334,7 +347,7 @@ List *adapt_defaults(AlterTableStmt *alter, const char *values, Oid table)
 		own->relation = makeRangeVar(get_namespace_name(get_rel_namespace(id)), get_rel_name(id), -1);
 		own->relation->inh = false;
 		foreach (cell, restore->cmds)
-			if (get_attnum(id, lfirst_node(AlterTableCmd, cell)->name) == InvalidAttrNumber)
+			if (is_new_column(effects, id, lfirst_node(AlterTableCmd, cell)->name))
 				own->cmds = lappend(own->cmds, copyObjectImpl(lfirst(cell)));
 		can_recurse &= list_length(own->cmds) == list_length(restore->cmds);
 		if (own->cmds != NIL)

@@ -181,7 +181,7 @@ static void run_ddl(void *argument)
 	const char *added = list_nth(step->fields, DDL_ADDED_VALUES);
 	List *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
 	Node *statement;
-	List *restorers = NIL;
+	AlterTableStmt *restore = NULL;
 	List *spared;
 	ListCell *cell;
 
@@ -202,7 +202,7 @@ static void run_ddl(void *argument)
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))
-		restorers = adapt_defaults((AlterTableStmt *) statement, added, step->table);
+		restore = adapt_defaults((AlterTableStmt *) statement, added);
 	spared = roles_with_spared_objects(statement, step->is_snapshot);
 	local_objects_hide(spared, step->is_snapshot);
 	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
@@ -218,7 +218,7 @@ static void run_ddl(void *argument)
 	if (replay_suspends_domains)
 		domain_suspend_checks(statement);
 	local_objects_reveal(spared);
-	foreach (cell, restorers)
+	foreach (cell, restore != NULL ? default_restorers(restore, step->table, &step->effects) : NIL)
 		run_raw(lfirst(cell), sql);
 }
 

@@ -35,6 +35,9 @@ sub probe
 replays('a column that gets two defaults', <<'SQL', "SELECT pg_get_expr(adbin, 0) FROM pg_attrdef WHERE adrelid = 'accounts'::regclass", 'false');
 CREATE TABLE accounts AS SELECT 1 AS id;
 ALTER TABLE accounts ADD verified bool NOT NULL DEFAULT true, ALTER verified SET DEFAULT false;
+CREATE TABLE counted (id int GENERATED ALWAYS AS IDENTITY, since date);
+ALTER TABLE counted DROP since, ADD since date DEFAULT now();
+CREATE TABLE alike (LIKE counted INCLUDING ALL);
 SQL
 
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');

@@ -213,6 +213,7 @@ sub run_script
 		if (my @event = $line =~ /^-- event: (\w+) (\d)/) { run_event(@event); }
 		elsif ($line !~ /^(?:--|$)/) { run_statement($line =~ s/;$//r); }
 	}
+	run_statement('COMMIT');
 	return compare();
 }
 
