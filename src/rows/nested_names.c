@@ -6,6 +6,7 @@
 #include <ctype.h>
 
 #include "access/htup_details.h"
+#include "access/transam.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/array.h"
@@ -31,6 +32,21 @@ bool type_contains_names(Oid type)
 		if (OidIsValid(get_atttype(relation, i)) && type_contains_names(get_atttype(relation, i)))
 			return true;
 	return false;
+}
+
+bool type_input_is_safe(Oid type)
+{
+	Oid relation = get_typ_typrelid(type);
+
+	check_stack_depth();
+	if (type_is_array(type))
+		return type_input_is_safe(get_element_type(type));
+	if (!OidIsValid(relation))
+		return type < FirstGenbkiObjectId || type_is_enum(type);
+	for (AttrNumber i = 1; SearchSysCacheExists2(ATTNUM, ObjectIdGetDatum(relation), Int16GetDatum(i)); i++)
+		if (!type_input_is_safe(get_atttype(relation, i)))
+			return false;
+	return true;
 }
 
 static bool mask_in_fields(Oid type, Datum *value, Oid bits)

@@ -7,6 +7,8 @@
 #include "postgres.h"
 
 extern bool type_contains_names(Oid type);
+/* Whether reading a value is certain to run no user's code, such as a domain's constraint. */
+extern bool type_input_is_safe(Oid type);
 
 /* Sets the given bits in each OID that names no object, in a copy of the value.  Returns whether there is such an OID. */
 extern bool mask_dangling_oids(Oid type, Datum *value, Oid bits);

@@ -434,7 +434,8 @@ static Datum look_up_names(ReplicatedColumn *column, char *text)
 	Oid user;
 	Datum value;
 
-	text = keep_oids_dangling(column, text);
+	if (column->has_names)
+		text = keep_oids_dangling(column, text);
 	GetUserIdAndSecContext(&user, &security);
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
 	value = InputFunctionCall(&column->input, text, column->input_type, column->modifier);
@@ -450,8 +451,10 @@ static Datum value_of(ReplicatedColumn *column, struct row_column from)
 	if (is_stored_as_is(column, from) && memchr(from.bytes, '\0', from.length) == NULL)
 		return store_bytes_datum(from.bytes, from.length);
 	text = pnstrdup(from.bytes, from.length);
-	value = column->has_names ? look_up_names(column, text)
-							  : InputFunctionCall(&column->input, text, column->input_type, column->modifier);
+	value =
+		column->has_names || (OidIsValid(column->nesting_type) && type_input_is_safe(column->nesting_type))
+			? look_up_names(column, text)
+			: InputFunctionCall(&column->input, text, column->input_type, column->modifier);
 	pfree(text);
 	return value;
 }

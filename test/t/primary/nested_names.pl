@@ -27,5 +27,7 @@ is($cluster->disagreements, '', 'the nodes agree after the drop');
 $cluster->as_app('DELETE FROM keyless WHERE (t).n = 1; UPDATE keyed SET l = l || t; DELETE FROM keyed WHERE (t).n = 2');
 is($cluster->disagreements . $cluster->new_complaints, '', 'such rows can be changed');
 is($cluster->try($secondary, "SELECT (t).n FROM keyed WHERE (t).r = 'kept'::regclass")->{out}, 4, '... and name no other relation then');
+$cluster->query($cluster->primary, "CREATE SCHEMA hidden CREATE TABLE t (); INSERT INTO keyed VALUES ((5, 'hidden.t'))");
+is($cluster->disagreements . $cluster->new_complaints, '', "the table's owner needs no access to the named schema");
 
 done_testing();
