@@ -564,6 +564,13 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid) WHERE atttypid <> seqtypid "          \
 	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
 
+/* A child that was created after its parent's NOT VALID constraint has a valid one, which it keeps when it is detached. */
+#define VALID_CHILDREN                                                                                       \
+	"SELECT DISTINCT format('ALTER TABLE %s VALIDATE CONSTRAINT %I', inhrelid::regclass, c.conname) "        \
+	"FROM pg_constraint AS p JOIN pg_inherits ON inhparent = p.conrelid "                                    \
+	"JOIN pg_constraint AS c ON (c.conrelid, c.conname) = (inhrelid, p.conname) "                            \
+	"WHERE c.convalidated AND NOT p.convalidated AND " IS_REPLICATED("c.connamespace") " ORDER BY 1"
+
 static void add_optional(Script *script, const char *query)
 {
 	ListCell *cell;
@@ -626,6 +633,7 @@ static void add_epilogue(Script *script)
 	add_index_columns(script);
 	add_optional(script, FOREIGN_KEY_NAMES);
 	add_optional(script, NULLABLE_CHILDREN);
+	add_optional(script, VALID_CHILDREN);
 	add_optional(script, IDENTITY_TYPES);
 	add_optional(script, DOMAINS_WITHOUT_DEFAULT);
 	foreach (cell, script->mutable_functions)

@@ -5,19 +5,13 @@ use warnings;
 use PaxosKV::Primary;
 use Test::More;
 
-package InOwnSchema
-{
-	use parent -norequire, 'PaxosKV::Primary';
-
-	sub create_extension
-	{
-		my ($self, $id) = @_;
-		return $self->query($id, 'CREATE SCHEMA kv; CREATE EXTENSION paxoskv SCHEMA kv');
-	}
-}
+local *PaxosKV::Primary::create_extension = sub {
+	my ($self, $id) = @_;
+	return $self->query($id, 'CREATE SCHEMA kv; CREATE EXTENSION paxoskv SCHEMA kv');
+};
 
 # The small lock table makes a load commit as it goes.
-my $cluster = InOwnSchema->new(nodes => 1, grows => 1, conf => "search_path = 'public, kv'\nmax_locks_per_transaction = 10\nmax_connections = 20\n");
+my $cluster = PaxosKV::Primary->new(nodes => 1, grows => 1, conf => "search_path = 'public, kv'\nmax_locks_per_transaction = 10\nmax_connections = 20\n");
 $cluster->query(1, <<'SQL');
 SELECT paxos_replicate('kv');
 CREATE ROLE intruder;

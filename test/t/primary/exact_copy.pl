@@ -40,6 +40,11 @@ ALTER TABLE counted DROP since, ADD since date DEFAULT now();
 CREATE TABLE alike (LIKE counted INCLUDING ALL);
 SQL
 
+replays('a constraint that is valid only in a child', <<'SQL', "SELECT count(*) FROM pg_constraint WHERE conname = 'small' AND convalidated", 1);
+ALTER TABLE counted ADD CONSTRAINT small CHECK (id < 9) NOT VALID;
+CREATE TABLE heir () INHERITS (counted);
+SQL
+
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
 CREATE TABLE customers (a int, b int);
 CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
