@@ -8,11 +8,14 @@
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
+#include "commands/tablecmds.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -66,7 +69,7 @@ static bool needs_other_role(Oid function)
 /* What such a trigger writes arrives as rows.  For a secondary's own DDL, it could not write at all. */
 static bool is_silenced(Oid function)
 {
-	return primary_is_in_use() && (worker_kind != WORKER_OTHER || !term_is_ours()) &&
+	return (worker_kind == WORKER_SCHEMA_REPLAY || (primary_is_in_use() && !term_is_ours())) &&
 		   is_replicated_event_trigger(function);
 }
 
@@ -174,6 +177,17 @@ static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
 	return NIL;
 }
 
+/* PostgreSQL clears this flag lazily, and rejects ADD COLUMN with SET NOT NULL in one statement while it is set. */
+static void forget_dropped_partitions(Oid table)
+{
+	if (get_rel_relkind(table) != RELKIND_PARTITIONED_TABLE || !has_subclass(table) ||
+		find_inheritance_children(table, NoLock) != NIL)
+		return;
+	LockRelationOid(table, ShareUpdateExclusiveLock);
+	SetRelationHasSubclass(table, false);
+	CommandCounterIncrement();
+}
+
 static void run_ddl(void *argument)
 {
 	DdlStep *step = argument;
@@ -199,6 +213,7 @@ static void run_ddl(void *argument)
 	if (IsA(statement, AlterTableStmt) &&
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
 		step->table = statement_relation(statement);
+	forget_dropped_partitions(step->table);
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))

@@ -5,6 +5,7 @@ use warnings;
 use PaxosKV::Primary;
 use Test::More;
 
+no warnings 'once';
 local *PaxosKV::Primary::create_extension = sub {
 	my ($self, $id) = @_;
 	return $self->query($id, 'CREATE SCHEMA kv; CREATE EXTENSION paxoskv SCHEMA kv');

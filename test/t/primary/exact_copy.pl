@@ -55,6 +55,8 @@ CREATE TABLE orders_1 PARTITION OF orders DEFAULT;
 DROP INDEX a1;
 ALTER TABLE customers DROP CONSTRAINT b2 CASCADE;
 DROP TABLE orders_1;
+ANALYZE orders;
+ALTER TABLE orders ADD c int, ALTER c SET NOT NULL;
 SQL
 
 replays('hash partitions of an enum', <<'SQL', <<'SQL', 100);
