@@ -511,8 +511,9 @@ static List *add_attachments(List *fields, Ddl *ddl)
 		type_oids = type_oids_append(type_oids, TypeRelationId, lfirst_oid(cell));
 	fields = step_attach(fields, ATTACHED_TYPE_OIDS, type_oids);
 	fields = step_attach(fields, ATTACHED_KEY_INDEXES, ddl->key_indexes);
-	fields = step_attach(fields, ATTACHED_INDEX_NAMES,
-						 index_names_describe(digest_note_indexes(&ddl->effects, ddl->statement)));
+	fields =
+		step_attach(fields, ATTACHED_INDEX_NAMES,
+					index_names_describe(ddl->statement, digest_note_indexes(&ddl->effects, ddl->statement)));
 	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects));
 }
 

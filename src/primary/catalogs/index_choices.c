@@ -1,5 +1,5 @@
 /*
- * index_choices.c - moves foreign keys to other indexes, and renames partitions' indexes.
+ * index_choices.c - moves foreign keys to other indexes, and renames copied indexes.
  */
 #include "postgres.h"
 
@@ -115,15 +115,33 @@ void key_indexes_adopt(const List *texts)
 	}
 }
 
-/* ---------------------------------------------------------------- the names of partitions' indexes */
+/* ---------------------------------------------------------------- the names of copied indexes */
 
-/* Identifies a partition's index by its table and its topmost parent.  Returns NULL for other relations. */
-static char *place_of(Oid index)
+#define NAMELESS_DEFINITION                                                                                  \
+	"SELECT concat(indisunique, substring(pg_get_indexdef(indexrelid) FROM ' USING .*'), "                   \
+	"(SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE (conrelid, conindid) = (indrelid, "          \
+	"indexrelid) "                                                                                           \
+	"AND contype <> 'f')) FROM pg_index WHERE indexrelid = $1::oid"
+
+static bool has_like_clause(const Node *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, IsA(statement, CreateStmt) ? ((const CreateStmt *) statement)->tableElts : NIL)
+		if (IsA(lfirst(cell), TableLikeClause))
+			return true;
+	return false;
+}
+
+/* Identifies a partition's index by its table and its topmost parent, and one from LIKE by its definition.  Otherwise returns NULL. */
+static char *place_of(Oid index, bool is_from_like)
 {
 	Oid table = IndexGetRelation(index, true);
 
-	if (!OidIsValid(table) || !get_rel_relispartition(index))
+	if (!OidIsValid(table) || get_rel_relkind(table) == RELKIND_TOASTVALUE)
 		return NULL;
+	if (!get_rel_relispartition(index))
+		return is_from_like ? linitial(catalog_query(NAMELESS_DEFINITION, psprintf("%u", index))) : NULL;
 	return psprintf("%s %s", catalog_object_name(RelationRelationId, table),
 					get_rel_name(llast_oid(get_partition_ancestors(index))));
 }
@@ -153,14 +171,14 @@ List *index_names_at_stake(const Node *statement, const List *created)
 	return relations;
 }
 
-List *index_names_describe(const List *relations)
+List *index_names_describe(const Node *statement, const List *relations)
 {
 	List *texts = NIL;
 	ListCell *cell;
 
 	foreach (cell, relations)
 	{
-		char *place = place_of(lfirst_oid(cell));
+		char *place = place_of(lfirst_oid(cell), has_like_clause(statement));
 
 		if (place != NULL)
 			texts = lappend(lappend(texts, place), get_rel_name(lfirst_oid(cell)));
@@ -194,6 +212,27 @@ static void set_parent(Oid id, Oid parent)
 	CommandCounterIncrement();
 }
 
+/* The child of a foreign key has to use a partition of its parent's index. */
+static void realign_keys(Oid index)
+{
+	ListCell *cell;
+
+	foreach (cell, dependents_of(RelationRelationId, index))
+	{
+		const ObjectAddress *object = &((Dependency *) lfirst(cell))->object;
+		CatalogRow *row = object->classId == ConstraintRelationId
+							  ? catalog_row(ConstraintRelationId, object->objectId)
+							  : NULL;
+		Form_pg_constraint key = row != NULL ? (Form_pg_constraint) GETSTRUCT(row->tuple) : NULL;
+		CatalogRow *parent = key != NULL && key->contype == CONSTRAINT_FOREIGN
+								 ? catalog_row(ConstraintRelationId, key->conparentid)
+								 : NULL;
+
+		if (parent != NULL)
+			move_key(row, ((Form_pg_constraint) GETSTRUCT(parent->tuple))->conindid);
+	}
+}
+
 static void swap_parents(Oid a, Oid b)
 {
 	Oid parents[] = {parent_of(a), parent_of(b)};
@@ -202,6 +241,8 @@ static void swap_parents(Oid a, Oid b)
 	set_parent(b, InvalidOid);
 	set_parent(a, parents[1]);
 	set_parent(b, parents[0]);
+	realign_keys(a);
+	realign_keys(b);
 }
 
 /* On the primary, an index of that name is in this one's place.  If that is not new, this node has attached another of two equal ones. */
@@ -222,29 +263,34 @@ static void take_name(Oid index, const char *name, const List *created)
 	rename_index(index, name);
 }
 
-/* Returns whether the index was out of place. */
-static bool correct_index(Oid index, const List *created, const List *texts)
+/* Returns whether the index was out of place.  Equal indexes from LIKE share a place, and each may have any of its names. */
+static bool correct_index(Oid index, bool is_from_like, const List *created, const List *texts)
 {
-	const char *place = place_of(index);
+	const char *place = place_of(index, is_from_like);
+	const char *name = NULL;
 
 	for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
-		if (strcmp(list_nth(texts, i), place) == 0 &&
-			strcmp(list_nth(texts, i + 1), get_rel_name(index)) != 0)
+		if (strcmp(list_nth(texts, i), place) == 0)
 		{
-			take_name(index, list_nth(texts, i + 1), created);
-			return true;
+			name = list_nth(texts, i + 1);
+			if (strcmp(name, get_rel_name(index)) == 0)
+				return false;
 		}
-	return false;
+	if (name != NULL)
+		take_name(index, name, created);
+	return name != NULL;
 }
 
 /* Partitioned indexes come first, because they take their own partitions along.  Each correction settles one place. */
 void index_names_adopt(const Node *statement, const List *created, const List *texts)
 {
+	/* Running the statement has removed its LIKE clauses. */
+	bool is_from_like = IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound == NULL;
 	ListCell *cell;
 
 	for (const char *kind = "Ii"; texts != NIL && *kind != '\0'; kind++)
 		foreach (cell, index_names_at_stake(statement, created))
 			for (int i = 0; i < list_length(texts) && get_rel_relkind(lfirst_oid(cell)) == *kind; i++)
-				if (!correct_index(lfirst_oid(cell), created, texts))
+				if (!correct_index(lfirst_oid(cell), is_from_like, created, texts))
 					break;
 }

@@ -2,7 +2,7 @@
  * index_choices.h - repeats the choices that PostgreSQL has made on the primary by the order of indexes' OIDs (M13).
  *
  * A foreign key gets the first suitable index, and a partition's indexes on the same column are numbered in the order of their parents.
- * REINDEX CONCURRENTLY and ALTER COLUMN ... TYPE can change that order on one node.
+ * So are those that LIKE copies.  REINDEX CONCURRENTLY and ALTER COLUMN ... TYPE can change that order on one node.
  */
 #ifndef PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H
 #define PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H
@@ -18,7 +18,7 @@ extern void key_indexes_adopt(const List *texts);
 /* After a statement: returns the relations that it has created, and the existing indexes that it may have attached. */
 extern List *index_names_at_stake(const Node *statement, const List *created);
 /* For those, these return and take the texts of ATTACHED_INDEX_NAMES. */
-extern List *index_names_describe(const List *relations);
+extern List *index_names_describe(const Node *statement, const List *relations);
 extern void index_names_adopt(const Node *statement, const List *created, const List *texts);
 
 #endif /* PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H */

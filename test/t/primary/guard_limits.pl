@@ -60,6 +60,22 @@ $cluster->as_app('DROP SCHEMA tenant CASCADE');
 on_secondary('');
 is($cluster->new_complaints($secondary), '', 'the order in which objects are dropped raises no alarm');
 
+$cluster->as_app(<<'SQL');
+CREATE TABLE orders (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE items (id int REFERENCES orders);
+CREATE TABLE old_orders (id int PRIMARY KEY); ALTER TABLE old_orders ADD UNIQUE (id); REINDEX INDEX CONCURRENTLY old_orders_pkey;
+ALTER TABLE orders ATTACH PARTITION old_orders DEFAULT;
+SQL
+my $key_index = "SELECT conindid::regclass FROM pg_constraint WHERE confrelid = 'old_orders'::regclass";
+is(on_secondary($key_index), $cluster->query($primary, $key_index), 'a foreign key follows the index that the primary has attached');
+$cluster->as_app(<<'SQL');
+CREATE TABLE model (a text UNIQUE, b text); ALTER TABLE model ADD UNIQUE (a) DEFERRABLE;
+CREATE INDEX ON model (lower(a)); CREATE INDEX ON model (lower(b)); CREATE INDEX ON model (lower(b));
+REINDEX INDEX CONCURRENTLY model_lower_idx; REINDEX INDEX CONCURRENTLY model_a_key;
+SET quote_all_identifiers = on; CREATE TABLE imitation (LIKE model INCLUDING ALL);
+SQL
+on_secondary('');
+is($cluster->new_complaints, '', "LIKE numbers its indexes in the primary's order");
+
 SKIP:
 {
 	skip 'pg_repack is not installed', 1 if !$cluster->query($primary, "SELECT 1 FROM pg_available_extensions WHERE name = 'pg_repack'");
