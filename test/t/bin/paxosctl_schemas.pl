@@ -11,8 +11,10 @@ use Test::More;
 my $cluster = PaxosKV::Primary->new(replicate => 0, conf => "paxoskv.max_apply_delay = -1\n");
 my $ctl = PaxosKV::Ctl->new($cluster, 2, 1, 3);
 
-sub run { return join '|', $ctl->run(@_); }
-sub run_on { my ($id, @arguments) = @_; return join '|', PaxosKV::Ctl->new($cluster, $id)->run(@arguments); }
+# No node can take over while the secondaries copy an adopted schema, so a slow copy causes a warning.  healing.pl tests that.
+sub result_of { my @result = @_; return join('|', @result) =~ s/paxosctl: WARNING:  no other node could take over.*\n.*\n.*\n//r; }
+sub run { return result_of($ctl->run(@_)); }
+sub run_on { my ($id, @arguments) = @_; return result_of(PaxosKV::Ctl->new($cluster, $id)->run(@arguments)); }
 
 my $released = 'node_id,role,leader_id,quorum,chosen_slot,applied_slot,row_count,detail';
 like(run('status', '--csv'), qr/^0\|$released\n/, 'without a replicated schema, status has the released columns');
