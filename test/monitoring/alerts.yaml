@@ -35,7 +35,7 @@ no_room:
 replay_blocked:
   fires: [PaxoskvReplayLag]
 replay_stopped:
-  fires: [PaxoskvReplayStopped, PaxoskvNoPrimary]
+  fires: [PaxoskvReplayStopped, PaxoskvNoSuccessor, PaxoskvNoPrimary]
 archives_fail:
   fires: [PaxoskvArchiveStalled, PaxoskvBackupOld]
 zone_crowded:
