@@ -23,7 +23,10 @@ extern void moved_sequences_subxact_event(SubXactEvent event);
 /* Spools the position of every replicated sequence.  Waits for no lock. */
 extern void sequences_send_all(void);
 extern void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back);
-/* For the checker, whose transaction this may commit and begin anew: has each secondary report and advance a sequence that is behind. */
+/*
+ * Sends the positions of sequences, so that each secondary logs and advances those that are behind.  Only the checker calls this,
+ * because it may commit the current transaction and start a new one.
+ */
 extern void sequences_compare(void);
 
 /* These take the fields of a STEP_SEQUENCE.  The second is for a skipped transaction, and returns false if the position does not fit. */
