@@ -48,20 +48,16 @@ void copy_steps_read(BufFile *file, StepVisitor visit, void *argument)
 	pfree(pending.data);
 }
 
-/* Returns the step's error, or NULL.  One that another attempt might not have, such as a lack of space, is raised. */
-static ErrorData *try_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+ErrorData *copy_try(void (*work)(void *argument), void *argument)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	ErrorData *volatile error = NULL;
 
-	replay_close_tables();
-	if (kind == STEP_DDL)
-		replay_rebuild_indexes();
 	BeginInternalSubTransaction(NULL);
 	PG_TRY();
 	{
-		replay_step(replay, kind, payload, length);
+		work(argument);
 		ReleaseCurrentSubTransaction();
 	}
 	PG_CATCH();
@@ -78,6 +74,29 @@ static ErrorData *try_step(StepReplay *replay, enum step_kind kind, const char *
 	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
 		ReThrowError(error);
 	return error;
+}
+
+typedef struct StepCall
+{
+	StepReplay *replay;
+	enum step_kind kind;
+	const char *payload;
+	uint32 length;
+} StepCall;
+
+static void call_step(void *argument)
+{
+	const StepCall *call = argument;
+
+	replay_step(call->replay, call->kind, call->payload, call->length);
+}
+
+static ErrorData *try_step(StepReplay *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	replay_close_tables();
+	if (kind == STEP_DDL)
+		replay_rebuild_indexes();
+	return copy_try(call_step, &(StepCall){replay, kind, payload, length});
 }
 
 static ErrorData *try_ddl(StepReplay *replay, const List *fields)

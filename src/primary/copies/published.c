@@ -15,9 +15,8 @@
 #include "parser/parser.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 
-#include "catalog/store_tables.h"
+#include "primary/copies/copy_steps.h"
 #include "primary/copies/published.h"
 #include "primary/local_objects.h"
 #include "primary/objects.h"
@@ -84,7 +83,7 @@ static void log_truncation(const PublicationObjSpec *entry)
 }
 
 /* PostgreSQL allows only built-in functions and types in a row filter, so no user's code runs. */
-static void add_entry(const char *sql)
+static void add_entry(void *sql)
 {
 	ParseState *state = make_parsestate(NULL);
 	int level = NewGUCNestLevel();
@@ -111,34 +110,6 @@ static void warn_of_loss(const char *sql, const char *reason)
 			 errhint("If the entry is still needed, add it again, and have the consumer copy its tables.")));
 }
 
-/* Returns the error if the entry does not fit the new schema.  A lack of resources fails the load. */
-static ErrorData *try_entry(const char *sql)
-{
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	ErrorData *volatile error = NULL;
-
-	BeginInternalSubTransaction(NULL);
-	PG_TRY();
-	{
-		add_entry(sql);
-		ReleaseCurrentSubTransaction();
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
-	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
-		ReThrowError(error);
-	return error;
-}
-
 void published_restore(void (*pause)(void))
 {
 	ListCell *cell;
@@ -148,7 +119,7 @@ void published_restore(void (*pause)(void))
 		const ErrorData *error;
 
 		pause();
-		error = try_entry(lfirst(cell));
+		error = copy_try(add_entry, lfirst(cell));
 		if (error != NULL &&
 			(error->sqlerrcode == ERRCODE_UNDEFINED_TABLE || error->sqlerrcode == ERRCODE_UNDEFINED_SCHEMA))
 			continue;
