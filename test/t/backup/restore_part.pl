@@ -126,9 +126,9 @@ like(
 	'--dry-run lists the changes');
 is($cluster->as_app(rows_of(q{"it's"})), $damaged, '... and makes none');
 like(restore('-U', 'app', '--table', "it's"), qr/^2 .*other changes in table public.child/s, 'a cascade is refused');
-$cluster->as_app('DELETE FROM child');
 $cluster->query($primary, 'ALTER ROLE app SET track_counts = off');
-like(restore('-U', 'app', '--table', "it's"), qr/^2 .*needs track_counts/s, '... as is a session that could not detect one');
+like(restore('-U', 'app', '--table', "it's"), qr/^2 .*other changes in table public.child/s, '... also with track_counts off, which primary mode overrides');
+$cluster->as_app('DELETE FROM child');
 $cluster->query($primary, 'ALTER ROLE app RESET track_counts');
 like(restore('-U', 'app', '--table', "public.it's"), qr/^0 restored the table/, 'a table');
 is($cluster->as_app(q{SELECT count(*) FROM audit; SELECT tgenabled FROM pg_trigger WHERE tgname = 'audit'}),
@@ -177,6 +177,8 @@ is($plain->safe_psql('postgres', 'SELECT *, pg_typeof(c), pg_typeof(m), pg_typeo
 	'A|{glad}|(1,2)|3.00|8|citext|mood[]|text|numeric', '... gets the closest types');
 like(restore_staff('--into', $plain->connstr('postgres')), qr/^0 /, 'a multi-writer table into an ordinary database');
 is($plain->safe_psql('postgres', $staff), $staff_before, '... has its old rows');
+like(restore('--table', 'sly', '--into', $plain->connstr('postgres') . ' options=-ctrack_counts=off'),
+	qr/^2 .*needs track_counts/s, 'a session that could not detect a cascade is refused');
 like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, "the owner's check constraints do not run as the restoring role");
 $plain->safe_psql('postgres', 'DROP TABLE sly_part');
 like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, '... nor do those of a missing partition');
