@@ -48,6 +48,11 @@ $cluster->as_app(
 	CREATE TABLE "Low*" PARTITION OF parted FOR VALUES FROM (0) TO (5);
 	CREATE TABLE high PARTITION OF parted DEFAULT;
 	CREATE INDEX ON parted ((-id));
+	CREATE TABLE orders (id serial PRIMARY KEY, note text);
+	INSERT INTO orders (note) VALUES ('a'), ('b');
+	CREATE TABLE exact (n numeric);
+	CREATE TABLE heir () INHERITS (exact);
+	INSERT INTO heir VALUES (1.2345);
 	CREATE TYPE mood AS ENUM ('sad', 'glad');
 	CREATE TYPE pair AS (a int, b int);
 	CREATE DOMAIN price AS numeric(5, 2);
@@ -184,6 +189,27 @@ $plain->safe_psql('postgres', 'DROP TABLE sly_part');
 like(restore('--table', 'sly', '--into', $plain->connstr('postgres')), qr/^0 /, '... nor do those of a missing partition');
 is($plain->safe_psql('postgres', "SELECT count(*) FROM pg_constraint WHERE conrelid = 'sly_part'::regclass AND NOT convalidated"),
 	2, '... but both exist afterwards');
+
+my @into = ('--into', $plain->connstr('postgres'));
+$plain->safe_psql(
+	'postgres', q{
+	CREATE TABLE exact (n numeric(5, 1));
+	CREATE TABLE ddl_log (tag text);
+	CREATE FUNCTION log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.ddl_log VALUES (tg_tag); END';
+	CREATE EVENT TRIGGER log_ddl ON ddl_command_end EXECUTE FUNCTION log_ddl()});
+like(restore('--table', 'orders', @into), qr/^0 /, 'rows that DDL writes, as CREATE EXTENSION postgis does, are not taken for a cascade');
+$plain->safe_psql(
+	'postgres', q{
+	DROP EVENT TRIGGER log_ddl;
+	INSERT INTO orders VALUES (1, 'a'), (1, 'a'), (2, 'b'), (2, 'other');
+	ALTER SEQUENCE orders_id_seq RESTART 1000});
+like(restore('--table', 'orders', @into), qr/^0 /, "a table with duplicates of the backup's primary key");
+is($plain->safe_psql('postgres', rows_of('orders')), '(1,a) (2,b)', '... loses them');
+cmp_ok($plain->safe_psql('postgres', "SELECT nextval('orders_id_seq')"), '>=', 1000, '... and its restarted sequence does not go back');
+$plain->safe_psql('postgres', "ALTER TABLE orders ADD tenant int DEFAULT 1, ADD n serial PRIMARY KEY; INSERT INTO orders VALUES (1, 'other', 2)");
+like(restore('--table', 'orders', @into), qr/^2 .*several rows with the same \(id\)/s, '... but is refused if it also has new columns');
+like(restore('--table', 'heir', @into), qr/^2 .*changed since the backup/s, 'a new table does not inherit a type that rounds its values');
+
 $plain->safe_psql('postgres', "UPDATE pg_authid SET rolname = 'app' WHERE oid = 10");
 like(restore('--table', 'rounded', '--into', $plain->connstr('postgres') . ' user=app'), qr/^0 /, "that database's superuser can be an ordinary role in the backup");
 

@@ -105,6 +105,8 @@ const char *part_needed_columns(struct part *part);
 
 /* Creates or locks the target table.  Its transaction stays open, so a dry run or an error rolls back on disconnecting. */
 bool part_prepare_table(struct part *part, bool is_dry);
+/* Stops using the backup's primary key if it is not unique in the target.  Needs pg_temp.wanted. */
+bool part_check_key(struct part *part);
 /* Makes the target table equal to pg_temp.wanted, and commits. */
 bool part_write_table(struct part *part);
 

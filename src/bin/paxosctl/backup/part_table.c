@@ -9,6 +9,11 @@
 /* A quarter of the default paxoskv.max_command_size.  It also keeps a batch below the limit on rows. */
 #define BATCH_BYTES "1000000"
 
+#define WRITTEN_TABLES                                                                                       \
+	"(SELECT relid, n_tup_ins + n_tup_upd + n_tup_del AS writes FROM pg_stat_xact_user_tables "              \
+	"WHERE n_tup_ins + n_tup_upd + n_tup_del > 0 AND schemaname !~ '^pg_temp' "                              \
+	"AND schemaname <> 'paxoskv') AS written"
+
 /* ---------------------------------------------------------------- the changes */
 
 /* Deletions come first and insertions last, to make room in unique indexes.  Returns the numbers of the batches. */
@@ -26,6 +31,40 @@ static PGresult *list_changes(struct part *part)
 						part->changes)));
 }
 
+/* Returns the condition that the target has no writable columns besides those of the backup. */
+static const char *has_same_columns(struct part *part)
+{
+	return part_keep(part,
+					 format_text("(SELECT count(*) FROM pg_attribute WHERE attrelid = %s::regclass "
+								 "AND attnum > 0 AND NOT attisdropped AND attgenerated = '') = "
+								 "(SELECT relnatts FROM pg_class WHERE oid = 'pg_temp.wanted'::regclass)",
+								 part_literal(part, part->table)));
+}
+
+/* Rows with the same key would all be made copies of one row.  Comparing whole rows avoids that, but cannot keep added columns. */
+bool part_check_key(struct part *part)
+{
+	const char *is_unique;
+	const char *can_replace;
+
+	if (part->key == NULL || part->is_multi_writer)
+		return true;
+	is_unique = part_value_of(
+		part, format_text("SELECT count(*) = count(DISTINCT ROW(%s)::text COLLATE \"C\") FROM %s", part->key,
+						  part->current));
+	if (is_unique == NULL || is_unique[0] == 't')
+		return is_unique != NULL;
+	can_replace = part_value_of(part, format_text("SELECT %s", has_same_columns(part)));
+	if (can_replace != NULL && can_replace[0] == 'f')
+		complain("table %s has several rows with the same (%s), and columns that the backup lacks\n"
+				 "DETAIL:  Its rows cannot be matched by the primary key that it has in the backup.\n"
+				 "HINT:  Use --into to restore it into an empty database, and copy the rows that you need "
+				 "from there.",
+				 part->table, part->key);
+	part->key = part->others = NULL;
+	return can_replace != NULL && can_replace[0] == 't';
+}
+
 /*
  * UPDATE checks unique indexes row by row, so it cannot swap two values.  Deleting the rows and inserting them again can, but would
  * set off the actions of foreign keys, and lose columns that the backup lacks.  Returns "t" if it is both useful and harmless.
@@ -38,10 +77,8 @@ static const char *replaces_rows(struct part *part)
 			"SELECT EXISTS (SELECT FROM pg_index WHERE indrelid IN %s AND (indisunique OR indisexclusion) "
 			"AND NOT indisprimary) "
 			"AND NOT EXISTS (SELECT FROM pg_constraint WHERE confrelid IN %s AND confdeltype <> 'a') "
-			"AND (SELECT count(*) FROM pg_attribute WHERE attrelid = %s::regclass AND attnum > 0 AND NOT "
-			"attisdropped "
-			"AND attgenerated = '') = (SELECT relnatts FROM pg_class WHERE oid = 'pg_temp.wanted'::regclass)",
-			part_tree(part), part_tree(part), part_literal(part, part->table)));
+			"AND %s",
+			part_tree(part), part_tree(part), has_same_columns(part)));
 }
 
 /* Without a lock on the table, another row may have taken the place of a listed one, so its key is compared too. */
@@ -113,14 +150,21 @@ static const char *disable_triggers(struct part *part)
 	return disable != NULL && part_run(part, part->target, copy_text(disable)) ? enable : NULL;
 }
 
+/* DDL can write to other tables too, through an extension's script or an event trigger, so those writes are counted beforehand. */
+static bool count_earlier_writes(struct part *part, const char **counts)
+{
+	*counts = part_value_of(
+		part, copy_text("SELECT ARRAY(SELECT ROW(relid, writes)::text FROM " WRITTEN_TABLES ")"));
+	return *counts != NULL;
+}
+
 /* Foreign keys with CASCADE or SET NULL can change rows that the user has not asked to restore. */
-static bool check_side_effects(struct part *part)
+static bool check_side_effects(struct part *part, const char *earlier_writes)
 {
 	const char *changed = part_value_of(
-		part, format_text("SELECT coalesce(min(relid::regclass::text), '') FROM pg_stat_xact_user_tables "
-						  "WHERE n_tup_ins + n_tup_upd + n_tup_del > 0 AND schemaname NOT LIKE 'pg\\_temp%%' "
-						  "AND relid NOT IN %s AND schemaname <> 'paxoskv'",
-						  part_tree(part)));
+		part, format_text("SELECT coalesce(min(relid::regclass::text), '') FROM " WRITTEN_TABLES
+						  " WHERE relid NOT IN %s AND ROW(relid, writes)::text <> ALL (%s::text[])",
+						  part_tree(part), part_literal(part, earlier_writes)));
 
 	if (changed != NULL && changed[0] == '\0')
 		changed = part_value_of(part, format_text("SELECT coalesce(min(%s), '') FROM %s AS c",
@@ -149,9 +193,11 @@ static bool write_at_once(struct part *part)
 	const char *replaces = check_has_statistics(part) ? replaces_rows(part) : NULL;
 	const char *add_checks = replaces != NULL ? part_suspend_checks(part) : NULL;
 	const char *enable_triggers = add_checks != NULL ? disable_triggers(part) : NULL;
+	const char *earlier_writes;
 
-	return enable_triggers != NULL && write_changes(part, "true", replaces[0] == 't') &&
-		   part_run(part, part->target, copy_text(enable_triggers)) && check_side_effects(part) &&
+	return enable_triggers != NULL && count_earlier_writes(part, &earlier_writes) &&
+		   write_changes(part, "true", replaces[0] == 't') && check_side_effects(part, earlier_writes) &&
+		   part_run(part, part->target, copy_text(enable_triggers)) &&
 		   part_run(part, part->target, copy_text(add_checks)) &&
 		   (!part->forces_row_security ||
 			part_run(part, part->target,
@@ -232,7 +278,10 @@ static bool refuse_missing_table(struct part *part)
 	return false;
 }
 
-/* A sequence that was dropped or restarted would repeat the values that it had issued before the backup. */
+/*
+ * A sequence that was dropped or restarted would repeat the values that it had issued before the backup.  It has no last value until
+ * it is used, but may have been restarted further ahead, and must then not go back.
+ */
 static bool advance_sequences(struct part *part)
 {
 	PGresult *statements = part_execute(
@@ -240,10 +289,10 @@ static bool advance_sequences(struct part *part)
 		part_keep(
 			part,
 			format_text(
-				"SELECT format('SELECT setval(seqrelid, %%1$s) FROM pg_sequence '"
-				" || 'WHERE seqrelid = pg_get_serial_sequence(%%2$L, %%3$L)::regclass '"
-				" || 'AND coalesce(sign(seqincrement::numeric) * (%%1$s - "
-				"pg_sequence_last_value(seqrelid)::numeric) > 0, true)', "
+				"SELECT format('SELECT CASE WHEN sign(seqincrement::numeric) * (%%1$s - '"
+				" || 'coalesce(pg_sequence_last_value(seqrelid), nextval(seqrelid))::numeric) > 0 '"
+				" || 'THEN setval(seqrelid, %%1$s) END FROM pg_sequence '"
+				" || 'WHERE seqrelid = pg_get_serial_sequence(%%2$L, %%3$L)::regclass', "
 				"last_value, attrelid::regclass, attname) "
 				"FROM pg_attribute, pg_sequence_last_value(pg_get_serial_sequence(attrelid::regclass::text, "
 				"attname)) AS last_value "
@@ -346,7 +395,9 @@ bool part_prepare_table(struct part *part, bool is_dry)
 	if (exists[0] == 'f')
 	{
 		remark(is_dry ? "table %s would be created" : "creating table %s", part->table);
-		return part_create_table(part) && suspend_row_security(part);
+		/* A new table can inherit its columns from a parent that has changed. */
+		return part_create_table(part) && (part->create != NULL || check_columns(part)) &&
+			   suspend_row_security(part);
 	}
 	return (is_dry || part_run(part, part->target,
 							   format_text("LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE", part->current))) &&

@@ -218,13 +218,15 @@ static bool bring_back(struct part *part, struct session *session, const char *p
 	bool is_dry = part->arguments->option[OPTION_DRY_RUN] != NULL;
 	const char *counts;
 
-	describe_changes(part);
 	if (((part->table == NULL || part->is_multi_writer) &&
 		 !part_run(part, part->target,
 				   format_text("SELECT %s.paxos_sync()", part_target_cluster(part)->schema))) ||
 		(part->table == NULL && !part_read_current_keys(part)) ||
 		(part->table != NULL && !part_prepare_table(part, is_dry)) || !copy_rows(part) ||
-		(counts = part_value_of(
+		(part->table != NULL && !part_check_key(part)))
+		return false;
+	describe_changes(part);
+	if ((counts = part_value_of(
 			 part,
 			 format_text(
 				 "SELECT format('%%s to insert, %%s to update, %%s to delete', "
