@@ -277,16 +277,18 @@ static List *append_label_oids(List *texts, Oid type)
 /* An enum is hashed by the OIDs of its labels, so these decide in which partition a row is looked for (M31). */
 char *describe_hash_key(Oid table)
 {
-	const CatalogRow *row = linitial(catalog_rows(PartitionedRelationId, PartitionedRelidIndexId,
-												  Anum_pg_partitioned_table_partrelid, table));
-	Form_pg_partitioned_table key = (Form_pg_partitioned_table) GETSTRUCT(row->tuple);
+	const List *rows = catalog_rows(PartitionedRelationId, PartitionedRelidIndexId,
+									Anum_pg_partitioned_table_partrelid, table);
+	const CatalogRow *row = rows != NIL ? linitial(rows) : NULL;
+	Form_pg_partitioned_table key = row != NULL ? (Form_pg_partitioned_table) GETSTRUCT(row->tuple) : NULL;
 	bool is_null;
-	Datum tree = heap_getattr(row->tuple, Anum_pg_partitioned_table_partexprs, row->columns, &is_null);
+	Datum tree;
 	List *texts = NIL;
 	ListCell *cell;
 
-	if (key->partstrat != PARTITION_STRATEGY_HASH)
+	if (key == NULL || key->partstrat != PARTITION_STRATEGY_HASH)
 		return "";
+	tree = heap_getattr(row->tuple, Anum_pg_partitioned_table_partexprs, row->columns, &is_null);
 	for (int i = 0; i < key->partnatts; i++)
 		texts = append_label_oids(texts, get_atttype(table, key->partattrs.values[i]));
 	foreach (cell, is_null ? NIL : (List *) stringToNode(TextDatumGetCString(tree)))

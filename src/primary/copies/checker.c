@@ -29,6 +29,7 @@
 #include "primary/capture/commit.h"
 #include "primary/capture/move.h"
 #include "primary/capture/sequences.h"
+#include "primary/copies/misplaced_rows.h"
 #include "primary/frozen_catalog.h"
 #include "primary/spool.h"
 #include "primary/term/comparison.h"
@@ -389,14 +390,17 @@ static void clean_up(void)
 	worker_end_transaction();
 }
 
-static void compare_sequences(void)
+/* Returns whether a new comparison is about to begin. */
+static bool compare_sequences(void)
 {
 	Round round;
+	bool begins;
 
 	worker_begin_transaction("comparing the replicated sequences");
-	if (round_is_due(&round, checker_is_requested()) && round.base == 0)
+	if ((begins = round_is_due(&round, checker_is_requested()) && round.base == 0))
 		sequences_compare();
 	worker_end_transaction();
+	return begins;
 }
 
 void paxoskv_checker_main(Datum arg)
@@ -411,8 +415,11 @@ void paxoskv_checker_main(Datum arg)
 		check_as_secondary(slot);
 	else if (primary_active_term() != 0)
 	{
+		bool needs_cleanup = pg_atomic_read_u32(&primary_board->needs_cleanup) != 0;
+
 		clean_up();
-		compare_sequences();
+		if (compare_sequences() || needs_cleanup)
+			misplaced_rows_move();
 		check_as_primary();
 	}
 }

@@ -9,6 +9,7 @@
 #include "commands/defrem.h"
 #include "parser/parser.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
@@ -136,6 +137,22 @@ static ErrorData *try_on_empty_table(StepReplay *replay, const List *fields, Oid
 }
 
 /*
+ * To check a table's definition, PostgreSQL evaluates its constant calls, but it stores no result.  Such a call runs as the function's
+ * owner (M16), and can need privileges or rows that come later in the dump.  The relation cache must not keep the substitutes.
+ */
+static bool succeeds_without_calls(StepReplay *replay, const List *fields)
+{
+	bool succeeds;
+
+	InvalidateSystemCaches();
+	replay_skips_confined_calls = true;
+	succeeds = try_ddl(replay, fields) == NULL;
+	replay_skips_confined_calls = false;
+	InvalidateSystemCaches();
+	return succeeds;
+}
+
+/*
  * pg_restore fails if a function of an index or generated column uses unqualified names, or if a changed function or collation has made
  * keys equal.  Replay accepts both (M14, M16), so a copy must too.
  */
@@ -163,6 +180,11 @@ static ErrorData *retry(StepReplay *replay, List *fields, ErrorData *error)
 					get_rel_name(table))));
 	if ((is_about_missing_name(error) || is_about_duplicates(error)) && relation_has_replicated_rows(table))
 		return try_on_empty_table(replay, fields, table);
+	if (error != NULL &&
+		(IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt) ||
+		 IsA(statement, AlterTableStmt)) &&
+		succeeds_without_calls(replay, fields))
+		return NULL;
 	return error;
 }
 

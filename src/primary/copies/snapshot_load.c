@@ -21,7 +21,6 @@
 #include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
-#include "primary/catalogs/description.h"
 #include "primary/copies/copy_steps.h"
 #include "primary/copies/old_copy.h"
 #include "primary/copies/published.h"
@@ -409,25 +408,6 @@ void primary_load_stream(void)
 	load_queue(load.reader);
 }
 
-/* The rows cannot be moved here, because the transactions that follow look for them in the sender's partitions (M31). */
-static void warn_of_hashed_enums(void)
-{
-	ListCell *cell;
-
-	foreach (cell, catalog_query("SELECT partrelid FROM pg_partitioned_table", NULL))
-	{
-		Oid table = atooid(lfirst(cell));
-
-		if (relation_is_replicated(table) && describe_hash_key(table)[0] != '\0')
-			ereport(WARNING,
-					(errmsg("paxoskv may have loaded rows of table %s into the wrong hash partitions",
-							DatumGetCString(DirectFunctionCall1(regclassout, ObjectIdGetDatum(table)))),
-					 errdetail("Snapshots and backups of version 0.4.0 lack the OIDs of enum labels."),
-					 errhint("On the primary, set session_replication_role to \"replica\", and update all "
-							 "rows of the table without changing them. Then call paxos_verify().")));
-	}
-}
-
 void primary_load_finish(void)
 {
 	if (!load.is_needed)
@@ -440,8 +420,6 @@ void primary_load_finish(void)
 	published_finish();
 	if (load.is_dump)
 		old_copy_drop_unconfirmed(commit_if_due);
-	else if (load.has_steps)
-		warn_of_hashed_enums();
 	replay_finish(&load.replay);
 	domains_resume_checks();
 	replay_trusts_by_contents = replay_suspends_domains = false;

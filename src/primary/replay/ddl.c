@@ -43,7 +43,10 @@
 #include "shared/workers.h"
 
 static bool is_replaying_ddl = false;
+static bool confines_functions = false;
+static Oid index_owner = InvalidOid; /* if the confined statement is about an index */
 bool replay_suspends_domains = false;
+bool replay_skips_confined_calls = false;
 
 bool replay_skips_query(const QueryDesc *query)
 {
@@ -63,7 +66,7 @@ static Oid unprivileged_owner(Oid function)
 
 static bool needs_other_role(Oid function)
 {
-	return is_replaying_ddl && superuser() && OidIsValid(unprivileged_owner(function));
+	return confines_functions && superuser() && OidIsValid(unprivileged_owner(function));
 }
 
 /* What such a trigger writes arrives as rows.  For a secondary's own DDL, it could not write at all. */
@@ -76,6 +79,11 @@ static bool is_silenced(Oid function)
 static Datum do_nothing(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_VOID();
+}
+
+static Datum return_null(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_NULL();
 }
 
 bool replay_confines_function(Oid function)
@@ -97,8 +105,11 @@ void replay_confine_function(FmgrHookEventType event, FmgrInfo *function)
 	else if (event == FHET_START && needs_other_role(function->fn_oid))
 	{
 		GetUserIdAndSecContext(&caller, &security);
-		SetUserIdAndSecContext(unprivileged_owner(function->fn_oid), security);
+		SetUserIdAndSecContext(OidIsValid(index_owner) ? index_owner : unprivileged_owner(function->fn_oid),
+							   security);
 		depth = 1;
+		if (replay_skips_confined_calls)
+			function->fn_addr = return_null;
 	}
 	else if (event != FHET_START && depth > 0 && --depth == 0)
 		SetUserIdAndSecContext(caller, security);
@@ -188,6 +199,32 @@ static void forget_dropped_partitions(Oid table)
 	CommandCounterIncrement();
 }
 
+static bool is_about_index(const Node *statement)
+{
+	const AlterTableStmt *alter = (const AlterTableStmt *) statement;
+	const AlterTableCmd *command;
+
+	if (!IsA(alter, AlterTableStmt))
+		return IsA(statement, IndexStmt);
+	command = linitial(alter->cmds);
+	return alter->objtype == OBJECT_INDEX ||
+		   (command->subtype == AT_AddConstraint &&
+			castNode(Constraint, command->def)->contype == CONSTR_EXCLUSION);
+}
+
+/*
+ * M16: only a dump gives a statement more privileges than its author had.  Inside a history of 0.4.0, the empty search_path identifies
+ * one.  The functions of an index always run as its table's owner, even if that is a superuser.
+ */
+static void choose_confinement(const DdlStep *step, Node *statement)
+{
+	bool is_of_dump = replay_suspends_domains || (step->digest == NIL && namespace_search_path[0] == '\0');
+	Oid indexed = is_of_dump && is_about_index(statement) ? statement_relation(statement) : InvalidOid;
+
+	index_owner = OidIsValid(indexed) ? relation_owner(indexed) : InvalidOid;
+	confines_functions = is_of_dump && !superuser_arg(index_owner);
+}
+
 static void run_ddl(void *argument)
 {
 	DdlStep *step = argument;
@@ -204,6 +241,7 @@ static void run_ddl(void *argument)
 	statement = linitial_node(RawStmt, parsed)->stmt;
 	if (step->is_snapshot && !adapt_extension_version(statement))
 		return;
+	choose_confinement(step, statement);
 	storage_lock_for_ddl(statement);
 	sequences_prepare_for_ddl(statement);
 	adapt_statement(statement, step->fields);
@@ -285,7 +323,7 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	}
 	PG_FINALLY();
 	{
-		is_replaying_ddl = false;
+		is_replaying_ddl = confines_functions = replay_skips_confined_calls = false;
 		ddl_set_clock(transaction_start, statement_start);
 	}
 	PG_END_TRY();

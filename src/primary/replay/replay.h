@@ -42,6 +42,8 @@ extern void replay_finish(StepReplay *replay);
 
 /* Set while a dump is loaded; see domain_suspend_checks(). */
 extern bool replay_suspends_domains;
+/* Makes the functions that the next DDL step would confine return NULL instead of running. */
+extern bool replay_skips_confined_calls;
 
 /* These take the fields of a STEP_DDL. */
 extern void replay_ddl(const List *fields, bool is_snapshot);
@@ -56,7 +58,7 @@ extern void replay_drop_invalid_index(Oid table, const char *name);
 extern bool replay_skips_query(const QueryDesc *query);
 
 /*
- * Called by hooks.c, as needs_fmgr_hook and fmgr_hook.  An ordinary role's function never runs as a superuser in replayed DDL, and
+ * Called by hooks.c, as needs_fmgr_hook and fmgr_hook.  A dump does not run an ordinary role's function as a superuser, and
  * replicated event triggers fire only on the primary.
  */
 extern bool replay_confines_function(Oid function);

@@ -32,8 +32,22 @@ CREATE FUNCTION peppered(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN R
 CREATE TABLE given_away AS SELECT 1 AS a;
 CREATE INDEX ON given_away (peppered(a));
 ALTER TABLE given_away OWNER TO app;
+CREATE TABLE hidden AS SELECT 1 AS a;
+CREATE FUNCTION reads_hidden(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 + (SELECT a FROM public.hidden); END';
+ALTER FUNCTION reads_hidden OWNER TO app;
+CREATE TABLE of_superuser (a int PRIMARY KEY, b int GENERATED ALWAYS AS (reads_hidden(1)) STORED) PARTITION BY LIST (a);
+CREATE TABLE of_superuser_1 PARTITION OF of_superuser (EXCLUDE (reads_hidden(a) WITH =)) DEFAULT;
+CREATE INDEX ON of_superuser ((a + reads_hidden(2)));
+ALTER TABLE of_superuser_1 ADD FOREIGN KEY (a) REFERENCES of_superuser_1;
+INSERT INTO of_superuser VALUES (1);
+CREATE VIEW granted AS SELECT "Salt"() AS a;
+GRANT SELECT ON granted TO app;
 
 SET ROLE app;
+CREATE FUNCTION reads_granted(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 + (SELECT a FROM public.granted); END';
+CREATE TABLE needs_a_grant (a int, b int GENERATED ALWAYS AS (a + reads_granted(1)) STORED);
+CREATE INDEX ON needs_a_grant (reads_granted(a));
+INSERT INTO needs_a_grant VALUES (1);
 CREATE FUNCTION salted() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public."Salt"(); END';
 CREATE TABLE calls_a_wrapper (a int GENERATED ALWAYS AS (salted()) STORED);
 SELECT format('CREATE TABLE a%s (a text)', i) FROM generate_series(1, 100) AS i \gexec
@@ -55,6 +69,10 @@ $cluster->join_node for 2, 3;
 $cluster->is_same_everywhere('after joining');
 ok(!$cluster->node(2)->log_contains('called as definer'), 'a role cannot call a revoked SECURITY DEFINER function during a load');
 ok(!$cluster->node(2)->log_contains('called as app'), "... or have its function mistaken for another role's cast");
+is($cluster->query(2, 'SET enable_seqscan = off; SELECT b FROM of_superuser WHERE a + reads_hidden(2) = 4'),
+	2, "an index is built with the privileges of its table's owner");
+$cluster->query(1, 'CREATE TABLE later AS SELECT 1 AS a; ALTER TABLE later ADD b int GENERATED ALWAYS AS (reads_hidden(3)) STORED');
+is($cluster->try(2, 'SELECT b FROM later')->{out}, 4, "a superuser's DDL calls functions in replay as it did on the primary");
 
 my $read = q{SET SESSION AUTHORIZATION app; SELECT kv.paxos_get('k')};
 my ($gate, $resync) = map { $cluster->client(3) } 1, 2;

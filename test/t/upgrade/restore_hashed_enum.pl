@@ -25,14 +25,15 @@ CREATE TYPE letter AS ENUM ('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j');
 CREATE TABLE h (l letter PRIMARY KEY) PARTITION BY HASH (l); CREATE TABLE by_number (n int, l letter) PARTITION BY HASH (n);
 CREATE TABLE h0 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 0); CREATE TABLE h1 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 INSERT INTO h SELECT unnest(enum_range(NULL::letter));
+CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END';
+CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON h FOR EACH ROW EXECUTE FUNCTION refuse();
+CREATE TABLE refers (l letter REFERENCES h ON DELETE CASCADE); INSERT INTO refers TABLE h;
 SQL
 
 my $new = PaxosKV::Primary->restored([ $old->back_up ]);
 my $found = 'SELECT count((SELECT 1 FROM h WHERE l = e)) FROM unnest(enum_range(NULL::letter)) AS e';
-note 'rows found by their keys: ', $new->query(1, $found);
-is(join(' ', slurp_file($new->node(1)->logfile) =~ /rows of table (\S+) into the wrong hash partitions/g), 'public.h', 'the restore names the table');
-$new->query(1, 'SET session_replication_role = replica; UPDATE h SET l = l');
-is($new->query(1, $found), 10, 'the hint works');
+$new->comes_to_show(1, $found, 10, 'after a restore, every row is found by its key');
+is($new->query(1, 'SELECT count(*) FROM refers JOIN h USING (l)'), 10, '... and no trigger or foreign key has acted');
 
 for my $id ($old->ids)
 {
@@ -41,9 +42,8 @@ for my $id ($old->ids)
 	$old->start($id);
 }
 $old->wait_for('node 2 as the primary', sub { $old->answer(2, 'SELECT paxos_transfer_primary(2)')->{ok} });
-note 'rows found by their keys: ', $old->query(2, $found);
-$old->query(2, 'SET session_replication_role = replica; UPDATE h SET l = l');
+$old->comes_to_show(2, $found, 10, 'a new primary moves the rows to its own partitions');
 $old->comes_to_show(2, 'SELECT count(*) FROM paxos_verify() WHERE agrees', 2, 'upgraded nodes come to agree');
-is($old->query($_, $found), 10, "... and the same update repairs node $_") for $old->ids;
+is($old->query($_, $found), 10, "... and node $_ finds every row") for $old->ids;
 
 done_testing();
