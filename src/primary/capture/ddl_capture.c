@@ -434,8 +434,9 @@ static char *computed_result(const Ddl *ddl)
 		return get_rel_name(first_new_relation(ddl, "iI"));
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		return query_about(FUNCTION_SETTINGS, effects_function(&ddl->effects));
-	if (IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound != NULL)
-		return query_about(PARTITION_BOUND, first_new_relation(ddl, "rp"));
+	if ((IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt)) &&
+		((const CreateStmt *) statement)->partbound != NULL)
+		return query_about(PARTITION_BOUND, first_new_relation(ddl, "rpf"));
 	if (command != NULL && command->subtype == AT_AttachPartition)
 		return query_about(PARTITION_BOUND,
 						   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));

@@ -18,6 +18,7 @@
 #include "catalog/pg_trigger.h"
 #include "commands/defrem.h"
 #include "commands/tablecmds.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
@@ -133,6 +134,12 @@ static bool has_like_clause(const Node *statement)
 	return false;
 }
 
+static char *place_below(Oid index, Oid table)
+{
+	return psprintf("%s %s", catalog_object_name(RelationRelationId, table),
+					get_rel_name(llast_oid(lcons_oid(index, get_partition_ancestors(index)))));
+}
+
 /* Identifies a partition's index by its table and its topmost parent, and one from LIKE by its definition.  Otherwise returns NULL. */
 static char *place_of(Oid index, bool is_from_like)
 {
@@ -142,8 +149,7 @@ static char *place_of(Oid index, bool is_from_like)
 		return NULL;
 	if (!get_rel_relispartition(index))
 		return is_from_like ? linitial(catalog_query(NAMELESS_DEFINITION, psprintf("%u", index))) : NULL;
-	return psprintf("%s %s", catalog_object_name(RelationRelationId, table),
-					get_rel_name(llast_oid(get_partition_ancestors(index))));
+	return place_below(index, table);
 }
 
 List *index_names_at_stake(const Node *statement, const List *created)
@@ -293,4 +299,68 @@ void index_names_adopt(const Node *statement, const List *created, const List *t
 			for (int i = 0; i < list_length(texts) && get_rel_relkind(lfirst_oid(cell)) == *kind; i++)
 				if (!correct_index(lfirst_oid(cell), is_from_like, created, texts))
 					break;
+}
+
+/* ---------------------------------------------------------------- ATTACH PARTITION */
+
+/* An index that is not live is missing from its table's list. */
+static void set_live(Oid index, bool is_live)
+{
+	CatalogRow *row =
+		linitial(catalog_rows(IndexRelationId, IndexRelidIndexId, Anum_pg_index_indexrelid, index));
+	Form_pg_index form = (Form_pg_index) GETSTRUCT(row->tuple);
+
+	form->indislive = is_live;
+	CacheInvalidateRelcacheByRelid(form->indrelid);
+	catalog_row_store(row);
+}
+
+/* Returns the existing index of the partition that the primary has attached to this parent, or InvalidOid. */
+static Oid chosen_child(Oid parent, Oid partition, const List *texts)
+{
+	const char *place = place_below(parent, partition);
+	Oid child = InvalidOid;
+
+	for (int i = 0; i + 1 < list_length(texts); i += 2)
+		if (strcmp(list_nth(texts, i), place) == 0)
+			child = get_relname_relid(list_nth(texts, i + 1), get_rel_namespace(partition));
+	return IndexGetRelation(child, true) == partition && get_index_isvalid(child) &&
+				   !get_rel_relispartition(child)
+			   ? child
+			   : InvalidOid;
+}
+
+List *index_parents_adopt(const Node *statement, const List *texts)
+{
+	const AlterTableStmt *alter = (const AlterTableStmt *) statement;
+	const AlterTableCmd *command = texts != NIL && IsA(alter, AlterTableStmt) ? linitial(alter->cmds) : NULL;
+	List *hidden = NIL;
+	Oid table;
+	Oid partition;
+	ListCell *cell;
+
+	if (command == NULL || command->subtype != AT_AttachPartition)
+		return NIL;
+	table = RangeVarGetRelid(alter->relation, ShareUpdateExclusiveLock, false);
+	partition = RangeVarGetRelid(((PartitionCmd *) command->def)->name, AccessExclusiveLock, false);
+	foreach (cell, catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, table))
+	{
+		Oid parent = ((Form_pg_index) GETSTRUCT(((CatalogRow *) lfirst(cell))->tuple))->indexrelid;
+		Oid child = chosen_child(parent, partition, texts);
+
+		if (!OidIsValid(child))
+			continue;
+		set_parent(child, parent);
+		set_live(parent, false);
+		hidden = lappend_oid(hidden, parent);
+	}
+	return hidden;
+}
+
+void index_parents_reveal(const List *hidden)
+{
+	ListCell *cell;
+
+	foreach (cell, hidden)
+		set_live(lfirst_oid(cell), true);
 }

@@ -21,4 +21,11 @@ extern List *index_names_at_stake(const Node *statement, const List *created);
 extern List *index_names_describe(const Node *statement, const List *relations);
 extern void index_names_adopt(const Node *statement, const List *created, const List *texts);
 
+/*
+ * Before ATTACH PARTITION, which could fail or create other indexes if it chose differently: attaches the existing indexes that those
+ * texts name.  Returns their parents, which are hidden until the statement has run, so that it does not give them a second child.
+ */
+extern List *index_parents_adopt(const Node *statement, const List *texts);
+extern void index_parents_reveal(const List *hidden);
+
 #endif /* PAXOSKV_PRIMARY_CATALOGS_INDEX_CHOICES_H */

@@ -259,7 +259,8 @@ void adapt_statement(Node *statement, const List *fields)
 		remove_function_settings(&((AlterFunctionStmt *) statement)->actions);
 	else if (IsA(statement, AlterSeqStmt))
 		((AlterSeqStmt *) statement)->options = adapt_sequence_options(((AlterSeqStmt *) statement)->options);
-	else if (IsA(statement, CreateStmt) && result != NULL)
+	else if ((IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt)) &&
+			 ((CreateStmt *) statement)->partbound != NULL && result != NULL)
 		((CreateStmt *) statement)->partbound = parse_bound(result);
 	else if (IsA(statement, CreateStmt))
 		resolve_column_types((CreateStmt *) statement);

@@ -234,6 +234,7 @@ static void run_ddl(void *argument)
 	Node *statement;
 	AlterTableStmt *restore = NULL;
 	List *spared;
+	List *hidden;
 	ListCell *cell;
 
 	if (list_length(parsed) != 1)
@@ -259,10 +260,12 @@ static void run_ddl(void *argument)
 	spared = roles_with_spared_objects(statement, step->is_snapshot);
 	local_objects_hide(spared, step->is_snapshot);
 	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
+	hidden = index_parents_adopt(statement, step_attachment(step->fields, ATTACHED_INDEX_NAMES));
 	if (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt))
 		run_script(statement, sql);
 	else
 		run_without_validation(statement, sql, run_raw);
+	index_parents_reveal(hidden);
 	effects_number_types(&step->effects, statement);
 	index_names_adopt(statement, effects_objects(&step->effects, RelationRelationId, true),
 					  step_attachment(step->fields, ATTACHED_INDEX_NAMES));

@@ -85,6 +85,21 @@ REINDEX INDEX CONCURRENTLY one;
 ALTER TABLE sales ADD UNIQUE (id, region);
 SQL
 
+replays('a partition whose primary key also fits a unique index', <<'SQL', "SELECT count(*) FROM pg_indexes WHERE tablename = 'old_visits'", 2);
+CREATE TABLE visits (id int NOT NULL) PARTITION BY LIST (id); CREATE UNIQUE INDEX ON visits (id); ALTER TABLE visits ADD PRIMARY KEY (id);
+CREATE TABLE of_visits (id int REFERENCES visits);
+CREATE TABLE old_visits (id int PRIMARY KEY); CREATE UNIQUE INDEX ON old_visits (id);
+REINDEX INDEX CONCURRENTLY old_visits_pkey;
+ALTER TABLE visits ATTACH PARTITION old_visits DEFAULT;
+DROP TABLE of_visits;
+SQL
+
+replays('a foreign partition with a volatile bound', <<'SQL', 'SELECT count(*) FROM pg_foreign_table', 1);
+CREATE FOREIGN DATA WRAPPER inert; CREATE SERVER far FOREIGN DATA WRAPPER inert;
+CREATE TABLE draws (n float8) PARTITION BY LIST (n);
+CREATE FOREIGN TABLE far_draws PARTITION OF draws FOR VALUES IN (random()) SERVER far;
+SQL
+
 my $range = "SELECT spans(span('a=>1', 'b=>2')) @> 'a=>2'::hstore, '{1}'::positive[]";
 replays('the OIDs of types', <<'SQL', <<"SQL");
 SET ROLE app;

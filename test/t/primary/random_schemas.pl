@@ -31,6 +31,8 @@ my @setup = (
 	@TYPE_SETUP, 'CREATE EXTENSION amcheck', 'GRANT ALL ON SCHEMA public TO PUBLIC',
 	'CREATE TABLE audit (event text, n bigint, vol_0 bigint)', 'GRANT ALL ON audit TO PUBLIC',
 	q{CREATE FUNCTION run(statement text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE statement; END'},
+	'CREATE PROCEDURE forget_partitions() SECURITY DEFINER LANGUAGE sql AS $$UPDATE pg_class SET relhassubclass = false '
+	  . q{WHERE relkind = 'p' AND relhassubclass AND oid NOT IN (SELECT inhparent FROM pg_inherits)$$},
 	'CREATE FUNCTION write_audit() RETURNS trigger LANGUAGE plpgsql AS '
 	  . q{'BEGIN INSERT INTO public.audit VALUES (TG_TABLE_NAME || TG_OP, NEW.id); RETURN NULL; END'});
 
@@ -89,7 +91,10 @@ sub run_statement
 	my ($sql) = @_;
 	print $transcript "$sql;\n";
 	$total++;
-	my $got = ask($primary_session //= connect_to($cluster->node($cluster->primary)), $sql);
+	$primary_session //= connect_to($cluster->node($cluster->primary));
+	# PostgreSQL rejects this combination on a table that once had partitions, which a dump does not tell.
+	ask($_, 'CALL public.forget_partitions()') for $sql =~ / ADD / && $sql =~ /SET NOT NULL/ ? ($primary_session, $plain_session) : ();
+	my $got = ask($primary_session, $sql);
 	if (!$got->{ok} && any { $got->{err} =~ $_ } @refusals)
 	{
 		ask($plain_session, $sql eq 'COMMIT' ? 'ROLLBACK' : 'SELECT 1 / 0');
