@@ -163,7 +163,8 @@ my %events = (
 	compare => \&compare,
 	switchover => sub {
 		my ($id) = @_;
-		undef $primary_session;
+		# Both sessions start over, because a stale plan in PL/pgSQL can decide an outcome.
+		($plain_session, $primary_session) = (connect_to($plain), undef);
 		$cluster->query($id, "SELECT paxos_transfer_primary($id)");
 	},
 	resync => sub { await_snapshot($_[0], 'paxos_resync()', $_[0]) },
