@@ -2,6 +2,7 @@
  * part_table.c - writes the rows of a partial restore into a table: in one transaction, or in batches for the multi-writer mode.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "part.h"
 #include "say.h"
@@ -13,6 +14,15 @@
 	"(SELECT relid, n_tup_ins + n_tup_upd + n_tup_del AS writes FROM pg_stat_xact_user_tables "              \
 	"WHERE n_tup_ins + n_tup_upd + n_tup_del > 0 AND schemaname !~ '^pg_temp' "                              \
 	"AND schemaname <> 'paxoskv') AS written"
+
+/* Returns the hint for a target table that cannot take the backup's rows. */
+static const char *restore_elsewhere(const struct part *part)
+{
+	if (part->arguments->option[OPTION_INTO] != NULL)
+		return "Restore the table into an empty database, and copy the rows that you need from there.";
+	return "Use --into to restore the table into an empty database, and copy the rows that you need from "
+		   "there.";
+}
 
 /* ---------------------------------------------------------------- the changes */
 
@@ -58,9 +68,8 @@ bool part_check_key(struct part *part)
 	if (can_replace != NULL && can_replace[0] == 'f')
 		complain("table %s has several rows with the same (%s), and columns that the backup lacks\n"
 				 "DETAIL:  Its rows cannot be matched by the primary key that it has in the backup.\n"
-				 "HINT:  Use --into to restore it into an empty database, and copy the rows that you need "
-				 "from there.",
-				 part->table, part->key);
+				 "HINT:  %s",
+				 part->table, part->key, restore_elsewhere(part));
 	part->key = part->others = NULL;
 	return can_replace != NULL && can_replace[0] == 't';
 }
@@ -172,9 +181,8 @@ static bool check_side_effects(struct part *part, const char *earlier_writes)
 	if (changed != NULL && changed[0] != '\0')
 		complain("restoring the table would leave other changes in table %s, so nothing was changed\n"
 				 "DETAIL:  A foreign key cascades there, or a column cannot be written.\n"
-				 "HINT:  Use --into to restore it into an ordinary database, and copy the rows that you need "
-				 "from there.",
-				 changed);
+				 "HINT:  %s",
+				 changed, restore_elsewhere(part));
 	return changed != NULL && changed[0] == '\0';
 }
 
@@ -359,12 +367,35 @@ static bool check_columns(struct part *part)
 					  part_literal(part, needed), columns));
 
 	if (missing != NULL && missing[0] != '\0')
-		complain(
-			"columns of table %s have been dropped or changed since the backup\n"
-			"DETAIL:  In the backup, they are: %s.\n"
-			"HINT:  Change them back first, or use --into to restore the table into an ordinary database.",
-			part->table, missing);
+		complain("columns of table %s have been dropped or changed since the backup\n"
+				 "DETAIL:  In the backup, they are: %s.\n"
+				 "HINT:  %s Or change the columns back first.",
+				 part->table, missing, restore_elsewhere(part));
 	return missing != NULL && missing[0] == '\0';
+}
+
+/*
+ * Partitions are restored with their table, but inheritance children are not.  If the children have become partitions since the backup,
+ * making the table equal to their former parent would delete all their rows.
+ */
+static bool check_partitioning(struct part *part)
+{
+	const char *kind =
+		part_value_of(part, format_text("SELECT relkind FROM pg_class WHERE oid = %s::regclass",
+										part_literal(part, part->table)));
+	const char *only = part_keep(part, format_text("ONLY %s", part->table));
+
+	if (kind == NULL)
+		return false;
+	if (kind[0] != 'p')
+		part->current = only;
+	else if (strcmp(part->source, only) == 0)
+	{
+		complain("table %s has been partitioned since the backup\nHINT:  %s", part->table,
+				 restore_elsewhere(part));
+		return false;
+	}
+	return true;
 }
 
 /* Policies that apply to the owner too would hide rows, or reject them. */
@@ -401,7 +432,8 @@ bool part_prepare_table(struct part *part, bool is_dry)
 	}
 	return (is_dry || part_run(part, part->target,
 							   format_text("LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE", part->current))) &&
-		   (part->create != NULL || (check_columns(part) && part_create_partitions(part))) &&
+		   (part->create != NULL ||
+			(check_partitioning(part) && check_columns(part) && part_create_partitions(part))) &&
 		   suspend_row_security(part);
 }
 
