@@ -19,6 +19,7 @@
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
 #include "pg_compat.h"
@@ -80,14 +81,35 @@ static void mark_check(TableConstraint check, bool is_valid)
 		mark_constraint(get_relation_constraint_oid(lfirst_oid(cell), check.name, false), is_valid);
 }
 
-static bool drops_constraint(const AlterTableStmt *alter, const char *name)
+static bool uses_column(TableConstraint check, const char *column)
+{
+	AttrNumber number = get_attnum(check.table, column);
+	ListCell *cell;
+
+	foreach (cell, dependencies_of(ConstraintRelationId,
+								   get_relation_constraint_oid(check.table, check.name, false)))
+	{
+		const ObjectAddress *on = &((Dependency *) lfirst(cell))->object;
+
+		if (number != InvalidAttrNumber && on->objectId == check.table && on->objectSubId == number)
+			return true;
+	}
+	return false;
+}
+
+/* If so, the statement may give the name to a new constraint, which need not be valid. */
+static bool drops_constraint(const AlterTableStmt *alter, TableConstraint check)
 {
 	ListCell *cell;
 
 	foreach (cell, alter->cmds)
-		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_DropConstraint &&
-			strcmp(lfirst_node(AlterTableCmd, cell)->name, name) == 0)
+	{
+		const AlterTableCmd *command = lfirst(cell);
+
+		if ((command->subtype == AT_DropConstraint && strcmp(command->name, check.name) == 0) ||
+			(command->subtype == AT_DropColumn && uses_column(check, command->name)))
 			return true;
+	}
 	return false;
 }
 
@@ -105,7 +127,8 @@ static List *invalidate_checks(const AlterTableStmt *alter)
 
 	foreach (inheritor, find_all_inheritors(table, AccessExclusiveLock, NULL))
 		foreach (name, catalog_query(VALID_CHECKS, psprintf("%u", lfirst_oid(inheritor))))
-			if (lfirst_oid(inheritor) != table || !drops_constraint(alter, lfirst(name)))
+			if (lfirst_oid(inheritor) != table ||
+				!drops_constraint(alter, (TableConstraint){table, lfirst(name)}))
 			{
 				TableConstraint *check = palloc(sizeof(*check));
 

@@ -45,6 +45,11 @@ ALTER TABLE counted ADD CONSTRAINT small CHECK (id < 9) NOT VALID;
 CREATE TABLE heir () INHERITS (counted);
 SQL
 
+replays('a constraint that is replaced with its column', <<'SQL', "SELECT convalidated FROM pg_constraint WHERE conname = 'stock_b_check'", 'f');
+CREATE TABLE stock (a int, b int CHECK (b > 0));
+ALTER TABLE stock ALTER a TYPE bigint, DROP b, ADD b int, ADD CHECK (b > 1) NOT VALID;
+SQL
+
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
 CREATE TABLE customers (a int, b int);
 CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
@@ -94,7 +99,7 @@ ALTER TABLE visits ATTACH PARTITION old_visits DEFAULT;
 DROP TABLE of_visits;
 SQL
 
-replays('a foreign partition with a volatile bound', <<'SQL', 'SELECT count(*) FROM pg_foreign_table', 1);
+replays('a foreign partition with a volatile bound', <<'SQL', "SELECT relispartition FROM pg_class WHERE relname = 'far_draws'", 't');
 CREATE FOREIGN DATA WRAPPER inert; CREATE SERVER far FOREIGN DATA WRAPPER inert;
 CREATE TABLE draws (n float8) PARTITION BY LIST (n);
 CREATE FOREIGN TABLE far_draws PARTITION OF draws FOR VALUES IN (random()) SERVER far;
