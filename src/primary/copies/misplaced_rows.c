@@ -6,92 +6,158 @@
  */
 #include "postgres.h"
 
-#include "catalog/partition.h"
-#include "catalog/pg_class.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/tupconvert.h"
+#include "access/xact.h"
 #include "catalog/pg_inherits.h"
-#include "executor/spi.h"
-#include "miscadmin.h"
+#include "executor/execPartition.h"
+#include "executor/executor.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg_compat.h"
 #include "primary/catalogs/description.h"
 #include "primary/copies/misplaced_rows.h"
 #include "primary/identity.h"
 #include "primary/objects.h"
+#include "primary/term/term.h"
 #include "shared/workers.h"
 
-#define FIND_MISPLACED                                                                                       \
-	"SELECT format('SELECT FROM %s WHERE NOT (%s) LIMIT 1', $1::oid::regclass, "                             \
-	"pg_get_partition_constraintdef($1::oid))"
-/* An update through the root moves a row that violates its partition's constraint, even if it changes nothing. */
-#define MOVE_MISPLACED                                                                                       \
-	"SELECT format('UPDATE %s SET %I = %I WHERE tableoid = %s AND NOT (%s)', attrelid::regclass, "           \
-	"attname, attname, $1::oid, pg_get_partition_constraintdef($1::oid)) FROM pg_attribute "                 \
-	"WHERE attrelid = pg_partition_root($1::oid) AND attnum > 0 AND NOT attisdropped "                       \
-	"AND attgenerated = '' AND attidentity = '' ORDER BY attnum LIMIT 1"
+/* Ancestors come first, because a row may have to leave a hashed table that is itself a hash partition. */
+#define HASHED_TABLES                                                                                        \
+	"SELECT partrelid FROM pg_partitioned_table WHERE partstrat = 'h' "                                      \
+	"ORDER BY (SELECT count(*) FROM pg_partition_ancestors(partrelid))"
 
-/* Runs the statement that the query generates for a partition, and returns its row count.  A key can call users' functions (M16). */
-static uint64 run_as_owner(Oid table, const char *query, Oid partition)
+typedef struct Repair
 {
-	const char *sql = linitial(catalog_query(query, psprintf("%u", partition)));
-	Identity identity = replay_become_found((TableOwner){relation_owner(table), true});
-	int security;
-	Oid owner;
-	uint64 n_rows;
+	ModifyTableState *state;        /* of the hashed table, for tuple routing */
+	PartitionTupleRouting *routing; /* NULL if the rows are only counted */
+	ResultRelInfo *partition;       /* the one that is being scanned */
+	uint64 n_misplaced;
+} Repair;
 
-	GetUserIdAndSecContext(&owner, &security);
-	SetUserIdAndSecContext(owner, security | SECURITY_NOFORCE_RLS);
-	SPI_connect();
-	if (SPI_execute(sql, false, 0) < 0)
-		elog(ERROR, "could not run \"%s\"", sql);
-	n_rows = SPI_processed;
-	SPI_finish();
-	replay_restore(identity);
-	return n_rows;
+/* Partition keys and indexes can call users' functions (M16). */
+static Identity become_owner(const ResultRelInfo *table)
+{
+	return replay_become_found((TableOwner){table->ri_RelationDesc->rd_rel->relowner, true});
 }
 
-/* Queries would miss rows and accept duplicate keys, so they are locked out as soon as one misplaced row is found. */
-static uint64 move_rows(Oid table)
+static ResultRelInfo *result_of(Relation table)
 {
-	uint64 n_moved = 0;
+	ResultRelInfo *result = makeNode(ResultRelInfo);
+
+	InitResultRelInfo(result, table, 0, NULL, 0);
+	return result;
+}
+
+/* Returns a new slot, with the columns in that table's order. */
+static TupleTableSlot *convert_row(TupleTableSlot *row, const ResultRelInfo *table)
+{
+	TupleDesc columns = RelationGetDescr(table->ri_RelationDesc);
+	TupleTableSlot *copy = MakeSingleTupleTableSlot(columns, &TTSOpsVirtual);
+	TupleConversionMap *map = convert_tuples_by_name(row->tts_tupleDescriptor, columns);
+
+	return map != NULL ? execute_attr_map_slot(map->attrMap, row, copy) : ExecCopySlot(copy, row);
+}
+
+/* The application has changed nothing, so no trigger, rule or CHECK may run.  The commit finds these writes without a trigger (M30). */
+static void move_row(Repair *repair, TupleTableSlot *row)
+{
+	EState *executor = repair->state->ps.state;
+	ResultRelInfo *table = repair->state->resultRelInfo;
+	TupleTableSlot *routed = convert_row(row, table);
+	ResultRelInfo *target = ExecFindPartition(repair->state, table, repair->routing, routed, executor);
+	TupleTableSlot *moved = convert_row(row, target);
+	Identity identity;
+
+	if (!relation_has_replicated_rows(RelationGetRelid(target->ri_RelationDesc)))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot move a row into foreign or unlogged partition \"%s\"",
+							   RelationGetRelationName(target->ri_RelationDesc))));
+	identity = become_owner(target);
+	simple_table_tuple_insert(target->ri_RelationDesc, moved);
+	(void) compat_insert_index_tuples(target, moved, executor, false);
+	replay_restore(identity);
+	simple_table_tuple_delete(repair->partition->ri_RelationDesc, &row->tts_tid, GetActiveSnapshot());
+	ExecDropSingleTupleTableSlot(moved);
+	ExecDropSingleTupleTableSlot(routed);
+}
+
+static void check_row(ReplicatedTable *partition, TupleTableSlot *row, void *argument)
+{
+	Repair *repair = argument;
+
+	ResetPerTupleExprContext(repair->state->ps.state);
+	if (ExecPartitionCheck(repair->partition, row, repair->state->ps.state, false))
+		return;
+	repair->n_misplaced++;
+	if (repair->routing != NULL)
+		move_row(repair, row);
+}
+
+/* Returns the number of misplaced rows.  Queries would miss them and accept duplicate keys, so a move locks them out. */
+static uint64 scan_partitions(Oid id, bool moves_rows)
+{
+	LOCKMODE lock = moves_rows ? AccessExclusiveLock : AccessShareLock;
+	Relation table = try_table_open(id, lock);
+	Repair repair = {.state = makeNode(ModifyTableState)};
+	Identity identity;
+	List *members;
 	ListCell *cell;
 
-	foreach (cell, find_all_inheritors(table, AccessShareLock, NULL))
-	{
-		Oid partition = lfirst_oid(cell);
-		Oid root;
+	if (table == NULL)
+		return 0;
+	members = find_all_inheritors(id, lock, NULL);
+	PushActiveSnapshot(GetLatestSnapshot());
+	repair.state->operation = CMD_INSERT;
+	repair.state->ps.state = CreateExecutorState();
+	repair.state->resultRelInfo = repair.state->rootResultRelInfo = result_of(table);
+	identity = become_owner(repair.state->resultRelInfo);
+	if (moves_rows)
+		repair.routing = ExecSetupPartitionTupleRouting(repair.state->ps.state, table);
+	foreach (cell, members)
+		if (relation_has_replicated_rows(lfirst_oid(cell)))
+		{
+			ReplicatedTable *partition = replicated_open_keyless(lfirst_oid(cell), lock);
 
-		if (get_rel_relkind(partition) != RELKIND_RELATION ||
-			run_as_owner(partition, FIND_MISPLACED, partition) == 0)
-			continue;
-		root = llast_oid(get_partition_ancestors(partition));
-		LockRelationOid(root, AccessExclusiveLock);
-		n_moved += run_as_owner(root, MOVE_MISPLACED, partition);
-	}
-	return n_moved;
+			repair.partition = result_of(partition->relation);
+			replicated_scan(partition, check_row, &repair);
+			replicated_close(partition);
+		}
+	if (moves_rows)
+		ExecCleanupTupleRouting(repair.state, repair.routing);
+	replay_restore(identity);
+	ExecResetTupleTable(repair.state->ps.state->es_tupleTable, false);
+	FreeExecutorState(repair.state->ps.state);
+	PopActiveSnapshot();
+	table_close(table, NoLock);
+	return repair.n_misplaced;
 }
 
+/* The first transaction releases its locks, so that the second does not deadlock by upgrading them. */
 static void repair_table(void *argument)
 {
-	/* The planner must not assume that rows satisfy their partition's constraint. */
-	static const WorkerSetting settings[] = {
-		{"lock_timeout", "0"}, {"constraint_exclusion", "off"}, {"enable_partition_pruning", "off"}};
 	Oid table = *(Oid *) argument;
-	uint64 n_moved;
+	uint64 n_misplaced;
 
 	worker_begin_transaction("checking hash partitions");
-	for (int i = 0; i < (int) lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
-								 true, 0, false);
-	PushActiveSnapshot(GetTransactionSnapshot());
-	LockRelationOid(table, AccessShareLock);
-	if ((n_moved = move_rows(table)) > 0)
+	(void) set_config_option("lock_timeout", "0", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	if ((n_misplaced = scan_partitions(table, false)) > 0)
 		ereport(LOG,
 				(errmsg("paxoskv is moving " UINT64_FORMAT " rows of table \"%s\" to other hash partitions",
-						n_moved, get_rel_name(table))));
-	PopActiveSnapshot();
+						n_misplaced, get_rel_name(table))));
+	worker_end_transaction();
+	if (n_misplaced == 0)
+		return;
+	worker_begin_transaction("repairing hash partitions");
+	(void) set_config_option("lock_timeout", "0", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	(void) term_begin_write("move rows between partitions");
+	(void) scan_partitions(table, true);
+	CommandCounterIncrement();
 	worker_end_transaction();
 }
 
@@ -103,7 +169,7 @@ void misplaced_rows_move(void)
 
 	worker_begin_transaction("checking hash partitions");
 	MemoryContextSwitchTo(TopMemoryContext);
-	foreach (cell, catalog_query("SELECT partrelid FROM pg_partitioned_table WHERE partstrat = 'h'", NULL))
+	foreach (cell, catalog_query(HASHED_TABLES, NULL))
 	{
 		Oid table = atooid(lfirst(cell));
 

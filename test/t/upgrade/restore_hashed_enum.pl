@@ -27,11 +27,16 @@ CREATE TABLE h0 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 0); CREATE 
 INSERT INTO h SELECT unnest(enum_range(NULL::letter));
 CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END';
 CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON h FOR EACH ROW EXECUTE FUNCTION refuse();
+ALTER TABLE h ENABLE ALWAYS TRIGGER refuse, ADD CHECK (false) NOT VALID;
+CREATE RULE ignore AS ON UPDATE TO h DO INSTEAD NOTHING; ALTER TABLE h ENABLE ALWAYS RULE ignore;
+CREATE TABLE wide (l letter, t text) PARTITION BY HASH (l); CREATE TABLE wide0 (t text, l letter) PARTITION BY LIST (length(t));
+ALTER TABLE wide ATTACH PARTITION wide0 FOR VALUES WITH (MODULUS 2, REMAINDER 0); CREATE TABLE wide00 PARTITION OF wide0 DEFAULT;
+CREATE TABLE wide1 PARTITION OF wide FOR VALUES WITH (MODULUS 2, REMAINDER 1); INSERT INTO wide SELECT l, repeat(l::text, 1000000) FROM h;
 CREATE TABLE refers (l letter REFERENCES h ON DELETE CASCADE); INSERT INTO refers TABLE h;
 SQL
 
 my $new = PaxosKV::Primary->restored([ $old->back_up ]);
-my $found = 'SELECT count((SELECT 1 FROM h WHERE l = e)) FROM unnest(enum_range(NULL::letter)) AS e';
+my $found = 'SELECT count((SELECT 1 FROM h JOIN wide USING (l) WHERE l = e AND t = repeat(e::text, 1000000))) FROM unnest(enum_range(NULL::letter)) AS e';
 $new->comes_to_show(1, $found, 10, 'after a restore, every row is found by its key');
 is($new->query(1, 'SELECT count(*) FROM refers JOIN h USING (l)'), 10, '... and no trigger or foreign key has acted');
 
