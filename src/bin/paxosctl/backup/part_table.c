@@ -60,8 +60,13 @@ bool part_check_key(struct part *part)
 	if (part->key == NULL || part->is_multi_writer)
 		return true;
 	is_unique = part_value_of(
-		part, format_text("SELECT count(*) = count(DISTINCT ROW(%s)::text COLLATE \"C\") FROM %s", part->key,
-						  part->current));
+		part,
+		format_text(
+			"SELECT CASE WHEN EXISTS (SELECT FROM pg_constraint JOIN pg_index ON indexrelid = conindid "
+			"WHERE conrelid = %s::regclass AND indisvalid AND pg_get_constraintdef(oid) = 'PRIMARY KEY (' || "
+			"%s || ')') "
+			"THEN true ELSE (SELECT count(*) = count(DISTINCT ROW(%s)::text COLLATE \"C\") FROM %s) END",
+			part_literal(part, part->table), part_literal(part, part->key), part->key, part->current));
 	if (is_unique == NULL || is_unique[0] == 't')
 		return is_unique != NULL;
 	can_replace = part_value_of(part, format_text("SELECT %s", has_same_columns(part)));
@@ -160,11 +165,10 @@ static const char *disable_triggers(struct part *part)
 }
 
 /* DDL can write to other tables too, through an extension's script or an event trigger, so those writes are counted beforehand. */
-static bool count_earlier_writes(struct part *part, const char **counts)
+static const char *count_earlier_writes(struct part *part)
 {
-	*counts = part_value_of(
-		part, copy_text("SELECT ARRAY(SELECT ROW(relid, writes)::text FROM " WRITTEN_TABLES ")"));
-	return *counts != NULL;
+	return part_value_of(part,
+						 copy_text("SELECT ARRAY(SELECT ROW(relid, writes)::text FROM " WRITTEN_TABLES ")"));
 }
 
 /* Foreign keys with CASCADE or SET NULL can change rows that the user has not asked to restore. */
@@ -201,10 +205,10 @@ static bool write_at_once(struct part *part)
 	const char *replaces = check_has_statistics(part) ? replaces_rows(part) : NULL;
 	const char *add_checks = replaces != NULL ? part_suspend_checks(part) : NULL;
 	const char *enable_triggers = add_checks != NULL ? disable_triggers(part) : NULL;
-	const char *earlier_writes;
+	const char *earlier_writes = enable_triggers != NULL ? count_earlier_writes(part) : NULL;
 
-	return enable_triggers != NULL && count_earlier_writes(part, &earlier_writes) &&
-		   write_changes(part, "true", replaces[0] == 't') && check_side_effects(part, earlier_writes) &&
+	return earlier_writes != NULL && write_changes(part, "true", replaces[0] == 't') &&
+		   check_side_effects(part, earlier_writes) &&
 		   part_run(part, part->target, copy_text(enable_triggers)) &&
 		   part_run(part, part->target, copy_text(add_checks)) &&
 		   (!part->forces_row_security ||
