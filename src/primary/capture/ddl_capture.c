@@ -574,10 +574,11 @@ static void check_replicable(const Ddl *ddl)
 	ListCell *cell;
 
 	if (effects_are_observed())
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot replicate DDL that runs inside another DDL statement"),
-				 errhint("Run it separately instead of from an event trigger, a default or a query.")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot replicate DDL that runs inside another DDL statement"),
+						errhint("Run it separately instead of from an event trigger, a default or a query. "
+								"A superuser can skip an extension's event triggers by setting "
+								"session_replication_role to \"replica\".")));
 	term_check_members(NULL);
 	statement_check_sources(ddl->statement);
 	check_attached_indexes(ddl);

@@ -134,21 +134,46 @@ static bool has_like_clause(const Node *statement)
 	return false;
 }
 
+/* Whether the statement can create constraints, and choose the names of their indexes. */
+static bool can_name_indexes(const Node *statement)
+{
+	const List *commands = IsA(statement, AlterTableStmt) ? ((const AlterTableStmt *) statement)->cmds : NIL;
+
+	return IsA(statement, CreateStmt) ||
+		   (commands != NIL && linitial_node(AlterTableCmd, commands)->subtype != AT_AttachPartition);
+}
+
+/* PostgreSQL appends a number if a name is taken, possibly by an invalid index that no other node has. */
+static bool has_numbered_index(const List *relations)
+{
+	ListCell *cell;
+
+	foreach (cell, relations)
+	{
+		const char *name = get_rel_name(lfirst_oid(cell));
+
+		if (OidIsValid(IndexGetRelation(lfirst_oid(cell), true)) &&
+			isdigit((unsigned char) name[strlen(name) - 1]))
+			return true;
+	}
+	return false;
+}
+
 static char *place_below(Oid index, Oid table)
 {
 	return psprintf("%s %s", catalog_object_name(RelationRelationId, table),
 					get_rel_name(llast_oid(lcons_oid(index, get_partition_ancestors(index)))));
 }
 
-/* Identifies a partition's index by its table and its topmost parent, and one from LIKE by its definition.  Otherwise returns NULL. */
-static char *place_of(Oid index, bool is_from_like)
+/* Identifies a partition's index by its table and its topmost parent, and any other by its definition or, if that is not wanted, as NULL. */
+static char *place_of(Oid index, bool by_definition)
 {
 	Oid table = IndexGetRelation(index, true);
 
 	if (!OidIsValid(table) || get_rel_relkind(table) == RELKIND_TOASTVALUE)
 		return NULL;
 	if (!get_rel_relispartition(index))
-		return is_from_like ? linitial(catalog_query(NAMELESS_DEFINITION, psprintf("%u", index))) : NULL;
+		return by_definition ? linitial(catalog_query(NAMELESS_DEFINITION, psprintf("%u", index))) : NULL;
 	return place_below(index, table);
 }
 
@@ -179,12 +204,14 @@ List *index_names_at_stake(const Node *statement, const List *created)
 
 List *index_names_describe(const Node *statement, const List *relations)
 {
+	bool by_definition =
+		has_like_clause(statement) || (can_name_indexes(statement) && has_numbered_index(relations));
 	List *texts = NIL;
 	ListCell *cell;
 
 	foreach (cell, relations)
 	{
-		char *place = place_of(lfirst_oid(cell), has_like_clause(statement));
+		char *place = place_of(lfirst_oid(cell), by_definition);
 
 		if (place != NULL)
 			texts = lappend(lappend(texts, place), get_rel_name(lfirst_oid(cell)));
@@ -269,10 +296,10 @@ static void take_name(Oid index, const char *name, const List *created)
 	rename_index(index, name);
 }
 
-/* Returns whether the index was out of place.  Equal indexes from LIKE share a place, and each may have any of its names. */
-static bool correct_index(Oid index, bool is_from_like, const List *created, const List *texts)
+/* Returns whether the index was out of place.  Equal indexes share a place, and each may have any of its names. */
+static bool correct_index(Oid index, bool by_definition, const List *created, const List *texts)
 {
-	const char *place = place_of(index, is_from_like);
+	const char *place = place_of(index, by_definition);
 	const char *name = NULL;
 
 	for (int i = 0; place != NULL && i + 1 < list_length(texts); i += 2)
@@ -290,14 +317,13 @@ static bool correct_index(Oid index, bool is_from_like, const List *created, con
 /* Partitioned indexes come first, because they take their own partitions along.  Each correction settles one place. */
 void index_names_adopt(const Node *statement, const List *created, const List *texts)
 {
-	/* Running the statement has removed its LIKE clauses. */
-	bool is_from_like = IsA(statement, CreateStmt) && ((const CreateStmt *) statement)->partbound == NULL;
+	bool by_definition = can_name_indexes(statement);
 	ListCell *cell;
 
 	for (const char *kind = "Ii"; texts != NIL && *kind != '\0'; kind++)
 		foreach (cell, index_names_at_stake(statement, created))
 			for (int i = 0; i < list_length(texts) && get_rel_relkind(lfirst_oid(cell)) == *kind; i++)
-				if (!correct_index(lfirst_oid(cell), is_from_like, created, texts))
+				if (!correct_index(lfirst_oid(cell), by_definition, created, texts))
 					break;
 }
 

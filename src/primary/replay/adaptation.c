@@ -125,14 +125,21 @@ static void adapt_alter_table(AlterTableStmt *alter, const char *result)
 	}
 }
 
+static bool is_invalid_index(Oid relation)
+{
+	return get_rel_relkind(relation) == RELKIND_INDEX && !get_index_isvalid(relation);
+}
+
 void replay_drop_invalid_index(Oid table, const char *name)
 {
 	ObjectAddress index = {RelationRelationId, get_relname_relid(name, get_rel_namespace(table)), 0};
 
-	if (get_rel_relkind(index.objectId) != RELKIND_INDEX || get_index_isvalid(index.objectId))
+	if (!is_invalid_index(index.objectId))
 		return;
+	/* A local REINDEX CONCURRENTLY may finish during this wait. */
 	LockRelationOid(table, AccessExclusiveLock);
-	performDeletion(&index, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
+	if (is_invalid_index(index.objectId))
+		performDeletion(&index, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
 }
 
 /* An interrupted CREATE INDEX CONCURRENTLY, as the primary or in the index builder, may have left an index of that name. */

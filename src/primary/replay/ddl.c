@@ -14,6 +14,7 @@
 #include "commands/tablecmds.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "parser/parse_coerce.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
@@ -31,6 +32,7 @@
 #include "primary/capture/ddl_effects.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/sequences.h"
+#include "primary/catalogs/catalog_rows.h"
 #include "primary/catalogs/index_choices.h"
 #include "primary/database_objects.h"
 #include "primary/local_objects.h"
@@ -44,6 +46,7 @@
 
 static bool is_replaying_ddl = false;
 static bool confines_functions = false;
+static bool defines_partition_key = false;
 static Oid index_owner = InvalidOid; /* if the confined statement is about an index */
 bool replay_suspends_domains = false;
 bool replay_skips_confined_calls = false;
@@ -81,9 +84,18 @@ static Datum do_nothing(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-static Datum return_null(PG_FUNCTION_ARGS)
+/* NULL would reduce a partition key such as "a % f()" to a constant, which PostgreSQL rejects. */
+static Datum return_substitute(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_NULL();
+	Oid type = getBaseType(get_func_rettype(fcinfo->flinfo->fn_oid));
+	Oid input;
+	Oid parameter;
+
+	if (!defines_partition_key ||
+		(TypeCategory(type) != TYPCATEGORY_NUMERIC && TypeCategory(type) != TYPCATEGORY_STRING))
+		PG_RETURN_NULL();
+	getTypeInputInfo(type, &input, &parameter);
+	return OidInputFunctionCall(input, "1", parameter, -1);
 }
 
 bool replay_confines_function(Oid function)
@@ -109,7 +121,7 @@ void replay_confine_function(FmgrHookEventType event, FmgrInfo *function)
 							   security);
 		depth = 1;
 		if (replay_skips_confined_calls)
-			function->fn_addr = return_null;
+			function->fn_addr = return_substitute;
 	}
 	else if (event != FHET_START && depth > 0 && --depth == 0)
 		SetUserIdAndSecContext(caller, security);
@@ -199,6 +211,21 @@ static void forget_dropped_partitions(Oid table)
 	CommandCounterIncrement();
 }
 
+/* A former primary keeps the indexes whose concurrent builds failed there, and ALTER TABLE may need their names. */
+static void drop_invalid_indexes(Oid table)
+{
+	ListCell *cell;
+
+	foreach (cell, catalog_rows(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, table))
+	{
+		Form_pg_index index = (Form_pg_index) GETSTRUCT(((CatalogRow *) lfirst(cell))->tuple);
+		const char *name = index->indisvalid ? NULL : get_rel_name(index->indexrelid);
+
+		if (name != NULL && !get_rel_relispartition(index->indexrelid))
+			replay_drop_invalid_index(table, name);
+	}
+}
+
 static bool is_about_index(const Node *statement)
 {
 	const AlterTableStmt *alter = (const AlterTableStmt *) statement;
@@ -222,6 +249,7 @@ static void choose_confinement(const DdlStep *step, Node *statement)
 	Oid indexed = is_of_dump && is_about_index(statement) ? statement_relation(statement) : InvalidOid;
 
 	index_owner = OidIsValid(indexed) ? relation_owner(indexed) : InvalidOid;
+	defines_partition_key = IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL;
 	confines_functions = is_of_dump && !superuser_arg(index_owner);
 }
 
@@ -253,6 +281,8 @@ static void run_ddl(void *argument)
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
 		step->table = statement_relation(statement);
 	forget_dropped_partitions(step->table);
+	if (step->digest != NIL)
+		drop_invalid_indexes(step->table);
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))

@@ -42,7 +42,7 @@ extern void replay_finish(StepReplay *replay);
 
 /* Set while a dump is loaded; see domain_suspend_checks(). */
 extern bool replay_suspends_domains;
-/* Makes the functions that the next DDL step would confine return NULL instead of running. */
+/* Makes the functions that the next DDL step would confine return a substitute instead of running. */
 extern bool replay_skips_confined_calls;
 
 /* These take the fields of a STEP_DDL. */

@@ -50,6 +50,12 @@ CREATE TABLE stock (a int, b int CHECK (b > 0));
 ALTER TABLE stock ALTER a TYPE bigint, DROP b, ADD b int, ADD CHECK (b > 1) NOT VALID;
 SQL
 
+$cluster->query($primary, 'CREATE TABLE twice AS SELECT 1 AS a FROM generate_series(1, 2)');
+$cluster->try($primary, 'CREATE UNIQUE INDEX CONCURRENTLY twice_a_key ON twice (a)');
+replays('a name that an invalid index has taken', <<'SQL', "SELECT conname FROM pg_constraint WHERE conrelid = 'twice'::regclass", 'twice_a_key1');
+DELETE FROM twice; ALTER TABLE twice ADD UNIQUE (a); DROP INDEX twice_a_key;
+SQL
+
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
 CREATE TABLE customers (a int, b int);
 CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
@@ -226,7 +232,11 @@ probe($cluster, $secondary, 'all of this survives a snapshot');
 is($session->run(60, 'SELECT WHERE false', $range)->{out}, $before, '... also in a session that has used the old types');
 is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, '... after which the nodes agree');
 probe(PaxosKV::Primary->restored([ $cluster->back_up ]), 1, 'it survives a restore');
+$cluster->query($primary, 'CREATE TABLE thrice AS SELECT 1 AS a FROM generate_series(1, 3)');
+$cluster->try($primary, 'CREATE UNIQUE INDEX CONCURRENTLY thrice_a_key ON thrice (a)');
 $cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DELETE FROM stale; DROP SERVER crm CASCADE; DROP TYPE span");
+$cluster->query($secondary, 'DELETE FROM thrice; ALTER TABLE thrice ADD UNIQUE (a)');
+is($cluster->try($primary, 'TABLE thrice')->{err}, '', "a former primary's invalid index gives up its name");
 $cluster->is_same_everywhere('after a switchover');
 
 done_testing();
