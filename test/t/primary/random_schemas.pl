@@ -164,7 +164,7 @@ my %events = (
 	switchover => sub {
 		my ($id) = @_;
 		# Both sessions start over, because a stale plan in PL/pgSQL can decide an outcome.
-		my $prepared = query_plain(q{SELECT string_agg(statement, ';') FROM pg_prepared_statements});
+		my $prepared = query_plain(q{SELECT string_agg(DISTINCT statement, ';') FROM pg_prepared_statements});
 		($plain_session, $primary_session) = (connect_to($plain), undef);
 		query_plain($prepared) if $prepared ne '';
 		$cluster->query($id, "SELECT paxos_transfer_primary($id)");
