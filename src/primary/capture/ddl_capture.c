@@ -138,6 +138,32 @@ static void correct_string_syntax(Ddl *ddl)
 		ddl->settings = list_concat(ddl->settings, list_make2("standard_conforming_strings", other));
 }
 
+/* Only this node has its invalid indexes, so on the others such a name could mean an index in a later schema of the path. */
+static void qualify_dropped_indexes(Ddl *ddl)
+{
+	const DropStmt *drop = (const DropStmt *) ddl->statement;
+	StringInfoData sql;
+	ListCell *cell;
+
+	if (!IsA(drop, DropStmt) || drop->removeType != OBJECT_INDEX)
+		return;
+	initStringInfo(&sql);
+	appendStringInfo(&sql, "DROP INDEX %s%s", drop->concurrent ? "CONCURRENTLY " : "",
+					 drop->missing_ok ? "IF EXISTS " : "");
+	foreach (cell, drop->objects)
+	{
+		const RangeVar *name = makeRangeVarFromNameList(lfirst(cell));
+		const char *schema = get_namespace_name(get_rel_namespace(RangeVarGetRelid(name, NoLock, true)));
+
+		appendStringInfo(
+			&sql, "%s%s", foreach_current_index(cell) > 0 ? ", " : "",
+			quote_qualified_identifier(schema != NULL ? schema : name->schemaname, name->relname));
+	}
+	if (drop->behavior == DROP_CASCADE)
+		appendStringInfoString(&sql, " CASCADE");
+	ddl->sql = sql.data;
+}
+
 /* ---------------------------------------------------------------- what cannot be replicated (M15, M18) */
 
 static void check_dependencies(Oid catalog, Oid object)
@@ -446,40 +472,72 @@ static char *computed_result(const Ddl *ddl)
 																							: NULL;
 }
 
-/* Returns the first new column of a table that stores rows, and that was rewritten or not.  Returns NULL if there is none. */
-static const ObjectAddress *first_new_column(const Ddl *ddl, bool is_rewritten)
+/* Returns the addresses of the new columns of tables that store rows. */
+static List *new_columns(const Ddl *ddl)
 {
+	List *columns = NIL;
 	ListCell *cell;
 
 	foreach (cell, ddl->effects.touched)
 	{
-		const TouchedObject *touched = lfirst(cell);
-		Oid table = touched->address.objectId;
+		TouchedObject *touched = lfirst(cell);
 
 		if (touched->is_new && touched->address.objectSubId != 0 &&
-			get_rel_relkind(table) == RELKIND_RELATION &&
-			list_member_oid(ddl->effects.rewritten, table) == is_rewritten)
-			return &touched->address;
+			get_rel_relkind(touched->address.objectId) == RELKIND_RELATION)
+			columns = lappend(columns, &touched->address);
 	}
-	return NULL;
+	return columns;
+}
+
+static bool alters_composite_type(const Ddl *ddl)
+{
+	return get_rel_relkind(ddl->table) == RELKIND_COMPOSITE_TYPE;
+}
+
+/*
+ * Replay replaces defaults and USING clauses for all tables of a statement at once.  So if one table was rewritten, the others count
+ * as rewritten too.  So does a typed table that gets a domain's default, because ADD ATTRIBUTE has no clause that could carry the value.
+ */
+static void extend_rewrite(Ddl *ddl)
+{
+	List **tables = &ddl->effects.rewritten;
+	ListCell *member;
+	ListCell *cell;
+
+	if (!IsA(ddl->statement, AlterTableStmt))
+		return;
+	foreach (cell, new_columns(ddl))
+	{
+		const ObjectAddress *column = lfirst(cell);
+
+		if (*tables != NIL ||
+			(alters_composite_type(ddl) &&
+			 get_typdefault(get_atttype(column->objectId, (AttrNumber) column->objectSubId)) != NULL))
+			*tables = list_append_unique_oid(*tables, column->objectId);
+	}
+	foreach (cell, ((AlterTableStmt *) ddl->statement)->cmds)
+		if (*tables != NIL && lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
+			foreach (member, find_all_inheritors(ddl->table, NoLock, NULL))
+				if (get_rel_relkind(lfirst_oid(member)) == RELKIND_RELATION)
+					*tables = list_append_unique_oid(*tables, lfirst_oid(member));
 }
 
 /* A rewritten table needs no values, but gets nulls, because ADD COLUMN evaluates a default even for an empty table. */
 static char *added_values(const Ddl *ddl)
 {
-	const ObjectAddress *stored = first_new_column(ddl, false);
-	const ObjectAddress *column = stored != NULL ? stored : first_new_column(ddl, true);
+	const List *columns = new_columns(ddl);
+	const ObjectAddress *column = columns != NIL ? linitial(columns) : NULL;
 	StringInfoData values;
 	int settings;
 	bool replaces;
 
-	if (column == NULL)
+	if (column == NULL || alters_composite_type(ddl))
 		return NULL;
 	initStringInfo(&values);
 	settings = replicated_pin_settings();
 	replaces =
 		added_columns_append(&values, ddl->statement, column->objectId, (AttrNumber) column->objectSubId,
-							 stored != NULL ? ADDED_STORED : ADDED_NULL);
+							 ddl->effects.rewritten == NIL ? ADDED_STORED : ADDED_NULL);
 	replicated_unpin_settings(settings);
 	return replaces ? step_hex(values.data, (Size) values.len) : NULL;
 }
@@ -605,10 +663,12 @@ static void check_replicable(const Ddl *ddl)
 
 static void record(Ddl *ddl)
 {
-	List *filled = filled_tables(ddl);
+	List *filled;
 	List *created = effects_objects(&ddl->effects, RelationRelationId, true);
 	ListCell *cell;
 
+	extend_rewrite(ddl);
+	filled = filled_tables(ddl);
 	take_lock(ddl);
 	check_replicable(ddl);
 	effects_number_types(&ddl->effects, ddl->statement);
@@ -680,6 +740,7 @@ static void prepare(Ddl *ddl)
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
+	qualify_dropped_indexes(ddl);
 	ddl->key_indexes = key_indexes_describe(ddl->statement);
 	ddl->effects.chooses_type_oids = ddl->holds_lock;
 	if (ddl->named == PLACED_REPLICATED || IsA(ddl->statement, AlterEnumStmt))

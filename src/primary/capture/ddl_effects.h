@@ -30,7 +30,7 @@ typedef struct StatementEffects
 	bool changes_settings; /* of the database or a role */
 	List *touched;         /* TouchedObject: created or altered; some may be gone again */
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
-	List *rewritten;       /* OIDs of tables that got a new heap */
+	List *rewritten;       /* OIDs of tables that got a new heap, or are sent as if they had */
 	List *written;         /* OIDs of tables whose rows an extension's script has changed */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */

@@ -56,6 +56,33 @@ replays('a name that an invalid index has taken', <<'SQL', "SELECT conname FROM 
 DELETE FROM twice; ALTER TABLE twice ADD UNIQUE (a); DROP INDEX twice_a_key;
 SQL
 
+$cluster->query($primary, 'CREATE SCHEMA tenant; CREATE TABLE tenant.twice AS SELECT 1 AS a FROM generate_series(1, 2)');
+for my $how ('', 'CONCURRENTLY')
+{
+	$cluster->try($primary, 'CREATE UNIQUE INDEX CONCURRENTLY "By a" ON tenant.twice (a)');
+	replays("DROP INDEX $how of an invalid index that hides another", <<"SQL", "SELECT schemaname FROM pg_indexes WHERE indexname = 'By a'", 'public');
+CREATE UNIQUE INDEX IF NOT EXISTS "By a" ON public.twice (a);
+SET search_path = tenant, public; DROP INDEX $how "By a";
+SQL
+}
+
+replays('a USING clause for a child that is not rewritten', <<'SQL', 'SELECT body FROM notes', 'kept');
+CREATE TABLE notes (body varchar(5)); CREATE TABLE memos (id uuid) INHERITS (notes); INSERT INTO memos VALUES ('kept');
+ALTER TABLE notes ALTER body TYPE text USING body::text, ADD id uuid DEFAULT gen_random_uuid();
+SQL
+
+replays('children that lack different columns', <<'SQL', 'SELECT pid, n FROM jobs');
+CREATE TABLE jobs (); CREATE TABLE new_jobs (id uuid, pid int) INHERITS (jobs); CREATE TABLE old_jobs (id uuid) INHERITS (jobs);
+INSERT INTO old_jobs DEFAULT VALUES;
+ALTER TABLE jobs ADD id uuid DEFAULT gen_random_uuid(), ADD n int DEFAULT 5, ADD pid int DEFAULT pg_backend_pid();
+SQL
+
+replays('an attribute whose domain has a default', <<'SQL', 'TABLE tasks');
+CREATE DOMAIN pid AS int DEFAULT pg_backend_pid();
+CREATE TYPE task AS (id int); CREATE TABLE tasks OF task; INSERT INTO tasks VALUES (1);
+ALTER TYPE task ADD ATTRIBUTE pid pid CASCADE;
+SQL
+
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
 CREATE TABLE customers (a int, b int);
 CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
