@@ -26,6 +26,7 @@
 #include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -494,29 +495,34 @@ static bool alters_composite_type(const Ddl *ddl)
 	return get_rel_relkind(ddl->table) == RELKIND_COMPOSITE_TYPE;
 }
 
-/*
- * Replay replaces defaults and USING clauses for all tables of a statement at once.  So if one table was rewritten, the others count
- * as rewritten too.  So does a typed table that gets a domain's default, because ADD ATTRIBUTE has no clause that could carry the value.
- */
+/* ADD ATTRIBUTE has no clause that could carry a domain's default, and without array_nulls no literal has a null element. */
+static bool value_can_travel(const Ddl *ddl, const ObjectAddress *column)
+{
+	Oid type = get_atttype(column->objectId, (AttrNumber) column->objectSubId);
+
+	if (alters_composite_type(ddl))
+		return get_typdefault(type) == NULL;
+	return Array_nulls || !(type_is_array_domain(type) || type_is_rowtype(type));
+}
+
+/* Replay replaces defaults and USING clauses for all tables of a statement at once, so if one table's rows are sent, all are. */
 static void extend_rewrite(Ddl *ddl)
 {
 	List **tables = &ddl->effects.rewritten;
+	bool sends_rows = *tables != NIL;
 	ListCell *member;
 	ListCell *cell;
 
 	if (!IsA(ddl->statement, AlterTableStmt))
 		return;
 	foreach (cell, new_columns(ddl))
-	{
-		const ObjectAddress *column = lfirst(cell);
-
-		if (*tables != NIL ||
-			(alters_composite_type(ddl) &&
-			 get_typdefault(get_atttype(column->objectId, (AttrNumber) column->objectSubId)) != NULL))
-			*tables = list_append_unique_oid(*tables, column->objectId);
-	}
+		sends_rows |= !value_can_travel(ddl, lfirst(cell));
+	if (!sends_rows)
+		return;
+	foreach (cell, new_columns(ddl))
+		*tables = list_append_unique_oid(*tables, ((ObjectAddress *) lfirst(cell))->objectId);
 	foreach (cell, ((AlterTableStmt *) ddl->statement)->cmds)
-		if (*tables != NIL && lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
+		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
 			foreach (member, find_all_inheritors(ddl->table, NoLock, NULL))
 				if (get_rel_relkind(lfirst_oid(member)) == RELKIND_RELATION)
 					*tables = list_append_unique_oid(*tables, lfirst_oid(member));
@@ -527,6 +533,7 @@ static char *added_values(const Ddl *ddl)
 {
 	const List *columns = new_columns(ddl);
 	const ObjectAddress *column = columns != NIL ? linitial(columns) : NULL;
+	const char *currency = pstrdup(GetConfigOption("lc_monetary", false, false));
 	StringInfoData values;
 	int settings;
 	bool replaces;
@@ -535,6 +542,9 @@ static char *added_values(const Ddl *ddl)
 		return NULL;
 	initStringInfo(&values);
 	settings = replicated_pin_settings();
+	/* Replay reads the values with the statement's settings, and money has no format that all locales read alike. */
+	(void) set_config_option("lc_monetary", currency, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
 	replaces =
 		added_columns_append(&values, ddl->statement, column->objectId, (AttrNumber) column->objectSubId,
 							 ddl->effects.rewritten == NIL ? ADDED_STORED : ADDED_NULL);

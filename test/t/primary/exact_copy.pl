@@ -5,7 +5,13 @@ use strict;
 use warnings;
 
 use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
 use Test::More;
+
+# In this locale, "$1.50" means 150.  Few systems have it installed.
+my $locales = PostgreSQL::Test::Utils::tempdir();
+my $has_locale = system("localedef -i es_AR -f ISO-8859-1 '$locales/es_AR' >/dev/null 2>&1") == 0;
+local $ENV{LOCPATH} = $has_locale ? $locales : '';
 
 my $cluster = PaxosKV::Primary->new(nodes => 2);
 my $primary = $cluster->primary;
@@ -82,6 +88,17 @@ CREATE DOMAIN pid AS int DEFAULT pg_backend_pid();
 CREATE TYPE task AS (id int); CREATE TABLE tasks OF task; INSERT INTO tasks VALUES (1);
 ALTER TYPE task ADD ATTRIBUTE pid pid CASCADE;
 SQL
+
+replays('a default with a null element', <<'SQL', 'SELECT tags[1] IS NULL FROM notes', 't');
+SET array_nulls = off; ALTER TABLE notes ADD tags text[] DEFAULT ARRAY[NULL];
+SQL
+
+SKIP:
+{
+	skip 'localedef cannot compile es_AR', 1 if !$has_locale;
+	replays('a default in another currency', "SET lc_monetary = 'es_AR'; ALTER TABLE notes ADD price money DEFAULT 1.5",
+		'SELECT price::numeric FROM notes', '1.50');
+}
 
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
 CREATE TABLE customers (a int, b int);
