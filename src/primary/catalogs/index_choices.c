@@ -71,6 +71,17 @@ List *key_indexes_describe(const Node *statement)
 	return texts;
 }
 
+List *key_index_describe(Oid constraint)
+{
+	const CatalogRow *row = catalog_row(ConstraintRelationId, constraint);
+	Form_pg_constraint key = row != NULL ? (Form_pg_constraint) GETSTRUCT(row->tuple) : NULL;
+
+	if (key == NULL || key->contype != CONSTRAINT_FOREIGN)
+		return NIL;
+	return list_make4(get_namespace_name(key->connamespace), get_rel_name(key->conrelid),
+					  NameStr(key->conname), get_rel_name(key->conindid));
+}
+
 /* A key has a child for each partition of either table. */
 static void move_key(CatalogRow *row, Oid index)
 {

@@ -14,6 +14,8 @@
 /* Before a statement: these return and take the texts of ATTACHED_KEY_INDEXES. */
 extern List *key_indexes_describe(const Node *statement);
 extern void key_indexes_adopt(const List *texts);
+/* The same texts for a dump, which does not say which index a foreign key uses.  They are adopted after its creation. */
+extern List *key_index_describe(Oid constraint);
 
 /* After a statement: returns the relations that it has created, and the existing indexes that it may have attached. */
 extern List *index_names_at_stake(const Node *statement, const List *created);

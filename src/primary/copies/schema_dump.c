@@ -7,6 +7,7 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
@@ -26,6 +27,7 @@
 
 #include "client/relation_locks.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/copies/pg_dump.h"
 #include "primary/copies/schema_dump.h"
@@ -182,6 +184,8 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 		statement->type_oids = type_oids_append(NIL, script->object.classId, script->object.objectId);
 	if (starts_with(sql, "CREATE INDEX ") || starts_with(sql, "CREATE UNIQUE INDEX "))
 		statement->index_columns = column_names(script->object);
+	if (script->object.classId == ConstraintRelationId && strstr(sql, " FOREIGN KEY ") != NULL)
+		statement->key_index = key_index_describe(script->object.objectId);
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -956,6 +960,7 @@ void dump_send_statement(StepSink sink, const DumpStatement *statement)
 		fields = list_concat(
 			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));
 	fields = step_attach(fields, ATTACHED_INDEX_COLUMNS, statement->index_columns);
+	fields = step_attach(fields, ATTACHED_KEY_INDEXES, statement->key_index);
 	step_send(sink, STEP_DDL, step_attach(fields, ATTACHED_TYPE_OIDS, statement->type_oids));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(memory);

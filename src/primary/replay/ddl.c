@@ -302,7 +302,10 @@ static void run_ddl(void *argument)
 	if (step->digest != NIL)
 		(void) digest_note_indexes(&step->effects, statement);
 	if (replay_suspends_domains)
+	{
+		key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
 		domain_suspend_checks(statement);
+	}
 	local_objects_reveal(spared);
 	foreach (cell, restore != NULL ? default_restorers(restore, step->table, &step->effects) : NIL)
 		run_raw(lfirst(cell), sql);

@@ -100,7 +100,12 @@ SKIP:
 		'SELECT price::numeric FROM notes', '1.50');
 }
 
-replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE contype = 'f'", 'kept');
+replays('a foreign key to a primary key that is not the first index', <<'SQL', "SELECT conindid::regclass FROM pg_constraint WHERE conname = 'boss'", 'staff_pkey');
+CREATE TABLE staff (id int UNIQUE, boss int); ALTER TABLE staff ADD PRIMARY KEY (id);
+ALTER TABLE staff ADD CONSTRAINT boss FOREIGN KEY (boss) REFERENCES staff;
+SQL
+
+replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE confrelid = 'customers'::regclass", 'kept');
 CREATE TABLE customers (a int, b int);
 CREATE UNIQUE INDEX a1 ON customers (a); CREATE UNIQUE INDEX b1 ON customers (b);
 ALTER TABLE customers ADD CONSTRAINT a2 UNIQUE (a), ADD CONSTRAINT b2 UNIQUE (b);

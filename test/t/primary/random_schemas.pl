@@ -55,7 +55,7 @@ my %outcomes;    # the number of statements by SQLSTATE, over all seeds
 my $total = 0;
 
 # The state of one seed's run.
-my ($cluster, $plain, $primary_session, $plain_session, $transcript);
+my ($cluster, $plain, $primary_session, $plain_session, $transcript, $switchover_follows);
 
 # ---------------------------------------------------------------- statements
 
@@ -89,6 +89,8 @@ sub error_class { my ($result) = @_; return $result->{state} =~ s/^(?:2[23]...|5
 sub run_statement
 {
 	my ($sql) = @_;
+	# This reorders the indexes of one node, so a later primary could choose another of two equal ones than the plain server.
+	$sql =~ s/REINDEX INDEX\K CONCURRENTLY// if $switchover_follows;
 	print $transcript "$sql;\n";
 	$total++;
 	$primary_session //= connect_to($cluster->node($cluster->primary));
@@ -208,8 +210,9 @@ sub generate
 	my $start = $total;
 	for my $round (1 .. @rounds)
 	{
+		$switchover_follows = $round < @rounds;
 		$generator->step while $total < $start + $count * $round / @rounds;
-		run_event($_, $random->between(0, 1)) for 'compare', @{ $rounds[ $round - 1 ] }, $round < @rounds ? 'switchover' : ();
+		run_event($_, $random->between(0, 1)) for 'compare', @{ $rounds[ $round - 1 ] }, $switchover_follows ? 'switchover' : ();
 	}
 	return;
 }
