@@ -473,23 +473,6 @@ static char *computed_result(const Ddl *ddl)
 																							: NULL;
 }
 
-/* Returns the addresses of the new columns of tables that store rows. */
-static List *new_columns(const Ddl *ddl)
-{
-	List *columns = NIL;
-	ListCell *cell;
-
-	foreach (cell, ddl->effects.touched)
-	{
-		TouchedObject *touched = lfirst(cell);
-
-		if (touched->is_new && touched->address.objectSubId != 0 &&
-			get_rel_relkind(touched->address.objectId) == RELKIND_RELATION)
-			columns = lappend(columns, &touched->address);
-	}
-	return columns;
-}
-
 static bool alters_composite_type(const Ddl *ddl)
 {
 	return get_rel_relkind(ddl->table) == RELKIND_COMPOSITE_TYPE;
@@ -515,11 +498,11 @@ static void extend_rewrite(Ddl *ddl)
 
 	if (!IsA(ddl->statement, AlterTableStmt))
 		return;
-	foreach (cell, new_columns(ddl))
+	foreach (cell, effects_new_columns(&ddl->effects))
 		sends_rows |= !value_can_travel(ddl, lfirst(cell));
 	if (!sends_rows)
 		return;
-	foreach (cell, new_columns(ddl))
+	foreach (cell, effects_new_columns(&ddl->effects))
 		*tables = list_append_unique_oid(*tables, ((ObjectAddress *) lfirst(cell))->objectId);
 	foreach (cell, ((AlterTableStmt *) ddl->statement)->cmds)
 		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
@@ -531,7 +514,7 @@ static void extend_rewrite(Ddl *ddl)
 /* A rewritten table needs no values, but gets nulls, because ADD COLUMN evaluates a default even for an empty table. */
 static char *added_values(const Ddl *ddl)
 {
-	const List *columns = new_columns(ddl);
+	const List *columns = effects_new_columns(&ddl->effects);
 	const ObjectAddress *column = columns != NIL ? linitial(columns) : NULL;
 	const char *currency = pstrdup(GetConfigOption("lc_monetary", false, false));
 	StringInfoData values;
@@ -583,7 +566,7 @@ static List *add_attachments(List *fields, Ddl *ddl)
 	fields =
 		step_attach(fields, ATTACHED_INDEX_NAMES,
 					index_names_describe(ddl->statement, digest_note_indexes(&ddl->effects, ddl->statement)));
-	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects));
+	return step_attach(fields, ATTACHED_DIGEST, digest_make(&ddl->effects, filled_tables(ddl)));
 }
 
 static void record_text(Ddl *ddl)

@@ -3,20 +3,30 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "catalog/index.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
+#include "base/state_hash.h"
 #include "primary/capture/ddl_digest.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/capture/send_rows.h"
+#include "primary/catalogs/catalog_rows.h"
 #include "primary/catalogs/description.h"
 #include "primary/catalogs/index_choices.h"
 
 #define CREATED '+'
 #define CHANGED '='
 #define DROPPED '-'
+
+/* The entry of a dropped index has this before its qualified name, and its state in place of a hash. */
+#define INDEX_PREFIX "index "
+#define WAS_VALID "valid"
 
 typedef struct Entry
 {
@@ -102,7 +112,58 @@ static List *sorted_reports(const StatementEffects *effects)
 	return reports;
 }
 
-static List *entries_of(const StatementEffects *effects)
+static List *add_value(List *entries, const char *what, Oid table, const char *text)
+{
+	uint64 hash = text != NULL ? state_hash_bytes(0, text, (uint32) strlen(text)).low : 0;
+
+	return add_entry(entries,
+					 psprintf("%s of relation %s", what, catalog_object_name(RelationRelationId, table)),
+					 psprintf("%c%llx", CHANGED, (unsigned long long) hash));
+}
+
+/* Descriptions lack the values of added columns, which a copy or a rewrite moves into the rows, and bounds of user-defined types. */
+static List *add_computed_values(List *entries, const StatementEffects *effects, const List *filled)
+{
+	ListCell *cell;
+
+	foreach (cell, effects_new_columns(effects))
+	{
+		Oid table = ((ObjectAddress *) lfirst(cell))->objectId;
+		AttrNumber column = (AttrNumber) ((ObjectAddress *) lfirst(cell))->objectSubId;
+
+		if (relation_has_replicated_rows(table) && !list_member_oid(filled, table))
+			entries =
+				add_value(entries, psprintf("the value in new column %s", get_attname(table, column, false)),
+						  table, describe_added_value(table, column));
+	}
+	foreach (cell, effects->reparented)
+	{
+		const char *bound = describe_partition_bound(lfirst_oid(cell));
+
+		if (bound != NULL && relation_is_compared(lfirst_oid(cell)))
+			entries = add_value(entries, "the partition bound", lfirst_oid(cell), bound);
+	}
+	return entries;
+}
+
+/* If the table is gone too, it does not matter which indexes it had. */
+static List *add_dropped_indexes(List *entries, const StatementEffects *effects)
+{
+	ListCell *cell;
+
+	foreach (cell, effects->dropped_indexes)
+	{
+		const DroppedIndex *index = lfirst(cell);
+
+		if (relation_is_compared(index->table))
+			entries = add_entry(
+				entries, psprintf(INDEX_PREFIX "%s", quote_qualified_identifier(index->schema, index->name)),
+				psprintf("%c%s", DROPPED, index->was_valid ? WAS_VALID : ""));
+	}
+	return entries;
+}
+
+static List *entries_of(const StatementEffects *effects, const List *filled)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	MemoryContext memory = AllocSetContextCreate(caller, "paxoskv description", ALLOCSET_DEFAULT_SIZES);
@@ -130,6 +191,8 @@ static List *entries_of(const StatementEffects *effects)
 		previous = object;
 	}
 	MemoryContextDelete(memory);
+	entries = add_computed_values(entries, effects, filled);
+	entries = add_dropped_indexes(entries, effects);
 	replicated_unpin_settings(settings);
 	foreach (cell, effects->dropped)
 		entries = add_entry(entries, lfirst(cell), psprintf("%c", DROPPED));
@@ -137,14 +200,31 @@ static List *entries_of(const StatementEffects *effects)
 	return entries;
 }
 
-List *digest_make(const StatementEffects *effects)
+List *digest_make(const StatementEffects *effects, const List *filled)
 {
 	List *digest = list_make1(DESCRIPTION_FORMAT);
 	ListCell *cell;
 
-	foreach (cell, entries_of(effects))
+	foreach (cell, entries_of(effects, filled))
 		digest = lappend(lappend(digest, ((Entry *) lfirst(cell))->name), ((Entry *) lfirst(cell))->effect);
 	return digest;
+}
+
+/*
+ * A failed CREATE INDEX CONCURRENTLY leaves an invalid index that other nodes lack.  A canceled DROP INDEX CONCURRENTLY leaves one that
+ * is valid on other nodes, and missing from later copies.
+ */
+static bool is_harmless_index_drop(const Entry *own, const Entry *primary)
+{
+	const char *name = (own != NULL ? own : primary)->name;
+
+	if (strncmp(name, INDEX_PREFIX, strlen(INDEX_PREFIX)) != 0)
+		return false;
+	if (own != NULL)
+		return primary != NULL || strcmp(own->effect + 1, WAS_VALID) != 0;
+	return strcmp(primary->effect + 1, WAS_VALID) != 0 ||
+		   catalog_query("SELECT 1 FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid",
+						 name + strlen(INDEX_PREFIX)) == NIL;
 }
 
 /*
@@ -153,6 +233,8 @@ List *digest_make(const StatementEffects *effects)
  */
 static const char *judge(const Entry *own, const Entry *primary)
 {
+	if (is_harmless_index_drop(own, primary))
+		return NULL;
 	if (own != NULL && primary != NULL)
 		return strcmp(own->effect + 1, primary->effect + 1) != 0
 				   ? "The statement has left it with another definition."
@@ -173,7 +255,7 @@ void digest_check(const StatementEffects *effects, const List *digest, int level
 		return;
 	for (int i = 1; i + 1 < list_length(digest); i += 2)
 		expected = add_entry(expected, list_nth(digest, i), list_nth(digest, i + 1));
-	found = entries_of(effects);
+	found = entries_of(effects, effects->rewritten);
 	for (int i = 0, j = 0; i < list_length(found) || j < list_length(expected);)
 	{
 		int order = i == list_length(found) ? 1
@@ -188,5 +270,28 @@ void digest_check(const StatementEffects *effects, const List *digest, int level
 			ereport(level, (errcode(ERRCODE_DATA_CORRUPTED),
 							errmsg("%s differs from the primary's", (order <= 0 ? own : primary)->name),
 							errdetail_internal("%s", detail)));
+	}
+}
+
+/* A table that the primary has rewritten, for whatever reason, was emptied by an earlier step (M13). */
+void digest_check_rewrites(const StatementEffects *effects)
+{
+	ListCell *cell;
+
+	foreach (cell, effects->rewritten)
+	{
+		Relation table;
+
+		if (!relation_has_replicated_rows(lfirst_oid(cell)))
+			continue;
+		table = table_open(lfirst_oid(cell), AccessShareLock);
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (table_has_rows(table))
+			ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
+							errmsg("relation %s differs from the primary's",
+								   catalog_object_name(RelationRelationId, lfirst_oid(cell))),
+							errdetail("The statement has rewritten its rows only on this node.")));
+		PopActiveSnapshot();
+		table_close(table, AccessShareLock);
 	}
 }

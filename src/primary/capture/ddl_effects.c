@@ -73,6 +73,17 @@ static void add_touched(Oid catalog, Oid object, int column, bool is_new)
 	observed->touched = lappend(observed->touched, touched);
 }
 
+static void note_dropped_index(Oid id)
+{
+	DroppedIndex *index = palloc(sizeof(*index));
+
+	*index = (DroppedIndex){get_namespace_name(get_rel_namespace(id)), get_rel_name(id),
+							IndexGetRelation(id, false), get_index_isvalid(id)};
+	observed->dropped_indexes = lappend(observed->dropped_indexes, index);
+	if (!index->was_valid)
+		observed->dropped_invalid_index = index->name;
+}
+
 static void note_drop(Oid catalog, Oid object, int column)
 {
 	Placement placement = object_placement(catalog, object);
@@ -91,9 +102,8 @@ static void note_drop(Oid catalog, Oid object, int column)
 	if ((listed = object_as_listed(catalog, object)) != NULL &&
 		objects_contain(listed->kind, NameStr(listed->name)))
 		observed->unlisted = lappend(observed->unlisted, listed);
-	if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX &&
-		!get_index_isvalid(object))
-		observed->dropped_invalid_index = get_rel_name(object);
+	if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX)
+		note_dropped_index(object);
 }
 
 static void note_invalid_indexes(Oid id)
@@ -129,7 +139,10 @@ static void note_change(ObjectAccessType access, Oid catalog, Oid object, int co
 	if (catalog == DbRoleSettingRelationId || catalog == AuthMemRelationId)
 		return;
 	if (catalog == InheritsRelationId && access == OAT_POST_ALTER)
+	{
 		add_touched(RelationRelationId, ((ObjectAccessPostAlter *) argument)->auxiliary_id, 0, false);
+		observed->reparented = lappend_oid(observed->reparented, object);
+	}
 	if (catalog == InheritsRelationId || catalog == IndexRelationId || catalog == AttrDefaultRelationId ||
 		catalog == ForeignTableRelationId)
 	{
@@ -241,6 +254,22 @@ List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_ne
 			objects = list_append_unique_oid(objects, touched->address.objectId);
 	}
 	return objects;
+}
+
+List *effects_new_columns(const StatementEffects *effects)
+{
+	List *columns = NIL;
+	ListCell *cell;
+
+	foreach (cell, effects->touched)
+	{
+		TouchedObject *touched = lfirst(cell);
+
+		if (touched->is_new && touched->address.objectSubId != 0 &&
+			get_rel_relkind(touched->address.objectId) == RELKIND_RELATION)
+			columns = lappend(columns, &touched->address);
+	}
+	return columns;
 }
 
 Oid effects_function(const StatementEffects *effects)

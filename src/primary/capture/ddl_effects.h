@@ -19,6 +19,14 @@ typedef struct TouchedObject
 	bool is_new;
 } TouchedObject;
 
+typedef struct DroppedIndex
+{
+	char *schema;
+	char *name;
+	Oid table;
+	bool was_valid;
+} DroppedIndex;
+
 typedef struct StatementEffects
 {
 	MemoryContext memory;
@@ -32,10 +40,12 @@ typedef struct StatementEffects
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap, or are sent as if they had */
 	List *written;         /* OIDs of tables whose rows an extension's script has changed */
+	List *reparented;      /* OIDs of relations that have gained or lost a parent */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
 	/* Dropped objects cannot be looked up afterwards. */
-	List *dropped; /* the results of describe_dropped_object() */
+	List *dropped;         /* the results of describe_dropped_object() */
+	List *dropped_indexes; /* DroppedIndex */
 	bool drops_replicated;
 	bool drops_local;
 	char *dropped_invalid_index; /* the name of a replicated one */
@@ -54,6 +64,8 @@ extern void effects_note_script_write(Oid table);
 extern bool effects_are_observed(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
 extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
+/* Returns the addresses of the new columns of tables that store rows. */
+extern List *effects_new_columns(const StatementEffects *effects);
 /* Returns the function that CREATE FUNCTION or ALTER FUNCTION was about. */
 extern Oid effects_function(const StatementEffects *effects);
 /* Gives new tables their capture trigger, and enables it again after ALTER TABLE ... DISABLE TRIGGER ALL on "table". */

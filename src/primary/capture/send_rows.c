@@ -688,7 +688,7 @@ void send_empty(StepSink sink, Oid id)
 	table_close(table, NoLock);
 }
 
-static bool has_rows(Relation table)
+bool table_has_rows(Relation table)
 {
 	TupleTableSlot *row = table_slot_create(table, NULL);
 	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
@@ -704,7 +704,7 @@ void send_all_rows(StepSink sink, Oid id)
 {
 	ReplicatedTable *table = objects_open_table(id, AccessShareLock);
 
-	if (has_rows(table->relation))
+	if (table_has_rows(table->relation))
 	{
 		Source source = open_source(sink, table, 0, NULL, 0);
 

@@ -22,6 +22,8 @@ extern void send_changes_if_many(void);
 /* Does nothing unless the function is known to move rows. */
 extern void send_changes_before_call(Oid function);
 
+/* Whether the active snapshot sees any. */
+extern bool table_has_rows(Relation table);
 extern void send_empty(StepSink sink, Oid table);
 /* Sends the rows that the active snapshot sees, as insertions.  The settings must be pinned. */
 extern void send_all_rows(StepSink sink, Oid table);

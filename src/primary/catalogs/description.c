@@ -41,14 +41,18 @@
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/ruleutils.h"
 #include "utils/timestamp.h"
 
 #include "base/state_hash.h"
 #include "primary/catalogs/catalog_rows.h"
 #include "primary/catalogs/description.h"
 #include "primary/objects.h"
+#include "rows/nested_names.h"
 
 static const char ignored_columns[] =
 	/* These describe a node's storage and statistics, or are maintained lazily. */
@@ -170,6 +174,11 @@ static CatalogRow *compared_row(Oid catalog, Oid object)
 		(row = catalog_row(catalog, object)) == NULL)
 		return NULL;
 	return is_defined_by_user(row, object) && !belongs_to_extension(catalog, object) ? row : NULL;
+}
+
+bool relation_is_compared(Oid relation)
+{
+	return compared_row(RelationRelationId, relation) != NULL;
 }
 
 /* ---------------------------------------------------------------- what belongs to them */
@@ -296,6 +305,49 @@ char *describe_hash_key(Oid table)
 	return join_texts(texts, false);
 }
 
+/* ---------------------------------------------------------------- values that a statement has computed */
+
+char *describe_added_value(Oid id, AttrNumber column)
+{
+	Relation table = table_open(id, AccessShareLock);
+	Oid type = TupleDescAttr(RelationGetDescr(table), column - 1)->atttypid;
+	bool is_null;
+	Datum value = getmissingattr(RelationGetDescr(table), column, &is_null);
+	char *text = NULL;
+
+	if (!is_null)
+	{
+		bool is_varlena;
+		Oid output;
+
+		if (type_contains_names(type))
+			(void) mask_dangling_oids(type, &value, PG_UINT32_MAX);
+		getTypeOutputInfo(type, &output, &is_varlena);
+		text = OidOutputFunctionCall(output, value);
+	}
+	table_close(table, AccessShareLock);
+	return text;
+}
+
+char *describe_partition_bound(Oid table)
+{
+	const CatalogRow *row = catalog_row(RelationRelationId, table);
+	bool is_null = true;
+	Datum tree =
+		row != NULL ? heap_getattr(row->tuple, Anum_pg_class_relpartbound, row->columns, &is_null) : 0;
+	int settings;
+	char *bound;
+
+	if (is_null)
+		return NULL;
+	settings = NewGUCNestLevel();
+	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+							 true, 0, false);
+	bound = deparse_expression(stringToNode(TextDatumGetCString(tree)), NIL, false, false);
+	AtEOXact_GUC(true, settings);
+	return bound;
+}
+
 /* ---------------------------------------------------------------- descriptions */
 
 bool describe_object(Oid catalog, Oid object, Description *description)
@@ -357,7 +409,7 @@ void describe_all_objects(void (*visit)(const Description *description, void *ar
 	MemoryContextDelete(memory);
 }
 
-/* Indexes are left out: after a canceled DROP INDEX CONCURRENTLY, one is invalid on the primary and valid elsewhere. */
+/* Indexes are left out, because the digest has other rules for them. */
 char *describe_dropped_object(Oid catalog, Oid object)
 {
 	bool is_index = catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX;

@@ -6,6 +6,8 @@
 
 #include "postgres.h"
 
+#include "access/attnum.h"
+
 /* Hashes can only be compared between nodes that have the same format.  Raise the number with any change to descriptions. */
 #define DESCRIPTION_FORMAT "1/" PG_MAJORVERSION
 
@@ -25,5 +27,13 @@ extern void describe_all_objects(void (*visit)(const Description *description, v
 extern char *describe_dropped_object(Oid catalog, Oid object);
 /* Returns the OIDs of the enum labels in a partitioned table's hash key, or an empty string. */
 extern char *describe_hash_key(Oid table);
+extern bool relation_is_compared(Oid relation);
+
+/*
+ * These values can only be compared right after the statement that has computed them.  Their texts follow the current settings.  The
+ * first is what existing rows have got in a new column, or NULL for a null.  The second is NULL unless the table is a partition.
+ */
+extern char *describe_added_value(Oid table, AttrNumber column);
+extern char *describe_partition_bound(Oid table);
 
 #endif /* PAXOSKV_PRIMARY_CATALOGS_DESCRIPTION_H */

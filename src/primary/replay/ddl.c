@@ -186,6 +186,7 @@ typedef struct DdlStep
 {
 	const List *fields;
 	bool is_snapshot;
+	bool runs_script;
 	Oid table;
 	char *function_settings;
 	List *digest;
@@ -291,7 +292,8 @@ static void run_ddl(void *argument)
 	local_objects_hide(spared, step->is_snapshot);
 	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
 	hidden = index_parents_adopt(statement, step_attachment(step->fields, ATTACHED_INDEX_NAMES));
-	if (IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt))
+	step->runs_script = IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
+	if (step->runs_script)
 		run_script(statement, sql);
 	else
 		run_without_validation(statement, sql, run_raw);
@@ -372,5 +374,8 @@ void replay_ddl(const List *fields, bool is_snapshot)
 	/* A restore has no other copy to turn to. */
 	error_context_stack = &callback;
 	digest_check(&step.effects, step.digest, is_snapshot ? WARNING : ERROR);
+	/* The tables of an extension's script are not emptied before it, but replaced after it. */
+	if (step.digest != NIL && !is_snapshot && !step.runs_script)
+		digest_check_rewrites(&step.effects);
 	error_context_stack = callback.previous;
 }

@@ -97,4 +97,26 @@ subtest 'the digest of a statement' => sub {
 	like(secondary_log(), qr/relation public.u differs from the primary's/, 'the log names the object');
 };
 
+subtest 'effects that leave no trace in descriptions' => sub {
+	$cluster->query($primary, <<'SQL');
+CREATE DOMAIN plain AS float8; CREATE DOMAIN preset AS float8 DEFAULT 1;
+CREATE TABLE v (a varchar(5), b int); INSERT INTO v VALUES ('a'); CREATE INDEX by_b ON v (b);
+CREATE TABLE draws (n plain) PARTITION BY LIST (n);
+SQL
+	for (
+		[ "UPDATE pg_type SET typdefaultbin = (SELECT typdefaultbin FROM pg_type WHERE typname = 'preset') WHERE typname = 'plain'",
+			'ALTER TABLE v ADD c plain', 'the value in new column c of relation public.v' ],
+		[ "UPDATE pg_attribute SET atttypmod = -1 WHERE attrelid = 'v'::regclass", 'ALTER TABLE v ALTER a TYPE varchar(9)', 'relation public.v' ],
+		[ "UPDATE pg_class SET relname = 'other' WHERE relname = 'by_b'", 'ALTER TABLE v DROP b', 'index public.other' ],
+		[ '', 'CREATE SCHEMA lot CREATE TABLE draw PARTITION OF public.draws FOR VALUES IN (random())', 'the partition bound of relation lot.draw' ])
+	{
+		my ($damage, $statement, $object) = @$_;
+		$cluster->query($secondary, "SELECT paxos_sync(); $local; $damage");
+		$cluster->query($primary, "$statement; UPDATE t SET n = n + 1");
+		is_repaired('TABLE t; TABLE v');
+		ok(secondary_log() =~ /: +\Q$object\E differs from the primary's/, "replay has reported $object");
+	}
+	$cluster->is_same_everywhere('afterwards');
+};
+
 done_testing();
