@@ -34,6 +34,7 @@
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
+#include "utils/xml.h"
 
 #include "catalog/store_tables.h"
 #include "command/row.h"
@@ -47,6 +48,7 @@
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/write_counts.h"
+#include "primary/catalogs/description.h"
 #include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
@@ -54,6 +56,7 @@
 #include "primary/roles.h"
 #include "primary/term/blockers.h"
 #include "primary/term/term.h"
+#include "rows/nested_names.h"
 
 #define WHAT_IS_REFUSED "change replicated objects"
 
@@ -417,7 +420,6 @@ static void wait_for_affected_writers(const Ddl *ddl)
 	"FROM pg_class WHERE oid = c.reltoastrelid), ', '), '') || ')') FROM pg_class AS c WHERE c.oid = "       \
 	"$1::oid"
 #define CONCURRENT_INDEX "SELECT regexp_replace(pg_get_indexdef($1::oid), 'INDEX', 'INDEX CONCURRENTLY')"
-#define PARTITION_BOUND "SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE oid = $1::oid"
 #define FUNCTION_SETTINGS "SELECT coalesce(proconfig, '{}')::text FROM pg_proc WHERE oid = $1::oid"
 
 static char *query_about(const char *query, Oid object)
@@ -450,6 +452,26 @@ static bool has_no_storage(Oid table)
 	return true;
 }
 
+/* Replay reads literals with the statement's settings, and money has no format that all locales read alike. */
+static int pin_settings_for_literals(void)
+{
+	const char *currency = pstrdup(GetConfigOption("lc_monetary", false, false));
+	int settings = replicated_pin_settings();
+
+	(void) set_config_option("lc_monetary", currency, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
+							 false);
+	return settings;
+}
+
+static char *partition_bound(Oid table)
+{
+	int settings = pin_settings_for_literals();
+	char *bound = describe_partition_bound(table);
+
+	replicated_unpin_settings(settings);
+	return bound;
+}
+
 /* Returns the value of DDL_RESULT. */
 static char *computed_result(const Ddl *ddl)
 {
@@ -463,10 +485,9 @@ static char *computed_result(const Ddl *ddl)
 		return query_about(FUNCTION_SETTINGS, effects_function(&ddl->effects));
 	if ((IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt)) &&
 		((const CreateStmt *) statement)->partbound != NULL)
-		return query_about(PARTITION_BOUND, first_new_relation(ddl, "rpf"));
+		return partition_bound(first_new_relation(ddl, "rpf"));
 	if (command != NULL && command->subtype == AT_AttachPartition)
-		return query_about(PARTITION_BOUND,
-						   RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
+		return partition_bound(RangeVarGetRelid(((PartitionCmd *) command->def)->name, NoLock, false));
 	if (IsA(statement, CreateForeignTableStmt))
 		return get_namespace_name(get_rel_namespace(first_new_relation(ddl, "f")));
 	return command != NULL && (ddl->effects.rewritten != NIL || has_no_storage(ddl->table)) ? "rewritten"
@@ -478,31 +499,74 @@ static bool alters_composite_type(const Ddl *ddl)
 	return get_rel_relkind(ddl->table) == RELKIND_COMPOSITE_TYPE;
 }
 
-/* ADD ATTRIBUTE has no clause that could carry a domain's default, and without array_nulls no literal has a null element. */
-static bool value_can_travel(const Ddl *ddl, const ObjectAddress *column)
+/*
+ * Without array_nulls no literal has a null element, and xmloption may reject a fragment.  Reading an object's name depends on the
+ * search_path and on privileges, and a default cannot contain a role's at all.  Only regconfig is too common to send a table for.
+ */
+static bool has_reliable_literals(Oid type)
 {
-	Oid type = get_atttype(column->objectId, (AttrNumber) column->objectSubId);
+	Oid base = getBaseType(type);
 
+	check_stack_depth();
+	if (type_contains_names(base))
+		return base == REGCONFIGOID;
+	if (type_is_array(base))
+		return Array_nulls && has_reliable_literals(get_element_type(base));
+	if (type_is_multirange(base))
+		return has_reliable_literals(get_multirange_range(base));
+	if (type_is_range(base))
+		return has_reliable_literals(get_range_subtype(base));
+	if (type_is_rowtype(base))
+		return Array_nulls && xmloption == XMLOPTION_CONTENT;
+	return base != XMLOID || xmloption == XMLOPTION_CONTENT;
+}
+
+static char *pinned_added_value(Oid table, AttrNumber column)
+{
+	int settings = replicated_pin_settings();
+	char *text = describe_added_value(table, column);
+
+	replicated_unpin_settings(settings);
+	return text;
+}
+
+/* PostgreSQL evaluates a default for each table, but only the values of the table with the first new column are sent. */
+static bool value_can_travel(const Ddl *ddl, const ObjectAddress *column, const ObjectAddress *first)
+{
+	AttrNumber number = (AttrNumber) column->objectSubId;
+	AttrNumber source = get_attnum(first->objectId, get_attname(column->objectId, number, false));
+	Oid type = get_atttype(column->objectId, number);
+	const char *own;
+	const char *sent;
+
+	/* ADD ATTRIBUTE has no clause that could carry a domain's default. */
 	if (alters_composite_type(ddl))
 		return get_typdefault(type) == NULL;
-	return Array_nulls || !(type_is_array_domain(type) || type_is_rowtype(type));
+	if (source < first->objectSubId)
+		return false;
+	own = pinned_added_value(column->objectId, number);
+	sent = pinned_added_value(first->objectId, source);
+	if (own == NULL || sent == NULL)
+		return own == sent;
+	return strcmp(own, sent) == 0 && has_reliable_literals(type);
 }
 
 /* Replay replaces defaults and USING clauses for all tables of a statement at once, so if one table's rows are sent, all are. */
 static void extend_rewrite(Ddl *ddl)
 {
 	List **tables = &ddl->effects.rewritten;
+	const List *columns = effects_new_columns(&ddl->effects);
 	bool sends_rows = *tables != NIL;
 	ListCell *member;
 	ListCell *cell;
 
 	if (!IsA(ddl->statement, AlterTableStmt))
 		return;
-	foreach (cell, effects_new_columns(&ddl->effects))
-		sends_rows |= !value_can_travel(ddl, lfirst(cell));
+	foreach (cell, columns)
+		sends_rows = sends_rows || !value_can_travel(ddl, lfirst(cell), linitial(columns));
 	if (!sends_rows)
 		return;
-	foreach (cell, effects_new_columns(&ddl->effects))
+	foreach (cell, columns)
 		*tables = list_append_unique_oid(*tables, ((ObjectAddress *) lfirst(cell))->objectId);
 	foreach (cell, ((AlterTableStmt *) ddl->statement)->cmds)
 		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType)
@@ -516,7 +580,6 @@ static char *added_values(const Ddl *ddl)
 {
 	const List *columns = effects_new_columns(&ddl->effects);
 	const ObjectAddress *column = columns != NIL ? linitial(columns) : NULL;
-	const char *currency = pstrdup(GetConfigOption("lc_monetary", false, false));
 	StringInfoData values;
 	int settings;
 	bool replaces;
@@ -524,10 +587,7 @@ static char *added_values(const Ddl *ddl)
 	if (column == NULL || alters_composite_type(ddl))
 		return NULL;
 	initStringInfo(&values);
-	settings = replicated_pin_settings();
-	/* Replay reads the values with the statement's settings, and money has no format that all locales read alike. */
-	(void) set_config_option("lc_monetary", currency, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-							 false);
+	settings = pin_settings_for_literals();
 	replaces =
 		added_columns_append(&values, ddl->statement, column->objectId, (AttrNumber) column->objectSubId,
 							 ddl->effects.rewritten == NIL ? ADDED_STORED : ADDED_NULL);

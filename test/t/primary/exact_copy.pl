@@ -95,15 +95,57 @@ SQL
 
 SKIP:
 {
-	skip 'localedef cannot compile es_AR', 1 if !$has_locale;
+	skip 'localedef cannot compile es_AR', 2 if !$has_locale;
 	replays('a default in another currency', "SET lc_monetary = 'es_AR'; ALTER TABLE notes ADD price money DEFAULT 1.5",
 		'SELECT price::numeric FROM notes', '1.50');
+	replays('partition bounds in another currency', <<'SQL', 'SELECT count(*) FROM fees WHERE fee IN (1.5::money, 2.5::money)', 2);
+SET lc_monetary = 'es_AR'; CREATE DOMAIN fee AS money; CREATE TABLE fees (fee fee) PARTITION BY LIST (fee);
+CREATE TABLE low_fees PARTITION OF fees (fee DEFAULT '1,5') FOR VALUES IN (1.5);
+CREATE TABLE high_fees (fee fee); ALTER TABLE fees ATTACH PARTITION high_fees FOR VALUES IN ('2,5');
+INSERT INTO fees VALUES (1.5), (2.5);
+SQL
 }
 
 replays('a foreign key to a primary key that is not the first index', <<'SQL', "SELECT conindid::regclass FROM pg_constraint WHERE conname = 'boss'", 'staff_pkey');
 CREATE TABLE staff (id int UNIQUE, boss int); ALTER TABLE staff ADD PRIMARY KEY (id);
 ALTER TABLE staff ADD CONSTRAINT boss FOREIGN KEY (boss) REFERENCES staff;
 SQL
+
+replays('a default that differs between children', <<'SQL', 'SELECT lot FROM jobs');
+CREATE FUNCTION lot() RETURNS float8 STABLE LANGUAGE plpgsql AS 'BEGIN RETURN random(); END';
+ALTER TABLE jobs ADD lot float8 DEFAULT lot();
+SQL
+
+replays('children of a foreign table that lack different columns', <<'SQL', 'TABLE second_heir');
+CREATE FOREIGN DATA WRAPPER idle; CREATE SERVER idle FOREIGN DATA WRAPPER idle; CREATE FOREIGN TABLE absent () SERVER idle;
+CREATE TABLE first_heir (pid int) INHERITS (absent); CREATE TABLE second_heir () INHERITS (absent); INSERT INTO second_heir DEFAULT VALUES;
+ALTER TABLE absent ADD n int DEFAULT 5, ADD pid int DEFAULT pg_backend_pid();
+SQL
+
+replays('values under other styles', <<'SQL', "SELECT *, (SELECT pg_get_expr(relpartbound, 0) FROM pg_class WHERE relname = 'style') FROM styles");
+SET datestyle = 'SQL, DMY'; SET intervalstyle = sql_standard; SET timezone = 'Asia/Kolkata'; SET extra_float_digits = -9;
+SET bytea_output = escape; SET xmlbinary = hex; SET quote_all_identifiers = on; SET standard_conforming_strings = off;
+CREATE TABLE styles (i interval, d date, f float8, t text) PARTITION BY RANGE (i, d, f, t);
+CREATE TABLE style PARTITION OF styles FOR VALUES FROM ('-1 2:00', '1/2/0003 BC', pi(), chr(92)) TO ('-1 day +2:00', '1/2/03', '-0', '');
+INSERT INTO styles VALUES ('-1 day', now(), 0, ''); CREATE INDEX by_style ON style (i); DROP INDEX by_style;
+ALTER TABLE styles ADD a interval DEFAULT '-1 2:00', ADD b tstzrange DEFAULT tstzrange('1/2/03', now()), ADD c point DEFAULT point(pi(), 0),
+	ADD e bytea DEFAULT sha224(''), ADD g regconfig DEFAULT 'french', ADD h tsquery DEFAULT 'a <-> (b <-> c)', ADD j char(3) DEFAULT '';
+SQL
+
+replays('a default that names a role', 'SET ROLE app; CREATE TABLE owned AS SELECT 1; ALTER TABLE owned ADD who regrole DEFAULT current_user::regrole',
+	'SELECT who FROM owned', 'app');
+
+replays('a default that is an XML fragment', <<'SQL', 'SELECT markup FROM notes', 'a<b/>') if check_pg_config('#define USE_LIBXML 1');
+SET xmloption = document; ALTER TABLE notes ADD markup xml DEFAULT xmlparse(CONTENT 'a<b/>');
+SQL
+
+# The reader makes DROP INDEX CONCURRENTLY wait after it has marked the index as invalid.
+$cluster->query($primary, 'CREATE INDEX half_dropped ON twice (a)');
+my $reader = PaxosKV::Session->new($cluster->node($primary), 'postgres');
+$reader->run(60, 'BEGIN', 'TABLE twice');
+$cluster->try($primary, "SET lock_timeout = '100ms'; DROP INDEX CONCURRENTLY half_dropped");
+$reader->run(60, 'COMMIT');
+replays('dropping an index that is invalid only on the primary', 'DROP INDEX half_dropped', "SELECT to_regclass('half_dropped') IS NULL", 't');
 
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE confrelid = 'customers'::regclass", 'kept');
 CREATE TABLE customers (a int, b int);
