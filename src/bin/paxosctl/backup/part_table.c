@@ -380,26 +380,27 @@ static bool check_columns(struct part *part)
 
 /*
  * Partitions are restored with their table, but inheritance children are not.  If the children have become partitions since the backup,
- * making the table equal to their former parent would delete all their rows.
+ * making the table equal to their former parent would delete all their rows.  If the table's rows have moved into inheritance children,
+ * it would show them twice.
  */
 static bool check_partitioning(struct part *part)
 {
-	const char *kind =
-		part_value_of(part, format_text("SELECT relkind FROM pg_class WHERE oid = %s::regclass",
-										part_literal(part, part->table)));
-	const char *only = part_keep(part, format_text("ONLY %s", part->table));
+	const char *query = part_keep(
+		part,
+		format_text("SELECT CASE WHEN relkind = 'p' THEN 'partitioned' "
+					"WHEN EXISTS (SELECT FROM pg_inherits WHERE inhparent = oid) "
+					"THEN 'made an inheritance parent' ELSE '' END FROM pg_class WHERE oid = %s::regclass",
+					part_literal(part, part->table)));
+	const char *layout = part_value_of(part, copy_text(query));
+	const char *old_layout = layout != NULL ? part_value_in_backup(part, copy_text(query)) : NULL;
 
-	if (kind == NULL)
+	if (old_layout == NULL)
 		return false;
-	if (kind[0] != 'p')
-		part->current = only;
-	else if (strcmp(part->source, only) == 0)
-	{
-		complain("table %s has been partitioned since the backup\nHINT:  %s", part->table,
-				 restore_elsewhere(part));
-		return false;
-	}
-	return true;
+	if (layout[0] == '\0' || strcmp(layout, old_layout) == 0)
+		return true;
+	complain("table %s has been %s since the backup\nHINT:  %s", part->table, layout,
+			 restore_elsewhere(part));
+	return false;
 }
 
 /* Policies that apply to the owner too would hide rows, or reject them. */
