@@ -78,11 +78,12 @@ static void move_row(Repair *repair, TupleTableSlot *row)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot move a row into foreign or unlogged partition \"%s\"",
 							   RelationGetRelationName(target->ri_RelationDesc))));
+	/* A subscriber that sees the partitions as one table needs the deletion first. */
+	simple_table_tuple_delete(repair->partition->ri_RelationDesc, &row->tts_tid, GetActiveSnapshot());
 	identity = become_owner(target);
 	simple_table_tuple_insert(target->ri_RelationDesc, moved);
 	(void) compat_insert_index_tuples(target, moved, executor, false);
 	replay_restore(identity);
-	simple_table_tuple_delete(repair->partition->ri_RelationDesc, &row->tts_tid, GetActiveSnapshot());
 	ExecDropSingleTupleTableSlot(moved);
 	ExecDropSingleTupleTableSlot(routed);
 }
