@@ -42,6 +42,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->is_draining, 0);
 	pg_atomic_init_u32(&board->is_wanted, 0);
 	pg_atomic_init_u32(&board->needs_cleanup, 0);
+	pg_atomic_init_u64(&board->repaired_term, 0);
 	pg_atomic_init_u64(&board->transactions, 0);
 	pg_atomic_init_u64(&board->queued_slot, 0);
 	pg_atomic_init_u64(&board->replayed_slot, 0);

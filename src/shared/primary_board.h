@@ -124,6 +124,7 @@ typedef struct PrimaryBoard
 		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */
 	pg_atomic_uint32 is_wanted; /* calls of paxos_replicate() that are waiting for the first term */
 	pg_atomic_uint32 needs_cleanup; /* a term has begun, or a transaction has abandoned its parts */
+	pg_atomic_uint64 repaired_term; /* the checker: the last one in which it has looked for misplaced rows */
 	pg_atomic_uint64 transactions;  /* numbers the commits */
 
 	pg_atomic_uint64 queued_slot;    /* apply: no transaction in the queue ends after this slot */

@@ -415,11 +415,12 @@ void paxoskv_checker_main(Datum arg)
 		check_as_secondary(slot);
 	else if (primary_active_term() != 0)
 	{
-		bool needs_cleanup = pg_atomic_read_u32(&primary_board->needs_cleanup) != 0;
+		uint64 term = primary_active_term();
 
 		clean_up();
-		if (compare_sequences() || needs_cleanup)
+		if (compare_sequences() || pg_atomic_read_u64(&primary_board->repaired_term) != term)
 			misplaced_rows_move();
+		pg_atomic_write_u64(&primary_board->repaired_term, term);
 		check_as_primary();
 	}
 }

@@ -148,9 +148,8 @@ static void repair_table(void *argument)
 	worker_begin_transaction("checking hash partitions");
 	(void) set_config_option("lock_timeout", "0", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
 	if ((n_misplaced = scan_partitions(table, false)) > 0)
-		ereport(LOG,
-				(errmsg("paxoskv is moving " UINT64_FORMAT " rows of table \"%s\" to other hash partitions",
-						n_misplaced, get_rel_name(table))));
+		ereport(LOG, (errmsg("paxoskv is moving %llu rows of table \"%s\" to other hash partitions",
+							 (unsigned long long) n_misplaced, get_rel_name(table))));
 	worker_end_transaction();
 	if (n_misplaced == 0)
 		return;

@@ -87,15 +87,17 @@ static Datum do_nothing(PG_FUNCTION_ARGS)
 /* NULL would reduce a partition key such as "a % f()" to a constant, which PostgreSQL rejects. */
 static Datum return_substitute(PG_FUNCTION_ARGS)
 {
+	static const char categories[] = {TYPCATEGORY_BOOLEAN, TYPCATEGORY_DATETIME, TYPCATEGORY_NUMERIC,
+									  TYPCATEGORY_STRING, TYPCATEGORY_TIMESPAN};
 	Oid type = getBaseType(get_func_rettype(fcinfo->flinfo->fn_oid));
 	Oid input;
 	Oid parameter;
 
-	if (!defines_partition_key ||
-		(TypeCategory(type) != TYPCATEGORY_NUMERIC && TypeCategory(type) != TYPCATEGORY_STRING))
+	if (!defines_partition_key || memchr(categories, TypeCategory(type), sizeof(categories)) == NULL)
 		PG_RETURN_NULL();
 	getTypeInputInfo(type, &input, &parameter);
-	return OidInputFunctionCall(input, "1", parameter, -1);
+	return OidInputFunctionCall(input, TypeCategory(type) == TYPCATEGORY_DATETIME ? "now" : "1", parameter,
+								-1);
 }
 
 bool replay_confines_function(Oid function)
@@ -227,6 +229,7 @@ static void drop_invalid_indexes(Oid table)
 	}
 }
 
+/* Attaching an index evaluates the expressions of both, so that counts only if they have the same owner. */
 static bool is_about_index(const Node *statement)
 {
 	const AlterTableStmt *alter = (const AlterTableStmt *) statement;
@@ -235,6 +238,9 @@ static bool is_about_index(const Node *statement)
 	if (!IsA(alter, AlterTableStmt))
 		return IsA(statement, IndexStmt);
 	command = linitial(alter->cmds);
+	if (alter->objtype == OBJECT_INDEX && command->subtype == AT_AttachPartition)
+		return relation_owner(RangeVarGetRelid(alter->relation, NoLock, false)) ==
+			   relation_owner(RangeVarGetRelid(castNode(PartitionCmd, command->def)->name, NoLock, false));
 	return alter->objtype == OBJECT_INDEX ||
 		   (command->subtype == AT_AddConstraint &&
 			castNode(Constraint, command->def)->contype == CONSTR_EXCLUSION);

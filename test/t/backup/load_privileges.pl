@@ -49,6 +49,14 @@ CREATE TABLE needs_a_grant (a int, b int GENERATED ALWAYS AS (a + reads_granted(
 CREATE TABLE by_remainder (a int) PARTITION BY LIST ((a % reads_granted(2)));
 CREATE TABLE without_remainder PARTITION OF by_remainder FOR VALUES IN (0);
 INSERT INTO by_remainder VALUES (reads_granted(2));
+CREATE FUNCTION first_day() RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN make_date(2000, 1, public.reads_granted(0)); END';
+CREATE TABLE by_age (d date) PARTITION BY RANGE ((d - first_day()));
+CREATE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+	$$BEGIN IF current_user <> 'app' THEN RAISE WARNING 'called as %', 'parent'; END IF; RETURN 1; END$$;
+CREATE TABLE leaf (a int); CREATE INDEX ON leaf ((a + one()));
+RESET ROLE;
+CREATE TABLE top (a int) PARTITION BY LIST (a); CREATE INDEX ON top ((a + 1)); ALTER TABLE top ATTACH PARTITION leaf DEFAULT;
+SET ROLE app;
 CREATE INDEX ON needs_a_grant (reads_granted(a));
 INSERT INTO needs_a_grant VALUES (1);
 CREATE FUNCTION salted() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public."Salt"(); END';
@@ -72,6 +80,7 @@ $cluster->join_node for 2, 3;
 $cluster->is_same_everywhere('after joining');
 ok(!$cluster->node(2)->log_contains('called as definer'), 'a role cannot call a revoked SECURITY DEFINER function during a load');
 ok(!$cluster->node(2)->log_contains('called as app'), "... or have its function mistaken for another role's cast");
+ok(!$cluster->node(2)->log_contains('called as parent'), "... or run it as the owner of its partition's parent");
 is($cluster->query(2, 'SET enable_seqscan = off; SELECT b FROM of_superuser WHERE a + reads_hidden(2) = 4'),
 	2, "an index is built with the privileges of its table's owner");
 $cluster->query(1, 'CREATE TABLE later AS SELECT 1 AS a; ALTER TABLE later ADD b int GENERATED ALWAYS AS (reads_hidden(3)) STORED');
