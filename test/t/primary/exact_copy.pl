@@ -325,9 +325,20 @@ is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, '... after w
 probe(PaxosKV::Primary->restored([ $cluster->back_up ]), 1, 'it survives a restore');
 $cluster->query($primary, 'CREATE TABLE thrice AS SELECT 1 AS a FROM generate_series(1, 3)');
 $cluster->try($primary, 'CREATE UNIQUE INDEX CONCURRENTLY thrice_a_key ON thrice (a)');
+$cluster->query($primary, <<'SQL');
+CREATE TABLE emptied AS TABLE thrice; CREATE TABLE widened AS TABLE thrice;
+CREATE TABLE codes (a varchar(5)); CREATE TABLE old_codes () INHERITS (codes); INSERT INTO old_codes TABLE thrice;
+SQL
+$cluster->try($primary, "CREATE UNIQUE INDEX CONCURRENTLY failed_on_$_ ON $_ (a)") for qw(emptied widened old_codes);
 $cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DELETE FROM stale; DROP SERVER crm CASCADE; DROP TYPE span");
 $cluster->query($secondary, 'DELETE FROM thrice; ALTER TABLE thrice ADD UNIQUE (a)');
 is($cluster->try($primary, 'TABLE thrice')->{err}, '', "a former primary's invalid index gives up its name");
+$cluster->new_complaints;
+$cluster->query($secondary, 'TRUNCATE emptied');
+is($cluster->query($primary, "SELECT count(*) FROM emptied; SELECT count(*) FROM pg_index WHERE indrelid = 'emptied'::regclass AND indisvalid"),
+	"0\n0", '... does not become valid through TRUNCATE');
+$cluster->query($secondary, 'ALTER TABLE widened ALTER a TYPE bigint; ALTER TABLE codes ALTER a TYPE text');
+is($cluster->try($primary, 'TABLE codes')->{err} . $cluster->new_complaints, '', "... and is not rebuilt when its column's type changes");
 $cluster->is_same_everywhere('after a switchover');
 
 done_testing();
