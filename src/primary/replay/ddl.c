@@ -214,8 +214,8 @@ static void forget_dropped_partitions(Oid table)
 	CommandCounterIncrement();
 }
 
-/* A former primary keeps the indexes whose concurrent builds failed there, and ALTER TABLE may need their names. */
-static void drop_invalid_indexes(Oid table)
+/* A former primary keeps the indexes whose concurrent builds failed there, and a rebuild would make them valid. */
+void replay_drop_invalid_indexes(Oid table)
 {
 	ListCell *cell;
 
@@ -227,6 +227,16 @@ static void drop_invalid_indexes(Oid table)
 		if (name != NULL && !get_rel_relispartition(index->indexrelid))
 			replay_drop_invalid_index(table, name);
 	}
+}
+
+/* ALTER TABLE may need their names, or recreate them in any table to which it recurses. */
+static void drop_invalid_indexes_below(Oid table)
+{
+	ListCell *cell;
+
+	foreach (cell, find_all_inheritors(table, NoLock, NULL))
+		if (relation_is_replicated(lfirst_oid(cell)))
+			replay_drop_invalid_indexes(lfirst_oid(cell));
 }
 
 /* Attaching an index evaluates the expressions of both, so that counts only if they have the same owner. */
@@ -288,8 +298,8 @@ static void run_ddl(void *argument)
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
 		step->table = statement_relation(statement);
 	forget_dropped_partitions(step->table);
-	if (step->digest != NIL)
-		drop_invalid_indexes(step->table);
+	if (step->digest != NIL && OidIsValid(step->table))
+		drop_invalid_indexes_below(step->table);
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))

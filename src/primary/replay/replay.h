@@ -50,6 +50,7 @@ extern void replay_ddl(const List *fields, bool is_snapshot);
 extern Oid replay_ddl_role(const List *fields);
 /* Drops the table's index of that name if it is invalid. */
 extern void replay_drop_invalid_index(Oid table, const char *name);
+extern void replay_drop_invalid_indexes(Oid table);
 
 /* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')

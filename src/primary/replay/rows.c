@@ -91,6 +91,7 @@ void replay_empty_table(Oid table)
 	if (relation_has_replicated_rows(table))
 		(void) storage_lock(RowExclusiveLock, true);
 	LockRelationOid(table, AccessExclusiveLock);
+	replay_drop_invalid_indexes(table);
 	identity = replay_become_owner(table);
 	rewrite_table(table, false);
 	decoding_note_emptied(table);

@@ -105,6 +105,8 @@ sub run_statement
 	}
 	my $expected = ask($plain_session, $sql);
 	print $transcript "-- $1\n" if $expected->{err} =~ /^(ERROR: .*)/m;
+	# If several objects prevent a change of a column's type, their order decides which is reported.
+	$expected->{state} = $got->{state} if $sql =~ / TYPE / && !$got->{ok} && !$expected->{ok} && "$got->{err}$expected->{err}" =~ /cannot alter type of a column used/;
 	die "$sql\non the primary: $got->{state} $got->{err}\non a plain server: $expected->{state} $expected->{err}\n"
 	  if error_class($got) ne error_class($expected) || ($got->{err} ne '' && $expected->{err} eq '');
 	$outcomes{ $got->{state} }++;
