@@ -5,7 +5,7 @@
  * event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so each
  * feature returns at once if it has nothing to do.
  *
- * Only sessions that write through paxoskv replace PqCommMethods, which is a hook in all but name; client/replies.c does that.
+ * Only sessions that use paxoskv replace PqCommMethods, which is a hook in all but name; client/replies.c does that.
  */
 #include "postgres.h"
 
@@ -98,6 +98,8 @@ static void on_authentication(Port *port, int status)
 {
 	if (next_authentication != NULL)
 		next_authentication(port, status);
+	if (status == STATUS_ERROR)
+		relay_client_rejected(port);
 	if (status != STATUS_OK)
 		return;
 	shard_client_authenticated(port->application_name);

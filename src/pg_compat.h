@@ -320,4 +320,17 @@ static inline void compat_reindex_table(Oid table)
 #define F_PG_GET_SEQUENCE_DATA InvalidOid
 #endif
 
+#if PG_VERSION_NUM >= 170000
+#define compat_local_transaction_id(process) ((process)->vxid.lxid)
+#else
+#define compat_local_transaction_id(process) ((process)->lxid)
+#endif
+
+#if PG_VERSION_NUM >= 160000
+#define compat_database_aclcheck(database, role, mode)                                                       \
+	object_aclcheck(DatabaseRelationId, database, role, mode)
+#else
+#define compat_database_aclcheck(database, role, mode) pg_database_aclcheck(database, role, mode)
+#endif
+
 #endif /* PAXOSKV_PG_COMPAT_H */

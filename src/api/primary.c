@@ -9,9 +9,10 @@
 #include "utils/builtins.h"
 
 #include "pg_compat.h"
+#include "client/client.h"
 #include "client/errors.h"
 #include "primary/copies/replicate.h"
-#include "primary/term/term.h"
+#include "primary/term/succession.h"
 
 PG_FUNCTION_INFO_V1(paxos_replicate);
 PG_FUNCTION_INFO_V1(paxos_replicate_many);
@@ -59,5 +60,5 @@ Datum paxos_stop_replicating(PG_FUNCTION_ARGS)
 Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
 {
 	check_call(fcinfo, "paxos_transfer_primary()", "node_id");
-	PG_RETURN_INT64((int64) term_transfer((uint32) PG_GETARG_INT32(0)));
+	PG_RETURN_INT64((int64) succession_transfer((uint32) PG_GETARG_INT32(0)));
 }

@@ -167,6 +167,27 @@ bool client_lags_behind_lease(void)
 	return read_lease_find_index(ANY_KEY, &index) && index > pg_atomic_read_u64(&paxos_shared->applied_slot);
 }
 
+bool client_try_sync(uint64 deadline)
+{
+	Request *request;
+	uint64 slot;
+	bool is_answered;
+	Full full;
+
+	if (pg_atomic_read_u32(&paxos_shared->admission) != ADMIT ||
+		(request = shmem_request_allocate(0, &full)) == NULL)
+		return false;
+	HOLD_INTERRUPTS();
+	request->kind = REQUEST_READ;
+	request->leader_only = request->has_request_id = false;
+	request_run_while(request, request_is_in_time, &deadline);
+	is_answered = shmem_request_state(request) == REQUEST_DONE && request->outcome == OUTCOME_OK;
+	slot = request->slot;
+	request_release(0, PointerGetDatum(request));
+	RESUME_INTERRUPTS();
+	return is_answered && await_applied(&paxos_shared->applied_slot, slot, deadline);
+}
+
 uint64 client_wait_for_applied(uint64 slot)
 {
 	return wait_counted(CALL_WAIT, READ_LINEARIZABLE, ANY_KEY, slot, false);

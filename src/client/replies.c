@@ -16,14 +16,20 @@ static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
 static ReplyFilter reply_filter = NULL;
 static ReplyListener reply_listener = NULL;
+static ReplyGate reply_gate = NULL;
 
 static int put_message(char type, const char *body, size_t length)
 {
 	StringInfo replacement = reply_filter != NULL ? reply_filter(type, body) : NULL;
-	int result = replacement != NULL
-					 ? next_methods->putmessage(type, replacement->data, (size_t) replacement->len)
-					 : next_methods->putmessage(type, body, length);
+	int result = 0;
 
+	if (replacement != NULL)
+	{
+		body = replacement->data;
+		length = (size_t) replacement->len;
+	}
+	if (reply_gate == NULL || reply_gate(type, body, length))
+		result = next_methods->putmessage(type, body, length);
 	if (reply_listener != NULL)
 		reply_listener(type);
 	return result;
@@ -49,6 +55,17 @@ void replies_set_listener(ReplyListener listener)
 {
 	reply_listener = listener;
 	install();
+}
+
+void replies_set_gate(ReplyGate gate)
+{
+	reply_gate = gate;
+	install();
+}
+
+void replies_send(char type, const char *body, size_t length)
+{
+	(void) next_methods->putmessage(type, body, length);
 }
 
 /* ---------------------------------------------------------------- waiting for the client */

@@ -2,7 +2,7 @@
  * replies.h - observes the protocol messages that a backend sends to its client.
  *
  * PostgreSQL has no hook for "the client has its answer", nor one that sees every error.  It does send all messages through
- * a table of functions that can be replaced, PqCommMethods.  Only sessions that write through paxoskv replace it.
+ * a table of functions that can be replaced, PqCommMethods.  Only sessions that use paxoskv replace it.
  */
 #ifndef PAXOSKV_CLIENT_REPLIES_H
 #define PAXOSKV_CLIENT_REPLIES_H
@@ -22,9 +22,15 @@ typedef StringInfo (*ReplyFilter)(char type, const char *body);
 /* Called after a message has been put into the send buffer. */
 typedef void (*ReplyListener)(char type);
 
+/* Called after the filter.  Returns false to drop the message, and may send others with replies_send(). */
+typedef bool (*ReplyGate)(char type, const char *body, size_t length);
+
 /* There is one of each.  They are never called in a process that has no client connection. */
 extern void replies_set_filter(ReplyFilter filter);
 extern void replies_set_listener(ReplyListener listener);
+extern void replies_set_gate(ReplyGate gate);
+/* Sends a message that none of them sees. */
+extern void replies_send(char type, const char *body, size_t length);
 
 /*
  * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set; true if

@@ -459,6 +459,11 @@ bool request_is_chosen(Request *request)
 		   !(request->is_governed && may_meet_policy(slot));
 }
 
+bool request_is_in_time(bool is_chosen, void *deadline)
+{
+	return request_time_left(*(uint64 *) deadline) > 0;
+}
+
 void request_run_while(Request *request, bool (*keep_waiting)(bool is_chosen, void *argument), void *argument)
 {
 	uint64 begun_ms = clock_ms();

@@ -28,6 +28,8 @@ extern void request_check_answered_in(Refused refused, Admission admission);
 /* paxoskv.commit_timeout from now, by a clock that nobody sets; and the milliseconds left until then, 0: none. */
 extern uint64 request_deadline(void);
 extern long request_time_left(uint64 deadline);
+/* A keep_waiting() whose argument points to a deadline. */
+extern bool request_is_in_time(bool is_chosen, void *deadline);
 
 /* Waits for a place; length: of its data.  53000 at the deadline. */
 extern Request *request_allocate(RequestKind kind, bool has_request_id, uint32 length, uint64 deadline);

@@ -14,6 +14,8 @@
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */
 #define CALM_TIMEOUTS 5
+/* A lease has to last from the submission of one renewal until the next is chosen, with some margin. */
+#define LATENCIES_PER_TIMEOUT 4
 
 _Static_assert(PAXOS_MAX_MEMBERS <= 32, "every member has a bit in term_pulses.awaited");
 
@@ -61,16 +63,19 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 {
 	const struct term_keys *keys = &facts->keys;
 	uint64_t rank_delay_ms = facts->is_outranked ? OUTRANKED_DELAY_MS : 0;
+	uint64_t grace_ms = keys->timeout_ms / 2 > SUCCESSOR_GRACE_MS ? keys->timeout_ms / 2 : SUCCESSOR_GRACE_MS;
 
 	if (facts->needs_copy || facts->is_leaving || facts->has_backlog || !facts->replay_runs ||
 		!facts->is_voter)
 		return false;
 	if (keys->term == 0)
 		return facts->wants_first_term;
+	/* It is still better than no primary: it can serve reads, or delete rows to make room. */
+	if (facts->is_unfit)
+		rank_delay_ms += keys->timeout_ms;
 	if (keys->primary_id == 0)
 		return keys->successor == facts->node_id ||
-			   facts->now_ms >=
-				   keeper->changed_ms + rank_delay_ms + (keys->successor == 0 ? 0 : SUCCESSOR_GRACE_MS);
+			   facts->now_ms >= keeper->changed_ms + rank_delay_ms + (keys->successor == 0 ? 0 : grace_ms);
 	/* Our own term has ended, and its sessions with it. */
 	if (keys->primary_id == facts->node_id)
 		return true;
@@ -80,7 +85,7 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 
 static bool wants_transfer(const struct term_facts *facts)
 {
-	return facts->keys.successor != 0 && facts->keys.successor != facts->node_id;
+	return facts->keys.successor != 0 && facts->keys.successor != facts->node_id && !facts->successor_lags;
 }
 
 static enum term_action hold(const struct term_keeper *keeper, const struct term_lease *lease,
@@ -96,6 +101,11 @@ static enum term_action hold(const struct term_keeper *keeper, const struct term
 		return TERM_RELEASE_LEAVING;
 	if (facts->needs_copy)
 		return TERM_RELEASE_NEEDS_COPY;
+	if (keeper->unapplied_renewals > RENEWALS_PER_TIMEOUT)
+		return TERM_RELEASE_STUCK;
+	/* On a slow log the next renewal is always due, so the two take turns. */
+	if (keeper->has_just_renewed && wants_transfer(facts))
+		return TERM_TRANSFER;
 	if (facts->now_ms >= keeper->renewed_ms + lease->timeout_ms / RENEWALS_PER_TIMEOUT)
 		return TERM_RENEW;
 	return wants_transfer(facts) ? TERM_TRANSFER : TERM_WAIT;
@@ -104,6 +114,10 @@ static enum term_action hold(const struct term_keeper *keeper, const struct term
 enum term_action term_decide(struct term_keeper *keeper, struct term_lease *lease,
 							 const struct term_facts *facts)
 {
+	enum term_action action;
+
+	if (facts->keys.alive != keeper->keys.alive || !facts->is_overtaken)
+		keeper->unapplied_renewals = 0;
 	if (facts->keys.term != keeper->keys.term || facts->keys.alive != keeper->keys.alive ||
 		keeper->changed_ms == 0)
 		keeper->changed_ms = lease->progress_ms = facts->now_ms;
@@ -115,12 +129,28 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 	/* A later request can name the primary itself, and so withdraw a transfer. */
 	if (!wants_transfer(facts))
 		keeper->drain_until_ms = 0;
-	return hold(keeper, lease, facts);
+	action = hold(keeper, lease, facts);
+	keeper->has_just_renewed = action == TERM_RENEW;
+	return action;
+}
+
+/* One late renewal changes nothing, because a longer timeout would delay a failover. */
+uint32_t term_timeout_ms(const struct term_keeper *keeper, uint32_t configured_ms)
+{
+	const uint64_t *latencies_ms = keeper->latencies_ms;
+	uint64_t needed_ms =
+		LATENCIES_PER_TIMEOUT * (latencies_ms[0] < latencies_ms[1] ? latencies_ms[0] : latencies_ms[1]);
+	uint64_t limit_ms = TERM_STALL_TIMEOUTS * (uint64_t) configured_ms;
+
+	if (needed_ms <= configured_ms)
+		return configured_ms;
+	return (uint32_t) (needed_ms < limit_ms ? needed_ms : limit_ms);
 }
 
 void term_claimed(struct term_keeper *keeper, struct term_lease *lease, uint64_t term, uint64_t submitted_ms,
-				  uint32_t timeout_ms)
+				  uint32_t timeout_ms, uint64_t now_ms)
 {
+	keeper->latencies_ms[0] = keeper->latencies_ms[1] = now_ms - submitted_ms;
 	keeper->renewed_ms = submitted_ms;
 	keeper->drain_until_ms = 0;
 	keeper->lead_attempts = 0;
@@ -148,7 +178,12 @@ void term_begin_renewal(struct term_lease *lease, uint64_t now_ms, uint32_t time
 void term_renewed(struct term_keeper *keeper, struct term_lease *lease, uint64_t submitted_ms,
 				  uint32_t timeout_ms, uint64_t now_ms)
 {
-	if (now_ms > submitted_ms + timeout_ms / RENEWALS_PER_TIMEOUT)
+	bool is_late = now_ms > submitted_ms + timeout_ms / RENEWALS_PER_TIMEOUT;
+
+	keeper->latencies_ms[1] = keeper->latencies_ms[0];
+	keeper->latencies_ms[0] = now_ms - submitted_ms;
+	keeper->unapplied_renewals = is_late ? 0 : keeper->unapplied_renewals + 1;
+	if (is_late)
 		keeper->calm_ms = now_ms + CALM_TIMEOUTS * (uint64_t) timeout_ms;
 	keeper->renewed_ms = submitted_ms;
 	lease->timeout_ms = timeout_ms;
@@ -255,6 +290,13 @@ static void recv_echo(struct term_pulses *pulses, struct term_lease *lease, cons
 		if (config->members[i].node_id == echo->from)
 			pulses->awaited &= ~(1u << i);
 	end_round_if_echoed(pulses, lease, now_ms);
+}
+
+bool term_ignores_pulses(const struct term_lease *lease, uint32_t timeout_ms, uint64_t troubled_ms,
+						 uint64_t now_ms)
+{
+	return lease->progress_ms != 0 && now_ms >= lease->progress_ms + timeout_ms &&
+		   now_ms >= troubled_ms + timeout_ms / 4;
 }
 
 bool term_recv_pulse(struct term_pulses *pulses, struct term_lease *lease, const struct paxos_config *config,

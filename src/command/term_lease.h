@@ -57,9 +57,12 @@ struct term_facts
 	uint32_t node_id;
 	bool is_voter;
 	bool leads;
-	bool is_outranked; /* a connected voter other than the primary has a higher preference (G8) */
-	bool is_leaving;   /* it is to be removed, or to become a replica */
-	bool needs_copy;   /* its data is wrong, or is being replaced by a snapshot */
+	bool is_outranked;   /* a connected voter other than the primary has a higher preference (G8) */
+	bool is_leaving;     /* it is to be removed, or to become a replica */
+	bool needs_copy;     /* its data is wrong, or is being replaced by a snapshot */
+	bool is_unfit;       /* it accepts no logins, or cannot write */
+	bool is_overtaken;   /* another voter has applied more of the log */
+	bool successor_lags; /* the node that is asked to take over is not about to catch up */
 	bool has_backlog;
 	bool replay_runs;
 	bool wants_first_term;
@@ -69,10 +72,13 @@ struct term_facts
 struct term_keeper
 {
 	struct term_keys keys;
-	uint64_t changed_ms;     /* when the term or its last renewal was seen to change */
-	uint64_t renewed_ms;     /* when the last renewal that was chosen had been submitted */
-	uint64_t drain_until_ms; /* 0 unless a transfer is waiting for open transactions; if 0, admit writers */
-	uint64_t calm_ms;        /* until then, the log counts as slow */
+	uint64_t changed_ms;      /* when the term or its last renewal was seen to change */
+	uint64_t renewed_ms;      /* when the last renewal that was chosen had been submitted */
+	uint64_t drain_until_ms;  /* 0 unless a transfer is waiting for open transactions; if 0, admit writers */
+	uint64_t calm_ms;         /* until then, the log counts as slow */
+	uint64_t latencies_ms[2]; /* of the last two renewals, or else of the claim */
+	int unapplied_renewals;   /* chosen on time, while other nodes applied the log and this one did not */
+	bool has_just_renewed;
 	int lead_attempts;
 };
 
@@ -85,6 +91,7 @@ enum term_action
 	/* These end the term and mark it vacant. */
 	TERM_RELEASE_LEAVING,
 	TERM_RELEASE_NEEDS_COPY,
+	TERM_RELEASE_STUCK,
 	/* These only end it. */
 	TERM_END_DEPOSED,
 	TERM_END_LAPSED,
@@ -97,9 +104,12 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 /* When the primary last gave a sign of life. */
 uint64_t term_last_heard_ms(const struct term_keeper *keeper, const struct term_lease *lease);
 
+/* The timeout for the next claim or renewal: the configured one, or more while the log is too slow for that. */
+uint32_t term_timeout_ms(const struct term_keeper *keeper, uint32_t configured_ms);
+
 /* The claim that was submitted at that time, with that timeout, has been applied and has begun "term". */
 void term_claimed(struct term_keeper *keeper, struct term_lease *lease, uint64_t term, uint64_t submitted_ms,
-				  uint32_t timeout_ms);
+				  uint32_t timeout_ms, uint64_t now_ms);
 
 /* Must be called before a renewal is submitted, and term_renewed() once it is known to be chosen. */
 void term_begin_renewal(struct term_lease *lease, uint64_t now_ms, uint32_t timeout_ms);
@@ -143,6 +153,13 @@ uint64_t term_pulses_due_ms(const struct term_pulses *pulses, const struct term_
 uint32_t term_send_pulses(struct term_pulses *pulses, struct term_lease *lease,
 						  const struct paxos_config *config, uint32_t node_id, uint64_t now_ms,
 						  struct term_pulse out[PAXOS_MAX_MEMBERS]);
+
+/*
+ * Whether a member should ignore pulses, because the log works and only the primary fails to use it.  "troubled_ms" is when this
+ * member last had a slow disk, no quorum or no leader.
+ */
+bool term_ignores_pulses(const struct term_lease *lease, uint32_t timeout_ms, uint64_t troubled_ms,
+						 uint64_t now_ms);
 
 /* Takes a pulse or an echo.  Returns whether *echo is to be sent, which must wait until the keeper can see the lease. */
 bool term_recv_pulse(struct term_pulses *pulses, struct term_lease *lease, const struct paxos_config *config,

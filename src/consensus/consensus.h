@@ -529,6 +529,10 @@ extern void lease_holder_note_write(const struct paxos_write *write);
 extern void lease_holder_publish(ConsensusWorker *consensus);
 extern bool lease_holder_wants_lease(void);
 
+/* ---- relay_watch.c */
+
+extern void relay_watch_step(ConsensusWorker *consensus);
+
 /* ---- pulses.c */
 
 extern void pulses_step(ConsensusWorker *consensus);

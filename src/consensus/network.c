@@ -96,6 +96,7 @@ static bool create_transport(ConsensusWorker *consensus, char error[TRANSPORT_ER
 		.features = formation->features,
 		.election_timeout_ms = (uint32_t) paxoskv_election_timeout,
 		.connect_timeout_ms = connect_timeout_ms(),
+		.ping_interval_ms = (uint32_t) paxoskv_election_timeout / 2,
 		.faults = faults_now(),
 		.log = log_transport,
 	};

@@ -16,6 +16,8 @@ static struct term_pulses pulses;
 static uint64 due_ms = UINT64_MAX;
 static uint64 seen_until_ms = 0;
 
+static uint64 troubled_ms = 0; /* see term_ignores_pulses() */
+
 static void unlock_lease(const struct term_lease *lease, uint64 now)
 {
 	due_ms = term_pulses_due_ms(&pulses, lease, now);
@@ -54,6 +56,14 @@ void pulses_step(ConsensusWorker *consensus)
 		(void) transport_send_pulse(consensus->transport, &out[i]);
 }
 
+/* Outside the inbox, a pulse can only arrive while this worker is waiting for its disk. */
+static bool is_troubled(const ConsensusWorker *consensus)
+{
+	return !consensus->is_in_inbox || consensus->sync_overdue ||
+		   consensus->now_ms < consensus->slow_until_ms || consensus->admission != ADMIT ||
+		   !consensus->status.quorum || consensus->status.leader_id == 0 || primary_cannot_replay();
+}
+
 void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse)
 {
 	struct term_lease *lease;
@@ -65,7 +75,11 @@ void pulses_heard(ConsensusWorker *consensus, const struct term_pulse *pulse)
 		return;
 	lease = primary_lock_lease();
 	now = boot_clock_ms();
-	has_echo = term_recv_pulse(&pulses, lease, &consensus->config, pulse, now, &echo);
+	if (is_troubled(consensus))
+		troubled_ms = now;
+	has_echo =
+		(pulse->is_echo || !term_ignores_pulses(lease, primary_board->view.timeout_ms, troubled_ms, now)) &&
+		term_recv_pulse(&pulses, lease, &consensus->config, pulse, now, &echo);
 	unlock_lease(lease, now);
 	if (has_echo)
 		(void) transport_send_pulse(consensus->transport, &echo);

@@ -169,6 +169,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	snapshot_step(consensus);
 	optional_workers_step(consensus);
 	pulses_step(consensus);
+	relay_watch_step(consensus);
 	lease_holder_step(consensus);
 	requests_take(consensus);
 }

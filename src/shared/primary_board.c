@@ -37,7 +37,6 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->is_loaded, 0);
 	pg_atomic_init_u64(&board->claimed_term, 0);
 	pg_atomic_init_u64(&board->active_term, 0);
-	pg_atomic_init_u64(&board->active_since, 0);
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);
 	pg_atomic_init_u32(&board->is_wanted, 0);
@@ -60,6 +59,12 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->recovery_slot, 0);
 	pg_atomic_init_u32(&board->analyze_requests, 0);
 	pg_atomic_init_u64(&board->sequence_readings, 0);
+	pg_atomic_init_u32(&board->slot_cost_us, 0);
+	pg_atomic_init_u32(&board->transaction_cost_us, 0);
+	pg_atomic_init_u64(&board->pace_us, 0);
+	pg_atomic_init_u64(&board->next_write_us, 0);
+	pg_atomic_init_u64(&board->primary_seen_ms, 0);
+	pg_atomic_init_u32(&board->wants_probe, 0);
 	pg_atomic_init_u32(&board->index_build.table, InvalidOid);
 	pg_atomic_init_u32(&board->index_build.is_unique, 0);
 	pg_atomic_init_u32(&board->index_build.is_awaited, 0);
@@ -74,6 +79,8 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 		pg_atomic_init_u32(&board->backends[i].is_writing, 0);
 		pg_atomic_init_u32(&board->backends[i].has_parts, 0);
 		pg_atomic_init_u32(&board->backends[i].xid, InvalidTransactionId);
+		pg_atomic_init_u32(&board->backends[i].relay_node, 0);
+		pg_atomic_init_u64(&board->backends[i].early_transaction, 0);
 	}
 }
 
@@ -168,6 +175,29 @@ void primary_end_term(void)
 	}
 	primary_wake(PRIMARY_KEEPER);
 	primary_wake(PRIMARY_REPLAY);
+}
+
+/* Unlike its start time, this does not depend on a clock that can be set back. */
+static uint64 transaction_of(const volatile PGPROC *process)
+{
+	return (uint64) process->pid << 32 | compat_local_transaction_id(process);
+}
+
+void primary_note_promotion(void)
+{
+	pg_memory_barrier();
+	for (int i = 0; i < MaxBackends; i++)
+		pg_atomic_write_u64(&primary_board->backends[i].early_transaction,
+							transaction_of(GetPGProcByNumber(i)));
+}
+
+bool primary_transaction_precedes_promotion(void)
+{
+	const PGPROC *leader = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader : MyProc;
+
+	pg_read_barrier();
+	return pg_atomic_read_u64(&primary_board->backends[leader - ProcGlobal->allProcs].early_transaction) ==
+		   transaction_of(leader);
 }
 
 bool primary_has_writers(void)

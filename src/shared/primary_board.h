@@ -28,6 +28,9 @@
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
  *				and "failing" while replay retries after any error, or else "working".
+ *	 report/<ID> the node's replay lag and fitness (primary/term/report.h).
+ *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
+ *	 login/<N>	empty.  Written by a transaction that changes who may log in (primary/login_changes.h).
  *	 healing	"<node ID>": that node has the turn to replace its copy (primary/term/healing.c).
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.  After several rounds, it
@@ -40,6 +43,9 @@
 #define PRIMARY_KEY_ALIVE "primary/alive"
 #define PRIMARY_KEY_SUCCESSOR "primary/successor"
 #define PRIMARY_KEY_NODE "primary/node/"
+#define PRIMARY_KEY_REPORT "primary/report/"
+#define PRIMARY_KEY_RELAY "primary/relay/"
+#define PRIMARY_KEY_LOGIN "primary/login/"
 #define PRIMARY_KEY_HEALING "primary/healing"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
@@ -59,13 +65,15 @@ typedef struct TermView
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 } TermView;
 
-/* One for each PGPROC, written only by its process. */
+/* One for each PGPROC, written by its process unless noted. */
 typedef struct PrimaryBackend
 {
 	pg_atomic_uint32 pid;        /* nonzero if the session must end with the term (M3) */
 	pg_atomic_uint32 is_writing; /* its transaction may hold rows or locks of replicated tables */
 	pg_atomic_uint32 has_parts;  /* its transaction has submitted parts (M20) */
 	pg_atomic_uint32 xid;        /* nonzero while its command may have been submitted (M7) */
+	pg_atomic_uint32 relay_node; /* the node that relays its session, or 0; also reset by relay_watch.c */
+	pg_atomic_uint64 early_transaction; /* replay: see primary_note_promotion() */
 } PrimaryBackend;
 
 typedef enum PrimaryWorker
@@ -75,6 +83,7 @@ typedef enum PrimaryWorker
 	PRIMARY_CHECKER,
 	PRIMARY_INDEX_BUILDER,
 	PRIMARY_ANALYZER,
+	PRIMARY_PROBER,
 	PRIMARY_WORKERS
 } PrimaryWorker;
 
@@ -117,7 +126,6 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
-	pg_atomic_uint64 active_since;   /* a TimestampTz */
 	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */
 	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32
@@ -147,6 +155,13 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 recovery_slot;   /* paxos_recover(): replay skips what fails before this slot; or 0 */
 	pg_atomic_uint32 analyze_requests;  /* a new term or copy adds one, and the analyzer resets it */
 	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
+
+	pg_atomic_uint32 slot_cost_us;        /* replay: how long it typically takes per slot of the log, */
+	pg_atomic_uint32 transaction_cost_us; /* and per transaction */
+	pg_atomic_uint64 pace_us;         /* the keeper: the interval between write transactions, or 0 (M36) */
+	pg_atomic_uint64 next_write_us;   /* backends: when the next one may begin */
+	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
+	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
 
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	MovedSequences sequences;
@@ -178,6 +193,9 @@ extern void primary_unlock_lease(void);
 extern uint64 primary_active_term(void);
 /* Stops new writes, and terminates the sessions that are bound to the term (M3).  Any process may call it. */
 extern void primary_end_term(void);
+/* Marks the transactions that are open now, because their snapshots may precede the end of replay. */
+extern void primary_note_promotion(void);
+extern bool primary_transaction_precedes_promotion(void);
 /* Whether any transaction is registered as writing. */
 extern bool primary_has_writers(void);
 

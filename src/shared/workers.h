@@ -30,6 +30,7 @@ typedef enum WorkerId
 	SCHEMA_CHECKER,
 	INDEX_BUILDER,
 	ANALYZER,
+	RELAY_PROBER,
 	WORKER_IDS
 } WorkerId;
 
@@ -47,6 +48,7 @@ extern PGDLLEXPORT void paxoskv_replay_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */

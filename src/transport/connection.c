@@ -475,7 +475,7 @@ static uint64_t ping_deadline(const struct connection *c)
 	/* What waits to be sent says by itself that this side lives. */
 	if (c->lanes[LANE_CONTROL].head != NULL || c->lanes[LANE_BULK].head != NULL)
 		return TRANSPORT_NEVER;
-	return c->sent_ms + c->t->options.idle_timeout_ms / 4;
+	return c->sent_ms + c->t->options.ping_interval_ms;
 }
 
 /* From when on the handshake of a dialed connection may be found stalled. */

@@ -27,6 +27,8 @@ static void default_options(struct transport_options *o)
 		o->handshake_timeout_ms = 5000;
 	if (o->idle_timeout_ms == 0)
 		o->idle_timeout_ms = 10000;
+	if (o->ping_interval_ms == 0 || o->ping_interval_ms > o->idle_timeout_ms / 4)
+		o->ping_interval_ms = o->idle_timeout_ms / 4;
 	if (o->max_unauthenticated == 0)
 		o->max_unauthenticated = 32;
 	if (o->max_queue_bytes == 0)
@@ -274,6 +276,13 @@ bool transport_connected(const struct transport *t, uint32_t node_id)
 	const struct peer *p = peer_find(t, node_id);
 
 	return p != NULL && (p->open != NULL || peer_way(p, t) != NULL);
+}
+
+uint64_t transport_last_heard_ms(const struct transport *t, uint32_t node_id)
+{
+	const struct peer *p = peer_find(t, node_id);
+
+	return p != NULL && p->open != NULL ? p->open->received_ms : 0;
 }
 
 bool transport_peer_error(const struct transport *t, uint32_t node_id, char error[TRANSPORT_ERROR_MAX])

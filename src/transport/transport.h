@@ -177,6 +177,7 @@ struct transport_options
 	uint32_t connect_timeout_ms;   /* 2,000; no pause between two attempts is longer, but after a refusal */
 	uint32_t handshake_timeout_ms; /* 5,000: what an unauthenticated connection may last */
 	uint32_t idle_timeout_ms;      /* 10,000 without a byte from the peer (or acknowledged by it) */
+	uint32_t ping_interval_ms;     /* at most a quarter of that, which is the default */
 	uint32_t max_unauthenticated;  /* 32 accepted connections at once */
 	uint32_t max_queue_bytes;      /* bulk queued for one peer beyond one message of any size; 64 MB */
 
@@ -353,6 +354,8 @@ bool transport_connection_security(const struct transport *t, uint32_t node_id,
 
 /* Whether a handshake with that node is done (member or not), or it is a member reached by way of another one. */
 bool transport_connected(const struct transport *t, uint32_t node_id);
+/* When anything last arrived on the open connection with that node, or 0 if there is none. */
+uint64_t transport_last_heard_ms(const struct transport *t, uint32_t node_id);
 
 /*
  * What ended the last connection, or attempt, to a node that is not connected, and how the last handshake was refused

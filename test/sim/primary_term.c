@@ -125,8 +125,14 @@ static void submit(struct world *w, struct node *n, enum term_action action,
 
 	server->awaited = action;
 	server->submitted_ms = node_clock_ms(w, n);
-	server->patience_ms = term_lease_ms(server->timeout_ms) / (action == TERM_CLAIM ? 2 : 4);
+	server->patience_ms = action == TERM_CLAIM ? TERM_STALL_TIMEOUTS * server->timeout_ms
+											   : term_lease_ms(server->timeout_ms) / 4;
 	process_submit(w, n, PROCESS_KEEPER, operations, operations[1].writes ? 2 : 1, command);
+}
+
+static uint32_t next_timeout_ms(const struct server *server)
+{
+	return term_timeout_ms(&server->keeper, server->timeout_ms);
 }
 
 static void claim(struct world *w, struct node *n, struct server *server)
@@ -137,7 +143,7 @@ static void claim(struct world *w, struct node *n, struct server *server)
 
 	TRACE(&w->trace, "n%u claims the term after %u", n->id, server->keeper.keys.term);
 	submit(w, n, TERM_CLAIM, operations,
-		   (struct primary_command){.primary_id = n->node_id, .timeout_ms = server->timeout_ms});
+		   (struct primary_command){.primary_id = n->node_id, .timeout_ms = next_timeout_ms(server)});
 }
 
 static void renew(struct world *w, struct node *n, struct server *server)
@@ -146,9 +152,9 @@ static void renew(struct world *w, struct node *n, struct server *server)
 		{.row = ROW_TERM, .checks = true, .revision = server->lease.term},
 		{.row = ROW_ALIVE, .writes = true}};
 
-	term_begin_renewal(&server->lease, node_clock_ms(w, n), server->timeout_ms);
+	term_begin_renewal(&server->lease, node_clock_ms(w, n), next_timeout_ms(server));
 	lease_changed(w, n);
-	submit(w, n, TERM_RENEW, operations, (struct primary_command){.timeout_ms = server->timeout_ms});
+	submit(w, n, TERM_RENEW, operations, (struct primary_command){.timeout_ms = next_timeout_ms(server)});
 }
 
 static void release(struct world *w, struct node *n, enum term_action action, uint32_t successor)
@@ -181,7 +187,7 @@ static void take_result(struct world *w, struct node *n, struct server *server)
 		server->is_draining = false;
 		server->progress_at = w->now;
 		term_claimed(&server->keeper, &server->lease, request->slot, server->submitted_ms,
-					 request->primary->timeout_ms);
+					 request->primary->timeout_ms, node_clock_ms(w, n));
 		process_wake(w, n, PROCESS_REPLAY, rng_skewed(&w->primary->rng, 1, 3 * SIM_MS));
 	}
 	else if (server->awaited == TERM_RENEW && (is_applied || is_chosen))
@@ -196,8 +202,11 @@ static struct term_facts gather_facts(struct world *w, const struct node *n)
 {
 	const struct paxos_member *member = config_member_of(&n->config, n);
 	struct paxos_status status;
+	bool is_overtaken = false;
 
 	paxos_status(n->core, &status);
+	for (uint32_t i = 0; i < status.n_peers; i++)
+		is_overtaken |= status.peers[i].applied > n->database.table.applied;
 	return (struct term_facts){.keys = server_of(w, n)->view,
 							   .now_ms = node_clock_ms(w, n),
 							   .node_id = n->node_id,
@@ -206,6 +215,7 @@ static struct term_facts gather_facts(struct world *w, const struct node *n)
 							   .is_leaving = member == NULL || member->leaving,
 							   .needs_copy = n->database.diverged || snapshot_is_loading(n),
 							   .has_backlog = queue_has_backlog(w->primary, &n->database.table.schema),
+							   .is_overtaken = is_overtaken,
 							   .replay_runs = true,
 							   .wants_first_term = true};
 }
@@ -237,6 +247,7 @@ static void decide(struct world *w, struct node *n, struct server *server)
 			break;
 		case TERM_RELEASE_LEAVING:
 		case TERM_RELEASE_NEEDS_COPY:
+		case TERM_RELEASE_STUCK:
 			release(w, n, action, 0);
 			break;
 		case TERM_END_DEPOSED:

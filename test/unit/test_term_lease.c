@@ -43,7 +43,7 @@ static void start(void)
 							  .n_members = 3,
 							  .members = {{.node_id = 1}, {.node_id = 2}, {.node_id = 3, .learner = true}}};
 	memset(nodes, 0, sizeof(nodes));
-	term_claimed(&nodes[1].keeper, &nodes[1].lease, TERM, START_MS, TIMEOUT_MS);
+	term_claimed(&nodes[1].keeper, &nodes[1].lease, TERM, START_MS, TIMEOUT_MS, START_MS);
 	for (uint32_t id = 1; id <= 3; id++)
 		(void) decide(id, START_MS);
 }
@@ -176,8 +176,87 @@ static void test_preference(void)
 	is_outranked = false;
 }
 
+/* Runs node 1's keeper for a turn, and completes a renewal after that latency. */
+static enum term_action hold(struct term_facts *facts, uint64_t latency_ms)
+{
+	enum term_action action = term_decide(&nodes[1].keeper, &nodes[1].lease, facts);
+
+	if (action == TERM_RENEW)
+		term_renewed(&nodes[1].keeper, &nodes[1].lease, facts->now_ms,
+					 term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS), facts->now_ms + latency_ms);
+	facts->now_ms += latency_ms;
+	return action;
+}
+
+static struct term_facts facts_of(uint32_t id)
+{
+	return (struct term_facts){.keys = nodes[id].keeper.keys,
+							   .now_ms = START_MS + 400,
+							   .node_id = id,
+							   .is_voter = true,
+							   .replay_runs = true};
+}
+
+static void test_slow_log(void)
+{
+	struct term_facts facts;
+
+	start();
+	facts = facts_of(1);
+	(void) hold(&facts, 700);
+	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == TIMEOUT_MS,
+	   "one late renewal leaves the timeout alone");
+	(void) hold(&facts, 700);
+	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == 2800, "two raise it");
+	facts.keys.successor = 2;
+	ok(hold(&facts, 0) == TERM_TRANSFER, "a transfer gets its turn although a renewal is due");
+	ok(hold(&facts, 1) == TERM_RENEW, "and so does the renewal");
+	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == TIMEOUT_MS, "a prompt one restores the timeout");
+	facts.successor_lags = true;
+	ok(hold(&facts, 1) == TERM_WAIT, "a transfer waits for its successor");
+	term_claimed(&nodes[1].keeper, &nodes[1].lease, TERM, 0, TIMEOUT_MS, 60000);
+	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == 10 * TIMEOUT_MS,
+	   "a late claim raises the timeout, within a limit");
+}
+
+static bool is_released_in_3_s(bool is_overtaken)
+{
+	struct term_facts facts;
+
+	start();
+	facts = facts_of(1);
+	facts.is_overtaken = is_overtaken;
+	while (facts.now_ms < START_MS + 3000)
+		if (hold(&facts, 10) == TERM_RELEASE_STUCK)
+			return true;
+	return false;
+}
+
+/* M34 */
+static void test_fitness(void)
+{
+	struct term_facts facts;
+
+	ok(is_released_in_3_s(true), "a primary that alone applies nothing releases its term");
+	ok(!is_released_in_3_s(false), "but not if all nodes are stuck");
+	ok(!term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 1900),
+	   "pulses bridge a short stall of the primary");
+	ok(term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 2000), "but not a long one");
+	ok(!term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, START_MS + 4900, START_MS + 5000),
+	   "unless the log stalls too");
+	facts = facts_of(2);
+	facts.is_unfit = true;
+	facts.now_ms = START_MS + 3000;
+	ok(term_decide(&nodes[2].keeper, &nodes[2].lease, &facts) == TERM_WAIT,
+	   "an unfit node leaves the term to others");
+	facts.now_ms = START_MS + 5000;
+	ok(term_decide(&nodes[2].keeper, &nodes[2].lease, &facts) == TERM_CLAIM, "unless nobody takes it");
+}
+
 int main(void)
 {
+	test_slow_log();
+	test_fitness();
 	test_preference();
 	test_pulses();
 	test_late_echoes();

@@ -28,6 +28,8 @@
 #include "primary/capture/commit.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
+#include "primary/login_changes.h"
+#include "primary/term/pacing.h"
 #include "primary/term/term.h"
 #include "rows/capture.h"
 #include "shared/clock.h"
@@ -260,7 +262,9 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 	uint32 n_added = is_last && xact.extension != NULL ? lengthof(xact.extension->operations) : 0;
 	uint32 n_keys = 0;
 	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
-	struct operation *operations = palloc((n_keys + n_added + 3) * sizeof(struct operation));
+	const List *logins = is_last ? login_changes_keys() : NIL;
+	struct operation *operations =
+		palloc((n_keys + n_added + list_length(logins) + 3) * sizeof(struct operation));
 	uint32 n = 0;
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
@@ -274,6 +278,8 @@ static uint64 submit_part(const char *bytes, uint32 length, bool is_last)
 		operations[n++] = xact.extension->operations[i];
 	if (is_last && xact.adopts)
 		operations[n++] = term_put(PRIMARY_KEY_ADOPTED, "");
+	for (int i = 0; i < list_length(logins); i++)
+		operations[n++] = term_put(list_nth(logins, i), "");
 	for (uint32 i = 0; i < n_keys; i++)
 		operations[n++] = keys[i];
 	operations[n++] = (struct operation){.kind = OPERATION_STEPS,
@@ -304,6 +310,7 @@ static const char *submit_leading_parts(uint32 *length)
 	uint64 n_parts = spool_parts();
 	const char *last;
 
+	pacing_note_commit(n_parts);
 	if (n_parts > 1)
 		(void) pg_atomic_exchange_u32(&primary_own_backend()->has_parts, 1);
 	for (uint64 i = 0; i + 1 < n_parts; i++)
@@ -452,6 +459,7 @@ void primary_xact_event(XactEvent event)
 	if (term_of_transaction() != 0)
 		end_transaction(event == XACT_EVENT_COMMIT);
 	memset(&xact, 0, sizeof(xact));
+	login_changes_forget();
 	spool_xact_event(event);
 	send_rows_xact_event(event);
 	moved_sequences_xact_event(event);

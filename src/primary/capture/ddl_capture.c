@@ -52,6 +52,7 @@
 #include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
+#include "primary/login_changes.h"
 #include "primary/pending_index.h"
 #include "primary/roles.h"
 #include "primary/term/blockers.h"
@@ -680,6 +681,25 @@ static bool record_role_state(const Ddl *ddl)
 	return true;
 }
 
+/* Losing a group or a privilege on the database can concern any role.  A new membership can make a role a relayed one. */
+static void note_login_changes(const Ddl *ddl)
+{
+	const Node *statement = ddl->statement;
+	const GrantStmt *grant = (const GrantStmt *) statement;
+	ListCell *cell;
+
+	if (IsA(statement, AlterRoleStmt) && !changes_members((const AlterRoleStmt *) statement))
+		login_changes_note(get_rolespec_name(((const AlterRoleStmt *) statement)->role));
+	else if (IsA(statement, GrantRoleStmt) && ((const GrantRoleStmt *) statement)->is_grant)
+		foreach (cell, ((const GrantRoleStmt *) statement)->grantee_roles)
+			login_changes_note(get_rolespec_name(lfirst(cell)));
+	else if ((statement_is_about_roles(statement) && !IsA(statement, CreateRoleStmt) &&
+			  !IsA(statement, AlterRoleSetStmt)) ||
+			 IsA(statement, DropOwnedStmt) || IsA(statement, AlterDatabaseStmt) ||
+			 (IsA(grant, GrantStmt) && grant->objtype == OBJECT_DATABASE && !grant->is_grant))
+		login_changes_note(NULL);
+}
+
 static void check_replicable(const Ddl *ddl)
 {
 	ListCell *cell;
@@ -734,6 +754,7 @@ static void record(Ddl *ddl)
 		foreach (cell, list_difference_oid(ddl->effects.rewritten, created))
 			if (relation_is_replicated(lfirst_oid(cell)))
 				send_empty(spool_write, lfirst_oid(cell));
+	note_login_changes(ddl);
 	if (!record_role_state(ddl))
 		record_text(ddl);
 	if (ddl->effects.changes_settings && is_extension_statement(ddl->statement))

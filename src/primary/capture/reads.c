@@ -574,8 +574,7 @@ static void check_snapshot_is_of_term(Snapshot snapshot)
 
 	if (term == 0 || term == seen_term)
 		return;
-	if (GetCurrentTransactionStartTimestamp() >
-		(TimestampTz) pg_atomic_read_u64(&primary_board->active_since))
+	if (!primary_transaction_precedes_promotion())
 	{
 		seen_term = term;
 		return;
@@ -619,8 +618,7 @@ static bool reads_on_secondary(void)
 /* The snapshots of such a transaction may be older than what replay did before the promotion. */
 static bool began_before_promotion(void)
 {
-	return worker_kind == WORKER_OTHER && GetCurrentTransactionStartTimestamp() <=
-											  (TimestampTz) pg_atomic_read_u64(&primary_board->active_since);
+	return worker_kind == WORKER_OTHER && primary_transaction_precedes_promotion();
 }
 
 /*

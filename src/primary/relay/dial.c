@@ -59,16 +59,8 @@ static bool fail_with_error(Dial *dial)
 {
 	const char *detail = error_field(dial, PG_DIAG_MESSAGE_DETAIL);
 
-	return link_fail(dial->link, "The primary reported: %s.%s%s", error_field(dial, PG_DIAG_MESSAGE_PRIMARY),
+	return link_fail(dial->link, "That node reported: %s.%s%s", error_field(dial, PG_DIAG_MESSAGE_PRIMARY),
 					 detail[0] != '\0' ? " " : "", detail);
-}
-
-pg_noreturn static void refuse_login(const Dial *dial, const char *hint)
-{
-	ereport(FATAL, (errcode(ERRCODE_SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION),
-					errmsg("could not relay the session to the primary, node %u at %s",
-						   dial->view->primary_id, dial->view->address),
-					errdetail("%s", dial->link->failure), errhint("%s", hint)));
 }
 
 static char *hba_hint(const Link *link)
@@ -87,7 +79,9 @@ static char *hba_hint(const Link *link)
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */
 static bool pass_on_error(Dial *dial)
 {
-	if (has_sqlstate(dial, "57P"))
+	if (MyProcPort == NULL && !has_sqlstate(dial, "57P"))
+		dial->link->hint = "See the server log of that node.";
+	if (MyProcPort == NULL || has_sqlstate(dial, "57P"))
 		return fail_with_error(dial);
 	ereport(LOG, (errmsg("the primary refused a relayed session: %s",
 						 error_field(dial, PG_DIAG_MESSAGE_PRIMARY))));
@@ -116,7 +110,7 @@ static void append_parameter(StringInfo packet, const char *name, const char *va
 /* The minor versions of protocol 3 differ only in the cancel key, and the client gets this backend's. */
 static bool send_startup_packet(Link *link)
 {
-	const List *options = MyProcPort->guc_options;
+	const List *options = MyProcPort != NULL ? MyProcPort->guc_options : NIL;
 	StringInfoData packet;
 
 	initStringInfo(&packet);
@@ -124,7 +118,7 @@ static bool send_startup_packet(Link *link)
 	append_parameter(&packet, RELAY_PARAMETER, RELAY_PROTOCOL);
 	append_parameter(&packet, "user", RELAY_ROLE);
 	append_parameter(&packet, "database", paxoskv_database);
-	if (MyProcPort->cmdline_options != NULL)
+	if (MyProcPort != NULL && MyProcPort->cmdline_options != NULL)
 		append_parameter(&packet, "options", MyProcPort->cmdline_options);
 	for (int i = 0; i + 1 < list_length(options); i += 2)
 		append_parameter(&packet, list_nth(options, i), list_nth(options, i + 1));
@@ -170,7 +164,7 @@ static bool begin_scram(Link *link)
 
 static bool lacks_role(Link *link)
 {
-	return link_fail(link, "The primary has not set up the relay role yet.");
+	return link_fail(link, "That node has not set up the relay role yet.");
 }
 
 static bool continue_scram(Link *link, const char *server_first)
@@ -201,11 +195,10 @@ static bool answer_request(Dial *dial)
 		case AUTH_REQ_MD5: /* Method md5 uses SCRAM for a role that has a SCRAM verifier. */
 			return lacks_role(dial->link);
 		case AUTH_REQ_OK:
-			return link_fail(dial->link, "The server at the primary's address does not run paxoskv.");
+			return link_fail(dial->link, "The server at its address does not run paxoskv.");
 		default:
 			dial->is_rejected = true;
-			return link_fail(dial->link,
-							 "The primary requires an authentication method that the relay lacks.");
+			return link_fail(dial->link, "That node requires an authentication method that the relay lacks.");
 	}
 }
 
@@ -267,7 +260,8 @@ static bool prove(Dial *dial, const Claim *claim)
 		return pass_on_error(dial);
 	else
 		(void) fail_with_error(dial);
-	refuse_login(dial, "Check paxoskv.sql_address, paxoskv.secret_file and the TLS settings of both nodes.");
+	dial->link->hint = "Check paxoskv.sql_address, paxoskv.secret_file and the TLS settings of both nodes.";
+	return false;
 }
 
 /* Cancel requests arrive at this node, so the client gets this backend's key. */
@@ -305,12 +299,14 @@ static bool receive_greeting(Dial *dial)
 			return false;
 		if (dial->type == 'E')
 			return pass_on_error(dial);
+		if (dial->type == RELAY_MESSAGE && MyProcPort == NULL)
+			return true;
 		if (dial->type == 'K')
 			pq_copymsgbytes(&dial->message, dial->link->cancel_key, CANCEL_KEY_BYTES);
 		appendStringInfoChar(message, dial->type);
 		appendBinaryStringInfo(message, dial->message.data, dial->message.len);
 		/* This node has already sent AuthenticationOk. */
-		if (dial->type != 'R')
+		if (dial->type != 'R' && dial->type != RELAY_MESSAGE)
 			messages = lappend(messages, message);
 	} while (dial->type != 'Z');
 	greet_client(messages);
@@ -327,7 +323,7 @@ static bool connect_to_host(Link *link, const char *address)
 	int error;
 
 	if (!address_split(address, &parts))
-		return link_fail(link, "The primary has not published its paxoskv.sql_address.");
+		return link_fail(link, "That node has not published its paxoskv.sql_address.");
 	if (!address_numeric(&parts, &list) && (error = address_resolve(&parts, &list)) != 0)
 		return link_fail(link, "Could not resolve host name \"%s\": %s.", parts.host, gai_strerror(error));
 	for (uint32 i = 0; i < list.n; i++)
@@ -371,7 +367,8 @@ static bool get_admitted(Dial *dial)
 			return false;
 	}
 	link->failure = rejection;
-	refuse_login(dial, hint);
+	link->hint = hint;
+	return false;
 }
 
 bool dial_primary(Link *link, const TermView *view, const Claim *claim)

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "libpq/pqformat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/sinval.h"
@@ -17,6 +18,7 @@
 #include "client/request.h"
 #include "primary/relay/forward.h"
 #include "primary/relay/port.h"
+#include "primary/relay/proof.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
 
@@ -37,6 +39,7 @@ typedef struct Stream
 	uint32 missing_bytes; /* of its body */
 	size_t begin;         /* of the bytes that are still to be written */
 	size_t end;
+	StringInfo report; /* the body of a RELAY_MESSAGE so far; NULL if the stream has none */
 	char bytes[BUFFER_BYTES];
 } Stream;
 
@@ -74,26 +77,54 @@ static bool is_between_messages(const Stream *stream)
 	return is_empty(stream) && stream->header_bytes == 0 && stream->missing_bytes == 0;
 }
 
+static void take_report(StringInfo report)
+{
+	if (pq_getmsgbyte(report) == REPORT_TCP_SETTINGS)
+	{
+		(void) pq_setkeepalivesidle((int) pq_getmsgint(report, 4), MyProcPort);
+		(void) pq_setkeepalivesinterval((int) pq_getmsgint(report, 4), MyProcPort);
+		(void) pq_setkeepalivescount((int) pq_getmsgint(report, 4), MyProcPort);
+		(void) pq_settcpusertimeout((int) pq_getmsgint(report, 4), MyProcPort);
+	}
+	resetStringInfo(report);
+}
+
+static void follow_header(Stream *stream, char byte)
+{
+	if (stream->header_bytes == 0)
+		stream->type = byte;
+	else
+		stream->length = stream->length << 8 | (uint8) byte;
+	stream->header_bytes = (stream->header_bytes + 1) % HEADER_BYTES;
+	if (stream->header_bytes == 0)
+		stream->missing_bytes = stream->length - 4;
+}
+
+/* Also takes the primary's reports out of the stream. */
 static void follow_messages(Stream *stream)
 {
-	size_t at = 0;
+	size_t kept = 0;
 
-	while (at < stream->end)
+	for (size_t at = 0, n; at < stream->end; at += n)
 	{
-		size_t skipped = Min(stream->missing_bytes, stream->end - at);
+		size_t body = Min(stream->missing_bytes, stream->end - at);
 
-		stream->missing_bytes -= skipped;
-		at += skipped;
-		if (at == stream->end)
-			break;
-		if (stream->header_bytes == 0)
-			stream->type = stream->bytes[at++];
-		else
-			stream->length = stream->length << 8 | (uint8) stream->bytes[at++];
-		stream->header_bytes = (stream->header_bytes + 1) % HEADER_BYTES;
-		if (stream->header_bytes == 0)
-			stream->missing_bytes = stream->length - 4;
+		n = Max(body, 1);
+		stream->missing_bytes -= body;
+		if (body == 0)
+			follow_header(stream, stream->bytes[at]);
+		if (stream->report == NULL || stream->type != RELAY_MESSAGE)
+		{
+			if (kept != at)
+				memmove(stream->bytes + kept, stream->bytes + at, n);
+			kept += n;
+			continue;
+		}
+		appendBinaryStringInfo(stream->report, stream->bytes + at, (int) body);
+		if (body > 0 && stream->missing_bytes == 0)
+			take_report(stream->report);
 	}
+	stream->end = kept;
 }
 
 /* Takes the result of a read, by the convention of link_read(). */
@@ -246,12 +277,25 @@ pg_noreturn static void end_session(const Relay *relay)
 					errhint("Reconnect to any node.")));
 }
 
+/* M33: pg_terminate_backend() and a shutdown of this node end the whole session. */
+static void abort_at_exit(int code, Datum argument)
+{
+	Relay *relay = (Relay *) DatumGetPointer(argument);
+
+	if (!relay->down.has_ended)
+		link_abort(relay->link);
+}
+
 void forward_session(Link *link)
 {
 	Relay *relay = MemoryContextAllocZero(TopMemoryContext, sizeof(Relay));
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "paxoskv relay", ALLOCSET_SMALL_SIZES);
 
 	relay->link = link;
+	MemoryContextSwitchTo(TopMemoryContext);
+	relay->down.report = makeStringInfo();
+	before_shmem_exit(abort_at_exit, PointerGetDatum(relay));
+	link_watch(link->socket);
 	/* Cancel requests are meant for the primary. */
 	HOLD_CANCEL_INTERRUPTS();
 	if (pq_flush() != 0)

@@ -10,16 +10,22 @@
 
 #include "libpq/pqcomm.h"
 #include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "pg_compat.h"
 #include "client/request.h"
 #include "primary/relay/link.h"
+#include "primary/relay/port.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
 
 #define TERM_POLL_MS 20
 #define CANCEL_TIMEOUT_MS 5000
+#define ABORT_TIMEOUT_MS 1000
+#define KEEPALIVE_PROBES 3
 /* Only the messages of a login are received one by one. */
 #define MESSAGE_MAX (128 * 1024)
 
@@ -50,7 +56,7 @@ static bool await(Link *link)
 		if (link_term_has_ended(link))
 			return link_fail(link, "The primary has changed.");
 		if (left == 0)
-			return link_fail(link, "The primary did not answer.");
+			return link_fail(link, "That node did not answer.");
 		events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 								   link->socket, Min(left, TERM_POLL_MS), compat_wait_event("PaxoskvRelay"));
 		ResetLatch(MyLatch);
@@ -110,7 +116,7 @@ static bool transfer_all(Link *link, char *bytes, size_t length, bool is_write)
 		ssize_t n = is_write ? link_write(link, bytes, length) : link_read(link, bytes, length);
 
 		if (n < 0)
-			return link_fail(link, "The primary closed the connection.");
+			return link_fail(link, "That node closed the connection.");
 		if (n == 0 && !await(link))
 			return false;
 		bytes += n;
@@ -142,7 +148,7 @@ bool link_receive(Link *link, char *type, StringInfo body)
 		return false;
 	length = pg_ntoh32(length) - 4;
 	if (length > MESSAGE_MAX)
-		return link_fail(link, "The server at the primary's address sent an invalid message.");
+		return link_fail(link, "The server at its address sent an invalid message.");
 	initStringInfo(body);
 	enlargeStringInfo(body, (int) length);
 	body->len = (int) length;
@@ -153,12 +159,58 @@ bool link_receive(Link *link, char *type, StringInfo body)
 	return true;
 }
 
-/* ---------------------------------------------------------------- connecting */
+/* ---------------------------------------------------------------- noticing a lost peer */
 
-static void set_option(const Link *link, int level, int name, int value)
+static volatile pgsocket watched = PGINVALID_SOCKET;
+
+static void set_option(pgsocket socket, int level, int name, int value)
 {
-	(void) setsockopt(link->socket, level, name, &value, sizeof(value));
+	(void) setsockopt(socket, level, name, &value, sizeof(value));
 }
+
+/* TCP_USER_TIMEOUT would also end the session of a client that is slow to read a large result. */
+void link_set_keepalives(pgsocket socket)
+{
+	int seconds = Max(2 * paxoskv_primary_timeout / 1000 / (KEEPALIVE_PROBES + 1), 1);
+
+	set_option(socket, SOL_SOCKET, SO_KEEPALIVE, 1);
+	set_option(socket, IPPROTO_TCP, TCP_KEEPIDLE, seconds);
+	set_option(socket, IPPROTO_TCP, TCP_KEEPINTVL, seconds);
+	set_option(socket, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+	set_option(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
+}
+
+/* Runs in a signal handler.  Linux sends no keepalives while data is unacknowledged, but retransmits for a quarter of an hour. */
+static void check_watched(void)
+{
+	struct tcp_info info;
+	socklen_t length = sizeof(info);
+
+	if (getsockopt(watched, IPPROTO_TCP, TCP_INFO, &info, &length) != 0)
+		return;
+	if (info.tcpi_state != TCP_CLOSE &&
+		((info.tcpi_retransmits < 2 && info.tcpi_probes <= KEEPALIVE_PROBES) ||
+		 info.tcpi_last_ack_recv < (uint32) Max(paxoskv_primary_timeout, 1000) * 3 / 2))
+		return;
+	(void) shutdown(watched, SHUT_RDWR);
+	if (watched == MyProcPort->sock)
+		ClientConnectionLost = InterruptPending = true;
+}
+
+void link_watch(pgsocket socket)
+{
+	static TimeoutId timer = MAX_TIMEOUTS;
+	int interval_ms = Min(paxoskv_primary_timeout / 2, 1000);
+
+	if (timer == MAX_TIMEOUTS)
+		timer = RegisterTimeout(USER_TIMEOUT, check_watched);
+	watched = socket;
+	if (!get_timeout_active(timer))
+		enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), interval_ms),
+							 interval_ms);
+}
+
+/* ---------------------------------------------------------------- connecting */
 
 bool link_connect(Link *link)
 {
@@ -169,21 +221,17 @@ bool link_connect(Link *link)
 	link->socket = socket(link->address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (link->socket == PGINVALID_SOCKET)
 		return link_fail(link, "Could not create a socket: %m.");
-	set_option(link, IPPROTO_TCP, TCP_NODELAY, 1);
-	/* A node that is cut off from the majority does not learn that the term has ended. */
-	set_option(link, SOL_SOCKET, SO_KEEPALIVE, 1);
-	set_option(link, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_SECONDS);
-	set_option(link, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_SECONDS);
-	set_option(link, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+	set_option(link->socket, IPPROTO_TCP, TCP_NODELAY, 1);
+	link_set_keepalives(link->socket);
 	if (connect(link->socket, (struct sockaddr *) &link->address.storage, link->address.length) != 0 &&
 		errno != EINPROGRESS && errno != EINTR)
-		return link_fail(link, "Could not connect to the primary: %m.");
+		return link_fail(link, "Could not connect: %m.");
 	link->awaited = WL_SOCKET_WRITEABLE;
 	if (!await(link))
 		return false;
 	if (getsockopt(link->socket, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
 		error = errno;
-	return error == 0 || link_fail(link, "Could not connect to the primary: %s.", strerror(error));
+	return error == 0 || link_fail(link, "Could not connect: %s.", strerror(error));
 }
 
 static SSL *new_ssl(pgsocket socket)
@@ -211,8 +259,7 @@ bool link_request_tls(Link *link)
 	if (!link_send(link, 0, (char *) &request, sizeof(request)) || !transfer_all(link, &answer, 1, false))
 		return false;
 	if (answer != 'S')
-		return answer == 'N' ||
-			   link_fail(link, "The server at the primary's address sent an invalid message.");
+		return answer == 'N' || link_fail(link, "The server at its address sent an invalid message.");
 	link->ssl = new_ssl(link->socket);
 	for (;;)
 	{
@@ -232,6 +279,8 @@ bool link_request_tls(Link *link)
 
 void link_close(Link *link)
 {
+	if (link->socket == watched)
+		watched = PGINVALID_SOCKET;
 	SSL_free(link->ssl);
 	link->ssl = NULL;
 	if (link->socket != PGINVALID_SOCKET)
@@ -239,10 +288,9 @@ void link_close(Link *link)
 	link->socket = PGINVALID_SOCKET;
 }
 
-void link_cancel(const Link *session)
+static void send_cancel(const Link *session, bool uses_tls, uint64 timeout_ms)
 {
-	Link link = {
-		.term = session->term, .deadline = clock_ms() + CANCEL_TIMEOUT_MS, .address = session->address};
+	Link link = {.term = session->term, .deadline = clock_ms() + timeout_ms, .address = session->address};
 	StringInfoData request;
 	char byte;
 
@@ -250,7 +298,7 @@ void link_cancel(const Link *session)
 	pq_sendint32(&request, CANCEL_REQUEST_CODE);
 	pq_sendbytes(&request, session->cancel_key, CANCEL_KEY_BYTES);
 	/* The primary's only answer is to close the connection. */
-	if (link_connect(&link) && (session->ssl == NULL || link_request_tls(&link)) &&
+	if (link_connect(&link) && (!uses_tls || link_request_tls(&link)) &&
 		link_send(&link, 0, request.data, request.len))
 		(void) transfer_all(&link, &byte, 1, false);
 	else
@@ -258,4 +306,21 @@ void link_cancel(const Link *session)
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("could not relay a cancel request to the primary"), errdetail("%s", link.failure)));
 	link_close(&link);
+}
+
+void link_cancel(const Link *session)
+{
+	send_cancel(session, session->ssl != NULL, CANCEL_TIMEOUT_MS);
+}
+
+/* After the reset, the primary cannot report the canceled statement's error, and so exits instead of reading the next one. */
+void link_abort(Link *session)
+{
+	static const struct linger reset = {.l_onoff = 1};
+	bool uses_tls = session->ssl != NULL;
+
+	(void) setsockopt(session->socket, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+	link_close(session);
+	if (!link_term_has_ended(session))
+		send_cancel(session, uses_tls, ABORT_TIMEOUT_MS);
 }

@@ -13,9 +13,6 @@
 #include "transport/address.h"
 
 #define CANCEL_KEY_BYTES 8
-/* Both ends give up on a peer whose machine has been silent for about 20 seconds. */
-#define KEEPALIVE_SECONDS 5
-#define KEEPALIVE_PROBES 3
 
 typedef struct Link
 {
@@ -27,6 +24,7 @@ typedef struct Link
 	int awaited; /* the socket event that the last read or write was blocked on */
 	char cancel_key[CANCEL_KEY_BYTES];
 	const char *failure; /* why the last call returned false, as a sentence */
+	const char *hint;    /* set with it if another attempt would fail too */
 } Link;
 
 /* Sets link->failure, and returns false. */
@@ -39,6 +37,13 @@ extern bool link_connect(Link *link);
 extern bool link_request_tls(Link *link);
 extern void link_close(Link *link);
 
+/*
+ * For both ends.  Together these shut the socket down if the other machine acknowledges nothing for about twice
+ * paxoskv.primary_timeout.  On the primary, that also interrupts a running statement, and so does a reset.
+ */
+extern void link_set_keepalives(pgsocket socket);
+extern void link_watch(pgsocket socket);
+
 /* These never wait.  They return the number of bytes, 0 if the call would block, or -1 if the connection has ended. */
 extern ssize_t link_read(Link *link, char *bytes, size_t room);
 extern ssize_t link_write(Link *link, const char *bytes, size_t length);
@@ -50,5 +55,7 @@ extern bool link_receive(Link *link, char *type, StringInfo body);
 
 /* Cancels the session's current statement, and waits until the primary has processed the request. */
 extern void link_cancel(const Link *session);
+/* Ends the session on the primary at once, with whatever it is running or has yet to read. */
+extern void link_abort(Link *session);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_LINK_H */

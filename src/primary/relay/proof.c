@@ -32,6 +32,8 @@
 /* Flags of a hello. */
 #define HELLO_HAS_CERTIFICATE 1
 #define HELLO_VERIFIES 2
+/* Flags of a claim, which version 0.4.0 neither sends nor reads. */
+#define CLAIM_TAKES_REPORTS 1
 
 /* The first byte of what is signed, so that one step's signature is not valid in another. */
 typedef enum Step
@@ -351,6 +353,7 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, claim->is_bootstrap_superuser);
 	pq_sendbyte(&payload, claim->auth_method);
 	appendStringInfo(&payload, "%s%c%s%c%s%c", claim->role, 0, claim->password_hash, 0, claim->authn_id, 0);
+	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS);
 	is_good = begin_exchange(exchange) && receive_hello(exchange) && send_hello(exchange) &&
 			  check_credentials(exchange) && send_signed(exchange, STEP_SECONDARY, &empty) &&
 			  receive_signed(exchange, STEP_PRIMARY, &empty) && send_signed(exchange, STEP_CLAIM, &payload);
@@ -371,6 +374,7 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	is_good = begin_exchange(exchange) && send_hello(exchange) && receive_hello(exchange) &&
 			  check_credentials(exchange) && receive_signed(exchange, STEP_SECONDARY, &payload) &&
 			  send_signed(exchange, STEP_PRIMARY, &empty) && receive_signed(exchange, STEP_CLAIM, &payload);
+	claim->node_id = exchange->peer_id;
 	end_exchange(exchange);
 	if (!is_good)
 		return false;
@@ -380,5 +384,7 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->role = pq_getmsgrawstring(&payload);
 	claim->password_hash = pq_getmsgrawstring(&payload);
 	claim->authn_id = pq_getmsgrawstring(&payload);
+	claim->takes_reports =
+		payload.cursor < payload.len && (pq_getmsgbyte(&payload) & CLAIM_TAKES_REPORTS) != 0;
 	return true;
 }

@@ -15,6 +15,11 @@
 #define RELAY_PROTOCOL "1"
 /* The type of the exchange's messages, in both directions.  PostgreSQL does not use it. */
 #define RELAY_MESSAGE 'r'
+/* After the login, such a message from the primary is a report for the relay, and its first byte says which. */
+#define REPORT_TCP_SETTINGS 'k'
+
+/* The term of a claim that only tests whether a session could be relayed. */
+#define PROBE_TERM 0
 
 /* What a secondary tells the primary about its client. */
 typedef struct Claim
@@ -25,6 +30,9 @@ typedef struct Claim
 	const char *password_hash;   /* of the verifier that the client was checked against, or "" */
 	int auth_method;             /* a UserAuth */
 	const char *authn_id;        /* the authenticated identity, or "" */
+	/* These are only set for the receiver. */
+	uint32 node_id;
+	bool takes_reports; /* false for version 0.4.0 */
 } Claim;
 
 /* One end of the connection.  The callbacks return false if it is lost. */

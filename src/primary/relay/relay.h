@@ -4,7 +4,10 @@
  * The client's node admits the session as it would any other.  Then its backend connects to the primary's SQL port, and from
  * there on only copies bytes.
  *
- *	 login.c	decides where a session runs; on the primary, turns a relayed connection into the client's session
+ *	 login.c	decides where a session runs
+ *	 gate.c		sends clients to another node while this one cannot judge their login
+ *	 remote.c	on the primary, turns a relayed connection into the client's session, and watches it
+ *	 prober.c	tests logins at the other nodes before a failover needs them
  *	 dial.c		logs in at the primary as the relay role
  *	 proof.c	lets the two nodes authenticate each other, independently of pg_hba.conf
  *	 forward.c	copies bytes and cancel requests until the session or the term ends
@@ -21,6 +24,8 @@
 
 /* For ClientAuthentication_hook, once pg_hba.conf has admitted the connection. */
 extern void relay_client_authenticated(Port *port);
+/* Likewise if authentication has failed.  Raises 57P03 if another node might decide otherwise. */
+extern void relay_client_rejected(Port *port);
 /* Does not return from the end of the startup transaction if the session is relayed. */
 extern void relay_xact_event(XactEvent event);
 

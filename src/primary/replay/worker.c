@@ -17,7 +17,6 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 
 #include "base/log_limit.h"
 #include "catalog/replay_queue.h"
@@ -29,6 +28,7 @@
 #include "primary/replay/skipped.h"
 #include "primary/term/comparison.h"
 #include "primary/term/healing.h"
+#include "primary/term/pacing.h"
 #include "primary/term/term.h"
 #include "rows/table.h"
 #include "shared/clock.h"
@@ -36,6 +36,8 @@
 #include "shared/workers.h"
 
 #define BATCH_TRANSACTIONS 256
+/* Readers and the primary's pacing see progress only when a batch ends. */
+#define BATCH_US 100000
 /* A batch costs more than replaying a transaction, so the next one waits this long, unless a reader wakes the worker. */
 #define GATHER_MS 10
 #define IDLE_MS 1000
@@ -149,9 +151,13 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
 	QueueScan scan = replay_queue_scan(queue, *position + 1, snapshot);
 	bool is_drained = false;
+	uint64 begun_us = metrics_clock_us();
+	uint64 start = *position;
 	QueuedPart part;
+	int n = 0;
 
-	for (int n = 0; n < worker->batch_limit && !replay->has_ddl && !replay->wants_check && !is_drained;)
+	while (n < worker->batch_limit && !replay->has_ddl && !replay->wants_check && !is_drained &&
+		   (n == 0 || metrics_clock_us() < begun_us + BATCH_US))
 	{
 		is_drained = !replay_queue_next(&scan, &part);
 		if (is_drained || !part.is_last)
@@ -162,6 +168,8 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 		*position = part.slot;
 		n++;
 	}
+	if (n > 0 && start != 0)
+		pacing_note_batch(metrics_clock_us() - begun_us, *position - start, n);
 	replay_queue_end(&scan);
 	UnregisterSnapshot(snapshot);
 	table_close(queue, NoLock);
@@ -310,7 +318,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 	prepare_tables(worker);
 	worker->has_no_unlogged_rows = false;
 	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
-	pg_atomic_write_u64(&primary_board->active_since, (uint64) GetCurrentTimestamp());
+	primary_note_promotion();
 	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
 	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
 	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)

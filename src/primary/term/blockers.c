@@ -132,7 +132,8 @@ void blockers_cancel(const TermView *view, uint64 changed_ms)
 {
 	const List *workers = blocked_workers(true);
 	uint64 now = boot_clock_ms();
-	bool is_urgent = term_is_ours() || view->primary_id == 0 || now - changed_ms >= view->timeout_ms;
+	bool is_urgent = term_is_ours() || view->primary_id == 0 || view->successor == (uint32) paxoskv_node_id ||
+					 now - changed_ms >= view->timeout_ms;
 	ListCell *cell;
 
 	if (workers == NIL)

@@ -34,15 +34,10 @@
 
 /* ---------------------------------------------------------------- results */
 
-static bool keep_waiting(bool is_chosen, void *deadline)
-{
-	return request_time_left(*(uint64 *) deadline) > 0;
-}
-
 /* Unlike an ordinary write, this works in a read-only transaction.  Returns the revision, or 0. */
 static uint64 put_keys(const struct operation *puts, uint32 n, uint64 deadline)
 {
-	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
+	CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &deadline};
 	uint64 slot;
 
 	return command_submit_watched(puts, n, "", &watch, &slot) == FATE_APPLIED ? slot : 0;

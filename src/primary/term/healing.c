@@ -16,6 +16,7 @@
 #include "client/command.h"
 #include "client/members.h"
 #include "client/relation_locks.h"
+#include "client/request.h"
 #include "primary/objects.h"
 #include "primary/term/healing.h"
 #include "primary/term/term.h"
@@ -87,11 +88,6 @@ static bool may_have_turn(uint32 node_id)
 	return replay != NULL && strcmp(replay, "ok") != 0 && term_node_is_live(node_id);
 }
 
-static bool keep_waiting(bool is_chosen, void *until_ms)
-{
-	return clock_ms() < *(uint64 *) until_ms;
-}
-
 /* The next call of healing_take_turn() sees the outcome. */
 static void set_turn(uint64 revision, const char *holder)
 {
@@ -99,7 +95,7 @@ static void set_turn(uint64 revision, const char *holder)
 	struct operation operations[] = {term_check(PRIMARY_KEY_HEALING, revision, operand),
 									 term_put(PRIMARY_KEY_HEALING, holder)};
 	uint64 until_ms = clock_ms() + (uint64) paxoskv_primary_timeout / 10;
-	const CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &until_ms};
+	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &until_ms};
 	uint64 slot;
 
 	(void) command_submit_watched(operations, lengthof(operations), "", &watch, &slot);

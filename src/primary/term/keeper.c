@@ -23,15 +23,21 @@
 #include "primary/term/blockers.h"
 #include "primary/term/comparison.h"
 #include "primary/term/healing.h"
+#include "primary/term/pacing.h"
 #include "primary/term/recovery.h"
+#include "primary/term/succession.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
 #define TURN_MS 25
+#define TRANSFER_TURN_MS 5
+#define REPORT_MS 500
+/* A request whose caller has vanished must not slow down the writers forever, or take effect at a surprising time. */
+#define TRANSFER_MAX_MS (10 * 60 * 1000)
 #define CHORES_MS 1000
-#define CHECKER_MS 200
+#define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
@@ -45,7 +51,7 @@ typedef struct Keeper
 {
 	struct term_keeper state;
 	uint64 chores_ms;
-	uint64 checker_ms;
+	uint64 watch_ms;
 	uint64 term_asked_ms;
 	uint64 term_retry_ms;
 	unsigned int first_chore;
@@ -54,6 +60,12 @@ typedef struct Keeper
 	bool described_as_failing;
 	uint64 described_stop_slot;
 	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
+	NodeReport report;
+	char published_report[128];
+	uint64 reported_ms;
+	uint32 relief; /* the node to which this primary is handing over because it cannot serve, or 0 */
+	uint64 transfer_since_ms; /* since when a transfer has been requested, or 0 */
+	uint64 successor_slot;    /* its ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
 	struct log_limit errors;
 } Keeper;
 
@@ -71,7 +83,8 @@ static bool keep_waiting(bool is_chosen, void *argument)
 {
 	const Patience *patience = argument;
 
-	return boot_clock_ms() < patience->until_ms && (patience->needs_verdict || !is_chosen);
+	return boot_clock_ms() < patience->until_ms &&
+		   (patience->needs_verdict ? !exit_is_requested : !is_chosen);
 }
 
 static CommandFate submit(const struct operation *operations, uint32 n, Patience patience, uint64 *slot)
@@ -138,20 +151,37 @@ static bool is_outranked(uint32 primary_id)
 	return outranked;
 }
 
-static struct term_facts gather_facts(const TermView *view)
+static bool is_overtaken(void)
 {
-	struct term_facts facts = {.keys = {.term = view->term,
-										.primary_id = view->primary_id,
-										.successor = view->successor,
-										.alive = view->alive,
-										.timeout_ms = view->timeout_ms},
-							   .node_id = (uint32) paxoskv_node_id,
-							   .is_outranked = is_outranked(view->primary_id),
-							   .is_leaving = is_leaving(),
-							   .needs_copy = is_being_replaced(),
-							   .has_backlog = primary_has_backlog(),
-							   .replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
-							   .wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
+	const NodeStatus *status = &paxos_shared->status;
+	bool found = false;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < status->n_nodes; i++)
+		found |= status->nodes[i].voter && status->nodes[i].connected &&
+				 status->nodes[i].applied_slot > pg_atomic_read_u64(&paxos_shared->applied_slot);
+	LWLockRelease(paxos_shared->status_lock);
+	return found;
+}
+
+static struct term_facts gather_facts(const Keeper *keeper, const TermView *view)
+{
+	struct term_facts facts = {
+		.keys = {.term = view->term,
+				 .primary_id = view->primary_id,
+				 .successor = keeper->relief != 0 && term_is_ours() ? keeper->relief : view->successor,
+				 .alive = view->alive,
+				 .timeout_ms = view->timeout_ms},
+		.node_id = (uint32) paxoskv_node_id,
+		.is_outranked = is_outranked(view->primary_id),
+		.is_leaving = is_leaving(),
+		.needs_copy = is_being_replaced(),
+		.is_unfit = keeper->report.fitness != FIT,
+		.is_overtaken = keeper->alone_since_ms == 0 && is_overtaken(),
+		.successor_lags = keeper->relief == 0 && keeper->successor_slot == 0,
+		.has_backlog = primary_has_backlog(),
+		.replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
+		.wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
 
 	facts.is_voter = is_voter(&facts.leads);
 	facts.now_ms = boot_clock_ms();
@@ -160,24 +190,27 @@ static struct term_facts gather_facts(const TermView *view)
 
 /* ---------------------------------------------------------------- as a secondary */
 
+/* A claim that wins too late to give a lease still measures the log, and the next one asks for a longer timeout. */
 static void claim(Keeper *keeper)
 {
+	uint32 timeout = term_timeout_ms(&keeper->state, (uint32) paxoskv_primary_timeout);
 	char operands[2][PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {
 		term_check(PRIMARY_KEY_TERM, keeper->state.keys.term, operands[0]),
 		term_check(PRIMARY_KEY_ALIVE, keeper->state.keys.alive, operands[1]),
 		term_put(PRIMARY_KEY_TERM, psprintf("%d", paxoskv_node_id)),
-		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
+		term_put(PRIMARY_KEY_ALIVE, psprintf("%u", timeout)),
 	};
 	uint64 now = boot_clock_ms();
 	uint64 term;
 
-	if (submit(operations, lengthof(operations), (Patience){now + lease_ms() / 2, true}, &term) !=
-		FATE_APPLIED)
+	if (submit(operations, lengthof(operations),
+			   (Patience){now + TERM_STALL_TIMEOUTS * (uint64) paxoskv_primary_timeout, true},
+			   &term) != FATE_APPLIED)
 		return;
-	keeper->chores_ms = 0;
+	keeper->chores_ms = keeper->relief = 0;
 	pg_atomic_write_u32(&primary_board->is_draining, 0);
-	term_claimed(&keeper->state, primary_lock_lease(), term, now, (uint32) paxoskv_primary_timeout);
+	term_claimed(&keeper->state, primary_lock_lease(), term, now, timeout, boot_clock_ms());
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
 	primary_unlock_lease();
 	shmem_wake_consensus();
@@ -201,13 +234,13 @@ static bool keep_waiting_for_renewal(bool is_chosen, void *argument)
 
 static void renew(Keeper *keeper, uint64 term)
 {
+	uint32 timeout = term_timeout_ms(&keeper->state, (uint32) paxoskv_primary_timeout);
 	char operand[PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {
 		term_check(PRIMARY_KEY_TERM, term, operand),
-		term_put(PRIMARY_KEY_ALIVE, psprintf("%d", paxoskv_primary_timeout)),
+		term_put(PRIMARY_KEY_ALIVE, psprintf("%u", timeout)),
 	};
 	const CommandWatch watch = {.keep_waiting = keep_waiting_for_renewal};
-	uint32 timeout = (uint32) paxoskv_primary_timeout;
 	uint64 submitted = boot_clock_ms();
 	struct term_lease *lease;
 	CommandFate fate;
@@ -248,12 +281,63 @@ static void release(uint64 term, uint32 successor, const char *reason)
 				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
 }
 
+/* M37: no session ends before the successor has replayed every commit.  A primary that cannot serve does not wait that long. */
 static void transfer(Keeper *keeper, uint64 term)
 {
+	uint64 limit_ms = (uint64) (keeper->relief != 0 ? Min(paxoskv_commit_timeout, paxoskv_primary_timeout / 2)
+													: paxoskv_commit_timeout);
+
 	(void) pg_atomic_exchange_u32(&primary_board->is_draining, 1);
-	if (term_is_drained(&keeper->state, boot_clock_ms(), (uint64) paxoskv_commit_timeout,
-						primary_has_writers()))
+	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, primary_has_writers()))
+		return;
+	if (keeper->relief != 0)
+		release(term, keeper->relief,
+				keeper->report.fitness == UNFIT_DISK ? "the database's disk is full or read-only"
+													 : "the server does not accept logins");
+	else if (keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot))
 		release(term, keeper->state.keys.successor, "a transfer was requested");
+}
+
+static void withdraw_transfer(uint32 successor, const char *reason)
+{
+	struct operation withdrawal = term_put(PRIMARY_KEY_SUCCESSOR, NULL);
+	uint64 slot;
+
+	if (submit(&withdrawal, 1, (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) == FATE_APPLIED)
+		ereport(LOG, (errmsg("paxoskv has given up transferring the primary to node %u", successor),
+					  errdetail_internal("%s", reason)));
+}
+
+/* A node of version 0.4.0 does not report its replay, and so counts as ready. */
+static void watch_transfer(Keeper *keeper, const TermView *view)
+{
+	uint64 now = boot_clock_ms();
+	uint64 drain_until_ms = keeper->state.drain_until_ms;
+	const char *obstacle;
+	NodeReport report;
+
+	keeper->successor_slot = 0;
+	if (!term_is_ours() || view->successor == 0 || view->successor == view->primary_id)
+	{
+		keeper->transfer_since_ms = 0;
+		return;
+	}
+	if (keeper->transfer_since_ms == 0)
+		keeper->transfer_since_ms = now;
+	worker_begin_transaction("transferring the primary");
+	obstacle = succession_obstacle(view->successor);
+	if (now > keeper->transfer_since_ms + TRANSFER_MAX_MS ||
+		(drain_until_ms != 0 && now > drain_until_ms + view->timeout_ms))
+		obstacle = "It did not catch up in time.";
+	if (obstacle != NULL)
+		withdraw_transfer(view->successor, obstacle);
+	else
+	{
+		keeper->successor_slot =
+			node_report_read(view->successor, &report) ? report.ready_slot : PG_UINT64_MAX;
+		pacing_follow(&report, true);
+	}
+	worker_end_transaction();
 }
 
 static void act(Keeper *keeper, enum term_action action, uint64 term)
@@ -276,6 +360,9 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 			break;
 		case TERM_RELEASE_NEEDS_COPY:
 			release(term, 0, "this node needs a new copy of the data");
+			break;
+		case TERM_RELEASE_STUCK:
+			release(term, 0, "this node has stopped applying the log, and others have not");
 			break;
 		case TERM_END_DEPOSED:
 			end_term("another node has taken over");
@@ -315,6 +402,33 @@ static void describe_node(Keeper *keeper)
 	keeper->is_described =
 		(published != NULL && strcmp(published, description) == 0) ||
 		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}, &slot) == FATE_APPLIED;
+}
+
+/* Publishing takes a commit, so an idle node does not, and a lagging one only twice a second.  A transfer is waiting for it, though. */
+static void publish_report(Keeper *keeper)
+{
+	const char *text = node_report_text(&keeper->report);
+	struct operation put = term_put(psprintf(PRIMARY_KEY_REPORT "%d", paxoskv_node_id), text);
+	uint64 now = boot_clock_ms();
+	CommandFate fate;
+	uint64 slot;
+
+	if (strcmp(text, keeper->published_report) == 0 ||
+		now < keeper->reported_ms + (keeper->report.ready_slot != 0 ? TRANSFER_TURN_MS : REPORT_MS))
+		return;
+	keeper->reported_ms = now;
+	fate = submit(&put, 1, (Patience){now + lease_ms() / 8, false}, &slot);
+	strlcpy(keeper->published_report, fate == FATE_APPLIED || fate == FATE_CHOSEN ? text : "",
+			sizeof(keeper->published_report));
+}
+
+/* On a slow log the keeper does not wait for the outcome, and a restore can replace the key. */
+static void confirm_report(Keeper *keeper)
+{
+	const char *text = term_read_key(psprintf(PRIMARY_KEY_REPORT "%d", paxoskv_node_id));
+
+	strlcpy(keeper->published_report, text != NULL ? text : "", sizeof(keeper->published_report));
+	relay_problems_refresh();
 }
 
 /*
@@ -400,7 +514,8 @@ static void ask_for_term(Keeper *keeper)
 	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
-	if (is_being_replaced() || is_leaving() || !primary_worker_is_running(PRIMARY_REPLAY) ||
+	if (is_being_replaced() || is_leaving() || keeper->report.fitness != FIT ||
+		succession_is_unreachable((uint32) paxoskv_node_id) || !primary_worker_is_running(PRIMARY_REPLAY) ||
 		!replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
@@ -418,13 +533,36 @@ static void maintain_relay_role(Keeper *keeper)
 	relay_role_maintain();
 }
 
+/* M34: if the other nodes cannot connect to the successor either, handing over would only go round in circles. */
+static bool needs_relief_by(const Keeper *keeper, uint32 successor)
+{
+	uint64 revision;
+	ListCell *cell;
+
+	if (keeper->report.fitness != FIT)
+		return true;
+	foreach (cell, relay_problems_read((uint32) paxoskv_node_id, &revision))
+		if (((RelayProblem *) lfirst(cell))->target == successor)
+			return false;
+	return revision != 0 && succession_is_unreachable((uint32) paxoskv_node_id);
+}
+
 static void watch_successors(Keeper *keeper)
 {
 	uint64 now = boot_clock_ms();
-	int n_voters;
+	int n_voters = 0;
+	uint32 best = primary_active_term() != 0 ? succession_find_best(&n_voters) : 0;
+	NodeReport report = {0};
 	bool is_lacking;
+	bool needs_relief = best != 0 && needs_relief_by(keeper, best);
 
-	if (primary_active_term() == 0 || term_find_successor(&n_voters) != 0 || n_voters == 0)
+	if (best != 0)
+		(void) node_report_read(best, &report);
+	/* While every other node lags, this one would only get the term back, without its sessions. */
+	keeper->relief = needs_relief && report.lag_ms == 0 ? best : 0;
+	if (keeper->transfer_since_ms == 0)
+		pacing_follow(&report, needs_relief);
+	if (best != 0 || n_voters == 0)
 		keeper->alone_since_ms = 0;
 	else if (keeper->alone_since_ms == 0)
 		keeper->alone_since_ms = now;
@@ -443,7 +581,7 @@ static void do_chores(Keeper *keeper)
 {
 	static void (*const chores[])(Keeper * keeper) = {
 		describe_node, maintain_relay_role, dissolve_if_unused, ask_to_lead,
-		ask_for_term,  watch_successors,    take_healing_turn};
+		ask_for_term,  confirm_report,      take_healing_turn};
 
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
 	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */
@@ -456,10 +594,11 @@ static void do_chores(Keeper *keeper)
 	}
 }
 
-static void tend_checker(Keeper *keeper)
+static void watch_nodes(Keeper *keeper)
 {
-	keeper->checker_ms = boot_clock_ms() + CHECKER_MS;
-	worker_begin_transaction("scheduling the comparison of the replicated schemas");
+	keeper->watch_ms = boot_clock_ms() + WATCH_MS;
+	worker_begin_transaction("watching the other nodes");
+	watch_successors(keeper);
 	checker_schedule();
 	healing_remember();
 	worker_end_transaction();
@@ -471,7 +610,7 @@ static void take_turn(void *state)
 {
 	Keeper *keeper = state;
 	TermView view = primary_read_view();
-	struct term_facts facts = gather_facts(&view);
+	struct term_facts facts = gather_facts(keeper, &view);
 	struct term_lease *lease = primary_lock_lease();
 	enum term_action action = term_decide(&keeper->state, lease, &facts);
 	uint64 heard_ms = term_last_heard_ms(&keeper->state, lease);
@@ -484,13 +623,18 @@ static void take_turn(void *state)
 		pg_atomic_write_u32(&primary_board->is_draining, 0);
 	pg_atomic_write_u64(&primary_board->expired_renewal,
 						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
+	pg_atomic_write_u64(&primary_board->primary_seen_ms, keeper->state.changed_ms);
 	act(keeper, action, term);
 	analyzer_tend();
 	blockers_cancel(&view, heard_ms);
+	watch_transfer(keeper, &view);
+	keeper->report = node_report_make(&view);
+	if (view.term != 0 && view.primary_id != 0)
+		publish_report(keeper);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
-	else if (view.term != 0 && boot_clock_ms() >= keeper->checker_ms)
-		tend_checker(keeper);
+	if (view.term != 0 && boot_clock_ms() >= keeper->watch_ms)
+		watch_nodes(keeper);
 }
 
 static long try_turn(void *state, bool has_new_settings)
@@ -506,7 +650,7 @@ static long try_turn(void *state, bool has_new_settings)
 		ereport(LOG,
 				(errcode(error->sqlerrcode),
 				 errmsg("paxoskv could not maintain the primary's term and will retry: %s", error->message)));
-	return TURN_MS;
+	return keeper->successor_slot != 0 || keeper->report.ready_slot != 0 ? TRANSFER_TURN_MS : TURN_MS;
 }
 
 static void request_exit(SIGNAL_ARGS)
@@ -522,6 +666,8 @@ static void end_term_at_exit(int code, Datum argument)
 {
 	primary_end_term();
 	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
+	pg_atomic_write_u64(&primary_board->pace_us, 0);
+	pg_atomic_write_u64(&primary_board->primary_seen_ms, 0);
 	pg_atomic_write_u64(&primary_board->expired_renewal, 0);
 }
 

@@ -5,7 +5,6 @@
 
 #include "access/xact.h"
 #include "catalog/pg_database.h"
-#include "commands/sequence.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
@@ -18,8 +17,8 @@
 #include "client/command.h"
 #include "client/members.h"
 #include "client/request.h"
-#include "command/preference.h"
 #include "primary/objects.h"
+#include "primary/term/pacing.h"
 #include "primary/term/term.h"
 #include "shared/workers.h"
 
@@ -36,6 +35,7 @@ static void unbind(int code, Datum argument)
 {
 	session_term = 0;
 	pg_atomic_write_u32(&primary_own_backend()->pid, 0);
+	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
 }
 
 /* See primary_end_term() for why the term is read again after registering. */
@@ -83,7 +83,13 @@ bool term_is_ours(void)
 	return pg_atomic_read_u64(&primary_board->claimed_term) != 0;
 }
 
-static void wait_for_change(void)
+void term_unbind_session(void)
+{
+	if (!is_bound_for_good)
+		unbind(0, (Datum) 0);
+}
+
+void term_wait_for_change(void)
 {
 	(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
 									   compat_wait_event("PaxoskvPrimary"));
@@ -131,13 +137,14 @@ uint64 term_begin_write(const char *what)
 		return transaction_term;
 	if (worker_kind != WORKER_OTHER)
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s during replay", what)));
+	pacing_wait();
 	while (!try_begin_write())
 	{
 		if (deadline == 0)
 			deadline = request_deadline();
 		if (!may_become_primary() || request_time_left(deadline) <= 0)
 			refuse_on_secondary(what);
-		wait_for_change();
+		term_wait_for_change();
 	}
 	ConditionVariableCancelSleep();
 	Assert(session_term != 0);
@@ -153,7 +160,7 @@ bool term_await(void)
 		return true;
 	deadline = request_deadline();
 	while (primary_active_term() == 0 && may_become_primary() && request_time_left(deadline) > 0)
-		wait_for_change();
+		term_wait_for_change();
 	ConditionVariableCancelSleep();
 	return primary_active_term() != 0;
 }
@@ -176,7 +183,7 @@ void term_end_write(void)
 	}
 }
 
-/* ---------------------------------------------------------------- the first term, and transfers */
+/* ---------------------------------------------------------------- the first term */
 
 static void withdraw_wish(int code, Datum argument)
 {
@@ -205,7 +212,7 @@ void term_claim_first(void)
 	{
 		shmem_wake_consensus();
 		while (pg_atomic_read_u64(&primary_board->term) == 0 && request_time_left(deadline) > 0)
-			wait_for_change();
+			term_wait_for_change();
 		ConditionVariableCancelSleep();
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
@@ -219,24 +226,6 @@ void term_claim_first(void)
 					 "room for two more workers.")));
 }
 
-/* Returns why the node cannot take over, or NULL. */
-static const char *find_obstacle(const MembersView *view, uint32 node_id)
-{
-	const char *replay = term_node_fact(node_id, NODE_REPLAY);
-
-	for (uint32 i = 0; i < view->config.n_members; i++)
-	{
-		if (view->config.members[i].node_id != node_id)
-			continue;
-		if (view->config.members[i].learner)
-			return "It is not a voting member.";
-		if (!view->servers[i].live)
-			return "It is not reachable.";
-		return replay != NULL && strcmp(replay, "ok") != 0 ? "Its replay has stopped." : NULL;
-	}
-	return "It is not a member of the cluster.";
-}
-
 bool term_node_is_live(uint32 node_id)
 {
 	MembersView *view = palloc(sizeof(MembersView));
@@ -247,92 +236,6 @@ bool term_node_is_live(uint32 node_id)
 		is_live |= view->config.members[i].node_id == node_id && view->servers[i].live;
 	pfree(view);
 	return is_live;
-}
-
-uint32 term_find_successor(int *n_voters)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-	uint32 successor = 0;
-
-	client_copy_members(view);
-	*n_voters = 0;
-	for (uint32 i = 0; i < view->config.n_members; i++)
-	{
-		uint32 node_id = view->config.members[i].node_id;
-		const char *progress;
-
-		if (node_id == (uint32) paxoskv_node_id || view->config.members[i].learner)
-			continue;
-		(*n_voters)++;
-		progress = term_node_fact(node_id, NODE_PROGRESS);
-		if (find_obstacle(view, node_id) == NULL && (progress == NULL || strcmp(progress, "failing") != 0))
-			successor = node_id;
-	}
-	pfree(view);
-	return successor;
-}
-
-static void check_transfer(uint32 node_id)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-	const char *obstacle;
-
-	if (pg_atomic_read_u64(&primary_board->term) == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("the cluster has no primary"),
-				 errdetail("No schema is replicated."), errhint("Call paxos_replicate() first.")));
-	if (transaction_term != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
-	client_look_at_members(view);
-	if ((obstacle = find_obstacle(view, node_id)) != NULL)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u cannot become the primary now", node_id),
-						errdetail("%s Nothing was changed.", obstacle),
-						errhint("See paxoskv.nodes for the state of each node.")));
-}
-
-/* G9: otherwise a preferred leader would ask for the term back at once. */
-static void override_preferences(uint32 node_id)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-
-	client_copy_members(view);
-	if (preference_is_outranked(&view->declared, &view->config, node_id))
-		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
-}
-
-uint64 term_transfer(uint32 node_id)
-{
-	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
-	uint64 deadline;
-	uint64 asked;
-	TermView view;
-
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	check_transfer(node_id);
-	override_preferences(node_id);
-	view = primary_read_view();
-	if (view.primary_id == node_id)
-		return view.term;
-	if (!is_bound_for_good)
-		unbind(0, (Datum) 0);
-	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
-	ResetSequenceCaches();
-	asked = client_submit_own(&request, 1, "", 0).revision;
-	/* The primary may wait that long for open transactions, and the successor needs time too. */
-	deadline = request_deadline() + (uint64) paxoskv_commit_timeout;
-	while (((view = primary_read_view()).term < asked || view.primary_id == 0) &&
-		   request_time_left(deadline) > 0)
-		wait_for_change();
-	ConditionVariableCancelSleep();
-	if (view.primary_id != node_id)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u did not become the primary", node_id),
-				 errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
-	return view.term;
 }
 
 /* ---------------------------------------------------------------- keys */

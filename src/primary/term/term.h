@@ -15,6 +15,8 @@
  * the primary.  Needs no database connection.
  */
 extern bool term_bind_session(void);
+/* Lets the session outlive the term, unless term_bind_session() has bound it. */
+extern void term_unbind_session(void);
 /* Raises FATAL if the session is bound to a term that has ended.  Cheap enough to call for each statement. */
 extern void term_check_session(void);
 
@@ -34,10 +36,8 @@ extern bool term_is_ours(void);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
-/* Returns another node that could become the primary, or 0.  Also counts the other voters. */
-extern uint32 term_find_successor(int *n_voters);
-/* Implements paxos_transfer_primary(), and returns the new term. */
-extern uint64 term_transfer(uint32 node_id);
+/* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
+extern void term_wait_for_change(void);
 
 /* ---------------------------------------------------------------- the keys under "primary/" */
 

@@ -1,0 +1,252 @@
+/*
+ * gate.c - answers with 57P03 wherever this node's verdict on a login could be out of date.
+ *
+ * Drivers try their next host after that error, but not after "password authentication failed".  libpq does so only before
+ * AuthenticationOk, so that message is held back until the session has been routed.
+ */
+#include "postgres.h"
+
+#include <openssl/sha.h>
+
+#include "access/htup_details.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
+#include "libpq/crypt.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+#include "utils/varlena.h"
+
+#include "client/replies.h"
+#include "client/request.h"
+#include "primary/login_changes.h"
+#include "primary/objects.h"
+#include "primary/relay/gate.h"
+#include "primary/term/term.h"
+#include "shared/clock.h"
+#include "shared/read_board.h"
+#include "shared/settings.h"
+
+/* A node that is further behind sends the client on, which is faster than waiting. */
+#define CATCH_UP_MS 1000
+#define BEHIND "It has not yet replayed all changes of roles."
+
+static const char *password_hash = "";
+
+/* ---------------------------------------------------------------- roles */
+
+bool is_in_relay_roles(const char *name)
+{
+	Oid role = get_role_oid(name, true);
+	List *entries;
+	ListCell *cell;
+
+	if (!OidIsValid(role) || !SplitGUCList(pstrdup(paxoskv_relay_roles), ',', &entries))
+		return false;
+	foreach (cell, entries)
+	{
+		const char *entry = lfirst(cell);
+		Oid group = entry[0] == '+' ? get_role_oid(entry + 1, true) : InvalidOid;
+
+		if (OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Returns "" if the role has no valid password. */
+char *hash_password(const char *role)
+{
+	const char *reason;
+	const char *verifier = get_role_password(role, &reason);
+	uint8 hash[SHA256_DIGEST_LENGTH];
+	char *text = palloc0(2 * sizeof(hash) + 1);
+
+	if (verifier == NULL)
+		return text;
+	if (SHA256((const uint8 *) verifier, strlen(verifier), hash) == NULL)
+		elog(FATAL, "could not compute a hash");
+	(void) hex_encode((const char *) hash, sizeof(hash), text);
+	return text;
+}
+
+bool is_password_method(int method)
+{
+	return method == uaPassword || method == uaMD5 || method == uaSCRAM;
+}
+
+/*
+ * Local roles of two nodes are different roles, even if they have the same name.  The exception is the bootstrap superuser, who
+ * can read the node's credentials anyway.
+ */
+void require_shared_role(const char *name, bool is_bootstrap_superuser)
+{
+	if (is_bootstrap_superuser ? GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID
+							   : objects_contain(LISTED_ROLE, name))
+		return;
+	if (primary_active_term() == 0 && (primary_has_backlog() || primary_cannot_replay()))
+		gate_refuse(BEHIND);
+	ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+					errmsg("cannot relay a session of role \"%s\", which is local to node %d", name,
+						   paxoskv_node_id),
+					errhint("Use a replicated role, or connect with the option paxoskv.relay=off.")));
+}
+
+/* This uses only shared catalogs, so it works before the database is opened. */
+static bool may_log_in(const char *name)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(name));
+	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
+	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : paxos_shared->database_oid;
+
+	return role != NULL && role->rolcanlogin &&
+		   (!SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)) ||
+			compat_database_aclcheck(database, role->oid, ACL_CONNECT) == ACLCHECK_OK);
+}
+
+/* ---------------------------------------------------------------- what this node knows */
+
+/* Until the apply worker has started, only the tables can tell. */
+bool is_primary_mode(void)
+{
+	if (pg_atomic_read_u32(&primary_board->is_loaded) != 0)
+		return pg_atomic_read_u64(&primary_board->term) != 0;
+	return objects_are_replicated();
+}
+
+static uint64 catch_up_deadline(void)
+{
+	return clock_ms() + (uint64) Max(CATCH_UP_MS, paxoskv_election_timeout);
+}
+
+/* Whether the node belongs to a cluster, or is meant to join one. */
+static bool has_cluster(void)
+{
+	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+
+	return paxos_shared->member || paxoskv_join[0] != '\0' ||
+		   (admission != ADMIT && admission != ADMIT_STARTING && admission != ADMIT_UNFORMED);
+}
+
+/* A server that waits for its peers may be the empty replacement of a member. */
+static bool may_have_cluster(void)
+{
+	return has_cluster() || strchr(paxoskv_peers, ',') != NULL;
+}
+
+static bool has_current_roles(void)
+{
+	uint64 deadline = catch_up_deadline();
+	uint64 queued;
+
+	if (primary_active_term() != 0 || !may_have_cluster())
+		return true;
+	if (!client_try_sync(deadline))
+		return false;
+	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued && !primary_cannot_replay() &&
+		   request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	AcceptInvalidationMessages();
+	return pg_atomic_read_u64(&primary_board->replayed_slot) >= queued && !primary_cannot_replay();
+}
+
+/* A superuser has to be able to set up a new cluster. */
+bool gate_is_in_doubt(void)
+{
+	return !is_primary_mode() &&
+		   (superuser_arg(GetAuthenticatedUserId()) ? has_cluster() : may_have_cluster()) &&
+		   !client_try_sync(catch_up_deadline());
+}
+
+/* ---------------------------------------------------------------- refusing */
+
+void gate_refuse(const char *detail)
+{
+	ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					errmsg("node %d cannot accept a login of role \"%s\" now", paxoskv_node_id,
+						   MyProcPort->user_name),
+					errdetail_internal("%s", detail),
+					errhint("Connect to another node. To administer this one, connect as a local superuser "
+							"with the option paxoskv.relay=off.")));
+}
+
+static bool sends_client_on(char type, const char *body)
+{
+	for (const char *field = body; type == REPLY_ERROR && *field != '\0'; field += strlen(field) + 1)
+		if (strcmp(field, "C57P03") == 0)
+			return true;
+	return false;
+}
+
+/* The only authentication message that can follow the hook is AuthenticationOk. */
+static bool hold_back_authentication(char type, const char *body, size_t length)
+{
+	static const char authentication_ok[4] = {0};
+	static bool is_held = false;
+
+	if (type == 'R')
+	{
+		is_held = true;
+		return false;
+	}
+	if (is_held && !sends_client_on(type, body))
+		replies_send('R', authentication_ok, sizeof(authentication_ok));
+	replies_set_gate(NULL);
+	return true;
+}
+
+void gate_begin(const Port *port, bool is_authenticated)
+{
+	if (is_authenticated && is_password_method(port->hba->auth_method))
+		password_hash = MemoryContextStrdup(TopMemoryContext, hash_password(port->user_name));
+	if (paxoskv_relay_roles[0] == '\0' && pg_atomic_read_u64(&primary_board->term) == 0)
+		return;
+	replies_set_gate(hold_back_authentication);
+	if (is_authenticated ? may_log_in(port->user_name)
+						 : !is_password_method(port->hba->auth_method) ||
+							   get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID)
+		return;
+	/* PostgreSQL has already used the password, so catching up now comes too late for that. */
+	if (!has_current_roles() ||
+		(!is_authenticated && (TimestampTz) pg_atomic_read_u64(&read_board->ddl_time) >= MyStartTimestamp))
+		gate_refuse("The login has failed, but this node may not have the current roles and passwords.");
+}
+
+const char *gate_password_hash(void)
+{
+	return password_hash;
+}
+
+/* Without a majority, the node goes by what it has applied, so that monitoring and local reads still work. */
+void gate_check_role(void)
+{
+	const char *role = MyProcPort->user_name;
+	uint64 deadline = catch_up_deadline();
+
+	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
+		!is_primary_mode() || !objects_contain(LISTED_ROLE, role))
+		return;
+	(void) client_try_sync(deadline);
+	while (login_changes_are_pending(role))
+	{
+		if (primary_cannot_replay() || request_time_left(deadline) == 0)
+			gate_refuse(BEHIND);
+		term_wait_for_change();
+	}
+	ConditionVariableCancelSleep();
+	gate_recheck_role();
+}
+
+void gate_recheck_role(void)
+{
+	const char *role = MyProcPort->user_name;
+
+	AcceptInvalidationMessages();
+	if (!may_log_in(role) || (password_hash[0] != '\0' && strcmp(password_hash, hash_password(role)) != 0))
+		gate_refuse("The role has just been changed.");
+}

@@ -1,0 +1,32 @@
+/*
+ * gate.h - decides whether this node can judge a login, and sends the client to the next host if it cannot (M35).
+ */
+#ifndef PAXOSKV_ADMISSION_H
+#define PAXOSKV_ADMISSION_H
+
+#include "postgres.h"
+
+#include "pg_compat.h"
+#include "primary/relay/port.h"
+
+extern bool is_in_relay_roles(const char *name);
+extern char *hash_password(const char *role);
+extern bool is_password_method(int method);
+extern void require_shared_role(const char *name, bool is_bootstrap_superuser);
+/* Needs a database connection. */
+extern bool is_primary_mode(void);
+
+/* Right after authentication.  From then on, libpq tries its next host after an error with SQLSTATE 57P03. */
+extern void gate_begin(const Port *port, bool is_authenticated);
+/* The result of hash_password() at that time, if the client has used a password. */
+extern const char *gate_password_hash(void);
+
+/* These are for the end of the startup transaction.  This one tells whether a node that knows no term may have missed one. */
+extern bool gate_is_in_doubt(void);
+/* Refuses a session that would stay on a secondary, if its role has changed on the primary. */
+extern void gate_check_role(void);
+/* Refuses it if replay has changed the role since authentication. */
+extern void gate_recheck_role(void);
+pg_noreturn extern void gate_refuse(const char *detail);
+
+#endif /* PAXOSKV_ADMISSION_H */

@@ -1,0 +1,172 @@
+/*
+ * remote.c - admits a relayed session on the primary, and ties its life to that of its client (M22, M23, M33).
+ *
+ * ClientAuthentication_hook replaces the relay role's name by that of the client's role before PostgreSQL looks it up.  The usual
+ * checks then run again, and the session has no other identity that RESET SESSION AUTHORIZATION could restore.
+ */
+#include "postgres.h"
+
+#include "libpq/pqformat.h"
+#include "miscadmin.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+
+#include "client/replies.h"
+#include "client/request.h"
+#include "primary/relay/gate.h"
+#include "primary/relay/link.h"
+#include "primary/relay/proof.h"
+#include "primary/relay/remote.h"
+#include "primary/relay_role.h"
+#include "primary/term/term.h"
+#include "shared/settings.h"
+
+#define PROOF_MESSAGE_MAX (64 * 1024)
+
+static Claim *received_claim = NULL;
+
+/* ---------------------------------------------------------------- the login */
+
+static bool send_to_secondary(void *argument, const char *body, int length)
+{
+	return pq_putmessage(RELAY_MESSAGE, body, length) == 0 && pq_flush() == 0;
+}
+
+static bool receive_from_secondary(void *argument, StringInfo body)
+{
+	/* PostgreSQL looks at interrupts only if a read blocks, which a peer can prevent. */
+	CHECK_FOR_INTERRUPTS();
+	initStringInfo(body);
+	pq_startmsgread();
+	return pq_getbyte() == RELAY_MESSAGE && pq_getmessage(body, PROOF_MESSAGE_MAX) == 0;
+}
+
+static Claim *authenticate_secondary(Port *port)
+{
+	Channel channel = {send_to_secondary, receive_from_secondary, NULL, port_ssl(port), NULL};
+	Claim *claim = palloc(sizeof(Claim));
+	const List *options = port->guc_options;
+
+	if (list_length(options) < 2 || strcmp(linitial(options), RELAY_PARAMETER) != 0 ||
+		strcmp(lsecond(options), RELAY_PROTOCOL) != 0 || am_walsender ||
+		strcmp(port->database_name, paxoskv_database) != 0)
+		ereport(FATAL,
+				(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+				 errmsg("role \"%s\" is reserved for relaying sessions to paxoskv.database", RELAY_ROLE)));
+	/* The exchange reads the node's credentials, which nobody should be able to cause where the relay is not in use. */
+	if (paxoskv_relay_roles[0] == '\0')
+		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+						errmsg("no role is in paxoskv.relay_roles on the primary, node %d", paxoskv_node_id),
+						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
+	port->guc_options = list_copy_tail(options, 2);
+	/* Just after a start, the other node would be taken for a stranger. */
+	if (paxos_shared->members.view.config.n_members == 0)
+		ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+						errmsg("node %d is not serving as the primary", paxoskv_node_id)));
+	if (!proof_receive_claim(&channel, claim))
+		ereport(FATAL,
+				(errcode(ERRCODE_SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION),
+				 errmsg("could not authenticate the relaying node"),
+				 errdetail("%s", channel.refusal ? channel.refusal : "It did not complete the exchange.")));
+	return claim;
+}
+
+/* The secondary may have learned of the term before this node has, or before this node has caught up. */
+static void bind_to_term(uint64 term)
+{
+	uint64 deadline = request_deadline();
+
+	while (primary_active_term() != term || !term_bind_session())
+	{
+		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
+			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+							errmsg("node %d is not serving as the primary", paxoskv_node_id)));
+		term_wait_for_change();
+	}
+	ConditionVariableCancelSleep();
+	AcceptInvalidationMessages();
+}
+
+static void check_claim(const Claim *claim)
+{
+	if (strcmp(claim->role, RELAY_ROLE) == 0 || !is_in_relay_roles(claim->role))
+		ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+						errmsg("role \"%s\" is not in paxoskv.relay_roles on the primary, node %d",
+							   claim->role, paxoskv_node_id),
+						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
+	/* A secondary that lags behind may still accept a password that has been changed. */
+	if (is_password_method(claim->auth_method) && !claim->is_bootstrap_superuser &&
+		(claim->password_hash[0] == '\0' || strcmp(claim->password_hash, hash_password(claim->role)) != 0))
+		ereport(FATAL,
+				(errcode(ERRCODE_INVALID_PASSWORD),
+				 errmsg("password authentication failed for user \"%s\"", claim->role),
+				 errdetail_log("The password that the relaying node has accepted is not the current one.")));
+}
+
+void remote_admit(Port *port)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+	Claim *claim = authenticate_secondary(port);
+
+	MemoryContextSwitchTo(context);
+	if (claim->term == PROBE_TERM)
+	{
+		(void) send_to_secondary(NULL, "", 0);
+		proc_exit(0);
+	}
+	bind_to_term(claim->term);
+	pg_atomic_write_u32(&primary_own_backend()->relay_node, claim->node_id);
+	check_claim(claim);
+	/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */
+	strlcpy(port->user_name, claim->role, sizeof(RELAY_ROLE));
+	compat_set_authenticated_identity(port, claim->authn_id[0] != '\0' ? claim->authn_id : NULL,
+									  (UserAuth) Min(claim->auth_method, USER_AUTH_LAST));
+	received_claim = claim;
+}
+
+/* ---------------------------------------------------------------- the session */
+
+/* PostgreSQL has applied these to the connection between the nodes, but they are meant for the client's. */
+static void pass_on_tcp_settings(bool is_login)
+{
+	static int reported[4];
+	const int settings[] = {tcp_keepalives_idle, tcp_keepalives_interval, tcp_keepalives_count,
+							tcp_user_timeout};
+	StringInfoData report;
+
+	if (!is_login && memcmp(settings, reported, sizeof(settings)) == 0)
+		return;
+	memcpy(reported, settings, sizeof(settings));
+	link_set_keepalives(MyProcPort->sock);
+	if (is_login || !received_claim->takes_reports)
+		return;
+	initStringInfo(&report);
+	pq_sendbyte(&report, REPORT_TCP_SETTINGS);
+	for (int i = 0; i < (int) lengthof(settings); i++)
+		pq_sendint32(&report, settings[i]);
+	replies_send(RELAY_MESSAGE, report.data, (size_t) report.len);
+	pfree(report.data);
+}
+
+/* An error disables all timers. */
+static bool before_reply(char type, const char *body, size_t length)
+{
+	if (type == REPLY_READY_FOR_QUERY)
+		pass_on_tcp_settings(false);
+	if (type == REPLY_READY_FOR_QUERY || type == REPLY_ERROR)
+		link_watch(MyProcPort->sock);
+	return true;
+}
+
+bool remote_begin_session(void)
+{
+	if (received_claim == NULL)
+		return false;
+	require_shared_role(received_claim->role, received_claim->is_bootstrap_superuser);
+	pass_on_tcp_settings(true);
+	replies_set_gate(before_reply);
+	return true;
+}

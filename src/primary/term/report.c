@@ -1,0 +1,254 @@
+/*
+ * report.c - measures this node's fitness and replay lag, and reads those of the others.
+ */
+#include "postgres.h"
+
+#include <sys/statvfs.h>
+
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "utils/pidfile.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "catalog/kv_lookup.h"
+#include "client/members.h"
+#include "primary/term/report.h"
+#include "primary/term/term.h"
+#include "shared/clock.h"
+#include "shared/settings.h"
+#include "shared/shmem.h"
+#include "shared/workers.h"
+
+#define FITNESS_CHECK_MS 200
+#define DISK_FULL_BYTES (1024 * 1024)
+/* A query's temporary files are deleted as soon as they have filled the disk, which is no reason for a switchover. */
+#define DISK_FULL_MS 1000
+#define LAG_SAMPLES 256
+#define PROBE_INTERVAL_MS 30000
+#define PROBE_RETRY_MS 10000
+
+/* ---------------------------------------------------------------- fitness */
+
+/* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
+static bool is_stopping(void)
+{
+	FILE *file = AllocateFile("postmaster.pid", "r");
+	char line[MAXPGPATH];
+	bool found = false;
+
+	if (file == NULL)
+		return false;
+	for (int number = 1; fgets(line, sizeof(line), file) != NULL; number++)
+		found |= number == LOCK_FILE_LINE_PM_STATUS &&
+				 strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
+	(void) FreeFile(file);
+	return found;
+}
+
+/* Some file systems report no totals, and then their free counts mean nothing. */
+static bool is_disk_unusable(void)
+{
+	struct statvfs disk;
+
+	if (statvfs(DatabasePath, &disk) != 0)
+		return errno == EIO;
+	return (disk.f_flag & ST_RDONLY) != 0 || (disk.f_files != 0 && disk.f_favail == 0) ||
+		   (disk.f_blocks != 0 && (uint64) disk.f_bavail * disk.f_frsize < DISK_FULL_BYTES);
+}
+
+static Fitness own_fitness(uint64 now)
+{
+	static Fitness fitness = FIT;
+	static uint64 checked_ms = 0;
+	static uint64 usable_ms = 0;
+
+	if (now < checked_ms + FITNESS_CHECK_MS)
+		return fitness;
+	checked_ms = now;
+	if (!is_disk_unusable())
+		usable_ms = now;
+	fitness = is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
+	return fitness;
+}
+
+/* ---------------------------------------------------------------- lag */
+
+/* Remembers when the queue had which end.  The longer the lag, the further apart these samples are. */
+static uint64 measure_lag_ms(uint64 queued, uint64 replayed, uint64 now)
+{
+	static struct
+	{
+		uint64 slot;
+		uint64 ms;
+	} samples[LAG_SAMPLES];
+	static int n = 0;
+	int kept = 0;
+
+	for (int i = 0; i < n; i += n == LAG_SAMPLES ? 2 : 1)
+		if (samples[i].slot > replayed && samples[i].slot <= queued)
+			samples[kept++] = samples[i];
+	n = kept;
+	if (n == 0 ? queued > replayed
+			   : queued > samples[n - 1].slot &&
+					 now - samples[n - 1].ms > (now - samples[0].ms) / (LAG_SAMPLES / 4))
+	{
+		samples[n].slot = queued;
+		samples[n++].ms = now;
+	}
+	return n > 0 ? now - samples[0].ms : 0;
+}
+
+NodeReport node_report_make(const TermView *view)
+{
+	uint64 now = clock_ms();
+	NodeReport report = {.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime};
+	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	uint64 queued;
+	uint64 replayed;
+	uint64 lag_ms;
+
+	pg_read_barrier();
+	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	replayed = term_is_ours() ? queued : pg_atomic_read_u64(&primary_board->replayed_slot);
+	if ((lag_ms = measure_lag_ms(queued, replayed, now)) >= REPORTED_LAG_MIN_MS)
+	{
+		report.lag_ms = lag_ms;
+		report.catch_up_ms =
+			replayed != 0 ? (queued - replayed) * pg_atomic_read_u32(&primary_board->slot_cost_us) / 1000
+						  : lag_ms;
+		report.transaction_us = pg_atomic_read_u32(&primary_board->transaction_cost_us);
+	}
+	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor &&
+			 pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0 &&
+			 primary_worker_is_running(PRIMARY_REPLAY))
+		report.ready_slot = queued > replayed ? replayed : applied;
+	return report;
+}
+
+/* ---------------------------------------------------------------- reports as text */
+
+char *node_report_text(const NodeReport *report)
+{
+	return psprintf("%d " UINT64_FORMAT " " UINT64_FORMAT " " UINT64_FORMAT " " UINT64_FORMAT
+					" " UINT64_FORMAT,
+					(int) report->fitness, report->lag_ms, report->catch_up_ms, report->transaction_us,
+					report->ready_slot, report->reload_time);
+}
+
+/* A node that was downgraded leaves its last reports behind. */
+static char *read_key_of(const char *prefix, uint32 node_id, uint64 *revision)
+{
+	char *value;
+
+	*revision = 0;
+	if (term_node_fact(node_id, NODE_PROGRESS) == NULL)
+		return NULL;
+	PushActiveSnapshot(GetLatestSnapshot());
+	value = lookup_text(MEMBERS_PARTITION, psprintf("%s%u", prefix, node_id), revision);
+	PopActiveSnapshot();
+	return value;
+}
+
+bool node_report_read(uint32 node_id, NodeReport *report)
+{
+	uint64 revision;
+	char *rest = read_key_of(PRIMARY_KEY_REPORT, node_id, &revision);
+
+	*report = (NodeReport){0};
+	if (rest == NULL)
+		return false;
+	report->fitness = (Fitness) strtou64(rest, &rest, 10);
+	report->lag_ms = strtou64(rest, &rest, 10);
+	report->catch_up_ms = strtou64(rest, &rest, 10);
+	report->transaction_us = strtou64(rest, &rest, 10);
+	report->ready_slot = strtou64(rest, &rest, 10);
+	report->reload_time = strtou64(rest, &rest, 10);
+	return true;
+}
+
+/* ---------------------------------------------------------------- probes of the relay */
+
+/* A reason can quote whatever has answered at the target's address, in any encoding. */
+static void append_field(StringInfo text, const char *field, char separator)
+{
+	for (; *field != '\0'; field++)
+		appendStringInfoChar(text, (char) (*field >= ' ' && *field <= '~' ? *field : '?'));
+	appendStringInfoChar(text, separator);
+}
+
+char *relay_problems_text(const List *problems)
+{
+	StringInfo text = makeStringInfo();
+	ListCell *cell;
+
+	foreach (cell, problems)
+	{
+		const RelayProblem *problem = lfirst(cell);
+
+		appendStringInfo(text, "%u\t%d\t", problem->target, problem->is_unreachable);
+		append_field(text, problem->reason, '\t');
+		append_field(text, problem->hint, '\n');
+	}
+	return text->data;
+}
+
+static const char *next_field(char **line)
+{
+	return *line != NULL ? strsep(line, "\t") : "";
+}
+
+List *relay_problems_read(uint32 node_id, uint64 *revision)
+{
+	char *rest = read_key_of(PRIMARY_KEY_RELAY, node_id, revision);
+	List *problems = NIL;
+
+	while (rest != NULL && rest[0] != '\0')
+	{
+		RelayProblem *problem = palloc(sizeof(RelayProblem));
+		char *line = strsep(&rest, "\n");
+
+		problem->target = (uint32) strtoul(next_field(&line), NULL, 10);
+		problem->is_unreachable = next_field(&line)[0] == '1';
+		problem->reason = next_field(&line);
+		problem->hint = next_field(&line);
+		problems = lappend(problems, problem);
+	}
+	return problems;
+}
+
+/* Changes with the term, and when a member comes, goes or reloads its configuration. */
+static uint64 circumstances(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	uint64 hash = pg_atomic_read_u64(&primary_board->term);
+	NodeReport report;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		if (view->servers[i].live && node_report_read(view->config.members[i].node_id, &report))
+			hash =
+				hash_combine64(hash, report.reload_time + report.fitness + view->config.members[i].learner);
+	return hash;
+}
+
+void relay_problems_refresh(void)
+{
+	static uint64 probed = 0;
+	static uint64 probed_ms = 0;
+	uint64 revision;
+	bool has_problems = relay_problems_read((uint32) paxoskv_node_id, &revision) != NIL;
+	uint64 current;
+
+	if ((paxoskv_relay_roles[0] == '\0' && !has_problems) || primary_worker_is_running(PRIMARY_PROBER))
+		return;
+	current = circumstances();
+	if (pg_atomic_exchange_u32(&primary_board->wants_probe, 0) == 0 && current == probed &&
+		clock_ms() < probed_ms + (has_problems ? PROBE_RETRY_MS : PROBE_INTERVAL_MS))
+		return;
+	if (!worker_launch(RELAY_PROBER))
+		return;
+	probed = current;
+	probed_ms = clock_ms();
+}

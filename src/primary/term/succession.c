@@ -1,0 +1,231 @@
+/*
+ * succession.c - judges the possible successors of the primary, and implements paxos_transfer_primary().
+ */
+#include "postgres.h"
+
+#include "commands/sequence.h"
+#include "miscadmin.h"
+
+#include "client/command.h"
+#include "client/members.h"
+#include "client/request.h"
+#include "command/preference.h"
+#include "primary/term/succession.h"
+#include "primary/term/term.h"
+#include "shared/clock.h"
+#include "shared/settings.h"
+
+/* In units of paxoskv.commit_timeout: one for open transactions, and two for the successor's replay. */
+#define TRANSFER_TIMEOUTS 3
+
+/* ---------------------------------------------------------------- successors */
+
+static MembersView *members(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	return view;
+}
+
+const char *succession_obstacle(uint32 node_id)
+{
+	const MembersView *view = members();
+	int place = config_find(&view->config, node_id);
+	const char *replay = term_node_fact(node_id, NODE_REPLAY);
+	NodeReport report;
+
+	if (place < 0)
+		return "It is not a member of the cluster.";
+	if (view->config.members[place].learner)
+		return "It is not a voting member.";
+	if (!view->servers[place].live)
+		return "It is not reachable.";
+	if (replay != NULL && strcmp(replay, "ok") != 0)
+		return "Its replay has stopped.";
+	if (!node_report_read(node_id, &report) || report.fitness == FIT)
+		return NULL;
+	return report.fitness == UNFIT_STOPPING ? "It is shutting down."
+											: "Its database's disk is full or read-only.";
+}
+
+static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revision)
+{
+	ListCell *cell;
+
+	foreach (cell, relay_problems_read(from, revision))
+		if (((RelayProblem *) lfirst(cell))->target == to)
+			return lfirst(cell);
+	return NULL;
+}
+
+bool succession_is_unreachable(uint32 node_id)
+{
+	const MembersView *view = members();
+	int n_witnesses = 0;
+
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const RelayProblem *problem;
+		uint64 revision;
+
+		if (view->config.members[i].node_id == node_id || !view->servers[i].live)
+			continue;
+		problem = relay_problem(view->config.members[i].node_id, node_id, &revision);
+		if (problem == NULL || !problem->is_unreachable ||
+			revision < pg_atomic_read_u64(&primary_board->term))
+			return false;
+		n_witnesses++;
+	}
+	return n_witnesses >= 2;
+}
+
+uint32 succession_find_best(int *n_voters)
+{
+	const MembersView *view = members();
+	uint64 best_ms = PG_UINT64_MAX;
+	uint32 best = 0;
+
+	*n_voters = 0;
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 node_id = view->config.members[i].node_id;
+		const char *progress;
+		NodeReport report;
+		uint64 behind_ms;
+
+		if (node_id == (uint32) paxoskv_node_id || view->config.members[i].learner)
+			continue;
+		(*n_voters)++;
+		progress = term_node_fact(node_id, NODE_PROGRESS);
+		if (succession_obstacle(node_id) != NULL || (progress != NULL && strcmp(progress, "failing") == 0))
+			continue;
+		(void) node_report_read(node_id, &report);
+		behind_ms = Max(report.catch_up_ms, report.lag_ms);
+		if (behind_ms > best_ms ||
+			(behind_ms == best_ms && !preference_outranks(&view->declared, node_id, best)))
+			continue;
+		best = node_id;
+		best_ms = behind_ms;
+	}
+	return best;
+}
+
+/* ---------------------------------------------------------------- transfers */
+
+static void check_transfer(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *obstacle;
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("the cluster has no primary"),
+				 errdetail("No schema is replicated."), errhint("Call paxos_replicate() first.")));
+	if (term_of_transaction() != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("cannot transfer the primary in a transaction that has changed replicated objects")));
+	client_look_at_members(view);
+	if ((obstacle = succession_obstacle(node_id)) != NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("%s Nothing was changed.", obstacle),
+						errhint("See paxoskv.nodes for the state of each node.")));
+}
+
+static void warn_of_relay(uint32 node_id)
+{
+	const MembersView *view = members();
+	const RelayProblem *problem;
+	uint64 revision;
+
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		if (view->servers[i].live &&
+			(problem = relay_problem(view->config.members[i].node_id, node_id, &revision)) != NULL)
+			ereport(WARNING, (errmsg("node %u cannot relay sessions to node %u",
+									 view->config.members[i].node_id, node_id),
+							  errdetail_internal("%s", problem->reason), errhint("%s", problem->hint)));
+}
+
+/* G9: otherwise a preferred leader would ask for the term back at once. */
+static void override_preferences(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (preference_is_outranked(&view->declared, &view->config, node_id))
+		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
+}
+
+/* Returns when the request has been carried out or replaced, at the deadline, or on a cancel request. */
+static TermView await_transfer(uint32 node_id, uint64 deadline)
+{
+	TermView view;
+
+	while ((view = primary_read_view()).primary_id != node_id &&
+		   (view.successor == node_id || view.primary_id == 0) && request_time_left(deadline) > 0 &&
+		   !QueryCancelPending)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	return view;
+}
+
+/* The primary may be releasing its term just now.  Once it has renewed it after the withdrawal, it is not. */
+static TermView withdraw(TermView view, uint64 asked)
+{
+	char operand[PRECONDITION_NUMBER_BYTES];
+	const struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, asked, operand),
+										   term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
+	uint64 deadline = request_deadline();
+	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &deadline};
+	uint64 slot;
+
+	if (command_submit_watched(operations, lengthof(operations), "", &watch, &slot) != FATE_APPLIED)
+		return view;
+	while ((view = primary_read_view()).alive < slot && request_time_left(deadline) > 0 &&
+		   !QueryCancelPending)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	return view;
+}
+
+pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
+{
+	const char *obstacle = succession_obstacle(node_id);
+
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("node %u did not become the primary", node_id),
+					is_unchanged ? errdetail("%s The primary and its sessions are unchanged.",
+											 obstacle != NULL ? obstacle : "It did not catch up in time.")
+								 : 0,
+					errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
+}
+
+uint64 succession_transfer(uint32 node_id)
+{
+	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
+	uint64 asked;
+	TermView view;
+
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	check_transfer(node_id);
+	override_preferences(node_id);
+	view = primary_read_view();
+	if (view.primary_id == node_id)
+		return view.term;
+	warn_of_relay(node_id);
+	term_unbind_session();
+	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
+	ResetSequenceCaches();
+	asked = client_submit_own(&request, 1, "", 0).revision;
+	HOLD_CANCEL_INTERRUPTS();
+	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
+	if (view.term < asked && view.successor == node_id)
+		view = withdraw(view, asked);
+	RESUME_CANCEL_INTERRUPTS();
+	CHECK_FOR_INTERRUPTS();
+	if (view.primary_id != node_id)
+		report_failure(node_id, view.term < asked && view.successor == 0);
+	return view.term;
+}

@@ -1,0 +1,22 @@
+/*
+ * succession.h - which node could take over from the primary, and handing the term to it (M34, M37).
+ *
+ * All of these need a transaction.
+ */
+#ifndef PAXOSKV_PRIMARY_TERM_SUCCESSION_H
+#define PAXOSKV_PRIMARY_TERM_SUCCESSION_H
+
+#include "postgres.h"
+
+#include "primary/term/report.h"
+
+/* Returns why the node cannot take over, as a sentence, or NULL.  Replay lag is no obstacle. */
+extern const char *succession_obstacle(uint32 node_id);
+/* Returns the node other than this one that could take over soonest, or 0.  Also counts the other voters. */
+extern uint32 succession_find_best(int *n_voters);
+/* Whether at least two nodes have probed that one during this term, and none could connect to its SQL port. */
+extern bool succession_is_unreachable(uint32 node_id);
+/* Implements paxos_transfer_primary(), and returns the new term. */
+extern uint64 succession_transfer(uint32 node_id);
+
+#endif /* PAXOSKV_PRIMARY_TERM_SUCCESSION_H */
