@@ -1,8 +1,8 @@
 /*
  * gate.h - decides whether this node can judge a login, and sends the client to the next host if it cannot (M35).
  */
-#ifndef PAXOSKV_ADMISSION_H
-#define PAXOSKV_ADMISSION_H
+#ifndef PAXOSKV_PRIMARY_RELAY_GATE_H
+#define PAXOSKV_PRIMARY_RELAY_GATE_H
 
 #include "postgres.h"
 
@@ -29,4 +29,4 @@ extern void gate_check_role(void);
 extern void gate_recheck_role(void);
 pg_noreturn extern void gate_refuse(const char *detail);
 
-#endif /* PAXOSKV_ADMISSION_H */
+#endif /* PAXOSKV_PRIMARY_RELAY_GATE_H */

@@ -9,6 +9,7 @@ use warnings;
 
 use IO::Select;
 use IO::Socket::INET;
+use IO::Socket::UNIX;
 use PaxosKV::Certificates;
 use PaxosKV::Relay;
 use POSIX ();
@@ -90,10 +91,29 @@ sub set_address
 	return;
 }
 
-my $proxy = spawn(sub { pass_on(scalar $listener->accept, connect_to_primary(), $recording) });
+# The node's probes connect too, so each connection gets a process.  The handler's argument is the socket.
+sub spawn_listener
+{
+	my ($handler) = @_;
+	return spawn(sub {
+			local $SIG{PIPE} = 'IGNORE';
+			while (my $secondary = $listener->accept) { spawn(sub { $handler->($secondary) }); }
+		});
+}
+
+sub stop_listener
+{
+	my ($pid) = @_;
+	set_address($cluster->node(1)->port);
+	kill 'KILL', $pid;
+	return waitpid $pid, 0;
+}
+
+my $proxy = spawn_listener(sub { pass_on($_[0], connect_to_primary(), "$recording$$") });
 set_address($listener->sockport);
 is(login(), 'app on 1', 'paxoskv.sql_address can name a proxy');
-waitpid $proxy, 0;
+stop_listener($proxy);
+($recording) = grep { slurp_file($_) =~ /session_user/ } glob "$recording*";
 {
 	# The first eight bytes asked for TLS.
 	my $socket = connect_to_primary();
@@ -110,19 +130,10 @@ set_address($cluster->node(1)->port);
 sub login_to_mock
 {
 	my (@messages) = @_;
-	my $pid = spawn(sub {
-			while (my $secondary = $listener->accept)
-			{
-				local $SIG{PIPE} = 'IGNORE';
-				print $secondary 'N', @messages;
-				1 while sysread $secondary, my $bytes, 65536;
-			}
-		});
+	my $pid = spawn_listener(sub { print { $_[0] } 'N', @messages; 1 while sysread $_[0], my $bytes, 65536; });
 	set_address($listener->sockport);
 	my $answer = $cluster->login(2, "user=app options='-c paxoskv.commit_timeout=100ms'");
-	set_address($cluster->node(1)->port);
-	kill 'KILL', $pid;
-	waitpid $pid, 0;
+	stop_listener($pid);
 	return $answer;
 }
 
@@ -134,29 +145,30 @@ like(login_to_mock(PaxosKV::Wire::message('N', "\0" x 200_000)), qr/sent an inva
 is(is_encrypted(), 'f', 'plaintext if the primary has ssl = off');
 $cluster->configure(1, 'ssl = on');
 is(is_encrypted(), 't', 'TLS if the primary offers it');
+
+# A proxy that terminates TLS: "openssl s_server" and "openssl s_client", back to back.
+sub intercept
 {
-	# A proxy that terminates TLS: "openssl s_server" and "openssl s_client", back to back.
-	my $port = PostgreSQL::Test::Cluster::get_free_port();
-	my @server = (qw(s_server -quiet -accept), "127.0.0.1:$port", '-cert', $certificates->file('good.crt'), '-key', $certificates->file('good.key'));
+	my ($secondary) = @_;
+	my $path = $cluster->node(1)->host . "/proxy$$";
+	my @server = (qw(s_server -quiet -unix), $path, '-cert', $certificates->file('good.crt'), '-key', $certificates->file('good.key'));
 	my @client = (qw(s_client -quiet -starttls postgres -connect), '127.0.0.1:' . $cluster->node(1)->port);
 	my @ends = IO::Socket->socketpair(AF_UNIX, SOCK_STREAM, 0) or die "socketpair: $!";
 	my @pids = map {
 		my ($end, @arguments) = @$_;
 		spawn(sub { POSIX::dup2(fileno $end, $_) for 0, 1; exec 'openssl', @arguments });
 	} [ $ends[0], @server ], [ $ends[1], @client ];
-	my $server = $cluster->wait_for('s_server', sub { IO::Socket::INET->new("127.0.0.1:$port") });
-	push @pids, spawn(sub {
-			my $secondary = $listener->accept;
-			sysread $secondary, my $request, 8;
-			syswrite $secondary, 'S';
-			pass_on($secondary, $server);
-		});
-	set_address($listener->sockport);
-	like(login(), qr/a proxy has intercepted the TLS session/, 'a proxy that terminates TLS is detected');
-	set_address($cluster->node(1)->port);
-	kill 'KILL', @pids;
-	waitpid $_, 0 for @pids;
+	my $server = $cluster->wait_for('s_server', sub { IO::Socket::UNIX->new($path) });
+	sysread $secondary, my $request, 8;
+	syswrite $secondary, 'S';
+	pass_on($secondary, $server);
+	return kill 'KILL', @pids;
 }
+
+$proxy = spawn_listener(\&intercept);
+set_address($listener->sockport);
+like(login(), qr/a proxy has intercepted the TLS session/, 'a proxy that terminates TLS is detected');
+stop_listener($proxy);
 $cluster->set_hba(1, 'hostnossl all all 127.0.0.1/32 trust');
 is(is_encrypted(), 'f', "plaintext if the primary's pg_hba.conf admits nothing else");
 
