@@ -190,6 +190,34 @@ SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
 	'WHERE NOT EXISTS (SELECT FROM paxoskv.read_definitions())'
 		' UNION ALL SELECT slot, sql, inputs FROM paxoskv.read_definitions() WHERE sql OPERATOR(pg_catalog.<>) ''''');
 
+-- ---------------------------------------------------------------- health
+
+CREATE FUNCTION @extschema@.paxos_health()
+RETURNS TABLE (verdict text, node_id integer, "check" text, problem text, remedy text)
+AS 'MODULE_PATHNAME', 'paxos_health'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
+
+CREATE FUNCTION paxoskv.read_successors()
+RETURNS TABLE (node_id integer, replay_lag_ms bigint, obstacle text)
+AS 'MODULE_PATHNAME', 'paxoskv_read_successors'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
+
+COMMENT ON FUNCTION @extschema@.paxos_health() IS
+	'whether clients are served, and would be after the loss of any one node; lists each problem with its remedy';
+COMMENT ON FUNCTION paxoskv.read_successors() IS 'each node''s replay lag, and why it could not be the primary; called by the web console';
+
+REVOKE ALL ON FUNCTION @extschema@.paxos_health(), paxoskv.read_successors() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION @extschema@.paxos_health(), paxoskv.read_successors() TO pg_monitor;
+
+-- The exporters' queries cannot know the extension's schema.
+CREATE VIEW paxoskv.stat_health AS SELECT h.verdict FROM @extschema@.paxos_health() AS h LIMIT 1;
+
+COMMENT ON VIEW paxoskv.stat_health IS 'the verdict of paxos_health(), as one row';
+COMMENT ON COLUMN paxoskv.stat_health.verdict IS 'healthy, degraded or unavailable';
+
+REVOKE ALL ON paxoskv.stat_health FROM PUBLIC;
+GRANT SELECT ON paxoskv.stat_health TO pg_monitor;
+
 -- ---------------------------------------------------------------- increments
 
 CREATE FUNCTION @extschema@.paxos_increment(

@@ -38,6 +38,13 @@ static void row_add(RowBuilder *row, Datum value)
 	row->nulls[row->n++] = false;
 }
 
+void row_put(FunctionCallInfo fcinfo, const RowBuilder *row)
+{
+	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
+
+	tuplestore_putvalues(result->setResult, result->setDesc, row->values, row->nulls);
+}
+
 void row_add_null(RowBuilder *row)
 {
 	row->values[row->n] = (Datum) 0;

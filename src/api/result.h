@@ -29,6 +29,8 @@ extern TupleDesc sql_result_type(FunctionCallInfo fcinfo);
 /* A function that returns a single row allocates it, adds every column, and returns row_as_result(). */
 extern RowBuilder row_begin(int n_columns);
 extern Datum row_as_result(const RowBuilder *row, FunctionCallInfo fcinfo);
+/* A function that has called InitMaterializedSRF() adds each row with this. */
+extern void row_put(FunctionCallInfo fcinfo, const RowBuilder *row);
 
 extern void row_add_null(RowBuilder *row);
 extern void row_add_bool(RowBuilder *row, bool value);

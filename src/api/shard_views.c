@@ -34,13 +34,6 @@ static ShardState *state_if_sharded(void)
 	return paxos_shared != NULL && client_in_store_database() ? shard_state() : NULL;
 }
 
-static void put_row(FunctionCallInfo fcinfo, const RowBuilder *row)
-{
-	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-
-	tuplestore_putvalues(result->setResult, result->setDesc, row->values, row->nulls);
-}
-
 /* Even this shard is asked over a link, so that its failure is not an error.  A detached shard contacts nobody. */
 static bool try_call(const ShardState *state, ShardCall *call)
 {
@@ -77,7 +70,7 @@ Datum paxos_shard_addresses(PG_FUNCTION_ARGS)
 		row_add_text_or_null(&row, state->directory->members[i].addresses);
 		row_add_text_or_null(&row, state->directory->members[i].cluster_id);
 		row_add_bool(&row, i == 0);
-		put_row(fcinfo, &row);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }
@@ -143,7 +136,7 @@ Datum paxoskv_read_shards(PG_FUNCTION_ARGS)
 		row_add_bool(&row, i == 0);
 		row_add_bool(&row, strcmp(directory.members[i].name, state->self.name) == 0);
 		add_status(&row, state, &directory.members[i]);
-		put_row(fcinfo, &row);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }
@@ -193,7 +186,7 @@ static void add_range(FunctionCallInfo fcinfo, const ShardState *state,
 		row_add_text_or_null(&row, is_wanted ? "waiting" : "");
 		row_add_null(&row);
 	}
-	put_row(fcinfo, &row);
+	row_put(fcinfo, &row);
 }
 
 Datum paxoskv_read_ranges(PG_FUNCTION_ARGS)
@@ -334,6 +327,6 @@ Datum paxoskv_read_stat_shard(PG_FUNCTION_ARGS)
 	for (int i = 0; i < SHARD_COUNTERS; i++)
 		row_add_int64(&row, pg_atomic_read_u64(&paxos_shared->shards.counters[i]));
 	row_add_text_or_null(&row, shard_rows_find(rows, SHARD_TROUBLE).value.data);
-	put_row(fcinfo, &row);
+	row_put(fcinfo, &row);
 	PG_RETURN_NULL();
 }

@@ -31,6 +31,7 @@ typedef struct Asker
 	uint64 counting; /* what the present recount will answer, 0: nothing */
 	uint64 answered;
 	uint64 log_asked; /* from which slot on it wants to know what this node's log has, 0: it doesn't */
+	uint64 vitals_asked;
 } Asker;
 
 struct StateExchange
@@ -96,6 +97,7 @@ static bool is_connected(ConsensusWorker *consensus, int i)
 static void publish_members(ConsensusWorker *consensus)
 {
 	StateBoard *board = &paxos_shared->state;
+	uint32 vitals = own_vitals(consensus);
 
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	board->n_nodes = n_members(consensus);
@@ -112,6 +114,9 @@ static void publish_members(ConsensusWorker *consensus)
 		if (is_self(consensus, i))
 		{
 			node->diverged = pg_atomic_read_u32(&board->diverged) != 0;
+			node->vitals = vitals;
+			node->relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
+			node->vitals_answered = pg_atomic_read_u64(&board->vitals.asked_ms);
 			consensus->exchange->askers[i].asked = asks ? board->question : 0;
 			consensus->exchange->askers[i].asked_slot = board->question_slot;
 		}
@@ -486,6 +491,10 @@ static void tell(ConsensusWorker *consensus, int i)
 	if (asker->log_asked != 0 && message.compares_logs)
 		compare_logs_read(consensus, asker->log_asked, &message.log);
 	asker->log_asked = 0;
+	message.vitals = own_vitals(consensus);
+	message.relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
+	message.vitals_asked = pg_atomic_read_u64(&board->vitals.asked_ms);
+	message.vitals_answered = asker->vitals_asked;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	message.points = board->points;
 	message.lost = board->logs.lost;
@@ -551,12 +560,19 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 	board->nodes[i].stopped = message->stopped;
 	board->nodes[i].recoveries = message->recoveries;
 	board->nodes[i].table_support = message->table_support;
+	board->nodes[i].vitals = message->vitals;
+	board->nodes[i].relay_roles = message->relay_roles;
+	/* A larger number answers a question from before this machine was restarted. */
+	if (message->vitals_answered <= pg_atomic_read_u64(&board->vitals.asked_ms))
+		board->nodes[i].vitals_answered = message->vitals_answered;
 	LWLockRelease(paxos_shared->status_lock);
 	ConditionVariableBroadcast(&board->heard_cv);
 	compare_logs_answered(consensus, message);
 	consensus->exchange->askers[i].log_asked = message->log_asked;
-	if (message->log_asked != 0)
-		tell(consensus, i);
+	if (message->log_asked == 0 && message->vitals_asked == consensus->exchange->askers[i].vitals_asked)
+		return;
+	consensus->exchange->askers[i].vitals_asked = message->vitals_asked;
+	tell(consensus, i);
 }
 
 /* ---------------------------------------------------------------- step */

@@ -513,6 +513,10 @@ extern void report_member(ConsensusWorker *consensus);
 
 extern void optional_workers_step(ConsensusWorker *consensus);
 extern uint64 optional_workers_next_deadline(ConsensusWorker *consensus);
+extern bool optional_workers_are_missing(void);
+
+/* own_vitals.c: returns the bits of shared/vitals.h, and takes status_lock. */
+extern uint32 own_vitals(const ConsensusWorker *consensus);
 
 /* ---- blocking_flush.c */
 

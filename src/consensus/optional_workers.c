@@ -25,7 +25,7 @@ static bool is_apply_missing(void)
 	return pg_atomic_read_u32(&paxos_shared->apply_procno) == (uint32) NO_PROC;
 }
 
-static bool is_worker_missing(void)
+bool optional_workers_are_missing(void)
 {
 	return is_apply_missing() || is_shard_worker_missing() ||
 		   (primary_is_in_use() &&
@@ -36,7 +36,7 @@ void optional_workers_step(ConsensusWorker *consensus)
 {
 	static struct log_limit failures;
 
-	if (consensus->now_ms < next_launch_ms || !is_worker_missing() || ending_is_asked())
+	if (consensus->now_ms < next_launch_ms || !optional_workers_are_missing() || ending_is_asked())
 		return;
 	next_launch_ms = consensus->now_ms + LAUNCH_INTERVAL_MS;
 	if (is_apply_missing())
@@ -56,5 +56,5 @@ void optional_workers_step(ConsensusWorker *consensus)
 
 uint64 optional_workers_next_deadline(ConsensusWorker *consensus)
 {
-	return is_worker_missing() && !ending_is_asked() ? next_launch_ms : UINT64_MAX;
+	return optional_workers_are_missing() && !ending_is_asked() ? next_launch_ms : UINT64_MAX;
 }

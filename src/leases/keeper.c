@@ -508,6 +508,7 @@ static long take_turn(void *state, bool has_new_settings)
 	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
 	end_cut_off(worker);
 	worker->other_duty(worker->leads);
+	vitals_measure();
 	pg_usleep(COLLECT_US);
 	wait_for_next(worker, &wait, begun_ms);
 	return 0;

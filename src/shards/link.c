@@ -29,6 +29,7 @@
 #define DEFAULT_PORT "5432"
 /* A node that answers at its own deadline must still be heard. */
 #define ANSWER_MARGIN_MS 1000
+#define PROBE_MARGIN_MS 250
 #define POSTED_WAIT_MS 100
 #define HEARTBEAT_MS 200
 /* The one 40003 that says more than "unknown" (client/errors.c). */
@@ -424,6 +425,8 @@ static uint64 time_for_attempt(const ShardCall *call)
 {
 	uint64 left = Max(request_time_left(call->deadline), 1);
 
+	if (call->probe_ms != 0)
+		return call->probe_ms;
 	if (call->effect == EFFECT_NONE && call->n_tried < list_length(call->link->addresses))
 		return Min(left, 2 * (uint64) paxoskv_election_timeout);
 	return left;
@@ -490,6 +493,8 @@ static bool begin_call(ShardCall *call)
 
 		if (++call->n_tried == list_length(link->addresses))
 			until = Max(until, call->deadline);
+		if (call->probe_ms != 0)
+			until = clock_ms() + call->probe_ms + PROBE_MARGIN_MS;
 		if ((why = make_ready(link, call->shard->name, until)) != NULL)
 			note_connection_failure(call, why);
 		else
@@ -546,8 +551,10 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	call->message = copy_field(result, PG_DIAG_MESSAGE_PRIMARY);
 	call->detail = copy_field(result, PG_DIAG_MESSAGE_DETAIL);
 	call->hint = copy_field(result, PG_DIAG_MESSAGE_HINT);
-	/* Version 0.4.0 lacks this method, and the answer is not worth trying the shard's other nodes. */
+	/* Version 0.4.0 lacks these methods, and the answer is not worth trying the shard's other nodes. */
 	if (call->method == METHOD_IS_HELD && call->sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		return CALL_REJECTED;
+	if (call->method == METHOD_HEALTH && strcmp(call->message, UNKNOWN_METHOD_MESSAGE) == 0)
 		return CALL_REJECTED;
 	if (call->sqlstate == ERRCODE_UNDEFINED_FUNCTION || call->sqlstate == ERRCODE_UNDEFINED_SCHEMA)
 	{
@@ -599,7 +606,7 @@ static void take_row(ShardCall *call, const PGresult *result)
 /* Reads all results of the query.  *result is left for the caller to clear after an error. */
 static void read_results(ShardCall *call, PGresult *volatile *result)
 {
-	uint64 patience = time_for_attempt(call) + ANSWER_MARGIN_MS;
+	uint64 patience = time_for_attempt(call) + (call->probe_ms != 0 ? PROBE_MARGIN_MS : ANSWER_MARGIN_MS);
 	uint64 deadline = call->may_block ? NO_DEADLINE : clock_ms() + patience;
 	Link *link = call->link;
 
@@ -701,7 +708,7 @@ void shard_try_calls(ShardCall *calls, int n)
 	{
 		if (was_sent[i])
 			end_call(&calls[i]);
-		if (calls[i].status == CALL_UNREACHED || calls[i].status == CALL_LOST)
+		if (calls[i].probe_ms == 0 && (calls[i].status == CALL_UNREACHED || calls[i].status == CALL_LOST))
 			shards_count(COUNT_FAILED);
 	}
 }

@@ -17,6 +17,8 @@
 #define LINK_APPLICATION_NAME "paxoskv shard"
 #define REPLY_PART 'p'
 #define REPLY_END 'e'
+/* Every version answers a method that it lacks with this text. */
+#define UNKNOWN_METHOD_MESSAGE "the server does not support this call from another shard"
 
 /* The numbers are part of the format.  The file that is named has both sides of the method. */
 typedef enum ShardMethod
@@ -31,7 +33,8 @@ typedef enum ShardMethod
 	METHOD_FUNCTION = 8,   /* functions.c */
 	METHOD_CHECK_JOIN = 9, /* candidate.c */
 	METHOD_RELOCK = 10,    /* functions.c; since 0.5.0 */
-	METHOD_IS_HELD = 11    /* route.c; since 0.5.0 */
+	METHOD_IS_HELD = 11,   /* route.c; since 0.5.0 */
+	METHOD_HEALTH = 12     /* health.c; since 0.5.0 */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */
@@ -82,6 +85,7 @@ typedef struct ShardCall
 	bool needs_link;        /* even if the shard is this cluster */
 	bool may_block;         /* it waits without a deadline once it has been sent */
 	uint64 deadline;        /* 0: paxoskv.commit_timeout from now */
+	uint64 probe_ms;        /* if not 0, each node gets only this long, and a failure is not counted */
 	const char *request_id; /* for messages, or NULL */
 	void (*on_part)(struct shard_text part, void *argument);
 	void *argument;

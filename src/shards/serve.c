@@ -16,6 +16,7 @@
 #include "client/late_errors.h"
 #include "shards/admin.h"
 #include "shards/functions.h"
+#include "shards/health.h"
 #include "shards/route.h"
 #include "shards/serve.h"
 #include "shards/worker.h"
@@ -56,12 +57,12 @@ void shard_serve_method(ShardMethod method, struct shard_reader *arguments, Shar
 														  [METHOD_FUNCTION] = shard_serve_function,
 														  [METHOD_CHECK_JOIN] = shard_serve_check_join,
 														  [METHOD_RELOCK] = shard_serve_relock,
-														  [METHOD_IS_HELD] = shard_serve_is_held};
+														  [METHOD_IS_HELD] = shard_serve_is_held,
+														  [METHOD_HEALTH] = shard_serve_health};
 
 	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("the server does not support this call from another shard"),
-						errhint("Upgrade paxoskv on all shards.")));
+						errmsg_internal(UNKNOWN_METHOD_MESSAGE), errhint("Upgrade paxoskv on all shards.")));
 	methods[method](arguments, reply);
 }
 

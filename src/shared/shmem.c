@@ -141,6 +141,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u32(&shared->policy.features, 0);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
+	vitals_board_init(&shared->state.vitals);
 	pg_atomic_init_u32(&shared->state.diverged, 0);
 	ConditionVariableInit(&shared->state.heard_cv);
 	pg_atomic_init_u64(&shared->members.changes, 0);

@@ -19,6 +19,7 @@
 
 #include "paxos/paxos.h"
 #include "command/state_compare.h"
+#include "shared/vitals.h"
 #include "transport/state_message.h"
 
 /* Why a node's state is not the cluster's, in a sentence or two. */
@@ -52,6 +53,9 @@ typedef struct NodeState
 	uint32 table_support;    /* enum table_support */
 	bool stopped;            /* T6: its apply worker */
 	uint32 recoveries;       /* T6: how many its state has been through */
+	uint32 vitals;           /* these three are as in struct state_message */
+	uint32 relay_roles;
+	uint64 vitals_answered;
 } NodeState;
 
 /* What comparing the logs has shown.  All zero: nothing yet. */
@@ -116,6 +120,8 @@ typedef struct StateBoard
 	/* the consensus worker */
 	int n_nodes;
 	NodeState nodes[PAXOS_MAX_MEMBERS];
+
+	VitalsBoard vitals;
 } StateBoard;
 
 /*

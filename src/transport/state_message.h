@@ -51,6 +51,12 @@ struct state_message
 	/* T6 */
 	bool stopped;        /* its apply worker has stopped */
 	uint32_t recoveries; /* how many recoveries its state has been through */
+
+	/* For paxos_health(); all are 0 before version 0.5.0. */
+	uint32_t vitals;          /* the bits of shared/vitals.h */
+	uint32_t relay_roles;     /* a hash of that setting */
+	uint64_t vitals_asked;    /* a new number asks the reader to send a message at once */
+	uint64_t vitals_answered; /* the last such number that the sender has had from the reader */
 };
 
 #endif /* PAXOSKV_TRANSPORT_STATE_MESSAGE_H */

@@ -74,6 +74,10 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	to.table_support = message->table_support;
 	to.stopped = message->stopped;
 	to.recoveries = message->recoveries;
+	to.vitals = message->vitals;
+	to.relay_roles = message->relay_roles;
+	to.vitals_asked = message->vitals_asked;
+	to.vitals_answered = message->vitals_answered;
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
 		return false;
 	paxoskv__state__pack(&to, out->head + WIRE_FIXED_BYTES);
@@ -152,6 +156,10 @@ enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct
 	m->table_support = from->table_support;
 	m->stopped = from->stopped;
 	m->recoveries = from->recoveries;
+	m->vitals = from->vitals;
+	m->relay_roles = from->relay_roles;
+	m->vitals_asked = from->vitals_asked;
+	m->vitals_answered = from->vitals_answered;
 	return get_points(&m->points, from) && get_recount(m, from) && get_log(m, from) ? WIRE_OK
 																					: WIRE_MALFORMED;
 }

@@ -164,6 +164,14 @@ static void compare_own_result(void)
 	primary_wake(PRIMARY_REPLAY);
 }
 
+bool checker_is_outvoted(uint32 node_id)
+{
+	CheckResult result = result_of(node_id);
+	const char *majority = result.slot != 0 ? majority_hash(result) : NULL;
+
+	return majority != NULL && strcmp(majority, result.hash) != 0;
+}
+
 bool checker_has_found_divergence(void)
 {
 	return (pg_atomic_read_u32(&primary_board->has_diverged) & DIVERGED_IN_COMPARISON) != 0;

@@ -20,6 +20,8 @@ extern void checker_note_step(const List *fields);
 extern void checker_start_at(uint64 slot);
 /* True from a failed comparison until a snapshot is loaded. */
 extern bool checker_has_found_divergence(void);
+/* Whether the node's last result differs from that of a majority.  Needs a transaction. */
+extern bool checker_is_outvoted(uint32 node_id);
 
 /* For the checker: whether a comparison was requested after this node's last one began, and publishing a round. */
 extern bool checker_is_requested(void);

@@ -7,8 +7,6 @@
 
 #include "common/hashfn.h"
 #include "miscadmin.h"
-#include "storage/fd.h"
-#include "utils/pidfile.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -30,22 +28,6 @@
 #define PROBE_RETRY_MS 10000
 
 /* ---------------------------------------------------------------- fitness */
-
-/* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
-static bool is_stopping(void)
-{
-	FILE *file = AllocateFile("postmaster.pid", "r");
-	char line[MAXPGPATH];
-	bool found = false;
-
-	if (file == NULL)
-		return false;
-	for (int number = 1; fgets(line, sizeof(line), file) != NULL; number++)
-		found |= number == LOCK_FILE_LINE_PM_STATUS &&
-				 strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
-	(void) FreeFile(file);
-	return found;
-}
 
 /* Some file systems report no totals, and then their free counts mean nothing. */
 static bool is_disk_unusable(void)
@@ -69,7 +51,7 @@ static Fitness own_fitness(uint64 now)
 	checked_ms = now;
 	if (!is_disk_unusable())
 		usable_ms = now;
-	fitness = is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
+	fitness = server_is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
 	return fitness;
 }
 
@@ -109,6 +91,7 @@ NodeReport node_report_make(const TermView *view)
 	uint64 replayed;
 	uint64 lag_ms;
 
+	pg_atomic_write_u64(&paxos_shared->state.vitals.term_keeper_ms, now);
 	pg_read_barrier();
 	queued = pg_atomic_read_u64(&primary_board->queued_slot);
 	replayed = term_is_ours() ? queued : pg_atomic_read_u64(&primary_board->replayed_slot);

@@ -1,0 +1,124 @@
+/*
+ * evidence.c - gathers fresh facts for the health checks: a linearizable read, and each member's answer to a question sent just now.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xlog.h"
+#include "storage/lmgr.h"
+#include "utils/rel.h"
+
+#include "pg_compat.h"
+#include "catalog/store_tables.h"
+#include "client/members.h"
+#include "client/request.h"
+#include "health/evidence.h"
+#include "health/health.h"
+#include "shared/clock.h"
+#include "shared/settings.h"
+
+#define PATIENCE_MIN_MS 500
+#define POLL_MS 10
+
+/* The election timeout is the administrator's statement of how slow the network can be. */
+uint64 health_patience_ms(void)
+{
+	return (uint64) Max(PATIENCE_MIN_MS, paxoskv_election_timeout / 2);
+}
+
+bool health_try_lock_keys(void)
+{
+	Relation table = store_try_open_table("kv");
+	bool is_locked = true;
+	ListCell *cell;
+
+	if (table == NULL)
+		return false;
+	foreach (cell, RelationGetIndexList(table))
+		is_locked &= ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock);
+	table_close(table, NoLock);
+	return is_locked;
+}
+
+static void read_answer(NodeEvidence *node, bool is_live, uint64 asked)
+{
+	const StateBoard *board = &paxos_shared->state;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < board->n_nodes; i++)
+	{
+		const NodeState *state = &board->nodes[i];
+
+		if (state->node_id != node->id || !(state->vitals != 0 ? state->vitals_answered >= asked
+															   : state->heard && state->connected && is_live))
+			continue;
+		node->answers = true;
+		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
+		node->relay_roles = state->relay_roles;
+	}
+	LWLockRelease(paxos_shared->status_lock);
+}
+
+/* Returns false if an answer is missing that may still come. */
+static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
+{
+	bool is_complete = true;
+
+	client_status(&evidence->status);
+	client_copy_members(members);
+	evidence->n_nodes = 0;
+	for (int i = 0; i < evidence->status.n_nodes; i++)
+	{
+		const MemberStatus *status = &evidence->status.nodes[i];
+		int place = config_find(&members->config, status->node_id);
+		NodeEvidence node = {.id = status->node_id, .status = status};
+
+		if (place < 0 || members->config.members[place].leaving)
+			continue;
+		read_answer(&node, members->servers[place].live, asked);
+		is_complete &= node.answers || !status->connected || !members->servers[place].live;
+		evidence->nodes[evidence->n_nodes++] = node;
+	}
+	return is_complete;
+}
+
+/* A read needs no disk, so it does not show that writes work.  Any writes that are under way do. */
+static void ask_members(Evidence *evidence)
+{
+	MembersView *members = palloc(sizeof(MembersView));
+	uint64 last_slot = evidence->status.last_slot;
+	uint64 asked = vitals_ask();
+	uint64 deadline = asked + health_patience_ms();
+
+	evidence->has_synced = client_try_sync(deadline);
+	for (;;)
+	{
+		bool is_complete = read_answers(evidence, members, asked);
+
+		evidence->has_committed = evidence->status.chosen_slot >= last_slot;
+		if ((is_complete && (evidence->has_committed || !evidence->has_synced)) ||
+			request_time_left(deadline) == 0)
+			break;
+		(void) ConditionVariableTimedSleep(&paxos_shared->state.heard_cv, POLL_MS,
+										   compat_wait_event("PaxoskvApplied"));
+	}
+	ConditionVariableCancelSleep();
+	if (members->config.n_members > 0)
+		evidence->quorums = quorums_of(&members->config);
+}
+
+Evidence *evidence_gather(void)
+{
+	Evidence *evidence = palloc0(sizeof(Evidence));
+
+	client_status(&evidence->status);
+	evidence->admission = paxos_shared == NULL || RecoveryInProgress()
+							  ? ADMIT_DORMANT
+							  : (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+	if (evidence->admission != ADMIT && evidence->admission != ADMIT_NO_QUORUM)
+		return evidence;
+	ask_members(evidence);
+	evidence->can_read_keys = health_try_lock_keys();
+	evidence->view = primary_read_view();
+	return evidence;
+}

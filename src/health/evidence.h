@@ -1,0 +1,37 @@
+/*
+ * evidence.h - the facts on which the health checks are based.
+ */
+#ifndef PAXOSKV_HEALTH_EVIDENCE_H
+#define PAXOSKV_HEALTH_EVIDENCE_H
+
+#include "postgres.h"
+
+#include "paxos/quorum.h"
+#include "shared/primary_board.h"
+#include "shared/shmem.h"
+
+typedef struct NodeEvidence
+{
+	uint32 id;
+	const MemberStatus *status;
+	bool answers;  /* it has answered just now, or runs version 0.4.0 and answers heartbeats */
+	uint32 vitals; /* 0 unless it answers */
+	uint32 relay_roles;
+} NodeEvidence;
+
+typedef struct Evidence
+{
+	NodeStatus status;
+	Admission admission;
+	bool has_synced;    /* a linearizable read has succeeded */
+	bool has_committed; /* the entries that this node's log had at the start have been chosen */
+	bool can_read_keys;
+	struct quorums quorums;
+	TermView view;
+	int n_nodes; /* without those that are leaving */
+	NodeEvidence nodes[PAXOS_MAX_MEMBERS];
+} Evidence;
+
+extern Evidence *evidence_gather(void);
+
+#endif /* PAXOSKV_HEALTH_EVIDENCE_H */

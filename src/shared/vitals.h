@@ -1,0 +1,51 @@
+/*
+ * vitals.h - what a node knows about its own condition, and tells the others for paxos_health().
+ *
+ * Vitals travel in the State message instead of the log, so they cost no commit, and arrive even when nothing can be committed.
+ */
+#ifndef PAXOSKV_SHARED_VITALS_H
+#define PAXOSKV_SHARED_VITALS_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+
+/* The numbers are part of the wire format. */
+typedef enum Vital
+{
+	VITAL_REPORTED = 1 << 0, /* always set, except by version 0.4.0 */
+	VITAL_SERVES_AS_PRIMARY = 1 << 1,
+	VITAL_REFUSES_CALLS = 1 << 2,
+	VITAL_HAS_DETAIL = 1 << 3,   /* in paxos_status() */
+	VITAL_PEER_TROUBLE = 1 << 4, /* in paxoskv.nodes, with a peer that is connected */
+	VITAL_LOG_FULL = 1 << 5,
+	VITAL_LOG_HANGS = 1 << 6,
+	VITAL_APPLY_LAGS = 1 << 7,
+	VITAL_WORKER_MISSING = 1 << 8,
+	VITAL_REPLAY_BLOCKED = 1 << 9,
+	VITAL_STOPPING = 1 << 10,
+	VITAL_LOG_DISK_LOW = 1 << 11,
+	VITAL_DATA_DISK_LOW = 1 << 12,
+	VITAL_WORKER_SLOTS_LOW = 1 << 13,
+	VITAL_CONNECTIONS_LOW = 1 << 14,
+	VITAL_CONNECTIONS_FULL = 1 << 15
+} Vital;
+
+/* All times are by clock_ms(). */
+typedef struct VitalsBoard
+{
+	pg_atomic_uint64 asked_ms;       /* backends: when one last wanted all members' vitals */
+	pg_atomic_uint32 measured;       /* the lease keeper: the Vitals that vitals_measure() has found, */
+	pg_atomic_uint32 relay_roles;    /* a hash of paxoskv.relay_roles, which is 0 if that is empty, */
+	pg_atomic_uint64 measured_ms;    /* and when */
+	pg_atomic_uint64 term_keeper_ms; /* the term keeper: when it last took a turn */
+} VitalsBoard;
+
+extern void vitals_board_init(VitalsBoard *board);
+/* The lease keeper calls this at every turn, because it runs on every member and, unlike the consensus worker, may wait for a disk. */
+extern void vitals_measure(void);
+/* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */
+extern uint64 vitals_ask(void);
+extern bool server_is_stopping(void);
+
+#endif /* PAXOSKV_SHARED_VITALS_H */
