@@ -14,8 +14,8 @@
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */
 #define CALM_TIMEOUTS 5
-/* A lease has to last from the submission of one renewal until the next is chosen, with some margin. */
-#define LATENCIES_PER_TIMEOUT 4
+/* A lease has to last for two renewals, and each takes twice as long if it finds a flush under way. */
+#define LATENCIES_PER_TIMEOUT 6
 
 _Static_assert(PAXOS_MAX_MEMBERS <= 32, "every member has a bit in term_pulses.awaited");
 
@@ -166,7 +166,9 @@ void term_begin_renewal(struct term_lease *lease, uint64_t now_ms, uint32_t time
 	if (timeout_ms >= lease->timeout_ms)
 		return;
 	lease->timeout_ms = timeout_ms;
-	lease->progress_ms = now_ms;
+	/* The timeout follows the log's latency up and down, which must not keep a stalled primary in office. */
+	if (lease->progress_ms != lease->reprieved_ms)
+		lease->progress_ms = lease->reprieved_ms = now_ms;
 	if (lease->until_ms > now_ms + term_lease_ms(timeout_ms))
 		lease->until_ms = now_ms + term_lease_ms(timeout_ms);
 }

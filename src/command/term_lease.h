@@ -24,11 +24,12 @@
 /* What the term keeper and the sender of pulses share.  All zero at server start. */
 struct term_lease
 {
-	uint64_t term;        /* the term that this node holds, or 0 */
-	uint64_t until_ms;    /* it may serve before this time */
-	uint32_t timeout_ms;  /* no successful claim can be based on a shorter timeout */
-	uint64_t progress_ms; /* when the keeper last saw the term or its renewal change */
-	uint64_t heard_ms;    /* when another node's last new pulse arrived */
+	uint64_t term;         /* the term that this node holds, or 0 */
+	uint64_t until_ms;     /* it may serve before this time */
+	uint32_t timeout_ms;   /* no successful claim can be based on a shorter timeout */
+	uint64_t progress_ms;  /* when the keeper last saw the term or its renewal change */
+	uint64_t reprieved_ms; /* when a shorter timeout last counted as progress */
+	uint64_t heard_ms;     /* when another node's last new pulse arrived */
 };
 
 /* How long a claim, a renewal or a pulse lets the primary serve.  The rest of the timeout allows for clock drift. */

@@ -28,7 +28,10 @@ static bool clocks_are_sound(const struct world *w)
 void oracle_primary_lease(struct world *w, const struct node *n)
 {
 	const struct server *server = server_of(w, n);
-	sim_time bound = (TERM_STALL_TIMEOUTS + 2) * (sim_time) w->primary->timeout_ms * SIM_MS;
+	/* The stall's timer may restart once, when a raised timeout falls again. */
+	sim_time timeout_ms =
+		server->raised_timeout_ms != 0 ? 2 * server->raised_timeout_ms : w->primary->timeout_ms;
+	sim_time bound = (TERM_STALL_TIMEOUTS + 2) * timeout_ms * SIM_MS;
 
 	if (!term_lease_is_valid(&server->lease, node_clock_ms(w, n)))
 		return;

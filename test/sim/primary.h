@@ -108,7 +108,8 @@ struct server
 	enum term_action awaited; /* what the keeper's command is for */
 	uint64_t submitted_ms;
 	uint64_t patience_ms;
-	sim_time progress_at; /* the oracle's: when the keeper last found a new term or renewal */
+	sim_time progress_at;       /* the oracle's: when the keeper last found a new term or renewal */
+	uint32_t raised_timeout_ms; /* the longest that a slow log has caused in this term, or 0 */
 
 	struct backend backends[SIM_SESSIONS];
 	uint32_t last_move;    /* M19: the sequence is in the shared set unless this is 0 */

@@ -123,6 +123,10 @@ static void submit(struct world *w, struct node *n, enum term_action action,
 {
 	struct server *server = server_of(w, n);
 
+	if (action == TERM_CLAIM)
+		server->raised_timeout_ms = 0;
+	if (command.timeout_ms > server->timeout_ms && command.timeout_ms > server->raised_timeout_ms)
+		server->raised_timeout_ms = command.timeout_ms;
 	server->awaited = action;
 	server->submitted_ms = node_clock_ms(w, n);
 	server->patience_ms = action == TERM_CLAIM ? TERM_STALL_TIMEOUTS * server->timeout_ms

@@ -207,7 +207,7 @@ static void test_slow_log(void)
 	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == TIMEOUT_MS,
 	   "one late renewal leaves the timeout alone");
 	(void) hold(&facts, 700);
-	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == 2800, "two raise it");
+	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == 4200, "two raise it");
 	facts.keys.successor = 2;
 	ok(hold(&facts, 0) == TERM_TRANSFER, "a transfer gets its turn although a renewal is due");
 	ok(hold(&facts, 1) == TERM_RENEW, "and so does the renewal");
@@ -217,6 +217,21 @@ static void test_slow_log(void)
 	term_claimed(&nodes[1].keeper, &nodes[1].lease, TERM, 0, TIMEOUT_MS, 60000);
 	ok(term_timeout_ms(&nodes[1].keeper, TIMEOUT_MS) == 10 * TIMEOUT_MS,
 	   "a late claim raises the timeout, within a limit");
+}
+
+static void test_stall_on_slow_log(void)
+{
+	struct term_lease *lease = &nodes[1].lease;
+	uint64_t now_ms = START_MS;
+
+	start();
+	for (uint32_t i = 0; i < 100; i++, now_ms += 500)
+	{
+		term_begin_renewal(lease, now_ms, 3000 + i % 2);
+		term_renewed(&nodes[1].keeper, lease, now_ms, 3000 + i % 2, now_ms + 500);
+	}
+	ok(decide(1, now_ms) == TERM_END_STALLED,
+	   "a timeout that varies does not keep a stalled primary in office");
 }
 
 static bool is_released_in_3_s(bool is_overtaken)
@@ -256,6 +271,7 @@ static void test_fitness(void)
 int main(void)
 {
 	test_slow_log();
+	test_stall_on_slow_log();
 	test_fitness();
 	test_preference();
 	test_pulses();

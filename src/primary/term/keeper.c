@@ -460,7 +460,9 @@ static void ask_to_lead(Keeper *keeper)
 	bool leads;
 
 	(void) is_voter(&leads);
-	if (leads || primary_active_term() == 0 || !term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
+	if (leads || primary_active_term() == 0 ||
+		primary_read_view().timeout_ms > (uint32) paxoskv_primary_timeout ||
+		!term_should_ask_to_lead(&keeper->state, boot_clock_ms()))
 		return;
 	paxoskv_commit_timeout = (int) lease_ms() / 4;
 	PG_TRY();
