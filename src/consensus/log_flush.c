@@ -17,12 +17,6 @@
 /* How long new commands wait for a sync.  Sound disks take a fraction of it. */
 #define GATHER_MS 5
 
-/* E2: a sync under way for longer than that is overdue. */
-static uint64 overdue_after_ms(void)
-{
-	return (uint64) paxoskv_election_timeout / 2;
-}
-
 static void tell_accepting(ConsensusWorker *consensus)
 {
 	bool accepting = !consensus->log_full && !consensus->sync_overdue;
@@ -57,11 +51,13 @@ static void warn_of_slow_sync(ConsensusWorker *consensus, uint64 took_ms)
 	consensus->slow_until_ms = consensus->now_ms + 2 * took_ms + (uint64) paxoskv_election_timeout;
 	if (!log_limit_pass(&consensus->slow_syncs, consensus->now_ms, NULL))
 		return;
-	ereport(WARNING, (errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
-					  errdetail("This node's clients were delayed as long. Above %llu ms (half of "
-								"paxoskv.election_timeout), the node gives up leadership.",
-								(unsigned long long) overdue_after_ms()),
-					  errhint("Check the disk that holds paxoskv.log_directory.")));
+	ereport(
+		WARNING,
+		(errmsg("paxoskv: a write to the log's disk took %llu ms", (unsigned long long) took_ms),
+		 errdetail("This node's clients were delayed as long. Above %llu ms (half of "
+				   "paxoskv.election_timeout), the node gives up leadership if the other nodes are faster.",
+				   (unsigned long long) paxoskv_election_timeout / 2),
+		 errhint("Check the disk that holds paxoskv.log_directory.")));
 }
 
 static void begin_sync(ConsensusWorker *consensus)
@@ -78,6 +74,9 @@ static void begin_sync(ConsensusWorker *consensus)
 	if (code != PLOG_OK && code != PLOG_NO_SPACE)
 		consensus_log_failed(consensus, &error);
 	note_space(consensus, code, &error);
+	/* The log has waited for the flush of a promise or a new segment. */
+	if (clock_ms() > consensus->sync_begun_ms + (uint64) paxoskv_election_timeout / 5)
+		paxos_flushed(consensus->core, clock_ms() - consensus->sync_begun_ms);
 }
 
 /* False: it is still under way. */
@@ -85,13 +84,15 @@ static bool take_end(ConsensusWorker *consensus, bool wait)
 {
 	struct plog_error error;
 	uint64_t durable;
+	uint64 took_ms;
 	bool ended;
 
 	if (plog_end_sync(consensus->log, wait, &ended, &durable, &error) != PLOG_OK)
 		consensus_log_failed(consensus, &error);
 	if (!ended)
 		return false;
-	warn_of_slow_sync(consensus, clock_ms() - consensus->sync_begun_ms);
+	took_ms = clock_ms() - consensus->sync_begun_ms;
+	warn_of_slow_sync(consensus, took_ms);
 	consensus->sync_begun_ms = 0;
 	pg_atomic_fetch_add_u64(&paxos_shared->syncs, 1);
 	metrics_sync_ended();
@@ -102,6 +103,7 @@ static bool take_end(ConsensusWorker *consensus, bool wait)
 		consensus->sync_overdue = false;
 		tell_accepting(consensus);
 	}
+	paxos_flushed(consensus->core, took_ms);
 	if (durable > 0)
 	{
 		host_note_input(consensus, "durable");
@@ -123,7 +125,8 @@ void sync_poll(ConsensusWorker *consensus)
 {
 	if (consensus->sync_begun_ms == 0 || take_end(consensus, false))
 		return;
-	if (!consensus->sync_overdue && consensus->now_ms >= consensus->sync_begun_ms + overdue_after_ms())
+	if (!consensus->sync_overdue &&
+		consensus->now_ms >= consensus->sync_begun_ms + paxos_overdue_ms(consensus->core))
 	{
 		consensus->sync_overdue = true;
 		tell_accepting(consensus);
@@ -173,7 +176,8 @@ uint64 sync_next_deadline(ConsensusWorker *consensus)
 	if (sync_gathers(consensus))
 		return consensus->sync_begun_ms + GATHER_MS;
 	if (consensus->sync_begun_ms != 0)
-		return consensus->sync_overdue ? UINT64_MAX : consensus->sync_begun_ms + overdue_after_ms();
+		return consensus->sync_overdue ? UINT64_MAX
+									   : consensus->sync_begun_ms + paxos_overdue_ms(consensus->core);
 	if (consensus->log_full)
 		return consensus->retry_sync_ms;
 	if (plog_dirty(consensus->log))

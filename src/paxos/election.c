@@ -5,6 +5,13 @@
  */
 #include "paxos/internal.h"
 
+/* E9: a voter may have to finish a flush, and then write both copies of a rival's promise and of ours. */
+#define FLUSHES_PER_PROMISE 6
+/* E9: the most flushes in a row during which a host answers nothing, as when it begins a segment. */
+#define SILENT_FLUSHES 4
+/* E9: enough for the leader to hear this node again, end a round, and be heard to be content. */
+#define SLOW_GRACE_ROUNDS 4
+
 /* E1 */
 static uint64_t round_ms(const struct paxos *p)
 {
@@ -58,6 +65,40 @@ void hear_own_ballot(struct paxos *p, struct paxos_ballot ballot)
 bool self_accepting(const struct paxos *p)
 {
 	return p->host_accepting && !over_unapplied_limit(p) && !ballot_is_last(p->promise);
+}
+
+/* E9: a slow disk is routed around if the other voters can do without it, and is otherwise waited for. */
+void paxos_flushed(struct paxos *p, uint64_t took_ms)
+{
+	bool was_missed =
+		took_ms > paxos_overdue_ms(p) && p->needed_ms != 0 && p->needed_ms + took_ms >= p->now_ms;
+	bool was_silent = took_ms > round_ms(p) && !ballot_equal(p->promise, p->durable.promise);
+
+	p->slow_flush_ms = max_u64(took_ms, p->slow_flush_ms / 2);
+	if (p->slow_flush_ms <= round_ms(p))
+		p->slow_flush_ms = 0;
+	p->tolerates_slow_disks = p->slow_flush_ms != 0 && (p->tolerates_slow_disks || was_missed);
+	if ((was_missed || was_silent) && p->host_accepting)
+	{
+		p->content = true;
+		p->grace_rounds = SLOW_GRACE_ROUNDS;
+	}
+}
+
+static uint64_t tolerated_flush_ms(const struct paxos *p)
+{
+	return p->tolerates_slow_disks ? p->slow_flush_ms : 0;
+}
+
+uint64_t paxos_overdue_ms(const struct paxos *p)
+{
+	return p->options.election_timeout_ms / 2 + 2 * tolerated_flush_ms(p);
+}
+
+/* E6, E7, E9: how long a proposer waits for the others, whose disks may be as slow as its own. */
+static uint64_t patience_ms(const struct paxos *p)
+{
+	return p->options.election_timeout_ms + FLUSHES_PER_PROMISE * p->slow_flush_ms;
 }
 
 /* E1: asks every voter. */
@@ -136,6 +177,13 @@ static bool answers_later(const struct paxos *p, uint32_t i)
 		   p->now_ms - p->peers[i].heard_ms < p->options.election_timeout_ms;
 }
 
+/* E9: a silent node may be waiting for its disk, and an election would take longer than that. */
+static bool may_be_flushing(const struct paxos *p, const struct peer *peer)
+{
+	return peer->connected &&
+		   p->round - peer->answered_round < SILENT_FLUSHES * tolerated_flush_ms(p) / round_ms(p);
+}
+
 /* D7's votes from heartbeats, for E2. */
 static void fill_votes(const struct paxos *p, struct quorum_vote *votes)
 {
@@ -145,7 +193,8 @@ static void fill_votes(const struct paxos *p, struct quorum_vote *votes)
 		bool self = i == p->self;
 		const struct paxos_damage *damage = self ? &p->durable.damage : &peer->damage;
 
-		votes[i] = (struct quorum_vote){.answered = answered(p, i) && !peer->member.learner,
+		votes[i] = (struct quorum_vote){.answered = (answered(p, i) || may_be_flushing(p, peer)) &&
+													!peer->member.learner,
 										.damaged = damage->damaged,
 										.doubtful = damage->doubtful,
 										.ballot = self ? p->durable.accepted : peer->log.ballot,
@@ -213,7 +262,7 @@ static bool stalled(const struct paxos *p)
 {
 	bool work = p->role == PAXOS_CANDIDATE;
 
-	return work && p->now_ms - p->progress_ms >= p->options.election_timeout_ms;
+	return work && p->now_ms - p->progress_ms >= patience_ms(p);
 }
 
 /* E4, as a follower */
@@ -224,7 +273,8 @@ static bool hears_leader(const struct paxos *p)
 		const struct peer *peer = &p->peers[i];
 
 		if (i != p->self && peer->member.node_id == p->followed.node_id)
-			return answered(p, i) && ballot_equal(peer->own, p->followed) && peer->content;
+			return (answered(p, i) || may_be_flushing(p, peer)) && ballot_equal(peer->own, p->followed) &&
+				   peer->content;
 	}
 	return false;
 }
@@ -248,14 +298,17 @@ static void end_round(struct paxos *p)
 	p->round_seen = true;
 	p->quorum_connected = t.n_accepting >= p->quorums.write;
 	p->can_elect = t.n_accepting >= p->quorums.election;
-	if (p->quorum_connected)
+	if (t.n_accepting <= p->quorums.election)
+		p->needed_ms = p->now_ms;
+	/* E9: until its own flush ends, a leader cannot tell how long those of the others may take. */
+	if (p->quorum_connected || (!p->host_accepting && t.n_answers >= p->quorums.write))
 		p->connected_ms = p->now_ms;
 	if (p->grace_rounds > 0)
 		p->grace_rounds--;
 	if (p->hurried_rounds > 0)
 		p->hurried_rounds--;
 	p->content = grace || is_content(p, &t);
-	if (is_proposing(p) && (stalled(p) || p->now_ms - p->connected_ms >= p->options.election_timeout_ms))
+	if (is_proposing(p) && (stalled(p) || p->now_ms - p->connected_ms >= patience_ms(p)))
 		step_down(p);
 	if (!p->content && p->can_elect && t.all_discontent && may_lead(p, &t))
 		take_over(p);

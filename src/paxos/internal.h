@@ -520,6 +520,9 @@ struct paxos
 	uint32_t hurried_rounds; /* E7: how many more the leader's reset connection shortens */
 	struct paxos_ballot reset_ballot; /* ... the ballot of that leader, and when it was reset */
 	uint64_t reset_ms;
+	uint64_t slow_flush_ms; /* E9: how long recent flushes took, or 0 if they were fast */
+	uint64_t needed_ms; /* E9: the last round in which the others had no election quorum without this node */
+	bool tolerates_slow_disks;
 
 	/* chosen */
 	struct paxos_ballot leader_chosen_ballot;

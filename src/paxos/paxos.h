@@ -778,6 +778,12 @@ void paxos_restored(struct paxos *p, const struct paxos_restored *restored,
 /* E2: the host can (not) take writes: log disk full, a sync overdue. */
 void paxos_set_accepting(struct paxos *p, bool accepting);
 
+/* E9: the log has waited that long for its disk.  Must precede the next tick, and the paxos_durable() of that flush. */
+void paxos_flushed(struct paxos *p, uint64_t took_ms);
+
+/* E2, E9: a flush that has been under way for this long is overdue. */
+uint64_t paxos_overdue_ms(const struct paxos *p);
+
 /*
  * X2, X4: whether a command of that many bytes would be numbered and sent now: the session is open, a
  * ready leader is known and the window has room.

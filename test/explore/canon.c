@@ -43,7 +43,7 @@ static void forget_times(struct paxos *p)
 	p->adoption.backoff = p->adoption.active ? backoff : (struct backoff){0};
 	p->proposer.backoff = p->proposer.open_backoff = backoff;
 	p->reader.backoff = p->reader.asked ? backoff : (struct backoff){0};
-	p->woke_ms = 0;
+	p->woke_ms = p->needed_ms = 0;
 	p->now_ms = NOW;
 }
 

@@ -273,16 +273,23 @@ static enum plog_code end_sync(struct world *w, struct node *n, uint64_t *id, st
 
 static void schedule_sync(struct world *w, struct node *n)
 {
-	sim_time timeout = w->config.election_timeout_ms * SIM_MS;
+	sim_time overdue = paxos_overdue_ms(n->core) * SIM_MS;
 	sim_time delay = rng_skewed(&w->rng, 0, w->config.sync_us) + n->slow_disk;
 
 	if (n->sync_scheduled || !plog_dirty(n->log))
 		return;
 	n->sync_scheduled = true;
 	begin_sync(w, n);
+	if (n->promises_block && oracle_is_promising(w, n))
+	{
+		overdue = delay *= 2;
+		n->frozen_until = w->now + delay;
+		paxos_flushed(n->core, delay / SIM_MS);
+	}
+	n->sync_takes = delay;
 	schedule(w, n, EVENT_SYNC, delay, 0);
-	if (delay > timeout / 2)
-		schedule(w, n, EVENT_OVERDUE, timeout / 2, 0);
+	if (delay > overdue)
+		schedule(w, n, EVENT_OVERDUE, overdue, 0);
 }
 
 /* D5: that the last sync, a trim's too, completed. */
@@ -823,6 +830,7 @@ static void on_sync(struct world *w, struct node *n)
 		w->disturbed_at = w->now;
 		set_accepting(w, n);
 	}
+	paxos_flushed(n->core, n->sync_takes / SIM_MS);
 	told = w->now + rng_below(&w->rng, w->config.tell_us + 1);
 	n->told_at = told > n->told_at ? told : n->told_at;
 	if (n->told_at == w->now)

@@ -922,3 +922,9 @@ void oracle_chosen_event(struct world *w, struct node *n, uint64_t slot)
 			world_fail(w, "A5", "n%u may apply slot %u, where it holds what is not chosen", n->id,
 					   (unsigned) s);
 }
+
+bool oracle_is_promising(const struct world *w, const struct node *n)
+{
+	return paxos_ballot_compare(w->oracle->witnesses[n->id].taken.promise,
+								w->oracle->witnesses[n->id].durable.promise) > 0;
+}

@@ -140,6 +140,7 @@ extern const struct scenario scenario_chained;
 extern const struct scenario scenario_one_way;
 extern const struct scenario scenario_flapping;
 extern const struct scenario scenario_stalled_disk;
+extern const struct scenario scenario_slow_disks;
 extern const struct scenario scenario_frozen_leader;
 extern const struct scenario scenario_minority_read;
 extern const struct scenario scenario_killed_leader;

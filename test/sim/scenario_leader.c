@@ -88,6 +88,43 @@ static void play_stalled_disk(struct world *w, uint64_t which, struct measured *
 	expect_recovery(w);
 }
 
+static struct world *start_slow(const struct play *play, uint32_t start)
+{
+	struct sim_config config = quiet_config(start % 2 == 0 ? 3 : 5, start);
+
+	config.themes |= THEME_SYNCS;
+	return led_world(play, start, &config);
+}
+
+/* E9: in every fifth variation, the leader dies before any node has noticed that its disk is slow. */
+static void play_slow_disks(struct world *w, uint64_t which, struct measured *m)
+{
+	uint64_t flush = 1 + w->seed % 3; /* in election timeouts */
+	uint32_t old = leader_of(w);
+	uint32_t other = other_than(w, old, 0);
+	uint64_t before = elections(w);
+	sim_time began;
+
+	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
+	{
+		w->nodes[i].slow_disk = timeouts(w, flush);
+		w->nodes[i].promises_block = true;
+	}
+	for (uint32_t i = 0; i < w->seed % 5; i++)
+	{
+		put_done(w, other, 4 * flush);
+		w->nodes[old].frozen_until = w->now + (i == 2 ? timeouts(w, flush) : 0);
+	}
+	expect(w, elections(w) == before, "L2", "an election, although all disks are equally slow");
+	stop_node(w, old, false);
+	began = w->now;
+	put_done(w, other, 20 * flush);
+	m->values[RECOVERY] = timeouts_since(w, began);
+	m->values[ELECTIONS] = elections(w) - before;
+	everything_well(w);
+	expect_recovery(w);
+}
+
 static bool awake(struct world *w, uint64_t node)
 {
 	return w->nodes[node].frozen_until <= w->now;
@@ -223,6 +260,15 @@ const struct scenario scenario_stalled_disk = {
 	.n_starts = VARIATIONS,
 	.start = start,
 	.play = play_stalled_disk,
+	.report = report,
+};
+
+const struct scenario scenario_slow_disks = {
+	.name = "slow-disks",
+	.shows = "3 or 5 nodes; every flush takes 1 to 3 election timeouts, and then the leader dies",
+	.n_starts = 60,
+	.start = start_slow,
+	.play = play_slow_disks,
 	.report = report,
 };
 

@@ -548,6 +548,8 @@ struct node
 	bool sync_scheduled;
 	enum plog_code sync_begun; /* THEME_SYNCS: how it began */
 	bool sync_lacked_space;
+	sim_time sync_takes;
+	bool promises_block; /* as in the server: the node is silent while it flushes both copies */
 	bool overdue;        /* the sync takes too long: not accepting */
 	sim_time told_at;    /* when the core hears of the last sync */
 	sim_time slow_disk;  /* added to every sync */
@@ -1269,6 +1271,8 @@ void oracle_written(struct world *w, struct node *n, const struct paxos_write *w
 void oracle_durable(struct world *w, struct node *n, uint64_t id);
 /* The core is about to hear that writes through id are durable. */
 void oracle_told(struct world *w, const struct node *n, uint64_t id);
+/* Whether the node has taken a promise that is not durable yet. */
+bool oracle_is_promising(const struct world *w, const struct node *n);
 void oracle_recovered(struct world *w, struct node *n);
 void oracle_forgiven(struct world *w, struct node *n);
 void oracle_message(struct world *w, struct node *n, const struct paxos_message *message);
