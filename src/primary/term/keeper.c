@@ -631,10 +631,14 @@ static void take_turn(void *state)
 	blockers_cancel(&view, heard_ms);
 	watch_transfer(keeper, &view);
 	keeper->report = node_report_make(&view);
-	if (view.term != 0 && view.primary_id != 0)
-		publish_report(keeper);
+	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */
+	if (keeper->report.fitness == UNFIT_STOPPING)
+		(void) pg_atomic_fetch_or_u32(&paxos_shared->state.vitals.measured, VITAL_STOPPING);
 	if (view.term != 0 && boot_clock_ms() >= keeper->chores_ms)
 		do_chores(keeper);
+	/* The others probe this node when it reports a reload, so the chores must have published its new address. */
+	if (view.term != 0 && view.primary_id != 0)
+		publish_report(keeper);
 	if (view.term != 0 && boot_clock_ms() >= keeper->watch_ms)
 		watch_nodes(keeper);
 }
@@ -647,7 +651,10 @@ static long try_turn(void *state, bool has_new_settings)
 	if (exit_is_requested || !primary_is_in_use())
 		return WORKER_DONE;
 	if (has_new_settings)
+	{
 		keeper->is_described = false;
+		keeper->chores_ms = 0;
+	}
 	if ((error = worker_try(take_turn, keeper)) != NULL && log_limit_pass(&keeper->errors, clock_ms(), NULL))
 		ereport(LOG,
 				(errcode(error->sqlerrcode),

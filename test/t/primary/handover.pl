@@ -57,9 +57,10 @@ subtest 'pacing' => sub {
 	my $writer = $cluster->patient_client($primary);
 	$writer->ask('SET SESSION AUTHORIZATION app');
 	$writer->send('DO $$BEGIN LOOP INSERT INTO slow VALUES (100); COMMIT; PERFORM pg_sleep(0.03); END LOOP; END$$');
-	$cluster->wait_for('a lag', sub { $cluster->query($primary, 'SELECT count(*) > 90 FROM slow') eq 't' });
-	$cluster->query($primary, 'SELECT pg_sleep(4)');
-	cmp_ok($cluster->query(($cluster->secondaries)[0], 'SELECT replay_lag FROM paxos_status()'), '<', 130, "a writer is held to the pace of replay");
+	# Before PostgreSQL 17 the wait has no name, but unlike that of a COMMIT it comes before the transaction has an ID.
+	$cluster->comes_to_show($primary,
+		"SELECT count(*) FROM pg_stat_activity WHERE query ~ '^DO' AND wait_event IN ('Extension', 'PaxoskvReplayLag') AND backend_xid IS NULL",
+		1, 'a writer is held to the pace of replay');
 	$cluster->query($primary, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^DO'");
 	is($writer->await->{state}, '57014', '... and can be canceled');
 };
