@@ -297,7 +297,7 @@ static void recv_echo(struct term_pulses *pulses, struct term_lease *lease, cons
 bool term_ignores_pulses(const struct term_lease *lease, uint32_t timeout_ms, uint64_t troubled_ms,
 						 uint64_t now_ms)
 {
-	return lease->progress_ms != 0 && now_ms >= lease->progress_ms + timeout_ms &&
+	return lease->progress_ms != 0 && now_ms >= lease->progress_ms + (uint64_t) timeout_ms * 3 / 4 &&
 		   now_ms >= troubled_ms + timeout_ms / 4;
 }
 

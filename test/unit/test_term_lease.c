@@ -254,9 +254,9 @@ static void test_fitness(void)
 
 	ok(is_released_in_3_s(true), "a primary that alone applies nothing releases its term");
 	ok(!is_released_in_3_s(false), "but not if all nodes are stuck");
-	ok(!term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 1900),
+	ok(!term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 1400),
 	   "pulses bridge a short stall of the primary");
-	ok(term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 2000), "but not a long one");
+	ok(term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, 0, START_MS + 1500), "but not a long one");
 	ok(!term_ignores_pulses(&nodes[2].lease, TIMEOUT_MS, START_MS + 4900, START_MS + 5000),
 	   "unless the log stalls too");
 	facts = facts_of(2);
