@@ -27,6 +27,15 @@ static bool apply_lags(const ConsensusWorker *consensus)
 	return consensus->now_ms >= since_ms + (uint64) paxoskv_election_timeout;
 }
 
+/* A node counts a slot as chosen only once it has flushed it, so apply_lags() would notice this too late. */
+static bool slow_disk_lags(const ConsensusWorker *consensus)
+{
+	for (uint32 i = 0; consensus->now_ms < consensus->slow_until_ms && i < consensus->status.n_peers; i++)
+		if (consensus->status.peers[i].applied > consensus->applied)
+			return true;
+	return false;
+}
+
 static bool is_stuck(const ConsensusWorker *consensus, pg_atomic_uint64 *turn_ms, int timeout_ms)
 {
 	return consensus->now_ms >
@@ -62,7 +71,7 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_REFUSES_CALLS;
 	if (consensus->sync_overdue)
 		vitals |= VITAL_LOG_HANGS;
-	if (apply_lags(consensus))
+	if (apply_lags(consensus) || slow_disk_lags(consensus))
 		vitals |= VITAL_APPLY_LAGS;
 	if (optional_workers_are_missing() ||
 		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
