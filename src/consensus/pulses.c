@@ -59,8 +59,10 @@ void pulses_step(ConsensusWorker *consensus)
 /* Outside the inbox, a pulse can only arrive while this worker is waiting for its disk. */
 static bool is_troubled(const ConsensusWorker *consensus)
 {
-	return !consensus->is_in_inbox || consensus->sync_overdue ||
-		   consensus->now_ms < consensus->slow_until_ms || consensus->admission != ADMIT ||
+	/* A slow flush counts for twice its duration, so that a brief one hardly delays a failover. */
+	bool was_slow = consensus->now_ms + (uint64) paxoskv_election_timeout < consensus->slow_until_ms;
+
+	return !consensus->is_in_inbox || consensus->sync_overdue || was_slow || consensus->admission != ADMIT ||
 		   !consensus->status.quorum || consensus->status.leader_id == 0 || primary_cannot_replay();
 }
 
