@@ -76,7 +76,10 @@ static void begin_sync(ConsensusWorker *consensus)
 	note_space(consensus, code, &error);
 	/* The log has waited for the flush of a promise or a new segment. */
 	if (clock_ms() > consensus->sync_begun_ms + (uint64) paxoskv_election_timeout / 5)
+	{
+		warn_of_slow_sync(consensus, clock_ms() - consensus->sync_begun_ms);
 		paxos_flushed(consensus->core, clock_ms() - consensus->sync_begun_ms);
+	}
 }
 
 /* False: it is still under way. */

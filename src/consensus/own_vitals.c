@@ -31,7 +31,8 @@ static bool apply_lags(const ConsensusWorker *consensus)
 static bool slow_disk_lags(const ConsensusWorker *consensus)
 {
 	for (uint32 i = 0; consensus->now_ms < consensus->slow_until_ms && i < consensus->status.n_peers; i++)
-		if (consensus->status.peers[i].applied > consensus->applied)
+		if (consensus->status.peers[i].applied > consensus->applied ||
+			consensus->status.peers[i].epoch > consensus->config.epoch)
 			return true;
 	return false;
 }

@@ -299,7 +299,8 @@ static void end_round(struct paxos *p)
 	p->quorum_connected = t.n_accepting >= p->quorums.write;
 	p->can_elect = t.n_accepting >= p->quorums.election;
 	/* A round in which this node itself has stalled says nothing about the others. */
-	if (t.n_accepting <= p->quorums.election && p->woke_ms <= p->rounds_begun_ms[p->round % ROUNDS_HEARD])
+	if (!p->host_accepting && t.n_accepting <= p->quorums.election &&
+		p->woke_ms <= p->rounds_begun_ms[p->round % ROUNDS_HEARD])
 		p->needed_ms = p->now_ms;
 	/* E9: until its own flush ends, a leader cannot tell how long those of the others may take. */
 	if (p->quorum_connected || (!p->host_accepting && t.n_answers >= p->quorums.write))
