@@ -192,8 +192,8 @@ SELECT pg_catalog.pg_extension_config_dump('paxoskv.dumped_definitions',
 
 -- ---------------------------------------------------------------- health
 
-CREATE FUNCTION @extschema@.paxos_health()
-RETURNS TABLE (verdict text, node_id integer, "check" text, problem text, remedy text)
+CREATE FUNCTION @extschema@.paxos_health(OUT verdict text, OUT node_id integer, OUT "check" text, OUT problem text, OUT remedy text)
+RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'paxos_health'
 LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 3;
 

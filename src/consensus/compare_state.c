@@ -115,6 +115,7 @@ static void publish_members(ConsensusWorker *consensus)
 		{
 			node->diverged = pg_atomic_read_u32(&board->diverged) != 0;
 			node->vitals = vitals;
+			board->log_end = consensus->status.end;
 			node->relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
 			node->vitals_answered = pg_atomic_read_u64(&board->vitals.asked_ms);
 			consensus->exchange->askers[i].asked = asks ? board->question : 0;

@@ -116,7 +116,7 @@ static void check_quorum(Checker *checker)
 			   psprintf("The cluster would not survive the loss of its leader: %u of %u voters work, and an "
 						"election needs %u.",
 						working, quorums.voters, quorums.election),
-			   working < quorums.voters ? repair : "Raise the write quorum with paxos_set_write_quorum().");
+			   repair);
 }
 
 static void check_commits(Checker *checker)

@@ -40,7 +40,7 @@ bool health_try_lock_keys(void)
 	return is_locked;
 }
 
-static void read_answer(NodeEvidence *node, bool is_live, uint64 asked)
+static void read_answer(Evidence *evidence, NodeEvidence *node, bool is_live, uint64 asked)
 {
 	const StateBoard *board = &paxos_shared->state;
 
@@ -55,6 +55,8 @@ static void read_answer(NodeEvidence *node, bool is_live, uint64 asked)
 		node->answers = true;
 		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
 		node->relay_roles = state->relay_roles;
+		if (node->status->self && evidence->log_end == 0)
+			evidence->log_end = board->log_end;
 	}
 	LWLockRelease(paxos_shared->status_lock);
 }
@@ -75,7 +77,7 @@ static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
 
 		if (place < 0 || members->config.members[place].leaving)
 			continue;
-		read_answer(&node, members->servers[place].live, asked);
+		read_answer(evidence, &node, members->servers[place].live, asked);
 		is_complete &= node.answers || !status->connected || !members->servers[place].live;
 		evidence->nodes[evidence->n_nodes++] = node;
 	}
@@ -86,7 +88,6 @@ static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
 static void ask_members(Evidence *evidence)
 {
 	MembersView *members = palloc(sizeof(MembersView));
-	uint64 last_slot = evidence->status.last_slot;
 	uint64 asked = vitals_ask();
 	uint64 deadline = asked + health_patience_ms();
 
@@ -95,7 +96,7 @@ static void ask_members(Evidence *evidence)
 	{
 		bool is_complete = read_answers(evidence, members, asked);
 
-		evidence->has_committed = evidence->status.chosen_slot >= last_slot;
+		evidence->has_committed = evidence->status.chosen_slot >= evidence->log_end;
 		if ((is_complete && (evidence->has_committed || !evidence->has_synced)) ||
 			request_time_left(deadline) == 0)
 			break;

@@ -24,7 +24,8 @@ typedef struct Evidence
 	NodeStatus status;
 	Admission admission;
 	bool has_synced;    /* a linearizable read has succeeded */
-	bool has_committed; /* the entries that this node's log had at the start have been chosen */
+	uint64 log_end;     /* this node's, when it first answered */
+	bool has_committed; /* that slot has been chosen */
 	bool can_read_keys;
 	struct quorums quorums;
 	TermView view;

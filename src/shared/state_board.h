@@ -121,6 +121,7 @@ typedef struct StateBoard
 	int n_nodes;
 	NodeState nodes[PAXOS_MAX_MEMBERS];
 
+	uint64 log_end; /* as of this node's own answer on its vitals; NodeStatus can be a second older */
 	VitalsBoard vitals;
 } StateBoard;
 
