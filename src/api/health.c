@@ -9,6 +9,7 @@
 #include "pg_compat.h"
 #include "api/result.h"
 #include "client/errors.h"
+#include "health/health.h"
 #include "primary/term/report.h"
 #include "shards/health.h"
 

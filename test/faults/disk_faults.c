@@ -249,7 +249,7 @@ int statvfs(const char *path, struct statvfs *disk)
 	}
 	if (fault_now("room", path, &held) == 0)
 		CALL_REAL(statvfs, path, disk);
-	memset(disk, 0, sizeof(*disk));
+	*disk = (struct statvfs){.f_frsize = 1, .f_blocks = 1ul << 40};
 	return 0;
 }
 

@@ -70,6 +70,7 @@ enum exit_status run_drop_quota(struct session *session, const struct arguments 
 enum exit_status run_usage(struct session *session, const struct arguments *arguments);
 
 /* nodes.c: what a node knows and does */
+enum exit_status run_health(struct session *session, const struct arguments *arguments);
 enum exit_status run_status(struct session *session, const struct arguments *arguments);
 enum exit_status run_nodes(struct session *session, const struct arguments *arguments);
 enum exit_status run_log(struct session *session, const struct arguments *arguments);

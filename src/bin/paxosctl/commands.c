@@ -134,6 +134,11 @@ const struct command commands[] = {
 	 "Members that are not listed in --host are looked for on their host in the cluster,\n"
 	 "at the SQL port of a listed node.",
 	 run_ui},
+	{"health", "", 0, 0, 0, COMPLETE_NOTHING, "show whether clients are served, and would be after a failure",
+	 "Prints the verdict of paxos_health(), and each problem with its remedy. If a node\n"
+	 "says \"unavailable\", the next one in --host is asked. The exit status is 0 if the\n"
+	 "verdict is \"healthy\", 1 if it is not, and 2 if no node gives one.",
+	 run_health},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
 	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.\n"
 	 "In a sharded store, so are each node's shard and, below a table, the other shards.",

@@ -195,6 +195,39 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 	return worst;
 }
 
+/* ---------------------------------------------------------------- health */
+
+static bool has_verdict(const PGresult *rows, const char *verdict)
+{
+	return PQntuples(rows) > 0 && strcmp(PQgetvalue(rows, 0, 0), verdict) == 0;
+}
+
+/* A node that is cut off cannot tell whether the others are serving, so its answer counts only if there is no better one. */
+enum exit_status run_health(struct session *session, const struct arguments *arguments)
+{
+	static const struct statement health = {.query = {.text = "SELECT * FROM @paxos_health()"}};
+	struct connection *connection = &session->connection;
+	enum exit_status status;
+	PGresult *best = NULL;
+
+	for (int i = 0; i < connection->n_nodes && (best == NULL || has_verdict(best, "unavailable")); i++)
+	{
+		PGresult *rows;
+
+		connection_pin(connection, i);
+		if ((rows = request(session, arguments, &health, &status)) == NULL)
+			continue;
+		PQclear(best);
+		best = rows;
+	}
+	if (best != NULL)
+		print_table(arguments, connection, best);
+	connection_pin(connection, -1);
+	status = best == NULL ? EXIT_NOT_DONE : has_verdict(best, "healthy") ? EXIT_DONE : EXIT_NOT_SO;
+	PQclear(best);
+	return status;
+}
+
 /* ---------------------------------------------------------------- log and verify */
 
 static enum exit_status show_node_log(struct session *session, const struct arguments *arguments)
