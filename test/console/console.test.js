@@ -499,7 +499,7 @@ pageTest(
 		await tool("pause", 3);
 		try {
 			await page.sees("May be outdated · node 1 has no quorum");
-			await page.locator("#health").getByText("No quorum").waitFor();
+			await page.locator("#health").getByText("Unavailable").waitFor();
 			await readerPage.sees("May be outdated · node 1 has no quorum");
 		} finally {
 			await readerPage.close();
@@ -572,6 +572,28 @@ pageTest("tables of both modes are listed, and keys are edited in primary mode",
 	await page.press("contested");
 	await page.press("Save");
 	await page.sees("Saved contested");
+});
+
+pageTest("primary mode leads with the successors, and blocked replay is not up to date", "cluster", async (page) => {
+	const card = page.locator("main .card").first();
+	const shows = (pattern) => eventually(async () => pattern.test(await card.innerText()));
+	await page.sees("Healthy");
+	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last backup\s+None recorded/);
+	await sql(2, "SELECT paxos_archive_report('nightly', 0, now() - interval '3 hours')");
+	await shows(/Last backup in nightly\s+3 h ago\s+Archive nightly\s+\d+ s ago/);
+	await sql(3, "ALTER SYSTEM SET paxoskv.max_apply_delay = -1", "SELECT pg_reload_conf()");
+	const reader = await start("psql", ["-c", 'SELECT pg_sleep(600) FROM app."Wide Name"'], { nodes: [3] });
+	await eventually(() => runningSleeps(3));
+	await sql(2, 'ALTER TABLE app."Wide Name" ADD b int');
+	await page.sees("Replay on node 3 is blocked");
+	await page.sees("pg_blocking_pids");
+	await page.sees("Degraded");
+	await shows(/Node 3\s+Must catch up first\s+[1-9]\d* s\s+[1-9]/);
+	assert.doesNotMatch(await page.locator('[data-node="3"]').textContent(), /up to date/);
+	assert.deepEqual(await violations(page), []);
+	reader.kill("SIGINT");
+	await sql(2, "SELECT paxos_archive_drop('nightly')");
+	await page.sees("Healthy");
 });
 
 pageTest("a million keys are browsed by prefix and by page", "keys", async (page) => {

@@ -179,6 +179,7 @@ pageTest("a shard that is down is shown, and hides only its own keys", { shard: 
 	await shards.b.tool("kill", 1);
 	await row(page, shards.b.sockets).getByText("Unreachable").waitFor();
 	await page.sees(/^Shard b: \S/);
+	await page.locator("#health").getByText("Unavailable").waitFor();
 	await page.show("Keys");
 	await page.getByLabel("Partition").fill(PARTITION);
 	await page.sees("53000");

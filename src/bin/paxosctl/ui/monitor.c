@@ -38,18 +38,26 @@ static const struct sample
 	const char *name;
 	int period_ms;
 	const char *sql; /* "@" is the extension's schema */
+	bool needs_primary_mode;
 } samples[] = {
-	{"session", 30000, SESSION_QUERY},
-	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s"},
-	{"ping", 500, "SELECT '{}'"}, /* instead of the status, if the role may not read that */
+	{"session", 30000, SESSION_QUERY, false},
+	{"status", 500, "SELECT to_json(s) FROM @paxos_status() AS s", false},
+	{"ping", 500, "SELECT '{}'", false}, /* instead of the status, if the role may not read that */
 	{"members", 1000,
 	 "SELECT json_build_object('nodes', (" ROWS_OF("paxoskv.nodes") "), 'changes', (" ROWS_OF(
-		 "paxoskv.changes") "), 'transfers', (" ROWS_OF("paxoskv.snapshot_progress") "))"},
+		 "paxoskv.changes") "), 'transfers', (" ROWS_OF("paxoskv.snapshot_progress") "))",
+	 false},
 	{"calls", 2000,
 	 "SELECT json_build_object('clock', extract(epoch FROM now()), 'rows', (" ROWS_OF(
-		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))"},
-	{"zones", 5000, ROWS_OF("paxoskv.zones")},
-	{"shard", 5000, ROWS_OF("paxoskv.stat_shard")},
+		 "(SELECT * FROM paxoskv.stat_calls WHERE calls > 0)") "))",
+	 false},
+	{"zones", 5000, ROWS_OF("paxoskv.zones"), false},
+	{"shard", 5000, ROWS_OF("paxoskv.stat_shard"), false},
+	{"successors", 1000, ROWS_OF("paxoskv.read_successors()"), true},
+	{"sessions", 2000,
+	 "SELECT json_build_object('count', count(*)) FROM pg_stat_activity WHERE backend_type = 'client backend'"
+	 " AND application_name <> current_setting('application_name')",
+	 true},
 };
 
 #define N_SAMPLES ((int) (sizeof samples / sizeof samples[0]))
@@ -61,6 +69,7 @@ struct monitor
 	PGconn *server;
 	char *schema;
 	bool has_status;
+	bool in_primary_mode;
 	bool prepared[N_SAMPLES];
 	int64_t due_ms[N_SAMPLES];
 };
@@ -215,6 +224,7 @@ static void publish(struct monitor *monitor, const char *name, json_t *value)
 		node->trouble = NULL;
 		node->was_tried = true;
 		monitor->has_status = json_object_get(value, "role") != NULL;
+		monitor->in_primary_mode = json_is_integer(json_object_get(value, "term"));
 	}
 	else if (strcmp(name, "session") == 0)
 		node->node_id = (int) json_integer_value(json_object_get(value, "node_id"));
@@ -264,8 +274,9 @@ static void take_sample(struct monitor *monitor, int i)
 		disconnect(monitor, trouble, RECONNECT_MS);
 		return;
 	}
-	/* These are a missing privilege, and a view that an older version lacks. */
-	is_lasting = sqlstate != NULL && (strcmp(sqlstate, "42501") == 0 || strcmp(sqlstate, "42P01") == 0);
+	/* These are a missing privilege, and a view or function that an older version lacks. */
+	is_lasting = sqlstate != NULL && (strcmp(sqlstate, "42501") == 0 || strcmp(sqlstate, "42P01") == 0 ||
+									  strcmp(sqlstate, "42883") == 0);
 	monitor->due_ms[i] = now_ms() + (is_lasting ? LONG_PAUSE_MS : samples[i].period_ms);
 	if (PQntuples(result) == 1)
 		value = json_loads(PQgetvalue(result, 0, 0), 0, NULL);
@@ -289,7 +300,9 @@ static void take_samples(struct monitor *monitor)
 	/* Queries that are nearly due share this wake-up of the backend. */
 	for (int i = 0; i < N_SAMPLES && monitor->server != NULL; i++)
 	{
-		bool is_needed = !monitor->has_status || strcmp(samples[i].name, "ping") != 0;
+		bool is_needed = samples[i].needs_primary_mode
+							 ? monitor->in_primary_mode
+							 : !monitor->has_status || strcmp(samples[i].name, "ping") != 0;
 
 		if (is_needed && monitor->due_ms[i] <= now_ms() + RECONNECT_MS / 2)
 			take_sample(monitor, i);

@@ -1,5 +1,7 @@
 // Combines what the servers say into one account of the cluster. They can disagree, and some may not answer.
 
+import { canJudge, healthRows } from "./health.js";
+
 /**
  * @import { Report } from "./api.js"
  * @typedef {{node_id: number, user: string, database: string, version: string, schema: string,
@@ -7,7 +9,7 @@
  * @typedef {{error?: Report, role?: string, leader_id: number | null, quorum: boolean, detail: string | null,
  *   ballot: string | null, epoch: number, cluster_id: string | null, first_slot: number, chosen_slot: number,
  *   applied_slot: number, row_count: number | null, log_bytes: number, primary_id?: number | null,
- *   replay_lag?: number | null, replay_error?: string | null}} Status
+ *   replay_lag?: number | null, replay_error?: string | null, term?: number | null}} Status
  * @typedef {{node_id: number, address: string, connected: boolean, voter: boolean, state: string | null,
  *   zone?: string | null, applied_slot: number | null, lag_slots: number | null, trouble: string | null}} NodeRow
  * @typedef {{role: string, node_id: number, phase: string, rows_done: number | null, rows_total: number | null,
@@ -15,9 +17,11 @@
  * @typedef {{node_id: number, wanted: boolean, waits_for: string}} Change
  * @typedef {{kind: string, outcome: string, calls: number, seconds: number, bounds: number[], buckets: number[]}} Calls
  * @typedef {{name: string, is_first: boolean, state: string, shards: number, detail: string | null}} Shard
+ * @typedef {{node_id: number, replay_lag_ms: number | null, obstacle: string | null}} Succession
  * @typedef {{session?: Session, status?: Status, calls?: {clock: number, rows?: Calls[]},
  *   members?: {nodes?: NodeRow[], changes?: Change[], transfers?: Transfer[]},
  *   zones?: {zone: string | null, survives_loss: boolean}[] | {error: Report},
+ *   successors?: Succession[] | {error: Report}, sessions?: {count?: number},
  *   shard?: Shard[] | {error: Report}}} Samples
  * @typedef {{label: string, node_id: number, expected_id: number, tried: boolean, trouble?: string, age_ms: number,
  *   samples: Samples}} ServerState
@@ -25,12 +29,15 @@
  * @typedef {{generation: number, read_only: boolean, servers: ServerState[]}} State
  * @typedef {"" | "good" | "warn" | "bad" | "accent"} Tone
  * @typedef {{id: number, row: NodeRow, server?: Server, status?: Status, role: string, tone: Tone, down: boolean,
- *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}}} Member
- * @typedef {{text: string, tone: Tone}} Finding
+ *   primary: boolean, lag: number | null, transfer?: Transfer & {from: number}, succession?: Succession}} Member
+ * @typedef {{text: string, tone: Tone, remedy?: string}} Finding
  */
 
 /** A server is asked twice a second, so this much silence is not normal. */
 const SILENT_MS = 1500;
+
+/** @type {Record<string, Tone>} */
+const VERDICT_TONES = { healthy: "good", degraded: "warn", unavailable: "bad", unknown: "warn" };
 
 /**
  * Orders servers by how much their view of the cluster is worth.
@@ -74,26 +81,6 @@ function brief(trouble) {
 	return trouble.replace(/^connection to server .*? failed: /, "").replace(/\n\t.*/gs, "");
 }
 
-/** For each node, the slot that it has replayed, and since when it has been there with more to do. @type {Map<number, {slot: number, since: number}>} */
-const replayed = new Map();
-
-/**
- * @param {number} id
- * @param {Status} status
- * @returns {string | undefined} a description, if the node's replay has not advanced for some seconds
- */
-function stalledReplay(id, { applied_slot, replay_lag }) {
-	const slot = applied_slot - (replay_lag ?? 0);
-	const before = replayed.get(id);
-	if (replay_lag && before?.slot === slot) {
-		const seconds = Math.round((Date.now() - before.since) / 1000);
-		return seconds >= 5 ? `replay has not advanced for ${seconds} s` : undefined;
-	}
-	if (replay_lag) replayed.set(id, { slot, since: Date.now() });
-	else replayed.delete(id);
-	return undefined;
-}
-
 /**
  * @param {Server} server
  * @returns {Shard | undefined} nothing if the store has no shards, or if the role may not see them
@@ -121,6 +108,9 @@ export class Cluster {
 		this.servers = all.filter((server) => !this.strangers.includes(server)).sort(bestFirst);
 		/** The server whose view is shown, and which answers the views' queries. @type {Server | undefined} */
 		this.best = this.servers[0]?.live ? this.servers[0] : undefined;
+		/** The server whose verdict is shown. Version 0.4.0 has none. */
+		this.judge = this.servers.find(canJudge);
+		this.verdictRows = this.judge ? healthRows(this.judge) : [];
 		this.session = this.servers.map((server) => server.samples.session).find((session) => session?.functions);
 		this.status = this.servers[0]?.samples.status;
 		this.shard = this.servers.map(shardOf).find(Boolean);
@@ -179,15 +169,9 @@ export class Cluster {
 	health() {
 		if (this.connecting) return { text: "Connecting", tone: "" };
 		if (!this.best) return { text: "No node answers", tone: "bad" };
-		if (!this.status?.role) return { text: "Connected", tone: "" };
-		if (this.status.role === "unformed") return { text: "Not formed yet", tone: "warn" };
-		if (!this.leaderId) {
-			const voters = this.members.filter((member) => member.row.voter);
-			const canElect = voters.filter((member) => !member.down).length * 2 > voters.length;
-			return canElect ? { text: "Electing a leader", tone: "warn" } : { text: "No quorum", tone: "bad" };
-		}
-		const troubled = this.findings.some((finding) => finding.tone !== "");
-		return troubled ? { text: "Degraded", tone: "warn" } : { text: "Healthy", tone: "good" };
+		const verdict = this.verdictRows.at(0)?.verdict;
+		if (verdict) return { text: capitalized(verdict), tone: VERDICT_TONES[verdict] };
+		return { text: this.judge ? "Checking" : "Connected", tone: "" };
 	}
 
 	/**
@@ -201,7 +185,9 @@ export class Cluster {
 		const status = server?.live ? server.samples.status : undefined;
 		const primary = this.status?.primary_id === id;
 		const lag = status?.role && status.applied_slot >= expected ? 0 : row.lag_slots;
-		const member = { id, row, server, status, primary, lag, down: false, transfer: this.#transferTo(id) };
+		const successors = this.judge?.samples.successors;
+		const succession = Array.isArray(successors) ? successors.find(({ node_id }) => node_id === id) : undefined;
+		const member = { id, row, server, status, primary, lag, succession, down: false, transfer: this.#transferTo(id) };
 		if (!status && (server?.node_id || !row.connected || !this.best)) {
 			const isDown = this.best && !row.connected;
 			return { ...member, role: isDown ? "Down" : "No answer", tone: "bad", down: true };
@@ -229,49 +215,35 @@ export class Cluster {
 
 	/**
 	 * @param {Member} member
-	 * @returns {Finding[]}
+	 * @returns {Finding[]} what the node's own status and the console's connection add to the verdict
 	 */
 	#memberFindings({ id, row, server, status, down }) {
 		const silence = brief(server?.trouble ?? row.trouble ?? "the server does not respond");
-		const texts = new Set([
-			!down && row.trouble,
-			status?.detail,
-			status?.replay_error ?? (status && stalledReplay(id, status)),
-		]);
+		const texts = [...new Set([!down && row.trouble, status?.detail, status?.replay_error])].filter(
+			(text) => text && !this.verdictRows.some(({ problem }) => problem.includes(text)),
+		);
+		const isReported = this.verdictRows.some(({ node_id, check }) => Number(node_id) === id && check === "node");
 		/** @type {Finding[]} */
-		const findings = [...texts].flatMap((text) => (text ? [{ text: `Node ${id}: ${text}`, tone: "warn" }] : []));
-		if (down)
+		const findings = texts.flatMap((text) => (text ? [{ text: `Node ${id}: ${text}`, tone: "warn" }] : []));
+		if (down && !isReported)
 			findings.unshift({
 				text: `Node ${id} does not answer at ${server?.label ?? row.address}: ${silence}`,
 				tone: "bad",
 			});
-		else if (!status) {
+		else if (!status && !down) {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
 			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}
-		for (const other of this.members) {
-			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
-				findings.push({ text: `Nodes ${id} and ${other.id} cannot reach each other.`, tone: "warn" });
-		}
-		return findings;
-	}
-
-	/** @returns {Finding[]} the problems of this cluster's own shard */
-	#shardFindings() {
-		if (!this.shard) return [];
-		const { name, state, detail } = this.shard;
-		/** @type {Finding[]} */
-		const findings = [];
-		if (state === "detached")
-			findings.push({ text: `Shard ${name} is detached, and serves no keys until it is added again.`, tone: "bad" });
-		if (state === "removed") findings.push({ text: `Shard ${name} was removed from the store.`, tone: "warn" });
-		if (detail) findings.push({ text: `The worker of shard ${name} keeps failing: ${detail}`, tone: "warn" });
 		return findings;
 	}
 
 	/** @returns {Finding[]} everything that an operator should know, in words */
 	#findings() {
-		const findings = [...this.#shardFindings(), ...this.members.flatMap((member) => this.#memberFindings(member))];
+		/** @type {Finding[]} */
+		const findings = this.verdictRows
+			.filter(({ problem }) => problem)
+			.map(({ verdict, problem, remedy }) => ({ text: problem, remedy, tone: VERDICT_TONES[verdict] }));
+		findings.push(...this.members.flatMap((member) => this.#memberFindings(member)));
 		const { members, zones } = this.best?.samples ?? {};
 		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
 			findings.push({

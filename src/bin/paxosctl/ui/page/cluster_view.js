@@ -6,6 +6,7 @@ import { badge, button, card, empty, h, patch, report, table } from "./dom.js";
 import { bytes, count, plural, visible } from "./format.js";
 import { deniedState } from "./live_query.js";
 import { percentDone, picture } from "./picture.js";
+import { primaryCard } from "./primary_card.js";
 
 /**
  * @import { Cluster, Member } from "./cluster.js"
@@ -28,8 +29,8 @@ function progress({ lag, transfer, status }) {
 		const bar = h("progress", { max: 100, value: percentDone(transfer), "aria-label": "Snapshot transfer" });
 		return [bar, ` from node ${transfer.from}: ${transfer.phase}`];
 	}
-	const replay = status?.replay_lag ? `, replay ${count(status.replay_lag)}` : "";
-	return lag === null ? "unknown" : (lag > 0 ? plural(lag, "slot") : "none") + replay;
+	const parts = [lag && plural(lag, "slot"), status?.replay_lag && `${plural(status.replay_lag, "slot")} to replay`];
+	return lag === null ? "unknown" : parts.filter(Boolean).join(", ") || "none";
 }
 
 /**
@@ -99,7 +100,9 @@ function contents(cluster) {
 	const findings = h(
 		"div",
 		{ class: "findings" },
-		cluster.findings.map(({ text, tone }) => report({ message: text }, tone === "accent" ? "" : tone)),
+		cluster.findings.map(({ text, tone, remedy }) =>
+			report({ message: text, hint: remedy }, tone === "accent" ? "" : tone),
+		),
 	);
 	const error = cluster.status?.error;
 	if (error) return [card("Cluster", null, deniedState(error, "the cluster's state", "paxoskv_monitor")), findings];
@@ -120,6 +123,7 @@ function contents(cluster) {
 		card(title, h("span", { class: "muted" }, summary(cluster)), picture(cluster)),
 		card("Activity", h("span", { class: "muted" }, "key calls and commits, on all nodes"), charts()),
 	);
+	if (cluster.status?.term) return [primaryCard(cluster), findings, overview, nodesCard(cluster)];
 	return [overview, findings, nodesCard(cluster)];
 }
 

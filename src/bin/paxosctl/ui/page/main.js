@@ -6,6 +6,7 @@ import { clusterView } from "./cluster_view.js";
 import { recordCalls } from "./charts.js";
 import { badge, h, part, patch } from "./dom.js";
 import { clock } from "./format.js";
+import { refreshArchives, refreshHealth } from "./health.js";
 import { keysView } from "./keys_view.js";
 import { locksView } from "./locks_view.js";
 import { logView } from "./log_view.js";
@@ -72,6 +73,15 @@ function draw() {
 	drawFrame();
 }
 
+/**
+ * These take turns, so that they can share a connection.
+ * @param {Cluster} cluster
+ */
+async function refreshExtras({ judge, best, status }) {
+	if (judge) await refreshHealth(judge);
+	if (best && status?.term && currentPage().name === "cluster") await refreshArchives(best);
+}
+
 /** A hidden tab asks for nothing: it would load the cluster, and use up the browser's six connections. */
 async function follow() {
 	for (let seen = -1; ;) {
@@ -93,6 +103,7 @@ async function follow() {
 		seen = state.generation;
 		latest.cluster = new Cluster(state);
 		if (latest.cluster.best) currentAt = Date.now();
+		void refreshExtras(latest.cluster);
 		recordCalls(latest.cluster);
 		draw();
 	}

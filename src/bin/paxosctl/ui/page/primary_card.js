@@ -1,0 +1,72 @@
+// The card that leads the Cluster view in primary mode: who serves, who could take over, and how recent the backups are.
+
+import { badge, card, h, table } from "./dom.js";
+import { count, duration, visible } from "./format.js";
+import { archives } from "./health.js";
+
+/** @import { Cluster, Member } from "./cluster.js" */
+
+/**
+ * @param {string} name
+ * @param {string} value
+ */
+function fact(name, value) {
+	return h("div", {}, h("dt", { class: "muted" }, name), h("dd", {}, value));
+}
+
+/** @param {string} seconds */
+function age(seconds) {
+	return seconds === "" ? "None yet" : `${duration(Math.max(1, Number(seconds)))} ago`;
+}
+
+/** The cluster knows only of an archiver's base backups. */
+function backups() {
+	if (!archives.rows) return [fact("Last backup", "Unknown"), fact("Archive", "Unknown")];
+	if (archives.rows.length === 0) return [fact("Last backup", "None recorded"), fact("Archive", "None")];
+	return archives.rows.flatMap(({ name, backup_age, report_age }) => [
+		fact(`Last backup in ${visible(name, 30)}`, age(backup_age)),
+		fact(`Archive ${visible(name, 30)}`, age(report_age)),
+	]);
+}
+
+/** @param {Member} member */
+function readiness({ primary, down, succession }) {
+	if (primary) return badge("Primary", down ? "bad" : "accent");
+	if (!succession) return "Unknown";
+	if (succession.obstacle) return [badge("Cannot take over", "warn"), ` ${succession.obstacle}`];
+	return succession.replay_lag_ms ? badge("Must catch up first", "warn") : badge("Can take over", "good");
+}
+
+/** @param {Member} member */
+function row(member) {
+	const { id, primary, server, succession } = member;
+	const lag = primary ? undefined : succession?.replay_lag_ms;
+	const sessions = server?.live && server.samples.sessions?.count;
+	return {
+		cells: [
+			h("b", {}, `Node ${id}`),
+			readiness(member),
+			typeof lag === "number" ? `${count(lag / 1000)} s` : "–",
+			typeof sessions === "number" ? count(sessions) : "–",
+		],
+	};
+}
+
+/** @param {Cluster} cluster */
+export function primaryCard(cluster) {
+	const { members, status } = cluster;
+	const successors = members.filter(({ primary, succession }) => !primary && succession?.obstacle === null);
+	const otherwise = members.some(({ succession }) => succession) ? "None" : "Unknown";
+	return card(
+		"Primary and successors",
+		null,
+		h(
+			"dl",
+			{ class: "key-facts" },
+			fact("Primary", status?.primary_id ? `Node ${status.primary_id}` : "None"),
+			fact("Possible successors", successors.map(({ id }) => `Node ${id}`).join(", ") || otherwise),
+			backups(),
+		),
+		table([["Node"], ["Failover"], ["Replay lag", "number"], ["Sessions", "number"]], members.map(row)),
+	);
+}
