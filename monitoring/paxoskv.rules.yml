@@ -21,6 +21,18 @@ groups:
           summary: 'No node of cluster {{ $labels.cluster_name }} can reach a majority, so writes are rejected'
           runbook_url: https://example.org/paxoskv/docs/operating/troubleshooting.md#no-majority
 
+      # A node that is cut off says "unavailable" while the others serve, so all nodes have to say it.
+      - alert: PaxoskvUnavailable
+        expr: |
+          min by (cluster_name) (
+            paxoskv_health_active{verdict="unavailable"}
+              and on (cluster_name, node_id) time() - paxoskv_node_read_timestamp_seconds < 60) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} is not serving its clients; "paxosctl health" lists the problems'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#health
+
       - alert: PaxoskvNoPrimary
         expr: |
           max by (cluster_name) (
@@ -117,6 +129,17 @@ groups:
           runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#an-intent-is-old
 
       # ---------------------------------------------------------------- ticket
+
+      - alert: PaxoskvDegraded
+        expr: |
+          min by (cluster_name) (
+            paxoskv_health_active{verdict="healthy"}
+              and on (cluster_name, node_id) time() - paxoskv_node_read_timestamp_seconds < 60) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} is not healthy; "paxosctl health" lists the problems'
+          runbook_url: https://example.org/paxoskv/docs/operating/monitoring.md#health
 
       - alert: PaxoskvNodeSilent
         expr: |

@@ -35,6 +35,17 @@ paxoskv_node:
     - read_timestamp_seconds: {usage: GAUGE, description: "Time of collection"}
     - stats_reset_timestamp_seconds: {usage: GAUGE, description: "Time of the last statistics reset"}
 
+paxoskv_health:
+  query: |
+    SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, v.verdict,
+      (v.verdict = (SELECT verdict FROM paxoskv.stat_health))::int AS active
+    FROM unnest('{healthy, degraded, unavailable}'::text[]) AS v (verdict)
+  metrics:
+    - cluster_name: {usage: LABEL, description: "paxoskv.cluster_name"}
+    - node_id: {usage: LABEL, description: "paxoskv.node_id"}
+    - verdict: {usage: LABEL, description: "healthy, degraded or unavailable"}
+    - active: {usage: GAUGE, description: "1 for the verdict of paxos_health() on this node"}
+
 paxoskv_role:
   query: |
     SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, r.role,

@@ -22,6 +22,14 @@ jobs:
             max_connections, workers, extract(epoch FROM clock_timestamp()) AS read_timestamp_seconds,
             extract(epoch FROM stats_reset) AS stats_reset_timestamp_seconds
           FROM paxoskv.stat_node
+      - name: paxoskv_health
+        help: "see postgres_exporter.yaml"
+        labels: [cluster_name, node_id, verdict]
+        values: [active]
+        query: |
+          SELECT current_setting('paxoskv.cluster_name') AS cluster_name, current_setting('paxoskv.node_id') AS node_id, v.verdict,
+            (v.verdict = (SELECT verdict FROM paxoskv.stat_health))::int AS active
+          FROM unnest('{healthy, degraded, unavailable}'::text[]) AS v (verdict)
       - name: paxoskv_role
         help: "see postgres_exporter.yaml"
         labels: [cluster_name, node_id, role]

@@ -26,6 +26,9 @@ node_behind:
   fires: [PaxoskvCallsFail, PaxoskvTableBehind, PaxoskvNodeTrouble]
 rows_differ:
   fires: [PaxoskvRowsDiffer]
+relay_refused:
+  fires: [PaxoskvDegraded, PaxoskvUnavailable]
+  stays: [PaxoskvDegraded, PaxoskvUnavailable]
 all_killed:
   fires: [PaxoskvClusterSilent]
 node_dormant:
@@ -206,3 +209,15 @@ other_shard_restarts:
   interval: 15s
   input_series:
     - {series: 'paxoskv_shard_failed_calls_total{cluster_name="a", node_id="1", shard_name="s"}', values: '0x8 50x2 100x2 150x2 200x2 250x20'}
+
+# One node is cut off, and the other serves.
+one_node_unavailable:
+  fires: [PaxoskvDegraded]
+  stays: [PaxoskvDegraded]
+  interval: 1m
+  input_series:
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="1"}', values: '0+60x9'}
+    - {series: 'paxoskv_node_read_timestamp_seconds{cluster_name="a", node_id="2"}', values: '0+60x9'}
+    - {series: 'paxoskv_health_active{cluster_name="a", node_id="1", verdict="healthy"}', values: '0x9'}
+    - {series: 'paxoskv_health_active{cluster_name="a", node_id="1", verdict="unavailable"}', values: '1x9'}
+    - {series: 'paxoskv_health_active{cluster_name="a", node_id="2", verdict="unavailable"}', values: '0x9'}

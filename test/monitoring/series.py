@@ -13,7 +13,7 @@ import urllib.request
 
 RULES = pathlib.Path(__file__).parents[2] / "monitoring" / "paxoskv.rules.yml"
 # Where it is always 0 such a series says nothing that its absence would not.
-NOTHING_IF_ZERO = re.compile(r"_(calls_total|now|active|trouble|detached|count|bucket)$")
+NOTHING_IF_ZERO = re.compile(r"_(calls_total|now|role_active|move_active|trouble|detached|count|bucket)$")
 
 
 def stored(url: str, metric: str, end: int, seconds: int) -> list[dict]:
