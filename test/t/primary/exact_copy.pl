@@ -330,6 +330,12 @@ CREATE TABLE emptied AS TABLE thrice; CREATE TABLE widened AS TABLE thrice;
 CREATE TABLE codes (a varchar(5)); CREATE TABLE old_codes () INHERITS (codes); INSERT INTO old_codes TABLE thrice;
 SQL
 $cluster->try($primary, "CREATE UNIQUE INDEX CONCURRENTLY failed_on_$_ ON $_ (a)") for qw(emptied widened old_codes);
+for my $table (qw(indexed_later attached_later))
+{
+	$cluster->query($primary, "CREATE TABLE $table (a int) PARTITION BY LIST (a); CREATE TABLE ${table}_1 PARTITION OF $table DEFAULT");
+	$cluster->try($primary, "INSERT INTO $table TABLE thrice; CREATE UNIQUE INDEX CONCURRENTLY ON ${table}_1 (a)");
+	$cluster->query($primary, "DELETE FROM $table; CREATE UNIQUE INDEX CONCURRENTLY ON ${table}_1 (a)");
+}
 $cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DELETE FROM stale; DROP SERVER crm CASCADE; DROP TYPE span");
 $cluster->query($secondary, 'DELETE FROM thrice; ALTER TABLE thrice ADD UNIQUE (a)');
 is($cluster->try($primary, 'TABLE thrice')->{err}, '', "a former primary's invalid index gives up its name");
@@ -339,6 +345,13 @@ is($cluster->query($primary, "SELECT count(*) FROM emptied; SELECT count(*) FROM
 	"0\n0", '... does not become valid through TRUNCATE');
 $cluster->query($secondary, 'ALTER TABLE widened ALTER a TYPE bigint; ALTER TABLE codes ALTER a TYPE text');
 is($cluster->try($primary, 'TABLE codes')->{err} . $cluster->new_complaints, '', "... and is not rebuilt when its column's type changes");
+$cluster->query($secondary, <<'SQL');
+CREATE UNIQUE INDEX ON indexed_later (a);
+CREATE TABLE top_later (a int) PARTITION BY LIST (a); CREATE UNIQUE INDEX ON top_later (a);
+ALTER TABLE top_later ATTACH PARTITION attached_later DEFAULT;
+SQL
+is($cluster->query($primary, "TABLE top_later; SELECT indisvalid FROM pg_index WHERE indrelid = '$_'::regclass") . $cluster->new_complaints,
+	't', "an invalid index of a partition does not invalidate that of $_") for qw(indexed_later attached_later);
 $cluster->is_same_everywhere('after a switchover');
 
 done_testing();
