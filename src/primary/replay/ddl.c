@@ -229,11 +229,30 @@ void replay_drop_invalid_indexes(Oid table)
 	}
 }
 
-/* ALTER TABLE may need their names, or recreate them in any table to which it recurses. */
+/* Returns the partitioned table for whose new indexes PostgreSQL looks among those of the partitions, or InvalidOid. */
+static Oid recursively_indexed_table(const Node *statement)
+{
+	const AlterTableCmd *command =
+		IsA(statement, AlterTableStmt) ? linitial(((const AlterTableStmt *) statement)->cmds) : NULL;
+	Oid table = InvalidOid;
+
+	if (IsA(statement, IndexStmt) && ((const IndexStmt *) statement)->relation->inh)
+		table = statement_relation(statement);
+	else if (command != NULL && command->subtype == AT_AttachPartition)
+		table = RangeVarGetRelid(castNode(PartitionCmd, command->def)->name, NoLock, true);
+	return get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE ? table : InvalidOid;
+}
+
+/*
+ * ALTER TABLE may need their names, or recreate them in any table to which it recurses.  A new partitioned index would attach them, and
+ * become invalid itself.
+ */
 static void drop_invalid_indexes_below(Oid table)
 {
 	ListCell *cell;
 
+	if (!OidIsValid(table))
+		return;
 	foreach (cell, find_all_inheritors(table, NoLock, NULL))
 		if (relation_is_replicated(lfirst_oid(cell)))
 			replay_drop_invalid_indexes(lfirst_oid(cell));
@@ -298,8 +317,9 @@ static void run_ddl(void *argument)
 		linitial_node(AlterTableCmd, ((AlterTableStmt *) statement)->cmds)->subtype != AT_AttachPartition)
 		step->table = statement_relation(statement);
 	forget_dropped_partitions(step->table);
-	if (step->digest != NIL && OidIsValid(step->table))
-		drop_invalid_indexes_below(step->table);
+	if (step->digest != NIL)
+		drop_invalid_indexes_below(OidIsValid(step->table) ? step->table
+														   : recursively_indexed_table(statement));
 	if (IsA(statement, CreateFunctionStmt) || IsA(statement, AlterFunctionStmt))
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))
