@@ -42,6 +42,7 @@
 #include "multiwriter/size_limits.h"
 #include "planner/planner.h"
 #include "primary/capture/commit.h"
+#include "primary/capture/ddl_capture.h"
 #include "primary/capture/reads.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/statements.h"
@@ -431,6 +432,7 @@ static void on_xact_event(XactEvent event, void *argument)
 	reads_xact_event(event);
 	relay_xact_event(event);
 	preempt_xact_event(event);
+	ddl_capture_xact_event(event);
 	primary_check_xact_event(event);
 	if (event != XACT_EVENT_PRE_COMMIT || !primary_commit_is_needed())
 		deferred_writes_xact_event(event);

@@ -73,6 +73,7 @@ typedef struct Ddl
 	List *named_roles; /* OIDs */
 	bool is_concurrent;
 	bool holds_lock;
+	bool is_recorded; /* by ddl_capture_xact_event() */
 	StatementEffects effects;
 } Ddl;
 
@@ -860,6 +861,29 @@ static void note_local_change(const Ddl *ddl)
 	}
 }
 
+/* A DROP INDEX CONCURRENTLY of a replicated index that has yet to commit its first transaction, or NULL. */
+static Ddl *concurrent_drop = NULL;
+
+/*
+ * M12: that transaction makes the index invalid, and a later one stops enforcing it.  The statement can be canceled at any point, and
+ * other nodes would then trust a unique index whose table gets duplicates.
+ */
+void ddl_capture_xact_event(XactEvent event)
+{
+	Ddl *ddl = concurrent_drop;
+
+	concurrent_drop = NULL;
+	if (ddl == NULL || event != XACT_EVENT_PRE_COMMIT || !ddl->effects.drops_replicated)
+		return;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	(void) term_begin_write(WHAT_IS_REFUSED);
+	(void) ddl_lock(ExclusiveLock, true);
+	roles_require_replicated(list_make1_oid(GetUserId()));
+	record_text(ddl);
+	PopActiveSnapshot();
+	ddl->is_recorded = true;
+}
+
 static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryContext caller)
 {
 	int64 before;
@@ -868,11 +892,13 @@ static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryCon
 	prepare(ddl);
 	CommandCounterIncrement();
 	before = counts_of_catalogs();
+	if (ddl->is_concurrent && ddl->named == PLACED_REPLICATED && IsA(ddl->statement, DropStmt))
+		concurrent_drop = ddl;
 	MemoryContextSwitchTo(caller);
 	effects_observe(&ddl->effects, run, argument);
 	MemoryContextSwitchTo(ddl->effects.memory);
 	/* A statement that has changed no catalog, as with IF NOT EXISTS, need not be replayed. */
-	if (ddl->is_concurrent || counts_of_catalogs() != before)
+	if (ddl->is_concurrent ? !ddl->is_recorded : counts_of_catalogs() != before)
 	{
 		PushActiveSnapshot(GetTransactionSnapshot());
 		follow_rename(ddl);
@@ -909,6 +935,8 @@ void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, vo
 	}
 	PG_FINALLY();
 	{
+		if (commits)
+			concurrent_drop = NULL;
 		MemoryContextSwitchTo(commits ? CurTransactionContext : caller);
 		MemoryContextDelete(memory);
 	}

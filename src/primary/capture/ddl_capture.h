@@ -6,12 +6,15 @@
 
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "nodes/plannodes.h"
 
 #include "pg_compat.h"
 #include "primary/capture/ddl_effects.h"
 
 extern void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument);
+/* Called by hooks.c. */
+extern void ddl_capture_xact_event(XactEvent event);
 /* For TRUNCATE and REFRESH MATERIALIZED VIEW, which are replicated as the contents that they leave. */
 extern void ddl_capture_refill(const Node *statement, RunStatement run, void *argument);
 /* CLUSTER changes only this node's copy, but the index that it marks for next time is part of the table's definition. */

@@ -211,8 +211,8 @@ List *digest_make(const StatementEffects *effects, const List *filled)
 }
 
 /*
- * A failed CREATE INDEX CONCURRENTLY leaves an invalid index that other nodes lack.  A canceled DROP INDEX CONCURRENTLY leaves one that
- * is valid on other nodes, and missing from later copies.
+ * A failed CREATE INDEX CONCURRENTLY leaves an invalid index that other nodes lack.  Under 0.4.0, a canceled DROP INDEX CONCURRENTLY left
+ * one that is valid on other nodes, and missing from later copies.
  */
 static bool is_harmless_index_drop(const Entry *own, const Entry *primary)
 {

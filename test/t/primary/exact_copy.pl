@@ -145,6 +145,7 @@ my $reader = PaxosKV::Session->new($cluster->node($primary), 'postgres');
 $reader->run(60, 'BEGIN', 'TABLE twice');
 $cluster->try($primary, "SET lock_timeout = '100ms'; DROP INDEX CONCURRENTLY half_dropped");
 $reader->run(60, 'COMMIT');
+is($cluster->query($secondary, "SELECT FROM paxos_sync(); SELECT to_regclass('half_dropped')"), '', 'an index whose concurrent drop was canceled is gone elsewhere');
 replays('dropping an index that is invalid only on the primary', 'DROP INDEX half_dropped', "SELECT to_regclass('half_dropped') IS NULL", 't');
 
 replays('foreign keys with a choice of indexes', <<'SQL', "SELECT conname FROM pg_constraint WHERE confrelid = 'customers'::regclass", 'kept');
