@@ -305,7 +305,7 @@ static bool receive_greeting(Dial *dial)
 			pq_copymsgbytes(&dial->message, dial->link->cancel_key, CANCEL_KEY_BYTES);
 		appendStringInfoChar(message, dial->type);
 		appendBinaryStringInfo(message, dial->message.data, dial->message.len);
-		/* This node has already sent AuthenticationOk. */
+		/* The client gets this node's AuthenticationOk. */
 		if (dial->type != 'R' && dial->type != RELAY_MESSAGE)
 			messages = lappend(messages, message);
 	} while (dial->type != 'Z');

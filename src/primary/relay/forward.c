@@ -77,15 +77,15 @@ static bool is_between_messages(const Stream *stream)
 	return is_empty(stream) && stream->header_bytes == 0 && stream->missing_bytes == 0;
 }
 
+/* As settings of the session, these survive a reload of this node's configuration. */
 static void take_report(StringInfo report)
 {
+	static const char *const names[] = {"tcp_keepalives_idle", "tcp_keepalives_interval",
+										"tcp_keepalives_count", "tcp_user_timeout"};
+
 	if (pq_getmsgbyte(report) == REPORT_TCP_SETTINGS)
-	{
-		(void) pq_setkeepalivesidle((int) pq_getmsgint(report, 4), MyProcPort);
-		(void) pq_setkeepalivesinterval((int) pq_getmsgint(report, 4), MyProcPort);
-		(void) pq_setkeepalivescount((int) pq_getmsgint(report, 4), MyProcPort);
-		(void) pq_settcpusertimeout((int) pq_getmsgint(report, 4), MyProcPort);
-	}
+		for (int i = 0; i < (int) lengthof(names); i++)
+			SetConfigOption(names[i], psprintf("%u", pq_getmsgint(report, 4)), PGC_USERSET, PGC_S_SESSION);
 	resetStringInfo(report);
 }
 

@@ -155,6 +155,22 @@ static bool has_current_roles(void)
 	return pg_atomic_read_u64(&primary_board->replayed_slot) >= queued && !primary_cannot_replay();
 }
 
+/* Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell. */
+static bool stays_behind(uint64 deadline)
+{
+	Admission admission;
+
+	while (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_STARTING && request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	if (client_try_sync(deadline))
+		return false;
+	admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+	return admission == ADMIT_STARTING || admission == ADMIT_APPLY_BEHIND ||
+		   (admission != ADMIT_NO_QUORUM &&
+			pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot));
+}
+
 /* A superuser has to be able to set up a new cluster. */
 bool gate_is_in_doubt(void)
 {
@@ -183,20 +199,41 @@ static bool sends_client_on(char type, const char *body)
 	return false;
 }
 
-/* The only authentication message that can follow the hook is AuthenticationOk. */
+/*
+ * The only authentication message that can follow the hook is AuthenticationOk.  Notices, such as one about the database's collation
+ * version, must not overtake it.
+ */
 static bool hold_back_authentication(char type, const char *body, size_t length)
 {
 	static const char authentication_ok[4] = {0};
 	static bool is_held = false;
+	static List *notices = NIL;
+	ListCell *cell;
 
 	if (type == 'R')
 	{
 		is_held = true;
 		return false;
 	}
-	if (is_held && !sends_client_on(type, body))
-		replies_send('R', authentication_ok, sizeof(authentication_ok));
+	if (is_held && type == 'N')
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+		notices = lappend(notices, makeStringInfo());
+		appendBinaryStringInfo(llast(notices), body, (int) length);
+		MemoryContextSwitchTo(context);
+		return false;
+	}
 	replies_set_gate(NULL);
+	if (!is_held || sends_client_on(type, body))
+		return true;
+	replies_send('R', authentication_ok, sizeof(authentication_ok));
+	foreach (cell, notices)
+	{
+		const StringInfoData *notice = lfirst(cell);
+
+		replies_send('N', notice->data, (size_t) notice->len);
+	}
 	return true;
 }
 
@@ -212,9 +249,14 @@ void gate_begin(const Port *port, bool is_authenticated)
 							   get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID)
 		return;
 	/* PostgreSQL has already used the password, so catching up now comes too late for that. */
-	if (!has_current_roles() ||
-		(!is_authenticated && (TimestampTz) pg_atomic_read_u64(&read_board->ddl_time) >= MyStartTimestamp))
-		gate_refuse("The login has failed, but this node may not have the current roles and passwords.");
+	if (has_current_roles() &&
+		(is_authenticated || (TimestampTz) pg_atomic_read_u64(&read_board->ddl_time) < MyStartTimestamp))
+		return;
+	/* Tools that detect password guessing look for PostgreSQL's own message. */
+	if (!is_authenticated)
+		ereport(LOG_SERVER_ONLY, (errcode(ERRCODE_INVALID_PASSWORD),
+								  errmsg("password authentication failed for user \"%s\"", port->user_name)));
+	gate_refuse("The login has failed, but this node may not have the current roles and passwords.");
 }
 
 const char *gate_password_hash(void)
@@ -231,7 +273,9 @@ void gate_check_role(void)
 	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
 		!is_primary_mode() || !objects_contain(LISTED_ROLE, role))
 		return;
-	(void) client_try_sync(deadline);
+	/* A node that is behind is the one that most needs to be monitored. */
+	if (stays_behind(deadline) && !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR))
+		gate_refuse("It has not caught up with its cluster.");
 	while (login_changes_are_pending(role))
 	{
 		if (primary_cannot_replay() || request_time_left(deadline) == 0)
