@@ -8,7 +8,9 @@
 
 #include <openssl/sha.h>
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "libpq/crypt.h"
@@ -38,8 +40,21 @@ static const char *password_hash = "";
 
 /* ---------------------------------------------------------------- roles */
 
+/*
+ * PostgreSQL caches the memberships of the last role that it was asked about.  Until the database is open, they lack
+ * pg_database_owner and are never invalidated, so the session must not inherit them.  Only asking about another role evicts them.
+ */
+static void forget_early_memberships(void)
+{
+	if (OidIsValid(MyDatabaseId))
+		return;
+	(void) has_privs_of_role(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+	(void) is_member_of_role_nosuper(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+}
+
 bool is_in_relay_roles(const char *name)
 {
+	bool is_listed = false;
 	Oid role = get_role_oid(name, true);
 	List *entries;
 	ListCell *cell;
@@ -51,10 +66,10 @@ bool is_in_relay_roles(const char *name)
 		const char *entry = lfirst(cell);
 		Oid group = entry[0] == '+' ? get_role_oid(entry + 1, true) : InvalidOid;
 
-		if (OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0)
-			return true;
+		is_listed |= OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0;
 	}
-	return false;
+	forget_early_memberships();
+	return is_listed;
 }
 
 /* Returns "" if the role has no valid password. */
@@ -95,16 +110,42 @@ void require_shared_role(const char *name, bool is_bootstrap_superuser)
 					errhint("Use a replicated role, or connect with the option paxoskv.relay=off.")));
 }
 
+/* The system cache would fetch a long list of privileges from the TOAST table, which is fatal until the database is open. */
+static bool can_read_privileges_early(Oid database)
+{
+	Relation catalog = table_open(DatabaseRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	bool is_inline = false;
+	HeapTuple tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (((Form_pg_database) GETSTRUCT(tuple))->oid == database)
+			is_inline = !HeapTupleHasExternal(tuple);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return is_inline;
+}
+
+/* True if it is too early to tell.  PostgreSQL checks the privilege itself when it opens the database. */
+static bool may_connect(Oid role)
+{
+	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : paxos_shared->database_oid;
+	AclResult result;
+
+	if (!OidIsValid(MyDatabaseId) && !can_read_privileges_early(database))
+		return true;
+	result = compat_database_aclcheck(database, role, ACL_CONNECT);
+	forget_early_memberships();
+	return result == ACLCHECK_OK;
+}
+
 /* This uses only shared catalogs, so it works before the database is opened. */
 static bool may_log_in(const char *name)
 {
 	HeapTuple tuple = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(name));
 	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
-	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : paxos_shared->database_oid;
 
-	return role != NULL && role->rolcanlogin &&
-		   (!SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)) ||
-			compat_database_aclcheck(database, role->oid, ACL_CONNECT) == ACLCHECK_OK);
+	return role != NULL && role->rolcanlogin && may_connect(role->oid);
 }
 
 /* ---------------------------------------------------------------- what this node knows */
