@@ -212,6 +212,14 @@ static bool stays_behind(uint64 deadline)
 			pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot));
 }
 
+/* A role that was created by hand on a new node may belong to a relayed group in the cluster. */
+static bool may_lack_relayed_group(void)
+{
+	return paxoskv_relay && strchr(paxoskv_relay_roles, '+') != NULL &&
+		   !(is_primary_mode() && objects_are_replicated()) &&
+		   !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR);
+}
+
 /* A superuser has to be able to set up a new cluster. */
 bool gate_is_in_doubt(void)
 {
@@ -311,6 +319,8 @@ void gate_check_role(void)
 	const char *role = MyProcPort->user_name;
 	uint64 deadline = catch_up_deadline();
 
+	if (may_lack_relayed_group() && !has_current_roles())
+		gate_refuse("It has not caught up with its cluster, and does not know whether the role is relayed.");
 	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
 		!is_primary_mode() || !objects_contain(LISTED_ROLE, role))
 		return;
