@@ -90,11 +90,23 @@ static Oid find_schema(const char *name)
 }
 
 /* Also checks what belongs to the object without being in a schema, such as constraints, triggers and a view's query. */
+/* A dump would attach such a partition again. */
+static void check_not_detaching(Oid relation)
+{
+	if (get_rel_relispartition(relation) && PartitionHasPendingDetach(relation))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot replicate partition \"%s\" while it is being detached",
+							   get_rel_name(relation)),
+						errhint("Use ALTER TABLE ... DETACH PARTITION ... FINALIZE first.")));
+}
+
 static void check_object(const ObjectAddress *object)
 {
 	ListCell *cell;
 
 	ddl_check_replicable(object->classId, object->objectId);
+	if (object->classId == RelationRelationId)
+		check_not_detaching(object->objectId);
 	if (object->classId == RelationRelationId)
 		foreach (cell, find_inheritance_children(object->objectId, NoLock))
 			if (!relation_is_replicated(lfirst_oid(cell)))

@@ -41,6 +41,12 @@ enum
 	TABLE_FIRST_KEY
 };
 
+typedef struct RowPlace
+{
+	uint32 key_hash;
+	ItemPointerData tid;
+} RowPlace;
+
 typedef struct Target
 {
 	ReplicatedTable *table;
@@ -50,6 +56,8 @@ typedef struct Target
 	uint32 checksum;
 	Relation index; /* on the key columns, or NULL */
 	bool has_unique_key;
+	RowPlace *places; /* sorted; only if the key has no index */
+	Size n_places;
 	uint64 n_copied;
 	ItemPointerData
 		updated[UPDATED_ROWS]; /* the newest versions of recently updated rows, by the hash of their key */
@@ -274,27 +282,6 @@ static bool find_by_index(Target *target, const OldRow *wanted)
 	return found;
 }
 
-/* Only while the primary has an index that this node has not built yet, or has dropped already. */
-static bool find_by_scan(Target *target, const OldRow *wanted)
-{
-	TableScanDesc scan = table_beginscan(target->table->relation, SnapshotSelf, 0, NULL);
-	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
-	bool found = false;
-
-	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, target->writer.old))
-	{
-		MemoryContext context = MemoryContextSwitchTo(memory);
-
-		found = is_wanted_row(target, wanted);
-		MemoryContextSwitchTo(context);
-		MemoryContextReset(memory);
-	}
-	if (found)
-		ExecMaterializeSlot(target->writer.old);
-	table_endscan(scan);
-	return found;
-}
-
 /*
  * The versions that a batch leaves of a hot row cannot be pruned before it commits, and the index would lead through all of them.
  * The place is only a guess, so the key is compared.
@@ -304,6 +291,66 @@ static bool find_at(Target *target, const OldRow *wanted, ItemPointer place)
 	return ItemPointerIsValid(place) &&
 		   table_tuple_fetch_row_version(target->table->relation, place, SnapshotSelf, target->writer.old) &&
 		   is_wanted_row(target, wanted);
+}
+
+static int compare_places(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(uint32));
+}
+
+static void list_places(Target *target)
+{
+	TableScanDesc scan = table_beginscan(target->table->relation, SnapshotSelf, 0, NULL);
+	MemoryContext memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
+	TupleTableSlot *row = target->writer.old;
+	Size room = 64;
+
+	if (target->places != NULL)
+		pfree(target->places);
+	target->places = MemoryContextAlloc(rows.memory, room * sizeof(RowPlace));
+	target->n_places = 0;
+	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		MemoryContext context = MemoryContextSwitchTo(memory);
+		StringInfo key = makeStringInfo();
+
+		if (target->n_places == room)
+			target->places = repalloc_huge(target->places, (room *= 2) * sizeof(RowPlace));
+		replicated_append_key(key, target->table, row);
+		target->places[target->n_places++] =
+			(RowPlace){hash_bytes((const unsigned char *) key->data, key->len), row->tts_tid};
+		MemoryContextSwitchTo(context);
+		MemoryContextReset(memory);
+	}
+	table_endscan(scan);
+	MemoryContextDelete(memory);
+	qsort(target->places, target->n_places, sizeof(RowPlace), compare_places);
+}
+
+static bool find_in_places(Target *target, const OldRow *wanted)
+{
+	uint32 hash = hash_bytes((const unsigned char *) wanted->key, (int) wanted->key_length);
+	RowPlace *place = target->n_places > 0
+						  ? bsearch(&hash, target->places, target->n_places, sizeof(RowPlace), compare_places)
+						  : NULL;
+
+	if (place == NULL)
+		return false;
+	while (place > target->places && place[-1].key_hash == hash)
+		place--;
+	for (; place < target->places + target->n_places && place->key_hash == hash; place++)
+		if (find_at(target, wanted, &place->tid))
+			return true;
+	return false;
+}
+
+/* For a transaction that was open while its key's index was dropped.  It may be large, so one scan has to serve many rows. */
+static bool find_by_scan(Target *target, const OldRow *wanted)
+{
+	if (find_in_places(target, wanted))
+		return true;
+	list_places(target);
+	return find_in_places(target, wanted);
 }
 
 static void find_old_row(Target *target, const OldRow *wanted)

@@ -32,6 +32,7 @@
 #include "primary/term/term.h"
 #include "rows/table.h"
 #include "shared/clock.h"
+#include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/workers.h"
 
@@ -62,6 +63,7 @@ typedef struct ReplayWorker
 	bool is_at_index;      /* this turn is building a pending index */
 	const char *skip_reason;
 	bool has_no_unlogged_rows;
+	bool has_no_leftover_indexes;
 	bool knows_index; /* the board says which index is pending */
 	int batch_limit;
 	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
@@ -185,6 +187,28 @@ static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
 	table_close(queue, NoLock);
 }
 
+/*
+ * M12: the invalid indexes of a former primary exist on no other node, but could still reject rows and take up names.  A table whose lock
+ * is taken may have an index build in progress.
+ */
+static void drop_leftover_indexes(ReplayWorker *worker)
+{
+	ListCell *cell;
+
+	begin_transaction(worker, "dropping invalid indexes");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach (cell, catalog_query("SELECT DISTINCT indrelid FROM pg_index WHERE NOT indisvalid", NULL))
+	{
+		Oid table = atooid(lfirst(cell));
+
+		if (relation_is_replicated(table) && ConditionalLockRelationOid(table, ShareUpdateExclusiveLock))
+			replay_drop_invalid_indexes(table);
+	}
+	PopActiveSnapshot();
+	worker_end_transaction();
+	worker->has_no_leftover_indexes = true;
+}
+
 /* Returns whether the queue is drained. */
 static bool replay_batch(ReplayWorker *worker)
 {
@@ -193,7 +217,10 @@ static bool replay_batch(ReplayWorker *worker)
 	uint64 queued;
 	StepReplay replay;
 	bool is_drained;
+	uint32 primary_id = worker->has_no_leftover_indexes ? 0 : primary_read_view().primary_id;
 
+	if (primary_id != 0 && primary_id != (uint32) paxoskv_node_id)
+		drop_leftover_indexes(worker);
 	begin_transaction(worker, "replaying the primary's transactions");
 	position = worker->position;
 	/* Read before the snapshot is taken, which therefore sees everything up to it. */
@@ -316,7 +343,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 {
 	Assert(term != 0);
 	prepare_tables(worker);
-	worker->has_no_unlogged_rows = false;
+	worker->has_no_unlogged_rows = worker->has_no_leftover_indexes = false;
 	pg_atomic_write_u32(&primary_board->needs_cleanup, 1);
 	primary_note_promotion();
 	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
