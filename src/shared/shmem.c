@@ -109,6 +109,15 @@ static void init_pool(PaxosShared *shared)
 	memset(number_map, 0, shared->map_size * sizeof(uint32));
 }
 
+static void vitals_board_init(VitalsBoard *board)
+{
+	pg_atomic_init_u64(&board->asked_ms, 0);
+	pg_atomic_init_u32(&board->measured, 0);
+	pg_atomic_init_u32(&board->relay_roles, 0);
+	pg_atomic_init_u64(&board->measured_ms, 0);
+	pg_atomic_init_u64(&board->term_keeper_ms, 0);
+}
+
 static void init_shared(PaxosShared *shared)
 {
 	LWLockPadded *locks = GetNamedLWLockTranche(TRANCHE_NAME);

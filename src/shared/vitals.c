@@ -24,15 +24,6 @@
 /* A new primary starts the analyzer and the relay prober, and has to be able to send a snapshot. */
 #define SPARE_WORKER_SLOTS 3
 
-void vitals_board_init(VitalsBoard *board)
-{
-	pg_atomic_init_u64(&board->asked_ms, 0);
-	pg_atomic_init_u32(&board->measured, 0);
-	pg_atomic_init_u32(&board->relay_roles, 0);
-	pg_atomic_init_u64(&board->measured_ms, 0);
-	pg_atomic_init_u64(&board->term_keeper_ms, 0);
-}
-
 /* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
 bool server_is_stopping(void)
 {

@@ -41,7 +41,6 @@ typedef struct VitalsBoard
 	pg_atomic_uint64 term_keeper_ms; /* the term keeper: when it last took a turn */
 } VitalsBoard;
 
-extern void vitals_board_init(VitalsBoard *board);
 /* The lease keeper calls this at every turn, because it runs on every member and, unlike the consensus worker, may wait for a disk. */
 extern void vitals_measure(void);
 /* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */

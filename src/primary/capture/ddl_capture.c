@@ -682,7 +682,7 @@ static bool record_role_state(const Ddl *ddl)
 	return true;
 }
 
-/* Losing a group or a privilege on the database can concern any role.  A new membership can make a role a relayed one. */
+/* Losing a group or a privilege on the database can concern any role.  A new membership can make a role and its members relayed ones. */
 static void note_login_changes(const Ddl *ddl)
 {
 	const Node *statement = ddl->statement;
@@ -693,10 +693,17 @@ static void note_login_changes(const Ddl *ddl)
 		login_changes_note(get_rolespec_name(((const AlterRoleStmt *) statement)->role));
 	else if (IsA(statement, GrantRoleStmt) && ((const GrantRoleStmt *) statement)->is_grant)
 		foreach (cell, ((const GrantRoleStmt *) statement)->grantee_roles)
-			login_changes_note(get_rolespec_name(lfirst(cell)));
+			login_changes_note(
+				catalog_query("SELECT member FROM pg_auth_members WHERE roleid = $1::oid LIMIT 1",
+							  psprintf("%u", get_rolespec_oid(lfirst(cell), false))) == NIL
+					? get_rolespec_name(lfirst(cell))
+					: NULL);
 	else if ((statement_is_about_roles(statement) && !IsA(statement, CreateRoleStmt) &&
 			  !IsA(statement, AlterRoleSetStmt)) ||
-			 IsA(statement, DropOwnedStmt) || IsA(statement, AlterDatabaseStmt) ||
+			 IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt) ||
+			 IsA(statement, AlterDatabaseStmt) ||
+			 (IsA(statement, AlterOwnerStmt) &&
+			  ((const AlterOwnerStmt *) statement)->objectType == OBJECT_DATABASE) ||
 			 (IsA(grant, GrantStmt) && grant->objtype == OBJECT_DATABASE && !grant->is_grant))
 		login_changes_note(NULL);
 }

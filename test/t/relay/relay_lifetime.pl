@@ -44,6 +44,18 @@ subtest 'logins while replay is blocked' => sub {
 	like($cluster->login(2, 'user=reader password=old'), qr/password authentication failed/, '... in both ways');
 };
 
+subtest 'changes that concern a role indirectly' => sub {
+	$cluster->change("CREATE ROLE team; CREATE ROLE nested LOGIN PASSWORD 'x' IN ROLE team");
+	for my $sql ('ALTER DATABASE postgres OWNER TO team', 'GRANT reader TO team')
+	{
+		my $report = $cluster->patient_client(2);
+		$report->ask('BEGIN; TABLE t');
+		$cluster->query(1, "ALTER TABLE t ALTER m SET DEFAULT 0; $sql");
+		like($cluster->login(2, 'user=nested password=x'), qr/not yet replayed/, $sql);
+		$report->ask('COMMIT; SELECT paxos_sync()');
+	}
+};
+
 subtest 'a node that has yet to join' => sub {
 	$cluster->new_server(4);
 	$cluster->set_hba(4, 'host all app 127.0.0.1/32 scram-sha-256', 'host all all 127.0.0.1/32 trust');
