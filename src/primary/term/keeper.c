@@ -63,9 +63,11 @@ typedef struct Keeper
 	NodeReport report;
 	char published_report[128];
 	uint64 reported_ms;
-	uint32 relief; /* the node to which this primary is handing over because it cannot serve, or 0 */
-	uint64 transfer_since_ms; /* since when a transfer has been requested, or 0 */
-	uint64 successor_slot;    /* its ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
+	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
+	uint32 successor; /* the node to which a transfer has been requested, or 0 */
+	uint64 transfer_since_ms;
+	uint64
+		successor_slot; /* the successor's ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
 	struct log_limit errors;
 } Keeper;
 
@@ -164,6 +166,13 @@ static bool is_overtaken(void)
 	return found;
 }
 
+/* M37: the commits of the drained writers can make the successor lag again.  If that ended the drain, a batch job would prevent any transfer. */
+static bool is_successor_ready(const Keeper *keeper, const TermView *view)
+{
+	return view->successor == keeper->successor &&
+		   (keeper->successor_slot != 0 || keeper->state.drain_until_ms != 0);
+}
+
 static struct term_facts gather_facts(const Keeper *keeper, const TermView *view)
 {
 	struct term_facts facts = {
@@ -178,7 +187,7 @@ static struct term_facts gather_facts(const Keeper *keeper, const TermView *view
 		.needs_copy = is_being_replaced(),
 		.is_unfit = keeper->report.fitness != FIT,
 		.is_overtaken = keeper->alone_since_ms == 0 && is_overtaken(),
-		.successor_lags = keeper->relief == 0 && keeper->successor_slot == 0,
+		.successor_lags = keeper->relief == 0 && !is_successor_ready(keeper, view),
 		.has_backlog = primary_has_backlog(),
 		.replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
 		.wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
@@ -294,7 +303,8 @@ static void transfer(Keeper *keeper, uint64 term)
 		release(term, keeper->relief,
 				keeper->report.fitness == UNFIT_DISK ? "the database's disk is full or read-only"
 													 : "the server does not accept logins");
-	else if (keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot))
+	else if (keeper->successor_slot != 0 &&
+			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot))
 		release(term, keeper->state.keys.successor, "a transfer was requested");
 }
 
@@ -319,11 +329,12 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	keeper->successor_slot = 0;
 	if (!term_is_ours() || view->successor == 0 || view->successor == view->primary_id)
 	{
-		keeper->transfer_since_ms = 0;
+		keeper->successor = 0;
 		return;
 	}
-	if (keeper->transfer_since_ms == 0)
+	if (keeper->successor != view->successor)
 		keeper->transfer_since_ms = now;
+	keeper->successor = view->successor;
 	worker_begin_transaction("transferring the primary");
 	obstacle = succession_obstacle(view->successor);
 	if (now > keeper->transfer_since_ms + TRANSFER_MAX_MS ||
@@ -562,7 +573,7 @@ static void watch_successors(Keeper *keeper)
 		(void) node_report_read(best, &report);
 	/* While every other node lags, this one would only get the term back, without its sessions. */
 	keeper->relief = needs_relief && report.lag_ms == 0 ? best : 0;
-	if (keeper->transfer_since_ms == 0)
+	if (keeper->successor == 0)
 		pacing_follow(&report, needs_relief);
 	if (best != 0 || n_voters == 0)
 		keeper->alone_since_ms = 0;

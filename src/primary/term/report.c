@@ -103,9 +103,11 @@ NodeReport node_report_make(const TermView *view)
 						  : lag_ms;
 		report.transaction_us = pg_atomic_read_u32(&primary_board->transaction_cost_us);
 	}
-	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor &&
-			 pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0 &&
-			 primary_worker_is_running(PRIMARY_REPLAY))
+	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
+	else if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 ||
+			 !primary_worker_is_running(PRIMARY_REPLAY))
+		report.lag_ms = REPORTED_LAG_MIN_MS;
+	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
 		report.ready_slot = queued > replayed ? replayed : applied;
 	return report;
 }

@@ -62,6 +62,9 @@ static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revisio
 bool succession_is_unreachable(uint32 node_id)
 {
 	const MembersView *view = members();
+	/* Only probes of this term count against the primary.  A former one stays unreachable until a probe succeeds. */
+	TermView term = primary_read_view();
+	uint64 oldest = term.primary_id == node_id ? term.term : 0;
 	int n_witnesses = 0;
 
 	for (uint32 i = 0; i < view->config.n_members; i++)
@@ -72,8 +75,7 @@ bool succession_is_unreachable(uint32 node_id)
 		if (view->config.members[i].node_id == node_id || !view->servers[i].live)
 			continue;
 		problem = relay_problem(view->config.members[i].node_id, node_id, &revision);
-		if (problem == NULL || !problem->is_unreachable ||
-			revision < pg_atomic_read_u64(&primary_board->term))
+		if (problem == NULL || !problem->is_unreachable || revision < oldest)
 			return false;
 		n_witnesses++;
 	}

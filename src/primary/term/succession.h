@@ -14,7 +14,7 @@
 extern const char *succession_obstacle(uint32 node_id);
 /* Returns the node other than this one that could take over soonest, or 0.  Also counts the other voters. */
 extern uint32 succession_find_best(int *n_voters);
-/* Whether at least two nodes have probed that one during this term, and none could connect to its SQL port. */
+/* Whether at least two nodes have probed that one (during its term, if it is the primary), and none could connect to its SQL port. */
 extern bool succession_is_unreachable(uint32 node_id);
 /* Implements paxos_transfer_primary(), and returns the new term. */
 extern uint64 succession_transfer(uint32 node_id);

@@ -140,7 +140,8 @@ uint64 term_begin_write(const char *what)
 	pacing_wait();
 	while (!try_begin_write())
 	{
-		if (deadline == 0)
+		/* The term keeper limits a drain.  If it gives up the transfer, this node is still the primary. */
+		if (deadline == 0 || primary_active_term() != 0)
 			deadline = request_deadline();
 		if (!may_become_primary() || request_time_left(deadline) <= 0)
 			refuse_on_secondary(what);

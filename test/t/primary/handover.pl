@@ -20,6 +20,23 @@ sub settled_primary
 	return $cluster->primary;
 }
 
+sub app_session
+{
+	my $session = $cluster->patient_client($_[0]);
+	$session->ask('SET SESSION AUTHORIZATION app');
+	return $session;
+}
+
+sub key { return $cluster->query($_[0], "SELECT value FROM paxoskv.kv WHERE key = 'primary/$_[1]'"); }
+sub cancel { return $cluster->query($_[0], "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^$_[1]'"); }
+
+# Returns the PID of a process that meets the condition.
+sub await_process
+{
+	my ($id, $condition) = @_;
+	return $cluster->wait_for("a process with $condition", sub { $cluster->query($id, "SELECT min(pid) FROM pg_stat_activity WHERE $condition") });
+}
+
 sub hands_over
 {
 	my ($name, $break, $reason) = @_;
@@ -36,8 +53,7 @@ sub hands_over
 subtest 'a transfer to a node that lags' => sub {
 	my $primary = settled_primary();
 	my ($successor) = $cluster->secondaries;
-	my $session = $cluster->patient_client($primary);
-	$session->ask('SET SESSION AUTHORIZATION app');
+	my $session = app_session($primary);
 	my $replay = $cluster->query($successor, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker'");
 	kill 'STOP', $replay;
 	$session->ask('INSERT INTO t VALUES (1)');
@@ -52,16 +68,59 @@ subtest 'a transfer to a node that lags' => sub {
 	like($cluster->try($successor, "SELECT paxos_transfer_leader($primary)")->{err}, qr/still the primary/, 'moving only the leader gets a warning');
 };
 
+subtest 'a transfer beside a batch job' => sub {
+	my $primary = settled_primary();
+	my ($successor) = $cluster->secondaries;
+	my $job = app_session($primary);
+	$job->send('DO $$BEGIN LOOP INSERT INTO slow VALUES (2000); PERFORM pg_sleep(2.5); COMMIT; END LOOP; END$$');
+	await_process($primary, "wait_event = 'PgSleep'");
+	is($cluster->try($primary, "SET paxoskv.commit_timeout = '6s'; SELECT paxos_transfer_primary($successor)")->{state},
+		'00000', 'succeeds although each commit makes the successor lag');
+	cancel($primary, 'DO');
+};
+
+subtest 'a transfer that is canceled while it drains the writers' => sub {
+	my $primary = settled_primary();
+	my ($successor) = $cluster->secondaries;
+	my ($open, $writer, $caller) = (app_session($primary), app_session($primary), $cluster->patient_client($primary));
+	$open->ask('BEGIN; INSERT INTO t VALUES (1)');
+	$writer->ask("SET paxoskv.commit_timeout = '500ms'");
+	$writer->send('DO $$BEGIN LOOP INSERT INTO t VALUES (1); COMMIT; PERFORM pg_sleep(0.1); END LOOP; END$$');
+	$caller->send("SELECT paxos_transfer_primary($successor)");
+	await_process($primary, "query ~ '^DO' AND backend_xid IS NULL AND (wait_event IN ('Extension', 'PaxoskvPrimary') OR state = 'idle')");
+	$open->ask('SELECT pg_sleep(1)');
+	cancel($primary, 'SELECT paxos_transfer');
+	is($caller->await->{state} . key($primary, 'successor'), '57014', 'is withdrawn');
+	await_process($primary, "query ~ '^DO' AND (wait_event = 'PgSleep' OR state = 'idle')");
+	cancel($primary, 'DO');
+	is($writer->await->{state}, '57014', '... and has refused no writer');
+	$open->ask('COMMIT');
+};
+
+subtest 'a full disk while all other nodes build a unique index' => sub {
+	my $primary = settled_primary();
+	my @others = $cluster->secondaries;
+	my $session = app_session($primary);
+	$session->ask('CREATE TABLE one AS SELECT 3000 AS ms');
+	$session->ask('CREATE UNIQUE INDEX CONCURRENTLY ON one (slow(ms))');
+	my @builders = map { await_process($_, "wait_event = 'PgSleep'") } @others;
+	kill 'STOP', @builders;
+	$cluster->fault($primary, 'free 0');
+	is($session->ask('SELECT pg_sleep(3.5)')->{state}, '00000', 'ends no session, because no node could take over');
+	kill 'CONT', @builders;
+	$cluster->primary(not => $primary);
+	$cluster->fault($primary);
+};
+
 subtest 'pacing' => sub {
 	my $primary = settled_primary();
-	my $writer = $cluster->patient_client($primary);
-	$writer->ask('SET SESSION AUTHORIZATION app');
+	my $writer = app_session($primary);
 	$writer->send('DO $$BEGIN LOOP INSERT INTO slow VALUES (100); COMMIT; PERFORM pg_sleep(0.03); END LOOP; END$$');
 	# Before PostgreSQL 17 the wait has no name, but unlike that of a COMMIT it comes before the transaction has an ID.
 	$cluster->comes_to_show($primary,
 		"SELECT count(*) FROM pg_stat_activity WHERE query ~ '^DO' AND wait_event IN ('Extension', 'PaxoskvReplayLag') AND backend_xid IS NULL",
 		1, 'a writer is held to the pace of replay');
-	$cluster->query($primary, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^DO'");
+	cancel($primary, 'DO');
 	is($writer->await->{state}, '57014', '... and can be canceled');
 };
 
@@ -88,10 +147,15 @@ hands_over('... or whose apply worker does',
 	'this node has stopped applying|it could not be renewed');
 kill 'CONT', $apply;
 
-$old = hands_over('... or that no other node can connect to',
+$old = settled_primary();
+$cluster->query($old, "SELECT paxos_alter_node($old, preference => 1)");
+$cluster->wait_for('the primary to lead', sub { $cluster->wait_for_leader == $old });
+hands_over('... or that no other node can connect to',
 	sub { $cluster->query($_[0], "ALTER SYSTEM SET paxoskv.sql_address = '127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'; SELECT pg_reload_conf()") },
 	'the server does not accept logins');
-$cluster->query($old, 'ALTER SYSTEM RESET paxoskv.sql_address; SELECT pg_reload_conf()');
+$cluster->query($old, 'SELECT pg_sleep(2)');
+ok(!$cluster->node($old)->log_contains(qr/is asking node/), '... which does not ask for the term back, even if it is preferred');
+$cluster->query($old, "SELECT paxos_alter_node($old, preference => 0); ALTER SYSTEM RESET paxoskv.sql_address; SELECT pg_reload_conf()");
 
 my $idle;
 $old = hands_over('... or that is in a smart shutdown',
