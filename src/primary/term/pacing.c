@@ -3,8 +3,12 @@
  *
  * A fixed delay would depend on the number of clients, and one that grows with the lag would stop the application after a long index build.
  * The rate therefore stays between half and twice that of replay, and equals it when replay has TARGET_MS of work left.
+ *
+ * That rate is the one for small transactions.  A session that commits a large one pauses instead, so that it bears the lag that it causes.
  */
 #include "postgres.h"
+
+#include <time.h>
 
 #include "miscadmin.h"
 #include "storage/latch.h"
@@ -15,12 +19,20 @@
 
 #define TARGET_MS 4000
 #define TRANSFER_SLOWDOWN 4
-/* The longest wait for each part of the session's previous transaction, so that bulk writers bear the lag that they cause. */
-#define WAIT_PER_PART_US 1000000
+#define QUEUE_MAX_US 1000000
+/* Replay ends a batch well before this, unless a single transaction takes long. */
+#define LONG_BATCH_US 250000
+/* A transaction is large if it has several parts, or takes more CPU time than this. */
+#define SMALL_CPU_US 10000
+#define PAUSE_PER_PART_US 1000000
+/* One worker replays the work of all sessions, so this is about the number of bulk writers whose lag stays bounded. */
+#define PAUSE_PER_CPU 50
+#define CPU_PAUSE_MAX_US 10000000
 #define SLEEP_MS 20
 #define SAMPLES 7
 
-static uint64 last_parts = 1;
+static uint64 begun_cpu_us = 0;
+static uint64 pause_until_us = 0; /* applies only while writers are paced */
 
 /* ---------------------------------------------------------------- on a secondary */
 
@@ -49,8 +61,9 @@ void pacing_note_batch(uint64 duration_us, uint64 n_slots, int n_transactions)
 	Assert(n_transactions > 0);
 	Assert(n_slots >= (uint64) n_transactions);
 	pg_atomic_write_u32(&primary_board->slot_cost_us, median_with(per_slot, duration_us / n_slots));
-	pg_atomic_write_u32(&primary_board->transaction_cost_us,
-						median_with(per_transaction, duration_us / (uint64) n_transactions));
+	if (duration_us < LONG_BATCH_US)
+		pg_atomic_write_u32(&primary_board->transaction_cost_us,
+							median_with(per_transaction, duration_us / (uint64) n_transactions));
 }
 
 /* ---------------------------------------------------------------- on the primary */
@@ -59,22 +72,38 @@ void pacing_follow(const NodeReport *successor, bool is_awaited)
 {
 	uint64 pace_us = 0;
 
-	if (is_awaited)
-		pace_us = TRANSFER_SLOWDOWN * successor->transaction_us;
+	/* If only large transactions have been replayed, there is no cost to go by, but their sessions must still pause. */
+	if (is_awaited && successor->lag_ms != 0)
+		pace_us = 1 + TRANSFER_SLOWDOWN * successor->transaction_us;
 	else if (successor->catch_up_ms >= TARGET_MS / 2)
-		pace_us = successor->transaction_us * Min(successor->catch_up_ms, 2 * TARGET_MS) / TARGET_MS;
+		pace_us = 1 + successor->transaction_us * Min(successor->catch_up_ms, 2 * TARGET_MS) / TARGET_MS;
 	pg_atomic_write_u64(&primary_board->pace_us, pace_us);
 }
 
+static uint64 cpu_time_us(void)
+{
+	struct timespec used = {0};
+
+	(void) clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+	return (uint64) used.tv_sec * 1000000 + (uint64) used.tv_nsec / 1000;
+}
+
+/* Unlike elapsed time, CPU time leaves out the waits for locks and for the client, which replay does not repeat. */
 void pacing_note_commit(uint64 n_parts)
 {
-	last_parts = Max(n_parts, 1);
+	uint64 cpu_us = cpu_time_us() - begun_cpu_us;
+	uint64 pause_us =
+		cpu_us > SMALL_CPU_US ? Min(PAUSE_PER_CPU * (cpu_us - SMALL_CPU_US), CPU_PAUSE_MAX_US) : 0;
+
+	if (n_parts > 1)
+		pause_us = Max(pause_us, n_parts * PAUSE_PER_PART_US);
+	pause_until_us = metrics_clock_us() + pause_us;
 }
 
 /* Returns when the caller may begin.  If the queue is longer than its longest wait, it takes no place in it. */
 static uint64 take_turn(uint64 pace_us, uint64 now)
 {
-	uint64 latest = now + last_parts * WAIT_PER_PART_US;
+	uint64 latest = now + QUEUE_MAX_US;
 	uint64 next = pg_atomic_read_u64(&primary_board->next_write_us);
 
 	while (next <= latest)
@@ -89,9 +118,11 @@ void pacing_wait(void)
 	uint64 until;
 	uint64 now;
 
+	begun_cpu_us = cpu_time_us();
 	if (pace_us == 0 || MyProcPort == NULL)
 		return;
 	until = take_turn(pace_us, metrics_clock_us());
+	until = Max(until, pause_until_us);
 	while ((now = metrics_clock_us()) + 1000 <= until && pg_atomic_read_u64(&primary_board->pace_us) != 0)
 	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,

@@ -124,6 +124,28 @@ subtest 'pacing' => sub {
 	is($writer->await->{state}, '57014', '... and can be canceled');
 };
 
+subtest 'pacing after large transactions' => sub {
+	my $primary = settled_primary();
+	my @others = $cluster->secondaries;
+	my $job = app_session($primary);
+	$job->ask('INSERT INTO slow VALUES (400)') for 1 .. 7;
+	settled_primary();
+	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
+	kill 'STOP', @replay;
+	my @report;
+	for my $id (@others)
+	{
+		$cluster->wait_for('a backlog', sub { $job->ask('INSERT INTO t VALUES (1)'); (@report = split ' ', key($primary, "report/$id"))[2] > 4000 });
+	}
+	cmp_ok($report[3], '<', 400_000, 'they do not set the pace of small ones');
+	$job->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 500000) AS n');
+	$job->send('INSERT INTO t VALUES (3)');
+	my $pid = await_process($primary, "query ~ '^INSERT INTO t VALUES .3' AND now() > query_start + '1.5 s'");
+	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE pid = $pid"), 'active', 'their own session waits instead');
+	kill 'CONT', @replay;
+	$job->await;
+};
+
 subtest 'a clock that is set back after a promotion' => sub {
 	settled_primary();
 	my ($next) = $cluster->secondaries;
