@@ -66,8 +66,7 @@ typedef struct Keeper
 	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
 	uint32 successor; /* the node to which a transfer has been requested, or 0 */
 	uint64 transfer_since_ms;
-	uint64
-		successor_slot; /* the successor's ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
+	uint64 successor_slot; /* its ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
 	struct log_limit errors;
 } Keeper;
 
@@ -340,14 +339,15 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	if (now > keeper->transfer_since_ms + TRANSFER_MAX_MS ||
 		(drain_until_ms != 0 && now > drain_until_ms + view->timeout_ms))
 		obstacle = "It did not catch up in time.";
-	if (obstacle != NULL)
-		withdraw_transfer(view->successor, obstacle);
-	else
+	if (obstacle == NULL)
 	{
 		keeper->successor_slot =
 			node_report_read(view->successor, &report) ? report.ready_slot : PG_UINT64_MAX;
 		pacing_follow(&report, true);
 	}
+	/* The caller's node may have seen the successor come back before this one has. */
+	else if (drain_until_ms != 0 || now > keeper->transfer_since_ms + view->timeout_ms)
+		withdraw_transfer(view->successor, obstacle);
 	worker_end_transaction();
 }
 

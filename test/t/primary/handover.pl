@@ -112,6 +112,15 @@ subtest 'a full disk while all other nodes build a unique index' => sub {
 	$cluster->fault($primary);
 };
 
+subtest 'a transfer to a node that has just restarted' => sub {
+	settled_primary();
+	my ($next) = $cluster->secondaries;
+	$cluster->kill($next);
+	$cluster->start($next);
+	$cluster->wait_for('the node', sub { $cluster->try($next, 'SELECT paxos_sync()')->{ok} });
+	ok($cluster->try($next, "SELECT paxos_transfer_primary($next)")->{ok}, 'succeeds');
+};
+
 subtest 'pacing' => sub {
 	my $primary = settled_primary();
 	my $writer = app_session($primary);
