@@ -61,6 +61,27 @@ subtest 'a canceled drop of a unique index' => sub {
 	is($cluster->new_complaints, '', '... whose replay has not stopped');
 };
 
+subtest 'a canceled drop, and maintenance during the switchover' => sub {
+	$cluster->query($primary, 'CREATE TABLE m (a int); CREATE UNIQUE INDEX m_key ON m (a)');
+	interrupt('m', 'DROP INDEX CONCURRENTLY m_key');
+	# This holds the same lock as autovacuum.
+	my $maintenance = $cluster->patient_client($primary);
+	$maintenance->ask('BEGIN; ANALYZE m');
+	switch_over();
+	$cluster->query($primary, 'INSERT INTO m VALUES (1)');
+	is($cluster->query($secondary, 'TABLE m'), 1, 'replay does not wait for the lock');
+	$maintenance->ask('ROLLBACK');
+	$cluster->query($primary, 'INSERT INTO m VALUES (1)');
+	$cluster->query($secondary, 'TABLE m');
+	switch_over();
+	is($cluster->try($primary, 'INSERT INTO m VALUES (1)')->{err}, '', 'the index is dropped afterwards');
+};
+
+$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA near CREATE TABLE t (a int) PARTITION BY LIST (a); '
+	  . 'CREATE SCHEMA far; CREATE TABLE far.t1 PARTITION OF near.t FOR VALUES IN (1)');
+interrupt('near.t', 'ALTER TABLE near.t DETACH PARTITION far.t1 CONCURRENTLY');
+like($cluster->try($primary, "SELECT paxos_replicate('near', '')")->{err}, qr/without its partition/, 'a half-detached partition is not left behind');
+
 $cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA s; CREATE TABLE s.t (a int) PARTITION BY LIST (a); '
 	  . 'CREATE TABLE s.t1 PARTITION OF s.t FOR VALUES IN (1)');
 interrupt('s.t', 'ALTER TABLE s.t DETACH PARTITION s.t1 CONCURRENTLY');

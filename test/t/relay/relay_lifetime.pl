@@ -46,7 +46,7 @@ subtest 'logins while replay is blocked' => sub {
 
 subtest 'changes that concern a role indirectly' => sub {
 	$cluster->change("CREATE ROLE team; CREATE ROLE nested LOGIN PASSWORD 'x' IN ROLE team");
-	for my $sql ('ALTER DATABASE postgres OWNER TO team', 'GRANT reader TO team')
+	for my $sql ('ALTER DATABASE postgres OWNER TO team', 'GRANT reader TO team', 'CREATE ROLE division IN ROLE apps ROLE team')
 	{
 		my $report = $cluster->patient_client(2);
 		$report->ask('BEGIN; TABLE t');
