@@ -189,10 +189,11 @@ static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
 
 /*
  * M12: the invalid indexes of a former primary exist on no other node, but could still reject rows and take up names.  A table whose lock
- * is taken may have an index build in progress.
+ * is taken may have an index build in progress, or just a vacuum, so the next batch tries again.
  */
 static void drop_leftover_indexes(ReplayWorker *worker)
 {
+	bool is_done = true;
 	ListCell *cell;
 
 	begin_transaction(worker, "dropping invalid indexes");
@@ -201,12 +202,16 @@ static void drop_leftover_indexes(ReplayWorker *worker)
 	{
 		Oid table = atooid(lfirst(cell));
 
-		if (relation_is_replicated(table) && ConditionalLockRelationOid(table, ShareUpdateExclusiveLock))
+		if (!relation_is_replicated(table))
+			continue;
+		if (ConditionalLockRelationOid(table, ShareUpdateExclusiveLock))
 			replay_drop_invalid_indexes(table);
+		else
+			is_done = false;
 	}
 	PopActiveSnapshot();
 	worker_end_transaction();
-	worker->has_no_leftover_indexes = true;
+	worker->has_no_leftover_indexes = is_done;
 }
 
 /* Returns whether the queue is drained. */
