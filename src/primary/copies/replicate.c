@@ -89,7 +89,6 @@ static Oid find_schema(const char *name)
 	return schema;
 }
 
-/* Also checks what belongs to the object without being in a schema, such as constraints, triggers and a view's query. */
 /* A dump would attach such a partition again. */
 static void check_not_detaching(Oid relation)
 {
@@ -100,6 +99,7 @@ static void check_not_detaching(Oid relation)
 						errhint("Use ALTER TABLE ... DETACH PARTITION ... FINALIZE first.")));
 }
 
+/* Also checks what belongs to the object without being in a schema, such as constraints, triggers and a view's query. */
 static void check_object(const ObjectAddress *object)
 {
 	ListCell *cell;
@@ -108,7 +108,7 @@ static void check_object(const ObjectAddress *object)
 	if (object->classId == RelationRelationId)
 		check_not_detaching(object->objectId);
 	if (object->classId == RelationRelationId)
-		foreach (cell, find_inheritance_children(object->objectId, NoLock))
+		foreach (cell, find_inheritance_children_extended(object->objectId, false, NoLock, NULL, NULL))
 			if (!relation_is_replicated(lfirst_oid(cell)))
 				ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 								errmsg("cannot replicate table \"%s\" without its partition or child \"%s\"",
