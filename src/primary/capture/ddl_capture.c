@@ -682,6 +682,21 @@ static bool record_role_state(const Ddl *ddl)
 	return true;
 }
 
+static bool has_members(Oid role)
+{
+	return catalog_query("SELECT member FROM pg_auth_members WHERE roleid = $1::oid LIMIT 1",
+						 psprintf("%u", role)) != NIL;
+}
+
+static void note_new_members(const List *members)
+{
+	ListCell *cell;
+
+	foreach (cell, members)
+		login_changes_note(
+			has_members(get_rolespec_oid(lfirst(cell), false)) ? NULL : get_rolespec_name(lfirst(cell)));
+}
+
 /* Losing a group or a privilege on the database can concern any role.  A new membership can make a role and its members relayed ones. */
 static void note_login_changes(const Ddl *ddl)
 {
@@ -692,14 +707,16 @@ static void note_login_changes(const Ddl *ddl)
 	if (IsA(statement, AlterRoleStmt) && !changes_members((const AlterRoleStmt *) statement))
 		login_changes_note(get_rolespec_name(((const AlterRoleStmt *) statement)->role));
 	else if (IsA(statement, GrantRoleStmt) && ((const GrantRoleStmt *) statement)->is_grant)
-		foreach (cell, ((const GrantRoleStmt *) statement)->grantee_roles)
-			login_changes_note(
-				catalog_query("SELECT member FROM pg_auth_members WHERE roleid = $1::oid LIMIT 1",
-							  psprintf("%u", get_rolespec_oid(lfirst(cell), false))) == NIL
-					? get_rolespec_name(lfirst(cell))
-					: NULL);
-	else if ((statement_is_about_roles(statement) && !IsA(statement, CreateRoleStmt) &&
-			  !IsA(statement, AlterRoleSetStmt)) ||
+		note_new_members(((const GrantRoleStmt *) statement)->grantee_roles);
+	else if (IsA(statement, CreateRoleStmt))
+		foreach (cell, ((const CreateRoleStmt *) statement)->options)
+		{
+			const DefElem *option = lfirst(cell);
+
+			if (strcmp(option->defname, "rolemembers") == 0 || strcmp(option->defname, "adminmembers") == 0)
+				note_new_members((const List *) option->arg);
+		}
+	else if ((statement_is_about_roles(statement) && !IsA(statement, AlterRoleSetStmt)) ||
 			 IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt) ||
 			 IsA(statement, AlterDatabaseStmt) ||
 			 (IsA(statement, AlterOwnerStmt) &&
