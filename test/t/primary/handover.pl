@@ -155,6 +155,21 @@ subtest 'pacing after large transactions' => sub {
 	$job->await;
 };
 
+subtest 'pacing while replay is busy with one long statement' => sub {
+	my $primary = settled_primary();
+	my @others = $cluster->secondaries;
+	my $job = app_session($primary);
+	$job->ask('INSERT INTO slow VALUES (150)') for 1 .. 7;
+	settled_primary();
+	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
+	kill 'STOP', @replay;
+	$job->ask('INSERT INTO t VALUES (1)');
+	my @report;
+	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$others[0]"))[1] > 4000 });
+	cmp_ok($report[3], '<=', 1000, 'does not go by the backfill that preceded it');
+	kill 'CONT', @replay;
+};
+
 subtest 'a clock that is set back after a promotion' => sub {
 	settled_primary();
 	my ($next) = $cluster->secondaries;
