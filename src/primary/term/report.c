@@ -24,6 +24,8 @@
 /* A query's temporary files are deleted as soon as they have filled the disk, which is no reason for a switchover. */
 #define DISK_FULL_MS 1000
 #define LAG_SAMPLES 256
+#define REPLAY_STALL_MS 2000
+#define STALLED_COST_MAX_US 1000
 #define PROBE_INTERVAL_MS 30000
 #define PROBE_RETRY_MS 10000
 
@@ -82,6 +84,22 @@ static uint64 measure_lag_ms(uint64 queued, uint64 replayed, uint64 now)
 	return n > 0 ? now - samples[0].ms : 0;
 }
 
+/*
+ * M36: replay measures nothing during a long statement.  If a backfill came just before an index build, the cost of its batches would
+ * otherwise set the pace of all writers until the index is built.
+ */
+static uint64 transaction_cost_us(uint64 replayed, uint64 now)
+{
+	static uint64 position = 0;
+	static uint64 advanced_ms = 0;
+	uint64 cost_us = pg_atomic_read_u32(&primary_board->transaction_cost_us);
+
+	if (replayed != position)
+		advanced_ms = now;
+	position = replayed;
+	return now < advanced_ms + REPLAY_STALL_MS ? cost_us : Min(cost_us, STALLED_COST_MAX_US);
+}
+
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
@@ -101,7 +119,7 @@ NodeReport node_report_make(const TermView *view)
 		report.catch_up_ms =
 			replayed != 0 ? (queued - replayed) * pg_atomic_read_u32(&primary_board->slot_cost_us) / 1000
 						  : lag_ms;
-		report.transaction_us = pg_atomic_read_u32(&primary_board->transaction_cost_us);
+		report.transaction_us = transaction_cost_us(replayed, now);
 	}
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
 	else if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 ||
