@@ -63,6 +63,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->transaction_cost_us, 0);
 	pg_atomic_init_u64(&board->pace_us, 0);
 	pg_atomic_init_u64(&board->next_write_us, 0);
+	pg_atomic_init_u64(&board->next_bulk_us, 0);
 	pg_atomic_init_u64(&board->primary_seen_ms, 0);
 	pg_atomic_init_u32(&board->wants_probe, 0);
 	pg_atomic_init_u32(&board->index_build.table, InvalidOid);

@@ -160,6 +160,7 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 transaction_cost_us; /* and per transaction */
 	pg_atomic_uint64 pace_us;         /* the keeper: the interval between write transactions, or 0 (M36) */
 	pg_atomic_uint64 next_write_us;   /* backends: when the next one may begin */
+	pg_atomic_uint64 next_bulk_us;    /* backends: when the pauses after large transactions end */
 	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
 	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
 

@@ -885,19 +885,26 @@ static void note_local_change(const Ddl *ddl)
 	}
 }
 
-/* A DROP INDEX CONCURRENTLY of a replicated index that has yet to commit its first transaction, or NULL. */
-static Ddl *concurrent_drop = NULL;
+/* A concurrent DROP INDEX or DETACH PARTITION that has yet to commit its first transaction, or NULL. */
+static Ddl *uncommitted = NULL;
 
 /*
- * M12: that transaction makes the index invalid, and a later one stops enforcing it.  The statement can be canceled at any point, and
+ * M12: that transaction makes a dropped index invalid, and a later one stops enforcing it.  The statement can be canceled at any point, and
  * other nodes would then trust a unique index whose table gets duplicates.
  */
 void ddl_capture_xact_event(XactEvent event)
 {
-	Ddl *ddl = concurrent_drop;
+	Ddl *ddl = uncommitted;
 
-	concurrent_drop = NULL;
-	if (ddl == NULL || event != XACT_EVENT_PRE_COMMIT || !ddl->effects.drops_replicated)
+	uncommitted = NULL;
+	if (ddl == NULL || event != XACT_EVENT_PRE_COMMIT)
+		return;
+	if (ddl->named != PLACED_REPLICATED &&
+		(ddl->effects.drops_replicated || relation_is_replicated(ddl->table)))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("the table became replicated while the statement was waiting for it"),
+						errhint("Retry the statement.")));
+	if (!ddl->effects.drops_replicated)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	(void) term_begin_write(WHAT_IS_REFUSED);
@@ -916,8 +923,8 @@ static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryCon
 	prepare(ddl);
 	CommandCounterIncrement();
 	before = counts_of_catalogs();
-	if (ddl->is_concurrent && ddl->named == PLACED_REPLICATED && IsA(ddl->statement, DropStmt))
-		concurrent_drop = ddl;
+	if (ddl->is_concurrent && !IsA(ddl->statement, IndexStmt))
+		uncommitted = ddl;
 	MemoryContextSwitchTo(caller);
 	effects_observe(&ddl->effects, run, argument);
 	MemoryContextSwitchTo(ddl->effects.memory);
@@ -960,7 +967,7 @@ void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, vo
 	PG_FINALLY();
 	{
 		if (commits)
-			concurrent_drop = NULL;
+			uncommitted = NULL;
 		MemoryContextSwitchTo(commits ? CurTransactionContext : caller);
 		MemoryContextDelete(memory);
 	}

@@ -146,6 +146,10 @@ static void stay_on_this_node(bool is_application)
 {
 	bool may_write;
 
+	/* A transfer that is draining the writers may yet be given up, and the session must not stay read-only then. */
+	while (is_application && primary_active_term() != 0 && !term_bind_session())
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
 	if (is_application && !superuser() && gate_is_in_doubt())
 		may_write = false;
 	else

@@ -170,8 +170,8 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 		*position = part.slot;
 		n++;
 	}
-	if (n > 0 && start != 0 && !replay->has_ddl)
-		pacing_note_batch(metrics_clock_us() - begun_us, *position - start, n);
+	if (n > 0 && start != 0)
+		pacing_note_batch(metrics_clock_us() - begun_us, *position - start, replay->has_ddl ? 0 : n);
 	replay_queue_end(&scan);
 	UnregisterSnapshot(snapshot);
 	table_close(queue, NoLock);

@@ -25,8 +25,8 @@
 /* A transaction is large if it has several parts, or takes more CPU time than this. */
 #define SMALL_CPU_US 10000
 #define PAUSE_PER_PART_US 1000000
-/* One worker replays the work of all sessions, so this is about the number of bulk writers whose lag stays bounded. */
-#define PAUSE_PER_CPU 50
+/* One worker replays the work of all sessions, so their large transactions together get only a fraction of one CPU. */
+#define PAUSE_PER_CPU 4
 #define CPU_PAUSE_MAX_US 10000000
 #define SLEEP_MS 20
 #define SAMPLES 7
@@ -58,10 +58,10 @@ void pacing_note_batch(uint64 duration_us, uint64 n_slots, int n_transactions)
 	static uint32 per_slot[SAMPLES];
 	static uint32 per_transaction[SAMPLES];
 
-	Assert(n_transactions > 0);
+	Assert(n_slots > 0);
 	Assert(n_slots >= (uint64) n_transactions);
 	pg_atomic_write_u32(&primary_board->slot_cost_us, median_with(per_slot, duration_us / n_slots));
-	if (duration_us < LONG_BATCH_US)
+	if (n_transactions > 0 && duration_us < LONG_BATCH_US)
 		pg_atomic_write_u32(&primary_board->transaction_cost_us,
 							median_with(per_transaction, duration_us / (uint64) n_transactions));
 }
@@ -88,28 +88,30 @@ static uint64 cpu_time_us(void)
 	return (uint64) used.tv_sec * 1000000 + (uint64) used.tv_nsec / 1000;
 }
 
+/* Takes a place of that length in a queue, and returns when it begins.  If the queue reaches beyond "latest", it returns that instead. */
+static uint64 take_turn(pg_atomic_uint64 *queue_end_us, uint64 length_us, uint64 now, uint64 latest)
+{
+	uint64 end = pg_atomic_read_u64(queue_end_us);
+
+	while (end <= latest)
+		if (pg_atomic_compare_exchange_u64(queue_end_us, &end, Max(end, now) + length_us))
+			return Max(end, now);
+	return latest;
+}
+
 /* Unlike elapsed time, CPU time leaves out the waits for locks and for the client, which replay does not repeat. */
 void pacing_note_commit(uint64 n_parts)
 {
 	uint64 cpu_us = cpu_time_us() - begun_cpu_us;
-	uint64 pause_us =
-		cpu_us > SMALL_CPU_US ? Min(PAUSE_PER_CPU * (cpu_us - SMALL_CPU_US), CPU_PAUSE_MAX_US) : 0;
+	uint64 pause_us = cpu_us > SMALL_CPU_US ? Min(PAUSE_PER_CPU * cpu_us, CPU_PAUSE_MAX_US) : 0;
+	uint64 now = metrics_clock_us();
 
+	pause_until_us = now + pause_us;
+	if (pause_us > 0 && pg_atomic_read_u64(&primary_board->pace_us) != 0)
+		pause_until_us =
+			take_turn(&primary_board->next_bulk_us, pause_us, now, now + CPU_PAUSE_MAX_US) + pause_us;
 	if (n_parts > 1)
-		pause_us = Max(pause_us, n_parts * PAUSE_PER_PART_US);
-	pause_until_us = metrics_clock_us() + pause_us;
-}
-
-/* Returns when the caller may begin.  If the queue is longer than its longest wait, it takes no place in it. */
-static uint64 take_turn(uint64 pace_us, uint64 now)
-{
-	uint64 latest = now + QUEUE_MAX_US;
-	uint64 next = pg_atomic_read_u64(&primary_board->next_write_us);
-
-	while (next <= latest)
-		if (pg_atomic_compare_exchange_u64(&primary_board->next_write_us, &next, Max(next, now) + pace_us))
-			return next;
-	return latest;
+		pause_until_us = Max(pause_until_us, now + n_parts * PAUSE_PER_PART_US);
 }
 
 void pacing_wait(void)
@@ -121,7 +123,8 @@ void pacing_wait(void)
 	begun_cpu_us = cpu_time_us();
 	if (pace_us == 0 || MyProcPort == NULL)
 		return;
-	until = take_turn(pace_us, metrics_clock_us());
+	now = metrics_clock_us();
+	until = take_turn(&primary_board->next_write_us, pace_us, now, now + QUEUE_MAX_US);
 	until = Max(until, pause_until_us);
 	while ((now = metrics_clock_us()) + 1000 <= until && pg_atomic_read_u64(&primary_board->pace_us) != 0)
 	{

@@ -8,7 +8,7 @@
 
 #include "primary/term/report.h"
 
-/* For replay, after a batch of that many slots and transactions. */
+/* For replay, after a batch of that many slots and transactions.  A batch with DDL counts no transactions. */
 extern void pacing_note_batch(uint64 duration_us, uint64 n_slots, int n_transactions);
 /* For the primary's keeper.  Takes the report of the best successor, or of the one that a transfer is waiting for. */
 extern void pacing_follow(const NodeReport *successor, bool is_awaited);

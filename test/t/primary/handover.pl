@@ -147,7 +147,7 @@ subtest 'pacing after large transactions' => sub {
 		$cluster->wait_for('a backlog', sub { $job->ask('INSERT INTO t VALUES (1)'); (@report = split ' ', key($primary, "report/$id"))[2] > 4000 });
 	}
 	cmp_ok($report[3], '<', 400_000, 'they do not set the pace of small ones');
-	$job->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 500000) AS n');
+	$job->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 3000000) AS n');
 	$job->send('INSERT INTO t VALUES (3)');
 	my $pid = await_process($primary, "query ~ '^INSERT INTO t VALUES .3' AND now() > query_start + '1.5 s'");
 	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE pid = $pid"), 'active', 'their own session waits instead');
@@ -168,6 +168,33 @@ subtest 'pacing while replay is busy with one long statement' => sub {
 	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$others[0]"))[1] > 4000 });
 	cmp_ok($report[3], '<=', 1000, 'does not go by the backfill that preceded it');
 	kill 'CONT', @replay;
+};
+
+subtest 'a login with relay=off during a drain that is given up' => sub {
+	my $primary = settled_primary();
+	my ($successor) = $cluster->secondaries;
+	my ($open, $caller) = (app_session($primary), $cluster->patient_client($primary));
+	$open->ask('BEGIN; INSERT INTO t VALUES (1)');
+	$caller->ask("SET statement_timeout = '4s'");
+	$caller->send("SELECT paxos_transfer_primary($successor)");
+	$open->ask('SELECT pg_sleep(1.5)');
+	my $node = $cluster->node($primary);
+	my (undef, undef, $err) = $node->psql('postgres', "SELECT pg_sleep(3);\nINSERT INTO t VALUES (1);",
+		connstr => $node->connstr('postgres') . " user=app options='-c paxoskv.relay=off'");
+	is($caller->await->{state}, '57014', 'the transfer is canceled');
+	is($err, '', 'the session can write');
+	$open->ask('COMMIT');
+};
+
+subtest 'a job whose transactions contain DDL' => sub {
+	my $primary = settled_primary();
+	my ($other) = $cluster->secondaries;
+	my $job = app_session($primary);
+	for (1 .. 8) { $job->ask('INSERT INTO t VALUES (1)'); $cluster->query($other, 'SELECT paxos_sync()'); }
+	$job->ask("BEGIN; CREATE TABLE d$_ (n int); INSERT INTO slow VALUES (400); COMMIT") for 1 .. 24;
+	my @report;
+	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$other"))[1] > 3000 });
+	cmp_ok($report[2], '>=', 2000, 'counts as a backlog');
 };
 
 subtest 'a clock that is set back after a promotion' => sub {

@@ -88,4 +88,16 @@ interrupt('s.t', 'ALTER TABLE s.t DETACH PARTITION s.t1 CONCURRENTLY');
 like($cluster->try($primary, "SELECT paxos_replicate('s', '')")->{err}, qr/being detached/, 'a half-detached partition is not adopted');
 ok($cluster->try($primary, "ALTER TABLE s.t DETACH PARTITION s.t1 FINALIZE; SELECT paxos_replicate('s', '')")->{ok}, '... and the hint works');
 
+subtest 'a concurrent detach that waits for an adoption' => sub {
+	$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA r; CREATE TABLE r.t (a int) PARTITION BY LIST (a); '
+		  . 'CREATE TABLE r.t1 PARTITION OF r.t FOR VALUES IN (1); INSERT INTO r.t VALUES (1)');
+	my ($adopter, $detacher) = map { $cluster->patient_client($primary) } 1, 2;
+	$adopter->ask("BEGIN; SELECT paxos_replicate('r', '')");
+	$detacher->send('ALTER TABLE r.t DETACH PARTITION r.t1 CONCURRENTLY');
+	$cluster->wait_for('the detach', sub { $cluster->query($primary, 'SELECT 1 FROM pg_locks WHERE NOT granted') });
+	$adopter->ask('COMMIT');
+	is($detacher->await->{state}, '40001', 'fails');
+	is($cluster->query($primary, 'TABLE r.t'), 1, '... and leaves the partition attached');
+};
+
 done_testing();
