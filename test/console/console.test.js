@@ -513,6 +513,25 @@ pageTest(
 	startConsole,
 );
 
+pageTest("without paxos_health(), as in version 0.4.0, the badge still shows faults", "cluster", async (page) => {
+	const badge = (text) => page.locator("#health").getByText(text).waitFor();
+	await page.route("**/api/state", async (route) => {
+		const response = await route.fetch();
+		await route.fulfill({ response, body: (await response.text()).replaceAll('"paxos_health"', '"other"') });
+	});
+	try {
+		await badge("Connected");
+		await tool("pause", 3);
+		await badge("Degraded");
+		await tool("pause", 2);
+		await badge("No quorum");
+	} finally {
+		await tool("resume", "all");
+		await page.unrouteAll({ behavior: "wait" });
+	}
+	await badge("Healthy");
+});
+
 pageTest(
 	"a node is added, and the console finds it",
 	"cluster",
@@ -578,7 +597,7 @@ pageTest("primary mode leads with the successors, and blocked replay is not up t
 	const card = page.locator("main .card").first();
 	const shows = (pattern) => eventually(async () => pattern.test(await card.innerText()));
 	await page.sees("Healthy");
-	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last backup\s+None recorded/);
+	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last archived backup\s+No archive/);
 	await sql(2, "SELECT paxos_archive_report('nightly', 0, now() - interval '3 hours')");
 	await shows(/Last backup in nightly\s+3 h ago\s+Archive nightly\s+\d+ s ago/);
 	await sql(3, "ALTER SYSTEM SET paxoskv.max_apply_delay = -1", "SELECT pg_reload_conf()");

@@ -171,7 +171,16 @@ export class Cluster {
 		if (!this.best) return { text: "No node answers", tone: "bad" };
 		const verdict = this.verdictRows.at(0)?.verdict;
 		if (verdict) return { text: capitalized(verdict), tone: VERDICT_TONES[verdict] };
-		return { text: this.judge ? "Checking" : "Connected", tone: "" };
+		return this.judge ? { text: "Checking", tone: "" } : this.#healthWithoutVerdict();
+	}
+
+	/** @returns {Finding} what the nodes' status shows, which is never enough to call the cluster healthy */
+	#healthWithoutVerdict() {
+		if (this.status?.role === "unformed") return { text: "Not formed yet", tone: "warn" };
+		if (this.status?.role && !this.status.quorum) return { text: "No quorum", tone: "bad" };
+		if (this.status?.role && !this.leaderId) return { text: "Electing a leader", tone: "warn" };
+		const troubled = this.findings.some((finding) => finding.tone !== "");
+		return troubled ? { text: "Degraded", tone: "warn" } : { text: "Connected", tone: "" };
 	}
 
 	/**
@@ -234,6 +243,23 @@ export class Cluster {
 			const text = `The console is not connected to node ${id}, and shows what the others report. List it in --host.`;
 			findings.push({ text: server?.trouble ? `${text} (${server.label}: ${brief(server.trouble)})` : text, tone: "" });
 		}
+		for (const other of this.members) {
+			if (other.id > id && !down && !other.down && this.link(id, other.id) === "down")
+				findings.push({ text: `Nodes ${id} and ${other.id} cannot reach each other.`, tone: "warn" });
+		}
+		return findings;
+	}
+
+	/** @returns {Finding[]} the problems of this cluster's own shard, if there is no verdict to include them */
+	#shardFindings() {
+		if (!this.shard || this.judge) return [];
+		const { name, state, detail } = this.shard;
+		/** @type {Finding[]} */
+		const findings = [];
+		if (state === "detached")
+			findings.push({ text: `Shard ${name} is detached, and serves no keys until it is added again.`, tone: "bad" });
+		if (state === "removed") findings.push({ text: `Shard ${name} was removed from the store.`, tone: "warn" });
+		if (detail) findings.push({ text: `The worker of shard ${name} keeps failing: ${detail}`, tone: "warn" });
 		return findings;
 	}
 
@@ -243,7 +269,7 @@ export class Cluster {
 		const findings = this.verdictRows
 			.filter(({ problem }) => problem)
 			.map(({ verdict, problem, remedy }) => ({ text: problem, remedy, tone: VERDICT_TONES[verdict] }));
-		findings.push(...this.members.flatMap((member) => this.#memberFindings(member)));
+		findings.push(...this.#shardFindings(), ...this.members.flatMap((member) => this.#memberFindings(member)));
 		const { members, zones } = this.best?.samples ?? {};
 		for (const { node_id, wanted, waits_for } of members?.changes ?? [])
 			findings.push({

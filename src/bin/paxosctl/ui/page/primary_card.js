@@ -21,8 +21,8 @@ function age(seconds) {
 
 /** The cluster knows only of an archiver's base backups. */
 function backups() {
-	if (!archives.rows) return [fact("Last backup", "Unknown"), fact("Archive", "Unknown")];
-	if (archives.rows.length === 0) return [fact("Last backup", "None recorded"), fact("Archive", "None")];
+	if (!archives.rows) return [fact("Last archived backup", "Unknown")];
+	if (archives.rows.length === 0) return [fact("Last archived backup", "No archive")];
 	return archives.rows.flatMap(({ name, backup_age, report_age }) => [
 		fact(`Last backup in ${visible(name, 30)}`, age(backup_age)),
 		fact(`Archive ${visible(name, 30)}`, age(report_age)),
