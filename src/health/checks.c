@@ -133,6 +133,10 @@ static void check_member(Checker *checker)
 	const NodeEvidence *node = checker->node;
 	const char *trouble = node->status->trouble;
 
+	/* If this node's own consensus worker is stuck, the others have not been asked. */
+	if (!checker->health.is_current &&
+		find_node(checker->evidence, checker->evidence->status.node_id) == NULL)
+		return;
 	if (!node->answers)
 		report(checker, DEGRADED,
 			   psprintf("Node %u does not answer%s%s.", node->id, trouble[0] != '\0' ? ": " : "", trouble),
@@ -269,6 +273,12 @@ static void check_replay(Checker *checker)
 	else if (has_fact(node->id, NODE_PROGRESS, "failing"))
 		report(checker, DEGRADED, psprintf("Replay on node %u is retrying after an error.", node->id),
 			   see_error);
+	/* The lag starts at zero after a restart, however long the backlog is. */
+	else if (progress.catch_up_ms > Max(REPLAY_LAG_MS, progress.lag_ms))
+		report(checker, DEGRADED,
+			   psprintf("Replay on node %u needs about %u s to catch up.", node->id,
+						(unsigned int) (progress.catch_up_ms / 1000)),
+			   "Wait for it, or reduce the load on that node.");
 	else if (progress.lag_ms >= REPLAY_LAG_MS)
 		report(checker, DEGRADED, psprintf("Replay on node %u is %u s behind.", node->id, seconds),
 			   "Reduce the load on that node, or wait for a large transaction to be replayed.");

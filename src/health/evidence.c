@@ -20,10 +20,10 @@
 #define PATIENCE_MIN_MS 500
 #define POLL_MS 10
 
-/* The election timeout is the administrator's statement of how slow the network can be. */
+/* A round trip may take a third of the election timeout.  A follower's read can take two (R1), and wait for an earlier round (R2). */
 uint64 health_patience_ms(void)
 {
-	return (uint64) Max(PATIENCE_MIN_MS, paxoskv_election_timeout / 2);
+	return (uint64) Max(PATIENCE_MIN_MS, paxoskv_election_timeout);
 }
 
 bool health_try_lock_keys(void)

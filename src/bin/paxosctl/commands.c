@@ -135,9 +135,9 @@ const struct command commands[] = {
 	 "at the SQL port of a listed node.",
 	 run_ui},
 	{"health", "", 0, 0, 0, COMPLETE_NOTHING, "show whether clients are served, and would be after a failure",
-	 "Prints the verdict of paxos_health(), and each problem with its remedy. If a node\n"
-	 "says \"unavailable\", the next one in --host is asked. The exit status is 0 if the\n"
-	 "verdict is \"healthy\", 1 if it is not, and 2 if no node gives one.",
+	 "Prints the verdict of paxos_health(), and each problem with its remedy. The exit\n"
+	 "status is 0 if all nodes in --host that answer say \"healthy\", 1 if one does not,\n"
+	 "and 2 if none answers.",
 	 run_health},
 	{"status", "", 0, 0, ONE(OPTION_LONG), COMPLETE_NOTHING, "show the status of each node listed in --host",
 	 "If a schema is replicated, primary_id, replay_lag and replay_error are shown too.\n"

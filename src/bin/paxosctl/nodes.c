@@ -202,7 +202,10 @@ static bool has_verdict(const PGresult *rows, const char *verdict)
 	return PQntuples(rows) > 0 && strcmp(PQgetvalue(rows, 0, 0), verdict) == 0;
 }
 
-/* A node that is cut off cannot tell whether the others are serving, so its answer counts only if there is no better one. */
+/*
+ * A node that is cut off cannot tell whether the others are serving, so "degraded" overrides its "unavailable".  "healthy" overrides
+ * nothing, because some faults show only on the node that has them, such as a wrong password for another shard.
+ */
 enum exit_status run_health(struct session *session, const struct arguments *arguments)
 {
 	static const struct statement health = {.query = {.text = "SELECT * FROM @paxos_health()"}};
@@ -210,13 +213,18 @@ enum exit_status run_health(struct session *session, const struct arguments *arg
 	enum exit_status status;
 	PGresult *best = NULL;
 
-	for (int i = 0; i < connection->n_nodes && (best == NULL || has_verdict(best, "unavailable")); i++)
+	for (int i = 0; i < connection->n_nodes && !has_verdict(best, "degraded"); i++)
 	{
 		PGresult *rows;
 
 		connection_pin(connection, i);
 		if ((rows = request(session, arguments, &health, &status)) == NULL)
 			continue;
+		if (best != NULL && has_verdict(rows, "healthy"))
+		{
+			PQclear(rows);
+			continue;
+		}
 		PQclear(best);
 		best = rows;
 	}

@@ -8,7 +8,7 @@ use PaxosKV::Ctl;
 use PaxosKV::Health;
 use Test::More;
 
-my $cluster = PaxosKV::Cluster->new(nodes => 3, faults => [ 1 .. 3 ]);
+my $cluster = PaxosKV::Cluster->new(nodes => 3, faults => [ 1 .. 3 ], links => 1);
 my $ctl = PaxosKV::Ctl->new($cluster, 3, 1);
 
 sub reports { my ($pattern, $name) = @_; return comes_to_report($cluster, 1, $pattern, $name); }
@@ -24,6 +24,11 @@ comes_to_be_healthy($cluster, $_, "node $_ finds a new cluster healthy") for $cl
 ctl_says(0, 'healthy', 'so does paxosctl');
 $cluster->query(1, 'SELECT paxos_transfer_leader(1)');
 
+$cluster->cut([ 2, 3 ]);
+reports('degraded 2 node .* peer', 'two other nodes that cannot reach each other');
+$cluster->cut;
+recovers();
+
 $cluster->pause(3);
 unlike(health_of($cluster, 1), qr/^healthy/, 'a frozen node is noticed by the very next call');
 reports('degraded 3 node Node 3 does not answer', '... and named');
@@ -31,6 +36,12 @@ reports('degraded quorum .* 2 of 3 voters', '... with the consequence');
 $cluster->pause(2);
 like(health_of($cluster, 1), qr/^unavailable\|1\|service/, 'so is the loss of the majority');
 $cluster->resume($_) for 2, 3;
+recovers();
+
+my $worker = $cluster->worker_pid(3, 'consensus');
+kill 'STOP', $worker;
+like(health_of($cluster, 3), qr/\Aunavailable\|3\|service.*\z/, 'a node whose consensus worker is frozen does not blame the others');
+kill 'CONT', $worker;
 recovers();
 
 $cluster->fault(3, 'free 100000000', 'room ENOSPC pgsql_tmp_log');
@@ -55,6 +66,10 @@ ctl_says(1, 'degraded', 'paxosctl goes on to a node that serves');
 $release->();
 recovers();
 
+$cluster->new_server(4);
+comes_to_report($cluster, 4, 'unavailable 4 service .*joining', 'a server that has not joined');
+is((PaxosKV::Ctl->new($cluster, @$_)->run('health'))[0], 1, "paxosctl does not hide it among hosts @$_") for [ 4, 1 ], [ 1, 4 ];
+
 $cluster->node(3)->append_conf('postgresql.conf', "max_worker_processes = 4\nmax_connections = 5");
 $cluster->stop(3);
 $cluster->start(3);
@@ -65,8 +80,6 @@ reports('degraded 3 connections', 'no connection slots');
 kill 'TERM', ($cluster->node(3)->pid_file)[0];
 reports('degraded 3 node .* shutting down', 'a smart shutdown');
 
-$cluster->new_server(4);
-comes_to_report($cluster, 4, 'unavailable 4 service .*joining', 'a server that has not joined');
 $cluster->kill($_) for 2, 3;
 ctl_says(1, 'unavailable', 'paxosctl without a majority');
 $cluster->kill(1);

@@ -54,6 +54,18 @@ reports("degraded $secondary workers .* stuck", 'a stuck worker');
 kill 'CONT', @workers;
 recovers();
 
+$cluster->as_app(<<"SQL");
+CREATE TABLE slow (a int);
+CREATE FUNCTION slowly(int) RETURNS int IMMUTABLE LANGUAGE sql
+	AS \$\$ SELECT \$1 FROM pg_sleep(0.2 * (current_setting('paxoskv.node_id') = '$secondary')::int) \$\$;
+CREATE INDEX ON slow (slowly(a));
+SQL
+$cluster->stop($secondary);
+$cluster->as_app("INSERT INTO slow VALUES (1);\n" x 60);
+$cluster->start($secondary);
+reports("degraded $secondary replay .* to catch up", 'the backlog of a node that has just restarted');
+recovers();
+
 # This bypasses the capture, so that only the primary has the row.
 $cluster->query($primary, <<'SQL');
 BEGIN;
