@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "storage/proc.h"
 
 #include "consensus/consensus.h"
@@ -70,6 +71,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_LOG_FULL;
 	else if (consensus->admission != ADMIT)
 		vitals |= VITAL_REFUSES_CALLS;
+	if (DefaultXactReadOnly)
+		vitals |= VITAL_READ_ONLY;
 	if (consensus->sync_overdue)
 		vitals |= VITAL_LOG_HANGS;
 	if (apply_lags(consensus) || slow_disk_lags(consensus))

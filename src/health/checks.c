@@ -185,6 +185,9 @@ static void check_vitals(Checker *checker)
 					   (HealthProblem){DEGRADED, node->id, vital_checks[i].check,
 									   psprintf("Node %u %s.", node->id, vital_checks[i].problem),
 									   vital_checks[i].remedy});
+	if ((node->vitals & VITAL_READ_ONLY) != 0 && node->status->voter)
+		report(checker, DEGRADED, psprintf("Sessions on node %u are read-only by default.", node->id),
+			   "Turn off default_transaction_read_only in its configuration, or set it only for some roles.");
 	if ((node->vitals & VITAL_HAS_DETAIL) != 0 &&
 		(node->vitals & (VITAL_REFUSES_CALLS | VITAL_LOG_FULL)) == 0)
 		report(checker, DEGRADED,

@@ -28,7 +28,8 @@ typedef enum Vital
 	VITAL_DATA_DISK_LOW = 1 << 12,
 	VITAL_WORKER_SLOTS_LOW = 1 << 13,
 	VITAL_CONNECTIONS_LOW = 1 << 14,
-	VITAL_CONNECTIONS_FULL = 1 << 15
+	VITAL_CONNECTIONS_FULL = 1 << 15,
+	VITAL_READ_ONLY = 1 << 16
 } Vital;
 
 /* All times are by clock_ms(). */

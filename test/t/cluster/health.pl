@@ -29,6 +29,11 @@ reports('degraded 2 node .* peer', 'two other nodes that cannot reach each other
 $cluster->cut;
 recovers();
 
+$cluster->query(3, 'ALTER SYSTEM SET default_transaction_read_only = on; SELECT pg_reload_conf()');
+reports('degraded 3 node .*default_transaction_read_only', 'a node whose sessions cannot write');
+$cluster->query(3, 'ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf()');
+recovers();
+
 $cluster->pause(3);
 unlike(health_of($cluster, 1), qr/^healthy/, 'a frozen node is noticed by the very next call');
 reports('degraded 3 node Node 3 does not answer', '... and named');
