@@ -148,11 +148,17 @@ subtest 'pacing after large transactions' => sub {
 	}
 	cmp_ok($report[3], '<', 400_000, 'they do not set the pace of small ones');
 	$job->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 3000000) AS n');
-	$job->send('INSERT INTO t VALUES (3)');
-	my $pid = await_process($primary, "query ~ '^INSERT INTO t VALUES .3' AND now() > query_start + '1.5 s'");
+	$job->send('BEGIN; INSERT INTO t VALUES (3)');
+	my $pid = await_process($primary, "query ~ '^(BEGIN; )?INSERT INTO t VALUES .3' AND now() > query_start + '1.5 s'");
 	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE pid = $pid"), 'active', 'their own session waits instead');
-	kill 'CONT', @replay;
 	$job->await;
+	my $bulk = app_session($primary);
+	$bulk->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 3000000) AS n');
+	$bulk->send('INSERT INTO t VALUES (-1)');
+	$job->ask($_) for 'COMMIT', 'INSERT INTO t VALUES (4)';
+	is($cluster->query($primary, 'SELECT count(*) FROM t WHERE n = -1'), 0, '... but only once, and then overtakes a bulk writer');
+	kill 'CONT', @replay;
+	$bulk->await;
 };
 
 subtest 'pacing while replay is busy with one long statement' => sub {

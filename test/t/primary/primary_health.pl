@@ -66,6 +66,20 @@ $cluster->start($secondary);
 reports("degraded $secondary replay .* to catch up", 'the backlog of a node that has just restarted');
 recovers();
 
+# The table has enough pages for its index to be built beside replay, and that build waits for the reader's snapshot.
+$cluster->as_app(<<'SQL');
+CREATE TABLE large (a int, b char(800)) WITH (fillfactor = 10);
+INSERT INTO large SELECT n, '' FROM generate_series(1, 1200) AS n;
+SQL
+$reader = $cluster->patient_client($secondary);
+$reader->ask($_) for 'SELECT paxos_sync()', 'BEGIN ISOLATION LEVEL REPEATABLE READ', 'SELECT 1';
+$cluster->as_app('CREATE UNIQUE INDEX CONCURRENTLY ON large (a)');
+$cluster->wait_for('the index builder',
+	sub { $cluster->query($secondary, "SELECT count(*) FROM pg_stat_progress_create_index WHERE phase = 'waiting for old snapshots'") });
+reports("degraded $secondary replay .* behind", 'a node that cannot take over until it has built a unique index');
+$reader->ask('COMMIT');
+recovers();
+
 # This bypasses the capture, so that only the primary has the row.
 $cluster->query($primary, <<'SQL');
 BEGIN;
