@@ -100,6 +100,21 @@ static uint64 transaction_cost_us(uint64 replayed, uint64 now)
 	return now < advanced_ms + REPLAY_STALL_MS ? cost_us : Min(cost_us, STALLED_COST_MAX_US);
 }
 
+/* Replay goes on beside the build of a unique index, but the node cannot claim the term until it is done (M26). */
+static uint64 unique_index_lag_ms(uint64 now)
+{
+	static uint64 since_ms = 0;
+
+	if (pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0)
+	{
+		since_ms = 0;
+		return 0;
+	}
+	if (since_ms == 0)
+		since_ms = now;
+	return Max(now - since_ms, REPORTED_LAG_MIN_MS);
+}
+
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
@@ -108,23 +123,24 @@ NodeReport node_report_make(const TermView *view)
 	uint64 queued;
 	uint64 replayed;
 	uint64 lag_ms;
+	uint64 index_lag_ms;
 
 	pg_atomic_write_u64(&paxos_shared->state.vitals.term_keeper_ms, now);
 	pg_read_barrier();
 	queued = pg_atomic_read_u64(&primary_board->queued_slot);
 	replayed = term_is_ours() ? queued : pg_atomic_read_u64(&primary_board->replayed_slot);
+	index_lag_ms = unique_index_lag_ms(now);
 	if ((lag_ms = measure_lag_ms(queued, replayed, now)) >= REPORTED_LAG_MIN_MS)
 	{
-		report.lag_ms = lag_ms;
+		report.lag_ms = Max(lag_ms, index_lag_ms);
 		report.catch_up_ms =
 			replayed != 0 ? (queued - replayed) * pg_atomic_read_u32(&primary_board->slot_cost_us) / 1000
 						  : lag_ms;
 		report.transaction_us = transaction_cost_us(replayed, now);
 	}
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
-	else if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 ||
-			 !primary_worker_is_running(PRIMARY_REPLAY))
-		report.lag_ms = REPORTED_LAG_MIN_MS;
+	else if (index_lag_ms != 0 || !primary_worker_is_running(PRIMARY_REPLAY))
+		report.lag_ms = Max(index_lag_ms, REPORTED_LAG_MIN_MS);
 	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
 		report.ready_slot = queued > replayed ? replayed : applied;
 	return report;
