@@ -133,4 +133,6 @@ void pacing_wait(void)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
+	/* The wakeups of a long pause take enough CPU time to make a small transaction count as large. */
+	begun_cpu_us = cpu_time_us();
 }
