@@ -27,6 +27,8 @@
 #define PAUSE_PER_PART_US 1000000
 /* One worker replays the work of all sessions, so their large transactions together get only a fraction of one CPU. */
 #define PAUSE_PER_CPU 4
+/* A medium transaction must not wait for seconds behind a bulk job.  This is also how many bulk writers the queue can hold. */
+#define QUEUE_PER_PAUSE 12
 #define CPU_PAUSE_MAX_US 10000000
 #define SLEEP_MS 20
 #define SAMPLES 7
@@ -108,8 +110,9 @@ void pacing_note_commit(uint64 n_parts)
 
 	pause_until_us = now + pause_us;
 	if (pause_us > 0 && pg_atomic_read_u64(&primary_board->pace_us) != 0)
-		pause_until_us =
-			take_turn(&primary_board->next_bulk_us, pause_us, now, now + CPU_PAUSE_MAX_US) + pause_us;
+		pause_until_us = take_turn(&primary_board->next_bulk_us, pause_us, now,
+								   now + Min(QUEUE_PER_PAUSE * pause_us, CPU_PAUSE_MAX_US)) +
+						 pause_us;
 	if (n_parts > 1)
 		pause_until_us = Max(pause_until_us, now + n_parts * PAUSE_PER_PART_US);
 }
