@@ -100,4 +100,17 @@ subtest 'a concurrent detach that waits for an adoption' => sub {
 	is($cluster->query($primary, 'TABLE r.t'), 1, '... and leaves the partition attached');
 };
 
+subtest 'concurrent DDL that locks no plain table' => sub {
+	$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA h; CREATE TABLE h.t (a int) PARTITION BY HASH (a); '
+		  . 'CREATE TABLE h.t1 PARTITION OF h.t FOR VALUES WITH (MODULUS 1, REMAINDER 0) PARTITION BY LIST (a); '
+		  . 'CREATE TABLE h.t11 PARTITION OF h.t1 DEFAULT; INSERT INTO h.t VALUES (1); CREATE MATERIALIZED VIEW h.v AS SELECT 1 AS a');
+	my ($adopter, $client) = map { $cluster->patient_client($primary) } 1, 2;
+	is($adopter->ask("BEGIN; SELECT paxos_replicate('h', '')")->{state}, '00000', 'an adoption has made its checks');
+	$client->ask($_)
+	  for 'SET lock_timeout = 100', 'ALTER TABLE h.t DETACH PARTITION h.t1 CONCURRENTLY', 'CREATE INDEX CONCURRENTLY i ON h.v (a)';
+	$adopter->ask('COMMIT');
+	is($cluster->query($primary, 'TABLE h.t'), 1, '... and holds off the detach of a partitioned partition');
+	is($cluster->query($primary, "SELECT to_regclass('h.i')"), '', '... and an index build on a materialized view');
+};
+
 done_testing();
