@@ -289,12 +289,17 @@ static void replace_history(void)
 	history_is_passive = false;
 }
 
-/* Waits for the transactions that are writing, and holds off new ones until we commit. */
+/*
+ * Waits for the transactions that are writing, and holds off new ones until we commit.  A refresh, a concurrent index build or a
+ * concurrent detach need not lock any plain table.
+ */
 static void capture_tables(const List *schemas)
 {
+	List *others =
+		list_concat(relations_in(schemas, RELKIND_MATVIEW), relations_in(schemas, RELKIND_PARTITIONED_TABLE));
 	ListCell *cell;
 
-	lock_all(relations_in(schemas, RELKIND_RELATION), ShareRowExclusiveLock);
+	lock_all(list_concat(others, relations_in(schemas, RELKIND_RELATION)), ShareRowExclusiveLock);
 	foreach (cell, relations_in(schemas, RELKIND_RELATION))
 		capture_trigger_ensure(lfirst_oid(cell));
 	/* The snapshot has what this transaction has written so far. */
