@@ -11,20 +11,19 @@
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
-#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/pidfile.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "primary/objects.h"
 #include "primary/term/cron.h"
 #include "primary/term/term.h"
+#include "shared/vitals.h"
 
 #define POLL_MS 500
 
@@ -50,21 +49,6 @@ static bool may_run_jobs(void)
 	return is_bound;
 }
 
-/* A SIGTERM that arrived while the launcher was connecting is hidden from us, and the shutdown would wait forever. */
-static bool server_is_stopping(void)
-{
-	FILE *file = AllocateFile("postmaster.pid", "r");
-	char line[MAXPGPATH];
-	bool found = false;
-
-	if (file == NULL)
-		return false;
-	while (!found && fgets(line, sizeof(line), file) != NULL)
-		found = strcmp(line, PM_STATUS_STOPPING "\n") == 0;
-	FreeFile(file);
-	return found;
-}
-
 /* The launcher's own handler of SIGTERM only sets a flag for its main loop. */
 static void wait_for_promotion(void)
 {
@@ -84,6 +68,7 @@ static void wait_for_promotion(void)
 						 compat_wait_event("PaxoskvPrimary"));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
+		/* A SIGTERM that arrived while the launcher was connecting is hidden from us, and the shutdown would wait forever. */
 		if (server_is_stopping())
 			proc_exit(1);
 		AcceptInvalidationMessages();

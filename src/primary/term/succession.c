@@ -153,9 +153,8 @@ static void warn_of_relay(uint32 node_id)
 /* G9: otherwise a preferred leader would ask for the term back at once. */
 static void override_preferences(uint32 node_id)
 {
-	MembersView *view = palloc(sizeof(MembersView));
+	const MembersView *view = members();
 
-	client_copy_members(view);
 	if (preference_is_outranked(&view->declared, &view->config, node_id))
 		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
 }
