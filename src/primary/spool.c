@@ -183,6 +183,7 @@ static struct
 	uint64 in_file;
 	uint64 length;
 	List *marks;
+	bool has_ddl;
 } spool;
 
 /* A part leaves room in its command for the transaction's keys. */
@@ -248,6 +249,11 @@ void spool_write(const char *bytes, Size length)
 		bytes += piece;
 		length -= piece;
 	}
+}
+
+bool spool_has_ddl(void)
+{
+	return spool.has_ddl;
 }
 
 uint64 spool_length(void)
@@ -437,6 +443,7 @@ void history_write(const char *step, Size length)
 
 void history_record(enum step_kind kind, const List *fields)
 {
+	spool.has_ddl |= kind == STEP_DDL;
 	step_send(history_write, kind, fields);
 }
 

@@ -49,6 +49,8 @@ extern void steps_cut(StringInfo pending, const char *bytes, Size length, StepVi
 
 extern void spool_write(const char *bytes, Size length);
 extern uint64 spool_length(void);
+/* This also counts DDL that a subtransaction has rolled back. */
+extern bool spool_has_ddl(void);
 /* Returns the number of parts, and one of them, which is valid until the next call. */
 extern uint64 spool_parts(void);
 extern const char *spool_part(uint64 number, uint32 *length);

@@ -60,10 +60,14 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->analyze_requests, 0);
 	pg_atomic_init_u64(&board->sequence_readings, 0);
 	pg_atomic_init_u32(&board->slot_cost_us, 0);
-	pg_atomic_init_u32(&board->transaction_cost_us, 0);
-	pg_atomic_init_u64(&board->pace_us, 0);
-	pg_atomic_init_u64(&board->next_write_us, 0);
-	pg_atomic_init_u64(&board->next_bulk_us, 0);
+	pg_atomic_init_u32(&board->replaying_class, PACE_SMALL);
+	pg_atomic_init_u32(&board->is_paced, 0);
+	for (int i = 0; i < PACE_CLASSES; i++)
+	{
+		pg_atomic_init_u32(&board->paces[i].cost_us, 0);
+		pg_atomic_init_u64(&board->paces[i].spent, 0);
+		pg_atomic_init_u64(&board->paces[i].credit, 0);
+	}
 	pg_atomic_init_u64(&board->primary_seen_ms, 0);
 	pg_atomic_init_u32(&board->wants_probe, 0);
 	pg_atomic_init_u32(&board->index_build.table, InvalidOid);

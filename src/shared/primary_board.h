@@ -91,6 +91,23 @@ typedef enum PrimaryWorker
 #define DIVERGED_IN_COMPARISON 1u
 #define DIVERGED_IN_REPLAY 2u /* also cleared if the step succeeds after all */
 
+/* M36: transactions are paced by class.  The unit of the two in the middle is 32 kB, and that of the others is a transaction. */
+typedef enum PaceClass
+{
+	PACE_SMALL,
+	PACE_MEDIUM,
+	PACE_BULK,
+	PACE_DDL,
+	PACE_CLASSES
+} PaceClass;
+
+typedef struct Pace
+{
+	pg_atomic_uint32 cost_us; /* replay: how long a unit typically takes */
+	pg_atomic_uint64 spent;   /* backends add what they have committed, */
+	pg_atomic_uint64 credit;  /* and wait until the keeper has raised this to the sum */
+} Pace;
+
 #define MOVED_SEQUENCES_MAX 512
 
 /* Sequences that have advanced since a command last carried them (M19). */
@@ -156,11 +173,10 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 analyze_requests;  /* a new term or copy adds one, and the analyzer resets it */
 	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
 
-	pg_atomic_uint32 slot_cost_us;        /* replay: how long it typically takes per slot of the log, */
-	pg_atomic_uint32 transaction_cost_us; /* and per transaction */
-	pg_atomic_uint64 pace_us;         /* the keeper: the interval between write transactions, or 0 (M36) */
-	pg_atomic_uint64 next_write_us;   /* backends: when the next one may begin */
-	pg_atomic_uint64 next_bulk_us;    /* backends: when the pauses after large transactions end */
+	pg_atomic_uint32 slot_cost_us;    /* replay: how long it typically takes per slot of the log */
+	pg_atomic_uint32 replaying_class; /* replay: the PaceClass of its current transaction so far */
+	pg_atomic_uint32 is_paced;        /* the keeper: commits need credit (M36) */
+	Pace paces[PACE_CLASSES];
 	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
 	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
 

@@ -47,6 +47,7 @@ static struct
 {
 	struct steps_key key;
 	uint64 submitted_ms;
+	uint64 bytes;
 	const CommitExtension *extension;
 	bool adopts;
 	bool compresses;
@@ -310,7 +311,6 @@ static const char *submit_leading_parts(uint32 *length)
 	uint64 n_parts = spool_parts();
 	const char *last;
 
-	pacing_note_commit(n_parts);
 	if (n_parts > 1)
 		(void) pg_atomic_exchange_u32(&primary_own_backend()->has_parts, 1);
 	for (uint64 i = 0; i + 1 < n_parts; i++)
@@ -362,7 +362,8 @@ static void commit_through_log(void)
 	warn_if_irreplaceable();
 	xact.key = (struct steps_key){.term = term_of_transaction(),
 								  .transaction = pg_atomic_add_fetch_u64(&primary_board->transactions, 1)};
-	xact.compresses = spool_length() >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
+	xact.bytes = spool_length();
+	xact.compresses = xact.bytes >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
 	(void) GetTopTransactionId();
 	last = submit_leading_parts(&length);
 	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */
@@ -445,6 +446,7 @@ static void end_transaction(bool is_commit)
 		/* A cancel request that came too late must not be reported as the failure of this COMMIT. */
 		if (statement_nesting == 0)
 			QueryCancelPending = false;
+		pacing_note_commit(xact.bytes, spool_has_ddl());
 		RESUME_INTERRUPTS();
 	}
 	term_end_write();

@@ -103,17 +103,25 @@ void replay_lock_for_life(void)
 
 /* ---------------------------------------------------------------- one transaction */
 
+static void replay_paced_step(void *replay, enum step_kind kind, const char *payload, uint32 length)
+{
+	pacing_note_step(kind, length);
+	replay_step(replay, kind, payload, length);
+}
+
 static void replay_transaction(StepReplay *replay, Relation queue, const QueuedPart *last)
 {
 	Assert(last->is_last);
-	parts_cut_through(queue, last->previous, &replay->pending, replay_step, replay);
-	parts_cut_one(last, &replay->pending, replay_step, replay);
+	pacing_begin_replay();
+	parts_cut_through(queue, last->previous, &replay->pending, replay_paced_step, replay);
+	parts_cut_one(last, &replay->pending, replay_paced_step, replay);
 	replay_end_stream(replay);
 	simple_heap_delete(queue, unconstify(ItemPointerData *, &last->tid));
 	replay_queue_remove(queue, last->previous);
 	if (replay->sweep_slot != 0)
 		replay_queue_sweep(queue, 0, replay->sweep_slot);
 	replay->sweep_slot = 0;
+	pacing_end_replay();
 }
 
 /* ---------------------------------------------------------------- one batch */
@@ -171,7 +179,7 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 		n++;
 	}
 	if (n > 0 && start != 0)
-		pacing_note_batch(metrics_clock_us() - begun_us, *position - start, replay->has_ddl ? 0 : n);
+		pacing_note_batch(metrics_clock_us() - begun_us, *position - start);
 	replay_queue_end(&scan);
 	UnregisterSnapshot(snapshot);
 	table_close(queue, NoLock);

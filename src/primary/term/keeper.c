@@ -61,7 +61,7 @@ typedef struct Keeper
 	uint64 described_stop_slot;
 	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
 	NodeReport report;
-	char published_report[128];
+	char published_report[192];
 	uint64 reported_ms;
 	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
 	uint32 successor; /* the node to which a transfer has been requested, or 0 */
@@ -686,7 +686,7 @@ static void end_term_at_exit(int code, Datum argument)
 {
 	primary_end_term();
 	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
-	pg_atomic_write_u64(&primary_board->pace_us, 0);
+	pg_atomic_write_u32(&primary_board->is_paced, 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, 0);
 	pg_atomic_write_u64(&primary_board->expired_renewal, 0);
 }

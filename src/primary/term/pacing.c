@@ -1,141 +1,186 @@
 /*
- * pacing.c - admits write transactions at the rate at which the best successor replays them.
+ * pacing.c - acknowledges commits at the rate at which the best successor replays them.
  *
  * A fixed delay would depend on the number of clients, and one that grows with the lag would stop the application after a long index build.
- * The rate therefore stays between half and twice that of replay, and equals it when replay has TARGET_MS of work left.
+ * So replay measures what each class of transaction costs, and the primary's keeper hands out credit at a rate that follows from that.
  *
- * That rate is the one for small transactions.  A session that commits a large one pauses instead, so that it bears the lag that it causes.
+ * A transaction pays after it has committed and released its locks.  Only then is its class known, and a job cannot escape by reconnecting.
+ * Each class has its own queue, so that small transactions never wait behind a bulk load or a migration.
  */
 #include "postgres.h"
 
-#include <time.h>
-
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/latch.h"
+#include "utils/memutils.h"
 
 #include "pg_compat.h"
+#include "client/command.h"
 #include "primary/term/pacing.h"
 #include "shared/metrics.h"
 
 #define TARGET_MS 4000
-#define TRANSFER_SLOWDOWN 4
-#define QUEUE_MAX_US 1000000
-/* Replay ends a batch well before this, unless a single transaction takes long. */
-#define LONG_BATCH_US 250000
-/* A transaction is large if it has several parts, or takes more CPU time than this. */
-#define SMALL_CPU_US 10000
-#define PAUSE_PER_PART_US 1000000
-/* One worker replays the work of all sessions, so their large transactions together get only a fraction of one CPU. */
-#define PAUSE_PER_CPU 4
-/* A medium transaction must not wait for seconds behind a bulk job.  This is also how many bulk writers the queue can hold. */
-#define QUEUE_PER_PAUSE 12
-#define CPU_PAUSE_MAX_US 10000000
+#define MEDIUM_BYTES (32 * 1024)
+/* Replay is this many times faster than a class at most.  The shares of all classes must add up to less than one. */
+#define SMALL_SLOWDOWN_MAX 2.0
+#define SLOWDOWN_MAX 8.0
+#define TRANSFER_SLOWDOWN 4.0
+/* Credit is counted in these fractions of a unit, because a unit may take longer than a turn of the keeper. */
+#define CREDIT_PER_UNIT 65536
 #define SLEEP_MS 20
-#define SAMPLES 7
+#define SAMPLES 16
 
-static uint64 begun_cpu_us = 0;
-static uint64 pause_until_us = 0; /* applies only while writers are paced */
+typedef struct Sample
+{
+	uint64 duration_us;
+	uint64 units;
+} Sample;
+
+static PaceClass classify(uint64 bytes, bool has_ddl)
+{
+	if (has_ddl)
+		return PACE_DDL;
+	return bytes < MEDIUM_BYTES ? PACE_SMALL : bytes < STEPS_PART_BYTES_MAX ? PACE_MEDIUM : PACE_BULK;
+}
+
+static uint64 units_of(PaceClass kind, uint64 bytes)
+{
+	return kind == PACE_MEDIUM || kind == PACE_BULK ? bytes / MEDIUM_BYTES : 1;
+}
 
 /* ---------------------------------------------------------------- on a secondary */
 
-static int compare_samples(const void *a, const void *b)
+static struct
 {
-	return (*(const uint32 *) a > *(const uint32 *) b) - (*(const uint32 *) a < *(const uint32 *) b);
+	uint64 begun_us;
+	uint64 bytes;
+	bool has_ddl;
+} replaying;
+
+static Sample batch[PACE_CLASSES];
+
+/* Adds a sample and returns the mean cost of a unit.  The longest sample is left out, because a single lock wait says nothing. */
+static uint32 cost_with(Sample samples[SAMPLES], Sample sample)
+{
+	Sample sum = {0};
+	Sample longest = {0};
+
+	memmove(samples + 1, samples, (SAMPLES - 1) * sizeof(Sample));
+	samples[0] = sample;
+	for (int i = 0; i < SAMPLES; i++)
+	{
+		sum.duration_us += samples[i].duration_us;
+		sum.units += samples[i].units;
+		if (samples[i].duration_us > longest.duration_us)
+			longest = samples[i];
+	}
+	return (uint32) Min((sum.duration_us - longest.duration_us) / Max(sum.units - longest.units, 1),
+						PG_UINT32_MAX);
 }
 
-/* Adds a sample and returns the median, which a single migration or lock wait does not move. */
-static uint32 median_with(uint32 samples[SAMPLES], uint64 sample)
+void pacing_begin_replay(void)
 {
-	uint32 sorted[SAMPLES];
-
-	memmove(samples + 1, samples, (SAMPLES - 1) * sizeof(uint32));
-	samples[0] = (uint32) Min(sample, PG_UINT32_MAX);
-	memcpy(sorted, samples, sizeof(sorted));
-	qsort(sorted, SAMPLES, sizeof(uint32), compare_samples);
-	return sorted[SAMPLES / 2];
+	memset(&replaying, 0, sizeof(replaying));
+	replaying.begun_us = metrics_clock_us();
 }
 
-void pacing_note_batch(uint64 duration_us, uint64 n_slots, int n_transactions)
+void pacing_note_step(enum step_kind kind, uint32 length)
 {
-	static uint32 per_slot[SAMPLES];
-	static uint32 per_transaction[SAMPLES];
+	replaying.bytes += STEP_HEADER_BYTES + length;
+	replaying.has_ddl |= kind == STEP_DDL;
+	pg_atomic_write_u32(&primary_board->replaying_class, classify(replaying.bytes, replaying.has_ddl));
+}
+
+void pacing_end_replay(void)
+{
+	PaceClass kind = classify(replaying.bytes, replaying.has_ddl);
+
+	batch[kind].duration_us += metrics_clock_us() - replaying.begun_us;
+	batch[kind].units += units_of(kind, replaying.bytes);
+}
+
+void pacing_note_batch(uint64 duration_us, uint64 n_slots)
+{
+	static Sample of_slots[SAMPLES];
+	static Sample of_class[PACE_CLASSES][SAMPLES];
 
 	Assert(n_slots > 0);
-	Assert(n_slots >= (uint64) n_transactions);
-	pg_atomic_write_u32(&primary_board->slot_cost_us, median_with(per_slot, duration_us / n_slots));
-	if (n_transactions > 0 && duration_us < LONG_BATCH_US)
-		pg_atomic_write_u32(&primary_board->transaction_cost_us,
-							median_with(per_transaction, duration_us / (uint64) n_transactions));
+	pg_atomic_write_u32(&primary_board->slot_cost_us, cost_with(of_slots, (Sample){duration_us, n_slots}));
+	for (int kind = 0; kind < PACE_CLASSES; kind++)
+		if (batch[kind].units > 0)
+			pg_atomic_write_u32(&primary_board->paces[kind].cost_us, cost_with(of_class[kind], batch[kind]));
+	memset(batch, 0, sizeof(batch));
 }
 
 /* ---------------------------------------------------------------- on the primary */
 
+static double slowdown_of(PaceClass kind, const NodeReport *successor, bool is_awaited)
+{
+	double backlog = (double) successor->catch_up_ms / TARGET_MS;
+
+	if (is_awaited)
+		return kind == PACE_SMALL ? TRANSFER_SLOWDOWN : SLOWDOWN_MAX;
+	return kind == PACE_SMALL ? Min(backlog, SMALL_SLOWDOWN_MAX) : Min(2 * backlog, SLOWDOWN_MAX);
+}
+
+/* Unused credit expires, and debts are forgiven when pacing ends. */
 void pacing_follow(const NodeReport *successor, bool is_awaited)
 {
-	uint64 pace_us = 0;
-
-	/* If only large transactions have been replayed, there is no cost to go by, but their sessions must still pause. */
-	if (is_awaited && successor->lag_ms != 0)
-		pace_us = 1 + TRANSFER_SLOWDOWN * successor->transaction_us;
-	else if (successor->catch_up_ms >= TARGET_MS / 2)
-		pace_us = 1 + successor->transaction_us * Min(successor->catch_up_ms, 2 * TARGET_MS) / TARGET_MS;
-	pg_atomic_write_u64(&primary_board->pace_us, pace_us);
-}
-
-static uint64 cpu_time_us(void)
-{
-	struct timespec used = {0};
-
-	(void) clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-	return (uint64) used.tv_sec * 1000000 + (uint64) used.tv_nsec / 1000;
-}
-
-/* Takes a place of that length in a queue, and returns when it begins.  If the queue reaches beyond "latest", it returns that instead. */
-static uint64 take_turn(pg_atomic_uint64 *queue_end_us, uint64 length_us, uint64 now, uint64 latest)
-{
-	uint64 end = pg_atomic_read_u64(queue_end_us);
-
-	while (end <= latest)
-		if (pg_atomic_compare_exchange_u64(queue_end_us, &end, Max(end, now) + length_us))
-			return Max(end, now);
-	return latest;
-}
-
-/* Unlike elapsed time, CPU time leaves out the waits for locks and for the client, which replay does not repeat. */
-void pacing_note_commit(uint64 n_parts)
-{
-	uint64 cpu_us = cpu_time_us() - begun_cpu_us;
-	uint64 pause_us = cpu_us > SMALL_CPU_US ? Min(PAUSE_PER_CPU * cpu_us, CPU_PAUSE_MAX_US) : 0;
+	static uint64 followed_us = 0;
 	uint64 now = metrics_clock_us();
+	uint64 elapsed_us = Min(now - followed_us, TARGET_MS * 1000);
+	bool is_paced = is_awaited ? successor->lag_ms != 0 : successor->catch_up_ms >= TARGET_MS / 2;
 
-	pause_until_us = now + pause_us;
-	if (pause_us > 0 && pg_atomic_read_u64(&primary_board->pace_us) != 0)
-		pause_until_us = take_turn(&primary_board->next_bulk_us, pause_us, now,
-								   now + Min(QUEUE_PER_PAUSE * pause_us, CPU_PAUSE_MAX_US)) +
-						 pause_us;
-	if (n_parts > 1)
-		pause_until_us = Max(pause_until_us, now + n_parts * PAUSE_PER_PART_US);
+	followed_us = now;
+	for (int kind = 0; kind < PACE_CLASSES; kind++)
+	{
+		Pace *pace = &primary_board->paces[kind];
+		uint64 credit = pg_atomic_read_u64(&pace->spent);
+		double unit_us = 1 + (double) successor->costs_us[kind] * slowdown_of(kind, successor, is_awaited);
+
+		if (is_paced)
+			credit = Min(credit, pg_atomic_read_u64(&pace->credit)) +
+					 (uint64) ((double) elapsed_us * CREDIT_PER_UNIT / unit_us);
+		pg_atomic_write_u64(&pace->credit, credit);
+	}
+	pg_atomic_write_u32(&primary_board->is_paced, is_paced);
 }
 
-void pacing_wait(void)
+static bool is_paced(void)
 {
-	uint64 pace_us = pg_atomic_read_u64(&primary_board->pace_us);
-	uint64 until;
-	uint64 now;
+	return pg_atomic_read_u32(&primary_board->is_paced) != 0 && primary_active_term() != 0 &&
+		   pg_atomic_read_u32(&primary_board->is_draining) == 0;
+}
 
-	begun_cpu_us = cpu_time_us();
-	if (pace_us == 0 || MyProcPort == NULL)
-		return;
-	now = metrics_clock_us();
-	until = take_turn(&primary_board->next_write_us, pace_us, now, now + QUEUE_MAX_US);
-	until = Max(until, pause_until_us);
-	while ((now = metrics_clock_us()) + 1000 <= until && pg_atomic_read_u64(&primary_board->pace_us) != 0)
+static uint64 needed_credit = 0;
+
+/* The transaction has committed, so a cancel request only ends the wait, as it does for synchronous replication. */
+static void await_credit(void *argument)
+{
+	Pace *pace = argument;
+
+	while (pg_atomic_read_u64(&pace->credit) < needed_credit && is_paced() && !QueryCancelPending &&
+		   !ProcDiePending)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 (long) Min((until - now) / 1000, SLEEP_MS), compat_wait_event("PaxoskvReplayLag"));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, SLEEP_MS,
+						 compat_wait_event("PaxoskvReplayLag"));
 		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
 	}
-	/* The wakeups of a long pause take enough CPU time to make a small transaction count as large. */
-	begun_cpu_us = cpu_time_us();
+	if (statement_nesting == 0)
+		QueryCancelPending = false;
+	SetLatch(MyLatch);
+}
+
+/* The transaction's memory is freed after its locks have been released and its notifications sent. */
+void pacing_note_commit(uint64 bytes, bool has_ddl)
+{
+	static MemoryContextCallback callback = {.func = await_credit};
+	PaceClass kind = classify(bytes, has_ddl);
+	Pace *pace = &primary_board->paces[kind];
+
+	if (!is_paced() || (MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "paxoskv") == 0))
+		return;
+	needed_credit = pg_atomic_add_fetch_u64(&pace->spent, (int64) units_of(kind, bytes) * CREDIT_PER_UNIT);
+	callback.arg = pace;
+	MemoryContextRegisterResetCallback(TopTransactionContext, &callback);
 }

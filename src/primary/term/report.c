@@ -88,13 +88,13 @@ static uint64 measure_lag_ms(uint64 queued, uint64 replayed, uint64 now)
  * M36: replay measures nothing during a long statement.  If a backfill came just before an index build, the cost of its batches would
  * otherwise set the pace of all writers until the index is built.
  */
-static uint64 transaction_cost_us(uint64 replayed, uint64 now)
+static uint64 small_cost_us(uint64 replayed, uint64 now)
 {
 	static uint64 position = 0;
 	static uint64 advanced_ms = 0;
-	uint64 cost_us = pg_atomic_read_u32(&primary_board->transaction_cost_us);
+	uint64 cost_us = pg_atomic_read_u32(&primary_board->paces[PACE_SMALL].cost_us);
 
-	if (replayed != position)
+	if (replayed != position || pg_atomic_read_u32(&primary_board->replaying_class) == PACE_SMALL)
 		advanced_ms = now;
 	position = replayed;
 	return now < advanced_ms + REPLAY_STALL_MS ? cost_us : Min(cost_us, STALLED_COST_MAX_US);
@@ -136,7 +136,9 @@ NodeReport node_report_make(const TermView *view)
 		report.catch_up_ms =
 			replayed != 0 ? (queued - replayed) * pg_atomic_read_u32(&primary_board->slot_cost_us) / 1000
 						  : lag_ms;
-		report.transaction_us = transaction_cost_us(replayed, now);
+		for (int i = 0; i < PACE_CLASSES; i++)
+			report.costs_us[i] = pg_atomic_read_u32(&primary_board->paces[i].cost_us);
+		report.costs_us[PACE_SMALL] = small_cost_us(replayed, now);
 	}
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
 	else if (index_lag_ms != 0 || !primary_worker_is_running(PRIMARY_REPLAY))
@@ -150,10 +152,14 @@ NodeReport node_report_make(const TermView *view)
 
 char *node_report_text(const NodeReport *report)
 {
-	return psprintf("%d " UINT64_FORMAT " " UINT64_FORMAT " " UINT64_FORMAT " " UINT64_FORMAT
-					" " UINT64_FORMAT,
-					(int) report->fitness, report->lag_ms, report->catch_up_ms, report->transaction_us,
-					report->ready_slot, report->reload_time);
+	StringInfo text = makeStringInfo();
+
+	appendStringInfo(text, "%d " UINT64_FORMAT " " UINT64_FORMAT, (int) report->fitness, report->lag_ms,
+					 report->catch_up_ms);
+	for (int i = 0; i < PACE_CLASSES; i++)
+		appendStringInfo(text, " " UINT64_FORMAT, report->costs_us[i]);
+	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT, report->ready_slot, report->reload_time);
+	return text->data;
 }
 
 /* A node that was downgraded leaves its last reports behind. */
@@ -181,7 +187,8 @@ bool node_report_read(uint32 node_id, NodeReport *report)
 	report->fitness = (Fitness) strtou64(rest, &rest, 10);
 	report->lag_ms = strtou64(rest, &rest, 10);
 	report->catch_up_ms = strtou64(rest, &rest, 10);
-	report->transaction_us = strtou64(rest, &rest, 10);
+	for (int i = 0; i < PACE_CLASSES; i++)
+		report->costs_us[i] = strtou64(rest, &rest, 10);
 	report->ready_slot = strtou64(rest, &rest, 10);
 	report->reload_time = strtou64(rest, &rest, 10);
 	return true;

@@ -18,7 +18,6 @@
 #include "client/members.h"
 #include "client/request.h"
 #include "primary/objects.h"
-#include "primary/term/pacing.h"
 #include "primary/term/term.h"
 #include "shared/workers.h"
 
@@ -137,7 +136,6 @@ uint64 term_begin_write(const char *what)
 		return transaction_term;
 	if (worker_kind != WORKER_OTHER)
 		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s during replay", what)));
-	pacing_wait();
 	while (!try_begin_write())
 	{
 		/* The term keeper limits a drain.  If it gives up the transfer, this node is still the primary. */

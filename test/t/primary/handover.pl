@@ -125,7 +125,7 @@ subtest 'pacing' => sub {
 	my $primary = settled_primary();
 	my $writer = app_session($primary);
 	$writer->send('DO $$BEGIN LOOP INSERT INTO slow VALUES (100); COMMIT; PERFORM pg_sleep(0.03); END LOOP; END$$');
-	# Before PostgreSQL 17 the wait has no name, but unlike that of a COMMIT it comes before the transaction has an ID.
+	# Before PostgreSQL 17 the wait has no name, but unlike the wait for the log it comes when the transaction has no ID any more.
 	$cluster->comes_to_show($primary,
 		"SELECT count(*) FROM pg_stat_activity WHERE query ~ '^DO' AND wait_event IN ('Extension', 'PaxoskvReplayLag') AND backend_xid IS NULL",
 		1, 'a writer is held to the pace of replay');
@@ -133,47 +133,49 @@ subtest 'pacing' => sub {
 	is($writer->await->{state}, '57014', '... and can be canceled');
 };
 
-subtest 'pacing after large transactions' => sub {
-	my $primary = settled_primary();
+# Suspends replay until the writers are paced, and returns the PIDs of its workers.
+sub build_backlog
+{
+	my ($primary, $statement) = @_;
 	my @others = $cluster->secondaries;
 	my $job = app_session($primary);
-	$job->ask('INSERT INTO slow VALUES (400)') for 1 .. 7;
+	$job->ask('INSERT INTO t VALUES (1)'), settled_primary() for 1 .. 16;
+	$job->ask($statement) for 1 .. 3;
 	settled_primary();
 	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
 	kill 'STOP', @replay;
-	my @report;
 	for my $id (@others)
 	{
-		$cluster->wait_for('a backlog', sub { $job->ask('INSERT INTO t VALUES (1)'); (@report = split ' ', key($primary, "report/$id"))[2] > 4000 });
+		$cluster->wait_for('a backlog', sub { $job->ask('INSERT INTO t VALUES (1)'); (split ' ', key($primary, "report/$id"))[2] > 4000 });
 	}
-	cmp_ok($report[3], '<', 400_000, 'they do not set the pace of small ones');
-	$job->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 3000000) AS n');
-	$job->send('BEGIN; INSERT INTO t VALUES (3)');
-	my $pid = await_process($primary, "query ~ '^(BEGIN; )?INSERT INTO t VALUES .3' AND now() > query_start + '1.5 s'");
-	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE pid = $pid"), 'active', 'their own session waits instead');
-	$job->await;
+	return @replay;
+}
+
+subtest 'pacing of large transactions' => sub {
+	my $primary = settled_primary();
+	my @replay = build_backlog($primary, 'INSERT INTO slow VALUES (1500); INSERT INTO t SELECT generate_series(1, 5000)');
 	my $bulk = app_session($primary);
-	$bulk->ask('INSERT INTO t SELECT count(md5(n::text)) FROM generate_series(1, 3000000) AS n');
-	$bulk->send('INSERT INTO t VALUES (-1)');
-	$job->ask($_) for 'COMMIT', 'INSERT INTO t VALUES (4)';
-	is($cluster->query($primary, 'SELECT count(*) FROM t WHERE n = -1'), 0, '... but only once, and then overtakes a bulk writer');
+	$bulk->send('INSERT INTO t SELECT -1 FROM generate_series(1, 40000)');
+	$cluster->comes_to_show($primary, 'SELECT count(*) FROM t WHERE n = -1', 40000, 'the first transaction of a session commits');
+	is(app_session($primary)->ask('BEGIN; LOCK t; INSERT INTO t VALUES (4); COMMIT')->{state}, '00000', '... holds up no small one');
+	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE query ~ '^INSERT INTO t SELECT -1'"), 'active', '... and waits');
+	cancel($primary, 'INSERT INTO t SELECT -1');
+	is($bulk->await->{state}, '00000', 'a cancel request only ends the wait');
 	kill 'CONT', @replay;
-	$bulk->await;
 };
 
-subtest 'pacing while replay is busy with one long statement' => sub {
+subtest 'pacing of small transactions that are slow only in replay' => sub {
 	my $primary = settled_primary();
-	my @others = $cluster->secondaries;
+	my ($other) = $cluster->secondaries;
 	my $job = app_session($primary);
-	$job->ask('INSERT INTO slow VALUES (150)') for 1 .. 7;
+	$job->ask('INSERT INTO slow VALUES (500)') for 1 .. 12;
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4)::int > 10000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+		't', 'goes by their cost');
 	settled_primary();
-	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
-	kill 'STOP', @replay;
-	$job->ask('INSERT INTO t VALUES (1)');
+	$job->ask('CREATE TABLE long AS SELECT 6000 AS ms; CREATE INDEX ON long (slow(ms))');
 	my @report;
-	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$others[0]"))[1] > 4000 });
-	cmp_ok($report[3], '<=', 1000, 'does not go by the backfill that preceded it');
-	kill 'CONT', @replay;
+	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$other"))[1] > 4000 });
+	cmp_ok($report[3], '<=', 1000, '... but not during a long index build');
 };
 
 subtest 'a login with relay=off during a drain that is given up' => sub {
