@@ -1593,6 +1593,28 @@ COMMENT ON COLUMN paxoskv.stat_health.verdict IS 'healthy, degraded or unavailab
 REVOKE ALL ON paxoskv.stat_health FROM PUBLIC;
 GRANT SELECT ON paxoskv.stat_health TO pg_monitor;
 
+CREATE FUNCTION paxoskv.read_pins()
+RETURNS TABLE (pid integer, reason text)
+AS 'MODULE_PATHNAME', 'paxoskv_read_pins'
+LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 10;
+
+CREATE VIEW paxoskv.pinned_sessions AS
+	SELECT p.pid, a.usename, a.application_name, p.reason
+	FROM paxoskv.read_pins() AS p JOIN pg_catalog.pg_stat_activity AS a ON a.pid = p.pid
+	WHERE a.backend_type = 'client backend';
+
+COMMENT ON FUNCTION paxoskv.read_pins() IS 'the rows of paxoskv.pinned_sessions';
+COMMENT ON VIEW paxoskv.pinned_sessions IS 'on the primary, the sessions that a switchover would end';
+COMMENT ON COLUMN paxoskv.pinned_sessions.pid IS 'process ID on the primary';
+COMMENT ON COLUMN paxoskv.pinned_sessions.usename IS 'the role that has logged in';
+COMMENT ON COLUMN paxoskv.pinned_sessions.application_name IS 'as in pg_stat_activity';
+COMMENT ON COLUMN paxoskv.pinned_sessions.reason IS 'why the session cannot move';
+
+REVOKE ALL ON FUNCTION paxoskv.read_pins() FROM PUBLIC;
+REVOKE ALL ON paxoskv.pinned_sessions FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION paxoskv.read_pins() TO pg_monitor;
+GRANT SELECT ON paxoskv.pinned_sessions TO pg_monitor;
+
 -- ---------------------------------------------------------------- increments
 
 CREATE FUNCTION @extschema@.paxos_increment(

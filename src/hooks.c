@@ -50,6 +50,8 @@
 #include "primary/replay/decoding.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
+#include "primary/session/effects.h"
+#include "primary/session/session.h"
 #include "primary/term/blockers.h"
 #include "primary/term/cron.h"
 #include "protect/protect.h"
@@ -138,6 +140,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 	bool has_pushed;
 
 	preempt_check_statement(NULL);
+	session_check_statement(NULL);
 	protect_check_restore(query->plannedstmt);
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
 		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
@@ -214,6 +217,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	}
 	PG_END_TRY();
 	statement_nesting--;
+	session_note_query(query);
 	if (statement_nesting == 0 && query->operation == CMD_SELECT)
 		primary_statement_end(false);
 	if (statement_nesting == 0 && count != 0 && client_commands_applied() != applied)
@@ -248,6 +252,7 @@ static void on_executor_finish(QueryDesc *query)
 
 static bool on_needs_fmgr(Oid function)
 {
+	session_mark_trigger(function);
 	return replay_confines_function(function) || (next_needs_fmgr != NULL && next_needs_fmgr(function));
 }
 
@@ -273,6 +278,7 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 	{
 		admin_functions_check_caller(object);
 		local_effects_note_function(object);
+		session_note_function(object);
 	}
 	if (access == OAT_NAMESPACE_SEARCH && statement_nesting == 0)
 		reads_before_lookup(object);
@@ -384,10 +390,12 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 {
 	/* Determined first, because running the statement may free it. */
 	ReplicationChange change = protect_replication_change(statement);
+	bool is_prepare = IsA(statement->utilityStmt, PrepareStmt);
 	UtilityCall call = {statement,  text,        read_only_tree, context,
 						parameters, environment, receiver,       completion};
 
 	preempt_check_statement(statement->utilityStmt);
+	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	if (statement_nesting == 0)
 		reads_before_utility(statement->utilityStmt);
 	if (context == PROCESS_UTILITY_TOPLEVEL)
@@ -400,6 +408,9 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	if (worker_kind == WORKER_SCHEMA_REPLAY)
 		decoding_flush();
 	run_utility(&call);
+	if (is_prepare)
+		session_note_prepare((const PrepareStmt *) statement->utilityStmt);
+	session_after_utility(completion, context == PROCESS_UTILITY_TOPLEVEL);
 	if (worker_kind == WORKER_SCHEMA_REPLAY)
 		decoding_flush();
 	local_effects_note_statement(false);
@@ -442,6 +453,8 @@ static void on_xact_event(XactEvent event, void *argument)
 	serializable_xact_event(event);
 	/* This one submits the transaction, after which nothing may refuse it (M4). */
 	primary_xact_event(event);
+	/* This can only refuse a transaction that was not submitted. */
+	session_xact_event(event);
 
 	/* These only act once the outcome is final. */
 	autocommit_xact_event(event);
@@ -506,6 +519,7 @@ void hooks_install(void)
 	fmgr_hook = on_fmgr;
 
 	primary_note_hook = send_rows_note;
+	command_before_effect = session_note_command;
 	command_router = shard_route_command;
 	shard_dispatch = shard_serve_method;
 	RegisterXactCallback(on_xact_event, NULL);

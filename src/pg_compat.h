@@ -64,6 +64,13 @@
 #define compat_guc_variables(n) (*(n) = GetNumConfigOptions(), get_guc_variables())
 #endif
 
+/* Whether one of a PGPROC's lists of locks is empty. */
+#if PG_VERSION_NUM >= 160000
+#define compat_has_no_locks(list) dlist_is_empty(list)
+#else
+#define compat_has_no_locks(list) ((list)->next == (list))
+#endif
+
 /* A wait event set that lives as long as the process. */
 #if PG_VERSION_NUM >= 170000
 #define compat_create_wait_event_set(n) CreateWaitEventSet(NULL, (n))

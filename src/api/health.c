@@ -1,5 +1,5 @@
 /*
- * health.c - paxos_health(), and the console's list of possible successors.
+ * health.c - paxos_health(), the console's list of possible successors, and the sessions that a switchover would end.
  */
 #include "postgres.h"
 
@@ -15,9 +15,11 @@
 
 #define HEALTH_COLUMNS 5
 #define SUCCESSOR_COLUMNS 3
+#define PIN_COLUMNS 2
 
 PG_FUNCTION_INFO_V1(paxos_health);
 PG_FUNCTION_INFO_V1(paxoskv_read_successors);
+PG_FUNCTION_INFO_V1(paxoskv_read_pins);
 
 static void put_problem(FunctionCallInfo fcinfo, HealthVerdict verdict, const HealthProblem *problem)
 {
@@ -77,6 +79,42 @@ Datum paxoskv_read_successors(PG_FUNCTION_ARGS)
 		else
 			row_add_null(&row);
 		row_add_text_or_null(&row, obstacle != NULL ? obstacle : "");
+		row_put(fcinfo, &row);
+	}
+	PG_RETURN_NULL();
+}
+
+/* Returns NULL if the session can move, at least once its transaction has ended. */
+static const char *why_pinned(PrimaryBackend *backend)
+{
+	uint32 pin = pg_atomic_read_u32(&backend->pin);
+
+	if (pg_atomic_read_u32(&backend->phase) != SESSION_FIXED)
+		return pin != PIN_NONE && pin != PIN_UNREPORTED ? session_pin_text(pin) : NULL;
+	if (pg_atomic_read_u32(&backend->relay_node) != 0)
+		return "The relaying node's version of paxoskv cannot move sessions.";
+	return "The session's role is local or not in paxoskv.relay_roles, or it has connected with "
+		   "paxoskv.relay=off.";
+}
+
+Datum paxoskv_read_pins(PG_FUNCTION_ARGS)
+{
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	/* An empty result would read as "no session would end". */
+	if (primary_board != NULL && primary_read_view().term != 0 && primary_active_term() == 0)
+		ereport(WARNING, (errmsg("only the primary knows which sessions are pinned"),
+						  errhint("Connect to the node that primary_id in paxos_status() names.")));
+	for (int i = 0; primary_board != NULL && i < MaxBackends; i++)
+	{
+		uint32 pid = pg_atomic_read_u32(&primary_board->backends[i].pid);
+		const char *reason = why_pinned(&primary_board->backends[i]);
+		RowBuilder row = row_begin(PIN_COLUMNS);
+
+		if (pid == 0 || reason == NULL)
+			continue;
+		row_add_int32(&row, pid);
+		row_add_text_or_null(&row, reason);
 		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();

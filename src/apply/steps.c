@@ -18,6 +18,7 @@
 #include "primary/objects.h"
 #include "primary/term/healing.h"
 #include "shared/primary_board.h"
+#include "shared/tickets.h"
 
 /* What the transactions since the last steps_publish() have done, including those that aborted. */
 static struct
@@ -42,15 +43,28 @@ void steps_enqueue(uint64 slot, const struct operation *operation)
 	replay_queue_insert(queue, &part);
 	pfree(DatumGetPointer(part.steps));
 	table_close(queue, NoLock);
-	if (part.is_last)
-		batch.queued_slot = slot;
+	if (!part.is_last)
+		return;
+	batch.queued_slot = slot;
+	ticket_note_commit(key.term, key.transaction, slot);
+}
+
+static void note_mark(const struct operation *operation)
+{
+	char *rest = pnstrdup(operation->value, operation->value_length);
+	uint64 ticket = strtou64(rest, &rest, 10);
+
+	ticket_note_mark(ticket, strtou64(rest, NULL, 10));
 }
 
 bool steps_note_key(const struct operation *operation)
 {
 	if (!is_own_key_with_prefix(operation, PRIMARY_KEY_PREFIX))
 		return false;
-	batch.keys_changed = true;
+	if (operation->value_length > 0 && is_own_key_with_prefix(operation, PRIMARY_KEY_MARK))
+		note_mark(operation);
+	else
+		batch.keys_changed = true;
 	return true;
 }
 
@@ -109,6 +123,7 @@ void steps_note_start(uint64 applied)
 {
 	Relation queue;
 
+	tickets_note_gap();
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
 	primary_assume_copy_state(objects_are_incomplete(), healing_saved_divergence());

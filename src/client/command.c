@@ -31,6 +31,7 @@
 int statement_nesting = 0;
 bool statement_is_execute = false;
 ClientResult (*command_router)(const Command *command) = NULL;
+void (*command_before_effect)(void) = NULL;
 int command_retry_limit_ms = 0;
 
 /* ---------------------------------------------------------------- cancelled too late */
@@ -466,6 +467,7 @@ static ClientResult run_counted(Submission *submission, CallKind kind)
 	client_require_preloaded();
 	client_check_write_allowed();
 	client_require_database();
+	command_before_effect();
 	call = call_begins(kind);
 	PG_ENSURE_ERROR_CLEANUP(call_failed, PointerGetDatum(&call));
 	{

@@ -31,6 +31,8 @@ extern ClientResult command_submit_here(const Command *command);
 extern struct paxos_entry command_as_entry(const Command *command);
 /* Another shard has applied a command of this session (W19). */
 extern void command_note_forwarded(void);
+/* Called before a session submits or forwards a command that takes effect outside a transaction of the primary (M42). */
+extern void (*command_before_effect)(void);
 
 /* client_submit_now() without a look at which partitions the operations change. */
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,

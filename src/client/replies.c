@@ -3,13 +3,14 @@
  */
 #include "postgres.h"
 
-/* libpq-be.h would need the Kerberos headers, which the server's development package lacks.  Port has the same layout either way. */
-#undef ENABLE_GSS
-#include "libpq/libpq.h"
+#include <unistd.h>
+
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "storage/sinval.h"
 
 #include "pg_compat.h"
+#include "client/port.h"
 #include "client/replies.h"
 
 static const PQcommMethods *next_methods = NULL;
@@ -17,6 +18,8 @@ static PQcommMethods methods;
 static ReplyFilter reply_filter = NULL;
 static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
+static ReplyGate tracker_gate = NULL;
+static void (*tracker_after_ready)(void) = NULL;
 
 static int put_message(char type, const char *body, size_t length)
 {
@@ -28,10 +31,13 @@ static int put_message(char type, const char *body, size_t length)
 		body = replacement->data;
 		length = (size_t) replacement->len;
 	}
-	if (reply_gate == NULL || reply_gate(type, body, length))
+	if ((reply_gate == NULL || reply_gate(type, body, length)) &&
+		(tracker_gate == NULL || tracker_gate(type, body, length)))
 		result = next_methods->putmessage(type, body, length);
 	if (reply_listener != NULL)
 		reply_listener(type);
+	if (type == REPLY_READY_FOR_QUERY && tracker_after_ready != NULL)
+		tracker_after_ready();
 	return result;
 }
 
@@ -63,6 +69,21 @@ void replies_set_gate(ReplyGate gate)
 	install();
 }
 
+void replies_set_tracker(ReplyGate gate, void (*after_ready)(void))
+{
+	tracker_gate = gate;
+	tracker_after_ready = after_ready;
+	install();
+}
+
+const char *reply_field(const char *body, char type)
+{
+	for (const char *field = body; *field != '\0'; field += strlen(field) + 1)
+		if (*field == type)
+			return field + 1;
+	return "";
+}
+
 void replies_send(char type, const char *body, size_t length)
 {
 	(void) next_methods->putmessage(type, body, length);
@@ -70,14 +91,52 @@ void replies_send(char type, const char *body, size_t length)
 
 /* ---------------------------------------------------------------- waiting for the client */
 
-/* Whether bytes may have been read from the socket already.  There is no telling with GSSAPI encryption. */
-static bool may_have_buffered_input(void)
+/* The buffer is private to the server, which only ever fills it from the socket of MyProcPort. */
+void replies_unread(const char *bytes, size_t length)
+{
+	Port *client = MyProcPort;
+	Port stand_in = {0};
+	int ends[2];
+
+	Assert(length <= UNREAD_BYTES_MAX);
+	Assert(!compat_has_buffered_input());
+	if (length == 0)
+		return;
+	if (socketpair(AF_UNIX, SOCK_DGRAM, 0, ends) != 0 ||
+		send(ends[1], bytes, length, MSG_DONTWAIT) != (ssize_t) length)
+		ereport(FATAL, (errcode_for_socket_access(), errmsg("could not buffer the client's input: %m")));
+	stand_in.sock = ends[0];
+	HOLD_INTERRUPTS();
+	MyProcPort = &stand_in;
+	pq_startmsgread();
+	(void) pq_peekbyte();
+	pq_endmsgread();
+	MyProcPort = client;
+	RESUME_INTERRUPTS();
+	(void) close(ends[0]);
+	(void) close(ends[1]);
+}
+
+/* With GSSAPI encryption, only a read can tell whether decrypted bytes are left. */
+static pg_noinline bool read_ahead(void)
+{
+	char bytes[UNREAD_BYTES_MAX];
+	ssize_t n;
+
+	MyProcPort->noblock = true;
+	n = secure_read(MyProcPort, bytes, sizeof(bytes));
+	if (n > 0)
+		replies_unread(bytes, (size_t) n);
+	return n >= 0 || errno != EAGAIN;
+}
+
+static bool has_buffered_input(void)
 {
 #ifdef USE_OPENSSL
 	if (MyProcPort->ssl_in_use && SSL_has_pending(MyProcPort->ssl))
 		return true;
 #endif
-	return compat_has_buffered_input() || MyProcPort->gss != NULL;
+	return compat_has_buffered_input() || (MyProcPort->gss != NULL && read_ahead());
 }
 
 /* As in secure_read() of an idle backend, where a cancel request means nothing. */
@@ -88,17 +147,23 @@ static void process_idle_interrupts(void)
 	RESUME_CANCEL_INTERRUPTS();
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
+	if (IdleStatsUpdateTimeoutPending && !IsTransactionOrTransactionBlock())
+	{
+		IdleStatsUpdateTimeoutPending = false;
+		(void) pgstat_report_stat(true);
+	}
 }
 
-bool replies_wait_for_client(void)
+bool replies_wait_for_client(long timeout_ms)
 {
 	WaitEvent event;
 
-	if (pq_flush() != 0 || may_have_buffered_input())
+	if (pq_flush() != 0 || has_buffered_input())
 		return true;
 	process_idle_interrupts();
 	ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
-	(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
+	if (WaitEventSetWait(FeBeWaitSet, timeout_ms, &event, 1, WAIT_EVENT_CLIENT_READ) == 0)
+		return false;
 	if ((event.events & WL_LATCH_SET) == 0)
 		return true;
 	ResetLatch(MyLatch);

@@ -29,13 +29,23 @@ typedef bool (*ReplyGate)(char type, const char *body, size_t length);
 extern void replies_set_filter(ReplyFilter filter);
 extern void replies_set_listener(ReplyListener listener);
 extern void replies_set_gate(ReplyGate gate);
+/* For a session that can move: a second gate after that one, and a function that is called last after each ReadyForQuery. */
+extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void));
 /* Sends a message that none of them sees. */
 extern void replies_send(char type, const char *body, size_t length);
 
 /*
- * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set; true if
- * it is time to return to the server, usually because the client has sent something.
+ * For the listener, after ReadyForQuery: flushes it and sleeps as the idle server would.  False if the latch was set or the timeout has
+ * passed; true if it is time to return to the server, usually because the client has sent something.
  */
-extern bool replies_wait_for_client(void);
+extern bool replies_wait_for_client(long timeout_ms);
+
+/* The size of the server's receive buffer. */
+#define UNREAD_BYTES_MAX 8192
+/* Makes the server read these bytes next.  Its receive buffer must be empty. */
+extern void replies_unread(const char *bytes, size_t length);
+
+/* Returns a field of an ErrorResponse or NoticeResponse, or "". */
+extern const char *reply_field(const char *body, char type);
 
 #endif /* PAXOSKV_CLIENT_REPLIES_H */

@@ -28,6 +28,7 @@
 #include "client/client.h"
 #include "client/watch_wait.h"
 #include "shared/clock.h"
+#include "shared/primary_board.h"
 #include "shared/watch.h"
 
 /* For so long a statement may wait whose snapshot is needed. */
@@ -88,8 +89,11 @@ static bool can_hide(const PlannedStmt *plan)
 		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && ThereAreNoPriorRegisteredSnapshots();
 }
 
+/* Such a statement need not hold up a transfer of the primary either. */
 static void set_hidden(bool hidden)
 {
+	if (hidden)
+		primary_spare_session();
 	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
 	if (hidden)
 		MyProc->statusFlags |= PROC_IN_VACUUM;

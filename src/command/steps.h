@@ -4,7 +4,7 @@
  * A transaction is a stream of steps, each {1 kind, 4 length, payload}.  The stream is cut into parts at arbitrary bytes, and
  * each part is the value of an OPERATION_STEPS, whose key is
  *
- *	 8 term, 8 number of the transaction in that term, 8 slot of the previous part (0: none), 1 flags
+ *	 8 term, 8 ticket of a relayed session (M41) or any number below 2^63, 8 slot of the previous part (0: none), 1 flags
  *
  * The transaction takes effect with the part that has STEPS_LAST.  With STEPS_COMPRESSED, the value is {4 length of the part, an
  * LZ4 block}, and is shorter than the part.  All integers are little-endian.

@@ -286,7 +286,7 @@ static void roll_back_idle_transaction(void)
 static void wait_while_idle(void)
 {
 	idle = true;
-	while (active && !replies_wait_for_client())
+	while (active && !replies_wait_for_client(-1))
 	{
 		if (!yield_requested || !blocks_apply())
 			continue;

@@ -20,6 +20,7 @@
 
 #include "base/host_port.h"
 #include "catalog/caller.h"
+#include "client/command.h"
 #include "client/request.h"
 #include "shards/link.h"
 #include "shared/clock.h"
@@ -482,6 +483,8 @@ static bool begin_call(ShardCall *call)
 {
 	Link *link = call->link = link_to(call->shard);
 
+	if (call->effect == EFFECT_WRITE)
+		command_before_effect();
 	if (call->deadline == 0)
 		call->deadline = request_deadline();
 	call->status = CALL_UNREACHED;

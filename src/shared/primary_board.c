@@ -29,6 +29,19 @@ Size primary_board_size(void)
 	return add_size(offsetof(PrimaryBoard, backends), mul_size(MaxBackends, sizeof(PrimaryBackend)));
 }
 
+static void initialize_backend(PrimaryBackend *backend)
+{
+	pg_atomic_init_u32(&backend->pid, 0);
+	pg_atomic_init_u32(&backend->is_writing, 0);
+	pg_atomic_init_u32(&backend->has_parts, 0);
+	pg_atomic_init_u32(&backend->xid, InvalidTransactionId);
+	pg_atomic_init_u32(&backend->relay_node, 0);
+	pg_atomic_init_u64(&backend->early_transaction, 0);
+	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
+	pg_atomic_init_u32(&backend->pin, PIN_NONE);
+	SpinLockInit(&backend->tickets.mutex);
+}
+
 static void initialize(PrimaryBoard *board, LWLock *lock)
 {
 	memset(board, 0, primary_board_size());
@@ -42,7 +55,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->is_wanted, 0);
 	pg_atomic_init_u32(&board->needs_cleanup, 0);
 	pg_atomic_init_u64(&board->repaired_term, 0);
-	pg_atomic_init_u64(&board->transactions, 0);
+	pg_atomic_init_u64(&board->tickets, 0);
 	pg_atomic_init_u64(&board->queued_slot, 0);
 	pg_atomic_init_u64(&board->replayed_slot, 0);
 	pg_atomic_init_u32(&board->loads, 0);
@@ -79,14 +92,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	ConditionVariableInit(&board->changed_cv);
 	ConditionVariableInit(&board->new_term_cv);
 	for (int i = 0; i < MaxBackends; i++)
-	{
-		pg_atomic_init_u32(&board->backends[i].pid, 0);
-		pg_atomic_init_u32(&board->backends[i].is_writing, 0);
-		pg_atomic_init_u32(&board->backends[i].has_parts, 0);
-		pg_atomic_init_u32(&board->backends[i].xid, InvalidTransactionId);
-		pg_atomic_init_u32(&board->backends[i].relay_node, 0);
-		pg_atomic_init_u64(&board->backends[i].early_transaction, 0);
-	}
+		initialize_backend(&board->backends[i]);
 }
 
 void primary_board_attach(LWLock *lock)
@@ -161,6 +167,23 @@ uint64 primary_active_term(void)
 	return boot_clock_ms() < pg_atomic_read_u64(&primary_board->valid_until_ms) ? term : 0;
 }
 
+SessionPhase primary_hold_session(PrimaryBackend *backend)
+{
+	uint32 phase = SESSION_IDLE;
+
+	return pg_atomic_compare_exchange_u32(&backend->phase, &phase, SESSION_HELD) ? SESSION_HELD
+																				 : (SessionPhase) phase;
+}
+
+void primary_spare_session(void)
+{
+	PrimaryBackend *own = primary_own_backend();
+
+	if (pg_atomic_read_u32(&own->phase) == SESSION_BUSY && pg_atomic_read_u32(&own->pin) == PIN_NONE &&
+		pg_atomic_read_u32(&own->is_writing) == 0 && !compat_in_transaction_block())
+		pg_atomic_write_u32(&own->phase, SESSION_SPARED);
+}
+
 /*
  * A session registers before it checks the term, and we reset the term before we look for sessions, so either it sees the end
  * or we see it.  Both exchanges are full barriers.
@@ -175,7 +198,11 @@ void primary_end_term(void)
 	{
 		pid_t pid = (pid_t) pg_atomic_read_u32(&primary_board->backends[i].pid);
 
-		if (pid != 0 && pid != MyProcPid)
+		if (pid == 0 || pid == MyProcPid)
+			continue;
+		if (primary_hold_session(&primary_board->backends[i]) >= SESSION_HELD)
+			shmem_wake_proc(i);
+		else
 			(void) kill(pid, SIGTERM);
 	}
 	primary_wake(PRIMARY_KEEPER);

@@ -16,7 +16,9 @@
 #include "port/atomics.h"
 #include "storage/condition_variable.h"
 #include "storage/lwlock.h"
+#include "storage/spin.h"
 
+#include "command/conversation.h"
 #include "command/term_lease.h"
 #include "paxos/paxos.h"
 
@@ -31,6 +33,7 @@
  *	 report/<ID> the node's replay lag and fitness (primary/term/report.h).
  *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
  *	 login/<N>	empty.  Written by a transaction that changes who may log in (primary/login_changes.h).
+ *	 mark		"<ticket> <number>": a relayed session is about to have an effect that has no ticket (M42).
  *	 healing	"<node ID>": that node has the turn to replace its copy (primary/term/healing.c).
  *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
  *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.  After several rounds, it
@@ -46,6 +49,7 @@
 #define PRIMARY_KEY_REPORT "primary/report/"
 #define PRIMARY_KEY_RELAY "primary/relay/"
 #define PRIMARY_KEY_LOGIN "primary/login/"
+#define PRIMARY_KEY_MARK "primary/mark"
 #define PRIMARY_KEY_HEALING "primary/healing"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_CHECK_REQUEST "primary/check"
@@ -65,6 +69,33 @@ typedef struct TermView
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 } TermView;
 
+/* What a transfer and the end of the term mean for a session (M40). */
+typedef enum SessionPhase
+{
+	SESSION_FIXED, /* it cannot move, and is terminated */
+	SESSION_BUSY,  /* it can move at its next idle point, for which a transfer waits */
+	SESSION_IDLE,  /* it waits for a request; any process may turn this into SESSION_HELD */
+	SESSION_HELD,  /* it begins no request during a drain, and moves if the term ends */
+	SESSION_SPARED /* its statement only waits, and may outlast the term */
+} SessionPhase;
+
+typedef enum DrainPhase
+{
+	DRAIN_NONE,
+	DRAIN_SESSIONS, /* only sessions on their way to an idle point may begin to write */
+	DRAIN_WRITERS   /* no transaction may */
+} DrainPhase;
+
+/* What apply has seen of the backend to which a process relays (M41).  Protected by the mutex. */
+typedef struct TicketBox
+{
+	slock_t mutex;
+	uint64 term;
+	uint64 ticket;
+	uint64 slot; /* of the last commit that was counted */
+	struct ticket_record record;
+} TicketBox;
+
 /* One for each PGPROC, written by its process unless noted. */
 typedef struct PrimaryBackend
 {
@@ -74,6 +105,9 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 xid;        /* nonzero while its command may have been submitted (M7) */
 	pg_atomic_uint32 relay_node; /* the node that relays its session, or 0; also reset by relay_watch.c */
 	pg_atomic_uint64 early_transaction; /* replay: see primary_note_promotion() */
+	pg_atomic_uint32 phase;             /* a SessionPhase */
+	pg_atomic_uint32 pin;               /* an enum session_pin */
+	TicketBox tickets;
 } PrimaryBackend;
 
 typedef enum PrimaryWorker
@@ -145,12 +179,11 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 active_term;
 	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */
 	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
-	pg_atomic_uint32
-		is_draining;            /* a transfer is waiting for open transactions, and new ones must not write */
-	pg_atomic_uint32 is_wanted; /* calls of paxos_replicate() that are waiting for the first term */
-	pg_atomic_uint32 needs_cleanup; /* a term has begun, or a transaction has abandoned its parts */
-	pg_atomic_uint64 repaired_term; /* the checker: the last one in which it has looked for misplaced rows */
-	pg_atomic_uint64 transactions;  /* numbers the commits */
+	pg_atomic_uint32 is_draining;    /* a DrainPhase */
+	pg_atomic_uint32 is_wanted;      /* calls of paxos_replicate() that are waiting for the first term */
+	pg_atomic_uint32 needs_cleanup;  /* a term has begun, or a transaction has abandoned its parts */
+	pg_atomic_uint64 repaired_term;  /* the checker: the last one in which it has looked for misplaced rows */
+	pg_atomic_uint64 tickets;        /* how many have been issued */
 
 	pg_atomic_uint64 queued_slot;    /* apply: no transaction in the queue ends after this slot */
 	pg_atomic_uint64 replayed_slot;  /* replay: the tables hold every command through this slot */
@@ -208,8 +241,12 @@ extern void primary_unlock_lease(void);
 
 /* Returns the term in which this node's sessions may write, or 0 if there is none or its lease has expired. */
 extern uint64 primary_active_term(void);
-/* Stops new writes, and terminates the sessions that are bound to the term (M3).  Any process may call it. */
+/* Stops new writes, and terminates the sessions that are bound to the term and cannot move (M3).  Any process may call it. */
 extern void primary_end_term(void);
+/* Keeps an idle session from beginning a request.  Returns its phase afterwards. */
+extern SessionPhase primary_hold_session(PrimaryBackend *backend);
+/* Lets the current statement outlast the term, if the session could move afterwards.  The caller must not use replicated tables. */
+extern void primary_spare_session(void);
 /* Marks the transactions that are open now, because their snapshots may precede the end of replay. */
 extern void primary_note_promotion(void);
 extern bool primary_transaction_precedes_promotion(void);

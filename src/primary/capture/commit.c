@@ -29,6 +29,8 @@
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/login_changes.h"
+#include "primary/session/effects.h"
+#include "primary/session/session.h"
 #include "primary/term/pacing.h"
 #include "primary/term/term.h"
 #include "rows/capture.h"
@@ -68,6 +70,7 @@ bool primary_commit_is_needed(void)
 
 void primary_commit_note_local_change(void)
 {
+	session_mark();
 	xact.has_local_changes = true;
 }
 
@@ -360,20 +363,21 @@ static void commit_through_log(void)
 	Assert(term_of_transaction() != 0);
 	Assert(!xact.is_in_doubt);
 	warn_if_irreplaceable();
-	xact.key = (struct steps_key){.term = term_of_transaction(),
-								  .transaction = pg_atomic_add_fetch_u64(&primary_board->transactions, 1)};
+	xact.key = (struct steps_key){.term = term_of_transaction(), .transaction = session_status.ticket};
 	xact.bytes = spool_length();
 	xact.compresses = xact.bytes >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
 	(void) GetTopTransactionId();
 	last = submit_leading_parts(&length);
 	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */
 	PreCommit_on_commit_actions();
+	session_announce_commit();
 	(void) LockAcquire(&gate, ShareLock, false, false);
 	PreCommit_CheckForSerializationFailure();
 	check_for_orphans();
 	last_slot = submit_part(last, length, true);
 	Assert(xact.is_in_doubt);
 	Assert(xact.holds_interrupts);
+	session_count_commit();
 	late_error_callback.previous = error_context_stack;
 	error_context_stack = &late_error_callback;
 	take_from_queue(last_slot);

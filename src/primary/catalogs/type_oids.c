@@ -43,6 +43,11 @@
 #define COUNTER_BITS 24
 #define NODE_RANGES 16
 
+bool type_oid_is_chosen(Oid type)
+{
+	return type - FIRST_CHOSEN_OID < NODE_RANGES << COUNTER_BITS;
+}
+
 static bool is_taken(Oid type)
 {
 	return SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(type));

@@ -11,6 +11,9 @@
 
 #include "nodes/pg_list.h"
 
+/* Whether the OID is from the range in which the primary chooses them. */
+extern bool type_oid_is_chosen(Oid type);
+
 /* Appends the OIDs of a type, with its array and multirange types, or of all types of an extension. */
 extern List *type_oids_append(List *wanted, Oid catalog, Oid object);
 

@@ -15,8 +15,8 @@
 #include "storage/ipc.h"
 
 #include "pg_compat.h"
+#include "client/port.h"
 #include "primary/relay/dial.h"
-#include "primary/relay/port.h"
 #include "primary/relay_role.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
@@ -30,8 +30,9 @@ typedef struct Dial
 {
 	Link *link;
 	const TermView *view;
-	bool is_rejected; /* by the primary's pg_hba.conf */
-	char type;        /* of the last message received */
+	bool greets_client; /* otherwise there is none, or it has been greeted before */
+	bool is_rejected;   /* by the primary's pg_hba.conf */
+	char type;          /* of the last message received */
 	StringInfoData message;
 	bool has_unread_message;
 	int n_messages;
@@ -79,9 +80,9 @@ static char *hba_hint(const Link *link)
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */
 static bool pass_on_error(Dial *dial)
 {
-	if (MyProcPort == NULL && !has_sqlstate(dial, "57P"))
+	if (!dial->greets_client && !has_sqlstate(dial, "57P"))
 		dial->link->hint = "See the server log of that node.";
-	if (MyProcPort == NULL || has_sqlstate(dial, "57P"))
+	if (!dial->greets_client || has_sqlstate(dial, "57P"))
 		return fail_with_error(dial);
 	ereport(LOG, (errmsg("the primary refused a relayed session: %s",
 						 error_field(dial, PG_DIAG_MESSAGE_PRIMARY))));
@@ -297,10 +298,14 @@ static bool receive_greeting(Dial *dial)
 
 		if (!receive(dial))
 			return false;
-		if (dial->type == 'E')
+		/* Only the unnamed statement of a restored session can fail without ending the login. */
+		if (dial->type == 'E' && strcmp(error_field(dial, PG_DIAG_SEVERITY_NONLOCALIZED), "ERROR") != 0)
 			return pass_on_error(dial);
 		if (dial->type == RELAY_MESSAGE && MyProcPort == NULL)
 			return true;
+		if (dial->type == RELAY_MESSAGE && dial->message.data[0] == REPORT_STATUS &&
+			dial->message.len > SESSION_STATUS_BYTES)
+			dial->link->status = session_status_decode((const uint8 *) dial->message.data + 1);
 		if (dial->type == 'K')
 			pq_copymsgbytes(&dial->message, dial->link->cancel_key, CANCEL_KEY_BYTES);
 		appendStringInfoChar(message, dial->type);
@@ -309,7 +314,8 @@ static bool receive_greeting(Dial *dial)
 		if (dial->type != 'R' && dial->type != RELAY_MESSAGE)
 			messages = lappend(messages, message);
 	} while (dial->type != 'Z');
-	greet_client(messages);
+	if (dial->greets_client)
+		greet_client(messages);
 	return true;
 }
 
@@ -373,10 +379,27 @@ static bool get_admitted(Dial *dial)
 
 bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 {
-	Dial dial = {.link = link, .view = view};
+	Dial dial = {.link = link, .view = view, .greets_client = MyProcPort != NULL && !claim->resumes};
 
 	link->socket = PGINVALID_SOCKET;
 	if (get_admitted(&dial) && prove(&dial, claim) && receive_greeting(&dial))
+		return true;
+	link_close(link);
+	return false;
+}
+
+bool dial_again(Link *link, const TermView *view, const Claim *claim, StringInfo messages)
+{
+	Dial dial = {.link = link, .view = view};
+
+	if (!dial_primary(link, view, claim))
+		return false;
+	if (link->status.ticket == 0)
+	{
+		link->failure = "The new primary's version of paxoskv cannot move sessions.";
+		link->hint = "Upgrade that node.";
+	}
+	else if (link_send_bytes(link, messages->data, messages->len) && receive_greeting(&dial))
 		return true;
 	link_close(link);
 	return false;

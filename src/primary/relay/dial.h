@@ -16,5 +16,10 @@
  * itself, which ends the process.  A worker can call this with a claim for PROBE_TERM, and a view that names any member.
  */
 extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
+/*
+ * Likewise for a claim that resumes a session, with the messages that restore it, which end with a Sync.  The client is sent nothing, and a
+ * refusal sets link->hint.
+ */
+extern bool dial_again(Link *link, const TermView *view, const Claim *claim, StringInfo messages);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_DIAL_H */

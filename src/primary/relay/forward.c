@@ -1,13 +1,11 @@
 /*
  * forward.c - copies bytes and cancel requests between a client and the primary, until the session or the term ends (M22).
  *
- * The two directions are independent, because a client may send a pipeline or COPY data without reading.  Each has one buffer,
- * which is refilled only when it is empty, so a slow reader slows down the writer.  Messages are not interpreted.  Only their
- * boundaries are followed, so that an error of this process never lands in the middle of one.
+ * The two directions are independent, because a client may send a pipeline or COPY data without reading.  Each is read only when its
+ * previous bytes have been written, so a slow reader slows down the writer.  command/conversation.c has the buffers.
  */
 #include "postgres.h"
 
-#include "libpq/pqformat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/sinval.h"
@@ -15,39 +13,31 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
+#include "client/port.h"
 #include "client/request.h"
 #include "primary/relay/forward.h"
-#include "primary/relay/port.h"
-#include "primary/relay/proof.h"
+#include "primary/term/term.h"
 #include "shared/clock.h"
-#include "shared/primary_board.h"
+#include "shared/settings.h"
 
-/* Larger than a TLS record or a GSSAPI packet, so that a read leaves nothing decrypted behind, unseen by the socket. */
-#define BUFFER_BYTES (64 * 1024)
-#define HEADER_BYTES 5
-/* How long replies are still forwarded after the term has ended.  One of them may acknowledge a commit. */
+/* How long the backend may stay silent after its term has ended.  If its node is alive, it is about to say whether it has parked. */
 #define LAST_REPLIES_MS 100
+#define LAST_REPLIES_OF_LIVE_NODE_MS 1000
 
-/* One direction. */
-typedef struct Stream
+/* One of the two sockets, as a source. */
+typedef struct Source
 {
 	bool is_readable; /* a read may succeed */
 	bool has_ended;
-	char type;            /* of the last message that has begun */
-	int header_bytes;     /* how much of its header has been read; 0 once it is complete */
-	uint32 length;        /* of that message, as far as the header has been read */
-	uint32 missing_bytes; /* of its body */
-	size_t begin;         /* of the bytes that are still to be written */
-	size_t end;
-	StringInfo report; /* the body of a RELAY_MESSAGE so far; NULL if the stream has none */
-	char bytes[BUFFER_BYTES];
-} Stream;
+} Source;
 
 typedef struct Relay
 {
+	struct conversation *talk;
 	Link *link;
-	Stream up;   /* from the client */
-	Stream down; /* from the primary */
+	uint32 primary_id;
+	Source up;   /* the client */
+	Source down; /* the primary */
 	bool client_has_left;
 	WaitEventSet *events;
 	int client_events; /* what "events" waits for on each socket */
@@ -55,90 +45,16 @@ typedef struct Relay
 	uint64 end_ms; /* by clock_ms(); 0 while the term lasts */
 } Relay;
 
-/* ---------------------------------------------------------------- streams */
-
-static bool is_empty(const Stream *stream)
-{
-	return stream->begin == stream->end;
-}
-
-static bool wants_input(const Stream *stream)
-{
-	return is_empty(stream) && !stream->has_ended;
-}
-
-static bool can_read(const Stream *stream)
-{
-	return stream->is_readable && wants_input(stream);
-}
-
-static bool is_between_messages(const Stream *stream)
-{
-	return is_empty(stream) && stream->header_bytes == 0 && stream->missing_bytes == 0;
-}
-
-/* As settings of the session, these survive a reload of this node's configuration. */
-static void take_report(StringInfo report)
-{
-	static const char *const names[] = {"tcp_keepalives_idle", "tcp_keepalives_interval",
-										"tcp_keepalives_count", "tcp_user_timeout"};
-
-	if (pq_getmsgbyte(report) == REPORT_TCP_SETTINGS)
-		for (int i = 0; i < (int) lengthof(names); i++)
-			SetConfigOption(names[i], psprintf("%u", pq_getmsgint(report, 4)), PGC_USERSET, PGC_S_SESSION);
-	resetStringInfo(report);
-}
-
-static void follow_header(Stream *stream, char byte)
-{
-	if (stream->header_bytes == 0)
-		stream->type = byte;
-	else
-		stream->length = stream->length << 8 | (uint8) byte;
-	stream->header_bytes = (stream->header_bytes + 1) % HEADER_BYTES;
-	if (stream->header_bytes == 0)
-		stream->missing_bytes = stream->length - 4;
-}
-
-/* Also takes the primary's reports out of the stream. */
-static void follow_messages(Stream *stream)
-{
-	size_t kept = 0;
-
-	for (size_t at = 0, n; at < stream->end; at += n)
-	{
-		size_t body = Min(stream->missing_bytes, stream->end - at);
-
-		n = Max(body, 1);
-		stream->missing_bytes -= body;
-		if (body == 0)
-			follow_header(stream, stream->bytes[at]);
-		if (stream->report == NULL || stream->type != RELAY_MESSAGE)
-		{
-			if (kept != at)
-				memmove(stream->bytes + kept, stream->bytes + at, n);
-			kept += n;
-			continue;
-		}
-		appendBinaryStringInfo(stream->report, stream->bytes + at, (int) body);
-		if (body > 0 && stream->missing_bytes == 0)
-			take_report(stream->report);
-	}
-	stream->end = kept;
-}
-
-/* Takes the result of a read, by the convention of link_read(). */
-static void fill(Stream *stream, ssize_t n)
-{
-	stream->is_readable = false;
-	stream->has_ended = n < 0;
-	stream->begin = 0;
-	stream->end = Max(n, 0);
-	follow_messages(stream);
-}
-
 /* ---------------------------------------------------------------- copying */
 
+/* A request that is only read after the term has ended is not in doubt. */
+static char *request_room(Relay *relay)
+{
+	return relay->up.has_ended || link_term_has_ended(relay->link) ? NULL
+																   : conversation_request_room(relay->talk);
+}
+
+/* Converts to the convention of link_read(). */
 static ssize_t client_result(ssize_t n)
 {
 	if (n > 0)
@@ -146,74 +62,91 @@ static ssize_t client_result(ssize_t n)
 	return n < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
 }
 
-/* A client may have sent its first query right after its password. */
-static void take_buffered_input(Stream *up)
+static size_t note_read(Source *source, ssize_t n)
 {
-	ssize_t n = 0;
-
-	pq_startmsgread();
-	while (n < BUFFER_BYTES && compat_has_buffered_input())
-		up->bytes[n++] = (char) pq_getbyte();
-	pq_endmsgread();
-	fill(up, n);
+	source->is_readable = false;
+	source->has_ended = n < 0;
+	return (size_t) Max(n, 0);
 }
 
 static void copy_up(Relay *relay)
 {
-	Stream *up = &relay->up;
+	struct conversation *talk = relay->talk;
+	char *room = relay->up.is_readable ? request_room(relay) : NULL;
+	bool was_running = talk->request.has_begun;
 	ssize_t n = 1;
 
-	if (can_read(up))
+	if (room != NULL)
 	{
-		fill(up, client_result(secure_read(MyProcPort, up->bytes, BUFFER_BYTES)));
-		relay->client_has_left = up->has_ended;
-		if (up->has_ended)
+		MyProcPort->noblock = true;
+		conversation_add_requests(
+			talk, note_read(&relay->up, client_result(secure_read(MyProcPort, room, talk->host.read_bytes))));
+		relay->client_has_left = relay->up.has_ended;
+		if (relay->up.has_ended)
 			link_end_writing(relay->link);
 	}
 	/* A cancel request must not hit a statement that the client sent after it. */
 	if (QueryCancelPending)
 	{
 		QueryCancelPending = false;
+		talk->request.is_canceled |= was_running;
 		link_cancel(relay->link);
 		/* Its waits have reset the latch, which may have been set for another reason. */
 		SetLatch(MyLatch);
 	}
-	while (!is_empty(up) && (n = link_write(relay->link, up->bytes + up->begin, up->end - up->begin)) > 0)
-		up->begin += n;
+	while (talk->up.sent < talk->up.end &&
+		   (n = link_write(relay->link, talk->up.bytes + talk->up.sent, talk->up.end - talk->up.sent)) > 0)
+		talk->up.sent += n;
 	/* The primary's last messages may say why it has closed the connection. */
 	if (n < 0)
 	{
-		up->begin = up->end;
-		up->has_ended = true;
+		talk->up.sent = talk->up.end;
+		relay->up.has_ended = true;
 	}
 }
 
-static void copy_down(Relay *relay)
+/* An error of this process must not land in the middle of a message. */
+void forward_replies(struct conversation *talk)
 {
-	Stream *down = &relay->down;
 	ssize_t n = 1;
 
-	if (can_read(down))
-		fill(down, link_read(relay->link, down->bytes, BUFFER_BYTES));
-	while (!is_empty(down) && (n = client_result(secure_write(MyProcPort, down->bytes + down->begin,
-															  down->end - down->begin))) > 0)
-		down->begin += n;
+	whereToSendOutput = DestNone;
+	MyProcPort->noblock = true;
+	while (talk->down.written < talk->down.released &&
+		   (n = client_result(secure_write(MyProcPort, talk->down.bytes + talk->down.written,
+										   talk->down.released - talk->down.written))) > 0)
+		talk->down.written += n;
 	if (n < 0)
 		proc_exit(0);
+	if (conversation_is_between_replies(talk))
+		whereToSendOutput = DestRemote;
+}
+
+/* Returns false if the backend has been silent, and not because the client is slow to read. */
+static bool copy_down(Relay *relay)
+{
+	char *room = conversation_reply_room(relay->talk);
+	size_t n = 0;
+
+	if (room != NULL && relay->down.is_readable)
+		n = note_read(&relay->down, link_read(relay->link, room, relay->talk->host.read_bytes));
+	if (n > 0)
+		conversation_add_replies(relay->talk, n);
+	forward_replies(relay->talk);
+	return room == NULL || n > 0;
 }
 
 /* ---------------------------------------------------------------- waiting */
 
-static int socket_events(const Stream *from, const Stream *to)
-{
-	return (wants_input(from) ? WL_SOCKET_READABLE : 0) | (is_empty(to) ? 0 : WL_SOCKET_WRITEABLE);
-}
-
 /* A socket cannot stay in a set without events, so the set is rebuilt.  That happens only under backpressure. */
 static void update_events(Relay *relay)
 {
-	int client = socket_events(&relay->up, &relay->down);
-	int primary = socket_events(&relay->down, &relay->up);
+	const struct conversation *talk = relay->talk;
+	bool has_replies = talk->down.written < talk->down.released;
+	int client =
+		(request_room(relay) != NULL ? WL_SOCKET_READABLE : 0) | (has_replies ? WL_SOCKET_WRITEABLE : 0);
+	int primary =
+		(has_replies ? 0 : WL_SOCKET_READABLE) | (talk->up.sent < talk->up.end ? WL_SOCKET_WRITEABLE : 0);
 
 	if (relay->events != NULL && client == relay->client_events && primary == relay->primary_events)
 		return;
@@ -237,15 +170,20 @@ static void wait_for_events(Relay *relay)
 	int n;
 
 	update_events(relay);
+	if (QueryCancelPending || (relay->up.is_readable && (relay->client_events & WL_SOCKET_READABLE) != 0) ||
+		(relay->down.is_readable && (relay->primary_events & WL_SOCKET_READABLE) != 0))
+		return;
 	n = WaitEventSetWait(relay->events, timeout, events, lengthof(events), compat_wait_event("PaxoskvRelay"));
 	for (int i = 0; i < n; i++)
 		if ((events[i].events & WL_SOCKET_READABLE) != 0)
-			((Stream *) events[i].user_data)->is_readable = true;
+			((Source *) events[i].user_data)->is_readable = true;
 }
 
 /* Waiting for the term is registered last, because an interrupt may use another condition variable and cancel it. */
-static void process_interrupts(void)
+void forward_process_interrupts(void)
 {
+	MemoryContext context = CurrentMemoryContext;
+
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 	if (catchupInterruptPending)
@@ -255,72 +193,69 @@ static void process_interrupts(void)
 		ConfigReloadPending = false;
 		ProcessConfigFile(PGC_SIGHUP);
 	}
+	MemoryContextSwitchTo(context);
 	ConditionVariablePrepareToSleep(&primary_board->new_term_cv);
 }
 
 /* ---------------------------------------------------------------- main loop */
 
-pg_noreturn static void end_session(const Relay *relay)
+static bool has_waited_for_last_replies(Relay *relay, bool is_active)
 {
-	bool was_expected = relay->client_has_left || relay->up.type == 'X' || relay->down.type == 'E';
+	bool can_move = relay->link->status.ticket != 0;
 
-	if (relay->down.has_ended && was_expected)
-		proc_exit(0);
-	if (relay->down.has_ended)
-		ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
-						errmsg("terminating connection because the connection to the primary was lost"),
-						errdetail("If a commit was in progress, its outcome is unknown."),
-						errhint("Reconnect to any node.")));
-	ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
-					errmsg("terminating connection because the primary has changed"),
-					errdetail("If a commit was in progress, its outcome is unknown."),
-					errhint("Reconnect to any node.")));
+	if (!link_term_has_ended(relay->link))
+		return false;
+	if (relay->end_ms == 0 || (is_active && can_move))
+		relay->end_ms =
+			clock_ms() + (can_move && term_node_is_live(relay->primary_id) ? LAST_REPLIES_OF_LIVE_NODE_MS
+																		   : LAST_REPLIES_MS);
+	return clock_ms() >= relay->end_ms;
 }
 
-/* M33: pg_terminate_backend() and a shutdown of this node end the whole session. */
-static void abort_at_exit(int code, Datum argument)
+static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 {
-	Relay *relay = (Relay *) DatumGetPointer(argument);
-
-	if (!relay->down.has_ended)
-		link_abort(relay->link);
-}
-
-void forward_session(Link *link)
-{
-	Relay *relay = MemoryContextAllocZero(TopMemoryContext, sizeof(Relay));
-	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "paxoskv relay", ALLOCSET_SMALL_SIZES);
-
-	relay->link = link;
-	MemoryContextSwitchTo(TopMemoryContext);
-	relay->down.report = makeStringInfo();
-	before_shmem_exit(abort_at_exit, PointerGetDatum(relay));
-	link_watch(link->socket);
-	/* Cancel requests are meant for the primary. */
-	HOLD_CANCEL_INTERRUPTS();
-	if (pq_flush() != 0)
-		proc_exit(0);
-	take_buffered_input(&relay->up);
-	/* TLS may hold the rest of a record, which the socket would not signal. */
-	relay->up.is_readable = relay->down.is_readable = true;
-	SetLatch(MyLatch);
 	for (;;)
 	{
-		MemoryContextReset(context);
-		MemoryContextSwitchTo(context);
-		whereToSendOutput = DestNone;
-		MyProcPort->noblock = true;
+		bool is_active;
+
+		MemoryContextReset(memory);
 		copy_up(relay);
-		copy_down(relay);
-		if (is_between_messages(&relay->down))
-			whereToSendOutput = DestRemote;
+		is_active = copy_down(relay);
 		if (MyLatch->is_set || InterruptPending)
-			process_interrupts();
-		if (relay->end_ms == 0 && link_term_has_ended(link))
-			relay->end_ms = clock_ms() + LAST_REPLIES_MS;
-		if (relay->down.has_ended || (relay->end_ms != 0 && clock_ms() >= relay->end_ms))
-			end_session(relay);
-		if (!QueryCancelPending && !can_read(&relay->up) && !can_read(&relay->down))
-			wait_for_events(relay);
+			forward_process_interrupts();
+		if (relay->down.has_ended)
+			return FORWARD_CLOSED;
+		if (relay->talk->backend.is_parked || has_waited_for_last_replies(relay, is_active))
+			return FORWARD_TERM_ENDED;
+		if (relay->primary_id == (uint32) paxoskv_node_id && conversation_is_at_rest(relay->talk))
+			return FORWARD_AT_REST;
+		wait_for_events(relay);
 	}
+}
+
+ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary_id)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv forwarding", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = MemoryContextSwitchTo(memory);
+	/* TLS may hold the rest of a record, which the socket would not signal. */
+	Relay relay = {.talk = talk,
+				   .link = link,
+				   .primary_id = primary_id,
+				   .up.is_readable = true,
+				   .down.is_readable = true};
+	ForwardEnd end;
+
+	link_watch(link->socket);
+	SetLatch(MyLatch);
+	end = copy_until_end(&relay, memory);
+	if (relay.events != NULL)
+		FreeWaitEventSet(relay.events);
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+	if (end == FORWARD_CLOSED)
+		link_close(link);
+	if (relay.client_has_left || talk->has_quit || (end == FORWARD_CLOSED && talk->backend.frame.type == 'E'))
+		proc_exit(0);
+	return end;
 }

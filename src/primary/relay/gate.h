@@ -7,7 +7,7 @@
 #include "postgres.h"
 
 #include "pg_compat.h"
-#include "primary/relay/port.h"
+#include "client/port.h"
 
 extern bool is_in_relay_roles(const char *name);
 extern char *hash_password(const char *role);

@@ -15,9 +15,9 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "client/port.h"
 #include "client/request.h"
 #include "primary/relay/link.h"
-#include "primary/relay/port.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
@@ -127,16 +127,26 @@ static bool transfer_all(Link *link, char *bytes, size_t length, bool is_write)
 
 /* ---------------------------------------------------------------- messages */
 
+void link_add_message(StringInfo messages, char type, const char *body, int length)
+{
+	if (type != 0)
+		pq_sendbyte(messages, type);
+	pq_sendint32(messages, length + 4);
+	pq_sendbytes(messages, body, length);
+}
+
+bool link_send_bytes(Link *link, char *bytes, size_t length)
+{
+	return transfer_all(link, bytes, length, true);
+}
+
 bool link_send(Link *link, char type, const char *body, int length)
 {
 	StringInfoData message;
 
 	initStringInfo(&message);
-	if (type != 0)
-		pq_sendbyte(&message, type);
-	pq_sendint32(&message, length + 4);
-	pq_sendbytes(&message, body, length);
-	return transfer_all(link, message.data, message.len, true);
+	link_add_message(&message, type, body, length);
+	return link_send_bytes(link, message.data, message.len);
 }
 
 bool link_receive(Link *link, char *type, StringInfo body)
@@ -162,6 +172,7 @@ bool link_receive(Link *link, char *type, StringInfo body)
 /* ---------------------------------------------------------------- noticing a lost peer */
 
 static volatile pgsocket watched = PGINVALID_SOCKET;
+static TimeoutId timer = MAX_TIMEOUTS;
 
 static void set_option(pgsocket socket, int level, int name, int value)
 {
@@ -199,7 +210,6 @@ static void check_watched(void)
 
 void link_watch(pgsocket socket)
 {
-	static TimeoutId timer = MAX_TIMEOUTS;
 	int interval_ms = Min(paxoskv_primary_timeout / 2, 1000);
 
 	if (timer == MAX_TIMEOUTS)
@@ -279,8 +289,11 @@ bool link_request_tls(Link *link)
 
 void link_close(Link *link)
 {
-	if (link->socket == watched)
+	if (link->socket == watched && watched != PGINVALID_SOCKET)
+	{
 		watched = PGINVALID_SOCKET;
+		disable_timeout(timer, false);
+	}
 	SSL_free(link->ssl);
 	link->ssl = NULL;
 	if (link->socket != PGINVALID_SOCKET)

@@ -10,6 +10,7 @@
 
 #include "lib/stringinfo.h"
 
+#include "command/conversation.h"
 #include "transport/address.h"
 
 #define CANCEL_KEY_BYTES 8
@@ -23,8 +24,9 @@ typedef struct Link
 	SSL *ssl;    /* NULL for plaintext */
 	int awaited; /* the socket event that the last read or write was blocked on */
 	char cancel_key[CANCEL_KEY_BYTES];
-	const char *failure; /* why the last call returned false, as a sentence */
-	const char *hint;    /* set with it if another attempt would fail too */
+	struct session_status status; /* at the end of the login */
+	const char *failure;          /* why the last call returned false, as a sentence */
+	const char *hint;             /* set with it if another attempt would fail too */
 } Link;
 
 /* Sets link->failure, and returns false. */
@@ -49,8 +51,11 @@ extern ssize_t link_read(Link *link, char *bytes, size_t room);
 extern ssize_t link_write(Link *link, const char *bytes, size_t length);
 extern void link_end_writing(Link *link);
 
+/* Appends a message to a buffer. */
+extern void link_add_message(StringInfo messages, char type, const char *body, int length);
 /* These wait.  Type 0 sends a message without a type byte, such as the startup packet. */
 extern bool link_send(Link *link, char type, const char *body, int length);
+extern bool link_send_bytes(Link *link, char *bytes, size_t length);
 extern bool link_receive(Link *link, char *type, StringInfo body);
 
 /* Cancels the session's current statement, and waits until the primary has processed the request. */

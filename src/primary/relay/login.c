@@ -9,18 +9,17 @@
 
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
-#include "pgstat.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
-#include "utils/ps_status.h"
 
 #include "pg_compat.h"
 #include "client/members.h"
 #include "client/request.h"
+#include "primary/objects.h"
 #include "primary/relay/dial.h"
-#include "primary/relay/forward.h"
 #include "primary/relay/gate.h"
+#include "primary/relay/move.h"
 #include "primary/relay/relay.h"
 #include "primary/relay/remote.h"
 #include "primary/relay_role.h"
@@ -37,38 +36,45 @@ static bool is_logging_in = false;
 
 /* ---------------------------------------------------------------- routing */
 
-pg_noreturn static void become_relay(Link *link, uint32 primary_id)
-{
-	char activity[64];
-
-	ConditionVariableCancelSleep();
-	/* This process never returns to the commit that called it, so it commits here, which also releases the snapshot. */
-	CommitTransactionCommand();
-	SetProcessingMode(NormalProcessing);
-	snprintf(activity, sizeof(activity), "relayed to node %u", primary_id);
-	set_ps_display(activity);
-	pgstat_report_connect(MyDatabaseId);
-	pgstat_report_activity(STATE_IDLE, activity);
-	forward_session(link);
-}
-
-/* Returns only if the attempt has failed, with the reason. */
-static const char *try_relay(const TermView *view, uint64 deadline)
+static Claim make_claim(uint64 term)
 {
 	const char *authn_id = compat_authenticated_identity(MyProcPort);
-	Link link = {.term = view->term,
-				 .deadline =
-					 Max(deadline, clock_ms() + (uint64) Max(ATTEMPT_MIN_MS, paxoskv_election_timeout))};
-	Claim claim = {.term = view->term,
+
+	return (Claim){.term = term,
 				   .role = MyProcPort->user_name,
 				   .is_bootstrap_superuser = GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID,
 				   .password_hash = gate_password_hash(),
 				   .auth_method = MyProcPort->hba->auth_method,
 				   .authn_id = authn_id != NULL ? authn_id : ""};
+}
+
+/* A local role exists on no other primary. */
+static bool try_run_here(void)
+{
+	Claim claim = make_claim(0);
+
+	if (!claim.is_bootstrap_superuser && !objects_contain(LISTED_ROLE, claim.role))
+		return term_bind_session();
+	if (!term_bind_movable_session())
+		return false;
+	move_begin_direct(&claim);
+	return true;
+}
+
+/* Returns why the attempt has failed, or NULL if the session was relayed until this node became the primary. */
+static const char *try_relay(const TermView *view, uint64 deadline)
+{
+	Link link = {.term = view->term,
+				 .deadline =
+					 Max(deadline, clock_ms() + (uint64) Max(ATTEMPT_MIN_MS, paxoskv_election_timeout))};
+	Claim claim = make_claim(view->term);
 
 	require_shared_role(claim.role, claim.is_bootstrap_superuser);
 	if (dial_primary(&link, view, &claim))
-		become_relay(&link, view->primary_id);
+	{
+		move_begin_relayed(&claim, &link, view->primary_id);
+		return NULL;
+	}
 	pg_atomic_write_u32(&primary_board->wants_probe, 1);
 	if (link.hint != NULL)
 		ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
@@ -108,7 +114,7 @@ static void route_to_primary(void)
 	uint64 deadline = request_deadline();
 	long retry_ms = POLL_MS;
 
-	while (is_primary_mode() && !term_bind_session())
+	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
 	{
 		TermView view = primary_read_view();
 		const char *reason = "The cluster has no primary, or this node cannot reach a majority.";
@@ -120,6 +126,8 @@ static void route_to_primary(void)
 											  !has_long_lost_primary(&view)
 										  ? deadline
 										  : 0);
+			if (reason == NULL)
+				return;
 			pause_ms = retry_ms;
 			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
 		}
@@ -139,6 +147,7 @@ static void route_to_primary(void)
 											   compat_wait_event("PaxoskvPrimary"));
 	}
 	ConditionVariableCancelSleep();
+	gate_recheck_role();
 }
 
 /* The default gives way to the client's own startup options. */
@@ -171,7 +180,6 @@ static void route(void)
 			gate_refuse(
 				"It has not caught up with its cluster, and does not know whether there is a primary.");
 		route_to_primary();
-		gate_recheck_role();
 	}
 }
 

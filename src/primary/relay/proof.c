@@ -21,6 +21,7 @@
 
 #include "libpq/pqformat.h"
 
+#include "pg_compat.h"
 #include "client/members.h"
 #include "primary/relay/proof.h"
 #include "shared/settings.h"
@@ -34,6 +35,7 @@
 #define HELLO_VERIFIES 2
 /* Flags of a claim, which version 0.4.0 neither sends nor reads. */
 #define CLAIM_TAKES_REPORTS 1
+#define CLAIM_RESUMES 2
 
 /* The first byte of what is signed, so that one step's signature is not valid in another. */
 typedef enum Step
@@ -353,7 +355,8 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, claim->is_bootstrap_superuser);
 	pq_sendbyte(&payload, claim->auth_method);
 	appendStringInfo(&payload, "%s%c%s%c%s%c", claim->role, 0, claim->password_hash, 0, claim->authn_id, 0);
-	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS);
+	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0));
+	pq_sendint32(&payload, compat_my_procno());
 	is_good = begin_exchange(exchange) && receive_hello(exchange) && send_hello(exchange) &&
 			  check_credentials(exchange) && send_signed(exchange, STEP_SECONDARY, &empty) &&
 			  receive_signed(exchange, STEP_PRIMARY, &empty) && send_signed(exchange, STEP_CLAIM, &payload);
@@ -367,6 +370,7 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	StringInfoData empty;
 	StringInfoData payload;
 	bool is_good;
+	int flags;
 
 	exchange->channel = channel;
 	exchange->is_primary = true;
@@ -384,7 +388,9 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->role = pq_getmsgrawstring(&payload);
 	claim->password_hash = pq_getmsgrawstring(&payload);
 	claim->authn_id = pq_getmsgrawstring(&payload);
-	claim->takes_reports =
-		payload.cursor < payload.len && (pq_getmsgbyte(&payload) & CLAIM_TAKES_REPORTS) != 0;
+	flags = payload.cursor < payload.len ? pq_getmsgbyte(&payload) : 0;
+	claim->takes_reports = (flags & CLAIM_TAKES_REPORTS) != 0;
+	claim->resumes = (flags & CLAIM_RESUMES) != 0;
+	claim->procno = claim->takes_reports ? pq_getmsgint(&payload, 4) : 0;
 	return true;
 }

@@ -10,13 +10,11 @@
 
 #include "lib/stringinfo.h"
 
+#include "command/conversation.h"
+
 /* The startup parameter that marks a connection as a relay's, and its value.  It must be the first one. */
 #define RELAY_PARAMETER "paxoskv.relay_protocol"
 #define RELAY_PROTOCOL "1"
-/* The type of the exchange's messages, in both directions.  PostgreSQL does not use it. */
-#define RELAY_MESSAGE 'r'
-/* After the login, such a message from the primary is a report for the relay, and its first byte says which. */
-#define REPORT_TCP_SETTINGS 'k'
 
 /* The term of a claim that only tests whether a session could be relayed. */
 #define PROBE_TERM 0
@@ -30,8 +28,10 @@ typedef struct Claim
 	const char *password_hash;   /* of the verifier that the client was checked against, or "" */
 	int auth_method;             /* a UserAuth */
 	const char *authn_id;        /* the authenticated identity, or "" */
+	bool resumes;                /* the session has run at another primary, and its state follows the login */
 	/* These are only set for the receiver. */
 	uint32 node_id;
+	uint32 procno;      /* of the relay, if it takes reports */
 	bool takes_reports; /* false for version 0.4.0 */
 } Claim;
 

@@ -10,6 +10,8 @@
  *	 prober.c	tests logins at the other nodes before a failover needs them
  *	 dial.c		logs in at the primary as the relay role
  *	 proof.c	lets the two nodes authenticate each other, independently of pg_hba.conf
+ *	 move.c		moves a session to the next primary, which may be this very process
+ *	 saved_state.c  keeps what that needs
  *	 forward.c	copies bytes and cancel requests until the session or the term ends
  *	 link.c		the connection to the primary: a nonblocking socket, with or without TLS
  */
@@ -20,13 +22,13 @@
 
 #include "access/xact.h"
 
-#include "primary/relay/port.h"
+#include "client/port.h"
 
 /* For ClientAuthentication_hook, once pg_hba.conf has admitted the connection. */
 extern void relay_client_authenticated(Port *port);
 /* Likewise if authentication has failed.  Raises 57P03 if another node might decide otherwise. */
 extern void relay_client_rejected(Port *port);
-/* Does not return from the end of the startup transaction if the session is relayed. */
+/* Does not return from the end of the startup transaction while the session is relayed. */
 extern void relay_xact_event(XactEvent event);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_RELAY_H */

@@ -10,6 +10,7 @@
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
+#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -21,12 +22,15 @@
 #include "primary/relay/proof.h"
 #include "primary/relay/remote.h"
 #include "primary/relay_role.h"
+#include "primary/session/session.h"
 #include "primary/term/term.h"
 #include "shared/settings.h"
+#include "shared/tickets.h"
 
 #define PROOF_MESSAGE_MAX (64 * 1024)
 
 static Claim *received_claim = NULL;
+static uint64 readies = 0; /* the ReadyForQuery messages so far; the relay ignores the reports of a login */
 
 /* ---------------------------------------------------------------- the login */
 
@@ -75,11 +79,11 @@ static Claim *authenticate_secondary(Port *port)
 }
 
 /* The secondary may have learned of the term before this node has, or before this node has caught up. */
-static void bind_to_term(uint64 term)
+static void bind_to_term(uint64 term, bool can_move)
 {
 	uint64 deadline = request_deadline();
 
-	while (primary_active_term() != term || !term_bind_session())
+	while (primary_active_term() != term || !(can_move ? term_bind_movable_session() : term_bind_session()))
 	{
 		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
@@ -97,8 +101,8 @@ static void check_claim(const Claim *claim)
 						errmsg("role \"%s\" is not in paxoskv.relay_roles on the primary, node %d",
 							   claim->role, paxoskv_node_id),
 						errhint("Give paxoskv.relay_roles the same value on all nodes.")));
-	/* A secondary that lags behind may still accept a password that has been changed. */
-	if (is_password_method(claim->auth_method) && !claim->is_bootstrap_superuser &&
+	/* A secondary that lags behind may still accept a password that has been changed.  Such a change ends no open session, though. */
+	if (!claim->resumes && is_password_method(claim->auth_method) && !claim->is_bootstrap_superuser &&
 		(claim->password_hash[0] == '\0' || strcmp(claim->password_hash, hash_password(claim->role)) != 0))
 		ereport(FATAL,
 				(errcode(ERRCODE_INVALID_PASSWORD),
@@ -117,7 +121,7 @@ void remote_admit(Port *port)
 		(void) send_to_secondary(NULL, "", 0);
 		proc_exit(0);
 	}
-	bind_to_term(claim->term);
+	bind_to_term(claim->term, claim->takes_reports);
 	pg_atomic_write_u32(&primary_own_backend()->relay_node, claim->node_id);
 	check_claim(claim);
 	/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */
@@ -154,11 +158,43 @@ static void pass_on_tcp_settings(bool is_login)
 /* An error disables all timers. */
 static bool before_reply(char type, const char *body, size_t length)
 {
-	if (type == REPLY_READY_FOR_QUERY)
+	if (type == REPLY_READY_FOR_QUERY && (readies > 1 || !received_claim->resumes))
 		pass_on_tcp_settings(false);
 	if (type == REPLY_READY_FOR_QUERY || type == REPLY_ERROR)
 		link_watch(MyProcPort->sock);
 	return true;
+}
+
+static void receive_state(void)
+{
+	StringInfoData state;
+
+	initStringInfo(&state);
+	(void) pq_flush();
+	pq_startmsgread();
+	if (pq_getbyte() != RELAY_MESSAGE || pq_getmessage(&state, PQ_LARGE_MESSAGE_LIMIT) != 0)
+		proc_exit(0);
+	session_resume(&state);
+}
+
+/* Closing a socket that has unread input would reset the connection, and the relay could lose the last replies. */
+pg_noreturn static void park(void)
+{
+	char bytes[UNREAD_BYTES_MAX];
+
+	session_park();
+	whereToSendOutput = DestNone;
+	while (secure_read(MyProcPort, bytes, sizeof(bytes)) > 0)
+		continue;
+	proc_exit(0);
+}
+
+static void after_ready(void)
+{
+	if (++readies == 1 && received_claim->resumes)
+		receive_state();
+	else if (!session_await_request())
+		park();
 }
 
 bool remote_begin_session(void)
@@ -168,5 +204,8 @@ bool remote_begin_session(void)
 	require_shared_role(received_claim->role, received_claim->is_bootstrap_superuser);
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);
+	if (received_claim->takes_reports)
+		session_track(ticket_issue(received_claim->procno),
+					  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
 	return true;
 }

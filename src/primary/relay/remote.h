@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "primary/relay/port.h"
+#include "client/port.h"
 
 /* After the relay role has passed pg_hba.conf: authenticates the other node, and assumes the identity of its client. */
 extern void remote_admit(Port *port);

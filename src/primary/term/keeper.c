@@ -40,6 +40,9 @@
 #define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
+/* M40: how long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock or a key. */
+#define LOCK_HOLDER_GRACE_MS 100
+#define WAITER_GRACE_MS 1000
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
 #define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
@@ -66,6 +69,7 @@ typedef struct Keeper
 	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
 	uint32 successor; /* the node to which a transfer has been requested, or 0 */
 	uint64 transfer_since_ms;
+	uint64 drain_since_ms;
 	uint64 successor_slot; /* its ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
 	struct log_limit errors;
 } Keeper;
@@ -217,7 +221,7 @@ static void claim(Keeper *keeper)
 			   &term) != FATE_APPLIED)
 		return;
 	keeper->chores_ms = keeper->relief = 0;
-	pg_atomic_write_u32(&primary_board->is_draining, 0);
+	pg_atomic_write_u32(&primary_board->is_draining, DRAIN_NONE);
 	term_claimed(&keeper->state, primary_lock_lease(), term, now, timeout, boot_clock_ms());
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
 	primary_unlock_lease();
@@ -267,7 +271,8 @@ static void renew(Keeper *keeper, uint64 term)
 static bool has_bound_sessions(void)
 {
 	for (int i = 0; i < MaxBackends; i++)
-		if (i != compat_my_procno() && pg_atomic_read_u32(&primary_board->backends[i].pid) != 0)
+		if (i != compat_my_procno() && pg_atomic_read_u32(&primary_board->backends[i].pid) != 0 &&
+			pg_atomic_read_u32(&primary_board->backends[i].phase) < SESSION_HELD)
 			return true;
 	return false;
 }
@@ -289,14 +294,44 @@ static void release(uint64 term, uint32 successor, const char *reason)
 				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
 }
 
+static bool is_worth_waiting_for(int procno, uint64 waited_ms)
+{
+	PrimaryBackend *backend = &primary_board->backends[procno];
+	uint32 pin = pg_atomic_read_u32(&backend->pin);
+	uint32 event = *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
+
+	if (primary_hold_session(backend) != SESSION_BUSY)
+		return false;
+	if (pin != PIN_NONE && pin != PIN_UNREPORTED)
+		return pin == PIN_LOCK && waited_ms < LOCK_HOLDER_GRACE_MS;
+	return waited_ms < WAITER_GRACE_MS || pg_atomic_read_u32(&backend->is_writing) != 0 ||
+		   (event != (PG_WAIT_LOCK | LOCKTAG_ADVISORY) && event >> 24 != PG_WAIT_EXTENSION >> 24);
+}
+
+/* M40: first the sessions that can move come to rest, and then the remaining writers. */
+static bool drain(Keeper *keeper, uint64 limit_ms)
+{
+	uint64 now = boot_clock_ms();
+	uint32 phase = DRAIN_NONE;
+	bool has_busy_sessions = false;
+
+	if (pg_atomic_compare_exchange_u32(&primary_board->is_draining, &phase, DRAIN_SESSIONS))
+		keeper->drain_since_ms = now;
+	for (int i = 0; i < MaxBackends; i++)
+		has_busy_sessions |= is_worth_waiting_for(i, now - keeper->drain_since_ms);
+	/* The last tenth is for the commits that are under way. */
+	if (!has_busy_sessions || now >= keeper->drain_since_ms + limit_ms * 9 / 10)
+		(void) pg_atomic_exchange_u32(&primary_board->is_draining, DRAIN_WRITERS);
+	return term_is_drained(&keeper->state, now, limit_ms, has_busy_sessions || primary_has_writers());
+}
+
 /* M37: no session ends before the successor has replayed every commit.  A primary that cannot serve does not wait that long. */
 static void transfer(Keeper *keeper, uint64 term)
 {
 	uint64 limit_ms = (uint64) (keeper->relief != 0 ? Min(paxoskv_commit_timeout, paxoskv_primary_timeout / 2)
 													: paxoskv_commit_timeout);
 
-	(void) pg_atomic_exchange_u32(&primary_board->is_draining, 1);
-	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, primary_has_writers()))
+	if (!drain(keeper, limit_ms))
 		return;
 	if (keeper->relief != 0)
 		release(term, keeper->relief,
@@ -514,7 +549,7 @@ static bool replay_keeps_up(void)
 }
 
 /*
- * G8: the primary follows the leadership to a preferred node.  Every transfer ends the application's sessions, so only a node that
+ * G8: the primary follows the leadership to a preferred node.  Every transfer pauses the application, so only a node that
  * could take over at once asks for one, and less and less often.
  */
 static void ask_for_term(Keeper *keeper)
@@ -633,7 +668,7 @@ static void take_turn(void *state)
 	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
 		primary_wake(PRIMARY_REPLAY);
 	if (term != 0 && keeper->state.drain_until_ms == 0)
-		pg_atomic_write_u32(&primary_board->is_draining, 0);
+		pg_atomic_write_u32(&primary_board->is_draining, DRAIN_NONE);
 	pg_atomic_write_u64(&primary_board->expired_renewal,
 						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, keeper->state.changed_ms);

@@ -35,6 +35,18 @@ static void unbind(int code, Datum argument)
 	session_term = 0;
 	pg_atomic_write_u32(&primary_own_backend()->pid, 0);
 	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
+	pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
+	pg_atomic_write_u32(&primary_own_backend()->pin, PIN_NONE);
+}
+
+/* M40: a session that is on its way to an idle point must be able to finish its transaction. */
+static bool is_stopped_by_drain(void)
+{
+	uint32 drain = pg_atomic_read_u32(&primary_board->is_draining);
+
+	return drain == DRAIN_WRITERS ||
+		   (drain == DRAIN_SESSIONS &&
+			(session_term == 0 || pg_atomic_read_u32(&primary_own_backend()->phase) != SESSION_BUSY));
 }
 
 /* See primary_end_term() for why the term is read again after registering. */
@@ -43,7 +55,7 @@ static bool bind_session(void)
 	static bool is_registered = false;
 	uint64 term = primary_active_term();
 
-	if (term == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
+	if (term == 0 || is_stopped_by_drain())
 		return false;
 	if (!is_registered)
 		before_shmem_exit(unbind, (Datum) 0);
@@ -62,9 +74,29 @@ bool term_bind_session(void)
 	return is_bound_for_good;
 }
 
+bool term_bind_movable_session(void)
+{
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, SESSION_BUSY);
+	return term_bind_session();
+}
+
+uint64 term_of_session(void)
+{
+	return session_term;
+}
+
+void term_leave(void)
+{
+	unbind(0, (Datum) 0);
+}
+
 void term_check_session(void)
 {
-	if (session_term == 0 || primary_active_term() == session_term)
+	if (session_term == 0)
+		return;
+	if (pg_atomic_read_u32(&primary_own_backend()->phase) == SESSION_SPARED)
+		(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, SESSION_BUSY);
+	if (primary_active_term() == session_term)
 		return;
 	/* The last schema is no longer replicated, and this node's copy is as good as any. */
 	if (pg_atomic_read_u64(&primary_board->term) == 0)
@@ -84,8 +116,11 @@ bool term_is_ours(void)
 
 void term_unbind_session(void)
 {
+	primary_spare_session();
 	if (!is_bound_for_good)
 		unbind(0, (Datum) 0);
+	else if (pg_atomic_read_u32(&primary_own_backend()->phase) == SESSION_BUSY)
+		pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
 }
 
 void term_wait_for_change(void)

@@ -15,7 +15,13 @@
  * the primary.  Needs no database connection.
  */
 extern bool term_bind_session(void);
-/* Lets the session outlive the term, unless term_bind_session() has bound it. */
+/* Likewise for a session that can move, for which a transfer then waits (M40). */
+extern bool term_bind_movable_session(void);
+/* Returns the term to which the session is bound, or 0. */
+extern uint64 term_of_session(void);
+/* For a session that is moving away. */
+extern void term_leave(void);
+/* For the caller of a transfer, which must not wait for it.  A session that was bound at login still ends if it cannot move. */
 extern void term_unbind_session(void);
 /* Raises FATAL if the session is bound to a term that has ended.  Cheap enough to call for each statement. */
 extern void term_check_session(void);

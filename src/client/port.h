@@ -1,8 +1,8 @@
 /*
  * port.h - PostgreSQL's declarations for the connection to a backend's client.
  */
-#ifndef PAXOSKV_PRIMARY_RELAY_PORT_H
-#define PAXOSKV_PRIMARY_RELAY_PORT_H
+#ifndef PAXOSKV_CLIENT_PORT_H
+#define PAXOSKV_CLIENT_PORT_H
 
 #include "postgres.h"
 
@@ -23,4 +23,4 @@ static inline SSL *port_ssl(const Port *port)
 #endif
 }
 
-#endif /* PAXOSKV_PRIMARY_RELAY_PORT_H */
+#endif /* PAXOSKV_CLIENT_PORT_H */

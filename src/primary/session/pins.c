@@ -1,0 +1,112 @@
+/*
+ * pins.c - finds the state that keeps a session from moving to another primary (M39).
+ *
+ * Going on without it would give a lock two holders, lose notifications unnoticed, or send a temporary table's rows to its permanent namesake.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_namespace.h"
+#include "executor/executor.h"
+#include "utils/fmgroids.h"
+#include "utils/portal.h"
+
+#include "pg_compat.h"
+#include "command/conversation.h"
+#include "primary/session/records.h"
+
+static bool is_suspected = false;
+static bool may_be_released = false;
+static bool has_loaded_library = false;
+static int object_pin = PIN_NONE; /* the last result of find_objects() */
+
+void pins_suspect(void)
+{
+	is_suspected = true;
+}
+
+void pins_note_utility(const Node *statement)
+{
+	has_loaded_library |= IsA(statement, LoadStmt);
+	is_suspected |= IsA(statement, LoadStmt) || IsA(statement, ListenStmt) ||
+					(IsA(statement, DeclareCursorStmt) &&
+					 (((const DeclareCursorStmt *) statement)->options & CURSOR_OPT_HOLD) != 0);
+	may_be_released |= object_pin != PIN_NONE && !IsA(statement, TransactionStmt);
+}
+
+/* Outside a transaction, no other process changes these lists.  The holder of a lease has an advisory lock too. */
+static bool holds_locks(void)
+{
+	for (int i = 0; i < NUM_LOCK_PARTITIONS; i++)
+		if (!compat_has_no_locks(&MyProc->myProcLocks[i]))
+			return true;
+	return false;
+}
+
+static bool is_listening(void)
+{
+	LOCAL_FCINFO(call, 0);
+	ReturnSetInfo result = {.type = T_ReturnSetInfo, .econtext = CreateStandaloneExprContext()};
+	FmgrInfo function;
+
+	fmgr_info(F_PG_LISTENING_CHANNELS, &function);
+	InitFunctionCallInfoData(*call, &function, 0, InvalidOid, NULL, (Node *) &result);
+	(void) FunctionCallInvoke(call);
+	FreeExprContext(result.econtext, true);
+	return result.isDone != ExprEndResult;
+}
+
+static bool has_temporary_objects(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ScanKeyData keys[2];
+	Relation catalog;
+	SysScanDesc scan;
+	Oid schema;
+	Oid toast_schema;
+	bool is_found;
+
+	GetTempNamespaceState(&schema, &toast_schema);
+	if (!OidIsValid(schema))
+		return false;
+	StartTransactionCommand();
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(NamespaceRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(schema));
+	catalog = table_open(DependRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, lengthof(keys), keys);
+	is_found = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	return is_found;
+}
+
+static int find_objects(void)
+{
+	if (has_loaded_library)
+		return PIN_LIBRARY;
+	if (is_listening())
+		return PIN_LISTEN;
+	if (!ThereAreNoReadyPortals())
+		return PIN_CURSOR;
+	return has_temporary_objects() ? PIN_TEMPORARY : PIN_NONE;
+}
+
+int pins_find(bool is_idle)
+{
+	static int pin = PIN_NONE;
+
+	if (!is_idle)
+		return pin == PIN_NONE && is_suspected ? PIN_UNREPORTED : pin;
+	if (is_suspected || may_be_released)
+		object_pin = find_objects();
+	is_suspected = may_be_released = false;
+	pin = object_pin == PIN_NONE && holds_locks() ? PIN_LOCK : object_pin;
+	return pin;
+}

@@ -1,0 +1,59 @@
+/*
+ * session.h - the backend's half of a session that can move to another primary (M38 to M43).
+ *
+ *	 session.c	 follows the session's requests, reports to its relay, and stops at an idle point during a transfer
+ *	 effects.c	 lets the relay find out from the log what an unanswered request has done
+ *	 pins.c		 finds state that cannot move
+ *	 variables.c saves and restores the settings
+ *	 prepared.c	 saves and restores the prepared statements
+ *
+ * All but the first function do nothing in other sessions.
+ */
+#ifndef PAXOSKV_PRIMARY_SESSION_SESSION_H
+#define PAXOSKV_PRIMARY_SESSION_SESSION_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "executor/execdesc.h"
+#include "lib/stringinfo.h"
+
+#include "primary/session/records.h"
+
+typedef enum SessionStart
+{
+	START_NEW,
+	START_RESUMED, /* a relay is about to send the state, and then a Sync */
+	START_SILENT   /* the client has already been greeted by another backend */
+} SessionStart;
+
+/* In the startup transaction.  The ticket is 0 if the client is connected directly.  The function is called after each ReadyForQuery. */
+extern void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void));
+/* For that function.  Returns false if the term has ended, and the session has to move before it reads anything. */
+extern bool session_await_request(void);
+/* Then this tells the relay so, */
+extern void session_park(void);
+/* or, without a relay, this hands over the state and resets it here. */
+extern void session_depart(RecordSink sink);
+
+/* The flags of a state, which consists of one byte of them, and then the records. */
+#define RESUME_IN_TRANSACTION 1
+#define RESUME_CANCELED 2
+
+/* Outside a transaction.  Raises FATAL if the session cannot go on. */
+extern void session_resume(StringInfo state);
+
+/* For hooks.c.  NULL stands for a query. */
+extern void session_check_statement(const Node *utility);
+extern void session_note_query(const QueryDesc *query);
+extern void session_before_utility(const PlannedStmt *plan, bool is_top_level);
+extern void session_after_utility(const QueryCompletion *completion, bool is_top_level);
+extern void session_note_prepare(const PrepareStmt *statement);
+extern void session_note_function(Oid function);
+extern void session_note_command(void);
+extern void session_xact_event(XactEvent event);
+
+/* For commit.c: just before it submits a transaction's last part. */
+extern void session_announce_commit(void);
+
+#endif /* PAXOSKV_PRIMARY_SESSION_SESSION_H */
