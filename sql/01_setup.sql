@@ -82,7 +82,7 @@ ORDER BY proname;
 -- except for the row filters, the size of a range and two helpers of views: all volatile, parallel unsafe, not strict, not for PUBLIC (but see 09_rights for backups and shards), and explained
 SELECT count(*) AS functions, bool_and(p.provolatile = 'v') AS volatile,
 	bool_and(p.proparallel = 'u') AS unsafe, bool_or(p.proisstrict) AS strict,
-	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup$|archive_|hold_shards|release_shards|shard_addresses)') AS public,
+	bool_or(has_function_privilege('public', p.oid, 'EXECUTE')) FILTER (WHERE p.proname !~ '^paxos_(backup|archive_|hold_shards|release_shards|shard_addresses)') AS public,
 	bool_and(obj_description(p.oid, 'pg_proc') IS NOT NULL) AS explained
 FROM pg_proc p
 JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'

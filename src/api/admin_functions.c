@@ -49,7 +49,7 @@ static const char *const ordinary_functions[] = {
 	"read_stat_shard",
 	/* granted to PUBLIC, because they require paxoskv_backup or the REPLICATION attribute instead */
 	"paxos_backup", "paxos_archive_read", "paxos_archive_report", "paxos_archive_drop", "paxos_hold_shards",
-	"paxos_release_shards", NULL};
+	"paxos_release_shards", "paxos_backup_report", NULL};
 
 /* Earlier manuals grant these to operators by name.  A blanket grant may hide such a grant, so calls are not refused. */
 static const char *const operator_functions[] = {

@@ -18,6 +18,7 @@
 #include "client/errors.h"
 
 PG_FUNCTION_INFO_V1(paxos_backup);
+PG_FUNCTION_INFO_V1(paxos_backup_report);
 PG_FUNCTION_INFO_V1(paxos_archive_read);
 PG_FUNCTION_INFO_V1(paxos_archive_report);
 PG_FUNCTION_INFO_V1(paxos_archive_drop);
@@ -99,17 +100,31 @@ Datum paxos_archive_read(PG_FUNCTION_ARGS)
 	return row_as_result(&row, fcinfo);
 }
 
-Datum paxos_archive_report(PG_FUNCTION_ARGS)
+/* Returns 0 if there is no backup. */
+static TimestampTz backup_time_argument(FunctionCallInfo fcinfo, int number)
 {
-	TimestampTz backup_at =
-		PG_ARGISNULL(2) || TIMESTAMP_NOT_FINITE(PG_GETARG_TIMESTAMPTZ(2)) ? 0 : PG_GETARG_TIMESTAMPTZ(2);
+	TimestampTz backup_at = PG_ARGISNULL(number) || TIMESTAMP_NOT_FINITE(PG_GETARG_TIMESTAMPTZ(number))
+								? 0
+								: PG_GETARG_TIMESTAMPTZ(number);
 
-	sql_check_may_back_up();
 	if (backup_at < 0 || backup_at > USECS_PER_SEC * SECS_PER_YEAR * 1000)
 		ereport(ERROR, (errcode(ERRCODE_DATETIME_VALUE_OUT_OF_RANGE),
 						errmsg("the time of the backup is out of range")));
+	return backup_at;
+}
+
+Datum paxos_backup_report(PG_FUNCTION_ARGS)
+{
+	sql_check_may_back_up();
+	backup_report(backup_time_argument(fcinfo, 0));
+	PG_RETURN_VOID();
+}
+
+Datum paxos_archive_report(PG_FUNCTION_ARGS)
+{
+	sql_check_may_back_up();
 	PG_RETURN_INT64((int64) archive_report(PG_ARGISNULL(0) ? "" : text_to_cstring(PG_GETARG_TEXT_PP(0)),
-										   revision_argument(fcinfo, 1), backup_at));
+										   revision_argument(fcinfo, 1), backup_time_argument(fcinfo, 2)));
 }
 
 Datum paxos_archive_drop(PG_FUNCTION_ARGS)

@@ -110,3 +110,12 @@ bool archive_drop(const char *name)
 
 	return client_submit_own(&delete, 1, "", 0).rows_removed > 0;
 }
+
+/* Outside primary mode, an idle cluster keeps the revision and the state hash of its backup, and scripts may compare them. */
+void backup_report(TimestampTz backup_at)
+{
+	struct operation put = term_put(LAST_BACKUP_KEY, psprintf(INT64_FORMAT, backup_at + UNIX_EPOCH_US));
+
+	if (backup_at != 0 && primary_read_view().term != 0)
+		(void) client_submit_own(&put, 1, "", 0);
+}

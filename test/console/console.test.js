@@ -597,9 +597,11 @@ pageTest("primary mode leads with the successors, and blocked replay is not up t
 	const card = page.locator("main .card").first();
 	const shows = (pattern) => eventually(async () => pattern.test(await card.innerText()));
 	await page.sees("Healthy");
-	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last archived backup\s+No archive/);
+	await shows(/Primary\s+Node 2\s+Possible successors\s+Node 1, Node 3\s+Last backup\s+None yet\s+Archive\s+None/);
 	await sql(2, "SELECT paxos_archive_report('nightly', 0, now() - interval '3 hours')");
-	await shows(/Last backup in nightly\s+3 h ago\s+Archive nightly\s+\d+ s ago/);
+	await shows(/Last backup\s+3 h ago\s+Last backup in nightly\s+3 h ago\s+Archive nightly\s+\d+ s ago/);
+	await sql(2, "SELECT paxos_backup_report(now() - interval '2 hours')");
+	await shows(/Last backup\s+2 h ago/);
 	await sql(3, "ALTER SYSTEM SET paxoskv.max_apply_delay = -1", "SELECT pg_reload_conf()");
 	const reader = await start("psql", ["-c", 'SELECT pg_sleep(600) FROM app."Wide Name"'], { nodes: [3] });
 	await eventually(() => runningSleeps(3));

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use PaxosKV::Ctl;
 use PaxosKV::Health;
 use PaxosKV::Primary;
 use PaxosKV::Shards;
@@ -28,6 +29,14 @@ my $primary = $cluster->primary;
 my ($new) = $cluster->secondaries;
 upgrade($cluster, $new);
 comes_to_be_healthy($cluster, $new, 'a cluster with an old primary and an old secondary is healthy');
+my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
+for my $ids ([ $primary, $new ], [ $new, $primary ])
+{
+	my $ctl = PaxosKV::Ctl->new($cluster, @$ids);
+	$ctl->{program} = PaxosKV::Ctl->new($cluster, $new)->{program};
+	is(($ctl->run('health'))[0], 0, "... also for paxosctl with hosts @$ids");
+	like(join('|', $ctl->run('backup', '--fast', $file)), qr/^0\|\|.*backed up revision \d+$/, '... which takes a backup without complaint');
+}
 $cluster->kill($primary);
 comes_to_report($cluster, $new, "\\w+ $primary node .* does not answer", '... until one of them is lost');
 $cluster->discard;

@@ -10,6 +10,7 @@ import { rowsOf, run } from "./api.js";
 
 const ARCHIVES = `SELECT name, extract(epoch FROM now() - last_backup_at) AS backup_age,
 	extract(epoch FROM now() - reported_at) AS report_age FROM paxoskv.archives ORDER BY 1`;
+const LAST_BACKUP = "SELECT extract(epoch FROM now() - backup_at) AS age FROM paxoskv.last_backup";
 const PERIOD_MS = 1900;
 /** An older verdict is not shown. Bad news takes longer to fetch, and does less harm if it is outdated. */
 const [HEALTHY_MS, UNHEALTHY_MS] = [5000, 15000];
@@ -18,7 +19,7 @@ const [HEALTHY_MS, UNHEALTHY_MS] = [5000, 15000];
 const answers = new Map();
 /** @type {Set<number>} */
 const pending = new Set();
-/** No rows while they are unknown. @type {{rows?: Row[], dueAt: number}} */
+/** No rows while they are unknown. @type {{rows?: Row[], lastBackup?: Row, dueAt: number}} */
 export const archives = { dueAt: 0 };
 
 /** @param {Server} server */
@@ -53,10 +54,14 @@ export function healthRows({ index }) {
 }
 
 /** @param {Server} server */
-export async function refreshArchives({ index }) {
+export async function refreshArchives({ index, samples: { session } }) {
 	if (Date.now() < archives.dueAt) return;
 	archives.dueAt = Infinity;
 	const answer = await run({ server: index, kind: "view", sql: ARCHIVES });
 	archives.rows = answer.error ? undefined : rowsOf(answer);
+	if (session?.functions?.includes("paxos_backup_report")) {
+		const last = await run({ server: index, kind: "view", sql: LAST_BACKUP });
+		archives.lastBackup = last.error ? undefined : rowsOf(last)[0];
+	} else archives.lastBackup = undefined;
 	archives.dueAt = Date.now() + 2 * PERIOD_MS;
 }

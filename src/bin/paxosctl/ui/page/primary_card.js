@@ -19,10 +19,8 @@ function age(seconds) {
 	return seconds === "" ? "None yet" : `${duration(Math.max(1, Number(seconds)))} ago`;
 }
 
-/** The cluster knows only of an archiver's base backups. */
-function backups() {
-	if (!archives.rows) return [fact("Last archived backup", "Unknown")];
-	if (archives.rows.length === 0) return [fact("Last archived backup", "No archive")];
+function archiveFacts() {
+	if (!archives.rows?.length) return [fact("Archive", archives.rows ? "None" : "Unknown")];
 	return archives.rows.flatMap(({ name, backup_age, report_age }) => [
 		fact(`Last backup in ${visible(name, 30)}`, age(backup_age)),
 		fact(`Archive ${visible(name, 30)}`, age(report_age)),
@@ -65,7 +63,8 @@ export function primaryCard(cluster) {
 			{ class: "key-facts" },
 			fact("Primary", status?.primary_id ? `Node ${status.primary_id}` : "None"),
 			fact("Possible successors", successors.map(({ id }) => `Node ${id}`).join(", ") || otherwise),
-			backups(),
+			fact("Last backup", archives.lastBackup ? age(archives.lastBackup.age) : "Unknown"),
+			archiveFacts(),
 		),
 		table([["Node"], ["Failover"], ["Replay lag", "number"], ["Sessions", "number"]], members.map(row)),
 	);
