@@ -368,14 +368,26 @@ static struct settings settings_for(const struct connection *connection)
 	return settings;
 }
 
-struct connection connection_duplicate(const struct connection *connection, const char *more_options)
+/* Returns the new value of "options", which must outlive the settings. */
+static char *add_options(struct settings *settings, const char *more_options)
 {
-	struct connection copy = *connection;
-	const char *given = setting(&connection->settings, "options");
+	const char *given = setting(settings, "options");
+	char *options;
 
 	if (given == NULL)
 		given = getenv("PGOPTIONS");
-	set(&copy.settings, "options", format_text("%s %s", given != NULL ? given : "", more_options));
+	options = format_text("%s %s", given != NULL ? given : "", more_options);
+	set(settings, "options", options);
+	return options;
+}
+
+struct connection connection_duplicate(const struct connection *connection, const char *more_options)
+{
+	struct connection copy = *connection;
+
+	/* A pooler would reject even blank options. */
+	if (more_options[0] != '\0')
+		(void) add_options(&copy.settings, more_options);
 	copy.server = NULL;
 	copy.schema = copy.functions = copy.version = NULL;
 	return copy;
@@ -482,11 +494,22 @@ static enum wake handshake(PGconn *server, int64_t until)
 	return WAKE_READY;
 }
 
+static bool predates_relay(const PGconn *server)
+{
+	return strstr(PQerrorMessage(server), "paxoskv.relay") != NULL &&
+		   strstr(PQerrorMessage(server), "invalid configuration parameter name") != NULL;
+}
+
+/* libpq reports no SQLSTATE for a failed connection, but a pooler names the startup parameter that it rejects. */
+static bool rejects_relay_option(const PGconn *server)
+{
+	return predates_relay(server) || strstr(PQerrorMessage(server), "options") != NULL;
+}
+
 /* An older server rejects this startup option of the backup commands before any statement could check its version. */
 static char *explain_refusal(const PGconn *server)
 {
-	if (strstr(PQerrorMessage(server), "paxoskv.relay") == NULL ||
-		strstr(PQerrorMessage(server), "invalid configuration parameter name") == NULL)
+	if (!predates_relay(server))
 		return trouble_text(NULL, server);
 	return copy_text("this command needs paxoskv 0.4.0 or later on the server\nHINT:  Back up an older "
 					 "version with pg_dump.");
@@ -495,13 +518,17 @@ static char *explain_refusal(const PGconn *server)
 /* One node; a password that it turns out to want is asked for once. */
 static enum reach connect_node(struct connection *connection, int64_t until)
 {
+	bool avoids_relay = connection->avoids_relay;
+
 	while (true)
 	{
 		struct settings settings = settings_for(connection);
+		char *options = avoids_relay ? add_options(&settings, "-c paxoskv.relay=off") : NULL;
 		int64_t own = connection->connect_ms == NEVER ? NEVER : now_ms() + connection->connect_ms;
 		enum wake wake;
 
 		connection->server = PQconnectStartParams(settings.keyword, settings.value, false);
+		free(options);
 		PQsetNoticeReceiver(connection->server, on_notice, NULL);
 		wake = handshake(connection->server, own < until ? own : until);
 		if (wake == WAKE_INTERRUPTED)
@@ -513,12 +540,15 @@ static enum reach connect_node(struct connection *connection, int64_t until)
 		}
 		if (PQstatus(connection->server) == CONNECTION_OK)
 			return REACH_YES;
-		if (!connection->ask_password || !PQconnectionNeedsPassword(connection->server) ||
-			setting(&connection->settings, "password") != NULL)
+		if (avoids_relay && rejects_relay_option(connection->server))
+			avoids_relay = false;
+		else if (connection->ask_password && PQconnectionNeedsPassword(connection->server) &&
+				 setting(&connection->settings, "password") == NULL)
+			set(&connection->settings, "password", password_read());
+		else
 			break;
 		PQfinish(connection->server);
 		connection->server = NULL;
-		set(&connection->settings, "password", password_read());
 	}
 	connection_leave(connection, explain_refusal(connection->server));
 	return REACH_NO;

@@ -43,6 +43,7 @@ struct connection
 	bool pinned; /* no other one will do */
 	int64_t connect_ms;
 	bool ask_password; /* unless --no-password */
+	bool avoids_relay; /* sets paxoskv.relay=off, if the server accepts that option */
 	PGconn *server;    /* NULL: none */
 	int encoding;      /* of what came from there last */
 	char sqlstate[6];  /* of the last statement's error, or "" */

@@ -209,16 +209,17 @@ static bool has_verdict(const PGresult *rows, const char *verdict)
 enum exit_status run_health(struct session *session, const struct arguments *arguments)
 {
 	static const struct statement health = {.query = {.text = "SELECT * FROM @paxos_health()"}};
-	struct connection *connection = &session->connection;
+	struct connection connection = connection_duplicate(&session->connection, "");
 	enum exit_status status;
 	PGresult *best = NULL;
 
-	for (int i = 0; i < connection->n_nodes && !has_verdict(best, "degraded"); i++)
+	connection.avoids_relay = true;
+	for (int i = 0; i < connection.n_nodes && !has_verdict(best, "degraded"); i++)
 	{
 		PGresult *rows;
 
-		connection_pin(connection, i);
-		if ((rows = request(session, arguments, &health, &status)) == NULL)
+		connection_pin(&connection, i);
+		if ((rows = ask(&connection, &health, timeout_of(arguments), &status)) == NULL)
 			continue;
 		if (best != NULL && has_verdict(rows, "healthy"))
 		{
@@ -229,8 +230,8 @@ enum exit_status run_health(struct session *session, const struct arguments *arg
 		best = rows;
 	}
 	if (best != NULL)
-		print_table(arguments, connection, best);
-	connection_pin(connection, -1);
+		print_table(arguments, &connection, best);
+	connection_leave(&connection, NULL);
 	status = best == NULL ? EXIT_NOT_DONE : has_verdict(best, "healthy") ? EXIT_DONE : EXIT_NOT_SO;
 	PQclear(best);
 	return status;

@@ -45,6 +45,10 @@ $store->query('a', "SELECT paxos_move_range('a', 'far')");
 is($store->query('a', "SELECT count(*) FROM paxoskv.owned_keys WHERE partition = 'far'"), 10, 'a range moves');
 like(slurp_file($node->logfile), qr/DISCARD ALL/, 'while the pooler discarded the state of its sessions');
 
+$store->query('b', 'GRANT pg_monitor TO shards');
+like(join('|', PaxosKV::Ctl->new($store->shard('b'))->run('-h', $directory, '-p', 6432, '-U', 'shards', 'health')),
+	qr/^1\|.*degraded/s, 'paxosctl health works although the pooler rejects startup options');
+
 # The pooler now stands before the first shard, and ignores startup options.
 my $first = $store->shard('a')->node(1);
 $store->query('a', "SELECT paxos_add_shard('b', '" . $store->addresses('b') . "')");
