@@ -1,16 +1,24 @@
 /*
- * relay_role.c - keeps the relay role in existence on this node.
+ * relay_role.c - keeps the relay role in existence on this node, and tells which roles are relayed.
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "executor/spi.h"
 #include "libpq/crypt.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 
+#include "catalog/store_tables.h"
+#include "primary/objects.h"
 #include "primary/relay_role.h"
+#include "shared/settings.h"
 
 /* RELAY_PASSWORD with RELAY_SALT.  One iteration keeps logins cheap, and there is nothing to guess. */
 #define VERIFIER                                                                                             \
@@ -45,4 +53,65 @@ void relay_role_maintain(void)
 		elog(ERROR, "could not set up the relay role");
 	SPI_finish();
 	PopActiveSnapshot();
+}
+
+/* ---------------------------------------------------------------- paxoskv.relay_roles */
+
+/*
+ * PostgreSQL caches the memberships of the last role that it was asked about.  Until the database is open, they lack
+ * pg_database_owner and are never invalidated, so the session must not inherit them.  Only asking about another role evicts them.
+ */
+void forget_early_memberships(void)
+{
+	if (OidIsValid(MyDatabaseId))
+		return;
+	(void) has_privs_of_role(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+	(void) is_member_of_role_nosuper(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
+}
+
+bool is_in_relay_roles(const char *name)
+{
+	bool is_listed = false;
+	Oid role = get_role_oid(name, true);
+	List *entries;
+	ListCell *cell;
+
+	if (!OidIsValid(role) || !SplitGUCList(pstrdup(paxoskv_relay_roles), ',', &entries))
+		return false;
+	foreach (cell, entries)
+	{
+		const char *entry = lfirst(cell);
+		Oid group = entry[0] == '+' ? get_role_oid(entry + 1, true) : InvalidOid;
+
+		is_listed |= OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0;
+	}
+	forget_early_memberships();
+	return is_listed;
+}
+
+List *relay_roles_find_local(void)
+{
+	Relation list = paxoskv_relay_roles[0] != '\0' ? store_try_open_table("replicated_objects") : NULL;
+	List *names = NIL;
+	Relation catalog;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	if (list == NULL)
+		return NIL;
+	catalog = table_open(AuthIdRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (objects_are_replicated() && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_authid role = (Form_pg_authid) GETSTRUCT(tuple);
+		const char *name = NameStr(role->rolname);
+
+		if (role->rolcanlogin && role->oid != BOOTSTRAP_SUPERUSERID && !objects_contain(LISTED_ROLE, name) &&
+			is_in_relay_roles(name))
+			names = lappend(names, pstrdup(name));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	table_close(list, AccessShareLock);
+	return names;
 }

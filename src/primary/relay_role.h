@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 /* The primary overwrites this name in place with that of the client's role, so it is as long as a name can be. */
 #define RELAY_ROLE "paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes"
 
@@ -18,5 +20,11 @@
 
 /* Creates the role on this node, or restores its attributes.  Needs a transaction, with paxoskv.new_objects = local. */
 extern void relay_role_maintain(void);
+
+extern bool is_in_relay_roles(const char *name);
+/* Returns the names of the login roles that are listed but cannot be relayed, or NIL if finding them would mean waiting for a lock. */
+extern List *relay_roles_find_local(void);
+/* Must follow any check of memberships or privileges that is made before the database is open. */
+extern void forget_early_memberships(void);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_ROLE_H */

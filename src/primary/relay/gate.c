@@ -20,13 +20,13 @@
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
-#include "utils/varlena.h"
 
 #include "client/replies.h"
 #include "client/request.h"
 #include "primary/login_changes.h"
 #include "primary/objects.h"
 #include "primary/relay/gate.h"
+#include "primary/relay_role.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/read_board.h"
@@ -39,38 +39,6 @@
 static const char *password_hash = "";
 
 /* ---------------------------------------------------------------- roles */
-
-/*
- * PostgreSQL caches the memberships of the last role that it was asked about.  Until the database is open, they lack
- * pg_database_owner and are never invalidated, so the session must not inherit them.  Only asking about another role evicts them.
- */
-static void forget_early_memberships(void)
-{
-	if (OidIsValid(MyDatabaseId))
-		return;
-	(void) has_privs_of_role(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
-	(void) is_member_of_role_nosuper(ROLE_PG_DATABASE_OWNER, ROLE_PG_MONITOR);
-}
-
-bool is_in_relay_roles(const char *name)
-{
-	bool is_listed = false;
-	Oid role = get_role_oid(name, true);
-	List *entries;
-	ListCell *cell;
-
-	if (!OidIsValid(role) || !SplitGUCList(pstrdup(paxoskv_relay_roles), ',', &entries))
-		return false;
-	foreach (cell, entries)
-	{
-		const char *entry = lfirst(cell);
-		Oid group = entry[0] == '+' ? get_role_oid(entry + 1, true) : InvalidOid;
-
-		is_listed |= OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0;
-	}
-	forget_early_memberships();
-	return is_listed;
-}
 
 /* Returns "" if the role has no valid password. */
 char *hash_password(const char *role)
@@ -196,7 +164,10 @@ static bool has_current_roles(void)
 	return pg_atomic_read_u64(&primary_board->replayed_slot) >= queued && !primary_cannot_replay();
 }
 
-/* Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell. */
+/*
+ * Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell.  A node that refuses
+ * calls for any other reason, such as its removal, may not even hear of new entries.
+ */
 static bool stays_behind(uint64 deadline)
 {
 	Admission admission;
@@ -207,9 +178,9 @@ static bool stays_behind(uint64 deadline)
 	if (client_try_sync(deadline))
 		return false;
 	admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
-	return admission == ADMIT_STARTING || admission == ADMIT_APPLY_BEHIND ||
-		   (admission != ADMIT_NO_QUORUM &&
-			pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot));
+	if (admission != ADMIT)
+		return admission != ADMIT_NO_QUORUM;
+	return pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot);
 }
 
 /* A role that was created by hand on a new node may belong to a relayed group in the cluster. */

@@ -9,7 +9,6 @@
 #include "pg_compat.h"
 #include "client/port.h"
 
-extern bool is_in_relay_roles(const char *name);
 extern char *hash_password(const char *role);
 extern bool is_password_method(int method);
 extern void require_shared_role(const char *name, bool is_bootstrap_superuser);

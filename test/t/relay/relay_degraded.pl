@@ -69,12 +69,18 @@ subtest 'a member whose extension was dropped' => sub {
 };
 
 subtest 'a removed node' => sub {
+	$cluster->query(1, 'ALTER ROLE reader LOGIN');
+	$cluster->query(3, 'SELECT paxos_sync()');
+	is($cluster->login(3, 'user=reader password=x', '\\echo in'), 'in', 'admits a role while it is a member');
 	$cluster->query(1, 'SELECT paxos_remove_node(2)');
 	my $wire = $cluster->wire(3);
 	$wire->send(query('SELECT pg_sleep(600)'));
 	$cluster->wait_for('the removal', sub { $cluster->try(1, 'SELECT paxos_remove_node(3)')->{ok} });
 	is($wire->await->{state}, '57P01', 'loses its sessions');
 	is($cluster->login(3, 'user=app password=apple ' . then_primary(3)), 'app on 1', 'sends clients to the next host');
+	$cluster->query(1, 'ALTER ROLE reader NOLOGIN');
+	like($cluster->login(3, 'user=reader password=x', '\\echo in'), qr/cannot accept a login/, 'does not admit a role that was revoked since');
+	is($cluster->login(3, 'user=watcher password=x', '\\echo in'), 'in', 'can still be monitored');
 };
 
 done_testing();
