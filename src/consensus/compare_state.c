@@ -117,6 +117,8 @@ static void publish_members(ConsensusWorker *consensus)
 			node->vitals = vitals;
 			board->log_end = consensus->status.end;
 			node->relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
+			node->connections = pg_atomic_read_u32(&board->vitals.connections);
+			node->connection_limit = pg_atomic_read_u32(&board->vitals.connection_limit);
 			node->vitals_answered = pg_atomic_read_u64(&board->vitals.asked_ms);
 			consensus->exchange->askers[i].asked = asks ? board->question : 0;
 			consensus->exchange->askers[i].asked_slot = board->question_slot;
@@ -494,6 +496,8 @@ static void tell(ConsensusWorker *consensus, int i)
 	asker->log_asked = 0;
 	message.vitals = own_vitals(consensus);
 	message.relay_roles = pg_atomic_read_u32(&board->vitals.relay_roles);
+	message.connections = pg_atomic_read_u32(&board->vitals.connections);
+	message.connection_limit = pg_atomic_read_u32(&board->vitals.connection_limit);
 	message.vitals_asked = pg_atomic_read_u64(&board->vitals.asked_ms);
 	message.vitals_answered = asker->vitals_asked;
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
@@ -563,6 +567,8 @@ void state_heard(ConsensusWorker *consensus, const struct state_message *message
 	board->nodes[i].table_support = message->table_support;
 	board->nodes[i].vitals = message->vitals;
 	board->nodes[i].relay_roles = message->relay_roles;
+	board->nodes[i].connections = message->connections;
+	board->nodes[i].connection_limit = message->connection_limit;
 	/* A larger number answers a question from before this machine was restarted. */
 	if (message->vitals_answered <= pg_atomic_read_u64(&board->vitals.asked_ms))
 		board->nodes[i].vitals_answered = message->vitals_answered;

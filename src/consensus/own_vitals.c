@@ -81,6 +81,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
 		(primary_is_in_use() && is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
 		vitals |= VITAL_WORKER_MISSING;
+	if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0)
+		vitals |= VITAL_BUILDS_UNIQUE_INDEX;
 	if (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL)
 		vitals |= VITAL_REPLAY_BLOCKED;
 	return vitals;

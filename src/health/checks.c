@@ -8,6 +8,7 @@
 
 #include "health/evidence.h"
 #include "health/health.h"
+#include "primary/relay_role.h"
 #include "primary/term/comparison.h"
 #include "primary/term/succession.h"
 #include "primary/term/term.h"
@@ -186,7 +187,8 @@ static void check_vitals(Checker *checker)
 									   psprintf("Node %u %s.", node->id, vital_checks[i].problem),
 									   vital_checks[i].remedy});
 	if ((node->vitals & VITAL_READ_ONLY) != 0 && node->status->voter)
-		report(checker, DEGRADED, psprintf("Sessions on node %u are read-only by default.", node->id),
+		report(checker, node->id == checker->evidence->view.primary_id ? UNAVAILABLE : DEGRADED,
+			   psprintf("Sessions on node %u are read-only by default.", node->id),
 			   "Turn off default_transaction_read_only in its configuration, or set it only for some roles.");
 	if ((node->vitals & VITAL_HAS_DETAIL) != 0 &&
 		(node->vitals & (VITAL_REFUSES_CALLS | VITAL_LOG_FULL)) == 0)
@@ -238,10 +240,18 @@ static bool has_fact(uint32 node_id, NodeFact fact, const char *value)
 
 const char *health_obstacle(uint32 node_id)
 {
-	const char *obstacle = succession_obstacle(node_id);
+	const char *obstacle = succession_failover_obstacle(node_id);
+	uint32 vitals = evidence_last_vitals(node_id);
 
-	return obstacle == NULL && has_fact(node_id, NODE_PROGRESS, "failing") ? "Its replay is failing."
-																		   : obstacle;
+	if (obstacle != NULL)
+		return obstacle;
+	if ((vitals & CANNOT_SERVE) != 0)
+		return "It does not accept logins or writes.";
+	if ((vitals & VITAL_READ_ONLY) != 0)
+		return "Its sessions are read-only by default.";
+	if ((vitals & VITAL_BUILDS_UNIQUE_INDEX) != 0)
+		return "It is building a unique index.";
+	return succession_lacks_relay(node_id) ? "No other secondary can relay sessions to it." : NULL;
 }
 
 static void check_successor(Checker *checker)
@@ -354,6 +364,33 @@ static void check_relay_roles(Checker *checker)
 			   "Set the same roles on all nodes, and reload their configuration.");
 }
 
+/* Such a role works for as long as its node is the primary. */
+static void check_local_roles(Checker *checker)
+{
+	ListCell *cell;
+
+	foreach (cell, checker->node->status->self ? relay_roles_find_local() : NIL)
+		report(checker, DEGRADED,
+			   psprintf("Role \"%s\" is local to node %u, so its sessions cannot be relayed.",
+						(char *) lfirst(cell), checker->node->id),
+			   "On the primary, create the role if it is missing, and grant it USAGE on a replicated schema. "
+			   "Otherwise remove it from paxoskv.relay_roles.");
+}
+
+/* After a failover, all of the primary's sessions reconnect to its successor. */
+static void check_room_for_sessions(Checker *checker)
+{
+	const NodeEvidence *primary = find_node(checker->evidence, checker->evidence->view.primary_id);
+	const NodeEvidence *node = checker->node;
+
+	if (primary != NULL && node->status->voter && node->connection_limit != 0 &&
+		node->connection_limit < Min(primary->connections, primary->connection_limit))
+		report(checker, DEGRADED,
+			   psprintf("Node %u has only %u connection slots, and the primary has %u sessions.", node->id,
+						node->connection_limit, primary->connections),
+			   "Increase max_connections, and restart that node.");
+}
+
 /* M24: nothing repairs this automatically, and a failover would change the data that clients see. */
 static void check_copies(Checker *checker)
 {
@@ -397,6 +434,8 @@ static const struct
 	{"replay", check_replay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay", check_relay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"relay_roles", check_local_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
+	{"connections", check_room_for_sessions, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"copies", check_copies, ONCE, IN_PRIMARY_MODE},
 };
 

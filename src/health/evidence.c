@@ -55,10 +55,25 @@ static void read_answer(Evidence *evidence, NodeEvidence *node, bool is_live, ui
 		node->answers = true;
 		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
 		node->relay_roles = state->relay_roles;
+		node->connections = state->connections;
+		node->connection_limit = state->connection_limit;
 		if (node->status->self && evidence->log_end == 0)
 			evidence->log_end = board->log_end;
 	}
 	LWLockRelease(paxos_shared->status_lock);
+}
+
+uint32 evidence_last_vitals(uint32 node_id)
+{
+	const StateBoard *board = &paxos_shared->state;
+	uint32 vitals = 0;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < board->n_nodes; i++)
+		if (board->nodes[i].node_id == node_id)
+			vitals = board->nodes[i].vitals;
+	LWLockRelease(paxos_shared->status_lock);
+	return vitals;
 }
 
 /* Returns false if an answer is missing that may still come. */

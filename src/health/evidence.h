@@ -17,6 +17,8 @@ typedef struct NodeEvidence
 	bool answers;  /* it has answered just now, or runs version 0.4.0 and answers heartbeats */
 	uint32 vitals; /* 0 unless it answers */
 	uint32 relay_roles;
+	uint32 connections;
+	uint32 connection_limit;
 } NodeEvidence;
 
 typedef struct Evidence
@@ -34,5 +36,7 @@ typedef struct Evidence
 } Evidence;
 
 extern Evidence *evidence_gather(void);
+/* Returns what the node has last reported, without asking it. */
+extern uint32 evidence_last_vitals(uint32 node_id);
 
 #endif /* PAXOSKV_HEALTH_EVIDENCE_H */

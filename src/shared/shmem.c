@@ -114,6 +114,8 @@ static void vitals_board_init(VitalsBoard *board)
 	pg_atomic_init_u64(&board->asked_ms, 0);
 	pg_atomic_init_u32(&board->measured, 0);
 	pg_atomic_init_u32(&board->relay_roles, 0);
+	pg_atomic_init_u32(&board->connections, 0);
+	pg_atomic_init_u32(&board->connection_limit, 0);
 	pg_atomic_init_u64(&board->measured_ms, 0);
 	pg_atomic_init_u64(&board->term_keeper_ms, 0);
 }

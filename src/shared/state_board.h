@@ -53,8 +53,10 @@ typedef struct NodeState
 	uint32 table_support;    /* enum table_support */
 	bool stopped;            /* T6: its apply worker */
 	uint32 recoveries;       /* T6: how many its state has been through */
-	uint32 vitals;           /* these three are as in struct state_message */
+	uint32 vitals;           /* these five are as in struct state_message */
 	uint32 relay_roles;
+	uint32 connections;
+	uint32 connection_limit;
 	uint64 vitals_answered;
 } NodeState;
 

@@ -75,12 +75,14 @@ static int setting_or_zero(const char *name)
 	return value != NULL ? (int) strtol(value, NULL, 10) : 0;
 }
 
-static uint32 measure_connections(void)
+static uint32 measure_connections(VitalsBoard *board)
 {
 	int limit = MaxConnections - setting_or_zero("superuser_reserved_connections") -
 				setting_or_zero("reserved_connections");
 	int used = count_processes(&ProcGlobal->freeProcs);
 
+	pg_atomic_write_u32(&board->connections, (uint32) used);
+	pg_atomic_write_u32(&board->connection_limit, (uint32) limit);
 	return used >= limit ? VITAL_CONNECTIONS_FULL : used > limit * 9 / 10 ? VITAL_CONNECTIONS_LOW : 0;
 }
 
@@ -106,7 +108,7 @@ void vitals_measure(void)
 
 	if (clock_ms() < pg_atomic_read_u64(&board->measured_ms) + MEASURE_MS)
 		return;
-	vitals = measure_connections();
+	vitals = measure_connections(board);
 	paxoskv_settings_log_directory(log_directory);
 	if (is_disk_low(log_directory))
 		vitals |= VITAL_LOG_DISK_LOW;

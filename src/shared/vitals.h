@@ -29,17 +29,20 @@ typedef enum Vital
 	VITAL_WORKER_SLOTS_LOW = 1 << 13,
 	VITAL_CONNECTIONS_LOW = 1 << 14,
 	VITAL_CONNECTIONS_FULL = 1 << 15,
-	VITAL_READ_ONLY = 1 << 16
+	VITAL_READ_ONLY = 1 << 16,
+	VITAL_BUILDS_UNIQUE_INDEX = 1 << 17
 } Vital;
 
 /* All times are by clock_ms(). */
 typedef struct VitalsBoard
 {
-	pg_atomic_uint64 asked_ms;       /* backends: when one last wanted all members' vitals */
-	pg_atomic_uint32 measured;       /* the lease keeper: the Vitals that vitals_measure() has found, */
-	pg_atomic_uint32 relay_roles;    /* a hash of paxoskv.relay_roles, which is 0 if that is empty, */
-	pg_atomic_uint64 measured_ms;    /* and when */
-	pg_atomic_uint64 term_keeper_ms; /* the term keeper: when it last took a turn */
+	pg_atomic_uint64 asked_ms;         /* backends: when one last wanted all members' vitals */
+	pg_atomic_uint32 measured;         /* the lease keeper: the Vitals that vitals_measure() has found, */
+	pg_atomic_uint32 relay_roles;      /* a hash of paxoskv.relay_roles, which is 0 if that is empty, */
+	pg_atomic_uint32 connections;      /* the connection slots in use, */
+	pg_atomic_uint32 connection_limit; /* how many ordinary roles may use, */
+	pg_atomic_uint64 measured_ms;      /* and when */
+	pg_atomic_uint64 term_keeper_ms;   /* the term keeper: when it last took a turn */
 } VitalsBoard;
 
 /* The lease keeper calls this at every turn, because it runs on every member and, unlike the consensus worker, may wait for a disk. */

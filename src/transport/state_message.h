@@ -53,10 +53,12 @@ struct state_message
 	uint32_t recoveries; /* how many recoveries its state has been through */
 
 	/* For paxos_health(); all are 0 before version 0.5.0. */
-	uint32_t vitals;          /* the bits of shared/vitals.h */
-	uint32_t relay_roles;     /* a hash of that setting */
-	uint64_t vitals_asked;    /* a new number asks the reader to send a message at once */
-	uint64_t vitals_answered; /* the last such number that the sender has had from the reader */
+	uint32_t vitals;           /* the bits of shared/vitals.h */
+	uint32_t relay_roles;      /* a hash of that setting */
+	uint32_t connections;      /* the connection slots in use */
+	uint32_t connection_limit; /* how many ordinary roles may use */
+	uint64_t vitals_asked;     /* a new number asks the reader to send a message at once */
+	uint64_t vitals_answered;  /* the last such number that the sender has had from the reader */
 };
 
 #endif /* PAXOSKV_TRANSPORT_STATE_MESSAGE_H */

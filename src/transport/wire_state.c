@@ -76,6 +76,8 @@ bool wire_encode_state(const struct state_message *message, const struct paxos_i
 	to.recoveries = message->recoveries;
 	to.vitals = message->vitals;
 	to.relay_roles = message->relay_roles;
+	to.connections = message->connections;
+	to.connection_limit = message->connection_limit;
 	to.vitals_asked = message->vitals_asked;
 	to.vitals_answered = message->vitals_answered;
 	if (!wire_put_fixed(out, WIRE_STATE, 0, paxoskv__state__get_packed_size(&to)))
@@ -158,6 +160,8 @@ enum wire_result wire_decode_state(const uint8_t *bytes, uint32_t length, struct
 	m->recoveries = from->recoveries;
 	m->vitals = from->vitals;
 	m->relay_roles = from->relay_roles;
+	m->connections = from->connections;
+	m->connection_limit = from->connection_limit;
 	m->vitals_asked = from->vitals_asked;
 	m->vitals_answered = from->vitals_answered;
 	return get_points(&m->points, from) && get_recount(m, from) && get_log(m, from) ? WIRE_OK

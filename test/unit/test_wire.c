@@ -425,6 +425,7 @@ static struct state_message full_state(void)
 	m.compares_logs = true, m.log_asked = UINT64_MAX, m.lost = (struct paxos_slots){12, UINT64_MAX};
 	m.table_support = TABLES_FORMAT_2, m.stopped = true, m.recoveries = UINT32_MAX;
 	m.vitals = 3, m.relay_roles = UINT32_MAX, m.vitals_asked = UINT64_MAX, m.vitals_answered = 7;
+	m.connections = UINT32_MAX - 1, m.connection_limit = UINT32_MAX;
 	m.log.first_slot = UINT64_MAX / 2, m.log.n = LOG_HASHES_MAX;
 	for (uint64_t i = 0; i < LOG_HASHES_MAX; i++)
 		m.log.hashes[i] = ~i;

@@ -28,6 +28,14 @@ static MembersView *members(void)
 	return view;
 }
 
+/* Such a node keeps its vote until its replacement has joined, but it claims no term. */
+static bool is_leaving(const MembersView *view, uint32 node_id)
+{
+	const struct declared_node *node = declared_find(&view->declared, node_id);
+
+	return (node != NULL && !node->wanted) || declared_options(&view->declared, node_id)->replica;
+}
+
 const char *succession_obstacle(uint32 node_id)
 {
 	const MembersView *view = members();
@@ -41,12 +49,24 @@ const char *succession_obstacle(uint32 node_id)
 		return "It is not a voting member.";
 	if (!view->servers[place].live)
 		return "It is not reachable.";
+	if (is_leaving(view, node_id))
+		return "It is leaving the cluster or becoming a replica.";
 	if (replay != NULL && strcmp(replay, "ok") != 0)
 		return "Its replay has stopped.";
 	if (!node_report_read(node_id, &report) || report.fitness == FIT)
 		return NULL;
 	return report.fitness == UNFIT_STOPPING ? "It is shutting down."
 											: "Its database's disk is full or read-only.";
+}
+
+const char *succession_failover_obstacle(uint32 node_id)
+{
+	const char *obstacle = succession_obstacle(node_id);
+	const char *progress = term_node_fact(node_id, NODE_PROGRESS);
+
+	if (obstacle == NULL && progress != NULL && strcmp(progress, "failing") == 0)
+		return "Its replay is failing.";
+	return obstacle;
 }
 
 static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revision)
@@ -57,6 +77,26 @@ static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revisio
 		if (((RelayProblem *) lfirst(cell))->target == to)
 			return lfirst(cell);
 	return NULL;
+}
+
+bool succession_lacks_relay(uint32 node_id)
+{
+	const MembersView *view = members();
+	uint32 primary_id = primary_read_view().primary_id;
+	bool has_witness = false;
+
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 from = view->config.members[i].node_id;
+		uint64 revision;
+
+		if (from == node_id || from == primary_id || !view->servers[i].live)
+			continue;
+		if (relay_problem(from, node_id, &revision) == NULL)
+			return false;
+		has_witness = true;
+	}
+	return has_witness;
 }
 
 bool succession_is_unreachable(uint32 node_id)
@@ -92,15 +132,13 @@ uint32 succession_find_best(int *n_voters)
 	for (uint32 i = 0; i < view->config.n_members; i++)
 	{
 		uint32 node_id = view->config.members[i].node_id;
-		const char *progress;
 		NodeReport report;
 		uint64 behind_ms;
 
 		if (node_id == (uint32) paxoskv_node_id || view->config.members[i].learner)
 			continue;
 		(*n_voters)++;
-		progress = term_node_fact(node_id, NODE_PROGRESS);
-		if (succession_obstacle(node_id) != NULL || (progress != NULL && strcmp(progress, "failing") == 0))
+		if (succession_failover_obstacle(node_id) != NULL)
 			continue;
 		(void) node_report_read(node_id, &report);
 		behind_ms = Max(report.catch_up_ms, report.lag_ms);

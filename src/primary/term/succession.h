@@ -12,6 +12,10 @@
 
 /* Returns why the node cannot take over, as a sentence, or NULL.  Replay lag is no obstacle. */
 extern const char *succession_obstacle(uint32 node_id);
+/* The same, but also counts replay that is retrying after an error.  A transfer can wait for that, and a failover cannot. */
+extern const char *succession_failover_obstacle(uint32 node_id);
+/* Whether the last probe of the node has failed on all other secondaries that are up, of which there is at least one. */
+extern bool succession_lacks_relay(uint32 node_id);
 /* Returns the node other than this one that could take over soonest, or 0.  Also counts the other voters. */
 extern uint32 succession_find_best(int *n_voters);
 /* Whether at least two nodes have probed that one (during its term, if it is the primary), and none could connect to its SQL port. */
