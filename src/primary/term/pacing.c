@@ -29,6 +29,7 @@
 #define CREDIT_PER_UNIT 65536
 #define SLEEP_MS 20
 #define SAMPLES 16
+#define RECENT_US 1000000
 
 typedef struct Sample
 {
@@ -59,14 +60,32 @@ static struct
 
 static Sample batch[PACE_CLASSES];
 
-/* Adds a sample and returns the mean cost of a unit.  The longest sample is left out, because a single lock wait says nothing. */
-static uint32 cost_with(Sample samples[SAMPLES], Sample sample)
+static const Sample *add_sample(Sample samples[SAMPLES], Sample sample)
+{
+	memmove(samples + 1, samples, (SAMPLES - 1) * sizeof(Sample));
+	samples[0] = sample;
+	return samples;
+}
+
+/* Writers run ahead until their cost is known, so a slow batch counts at once.  A lock wait is forgotten after a second of work. */
+static uint32 recent_cost(const Sample samples[SAMPLES])
+{
+	Sample sum = {0};
+
+	for (int i = 0; i < SAMPLES && sum.duration_us < RECENT_US; i++)
+	{
+		sum.duration_us += samples[i].duration_us;
+		sum.units += samples[i].units;
+	}
+	return (uint32) Min(sum.duration_us / Max(sum.units, 1), PG_UINT32_MAX);
+}
+
+/* The health verdict extrapolates this to the whole backlog, so the longest sample is left out. */
+static uint32 typical_cost(const Sample samples[SAMPLES])
 {
 	Sample sum = {0};
 	Sample longest = {0};
 
-	memmove(samples + 1, samples, (SAMPLES - 1) * sizeof(Sample));
-	samples[0] = sample;
 	for (int i = 0; i < SAMPLES; i++)
 	{
 		sum.duration_us += samples[i].duration_us;
@@ -105,18 +124,20 @@ void pacing_note_batch(uint64 duration_us, uint64 n_slots)
 	static Sample of_class[PACE_CLASSES][SAMPLES];
 
 	Assert(n_slots > 0);
-	pg_atomic_write_u32(&primary_board->slot_cost_us, cost_with(of_slots, (Sample){duration_us, n_slots}));
+	pg_atomic_write_u32(&primary_board->slot_cost_us,
+						typical_cost(add_sample(of_slots, (Sample){duration_us, n_slots})));
 	for (int kind = 0; kind < PACE_CLASSES; kind++)
 		if (batch[kind].units > 0)
-			pg_atomic_write_u32(&primary_board->paces[kind].cost_us, cost_with(of_class[kind], batch[kind]));
+			pg_atomic_write_u32(&primary_board->paces[kind].cost_us,
+								recent_cost(add_sample(of_class[kind], batch[kind])));
 	memset(batch, 0, sizeof(batch));
 }
 
 /* ---------------------------------------------------------------- on the primary */
 
-static double slowdown_of(PaceClass kind, const NodeReport *successor, bool is_awaited)
+static double slowdown_of(PaceClass kind, uint64 behind_ms, bool is_awaited)
 {
-	double backlog = (double) successor->catch_up_ms / TARGET_MS;
+	double backlog = (double) behind_ms / TARGET_MS;
 
 	if (is_awaited)
 		return kind == PACE_SMALL ? TRANSFER_SLOWDOWN : SLOWDOWN_MAX;
@@ -129,14 +150,18 @@ void pacing_follow(const NodeReport *successor, bool is_awaited)
 	static uint64 followed_us = 0;
 	uint64 now = metrics_clock_us();
 	uint64 elapsed_us = Min(now - followed_us, TARGET_MS * 1000);
-	bool is_paced = is_awaited ? successor->lag_ms != 0 : successor->catch_up_ms >= TARGET_MS / 2;
+	/* The estimate reacts sooner to a burst, but it misses a few slow transactions among many fast ones. */
+	uint64 behind_ms = Max(successor->catch_up_ms, successor->lag_ms);
+	bool is_paced = is_awaited ? successor->lag_ms != 0 : behind_ms >= TARGET_MS / 2;
 
 	followed_us = now;
 	for (int kind = 0; kind < PACE_CLASSES; kind++)
 	{
 		Pace *pace = &primary_board->paces[kind];
 		uint64 credit = pg_atomic_read_u64(&pace->spent);
-		double unit_us = 1 + (double) successor->costs_us[kind] * slowdown_of(kind, successor, is_awaited);
+		/* Without this limit, a quick ALTER TABLE would pay for yesterday's index build. */
+		uint64 cost_us = Min(successor->costs_us[kind], behind_ms * 1000);
+		double unit_us = 1 + (double) cost_us * slowdown_of(kind, behind_ms, is_awaited);
 
 		if (is_paced)
 			credit = Min(credit, pg_atomic_read_u64(&pace->credit)) +

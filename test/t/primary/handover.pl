@@ -133,34 +133,44 @@ subtest 'pacing' => sub {
 	is($writer->await->{state}, '57014', '... and can be canceled');
 };
 
-# Suspends replay until the writers are paced, and returns the PIDs of its workers.
-sub build_backlog
+# Returns the fields of a node's report, once it shows a lag of more than that many milliseconds.
+sub await_lag
 {
-	my ($primary, $statement) = @_;
-	my @others = $cluster->secondaries;
-	my $job = app_session($primary);
-	$job->ask('INSERT INTO t VALUES (1)'), settled_primary() for 1 .. 16;
-	$job->ask($statement) for 1 .. 3;
-	settled_primary();
-	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
-	kill 'STOP', @replay;
-	for my $id (@others)
-	{
-		$cluster->wait_for('a backlog', sub { $job->ask('INSERT INTO t VALUES (1)'); (split ' ', key($primary, "report/$id"))[2] > 4000 });
-	}
-	return @replay;
+	my ($primary, $id, $ms) = @_;
+	my @report;
+	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$id"))[1] > $ms });
+	return @report;
+}
+
+# A node's report trails its replay.
+sub await_no_lag
+{
+	my $primary = settled_primary();
+	for my $id ($cluster->secondaries) { $cluster->wait_for('no lag', sub { key($primary, "report/$id") =~ /^\d+ 0 / }); }
+	return;
 }
 
 subtest 'pacing of large transactions' => sub {
 	my $primary = settled_primary();
-	my @replay = build_backlog($primary, 'INSERT INTO slow VALUES (1500); INSERT INTO t SELECT generate_series(1, 5000)');
-	my $bulk = app_session($primary);
-	$bulk->send('INSERT INTO t SELECT -1 FROM generate_series(1, 40000)');
-	$cluster->comes_to_show($primary, 'SELECT count(*) FROM t WHERE n = -1', 40000, 'the first transaction of a session commits');
-	is(app_session($primary)->ask('BEGIN; LOCK t; INSERT INTO t VALUES (4); COMMIT')->{state}, '00000', '... holds up no small one');
-	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE query ~ '^INSERT INTO t SELECT -1'"), 'active', '... and waits');
-	cancel($primary, 'INSERT INTO t SELECT -1');
-	is($bulk->await->{state}, '00000', 'a cancel request only ends the wait');
+	my @others = $cluster->secondaries;
+	my $job = app_session($primary);
+	# All of these are in the medium class, which ranges from 32 kB to 1 MB.
+	my $insert_kb = sub { "INSERT INTO wide SELECT repeat('x', 1000) FROM generate_series(1, $_[0])" };
+	$job->ask('CREATE TABLE wide (x text)');
+	$job->ask($_) for 'BEGIN', 'INSERT INTO slow VALUES (1500)', $insert_kb->(40), 'COMMIT';
+	await_no_lag();
+	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
+	kill 'STOP', @replay;
+	$job->ask('INSERT INTO t VALUES (1)');
+	await_lag($primary, $_, 4000) for @others;
+	my @bulk = map { app_session($primary) } 1 .. 2;
+	$_->send($insert_kb->(800)) for @bulk;
+	my $waiting = "FROM pg_stat_activity WHERE query ~ '^INSERT INTO wide' AND state = 'active'";
+	$cluster->comes_to_show($primary, 'SELECT count(*) FROM wide', 1640, 'the first transaction of a session commits');
+	is($job->ask('BEGIN; LOCK wide; INSERT INTO t VALUES (4); COMMIT')->{state}, '00000', '... holds up no small one');
+	is($cluster->query($primary, "SELECT count(*) $waiting"), 2, '... and waits');
+	$cluster->query($primary, "SELECT pg_cancel_backend(min(pid)), pg_terminate_backend(max(pid)) $waiting");
+	is(join(' ', map { $_->await->{state} } @bulk), '00000 00000', 'it is acknowledged even if it is canceled or terminated');
 	kill 'CONT', @replay;
 };
 
@@ -168,14 +178,17 @@ subtest 'pacing of small transactions that are slow only in replay' => sub {
 	my $primary = settled_primary();
 	my ($other) = $cluster->secondaries;
 	my $job = app_session($primary);
-	$job->ask('INSERT INTO slow VALUES (500)') for 1 .. 12;
-	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4)::int > 10000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+	await_no_lag();
+	$job->ask('INSERT INTO slow VALUES (1500)') for 1 .. 3;
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4)::int >= 1500000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
 		't', 'goes by their cost');
-	settled_primary();
-	$job->ask('CREATE TABLE long AS SELECT 6000 AS ms; CREATE INDEX ON long (slow(ms))');
-	my @report;
-	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$other"))[1] > 4000 });
-	cmp_ok($report[3], '<=', 1000, '... but not during a long index build');
+	await_no_lag();
+	$job->ask('CREATE TABLE long AS SELECT 3000 AS ms; CREATE INDEX ON long (slow(ms))');
+	my $replay = await_process($other, "wait_event = 'PgSleep'");
+	kill 'STOP', $replay;
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4) FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+		1000, '... but not during a long index build');
+	kill 'CONT', $replay;
 };
 
 subtest 'a login with relay=off during a drain that is given up' => sub {
@@ -198,11 +211,11 @@ subtest 'a job whose transactions contain DDL' => sub {
 	my $primary = settled_primary();
 	my ($other) = $cluster->secondaries;
 	my $job = app_session($primary);
-	for (1 .. 8) { $job->ask('INSERT INTO t VALUES (1)'); $cluster->query($other, 'SELECT paxos_sync()'); }
-	$job->ask("BEGIN; CREATE TABLE d$_ (n int); INSERT INTO slow VALUES (400); COMMIT") for 1 .. 24;
-	my @report;
-	$cluster->wait_for('a lag', sub { (@report = split ' ', key($primary, "report/$other"))[1] > 3000 });
-	cmp_ok($report[2], '>=', 2000, 'counts as a backlog');
+	$job->ask("CREATE TABLE quick$_ ()") for 1 .. 16;
+	await_no_lag();
+	$job->ask("BEGIN; CREATE TABLE d$_ (n int); INSERT INTO slow VALUES (1500); COMMIT") for 1 .. 3;
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 7)::int >= 1500000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+		't', 'is paced by its own cost, and not by that of earlier DDL');
 };
 
 subtest 'a clock that is set back after a promotion' => sub {
