@@ -153,7 +153,7 @@ spec:
       automountServiceAccountToken: true
       # Service links would add PAXOSKV_... variables, which the entrypoint would mistake for settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 180
+      terminationGracePeriodSeconds: 240
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -244,10 +244,10 @@ spec:
             failureThreshold: 6
           lifecycle:
             # On a scale-down, the pod leaves the cluster first.  Otherwise it waits until the others have a majority without it.
-            # A leader then transfers leadership as the server shuts down.
+            # It then hands over the primary and drains its connections.  A leader transfers leadership as the server shuts down.
             preStop:
               exec:
-                command: [members, spare, "120"]
+                command: [members, spare, "120", "60"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -109,6 +109,10 @@ resources:
 # How many seconds a terminating pod waits for the other nodes to have a healthy majority without it.
 patience: 120
 
+# In primary mode, how many seconds it then waits for the application to close its connections to it.
+# If this exceeds the pool's maximum connection lifetime, no connection is broken.
+drainSeconds: 60
+
 service:
   type: ClusterIP
   port: 5432

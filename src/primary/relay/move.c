@@ -330,6 +330,7 @@ static void relay(uint32 primary_id)
 	take_buffered_input();
 	if (primary_id == 0)
 	{
+		report_activity("relayed to the next primary");
 		backend.term = term_of_session();
 		session_depart(saved_state_put);
 		(void) pgstat_report_stat(true);

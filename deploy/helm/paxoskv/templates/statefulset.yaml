@@ -56,7 +56,7 @@ spec:
       automountServiceAccountToken: {{ $hasAccount }}
       # Service links would add PAXOSKV_... variables, which the entrypoint would mistake for settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ add .Values.patience 60 }}
+      terminationGracePeriodSeconds: {{ add .Values.patience .Values.drainSeconds 60 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
@@ -239,10 +239,10 @@ spec:
             failureThreshold: 6
           lifecycle:
             # On a scale-down, the pod leaves the cluster first.  Otherwise it waits until the others have a majority without it.
-            # A leader then transfers leadership as the server shuts down.
+            # It then hands over the primary and drains its connections.  A leader transfers leadership as the server shuts down.
             preStop:
               exec:
-                command: [members, spare, "{{ .Values.patience }}"]
+                command: [members, spare, "{{ .Values.patience }}", "{{ .Values.drainSeconds | int }}"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -55,6 +55,10 @@ paxoskv_archive_retain: 7d
 # Seconds to wait for the other nodes to be healthy before a restart, and for the restarted node to be available after it.
 paxoskv_patience: 120
 
+# In primary mode, seconds to wait before a restart for the application to close its connections to the node.
+# If this exceeds the pool's maximum connection lifetime, no connection is broken.
+paxoskv_drain_seconds: 60
+
 # Whether to install newer PostgreSQL minor releases, and a newer paxoskv if it is installed from apt.
 paxoskv_upgrade: false
 

@@ -26,7 +26,7 @@
 # One after the other, and each only while the others are a majority without it.
 - name: Restart the servers one at a time, if necessary
   ansible.builtin.command:
-    argv: "{{ paxoskv_do + ['restart'] }}"
+    argv: "{{ paxoskv_do + ['restart', paxoskv_drain_seconds | string] }}"
   throttle: 1
   register: paxoskv_restart
   changed_when: paxoskv_restart.stdout | trim | length > 0
