@@ -18,6 +18,7 @@
 #include "primary/objects.h"
 #include "primary/term/healing.h"
 #include "shared/primary_board.h"
+#include "shared/shmem.h"
 #include "shared/tickets.h"
 
 /* What the transactions since the last steps_publish() have done, including those that aborted. */
@@ -123,7 +124,8 @@ void steps_note_start(uint64 applied)
 {
 	Relation queue;
 
-	tickets_note_gap();
+	if (applied != pg_atomic_read_u64(&paxos_shared->applied_slot))
+		tickets_note_gap();
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
 	primary_assume_copy_state(objects_are_incomplete(), healing_saved_divergence());

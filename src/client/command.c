@@ -32,6 +32,7 @@ int statement_nesting = 0;
 bool statement_is_execute = false;
 ClientResult (*command_router)(const Command *command) = NULL;
 void (*command_before_effect)(void) = NULL;
+bool command_holds_forwarded_locks = false;
 int command_retry_limit_ms = 0;
 
 /* ---------------------------------------------------------------- cancelled too late */

@@ -31,6 +31,8 @@ extern ClientResult command_submit_here(const Command *command);
 extern struct paxos_entry command_as_entry(const Command *command);
 /* Another shard has applied a command of this session (W19). */
 extern void command_note_forwarded(void);
+/* Only this process knows the locks that it has taken in another shard, so they pin the session (M39). */
+extern bool command_holds_forwarded_locks;
 /* Called before a session submits or forwards a command that takes effect outside a transaction of the primary (M42). */
 extern void (*command_before_effect)(void);
 

@@ -144,7 +144,6 @@ static void process_idle_interrupts(void)
 {
 	HOLD_CANCEL_INTERRUPTS();
 	CHECK_FOR_INTERRUPTS();
-	RESUME_CANCEL_INTERRUPTS();
 	if (catchupInterruptPending)
 		ProcessCatchupInterrupt();
 	if (IdleStatsUpdateTimeoutPending && !IsTransactionOrTransactionBlock())
@@ -152,6 +151,7 @@ static void process_idle_interrupts(void)
 		IdleStatsUpdateTimeoutPending = false;
 		(void) pgstat_report_stat(true);
 	}
+	RESUME_CANCEL_INTERRUPTS();
 }
 
 bool replies_wait_for_client(long timeout_ms)

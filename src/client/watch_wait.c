@@ -89,11 +89,8 @@ static bool can_hide(const PlannedStmt *plan)
 		   !TransactionIdIsValid(GetTopTransactionIdIfAny()) && ThereAreNoPriorRegisteredSnapshots();
 }
 
-/* Such a statement need not hold up a transfer of the primary either. */
 static void set_hidden(bool hidden)
 {
-	if (hidden)
-		primary_spare_session();
 	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
 	if (hidden)
 		MyProc->statusFlags |= PROC_IN_VACUUM;
@@ -177,7 +174,7 @@ bool watch_wait(WatchWait *wait, uint64 deadline)
 	if (!wait->hidden)
 		deadline = Min(deadline, clock_ms() + UNHIDDEN_MS);
 	left = time_left(wait, deadline);
-	if (left <= 0)
+	if (left <= 0 || primary_awaits_session())
 		return false;
 	if (wait->hidden)
 		set_hidden(true);

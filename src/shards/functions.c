@@ -187,6 +187,7 @@ static HeldLock *find_held_lock(TextArgument name)
 static void forget_held_lock(HeldLock *held)
 {
 	held_locks = list_delete_ptr(held_locks, held);
+	command_holds_forwarded_locks = held_locks != NIL;
 	pfree(held);
 }
 
@@ -200,6 +201,7 @@ static void note_held_lock(TextArgument name, uint64 token, uint64 ttl_ms)
 	held->transaction = GetCurrentTransactionStartTimestamp();
 	memcpy(held->name, name.data, name.length);
 	held_locks = lappend(held_locks, held);
+	command_holds_forwarded_locks = true;
 	if (list_length(held_locks) > HELD_LOCKS_MAX)
 		forget_held_lock(linitial(held_locks));
 	MemoryContextSwitchTo(caller);

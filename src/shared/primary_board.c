@@ -175,13 +175,12 @@ SessionPhase primary_hold_session(PrimaryBackend *backend)
 																				 : (SessionPhase) phase;
 }
 
-void primary_spare_session(void)
+bool primary_awaits_session(void)
 {
 	PrimaryBackend *own = primary_own_backend();
 
-	if (pg_atomic_read_u32(&own->phase) == SESSION_BUSY && pg_atomic_read_u32(&own->pin) == PIN_NONE &&
-		pg_atomic_read_u32(&own->is_writing) == 0 && !compat_in_transaction_block())
-		pg_atomic_write_u32(&own->phase, SESSION_SPARED);
+	return pg_atomic_read_u32(&primary_board->is_draining) != DRAIN_NONE &&
+		   pg_atomic_read_u32(&own->phase) == SESSION_BUSY && pg_atomic_read_u32(&own->pin) == PIN_NONE;
 }
 
 /*
@@ -202,7 +201,8 @@ void primary_end_term(void)
 			continue;
 		if (primary_hold_session(&primary_board->backends[i]) >= SESSION_HELD)
 			shmem_wake_proc(i);
-		else
+		/* A session that has just left to become a relay resets its process ID before its phase. */
+		else if (pg_atomic_read_u32(&primary_board->backends[i].pid) == (uint32) pid)
 			(void) kill(pid, SIGTERM);
 	}
 	primary_wake(PRIMARY_KEEPER);

@@ -76,7 +76,7 @@ typedef enum SessionPhase
 	SESSION_BUSY,  /* it can move at its next idle point, for which a transfer waits */
 	SESSION_IDLE,  /* it waits for a request; any process may turn this into SESSION_HELD */
 	SESSION_HELD,  /* it begins no request during a drain, and moves if the term ends */
-	SESSION_SPARED /* its statement only waits, and may outlast the term */
+	SESSION_SPARED /* it waits in paxos_transfer_primary(), and moves afterwards */
 } SessionPhase;
 
 typedef enum DrainPhase
@@ -245,8 +245,8 @@ extern uint64 primary_active_term(void);
 extern void primary_end_term(void);
 /* Keeps an idle session from beginning a request.  Returns its phase afterwards. */
 extern SessionPhase primary_hold_session(PrimaryBackend *backend);
-/* Lets the current statement outlast the term, if the session could move afterwards.  The caller must not use replicated tables. */
-extern void primary_spare_session(void);
+/* Whether a transfer is waiting for this session to become idle. */
+extern bool primary_awaits_session(void);
 /* Marks the transactions that are open now, because their snapshots may precede the end of replay. */
 extern void primary_note_promotion(void);
 extern bool primary_transaction_precedes_promotion(void);

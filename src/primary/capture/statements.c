@@ -42,6 +42,7 @@
 #include "primary/database_objects.h"
 #include "primary/local_objects.h"
 #include "primary/roles.h"
+#include "primary/session/effects.h"
 #include "primary/term/term.h"
 #include "shared/workers.h"
 
@@ -106,6 +107,7 @@ static void note_target(Oid relation)
 		return;
 	}
 	begin_write("change a replicated table");
+	session_mark_target(relation);
 	if (may_have_identity_column(relation))
 		moved_sequences_expect();
 }
@@ -157,6 +159,7 @@ static void check_copy(const CopyStmt *copy)
 	if (copy->is_from && relation_is_replicated(relation))
 	{
 		begin_write("change a replicated table");
+		session_mark_target(relation);
 		moved_sequences_expect();
 	}
 	else if (copy->is_from)

@@ -16,6 +16,7 @@
 #include "client/port.h"
 #include "client/request.h"
 #include "primary/relay/forward.h"
+#include "primary/relay/saved_state.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
@@ -205,6 +206,8 @@ static bool has_waited_for_last_replies(Relay *relay, bool is_active)
 
 	if (!link_term_has_ended(relay->link))
 		return false;
+	/* The caller of a transfer only gets its reply when the successor has claimed the term. */
+	is_active |= primary_read_view().successor != 0 && term_node_is_live(relay->primary_id);
 	if (relay->end_ms == 0 || (is_active && can_move))
 		relay->end_ms =
 			clock_ms() + (can_move && term_node_is_live(relay->primary_id) ? LAST_REPLIES_OF_LIVE_NODE_MS
@@ -217,6 +220,7 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 	for (;;)
 	{
 		bool is_active;
+		int length;
 
 		MemoryContextReset(memory);
 		copy_up(relay);
@@ -227,7 +231,8 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 			return FORWARD_CLOSED;
 		if (relay->talk->backend.is_parked || has_waited_for_last_replies(relay, is_active))
 			return FORWARD_TERM_ENDED;
-		if (relay->primary_id == (uint32) paxoskv_node_id && conversation_is_at_rest(relay->talk))
+		if (relay->primary_id == (uint32) paxoskv_node_id && conversation_is_at_rest(relay->talk) &&
+			saved_state_unnamed(&length) == NULL)
 			return FORWARD_AT_REST;
 		wait_for_events(relay);
 	}

@@ -9,6 +9,7 @@
 #include "pgstat.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/ps_status.h"
 #include "utils/timeout.h"
@@ -16,6 +17,7 @@
 #include "client/port.h"
 #include "client/replies.h"
 #include "client/request.h"
+#include "primary/login_changes.h"
 #include "primary/relay/dial.h"
 #include "primary/relay/forward.h"
 #include "primary/relay/move.h"
@@ -171,20 +173,24 @@ static void resolve(Move *move)
 
 /* ---------------------------------------------------------------- finding the next backend */
 
-/* The primary only knows the name, which may have been given to another role since the login. */
-static void check_role(const Move *move)
+/* The primary only knows the name, which may have been given to another role since the login.  Returns false until this node can tell. */
+static bool confirm_role(const Move *move)
 {
 	MemoryContext context = CurrentMemoryContext;
 	const char *name;
+	bool is_known;
 	bool is_same;
 
 	StartTransactionCommand();
+	is_known = !login_changes_are_pending(claim.role);
+	AcceptInvalidationMessages();
 	name = GetUserNameFromId(GetAuthenticatedUserId(), true);
 	is_same = name != NULL && strcmp(name, claim.role) == 0;
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	if (!is_same)
 		end_session(move, "The session's role has been dropped or renamed.");
+	return is_known;
 }
 
 static int resume_flags(void)
@@ -218,8 +224,16 @@ static bool try_dial(const Move *move, const TermView *view)
 	MyProc->roleId = view->primary_id == (uint32) paxoskv_node_id ? InvalidOid : GetAuthenticatedUserId();
 	claim.term = view->term;
 	backend = (Link){.term = view->term, .deadline = deadline_of(move, view), .socket = PGINVALID_SOCKET};
+	if (!confirm_role(move))
+		return link_fail(&backend, "This node has not yet replayed all changes of roles.");
 	if (dial_again(&backend, view, &claim, messages))
-		return true;
+	{
+		/* The backend would ignore a cancel request while it is idle, so the next attempt passes that on with the state. */
+		if (!QueryCancelPending || !move->is_client_waiting || talk.request.is_canceled)
+			return true;
+		link_close(&backend);
+		return link_fail(&backend, "The request was canceled.");
+	}
 	pg_atomic_write_u32(&primary_board->wants_probe, 1);
 	if (backend.hint != NULL)
 		end_session(move, backend.failure);
@@ -249,7 +263,6 @@ static uint32 find_backend(Move *move)
 				 (move->is_client_waiting ||
 				  clock_ms() >= Min(idle_until_ms, move->begun_ms + (uint64) paxoskv_commit_timeout)))
 		{
-			check_role(move);
 			if (try_dial(move, &view))
 				return view.primary_id;
 			reason = backend.failure;
@@ -365,17 +378,23 @@ static void take_over(void)
 	relay_memory = NULL;
 }
 
-/* The main loop has started its timer for the settings that the session had before it moved. */
+/* The main loop has started its timer for the settings and the transaction status that the session had before it moved. */
 static bool await_first_request(void)
 {
+	bool is_idle = talk.transaction_status == 'I';
+	TimeoutId timer = is_idle ? IDLE_SESSION_TIMEOUT : IDLE_IN_TRANSACTION_SESSION_TIMEOUT;
+	int timeout_ms;
 	bool has_request;
 
 	take_over();
 	disable_timeout(IDLE_SESSION_TIMEOUT, false);
-	if (IdleSessionTimeout > 0)
-		enable_timeout_after(IDLE_SESSION_TIMEOUT, IdleSessionTimeout);
+	if ((timeout_ms = is_idle ? IdleSessionTimeout : IdleInTransactionSessionTimeout) > 0)
+		enable_timeout_after(timer, timeout_ms);
+	pgstat_report_activity(is_idle ? STATE_IDLE : STATE_IDLEINTRANSACTION, NULL);
+	while (!is_idle && !replies_wait_for_client(-1))
+		continue;
 	has_request = session_await_request();
-	disable_timeout(IDLE_SESSION_TIMEOUT, false);
+	disable_timeout(timer, false);
 	return has_request;
 }
 

@@ -6,8 +6,11 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "access/transam.h"
+#include "catalog/pg_foreign_table.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
@@ -15,6 +18,8 @@
 #include "commands/proclang.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
 #include "client/command.h"
@@ -186,6 +191,50 @@ void session_mark_trigger(Oid function)
 {
 	if (session_status.ticket != 0 && marked_ms == 0 && function >= FirstNormalObjectId &&
 		is_unconfined(function, true))
+		session_mark();
+}
+
+static bool knows_foreign_partitions = false;
+
+static void forget_foreign_partitions(Datum argument, int cache, uint32 hash)
+{
+	knows_foreign_partitions = false;
+}
+
+/* Looking through a table's own partitions would take too long for each INSERT. */
+static bool database_has_foreign_partitions(void)
+{
+	static bool is_registered = false;
+	static bool has_any = true;
+	Relation catalog;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	if (!is_registered)
+		CacheRegisterSyscacheCallback(RELOID, forget_foreign_partitions, (Datum) 0);
+	is_registered = true;
+	if (knows_foreign_partitions)
+		return has_any;
+	knows_foreign_partitions = has_any = true;
+	catalog = table_open(ForeignTableRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	do
+		tuple = systable_getnext(scan);
+	while (HeapTupleIsValid(tuple) &&
+		   !get_rel_relispartition(((Form_pg_foreign_table) GETSTRUCT(tuple))->ftrelid));
+	has_any = HeapTupleIsValid(tuple);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return has_any;
+}
+
+/* Only the definition of a foreign table is replicated. */
+void session_mark_target(Oid relation)
+{
+	char kind = session_status.ticket != 0 ? get_rel_relkind(relation) : RELKIND_RELATION;
+
+	if (kind == RELKIND_FOREIGN_TABLE ||
+		(kind == RELKIND_PARTITIONED_TABLE && database_has_foreign_partitions()))
 		session_mark();
 }
 

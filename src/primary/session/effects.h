@@ -26,6 +26,7 @@ extern void session_expect_commit(void);
 /* These mark the session if necessary.  The first returns whether the function could do anything at all. */
 extern bool session_mark_function(Oid function);
 extern void session_mark_trigger(Oid function);
+extern void session_mark_target(Oid relation);
 extern void session_mark_utility(const Node *statement);
 extern void session_mark_transaction(XactEvent event);
 /* At an idle point. */

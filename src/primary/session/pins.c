@@ -16,6 +16,7 @@
 #include "utils/portal.h"
 
 #include "pg_compat.h"
+#include "client/command.h"
 #include "command/conversation.h"
 #include "primary/session/records.h"
 
@@ -44,7 +45,7 @@ static bool holds_locks(void)
 	for (int i = 0; i < NUM_LOCK_PARTITIONS; i++)
 		if (!compat_has_no_locks(&MyProc->myProcLocks[i]))
 			return true;
-	return false;
+	return command_holds_forwarded_locks;
 }
 
 static bool is_listening(void)

@@ -9,6 +9,7 @@
 
 #include "commands/sequence.h"
 #include "libpq/pqformat.h"
+#include "storage/ipc.h"
 #include "storage/pmsignal.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
@@ -46,7 +47,6 @@ static struct
 	bool is_idle;
 	bool is_doomed;   /* its transaction stands in for one that was lost (M43) */
 	bool is_canceled; /* the client has canceled the next request while it was waiting */
-	bool has_copied;
 	bool asks_for_sequences;
 	bool may_ask_for_sequence;
 	uint64 answered_commits;
@@ -320,13 +320,11 @@ static bool before_reply(char type, const char *body, size_t length)
 		case '2':
 			prepared_note_bind();
 			break;
-		case 'G':
-			session.has_copied = true;
-			break;
+
 		case 'T':
 			return !session.has_moved || send_without_tables(body, length);
 		case 'N': /* A server that is crashing says so in a warning. */
-			if (is_relayed() && strncmp(reply_field(body, PG_DIAG_SQLSTATE), "57P", 3) == 0)
+			if (is_relayed() && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
 			{
 				send_report(REPORT_LOST, "08006", 5);
 				return false;
@@ -412,7 +410,7 @@ static void note_clients_statement(const PlannedStmt *plan)
 /* Only a Query message has an invisible portal.  In the extended protocol, a query's tag is sent before its commit. */
 void session_note_query(const QueryDesc *query)
 {
-	if (!is_relayed() || ActivePortal == NULL || ActivePortal->visible ||
+	if (!is_relayed() || statement_nesting != 0 || ActivePortal == NULL || ActivePortal->visible ||
 		!is_clients_statement(query->plannedstmt))
 		return;
 	note_clients_statement(query->plannedstmt);
@@ -499,29 +497,29 @@ void session_xact_event(XactEvent event)
 
 /* ---------------------------------------------------------------- idle points */
 
-/* The server would ignore the rest of a failed COPY too, but then wait for a request where no transfer can reach it. */
-static bool discards_copy_data(void)
+/* The server would ignore a Flush or the rest of a failed COPY too, but then wait for a request where no transfer can reach it. */
+static bool discards_message(void)
 {
 	StringInfoData message;
 	int type;
 
-	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	type = pq_peekbyte();
-	session.has_copied = type == 'd' || type == 'c' || type == 'f' || type == 'H';
-	initStringInfo(&message);
-	if (!session.has_copied)
+	if (type != 'd' && type != 'c' && type != 'f' && type != 'H')
+	{
 		pq_endmsgread();
-	else if (pq_getbyte() == EOF || pq_getmessage(&message, PQ_LARGE_MESSAGE_LIMIT) != 0)
-		ClientConnectionLost = InterruptPending = true;
+		return false;
+	}
+	initStringInfo(&message);
+	if (pq_getbyte() == EOF || pq_getmessage(&message, PQ_LARGE_MESSAGE_LIMIT) != 0)
+		proc_exit(0);
 	pfree(message.data);
-	RESUME_CANCEL_INTERRUPTS();
-	return session.has_copied;
+	return true;
 }
 
 static bool wait_for_request(long timeout_ms)
 {
-	return replies_wait_for_client(timeout_ms) && !(session.has_copied && discards_copy_data());
+	return replies_wait_for_client(timeout_ms) && !discards_message();
 }
 
 static bool is_draining(void)
@@ -682,6 +680,8 @@ void session_resume(StringInfo state)
 	session.is_silent = session.may_ask_for_sequence = false;
 	if (session.is_doomed)
 	{
+		/* From PostgreSQL 18 on, the end of a transaction returns to the context in which it began. */
+		MemoryContextSwitchTo(TopMemoryContext);
 		StartTransactionCommand();
 		BeginTransactionBlock();
 		CommitTransactionCommand();

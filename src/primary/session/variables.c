@@ -5,7 +5,9 @@
  */
 #include "postgres.h"
 
+#include "common/string.h"
 #include "libpq/pqformat.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
@@ -138,12 +140,17 @@ void variables_announce(void)
 	for (int i = 0; i < n; i++)
 	{
 		StringInfoData message;
+		const char *value;
 
 		if ((all[i]->flags & GUC_REPORT) == 0 || (all[i]->flags & GUC_SUPERUSER_ONLY) != 0)
 			continue;
+		value = GetConfigOptionByName(all[i]->name, NULL, false);
+		/* A failed conversion would add an error to a complete reply. */
+		if (pg_get_client_encoding() != GetDatabaseEncoding() && !pg_is_ascii(value))
+			continue;
 		initStringInfo(&message);
 		pq_sendstring(&message, all[i]->name);
-		pq_sendstring(&message, GetConfigOptionByName(all[i]->name, NULL, false));
+		pq_sendstring(&message, value);
 		replies_send('S', message.data, (size_t) message.len);
 	}
 }

@@ -29,6 +29,7 @@
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
+#include "shared/watch.h"
 #include "shared/workers.h"
 
 #define TURN_MS 25
@@ -40,7 +41,7 @@
 #define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
-/* M40: how long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock or a key. */
+/* M40: how long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock. */
 #define LOCK_HOLDER_GRACE_MS 100
 #define WAITER_GRACE_MS 1000
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
@@ -316,7 +317,10 @@ static bool drain(Keeper *keeper, uint64 limit_ms)
 	bool has_busy_sessions = false;
 
 	if (pg_atomic_compare_exchange_u32(&primary_board->is_draining, &phase, DRAIN_SESSIONS))
+	{
 		keeper->drain_since_ms = now;
+		watch_wake_all();
+	}
 	for (int i = 0; i < MaxBackends; i++)
 		has_busy_sessions |= is_worth_waiting_for(i, now - keeper->drain_since_ms);
 	/* The last tenth is for the commits that are under way. */

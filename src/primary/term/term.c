@@ -33,7 +33,7 @@ static bool is_bound_for_good = false;
 static void unbind(int code, Datum argument)
 {
 	session_term = 0;
-	pg_atomic_write_u32(&primary_own_backend()->pid, 0);
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->pid, 0);
 	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
 	pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
 	pg_atomic_write_u32(&primary_own_backend()->pin, PIN_NONE);
@@ -116,11 +116,13 @@ bool term_is_ours(void)
 
 void term_unbind_session(void)
 {
-	primary_spare_session();
+	PrimaryBackend *own = primary_own_backend();
+	bool can_move = pg_atomic_read_u32(&own->pin) == PIN_NONE && !compat_in_transaction_block();
+
 	if (!is_bound_for_good)
 		unbind(0, (Datum) 0);
-	else if (pg_atomic_read_u32(&primary_own_backend()->phase) == SESSION_BUSY)
-		pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
+	else if (pg_atomic_read_u32(&own->phase) == SESSION_BUSY)
+		pg_atomic_write_u32(&own->phase, can_move ? SESSION_SPARED : SESSION_FIXED);
 }
 
 void term_wait_for_change(void)

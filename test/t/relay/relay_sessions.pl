@@ -116,18 +116,19 @@ is($cluster->login(3, 'user=app'), 'app on 1', 'a login right after a restart');
 my @sessions = map { $cluster->wire($_) } 1 .. 3;
 $cluster->wait_until_connected(1);
 $cluster->query(1, 'SELECT paxos_transfer_primary(2)');
-is($sessions[ $_ - 1 ]->await->{state}, '57P01', "a transfer ends an idle session through node $_") for 1 .. 3;
+is($sessions[ $_ - 1 ]->ask($node_id)->{values}[0], 2, "a transfer moves an idle session through node $_") for 1 .. 3;
 is($cluster->login($_, 'user=app'), 'app on 2', "a new session through node $_") for 1 .. 3;
 
 # A paused server accepts connections and never answers.
 $wire = $cluster->wire(1);
+$wire->ask(query('LISTEN jobs'));
 $cluster->configure($_, "paxoskv.primary_timeout = '3s'") for 1 .. 3;
 $cluster->comes_to_show(1, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'", 3000, 'the primary has announced a short timeout');
 $cluster->pause(2);
 like($cluster->login(3, 'user=app'), qr/^app on [13]$/, 'a login while the primary is unreachable waits for its successor');
 my $answer = $wire->await;
-is("$answer->{state} $answer->{detail}", '57P01 If a commit was in progress, its outcome is unknown.',
-	'a session on the unreachable primary is ended');
+is("$answer->{state} $answer->{detail}", '57P01 The session has executed LISTEN.',
+	'a pinned session on the unreachable primary is ended');
 $cluster->kill(2);
 $cluster->configure($_, "paxoskv.primary_timeout = '120s'") for 1, 3;
 $cluster->comes_to_show(1, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'", 120000, '... and a long one');
@@ -135,9 +136,10 @@ $cluster->comes_to_show(1, "SELECT value FROM paxoskv.kv WHERE key = 'primary/al
 my $primary = $cluster->wire(1)->ask($node_id)->{values}[0];
 my $survivor = 4 - $primary;
 $wire = $cluster->wire($survivor);
+$wire->ask(query('LISTEN jobs'));
 $cluster->pause($primary);    # so that the backend cannot report the postmaster's death
 $cluster->kill($primary);
-is($wire->await->{state}, '08006', 'a session whose primary has crashed');
+is($wire->await->{state}, '08006', 'a pinned session whose primary has crashed');
 is($cluster->wire($survivor, 'paxoskv.commit_timeout' => '200ms')->login->{state}, '57P03', 'a login without a primary times out');
 is($cluster->login($survivor, $off), "app on $survivor", '... but can stay on its node');
 {
