@@ -24,6 +24,7 @@
 #include "client/watch_wait.h"
 #include "shards/functions.h"
 #include "shared/clock.h"
+#include "shared/primary_board.h"
 #include "shared/watch_answer.h"
 
 PG_FUNCTION_INFO_V1(paxos_watch);
@@ -153,7 +154,7 @@ static bool wait_for_change(WatchAnswer *answer)
 		shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.layout) != watch->layout;
 	if (watch->was_interrupted)
 		return false;
-	if (watch_wait(&watch->wait, watch->deadline))
+	if (!primary_awaits_session() && watch_wait(&watch->wait, watch->deadline))
 		return true;
 	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
 	if (quiet.revision > answer->seen)

@@ -28,7 +28,6 @@
 #include "client/client.h"
 #include "client/watch_wait.h"
 #include "shared/clock.h"
-#include "shared/primary_board.h"
 #include "shared/watch.h"
 
 /* For so long a statement may wait whose snapshot is needed. */
@@ -174,7 +173,7 @@ bool watch_wait(WatchWait *wait, uint64 deadline)
 	if (!wait->hidden)
 		deadline = Min(deadline, clock_ms() + UNHIDDEN_MS);
 	left = time_left(wait, deadline);
-	if (left <= 0 || primary_awaits_session())
+	if (left <= 0)
 		return false;
 	if (wait->hidden)
 		set_hidden(true);

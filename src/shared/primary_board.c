@@ -39,6 +39,7 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u64(&backend->early_transaction, 0);
 	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
+	pg_atomic_init_u32(&backend->follows_term, 0);
 	SpinLockInit(&backend->tickets.mutex);
 }
 
@@ -90,7 +91,6 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	for (int i = 0; i < PRIMARY_WORKERS; i++)
 		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
 	ConditionVariableInit(&board->changed_cv);
-	ConditionVariableInit(&board->new_term_cv);
 	for (int i = 0; i < MaxBackends; i++)
 		initialize_backend(&board->backends[i]);
 }
@@ -141,7 +141,21 @@ void primary_publish_view(const TermView *view)
 	if (!is_new_term)
 		return;
 	shmem_wake_consensus(); /* which starts the workers */
-	ConditionVariableBroadcast(&primary_board->new_term_cv);
+	primary_wake_followers();
+}
+
+/* If a process exits without resetting this, the next one in its place only gets spurious wakeups. */
+void primary_follow_term(bool follows)
+{
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->follows_term, follows);
+}
+
+void primary_wake_followers(void)
+{
+	pg_memory_barrier();
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].follows_term) != 0)
+			shmem_wake_proc(i);
 }
 
 struct term_lease *primary_lock_lease(void)

@@ -107,6 +107,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint64 early_transaction; /* replay: see primary_note_promotion() */
 	pg_atomic_uint32 phase;             /* a SessionPhase */
 	pg_atomic_uint32 pin;               /* an enum session_pin */
+	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
 	TicketBox tickets;
 } PrimaryBackend;
 
@@ -219,8 +220,6 @@ typedef struct PrimaryBoard
 
 	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */
 	ConditionVariable changed_cv;
-	/* Broadcast only when the term changes, because every relaying backend waits for it. */
-	ConditionVariable new_term_cv;
 	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
 } PrimaryBoard;
 
@@ -234,6 +233,13 @@ extern PrimaryBackend *primary_own_backend(void);
 
 extern TermView primary_read_view(void);
 extern void primary_publish_view(const TermView *view);
+
+/*
+ * A follower's latch is set when the term changes or becomes active here, and when a drain is given up.  A condition variable would not
+ * do: on PostgreSQL 15, waiters that also watch a socket would pass its signal round forever.
+ */
+extern void primary_follow_term(bool follows);
+extern void primary_wake_followers(void);
 
 /* Gives exclusive access to the lease, which is ended first if its term has been.  Only the keeper begins one. */
 extern struct term_lease *primary_lock_lease(void);

@@ -180,7 +180,6 @@ static void wait_for_events(Relay *relay)
 			((Source *) events[i].user_data)->is_readable = true;
 }
 
-/* Waiting for the term is registered last, because an interrupt may use another condition variable and cancel it. */
 void forward_process_interrupts(void)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -195,7 +194,6 @@ void forward_process_interrupts(void)
 		ProcessConfigFile(PGC_SIGHUP);
 	}
 	MemoryContextSwitchTo(context);
-	ConditionVariablePrepareToSleep(&primary_board->new_term_cv);
 }
 
 /* ---------------------------------------------------------------- main loop */

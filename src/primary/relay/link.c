@@ -22,7 +22,7 @@
 #include "shared/primary_board.h"
 #include "shared/settings.h"
 
-#define TERM_POLL_MS 20
+#define TERM_POLL_MS 250
 #define CANCEL_TIMEOUT_MS 5000
 #define ABORT_TIMEOUT_MS 1000
 #define KEEPALIVE_PROBES 3

@@ -114,6 +114,7 @@ static void route_to_primary(void)
 	uint64 deadline = request_deadline();
 	long retry_ms = POLL_MS;
 
+	primary_follow_term(true);
 	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
 	{
 		TermView view = primary_read_view();
@@ -140,13 +141,10 @@ static void route_to_primary(void)
 					 errmsg("could not reach a primary within paxoskv.commit_timeout"),
 					 errdetail("%s", reason),
 					 errhint("Retry, or connect with the option paxoskv.relay=off to read on this node.")));
-		ConditionVariablePrepareToSleep(&primary_board->new_term_cv);
 		if (pg_atomic_read_u64(&primary_board->term) == view.term)
-			(void) ConditionVariableTimedSleep(&primary_board->new_term_cv,
-											   Min(pause_ms, request_time_left(deadline)),
-											   compat_wait_event("PaxoskvPrimary"));
+			term_sleep(Min(pause_ms, request_time_left(deadline)));
 	}
-	ConditionVariableCancelSleep();
+	primary_follow_term(false);
 	gate_recheck_role();
 }
 

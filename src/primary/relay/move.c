@@ -32,8 +32,8 @@
 #define READ_BYTES (64 * 1024)
 /* More than the kernels buffer, so that a request that a parked backend has not read is always complete. */
 #define KEPT_BYTES_MAX (16 * 1024 * 1024)
-#define POLL_MS 50
-#define RETRY_MAX_MS 500
+#define POLL_MS 400
+#define RETRY_MIN_MS 20
 /* Idle sessions move after one to two times this, so that their logins do not delay those of the busy ones. */
 #define IDLE_DELAY_MS 1000
 /* Two renewals may have been under way when the primary failed. */
@@ -123,14 +123,12 @@ static void pause_move(Move *move, const TermView *view, long timeout_ms, const 
 	forward_replies(&talk);
 	if (!pq_check_connection())
 		proc_exit(0);
-	forward_process_interrupts();
-	take_cancel_request(move);
-	if (view->primary_id == (uint32) paxoskv_node_id && primary_active_term() == 0)
-		term_wait_for_change();
-	else if (pg_atomic_read_u64(&primary_board->term) == view->term)
+	if (pg_atomic_read_u64(&primary_board->term) == view->term)
 		move->is_client_waiting |= (WaitLatchOrSocket(MyLatch, events, MyProcPort->sock, timeout_ms,
 													  compat_wait_event("PaxoskvPrimary")) &
 									WL_SOCKET_READABLE) != 0;
+	forward_process_interrupts();
+	take_cancel_request(move);
 }
 
 #define NO_PRIMARY "The cluster has no primary, or this node cannot reach a majority."
@@ -245,10 +243,11 @@ static uint32 find_backend(Move *move)
 {
 	uint64 idle_until_ms = clock_ms() + IDLE_DELAY_MS + (uint64) MyProcPid * 37 % IDLE_DELAY_MS;
 
-	for (long retry_ms = POLL_MS;;)
+	for (long retry_ms = RETRY_MIN_MS;;)
 	{
 		TermView view = primary_read_view();
 		const char *reason = NO_PRIMARY;
+		long pause_ms = POLL_MS;
 
 		MemoryContextReset(CurrentMemoryContext);
 		take_cancel_request(move);
@@ -266,9 +265,10 @@ static uint32 find_backend(Move *move)
 			if (try_dial(move, &view))
 				return view.primary_id;
 			reason = backend.failure;
-			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
+			pause_ms = retry_ms;
+			retry_ms = Min(2 * retry_ms, POLL_MS);
 		}
-		pause_move(move, &view, retry_ms, reason);
+		pause_move(move, &view, pause_ms, reason);
 	}
 }
 
@@ -336,6 +336,7 @@ static void relay(uint32 primary_id)
 	HOLD_CANCEL_INTERRUPTS();
 	relay_memory = AllocSetContextCreate(TopMemoryContext, "paxoskv relay", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(relay_memory);
+	primary_follow_term(true);
 	saved_state_begin();
 	conversation_begin(&talk, &host);
 	if (pq_flush() != 0)
@@ -356,7 +357,7 @@ static void relay(uint32 primary_id)
 		conversation_attach(&talk, &backend.status);
 		primary_id = move_on(forward_session(&talk, &backend, primary_id));
 	}
-	ConditionVariableCancelSleep();
+	primary_follow_term(false);
 	MyProc->roleId = GetAuthenticatedUserId();
 	whereToSendOutput = DestRemote;
 	MemoryContextSwitchTo(context);

@@ -83,14 +83,15 @@ static void bind_to_term(uint64 term, bool can_move)
 {
 	uint64 deadline = request_deadline();
 
+	primary_follow_term(true);
 	while (primary_active_term() != term || !(can_move ? term_bind_movable_session() : term_bind_session()))
 	{
 		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
 							errmsg("node %d is not serving as the primary", paxoskv_node_id)));
-		term_wait_for_change();
+		term_sleep(request_time_left(deadline));
 	}
-	ConditionVariableCancelSleep();
+	primary_follow_term(false);
 	AcceptInvalidationMessages();
 }
 

@@ -367,6 +367,7 @@ static void activate(ReplayWorker *worker, uint64 term)
 		return;
 	}
 	ConditionVariableBroadcast(&primary_board->changed_cv);
+	primary_wake_followers();
 	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
 	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
 }

@@ -79,6 +79,7 @@ static struct
 	MemoryContextCallback on_drop;
 	bool is_unbound; /* no Bind has followed its Parse in this request */
 	bool is_kept;
+	int encoding; /* the client's at the Parse; the text may not convert to another */
 	bool is_reported;
 	uint64 expected_hash; /* during a restore, or else 0 */
 } unnamed;
@@ -332,12 +333,18 @@ static void find_names(void)
 
 /* ---------------------------------------------------------------- the unnamed statement */
 
-static void forget_unnamed(void *argument)
+/* The statement still works here, but will not move. */
+static void release_unnamed(void)
 {
 	if (unnamed.is_reported)
 		note_dropped(RECORD_UNNAMED);
-	unnamed.source = NULL;
 	unnamed.is_unbound = unnamed.is_kept = unnamed.is_reported = false;
+}
+
+static void forget_unnamed(void *argument)
+{
+	release_unnamed();
+	unnamed.source = NULL;
 }
 
 /* Only the server can drop this statement, but no Bind has this number of parameters. */
@@ -390,6 +397,7 @@ void prepared_note_parse(void)
 	}
 	unnamed.source = source;
 	unnamed.is_unbound = true;
+	unnamed.encoding = pg_get_client_encoding();
 	unnamed.on_drop.func = forget_unnamed;
 	MemoryContextRegisterResetCallback(source->context, &unnamed.on_drop);
 }
@@ -410,6 +418,8 @@ bool prepared_keeps_unnamed(void)
 int prepared_settle(bool is_idle)
 {
 	unnamed.is_kept |= unnamed.is_unbound;
+	if (unnamed.is_kept && unnamed.encoding != pg_get_client_encoding())
+		release_unnamed();
 	if (seen.has_row_type)
 		return PIN_ROW_TYPE;
 	if (total_bytes + (unnamed.is_kept ? (int64) strlen(unnamed.source->query_string) : 0) > RECORD_BYTES_MAX)

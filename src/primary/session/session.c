@@ -28,7 +28,7 @@
 #include "shared/clock.h"
 #include "shared/vitals.h"
 
-#define HOLD_POLL_MS 50
+#define HOLD_POLL_MS 500
 /* After a commit, a session may stay this long for a call of currval() or lastval(), and this often during one drain. */
 #define LINGER_MS 250
 #define LINGERS_MAX 3
@@ -544,13 +544,10 @@ static bool hold_request(pg_atomic_uint32 *phase)
 {
 	disable_timeout(IDLE_SESSION_TIMEOUT, false);
 	HOLD_CANCEL_INTERRUPTS();
+	primary_follow_term(true);
 	while (is_draining() && primary_active_term() == term_of_session())
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, HOLD_POLL_MS,
-						 compat_wait_event("PaxoskvPrimary"));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		term_sleep(HOLD_POLL_MS);
+	primary_follow_term(false);
 	RESUME_CANCEL_INTERRUPTS();
 	if (has_term_ended())
 		return false;

@@ -671,8 +671,9 @@ static void take_turn(void *state)
 	primary_unlock_lease();
 	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
 		primary_wake(PRIMARY_REPLAY);
-	if (term != 0 && keeper->state.drain_until_ms == 0)
-		pg_atomic_write_u32(&primary_board->is_draining, DRAIN_NONE);
+	if (term != 0 && keeper->state.drain_until_ms == 0 &&
+		pg_atomic_exchange_u32(&primary_board->is_draining, DRAIN_NONE) != DRAIN_NONE)
+		primary_wake_followers();
 	pg_atomic_write_u64(&primary_board->expired_renewal,
 						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, keeper->state.changed_ms);

@@ -125,6 +125,14 @@ void term_unbind_session(void)
 		pg_atomic_write_u32(&own->phase, can_move ? SESSION_SPARED : SESSION_FIXED);
 }
 
+void term_sleep(long timeout_ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
+					 compat_wait_event("PaxoskvPrimary"));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
 void term_wait_for_change(void)
 {
 	(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,

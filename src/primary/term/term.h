@@ -42,6 +42,8 @@ extern bool term_is_ours(void);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
+/* Sleeps on the latch, and processes interrupts; for a process that has called primary_follow_term(). */
+extern void term_sleep(long timeout_ms);
 /* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
 extern void term_wait_for_change(void);
 
