@@ -71,6 +71,12 @@
 #define compat_has_no_locks(list) ((list)->next == (list))
 #endif
 
+#if PG_VERSION_NUM >= 170000
+#define compat_has_login_triggers() MyDatabaseHasLoginEventTriggers
+#else
+#define compat_has_login_triggers() false
+#endif
+
 /* A wait event set that lives as long as the process. */
 #if PG_VERSION_NUM >= 170000
 #define compat_create_wait_event_set(n) CreateWaitEventSet(NULL, (n))

@@ -87,6 +87,15 @@ bool steps_term_exists(void)
 	return read_key(PRIMARY_KEY_TERM, &revision) != NULL;
 }
 
+static void read_address(uint32 node_id, char address[PAXOS_ADDRESS_MAX + 1])
+{
+	uint64 revision;
+	const char *value = node_id != 0 ? read_key(psprintf(PRIMARY_KEY_NODE "%u", node_id), &revision) : NULL;
+
+	if (value != NULL)
+		strlcpy(address, value, Min(strcspn(value, "\n"), PAXOS_ADDRESS_MAX) + 1);
+}
+
 static TermView read_view(void)
 {
 	TermView view = {0};
@@ -101,8 +110,8 @@ static TermView read_view(void)
 		view.timeout_ms = (uint32) strtoul(value, NULL, 10);
 	if ((value = read_key(PRIMARY_KEY_SUCCESSOR, &revision)) != NULL && revision > view.term)
 		view.successor = (uint32) strtoul(value, NULL, 10);
-	if ((value = read_key(psprintf(PRIMARY_KEY_NODE "%u", view.primary_id), &revision)) != NULL)
-		strlcpy(view.address, value, Min(strcspn(value, "\n") + 1, sizeof(view.address)));
+	read_address(view.primary_id, view.address);
+	read_address(view.successor, view.successor_address);
 	return view;
 }
 

@@ -40,6 +40,7 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
 	pg_atomic_init_u32(&backend->follows_term, 0);
+	pg_atomic_init_u32(&backend->must_prepare, 0);
 	SpinLockInit(&backend->tickets.mutex);
 }
 

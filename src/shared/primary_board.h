@@ -67,6 +67,7 @@ typedef struct TermView
 	uint64 alive;      /* revision of the last renewal */
 	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
+	char successor_address[PAXOS_ADDRESS_MAX + 1];
 } TermView;
 
 /* What a transfer and the end of the term mean for a session (M40). */
@@ -108,6 +109,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 phase;             /* a SessionPhase */
 	pg_atomic_uint32 pin;               /* an enum session_pin */
 	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
+	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
 	TicketBox tickets;
 } PrimaryBackend;
 

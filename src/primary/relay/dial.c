@@ -80,7 +80,9 @@ static char *hba_hint(const Link *link)
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */
 static bool pass_on_error(Dial *dial)
 {
-	if (!dial->greets_client && !has_sqlstate(dial, "57P"))
+	/* A moving session may find the connection slots taken by backends that are about to exit. */
+	if (!dial->greets_client && !has_sqlstate(dial, "57P") &&
+		(MyProcPort == NULL || !has_sqlstate(dial, "53300")))
 		dial->link->hint = "See the server log of that node.";
 	if (!dial->greets_client || has_sqlstate(dial, "57P"))
 		return fail_with_error(dial);
@@ -388,12 +390,10 @@ bool dial_primary(Link *link, const TermView *view, const Claim *claim)
 	return false;
 }
 
-bool dial_again(Link *link, const TermView *view, const Claim *claim, StringInfo messages)
+bool dial_resume(Link *link, StringInfo messages)
 {
-	Dial dial = {.link = link, .view = view};
+	Dial dial = {.link = link};
 
-	if (!dial_primary(link, view, claim))
-		return false;
 	if (link->status.ticket == 0)
 	{
 		link->failure = "The new primary's version of paxoskv cannot move sessions.";

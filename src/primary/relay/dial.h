@@ -17,9 +17,9 @@
  */
 extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
 /*
- * Likewise for a claim that resumes a session, with the messages that restore it, which end with a Sync.  The client is sent nothing, and a
- * refusal sets link->hint.
+ * For a claim that resumes a session, the client is sent nothing, and a refusal sets link->hint.  This then sends the messages that
+ * restore the session, which end with a Sync.  It closes the link if that fails.
  */
-extern bool dial_again(Link *link, const TermView *view, const Claim *claim, StringInfo messages);
+extern bool dial_resume(Link *link, StringInfo messages);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_DIAL_H */

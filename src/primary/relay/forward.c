@@ -232,6 +232,8 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 		if (relay->primary_id == (uint32) paxoskv_node_id && conversation_is_at_rest(relay->talk) &&
 			saved_state_unnamed(&length) == NULL)
 			return FORWARD_AT_REST;
+		if (saved_state_expects_transfer && !relay->up.has_ended)
+			return FORWARD_TRANSFER;
 		wait_for_events(relay);
 	}
 }

@@ -220,6 +220,13 @@ void link_watch(pgsocket socket)
 							 interval_ms);
 }
 
+void link_unwatch(void)
+{
+	watched = PGINVALID_SOCKET;
+	if (timer != MAX_TIMEOUTS)
+		disable_timeout(timer, false);
+}
+
 /* ---------------------------------------------------------------- connecting */
 
 bool link_connect(Link *link)
@@ -289,11 +296,8 @@ bool link_request_tls(Link *link)
 
 void link_close(Link *link)
 {
-	if (link->socket == watched && watched != PGINVALID_SOCKET)
-	{
-		watched = PGINVALID_SOCKET;
-		disable_timeout(timer, false);
-	}
+	if (link->socket == watched)
+		link_unwatch();
 	SSL_free(link->ssl);
 	link->ssl = NULL;
 	if (link->socket != PGINVALID_SOCKET)

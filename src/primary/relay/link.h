@@ -45,6 +45,7 @@ extern void link_close(Link *link);
  */
 extern void link_set_keepalives(pgsocket socket);
 extern void link_watch(pgsocket socket);
+extern void link_unwatch(void);
 
 /* These never wait.  They return the number of bytes, 0 if the call would block, or -1 if the connection has ended. */
 extern ssize_t link_read(Link *link, char *bytes, size_t room);

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "libpq/pqformat.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
@@ -40,8 +41,12 @@
 #define RENEWALS_OF_LIVE_TERM 3
 /* In units of paxoskv.commit_timeout, as for a transfer. */
 #define MOVE_TIMEOUTS 3
+#define EARLY_LOGIN_MS 500
 
 static Claim claim;
+/* A login at the successor, during the term of the transfer. */
+static Link spare = {.socket = PGINVALID_SOCKET};
+static uint32 spare_node = 0;
 
 /* These exist while the process is a relay. */
 static MemoryContext relay_memory = NULL;
@@ -206,13 +211,53 @@ static bool can_run_here(void)
 		   saved_state_unnamed(&length) == NULL;
 }
 
+/* The session waits meanwhile.  If this fails, it simply logs in after the transfer. */
+static void log_in_early(void)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv early login", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext context = MemoryContextSwitchTo(memory);
+	sigjmp_buf *main_loop = PG_exception_stack;
+	TermView view = primary_read_view();
+	Claim early = claim;
+
+	PG_exception_stack = NULL;
+	HOLD_CANCEL_INTERRUPTS();
+	link_close(&spare);
+	spare = (Link){.term = view.term, .deadline = clock_ms() + EARLY_LOGIN_MS, .socket = PGINVALID_SOCKET};
+	spare_node = view.primary_id = view.successor;
+	memcpy(view.address, view.successor_address, sizeof(view.address));
+	early.term = view.term;
+	early.is_early = true;
+	if (pq_flush() == 0 && spare_node != 0 && spare_node != (uint32) paxoskv_node_id)
+		(void) dial_primary(&spare, &view, &early);
+	RESUME_CANCEL_INTERRUPTS();
+	PG_exception_stack = main_loop;
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+}
+
+static bool log_in(const TermView *view)
+{
+	claim.term = view->term;
+	if (spare.socket == PGINVALID_SOCKET || spare_node != view->primary_id)
+		return dial_primary(&backend, view, &claim);
+	spare.term = backend.term;
+	spare.deadline = backend.deadline;
+	backend = spare;
+	spare = (Link){.socket = PGINVALID_SOCKET};
+	return true;
+}
+
 static bool try_dial(const Move *move, const TermView *view)
 {
-	StringInfo state = saved_state_encode(resume_flags());
+	StringInfo state = makeStringInfo();
 	StringInfo messages = makeStringInfo();
 	int length;
 	const char *unnamed = saved_state_unnamed(&length);
 
+	pq_sendint64(state, view->term);
+	(void) saved_state_encode(state, resume_flags());
 	link_add_message(messages, RELAY_MESSAGE, state->data, state->len);
 	/* If it failed, it would abort the transaction without the client seeing an error. */
 	if (unnamed != NULL && talk.transaction_status == 'I')
@@ -220,11 +265,10 @@ static bool try_dial(const Move *move, const TermView *view)
 	link_add_message(messages, 'S', "", 0);
 	/* The role's connection limit must count a session only once. */
 	MyProc->roleId = view->primary_id == (uint32) paxoskv_node_id ? InvalidOid : GetAuthenticatedUserId();
-	claim.term = view->term;
 	backend = (Link){.term = view->term, .deadline = deadline_of(move, view), .socket = PGINVALID_SOCKET};
 	if (!confirm_role(move))
 		return link_fail(&backend, "This node has not yet replayed all changes of roles.");
-	if (dial_again(&backend, view, &claim, messages))
+	if (log_in(view) && dial_resume(&backend, messages))
 	{
 		/* The backend would ignore a cancel request while it is idle, so the next attempt passes that on with the state. */
 		if (!QueryCancelPending || !move->is_client_waiting || talk.request.is_canceled)
@@ -291,6 +335,7 @@ static uint32 move_on(ForwardEnd cause)
 		resolve(&move);
 	saved_state_discard_unconfirmed();
 	primary_id = find_backend(&move);
+	link_close(&spare);
 	MemoryContextSwitchTo(relay_memory);
 	MemoryContextDelete(memory);
 	return primary_id;
@@ -320,6 +365,18 @@ static void report_activity(const char *activity)
 {
 	set_ps_display(activity[0] != '\0' ? activity : "idle");
 	pgstat_report_activity(STATE_IDLE, activity);
+}
+
+static ForwardEnd forward(uint32 primary_id)
+{
+	for (;; log_in_early())
+	{
+		ForwardEnd end = forward_session(&talk, &backend, primary_id);
+
+		saved_state_expects_transfer = false;
+		if (end != FORWARD_TRANSFER)
+			return end;
+	}
 }
 
 /* Starts with the backend of the login, or with none if primary_id is 0.  Returns when the session is to run in this process. */
@@ -355,7 +412,7 @@ static void relay(uint32 primary_id)
 		report_activity(psprintf("relayed to node %u", primary_id));
 		ticket_watch(backend.term, backend.status.ticket);
 		conversation_attach(&talk, &backend.status);
-		primary_id = move_on(forward_session(&talk, &backend, primary_id));
+		primary_id = move_on(forward(primary_id));
 	}
 	primary_follow_term(false);
 	MyProc->roleId = GetAuthenticatedUserId();
@@ -371,7 +428,7 @@ static void take_over(void)
 {
 	MemoryContext context = MemoryContextSwitchTo(relay_memory);
 
-	session_resume(saved_state_encode(resume_flags()));
+	session_resume(saved_state_encode(makeStringInfo(), resume_flags()));
 	replies_unread(talk.up.bytes + talk.up.start, talk.up.end - talk.up.start);
 	report_activity("");
 	MemoryContextSwitchTo(context);
@@ -394,14 +451,14 @@ static bool await_first_request(void)
 	pgstat_report_activity(is_idle ? STATE_IDLE : STATE_IDLEINTRANSACTION, NULL);
 	while (!is_idle && !replies_wait_for_client(-1))
 		continue;
-	has_request = session_await_request();
+	has_request = session_await_request(log_in_early);
 	disable_timeout(timer, false);
 	return has_request;
 }
 
 static void after_ready(void)
 {
-	while (!(relay_memory != NULL ? await_first_request() : session_await_request()))
+	while (!(relay_memory != NULL ? await_first_request() : session_await_request(log_in_early)))
 		relay(0);
 }
 

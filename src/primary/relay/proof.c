@@ -36,6 +36,7 @@
 /* Flags of a claim, which version 0.4.0 neither sends nor reads. */
 #define CLAIM_TAKES_REPORTS 1
 #define CLAIM_RESUMES 2
+#define CLAIM_IS_EARLY 4
 
 /* The first byte of what is signed, so that one step's signature is not valid in another. */
 typedef enum Step
@@ -355,7 +356,8 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, claim->is_bootstrap_superuser);
 	pq_sendbyte(&payload, claim->auth_method);
 	appendStringInfo(&payload, "%s%c%s%c%s%c", claim->role, 0, claim->password_hash, 0, claim->authn_id, 0);
-	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0));
+	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0) |
+							  (claim->is_early ? CLAIM_IS_EARLY : 0));
 	pq_sendint32(&payload, compat_my_procno());
 	is_good = begin_exchange(exchange) && receive_hello(exchange) && send_hello(exchange) &&
 			  check_credentials(exchange) && send_signed(exchange, STEP_SECONDARY, &empty) &&
@@ -391,6 +393,7 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	flags = payload.cursor < payload.len ? pq_getmsgbyte(&payload) : 0;
 	claim->takes_reports = (flags & CLAIM_TAKES_REPORTS) != 0;
 	claim->resumes = (flags & CLAIM_RESUMES) != 0;
+	claim->is_early = claim->resumes && claim->takes_reports && (flags & CLAIM_IS_EARLY) != 0;
 	claim->procno = claim->takes_reports ? pq_getmsgint(&payload, 4) : 0;
 	return true;
 }

@@ -29,6 +29,7 @@ typedef struct Claim
 	int auth_method;             /* a UserAuth */
 	const char *authn_id;        /* the authenticated identity, or "" */
 	bool resumes;                /* the session has run at another primary, and its state follows the login */
+	bool is_early;               /* that primary still has the term, so the login is not bound to one yet */
 	/* These are only set for the receiver. */
 	uint32 node_id;
 	uint32 procno;      /* of the relay, if it takes reports */

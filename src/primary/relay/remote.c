@@ -27,6 +27,9 @@
 #include "shared/settings.h"
 #include "shared/tickets.h"
 
+#define EARLY_POLL_MS 2000
+/* An exit takes about as much CPU time as a login, so a parked backend stays for one to two times this. */
+#define EXIT_DELAY_MS 1000
 #define PROOF_MESSAGE_MAX (64 * 1024)
 
 static Claim *received_claim = NULL;
@@ -79,12 +82,13 @@ static Claim *authenticate_secondary(Port *port)
 }
 
 /* The secondary may have learned of the term before this node has, or before this node has caught up. */
-static void bind_to_term(uint64 term, bool can_move)
+static void bind_to_term(const Claim *claim, uint64 term)
 {
 	uint64 deadline = request_deadline();
 
 	primary_follow_term(true);
-	while (primary_active_term() != term || !(can_move ? term_bind_movable_session() : term_bind_session()))
+	while (primary_active_term() != term ||
+		   !(claim->takes_reports ? term_bind_movable_session() : term_bind_session()))
 	{
 		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
@@ -92,7 +96,7 @@ static void bind_to_term(uint64 term, bool can_move)
 		term_sleep(request_time_left(deadline));
 	}
 	primary_follow_term(false);
-	AcceptInvalidationMessages();
+	pg_atomic_write_u32(&primary_own_backend()->relay_node, claim->node_id);
 }
 
 static void check_claim(const Claim *claim)
@@ -122,8 +126,9 @@ void remote_admit(Port *port)
 		(void) send_to_secondary(NULL, "", 0);
 		proc_exit(0);
 	}
-	bind_to_term(claim->term, claim->takes_reports);
-	pg_atomic_write_u32(&primary_own_backend()->relay_node, claim->node_id);
+	if (!claim->is_early)
+		bind_to_term(claim, claim->term);
+	AcceptInvalidationMessages();
 	check_claim(claim);
 	/* InitPostgres() holds a pointer to this string, which is as long as a name can be. */
 	strlcpy(port->user_name, claim->role, sizeof(RELAY_ROLE));
@@ -169,13 +174,29 @@ static bool before_reply(char type, const char *body, size_t length)
 static void receive_state(void)
 {
 	StringInfoData state;
+	uint64 term;
 
+	while (!replies_wait_for_client(EARLY_POLL_MS))
+	{
+		TermView view = primary_read_view();
+
+		if (view.successor != (uint32) paxoskv_node_id && view.primary_id != (uint32) paxoskv_node_id)
+			proc_exit(0);
+	}
 	initStringInfo(&state);
-	(void) pq_flush();
+	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	if (pq_getbyte() != RELAY_MESSAGE || pq_getmessage(&state, PQ_LARGE_MESSAGE_LIMIT) != 0)
 		proc_exit(0);
+	term = (uint64) pq_getmsgint64(&state);
+	if (received_claim->is_early)
+		bind_to_term(received_claim, term);
 	session_resume(&state);
+}
+
+static void announce_transfer(void)
+{
+	replies_send(RELAY_MESSAGE, &(char){REPORT_TRANSFER}, 1);
 }
 
 /* Closing a socket that has unread input would reset the connection, and the relay could lose the last replies. */
@@ -187,6 +208,10 @@ pg_noreturn static void park(void)
 	whereToSendOutput = DestNone;
 	while (secure_read(MyProcPort, bytes, sizeof(bytes)) > 0)
 		continue;
+	HOLD_CANCEL_INTERRUPTS();
+	ResetLatch(MyLatch);
+	link_unwatch();
+	term_sleep(EXIT_DELAY_MS + MyProcPid % EXIT_DELAY_MS * 37 % EXIT_DELAY_MS);
 	proc_exit(0);
 }
 
@@ -194,7 +219,7 @@ static void after_ready(void)
 {
 	if (++readies == 1 && received_claim->resumes)
 		receive_state();
-	else if (!session_await_request())
+	else if (!session_await_request(announce_transfer))
 		park();
 }
 
@@ -202,6 +227,9 @@ bool remote_begin_session(void)
 {
 	if (received_claim == NULL)
 		return false;
+	/* A login trigger must run on the primary.  The relay logs in again after the transfer. */
+	if (received_claim->is_early && compat_has_login_triggers())
+		proc_exit(0);
 	require_shared_role(received_claim->role, received_claim->is_bootstrap_superuser);
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);

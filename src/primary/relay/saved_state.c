@@ -19,6 +19,8 @@ typedef struct Record
 	int length;
 } Record;
 
+bool saved_state_expects_transfer = false;
+
 static MemoryContext memory = NULL;
 static HTAB *records = NULL;
 static StringInfo report = NULL; /* the one that is arriving */
@@ -69,6 +71,8 @@ void saved_state_take_report(void *argument, const char *bytes, size_t length, b
 	kind = pq_getmsgbyte(report);
 	if (kind == REPORT_TCP_SETTINGS)
 		take_tcp_settings();
+	else if (kind == REPORT_TRANSFER)
+		saved_state_expects_transfer = true;
 	else if (kind == REPORT_RECORD)
 	{
 		MemoryContext context = MemoryContextSwitchTo(memory);
@@ -112,9 +116,8 @@ static int compare_keys(const ListCell *a, const ListCell *b)
 	return ((const Record *) lfirst(a))->key < ((const Record *) lfirst(b))->key ? -1 : 1;
 }
 
-StringInfo saved_state_encode(int flags)
+StringInfo saved_state_encode(StringInfo state, int flags)
 {
-	StringInfo state = makeStringInfo();
 	List *sorted = NIL;
 	HASH_SEQ_STATUS scan;
 	Record *record;

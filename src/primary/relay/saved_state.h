@@ -17,9 +17,11 @@ extern void saved_state_put(uint64 key, const char *bytes, int length);
 extern void saved_state_take_report(void *argument, const char *bytes, size_t length, bool is_last);
 extern void saved_state_confirm(void *argument);
 extern void saved_state_discard_unconfirmed(void);
+/* Set by REPORT_TRANSFER. */
+extern bool saved_state_expects_transfer;
 
-/* Returns the argument for session_resume(). */
-extern StringInfo saved_state_encode(int flags);
+/* Appends the argument for session_resume() to the buffer, and returns that. */
+extern StringInfo saved_state_encode(StringInfo state, int flags);
 /* Returns the body of the Parse message for the unnamed statement, or NULL. */
 extern const char *saved_state_unnamed(int *length);
 

@@ -556,9 +556,10 @@ static bool hold_request(pg_atomic_uint32 *phase)
 	return !has_term_ended();
 }
 
-bool session_await_request(void)
+bool session_await_request(void (*prepare_move)(void))
 {
 	pg_atomic_uint32 *phase = &primary_own_backend()->phase;
+	pg_atomic_uint32 *must_prepare = &primary_own_backend()->must_prepare;
 	uint32 idle = SESSION_IDLE;
 	bool was_spared = pg_atomic_read_u32(phase) == SESSION_SPARED;
 	bool has_request = false;
@@ -569,7 +570,10 @@ bool session_await_request(void)
 		return true;
 	(void) pg_atomic_exchange_u32(phase, was_spared || is_draining() ? SESSION_HELD : SESSION_IDLE);
 	while (!has_request && (pg_atomic_read_u32(phase) == SESSION_IDLE || !has_term_ended()))
-		has_request = wait_for_request(-1);
+		if (pg_atomic_read_u32(must_prepare) != 0 && pg_atomic_exchange_u32(must_prepare, 0) != 0)
+			prepare_move();
+		else
+			has_request = wait_for_request(-1);
 	/* As in any idle backend, a cancel request that precedes the request means nothing. */
 	QueryCancelPending = false;
 	return has_request && (pg_atomic_compare_exchange_u32(phase, &idle, SESSION_BUSY) || hold_request(phase));

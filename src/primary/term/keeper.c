@@ -22,6 +22,7 @@
 #include "primary/term/analyzer.h"
 #include "primary/term/blockers.h"
 #include "primary/term/comparison.h"
+#include "primary/term/drain.h"
 #include "primary/term/healing.h"
 #include "primary/term/pacing.h"
 #include "primary/term/recovery.h"
@@ -29,7 +30,6 @@
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
-#include "shared/watch.h"
 #include "shared/workers.h"
 
 #define TURN_MS 25
@@ -41,9 +41,6 @@
 #define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
-/* M40: how long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock. */
-#define LOCK_HOLDER_GRACE_MS 100
-#define WAITER_GRACE_MS 1000
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
 #define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
@@ -70,7 +67,7 @@ typedef struct Keeper
 	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
 	uint32 successor; /* the node to which a transfer has been requested, or 0 */
 	uint64 transfer_since_ms;
-	uint64 drain_since_ms;
+	bool are_sessions_prepared;
 	uint64 successor_slot; /* its ready_slot, or PG_UINT64_MAX if the transfer need not wait for that */
 	struct log_limit errors;
 } Keeper;
@@ -174,7 +171,8 @@ static bool is_overtaken(void)
 static bool is_successor_ready(const Keeper *keeper, const TermView *view)
 {
 	return view->successor == keeper->successor &&
-		   (keeper->successor_slot != 0 || keeper->state.drain_until_ms != 0);
+		   ((keeper->successor_slot != 0 && keeper->are_sessions_prepared) ||
+			keeper->state.drain_until_ms != 0);
 }
 
 static struct term_facts gather_facts(const Keeper *keeper, const TermView *view)
@@ -295,47 +293,13 @@ static void release(uint64 term, uint32 successor, const char *reason)
 				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
 }
 
-static bool is_worth_waiting_for(int procno, uint64 waited_ms)
-{
-	PrimaryBackend *backend = &primary_board->backends[procno];
-	uint32 pin = pg_atomic_read_u32(&backend->pin);
-	uint32 event = *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
-
-	if (primary_hold_session(backend) != SESSION_BUSY)
-		return false;
-	if (pin != PIN_NONE && pin != PIN_UNREPORTED)
-		return pin == PIN_LOCK && waited_ms < LOCK_HOLDER_GRACE_MS;
-	return waited_ms < WAITER_GRACE_MS || pg_atomic_read_u32(&backend->is_writing) != 0 ||
-		   (event != (PG_WAIT_LOCK | LOCKTAG_ADVISORY) && event >> 24 != PG_WAIT_EXTENSION >> 24);
-}
-
-/* M40: first the sessions that can move come to rest, and then the remaining writers. */
-static bool drain(Keeper *keeper, uint64 limit_ms)
-{
-	uint64 now = boot_clock_ms();
-	uint32 phase = DRAIN_NONE;
-	bool has_busy_sessions = false;
-
-	if (pg_atomic_compare_exchange_u32(&primary_board->is_draining, &phase, DRAIN_SESSIONS))
-	{
-		keeper->drain_since_ms = now;
-		watch_wake_all();
-	}
-	for (int i = 0; i < MaxBackends; i++)
-		has_busy_sessions |= is_worth_waiting_for(i, now - keeper->drain_since_ms);
-	/* The last tenth is for the commits that are under way. */
-	if (!has_busy_sessions || now >= keeper->drain_since_ms + limit_ms * 9 / 10)
-		(void) pg_atomic_exchange_u32(&primary_board->is_draining, DRAIN_WRITERS);
-	return term_is_drained(&keeper->state, now, limit_ms, has_busy_sessions || primary_has_writers());
-}
-
 /* M37: no session ends before the successor has replayed every commit.  A primary that cannot serve does not wait that long. */
 static void transfer(Keeper *keeper, uint64 term)
 {
 	uint64 limit_ms = (uint64) (keeper->relief != 0 ? Min(paxoskv_commit_timeout, paxoskv_primary_timeout / 2)
 													: paxoskv_commit_timeout);
 
-	if (!drain(keeper, limit_ms))
+	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, drain_has_work(limit_ms)))
 		return;
 	if (keeper->relief != 0)
 		release(term, keeper->relief,
@@ -371,7 +335,10 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 		return;
 	}
 	if (keeper->successor != view->successor)
+	{
 		keeper->transfer_since_ms = now;
+		drain_begin_preparing();
+	}
 	keeper->successor = view->successor;
 	worker_begin_transaction("transferring the primary");
 	obstacle = succession_obstacle(view->successor);
@@ -383,6 +350,8 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 		keeper->successor_slot =
 			node_report_read(view->successor, &report) ? report.ready_slot : PG_UINT64_MAX;
 		pacing_follow(&report, true);
+		keeper->are_sessions_prepared =
+			keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);
 	}
 	/* The caller's node may have seen the successor come back before this one has. */
 	else if (drain_until_ms != 0 || now > keeper->transfer_since_ms + view->timeout_ms)
