@@ -32,6 +32,13 @@ SETTINGS
 # Node 1 must remain the primary, however busy the machine is.
 paxoskv.primary_timeout = '120s'
 SETTINGS
+	moving => <<'SETTINGS',
+# A test has to wait this long after each crash.
+paxoskv.primary_timeout = '8s'
+# Each case has its own sessions, and some statements have many megabytes.
+max_connections = 250
+log_statement = none
+SETTINGS
 	shard_faults => <<'SETTINGS',
 # The tests search the server log for SQLSTATEs.
 log_line_prefix = '%m [%p] %e '
