@@ -419,6 +419,7 @@ enum exit_status command_run(struct session *session, const struct arguments *ar
 	if ((command->options & ONE(OPTION_REQUEST_ID)) != 0)
 		signal(SIGPIPE, SIG_IGN); /* nobody may read the answer, and the exit status still tells */
 	status = command->run(session, &own);
+	connection_avoid_relay(&session->connection, false);
 	/* a write is done all the same */
 	if (!output_flush() && (command->options & ONE(OPTION_REQUEST_ID)) == 0 && status != EXIT_UNKNOWN)
 		status = EXIT_NOT_DONE;

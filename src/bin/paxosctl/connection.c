@@ -315,6 +315,15 @@ void connection_pin(struct connection *connection, int i)
 	connection->at = i;
 }
 
+void connection_avoid_relay(struct connection *connection, bool avoids_relay)
+{
+	if (connection->avoids_relay == avoids_relay)
+		return;
+	PQfinish(connection->server);
+	connection->server = NULL;
+	connection->avoids_relay = avoids_relay;
+}
+
 int connection_choices(const struct connection *connection)
 {
 	return connection->pinned ? 1 : connection->n_nodes;
@@ -518,12 +527,14 @@ static char *explain_refusal(const PGconn *server)
 /* One node; a password that it turns out to want is asked for once. */
 static enum reach connect_node(struct connection *connection, int64_t until)
 {
+	/* The first option alone would make a session on a secondary read-only, and paxos_resync() would fail. */
+	static const char no_relay[] = "-c paxoskv.relay=off -c default_transaction_read_only=off";
 	bool avoids_relay = connection->avoids_relay;
 
 	while (true)
 	{
 		struct settings settings = settings_for(connection);
-		char *options = avoids_relay ? add_options(&settings, "-c paxoskv.relay=off") : NULL;
+		char *options = avoids_relay ? add_options(&settings, no_relay) : NULL;
 		int64_t own = connection->connect_ms == NEVER ? NEVER : now_ms() + connection->connect_ms;
 		enum wake wake;
 

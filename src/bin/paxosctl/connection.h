@@ -99,6 +99,9 @@ void connection_leave_late(struct connection *connection, const char *trouble);
 /* From now on node i alone is asked; -1: any again. */
 void connection_pin(struct connection *connection, int i);
 
+/* Sends the rest of the command to the host itself, even if the role is relayed.  A change closes the connection. */
+void connection_avoid_relay(struct connection *connection, bool avoids_relay);
+
 /* How many nodes there are to choose from. */
 int connection_choices(const struct connection *connection);
 

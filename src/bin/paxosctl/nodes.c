@@ -18,8 +18,10 @@ static enum exit_status show(struct session *session, const struct arguments *ar
 {
 	char *text = format_text("SELECT %s FROM %s", arguments->option[OPTION_LONG] ? "*" : columns, from);
 	struct statement statement = {.query = {.text = text}};
-	enum exit_status status = request_table(session, arguments, &statement);
+	enum exit_status status;
 
+	connection_avoid_relay(&session->connection, true);
+	status = request_table(session, arguments, &statement);
 	free(text);
 	return status;
 }
@@ -170,6 +172,7 @@ enum exit_status run_status(struct session *session, const struct arguments *arg
 	PGresult *all = NULL;
 	int shard_node = -1;
 
+	connection_avoid_relay(connection, true);
 	for (int i = 0; i < connection->n_nodes; i++)
 	{
 		enum exit_status status;
@@ -209,17 +212,17 @@ static bool has_verdict(const PGresult *rows, const char *verdict)
 enum exit_status run_health(struct session *session, const struct arguments *arguments)
 {
 	static const struct statement health = {.query = {.text = "SELECT * FROM @paxos_health()"}};
-	struct connection connection = connection_duplicate(&session->connection, "");
+	struct connection *connection = &session->connection;
 	enum exit_status status;
 	PGresult *best = NULL;
 
-	connection.avoids_relay = true;
-	for (int i = 0; i < connection.n_nodes && !has_verdict(best, "degraded"); i++)
+	connection_avoid_relay(connection, true);
+	for (int i = 0; i < connection->n_nodes && !has_verdict(best, "degraded"); i++)
 	{
 		PGresult *rows;
 
-		connection_pin(&connection, i);
-		if ((rows = ask(&connection, &health, timeout_of(arguments), &status)) == NULL)
+		connection_pin(connection, i);
+		if ((rows = request(session, arguments, &health, &status)) == NULL)
 			continue;
 		if (best != NULL && has_verdict(rows, "healthy"))
 		{
@@ -230,8 +233,8 @@ enum exit_status run_health(struct session *session, const struct arguments *arg
 		best = rows;
 	}
 	if (best != NULL)
-		print_table(arguments, &connection, best);
-	connection_leave(&connection, NULL);
+		print_table(arguments, connection, best);
+	connection_pin(connection, -1);
 	status = best == NULL ? EXIT_NOT_DONE : has_verdict(best, "healthy") ? EXIT_DONE : EXIT_NOT_SO;
 	PQclear(best);
 	return status;
@@ -254,6 +257,7 @@ static enum exit_status show_node_log(struct session *session, const struct argu
 	const struct statement log = {.query = {text, {limit, slot}, 2}};
 	enum exit_status status = EXIT_NOT_DONE;
 
+	connection_avoid_relay(&session->connection, true);
 	if (check_number(limit, "--limit") && (slot == NULL || check_number(slot, "a slot")))
 		status = request_table(session, arguments, &log);
 	free(text);
@@ -306,6 +310,7 @@ static enum exit_status do_here(struct session *session, const struct arguments 
 				 "HINT:  Specify a single host with --host.");
 		return EXIT_NOT_DONE;
 	}
+	connection_avoid_relay(&session->connection, true);
 	return request_value(session, arguments, &statement);
 }
 

@@ -25,7 +25,6 @@ typedef struct Adoption
 	struct session *session;
 	const struct arguments *arguments;
 	char *names;             /* the arguments, as an SQL array */
-	int primary;             /* index of its host */
 	enum exit_status status; /* of the last statement */
 } Adoption;
 
@@ -129,7 +128,6 @@ static bool pin_primary(Adoption *adoption)
 		is_found = PQgetvalue(row, 0, 1)[0] == 't' || (i == 0 && PQgetvalue(row, 0, 0)[0] == 't');
 		primary_id = atol(PQgetvalue(row, 0, 2));
 		PQclear(row);
-		adoption->primary = i;
 		if (is_found)
 			return true;
 	}
@@ -273,12 +271,13 @@ static void poll_copies(const Adoption *adoption, Copy *copies)
 	int64_t until = now_ms() + stall_ms;
 	bool is_pending;
 
+	connection_avoid_relay(&adoption->session->connection, true);
 	do
 	{
 		is_pending = false;
 		for (int i = 0; i < adoption->session->connection.n_nodes; i++)
 		{
-			if (i == adoption->primary || copies[i].is_complete || copies[i].is_unreachable)
+			if (copies[i].is_complete || copies[i].is_unreachable)
 				continue;
 			if (poll_copy(adoption, i, &copies[i]))
 				until = now_ms() + stall_ms;
