@@ -5,13 +5,22 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/procarray.h"
 #include "utils/memutils.h"
+#include "utils/syscache.h"
 
 #include "client/command.h"
 #include "client/members.h"
 #include "client/request.h"
 #include "primary/relay/dial.h"
+#include "primary/relay/prober.h"
+#include "primary/relay_role.h"
 #include "primary/term/report.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
@@ -21,6 +30,55 @@
 #define ATTEMPTS 2
 #define RETRY_US 500000
 #define ATTEMPT_MIN_MS 1000
+
+/* ---------------------------------------------------------------- being probed */
+
+pg_noreturn static void confirm_login(void)
+{
+	(void) pq_putmessage(RELAY_MESSAGE, "", 0);
+	(void) pq_flush();
+	proc_exit(0);
+}
+
+/* PostgreSQL exempts superusers from this check. */
+static void check_connection_limit(void)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
+	int limit = HeapTupleIsValid(tuple) ? ((Form_pg_database) GETSTRUCT(tuple))->datconnlimit : -1;
+
+	if (limit >= 0 && CountDBConnections(MyDatabaseId) > limit)
+		ereport(FATAL, (errcode(ERRCODE_TOO_MANY_CONNECTIONS),
+						errmsg("too many connections for database \"%s\"", paxoskv_database),
+						errhint("Close idle sessions, or increase the database's CONNECTION LIMIT.")));
+}
+
+/* The newest callback runs first, so the session is never routed. */
+static void finish_login(XactEvent event, void *argument)
+{
+	if (event != XACT_EVENT_PRE_COMMIT)
+		return;
+	check_connection_limit();
+	confirm_login();
+}
+
+/*
+ * Opening the database and loading libraries can fail too.  The relay role may not log in, and an application's role may have no
+ * connection to spare, so the probe goes on as the bootstrap superuser, without any option that the other node has sent.
+ */
+void prober_admit(Port *port)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(AUTHOID, ObjectIdGetDatum(BOOTSTRAP_SUPERUSERID));
+	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
+
+	if (role == NULL || !role->rolcanlogin)
+		confirm_login();
+	RegisterXactCallback(finish_login, NULL);
+	port->cmdline_options = NULL;
+	port->guc_options = NIL;
+	strlcpy(port->user_name, NameStr(role->rolname), sizeof(RELAY_ROLE));
+}
+
+/* ---------------------------------------------------------------- probing */
 
 /* Returns a TermView for each node that could become the primary, and that understands a probe. */
 static List *find_targets(void)

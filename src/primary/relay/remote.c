@@ -19,6 +19,7 @@
 #include "client/request.h"
 #include "primary/relay/gate.h"
 #include "primary/relay/link.h"
+#include "primary/relay/prober.h"
 #include "primary/relay/proof.h"
 #include "primary/relay/remote.h"
 #include "primary/relay_role.h"
@@ -123,8 +124,8 @@ void remote_admit(Port *port)
 	MemoryContextSwitchTo(context);
 	if (claim->term == PROBE_TERM)
 	{
-		(void) send_to_secondary(NULL, "", 0);
-		proc_exit(0);
+		prober_admit(port);
+		return;
 	}
 	if (!claim->is_early)
 		bind_to_term(claim, claim->term);

@@ -1,0 +1,14 @@
+/*
+ * prober.h - the receiving side of a test login between two nodes (M34).
+ */
+#ifndef PAXOSKV_PRIMARY_RELAY_PROBER_H
+#define PAXOSKV_PRIMARY_RELAY_PROBER_H
+
+#include "postgres.h"
+
+#include "client/port.h"
+
+/* Lets the login of an authenticated probe continue.  The process exits before it would read a request. */
+extern void prober_admit(Port *port);
+
+#endif /* PAXOSKV_PRIMARY_RELAY_PROBER_H */

@@ -1,0 +1,28 @@
+# The test logins between the nodes notice errors that come after authentication.
+
+use strict;
+use warnings;
+
+use PaxosKV::Health;
+use PaxosKV::Primary;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(conf => "paxoskv.relay_roles = 'app'\n");
+my $primary = $cluster->primary;
+my ($secondary, $witness) = $cluster->secondaries;
+my $database = $cluster->query($primary, 'SELECT current_database()');
+my $library = 'session_preload_libraries';
+
+for my $case (
+	[ $secondary, 'degraded', 'missing', "SYSTEM SET $library = missing", "SYSTEM RESET $library" ],
+	[ $primary, 'unavailable', 'too many connections', map { "DATABASE $database CONNECTION LIMIT $_" } 0, -1 ])
+{
+	my ($id, $verdict, $reason, $fault, $repair) = @$case;
+	my $admin = $cluster->patient_client($id);
+	$admin->ask($_) for "ALTER $fault", 'SELECT pg_reload_conf()';
+	comes_to_report($cluster, $witness, "$verdict $witness relay .* to node $id.*$reason", "ALTER $fault");
+	$admin->ask($_) for "ALTER $repair", 'SELECT pg_reload_conf()';
+	comes_to_be_healthy($cluster, $witness);
+}
+
+done_testing();
