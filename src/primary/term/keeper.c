@@ -126,14 +126,16 @@ static bool is_voter(bool *leads)
 /* Once it has lost its vote, the node could no longer release the term, and the others would wait for the timeout. */
 static bool is_leaving(void)
 {
-	const struct declared_set *declared = &paxos_shared->members.declared;
-	const struct declared_node *node;
+	bool leads;
 	bool leaves;
 
-	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	node = declared_find(declared, (uint32) paxoskv_node_id);
-	leaves = (node != NULL && !node->wanted) || declared_options(declared, (uint32) paxoskv_node_id)->replica;
-	LWLockRelease(paxos_shared->status_lock);
+	if (!succession_is_unwanted((uint32) paxoskv_node_id))
+		return false;
+	if (!is_voter(&leads))
+		return true;
+	worker_begin_transaction("looking for a successor");
+	leaves = succession_is_leaving((uint32) paxoskv_node_id);
+	worker_end_transaction();
 	return leaves;
 }
 
@@ -535,9 +537,9 @@ static void ask_for_term(Keeper *keeper)
 	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
-	if (is_being_replaced() || is_leaving() || keeper->report.fitness != FIT ||
-		succession_is_unreachable((uint32) paxoskv_node_id) || !primary_worker_is_running(PRIMARY_REPLAY) ||
-		!replay_keeps_up())
+	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
+		keeper->report.fitness != FIT || succession_is_unreachable((uint32) paxoskv_node_id) ||
+		!primary_worker_is_running(PRIMARY_REPLAY) || !replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
 		keeper->term_retry_ms = 0;

@@ -14,6 +14,7 @@
 #include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/settings.h"
+#include "shared/shmem.h"
 
 /* In units of paxoskv.commit_timeout: one for open transactions, and two for the successor's replay. */
 #define TRANSFER_TIMEOUTS 3
@@ -28,17 +29,8 @@ static MembersView *members(void)
 	return view;
 }
 
-/* Such a node keeps its vote until its replacement has joined, but it claims no term. */
-static bool is_leaving(const MembersView *view, uint32 node_id)
+static const char *own_obstacle(const MembersView *view, uint32 node_id)
 {
-	const struct declared_node *node = declared_find(&view->declared, node_id);
-
-	return (node != NULL && !node->wanted) || declared_options(&view->declared, node_id)->replica;
-}
-
-const char *succession_obstacle(uint32 node_id)
-{
-	const MembersView *view = members();
 	int place = config_find(&view->config, node_id);
 	const char *replay = term_node_fact(node_id, NODE_REPLAY);
 	NodeReport report;
@@ -49,8 +41,6 @@ const char *succession_obstacle(uint32 node_id)
 		return "It is not a voting member.";
 	if (!view->servers[place].live)
 		return "It is not reachable.";
-	if (is_leaving(view, node_id))
-		return "It is leaving the cluster or becoming a replica.";
 	if (replay != NULL && strcmp(replay, "ok") != 0)
 		return "Its replay has stopped.";
 	if (!node_report_read(node_id, &report) || report.fitness == FIT)
@@ -59,14 +49,69 @@ const char *succession_obstacle(uint32 node_id)
 											: "Its database's disk is full or read-only.";
 }
 
+static bool is_replay_failing(uint32 node_id)
+{
+	const char *progress = term_node_fact(node_id, NODE_PROGRESS);
+
+	return progress != NULL && strcmp(progress, "failing") == 0;
+}
+
+/* A new node may not have published anything yet. */
+static bool is_ready(const MembersView *view, uint32 node_id)
+{
+	NodeReport report;
+
+	(void) node_report_read(node_id, &report);
+	return term_node_fact(node_id, NODE_REPLAY) != NULL && own_obstacle(view, node_id) == NULL &&
+		   !is_replay_failing(node_id) &&
+		   Max(report.lag_ms, report.catch_up_ms) < (uint64) paxoskv_primary_timeout;
+}
+
+bool succession_is_unwanted(uint32 node_id)
+{
+	const struct declared_set *declared = &paxos_shared->members.declared;
+	const struct declared_node *node;
+	bool is_unwanted;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	node = declared_find(declared, node_id);
+	is_unwanted = (node != NULL && !node->wanted) || declared_options(declared, node_id)->replica;
+	LWLockRelease(paxos_shared->status_lock);
+	return is_unwanted;
+}
+
+bool succession_is_leaving(uint32 node_id)
+{
+	const MembersView *view;
+
+	if (!succession_is_unwanted(node_id))
+		return false;
+	view = members();
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 other = view->config.members[i].node_id;
+
+		if (!succession_is_unwanted(other) && is_ready(view, other))
+			return true;
+	}
+	return false;
+}
+
+const char *succession_obstacle(uint32 node_id)
+{
+	const MembersView *view = members();
+	int place = config_find(&view->config, node_id);
+
+	if (place >= 0 && !view->config.members[place].learner && succession_is_leaving(node_id))
+		return "It is leaving the cluster or becoming a replica.";
+	return own_obstacle(view, node_id);
+}
+
 const char *succession_failover_obstacle(uint32 node_id)
 {
 	const char *obstacle = succession_obstacle(node_id);
-	const char *progress = term_node_fact(node_id, NODE_PROGRESS);
 
-	if (obstacle == NULL && progress != NULL && strcmp(progress, "failing") == 0)
-		return "Its replay is failing.";
-	return obstacle;
+	return obstacle == NULL && is_replay_failing(node_id) ? "Its replay is failing." : obstacle;
 }
 
 static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revision)

@@ -1,7 +1,7 @@
 /*
  * succession.h - which node could take over from the primary, and handing the term to it (M34, M37).
  *
- * All of these need a transaction.
+ * All but the first of these need a transaction.
  */
 #ifndef PAXOSKV_PRIMARY_TERM_SUCCESSION_H
 #define PAXOSKV_PRIMARY_TERM_SUCCESSION_H
@@ -10,6 +10,10 @@
 
 #include "primary/term/report.h"
 
+/* Whether the node has been declared to leave the cluster, or to be a replica.  It may keep its vote for a long time yet. */
+extern bool succession_is_unwanted(uint32 node_id);
+/* Whether it is unwanted, and a voter that stays could take over.  Only then must it give up the term and claim no other. */
+extern bool succession_is_leaving(uint32 node_id);
 /* Returns why the node cannot take over, as a sentence, or NULL.  Replay lag is no obstacle. */
 extern const char *succession_obstacle(uint32 node_id);
 /* The same, but also counts replay that is retrying after an error.  A transfer can wait for that, and a failover cannot. */
