@@ -154,7 +154,8 @@ struct plan_view
 	bool outdated;
 	/* G6: the member that was silent for so long that an empty server may have its place; 0: none */
 	uint32_t replace;
-	uint32_t preferred; /* G8: the voter whose turn it is to take over; 0: none */
+	uint32_t primary_id; /* M34: the holder of the term; 0: none */
+	uint32_t preferred;  /* G8: the voter whose turn it is to take over; 0: none */
 };
 
 /* What keeps a node from being as it was declared. */
@@ -167,6 +168,7 @@ enum plan_wait
 	WAIT_OTHERS,   /* G4: others are to vote first */
 	WAIT_MAJORITY, /* G5: too few would be left that answer */
 	WAIT_ZONES,    /* G11: alone, this change would make the cluster depend on one zone */
+	WAIT_PRIMARY,  /* M34: the primary has to hand over first */
 	WAIT_UPGRADE,  /* X7: a member's version knows no changes, or the newcomer's is too old */
 	WAIT_ROOM      /* there are as many members as there can be */
 };

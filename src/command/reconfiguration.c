@@ -288,6 +288,24 @@ static bool some_are_to_come(const struct plan_view *view, const struct paxos_co
 	return false;
 }
 
+static bool is_live_voter(const struct plan_view *view, uint32_t node_id)
+{
+	int place = config_find(view->config, node_id);
+	const struct plan_server *server = place < 0 ? NULL : plan_server_of(view, &view->config->members[place]);
+
+	return server != NULL && server->live && is_voter(&view->config->members[place]);
+}
+
+/*
+ * M34: an unwanted primary releases its term when a voter that stays could take over.  Until then, the voters that are to go may have
+ * the only usable copies.
+ */
+static bool awaits_primary(const struct plan_view *view, uint32_t node_id)
+{
+	return is_live_voter(view, node_id) && is_live_voter(view, view->primary_id) &&
+		   !is_wanted_voter(view, view->primary_id);
+}
+
 /* G4, G5: whether it may go before others vote.  For one that never comes no good node goes, however long that takes. */
 static bool may_go(const struct plan_view *view, const struct paxos_config *next,
 				   const struct paxos_config *without)
@@ -311,7 +329,8 @@ static bool remove_unwanted(const struct plan_view *view, struct paxos_config *n
 		const char *force = declared != NULL ? declared->force : "";
 		struct paxos_config tried = *next;
 
-		if (member->leaving || is_wanted(view, member->node_id))
+		if (member->leaving || is_wanted(view, member->node_id) ||
+			(force[0] == '\0' && awaits_primary(view, member->node_id)))
 			continue;
 		let_go(&tried, member);
 		if (n_voters(&tried) == 0 || (is_voter(member) && force[0] == '\0' && !may_go(view, next, &tried)))
@@ -336,7 +355,7 @@ static bool demote_replicas(const struct plan_view *view, struct paxos_config *n
 		if (!is_voter(&next->members[i]) || !is_wanted(view, node_id) || is_wanted_voter(view, node_id))
 			continue;
 		tried.members[i].learner = true;
-		if (!may_go(view, next, &tried))
+		if (awaits_primary(view, node_id) || !may_go(view, next, &tried))
 			continue;
 		*next = tried;
 		add_reason(next, node_id, "becomes a replica", "");
@@ -569,6 +588,8 @@ static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
 	next.members[place].learner = !next.members[place].learner;
 	if (!stays_available(view, &next))
 		return WAIT_MAJORITY;
+	if (awaits_primary(view, next.members[place].node_id))
+		return WAIT_PRIMARY;
 	return weakens_zones(view, &next) ? WAIT_ZONES : WAIT_OTHERS;
 }
 

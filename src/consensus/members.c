@@ -10,6 +10,7 @@
 
 #include "command/preference.h"
 #include "consensus/consensus.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 
 /* How often to look while something is not as declared, and otherwise. */
@@ -220,6 +221,7 @@ static void look(ConsensusWorker *consensus)
 	view->declared = &consensus->declared;
 	view->leader_id = consensus->status.leader_id;
 	view->chosen = consensus->status.chosen;
+	view->primary_id = primary_read_view().primary_id;
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		add_member(consensus, view, i);
@@ -375,6 +377,9 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 		case WAIT_ZONES:
 			strlcpy(wait->text, "other changes, without which the cluster would depend on one zone",
 					sizeof(wait->text));
+			break;
+		case WAIT_PRIMARY:
+			strlcpy(wait->text, "another node to take over as the primary", sizeof(wait->text));
 			break;
 		case WAIT_UPGRADE:
 			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u",

@@ -312,6 +312,16 @@ static void transfer(Keeper *keeper, uint64 term)
 		release(term, keeper->state.keys.successor, "a transfer was requested");
 }
 
+/* The term is not renewed meanwhile. */
+static void drain_briefly(void)
+{
+	uint64 limit_ms = lease_ms() / 4;
+	uint64 until = boot_clock_ms() + limit_ms;
+
+	while (drain_has_work(limit_ms) && boot_clock_ms() < until)
+		pg_usleep(TRANSFER_TURN_MS * 1000L);
+}
+
 static void withdraw_transfer(uint32 successor, const char *reason)
 {
 	struct operation withdrawal = term_put(PRIMARY_KEY_SUCCESSOR, NULL);
@@ -377,6 +387,7 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 			transfer(keeper, term);
 			break;
 		case TERM_RELEASE_LEAVING:
+			drain_briefly();
 			release(term, 0, "this node is leaving the cluster or becoming a replica");
 			break;
 		case TERM_RELEASE_NEEDS_COPY:

@@ -38,8 +38,7 @@ accepts_writes('the primary keeps serving', $primary);
 ok($cluster->try($primary, "SELECT paxos_transfer_primary($secondary)")->{ok}, 'a switchover works');
 accepts_writes('... and the new primary serves', $secondary);
 
-# The cluster may shrink to its last node at once.
-replace_all_by(4, 3, sub { accepts_writes('a cluster that shrinks to one new node keeps serving', 1 .. 3) });
+replace_all_by(4, $secondary, sub { accepts_writes('a cluster that shrinks to one new node keeps serving', 1 .. 3) });
 for my $id (1 .. 3) { $cluster->wait_for("the removal of node $id", sub { $cluster->status($id, 'role') eq 'removed' }) }
 $cluster->forget_node($_) for 1 .. 3;
 replace_all_by(5, 4, sub { accepts_writes('so does a single node that is being replaced', 4) });
