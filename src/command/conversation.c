@@ -105,6 +105,8 @@ static void begin_client_message(struct conversation *talk, char type)
 
 	request->has_begun |= !is_one_of(type, "dcfH");
 	talk->has_quit |= type == 'X';
+	/* Which Syncs count depends on when a COPY fails, so what follows one could belong to this request or to the next. */
+	talk->is_confused |= request->copies + request->copy_ends > 0 && !is_one_of(type, "dcfHS");
 	if (!is_one_of(type, "PBDEC"))
 		return;
 	request->questions++;
@@ -131,24 +133,20 @@ static void scan_request(struct conversation *talk)
 	struct followed_request *request = &talk->request;
 	struct message_frame *frame = &talk->up.frame;
 
-	if (talk->is_confused)
-		talk->up.start = talk->up.scanned = talk->up.end;
-	while (talk->up.scanned < talk->up.end && !request->is_complete)
+	while (talk->up.scanned < talk->up.end && !request->is_complete && !talk->is_confused)
 	{
 		const char *next = talk->up.bytes + talk->up.scanned;
 
 		if (is_at_boundary(frame))
-		{
-			if (is_copying(request) && !is_one_of(*next, "dcfHS"))
-				return;
 			begin_client_message(talk, *next);
-		}
 		talk->up.scanned += advance(frame, next, talk->up.end - talk->up.scanned);
 		if (!request->has_begun)
 			talk->up.start = talk->up.scanned;
 		else if (is_at_boundary(frame))
 			end_client_message(request, frame->type);
 	}
+	if (talk->is_confused)
+		talk->up.start = talk->up.scanned = talk->up.end;
 }
 
 static void resize_requests(struct conversation *talk, size_t size)
@@ -183,7 +181,7 @@ char *conversation_request_room(struct conversation *talk)
 		return talk->up.bytes + talk->up.end;
 	if (talk->up.size < talk->host.kept_max)
 		resize_requests(talk, 2 * talk->up.size);
-	else if (talk->request.is_complete || talk->up.scanned < talk->up.end)
+	else if (talk->request.is_complete)
 		return NULL;
 	else
 	{
@@ -237,8 +235,6 @@ static void take_error(struct conversation *talk)
 		return;
 	request->copy_ends = request->copies;
 	request->is_complete = request->end_type == 'Q';
-	/* The client has gone on without ending the COPY, so there is no telling which of its Syncs count. */
-	talk->is_confused |= !request->is_complete && talk->up.scanned < talk->up.end;
 }
 
 /* Notices, notifications and parameters can come at any time, and belong to no request. */
