@@ -18,7 +18,7 @@ FUZZ_FLAGS := $(SANITIZE_FLAGS) -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused
 LDLIBS += -lprotobuf-c -lcrypto -lzstd
 
 TARGETS ?= $(basename $(wildcard fuzz_*.c))
-HELPERS := memory_disk.c core_node.c formation_world.c log_build.c log_damage.c
+HELPERS := backend_model.c memory_disk.c core_node.c formation_world.c log_build.c log_damage.c
 TRANSPORT := $(ROOT)/src/transport
 WIRE := $(TRANSPORT)/paxoskv.pb-c
 SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c) \
@@ -53,7 +53,7 @@ $(BUILD)/%-cover: $(BUILD)/cover/%.o $(BUILD)/cover/replay.o $(BUILD)/cover/code
 	$(CLANG) $(COVER_FLAGS) -o $@ $^ $(LDLIBS)
 
 # What compares numbers of its own making is not helped by their being traced, only slowed: the core and its world.
-UNTRACED := core_node log_build log_damage fuzz_core memory_disk $(filter-out command entry formation,$(basename $(notdir $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))))
+UNTRACED := backend_model fuzz_conversation core_node log_build log_damage fuzz_core memory_disk $(filter-out command entry formation,$(basename $(notdir $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))))
 COMPILE_clang = $(CLANG) $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link \
 	$(if $(filter $(UNTRACED),$(basename $(notdir $<))),-fno-sanitize-coverage=trace-cmp)
 COMPILE_plain = $(CC) $(CFLAGS)
