@@ -9,6 +9,7 @@
 #include "backend_model.h"
 #include "fuzz.h"
 
+#define SWEPT_MESSAGES_MAX 16
 #define TRACE(...) ((void) (is_tracing && fprintf(stderr, __VA_ARGS__)))
 
 static bool is_tracing;
@@ -369,11 +370,27 @@ static void take_step(uint8_t choice)
 		(void) run_stages(3);
 }
 
-static void run_model(struct input *in)
+/* The backend runs ahead as far as it can, but only this many of its messages arrive.  Returns whether it has sent more. */
+static bool crash_after(int messages, int undone)
 {
-	write_script(in);
-	while (!input_ended(in) && !world.has_ended)
-		take_step(take_u8(in));
+	size_t end = 0;
+	bool has_more;
+
+	do
+	{
+		while (run_stages(3))
+			continue;
+		for (; messages > 0 && end < from_backend.end; messages--)
+			end += message_bytes(from_backend.bytes + end);
+	} while (write_client(SIZE_MAX) + read_backend(end - from_backend.read) > 0);
+	has_more = end < from_backend.end;
+	stop_backend(undone, false);
+	lose_backend(false);
+	return has_more;
+}
+
+static void run_to_end(void)
+{
 	for (int i = 0; i < 2 && !world.has_ended; i++)
 	{
 		while (run_stages(N_STAGES))
@@ -392,13 +409,12 @@ static void run_model(struct input *in)
 			 world.has_effect[effect->statement]);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void begin(uint8_t choice)
 {
-	struct input in = {data, size};
-	uint8_t choice = take_u8(&in);
 	size_t read_bytes = (size_t) 16 << choice % 4;
 
-	is_tracing = getenv("FUZZ_TRACE") != NULL;
+	free(talk.up.bytes);
+	free(talk.down.bytes);
 	memset(&world, 0, sizeof(world));
 	clear(&script);
 	clear(&expected);
@@ -407,8 +423,41 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 														  resize, on_report, on_ready, NULL});
 	attach();
 	world.is_driver = choice < 96;
-	(choice < 224 ? run_model : run_raw)(&in);
-	free(talk.up.bytes);
-	free(talk.down.bytes);
+}
+
+/* Coverage does not lead the fuzzer to the few moments that matter, so short scripts get a crash after each reply in turn. */
+static void sweep_crashes(uint8_t choice, const struct input *start)
+{
+	bool has_more = world.n_messages <= SWEPT_MESSAGES_MAX;
+
+	for (int messages = 0; has_more; messages++)
+	{
+		struct input in = *start;
+
+		begin(choice);
+		write_script(&in);
+		has_more = crash_after(messages, take_below(&in, 3));
+		run_to_end();
+	}
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct input in = {data, size};
+	uint8_t choice = take_u8(&in);
+	const struct input start = in;
+
+	is_tracing = getenv("FUZZ_TRACE") != NULL;
+	begin(choice);
+	if (choice >= 224)
+	{
+		run_raw(&in);
+		return 0;
+	}
+	write_script(&in);
+	while (!input_ended(&in) && !world.has_ended)
+		take_step(take_u8(&in));
+	run_to_end();
+	sweep_crashes(choice, &start);
 	return 0;
 }
