@@ -128,13 +128,14 @@ typedef enum PrimaryWorker
 #define DIVERGED_IN_COMPARISON 1u
 #define DIVERGED_IN_REPLAY 2u /* also cleared if the step succeeds after all */
 
-/* M36: transactions are paced by class.  The unit of the two in the middle is 32 kB, and that of the others is a transaction. */
+/* M36: transactions are paced by class.  The unit of medium and bulk ones is 32 kB, and that of the others is a transaction. */
 typedef enum PaceClass
 {
 	PACE_SMALL,
 	PACE_MEDIUM,
 	PACE_BULK,
 	PACE_DDL,
+	PACE_SLOW, /* small, but changes a table that is slow in replay */
 	PACE_CLASSES
 } PaceClass;
 
@@ -210,8 +211,10 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
 
 	pg_atomic_uint32 slot_cost_us;    /* replay: how long it typically takes per slot of the log */
-	pg_atomic_uint32 replaying_class; /* replay: the PaceClass of its current transaction so far */
+	pg_atomic_uint32 replaying_class; /* replay: the PaceClass of its transaction so far; never PACE_SLOW */
 	pg_atomic_uint32 is_paced;        /* the keeper: commits need credit (M36) */
+	pg_atomic_uint64 slow_tables;     /* replay: the buckets of the tables that are slow on this node */
+	pg_atomic_uint64 paced_tables;    /* the keeper: those that are slow on the successor */
 	Pace paces[PACE_CLASSES];
 	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
 	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */

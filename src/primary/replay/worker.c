@@ -107,6 +107,9 @@ static void replay_paced_step(void *replay, enum step_kind kind, const char *pay
 {
 	pacing_note_step(kind, length);
 	replay_step(replay, kind, payload, length);
+	/* The step has flushed the previous table's buffered changes, which count towards that table. */
+	if (kind == STEP_TABLE)
+		pacing_note_table(step_table_bucket(payload, length));
 }
 
 static void replay_transaction(StepReplay *replay, Relation queue, const QueuedPart *last)

@@ -6,16 +6,19 @@
  *
  * A transaction pays after it has committed and released its locks.  Only then is its class known, and a job cannot escape by reconnecting.
  * Each class has its own queue, so that small transactions never wait behind a bulk load or a migration.
+ * Size does not reveal every expensive transaction, such as a DELETE from a table without an index, so replay also reports slow tables.
  */
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "port/pg_bitutils.h"
 #include "postmaster/bgworker.h"
 #include "storage/latch.h"
 #include "utils/memutils.h"
 
 #include "pg_compat.h"
 #include "client/command.h"
+#include "primary/spool.h"
 #include "primary/term/pacing.h"
 #include "shared/metrics.h"
 
@@ -23,13 +26,19 @@
 #define MEDIUM_BYTES (32 * 1024)
 /* Replay is this many times faster than a class at most.  The shares of all classes must add up to less than one. */
 #define SMALL_SLOWDOWN_MAX 2.0
-#define SLOWDOWN_MAX 8.0
+#define SLOWDOWN_MAX 10.0
 #define TRANSFER_SLOWDOWN 4.0
 /* Credit is counted in these fractions of a unit, because a unit may take longer than a turn of the keeper. */
 #define CREDIT_PER_UNIT 65536
 #define SLEEP_MS 20
 #define SAMPLES 16
 #define RECENT_US 1000000
+/* A table is slow if small transactions spend this long on it on average.  The minimum count discounts a cold cache. */
+#define SLOW_TABLE_US 20000
+#define TABLE_TRANSACTIONS_MIN 16
+#define TABLE_TRANSACTIONS_MAX 256
+/* If fast transactions cleared a table at once, the slow ones between them would never be paced. */
+#define SLOW_TABLE_HOLD_US 10000000
 
 typedef struct Sample
 {
@@ -56,9 +65,15 @@ static struct
 	uint64 begun_us;
 	uint64 bytes;
 	bool has_ddl;
+	uint64 tables;
+	int table; /* the bucket of the current one */
+	uint64 table_begun_us;
+	uint64 table_us[TABLE_BUCKETS];
 } replaying;
 
 static Sample batch[PACE_CLASSES];
+static Sample of_class[PACE_CLASSES][SAMPLES];
+static uint64 slow_tables = 0;
 
 static const Sample *add_sample(Sample samples[SAMPLES], Sample sample)
 {
@@ -97,6 +112,35 @@ static uint32 typical_cost(const Sample samples[SAMPLES])
 						PG_UINT32_MAX);
 }
 
+static void judge_table(int bucket, uint64 duration_us, uint64 now)
+{
+	static Sample sums[TABLE_BUCKETS];
+	static uint64 slow_until_us[TABLE_BUCKETS];
+	Sample *sum = &sums[bucket];
+	uint64 bit = UINT64CONST(1) << bucket;
+
+	sum->duration_us += duration_us;
+	if (++sum->units == TABLE_TRANSACTIONS_MAX)
+		*sum = (Sample){sum->duration_us / 2, sum->units / 2};
+	if (sum->duration_us >= Max(sum->units, TABLE_TRANSACTIONS_MIN) * SLOW_TABLE_US)
+	{
+		/* The table's earlier transactions have inflated the cost of the small class. */
+		if ((slow_tables & bit) == 0)
+			memset(of_class[PACE_SMALL], 0, sizeof(of_class[PACE_SMALL]));
+		slow_tables |= bit;
+		slow_until_us[bucket] = now + SLOW_TABLE_HOLD_US;
+	}
+	else if (now >= slow_until_us[bucket])
+		slow_tables &= ~bit;
+}
+
+static void charge_table(uint64 now)
+{
+	if (replaying.tables != 0)
+		replaying.table_us[replaying.table] += now - replaying.table_begun_us;
+	replaying.table_begun_us = now;
+}
+
 void pacing_begin_replay(void)
 {
 	memset(&replaying, 0, sizeof(replaying));
@@ -110,18 +154,34 @@ void pacing_note_step(enum step_kind kind, uint32 length)
 	pg_atomic_write_u32(&primary_board->replaying_class, classify(replaying.bytes, replaying.has_ddl));
 }
 
+void pacing_note_table(int bucket)
+{
+	charge_table(metrics_clock_us());
+	replaying.table = bucket;
+	replaying.tables |= UINT64CONST(1) << bucket;
+}
+
 void pacing_end_replay(void)
 {
 	PaceClass kind = classify(replaying.bytes, replaying.has_ddl);
+	uint64 now = metrics_clock_us();
 
-	batch[kind].duration_us += metrics_clock_us() - replaying.begun_us;
+	charge_table(now);
+	for (uint64 rest = replaying.tables; kind == PACE_SMALL && rest != 0; rest &= rest - 1)
+	{
+		int bucket = pg_rightmost_one_pos64(rest);
+
+		judge_table(bucket, replaying.table_us[bucket], now);
+	}
+	if (kind == PACE_SMALL && (replaying.tables & slow_tables) != 0)
+		kind = PACE_SLOW;
+	batch[kind].duration_us += now - replaying.begun_us;
 	batch[kind].units += units_of(kind, replaying.bytes);
 }
 
 void pacing_note_batch(uint64 duration_us, uint64 n_slots)
 {
 	static Sample of_slots[SAMPLES];
-	static Sample of_class[PACE_CLASSES][SAMPLES];
 
 	Assert(n_slots > 0);
 	pg_atomic_write_u32(&primary_board->slot_cost_us,
@@ -130,6 +190,7 @@ void pacing_note_batch(uint64 duration_us, uint64 n_slots)
 		if (batch[kind].units > 0)
 			pg_atomic_write_u32(&primary_board->paces[kind].cost_us,
 								recent_cost(add_sample(of_class[kind], batch[kind])));
+	pg_atomic_write_u64(&primary_board->slow_tables, slow_tables);
 	memset(batch, 0, sizeof(batch));
 }
 
@@ -168,6 +229,7 @@ void pacing_follow(const NodeReport *successor, bool is_awaited)
 					 (uint64) ((double) elapsed_us * CREDIT_PER_UNIT / unit_us);
 		pg_atomic_write_u64(&pace->credit, credit);
 	}
+	pg_atomic_write_u64(&primary_board->paced_tables, successor->slow_tables);
 	pg_atomic_write_u32(&primary_board->is_paced, is_paced);
 }
 
@@ -197,14 +259,17 @@ static void await_credit(void *argument)
 }
 
 /* The transaction's memory is freed after its locks have been released and its notifications sent. */
-void pacing_note_commit(uint64 bytes, bool has_ddl)
+void pacing_note_commit(uint64 bytes, bool has_ddl, uint64 tables)
 {
 	static MemoryContextCallback callback = {.func = await_credit};
 	PaceClass kind = classify(bytes, has_ddl);
-	Pace *pace = &primary_board->paces[kind];
+	Pace *pace;
 
 	if (!is_paced() || (MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "paxoskv") == 0))
 		return;
+	if (kind == PACE_SMALL && (tables & pg_atomic_read_u64(&primary_board->paced_tables)) != 0)
+		kind = PACE_SLOW;
+	pace = &primary_board->paces[kind];
 	needed_credit = pg_atomic_add_fetch_u64(&pace->spent, (int64) units_of(kind, bytes) * CREDIT_PER_UNIT);
 	callback.arg = pace;
 	MemoryContextRegisterResetCallback(TopTransactionContext, &callback);

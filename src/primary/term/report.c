@@ -88,16 +88,18 @@ static uint64 measure_lag_ms(uint64 queued, uint64 replayed, uint64 now)
  * M36: replay measures nothing during a long statement.  If a backfill came just before an index build, the cost of its batches would
  * otherwise set the pace of all writers until the index is built.
  */
-static uint64 small_cost_us(uint64 replayed, uint64 now)
+static void limit_stale_costs(NodeReport *report, uint64 replayed, uint64 now)
 {
 	static uint64 position = 0;
 	static uint64 advanced_ms = 0;
-	uint64 cost_us = pg_atomic_read_u32(&primary_board->paces[PACE_SMALL].cost_us);
 
 	if (replayed != position || pg_atomic_read_u32(&primary_board->replaying_class) == PACE_SMALL)
 		advanced_ms = now;
 	position = replayed;
-	return now < advanced_ms + REPLAY_STALL_MS ? cost_us : Min(cost_us, STALLED_COST_MAX_US);
+	if (now < advanced_ms + REPLAY_STALL_MS)
+		return;
+	report->costs_us[PACE_SMALL] = Min(report->costs_us[PACE_SMALL], STALLED_COST_MAX_US);
+	report->costs_us[PACE_SLOW] = Min(report->costs_us[PACE_SLOW], STALLED_COST_MAX_US);
 }
 
 /* Replay goes on beside the build of a unique index, but the node cannot claim the term until it is done (M26). */
@@ -138,7 +140,8 @@ NodeReport node_report_make(const TermView *view)
 						  : lag_ms;
 		for (int i = 0; i < PACE_CLASSES; i++)
 			report.costs_us[i] = pg_atomic_read_u32(&primary_board->paces[i].cost_us);
-		report.costs_us[PACE_SMALL] = small_cost_us(replayed, now);
+		report.slow_tables = pg_atomic_read_u64(&primary_board->slow_tables);
+		limit_stale_costs(&report, replayed, now);
 	}
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
 	else if (index_lag_ms != 0 || !primary_worker_is_running(PRIMARY_REPLAY))
@@ -158,7 +161,8 @@ char *node_report_text(const NodeReport *report)
 					 report->catch_up_ms);
 	for (int i = 0; i < PACE_CLASSES; i++)
 		appendStringInfo(text, " " UINT64_FORMAT, report->costs_us[i]);
-	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT, report->ready_slot, report->reload_time);
+	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " " UINT64_FORMAT, report->slow_tables,
+					 report->ready_slot, report->reload_time);
 	return text->data;
 }
 
@@ -189,6 +193,7 @@ bool node_report_read(uint32 node_id, NodeReport *report)
 	report->catch_up_ms = strtou64(rest, &rest, 10);
 	for (int i = 0; i < PACE_CLASSES; i++)
 		report->costs_us[i] = strtou64(rest, &rest, 10);
+	report->slow_tables = strtou64(rest, &rest, 10);
 	report->ready_slot = strtou64(rest, &rest, 10);
 	report->reload_time = strtou64(rest, &rest, 10);
 	return true;

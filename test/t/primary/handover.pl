@@ -180,15 +180,34 @@ subtest 'pacing of small transactions that are slow only in replay' => sub {
 	my $job = app_session($primary);
 	await_no_lag();
 	$job->ask('INSERT INTO slow VALUES (1500)') for 1 .. 3;
-	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4)::int >= 1500000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 8)::int >= 1500000 FROM paxoskv.kv WHERE key = 'primary/report/$other'",
 		't', 'goes by their cost');
 	await_no_lag();
 	$job->ask('CREATE TABLE long AS SELECT 3000 AS ms; CREATE INDEX ON long (slow(ms))');
 	my $replay = await_process($other, "wait_event = 'PgSleep'");
 	kill 'STOP', $replay;
-	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 4) FROM paxoskv.kv WHERE key = 'primary/report/$other'",
+	$cluster->comes_to_show($primary, "SELECT split_part(value, ' ', 8) FROM paxoskv.kv WHERE key = 'primary/report/$other'",
 		1000, '... but not during a long index build');
 	kill 'CONT', $replay;
+};
+
+subtest 'pacing of a slow table beside a fast one' => sub {
+	my $primary = settled_primary();
+	my @others = $cluster->secondaries;
+	my ($job, $fast) = map { app_session($primary) } 1 .. 2;
+	$job->ask('CREATE TABLE heavy (LIKE slow INCLUDING INDEXES); CREATE TABLE light (n int)');
+	$job->ask('BEGIN; INSERT INTO heavy VALUES (4000); INSERT INTO light VALUES (1); COMMIT');
+	await_no_lag();
+	my @replay = map { await_process($_, "backend_type = 'paxoskv replay worker'") } @others;
+	kill 'STOP', @replay;
+	$fast->ask('INSERT INTO light VALUES (2)');
+	await_lag($primary, $_, 4000) for @others;
+	$job->send('INSERT INTO heavy VALUES (0)');
+	$cluster->comes_to_show($primary, 'SELECT count(*) FROM heavy', 2, 'a write to the slow table commits');
+	$fast->ask('INSERT INTO light VALUES (3)') for 1 .. 2;
+	is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE query ~ '^INSERT INTO heavy'"),
+		'active', '... and waits, while later writes to the fast one overtake it');
+	kill 'CONT', @replay;
 };
 
 subtest 'a login with relay=off during a drain that is given up' => sub {
