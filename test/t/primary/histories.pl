@@ -389,8 +389,6 @@ for my $write (grep { $_->{shape} } @history)
 	push @{ $problems{'no write is repeated'} }, describe($write) if $times > 1;
 	push @{ $problems{'no acknowledged write is lost'} }, describe($write) if $state eq '00000' && !$times;
 	push @{ $problems{'no write that failed is there'} }, describe($write) if has_failed($write) && $times;
-	# A primary that is removed refuses commits until it has ended its term.
-	next if $state eq '55000' && $write->{fault} eq 'replacement';
 	push @{ $problems{'no error is unexpected'} }, describe($write) if has_failed($write) && $state !~ /^(40001|40P01|53000)$/;
 }
 

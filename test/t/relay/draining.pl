@@ -1,0 +1,31 @@
+# The preStop hook of a pod drains its node, as docs/operating/failover.md describes.
+
+use strict;
+use warnings;
+
+use IPC::Run;
+use PaxosKV::Moving qw(ask);
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+
+sub drain_script { return slurp_file("$ENV{TESTDIR}/$_[0]") =~ /^drain\(\).*?<<-'SQL'\n(.*?)\tSQL$/ms ? $1 : die "no drain() in $_[0]"; }
+is(drain_script('deploy/ansible/roles/paxoskv/files/node'), drain_script('docker/members'), 'the Ansible role drains as the image does');
+
+my $cluster = PaxosKV::Moving->new;
+$cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.read_successors() WHERE obstacle IS NULL AND node_id <> 1', 2, 'there are successors');
+my $node = $cluster->node(1);
+my $wire = $cluster->wire(1);
+local @ENV{qw(PGHOST PGPORT POSTGRES_USER POSTGRES_DB PATH)} =
+  ($node->host, $node->port, $cluster->query(1, 'SELECT user'), 'postgres', "$ENV{TESTDIR}/docker:$ENV{PATH}");
+my $hook = IPC::Run::start([qw(members spare 10 600)], '>', \my $output, '2>', \my $errors);
+$cluster->wait_for('a smart shutdown', sub { $node->log_contains(qr/received smart shutdown request/) });
+ok($node->log_contains(qr/a transfer was requested/), 'the primary hands over first');
+is($cluster->wire(1)->login->{state}, '57P03', 'a new client is sent on');
+is(ask($wire, 'INSERT INTO t VALUES (1)'), 'INSERT 0 1', 'an open session keeps working');
+undef $wire;
+ok($hook->finish, 'the hook ends when that has disconnected');
+is($errors, '', '... without an error');
+$cluster->wait_for('the server to stop', sub { !-e $node->data_dir . '/postmaster.pid' });
+$node->stop('fast', fail_ok => 1);
+
+done_testing();
