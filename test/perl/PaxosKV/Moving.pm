@@ -177,7 +177,8 @@ sub begin_drain
 	$self->wait_for(
 		'the drain',
 		sub {
-			return $self->query($from, $is_held) if !IO::Select->new($probe->{socket})->can_read(0);
+			# A session looks the same during its early login, which takes half a second at most.
+			return $self->query($from, $is_held) if !IO::Select->new($probe->{socket})->can_read(1);
 			outcome($probe);
 			post($probe, 'SELECT 1');
 			return 0;
