@@ -37,6 +37,7 @@ typedef struct Relay
 	struct conversation *talk;
 	Link *link;
 	uint32 primary_id;
+	bool ends_at_rest;
 	Source up;   /* the client */
 	Source down; /* the primary */
 	bool client_has_left;
@@ -229,16 +230,16 @@ static ForwardEnd copy_until_end(Relay *relay, MemoryContext memory)
 			return FORWARD_CLOSED;
 		if (relay->talk->backend.is_parked || has_waited_for_last_replies(relay, is_active))
 			return FORWARD_TERM_ENDED;
-		if (relay->primary_id == (uint32) paxoskv_node_id && conversation_is_at_rest(relay->talk) &&
+		if (relay->ends_at_rest && conversation_is_at_rest(relay->talk) &&
 			saved_state_unnamed(&length) == NULL)
 			return FORWARD_AT_REST;
-		if (saved_state_expects_transfer && !relay->up.has_ended)
+		if (saved_state_expects_transfer && !relay->up.has_ended && !relay->talk->has_quit)
 			return FORWARD_TRANSFER;
 		wait_for_events(relay);
 	}
 }
 
-ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary_id)
+ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary_id, bool ends_at_rest)
 {
 	MemoryContext memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv forwarding", ALLOCSET_SMALL_SIZES);
@@ -247,6 +248,7 @@ ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary
 	Relay relay = {.talk = talk,
 				   .link = link,
 				   .primary_id = primary_id,
+				   .ends_at_rest = ends_at_rest,
 				   .up.is_readable = true,
 				   .down.is_readable = true};
 	ForwardEnd end;

@@ -18,7 +18,8 @@ typedef enum ForwardEnd
 } ForwardEnd;
 
 /* The process exits if the session ends in an ordinary way.  Must be called outside a transaction, with cancel interrupts held. */
-extern ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary_id);
+extern ForwardEnd forward_session(struct conversation *talk, Link *link, uint32 primary_id,
+								  bool ends_at_rest);
 /* Writes what the client's socket takes without waiting. */
 extern void forward_replies(struct conversation *talk);
 /* Resets the latch, and does what an idle backend would do. */

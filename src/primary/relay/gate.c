@@ -11,14 +11,19 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_db_role_setting.h"
+#include "common/hashfn.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "client/replies.h"
@@ -315,4 +320,71 @@ void gate_recheck_role(void)
 	AcceptInvalidationMessages();
 	if (!may_log_in(role) || (password_hash[0] != '\0' && strcmp(password_hash, hash_password(role)) != 0))
 		gate_refuse("The role has just been changed.");
+}
+
+/* ---------------------------------------------------------------- logins that are used later (M38) */
+
+/* PostgreSQL reads these only during the login. */
+static bool was_superuser = false;
+static uint64 defaults_hash = 0;
+
+static uint64 hash_defaults_of(Oid database, Oid role, uint64 hash)
+{
+	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_db_role_setting_setdatabase, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(database));
+	ScanKeyInit(&keys[1], Anum_pg_db_role_setting_setrole, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(role));
+	scan = systable_beginscan(catalog, DbRoleSettingDatidRolidIndexId, true, NULL, lengthof(keys), keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool is_null;
+		Datum value =
+			heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
+		const struct varlena *array = is_null ? NULL : PG_DETOAST_DATUM(value);
+
+		if (array != NULL)
+			hash = hash_bytes_extended((const unsigned char *) array, (int) VARSIZE(array), hash);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return hash;
+}
+
+static uint64 hash_defaults(void)
+{
+	uint64 hash = hash_defaults_of(InvalidOid, InvalidOid, 0);
+
+	hash = hash_defaults_of(MyDatabaseId, InvalidOid, hash);
+	hash = hash_defaults_of(InvalidOid, GetAuthenticatedUserId(), hash);
+	return hash_defaults_of(MyDatabaseId, GetAuthenticatedUserId(), hash);
+}
+
+void gate_note_role(const Port *port)
+{
+	was_superuser = superuser_arg(get_role_oid(port->user_name, true));
+}
+
+void gate_note_defaults(void)
+{
+	defaults_hash = hash_defaults();
+}
+
+bool gate_login_is_current(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const char *name = MyProcPort->user_name;
+	Oid role = GetAuthenticatedUserId();
+	bool is_current;
+
+	StartTransactionCommand();
+	is_current = get_role_oid(name, true) == role && superuser_arg(role) == was_superuser &&
+				 may_log_in(name) && is_in_relay_roles(name) && hash_defaults() == defaults_hash;
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	return is_current;
 }

@@ -28,4 +28,10 @@ extern void gate_check_role(void);
 extern void gate_recheck_role(void);
 pg_noreturn extern void gate_refuse(const char *detail);
 
+/* Call the first before PostgreSQL looks up the role, and the second as soon as it has applied the role's settings. */
+extern void gate_note_role(const Port *port);
+extern void gate_note_defaults(void);
+/* Whether a new login would succeed, with the same identity and defaults.  This runs its own transaction. */
+extern bool gate_login_is_current(void);
+
 #endif /* PAXOSKV_PRIMARY_RELAY_GATE_H */

@@ -196,6 +196,7 @@ void relay_client_authenticated(Port *port)
 		gate_begin(port, true);
 	else
 		return;
+	gate_note_role(port);
 	is_logging_in = true;
 }
 
@@ -210,6 +211,8 @@ void relay_xact_event(XactEvent event)
 	if (!is_logging_in || event != XACT_EVENT_PRE_COMMIT)
 		return;
 	is_logging_in = false;
+	if (paxoskv_relay_roles[0] != '\0')
+		gate_note_defaults();
 	if (!remote_begin_session())
 		route();
 }

@@ -21,6 +21,7 @@
 #include "primary/login_changes.h"
 #include "primary/relay/dial.h"
 #include "primary/relay/forward.h"
+#include "primary/relay/gate.h"
 #include "primary/relay/move.h"
 #include "primary/relay/saved_state.h"
 #include "primary/session/session.h"
@@ -44,6 +45,8 @@
 #define EARLY_LOGIN_MS 500
 
 static Claim claim;
+/* The role has changed since this process logged in, so another one has to run the session. */
+static bool is_login_outdated = false;
 /* A login at the successor, during the term of the transfer. */
 static Link spare = {.socket = PGINVALID_SOCKET};
 static uint32 spare_node = 0;
@@ -207,8 +210,19 @@ static bool can_run_here(void)
 {
 	int length;
 
-	return talk.up.end - talk.up.start <= UNREAD_BYTES_MAX && conversation_is_between_replies(&talk) &&
-		   saved_state_unnamed(&length) == NULL;
+	return !is_login_outdated && talk.up.end - talk.up.start <= UNREAD_BYTES_MAX &&
+		   conversation_is_between_replies(&talk) && saved_state_unnamed(&length) == NULL;
+}
+
+/* This node's roles are only known to be current once it serves as the primary. */
+static bool try_bind_here(void)
+{
+	if (!term_bind_movable_session())
+		return false;
+	is_login_outdated = !gate_login_is_current();
+	if (is_login_outdated)
+		term_leave();
+	return !is_login_outdated;
 }
 
 /* The session waits meanwhile.  If this fails, it simply logs in after the transfer. */
@@ -299,8 +313,10 @@ static uint32 find_backend(Move *move)
 			end_session(move, "No schema is replicated any more.");
 		if (view.primary_id == (uint32) paxoskv_node_id && can_run_here())
 		{
-			if (term_bind_movable_session())
+			if (try_bind_here())
 				return 0;
+			if (is_login_outdated)
+				continue;
 		}
 		else if (view.primary_id != 0 &&
 				 (move->is_client_waiting ||
@@ -371,7 +387,8 @@ static ForwardEnd forward(uint32 primary_id)
 {
 	for (;; log_in_early())
 	{
-		ForwardEnd end = forward_session(&talk, &backend, primary_id);
+		ForwardEnd end = forward_session(&talk, &backend, primary_id,
+										 primary_id == (uint32) paxoskv_node_id && !is_login_outdated);
 
 		saved_state_expects_transfer = false;
 		if (end != FORWARD_TRANSFER)

@@ -191,7 +191,12 @@ static void receive_state(void)
 		proc_exit(0);
 	term = (uint64) pq_getmsgint64(&state);
 	if (received_claim->is_early)
+	{
 		bind_to_term(received_claim, term);
+		/* This node may have lagged at the login.  The relay then logs in again. */
+		if (!gate_login_is_current())
+			proc_exit(0);
+	}
 	session_resume(&state);
 }
 

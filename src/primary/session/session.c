@@ -371,6 +371,14 @@ static void refuse_in_lost_transaction(const Node *utility)
 	if (ending != NULL && (ending->kind == TRANS_STMT_COMMIT || ending->kind == TRANS_STMT_PREPARE ||
 						   ending->kind == TRANS_STMT_ROLLBACK))
 	{
+		if (ending->chain && (ending->kind == TRANS_STMT_ROLLBACK || IsAbortedTransactionBlockState()))
+			ereport(
+				FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("terminating connection because the primary has changed"),
+				 errdetail(
+					 "AND CHAIN needs the isolation level and access mode of the transaction that was lost."),
+				 errhint("Reconnect, and repeat the transaction.")));
 		session.is_doomed = false;
 		if (ending->kind == TRANS_STMT_ROLLBACK || IsAbortedTransactionBlockState())
 			return;

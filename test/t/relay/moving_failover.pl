@@ -76,7 +76,6 @@ my @lost = (
 		before => [ "BEGIN; SET work_mem = '9MB'; PREPARE p AS SELECT 1" ],
 		after => [ statement('COMMIT') . sync() => '40001', 'SHOW work_mem; EXECUTE p' => '4MB, 1' ]
 	},
-	'ROLLBACK AND CHAIN' => { @in_transaction, after => [ "ROLLBACK AND CHAIN; $insert; COMMIT" => 'ROLLBACK, INSERT 0 1, COMMIT' ], rows => 1 },
 	'a lock that a lost transaction took' => { before => ['BEGIN; SELECT pg_advisory_lock(<#>)'], answer => qr/^ended .*state may have changed/ });
 
 my @running = (

@@ -1,0 +1,130 @@
+# Sessions that move in rare circumstances: early logins, repeated crashes, and what has gone wrong in proxies and poolers (M38 to M43).
+
+use strict;
+use warnings;
+
+use PaxosKV::Moving qw(ask check outcome send_all);
+use PaxosKV::Wire qw(message query parse prepared statement sync);
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\n");
+my $all = [ 1, 2, 3 ];
+my $insert = 'INSERT INTO t VALUES (<#>)';
+my @lives = (after => [ 'SELECT 1' => 1 ]);
+
+$cluster->change(
+	join('', map { "CREATE ROLE $_ LOGIN IN ROLE apps;" } qw(renamed demoted tenant barred)) . q{
+	ALTER ROLE renamed SUPERUSER; ALTER ROLE demoted SUPERUSER; ALTER ROLE tenant SET app.tenant = 'old'; ALTER ROLE tenant SET work_mem = '9MB';
+	CREATE ROLE reader ROLE app;
+	CREATE SCHEMA aside AUTHORIZATION app; CREATE TABLE aside.hidden AS SELECT 7 AS v; GRANT ALL ON aside.hidden TO app;
+	CREATE FUNCTION enter(tenant text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN set_config(''app.tenant'', tenant, false); END';
+	CREATE FUNCTION add(n int) RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (n) RETURNING n';
+	CREATE PROCEDURE put(INOUT n int) LANGUAGE plpgsql AS 'BEGIN PERFORM add(n); END'});
+
+my @reported = (
+	'a statement that needs search_path (CockroachDB 173334)' =>
+	  { before => [ 'SET search_path = aside', parse('p', 'TABLE hidden') . sync() ], after => [ prepared('p') . sync() => 7 ] },
+	'an unused parameter (CockroachDB 101332)' => { before => ['PREPARE p (int) AS SELECT 1'], after => [ 'EXECUTE p (5)' => 1 ] },
+	'empty and utility statements (CockroachDB 84945, 108503)' => {
+		before => [ 'PREPARE p AS SELECT 1', parse('a', ';') . parse('b', 'EXECUTE p') . parse('c', 'CALL put(2)') . sync() ],
+		after => [ join('', map { prepared($_) } qw(a b c)) . sync() => '1, 2' ]
+	},
+	'a Parse after a pipelined DEALLOCATE ALL (PgBouncer 974, 1535)' => {
+		before => [ parse('p', 'SELECT 1') . sync(), statement('DEALLOCATE ALL') . parse('p', 'SELECT 2') . sync() ],
+		after => [ prepared('p') . sync() => 2 ]
+	},
+	'DEALLOCATE of a parsed statement (PgBouncer 991)' =>
+	  { before => [ parse('p', 'SELECT 1') . sync() ], after => [ 'DEALLOCATE p' => 'DEALLOCATE', parse('p', 'SELECT 1') . sync() => '' ] },
+	'two round trips (PgBouncer 1118)' =>
+	  { before => [ parse('', 'SELECT 1') . message('D', "S\0") . sync() ], after => [ prepared('') . sync() => 1 ] },
+	'settings that were rolled back (Multigres 1134, 1138)' => {
+		before => [ "BEGIN; SET a.b = 'kept'; SAVEPOINT s", "SET a.b = 'undone'; SET ROLE reader", 'ROLLBACK TO s', 'COMMIT' ],
+		after => [ 'SHOW a.b; SELECT current_user' => 'kept, app' ]
+	},
+	'RESET ALL keeps the role (Multigres 729, PgDog 1341)' =>
+	  { before => [ "SET ROLE reader; SET work_mem = '9MB'", 'RESET ALL' ], after => [ 'SELECT current_user; SHOW work_mem' => 'reader, 4MB' ] },
+	'a setting from a cached function' => {
+		before => [ 'PREPARE p AS SELECT enter($1)', map { "EXECUTE p ('$_')" } 1 .. 8 ],
+		after => [ 'SHOW app.tenant' => 8 ]
+	});
+
+# ---------------------------------------------------------------- early logins
+
+{
+	my @sessions = $cluster->sessions([ 1, 3 ], 'an early login' => { login => { application_name => 'early' }, @lives });
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	$cluster->wait_for('an early login', sub { $cluster->query(2, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") });
+	$caller->cancel;
+	outcome($caller);
+	ok($cluster->wait_for_sessions(2, "usename = 'app'", 0), 'a withdrawn transfer leaves no backend on the successor');
+	check('after a withdrawn transfer', @sessions);
+}
+
+{
+	my @sessions = $cluster->sessions([ 1, 3 ], 'NOLOGIN' => { login => { user => 'barred' }, after => [ 'SELECT 1' => qr/^ended .*not permitted/ ] });
+	my $caller = PaxosKV::Wire->new($cluster->node(1));
+	my @defaults = (login => { user => 'tenant' }, after => [ 'SHOW app.tenant; SHOW work_mem' => 'new, 4MB' ]);
+	my $replay = $cluster->worker_pid(2, 'replay');
+	kill 'STOP', $replay;
+	eval {
+		$cluster->query(1, "ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant RESET work_mem");
+		push @sessions, $cluster->sessions([ 1, 2 ], "the role's defaults" => {@defaults});
+		$cluster->query(1, q{
+			ALTER ROLE renamed RENAME TO former; CREATE ROLE renamed LOGIN IN ROLE apps; ALTER ROLE demoted NOSUPERUSER; ALTER ROLE barred NOLOGIN});
+		push @sessions, $cluster->sessions(
+			[1],
+			"a superuser's former name" => { login => { user => 'renamed' }, after => [ 'SELECT current_user; SHOW is_superuser' => 'renamed, off' ] },
+			'a former superuser' => { login => { user => 'demoted' }, after => [ 'SET SESSION AUTHORIZATION former' => '42501' ] });
+		$caller->send(query('SELECT paxos_transfer_primary(2) > 0'));
+		# On a busy machine, an early login can time out, and the checks then pass without it.
+		my $until = time + 5;
+		my $logins = "SELECT count(*) FROM pg_stat_activity WHERE usename IN ('renamed', 'demoted', 'tenant')";
+		$cluster->wait_for('the early logins', sub { $cluster->query(2, $logins) == 4 || time > $until });
+	} or fail($@);
+	kill 'CONT', $replay;
+	is(outcome($caller), 't', 'a transfer to a node that lags');
+	check('after a login there', @sessions);
+}
+
+# ---------------------------------------------------------------- switchovers
+
+{
+	my @sessions = $cluster->sessions($all, @reported);
+	my @stuck = $cluster->sessions([2], 'half a Flush' => { held => "H\0", after => [ "\0\0\4" . query('SELECT 1') => 1 ] });
+	send_all('held', @stuck);
+	$cluster->transfer($_) for 3, 2, 1;
+	check('after three switchovers in a row', @sessions, @stuck);
+}
+
+# ---------------------------------------------------------------- two crashes
+
+{
+	my @sessions = $cluster->sessions(
+		[ 2, 3 ], @reported,
+		'a function that writes' => { chosen => 'SELECT WHERE add(<#>) < 0', answer => 'SELECT 0', rows => 1 },
+		'CALL' => { chosen => 'CALL put(<#>)', answer => '<#>', @lives, rows => 1 },
+		'MERGE' => { chosen => 'MERGE INTO t USING (SELECT) s ON false WHEN NOT MATCHED THEN INSERT VALUES (<#>)', answer => 'MERGE 1', rows => 1 },
+		'an empty transaction' => { before => ['BEGIN'], after => [ $insert => '40001', ROLLBACK => 'ROLLBACK' ], rows => 0 },
+		'a setting of a chained commit' => { before => [ "BEGIN; SELECT enter('a')", 'COMMIT AND CHAIN' ], answer => qr/^ended .*state may have changed/ },
+		'a chain does not lose its isolation level' => {
+			before => ['BEGIN ISOLATION LEVEL SERIALIZABLE'],
+			after => [ 'ROLLBACK AND CHAIN; SHOW transaction_isolation' => qr/^ended 57P01: .*isolation level/ ]
+		});
+	my @twice = $cluster->sessions(
+		[ 2, 3 ],
+		'a request is resent only once' => { stalled => "$insert RETURNING stall(1), stall(2), stall(3)", answer => qr/^ended .*Two primaries/, rows => 0 },
+		'a transaction stays lost' => { before => [ "SET a.b = 'c'", "BEGIN; $insert" ], after => [ COMMIT => '40001', 'SHOW a.b' => 'c' ], rows => 0 });
+	$cluster->crash(1, @sessions, @twice);
+	check('after a crash', @sessions);
+	my $primary = ask($sessions[0], 'SHOW paxoskv.node_id');
+	$cluster->start(1);
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", 2);
+	$cluster->pause($primary);
+	$cluster->kill($primary);
+	check('after two crashes', grep { $_->{id} != $primary } @twice, @sessions[ 0 .. @reported - 1 ]);
+}
+
+unlike(slurp_file($cluster->node($_)->logfile), qr/TRAP: |terminated by signal (?!9)/, "node $_ has not crashed") for @$all;
+
+done_testing();
