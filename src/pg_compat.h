@@ -77,6 +77,9 @@
 #define compat_has_login_triggers() false
 #endif
 
+/* Whether the settings that are not at their defaults are linked through nondef_link. */
+#define COMPAT_LISTS_CHANGED_SETTINGS (PG_VERSION_NUM >= 160000)
+
 /* A wait event set that lives as long as the process. */
 #if PG_VERSION_NUM >= 170000
 #define compat_create_wait_event_set(n) CreateWaitEventSet(NULL, (n))

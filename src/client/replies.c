@@ -20,6 +20,7 @@ static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
 static ReplyGate tracker_gate = NULL;
 static void (*tracker_after_ready)(void) = NULL;
+static void (*tracker_after_flush)(void) = NULL;
 
 static int put_message(char type, const char *body, size_t length)
 {
@@ -38,6 +39,15 @@ static int put_message(char type, const char *body, size_t length)
 		reply_listener(type);
 	if (type == REPLY_READY_FOR_QUERY && tracker_after_ready != NULL)
 		tracker_after_ready();
+	return result;
+}
+
+static int flush(void)
+{
+	int result = next_methods->flush();
+
+	if (result == 0)
+		tracker_after_flush();
 	return result;
 }
 
@@ -69,11 +79,13 @@ void replies_set_gate(ReplyGate gate)
 	install();
 }
 
-void replies_set_tracker(ReplyGate gate, void (*after_ready)(void))
+void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void))
 {
 	tracker_gate = gate;
 	tracker_after_ready = after_ready;
+	tracker_after_flush = after_flush;
 	install();
+	methods.flush = flush;
 }
 
 const char *reply_field(const char *body, char type)

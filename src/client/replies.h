@@ -29,8 +29,8 @@ typedef bool (*ReplyGate)(char type, const char *body, size_t length);
 extern void replies_set_filter(ReplyFilter filter);
 extern void replies_set_listener(ReplyListener listener);
 extern void replies_set_gate(ReplyGate gate);
-/* For a session that can move: a second gate after that one, and a function that is called last after each ReadyForQuery. */
-extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void));
+/* For a session that can move: a second gate after that one, and what is called last after each ReadyForQuery and flush. */
+extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void));
 /* Sends a message that none of them sees. */
 extern void replies_send(char type, const char *body, size_t length);
 

@@ -221,6 +221,18 @@ static void take_ready(struct conversation *talk)
 	talk->up.start = talk->up.scanned;
 }
 
+/* If the client has gone on meanwhile, its request counts as partly answered until it ends. */
+static void take_own_sync(struct conversation *talk)
+{
+	struct followed_request *request = &talk->request;
+
+	request->is_forwarded = request->has_reply;
+	if (request->is_complete || request->answers != request->questions || !is_at_boundary(&talk->up.frame))
+		return;
+	request->is_complete = request->has_reply = true;
+	take_ready(talk);
+}
+
 static void take_error(struct conversation *talk)
 {
 	struct followed_request *request = &talk->request;
@@ -291,6 +303,8 @@ static void end_report(struct conversation *talk, const char *report, size_t len
 		strcpy(talk->backend.lost_sqlstate, report + 1);
 		talk->backend.holds_reply = true;
 	}
+	else if (report[0] == REPORT_SYNCED)
+		take_own_sync(talk);
 	else if (report[0] == REPORT_PARKED)
 	{
 		talk->backend.is_parked = true;

@@ -19,8 +19,10 @@ enum report_kind
 {
 	REPORT_TCP_SETTINGS = 'k',
 	REPORT_TRANSFER = 'w', /* it is time to log in at the successor */
-	REPORT_RECORD = 's',   /* a part of the session's state */
-	REPORT_STATUS = 't',   /* a struct session_status */
+	REPORT_SYNCED =
+		'z', /* the backend has ended a request that only prepared statements, without a Sync from the client */
+	REPORT_RECORD = 's', /* a part of the session's state */
+	REPORT_STATUS = 't', /* a struct session_status */
 	REPORT_COMMIT =
 		'c', /* the request's last commit is about to be submitted; has the command tag, if one is still to come */
 	REPORT_LOST = 'l',  /* the backend is exiting because its term or its server ends; has the SQLSTATE */

@@ -187,11 +187,34 @@ static int count_columns(const CachedPlanSource *source)
 	return source->resultDesc != NULL ? source->resultDesc->natts : 0;
 }
 
-/* A client is told the base types of the columns. */
+void prepared_note_parameters(const char *bytes)
+{
+	uint16 n;
+
+	memcpy(&n, bytes, sizeof(n));
+	for (int i = 0; i < pg_ntoh16(n); i++)
+	{
+		Oid type;
+
+		memcpy(&type, bytes + sizeof(n) + i * sizeof(type), sizeof(type));
+		note_seen_type(pg_ntoh32(type));
+	}
+}
+
+/* The server tells us only the text of a Parse message.  Unless it has converted that, the rest of the message still surrounds it. */
+static bool is_text_in_message(void)
+{
+	return pg_get_client_encoding() == GetDatabaseEncoding();
+}
+
+/* A client does not learn an inferred parameter type unless it asks.  Of the columns, it is told the base types. */
 static void note_seen_types(const CachedPlanSource *source)
 {
-	for (int i = 0; i < source->num_params; i++)
-		note_seen_type(source->param_types[i]);
+	if (is_text_in_message())
+		prepared_note_parameters(debug_query_string + strlen(debug_query_string) + 1);
+	else
+		for (int i = 0; i < source->num_params; i++)
+			note_seen_type(source->param_types[i]);
 	for (int i = 0; i < count_columns(source); i++)
 		if (TupleDescAttr(source->resultDesc, i)->atttypid >= FirstGenbkiObjectId)
 			note_seen_type(getBaseType(TupleDescAttr(source->resultDesc, i)->atttypid));
@@ -278,13 +301,10 @@ void prepared_note_named(const char *name)
 	(void) add_statement(FetchPreparedStatement(name, true)->plansource, name, true, next_key++);
 }
 
-/*
- * The server tells us only the text of a Parse message.  Unless it has converted that, the text is still in the message, right after the
- * name, so the search ends at the message's first byte at the latest.  Otherwise this returns "".
- */
+/* The text follows the name, so the search ends at the message's first byte at the latest.  Returns "" if the message is out of reach. */
 static const char *name_in_message(const CachedPlanSource *source)
 {
-	if (pg_get_client_encoding() != GetDatabaseEncoding())
+	if (!is_text_in_message())
 		return "";
 	for (const char *name = debug_query_string - 2; *name != '\0'; name--)
 	{
@@ -379,7 +399,11 @@ static void report_unnamed(RecordSink sink)
 	pq_sendstring(record, source->query_string);
 	pq_sendint16(record, source->num_params);
 	for (int i = 0; i < source->num_params; i++)
-		pq_sendint32(record, source->param_types[i]);
+	{
+		Oid type = source->param_types[i];
+
+		pq_sendint32(record, is_common_type(type) || list_member_oid(seen.oids, type) ? type : InvalidOid);
+	}
 	sink(RECORD_UNNAMED, record->data, record->len);
 	unnamed.is_reported = true;
 }

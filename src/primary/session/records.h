@@ -15,6 +15,7 @@
 #define RECORD_TYPES 2
 #define RECORD_UNNAMED                                                                                       \
 	3 /* a hash of the result types, and then the body of a Parse message for the relay to send */
+#define RECORD_ORIGINS 4
 #define RECORD_FIRST_STATEMENT 16
 
 #define UNNAMED_HASH_BYTES 8
@@ -45,6 +46,8 @@ extern void prepared_begin_tracking(void);
 extern void prepared_note_parse(void);
 extern void prepared_note_bind(void);
 extern void prepared_note_named(const char *name);
+/* Takes the number and types of parameters, as a ParameterDescription or Parse has them. */
+extern void prepared_note_parameters(const char *bytes);
 /* At the end of a request, or just before its last commit.  Returns an enum session_pin. */
 extern int prepared_settle(bool is_idle);
 /* Whether the client is expected to bind the unnamed statement in a later request. */
@@ -56,6 +59,13 @@ extern void prepared_restore(uint64 key, StringInfo record, bool is_reported);
 /* The relay has sent the unnamed statement, if there is one. */
 extern void prepared_end_restore(void);
 extern void prepared_drop_all(void);
+
+/* ---- origins.c */
+
+/* A ReplyGate for RowDescription. */
+extern bool origins_check_description(const char *body, size_t length);
+extern void origins_report(RecordSink sink);
+extern void origins_restore(StringInfo saved);
 
 /* ---- pins.c */
 

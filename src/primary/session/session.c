@@ -34,6 +34,15 @@
 #define LINGERS_MAX 3
 /* A session that has not called them after this many commits is not expected to. */
 #define COMMITS_TO_LEARN 2
+#define OWN_SYNC_MS 250
+
+typedef enum RequestProgress
+{
+	PROGRESS_NONE,     /* nothing has been answered since an idle point */
+	PROGRESS_PREPARES, /* only Parse, Describe and Close have */
+	PROGRESS_OWN_SYNC, /* see after_flush() */
+	PROGRESS_RUNS
+} RequestProgress;
 
 static struct
 {
@@ -42,7 +51,7 @@ static struct
 	int greetings; /* how many ReadyForQuery messages are still part of the login */
 	bool is_silent;
 	bool is_resuming;
-	bool has_moved;
+	RequestProgress progress;
 	bool must_announce;
 	bool is_idle;
 	bool is_doomed;   /* its transaction stands in for one that was lost (M43) */
@@ -146,7 +155,10 @@ static void settle(bool is_idle)
 	if (pin == PIN_NONE || (pin == PIN_UNREPORTED && statement_pin != PIN_NONE))
 		pin = session.has_large_settings ? PIN_SIZE : statement_pin;
 	if (reports && pin == PIN_NONE)
+	{
 		prepared_report(send_record);
+		origins_report(send_record);
+	}
 	session_status.pin = (uint8) pin;
 	RESUME_CANCEL_INTERRUPTS();
 }
@@ -193,12 +205,14 @@ static bool before_ready(char transaction_status)
 {
 	PrimaryBackend *own = primary_own_backend();
 	bool is_sent = !session.is_silent;
+	bool is_own = session.progress == PROGRESS_OWN_SYNC;
 
 	if (session.greetings == 1 && session.is_resuming)
 		prepared_end_restore();
 	if (session.greetings > 0)
 		session_begin_counting(session.ticket);
 	session.is_idle = transaction_status == 'I';
+	session.progress = session.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
 	session.is_doomed &= !session.is_idle;
 	settle(session.is_idle);
 	pg_atomic_write_u32(&own->pin, session_status.pin);
@@ -220,6 +234,12 @@ static bool before_ready(char transaction_status)
 	{
 		session.greetings--;
 		return is_sent;
+	}
+	if (is_own)
+	{
+		if (is_relayed())
+			send_report(REPORT_SYNCED, "", 0);
+		return false;
 	}
 	/* Pools take any input on an idle connection for a sign that it is broken, so this waits for the first reply. */
 	if (session.must_announce)
@@ -275,7 +295,6 @@ static bool before_fatal_error(const char *body, const char *sqlstate)
 						 "Reconnect to any node.");
 }
 
-#define LOST_MESSAGE "transaction was rolled back because the primary has changed"
 #define LOST_DETAIL "None of its changes to replicated tables were committed."
 #define LOST_HINT "Retry the transaction."
 
@@ -288,30 +307,18 @@ static bool before_error(const char *body)
 		return before_fatal_error(body, sqlstate);
 	if (!session.is_doomed || strcmp(sqlstate, "25P02") == 0)
 		return true;
-	return replace_error(body, "40001", LOST_MESSAGE, LOST_DETAIL, LOST_HINT);
-}
-
-/* Tables have different OIDs on each node, so a driver's cache could name the wrong one. */
-static bool send_without_tables(const char *body, size_t length)
-{
-	const size_t origin_bytes = 6;
-	const size_t column_bytes = 18;
-	char *copy = memcpy(palloc(length), body, length);
-
-	for (char *column = copy + 2; column < copy + length; column += column_bytes)
-	{
-		column += strlen(column) + 1;
-		memset(column, 0, origin_bytes);
-	}
-	replies_send('T', copy, length);
-	pfree(copy);
-	return false;
+	return replace_error(body, "40001", "transaction was rolled back because the primary has changed",
+						 LOST_DETAIL, LOST_HINT);
 }
 
 static bool before_reply(char type, const char *body, size_t length)
 {
 	if (!session.is_tracked)
 		return true;
+	if (session.progress <= PROGRESS_PREPARES)
+		session.progress = type == '1' || type == '3' || type == 't' || type == 'T' || type == 'n'
+							   ? PROGRESS_PREPARES
+							   : PROGRESS_RUNS;
 	switch (type)
 	{
 		case '1':
@@ -322,7 +329,10 @@ static bool before_reply(char type, const char *body, size_t length)
 			break;
 
 		case 'T':
-			return !session.has_moved || send_without_tables(body, length);
+			return origins_check_description(body, length);
+		case 't':
+			prepared_note_parameters(body);
+			break;
 		case 'N': /* A server that is crashing says so in a warning. */
 			if (is_relayed() && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
 			{
@@ -345,6 +355,26 @@ static bool before_reply(char type, const char *body, size_t length)
 	return !session.is_silent;
 }
 
+/*
+ * Some drivers prepare a statement with Flush instead of Sync, and may then stay silent for hours, inside an implicit transaction.  That
+ * has only taken locks, so the session ends it with a Sync of its own, whose ReadyForQuery the client does not get.
+ */
+static void after_flush(void)
+{
+	uint64 deadline;
+	bool has_input = false;
+
+	if (session.progress != PROGRESS_PREPARES || debug_query_string != NULL)
+		return;
+	session.progress = PROGRESS_RUNS; /* waiting flushes too */
+	deadline = clock_ms() + OWN_SYNC_MS;
+	while (!has_input && request_time_left(deadline) > 0)
+		has_input = replies_wait_for_client(request_time_left(deadline));
+	session.progress = has_input ? PROGRESS_PREPARES : PROGRESS_OWN_SYNC;
+	if (!has_input)
+		replies_unread("S\0\0\0\4", 5);
+}
+
 void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
@@ -357,7 +387,7 @@ void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))
 	session.settings = makeStringInfo();
 	MemoryContextSwitchTo(context);
 	prepared_begin_tracking();
-	replies_set_tracker(before_reply, after_ready);
+	replies_set_tracker(before_reply, after_ready, after_flush);
 }
 
 /* ---------------------------------------------------------------- statements */
@@ -384,8 +414,9 @@ static void refuse_in_lost_transaction(const Node *utility)
 			return;
 		UserAbortTransactionBlock(false); /* a failed COMMIT must end the block */
 	}
-	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg(LOST_MESSAGE), errdetail(LOST_DETAIL),
-					errhint(LOST_HINT)));
+	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					errmsg("transaction was rolled back because the primary has changed"),
+					errdetail(LOST_DETAIL), errhint(LOST_HINT)));
 }
 
 void session_check_statement(const Node *utility)
@@ -615,6 +646,7 @@ void session_depart(RecordSink sink)
 	QueryCancelPending |= session.is_canceled;
 	sink(RECORD_SETTINGS, settings->data, settings->len);
 	prepared_report(sink);
+	origins_report(sink);
 	prepared_drop_all();
 	/* M19: the next primary may issue the numbers that are cached here. */
 	ResetSequenceCaches();
@@ -637,7 +669,9 @@ static void restore_records(StringInfo state)
 		StringInfoData record = {.len = (int) pq_getmsgint(state, 4)};
 
 		record.data = unconstify(char *, pq_getmsgbytes(state, record.len));
-		if (key != RECORD_SETTINGS)
+		if (key == RECORD_ORIGINS)
+			origins_restore(&record);
+		else if (key != RECORD_SETTINGS)
 			prepared_restore(key, &record, is_relayed());
 		else
 		{
@@ -685,7 +719,8 @@ void session_resume(StringInfo state)
 	session.is_canceled = (flags & RESUME_CANCELED) != 0;
 	session.is_doomed = (flags & RESUME_IN_TRANSACTION) != 0;
 	session.is_idle = !session.is_doomed;
-	session.has_moved = session.must_announce = session.may_have_new_settings = true;
+	session.progress = session.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
+	session.must_announce = session.may_have_new_settings = true;
 	session.is_silent = session.may_ask_for_sequence = false;
 	if (session.is_doomed)
 	{

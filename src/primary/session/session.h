@@ -5,6 +5,7 @@
  *	 effects.c	 lets the relay find out from the log what an unanswered request has done
  *	 pins.c		 finds state that cannot move
  *	 variables.c saves and restores the settings
+ *	 origins.c	 remembers which OIDs of tables the client has seen
  *	 prepared.c	 saves and restores the prepared statements
  *
  * All but the first function do nothing in other sessions.

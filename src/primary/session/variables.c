@@ -69,7 +69,7 @@ static void save(struct config_generic *setting, StringInfo record)
 	record_add_text(record, value);
 }
 
-#if PG_VERSION_NUM >= 160000
+#if COMPAT_LISTS_CHANGED_SETTINGS
 /* The head of the server's list of changed settings is the only node that belongs to none of them. */
 static dlist_node *find_list_of_changed(void)
 {

@@ -74,6 +74,7 @@ sub await
 		$self->{parameters}{ unpack 'Z*', $body } = (unpack 'Z* Z*', $body)[1] if $type eq 'S';
 		push @{ $answer{tags} }, unpack 'Z*', $body if $type eq 'C';
 		$answer{notices}++ if $type eq 'N';
+		$answer{table} = (unpack 'x2 Z* N', $body)[1] if $type eq 'T';
 		@$self{qw(pid key)} = (unpack('N', $body), $body) if $type eq 'K';
 		push @{ $answer{values} }, unpack 'x2 N/a', $body if $type eq 'D';
 		next if $type ne 'E';

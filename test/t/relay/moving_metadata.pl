@@ -1,0 +1,52 @@
+# What drivers learn about statements and tables stays valid when their session moves (M38, M40).
+
+use strict;
+use warnings;
+
+use PaxosKV::Moving qw(ask check);
+use PaxosKV::Wire qw(message parse prepared query sync);
+use Test::More;
+
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\n");
+
+sub oid_on { return $cluster->query($_[0], "SELECT '$_[1]'::regclass::oid"); }
+
+# Returns the OID that the node has just used up.
+sub take_oid { return $cluster->query($_[0], 'BEGIN; SET paxoskv.new_objects = local; SELECT lo_create(0); ROLLBACK'); }
+
+# Table b gets the OID on node 2 that table a has on node 1.
+take_oid(1) for 1 .. 30;
+$cluster->change('CREATE TABLE a (n int); GRANT ALL ON a TO app');
+my $oid = oid_on(1, 'a');
+1 while take_oid(2) < $oid - 1;
+$cluster->change('CREATE TABLE b (n int); GRANT ALL ON b TO app');
+is(oid_on(2, 'b'), $oid, 'two tables have one OID');
+
+my @readers = map { $cluster->wire($_) } 1 .. 3;
+$_->ask(query('TABLE a')) for @readers;
+
+# This is what asyncpg's prepare() sends.
+my @preparers = map { $cluster->wire($_) } 1 .. 3;
+$_->send(parse('p', 'SELECT 7'), message('D', "Sp\0"), message('H', '')), $_->await('T') for @preparers;
+
+my @sessions = $cluster->sessions(
+	[ 1, 2, 3 ],
+	'an inferred composite parameter' => {
+		before => [ parse('p', 'SELECT ($1::b).n') . sync() ],
+		after => [ message('B', pack 'Z* Z* n2 N/a n', '', 'p', 0, 1, '(5)', 0) . PaxosKV::Wire::execute() . sync() => 5 ]
+	},
+	'a composite parameter that was described' =>
+	  { before => [ parse('p', 'SELECT ($1::b).n') . message('D', "Sp\0") . sync() ], answer => qr/^ended 57P01: .*composite/ });
+
+$cluster->transfer(2);
+check('after a switchover', @sessions);
+is(ask($_, prepared('p') . sync()), 7, 'a statement that was prepared without a Sync') for @preparers;
+for my $reader (@readers)
+{
+	is($reader->ask(query('TABLE a'))->{table}, oid_on(2, 'a'), 'a result names its table');
+	is($reader->ask(query('TABLE b'))->{table}, 0, '... unless the client knows that OID as another');
+}
+$cluster->transfer(1);
+is($_->ask(query('TABLE a'))->{table}, $oid, 'back on the first node, the OID has its old meaning') for @readers;
+
+done_testing();
