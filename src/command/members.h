@@ -154,6 +154,7 @@ struct plan_view
 	bool outdated;
 	/* G6: the member that was silent for so long that an empty server may have its place; 0: none */
 	uint32_t replace;
+	bool needs_primary;  /* M34: primary mode is in use */
 	uint32_t primary_id; /* M34: the holder of the term; 0: none */
 	uint32_t preferred;  /* G8: the voter whose turn it is to take over; 0: none */
 };

@@ -297,13 +297,13 @@ static bool is_live_voter(const struct plan_view *view, uint32_t node_id)
 }
 
 /*
- * M34: an unwanted primary releases its term when a voter that stays could take over.  Until then, the voters that are to go may have
- * the only usable copies.
+ * M34: an unwanted primary releases its term when a voter that stays could take over.  Until such a voter has the term, those that
+ * are to go may have the only usable copies.
  */
 static bool awaits_primary(const struct plan_view *view, uint32_t node_id)
 {
-	return is_live_voter(view, node_id) && is_live_voter(view, view->primary_id) &&
-		   !is_wanted_voter(view, view->primary_id);
+	return view->needs_primary && is_live_voter(view, node_id) &&
+		   !(is_live_voter(view, view->primary_id) && is_wanted_voter(view, view->primary_id));
 }
 
 /* G4, G5: whether it may go before others vote.  For one that never comes no good node goes, however long that takes. */

@@ -212,6 +212,7 @@ static void look(ConsensusWorker *consensus)
 {
 	struct Membership *own = consensus->members;
 	struct plan_view *view = &own->view;
+	TermView term = primary_read_view();
 
 	if (!is_leader(consensus))
 		own->leads_since_ms = 0;
@@ -221,7 +222,8 @@ static void look(ConsensusWorker *consensus)
 	view->declared = &consensus->declared;
 	view->leader_id = consensus->status.leader_id;
 	view->chosen = consensus->status.chosen;
-	view->primary_id = primary_read_view().primary_id;
+	view->needs_primary = term.term != 0;
+	view->primary_id = term.primary_id;
 	view->n_servers = 0;
 	for (uint32 i = 0; i < consensus->config.n_members; i++)
 		add_member(consensus, view, i);
@@ -379,7 +381,7 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 					sizeof(wait->text));
 			break;
 		case WAIT_PRIMARY:
-			strlcpy(wait->text, "another node to take over as the primary", sizeof(wait->text));
+			strlcpy(wait->text, "a remaining voter to take over as the primary", sizeof(wait->text));
 			break;
 		case WAIT_UPGRADE:
 			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u",

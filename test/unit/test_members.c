@@ -94,6 +94,44 @@ static void test_steps(void)
 	is_text(step(), "2x 4 led by 4", "and then the other one can go");
 }
 
+static void begin_with_primary(uint32_t primary_id)
+{
+	begin(5);
+	view.patient = false;
+	view.needs_primary = true;
+	view.primary_id = primary_id;
+	declare(2, false);
+}
+
+static void test_primary(void)
+{
+	begin_with_primary(2);
+	declared.options[declared.n_options++] = (struct node_options){.node_id = 3, .replica = true};
+	is_text(step(), "nothing", "no live voter loses its vote while the primary is to leave");
+	ok(plan_wait(&view, 2) == WAIT_PRIMARY && plan_wait(&view, 3) == WAIT_PRIMARY, "which is reported");
+	view.primary_id = 3;
+	is_text(step(), "nothing", "nor while it is to become a replica");
+	view.primary_id = 0;
+	is_text(step(), "nothing", "nor while the term is vacant");
+	view.primary_id = 5;
+	view.servers[4].live = false;
+	is_text(step(), "nothing", "nor while the primary is down");
+	view.servers[4].live = true;
+	is_text(step(), "1 2x 3l 4 5 led by 1", "they go once a voter that stays is the primary");
+
+	begin_with_primary(2);
+	strcpy(declare(2, false)->force, "stuck");
+	is_text(step(), "1 2x 3 4 5 led by 1", "the primary can be removed by force");
+
+	begin_with_primary(2);
+	view.servers[1].live = false;
+	is_text(step(), "1 2x 3 4 5 led by 1", "a dead one needs no force");
+
+	begin_with_primary(0);
+	config.members[4].learner = true;
+	is_text(step(), "1 2 3 4 5 led by 1", "a possible successor gets its vote without a primary");
+}
+
 /* "node 3 leaves: " has 15 bytes, and a euro sign has three. */
 static void test_long_reason(void)
 {
@@ -405,6 +443,7 @@ int main(void)
 {
 	test_rows();
 	test_steps();
+	test_primary();
 	test_long_reason();
 	test_replacing();
 	test_removed_before_it_joined();
