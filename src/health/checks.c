@@ -231,6 +231,15 @@ static void check_primary(Checker *checker)
 								   psprintf("The primary, node %u, is not serving. %s", id, why), remedy});
 }
 
+/* The database's settings are replicated, so this node's stand for the primary's. */
+static void check_database(Checker *checker)
+{
+	if (evidence_database_is_read_only())
+		report(checker, UNAVAILABLE, "Sessions in this database are read-only by default.",
+			   "On the primary, run ALTER DATABASE ... RESET default_transaction_read_only in a READ WRITE "
+			   "transaction, or turn that setting off for the roles that write.");
+}
+
 static bool has_fact(uint32 node_id, NodeFact fact, const char *value)
 {
 	const char *published = term_node_fact(node_id, fact);
@@ -426,6 +435,7 @@ static const struct
 } checks[] = {
 	{"service", check_service, ONCE, ALWAYS},
 	{"primary", check_primary, ONCE, IN_PRIMARY_MODE},
+	{"database", check_database, ONCE, IN_PRIMARY_MODE},
 	{"node", check_member, EACH_MEMBER, ALWAYS},
 	{"node", check_vitals, EACH_LIVE_MEMBER, IF_CURRENT},
 	{"quorum", check_quorum, ONCE, IF_CURRENT},

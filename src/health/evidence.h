@@ -38,5 +38,7 @@ typedef struct Evidence
 extern Evidence *evidence_gather(void);
 /* Returns what the node has last reported, without asking it. */
 extern uint32 evidence_last_vitals(uint32 node_id);
+/* Whether ALTER DATABASE has made sessions read-only, and no ordinary role overrides that.  False if the catalog is locked. */
+extern bool evidence_database_is_read_only(void);
 
 #endif /* PAXOSKV_HEALTH_EVIDENCE_H */

@@ -12,6 +12,7 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/procarray.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
@@ -72,6 +73,8 @@ void prober_admit(Port *port)
 
 	if (role == NULL || !role->rolcanlogin)
 		confirm_login();
+	/* A probe that hung on a locked catalog would keep its connection slot, and its silence could cause a failover. */
+	SetConfigOption("lock_timeout", psprintf("%d", ATTEMPT_MIN_MS / 2), PGC_USERSET, PGC_S_OVERRIDE);
 	RegisterXactCallback(finish_login, NULL);
 	port->cmdline_options = NULL;
 	port->guc_options = NIL;

@@ -25,4 +25,20 @@ for my $case (
 	comes_to_be_healthy($cluster, $witness);
 }
 
+my $admin = $cluster->patient_client($primary);
+$admin->ask("ALTER DATABASE $database SET default_transaction_read_only = yes");
+comes_to_report($cluster, $witness, 'unavailable database .*read-only', 'a database that is read-only by default');
+$admin->ask('ALTER ROLE app SET default_transaction_read_only = off');
+comes_to_be_healthy($cluster, $witness, '... unless a role is exempt');
+$admin->ask($_) for "ALTER DATABASE $database RESET default_transaction_read_only", 'ALTER ROLE app RESET default_transaction_read_only';
+comes_to_be_healthy($cluster, $witness);
+
+# VACUUM FULL takes such a lock.
+$admin->ask($_) for 'BEGIN', 'LOCK pg_db_role_setting';
+$cluster->node($_)->reload for $secondary, $witness;
+comes_to_report($cluster, $witness, "unavailable $witness relay .* to node $primary.*lock timeout", 'a locked catalog that blocks logins');
+$admin->ask('COMMIT');
+comes_to_be_healthy($cluster, $witness);
+is($cluster->primary, $primary, '... causes no failover');
+
 done_testing();
