@@ -9,7 +9,7 @@
 #define SUCCESSOR_GRACE_MS 1000
 /* After a timeout, the leader gets a head start: as the primary it saves a network hop. */
 #define FOLLOWER_DELAY_MS 100
-/* Nodes of higher preference get a longer one, which saves a second change of the primary. */
+/* Nodes of higher preference get a longer one, which saves a second change of the primary.  So do older ones (M44). */
 #define OUTRANKED_DELAY_MS 400
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */
@@ -58,11 +58,26 @@ uint64_t term_last_heard_ms(const struct term_keeper *keeper, const struct term_
 	return lease->heard_ms > keeper->changed_ms ? lease->heard_ms : keeper->changed_ms;
 }
 
+bool term_is_too_new(struct term_majors majors)
+{
+	return 2 * majors.n_older >= majors.n_voters;
+}
+
+/* M44: time without a quorum does not count, because the older nodes could not have claimed the term then. */
+static bool must_wait_for_older_nodes(const struct term_keeper *keeper, const struct term_lease *lease,
+									  const struct term_facts *facts)
+{
+	uint64_t wait_ms = TERM_TOO_NEW_TIMEOUTS * (uint64_t) facts->keys.timeout_ms;
+
+	return term_is_too_new(facts->majors) && (facts->now_ms < term_last_heard_ms(keeper, lease) + wait_ms ||
+											  facts->now_ms < keeper->no_quorum_ms + wait_ms);
+}
+
 static bool should_claim(const struct term_keeper *keeper, const struct term_lease *lease,
 						 const struct term_facts *facts)
 {
 	const struct term_keys *keys = &facts->keys;
-	uint64_t rank_delay_ms = facts->is_outranked ? OUTRANKED_DELAY_MS : 0;
+	uint64_t rank_delay_ms = facts->is_outranked || facts->majors.has_older_rival ? OUTRANKED_DELAY_MS : 0;
 	uint64_t grace_ms = keys->timeout_ms / 2 > SUCCESSOR_GRACE_MS ? keys->timeout_ms / 2 : SUCCESSOR_GRACE_MS;
 
 	if (facts->needs_copy || facts->is_leaving || facts->has_backlog || !facts->replay_runs ||
@@ -70,6 +85,8 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 		return false;
 	if (keys->term == 0)
 		return facts->wants_first_term;
+	if (must_wait_for_older_nodes(keeper, lease, facts))
+		return false;
 	/* It is still better than no primary: it can serve reads, or delete rows to make room. */
 	if (facts->is_unfit)
 		rank_delay_ms += keys->timeout_ms;
@@ -121,6 +138,8 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 	if (facts->keys.term != keeper->keys.term || facts->keys.alive != keeper->keys.alive ||
 		keeper->changed_ms == 0)
 		keeper->changed_ms = lease->progress_ms = facts->now_ms;
+	if (!facts->has_quorum)
+		keeper->no_quorum_ms = facts->now_ms;
 	keeper->keys = facts->keys;
 	if (lease->term == 0)
 		return should_claim(keeper, lease, facts) ? TERM_CLAIM : TERM_WAIT;

@@ -18,6 +18,8 @@
 
 /* A primary that has applied no renewal for this many timeouts gives up. */
 #define TERM_STALL_TIMEOUTS 10
+/* M44: a node that is too new claims the term anyway if the others have not for this many timeouts. */
+#define TERM_TOO_NEW_TIMEOUTS 10
 
 /* ---------------------------------------------------------------- the lease */
 
@@ -50,12 +52,25 @@ struct term_keys
 	uint32_t timeout_ms; /* the primary's timeout */
 };
 
+/* How the voters' major versions of PostgreSQL compare with a node's (M44). */
+struct term_majors
+{
+	uint32_t n_voters;
+	uint32_t n_older;
+	bool has_older_rival; /* an older voter other than the primary is connected */
+};
+
+/* Whether the node could write values that no majority can read.  That is assumed until the voters have been counted. */
+bool term_is_too_new(struct term_majors majors);
+
 /* The state of the keeper's node at the start of a turn. */
 struct term_facts
 {
 	struct term_keys keys;
 	uint64_t now_ms; /* read after the keys, and before the lease */
 	uint32_t node_id;
+	struct term_majors majors;
+	bool has_quorum;
 	bool is_voter;
 	bool leads;
 	bool is_outranked;   /* a connected voter other than the primary has a higher preference (G8) */
@@ -74,6 +89,7 @@ struct term_keeper
 {
 	struct term_keys keys;
 	uint64_t changed_ms;      /* when the term or its last renewal was seen to change */
+	uint64_t no_quorum_ms;    /* when this node last lacked a quorum */
 	uint64_t renewed_ms;      /* when the last renewal that was chosen had been submitted */
 	uint64_t drain_until_ms;  /* 0 unless a transfer is waiting for open transactions; if 0, admit writers */
 	uint64_t calm_ms;         /* until then, the log counts as slow */

@@ -10,6 +10,7 @@
 #include "health/health.h"
 #include "primary/relay_role.h"
 #include "primary/term/comparison.h"
+#include "primary/term/majors.h"
 #include "primary/term/succession.h"
 #include "primary/term/term.h"
 
@@ -276,6 +277,17 @@ static void check_successor(Checker *checker)
 			   "Fix the problems of the secondaries, and keep the primary running until then.");
 }
 
+static void check_version(Checker *checker)
+{
+	uint32 id = checker->node->id;
+
+	if (id == checker->evidence->view.primary_id && term_is_too_new(majors_compare(id)))
+		report(
+			checker, DEGRADED,
+			psprintf("The primary, node %u, runs a newer PostgreSQL than at least half of the voters.", id),
+			"Call paxos_transfer_primary() for an older node, or upgrade the other nodes.");
+}
+
 static void check_replay(Checker *checker)
 {
 	const NodeEvidence *node = checker->node;
@@ -441,6 +453,7 @@ static const struct
 	{"quorum", check_quorum, ONCE, IF_CURRENT},
 	{"commits", check_commits, ONCE, IF_CURRENT},
 	{"successor", check_successor, ONCE, IN_PRIMARY_MODE},
+	{"version", check_version, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"replay", check_replay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay", check_relay, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},
 	{"relay_roles", check_relay_roles, EACH_LIVE_MEMBER, IN_PRIMARY_MODE},

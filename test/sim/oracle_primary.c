@@ -5,6 +5,7 @@
  * S20: every chosen transaction finds the old versions of its rows, and every acknowledged one is chosen.
  * S21: a node's tables plus its queue equal the log through its applied index, also after a crash or a snapshot.
  * S22: no number of the sequence is stored twice.
+ * S25: a node whose major version no majority runs claims the term only after a long time without a primary.
  * L9: after healing there is a primary, commits succeed, and all nodes replay them.
  * L10: disks or keepers that merely stall do not end a term.
  * L11: pulses do not keep a term for longer than their bound.
@@ -41,6 +42,19 @@ void oracle_primary_lease(struct world *w, const struct node *n)
 	if (!w->primary->has_reloads && w->now > server->progress_at + bound)
 		world_fail(w, "L11", "n%u keeps term %u for %u ms without a renewal", n->id,
 				   (unsigned) server->lease.term, (unsigned) ((w->now - server->progress_at) / SIM_MS));
+}
+
+void oracle_primary_claims(struct world *w, const struct node *n)
+{
+	const struct server *server = server_of(w, n);
+	struct term_majors majors = server->facts.majors;
+	/* The node's clock may run fast. */
+	sim_time bound = (sim_time) (TERM_TOO_NEW_TIMEOUTS - 2) * server->keeper.keys.timeout_ms * SIM_MS;
+
+	if (majors.n_voters - majors.n_older <= majors.n_voters / 2 && w->now < server->progress_at + bound &&
+		clocks_are_sound(w))
+		world_fail(w, "S25", "n%u claims the term, and %u of %u voters are older", n->id, majors.n_older,
+				   majors.n_voters);
 }
 
 void oracle_primary_term_ends(struct world *w, const struct node *n, const char *reason)

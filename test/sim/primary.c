@@ -216,6 +216,7 @@ void primary_init(struct world *w)
 {
 	static const uint32_t mishaps[] = {0, 10, 40, 150};
 	struct primary *primary;
+	struct rng majors;
 
 	if ((w->config.themes & THEME_PRIMARY) == 0)
 		return;
@@ -225,6 +226,9 @@ void primary_init(struct world *w)
 	primary->is_calm = w->config.fault_gap_ms == 0 && !w->config.lossy && w->config.change_us == 0;
 	primary->mishaps = primary->is_calm ? 0 : mishaps[rng_below(&primary->rng, 4)];
 	primary->has_reloads = !primary->is_calm && rng_chance(&primary->rng, 250);
+	rng_seed(&majors, w->draws, 46);
+	if (rng_chance(&majors, 150))
+		primary->n_upgraded = (uint32_t) rng_between(&majors, 1, 2);
 	primary->think_us = rng_between(&primary->rng, timeout_us(w) / 5, timeout_us(w));
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 	{

@@ -4,7 +4,7 @@
  *	 primary.c			 the processes of a node, their shared memory and commands, and the theme's own faults
  *	 primary_term.c		 term keepers and pulses, on the real command/term_lease.c (M2)
  *	 primary_commit.c	 sessions, the replay queue and the replay worker (M1, M3 to M8, M19, M20)
- *	 oracle_primary.c	 S19 to S22, and L9 to L11
+ *	 oracle_primary.c	 S19 to S22, S25, and L9 to L11
  */
 #ifndef SIM_PRIMARY_H
 #define SIM_PRIMARY_H
@@ -121,10 +121,11 @@ struct primary
 {
 	struct rng rng;
 	uint32_t timeout_ms;
-	bool is_calm;      /* disks and keepers stall, and nothing else goes wrong */
-	bool has_reloads;  /* nodes change their timeout */
-	uint32_t mishaps;  /* per mille: a process hangs or pauses, or a transaction is orphaned */
-	sim_time think_us; /* of a session, at most */
+	bool is_calm;        /* disks and keepers stall, and nothing else goes wrong */
+	bool has_reloads;    /* nodes change their timeout */
+	uint32_t n_upgraded; /* the nodes up to this ID run a newer major version of PostgreSQL */
+	uint32_t mishaps;    /* per mille: a process hangs or pauses, or a transaction is orphaned */
+	sim_time think_us;   /* of a session, at most */
 	struct server servers[SIM_NODES + 1];
 	uint32_t n_transactions;
 	struct transaction transactions[SIM_PARTS];
@@ -177,6 +178,7 @@ void session_turn(struct world *w, struct node *n, enum process_kind kind);
 void replay_turn(struct world *w, struct node *n);
 
 /* oracle_primary.c */
+void oracle_primary_claims(struct world *w, const struct node *n);
 void oracle_primary_lease(struct world *w, const struct node *n);
 void oracle_primary_term_ends(struct world *w, const struct node *n, const char *reason);
 void oracle_primary_acknowledged(struct world *w, const struct transaction *transaction);

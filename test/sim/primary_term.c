@@ -146,6 +146,7 @@ static void claim(struct world *w, struct node *n, struct server *server)
 		{.row = ROW_ALIVE, .checks = true, .revision = server->keeper.keys.alive, .writes = true}};
 
 	TRACE(&w->trace, "n%u claims the term after %u", n->id, server->keeper.keys.term);
+	oracle_primary_claims(w, n);
 	submit(w, n, TERM_CLAIM, operations,
 		   (struct primary_command){.primary_id = n->node_id, .timeout_ms = next_timeout_ms(server)});
 }
@@ -202,6 +203,24 @@ static void take_result(struct world *w, struct node *n, struct server *server)
 
 /* ---------------------------------------------------------------- the keeper's turn */
 
+static struct term_majors compare_majors(const struct world *w, const struct node *n)
+{
+	struct term_majors majors = {0};
+
+	for (uint32_t i = 0; i < n->config.n_members; i++)
+	{
+		const struct paxos_member *member = &n->config.members[i];
+
+		majors.n_voters += !member->learner;
+		if (member->learner || n->node_id > w->primary->n_upgraded ||
+			member->node_id <= w->primary->n_upgraded)
+			continue;
+		majors.n_older++;
+		majors.has_older_rival |= member->node_id != server_of(w, n)->view.primary_id;
+	}
+	return majors;
+}
+
 static struct term_facts gather_facts(struct world *w, const struct node *n)
 {
 	const struct paxos_member *member = config_member_of(&n->config, n);
@@ -214,6 +233,8 @@ static struct term_facts gather_facts(struct world *w, const struct node *n)
 	return (struct term_facts){.keys = server_of(w, n)->view,
 							   .now_ms = node_clock_ms(w, n),
 							   .node_id = n->node_id,
+							   .majors = compare_majors(w, n),
+							   .has_quorum = status.quorum,
 							   .is_voter = member != NULL && !member->learner,
 							   .leads = status.leader_id == n->node_id,
 							   .is_leaving = member == NULL || member->leaving,

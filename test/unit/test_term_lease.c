@@ -28,6 +28,8 @@ static enum term_action decide(uint32_t id, uint64_t now_ms)
 		.keys = {.term = TERM, .primary_id = 1, .alive = TERM, .timeout_ms = TIMEOUT_MS},
 		.now_ms = now_ms,
 		.node_id = id,
+		.majors = {.n_voters = 2},
+		.has_quorum = true,
 		.is_voter = id != 3,
 		.leads = true,
 		.is_outranked = is_outranked,
@@ -193,6 +195,8 @@ static struct term_facts facts_of(uint32_t id)
 	return (struct term_facts){.keys = nodes[id].keeper.keys,
 							   .now_ms = START_MS + 400,
 							   .node_id = id,
+							   .majors = {.n_voters = 2},
+							   .has_quorum = true,
 							   .is_voter = true,
 							   .replay_runs = true};
 }
@@ -268,12 +272,54 @@ static void test_fitness(void)
 	ok(term_decide(&nodes[2].keeper, &nodes[2].lease, &facts) == TERM_CLAIM, "unless nobody takes it");
 }
 
+static bool claims_at(struct term_facts *facts, uint64_t ms)
+{
+	facts->now_ms = START_MS + ms;
+	return term_decide(&nodes[2].keeper, &nodes[2].lease, facts) == TERM_CLAIM;
+}
+
+/* M44 */
+static void test_majors(void)
+{
+	static const uint32_t most_older[] = {[1] = 0, [2] = 0, [3] = 1, [4] = 1, [5] = 2};
+	struct term_facts facts;
+
+	for (uint32_t n = 1; n <= 5; n++)
+		ok(!term_is_too_new((struct term_majors){.n_voters = n, .n_older = most_older[n]}) &&
+			   term_is_too_new((struct term_majors){.n_voters = n, .n_older = most_older[n] + 1}),
+		   "a majority must not be older");
+	ok(term_is_too_new((struct term_majors){0}), "a keeper that has just started assumes the worst");
+
+	start();
+	facts = facts_of(2);
+	facts.leads = true;
+	facts.majors = (struct term_majors){.n_voters = 3, .n_older = 1};
+	ok(claims_at(&facts, TIMEOUT_MS), "the last older primary is replaced without delay");
+	facts.majors.has_older_rival = true;
+	ok(!claims_at(&facts, TIMEOUT_MS + 200) && claims_at(&facts, TIMEOUT_MS + 400),
+	   "an older secondary gets a head start");
+
+	facts.majors.n_older = 2;
+	facts.keys.successor = 2;
+	for (facts.keys.primary_id = 0; facts.keys.primary_id <= 2; facts.keys.primary_id++)
+		ok(!claims_at(&facts, 10 * TIMEOUT_MS - 1),
+		   "a node that is too new claims no term, whether offered, lapsed or its own");
+	facts.keys.primary_id = 1;
+	ok(claims_at(&facts, 10 * TIMEOUT_MS), "until ten timeouts have passed");
+	facts.has_quorum = false;
+	ok(!claims_at(&facts, 20 * TIMEOUT_MS), "time without a quorum does not count");
+	facts.has_quorum = true;
+	ok(!claims_at(&facts, 30 * TIMEOUT_MS - 1) && claims_at(&facts, 30 * TIMEOUT_MS),
+	   "the wait begins again when the quorum is back");
+}
+
 int main(void)
 {
 	test_slow_log();
 	test_stall_on_slow_log();
 	test_fitness();
 	test_preference();
+	test_majors();
 	test_pulses();
 	test_late_echoes();
 	test_ends();

@@ -24,6 +24,7 @@
 #include "primary/term/comparison.h"
 #include "primary/term/drain.h"
 #include "primary/term/healing.h"
+#include "primary/term/majors.h"
 #include "primary/term/pacing.h"
 #include "primary/term/recovery.h"
 #include "primary/term/succession.h"
@@ -51,6 +52,7 @@
 typedef struct Keeper
 {
 	struct term_keeper state;
+	struct term_majors majors;
 	uint64 chores_ms;
 	uint64 watch_ms;
 	uint64 term_asked_ms;
@@ -123,6 +125,16 @@ static bool is_voter(bool *leads)
 	return votes;
 }
 
+static bool has_quorum(void)
+{
+	bool quorum;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	quorum = paxos_shared->status.quorum;
+	LWLockRelease(paxos_shared->status_lock);
+	return quorum;
+}
+
 /* Once it has lost its vote, the node could no longer release the term, and the others would wait for the timeout. */
 static bool is_leaving(void)
 {
@@ -186,6 +198,8 @@ static struct term_facts gather_facts(const Keeper *keeper, const TermView *view
 				 .alive = view->alive,
 				 .timeout_ms = view->timeout_ms},
 		.node_id = (uint32) paxoskv_node_id,
+		.majors = keeper->majors,
+		.has_quorum = has_quorum(),
 		.is_outranked = is_outranked(view->primary_id),
 		.is_leaving = is_leaving(),
 		.needs_copy = is_being_replaced(),
@@ -550,7 +564,8 @@ static void ask_for_term(Keeper *keeper)
 		return;
 	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
 		keeper->report.fitness != FIT || succession_is_unreachable((uint32) paxoskv_node_id) ||
-		!primary_worker_is_running(PRIMARY_REPLAY) || !replay_keeps_up())
+		!primary_worker_is_running(PRIMARY_REPLAY) || majors_prevent_takeover((uint32) paxoskv_node_id) ||
+		!replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
 		keeper->term_retry_ms = 0;
@@ -632,6 +647,7 @@ static void watch_nodes(Keeper *keeper)
 {
 	keeper->watch_ms = boot_clock_ms() + WATCH_MS;
 	worker_begin_transaction("watching the other nodes");
+	keeper->majors = majors_compare((uint32) paxoskv_node_id);
 	watch_successors(keeper);
 	checker_schedule();
 	healing_remember();

@@ -10,6 +10,7 @@
 #include "client/members.h"
 #include "client/request.h"
 #include "command/preference.h"
+#include "primary/term/majors.h"
 #include "primary/term/succession.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
@@ -41,6 +42,8 @@ static const char *own_obstacle(const MembersView *view, uint32 node_id)
 		return "It is not a voting member.";
 	if (!view->servers[place].live)
 		return "It is not reachable.";
+	if (majors_prevent_takeover(node_id))
+		return "Its major version of PostgreSQL is too new until a majority of the voters is upgraded.";
 	if (replay != NULL && strcmp(replay, "ok") != 0)
 		return "Its replay has stopped.";
 	if (!node_report_read(node_id, &report) || report.fitness == FIT)
