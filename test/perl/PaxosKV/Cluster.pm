@@ -116,14 +116,16 @@ SETTINGS
 	return $node;
 }
 
-# An empty server that is to join: started, with the extension, and waiting to be added.
+# An empty server that is to join: started, with the extension, and waiting to be added.  Option new_install_path of the cluster
+# selects its programs.
 sub new_server
 {
 	my ($self, $id, $settings) = @_;
 	my $join = join ',', map { "127.0.0.1:$self->{peer_port}{$_}" } $self->up_ids;
 	my $count = ++$self->{servers}{$id};
 	$self->{peer_port}{$id} = PostgreSQL::Test::Cluster::get_free_port();
-	my $node = PaxosKV::Node->new("$self->{name}_node${id}" . ($count > 1 ? "_$count" : '') . '_new');
+	my $node = PaxosKV::Node->new("$self->{name}_node${id}" . ($count > 1 ? "_$count" : '') . '_new',
+		defined $self->{new_install_path} ? (install_path => $self->{new_install_path}) : ());
 	$node->init;
 	write_lines($node->data_dir . '/pg_hba.conf', PaxosKV::Config::hba_lines());
 	$node->append_conf('postgresql.conf', $self->common_settings($id) . <<SETTINGS . $self->{conf} . ($settings // ''));

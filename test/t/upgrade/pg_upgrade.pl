@@ -7,40 +7,13 @@ use strict;
 use warnings;
 
 use PaxosKV::Cluster;
-use PaxosKV::Node;
+use PaxosKV::Majors qw(server_trees run_pg_upgrade);
 use PaxosKV::Writers;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-# A server's programs; no path: the tests' own
-my @trees = ((map { m{/(\d+)/pg$} ? { major => $1, path => $_, bin => "$_/bin" } : () } sort glob "$ENV{TESTDIR}/majors/*/pg"), {});
-@{ $trees[-1] }{qw(bin major)} = map { s/^PostgreSQL (\d+).*/$1/r } map { (run_command([ 'pg_config', $_ ]))[0] } '--bindir', '--version';
+my @trees = server_trees();
 unshift @trees, $trees[0] if @trees == 1;
-
-my ($section) = slurp_file("$ENV{TESTDIR}/docs/operating/upgrading.md") =~ /^## Upgrading PostgreSQL\n(.*?)^## /ms;
-my @documented = map { s/^ {7}//r } grep { /^ {7}/ } split /\n/, $section;
-
-# All but the new server's start.  Returns the old one, and the directory with the script that deletes it.
-sub run_pg_upgrade
-{
-	my ($cluster, $id, $from, $to, $options) = @_;
-	my $old = $cluster->node($id);
-	my $directory = PostgreSQL::Test::Utils::tempdir();
-	my $new = PaxosKV::Node->new($old->name . "_$to->{major}", port => $old->port,
-		$to->{path} ? (install_path => $to->{path}) : ());
-	my %real = ('/var/lib/postgresql' => $directory, '/usr/lib/postgresql/15/bin' => $from->{bin}, '/usr/lib/postgresql/17/bin' => $to->{bin},
-		'15/main' => $old->data_dir, '17/main' => $new->data_dir);
-	my $names = join '|', map { quotemeta } reverse sort { length $a <=> length $b } keys %real;
-	my $commands = join "\n", 'set -e', map { s/($names)/$real{$1}/gr } @documented[ 0 .. $#documented - 1 ];
-	my $checksums = $to->{major} >= 18 && $from->{major} < 18 ? '--no-data-checksums' : '';
-	$commands =~ s/^(.*initdb .*)/$1 --no-sync $checksums/m;
-	$commands =~ s/^(.*pg_upgrade .*)/$1 --no-sync $options/m;
-	my ($out, $err) = run_command([ 'sh', '-c', $commands ]);
-	ok(-e "$directory/delete_old_cluster.sh", "node $id: from $from->{major} to $to->{major} $options") || diag("$commands\n$out\n$err");
-	$old->_update_pid(0);
-	$cluster->{node}{$id} = $new;
-	return ($old, $directory);
-}
 
 # What clients hear of a server that is no member.
 sub refusal
