@@ -20,6 +20,7 @@
 #include "primary/relay/dial.h"
 #include "primary/relay/gate.h"
 #include "primary/relay/move.h"
+#include "primary/relay/prober.h"
 #include "primary/relay/relay.h"
 #include "primary/relay/remote.h"
 #include "primary/relay_role.h"
@@ -211,6 +212,7 @@ void relay_xact_event(XactEvent event)
 	if (!is_logging_in || event != XACT_EVENT_PRE_COMMIT)
 		return;
 	is_logging_in = false;
+	prober_finish_login();
 	if (paxoskv_relay_roles[0] != '\0')
 		gate_note_defaults();
 	if (!remote_begin_session())

@@ -6,7 +6,6 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
-#include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
@@ -34,6 +33,8 @@
 
 /* ---------------------------------------------------------------- being probed */
 
+static bool is_probed = false;
+
 pg_noreturn static void confirm_login(void)
 {
 	(void) pq_putmessage(RELAY_MESSAGE, "", 0);
@@ -53,10 +54,9 @@ static void check_connection_limit(void)
 						errhint("Close idle sessions, or increase the database's CONNECTION LIMIT.")));
 }
 
-/* The newest callback runs first, so the session is never routed. */
-static void finish_login(XactEvent event, void *argument)
+void prober_finish_login(void)
 {
-	if (event != XACT_EVENT_PRE_COMMIT)
+	if (!is_probed)
 		return;
 	check_connection_limit();
 	confirm_login();
@@ -75,7 +75,7 @@ void prober_admit(Port *port)
 		confirm_login();
 	/* A probe that hung on a locked catalog would keep its connection slot, and its silence could cause a failover. */
 	SetConfigOption("lock_timeout", psprintf("%d", ATTEMPT_MIN_MS / 2), PGC_USERSET, PGC_S_OVERRIDE);
-	RegisterXactCallback(finish_login, NULL);
+	is_probed = true;
 	port->cmdline_options = NULL;
 	port->guc_options = NIL;
 	strlcpy(port->user_name, NameStr(role->rolname), sizeof(RELAY_ROLE));

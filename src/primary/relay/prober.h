@@ -10,5 +10,7 @@
 
 /* Lets the login of an authenticated probe continue.  The process exits before it would read a request. */
 extern void prober_admit(Port *port);
+/* At the end of the startup transaction.  Does not return for a probe. */
+extern void prober_finish_login(void);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_PROBER_H */
