@@ -16,7 +16,7 @@
  *
  *   [  ReadyForQuery in a transaction    #  a status with one more commit    !  a commit is announced, with a tag    .  parked
  *   *  a large Parse or DataRow          @  a status with a pin              ?  the same without a tag               ^  lost
- *                                        %  a status that retires a mark     &  a status that lingers
+ *   =  the backend's own Sync            %  a status that retires a mark     &  a status that lingers
  */
 struct story
 {
@@ -87,6 +87,19 @@ static const struct story stories[] = {
 	{"a second crash in another request", ">Q + <CZ >Q", {0}, CONVERSATION_MOVES, "CZ", "Q"},
 	{"a crash after a switchover", ">Q <. +", {0}, CONVERSATION_MOVES, "", "Q"},
 
+	{"a prepared statement without a Sync", ">PDH <1tT", {0}, CONVERSATION_PARTLY_ANSWERED, "1tT", ""},
+	{"an own Sync", ">PDH <1tT=", {0}, CONVERSATION_MOVES, "1tT", ""},
+	{"half an own Sync", ">PH <1 <=~", {0}, CONVERSATION_PARTLY_ANSWERED, "1", ""},
+	{"an own Sync in a pipeline", ">QPH <CZ1=", {0}, CONVERSATION_MOVES, "CZ1", ""},
+	{"a pin at an own Sync", ">PH <1@=", {0}, CONVERSATION_PINNED, "1", ""},
+	{"a request after an own Sync", ">PH <1= >BES", {0}, CONVERSATION_MOVES, "1", "BES"},
+	{"a Sync after an own one", ">PH <1= >SQ <Z", {0}, CONVERSATION_MOVES, "1Z", "Q"},
+	{"a Sync that crosses an own one", ">PH <1 >SQ <=Z", {0}, CONVERSATION_MOVES, "1Z", "Q"},
+	{"a Bind that crosses an own Sync", ">PH <1 >B <=.", {0}, CONVERSATION_PARTLY_ANSWERED, "1", ""},
+	{"half a Query that crosses an own Sync", ">PH <1 >Q~ <=.", {0}, CONVERSATION_PARTLY_ANSWERED, "1", ""},
+	{"a commit that crosses an own Sync", ">PH <1 >BES <=2C#?", COMMITS(1), CONVERSATION_MOVES, "12CZ", ""},
+	{"a Parse that crosses an own Sync", ">PH <1 >PH <=1=", {0}, CONVERSATION_MOVES, "11", ""},
+
 	{"a COPY", ">Q <G >ddc <#!", COMMITS(1), CONVERSATION_MOVES, "GCZ", ""},
 	{"a COPY that swallows a Sync", ">ES <G >dcSQ <CZ", {0}, CONVERSATION_MOVES, "GCZ", "Q"},
 	{"the rest of a failed COPY", ">Q <G >d <EZ >dcQ", {0}, CONVERSATION_MOVES, "GEZ", "Q"},
@@ -139,7 +152,8 @@ static int put_status(char *bytes, char symbol)
 
 static int put_symbol(char *bytes, char symbol, bool is_request)
 {
-	static const char *const reports[128] = {['!'] = "cCOMMIT", ['?'] = "c", ['.'] = "p", ['^'] = "l57P01"};
+	static const char *const reports[128] = {
+		['!'] = "cCOMMIT", ['?'] = "c", ['.'] = "p", ['='] = "z", ['^'] = "l57P01"};
 	static const char padding[100];
 	const char *report = reports[(int) symbol];
 

@@ -63,6 +63,7 @@ static StringInfo dropped_keys = NULL;
 static uint64 next_key = RECORD_FIRST_STATEMENT;
 static int64 total_bytes = 0;
 static bool has_nameless = false;
+static int message_encoding = -1; /* the client's before the current message, which may change it */
 
 /* The types that the client has seen, and whose OIDs may differ between nodes. */
 static struct
@@ -187,7 +188,7 @@ static int count_columns(const CachedPlanSource *source)
 	return source->resultDesc != NULL ? source->resultDesc->natts : 0;
 }
 
-void prepared_note_parameters(const char *bytes)
+static void note_parameters(const char *bytes)
 {
 	uint16 n;
 
@@ -201,17 +202,31 @@ void prepared_note_parameters(const char *bytes)
 	}
 }
 
+/* After disable_unnamed(), the message has a count but no types. */
+void prepared_check_parameters(const char *body, size_t length)
+{
+	if (length == sizeof(uint16) && body[0] != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_PSTATEMENT), errmsg("unnamed prepared statement does not exist")));
+	note_parameters(body);
+}
+
+void prepared_note_encoding(void)
+{
+	message_encoding = pg_get_client_encoding();
+}
+
 /* The server tells us only the text of a Parse message.  Unless it has converted that, the rest of the message still surrounds it. */
 static bool is_text_in_message(void)
 {
-	return pg_get_client_encoding() == GetDatabaseEncoding();
+	return message_encoding == GetDatabaseEncoding() && message_encoding == pg_get_client_encoding();
 }
 
 /* A client does not learn an inferred parameter type unless it asks.  Of the columns, it is told the base types. */
 static void note_seen_types(const CachedPlanSource *source)
 {
 	if (is_text_in_message())
-		prepared_note_parameters(debug_query_string + strlen(debug_query_string) + 1);
+		note_parameters(debug_query_string + strlen(debug_query_string) + 1);
 	else
 		for (int i = 0; i < source->num_params; i++)
 			note_seen_type(source->param_types[i]);
@@ -607,4 +622,5 @@ void prepared_end_restore(void)
 	if (unnamed.source == NULL || hash_columns(unnamed.source) != unnamed.expected_hash)
 		disable_unnamed();
 	unnamed.expected_hash = 0;
+	prepared_note_encoding();
 }

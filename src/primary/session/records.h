@@ -46,8 +46,10 @@ extern void prepared_begin_tracking(void);
 extern void prepared_note_parse(void);
 extern void prepared_note_bind(void);
 extern void prepared_note_named(const char *name);
-/* Takes the number and types of parameters, as a ParameterDescription or Parse has them. */
-extern void prepared_note_parameters(const char *bytes);
+/* Takes a ParameterDescription.  Raises an error if its statement was lost in a move. */
+extern void prepared_check_parameters(const char *body, size_t length);
+/* Call this for each reply that can be the last one to a message. */
+extern void prepared_note_encoding(void);
 /* At the end of a request, or just before its last commit.  Returns an enum session_pin. */
 extern int prepared_settle(bool is_idle);
 /* Whether the client is expected to bind the unnamed statement in a later request. */

@@ -305,6 +305,9 @@ static bool before_error(const char *body)
 
 	if (strcmp(reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED), "ERROR") != 0)
 		return before_fatal_error(body, sqlstate);
+	/* The client would take this for the answer to its next request, which runs nevertheless. */
+	if (session.progress == PROGRESS_OWN_SYNC)
+		return false;
 	if (!session.is_doomed || strcmp(sqlstate, "25P02") == 0)
 		return true;
 	return replace_error(body, "40001", "transaction was rolled back because the primary has changed",
@@ -319,19 +322,19 @@ static bool before_reply(char type, const char *body, size_t length)
 		session.progress = type == '1' || type == '3' || type == 't' || type == 'T' || type == 'n'
 							   ? PROGRESS_PREPARES
 							   : PROGRESS_RUNS;
+	if (type == '1')
+		prepared_note_parse();
+	if (type != 'N')
+		prepared_note_encoding();
 	switch (type)
 	{
-		case '1':
-			prepared_note_parse();
-			break;
 		case '2':
 			prepared_note_bind();
 			break;
-
 		case 'T':
 			return origins_check_description(body, length);
 		case 't':
-			prepared_note_parameters(body);
+			prepared_check_parameters(body, length);
 			break;
 		case 'N': /* A server that is crashing says so in a warning. */
 			if (is_relayed() && strcmp(reply_field(body, PG_DIAG_SOURCE_FUNCTION), "quickdie") == 0)
@@ -366,13 +369,19 @@ static void after_flush(void)
 
 	if (session.progress != PROGRESS_PREPARES || debug_query_string != NULL)
 		return;
+	/* A listener also flushes while it reads, and a Parse can write through a domain's constraint. */
+	if (pq_is_reading_msg() || TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
 	session.progress = PROGRESS_RUNS; /* waiting flushes too */
 	deadline = clock_ms() + OWN_SYNC_MS;
 	while (!has_input && request_time_left(deadline) > 0)
 		has_input = replies_wait_for_client(request_time_left(deadline));
 	session.progress = has_input ? PROGRESS_PREPARES : PROGRESS_OWN_SYNC;
-	if (!has_input)
-		replies_unread("S\0\0\0\4", 5);
+	if (has_input)
+		return;
+	disable_timeout(STATEMENT_TIMEOUT, false);
+	session.is_canceled = false;
+	replies_unread("S\0\0\0\4", 5);
 }
 
 void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))

@@ -49,6 +49,34 @@ my @reported = (
 		after => [ 'SHOW app.tenant' => 8 ]
 	});
 
+# ---------------------------------------------------------------- requests without a Sync
+
+{
+	$cluster->change(q{
+		CREATE DOMAIN logged AS int CHECK (add(VALUE) > 0);
+		CREATE DOMAIN recoding AS int CHECK (set_config('client_encoding', getdatabaseencoding(), false) <> '')});
+	my $flush = message('H', '');
+	my @sessions = $cluster->sessions(
+		[ 1, 2 ],
+		'no timeout is reported for a write that commits' => {
+			before => ["SET statement_timeout = '200ms'"],
+			held => parse('p', 'RESET statement_timeout') . $flush,
+			after => [ prepared('p') . statement($insert) . sync() => 'RESET, INSERT 0 1' ],
+			rows => 1
+		},
+		'what a Parse has written is not committed' =>
+		  { held => parse('p', "SELECT '{<#>}'::logged[]") . $flush, after => [ statement('SELECT 1 / 0') . sync() => '22012' ], rows => 0 },
+		'a listener that has sent Close' => { before => ['LISTEN a'], held => message('C', "Sp\0"), @lives },
+		'a Parse that changes the encoding' => {
+			before => [ 'SET client_encoding = LATIN1', "SELECT 1 -- ${\('z' x 1000)}" ],
+			held => parse('p', "SELECT cardinality('{1}'::recoding[]) -- ${\('z' x 200)}") . $flush,
+			after => [ prepared('p') . sync() => 1 ]
+		});
+	send_all('held', @sessions);
+	$cluster->query(1, $_) for 'NOTIFY b', 'SELECT pg_sleep(1)';
+	check('after a pause', @sessions);
+}
+
 # ---------------------------------------------------------------- early logins
 
 {
@@ -95,6 +123,14 @@ my @reported = (
 	send_all('held', @stuck);
 	$cluster->transfer($_) for 3, 2, 1;
 	check('after three switchovers in a row', @sessions, @stuck);
+}
+
+{
+	my @sessions = $cluster->sessions($all,
+		'Describe of an unnamed statement that was not kept' =>
+		  { before => [ statement('SELECT 1') . sync() ], after => [ message('D', "S\0") . sync() => '26000' ] });
+	$cluster->transfer($_) for 2, 1;
+	check('back on the first primary', @sessions);
 }
 
 # ---------------------------------------------------------------- two crashes
