@@ -348,10 +348,10 @@ static void warn_if_irreplaceable(void)
 	if (pg_atomic_read_u32(&primary_board->lacks_successor) == 0 || clock_ms() < next_ms)
 		return;
 	next_ms = clock_ms() + WARNING_INTERVAL_MS;
-	ereport(WARNING_CLIENT_ONLY,
-			(errmsg("no other node could take over as the primary"),
-			 errdetail("Every other voter is down or cannot replay this node's transactions."),
-			 errhint("See replay_error in paxos_status() on the other nodes.")));
+	ereport(WARNING_CLIENT_ONLY, (errmsg("no other node could take over as the primary"),
+								  errdetail("Every other voter is down, cannot replay this node's "
+											"transactions, or runs too new a version of PostgreSQL."),
+								  errhint("See replay_error in paxos_status() on the other nodes.")));
 }
 
 static void commit_through_log(void)

@@ -63,6 +63,9 @@ static void save(struct config_generic *setting, StringInfo record)
 		((setting->flags & GUC_NO_RESET_ALL) != 0 && rank_of(setting->name) == 0))
 		return;
 	value = value_of(setting, is_local ? &stack->prior.val : is_masked ? &stack->masked.val : NULL);
+	/* Older minor releases leave the variable unchanged when SET SESSION AUTHORIZATION resets the role. */
+	if (strcmp(setting->name, "role") == 0 && !is_local && !is_masked && !OidIsValid(GetCurrentRoleId()))
+		value = "none";
 	if (value == NULL)
 		return;
 	record_add_text(record, setting->name);

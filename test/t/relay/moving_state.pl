@@ -78,7 +78,7 @@ $cluster->change(
 			before => ['SET log_temp_files = 7; SET SESSION AUTHORIZATION app; SET ROLE reader'],
 			after => [
 				'SELECT session_user; SELECT current_user; SHOW is_superuser; SHOW log_temp_files' => 'app, reader, off, 7kB',
-				'BEGIN; RESET SESSION AUTHORIZATION; SELECT current_user; ROLLBACK' => 'boss'
+				'BEGIN; RESET SESSION AUTHORIZATION; SELECT current_user; ROLLBACK; SET ROLE reader' => 'boss'
 			]
 		},
 		'no gain of privilege' => {
