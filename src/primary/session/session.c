@@ -316,7 +316,7 @@ static bool before_error(const char *body)
 
 static bool before_reply(char type, const char *body, size_t length)
 {
-	if (!session.is_tracked)
+	if (!session.is_tracked || type == 'D')
 		return true;
 	if (session.progress <= PROGRESS_PREPARES)
 		session.progress = type == '1' || type == '3' || type == 't' || type == 'T' || type == 'n'
