@@ -16,6 +16,7 @@
 #include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "commands/proclang.h"
+#include "storage/ipc.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -77,9 +78,10 @@ static void submit_mark(void)
 	}
 }
 
+/* A backend that exits only drops its temporary objects, and must not hold up a shutdown by waiting for the log. */
 void session_mark(void)
 {
-	if (session_status.ticket == 0 || marked_ms != 0 || term_of_session() == 0)
+	if (session_status.ticket == 0 || marked_ms != 0 || term_of_session() == 0 || proc_exit_inprogress)
 		return;
 	submit_mark();
 	marked_ms = clock_ms();

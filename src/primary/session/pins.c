@@ -12,6 +12,7 @@
 #include "catalog/pg_depend.h"
 #include "catalog/pg_namespace.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "utils/fmgroids.h"
 #include "utils/portal.h"
 
@@ -70,10 +71,13 @@ static bool has_temporary_objects(void)
 	Oid schema;
 	Oid toast_schema;
 	bool is_found;
+	bool exits_on_error = ExitOnAnyError;
 
 	GetTempNamespaceState(&schema, &toast_schema);
 	if (!OidIsValid(schema))
 		return false;
+	/* After an error, the server would send ReadyForQuery again, and could fail here forever. */
+	ExitOnAnyError = true;
 	StartTransactionCommand();
 	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(NamespaceRelationId));
@@ -85,6 +89,7 @@ static bool has_temporary_objects(void)
 	table_close(catalog, AccessShareLock);
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
+	ExitOnAnyError = exits_on_error;
 	return is_found;
 }
 

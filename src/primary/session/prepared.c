@@ -17,6 +17,7 @@
 #include "executor/executor.h"
 #include "libpq/pqformat.h"
 #include "mb/pg_wchar.h"
+#include "miscadmin.h"
 #include "parser/analyze.h"
 #include "parser/parser.h"
 #include "tcop/tcopprot.h"
@@ -113,7 +114,7 @@ static void add_reference(StringInfo record, int cache, Oid oid)
 	bool is_common = cache == TYPEOID ? is_common_type(oid) : oid < FirstGenbkiObjectId;
 	HeapTuple tuple =
 		is_common || !IsTransactionState() ? NULL : SearchSysCacheCopy1(cache, ObjectIdGetDatum(oid));
-	const char *schema = NULL;
+	char *schema = NULL;
 	const char *name = "";
 
 	if (tuple != NULL && cache == TYPEOID)
@@ -129,6 +130,10 @@ static void add_reference(StringInfo record, int cache, Oid oid)
 	pq_sendint32(record, oid);
 	record_add_text(record, schema != NULL ? schema : "");
 	record_add_text(record, name);
+	if (schema != NULL)
+		pfree(schema);
+	if (tuple != NULL)
+		heap_freetuple(tuple);
 }
 
 typedef struct Reference
@@ -304,6 +309,8 @@ static Statement *add_statement(const CachedPlanSource *source, const char *name
 	statement->text_length = raw != NULL && raw->stmt_len > 0 ? raw->stmt_len : (int) strlen(statement->text);
 	statement->signature_length = signature->len;
 	memcpy(statement->signature, signature->data, signature->len);
+	pfree(signature->data);
+	pfree(signature);
 	MemoryContextRegisterResetCallback(source->context, &statement->on_drop);
 	dlist_push_tail(&unreported, &statement->node);
 	total_bytes += OVERHEAD_BYTES + statement->text_length + statement->signature_length;
@@ -350,7 +357,12 @@ static void find_names(void)
 	TupleTableSlot *row;
 	FmgrInfo function;
 	bool is_null;
+	bool exits_on_error = ExitOnAnyError;
+	int own_work_mem = work_mem;
 
+	/* After an error, the server would send ReadyForQuery again, and so fail here forever.  A temporary file could cause one. */
+	ExitOnAnyError = true;
+	work_mem = 4 * (RECORD_BYTES_MAX / 1024);
 	StartTransactionCommand();
 	result.econtext = CreateStandaloneExprContext();
 	fmgr_info(F_PG_PREPARED_STATEMENT, &function);
@@ -363,6 +375,8 @@ static void find_names(void)
 	tuplestore_end(result.setResult);
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
+	work_mem = own_work_mem;
+	ExitOnAnyError = exits_on_error;
 	has_nameless = false;
 }
 

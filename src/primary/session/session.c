@@ -128,10 +128,13 @@ static void remember_settings(const StringInfoData *settings)
 	appendBinaryStringInfo(session.settings, settings->data, settings->len);
 }
 
+/* After a notification, older minor releases get here in TopMemoryContext. */
 static void report_settings(void)
 {
+	MemoryContext context = MemoryContextSwitchTo(MessageContext);
 	StringInfo settings = variables_save();
 
+	MemoryContextSwitchTo(context);
 	session.may_have_new_settings = false;
 	session.has_large_settings = settings->len > RECORD_BYTES_MAX;
 	if (session.has_large_settings || relay_has_settings(settings))
@@ -163,11 +166,21 @@ static void settle(bool is_idle)
 	RESUME_CANCEL_INTERRUPTS();
 }
 
+/* In a procedure, the current memory context outlasts any number of commits. */
+static pg_noinline bool commits_new_settings(void)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+	StringInfo settings = variables_save();
+
+	MemoryContextSwitchTo(context);
+	return !relay_has_settings(settings);
+}
+
 /* A rollback undoes changed settings, so they only matter if their transaction commits and no idle point follows. */
 static void check_committed_state(void)
 {
 	if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0 ||
-		(is_relayed() && session.may_have_new_settings && !relay_has_settings(variables_save())))
+		(is_relayed() && session.may_have_new_settings && commits_new_settings()))
 		pins_suspect();
 }
 

@@ -77,6 +77,44 @@ my @reported = (
 	check('after a pause', @sessions);
 }
 
+# ---------------------------------------------------------------- under one primary
+
+{
+	$cluster->change(q{
+		CREATE FUNCTION memory() RETURNS numeric LANGUAGE sql SECURITY DEFINER
+			AS $$SELECT sum(used_bytes) FROM pg_backend_memory_contexts WHERE name IN ('TopMemoryContext', 'TopTransactionContext', 'SPI Proc')$$;
+		CREATE PROCEDURE commits(INOUT growth numeric = 0) LANGUAGE plpgsql AS $$BEGIN
+			FOR i IN -10 .. 200 LOOP
+				COMMIT;
+				IF i IN (0, 200) THEN growth = memory() - growth; END IF;
+			END LOOP;
+		END$$});
+	my @sessions = $cluster->sessions(
+		[ 1, 2 ],
+		'a listener that notifies itself' => { before => ['LISTEN own'], step => 'NOTIFY own' },
+		'named statements in one transaction' => { before => ['BEGIN'], step => parse('p', 'SELECT 1') . message('C', "Sp\0") . sync() },
+		'writes with a setting' => { step => statement("SELECT enter(random()::text), add(0)") . sync() });
+	my $little = qr/^(-\d+|\d{1,3})$/;
+	for my $wire (@sessions)
+	{
+		my @used = map { ask($wire, $wire->{step}) for 1 .. $_; ask($wire, 'SELECT memory()') } 10, 10, 200;
+		like($used[2] - $used[1], $little, "memory does not grow: $wire->{name}");
+	}
+	check('memory does not grow',
+		$cluster->sessions([ 1, 2 ], 'commits in a procedure' => { before => ["SET work_mem = '9MB'"], after => [ 'CALL commits()' => $little ] }));
+}
+
+{
+	$cluster->change('GRANT SET ON PARAMETER temp_file_limit TO app');
+	my @sessions = $cluster->sessions(
+		[ 1, 2 ],
+		'statements in another encoding need no temporary file' => {
+			before => ["SET client_encoding = LATIN1; SET work_mem = '64kB'; SET temp_file_limit = 0"],
+			after => [ parse('p', "SELECT 1 -- ${\('z' x 90_000)}") . sync() => '', 'EXECUTE p; SHOW work_mem' => '1, 64kB' ]
+		});
+	check('at an idle point', @sessions);
+}
+
 # ---------------------------------------------------------------- early logins
 
 {
@@ -131,6 +169,13 @@ my @reported = (
 		  { before => [ statement('SELECT 1') . sync() ], after => [ message('D', "S\0") . sync() => '26000' ] });
 	$cluster->transfer($_) for 2, 1;
 	check('back on the first primary', @sessions);
+}
+
+{
+	my @sessions = $cluster->sessions([ 1, 2 ], 'a temporary table' => { login => { 'paxoskv.commit_timeout' => '10s' }, before => [ 'CREATE TEMP TABLE scratch (n int)', 'SELECT pg_sleep(1.1)' ] });
+	$cluster->node(1)->restart;
+	is($cluster->query(1, "SELECT count(*) FROM pg_class WHERE relname = 'scratch'"), 0, 'a shutdown drops temporary tables');
+	$cluster->transfer(1);
 }
 
 # ---------------------------------------------------------------- two crashes
