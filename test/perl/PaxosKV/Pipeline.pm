@@ -14,6 +14,7 @@ use warnings;
 use IO::Select;
 use IO::Socket::UNIX;
 use PaxosKV::Wire;
+use Time::HiRes ();
 
 sub new_answer { return { state => '00000', error => '', values => [], tags => [] }; }
 
@@ -85,7 +86,7 @@ sub poll
 	my ($seconds, @pipelines) = @_;
 	my @open = map { [ $_->{socket}, $_ ] } grep { !$_->end } @pipelines;
 	$_->[1]->receive for IO::Select->new(@open)->can_read($seconds);
-	select undef, undef, undef, $seconds if !@open;
+	Time::HiRes::sleep($seconds) if !@open;
 	return;
 }
 
