@@ -14,6 +14,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
+#include "utils/hsearch.h"
 #include "utils/portal.h"
 
 #include "pg_compat.h"
@@ -62,6 +63,15 @@ static bool is_listening(void)
 	return result.isDone != ExprEndResult;
 }
 
+/* PostgreSQL leaves its scan open if it finds one, and would warn of that at the next commit.  No other scan is open between transactions. */
+static bool has_cursors(void)
+{
+	if (ThereAreNoReadyPortals())
+		return false;
+	AtEOXact_HashTables(false);
+	return true;
+}
+
 static bool has_temporary_objects(void)
 {
 	MemoryContext context = CurrentMemoryContext;
@@ -99,7 +109,7 @@ static int find_objects(void)
 		return PIN_LIBRARY;
 	if (is_listening())
 		return PIN_LISTEN;
-	if (!ThereAreNoReadyPortals())
+	if (has_cursors())
 		return PIN_CURSOR;
 	return has_temporary_objects() ? PIN_TEMPORARY : PIN_NONE;
 }

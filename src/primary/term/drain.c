@@ -20,6 +20,10 @@
 /* How long a drain waits for a session to release its advisory locks, and for one that is itself waiting for a lock. */
 #define LOCK_HOLDER_GRACE_MS 100
 #define WAITER_GRACE_MS 1000
+/* See suspend_if_stuck(). */
+#define STUCK_MS 300
+#define SUSPENSION_MS 100
+#define SUSPENSIONS_END_MS 2000
 
 static struct
 {
@@ -27,6 +31,14 @@ static struct
 	uint64 due_us;
 	uint64 interval_us;
 } preparing;
+
+static struct
+{
+	uint64 since_ms;
+	int n_busy;
+	uint64 progress_ms; /* when that number last changed */
+	uint64 resume_ms;   /* 0 unless the drain is suspended */
+} draining;
 
 /* ---------------------------------------------------------------- preparing */
 
@@ -43,6 +55,7 @@ void drain_begin_preparing(void)
 
 	for (int i = 0; i < MaxBackends; i++)
 		n += can_move(&primary_board->backends[i]);
+	draining.resume_ms = 0;
 	preparing.next_procno = 0;
 	preparing.due_us = boot_clock_ms() * 1000;
 	preparing.interval_us = Min(LOGIN_INTERVAL_US, (uint64) paxoskv_commit_timeout * 500 / n);
@@ -68,11 +81,16 @@ bool drain_prepare_sessions(uint32 successor)
 
 /* ---------------------------------------------------------------- draining */
 
+static uint32 wait_event_of(int procno)
+{
+	return *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
+}
+
 static bool is_worth_waiting_for(int procno, uint64 waited_ms)
 {
 	PrimaryBackend *backend = &primary_board->backends[procno];
 	uint32 pin = pg_atomic_read_u32(&backend->pin);
-	uint32 event = *(volatile uint32 *) &GetPGProcByNumber(procno)->wait_event_info;
+	uint32 event = wait_event_of(procno);
 
 	if (primary_hold_session(backend) != SESSION_BUSY)
 		return false;
@@ -82,23 +100,51 @@ static bool is_worth_waiting_for(int procno, uint64 waited_ms)
 		   (event != (PG_WAIT_LOCK | LOCKTAG_ADVISORY) && event >> 24 != PG_WAIT_EXTENSION >> 24);
 }
 
+/*
+ * A client with an open transaction may be waiting for another of its connections, which is being held.  So all sessions get to go on for a
+ * moment.  That only happens early in the drain, because the transactions that begin then must still have time to finish.
+ */
+static void suspend_if_stuck(uint64 now, uint64 limit_ms)
+{
+	if (now < draining.progress_ms + STUCK_MS ||
+		now > draining.since_ms + Min(limit_ms * 2 / 5, SUSPENSIONS_END_MS))
+		return;
+	draining.progress_ms = draining.resume_ms = now + SUSPENSION_MS;
+	pg_atomic_write_u32(&primary_board->is_draining, DRAIN_NONE);
+	primary_wake_followers();
+}
+
 /* First the sessions that can move come to rest, and then the remaining writers. */
 bool drain_has_work(uint64 limit_ms)
 {
-	static uint64 since_ms = 0;
 	uint64 now = boot_clock_ms();
 	uint32 phase = DRAIN_NONE;
-	bool has_busy_sessions = false;
+	bool awaits_client = false;
+	int n_busy = 0;
 
+	if (now < draining.resume_ms)
+		return true;
 	if (pg_atomic_compare_exchange_u32(&primary_board->is_draining, &phase, DRAIN_SESSIONS))
 	{
-		since_ms = now;
+		if (now > draining.resume_ms + limit_ms || draining.resume_ms == 0)
+			draining.since_ms = draining.progress_ms = now;
+		draining.resume_ms = 0;
 		watch_wake_all();
 	}
 	for (int i = 0; i < MaxBackends; i++)
-		has_busy_sessions |= is_worth_waiting_for(i, now - since_ms);
+	{
+		if (!is_worth_waiting_for(i, now - draining.since_ms))
+			continue;
+		n_busy++;
+		awaits_client |= wait_event_of(i) == WAIT_EVENT_CLIENT_READ;
+	}
+	if (n_busy != draining.n_busy)
+		draining.progress_ms = now;
+	draining.n_busy = n_busy;
 	/* The last tenth is for the commits that are under way. */
-	if (!has_busy_sessions || now >= since_ms + limit_ms * 9 / 10)
+	if (n_busy == 0 || now >= draining.since_ms + limit_ms * 9 / 10)
 		(void) pg_atomic_exchange_u32(&primary_board->is_draining, DRAIN_WRITERS);
-	return has_busy_sessions || primary_has_writers();
+	else if (awaits_client)
+		suspend_if_stuck(now, limit_ms);
+	return n_busy > 0 || primary_has_writers();
 }

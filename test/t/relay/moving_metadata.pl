@@ -1,8 +1,9 @@
-# What drivers learn about statements and tables stays valid when their session moves (M38, M40).
+# What drivers and frameworks rely on still holds when their session moves (M38, M40).
 
 use strict;
 use warnings;
 
+use IO::Select;
 use PaxosKV::Moving qw(ask check);
 use PaxosKV::Wire qw(message parse prepared query sync);
 use Test::More;
@@ -48,5 +49,20 @@ for my $reader (@readers)
 }
 $cluster->transfer(1);
 is($_->ask(query('TABLE a'))->{table}, $oid, 'back on the first node, the OID has its old meaning') for @readers;
+
+ask($readers[0], 'DECLARE c CURSOR WITH HOLD FOR SELECT 1');
+is($readers[0]->ask(query('FETCH c'))->{notices}, 0, 'finding a held cursor causes no warning');
+
+# One thread uses a second connection inside a transaction.  It commits once a statement has been held and then answered.
+my ($outer, $inner) = map { $cluster->wire(1) } 1, 2;
+my $caller = PaxosKV::Wire->new($cluster->node(2));
+ask($outer, 'BEGIN; INSERT INTO t VALUES (0)');
+$caller->send(query('SELECT paxos_transfer_primary(2)'));
+for (my $was_held = 0; !$was_held; $inner->await)
+{
+	$inner->send(query('SELECT 1'));
+	$was_held = !IO::Select->new($inner->{socket})->can_read(0.2);
+}
+is(ask($outer, 'COMMIT') . ' ' . $caller->await->{state}, 'COMMIT 00000', 'a drain does not deadlock with a client that has two connections');
 
 done_testing();

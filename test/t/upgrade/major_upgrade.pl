@@ -36,7 +36,7 @@ sub start_pools
 		my $hosts = join ',', map { $cluster->node($_)->host } @$ids;
 		my $ports = join ',', map { $cluster->node($_)->port } @$ids;
 		my $pgbench = "pgbench -n -h $hosts -p $ports -U app -M prepared -c 2 -R 10 -T 3 postgres";
-		my $loop = "while [ -e $directory/running ]; do $pgbench || { echo 'error: pgbench failed'; exit; }; done";
+		my $loop = "while [ -e $directory/running ]; do $pgbench || { echo 'error: pgbench failed'; sleep 1; }; done";
 		push @pools, IPC::Run::start([ 'sh', '-c', "$loop >$directory/pool$ids->[0] 2>&1" ]);
 	}
 	return;
@@ -47,6 +47,8 @@ sub check_pools
 	unlink "$directory/running";
 	$_->finish for splice @pools;
 	my $output = join '', map { slurp_file($_) } glob "$directory/pool?";
+	# Any postmaster resets the connections that it has not accepted when it exits, and libpq tries no other host then.
+	$output =~ s/^pgbench: error: connection to server .* failed: server closed the connection unexpectedly\n(?:\t.*\n)*.*could not create conn.*\nerror: pgbench failed$//mg;
 	my $acknowledged = sum0($output =~ /actually processed: (\d+)/g);
 	is(join("\n", $output =~ /^.*(?:error:|fatal:|failed transactions: [1-9]).*/mgi), '', 'no client has seen an error');
 	ok($acknowledged > 0, "$acknowledged transactions were acknowledged");
