@@ -210,14 +210,15 @@ static void check_watched(void)
 
 void link_watch(pgsocket socket)
 {
-	int interval_ms = Min(paxoskv_primary_timeout / 2, 1000);
+	int interval_ms;
 
 	if (timer == MAX_TIMEOUTS)
 		timer = RegisterTimeout(USER_TIMEOUT, check_watched);
 	watched = socket;
-	if (!get_timeout_active(timer))
-		enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), interval_ms),
-							 interval_ms);
+	if (get_timeout_active(timer))
+		return;
+	interval_ms = Min(paxoskv_primary_timeout / 2, 1000);
+	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), interval_ms), interval_ms);
 }
 
 void link_unwatch(void)

@@ -47,6 +47,7 @@ typedef enum RequestProgress
 static struct
 {
 	bool is_tracked;
+	PrimaryBackend *own;
 	uint64 ticket;
 	int greetings; /* how many ReadyForQuery messages are still part of the login */
 	bool is_silent;
@@ -216,7 +217,7 @@ void session_announce_commit(void)
 
 static bool before_ready(char transaction_status)
 {
-	PrimaryBackend *own = primary_own_backend();
+	PrimaryBackend *own = session.own;
 	bool is_sent = !session.is_silent;
 	bool is_own = session.progress == PROGRESS_OWN_SYNC;
 
@@ -401,6 +402,7 @@ void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
 
+	session.own = primary_own_backend();
 	session.ticket = ticket;
 	session.is_tracked = true;
 	session.is_resuming = start == START_RESUMED;
@@ -548,7 +550,7 @@ void session_note_command(void)
 
 void session_xact_event(XactEvent event)
 {
-	if (!session.is_tracked)
+	if (!session.is_tracked || event == XACT_EVENT_COMMIT)
 		return;
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
 		check_committed_state();
@@ -619,8 +621,8 @@ static bool hold_request(pg_atomic_uint32 *phase)
 
 bool session_await_request(void (*prepare_move)(void))
 {
-	pg_atomic_uint32 *phase = &primary_own_backend()->phase;
-	pg_atomic_uint32 *must_prepare = &primary_own_backend()->must_prepare;
+	pg_atomic_uint32 *phase = &session.own->phase;
+	pg_atomic_uint32 *must_prepare = &session.own->must_prepare;
 	uint32 idle = SESSION_IDLE;
 	bool was_spared = pg_atomic_read_u32(phase) == SESSION_SPARED;
 	bool has_request = false;
