@@ -94,29 +94,21 @@ static const char *next_field(const char *field)
 	return field + strlen(field) + 1;
 }
 
-static void append_field(StringInfo body, char type, const char *value)
-{
-	appendStringInfoChar(body, type);
-	appendBinaryStringInfo(body, value, (int) strlen(value) + 1);
-}
-
 /* For errors that log_min_messages keeps out of the log. */
 static StringInfo correct_response(const char *body)
 {
-	const char *code = body;
+	const char *code = reply_field(body, PG_DIAG_SQLSTATE);
 	StringInfo corrected;
 
-	while (*code != '\0' && *code != PG_DIAG_SQLSTATE)
-		code = next_field(code);
-	if (strlen(code) != 6 || !is_late(MAKE_SQLSTATE(code[1], code[2], code[3], code[4], code[5])))
+	if (strlen(code) != 5 || !is_late(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])))
 		return NULL;
 	corrected = makeStringInfo();
 	for (const char *field = body; *field != '\0'; field = next_field(field))
 		if (*field != PG_DIAG_SQLSTATE && *field != PG_DIAG_MESSAGE_DETAIL && *field != PG_DIAG_MESSAGE_HINT)
-			append_field(corrected, *field, field + 1);
-	append_field(corrected, PG_DIAG_SQLSTATE, unpack_sql_state(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN));
-	append_field(corrected, PG_DIAG_MESSAGE_DETAIL, late_detail());
-	append_field(corrected, PG_DIAG_MESSAGE_HINT, LATE_HINT);
+			reply_add_field(corrected, *field, field + 1);
+	reply_add_field(corrected, PG_DIAG_SQLSTATE, unpack_sql_state(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN));
+	reply_add_field(corrected, PG_DIAG_MESSAGE_DETAIL, late_detail());
+	reply_add_field(corrected, PG_DIAG_MESSAGE_HINT, LATE_HINT);
 	appendStringInfoChar(corrected, '\0');
 	return corrected;
 }

@@ -96,6 +96,12 @@ const char *reply_field(const char *body, char type)
 	return "";
 }
 
+void reply_add_field(StringInfo body, char type, const char *value)
+{
+	appendStringInfoChar(body, type);
+	appendBinaryStringInfo(body, value, (int) strlen(value) + 1);
+}
+
 void replies_send(char type, const char *body, size_t length)
 {
 	(void) next_methods->putmessage(type, body, length);

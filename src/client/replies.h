@@ -47,5 +47,6 @@ extern void replies_unread(const char *bytes, size_t length);
 
 /* Returns a field of an ErrorResponse or NoticeResponse, or "". */
 extern const char *reply_field(const char *body, char type);
+extern void reply_add_field(StringInfo body, char type, const char *value);
 
 #endif /* PAXOSKV_CLIENT_REPLIES_H */

@@ -218,10 +218,7 @@ void gate_refuse(const char *detail)
 
 static bool sends_client_on(char type, const char *body)
 {
-	for (const char *field = body; type == REPLY_ERROR && *field != '\0'; field += strlen(field) + 1)
-		if (strcmp(field, "C57P03") == 0)
-			return true;
-	return false;
+	return type == REPLY_ERROR && strcmp(reply_field(body, PG_DIAG_SQLSTATE), "57P03") == 0;
 }
 
 /*

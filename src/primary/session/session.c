@@ -262,23 +262,17 @@ static bool before_ready(char transaction_status)
 	return true;
 }
 
-static void add_field(StringInfo error, char type, const char *value)
-{
-	pq_sendbyte(error, type);
-	record_add_text(error, value);
-}
-
 static bool replace_error(const char *body, const char *sqlstate, const char *message, const char *detail,
 						  const char *hint)
 {
 	StringInfo error = makeStringInfo();
 
-	add_field(error, PG_DIAG_SEVERITY, reply_field(body, PG_DIAG_SEVERITY));
-	add_field(error, PG_DIAG_SEVERITY_NONLOCALIZED, reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED));
-	add_field(error, PG_DIAG_SQLSTATE, sqlstate);
-	add_field(error, PG_DIAG_MESSAGE_PRIMARY, message);
-	add_field(error, PG_DIAG_MESSAGE_DETAIL, detail);
-	add_field(error, PG_DIAG_MESSAGE_HINT, hint);
+	reply_add_field(error, PG_DIAG_SEVERITY, reply_field(body, PG_DIAG_SEVERITY));
+	reply_add_field(error, PG_DIAG_SEVERITY_NONLOCALIZED, reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED));
+	reply_add_field(error, PG_DIAG_SQLSTATE, sqlstate);
+	reply_add_field(error, PG_DIAG_MESSAGE_PRIMARY, message);
+	reply_add_field(error, PG_DIAG_MESSAGE_DETAIL, detail);
+	reply_add_field(error, PG_DIAG_MESSAGE_HINT, hint);
 	replies_send(REPLY_ERROR, error->data, (size_t) error->len + 1);
 	return false;
 }
