@@ -826,6 +826,8 @@ static void record(Ddl *ddl)
 	correct_string_syntax(ddl);
 	wait_for_affected_writers(ddl);
 	roles_require_replicated(lappend_oid(list_copy(ddl->named_roles), GetUserId()));
+	roles_require_replicated(list_difference_oid(ddl->effects.script_roles,
+												 effects_objects(&ddl->effects, AuthIdRelationId, true)));
 	effects_ensure_triggers(&ddl->effects, IsA(ddl->statement, AlterTableStmt) ? ddl->table : InvalidOid);
 	moved_sequences_expect();
 	if (!is_extension_statement(ddl->statement))

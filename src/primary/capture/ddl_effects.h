@@ -41,6 +41,8 @@ typedef struct StatementEffects
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap, or are sent as if they had */
 	List *written;         /* OIDs of tables whose rows an extension's script has changed */
+	List *script_roles;    /* OIDs of the roles that it names */
+	int script_nesting;    /* the value of statement_nesting while its own text is being interpreted */
 	List *reparented;      /* OIDs of relations that have gained or lost a parent */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */

@@ -167,15 +167,6 @@ run("INSERT INTO late.moods VALUES ('c')");
 agrees('the renames are replayed');
 $cluster->comes_to_show($secondary, "SELECT count(*), count(*) FILTER (WHERE m = 'c') FROM late.moods", '20001|10001', 'the renamed schema is still replicated');
 
-PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'meddling', 1, 1 => 'SELECT;', '1--2' => 'ALTER TABLE public.parent ADD z int;');
-$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE EXTENSION meddling SCHEMA own; CREATE EXTENSION hstore SCHEMA own');
-is($cluster->try($primary, "ALTER EXTENSION meddling UPDATE TO '2'")->{state}, '0A000', "a local extension's script cannot change a replicated table");
-my %scripts = (grant => 'GRANT SELECT ON public.parent TO PUBLIC', comment => "COMMENT ON TABLE public.parent IS 'x'", alter => 'ALTER TABLE public.parent ADD z int',
-	member => 'GRANT pg_read_all_data TO app', setting => 'ALTER ROLE app SET work_mem = 64', defaults => 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app');
-PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'unplaced', 'alter', %scripts);
-is($cluster->try($primary, "BEGIN; SET LOCAL search_path = own; CREATE EXTENSION unplaced VERSION '$_'; ROLLBACK")->{state},
-	'0A000', "... even if only search_path makes it local ($_)") for sort keys %scripts;
-
 my $release = $cluster->hold_table($primary, 'paxoskv.replay_queue');
 is(run('BEGIN', $update), '', 'a statement does not depend on apply');
 $release->();

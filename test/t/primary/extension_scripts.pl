@@ -1,0 +1,66 @@
+# Every node runs the script of a replicated extension, and only one node runs that of a local extension.  Neither may rely on the other kind of object.
+
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new;
+my $primary = $cluster->primary;
+$cluster->as_app('CREATE TABLE shared (id serial PRIMARY KEY); INSERT INTO shared DEFAULT VALUES; CREATE MATERIALIZED VIEW moment AS SELECT random()');
+$cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.notes (n int); CREATE ROLE resident');
+
+my %changing_replicated = (
+	alter => 'ALTER TABLE public.shared ADD z int',
+	comment => "COMMENT ON TABLE public.shared IS 'x'",
+	defaults => 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app',
+	grant => 'GRANT SELECT ON public.shared TO PUBLIC',
+	identity => 'ALTER TABLE public.shared REPLICA IDENTITY FULL',
+	member => 'GRANT pg_read_all_data TO app',
+	refresh => 'REFRESH MATERIALIZED VIEW public.moment',
+	security => 'ALTER TABLE public.shared ENABLE ROW LEVEL SECURITY',
+	setting => 'ALTER ROLE app SET work_mem = 64',
+	truncate => 'TRUNCATE public.shared');
+my %using_local = (
+	column => 'ALTER TABLE own.notes ADD z int',
+	create => 'CREATE TABLE own.more ()',
+	drop => 'DROP TABLE own.notes',
+	leftover => 'CREATE TEMP TABLE leftover ()',
+	privilege => 'GRANT SELECT ON own.notes TO app',
+	read => 'SELECT FROM own.notes',
+	write => 'INSERT INTO own.notes VALUES (1)');
+my %harmless = (
+	builtin => 'REVOKE EXECUTE ON FUNCTION pg_sleep_for FROM PUBLIC',
+	dynamic => q{DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT oid FROM pg_class WHERE relname = 'notes' LOOP EXECUTE 'ANALYZE ' || t; END LOOP; END $$},
+	grantee => 'CREATE TABLE granted (); GRANT SELECT ON granted TO resident',
+	insert => 'INSERT INTO public.shared DEFAULT VALUES',
+	schema => 'CREATE SCHEMA fresh; CREATE TABLE fresh.t (); ALTER TABLE fresh.t ADD n int; INSERT INTO fresh.t VALUES (1); GRANT SELECT ON fresh.t TO app',
+	temporary => 'CREATE TEMP TABLE scratch (n int); INSERT INTO scratch VALUES (1); ALTER TABLE scratch ADD z int; DROP TABLE scratch');
+my %scripts = (%changing_replicated, %using_local, %harmless, become => 'SET ROLE app; RESET ROLE',
+	role => 'CREATE ROLE keeper; CREATE TABLE kept (); GRANT SELECT ON kept TO keeper');
+PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'scripted', 1, 1 => 'SELECT', map { ("1--$_" => $scripts{$_}) } keys %scripts);
+$cluster->query($_, 'SELECT pg_reload_conf()') for $cluster->ids;
+$cluster->comes_to_show($primary, "SELECT count(*) FROM paxoskv.kv WHERE value ~ ' scripted='", 3, 'all nodes have the package');
+
+# Returns the SQLSTATEs of running the script when the extension is created, and as an update.
+sub outcomes
+{
+	my ($schema, $script, $end) = @_;
+	return join ' ', map { $cluster->try($primary, "BEGIN; SET LOCAL search_path = $schema; $_; DROP EXTENSION scripted; $end")->{state} || '00000' }
+	  "CREATE EXTENSION scripted VERSION '$script'", "CREATE EXTENSION scripted; ALTER EXTENSION scripted UPDATE TO '$script'";
+}
+
+is(outcomes('own', $_, 'ROLLBACK'), '0A000 0A000', "a local script cannot run $scripts{$_}") for sort keys %changing_replicated;
+is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scripts{$_}") for sort(keys %using_local), sort keys %harmless;
+is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %using_local;
+is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', '... nor change its role');
+is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { $_ ne 'alter' } sort(keys %changing_replicated), sort keys %harmless;
+$cluster->query($primary, "CREATE EXTENSION scripted VERSION 'role'; GRANT keeper TO app");
+$cluster->is_same_everywhere('afterwards');
+is($cluster->new_complaints, '', 'no node has needed a repair');
+
+my $restored = PaxosKV::Primary->restored([ $cluster->back_up ]);
+is($restored->query(1, "SELECT has_table_privilege('app', 'kept', 'SELECT')"), 't', 'a backup with a role that a script creates can be restored');
+
+done_testing();
