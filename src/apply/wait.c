@@ -119,16 +119,10 @@ bool apply_wait_until(uint64 until_ms)
 
 ErrorData *apply_take_error(MemoryContext context)
 {
-	ErrorData *error;
+	ErrorData *error = worker_abort_transaction(context);
 
-	MemoryContextSwitchTo(context);
-	error = CopyErrorData();
-	FlushErrorState();
-	AbortCurrentTransaction();
 	deleted_forget_all();
 	preempt_end_apply();
-	worker_is_idle();
-	MemoryContextSwitchTo(context);
 	blockers_explain(error);
 	return error;
 }

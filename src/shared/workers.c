@@ -295,8 +295,11 @@ ErrorData *worker_try(void (*work)(void *argument), void *argument)
 
 /* ---------------------------------------------------------------- activity */
 
+static MemoryContext memory_before_transaction = NULL;
+
 void worker_begin_transaction(const char *activity)
 {
+	memory_before_transaction = CurrentMemoryContext;
 	SetCurrentStatementStartTimestamp();
 	pgstat_report_activity(STATE_RUNNING, activity);
 	StartTransactionCommand();
@@ -305,6 +308,8 @@ void worker_begin_transaction(const char *activity)
 void worker_end_transaction(void)
 {
 	CommitTransactionCommand();
+	/* Before PostgreSQL 18, a transaction ends in TopMemoryContext, where the caller's next allocations would leak. */
+	MemoryContextSwitchTo(memory_before_transaction);
 	worker_is_idle();
 }
 
@@ -321,6 +326,7 @@ ErrorData *worker_abort_transaction(MemoryContext context)
 	error = CopyErrorData();
 	FlushErrorState();
 	AbortCurrentTransaction();
+	MemoryContextSwitchTo(context);
 	worker_is_idle();
 	return error;
 }

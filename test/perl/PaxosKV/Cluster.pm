@@ -703,4 +703,19 @@ END
 	}
 }
 
+# Returns the bytes that a process uses in its TopMemoryContext and in all of its memory contexts, or nothing if it has exited.
+sub memory_in_use
+{
+	my ($self, $id, $pid) = @_;
+	my $log = $self->node($id)->logfile;
+	my $offset = -s $log;
+	my @bytes;
+	$self->query($id, "SELECT pg_log_backend_memory_contexts($pid)");
+	$self->wait_for("the memory contexts of process $pid", sub {
+			@bytes = slurp_file($log, $offset) =~ /\[$pid\].* (?:TopMemoryContext|Grand total): .* (\d+) used/g;
+			return @bytes == 2 || !CORE::kill 0, $pid;
+		});
+	return @bytes;
+}
+
 1;

@@ -17,6 +17,7 @@ use Test::More;
 use Time::HiRes qw(sleep time);
 
 my $seconds = $ENV{PAXOSKV_TEST_SECONDS} or plan skip_all => 'set PAXOSKV_TEST_SECONDS';
+my $checks_growth = $seconds >= 1200;
 my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
 diag "seed $seed";
 srand $seed;
@@ -126,11 +127,25 @@ my %events = (
 
 my %samples;    # for each measure, pairs of a time and a value
 
+sub private_kb { my (@pids) = @_; return sum0(map { eval { slurp_file("/proc/$_/status") =~ /^RssAnon:\s*(\d+)/m } } @pids); }
+
+# Until the log has reached its retention, its size, its cache and its open segments grow, which would hide a leak.
+sub fill_log
+{
+	my $filler = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 30000))";
+	$cluster->try(1, "SELECT count(paxos_cas('filler', 'absent', $filler)) FROM generate_series(1, 50)")
+	  while $cluster->query(1, 'SELECT log_bytes FROM paxoskv.stat_log') < 1024**3;
+	return;
+}
+
 sub sample
 {
+	my ($archiver_pid) = @_;
 	my @pids = split /\n/, $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^paxoskv (consensus|apply|replay|term|lease)'");
 	my %values = (
-		'private kB of the workers' => sum0(map { eval { slurp_file("/proc/$_/status") =~ /^RssAnon:\s*(\d+)/m } } @pids),
+		'private kB of the workers' => private_kb(@pids),
+		'private kB of the archiver' => private_kb($archiver_pid),
+		"kB in the workers' memory contexts" => int(sum0(map { ($cluster->memory_in_use(1, $_))[1] // 0 } @pids) / 1024),
 		'file descriptors of the workers' => sum0(map { scalar(() = glob "/proc/$_/fd/*") } @pids),
 		'kB of the database' => $cluster->query(1, "SELECT pg_database_size('postgres') / 1024"),
 		'kB of the log' => $cluster->query(1, 'SELECT log_bytes / 1024 FROM paxoskv.stat_log'));
@@ -165,6 +180,7 @@ CREATE TABLE jobs (id bigserial PRIMARY KEY, client text UNIQUE);
 CREATE TABLE counters (client text PRIMARY KEY, n bigint);
 SQL
 
+fill_log() if $checks_growth;
 my $ctl = PaxosKV::Ctl->new($cluster);
 my $archiver = IPC::Run::start([ $ctl->command('archive', "$work/archive") ], '<', '/dev/null');
 my $begun = int time;
@@ -178,7 +194,7 @@ while (time < $begun + $seconds)
 	$counts{$event}++;
 	wait_until_healthy();
 	sleep 5;
-	sample();
+	sample($archiver->{KIDS}[0]{PID});
 }
 append_to_file("$work/stop", '');
 is(join(' ', map { waitpid($_, 0) && $? } @clients), '0 0 0 0 0 0', 'all clients have run until the end');
@@ -195,12 +211,11 @@ for my $kind (sort keys %workloads)
 is($cluster->as_app('SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
 
 # The first quarter fills the caches, and autovacuum needs some minutes to reach a steady state.
-for my $measure ('private kB of the workers', 'file descriptors of the workers', 'kB of the database')
+for my $measure (sort grep { !/^ms / } keys %samples)
 {
 	my @medians = report($measure, $begun);
-	cmp_ok($medians[3], '<=', 1.25 * $medians[1], "$measure: no growth") if $seconds >= 1200;
+	cmp_ok($medians[3], '<=', 1.1 * $medians[1], "$measure: no growth") if $checks_growth;
 }
-cmp_ok((report('kB of the log', $begun))[3], '<=', 1.1 * 1024**2, 'the log stays within its retention');
 $cluster->is_same_everywhere('at the end');
 
 my $keys = "SELECT key, value FROM paxos_prefix('')";

@@ -37,4 +37,14 @@ is($cluster->query(1, "SELECT coalesce(min(xact_start), clock_timestamp()) > '$b
 $release->();
 is($client->await($cluster->patience)->{state}, '00000', 'the put is applied');
 
+# ---------------------------------------------------------------- memory
+
+$cluster->query(1, "SELECT paxos_replicate('public')");
+my $keeper = $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+ok($cluster->wait_for('a period without growth', sub {
+			my ($before) = $cluster->memory_in_use(1, $keeper);
+			sleep 2;
+			return ($cluster->memory_in_use(1, $keeper))[0] == $before;
+		}), 'what a worker allocates after a commit is freed');
+
 done_testing();
