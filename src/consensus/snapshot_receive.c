@@ -62,7 +62,8 @@ struct Receiver
 	bool ended; /* the stream; "reason" says why */
 	uint64 retry_ms;
 	uint64 pause_ms;
-	uint64 full_until_ms; /* the log had no space for its record: when it is tried again */
+	uint64 queued_until_ms; /* a source that was busy is passed over until then */
+	uint64 full_until_ms;   /* the log had no space for its record: when it is tried again */
 	BackgroundWorkerHandle *worker;
 	struct
 	{
@@ -131,7 +132,8 @@ static bool has_failed_lately(ConsensusWorker *consensus, uint32 node_id)
 	return false;
 }
 
-static void note_failure(ConsensusWorker *consensus, uint32 node_id)
+/* A node that was only busy does not count as tried. */
+static void note_failure(ConsensusWorker *consensus, uint32 node_id, bool was_busy)
 {
 	int place = 0;
 
@@ -146,8 +148,10 @@ static void note_failure(ConsensusWorker *consensus, uint32 node_id)
 			place = i;
 	}
 	consensus->receiver->failed[place].node_id = node_id;
-	consensus->receiver->failed[place].since_ms = consensus->now_ms;
+	consensus->receiver->failed[place].since_ms = was_busy ? 0 : consensus->now_ms;
 	consensus->receiver->failed[place].until_ms = consensus->now_ms + RETRY_MAX_MS;
+	if (was_busy)
+		consensus->receiver->queued_until_ms = consensus->receiver->failed[place].until_ms;
 }
 
 /* C7: how much one of a later epoch has applied is not heard; who has too little says so when it is asked. */
@@ -257,6 +261,7 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 {
 	SnapshotSide *side = side_of(SNAPSHOT_RECEIVING);
 	bool own_fault = side->unfit && !consensus->receiver->replace;
+	bool was_busy = transport_stream_must_wait(consensus->transport);
 
 	if (reason != consensus->receiver->reason)
 		strlcpy(consensus->receiver->reason, reason, sizeof(consensus->receiver->reason));
@@ -273,7 +278,7 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 	if (plog_restoring(consensus->log) != 0)
 		host_give_up_restore(consensus);
 	if (!own_fault)
-		note_failure(consensus, consensus->receiver->source);
+		note_failure(consensus, consensus->receiver->source, was_busy);
 	consensus->receiver->replace |= own_fault;
 	consensus->receiver->pause_ms = Min(Max(2 * consensus->receiver->pause_ms, SNAPSHOT_RETRY_MS),
 										consensus->receiver->is_staging ? STAGED_RETRY_MAX_MS : RETRY_MAX_MS);
@@ -286,7 +291,7 @@ static void answer_failure(ConsensusWorker *consensus)
 {
 	char refusal[sizeof(consensus->receiver->reason) + 40];
 
-	if (untried_source(consensus) != 0)
+	if (untried_source(consensus) != 0 || consensus->now_ms < consensus->receiver->queued_until_ms)
 		return;
 	snprintf(refusal, sizeof(refusal), "Node %u: %s.", consensus->receiver->source,
 			 consensus->receiver->reason);
@@ -402,7 +407,7 @@ static void dial(ConsensusWorker *consensus)
 	{
 		if (consensus->now_ms < consensus->receiver->since_ms + FOLLOWER_WAIT_MS)
 			return;
-		note_failure(consensus, untried_source(consensus));
+		note_failure(consensus, untried_source(consensus), false);
 	}
 	if (!consensus->receiver->waited && is_worth_a_wait(consensus, source, consensus->receiver->wanted) &&
 		consensus->now_ms < consensus->receiver->since_ms + FOLLOWER_WAIT_MS)

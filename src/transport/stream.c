@@ -280,6 +280,11 @@ void streams_announce(struct transport *t)
 	t->in_callback = false;
 }
 
+bool transport_stream_must_wait(const struct transport *t)
+{
+	return stream_of(t, STREAM_DIALED)->refusal == REFUSE_BUSY;
+}
+
 bool transport_stream_has_room(const struct transport *t, enum transport_stream which)
 {
 	const struct stream *s = stream_of(t, which);

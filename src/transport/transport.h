@@ -318,6 +318,9 @@ bool transport_send_pulse(struct transport *t, const struct term_pulse *pulse);
  */
 bool transport_stream_dial(struct transport *t, uint32_t node_id);
 
+/* For on_stream_end: whether the dialed node has refused only because it is sending to another one. */
+bool transport_stream_must_wait(const struct transport *t);
+
 /* Queues bytes, TRANSPORT_STREAM_PIECE at most; copied.  False: the stream is not open, or has enough queued. */
 bool transport_stream_send(struct transport *t, enum transport_stream which, const uint8_t *bytes,
 						   uint32_t length);

@@ -18,10 +18,9 @@ $cluster->query($secondary, 'SELECT paxos_sync()');
 my (undef, $output) = $ctl->run_with("status\nput a written\nget a\n", '-U', 'app');
 like($output, qr/written/, 'the prompt can still write after such a command');
 
-# The adoption comes last, because it keeps the only source of snapshots busy with the other secondary.
 for my $case (
 	[ 'status', 'paxos_status' ], [ 'nodes', 'paxoskv.nodes' ], [ 'snapshots', 'snapshot_progress' ], [ 'log', 'paxos_log' ],
-	[ 'health', 'paxos_health' ], [ 'trim', 'paxos_trim' ], [ 'resync', 'paxos_resync' ], [ 'replicate old', 'snapshot_progress' ])
+	[ 'health', 'paxos_health' ], [ 'trim', 'paxos_trim' ], [ 'replicate old', 'snapshot_progress' ], [ 'resync', 'paxos_resync' ])
 {
 	my ($command, $statement) = @$case;
 	my $offset = -s $log;
