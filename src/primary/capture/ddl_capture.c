@@ -182,7 +182,7 @@ static void qualify_dropped_indexes(Ddl *ddl)
 
 /* ---------------------------------------------------------------- what cannot be replicated (M15, M18) */
 
-static void check_dependencies(Oid catalog, Oid object)
+void ddl_check_dependencies(Oid catalog, Oid object)
 {
 	const ObjectAddress address = {catalog, object, 0};
 	ListCell *cell;
@@ -218,13 +218,13 @@ static void check_relation(Oid id)
 		const Dependency *dependent = lfirst(cell);
 
 		if (dependent->object.classId == AttrDefaultRelationId && dependent->type != DEPENDENCY_NORMAL)
-			check_dependencies(AttrDefaultRelationId, dependent->object.objectId);
+			ddl_check_dependencies(AttrDefaultRelationId, dependent->object.objectId);
 	}
 }
 
 void ddl_check_replicable(Oid catalog, Oid object)
 {
-	check_dependencies(catalog, object);
+	ddl_check_dependencies(catalog, object);
 	if (catalog == RelationRelationId)
 		check_relation(object);
 }

@@ -22,5 +22,7 @@ extern void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, vo
 
 /* Raises 0A000 if the other nodes could not have this replicated object, because of what it depends on or where it is stored. */
 extern void ddl_check_replicable(Oid catalog, Oid object);
+/* Likewise, but only because of what it depends on. */
+extern void ddl_check_dependencies(Oid catalog, Oid object);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_CAPTURE_H */

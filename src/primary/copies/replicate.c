@@ -100,8 +100,9 @@ static void check_not_detaching(Oid relation)
 						errhint("Use ALTER TABLE ... DETACH PARTITION ... FINALIZE first.")));
 }
 
-static void check_whole(const ObjectAddress *object)
+static void check_whole(void *argument)
 {
+	const ObjectAddress *object = argument;
 	ListCell *cell;
 
 	if (object->classId != RelationRelationId)
@@ -115,48 +116,58 @@ static void check_whole(const ObjectAddress *object)
 							errhint("Move them into the same schema.")));
 }
 
-static void check_part(const ObjectAddress *object)
+static void check_part(void *argument)
 {
+	const ObjectAddress *object = argument;
 	Oid index = object->classId == ConstraintRelationId ? get_constraint_index(object->objectId) : InvalidOid;
 
 	ddl_check_replicable(object->classId, object->objectId);
 	/* Such an index depends on its constraint instead of its table.  Version 0.4.0 accepts it in any tablespace. */
-	if (OidIsValid(index) && !OidIsValid(get_rel_tablespace(index)))
-		ddl_check_replicable(RelationRelationId, index);
+	if (OidIsValid(index))
+		ddl_check_dependencies(RelationRelationId, index);
 }
 
-/* Unless "errors" is NULL, a refusal is added to that list instead of being raised, and the check keeps no locks. */
-static void run_check(void (*check)(const ObjectAddress *), const ObjectAddress *object, List **errors)
+/* Runs the function in a subtransaction that is always rolled back, and returns its error or NULL. */
+static ErrorData *rehearse(void (*work)(void *), void *argument)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData *volatile error = NULL;
 
-	if (errors == NULL)
-	{
-		check(object);
-		return;
-	}
 	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(context);
 	PG_TRY();
 	{
-		check(object);
+		work(argument);
 	}
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		*errors = lappend(*errors, CopyErrorData());
+		error = CopyErrorData();
 		FlushErrorState();
 	}
 	PG_END_TRY();
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	if (*errors != NIL && ((ErrorData *) llast(*errors))->sqlerrcode == ERRCODE_QUERY_CANCELED)
-		ReThrowError(llast(*errors));
+	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		ReThrowError(error);
+	return error;
+}
+
+/* Unless "errors" is NULL, a refusal is added to that list instead of being raised, and the check keeps no locks. */
+static void run_check(void (*check)(void *), ObjectAddress *object, List **errors)
+{
+	ErrorData *error;
+
+	if (errors == NULL)
+		check(object);
+	else if ((error = rehearse(check, object)) != NULL)
+		*errors = lappend(*errors, error);
 }
 
 /* Also checks what belongs to the object without being in a schema, such as constraints, triggers and a view's query. */
-static void check_object(const ObjectAddress *object, List **errors)
+static void check_object(ObjectAddress *object, List **errors)
 {
 	ListCell *cell;
 
@@ -164,7 +175,7 @@ static void check_object(const ObjectAddress *object, List **errors)
 	run_check(check_whole, object, errors);
 	foreach (cell, dependents_of(object->classId, object->objectId))
 	{
-		const ObjectAddress *dependent = &((Dependency *) lfirst(cell))->object;
+		ObjectAddress *dependent = &((Dependency *) lfirst(cell))->object;
 
 		if (object_placement(dependent->classId, dependent->objectId) == PLACED_REPLICATED)
 			run_check(check_part, dependent, errors);
@@ -272,9 +283,9 @@ static void lock_all(List *relations, LOCKMODE mode)
 
 /* ---------------------------------------------------------------- recording schemas */
 
-static void check_extension(const ObjectAddress *extension)
+static void check_extension(void *extension)
 {
-	term_check_members(get_extension_name(extension->objectId));
+	term_check_members(get_extension_name(((ObjectAddress *) extension)->objectId));
 }
 
 static void list_extension_here(Oid extension, List **errors)
@@ -360,7 +371,7 @@ static void capture_tables(const List *schemas)
 		counts_settle(lfirst_oid(cell));
 }
 
-static void check_large_objects(const ObjectAddress *unused)
+static void check_large_objects(void *unused)
 {
 	if (catalog_query("SELECT oid FROM pg_largeobject_metadata LIMIT 1", NULL) != NIL)
 		ereport(paxoskv_new_objects == NEW_OBJECTS_LOCAL ? WARNING : ERROR,
@@ -472,57 +483,44 @@ uint64 replicate_schemas(const List *names, bool adopts)
 
 /* ---------------------------------------------------------------- listing obstacles */
 
-static List *rehearse_adoption(const List *names)
+typedef struct ObstacleSearch
 {
+	const List *schemas;
+	List *errors;
+} ObstacleSearch;
+
+static void search_obstacles(void *argument)
+{
+	ObstacleSearch *search = argument;
 	List *objects = NIL;
-	List *errors = NIL;
 	ListCell *cell;
 
-	foreach (cell, names)
+	foreach (cell, search->schemas)
 	{
 		if (find_schema(lfirst(cell)) == replicated_schema())
 			continue;
 		objects = list_concat(objects, objects_in_schema(find_schema(lfirst(cell))));
-		list_here(lfirst(cell), &errors);
+		list_here(lfirst(cell), &search->errors);
 	}
 	if (objects == NIL)
-		return errors;
-	run_check(check_large_objects, NULL, &errors);
+		return;
+	run_check(check_large_objects, NULL, &search->errors);
 	database_objects_adopt();
 	foreach (cell, objects)
-		check_object(lfirst(cell), &errors);
-	return errors;
+		check_object(lfirst(cell), &search->errors);
 }
 
 /* The checks need the schemas to be listed as replicated, which is rolled back.  No term is claimed, and no writer is blocked. */
 List *replicate_find_obstacles(const List *names)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	ErrorData *volatile failure = NULL;
-	List *volatile errors = NIL;
+	ObstacleSearch search = {.schemas = names};
+	ErrorData *failure;
 
 	require_superuser("paxoskv.read_obstacles()");
 	check_members();
-	BeginInternalSubTransaction(NULL);
-	MemoryContextSwitchTo(context);
-	PG_TRY();
-	{
-		errors = rehearse_adoption(names);
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		failure = CopyErrorData();
-		FlushErrorState();
-	}
-	PG_END_TRY();
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
-	if (failure != NULL)
+	if ((failure = rehearse(search_obstacles, &search)) != NULL)
 		ReThrowError(failure);
-	return errors;
+	return search.errors;
 }
 
 /* ---------------------------------------------------------------- stopping */
