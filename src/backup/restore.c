@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
+#include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -20,6 +21,7 @@
 #include "apply/worker.h"
 #include "backup/backup.h"
 #include "backup/job.h"
+#include "base/role_names.h"
 #include "catalog/replay_queue.h"
 #include "multiwriter/apply.h"
 #include "multiwriter/preempt.h"
@@ -161,6 +163,8 @@ static void load_base(Restore *restore)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_still_awaited(restore);
 	restore->user_name = MemoryContextStrdup(TopMemoryContext, GetUserNameFromId(job_user(), false));
+	/* The old cluster's password would invalidate the new cluster's join file, which the client may be using. */
+	replay_kept_login = get_role_oid(DBA_ROLE, true);
 	restore->own_keys = takeover_save_own_keys(&restore->config);
 	*state = (ApplyState){.applied = header->slot,
 						  .hash = header->hash,

@@ -11,8 +11,7 @@
 
 #include "nodes/pg_list.h"
 
-/* The primary overwrites this name in place with that of the client's role, so it is as long as a name can be. */
-#define RELAY_ROLE "paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes"
+#include "base/role_names.h"
 
 #define RELAY_PASSWORD "not a secret"
 #define RELAY_SALT "paxoskv relay role"

@@ -26,6 +26,8 @@
 #include "primary/replay/replay.h"
 #include "primary/replay/skipped.h"
 
+Oid replay_kept_login = InvalidOid;
+
 static char *local_role_name(char *name, const List *fields)
 {
 	if (strcmp(name, list_nth(fields, DDL_BOOTSTRAP_ROLE)) == 0)
@@ -160,12 +162,12 @@ static void adapt_index(IndexStmt *index, char *name, const List *column_names)
  * A function's settings are copied from the primary.  FROM CURRENT would mean something else here, a setting's library may not be
  * loaded, and "role" cannot even be validated in a security-restricted operation.
  */
-static void remove_function_settings(List **options)
+static void remove_option(List **options, const char *name)
 {
 	ListCell *cell;
 
 	foreach (cell, *options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "set") == 0)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
 			*options = foreach_delete_current(*options, cell);
 }
 
@@ -261,9 +263,12 @@ void adapt_statement(Node *statement, const List *fields)
 	else if (IsA(statement, IndexStmt))
 		adapt_index((IndexStmt *) statement, result, step_attachment(fields, ATTACHED_INDEX_COLUMNS));
 	else if (IsA(statement, CreateFunctionStmt) && result != NULL)
-		remove_function_settings(&((CreateFunctionStmt *) statement)->options);
+		remove_option(&((CreateFunctionStmt *) statement)->options, "set");
 	else if (IsA(statement, AlterFunctionStmt) && result != NULL)
-		remove_function_settings(&((AlterFunctionStmt *) statement)->actions);
+		remove_option(&((AlterFunctionStmt *) statement)->actions, "set");
+	else if (IsA(statement, AlterRoleStmt) && OidIsValid(replay_kept_login) &&
+			 get_rolespec_oid(((AlterRoleStmt *) statement)->role, true) == replay_kept_login)
+		remove_option(&((AlterRoleStmt *) statement)->options, "password");
 	else if (IsA(statement, AlterSeqStmt))
 		((AlterSeqStmt *) statement)->options = adapt_sequence_options(((AlterSeqStmt *) statement)->options);
 	else if ((IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt)) &&

@@ -24,7 +24,7 @@ CREATE ROLE billing LOGIN PASSWORD 'old';
 CREATE TABLESPACE fast OWNER billing LOCATION '';
 CREATE SCHEMA AUTHORIZATION billing CREATE TABLE invoices (n int) TABLESPACE fast CREATE INDEX numbers ON invoices (n) TABLESPACE fast;
 CREATE EXTENSION btree_gist;
-CREATE TABLE billing.periods (n int, EXCLUDE USING gist (n WITH =));
+CREATE TABLE billing.periods (n int, EXCLUDE USING gist (n WITH =) USING INDEX TABLESPACE fast);
 CREATE UNLOGGED TABLE billing.cache ();
 INSERT INTO billing.invoices SELECT generate_series(1, 1000);
 SELECT lo_create(1);
@@ -68,10 +68,11 @@ subtest 'join' => sub {
 subtest 'replicate' => sub {
 	like($cluster->ctl(2, '-d', $database, qw(replicate --role billing --yes), @$_), qr/^2 .*on node 1.*nothing was changed/s,
 		'a node that lacks the data is refused') for [], ['public'];
-	like(replicate('billing', '--yes'), qr/^2 .*billing\.cache.*"invoices" in a tablespace.*"numbers".*large objects.*3 obstacles/s,
+	like(replicate('billing', '--yes'), qr/^2 .*billing\.cache.*"invoices" in a tablespace.*"numbers".*large objects.*4 obstacles/s,
 		'all obstacles are listed');
 	in_database(1, 'ALTER TABLE billing.invoices SET TABLESPACE pg_default; ALTER INDEX billing.numbers SET TABLESPACE pg_default; SELECT lo_unlink(1)');
 	like(replicate('billing', 'billing', '--dry-run'), qr/^2 .*periods_n_excl.*operator class/s, "... including what a constraint's index needs");
+	in_database(1, 'ALTER INDEX billing.periods_n_excl SET TABLESPACE pg_default');
 	like(replicate('billing', '--dry-run'), qr/^0 .*: billing, public$/ms, '--dry-run names the schemas');
 	is(in_database(1, 'SELECT term IS NULL, (SELECT count(*) FROM paxoskv.schemas) FROM paxos_status()'), 't|0', '... and chooses no primary');
 	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
@@ -89,6 +90,17 @@ subtest 'replicate' => sub {
 	$cluster->stop(1);
 	is(join('', run_command([ 'psql', '-XAtq', $url =~ s/timeout=2/timeout=60/r, '-c', 'CREATE TABLE t AS SELECT user', '-c', 'TABLE t' ])),
 		$role, '... and works after a failover');
+};
+
+subtest 'restore' => sub {
+	my $backup = PostgreSQL::Test::Utils::tempdir() . '/backup';
+	$cluster->wait_for('a primary', sub { grep { $cluster->node($_)->psql($database, 'GRANT SELECT ON t TO paxoskv_dba') == 0 } 2, 3 });
+	like($cluster->ctl(2, '-d', $database, 'backup', '--fast', $backup), qr/^0 /, "a backup has the administrator's role");
+	my $new = PaxosKV::Setup->new;
+	$new->plain_server(1, @patient);
+	$new->set_up(1, 'init', '--yes');
+	like($new->ctl(1, 'restore', $backup), qr/^0 /, 'a new cluster restores it');
+	like($new->set_up(1, 'init'), qr/^0 .*is ready/s, '... and keeps the password of its own join file');
 };
 
 done_testing();

@@ -11,8 +11,7 @@
 #define DEFAULT_WORKER_SLOTS 8
 #define WORKER_SLOTS 14
 /* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
-#define RELAY_RULE                                                                                           \
-	"hostssl all paxoskv_relay_carries_the_sessions_of_other_roles_between_nodes all scram-sha-256"
+#define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
 
 /* ---------------------------------------------------------------- settings */
 
@@ -159,7 +158,7 @@ static void plan_rule(struct setup *setup, const char *rule)
 
 static void plan_network(struct setup *setup, const char *database, const char *network)
 {
-	plan_rule(setup, keep_format("hostssl all,replication " ADMIN_ROLE " %s scram-sha-256", network));
+	plan_rule(setup, keep_format("hostssl all,replication " DBA_ROLE " %s scram-sha-256", network));
 	plan_rule(setup, keep_format("hostssl %s +" APPLICATION_ROLE " %s scram-sha-256", quote_name(database),
 								 network));
 }
@@ -192,7 +191,7 @@ static void plan_rules(struct setup *setup, const struct node_spec *node)
 	/* Other methods can need files that this server lacks. */
 	for (const char *line; (line = next_rule(&text)) != NULL;)
 		if (strstr(line, "scram-sha-256") != NULL &&
-			(strstr(line, ADMIN_ROLE) != NULL || strstr(line, "+" APPLICATION_ROLE) != NULL))
+			(strstr(line, DBA_ROLE) != NULL || strstr(line, "+" APPLICATION_ROLE) != NULL))
 			plan_rule(setup, line);
 	configuration_plan_clients(setup, node->database);
 }
@@ -201,14 +200,14 @@ static void plan_rules(struct setup *setup, const struct node_spec *node)
 
 static void plan_roles(struct setup *setup, const char *password)
 {
-	bool has_admin = sql_is_true(&setup->local, "SELECT to_regrole('" ADMIN_ROLE "') IS NOT NULL");
+	bool has_admin = sql_is_true(&setup->local, "SELECT to_regrole('" DBA_ROLE "') IS NOT NULL");
 
 	if (plan_credential(setup, "password", keep_format("%s\n", password), 0600) || !has_admin)
 		plan_statement(setup,
-					   keep_format("%s ROLE " ADMIN_ROLE " SUPERUSER LOGIN PASSWORD %s",
+					   keep_format("%s ROLE " DBA_ROLE " SUPERUSER LOGIN PASSWORD %s",
 								   has_admin ? "ALTER" : "CREATE", sql_password(&setup->local, password)),
-					   has_admin ? "set the password of superuser " ADMIN_ROLE
-								 : "create the superuser " ADMIN_ROLE
+					   has_admin ? "set the password of superuser " DBA_ROLE
+								 : "create the superuser " DBA_ROLE
 								   ", for administration and for joining servers");
 	if (sql_is_true(&setup->local, "SELECT to_regrole('" APPLICATION_ROLE "') IS NULL"))
 		plan_statement(setup, "CREATE ROLE " APPLICATION_ROLE,

@@ -38,7 +38,7 @@ static void connect_to_member(struct setup *setup)
 		return;
 	if (strstr(node->trouble, "pg_hba.conf") != NULL)
 		hint = "Admit this machine by running \"paxosctl init FILE --clients NETWORK\" on that server.";
-	else if (strstr(node->trouble, ADMIN_ROLE) != NULL)
+	else if (strstr(node->trouble, DBA_ROLE) != NULL)
 		hint = "The file may be outdated, or from another cluster. \"paxosctl init FILE\" on a member writes "
 			   "a new one.";
 	setup_fail("could not connect to the cluster at \"%s\": %s\nHINT:  %s",

@@ -29,7 +29,7 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 
 	connection_set(&model, "dbname", database);
 	connection_set(&model, "password", password);
-	connection_set(&model, "user", ADMIN_ROLE);
+	connection_set(&model, "user", DBA_ROLE);
 	connection_set(&model, "options", SESSION_OPTIONS);
 	connection_set(&model, "client_encoding", "UTF8");
 	/* We have no CA yet.  Channel binding proves that the other end of the TLS connection knows the password. */
@@ -62,11 +62,11 @@ void join_file_check_login(struct setup *setup, struct address sql_address, cons
 	if (sql_try(&setup->member, "SELECT") != NULL)
 		return;
 	trouble = setup->member.nodes[0].trouble;
-	if (trouble != NULL && strstr(trouble, ADMIN_ROLE) != NULL && strstr(trouble, "pg_hba.conf") == NULL)
+	if (trouble != NULL && strstr(trouble, DBA_ROLE) != NULL && strstr(trouble, "pg_hba.conf") == NULL)
 		setup_fail("the join file would not work: %s\n"
 				   "DETAIL:  ALTER ROLE or a restore may have changed the password.\n"
 				   "HINT:  Write the current password into \"%s\", or set the one in that file with "
-				   "\"\\password " ADMIN_ROLE "\" in psql.",
+				   "\"\\password " DBA_ROLE "\" in psql.",
 				   trouble, local_credential(setup, "password"));
 }
 
@@ -78,7 +78,7 @@ void join_file_write(const char *path, struct address sql_address, const char *d
 	local_act_as_caller(true);
 	write_file(path,
 			   keep_format(MAGIC "%d\n# Keep it secret: it grants superuser access to the "
-								 "cluster.\n[paxoskv]\nhost=%s\nport=%s\ndbname=%s\nuser=" ADMIN_ROLE
+								 "cluster.\n[paxoskv]\nhost=%s\nport=%s\ndbname=%s\nuser=" DBA_ROLE
 								 "\npassword=%s\nsslmode=require\nchannel_binding=require\n",
 						   FORMAT, sql_address.host, sql_address.port, database, password),
 			   0600);

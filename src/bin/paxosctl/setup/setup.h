@@ -22,9 +22,9 @@
 #include <sys/types.h>
 
 #include "ask.h"
+#include "base/role_names.h"
 #include "session.h"
 
-#define ADMIN_ROLE "paxoskv_dba"
 /* Its members are admitted by pg_hba.conf and relayed, so a new application needs no change of any node's files. */
 #define APPLICATION_ROLE "paxoskv_app"
 #define CREDENTIALS_DIRECTORY "paxoskv_credentials"
@@ -213,7 +213,7 @@ void join_file_write(const char *path, struct address sql_address, const char *d
 /* Prepares setup->member. */
 void join_file_read(struct setup *setup, const char *path);
 
-/* Makes an unopened connection to a member, as ADMIN_ROLE.  Release it with connection_free(). */
+/* Makes an unopened connection to a member, as DBA_ROLE.  Release it with connection_free(). */
 void prepare_admin_login(struct connection *connection, struct address address, const char *database,
 						 const char *password);
 
