@@ -156,7 +156,7 @@ static List *add_connected_roles(List *found, Oid role)
 	return found;
 }
 
-void roles_replicate(const List *roles)
+static void list_roles(const List *roles, ListAction action)
 {
 	List *found = NIL;
 	StringInfoData array;
@@ -169,8 +169,7 @@ void roles_replicate(const List *roles)
 	initStringInfo(&array);
 	foreach (cell, found)
 	{
-		history_record_object(superuser() ? LIST_ADOPT : LIST_ADD, LISTED_ROLE,
-							  GetUserNameFromId(lfirst_oid(cell), false), NULL);
+		history_record_object(action, LISTED_ROLE, GetUserNameFromId(lfirst_oid(cell), false), NULL);
 		send_role(history_write, lfirst_oid(cell));
 		appendStringInfo(&array, "%c%u", array.len == 0 ? '{' : ',', lfirst_oid(cell));
 	}
@@ -178,6 +177,16 @@ void roles_replicate(const List *roles)
 	history_record_generated(MEMBERSHIPS("ARRAY[roleid, member] && $1::oid[]", "grantor"), array.data);
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
 							 array.data);
+}
+
+void roles_replicate(const List *roles)
+{
+	list_roles(roles, superuser() ? LIST_ADOPT : LIST_ADD);
+}
+
+void roles_adopt(const List *roles)
+{
+	list_roles(roles, LIST_ADOPT);
 }
 
 /* Replicating a role overwrites its namesakes on the other nodes, which is for a superuser to decide. */

@@ -24,6 +24,8 @@
 
 /* Replicates those of the roles (OIDs) that are still local, and all roles connected to them by membership. */
 extern void roles_replicate(const List *roles);
+/* Likewise, for roles that the other nodes have just created too. */
+extern void roles_adopt(const List *roles);
 /* The same for a superuser.  For anybody else, a local role is an error. */
 extern void roles_require_replicated(const List *roles);
 

@@ -22,6 +22,7 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
+#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
@@ -64,8 +65,7 @@
 
 typedef struct FormerName
 {
-	ListedKind kind; /* of a schema or role */
-	Oid object;
+	Oid schema;
 	const char *name;
 } FormerName;
 
@@ -330,7 +330,8 @@ static void list_new_objects(Ddl *ddl)
 			replicates_schemas = true;
 		}
 	foreach (cell, schemas)
-		if (replicates_schemas && !isAnyTempNamespace(lfirst_oid(cell)))
+		if (replicates_schemas && get_namespace_name(lfirst_oid(cell)) != NULL &&
+			!isAnyTempNamespace(lfirst_oid(cell)))
 		{
 			take_lock(ddl);
 			history_record_object(LIST_ADD, LISTED_SCHEMA, get_namespace_name(lfirst_oid(cell)), NULL);
@@ -782,7 +783,7 @@ static void check_replicable(const Ddl *ddl)
 {
 	ListCell *cell;
 
-	if (effects_are_observed())
+	if (effects_observed() != NULL)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("cannot replicate DDL that runs inside another DDL statement"),
 						errhint("Run it separately instead of from an event trigger, a default or a query. "
@@ -826,8 +827,6 @@ static void record(Ddl *ddl)
 	correct_string_syntax(ddl);
 	wait_for_affected_writers(ddl);
 	roles_require_replicated(lappend_oid(list_copy(ddl->named_roles), GetUserId()));
-	roles_require_replicated(list_difference_oid(ddl->effects.script_roles,
-												 effects_objects(&ddl->effects, AuthIdRelationId, true)));
 	effects_ensure_triggers(&ddl->effects, IsA(ddl->statement, AlterTableStmt) ? ddl->table : InvalidOid);
 	moved_sequences_expect();
 	if (!is_extension_statement(ddl->statement))
@@ -842,6 +841,8 @@ static void record(Ddl *ddl)
 	foreach (cell, ddl->effects.unlisted)
 		history_record_object(LIST_REMOVE, ((ListedObject *) lfirst(cell))->kind,
 							  NameStr(((ListedObject *) lfirst(cell))->name), NULL);
+	if (is_extension_statement(ddl->statement))
+		roles_adopt(effects_objects(&ddl->effects, AuthIdRelationId, true));
 	foreach (cell, filled)
 		if (relation_has_replicated_rows(lfirst_oid(cell)))
 		{
@@ -865,21 +866,16 @@ static bool is_concurrent(const Node *statement)
 		   (IsA(statement, DropStmt) && ((const DropStmt *) statement)->concurrent);
 }
 
-static Oid find_schema_or_role(ListedKind kind, const char *name)
-{
-	return kind == LISTED_SCHEMA ? get_namespace_oid(name, true) : get_role_oid(name, true);
-}
-
-static List *listed_names(ListedKind kind)
+static List *listed_schemas(void)
 {
 	List *names = NIL;
 	ListCell *cell;
 
-	foreach (cell, objects_names(kind))
+	foreach (cell, objects_names(LISTED_SCHEMA))
 	{
 		FormerName *former = palloc(sizeof(*former));
 
-		*former = (FormerName){kind, find_schema_or_role(kind, lfirst(cell)), lfirst(cell)};
+		*former = (FormerName){get_namespace_oid(lfirst(cell), true), lfirst(cell)};
 		names = lappend(names, former);
 	}
 	return names;
@@ -913,12 +909,14 @@ static void prepare(Ddl *ddl)
 	ddl->table = statement_relation(ddl->statement);
 	ddl->effects.is_local = ddl->named == PLACED_LOCAL;
 	if (is_extension_statement(ddl->statement))
-		ddl->former_names = list_concat(listed_names(LISTED_SCHEMA), listed_names(LISTED_ROLE));
+		ddl->former_names = listed_schemas();
 	if (ddl->named == PLACED_LOCAL)
 		return;
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
+	if (is_extension_statement(ddl->statement) && SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA)
+		ddl->settings = list_concat(ddl->settings, list_make2("session_replication_role", "replica"));
 	qualify_dropped_indexes(ddl);
 	ddl->key_indexes = key_indexes_describe(ddl->statement);
 	ddl->effects.chooses_type_oids = ddl->holds_lock;
@@ -944,28 +942,25 @@ static void follow_rename(Ddl *ddl)
 }
 
 /*
- * Other nodes change their lists before they run the script.  At that step they would rename a role themselves, and would need a
- * schema's new name to be free.  They would also disagree with us on whether an object that the script drops is replicated.
+ * Other nodes change their lists before they run the script.  At that step they need the new name to be free.
+ * They would also disagree with us on whether an object that the script drops is replicated.
  */
 static void follow_script_rename(Ddl *ddl, const FormerName *former)
 {
-	Oid catalog = former->kind == LISTED_SCHEMA ? NamespaceRelationId : AuthIdRelationId;
-	const char *name = former->kind == LISTED_SCHEMA ? get_namespace_name(former->object)
-													 : GetUserNameFromId(former->object, true);
+	const char *name = get_namespace_name(former->schema);
 
 	/* A local statement holds no lock that would keep other transactions from renaming the object. */
 	if (name == NULL || strcmp(name, former->name) == 0 ||
-		!list_member_oid(effects_objects(&ddl->effects, catalog, false), former->object))
+		!list_member_oid(effects_objects(&ddl->effects, NamespaceRelationId, false), former->schema))
 		return;
-	if (former->kind != LISTED_SCHEMA || ddl->named != PLACED_REPLICATED || ddl->effects.drops_local ||
-		ddl->effects.drops_replicated || objects_contain(LISTED_SCHEMA, name) ||
-		OidIsValid(get_namespace_oid(former->name, true)))
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot rename replicated %s \"%s\" in this extension script",
-							   former->kind == LISTED_SCHEMA ? "schema" : "role", former->name),
-						errhint("Rename it in a separate statement instead.")));
+	if (ddl->named != PLACED_REPLICATED || ddl->effects.drops_local || ddl->effects.drops_replicated ||
+		objects_contain(LISTED_SCHEMA, name) || OidIsValid(get_namespace_oid(former->name, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot rename replicated schema \"%s\" in this extension script", former->name),
+				 errhint("Rename it in a separate statement instead.")));
 	history_record_object(LIST_RENAME, LISTED_SCHEMA, former->name, name);
-	ddl->renamed_schemas = lappend_oid(ddl->renamed_schemas, former->object);
+	ddl->renamed_schemas = lappend_oid(ddl->renamed_schemas, former->schema);
 }
 
 /* Anything else is local because it is in a local schema, or belongs to a local object. */
@@ -1092,7 +1087,7 @@ void ddl_capture_refill(const Node *statement, RunStatement run, void *argument)
 					  : list_make1(((const RefreshMatViewStmt *) statement)->relation);
 	RangeVar *view = IsA(statement, TruncateStmt) ? NULL : copyObjectImpl(linitial(names));
 	bool keeps_rows =
-		view != NULL && ((const RefreshMatViewStmt *) statement)->concurrent && !effects_are_observed();
+		view != NULL && ((const RefreshMatViewStmt *) statement)->concurrent && effects_observed() == NULL;
 	CommandId first_command;
 	uint64 spooled;
 	ListCell *cell;

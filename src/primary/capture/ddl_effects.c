@@ -5,34 +5,25 @@
 
 #include "access/xact.h"
 #include "catalog/index.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_db_role_setting.h"
-#include "catalog/pg_extension.h"
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "utils/acl.h"
-#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "catalog/store_tables.h"
 #include "client/client.h"
 #include "primary/capture/ddl_effects.h"
-#include "primary/capture/ddl_target.h"
 #include "primary/catalogs/description.h"
 #include "primary/catalogs/type_oids.h"
-#include "shared/settings.h"
-#include "shared/workers.h"
 
 static StatementEffects *observed = NULL;
 
@@ -55,7 +46,8 @@ void effects_observe(StatementEffects *effects, RunStatement run, void *argument
 	StatementEffects *outer = observed;
 
 	observed = effects;
-	effects->script_nesting = statement_nesting;
+	effects->nesting = statement_nesting;
+	effects->author = GetUserId();
 	PG_TRY();
 	{
 		run(argument);
@@ -69,120 +61,9 @@ void effects_observe(StatementEffects *effects, RunStatement run, void *argument
 	keep_invalid(effects->invalid_indexes);
 }
 
-bool effects_are_observed(void)
+StatementEffects *effects_observed(void)
 {
-	return observed != NULL;
-}
-
-/* ---------------------------------------------------------------- extensions' scripts */
-
-static bool is_local_schema(Oid schema)
-{
-	return object_placement(NamespaceRelationId, schema) == PLACED_LOCAL &&
-		   !list_member_oid(effects_objects(observed, NamespaceRelationId, true), schema);
-}
-
-/* Every node updates our own extension for itself.  A new extension is listed only after its script, so until then its schema has to tell. */
-static Placement script_placement(void)
-{
-	const char *name;
-
-	if (!creating_extension || observed == NULL || worker_kind != WORKER_OTHER)
-		return PLACED_NOWHERE;
-	name = get_extension_name(CurrentExtensionObject);
-	if (name == NULL || strcmp(name, PAXOSKV_EXTENSION) == 0)
-		return PLACED_NOWHERE;
-	if (objects_contain(LISTED_EXTENSION, name))
-		return PLACED_REPLICATED;
-	if (observed->is_local || paxoskv_new_objects == NEW_OBJECTS_LOCAL ||
-		!list_member_oid(effects_objects(observed, ExtensionRelationId, true), CurrentExtensionObject))
-		return PLACED_LOCAL;
-	return is_local_schema(extension_schema(CurrentExtensionObject)) ? PLACED_LOCAL : PLACED_REPLICATED;
-}
-
-/*
- * The hook does not report every statement, so each is judged by its text too.  What a user can keep on one node by setting
- * paxoskv.new_objects, such as a grant on a built-in object, is local in such a script.
- */
-static void check_local_statement(const Node *statement)
-{
-	int settings = NewGUCNestLevel();
-
-	(void) set_config_option("paxoskv.new_objects", "local", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true,
-							 0, false);
-	if (statement_is_ddl(statement) && statement_placement(copyObjectImpl(statement)) == PLACED_REPLICATED)
-		refuse_mixed_statement();
-	AtEOXact_GUC(true, settings);
-}
-
-/*
- * A name in a local schema would make the script fail on the other nodes.  Code that the script calls is exempt, because it may
- * have found the name in this node's catalogs.
- */
-static void check_named_schema(Oid schema)
-{
-	if (creating_extension && statement_nesting <= observed->script_nesting && !isAnyTempNamespace(schema) &&
-		is_local_schema(schema) && script_placement() == PLACED_REPLICATED &&
-		schema != extension_schema(get_extension_oid(PAXOSKV_EXTENSION, false)))
-		refuse_mixed_statement();
-}
-
-/*
- * A script computes the database's settings from those of its session, so they come from the primary in a step of their own.  Its
- * roles outlive the extension, and may have been replicated before it.
- */
-static bool is_skipped_in_replay(const Node *statement)
-{
-	if (IsA(statement, CreateRoleStmt))
-		return OidIsValid(get_role_oid(((const CreateRoleStmt *) statement)->role, true));
-	return IsA(statement, AlterDatabaseSetStmt) && observed->skips_settings;
-}
-
-/*
- * M16 forbids temporary tables, which update scripts often need.  Creating one, or running as a superuser already, offers no way
- * to gain privileges.  The primary applies the same restrictions as replay, so that it refuses what would fail there.
- */
-static void run_restricted(const Node *statement, RunStatement run, void *argument)
-{
-	int lifted = IsA(statement, CreateStmt) || superuser() ? SECURITY_RESTRICTED_OPERATION : 0;
-	int security;
-	Oid role;
-
-	GetUserIdAndSecContext(&role, &security);
-	SetUserIdAndSecContext(role, (security | SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION) &
-									 ~lifted);
-	run(argument);
-	SetUserIdAndSecContext(role, security);
-}
-
-static void run_replicated_statement(const Node *statement, RunStatement run, void *argument)
-{
-	int nesting = observed->script_nesting;
-	MemoryContext context = MemoryContextSwitchTo(observed->memory);
-
-	observed->script_roles =
-		list_concat_unique_oid(observed->script_roles, ddl_named_roles(unconstify(Node *, statement)));
-	MemoryContextSwitchTo(context);
-	if (statement_nesting == nesting + 1 && !IsA(statement, DoStmt) && !IsA(statement, CallStmt))
-		observed->script_nesting++;
-	run_restricted(statement, run, argument);
-	observed->script_nesting = nesting;
-}
-
-void effects_run_in_script(const Node *statement, RunStatement run, void *argument)
-{
-	Placement placement = script_placement();
-
-	if (placement == PLACED_LOCAL)
-		check_local_statement(statement);
-	if (placement == PLACED_REPLICATED)
-		run_replicated_statement(statement, run, argument);
-	else if (worker_kind == WORKER_OTHER || observed == NULL)
-		run(argument);
-	else if (!is_skipped_in_replay(statement))
-		run_restricted(statement, run, argument);
-	if (observed != NULL)
-		effects_number_types(observed, statement);
+	return observed;
 }
 
 /* ---------------------------------------------------------------- the hook */
@@ -282,15 +163,11 @@ void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int c
 
 	if (observed == NULL)
 		return;
-	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
-		check_named_schema(object);
 	context = MemoryContextSwitchTo(observed->memory);
 	if (access == OAT_DROP)
 		note_drop(catalog, object, column);
 	else if (access == OAT_TRUNCATE)
 	{
-		if (script_placement() == PLACED_LOCAL && relation_is_replicated(object))
-			refuse_mixed_statement();
 		observed->truncated = list_append_unique_oid(observed->truncated, object);
 		note_invalid_indexes(object);
 	}

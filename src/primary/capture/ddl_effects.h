@@ -30,19 +30,19 @@ typedef struct DroppedIndex
 typedef struct StatementEffects
 {
 	MemoryContext memory;
+	Oid author;
+	int nesting;      /* the statement's value of statement_nesting */
+	bool needs_names; /* for script_checks.c: DDL from its script's own text is running */
 	/* M31: the caller sets one of these two if new types are to get common OIDs. */
 	bool chooses_type_oids;
 	List *wanted_type_oids;
 	int n_numbered;        /* of the touched objects */
-	bool skips_settings;   /* set by the caller; see effects_run_in_script() */
-	bool is_local;         /* likewise, if the statement's text makes it local */
+	bool is_local;         /* set by the caller if the statement's text makes it local */
 	bool changes_settings; /* of the database or a role */
 	List *touched;         /* TouchedObject: created or altered; some may be gone again */
 	List *targets;         /* ObjectAddress: see digest_note_targets() */
 	List *rewritten;       /* OIDs of tables that got a new heap, or are sent as if they had */
 	List *written;         /* OIDs of tables whose rows an extension's script has changed */
-	List *script_roles;    /* OIDs of the roles that it names */
-	int script_nesting;    /* the value of statement_nesting while its own text is being interpreted */
 	List *reparented;      /* OIDs of relations that have gained or lost a parent */
 	List *truncated;       /* OIDs */
 	List *invalid_indexes; /* OIDs: those that rewritten or truncated tables had before */
@@ -59,12 +59,10 @@ typedef struct StatementEffects
 extern void effects_observe(StatementEffects *effects, RunStatement run, void *argument);
 /* Called after the observed statement, and after each statement of its extension's script, before anything can use their types. */
 extern void effects_number_types(StatementEffects *effects, const Node *statement);
-/* Runs such a statement of a script. */
-extern void effects_run_in_script(const Node *statement, RunStatement run, void *argument);
 /* Called for each row that such a script changes. */
 extern void effects_note_script_write(Oid table);
-/* Whether the caller is inside effects_observe(). */
-extern bool effects_are_observed(void);
+/* Returns the argument of the running effects_observe(), or NULL. */
+extern StatementEffects *effects_observed(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
 extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
 /* Returns the addresses of the new columns of tables that store rows. */

@@ -480,6 +480,12 @@ static Placement place_create_extension(const CreateExtensionStmt *create)
 	return PLACED_NOWHERE;
 }
 
+static Placement place_extension_member(const AlterExtensionContentsStmt *alter)
+{
+	return HAS(place_object(alter->objtype, alter->object), PLACED_REPLICATED) ? PLACED_REPLICATED
+																			   : PLACED_NOWHERE;
+}
+
 ListedKind rename_listed_kind(const RenameStmt *rename)
 {
 	static const int kinds[][2] = {{OBJECT_SCHEMA, LISTED_SCHEMA},
@@ -627,6 +633,8 @@ Placement statement_placement(Node *statement)
 		case T_AlterExtensionStmt:
 			return only_placement(place_object(
 				OBJECT_EXTENSION, (Node *) makeString(((AlterExtensionStmt *) statement)->extname)));
+		case T_AlterExtensionContentsStmt:
+			return place_extension_member((AlterExtensionContentsStmt *) statement);
 		case T_AlterDatabaseSetStmt:
 			return is_this_database(((AlterDatabaseSetStmt *) statement)->dbname) ? place_new_object()
 																				  : PLACED_LOCAL;

@@ -645,7 +645,7 @@ static void send_missed_writes(Oid table)
 /* A DDL statement that is still running sends the tables that it fills when it ends. */
 void send_changes(bool all_triggers_fired)
 {
-	List *missed = effects_are_observed() ? NIL : counts_find_missed();
+	List *missed = effects_observed() != NULL ? NIL : counts_find_missed();
 	ListCell *cell;
 
 	foreach (cell, missed)

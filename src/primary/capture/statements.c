@@ -35,6 +35,7 @@
 #include "primary/capture/index_check.h"
 #include "primary/capture/reads.h"
 #include "primary/capture/row_notes.h"
+#include "primary/capture/script_checks.h"
 #include "primary/capture/send_rows.h"
 #include "primary/capture/sequences.h"
 #include "primary/capture/statements.h"
@@ -103,6 +104,7 @@ static void note_target(Oid relation)
 	if (!relation_is_replicated(relation))
 	{
 		check_catalog_change(relation);
+		script_check_relation(relation, true);
 		if (get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT)
 			primary_commit_note_local_change();
 		return;
@@ -124,7 +126,10 @@ void primary_executor_start(QueryDesc *query)
 	if (IsParallelWorker() || am_state_writer() || !objects_are_replicated())
 		return;
 	foreach (cell, plan->rtable)
+	{
 		reads_check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
+		script_check_relation(lfirst_node(RangeTblEntry, cell)->relid, false);
+	}
 	counts_begin_statement(plan);
 	type_oids_refresh_cache();
 	foreach (cell, plan->resultRelations)
@@ -387,7 +392,7 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		(IsA(statement, TransactionStmt) && !starts_transaction))
 	{
 		if (creating_extension && context != PROCESS_UTILITY_SUBCOMMAND)
-			effects_run_in_script(statement, run, argument);
+			script_run_statement(statement, run, argument);
 		else
 			run(argument);
 		return;
@@ -436,6 +441,7 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 		type_oids_refresh_cache();
 	if (access == OAT_FUNCTION_EXECUTE)
 		send_changes_before_call(object);
+	script_check_access(access, object, argument);
 	effects_note_access(access, catalog, object, column, argument);
 	if (access == OAT_DROP && worker_kind == WORKER_SCHEMA_REPLAY)
 		local_objects_check_drop(catalog, object, column);
@@ -454,7 +460,7 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 		warn_unless_local(catalog == PublicationRelationId ? "the publication" : "the subscription",
 						  "Logical replication is set up on each node.");
 	else if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0 &&
-			 !((ObjectAccessPostCreate *) argument)->is_internal && !effects_are_observed() &&
+			 !((ObjectAccessPostCreate *) argument)->is_internal && effects_observed() == NULL &&
 			 objects_are_replicated())
 		check_new_relation(object);
 }

@@ -12,6 +12,7 @@
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
 #include "commands/tablecmds.h"
+#include "commands/trigger.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "parser/parse_coerce.h"
@@ -38,6 +39,7 @@
 #include "primary/local_objects.h"
 #include "primary/replay/adaptation.h"
 #include "primary/replay/replay.h"
+#include "primary/replay/script.h"
 #include "primary/replay/skipped.h"
 #include "primary/replay/validation.h"
 #include "primary/roles.h"
@@ -75,13 +77,20 @@ static bool needs_other_role(Oid function)
 /* What such a trigger writes arrives as rows.  For a secondary's own DDL, it could not write at all. */
 static bool is_silenced(Oid function)
 {
+	if (script_silences(function))
+		return true;
 	return (worker_kind == WORKER_SCHEMA_REPLAY || (primary_is_in_use() && !term_is_ours())) &&
 		   is_replicated_event_trigger(function);
 }
 
 static Datum do_nothing(PG_FUNCTION_ARGS)
 {
-	PG_RETURN_VOID();
+	const TriggerData *trigger = (TriggerData *) fcinfo->context;
+
+	if (!CALLED_AS_TRIGGER(fcinfo))
+		PG_RETURN_VOID();
+	return PointerGetDatum(TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) ? trigger->tg_newtuple
+																	  : trigger->tg_trigtuple);
 }
 
 /* NULL would reduce a partition key such as "a % f()" to a constant, which PostgreSQL rejects. */
@@ -143,30 +152,6 @@ static void run_raw(Node *statement, const char *sql)
 	}
 	PopActiveSnapshot();
 	CommandCounterIncrement();
-}
-
-#define DEFAULT_SEARCH_PATH                                                                                  \
-	"SELECT concat_ws(', ', nullif($1, ''), coalesce((SELECT option_value FROM pg_db_role_setting "          \
-	"JOIN pg_database ON oid = setdatabase, pg_options_to_table(setconfig) WHERE setrole = 0 "               \
-	"AND datname = current_database() AND option_name = 'search_path'), 'public'))"
-
-/* An extension's script can look at the value to which RESET would set the search_path, which in a worker has no user's schema. */
-static void run_script(Node *statement, const char *sql)
-{
-	const char *own = pstrdup(GetConfigOptionResetString("search_path"));
-
-	SetConfigOption("search_path",
-					linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))), PGC_SUSET,
-					PGC_S_OVERRIDE);
-	PG_TRY();
-	{
-		run_raw(statement, sql);
-	}
-	PG_FINALLY();
-	{
-		SetConfigOption("search_path", own, PGC_SUSET, PGC_S_OVERRIDE);
-	}
-	PG_END_TRY();
 }
 
 static void store_function_settings(Oid function, char *settings)
@@ -330,7 +315,7 @@ static void run_ddl(void *argument)
 	hidden = index_parents_adopt(statement, step_attachment(step->fields, ATTACHED_INDEX_NAMES));
 	step->runs_script = IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
 	if (step->runs_script)
-		run_script(statement, sql);
+		script_replay(statement, step->fields, run_raw);
 	else
 		run_without_validation(statement, sql, run_raw);
 	index_parents_reveal(hidden);
@@ -383,8 +368,6 @@ void replay_ddl(const List *fields, bool is_snapshot)
 			step_refuse_malformed();
 	step.digest = step_attachment(fields, ATTACHED_DIGEST);
 	step.effects.wanted_type_oids = step_attachment(fields, ATTACHED_TYPE_OIDS);
-	/* Only the steps of version 0.4.0 have neither a digest nor a dump around them. */
-	step.effects.skips_settings = step.digest != NIL || replay_suspends_domains;
 	replay_set_settings(fields, GUC_ACTION_SAVE);
 	identity = become_author(fields);
 	PG_TRY();

@@ -9,9 +9,14 @@ use Test::More;
 my $cluster = PaxosKV::Primary->new;
 my $primary = $cluster->primary;
 $cluster->as_app('CREATE TABLE shared (id serial PRIMARY KEY); INSERT INTO shared DEFAULT VALUES; CREATE MATERIALIZED VIEW moment AS SELECT random()');
+$cluster->as_app(<<'SQL');
+CREATE FUNCTION needs_session() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT current_setting('application_name') ~ '[.]pl'; RETURN new; END $$;
+CREATE TRIGGER needs_session BEFORE INSERT ON shared FOR EACH ROW EXECUTE FUNCTION needs_session();
+SQL
 $cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; CREATE TABLE own.notes (n int); CREATE ROLE resident');
 
 my %changing_replicated = (
+	add => 'ALTER EXTENSION scripted ADD TABLE public.shared',
 	alter => 'ALTER TABLE public.shared ADD z int',
 	comment => "COMMENT ON TABLE public.shared IS 'x'",
 	defaults => 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app',
@@ -29,16 +34,34 @@ my %using_local = (
 	leftover => 'CREATE TEMP TABLE leftover ()',
 	privilege => 'GRANT SELECT ON own.notes TO app',
 	read => 'SELECT FROM own.notes',
-	write => 'INSERT INTO own.notes VALUES (1)');
+	write => 'DO $$ BEGIN INSERT INTO own.notes VALUES (1); END $$');
 my %harmless = (
+	absent => 'DROP TABLE IF EXISTS own.absent',
 	builtin => 'REVOKE EXECUTE ON FUNCTION pg_sleep_for FROM PUBLIC',
 	dynamic => q{DO $$ DECLARE t regclass; BEGIN FOR t IN SELECT oid FROM pg_class WHERE relname = 'notes' LOOP EXECUTE 'ANALYZE ' || t; END LOOP; END $$},
 	grantee => 'CREATE TABLE granted (); GRANT SELECT ON granted TO resident',
+	handler => 'DO $$ BEGIN CREATE ROLE resident; GRANT pg_monitor TO resident; EXCEPTION WHEN duplicate_object THEN END $$',
 	insert => 'INSERT INTO public.shared DEFAULT VALUES',
 	schema => 'CREATE SCHEMA fresh; CREATE TABLE fresh.t (); ALTER TABLE fresh.t ADD n int; INSERT INTO fresh.t VALUES (1); GRANT SELECT ON fresh.t TO app',
+	scratch => 'CREATE SCHEMA scratch; DROP SCHEMA scratch',
 	temporary => 'CREATE TEMP TABLE scratch (n int); INSERT INTO scratch VALUES (1); ALTER TABLE scratch ADD z int; DROP TABLE scratch');
-my %scripts = (%changing_replicated, %using_local, %harmless, become => 'SET ROLE app; RESET ROLE',
-	role => 'CREATE ROLE keeper; CREATE TABLE kept (); GRANT SELECT ON kept TO keeper');
+my %scripts = (%changing_replicated, %using_local, %harmless, become => 'SET ROLE app; RESET ROLE', seeded => <<'SQL');
+CREATE ROLE keeper;
+ALTER ROLE keeper LOGIN;
+GRANT pg_monitor TO keeper;
+CREATE TABLE parent (id int PRIMARY KEY);
+CREATE TABLE child (id int PRIMARY KEY REFERENCES parent ON DELETE CASCADE INITIALLY DEFERRED);
+CREATE TABLE audit (id int);
+CREATE FUNCTION number() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.id = 1; RETURN new; END';
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.audit VALUES (new.id); RETURN NULL; END';
+CREATE TRIGGER number BEFORE INSERT ON parent FOR EACH ROW EXECUTE FUNCTION number();
+CREATE CONSTRAINT TRIGGER audit AFTER INSERT ON parent INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION audit();
+INSERT INTO child VALUES (1);
+INSERT INTO parent DEFAULT VALUES;
+DELETE FROM parent;
+INSERT INTO child VALUES (1);
+INSERT INTO parent DEFAULT VALUES;
+SQL
 PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'scripted', 1, 1 => 'SELECT', map { ("1--$_" => $scripts{$_}) } keys %scripts);
 $cluster->query($_, 'SELECT pg_reload_conf()') for $cluster->ids;
 $cluster->comes_to_show($primary, "SELECT count(*) FROM paxoskv.kv WHERE value ~ ' scripted='", 3, 'all nodes have the package');
@@ -55,12 +78,22 @@ is(outcomes('own', $_, 'ROLLBACK'), '0A000 0A000', "a local script cannot run $s
 is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scripts{$_}") for sort(keys %using_local), sort keys %harmless;
 is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %using_local;
 is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', '... nor change its role');
-is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { $_ ne 'alter' } sort(keys %changing_replicated), sort keys %harmless;
-$cluster->query($primary, "CREATE EXTENSION scripted VERSION 'role'; GRANT keeper TO app");
+is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { !/^(add|alter)$/ } sort(keys %changing_replicated), sort keys %harmless;
 $cluster->is_same_everywhere('afterwards');
-is($cluster->new_complaints, '', 'no node has needed a repair');
 
-my $restored = PaxosKV::Primary->restored([ $cluster->back_up ]);
-is($restored->query(1, "SELECT has_table_privilege('app', 'kept', 'SELECT')"), 't', 'a backup with a role that a script creates can be restored');
+$cluster->query($primary, <<'SQL');
+SET paxoskv.new_objects = local;
+CREATE FUNCTION own.note_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO own.notes VALUES (1); END';
+CREATE EVENT TRIGGER note_ddl ON ddl_command_end EXECUTE FUNCTION own.note_ddl();
+SQL
+$cluster->query($primary, 'CREATE EXTENSION scripted VERSION seeded; ALTER ROLE keeper NOLOGIN; REVOKE pg_monitor FROM keeper');
+my $state = "SELECT rolcanlogin, pg_has_role(oid, 'pg_monitor', 'MEMBER'), (TABLE child), (SELECT count(*) FROM audit) FROM pg_roles WHERE rolname = 'keeper'";
+is($cluster->query($_, $state), 'f|f|1|2', "node $_ has a script's seed data, and later changes to its role") for $cluster->ids;
+$cluster->query($primary, 'DROP EVENT TRIGGER note_ddl');
+is($cluster->new_complaints, '', 'no node has needed a repair');
+my ($secondary) = $cluster->secondaries;
+$cluster->query($secondary, 'SELECT paxos_resync()');
+is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
+is($cluster->is_restorable('a backup')->query(1, $state), 'f|f|1|2', '... and a restore');
 
 done_testing();

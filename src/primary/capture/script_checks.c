@@ -1,0 +1,178 @@
+/*
+ * script_checks.c - checks an extension's script in the session that runs it (M48).
+ *
+ * Every node runs the script of a replicated extension, so it must not need local objects.  No other node runs that of a local
+ * extension, so it must not change replicated ones.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "commands/event_trigger.h"
+#include "commands/extension.h"
+#include "miscadmin.h"
+#include "utils/evtcache.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+
+#include "catalog/store_tables.h"
+#include "client/client.h"
+#include "primary/capture/ddl_target.h"
+#include "primary/capture/script_checks.h"
+#include "primary/replay/script.h"
+#include "primary/roles.h"
+#include "primary/term/term.h"
+#include "shared/settings.h"
+#include "shared/workers.h"
+
+static bool is_new(Oid catalog, Oid object)
+{
+	return list_member_oid(effects_objects(effects_observed(), catalog, true), object);
+}
+
+/* What a script creates is listed only afterwards. */
+static bool was_local(Oid catalog, Oid object)
+{
+	return object_placement(catalog, object) == PLACED_LOCAL && !is_new(catalog, object);
+}
+
+/* Returns PLACED_NOWHERE if there is nothing to check.  Every node updates our own extension for itself. */
+static Placement script_placement(void)
+{
+	const char *name;
+
+	if (!creating_extension || effects_observed() == NULL || worker_kind != WORKER_OTHER)
+		return PLACED_NOWHERE;
+	name = get_extension_name(CurrentExtensionObject);
+	if (name == NULL || strcmp(name, PAXOSKV_EXTENSION) == 0)
+		return PLACED_NOWHERE;
+	if (objects_contain(LISTED_EXTENSION, name))
+		return PLACED_REPLICATED;
+	if (effects_observed()->is_local || paxoskv_new_objects == NEW_OBJECTS_LOCAL ||
+		!is_new(ExtensionRelationId, CurrentExtensionObject))
+		return PLACED_LOCAL;
+	return was_local(NamespaceRelationId, extension_schema(CurrentExtensionObject)) ? PLACED_LOCAL
+																					: PLACED_REPLICATED;
+}
+
+/* ---------------------------------------------------------------- objects */
+
+/* Users' triggers do not fire in replay, so they may use local objects.  Nothing tells whether an event trigger is running. */
+static void refuse_if_local(Oid catalog, Oid object)
+{
+	if (OidIsValid(object) && was_local(catalog, object) && script_placement() == PLACED_REPLICATED &&
+		DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH)) == 0 && !trackDroppedObjectsNeeded() &&
+		EventCacheLookup(EVT_DDLCommandStart) == NIL)
+		refuse_mixed_statement();
+}
+
+/* Code that the script calls may have found a name in this node's catalogs, so only its writes are checked. */
+void script_check_relation(Oid relation, bool is_written)
+{
+	if (creating_extension && effects_observed() != NULL &&
+		(is_written || statement_nesting == effects_observed()->nesting))
+		refuse_if_local(RelationRelationId, relation);
+}
+
+static void check_named_schema(Oid schema)
+{
+	if (effects_observed()->needs_names && statement_nesting == effects_observed()->nesting + 1 &&
+		!isAnyTempNamespace(schema) &&
+		schema != extension_schema(get_extension_oid(PAXOSKV_EXTENSION, false)))
+		refuse_if_local(NamespaceRelationId, schema);
+}
+
+void script_check_access(ObjectAccessType access, Oid object, void *argument)
+{
+	if (!creating_extension || effects_observed() == NULL)
+		return;
+	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
+		check_named_schema(object);
+	else if (access == OAT_FUNCTION_EXECUTE && statement_nesting == effects_observed()->nesting)
+		refuse_if_local(ProcedureRelationId, object);
+	else if (access == OAT_TRUNCATE && script_placement() == PLACED_LOCAL && relation_is_replicated(object))
+		refuse_mixed_statement();
+}
+
+/* ---------------------------------------------------------------- statements */
+
+/*
+ * The hook does not report every statement, so each is judged by its text too.  What a user can keep on one node by setting
+ * paxoskv.new_objects, such as a grant on a built-in object, is local in such a script.
+ */
+static void check_local_statement(const Node *statement)
+{
+	int settings = NewGUCNestLevel();
+
+	(void) set_config_option("paxoskv.new_objects", "local", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true,
+							 0, false);
+	if (statement_is_ddl(statement) && statement_placement(copyObjectImpl(statement)) == PLACED_REPLICATED)
+		refuse_mixed_statement();
+	AtEOXact_GUC(true, settings);
+}
+
+/*
+ * These steps precede that of the script, so they must have each role as it was before the script changed it.  A trusted script runs
+ * as a superuser, but must not make its caller a replicated role.
+ */
+static void replicate_named_roles(const Node *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, ddl_named_roles(unconstify(Node *, statement)))
+	{
+		Oid role = lfirst_oid(cell);
+
+		if (!was_local(AuthIdRelationId, role) ||
+			(role == effects_observed()->author && !superuser_arg(role)))
+			continue;
+		(void) term_begin_write("change replicated objects");
+		(void) ddl_lock(ExclusiveLock, true);
+		PushActiveSnapshot(GetTransactionSnapshot());
+		roles_require_replicated(list_make1_oid(role));
+		PopActiveSnapshot();
+	}
+}
+
+/* Whether the statement fails on a node that lacks an object which it looks up. */
+static bool needs_its_names(const Node *statement)
+{
+	return !IsA(statement, DoStmt) && !IsA(statement, CallStmt) &&
+		   !(IsA(statement, DropStmt) && ((const DropStmt *) statement)->missing_ok);
+}
+
+static void run_replicated_statement(const Node *statement, RunStatement run, void *argument)
+{
+	StatementEffects *effects = effects_observed();
+
+	/* Other nodes would have renamed it already, when they changed their list. */
+	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot rename a role in the script of a replicated extension"),
+						errhint("Rename it in a separate statement instead.")));
+	replicate_named_roles(statement);
+	effects->needs_names = statement_nesting == effects->nesting + 1 && needs_its_names(statement);
+	script_run_as_in_replay(statement, run, argument);
+	effects->needs_names = false;
+}
+
+void script_run_statement(const Node *statement, RunStatement run, void *argument)
+{
+	Placement placement = script_placement();
+
+	if (placement == PLACED_LOCAL)
+		check_local_statement(statement);
+	if (placement == PLACED_REPLICATED)
+		run_replicated_statement(statement, run, argument);
+	else if (worker_kind != WORKER_OTHER)
+		script_run_as_in_replay(statement, run, argument);
+	else
+		run(argument);
+	if (effects_observed() != NULL)
+		effects_number_types(effects_observed(), statement);
+}

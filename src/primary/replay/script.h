@@ -1,0 +1,18 @@
+/*
+ * script.h - replays CREATE EXTENSION and ALTER EXTENSION UPDATE.
+ */
+#ifndef PAXOSKV_PRIMARY_REPLAY_SCRIPT_H
+#define PAXOSKV_PRIMARY_REPLAY_SCRIPT_H
+
+#include "postgres.h"
+
+#include "primary/capture/ddl_effects.h"
+
+/* Takes the fields of the STEP_DDL.  The caller restores the settings. */
+extern void script_replay(Node *statement, const List *fields, void (*run)(Node *statement, const char *sql));
+/* Runs one of the script's utility statements.  The primary does so too, so that it refuses what would fail in replay. */
+extern void script_run_as_in_replay(const Node *statement, RunStatement run, void *argument);
+/* Whether this is the function of a trigger that the replayed script must not fire. */
+extern bool script_silences(Oid function);
+
+#endif /* PAXOSKV_PRIMARY_REPLAY_SCRIPT_H */
