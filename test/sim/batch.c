@@ -20,11 +20,11 @@
 /* One process.  The parent writes pid and warned, the child the rest. */
 struct job
 {
-	pid_t pid; /* 0: it has ended */
-	bool warned;
+	pid_t pid;              /* 0: it has ended */
+	double warned;          /* when, in real time; or 0 */
 	struct outcome outcome; /* it printed what broke */
 	uint64_t seed;
-	double began;
+	double began; /* in its CPU time, so that a busy machine does not fail a seed */
 	struct totals totals;
 };
 
@@ -42,6 +42,17 @@ double real_seconds(void)
 	return (double) now.tv_sec + (double) now.tv_nsec / 1e9;
 }
 
+/* Returns 0 if the process has ended. */
+static double cpu_seconds(pid_t pid)
+{
+	struct timespec used;
+	clockid_t clock;
+
+	if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0)
+		return 0;
+	return (double) used.tv_sec + (double) used.tv_nsec / 1e9;
+}
+
 /* ---------------------------------------------------------------- the children */
 
 static void run_seed(struct job *job, uint64_t seed, uint64_t place)
@@ -49,7 +60,7 @@ static void run_seed(struct job *job, uint64_t seed, uint64_t place)
 	struct world *w;
 
 	job->seed = seed;
-	job->began = real_seconds();
+	job->began = cpu_seconds(getpid());
 	w = world_new(seed, false, NULL);
 	w->n_seeds = place + 1;
 	failure_watch(w, &job->outcome);
@@ -99,8 +110,8 @@ static void tell_end(const struct job *job, int status)
 	if (job->outcome.failed)
 		return;
 	printf("seed %" PRIu64 " failed\nbroken: ", job->seed);
-	if (job->warned)
-		printf("watchdog: it takes more than %.0f s\n", real_seconds() - job->began);
+	if (job->warned != 0)
+		printf("watchdog: the run takes too long\n");
 	else if (WIFSIGNALED(status))
 		printf("signal: its process was ended by signal %d, %s\n", WTERMSIG(status),
 			   strsignal(WTERMSIG(status)));
@@ -112,15 +123,13 @@ static void tell_end(const struct job *job, int status)
 /* First a warning, at which it prints its trace; then the end. */
 static void watch_patience(struct job *job, double patience_s)
 {
-	double took = real_seconds() - job->began;
-
-	if (job->began == 0 || took < patience_s)
-		return;
-	if (!job->warned)
-		kill(job->pid, SIGUSR1);
-	else if (took > patience_s + LAST_WORDS_S)
+	if (job->warned != 0 && real_seconds() > job->warned + LAST_WORDS_S)
 		kill(job->pid, SIGKILL);
-	job->warned = true;
+	else if (job->warned == 0 && cpu_seconds(job->pid) > job->began + patience_s)
+	{
+		kill(job->pid, SIGUSR1);
+		job->warned = real_seconds();
+	}
 }
 
 static struct job *find_job(struct shared *shared, uint32_t jobs, pid_t pid)

@@ -61,7 +61,7 @@ void failure_print_options(FILE *out, uint64_t seed, const struct sim_overrides 
 
 /*
  * Runs all seeds over "jobs" processes; the first that fails ends the batch, and names its seed.  A seed that
- * takes more than "patience_s" seconds of real time fails.  The exit code.
+ * takes more than "patience_s" seconds of CPU time fails.  The exit code.
  */
 int batch_run(const uint64_t *seeds, uint64_t n_seeds, uint32_t jobs, double patience_s);
 double real_seconds(void);
