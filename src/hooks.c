@@ -45,6 +45,7 @@
 #include "primary/capture/ddl_capture.h"
 #include "primary/capture/reads.h"
 #include "primary/capture/row_notes.h"
+#include "primary/capture/script_checks.h"
 #include "primary/capture/statements.h"
 #include "primary/relay/relay.h"
 #include "primary/replay/decoding.h"
@@ -202,7 +203,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 		if (is_autocommit)
 			autocommit_run_query(query);
 		else if (replay_skips_query(query))
-			pass_foreign_key_query(query);
+			skip_query(query);
 		else
 		{
 			bool has_pushed = reads_push_snapshot(query);
@@ -256,7 +257,8 @@ static void on_executor_finish(QueryDesc *query)
 static bool on_needs_fmgr(Oid function)
 {
 	session_mark_trigger(function);
-	return replay_confines_function(function) || (next_needs_fmgr != NULL && next_needs_fmgr(function));
+	return replay_confines_function(function) || script_watches_function(function) ||
+		   (next_needs_fmgr != NULL && next_needs_fmgr(function));
 }
 
 static void on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *private)
@@ -264,6 +266,7 @@ static void on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *private)
 	if (event == FHET_START)
 		primary_check_function(function->fn_oid);
 	replay_confine_function(event, function);
+	script_note_call(event, function->fn_oid);
 	if (next_fmgr != NULL)
 		next_fmgr(event, function, private);
 }

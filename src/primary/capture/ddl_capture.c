@@ -22,7 +22,6 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
-#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
@@ -330,7 +329,7 @@ static void list_new_objects(Ddl *ddl)
 			replicates_schemas = true;
 		}
 	foreach (cell, schemas)
-		if (replicates_schemas && get_namespace_name(lfirst_oid(cell)) != NULL &&
+		if (replicates_schemas && object_placement(NamespaceRelationId, lfirst_oid(cell)) == PLACED_LOCAL &&
 			!isAnyTempNamespace(lfirst_oid(cell)))
 		{
 			take_lock(ddl);
@@ -784,11 +783,7 @@ static void check_replicable(const Ddl *ddl)
 	ListCell *cell;
 
 	if (effects_observed() != NULL)
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot replicate DDL that runs inside another DDL statement"),
-						errhint("Run it separately instead of from an event trigger, a default or a query. "
-								"A superuser can skip an extension's event triggers by setting "
-								"session_replication_role to \"replica\".")));
+		refuse_nested_ddl();
 	term_check_members(NULL);
 	statement_check_sources(ddl->statement);
 	check_attached_indexes(ddl);
@@ -811,6 +806,17 @@ static void check_replicable(const Ddl *ddl)
 		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_INDEX && relation_is_replicated(lfirst_oid(cell)))
 			index_check_sample(IndexGetRelation(lfirst_oid(cell), false));
 	row_sizes_check_ddl(ddl->statement, ddl->table, &ddl->effects);
+}
+
+/* A script may have caught the failure of the DROP, or have created the schema again. */
+static void unlist_if_gone(const UnlistedObject *object)
+{
+	const char *name = NameStr(object->entry.name);
+	bool exists = object->entry.kind == LISTED_SCHEMA ? OidIsValid(get_namespace_oid(name, true))
+													  : object_as_listed(object->catalog, object->id) != NULL;
+
+	if (!exists && objects_contain(object->entry.kind, name))
+		history_record_object(LIST_REMOVE, object->entry.kind, name, NULL);
 }
 
 static void record(Ddl *ddl)
@@ -839,8 +845,7 @@ static void record(Ddl *ddl)
 	if (ddl->effects.changes_settings && is_extension_statement(ddl->statement))
 		role_record_settings(InvalidOid, true);
 	foreach (cell, ddl->effects.unlisted)
-		history_record_object(LIST_REMOVE, ((ListedObject *) lfirst(cell))->kind,
-							  NameStr(((ListedObject *) lfirst(cell))->name), NULL);
+		unlist_if_gone(lfirst(cell));
 	if (is_extension_statement(ddl->statement))
 		roles_adopt(effects_objects(&ddl->effects, AuthIdRelationId, true));
 	foreach (cell, filled)
@@ -915,8 +920,6 @@ static void prepare(Ddl *ddl)
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();
-	if (is_extension_statement(ddl->statement) && SessionReplicationRole == SESSION_REPLICATION_ROLE_REPLICA)
-		ddl->settings = list_concat(ddl->settings, list_make2("session_replication_role", "replica"));
 	qualify_dropped_indexes(ddl);
 	ddl->key_indexes = key_indexes_describe(ddl->statement);
 	ddl->effects.chooses_type_oids = ddl->holds_lock;

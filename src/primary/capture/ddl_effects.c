@@ -104,7 +104,12 @@ static void note_drop(Oid catalog, Oid object, int column)
 		observed->dropped = lappend(observed->dropped, name);
 	if ((listed = object_as_listed(catalog, object)) != NULL &&
 		objects_contain(listed->kind, NameStr(listed->name)))
-		observed->unlisted = lappend(observed->unlisted, listed);
+	{
+		UnlistedObject *unlisted = palloc(sizeof(*unlisted));
+
+		*unlisted = (UnlistedObject){catalog, object, *listed};
+		observed->unlisted = lappend(observed->unlisted, unlisted);
+	}
 	if (catalog == RelationRelationId && get_rel_relkind(object) == RELKIND_INDEX)
 		note_dropped_index(object);
 }

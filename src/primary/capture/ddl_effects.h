@@ -27,6 +27,13 @@ typedef struct DroppedIndex
 	bool was_valid;
 } DroppedIndex;
 
+typedef struct UnlistedObject
+{
+	Oid catalog;
+	Oid id;
+	ListedObject entry;
+} UnlistedObject;
+
 typedef struct StatementEffects
 {
 	MemoryContext memory;
@@ -52,7 +59,7 @@ typedef struct StatementEffects
 	bool drops_replicated;
 	bool drops_local;
 	char *dropped_invalid_index; /* the name of a replicated one */
-	List *unlisted;              /* ListedObject: those that were in the list of replicated objects */
+	List *unlisted;              /* UnlistedObject: those that were in the list of replicated objects */
 } StatementEffects;
 
 /* Runs the statement, and fills in *effects, allocating in effects->memory. */

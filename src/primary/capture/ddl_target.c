@@ -89,6 +89,15 @@ void refuse_mixed_statement(void)
 		 errhint("Use a separate statement for each, or create the local object in a replicated schema.")));
 }
 
+void refuse_nested_ddl(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot replicate DDL that runs inside another DDL statement"),
+					errhint("Run it separately instead of from an event trigger, a default or a query. "
+							"A superuser can skip an extension's event triggers by setting "
+							"session_replication_role to \"replica\".")));
+}
+
 /* ---------------------------------------------------------------- roles */
 
 static List *add_role(List *roles, RoleSpec *role)

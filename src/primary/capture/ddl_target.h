@@ -43,5 +43,6 @@ extern List *statement_roles(Node *statement);
 extern List *ddl_named_roles(Node *statement);
 
 pg_noreturn extern void refuse_mixed_statement(void);
+pg_noreturn extern void refuse_nested_ddl(void);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_TARGET_H */

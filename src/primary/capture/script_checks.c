@@ -9,13 +9,12 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
-#include "commands/event_trigger.h"
+#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
-#include "utils/evtcache.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -29,6 +28,24 @@
 #include "primary/term/term.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
+
+/* ---------------------------------------------------------------- what is running */
+
+/* Counts the calls that fmgr_hook sees, from that of an event trigger inward. */
+static int event_trigger_depth = 0;
+
+bool script_watches_function(Oid function)
+{
+	return creating_extension && get_func_rettype(function) == EVENT_TRIGGEROID;
+}
+
+void script_note_call(FmgrHookEventType event, Oid function)
+{
+	if (event_trigger_depth > 0)
+		event_trigger_depth += event == FHET_START ? 1 : -1;
+	else if (event == FHET_START && script_watches_function(function))
+		event_trigger_depth = 1;
+}
 
 static bool is_new(Oid catalog, Oid object)
 {
@@ -62,21 +79,31 @@ static Placement script_placement(void)
 
 /* ---------------------------------------------------------------- objects */
 
-/* Users' triggers do not fire in replay, so they may use local objects.  Nothing tells whether an event trigger is running. */
+/* Event triggers do not fire in replay, so they may use local objects. */
 static void refuse_if_local(Oid catalog, Oid object)
 {
-	if (OidIsValid(object) && was_local(catalog, object) && script_placement() == PLACED_REPLICATED &&
-		DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH)) == 0 && !trackDroppedObjectsNeeded() &&
-		EventCacheLookup(EVT_DDLCommandStart) == NIL)
+	if (OidIsValid(object) && event_trigger_depth == 0 && was_local(catalog, object) &&
+		script_placement() == PLACED_REPLICATED)
 		refuse_mixed_statement();
 }
 
-/* Code that the script calls may have found a name in this node's catalogs, so only its writes are checked. */
-void script_check_relation(Oid relation, bool is_written)
+/* Code that the script calls may have found the name in this node's catalogs, so its reads are not checked. */
+void script_check_read(Oid relation)
 {
-	if (creating_extension && effects_observed() != NULL &&
-		(is_written || statement_nesting == effects_observed()->nesting))
+	if (creating_extension && effects_observed() != NULL && statement_nesting == effects_observed()->nesting)
 		refuse_if_local(RelationRelationId, relation);
+}
+
+/* Even a statement that changes no row here can change some in replay, which follows the transactions that commit meanwhile. */
+void script_check_write(Oid table)
+{
+	ListCell *cell;
+
+	if (script_placement() != PLACED_REPLICATED || is_in_trigger())
+		return;
+	refuse_if_local(RelationRelationId, table);
+	foreach (cell, find_all_inheritors(table, NoLock, NULL))
+		effects_note_script_write(lfirst_oid(cell));
 }
 
 static void check_named_schema(Oid schema)
@@ -150,6 +177,8 @@ static void run_replicated_statement(const Node *statement, RunStatement run, vo
 {
 	StatementEffects *effects = effects_observed();
 
+	if (event_trigger_depth > 0 && statement_is_ddl(statement))
+		refuse_nested_ddl();
 	/* Other nodes would have renamed it already, when they changed their list. */
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -6,12 +6,19 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
+
 #include "primary/capture/ddl_effects.h"
 
 /* Runs a utility statement of a script, at any depth, in a session or in replay. */
 extern void script_run_statement(const Node *statement, RunStatement run, void *argument);
 /* These do nothing outside of a script. */
 extern void script_check_access(ObjectAccessType access, Oid object, void *argument);
-extern void script_check_relation(Oid relation, bool is_written);
+extern void script_check_read(Oid relation);
+extern void script_check_write(Oid table);
+
+/* Called by hooks.c, as needs_fmgr_hook and fmgr_hook, since nothing else tells that an event trigger is running. */
+extern bool script_watches_function(Oid function);
+extern void script_note_call(FmgrHookEventType event, Oid function);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SCRIPT_CHECKS_H */

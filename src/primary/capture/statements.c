@@ -101,10 +101,10 @@ static void check_catalog_change(Oid relation)
 
 static void note_target(Oid relation)
 {
+	script_check_write(relation);
 	if (!relation_is_replicated(relation))
 	{
 		check_catalog_change(relation);
-		script_check_relation(relation, true);
 		if (get_rel_persistence(relation) == RELPERSISTENCE_PERMANENT)
 			primary_commit_note_local_change();
 		return;
@@ -128,7 +128,7 @@ void primary_executor_start(QueryDesc *query)
 	foreach (cell, plan->rtable)
 	{
 		reads_check_is_loaded(RelationRelationId, lfirst_node(RangeTblEntry, cell)->relid);
-		script_check_relation(lfirst_node(RangeTblEntry, cell)->relid, false);
+		script_check_read(lfirst_node(RangeTblEntry, cell)->relid);
 	}
 	counts_begin_statement(plan);
 	type_oids_refresh_cache();

@@ -55,7 +55,7 @@ bool replay_skips_confined_calls = false;
 
 bool replay_skips_query(const QueryDesc *query)
 {
-	return is_replaying_ddl && !creating_extension && is_foreign_key_query(query);
+	return is_replaying_ddl && (creating_extension ? script_skips_query(query) : is_foreign_key_query(query));
 }
 
 /* M16: a dump runs as a superuser, and PostgreSQL evaluates constant calls of users' functions even for an empty table. */

@@ -61,7 +61,7 @@ extern void replay_drop_invalid_indexes(Oid table);
 /* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
 
-/* Whether the query validates a foreign key in replayed DDL, so that hooks.c has to skip it (M14). */
+/* Whether hooks.c has to skip this query of replayed DDL, such as the validation of a foreign key (M14, M48). */
 extern bool replay_skips_query(const QueryDesc *query);
 
 /*

@@ -1,23 +1,28 @@
 /*
  * script.c - replays CREATE EXTENSION and ALTER EXTENSION UPDATE (M48).
  *
- * The rows that a script writes are replaced afterwards, but it still has to succeed.  So unlike other DDL, it gets its temporary
- * tables, triggers and foreign key actions.
+ * The rows that a script writes are replaced afterwards, but it still has to succeed.  So unlike other DDL, it may use temporary
+ * tables, and gets triggers and foreign key actions if it fails without them.
  */
 #include "postgres.h"
 
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
+#include "parser/parsetree.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "primary/capture/ddl_target.h"
+#include "primary/copies/copy_steps.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/script.h"
 #include "primary/spool.h"
@@ -39,6 +44,11 @@ static bool is_old_step = false; /* from version 0.4.0 */
 
 /* ---------------------------------------------------------------- inside the script */
 
+bool is_in_trigger(void)
+{
+	return DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH)) > 0;
+}
+
 /* A deferred trigger fires after the script on the primary, so what it writes arrives as ordinary rows. */
 bool script_silences(Oid function)
 {
@@ -47,6 +57,21 @@ bool script_silences(Oid function)
 	if (result != TRIGGEROID)
 		return result == EVENT_TRIGGEROID;
 	return phase == SCRIPT_ENDING || !OidIsValid(getExtensionOfObject(ProcedureRelationId, function));
+}
+
+/* A trigger or cascade can reach other rows here than on the primary, and only the extension's own tables are sure to be replaced. */
+bool script_skips_query(const QueryDesc *query)
+{
+	ListCell *cell;
+
+	foreach (cell, phase != SCRIPT_NONE ? query->plannedstmt->resultRelations : NIL)
+	{
+		Oid table = rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid;
+
+		if (getExtensionOfObject(RelationRelationId, table) != CurrentExtensionObject)
+			return is_in_trigger();
+	}
+	return false;
 }
 
 /* A dump has already set up the replicated roles, which users may have changed or dropped since the script ran. */
@@ -95,56 +120,78 @@ void script_run_as_in_replay(const Node *statement, RunStatement run, void *argu
 
 /* ---------------------------------------------------------------- around it */
 
-/* The step has this setting only if its author had turned triggers off. */
-static bool fires_triggers(const List *fields)
+typedef struct ScriptCall
 {
-	for (int i = DDL_FIELDS; i < list_length(fields); i += 2)
-		if (strcmp(list_nth(fields, i), "session_replication_role") == 0)
-			return false;
-	return !is_old_step;
+	Node *statement;
+	const char *sql;
+	void (*run)(Node *statement, const char *sql);
+} ScriptCall;
+
+static int count_temporary_objects(void)
+{
+	Oid schema;
+	Oid toast_schema;
+
+	GetTempNamespaceState(&schema, &toast_schema);
+	return OidIsValid(schema) ? list_length(dependents_of(NamespaceRelationId, schema)) : 0;
 }
 
-/* It would hide a table from later statements of other roles.  The primary has refused such a script, unless it acts differently here. */
-static void check_no_temporary_tables(void)
+static void attempt(void *argument)
 {
-	ListCell *cell;
+	const ScriptCall *call = argument;
+	int n_temporary = count_temporary_objects();
+	int security;
+	Oid role;
 
-	foreach (cell, effects_objects(effects_observed(), RelationRelationId, true))
-		if (isTempNamespace(get_rel_namespace(lfirst_oid(cell))))
-			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-							errmsg("extension script has not dropped temporary relation \"%s\"",
-								   get_rel_name(lfirst_oid(cell)))));
+	GetUserIdAndSecContext(&role, &security);
+	SetUserIdAndSecContext(role, security & ~SECURITY_RESTRICTED_OPERATION);
+	phase = SCRIPT_RUNNING;
+	call->run(copyObjectImpl(call->statement), call->sql);
+	SetUserIdAndSecContext(role, security);
+	/* They could capture names in other roles' statements.  The primary has refused such a script, unless it acts differently here. */
+	if (count_temporary_objects() != n_temporary)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("extension script has not dropped its temporary objects")));
+}
+
+/* This is also the value that RESET gives the script. */
+static void set_default(const char *name, const char *value)
+{
+	SetConfigOption(name, value, PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+/* Triggers are the second choice, because they can depend on the author's session. */
+static void run_script(ScriptCall *call)
+{
+	StatementEffects before = *effects_observed();
+
+	if (copy_try(attempt, call) != NULL)
+	{
+		*effects_observed() = before;
+		set_default("session_replication_role", "origin");
+		attempt(call);
+	}
+	phase = SCRIPT_ENDING;
+	AfterTriggerFireDeferred();
 }
 
 void script_replay(Node *statement, const List *fields, void (*run)(Node *statement, const char *sql))
 {
 	const char *own_path = pstrdup(GetConfigOptionResetString("search_path"));
-	int security;
-	Oid role;
+	ScriptCall call = {statement, list_nth(fields, DDL_SQL), run};
 
 	is_old_step = step_attachment(fields, ATTACHED_DIGEST) == NIL && !replay_suspends_domains;
-	if (fires_triggers(fields))
-		(void) set_config_option("session_replication_role", "origin", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	/* A script can look at the value to which RESET would set the search_path, which in a worker has no user's schema. */
-	SetConfigOption("search_path",
-					linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))), PGC_SUSET,
-					PGC_S_OVERRIDE);
-	GetUserIdAndSecContext(&role, &security);
-	SetUserIdAndSecContext(role, security & ~SECURITY_RESTRICTED_OPERATION);
+	/* A worker's own default has no user's schema. */
+	set_default("search_path", linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))));
 	PG_TRY();
 	{
-		phase = SCRIPT_RUNNING;
-		run(statement, list_nth(fields, DDL_SQL));
-		phase = SCRIPT_ENDING;
-		AfterTriggerFireDeferred();
+		run_script(&call);
 	}
 	PG_FINALLY();
 	{
 		phase = SCRIPT_NONE;
-		SetConfigOption("search_path", own_path, PGC_SUSET, PGC_S_OVERRIDE);
+		set_default("search_path", own_path);
+		set_default("session_replication_role", "replica");
 	}
 	PG_END_TRY();
-	SetUserIdAndSecContext(role, security);
-	check_no_temporary_tables();
 }

@@ -313,7 +313,7 @@ bool is_foreign_key_query(const QueryDesc *query)
 	return starts_with(query->sourceText, "SELECT fk.") || looks_up_one_key(query);
 }
 
-void pass_foreign_key_query(QueryDesc *query)
+void skip_query(QueryDesc *query)
 {
 	query->dest->rStartup(query->dest, query->operation, query->tupDesc);
 	if (looks_up_one_key(query))

@@ -22,7 +22,7 @@ extern void domains_resume_checks(void);
 
 /* Whether the query is one with which PostgreSQL validates a foreign key. */
 extern bool is_foreign_key_query(const QueryDesc *query);
-/* In place of ExecutorRun(): gives such a query the result that it has if the key is valid. */
-extern void pass_foreign_key_query(QueryDesc *query);
+/* In place of ExecutorRun(): gives such a query the result that it has if the key is valid, and any other no rows. */
+extern void skip_query(QueryDesc *query);
 
 #endif /* PAXOSKV_PRIMARY_REPLAY_VALIDATION_H */

@@ -18,6 +18,7 @@ $cluster->query($primary, 'SET paxoskv.new_objects = local; CREATE SCHEMA own; C
 my %changing_replicated = (
 	add => 'ALTER EXTENSION scripted ADD TABLE public.shared',
 	alter => 'ALTER TABLE public.shared ADD z int',
+	caught => 'DO $$ BEGIN DROP ROLE app; EXCEPTION WHEN dependent_objects_still_exist THEN END $$',
 	comment => "COMMENT ON TABLE public.shared IS 'x'",
 	defaults => 'ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app',
 	grant => 'GRANT SELECT ON public.shared TO PUBLIC',
@@ -52,6 +53,8 @@ GRANT pg_monitor TO keeper;
 CREATE TABLE parent (id int PRIMARY KEY);
 CREATE TABLE child (id int PRIMARY KEY REFERENCES parent ON DELETE CASCADE INITIALLY DEFERRED);
 CREATE TABLE audit (id int);
+CREATE SCHEMA api;
+RESET session_replication_role;
 CREATE FUNCTION number() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.id = 1; RETURN new; END';
 CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.audit VALUES (new.id); RETURN NULL; END';
 CREATE TRIGGER number BEFORE INSERT ON parent FOR EACH ROW EXECUTE FUNCTION number();
@@ -62,7 +65,9 @@ DELETE FROM parent;
 INSERT INTO child VALUES (1);
 INSERT INTO parent DEFAULT VALUES;
 SQL
-PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'scripted', 1, 1 => 'SELECT', map { ("1--$_" => $scripts{$_}) } keys %scripts);
+PaxosKV::Primary::install_package($cluster->node($primary)->config_data('--sharedir'), 'scripted', 1, 1 => 'SELECT',
+	'seeded--renewed' => 'DROP SCHEMA api; CREATE SCHEMA api; DELETE FROM parent; INSERT INTO parent DEFAULT VALUES; INSERT INTO child VALUES (1)',
+	map { ("1--$_" => $scripts{$_}) } keys %scripts);
 $cluster->query($_, 'SELECT pg_reload_conf()') for $cluster->ids;
 $cluster->comes_to_show($primary, "SELECT count(*) FROM paxoskv.kv WHERE value ~ ' scripted='", 3, 'all nodes have the package');
 
@@ -79,6 +84,12 @@ is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scri
 is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %using_local;
 is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', '... nor change its role');
 is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { !/^(add|alter)$/ } sort(keys %changing_replicated), sort keys %harmless;
+is($cluster->try($primary, <<'SQL')->{state}, '0A000', "an event trigger cannot run DDL inside a script");
+BEGIN;
+CREATE FUNCTION publish() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN GRANT SELECT ON granted TO PUBLIC; END';
+CREATE EVENT TRIGGER publish ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION publish();
+CREATE EXTENSION scripted VERSION grantee;
+SQL
 $cluster->is_same_everywhere('afterwards');
 
 $cluster->query($primary, <<'SQL');
@@ -95,5 +106,20 @@ my ($secondary) = $cluster->secondaries;
 $cluster->query($secondary, 'SELECT paxos_resync()');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->is_restorable('a backup')->query(1, $state), 'f|f|1|2', '... and a restore');
+
+# Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
+$cluster->query($primary, <<'SQL');
+ALTER TABLE parent DISABLE TRIGGER number;
+INSERT INTO parent VALUES (2);
+ALTER TABLE parent ENABLE TRIGGER number;
+CREATE TABLE orders (id int REFERENCES parent ON DELETE CASCADE);
+INSERT INTO orders VALUES (2);
+CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER keep BEFORE DELETE ON parent FOR EACH ROW WHEN (old.id = 2) EXECUTE FUNCTION keep();
+ALTER EXTENSION scripted UPDATE TO renewed;
+CREATE TABLE api.later AS SELECT 3;
+SQL
+is($cluster->query($secondary, 'TABLE orders'), 2, "a cascade in replay spares the application's rows");
+is($cluster->query($secondary, 'TABLE api.later'), 3, 'a schema that was dropped and created again is still replicated');
 
 done_testing();
