@@ -177,6 +177,7 @@ extern const struct scenario scenario_trimmed_past;
 extern const struct scenario scenario_lost_database;
 extern const struct scenario scenario_long_sync;
 extern const struct scenario scenario_crash_install;
+extern const struct scenario scenario_crash_resync;
 extern const struct scenario scenario_far;
 extern const struct scenario scenario_far_change;
 extern const struct scenario scenario_far_recovery;

@@ -401,3 +401,49 @@ const struct scenario scenario_crash_install = {
 	.play = play_death,
 	.report = report_deaths,
 };
+
+/* ---------------------------------------------------------------- a crash during a resync */
+
+static struct world *start_untrimmed(const struct play *play, uint32_t start)
+{
+	struct sim_config config = slow_transfer_config(3, start);
+
+	return led_world(play, start, &config);
+}
+
+static bool is_about_to_commit(struct world *w, uint64_t node)
+{
+	return snapshot_next_step(&w->nodes[node]) == STEP_COMMIT;
+}
+
+static bool is_running(struct world *w, uint64_t node)
+{
+	return w->nodes[node].state == NODE_RUNNING;
+}
+
+/* Nothing is written meanwhile, so the old rows are of the same slot as the snapshot. */
+static void play_crash_resync(struct world *w, uint64_t which, struct measured *m)
+{
+	uint32_t node = other_than(w, leader_of(w), 0);
+	uint64_t first_slot = oracle_first_slot(w, node);
+	uint64_t before = elections(w);
+
+	pass(w, 1);
+	database_diverge(w, &w->nodes[node]);
+	expect(w, until(w, is_about_to_commit, node, 10), "scenario", "n%u loads no snapshot", node);
+	stop_node(w, node, w->seed % 2 == 0);
+	start_again(w, node);
+	expect(w, until(w, is_running, node, 10), "scenario", "n%u does not start", node);
+	expect(w, oracle_first_slot(w, node) == first_slot, "T5",
+		   "n%u trims its log for a snapshot that it has not committed", node);
+	catches_up_by_table(w, node, before, 0, m);
+}
+
+const struct scenario scenario_crash_resync = {
+	.name = "crash-resync",
+	.shows = "3 nodes; one has diverged, and dies just before it commits a snapshot of its own slot",
+	.n_starts = CRASH_VARIATIONS,
+	.start = start_untrimmed,
+	.play = play_crash_resync,
+	.report = report,
+};

@@ -46,6 +46,7 @@ static const struct scenario *const scenarios[] = {
 	&scenario_lost_database,
 	&scenario_long_sync,
 	&scenario_crash_install,
+	&scenario_crash_resync,
 	&scenario_far,
 	&scenario_far_change,
 	&scenario_far_recovery,

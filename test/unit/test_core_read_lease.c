@@ -153,6 +153,17 @@ static void test_grantor(void)
 	   "an unused length is dropped from the record");
 }
 
+static void test_late_tick(void)
+{
+	follow_leader();
+	introduce(2, true);
+	paxos_grants_recorded(core, LENGTH_MS);
+	ok(is_granted(10, LENGTH_MS, followed, 1), "a lease is granted long after the last tick");
+	tick(now_ms() + LENGTH_MS - 10);
+	tick(now_ms() + LENGTH_MS - 10);
+	is_u64(holders_in_promise().runs[2], 1, "its binding counts from the next tick");
+}
+
 static void test_restarted_grantor(void)
 {
 	struct paxos_message m = message(PAXOS_HEARTBEAT_REPLY, 3, 0);
@@ -206,6 +217,7 @@ int main(void)
 	test_deposed_tail();
 	test_unheard_holder();
 	test_grantor();
+	test_late_tick();
 	test_restarted_grantor();
 	test_leader();
 	free_node();
