@@ -241,6 +241,20 @@ static void test_empty_answers(void)
 	   "if the source has no stop sign after what is chosen here, the logs contradict each other (F6)");
 }
 
+static void test_pause_after_empty_answer(void)
+{
+	struct paxos_message m;
+
+	follow_through_three();
+	m = history_of(start_history(), NULL);
+	receive(&m);
+	hear_of_epoch_two();
+	tick(now_ms() + 200);
+	ok(!next(PAXOS_HISTORY_ASK, &m), "a node that had no entries is not asked again at once");
+	tick(now_ms() + 2000);
+	(void) start_history();
+}
+
 static void test_damaged_log(void)
 {
 	struct paxos_durable_state state = {.promise = {3, 0, 2},
@@ -289,6 +303,7 @@ int main(void)
 	test_stray_answers();
 	test_each_step_waits_for_the_disk();
 	test_empty_answers();
+	test_pause_after_empty_answer();
 	test_damaged_log();
 	test_serving_history();
 	free_node();
