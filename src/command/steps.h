@@ -114,6 +114,8 @@ enum ddl_field
 #define ATTACHED_KEY_INDEXES ATTACHMENT_PREFIX "key_indexes"
 /* For each index that a partition has got: "<table> <topmost parent index>", and its name. */
 #define ATTACHED_INDEX_NAMES ATTACHMENT_PREFIX "index_names"
+/* The qualified names of the tables that an extension's script has written, and that later steps replace (M48). */
+#define ATTACHED_WRITTEN ATTACHMENT_PREFIX "written"
 /* For a dump's CREATE INDEX: the names of its columns, from which partitions' indexes get their names. */
 #define ATTACHED_INDEX_COLUMNS ATTACHMENT_PREFIX "index_columns"
 

@@ -55,6 +55,7 @@
 #include "primary/database_objects.h"
 #include "primary/login_changes.h"
 #include "primary/pending_index.h"
+#include "primary/replay/script.h"
 #include "primary/roles.h"
 #include "primary/term/blockers.h"
 #include "primary/term/term.h"
@@ -677,6 +678,7 @@ static List *add_attachments(List *fields, Ddl *ddl)
 	foreach (cell, effects_objects(&ddl->effects, TypeRelationId, false))
 		type_oids = type_oids_append(type_oids, TypeRelationId, lfirst_oid(cell));
 	fields = step_attach(fields, ATTACHED_TYPE_OIDS, type_oids);
+	fields = step_attach(fields, ATTACHED_WRITTEN, script_name_tables(ddl->effects.written));
 	fields = step_attach(fields, ATTACHED_KEY_INDEXES, ddl->key_indexes);
 	fields =
 		step_attach(fields, ATTACHED_INDEX_NAMES,

@@ -93,7 +93,7 @@ void refuse_nested_ddl(void)
 {
 	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					errmsg("cannot replicate DDL that runs inside another DDL statement"),
-					errhint("Run it separately instead of from an event trigger, a default or a query. "
+					errhint("Run it separately instead of from a trigger, a default or a query. "
 							"A superuser can skip an extension's event triggers by setting "
 							"session_replication_role to \"replica\".")));
 }

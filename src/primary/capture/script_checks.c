@@ -99,9 +99,10 @@ void script_check_write(Oid table)
 {
 	ListCell *cell;
 
-	if (script_placement() != PLACED_REPLICATED || is_in_trigger())
+	if (script_placement() != PLACED_REPLICATED)
 		return;
-	refuse_if_local(RelationRelationId, table);
+	if (!is_in_trigger())
+		refuse_if_local(RelationRelationId, table);
 	foreach (cell, find_all_inheritors(table, NoLock, NULL))
 		effects_note_script_write(lfirst_oid(cell));
 }
@@ -177,7 +178,7 @@ static void run_replicated_statement(const Node *statement, RunStatement run, vo
 {
 	StatementEffects *effects = effects_observed();
 
-	if (event_trigger_depth > 0 && statement_is_ddl(statement))
+	if ((event_trigger_depth > 0 || is_in_trigger()) && statement_is_ddl(statement))
 		refuse_nested_ddl();
 	/* Other nodes would have renamed it already, when they changed their list. */
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))

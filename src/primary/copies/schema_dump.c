@@ -364,8 +364,8 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 #define IS_CREATABLE_BY_OWNER                                                                                \
 	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
 	"extversion) "                                                                                           \
-	"WHERE extname = $1 AND trusted AND superuser AND has_database_privilege(extowner, current_database(), " \
-	"'CREATE')"
+	"WHERE extname = $1 AND (trusted OR NOT superuser) "                                                     \
+	"AND has_database_privilege(extowner, current_database(), 'CREATE')"
 
 /* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */
 static void add_extension(Script *script, const CreateExtensionStmt *create, const char *sql)
@@ -397,6 +397,13 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 #define MEMBER_CONSTRAINTS                                                                                   \
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
+/* A table can join an extension after its script.  The receiver creates a logged one when its rows arrive. */
+#define UNLOGGED_TABLES                                                                                      \
+	MEMBER_TABLES                                                                                            \
+	" SELECT unnest(ARRAY[format('CREATE UNLOGGED TABLE %s (%s)', id, (SELECT string_agg(format('%I %s', "   \
+	"attname, format_type(atttypid, atttypmod)), ', ' ORDER BY attnum) FROM pg_attribute "                   \
+	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped)), "                                            \
+	"format('ALTER EXTENSION %I ADD TABLE %s', $1, id)]) FROM t WHERE relpersistence = 'u'"
 #define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
 #define TABLE_PARTS                                                                                          \
 	MEMBER_TABLES                                                                                            \
@@ -426,6 +433,10 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 	"JOIN pg_policies ON (schemaname, tablename) = (nspname, relname) "                                      \
 	"UNION ALL SELECT 4, format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY%s', id, "                          \
 	"CASE WHEN relforcerowsecurity THEN ', FORCE ROW LEVEL SECURITY' END) FROM t WHERE relrowsecurity "      \
+	"UNION ALL SELECT 4, format('GRANT %s ON %s TO %s%s', "                                                  \
+	"privilege_type, id, " GRANTEE ", " GRANT_OPTION ") FROM t, aclexplode(relacl) AS a, "                   \
+	"pg_get_userbyid(grantee) AS r WHERE grantor = relowner AND grantee <> relowner "                        \
+	"AND (grantee = 0 OR r ~ '^pg_' OR ('r', r) IN (TABLE paxoskv.replicated_objects))"                      \
 	") AS s (rank, sql) ORDER BY rank, sql"
 
 static List *describe_member_tables(const char *query)
@@ -912,6 +923,7 @@ SchemaDump dump_make(void)
 	add_epilogue(&script);
 	dump.after_rows = list_concat(script.statements, script.grants);
 	dump.after_rows = list_concat(dump.after_rows, list_concat(public_execute, script.public_execute));
+	dump.unlogged_tables = describe_member_tables(UNLOGGED_TABLES);
 	dump.table_parts = describe_member_tables(TABLE_PARTS);
 	dump.table_keys = describe_member_tables(TABLE_KEYS);
 	replicated_unpin_settings(settings);

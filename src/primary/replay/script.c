@@ -9,14 +9,17 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
+#include "commands/prepare.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -40,7 +43,8 @@ typedef enum ScriptPhase
 } ScriptPhase;
 
 static ScriptPhase phase = SCRIPT_NONE;
-static bool is_old_step = false; /* from version 0.4.0 */
+static List *written_tables = NIL; /* ATTACHED_WRITTEN */
+static bool is_old_step = false;   /* from version 0.4.0 */
 
 /* ---------------------------------------------------------------- inside the script */
 
@@ -59,18 +63,43 @@ bool script_silences(Oid function)
 	return phase == SCRIPT_ENDING || !OidIsValid(getExtensionOfObject(ProcedureRelationId, function));
 }
 
-/* A trigger or cascade can reach other rows here than on the primary, and only the extension's own tables are sure to be replaced. */
+static char *name_table(Oid table)
+{
+	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)), get_rel_name(table));
+}
+
+List *script_name_tables(const List *tables)
+{
+	List *names = NIL;
+	ListCell *cell;
+
+	foreach (cell, tables)
+		if (relation_is_replicated(lfirst_oid(cell)))
+			names = lappend(names, name_table(lfirst_oid(cell)));
+	return names;
+}
+
+/* The partitions of an extension's table need not belong to it. */
+static bool is_replaced_afterwards(Oid table)
+{
+	ListCell *cell;
+
+	foreach (cell, written_tables)
+		if (strcmp(lfirst(cell), name_table(table)) == 0)
+			return true;
+	return getExtensionOfObject(RelationRelationId, table) == CurrentExtensionObject && !has_subclass(table);
+}
+
+/* A trigger or cascade can reach other tables here than on the primary.  A dump replaces all tables. */
 bool script_skips_query(const QueryDesc *query)
 {
 	ListCell *cell;
 
-	foreach (cell, phase != SCRIPT_NONE ? query->plannedstmt->resultRelations : NIL)
-	{
-		Oid table = rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid;
-
-		if (getExtensionOfObject(RelationRelationId, table) != CurrentExtensionObject)
-			return is_in_trigger();
-	}
+	if (phase == SCRIPT_NONE || replay_suspends_domains || is_old_step || !is_in_trigger())
+		return false;
+	foreach (cell, query->plannedstmt->resultRelations)
+		if (!is_replaced_afterwards(rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid))
+			return true;
 	return false;
 }
 
@@ -145,6 +174,7 @@ static void attempt(void *argument)
 
 	GetUserIdAndSecContext(&role, &security);
 	SetUserIdAndSecContext(role, security & ~SECURITY_RESTRICTED_OPERATION);
+	DropAllPreparedStatements(); /* those of an earlier script or attempt */
 	phase = SCRIPT_RUNNING;
 	call->run(copyObjectImpl(call->statement), call->sql);
 	SetUserIdAndSecContext(role, security);
@@ -180,6 +210,7 @@ void script_replay(Node *statement, const List *fields, void (*run)(Node *statem
 	const char *own_path = pstrdup(GetConfigOptionResetString("search_path"));
 	ScriptCall call = {statement, list_nth(fields, DDL_SQL), run};
 
+	written_tables = step_attachment(fields, ATTACHED_WRITTEN);
 	is_old_step = step_attachment(fields, ATTACHED_DIGEST) == NIL && !replay_suspends_domains;
 	/* A worker's own default has no user's schema. */
 	set_default("search_path", linitial(catalog_query(DEFAULT_SEARCH_PATH, pstrdup(namespace_search_path))));

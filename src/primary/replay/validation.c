@@ -315,6 +315,8 @@ bool is_foreign_key_query(const QueryDesc *query)
 
 void skip_query(QueryDesc *query)
 {
+	if (query->operation != CMD_SELECT && !query->plannedstmt->hasReturning)
+		return;
 	query->dest->rStartup(query->dest, query->operation, query->tupDesc);
 	if (looks_up_one_key(query))
 	{

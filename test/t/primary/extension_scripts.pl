@@ -28,12 +28,14 @@ my %changing_replicated = (
 	security => 'ALTER TABLE public.shared ENABLE ROW LEVEL SECURITY',
 	setting => 'ALTER ROLE app SET work_mem = 64',
 	truncate => 'TRUNCATE public.shared');
-my %using_local = (
+my %unrepeatable = (
 	column => 'ALTER TABLE own.notes ADD z int',
 	create => 'CREATE TABLE own.more ()',
 	drop => 'DROP TABLE own.notes',
 	leftover => 'CREATE TEMP TABLE leftover ()',
 	privilege => 'GRANT SELECT ON own.notes TO app',
+	registry => q{CREATE TABLE r (); CREATE FUNCTION r() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN CREATE VIEW v AS SELECT; RETURN new; END';}
+	  . 'CREATE TRIGGER r AFTER INSERT ON r EXECUTE FUNCTION r(); INSERT INTO r DEFAULT VALUES',
 	read => 'SELECT FROM own.notes',
 	write => 'DO $$ BEGIN INSERT INTO own.notes VALUES (1); END $$');
 my %harmless = (
@@ -46,7 +48,7 @@ my %harmless = (
 	schema => 'CREATE SCHEMA fresh; CREATE TABLE fresh.t (); ALTER TABLE fresh.t ADD n int; INSERT INTO fresh.t VALUES (1); GRANT SELECT ON fresh.t TO app',
 	scratch => 'CREATE SCHEMA scratch; DROP SCHEMA scratch',
 	temporary => 'CREATE TEMP TABLE scratch (n int); INSERT INTO scratch VALUES (1); ALTER TABLE scratch ADD z int; DROP TABLE scratch');
-my %scripts = (%changing_replicated, %using_local, %harmless, become => 'SET ROLE app; RESET ROLE', seeded => <<'SQL');
+my %scripts = (%changing_replicated, %unrepeatable, %harmless, become => 'SET ROLE app; RESET ROLE', seeded => <<'SQL');
 CREATE ROLE keeper;
 ALTER ROLE keeper LOGIN;
 GRANT pg_monitor TO keeper;
@@ -54,6 +56,7 @@ CREATE TABLE parent (id int PRIMARY KEY);
 CREATE TABLE child (id int PRIMARY KEY REFERENCES parent ON DELETE CASCADE INITIALLY DEFERRED);
 CREATE TABLE audit (id int);
 CREATE SCHEMA api;
+PREPARE seed AS SELECT;
 RESET session_replication_role;
 CREATE FUNCTION number() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.id = 1; RETURN new; END';
 CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.audit VALUES (new.id); RETURN NULL; END';
@@ -80,8 +83,8 @@ sub outcomes
 }
 
 is(outcomes('own', $_, 'ROLLBACK'), '0A000 0A000', "a local script cannot run $scripts{$_}") for sort keys %changing_replicated;
-is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scripts{$_}") for sort(keys %using_local), sort keys %harmless;
-is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %using_local;
+is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scripts{$_}") for sort(keys %unrepeatable), sort keys %harmless;
+is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %unrepeatable;
 is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', '... nor change its role');
 is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { !/^(add|alter)$/ } sort(keys %changing_replicated), sort keys %harmless;
 is($cluster->try($primary, <<'SQL')->{state}, '0A000', "an event trigger cannot run DDL inside a script");
@@ -103,8 +106,11 @@ is($cluster->query($_, $state), 'f|f|1|2', "node $_ has a script's seed data, an
 $cluster->query($primary, 'DROP EVENT TRIGGER note_ddl');
 is($cluster->new_complaints, '', 'no node has needed a repair');
 my ($secondary) = $cluster->secondaries;
+$cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY); GRANT INSERT ON queue TO app; ALTER EXTENSION scripted ADD TABLE queue');
 $cluster->query($secondary, 'SELECT paxos_resync()');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
+is($cluster->query($secondary, "SELECT to_regclass('queue_id_seq'), has_table_privilege('app', 'queue', 'INSERT')"), 'queue_id_seq|t',
+	'... which includes an unlogged table that has joined the extension');
 is($cluster->is_restorable('a backup')->query(1, $state), 'f|f|1|2', '... and a restore');
 
 # Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
