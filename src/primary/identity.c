@@ -6,6 +6,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_type.h"
@@ -17,10 +18,13 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "catalog/store_tables.h"
 #include "primary/identity.h"
 #include "primary/objects.h"
+#include "primary/roles.h"
 #include "primary/spool.h"
 
 #define ADAPTED_MEMORY_MAX_KB Min(64 * 1024 * 1024, MAX_KILOBYTES)
@@ -339,4 +343,32 @@ void replay_set_settings(const List *fields, GucAction action)
 							 false);
 	(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
 	(void) set_config_option("row_security", "on", PGC_SUSET, PGC_S_SESSION, action, true, 0, false);
+}
+
+ErrorData *replay_try(void (*work)(void *argument), void *argument)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData *volatile error = NULL;
+
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		work(argument);
+		ReleaseCurrentSubTransaction();
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+		RollbackAndReleaseCurrentSubTransaction();
+		replay_expects_statement = false;
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+		ReThrowError(error);
+	return error;
 }

@@ -43,6 +43,8 @@ extern const char *replay_search_path(Oid owner);
  */
 extern bool replay_trusts_by_contents;
 
+/* Runs the function in a subtransaction, and returns its error or NULL.  A transient error, such as a full disk, is raised instead. */
+extern ErrorData *replay_try(void (*work)(void *argument), void *argument);
 /*
  * The primary's session may have had more memory, or another search_path.  If the error suggests that, this gives the process more of it
  * and returns true, and the step should be tried again.

@@ -15,6 +15,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -41,12 +42,23 @@ static void keep_invalid(const List *indexes)
 		}
 }
 
+static int trigger_depth(void)
+{
+	return DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH));
+}
+
+bool effects_in_trigger(void)
+{
+	return trigger_depth() > observed->trigger_depth;
+}
+
 void effects_observe(StatementEffects *effects, RunStatement run, void *argument)
 {
 	StatementEffects *outer = observed;
 
 	observed = effects;
 	effects->nesting = statement_nesting;
+	effects->trigger_depth = trigger_depth();
 	effects->author = GetUserId();
 	PG_TRY();
 	{

@@ -38,8 +38,11 @@ typedef struct StatementEffects
 {
 	MemoryContext memory;
 	Oid author;
+	int trigger_depth;
 	int nesting;      /* the statement's value of statement_nesting */
 	bool needs_names; /* for script_checks.c: DDL from its script's own text is running */
+	/* Replay sets this for the statements of a script. */
+	bool (*replay_skips)(const Node *statement);
 	/* M31: the caller sets one of these two if new types are to get common OIDs. */
 	bool chooses_type_oids;
 	List *wanted_type_oids;
@@ -70,6 +73,8 @@ extern void effects_number_types(StatementEffects *effects, const Node *statemen
 extern void effects_note_script_write(Oid table);
 /* Returns the argument of the running effects_observe(), or NULL. */
 extern StatementEffects *effects_observed(void);
+/* Whether that statement is running a trigger or a foreign key action.  Event triggers do not count. */
+extern bool effects_in_trigger(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
 extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
 /* Returns the addresses of the new columns of tables that store rows. */

@@ -15,6 +15,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -23,7 +24,6 @@
 #include "client/client.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/script_checks.h"
-#include "primary/replay/script.h"
 #include "primary/roles.h"
 #include "primary/term/term.h"
 #include "shared/settings.h"
@@ -99,12 +99,27 @@ void script_check_write(Oid table)
 {
 	ListCell *cell;
 
-	if (script_placement() != PLACED_REPLICATED)
+	if (script_placement() != PLACED_REPLICATED || effects_in_trigger())
 		return;
-	if (!is_in_trigger())
-		refuse_if_local(RelationRelationId, table);
+	refuse_if_local(RelationRelationId, table);
 	foreach (cell, find_all_inheritors(table, NoLock, NULL))
 		effects_note_script_write(lfirst_oid(cell));
+}
+
+char *script_name_table(Oid table)
+{
+	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)), get_rel_name(table));
+}
+
+List *script_name_tables(const List *tables)
+{
+	List *names = NIL;
+	ListCell *cell;
+
+	foreach (cell, tables)
+		if (relation_is_replicated(lfirst_oid(cell)))
+			names = lappend(names, script_name_table(lfirst_oid(cell)));
+	return names;
 }
 
 static void check_named_schema(Oid schema)
@@ -174,11 +189,28 @@ static bool needs_its_names(const Node *statement)
 		   !(IsA(statement, DropStmt) && ((const DropStmt *) statement)->missing_ok);
 }
 
+/*
+ * M16: in replay, SET ROLE would reach the worker's own privileges, and so would a cursor that is held until the commit.  The primary
+ * has the same limits, so that it refuses what would fail there.
+ */
+static void run_confined(const Node *statement, RunStatement run, void *argument)
+{
+	int limits = SECURITY_LOCAL_USERID_CHANGE |
+				 (IsA(statement, DeclareCursorStmt) ? SECURITY_RESTRICTED_OPERATION : 0);
+	int security;
+	Oid role;
+
+	GetUserIdAndSecContext(&role, &security);
+	SetUserIdAndSecContext(role, security | limits);
+	run(argument);
+	SetUserIdAndSecContext(role, security);
+}
+
 static void run_replicated_statement(const Node *statement, RunStatement run, void *argument)
 {
 	StatementEffects *effects = effects_observed();
 
-	if ((event_trigger_depth > 0 || is_in_trigger()) && statement_is_ddl(statement))
+	if ((event_trigger_depth > 0 || effects_in_trigger()) && statement_is_ddl(statement))
 		refuse_nested_ddl();
 	/* Other nodes would have renamed it already, when they changed their list. */
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))
@@ -187,22 +219,23 @@ static void run_replicated_statement(const Node *statement, RunStatement run, vo
 						errhint("Rename it in a separate statement instead.")));
 	replicate_named_roles(statement);
 	effects->needs_names = statement_nesting == effects->nesting + 1 && needs_its_names(statement);
-	script_run_as_in_replay(statement, run, argument);
+	run_confined(statement, run, argument);
 	effects->needs_names = false;
 }
 
 void script_run_statement(const Node *statement, RunStatement run, void *argument)
 {
+	StatementEffects *effects = effects_observed();
 	Placement placement = script_placement();
 
 	if (placement == PLACED_LOCAL)
 		check_local_statement(statement);
 	if (placement == PLACED_REPLICATED)
 		run_replicated_statement(statement, run, argument);
-	else if (worker_kind != WORKER_OTHER)
-		script_run_as_in_replay(statement, run, argument);
-	else
+	else if (effects == NULL || effects->replay_skips == NULL)
 		run(argument);
-	if (effects_observed() != NULL)
-		effects_number_types(effects_observed(), statement);
+	else if (!effects->replay_skips(statement))
+		run_confined(statement, run, argument);
+	if (effects != NULL)
+		effects_number_types(effects, statement);
 }

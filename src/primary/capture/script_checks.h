@@ -17,6 +17,10 @@ extern void script_check_access(ObjectAccessType access, Oid object, void *argum
 extern void script_check_read(Oid relation);
 extern void script_check_write(Oid table);
 
+/* Returns the value of ATTACHED_WRITTEN for a list of OIDs. */
+extern List *script_name_tables(const List *tables);
+extern char *script_name_table(Oid table);
+
 /* Called by hooks.c, as needs_fmgr_hook and fmgr_hook, since nothing else tells that an event trigger is running. */
 extern bool script_watches_function(Oid function);
 extern void script_note_call(FmgrHookEventType event, Oid function);

@@ -12,7 +12,6 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 
 #include "catalog/store_tables.h"
 #include "command/row.h"
@@ -49,34 +48,6 @@ void copy_steps_read(BufFile *file, StepVisitor visit, void *argument)
 	pfree(pending.data);
 }
 
-ErrorData *copy_try(void (*work)(void *argument), void *argument)
-{
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	ErrorData *volatile error = NULL;
-
-	BeginInternalSubTransaction(NULL);
-	PG_TRY();
-	{
-		work(argument);
-		ReleaseCurrentSubTransaction();
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-		RollbackAndReleaseCurrentSubTransaction();
-		replay_expects_statement = false;
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
-	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
-		ReThrowError(error);
-	return error;
-}
-
 typedef struct StepCall
 {
 	StepReplay *replay;
@@ -97,7 +68,7 @@ static ErrorData *try_step(StepReplay *replay, enum step_kind kind, const char *
 	replay_close_tables();
 	if (kind == STEP_DDL)
 		replay_rebuild_indexes();
-	return copy_try(call_step, &(StepCall){replay, kind, payload, length});
+	return replay_try(call_step, &(StepCall){replay, kind, payload, length});
 }
 
 static ErrorData *try_ddl(StepReplay *replay, const List *fields)

@@ -24,7 +24,4 @@ extern void copy_row_insert(StepReplay *replay, const char *row, uint32 length);
 /* Reads a temporary file of steps from its start, and closes it.  The visitor may commit. */
 extern void copy_steps_read(BufFile *file, StepVisitor visit, void *argument);
 
-/* Runs the function in a subtransaction, and returns its error or NULL.  A transient error, such as a full disk, is raised instead. */
-extern ErrorData *copy_try(void (*work)(void *argument), void *argument);
-
 #endif /* PAXOSKV_PRIMARY_COPIES_COPY_STEPS_H */

@@ -16,8 +16,8 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
-#include "primary/copies/copy_steps.h"
 #include "primary/copies/published.h"
+#include "primary/identity.h"
 #include "primary/local_objects.h"
 #include "primary/objects.h"
 #include "primary/replay/decoding.h"
@@ -119,7 +119,7 @@ void published_restore(void (*pause)(void))
 		const ErrorData *error;
 
 		pause();
-		error = copy_try(add_entry, lfirst(cell));
+		error = replay_try(add_entry, lfirst(cell));
 		if (error != NULL &&
 			(error->sqlerrcode == ERRCODE_UNDEFINED_TABLE || error->sqlerrcode == ERRCODE_UNDEFINED_SCHEMA))
 			continue;

@@ -361,10 +361,15 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 	"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 "                                    \
 	"OR ('r', pg_get_userbyid(a.grantee)) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
 
+/* MEMBER_OWNERS could not give a member back to the bootstrap superuser, for whom pg_shdepend has no rows. */
 #define IS_CREATABLE_BY_OWNER                                                                                \
 	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
 	"extversion) "                                                                                           \
-	"WHERE extname = $1 AND (trusted OR NOT superuser) "                                                     \
+	"WHERE extname = $1 AND CASE WHEN superuser THEN trusted ELSE NOT EXISTS (SELECT FROM pg_depend "        \
+	"WHERE (refobjid, deptype) = (pg_extension.oid, 'e') AND 10 IN ("                                        \
+	"SELECT relowner FROM pg_class WHERE oid = objid UNION SELECT proowner FROM pg_proc WHERE oid = objid "  \
+	"UNION SELECT typowner FROM pg_type WHERE oid = objid "                                                  \
+	"UNION SELECT nspowner FROM pg_namespace WHERE oid = objid)) END "                                       \
 	"AND has_database_privilege(extowner, current_database(), 'CREATE')"
 
 /* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */
@@ -397,13 +402,22 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 #define MEMBER_CONSTRAINTS                                                                                   \
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
-/* A table can join an extension after its script.  The receiver creates a logged one when its rows arrive. */
-#define UNLOGGED_TABLES                                                                                      \
+/* A table can join an extension after its script.  A logged table's columns are also adjusted when its rows arrive. */
+#define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \
-	" SELECT unnest(ARRAY[format('CREATE UNLOGGED TABLE %s (%s)', id, (SELECT string_agg(format('%I %s', "   \
-	"attname, format_type(atttypid, atttypmod)), ', ' ORDER BY attnum) FROM pg_attribute "                   \
-	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped)), "                                            \
-	"format('ALTER EXTENSION %I ADD TABLE %s', $1, id)]) FROM t WHERE relpersistence = 'u'"
+	" SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL (SELECT array_agg(concat_ws(' ', "      \
+	"quote_ident(attname), format_type(atttypid, atttypmod), "                                               \
+	"'COLLATE ' || nullif(attcollation, 0)::regcollation, 'GENERATED ALWAYS AS (' || "                       \
+	"pg_get_expr(adbin, adrelid) || ')', CASE attgenerated WHEN 's' THEN 'STORED' END) ORDER BY attnum) "    \
+	"FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '' "      \
+	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped) AS c (columns), unnest(ARRAY["                 \
+	"format('CREATE %s TABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED' END, id, "               \
+	"array_to_string(columns, ', ')), format('ALTER EXTENSION %I ADD TABLE %s', $1, id), "                   \
+	"CASE relpersistence WHEN 'u' THEN format('ALTER TABLE %s ADD IF NOT EXISTS ', id) || "                  \
+	"array_to_string(columns, ', ADD IF NOT EXISTS ') END, "                                                 \
+	"CASE WHEN ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                          \
+	"THEN format('ALTER TABLE %s OWNER TO %I', id, owner) END]) WITH ORDINALITY AS s (sql, rank) "           \
+	"WHERE sql IS NOT NULL ORDER BY id, rank"
 #define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
 #define TABLE_PARTS                                                                                          \
 	MEMBER_TABLES                                                                                            \
@@ -433,8 +447,13 @@ static void add_extension(Script *script, const CreateExtensionStmt *create, con
 	"JOIN pg_policies ON (schemaname, tablename) = (nspname, relname) "                                      \
 	"UNION ALL SELECT 4, format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY%s', id, "                          \
 	"CASE WHEN relforcerowsecurity THEN ', FORCE ROW LEVEL SECURITY' END) FROM t WHERE relrowsecurity "      \
-	"UNION ALL SELECT 4, format('GRANT %s ON %s TO %s%s', "                                                  \
-	"privilege_type, id, " GRANTEE ", " GRANT_OPTION ") FROM t, aclexplode(relacl) AS a, "                   \
+	"UNION ALL SELECT 4, format('GRANT %s %s TO %s%s', "                                                     \
+	"privilege_type, target, " GRANTEE ", " GRANT_OPTION ") FROM t, LATERAL (SELECT 'ON ' || id, relacl "    \
+	"UNION ALL SELECT format('(%I) ON %s', attname, id), attacl FROM pg_attribute "                          \
+	"WHERE attrelid = id AND NOT attisdropped "                                                              \
+	"UNION ALL SELECT 'ON SEQUENCE ' || objid::regclass, q.relacl FROM pg_depend JOIN pg_class AS q "        \
+	"ON q.oid = objid WHERE (refclassid, refobjid, deptype, q.relkind) = (q.tableoid, id, 'i', 'S')"         \
+	") AS o (target, acl), aclexplode(acl) AS a, "                                                           \
 	"pg_get_userbyid(grantee) AS r WHERE grantor = relowner AND grantee <> relowner "                        \
 	"AND (grantee = 0 OR r ~ '^pg_' OR ('r', r) IN (TABLE paxoskv.replicated_objects))"                      \
 	") AS s (rank, sql) ORDER BY rank, sql"
@@ -923,7 +942,7 @@ SchemaDump dump_make(void)
 	add_epilogue(&script);
 	dump.after_rows = list_concat(script.statements, script.grants);
 	dump.after_rows = list_concat(dump.after_rows, list_concat(public_execute, script.public_execute));
-	dump.unlogged_tables = describe_member_tables(UNLOGGED_TABLES);
+	dump.tables = describe_member_tables(TABLE_DEFINITIONS);
 	dump.table_parts = describe_member_tables(TABLE_PARTS);
 	dump.table_keys = describe_member_tables(TABLE_KEYS);
 	replicated_unpin_settings(settings);

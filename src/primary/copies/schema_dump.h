@@ -34,8 +34,8 @@ typedef struct SchemaDump
 	List *after_rows;
 	/* Those of extensions' tables.  They precede "after_rows", and the receiver may have them already. */
 	List *table_parts;
-	List *table_keys;      /* likewise their foreign keys, which follow it */
-	List *unlogged_tables; /* likewise, but these precede "before_rows" */
+	List *table_keys; /* likewise their foreign keys, which follow it */
+	List *tables;     /* likewise the tables themselves */
 } SchemaDump;
 
 /* The catalogs must not change meanwhile.  Needs an active snapshot. */

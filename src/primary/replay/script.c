@@ -19,13 +19,12 @@
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "primary/capture/ddl_target.h"
-#include "primary/copies/copy_steps.h"
+#include "primary/capture/script_checks.h"
+#include "primary/identity.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/script.h"
 #include "primary/spool.h"
@@ -48,11 +47,6 @@ static bool is_old_step = false;   /* from version 0.4.0 */
 
 /* ---------------------------------------------------------------- inside the script */
 
-bool is_in_trigger(void)
-{
-	return DatumGetInt32(OidFunctionCall0(F_PG_TRIGGER_DEPTH)) > 0;
-}
-
 /* A deferred trigger fires after the script on the primary, so what it writes arrives as ordinary rows. */
 bool script_silences(Oid function)
 {
@@ -63,43 +57,30 @@ bool script_silences(Oid function)
 	return phase == SCRIPT_ENDING || !OidIsValid(getExtensionOfObject(ProcedureRelationId, function));
 }
 
-static char *name_table(Oid table)
-{
-	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)), get_rel_name(table));
-}
-
-List *script_name_tables(const List *tables)
-{
-	List *names = NIL;
-	ListCell *cell;
-
-	foreach (cell, tables)
-		if (relation_is_replicated(lfirst_oid(cell)))
-			names = lappend(names, name_table(lfirst_oid(cell)));
-	return names;
-}
-
-/* The partitions of an extension's table need not belong to it. */
 static bool is_replaced_afterwards(Oid table)
 {
 	ListCell *cell;
 
 	foreach (cell, written_tables)
-		if (strcmp(lfirst(cell), name_table(table)) == 0)
+		if (strcmp(lfirst(cell), script_name_table(table)) == 0)
 			return true;
-	return getExtensionOfObject(RelationRelationId, table) == CurrentExtensionObject && !has_subclass(table);
+	return get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE ||
+		   getExtensionOfObject(RelationRelationId, table) == CurrentExtensionObject;
 }
 
 /* A trigger or cascade can reach other tables here than on the primary.  A dump replaces all tables. */
 bool script_skips_query(const QueryDesc *query)
 {
+	ListCell *table;
 	ListCell *cell;
 
-	if (phase == SCRIPT_NONE || replay_suspends_domains || is_old_step || !is_in_trigger())
+	if (phase == SCRIPT_NONE || replay_suspends_domains || is_old_step || !effects_in_trigger())
 		return false;
 	foreach (cell, query->plannedstmt->resultRelations)
-		if (!is_replaced_afterwards(rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid))
-			return true;
+		foreach (table, find_all_inheritors(rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid,
+											NoLock, NULL))
+			if (!is_replaced_afterwards(lfirst_oid(table)))
+				return true;
 	return false;
 }
 
@@ -125,26 +106,10 @@ static bool is_outdated_by_dump(const Node *statement)
 /* A script computes the database's settings from those of its session, so they come from the primary in a step of their own. */
 static bool is_skipped(const Node *statement)
 {
-	if (phase == SCRIPT_NONE || is_old_step)
+	if (is_old_step)
 		return false;
 	return IsA(statement, AlterDatabaseSetStmt) ||
 		   (replay_suspends_domains && is_outdated_by_dump(statement));
-}
-
-/* M16: SET ROLE would reach the worker's own privileges, and so would a cursor that is held until the commit. */
-void script_run_as_in_replay(const Node *statement, RunStatement run, void *argument)
-{
-	int limits = SECURITY_LOCAL_USERID_CHANGE |
-				 (IsA(statement, DeclareCursorStmt) ? SECURITY_RESTRICTED_OPERATION : 0);
-	int security;
-	Oid role;
-
-	if (is_skipped(statement))
-		return;
-	GetUserIdAndSecContext(&role, &security);
-	SetUserIdAndSecContext(role, security | limits);
-	run(argument);
-	SetUserIdAndSecContext(role, security);
 }
 
 /* ---------------------------------------------------------------- around it */
@@ -195,7 +160,7 @@ static void run_script(ScriptCall *call)
 {
 	StatementEffects before = *effects_observed();
 
-	if (copy_try(attempt, call) != NULL)
+	if (replay_try(attempt, call) != NULL)
 	{
 		*effects_observed() = before;
 		set_default("session_replication_role", "origin");
@@ -210,6 +175,7 @@ void script_replay(Node *statement, const List *fields, void (*run)(Node *statem
 	const char *own_path = pstrdup(GetConfigOptionResetString("search_path"));
 	ScriptCall call = {statement, list_nth(fields, DDL_SQL), run};
 
+	effects_observed()->replay_skips = is_skipped;
 	written_tables = step_attachment(fields, ATTACHED_WRITTEN);
 	is_old_step = step_attachment(fields, ATTACHED_DIGEST) == NIL && !replay_suspends_domains;
 	/* A worker's own default has no user's schema. */

@@ -106,11 +106,13 @@ is($cluster->query($_, $state), 'f|f|1|2', "node $_ has a script's seed data, an
 $cluster->query($primary, 'DROP EVENT TRIGGER note_ddl');
 is($cluster->new_complaints, '', 'no node has needed a repair');
 my ($secondary) = $cluster->secondaries;
-$cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY); GRANT INSERT ON queue TO app; ALTER EXTENSION scripted ADD TABLE queue');
+$cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS (2 * id) STORED, item shared);'
+	  . 'GRANT INSERT (id) ON queue TO app; GRANT USAGE ON queue_id_seq TO app; ALTER EXTENSION scripted ADD TABLE queue');
 $cluster->query($secondary, 'SELECT paxos_resync()');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
-is($cluster->query($secondary, "SELECT to_regclass('queue_id_seq'), has_table_privilege('app', 'queue', 'INSERT')"), 'queue_id_seq|t',
-	'... which includes an unlogged table that has joined the extension');
+is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
+	  . "attgenerated FROM pg_attribute WHERE attname = 'twice'"),
+	't|t|s', '... which includes an unlogged table that has joined the extension');
 is($cluster->is_restorable('a backup')->query(1, $state), 'f|f|1|2', '... and a restore');
 
 # Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
