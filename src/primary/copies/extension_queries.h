@@ -1,0 +1,115 @@
+/*
+ * extension_queries.h - the queries with which schema_dump.c finds what pg_dump omits about extensions.
+ *
+ * Where there is a parameter, it is the extension's name.
+ */
+#ifndef PAXOSKV_PRIMARY_COPIES_EXTENSION_QUERIES_H
+#define PAXOSKV_PRIMARY_COPIES_EXTENSION_QUERIES_H
+
+#include "primary/roles.h"
+
+#define EXTENSION_FACTS                                                                                      \
+	"SELECT unnest(ARRAY[extname::text, extversion, pg_get_userbyid(extowner)::text, nspname::text]) "       \
+	"FROM pg_extension JOIN pg_namespace AS n ON n.oid = extnamespace WHERE extname = $1"
+/* A table comes before its sequences, which follow it to the new owner. */
+#define MEMBER_OWNERS                                                                                        \
+	"SELECT format('ALTER %s %s OWNER TO %I', upper(replace(type, '-', ' ')), identity, rolname) "           \
+	"FROM pg_extension AS e JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, "    \
+	"e.oid, 'e') "                                                                                           \
+	"JOIN pg_shdepend AS s ON (s.classid, s.objid, s.deptype) = (d.classid, d.objid, 'o') "                  \
+	"JOIN pg_database AS b ON b.oid = s.dbid AND datname = current_database() JOIN pg_authid AS r ON r.oid " \
+	"= s.refobjid, "                                                                                         \
+	"pg_identify_object(d.classid, d.objid, 0) WHERE NOT (r.oid = extowner AND rolsuper) "                   \
+	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) AND ('r', rolname) IN (TABLE "                 \
+	"paxoskv.replicated_objects) "                                                                           \
+	"ORDER BY type = 'sequence', 1"
+
+/* Users make functions such as unaccent() immutable in order to index them. */
+#define IMMUTABLE_MEMBERS                                                                                    \
+	"SELECT DISTINCT format('ALTER FUNCTION %s IMMUTABLE', p.oid::regprocedure) FROM pg_extension AS e "     \
+	"JOIN pg_depend AS m ON (m.refclassid, m.refobjid, m.deptype) = (e.tableoid, e.oid, 'e') "               \
+	"JOIN pg_proc AS p ON (p.tableoid, p.oid) = (m.classid, m.objid) "                                       \
+	"JOIN pg_depend AS u ON (u.refclassid, u.refobjid) = (m.classid, m.objid) WHERE provolatile = 'i' "      \
+	"AND u.classid IN ('pg_class'::regclass, 'pg_attrdef'::regclass) "                                       \
+	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
+
+/* MEMBER_OWNERS could not give a member back to the bootstrap superuser, for whom pg_shdepend has no rows. */
+#define IS_CREATABLE_BY_OWNER                                                                                \
+	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
+	"extversion) "                                                                                           \
+	"WHERE extname = $1 AND CASE WHEN superuser THEN trusted ELSE NOT EXISTS (SELECT FROM pg_depend "        \
+	"WHERE (refobjid, deptype) = (pg_extension.oid, 'e') AND 10 IN ("                                        \
+	"SELECT relowner FROM pg_class WHERE oid = objid UNION SELECT proowner FROM pg_proc WHERE oid = objid "  \
+	"UNION SELECT typowner FROM pg_type WHERE oid = objid "                                                  \
+	"UNION SELECT nspowner FROM pg_namespace WHERE oid = objid)) END "                                       \
+	"AND has_database_privilege(extowner, current_database(), 'CREATE')"
+
+/*
+ * pg_dump omits what users have added to an extension's tables, but later DDL can name it.  The catalogs do not tell it from what the
+ * extension's script has created, so everything is sent.
+ */
+#define MEMBER_TABLES                                                                                        \
+	"WITH t AS (SELECT c.oid::regclass AS id, c.* FROM pg_extension AS e "                                   \
+	"JOIN pg_depend ON (refclassid, refobjid, deptype) = (e.tableoid, e.oid, 'e') "                          \
+	"JOIN pg_class AS c ON (c.tableoid, c.oid) = (classid, objid) "                                          \
+	"WHERE extname = $1 AND relkind = 'r' AND NOT relispartition)"
+#define MEMBER_CONSTRAINTS                                                                                   \
+	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
+	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
+/* A table can join an extension after its script.  A logged table's columns are also adjusted when its rows arrive. */
+#define TABLE_DEFINITIONS                                                                                    \
+	MEMBER_TABLES                                                                                            \
+	" SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL (SELECT array_agg(concat_ws(' ', "      \
+	"quote_ident(attname), format_type(atttypid, atttypmod), "                                               \
+	"'COLLATE ' || nullif(attcollation, 0)::regcollation, 'GENERATED ALWAYS AS (' || "                       \
+	"pg_get_expr(adbin, adrelid) || ')', CASE attgenerated WHEN 's' THEN 'STORED' END) ORDER BY attnum) "    \
+	"FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '' "      \
+	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped) AS c (columns), unnest(ARRAY["                 \
+	"format('CREATE %s TABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED' END, id, "               \
+	"array_to_string(columns, ', ')), format('ALTER EXTENSION %I ADD TABLE %s', $1, id), "                   \
+	"CASE relpersistence WHEN 'u' THEN format('ALTER TABLE %s ADD IF NOT EXISTS ', id) || "                  \
+	"array_to_string(columns, ', ADD IF NOT EXISTS ') END, "                                                 \
+	"CASE WHEN ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                          \
+	"THEN format('ALTER TABLE %s OWNER TO %I', id, owner) END]) WITH ORDINALITY AS s (sql, rank) "           \
+	"WHERE sql IS NOT NULL ORDER BY id, rank"
+#define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
+#define TABLE_PARTS                                                                                          \
+	MEMBER_TABLES                                                                                            \
+	", a AS (SELECT format('ALTER TABLE ONLY %s ALTER %I ', id, attname) AS head, a.* "                      \
+	"FROM t JOIN pg_attribute AS a ON attrelid = id WHERE attnum > 0 AND NOT attisdropped) "                 \
+	"SELECT sql FROM (SELECT 0, head || 'SET NOT NULL' FROM a WHERE attnotnull "                             \
+	"UNION ALL SELECT 1, head || 'SET DEFAULT ' || pg_get_expr(adbin, adrelid) FROM a "                      \
+	"JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) WHERE attgenerated = '' "                      \
+	"UNION ALL SELECT 1, head || format('ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s "           \
+	"INCREMENT %s MINVALUE %s MAXVALUE %s CACHE %s %s CYCLE)', "                                             \
+	"CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, seqrelid::regclass, seqstart, "          \
+	"seqincrement, seqmin, seqmax, seqcache, CASE WHEN NOT seqcycle THEN 'NO' END) FROM a "                  \
+	"JOIN pg_depend ON (refobjid, refobjsubid, deptype) = (attrelid, attnum, 'i') "                          \
+	"JOIN pg_sequence ON (classid, objid) = ('pg_class'::regclass, seqrelid) "                               \
+	"UNION ALL SELECT 2, " MEMBER_CONSTRAINTS " AND contype IN ('c', 'p', 'u', 'x') "                        \
+	"UNION ALL SELECT 3, pg_get_indexdef(indexrelid) FROM t JOIN pg_index ON indrelid = id "                 \
+	"WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f') "      \
+	"UNION ALL SELECT 3, pg_get_triggerdef(g.oid) FROM t JOIN pg_trigger AS g ON tgrelid = id "              \
+	"WHERE NOT tgisinternal "                                                                                \
+	"UNION ALL SELECT 4, format('ALTER TABLE %s %s TRIGGER %I', id, CASE tgenabled WHEN 'D' THEN "           \
+	"'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' ELSE 'ENABLE REPLICA' END, tgname) "                            \
+	"FROM t JOIN pg_trigger ON tgrelid = id WHERE NOT tgisinternal AND tgenabled <> 'O' "                    \
+	"UNION ALL SELECT 4, format('CREATE POLICY %I ON %s AS %s FOR %s TO %s%s%s', policyname, id, "           \
+	"permissive, cmd, (SELECT string_agg(quote_ident(r), ', ') FROM unnest(roles) AS r), "                   \
+	"' USING (' || qual || ')', ' WITH CHECK (' || with_check || ')') FROM t "                               \
+	"JOIN pg_namespace AS n ON n.oid = relnamespace "                                                        \
+	"JOIN pg_policies ON (schemaname, tablename) = (nspname, relname) "                                      \
+	"UNION ALL SELECT 4, format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY%s', id, "                          \
+	"CASE WHEN relforcerowsecurity THEN ', FORCE ROW LEVEL SECURITY' END) FROM t WHERE relrowsecurity "      \
+	"UNION ALL SELECT 4, format('GRANT %s %s TO %s%s', "                                                     \
+	"privilege_type, target, " GRANTEE ", " GRANT_OPTION ") FROM t, LATERAL (SELECT 'ON ' || id, relacl "    \
+	"UNION ALL SELECT format('(%I) ON %s', attname, id), attacl FROM pg_attribute "                          \
+	"WHERE attrelid = id AND NOT attisdropped "                                                              \
+	"UNION ALL SELECT 'ON SEQUENCE ' || objid::regclass, q.relacl FROM pg_depend JOIN pg_class AS q "        \
+	"ON q.oid = objid WHERE (refclassid, refobjid, deptype, q.relkind) = (q.tableoid, id, 'i', 'S')"         \
+	") AS o (target, acl), aclexplode(acl) AS a, "                                                           \
+	"pg_get_userbyid(grantee) AS r WHERE grantor = relowner AND grantee <> relowner "                        \
+	"AND (grantee = 0 OR r ~ '^pg_' OR ('r', r) IN (TABLE paxoskv.replicated_objects))"                      \
+	") AS s (rank, sql) ORDER BY rank, sql"
+
+#endif /* PAXOSKV_PRIMARY_COPIES_EXTENSION_QUERIES_H */
