@@ -83,6 +83,11 @@ subtest 'replicate' => sub {
 
 	in_database($_, 'SET paxoskv.new_objects = local; CREATE SCHEMA late CREATE TABLE t (); CREATE ROLE forgotten LOGIN') for 1, 2;
 	like(replicate('billing', 'late', '--yes'), qr/^2 .*another node: forgotten\n.*"late" has tables on node/s, "... nor are its tables, and other roles are pointed out");
+	in_database(2, 'SET paxoskv.new_objects = local; DROP TABLE late.t; CREATE EXTENSION pg_buffercache SCHEMA late');
+	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"late" has objects on node.*pg_buffercache/s, '... nor are its other objects');
+	in_database(1, q{SELECT paxos_define('CREATE TABLE shared (n int PRIMARY KEY)')});
+	in_database(2, 'SELECT paxos_sync()');
+	like(replicate('billing', 'replicated', '--dry-run'), qr/^0 /, 'multi-writer tables belong on every node');
 
 	my ($url) = replicate($role, '--yes') =~ m{\A0 .*^(postgresql://\S+)}ms;
 	is(scalar(() = $url =~ /127\.0\.0\.1:/g), 3, "a new role's connection string lists all nodes");

@@ -138,16 +138,36 @@ static bool connect_to_node(struct setup *setup, const char *id)
 	return strcmp(first_value(sql_try(&setup->member, "SHOW paxoskv.node_id")), id) == 0;
 }
 
-/* Its own tables would stop its replay.  Its own role would lose its password, which an application may still be using. */
-static void check_node(struct connection *node, const char *id, const struct application *application)
+/* Any object of its own would stop its replay, as in objects_in_schema().  Multi-writer tables are on every node already. */
+static void check_node_schemas(struct connection *node, const char *id, const struct application *application)
 {
-	const char *schema = sql_value(node, FIRST_WITH_TABLES, application->new_schemas);
+	static const char first_object[] =
+		"SELECT nspname, " HAS_TABLES ", pg_describe_object(classid, objid, 0)"
+		" FROM pg_namespace AS n JOIN pg_depend AS d ON (refclassid, refobjid) = (n.tableoid, n.oid)"
+		" JOIN pg_extension AS x ON extname = 'paxoskv' AND (classid, objid) <> (x.tableoid, x.oid)"
+		" WHERE nspname = ANY ($1::name[]) AND nspname <> 'replicated' AND deptype = 'n'"
+		" AND NOT EXISTS (SELECT FROM pg_depend"
+		" WHERE (classid, objid, refobjid, deptype) = (d.classid, d.objid, x.oid, 'e'))"
+		" ORDER BY 2 DESC, objid LIMIT 1";
+	const PGresult *row = sql_rows(node, first_object, application->new_schemas);
 
-	if (schema[0] != '\0')
+	if (PQntuples(row) == 0)
+		return;
+	if (PQgetvalue(row, 0, 1)[0] == 't')
 		setup_fail("schema \"%s\" has tables on node %s\n"
 				   "HINT:  To replicate those, run this command on that node, after transferring the primary "
 				   "to it if there is one. Otherwise move them to another schema.",
-				   schema, id);
+				   first_value(row), id);
+	setup_fail("schema \"%s\" has objects on node %s, such as %s\n"
+			   "HINT:  Drop them there, or move them to another schema. That node will get a copy of this "
+			   "node's objects.",
+			   first_value(row), id, PQgetvalue(row, 0, 2));
+}
+
+static void check_node(struct connection *node, const char *id, const struct application *application)
+{
+	check_node_schemas(node, id, application);
+	/* Its own role would lose its password, which an application may still be using. */
 	if (application->password != NULL &&
 		sql_is_true(node, "SELECT true FROM pg_roles WHERE rolname = $1", application->role))
 		setup_fail("role \"%s\" exists on node %s, and is not replicated\n"
@@ -166,7 +186,7 @@ static void judge_unchecked_node(const char *id, bool is_first, const struct app
 				   "HINT:  Run this command on node %s. If you are sure that no node has tables, "
 				   "you can instead run \"paxosctl replicate SCHEMA\" here first.",
 				   id);
-	complain("WARNING:  could not check node %s for tables of its own in these schemas, or a role of the "
+	complain("WARNING:  could not check node %s for objects of its own in these schemas, or a role of the "
 			 "same name",
 			 id);
 }
