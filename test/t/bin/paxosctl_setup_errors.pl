@@ -98,6 +98,16 @@ is($cluster->query(2, "SELECT count(*) FROM pg_hba_file_rules WHERE address = '1
 like($cluster->ctl(1, 'replicate', '--role', 'app', '-y'), qr/^0 /, 'an empty database is replicated');
 $cluster->as_app('CREATE TABLE t AS SELECT 1');
 $cluster->stop(1);
+
+# By default, pg_upgradecluster restores a dump into a new server that has the old configuration.
+my $successor = $cluster->plain_server(1);
+system_or_bail('cp', '-a', glob("$data/*.conf"), "$data/paxoskv_credentials", $successor->data_dir);
+$successor->restart;
+$cluster->query(1, 'CREATE EXTENSION paxoskv');
+ok(!$cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('a', 'b')")->{ok}, 'the first node does not form a second cluster');
+$cluster->comes_to_show(1, "SELECT detail ~ 'paxos_replace_node' FROM paxos_status()", 't', '... and asks to be replaced');
+$cluster->stop(1);
+
 # On Debian, the configuration survives the loss of the data directory.
 $cluster->plain_server(1, @patient, "shared_preload_libraries = 'paxoskv'", "paxoskv.peers = '1=" . $cluster->address(1) . "'",
 	"paxoskv.listen = '" . $cluster->address(1) . "'");

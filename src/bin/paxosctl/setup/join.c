@@ -300,6 +300,29 @@ static void await_contact(struct setup *setup)
 					   PQgetvalue(row, 0, 1));
 }
 
+/* Whether the member's configuration is still that of a cluster of one.  The second node always joins through such a member. */
+static bool member_would_form_cluster(struct setup *setup)
+{
+	static const char text[] =
+		"SELECT current_setting('paxoskv.peers') !~ ',' AND current_setting('paxoskv.join') = ''"
+		" AND NOT EXISTS (SELECT FROM pg_file_settings WHERE lower(name) = 'paxoskv.join' AND setting <> '')";
+
+	return sql_is_true(&setup->member, text);
+}
+
+/* If a new data directory got that configuration, as from pg_upgradecluster, the server would accept writes as a second cluster. */
+static void make_member_rejoin(struct setup *setup, const char *address)
+{
+	const char *statement = sql_value(
+		&setup->member, "SELECT format('ALTER SYSTEM SET paxoskv.\"join\" = %L', $1::text)", address);
+
+	if (!sql_try_execute(&setup->member, statement))
+		complain("WARNING:  could not set paxoskv.join on the member at \"%s\"\n"
+				 "HINT:  Set it to \"%s\" there, so that the server cannot form a second cluster if it "
+				 "loses its log.",
+				 setup->member.nodes[0].host, address);
+}
+
 static enum exit_status admit(struct setup *setup, const char *id, const char *address, bool replaces)
 {
 	remark("waiting for node %s to have the cluster's data", id);
@@ -308,6 +331,8 @@ static enum exit_status admit(struct setup *setup, const char *id, const char *a
 					replaces ? "SELECT @paxos_replace_node($1::int, $1::int, $2, NULL::text)"
 							 : "SELECT @paxos_add_node($1::int, $2, NULL::text)",
 					id, address);
+	if (member_would_form_cluster(setup))
+		make_member_rejoin(setup, address);
 	release_id(setup, id);
 	setup_print("This server is node %s, at \"%s\".", id, address);
 	return verdict_await(&setup->local, VERDICT_SETTLED);
@@ -327,9 +352,12 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 	network_check_own(setup, node.address);
 	warn_about_differences(setup);
 	if (!plan_confirm(setup,
-					  keep_format("create the extension\n%s node %s, at \"%s\"",
+					  keep_format("create the extension\n%s node %s, at \"%s\"%s",
 								  replaces ? "replace the cluster's lost" : "join the cluster as", node.id,
-								  address),
+								  address,
+								  member_would_form_cluster(setup)
+									  ? "\nset paxoskv.join on the first node, which needs no restart"
+									  : ""),
 					  true))
 		return EXIT_DONE;
 	while (!replaces && !reserve_id(setup, node.id, address))
