@@ -268,7 +268,10 @@ void adapt_statement(Node *statement, const List *fields)
 		remove_option(&((AlterFunctionStmt *) statement)->actions, "set");
 	else if (IsA(statement, AlterRoleStmt) && OidIsValid(replay_kept_login) &&
 			 get_rolespec_oid(((AlterRoleStmt *) statement)->role, true) == replay_kept_login)
+	{
 		remove_option(&((AlterRoleStmt *) statement)->options, "password");
+		remove_option(&((AlterRoleStmt *) statement)->options, "validUntil");
+	}
 	else if (IsA(statement, AlterSeqStmt))
 		((AlterSeqStmt *) statement)->options = adapt_sequence_options(((AlterSeqStmt *) statement)->options);
 	else if ((IsA(statement, CreateStmt) || IsA(statement, CreateForeignTableStmt)) &&
