@@ -178,8 +178,21 @@ static void preparation_disturbed(void)
 	close_scene(&scene);
 }
 
+static void longest_grant_survives(void)
+{
+	struct scene scene = open_scene(1, 65536, 0);
+
+	if (plog_set_longest_grant(scene.model->log, 250, &scene.model->error) != PLOG_OK ||
+		reopen_crashed(&scene) != PLOG_OK)
+		abort();
+	is_u64(scene.model->state.paxos.longest_grant_ms, 250,
+		   "the length of the longest read lease survives a crash");
+	close_scene(&scene);
+}
+
 int main(void)
 {
+	longest_grant_survives();
 	half_a_start();
 	long_start();
 	large_segments();
