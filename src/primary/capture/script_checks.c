@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
@@ -99,7 +100,10 @@ void script_check_write(Oid table)
 {
 	ListCell *cell;
 
-	if (script_placement() != PLACED_REPLICATED || effects_in_trigger())
+	if (script_placement() != PLACED_REPLICATED)
+		return;
+	/* Replay skips such a write unless it has changed a row here, so a cascade need not send a user's table. */
+	if (effects_in_trigger() && getExtensionOfObject(RelationRelationId, table) != CurrentExtensionObject)
 		return;
 	refuse_if_local(RelationRelationId, table);
 	foreach (cell, find_all_inheritors(table, NoLock, NULL))

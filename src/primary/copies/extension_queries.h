@@ -11,17 +11,25 @@
 #define EXTENSION_FACTS                                                                                      \
 	"SELECT unnest(ARRAY[extname::text, extversion, pg_get_userbyid(extowner)::text, nspname::text]) "       \
 	"FROM pg_extension JOIN pg_namespace AS n ON n.oid = extnamespace WHERE extname = $1"
-/* A table comes before its sequences, which follow it to the new owner. */
+/*
+ * A table comes before its sequences, which follow it to the new owner.  The bootstrap superuser, who runs these statements, has no
+ * rows in pg_shdepend, and must get back the members that a script creates as the extension's owner.
+ */
 #define MEMBER_OWNERS                                                                                        \
-	"SELECT format('ALTER %s %s OWNER TO %I', upper(replace(type, '-', ' ')), identity, rolname) "           \
-	"FROM pg_extension AS e JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, "    \
-	"e.oid, 'e') "                                                                                           \
-	"JOIN pg_shdepend AS s ON (s.classid, s.objid, s.deptype) = (d.classid, d.objid, 'o') "                  \
-	"JOIN pg_database AS b ON b.oid = s.dbid AND datname = current_database() JOIN pg_authid AS r ON r.oid " \
-	"= s.refobjid, "                                                                                         \
-	"pg_identify_object(d.classid, d.objid, 0) WHERE NOT (r.oid = extowner AND rolsuper) "                   \
-	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) AND ('r', rolname) IN (TABLE "                 \
-	"paxoskv.replicated_objects) "                                                                           \
+	"SELECT format('ALTER %s %s OWNER TO %s', upper(replace(type, '-', ' ')), identity, owner) "             \
+	"FROM pg_extension AS e "                                                                                \
+	"JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, e.oid, 'e'), "              \
+	"LATERAL (SELECT quote_ident(rolname) FROM pg_shdepend AS s JOIN pg_authid AS r ON r.oid = s.refobjid "  \
+	"JOIN pg_database AS b ON b.oid = s.dbid AND datname = current_database() "                              \
+	"WHERE (s.classid, s.objid, s.deptype) = (d.classid, d.objid, 'o') "                                     \
+	"AND NOT (r.oid = extowner AND rolsuper) AND ('r', rolname) IN (TABLE paxoskv.replicated_objects) "      \
+	"UNION ALL SELECT 'CURRENT_USER' WHERE extowner <> 10 AND (d.classid, d.objid, 10) IN ( "                \
+	"SELECT tableoid, oid, relowner FROM pg_class UNION ALL SELECT tableoid, oid, proowner FROM pg_proc "    \
+	"UNION ALL SELECT tableoid, oid, typowner FROM pg_type "                                                 \
+	"UNION ALL SELECT tableoid, oid, nspowner FROM pg_namespace)) AS o (owner), "                            \
+	"pg_identify_object(d.classid, d.objid, 0) WHERE ('e', extname) IN (TABLE paxoskv.replicated_objects) "  \
+	"AND NOT EXISTS (SELECT FROM pg_depend AS i "                                                            \
+	"WHERE (i.classid, i.objid, i.objsubid, i.deptype) = (d.classid, d.objid, 0, 'i')) "                     \
 	"ORDER BY type = 'sequence', 1"
 
 /* Users make functions such as unaccent() immutable in order to index them. */
@@ -33,15 +41,10 @@
 	"AND u.classid IN ('pg_class'::regclass, 'pg_attrdef'::regclass) "                                       \
 	"AND ('e', extname) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
 
-/* MEMBER_OWNERS could not give a member back to the bootstrap superuser, for whom pg_shdepend has no rows. */
 #define IS_CREATABLE_BY_OWNER                                                                                \
-	"SELECT name FROM pg_extension JOIN pg_available_extension_versions ON (name, version) = (extname, "     \
-	"extversion) "                                                                                           \
-	"WHERE extname = $1 AND CASE WHEN superuser THEN trusted ELSE NOT EXISTS (SELECT FROM pg_depend "        \
-	"WHERE (refobjid, deptype) = (pg_extension.oid, 'e') AND 10 IN ("                                        \
-	"SELECT relowner FROM pg_class WHERE oid = objid UNION SELECT proowner FROM pg_proc WHERE oid = objid "  \
-	"UNION SELECT typowner FROM pg_type WHERE oid = objid "                                                  \
-	"UNION SELECT nspowner FROM pg_namespace WHERE oid = objid)) END "                                       \
+	"SELECT name FROM pg_extension "                                                                         \
+	"JOIN pg_available_extension_versions ON (name, version) = (extname, extversion) "                       \
+	"WHERE extname = $1 AND (trusted OR NOT superuser) "                                                     \
 	"AND has_database_privilege(extowner, current_database(), 'CREATE')"
 
 /*
@@ -56,18 +59,22 @@
 #define MEMBER_CONSTRAINTS                                                                                   \
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
-/* A table can join an extension after its script.  A logged table's columns are also adjusted when its rows arrive. */
+/*
+ * A table or column can join an extension after its script.  Without DEFAULT NULL, which TABLE_PARTS removes again, adding a column
+ * would evaluate the default of a user's domain as a superuser.
+ */
 #define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \
 	" SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL (SELECT array_agg(concat_ws(' ', "      \
 	"quote_ident(attname), format_type(atttypid, atttypmod), "                                               \
-	"'COLLATE ' || nullif(attcollation, 0)::regcollation, 'GENERATED ALWAYS AS (' || "                       \
-	"pg_get_expr(adbin, adrelid) || ')', CASE attgenerated WHEN 's' THEN 'STORED' END) ORDER BY attnum) "    \
+	"'COLLATE ' || nullif(attcollation, 0)::regcollation, "                                                  \
+	"coalesce('GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ')', 'DEFAULT NULL'), "              \
+	"CASE attgenerated WHEN 's' THEN 'STORED' END) ORDER BY attnum) "                                        \
 	"FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '' "      \
-	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped) AS c (columns), unnest(ARRAY["                 \
+	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped) AS c (columns), unnest(ARRAY[ "                \
 	"format('CREATE %s TABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED' END, id, "               \
 	"array_to_string(columns, ', ')), format('ALTER EXTENSION %I ADD TABLE %s', $1, id), "                   \
-	"CASE relpersistence WHEN 'u' THEN format('ALTER TABLE %s ADD IF NOT EXISTS ', id) || "                  \
+	"CASE reloftype WHEN 0 THEN format('ALTER TABLE %s ADD IF NOT EXISTS ', id) || "                         \
 	"array_to_string(columns, ', ADD IF NOT EXISTS ') END, "                                                 \
 	"CASE WHEN ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                          \
 	"THEN format('ALTER TABLE %s OWNER TO %I', id, owner) END]) WITH ORDINALITY AS s (sql, rank) "           \
@@ -78,6 +85,7 @@
 	", a AS (SELECT format('ALTER TABLE ONLY %s ALTER %I ', id, attname) AS head, a.* "                      \
 	"FROM t JOIN pg_attribute AS a ON attrelid = id WHERE attnum > 0 AND NOT attisdropped) "                 \
 	"SELECT sql FROM (SELECT 0, head || 'SET NOT NULL' FROM a WHERE attnotnull "                             \
+	"UNION ALL SELECT 0, head || 'DROP DEFAULT' FROM a WHERE NOT atthasdef AND attidentity = '' "            \
 	"UNION ALL SELECT 1, head || 'SET DEFAULT ' || pg_get_expr(adbin, adrelid) FROM a "                      \
 	"JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) WHERE attgenerated = '' "                      \
 	"UNION ALL SELECT 1, head || format('ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s "           \

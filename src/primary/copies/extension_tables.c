@@ -50,10 +50,11 @@ List *extension_table_describe(Oid id)
 	return fields;
 }
 
-/* A value of type regclass, or of any type that is not built in, might name a user's object. */
+/* A value of type regclass, or of any type that is not built in, might name a user's object.  So might a generated column. */
 #define DEPENDENT_COLUMNS                                                                                    \
 	"SELECT attname FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = $1::oid "       \
-	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg')"
+	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg' OR attgenerated <> '' "           \
+	"OR attcollation IN (SELECT oid FROM pg_collation WHERE collnamespace <> typnamespace))"
 
 bool extension_table_stands_alone(Oid table)
 {
@@ -158,8 +159,12 @@ static void place_columns(Oid table, const char *name, const List *description)
 		const char *column = list_nth(description, i);
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
-			run(psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column),
+		{
+			/* Otherwise the default of a user's domain would be evaluated as a superuser. */
+			run(psprintf("ALTER TABLE %s ADD %s %s DEFAULT NULL", name, quote_identifier(column),
 						 (char *) list_nth(description, i + 1)));
+			run(psprintf("ALTER TABLE %s ALTER %s DROP DEFAULT", name, quote_identifier(column)));
+		}
 		numbers = lappend_int(numbers, get_attnum(table, column));
 	}
 	open = replicated_open_keyless(table, AccessExclusiveLock);

@@ -108,7 +108,15 @@ is($cluster->new_complaints, '', 'no node has needed a repair');
 my ($secondary) = $cluster->secondaries;
 $cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS (2 * id) STORED, item shared);'
 	  . 'GRANT INSERT (id) ON queue TO app; GRANT USAGE ON queue_id_seq TO app; ALTER EXTENSION scripted ADD TABLE queue');
+$cluster->query($primary, <<'SQL');
+CREATE DOMAIN tenant AS text;
+ALTER TABLE audit ADD tenant tenant, ADD half int GENERATED ALWAYS AS (id / 2) STORED;
+ALTER DOMAIN tenant SET DEFAULT current_setting('only.in_sessions');
+SQL
 $cluster->query($secondary, 'SELECT paxos_resync()');
+is($cluster->query($secondary, "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attrelid = 'audit'::regclass AND atthasdef"),
+	'half', "a snapshot copies added columns without evaluating a domain's default");
+$cluster->query($primary, 'ALTER DOMAIN tenant DROP DEFAULT');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
 	  . "attgenerated FROM pg_attribute WHERE attname = 'twice'"),
