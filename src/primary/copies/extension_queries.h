@@ -16,7 +16,8 @@
  * rows in pg_shdepend, and must get back the members that a script creates as the extension's owner.
  */
 #define MEMBER_OWNERS                                                                                        \
-	"SELECT format('ALTER %s %s OWNER TO %s', upper(replace(type, '-', ' ')), identity, owner) "             \
+	"SELECT format('ALTER %s %s OWNER TO %s', upper(replace(replace(type, '-', ' '), "                       \
+	"'aggregate', 'routine')), identity, owner) "                                                            \
 	"FROM pg_extension AS e "                                                                                \
 	"JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, e.oid, 'e'), "              \
 	"LATERAL (SELECT quote_ident(rolname) FROM pg_shdepend AS s JOIN pg_authid AS r ON r.oid = s.refobjid "  \
@@ -29,7 +30,8 @@
 	"UNION ALL SELECT tableoid, oid, nspowner FROM pg_namespace)) AS o (owner), "                            \
 	"pg_identify_object(d.classid, d.objid, 0) WHERE ('e', extname) IN (TABLE paxoskv.replicated_objects) "  \
 	"AND NOT EXISTS (SELECT FROM pg_depend AS i "                                                            \
-	"WHERE (i.classid, i.objid, i.objsubid, i.deptype) = (d.classid, d.objid, 0, 'i')) "                     \
+	"WHERE (i.classid, i.objid, i.objsubid, i.deptype) = (d.classid, d.objid, 0, 'i') "                      \
+	"AND (" PG_MAJORVERSION " >= 17 OR d.objid NOT IN (SELECT rngmultitypid FROM pg_range))) "               \
 	"ORDER BY type = 'sequence', 1"
 
 /* Users make functions such as unaccent() immutable in order to index them. */
@@ -60,32 +62,32 @@
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
 /*
- * A table or column can join an extension after its script.  Without DEFAULT NULL, which TABLE_PARTS removes again, adding a column
- * would evaluate the default of a user's domain as a superuser.
+ * A table or column can join an extension after its script.  Adding a column of a domain would evaluate a user's default as a
+ * superuser, so such a table is left to extension_table_adjust().  One statement adds all columns or none, which keeps their order.
  */
 #define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \
-	" SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL (SELECT array_agg(concat_ws(' ', "      \
-	"quote_ident(attname), format_type(atttypid, atttypmod), "                                               \
-	"'COLLATE ' || nullif(attcollation, 0)::regcollation, "                                                  \
-	"coalesce('GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ')', 'DEFAULT NULL'), "              \
-	"CASE attgenerated WHEN 's' THEN 'STORED' END) ORDER BY attnum) "                                        \
-	"FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '' "      \
-	"WHERE attrelid = id AND attnum > 0 AND NOT attisdropped) AS c (columns), unnest(ARRAY[ "                \
-	"format('CREATE %s TABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED' END, id, "               \
-	"array_to_string(columns, ', ')), format('ALTER EXTENSION %I ADD TABLE %s', $1, id), "                   \
-	"CASE reloftype WHEN 0 THEN format('ALTER TABLE %s ADD IF NOT EXISTS ', id) || "                         \
-	"array_to_string(columns, ', ADD IF NOT EXISTS ') END, "                                                 \
-	"CASE WHEN ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                          \
-	"THEN format('ALTER TABLE %s OWNER TO %I', id, owner) END]) WITH ORDINALITY AS s (sql, rank) "           \
-	"WHERE sql IS NOT NULL ORDER BY id, rank"
+	", a AS (SELECT id, attnum, typtype, concat_ws(' ', quote_ident(attname), "                              \
+	"format_type(atttypid, atttypmod), 'COLLATE ' || nullif(attcollation, 0)::regcollation, "                \
+	"'GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ')', "                                        \
+	"CASE attgenerated WHEN 's' THEN 'STORED' END) AS definition "                                           \
+	"FROM t JOIN pg_attribute ON attrelid = id AND attnum > 0 JOIN pg_type AS y ON y.oid = atttypid "        \
+	"LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '') "                       \
+	"SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL ( "                                      \
+	"SELECT -2, format('CREATE %sTABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, t.id, "  \
+	"string_agg(definition, ', ' ORDER BY attnum)) FROM a WHERE a.id = t.id "                                \
+	"UNION ALL SELECT -1, format('ALTER EXTENSION %I ADD TABLE %s', $1, id) "                                \
+	"UNION ALL SELECT 0, format('ALTER TABLE %s OWNER TO %I', id, owner) "                                   \
+	"WHERE ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                              \
+	"UNION ALL SELECT 1, format('ALTER TABLE %s %s', t.id, "                                                 \
+	"string_agg('ADD IF NOT EXISTS ' || definition, ', ' ORDER BY attnum)) FROM a "                          \
+	"WHERE a.id = t.id AND reloftype = 0 HAVING every(typtype <> 'd')) AS s (rank, sql) ORDER BY id, rank"
 #define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
 #define TABLE_PARTS                                                                                          \
 	MEMBER_TABLES                                                                                            \
 	", a AS (SELECT format('ALTER TABLE ONLY %s ALTER %I ', id, attname) AS head, a.* "                      \
 	"FROM t JOIN pg_attribute AS a ON attrelid = id WHERE attnum > 0 AND NOT attisdropped) "                 \
 	"SELECT sql FROM (SELECT 0, head || 'SET NOT NULL' FROM a WHERE attnotnull "                             \
-	"UNION ALL SELECT 0, head || 'DROP DEFAULT' FROM a WHERE NOT atthasdef AND attidentity = '' "            \
 	"UNION ALL SELECT 1, head || 'SET DEFAULT ' || pg_get_expr(adbin, adrelid) FROM a "                      \
 	"JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) WHERE attgenerated = '' "                      \
 	"UNION ALL SELECT 1, head || format('ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s "           \

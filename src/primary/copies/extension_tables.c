@@ -50,11 +50,10 @@ List *extension_table_describe(Oid id)
 	return fields;
 }
 
-/* A value of type regclass, or of any type that is not built in, might name a user's object.  So might a generated column. */
+/* A value of type regclass, or of any type that is not built in, might name a user's object. */
 #define DEPENDENT_COLUMNS                                                                                    \
 	"SELECT attname FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = $1::oid "       \
-	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg' OR attgenerated <> '' "           \
-	"OR attcollation IN (SELECT oid FROM pg_collation WHERE collnamespace <> typnamespace))"
+	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg')"
 
 bool extension_table_stands_alone(Oid table)
 {
@@ -160,7 +159,8 @@ static void place_columns(Oid table, const char *name, const List *description)
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
 		{
-			/* Otherwise the default of a user's domain would be evaluated as a superuser. */
+			/* The default of a user's domain would be evaluated as a superuser, and the script's rows may not take a null. */
+			replay_empty_table(table);
 			run(psprintf("ALTER TABLE %s ADD %s %s DEFAULT NULL", name, quote_identifier(column),
 						 (char *) list_nth(description, i + 1)));
 			run(psprintf("ALTER TABLE %s ALTER %s DROP DEFAULT", name, quote_identifier(column)));

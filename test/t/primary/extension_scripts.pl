@@ -109,14 +109,15 @@ my ($secondary) = $cluster->secondaries;
 $cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS (2 * id) STORED, item shared);'
 	  . 'GRANT INSERT (id) ON queue TO app; GRANT USAGE ON queue_id_seq TO app; ALTER EXTENSION scripted ADD TABLE queue');
 $cluster->query($primary, <<'SQL');
-CREATE DOMAIN tenant AS text;
-ALTER TABLE audit ADD tenant tenant, ADD half int GENERATED ALWAYS AS (id / 2) STORED;
+CREATE DOMAIN tenant AS text NOT NULL DEFAULT 'x';
+ALTER TABLE audit ADD tenant tenant;
+ALTER TABLE parent ADD half int GENERATED ALWAYS AS (id / 2) STORED;
 ALTER DOMAIN tenant SET DEFAULT current_setting('only.in_sessions');
 SQL
 $cluster->query($secondary, 'SELECT paxos_resync()');
-is($cluster->query($secondary, "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attrelid = 'audit'::regclass AND atthasdef"),
+is($cluster->query($secondary, "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attname IN ('half', 'tenant') AND atthasdef"),
 	'half', "a snapshot copies added columns without evaluating a domain's default");
-$cluster->query($primary, 'ALTER DOMAIN tenant DROP DEFAULT');
+$cluster->query($primary, 'ALTER DOMAIN tenant SET DEFAULT user');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
 	  . "attgenerated FROM pg_attribute WHERE attname = 'twice'"),
