@@ -271,6 +271,7 @@ void adapt_statement(Node *statement, const List *fields)
 	{
 		remove_option(&((AlterRoleStmt *) statement)->options, "password");
 		remove_option(&((AlterRoleStmt *) statement)->options, "validUntil");
+		remove_option(&((AlterRoleStmt *) statement)->options, "canlogin");
 	}
 	else if (IsA(statement, AlterSeqStmt))
 		((AlterSeqStmt *) statement)->options = adapt_sequence_options(((AlterSeqStmt *) statement)->options);

@@ -48,7 +48,7 @@ extern void replay_stop_timer(void);
 extern bool replay_suspends_domains;
 /* Makes the functions that the next DDL step would confine return a substitute instead of running. */
 extern bool replay_skips_confined_calls;
-/* A role whose password no step changes, or InvalidOid. */
+/* A role that keeps its password and can still log in, whatever the steps say, or InvalidOid. */
 extern Oid replay_kept_login;
 
 /* These take the fields of a STEP_DDL. */

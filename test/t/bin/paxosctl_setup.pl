@@ -99,7 +99,7 @@ subtest 'replicate' => sub {
 
 subtest 'restore' => sub {
 	my $backup = PostgreSQL::Test::Utils::tempdir() . '/backup';
-	$cluster->wait_for('a primary', sub { grep { $cluster->node($_)->psql($database, "GRANT SELECT ON t TO paxoskv_dba; ALTER ROLE paxoskv_dba VALID UNTIL 'epoch'") == 0 } 2, 3 });
+	$cluster->wait_for('a primary', sub { grep { $cluster->node($_)->psql($database, "GRANT SELECT ON t TO paxoskv_dba; ALTER ROLE paxoskv_dba NOLOGIN VALID UNTIL 'epoch'") == 0 } 2, 3 });
 	like($cluster->ctl(2, '-d', $database, 'backup', '--fast', $backup), qr/^0 /, "a backup has the administrator's role");
 	my $new = PaxosKV::Setup->new;
 	$new->plain_server(1, @patient);

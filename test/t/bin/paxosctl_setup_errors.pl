@@ -101,7 +101,7 @@ $cluster->stop(1);
 
 # By default, pg_upgradecluster restores a dump into a new server that has the old configuration.
 my $successor = $cluster->plain_server(1);
-system_or_bail('cp', '-a', glob("$data/*.conf"), "$data/paxoskv_credentials", $successor->data_dir);
+system_or_bail('cp', '-a', "$data/postgresql.conf", "$data/paxoskv_credentials", $successor->data_dir);
 $successor->restart;
 $cluster->query(1, 'CREATE EXTENSION paxoskv');
 ok(!$cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('a', 'b')")->{ok}, 'the first node does not form a second cluster');

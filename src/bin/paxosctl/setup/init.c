@@ -142,10 +142,10 @@ static enum exit_status init(struct setup *setup)
 		setup_fail("this server has been removed from its cluster\n"
 				   "HINT:  To get a join file, run this command on a member. To start a new cluster here, "
 				   "first see \"Uninstalling\" in the manual.");
-	if (has_extension &&
-		sql_is_true(&setup->local,
-					"SELECT bool_or(self) AND (count(*) > 1 OR current_setting('paxoskv.join') <> '') FROM "
-					"paxoskv.nodes, @paxos_status() WHERE cluster_id IS NOT NULL"))
+	if (has_extension && sql_is_true(&setup->local,
+									 "SELECT bool_or(self) AND (count(*) > 1 OR $1 <> '') FROM "
+									 "paxoskv.nodes, @paxos_status() WHERE cluster_id IS NOT NULL",
+									 local_configured(setup, "paxoskv.join")))
 		return init_member(setup, database, password);
 	node = describe_first_node(setup, database, password);
 	network_check_own(setup, node.address);

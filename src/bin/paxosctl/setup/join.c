@@ -313,8 +313,13 @@ static bool member_would_form_cluster(struct setup *setup)
 /* If a new data directory got that configuration, as from pg_upgradecluster, the server would accept writes as a second cluster. */
 static void make_member_rejoin(struct setup *setup, const char *address)
 {
-	const char *statement = sql_value(
-		&setup->member, "SELECT format('ALTER SYSTEM SET paxoskv.\"join\" = %L', $1::text)", address);
+	/* The line must be beside paxoskv.peers.  On Debian, that file outlives the data directory, but postgresql.auto.conf does not. */
+	const char *file = quote_word(
+		sql_value(&setup->member, "SELECT sourcefile FROM pg_settings WHERE name = 'paxoskv.peers'"));
+	const char *statement = sql_value(&setup->member,
+									  "SELECT format('COPY (SELECT %L, ''# added by paxosctl'') TO PROGRAM "
+									  "%L', 'paxoskv.join = ' || quote_literal($1::text), $2::text)",
+									  address, keep_format("(echo; cat) >>%s && sync %s", file, file));
 
 	if (!sql_try_execute(&setup->member, statement))
 		complain("WARNING:  could not set paxoskv.join on the member at \"%s\"\n"
@@ -356,7 +361,7 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 								  replaces ? "replace the cluster's lost" : "join the cluster as", node.id,
 								  address,
 								  member_would_form_cluster(setup)
-									  ? "\nset paxoskv.join on the first node, which needs no restart"
+									  ? "\nset paxoskv.join on the first node, for its next restart"
 									  : ""),
 					  true))
 		return EXIT_DONE;
