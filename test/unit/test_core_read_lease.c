@@ -210,6 +210,25 @@ static void test_leader(void)
 	is_u64(status().chosen, 1, "what the named run has heard does");
 }
 
+static void test_notice_of_stop_sign(void)
+{
+	struct paxos_config config;
+	struct paxos_ballot ballot;
+	struct paxos_message m;
+
+	make_node(&fresh);
+	ballot = lead();
+	accepted(2, ballot, 1);
+	config = *paxos_configuration(core);
+	paxos_change(core, &config);
+	sync_all();
+	m = from_follower(PAXOS_ACCEPTED, 2, ballot, disk.end);
+	m.accepted.holders = (struct paxos_holders){3, {0, 0, 1}};
+	receive(&m);
+	tick(now_ms() + 100);
+	ok(next_to(PAXOS_NOTICE, 3, &m) && m.notice.stops, "a holder is told that the log ends with a stop sign");
+}
+
 int main(void)
 {
 	test_holder();
@@ -220,6 +239,7 @@ int main(void)
 	test_late_tick();
 	test_restarted_grantor();
 	test_leader();
+	test_notice_of_stop_sign();
 	free_node();
 	return done();
 }

@@ -178,6 +178,26 @@ static void preparation_disturbed(void)
 	close_scene(&scene);
 }
 
+/* D4: after a failed sync, the page cache has what the disk lacks. */
+static void start_after_failed_sync(void)
+{
+	unsigned wrong = 0;
+
+	for (uint64_t seed = 1; seed <= 20; seed++)
+	{
+		struct scene scene = unsynced_tail(seed);
+		uint64_t end;
+
+		if (reopen_killed(&scene) != PLOG_OK)
+			abort();
+		end = scene.model->state.paxos.end;
+		wrong += reopen_crashed(&scene) != PLOG_OK || scene.model->state.paxos.end != end ||
+				 scene.model->state.paxos.damage.damaged;
+		close_scene(&scene);
+	}
+	is_u64(wrong, 0, "what a start finds after a failed sync survives a power failure");
+}
+
 static void longest_grant_survives(void)
 {
 	struct scene scene = open_scene(1, 65536, 0);
@@ -192,6 +212,7 @@ static void longest_grant_survives(void)
 
 int main(void)
 {
+	start_after_failed_sync();
 	longest_grant_survives();
 	half_a_start();
 	long_start();
