@@ -63,6 +63,7 @@ static bool was_local(Oid catalog, Oid object)
 static Placement script_placement(void)
 {
 	const char *name;
+	Oid schema;
 
 	if (!creating_extension || effects_observed() == NULL || worker_kind != WORKER_OTHER)
 		return PLACED_NOWHERE;
@@ -71,11 +72,13 @@ static Placement script_placement(void)
 		return PLACED_NOWHERE;
 	if (objects_contain(LISTED_EXTENSION, name))
 		return PLACED_REPLICATED;
-	if (effects_observed()->is_local || paxoskv_new_objects == NEW_OBJECTS_LOCAL ||
-		!is_new(ExtensionRelationId, CurrentExtensionObject))
+	if (effects_observed()->is_local || !is_new(ExtensionRelationId, CurrentExtensionObject))
 		return PLACED_LOCAL;
-	return was_local(NamespaceRelationId, extension_schema(CurrentExtensionObject)) ? PLACED_LOCAL
-																					: PLACED_REPLICATED;
+	schema = extension_schema(CurrentExtensionObject);
+	if (paxoskv_new_objects != NEW_OBJECTS_LOCAL)
+		return was_local(NamespaceRelationId, schema) ? PLACED_LOCAL : PLACED_REPLICATED;
+	/* In a replicated schema, the extension is refused afterwards, with a better message. */
+	return object_placement(NamespaceRelationId, schema) == PLACED_REPLICATED ? PLACED_NOWHERE : PLACED_LOCAL;
 }
 
 /* ---------------------------------------------------------------- objects */

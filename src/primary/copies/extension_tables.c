@@ -14,6 +14,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
+#include "optimizer/optimizer.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -146,6 +147,22 @@ static void append_default(StringInfo to, ReplicatedTable *table, ReplicatedColu
 	replay_restore(identity);
 }
 
+/* The default of a user's domain would be evaluated as a superuser.  The script's rows may not take the null that replaces it. */
+static void add_column(Oid table, const char *name, const char *column, const char *type)
+{
+	const char *add = psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type);
+	Oid type_id = DatumGetObjectId(DirectFunctionCall1(regtypein, CStringGetDatum(type)));
+
+	if (!contain_mutable_functions(get_typdefault(type_id)))
+	{
+		run(add);
+		return;
+	}
+	replay_empty_table(table);
+	run(psprintf("%s DEFAULT NULL", add));
+	run(psprintf("ALTER TABLE %s ALTER %s DROP DEFAULT", name, quote_identifier(column)));
+}
+
 /* Adds the missing columns, and makes the sender's order that of the table's rows. */
 static void place_columns(Oid table, const char *name, const List *description)
 {
@@ -158,13 +175,7 @@ static void place_columns(Oid table, const char *name, const List *description)
 		const char *column = list_nth(description, i);
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
-		{
-			/* The default of a user's domain would be evaluated as a superuser, and the script's rows may not take a null. */
-			replay_empty_table(table);
-			run(psprintf("ALTER TABLE %s ADD %s %s DEFAULT NULL", name, quote_identifier(column),
-						 (char *) list_nth(description, i + 1)));
-			run(psprintf("ALTER TABLE %s ALTER %s DROP DEFAULT", name, quote_identifier(column)));
-		}
+			add_column(table, name, column, list_nth(description, i + 1));
 		numbers = lappend_int(numbers, get_attnum(table, column));
 	}
 	open = replicated_open_keyless(table, AccessExclusiveLock);

@@ -85,7 +85,9 @@ sub outcomes
 is(outcomes('own', $_, 'ROLLBACK'), '0A000 0A000', "a local script cannot run $scripts{$_}") for sort keys %changing_replicated;
 is(outcomes('own', $_, 'ROLLBACK'), '00000 00000', "a local script can run $scripts{$_}") for sort(keys %unrepeatable), sort keys %harmless;
 is(outcomes('public', $_, 'ROLLBACK'), '0A000 0A000', "a replicated script cannot run $scripts{$_}") for sort keys %unrepeatable;
-is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', '... nor change its role');
+like($cluster->try($primary, 'SET paxoskv.new_objects = local; CREATE EXTENSION scripted VERSION grantee')->{err}, qr/local extension in replicated schema/,
+	'a local extension needs a local schema');
+is(outcomes('public', 'become', 'ROLLBACK'), '42501 42501', 'a replicated script cannot change its role');
 is(outcomes('public', $_, 'COMMIT'), '00000 00000', "a replicated script can run $scripts{$_}") for grep { !/^(add|alter)$/ } sort(keys %changing_replicated), sort keys %harmless;
 is($cluster->try($primary, <<'SQL')->{state}, '0A000', "an event trigger cannot run DDL inside a script");
 BEGIN;
