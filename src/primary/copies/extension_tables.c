@@ -14,12 +14,13 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
-#include "optimizer/optimizer.h"
+#include "miscadmin.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/syscache.h"
 
 #include "command/row.h"
 #include "primary/copies/extension_tables.h"
@@ -147,20 +148,35 @@ static void append_default(StringInfo to, ReplicatedTable *table, ReplicatedColu
 	replay_restore(identity);
 }
 
-/* The default of a user's domain would be evaluated as a superuser.  The script's rows may not take the null that replaces it. */
-static void add_column(Oid table, const char *name, const char *column, const char *type)
+/*
+ * Runs an ADD COLUMN of the given type.  A user's domain is without its default meanwhile, which would be evaluated as a superuser.
+ * It also allows nulls, which the script's rows hold until they are replaced.
+ */
+static void add_column(const char *sql, Oid type)
 {
-	const char *add = psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type);
-	Oid type_id = DatumGetObjectId(DirectFunctionCall1(regtypein, CStringGetDatum(type)));
+	int columns[] = {Anum_pg_type_typnotnull, Anum_pg_type_typdefaultbin, Anum_pg_type_typdefault};
+	Datum values[] = {BoolGetDatum(false), 0, 0};
+	bool nulls[] = {false, true, true};
+	Relation catalog;
+	HeapTuple original;
+	HeapTuple bare;
 
-	if (!contain_mutable_functions(get_typdefault(type_id)))
+	check_stack_depth();
+	if (get_typtype(type) != TYPTYPE_DOMAIN)
 	{
-		run(add);
+		run(sql);
 		return;
 	}
-	replay_empty_table(table);
-	run(psprintf("%s DEFAULT NULL", add));
-	run(psprintf("ALTER TABLE %s ALTER %s DROP DEFAULT", name, quote_identifier(column)));
+	catalog = table_open(TypeRelationId, RowExclusiveLock);
+	original = SearchSysCacheCopy1(TYPEOID, ObjectIdGetDatum(type));
+	bare = heap_modify_tuple_by_cols(original, RelationGetDescr(catalog), lengthof(columns), columns, values,
+									 nulls);
+	CatalogTupleUpdate(catalog, &original->t_self, bare);
+	CommandCounterIncrement();
+	add_column(sql, ((Form_pg_type) GETSTRUCT(original))->typbasetype);
+	CatalogTupleUpdate(catalog, &bare->t_self, original);
+	CommandCounterIncrement();
+	table_close(catalog, RowExclusiveLock);
 }
 
 /* Adds the missing columns, and makes the sender's order that of the table's rows. */
@@ -173,9 +189,11 @@ static void place_columns(Oid table, const char *name, const List *description)
 	for (int i = 1; i < list_length(description); i += 2)
 	{
 		const char *column = list_nth(description, i);
+		const char *type = list_nth(description, i + 1);
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
-			add_column(table, name, column, list_nth(description, i + 1));
+			add_column(psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type),
+					   DatumGetObjectId(DirectFunctionCall1(regtypein, CStringGetDatum(type))));
 		numbers = lappend_int(numbers, get_attnum(table, column));
 	}
 	open = replicated_open_keyless(table, AccessExclusiveLock);

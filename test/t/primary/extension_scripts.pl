@@ -114,11 +114,13 @@ $cluster->query($primary, <<'SQL');
 CREATE DOMAIN tenant AS text NOT NULL DEFAULT 'x';
 ALTER TABLE audit ADD tenant tenant;
 ALTER TABLE parent ADD half int GENERATED ALWAYS AS (id / 2) STORED;
-ALTER DOMAIN tenant SET DEFAULT current_setting('only.in_sessions');
+CREATE FUNCTION tenant(name text = current_setting('only.in_sessions')) RETURNS text IMMUTABLE RETURN name;
+ALTER DOMAIN tenant SET DEFAULT tenant();
 SQL
 $cluster->query($secondary, 'SELECT paxos_resync()');
 is($cluster->query($secondary, "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attname IN ('half', 'tenant') AND atthasdef"),
 	'half', "a snapshot copies added columns without evaluating a domain's default");
+is($cluster->query($secondary, "SELECT typnotnull, pg_get_expr(typdefaultbin, 0) FROM pg_type WHERE typname = 'tenant'"), 't|tenant()', '... and keeps the domain');
 $cluster->query($primary, 'ALTER DOMAIN tenant SET DEFAULT user');
 is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
