@@ -26,6 +26,7 @@
 #include "primary/copies/extension_tables.h"
 #include "primary/identity.h"
 #include "primary/replay/replay.h"
+#include "primary/replay/validation.h"
 #include "primary/roles.h"
 
 /* ---------------------------------------------------------------- on the sender */
@@ -167,6 +168,7 @@ static void add_column(const char *sql, Oid type)
 		run(sql);
 		return;
 	}
+	domain_suspend_checks_of(type);
 	catalog = table_open(TypeRelationId, RowExclusiveLock);
 	original = SearchSysCacheCopy1(TYPEOID, ObjectIdGetDatum(type));
 	bare = heap_modify_tuple_by_cols(original, RelationGetDescr(catalog), lengthof(columns), columns, values,

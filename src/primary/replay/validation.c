@@ -249,6 +249,13 @@ static void change_kind(const List *constraints, char kind)
 	}
 }
 
+void domain_suspend_checks_of(Oid domain)
+{
+	change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid = $1::oid AND contype = 'c'",
+							  psprintf("%u", domain)),
+				SUSPENDED_CHECK);
+}
+
 void domain_suspend_checks(const Node *statement)
 {
 	List *name = IsA(statement, CreateDomainStmt)  ? ((const CreateDomainStmt *) statement)->domainname
@@ -256,9 +263,7 @@ void domain_suspend_checks(const Node *statement)
 												   : NIL;
 
 	if (name != NIL)
-		change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid = $1::oid AND contype = 'c'",
-								  psprintf("%u", typenameTypeId(NULL, makeTypeNameFromNameList(name)))),
-					SUSPENDED_CHECK);
+		domain_suspend_checks_of(typenameTypeId(NULL, makeTypeNameFromNameList(name)));
 }
 
 void domains_resume_checks(void)

@@ -18,6 +18,7 @@ extern void run_without_validation(Node *statement, const char *sql, RunRawState
  * a dump has created are switched off until the end of the load.  Other statements are ignored.
  */
 extern void domain_suspend_checks(const Node *statement);
+extern void domain_suspend_checks_of(Oid domain);
 extern void domains_resume_checks(void);
 
 /* Whether the query is one with which PostgreSQL validates a foreign key. */

@@ -55,6 +55,7 @@ GRANT pg_monitor TO keeper;
 CREATE TABLE parent (id int PRIMARY KEY);
 CREATE TABLE child (id int PRIMARY KEY REFERENCES parent ON DELETE CASCADE INITIALLY DEFERRED);
 CREATE TABLE audit (id int);
+CREATE DOMAIN label AS text CHECK (VALUE IS NOT NULL);
 CREATE SCHEMA api;
 PREPARE seed AS SELECT;
 RESET session_replication_role;
@@ -103,7 +104,7 @@ CREATE FUNCTION own.note_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN 
 CREATE EVENT TRIGGER note_ddl ON ddl_command_end EXECUTE FUNCTION own.note_ddl();
 SQL
 $cluster->query($primary, 'CREATE EXTENSION scripted VERSION seeded; ALTER ROLE keeper NOLOGIN; REVOKE pg_monitor FROM keeper');
-my $state = "SELECT rolcanlogin, pg_has_role(oid, 'pg_monitor', 'MEMBER'), (TABLE child), (SELECT count(*) FROM audit) FROM pg_roles WHERE rolname = 'keeper'";
+my $state = "SELECT rolcanlogin, pg_has_role(oid, 'pg_monitor', 'MEMBER'), (SELECT id FROM child), (SELECT count(*) FROM audit) FROM pg_roles WHERE rolname = 'keeper'";
 is($cluster->query($_, $state), 'f|f|1|2', "node $_ has a script's seed data, and later changes to its role") for $cluster->ids;
 $cluster->query($primary, 'DROP EVENT TRIGGER note_ddl');
 is($cluster->new_complaints, '', 'no node has needed a repair');
@@ -111,10 +112,10 @@ my ($secondary) = $cluster->secondaries;
 $cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS (2 * id) STORED, item shared);'
 	  . 'GRANT INSERT (id) ON queue TO app; GRANT USAGE ON queue_id_seq TO app; ALTER EXTENSION scripted ADD TABLE queue');
 $cluster->query($primary, <<'SQL');
-CREATE DOMAIN tenant AS text NOT NULL DEFAULT 'x';
-ALTER TABLE audit ADD tenant tenant;
+CREATE DOMAIN tenant AS label NOT NULL DEFAULT 'x';
+ALTER TABLE child ADD tenant tenant;
 ALTER TABLE parent ADD half int GENERATED ALWAYS AS (id / 2) STORED;
-CREATE FUNCTION tenant(name text = current_setting('only.in_sessions')) RETURNS text IMMUTABLE RETURN name;
+CREATE FUNCTION tenant(name text = current_setting('only.in_sessions')) RETURNS label IMMUTABLE RETURN name;
 ALTER DOMAIN tenant SET DEFAULT tenant();
 SQL
 $cluster->query($secondary, 'SELECT paxos_resync()');
