@@ -106,9 +106,11 @@ subtest 'concurrent commits, keys and backups' => sub {
 subtest 'a crash of all nodes while the tables are ahead' => sub {
 	my $primary = $cluster->primary;
 	my @others = $cluster->secondaries;
+	# If the leadership followed the last switchover only now, the new epoch would let the restarted node apply the commit by itself.
+	$cluster->wait_for('the primary to lead', sub { $cluster->status($primary, 'role') eq 'leader' });
 	commit_ahead($primary);
 	$cluster->query($primary, 'CHECKPOINT');
-	$cluster->kill($_) for @others, $primary;
+	$cluster->kill($_) for $primary, @others;
 	$cluster->start($primary);
 	cmp_ok($cluster->query($primary, $receipts), '>', 0, 'the receipt survives');
 	my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
