@@ -50,6 +50,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	board->lock = lock;
 	pg_atomic_init_u64(&board->term, 0);
 	pg_atomic_init_u32(&board->is_loaded, 0);
+	pg_atomic_init_u32(&board->is_claiming, 0);
 	pg_atomic_init_u64(&board->claimed_term, 0);
 	pg_atomic_init_u64(&board->active_term, 0);
 	pg_atomic_init_u64(&board->valid_until_ms, 0);

@@ -188,6 +188,8 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
 	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
 
+	/* The keeper is waiting for the outcome of its claim, which other nodes may already be reporting to clients. */
+	pg_atomic_uint32 is_claiming;
 	/* The term that this node's keeper has won, or 0.  Anybody may reset it, through primary_end_term(). */
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */

@@ -900,7 +900,7 @@ static void prepare(Ddl *ddl)
 		(void) term_begin_write(WHAT_IS_REFUSED);
 		storage_lock_for_ddl(ddl->statement);
 	}
-	if (ddl->named != PLACED_LOCAL && term_is_ours())
+	if (ddl->named != PLACED_LOCAL && term_await_claim())
 		pending_index_check_ddl();
 	if (ddl->named != PLACED_LOCAL && term_is_ours() && !ddl->is_concurrent)
 	{

@@ -52,7 +52,7 @@ static bool is_this_database(const char *name)
 /* Version 0.4.0 ran some statements on each node, and they stay local on a secondary. */
 static bool replicates_server_changes(void)
 {
-	return term_is_ours() && paxoskv_new_objects != NEW_OBJECTS_LOCAL && objects_are_replicated() &&
+	return paxoskv_new_objects != NEW_OBJECTS_LOCAL && term_await_claim() && objects_are_replicated() &&
 		   !history_is_kept();
 }
 
@@ -425,7 +425,7 @@ static Placement place_grant(GrantStmt *grant)
 		return PLACED_LOCAL;
 	if (grant->objtype == OBJECT_DATABASE && paxoskv_new_objects == NEW_OBJECTS_LOCAL)
 		return PLACED_LOCAL;
-	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_is_ours() &&
+	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_await_claim() &&
 		!HAS(place_roles(grant->grantees), PLACED_LOCAL))
 		return place_new_object();
 	return only_placement(placements);

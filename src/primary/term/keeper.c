@@ -391,6 +391,12 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	worker_end_transaction();
 }
 
+static void set_claiming(bool is_claiming)
+{
+	if (pg_atomic_exchange_u32(&primary_board->is_claiming, is_claiming) != 0)
+		ConditionVariableBroadcast(&primary_board->changed_cv);
+}
+
 static void act(Keeper *keeper, enum term_action action, uint64 term)
 {
 	switch (action)
@@ -398,7 +404,9 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 		case TERM_WAIT:
 			break;
 		case TERM_CLAIM:
+			set_claiming(true);
 			claim(keeper);
+			set_claiming(false);
 			break;
 		case TERM_RENEW:
 			renew(keeper, term);
@@ -717,6 +725,8 @@ static long try_turn(void *state, bool has_new_settings)
 		ereport(LOG,
 				(errcode(error->sqlerrcode),
 				 errmsg("paxoskv could not maintain the primary's term and will retry: %s", error->message)));
+	if (error != NULL)
+		set_claiming(false);
 	return keeper->successor_slot != 0 || keeper->report.ready_slot != 0 ? TRANSFER_TURN_MS : TURN_MS;
 }
 
@@ -732,6 +742,7 @@ static void request_exit(SIGNAL_ARGS)
 static void end_term_at_exit(int code, Datum argument)
 {
 	primary_end_term();
+	set_claiming(false);
 	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
 	pg_atomic_write_u32(&primary_board->is_paced, 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, 0);

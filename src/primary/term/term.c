@@ -142,11 +142,33 @@ void term_wait_for_change(void)
 
 /* ---------------------------------------------------------------- transactions */
 
+/* The keeper records a term that it has won before it resets the flag, so callers read them in the opposite order. */
+static bool is_claiming(void)
+{
+	bool is_set = pg_atomic_read_u32(&primary_board->is_claiming) != 0;
+
+	pg_read_barrier();
+	return is_set;
+}
+
+bool term_await_claim(void)
+{
+	if (worker_kind == WORKER_OTHER && is_claiming())
+	{
+		uint64 deadline = request_deadline();
+
+		while (is_claiming() && request_time_left(deadline) > 0)
+			term_wait_for_change();
+		ConditionVariableCancelSleep();
+	}
+	return term_is_ours();
+}
+
 static bool may_become_primary(void)
 {
 	if (RecoveryInProgress())
 		return false;
-	return term_is_ours() || pg_atomic_read_u32(&primary_board->is_loaded) == 0 ||
+	return is_claiming() || term_is_ours() || pg_atomic_read_u32(&primary_board->is_loaded) == 0 ||
 		   primary_read_view().primary_id == (uint32) paxoskv_node_id;
 }
 

@@ -111,4 +111,25 @@ subtest 'planner statistics' => sub {
 	ok($cluster->try_as_app('DROP TABLE indexed')->{ok}, 'the analyzer gives way to DDL');
 };
 
+subtest 'a primary that the other nodes know of first' => sub {
+	my ($new, $witness) = $cluster->secondaries;
+	my @keepers = map { $cluster->query($_, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'") } $new, $witness;
+	my $apply = $cluster->worker_pid($new, 'apply');
+	my @clients = map { $cluster->patient_client($new) } 1, 2;
+	kill 'STOP', @keepers;
+	$cluster->stop($cluster->primary);
+	$cluster->wait_for('replay', sub { $cluster->try($new, 'SELECT paxos_sync(); TABLE invoices')->{ok} });
+	kill 'STOP', $apply;
+	kill 'CONT', $keepers[0];
+	$cluster->wait_for('the claim', sub { $cluster->term_holder($witness) == $new });
+	$clients[0]->send('INSERT INTO invoices VALUES (1) /* early */');
+	$clients[1]->send('GRANT EXECUTE ON FUNCTION pg_reload_conf TO app /* early */');
+	$cluster->wait_for('both statements',
+		sub { $cluster->query($new, "SELECT count(*) FROM pg_stat_activity WHERE query ~ 'early' AND wait_event_type IN ('Client', 'Extension')") == 2 });
+	kill 'CONT', $apply, $keepers[1];
+	is(join(' ', map { $_->{state} } $cluster->answers_of(@clients)), '00000 00000', 'it accepts writes');
+	is($cluster->query($witness, "SELECT has_function_privilege('app', 'pg_reload_conf()', 'EXECUTE') FROM paxos_sync()"),
+		't', '... and replicates a GRANT that would be local on a secondary');
+};
+
 done_testing();
