@@ -267,6 +267,20 @@ List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_ne
 	return objects;
 }
 
+bool effects_have_created(const StatementEffects *effects, ObjectAddress object)
+{
+	ListCell *cell;
+
+	foreach (cell, effects->touched)
+	{
+		const TouchedObject *touched = lfirst(cell);
+
+		if (touched->is_new && memcmp(&touched->address, &object, sizeof(object)) == 0)
+			return true;
+	}
+	return false;
+}
+
 List *effects_new_columns(const StatementEffects *effects)
 {
 	List *columns = NIL;

@@ -77,6 +77,7 @@ extern StatementEffects *effects_observed(void);
 extern bool effects_in_trigger(void);
 /* Returns the OIDs of the touched objects of one catalog that are new, or of all. */
 extern List *effects_objects(const StatementEffects *effects, Oid catalog, bool only_new);
+extern bool effects_have_created(const StatementEffects *effects, ObjectAddress object);
 /* Returns the addresses of the new columns of tables that store rows. */
 extern List *effects_new_columns(const StatementEffects *effects);
 /* Returns the function that CREATE FUNCTION or ALTER FUNCTION was about. */

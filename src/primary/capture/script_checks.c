@@ -50,7 +50,7 @@ void script_note_call(FmgrHookEventType event, Oid function)
 
 static bool is_new(Oid catalog, Oid object)
 {
-	return list_member_oid(effects_objects(effects_observed(), catalog, true), object);
+	return effects_have_created(effects_observed(), (ObjectAddress){catalog, object, 0});
 }
 
 /* What a script creates is listed only afterwards. */
@@ -86,8 +86,8 @@ static Placement script_placement(void)
 /* Event triggers do not fire in replay, so they may use local objects. */
 static void refuse_if_local(Oid catalog, Oid object)
 {
-	if (OidIsValid(object) && event_trigger_depth == 0 && was_local(catalog, object) &&
-		script_placement() == PLACED_REPLICATED)
+	if (OidIsValid(object) && event_trigger_depth == 0 && script_placement() == PLACED_REPLICATED &&
+		was_local(catalog, object))
 		refuse_mixed_statement();
 }
 
@@ -213,11 +213,34 @@ static void run_confined(const Node *statement, RunStatement run, void *argument
 	SetUserIdAndSecContext(role, security);
 }
 
+/* Replay may skip a trigger, so this is the only DDL that one may run. */
+static bool creates_or_drops_temporary_table(const Node *statement)
+{
+	const DropStmt *drop = (const DropStmt *) statement;
+	ListCell *cell;
+
+	if (IsA(statement, CreateStmt))
+		return ((const CreateStmt *) statement)->relation->relpersistence == RELPERSISTENCE_TEMP;
+	if (IsA(statement, CreateTableAsStmt))
+		return ((const CreateTableAsStmt *) statement)->into->rel->relpersistence == RELPERSISTENCE_TEMP;
+	if (!IsA(drop, DropStmt) || drop->removeType != OBJECT_TABLE)
+		return false;
+	foreach (cell, drop->objects)
+	{
+		Oid table = RangeVarGetRelid(makeRangeVarFromNameList(lfirst(cell)), NoLock, true);
+
+		if (OidIsValid(table) && !isTempNamespace(get_rel_namespace(table)))
+			return false;
+	}
+	return true;
+}
+
 static void run_replicated_statement(const Node *statement, RunStatement run, void *argument)
 {
 	StatementEffects *effects = effects_observed();
 
-	if ((event_trigger_depth > 0 || effects_in_trigger()) && statement_is_ddl(statement))
+	if ((event_trigger_depth > 0 || effects_in_trigger()) && statement_is_ddl(statement) &&
+		!creates_or_drops_temporary_table(statement))
 		refuse_nested_ddl();
 	/* Other nodes would have renamed it already, when they changed their list. */
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))

@@ -158,10 +158,6 @@ static void adapt_index(IndexStmt *index, char *name, const List *column_names)
 	replay_drop_invalid_index(RangeVarGetRelid(index->relation, ShareLock, false), name);
 }
 
-/*
- * A function's settings are copied from the primary.  FROM CURRENT would mean something else here, a setting's library may not be
- * loaded, and "role" cannot even be validated in a security-restricted operation.
- */
 static void remove_option(List **options, const char *name)
 {
 	ListCell *cell;
@@ -262,6 +258,10 @@ void adapt_statement(Node *statement, const List *fields)
 		adapt_alter_table((AlterTableStmt *) statement, result);
 	else if (IsA(statement, IndexStmt))
 		adapt_index((IndexStmt *) statement, result, step_attachment(fields, ATTACHED_INDEX_COLUMNS));
+	/*
+	 * A function's settings are copied from the primary.  FROM CURRENT would mean something else here, a setting's library may not be
+	 * loaded, and "role" cannot even be validated in a security-restricted operation.
+	 */
 	else if (IsA(statement, CreateFunctionStmt) && result != NULL)
 		remove_option(&((CreateFunctionStmt *) statement)->options, "set");
 	else if (IsA(statement, AlterFunctionStmt) && result != NULL)
@@ -337,14 +337,7 @@ AlterTableStmt *adapt_defaults(AlterTableStmt *alter, const char *values)
 
 static bool is_new_column(const StatementEffects *effects, Oid table, const char *name)
 {
-	const ObjectAddress column = {RelationRelationId, table, get_attnum(table, name)};
-	ListCell *cell;
-
-	foreach (cell, effects->touched)
-		if (((TouchedObject *) lfirst(cell))->is_new &&
-			memcmp(&((TouchedObject *) lfirst(cell))->address, &column, sizeof(column)) == 0)
-			return true;
-	return false;
+	return effects_have_created(effects, (ObjectAddress){RelationRelationId, table, get_attnum(table, name)});
 }
 
 /* A child that already had such a column keeps its own default, so if there is one, the statement cannot simply recurse. */

@@ -96,6 +96,15 @@ CREATE FUNCTION publish() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN GRANT
 CREATE EVENT TRIGGER publish ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION publish();
 CREATE EXTENSION scripted VERSION grantee;
 SQL
+is($cluster->try($primary, <<'SQL')->{err}, '', '... except to use a temporary table');
+BEGIN;
+CREATE FUNCTION inspect() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE seen AS SELECT 1; DROP TABLE seen; END';
+CREATE EVENT TRIGGER inspect ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION inspect();
+CREATE EXTENSION scripted VERSION grantee;
+DROP EXTENSION scripted;
+DROP EVENT TRIGGER inspect;
+COMMIT;
+SQL
 $cluster->is_same_everywhere('afterwards');
 
 $cluster->query($primary, <<'SQL');
