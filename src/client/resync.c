@@ -64,11 +64,10 @@ uint64 client_resync(void)
 	}
 	ConditionVariableCancelSleep();
 	if (!ok)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("could not load a snapshot from another node"), errdetail("%s", refusal),
-			 errhint("This node's data is unchanged. See paxoskv.nodes for the state of the other nodes.")));
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("could not load a snapshot from another node"), errdetail("%s", refusal),
+						errhint("See paxos_status() for the state of this node, and paxoskv.nodes for that "
+								"of the others.")));
 	return slot;
 }
 

@@ -258,7 +258,14 @@ static void begin_table(const List *fields, const List *description)
 										 : 0;
 }
 
-/* ---------------------------------------------------------------- steps */
+/* ---------------------------------------------------------------- deferred statements */
+
+/*
+ * An extension's tables precede the users' objects, but one that users have changed can need some of those.  So its statements are
+ * retried before each later definition, which may need the table in turn.
+ */
+static List *deferred = NIL; /* their fields, in TopMemoryContext */
+static bool may_defer = true;
 
 /* The last two are raised for a second primary key, and for a column that already is an identity column. */
 static bool exists_already(const ErrorData *error)
@@ -267,6 +274,68 @@ static bool exists_already(const ErrorData *error)
 		   error->sqlerrcode == ERRCODE_INVALID_TABLE_DEFINITION ||
 		   error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 }
+
+static void report_skipped(const ErrorData *error)
+{
+	ereport(WARNING, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),
+					  error->context != NULL ? errcontext("%s", error->context) : 0));
+}
+
+static void defer(const CopyStep *step)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+	deferred = lappend(deferred, step_fields(step->payload, step->length, DDL_FIELDS));
+	MemoryContextSwitchTo(context);
+}
+
+/* A new generated column is computed for the script's rows, which the sender's will replace, so its functions need not work yet. */
+static void retry_deferred(StepReplay *replay)
+{
+	int n_before;
+	ListCell *cell;
+
+	do
+	{
+		n_before = list_length(deferred);
+		foreach (cell, deferred)
+		{
+			const List *fields = lfirst(cell);
+			ErrorData *error = try_ddl(replay, fields);
+
+			if (error == NULL || exists_already(error) ||
+				(strstr(list_nth(fields, DDL_SQL), " GENERATED ") != NULL &&
+				 succeeds_without_calls(replay, fields)))
+				deferred = foreach_delete_current(deferred, cell);
+		}
+	} while (list_length(deferred) < n_before);
+}
+
+/* Only at these steps has the previous object got its owner.  Before that, a user's function would run as a superuser (M16). */
+static bool begins_object(const CopyStep *step)
+{
+	const char *sql = step->kind == STEP_DDL
+						  ? list_nth(step_fields(step->payload, step->length, DDL_FIELDS), DDL_SQL)
+						  : NULL;
+
+	return step->kind == STEP_EMPTY || (sql != NULL && strncmp(sql, "CREATE ", strlen("CREATE ")) == 0);
+}
+
+void copy_steps_end_definitions(StepReplay *replay)
+{
+	ErrorData *error;
+	ListCell *cell;
+
+	retry_deferred(replay);
+	foreach (cell, deferred)
+		if ((error = try_ddl(replay, lfirst(cell))) != NULL)
+			report_skipped(error);
+	deferred = NIL;
+	may_defer = false;
+}
+
+/* ---------------------------------------------------------------- steps */
 
 static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optional, const List *more)
 {
@@ -287,11 +356,10 @@ static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optio
 		extension_adjust(more);
 	if (error != NULL && !is_optional && !step->skips_errors)
 		ReThrowError(error);
-	if (error != NULL)
-		ereport(WARNING,
-				(errcode(error->sqlerrcode),
-				 errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),
-				 error->context != NULL ? errcontext("%s", error->context) : 0));
+	if (error != NULL && is_table_part && may_defer)
+		defer(step);
+	else if (error != NULL)
+		report_skipped(error);
 }
 
 void copy_step_run(StepReplay *replay, const CopyStep *step)
@@ -299,6 +367,8 @@ void copy_step_run(StepReplay *replay, const CopyStep *step)
 	bool is_optional = step->note != NIL && list_nth(step->note, NOTE_IS_OPTIONAL) != NULL;
 	List *more = list_copy_tail(step->note, NOTE_FIELDS);
 
+	if (deferred != NIL && !is_optional && begins_object(step))
+		retry_deferred(replay);
 	if (step->kind == STEP_EMPTY)
 		begin_table(step_fields(step->payload, step->length, 3), more);
 	if (step->kind == STEP_TABLE && (rows.n_defaults > 0 || step->skips_errors))

@@ -20,6 +20,8 @@ typedef struct CopyStep
 
 extern void copy_step_run(StepReplay *replay, const CopyStep *step);
 extern void copy_row_insert(StepReplay *replay, const char *row, uint32 length);
+/* Called at the end of the rows.  Gives the deferred statements their last attempt, and defers no others. */
+extern void copy_steps_end_definitions(StepReplay *replay);
 
 /* Reads a temporary file of steps from its start, and closes it.  The visitor may commit. */
 extern void copy_steps_read(BufFile *file, StepVisitor visit, void *argument);

@@ -13,11 +13,12 @@
 	"FROM pg_extension JOIN pg_namespace AS n ON n.oid = extnamespace WHERE extname = $1"
 /*
  * A table comes before its sequences, which follow it to the new owner.  The bootstrap superuser, who runs these statements, has no
- * rows in pg_shdepend, and must get back the members that a script creates as the extension's owner.
+ * rows in pg_shdepend, and must get back the members that a script creates as the extension's owner.  A table that the receiver has
+ * deferred gets its owner from TABLE_DEFINITIONS.
  */
 #define MEMBER_OWNERS                                                                                        \
-	"SELECT format('ALTER %s %s OWNER TO %s', upper(replace(replace(type, '-', ' '), "                       \
-	"'aggregate', 'routine')), identity, owner) "                                                            \
+	"SELECT format('ALTER %s %s OWNER TO %s', upper(regexp_replace(replace(replace(type, '-', ' '), "        \
+	"'aggregate', 'routine'), '^table$', 'table if exists')), identity, owner) "                             \
 	"FROM pg_extension AS e "                                                                                \
 	"JOIN pg_depend AS d ON (d.refclassid, d.refobjid, d.deptype) = (e.tableoid, e.oid, 'e'), "              \
 	"LATERAL (SELECT quote_ident(rolname) FROM pg_shdepend AS s JOIN pg_authid AS r ON r.oid = s.refobjid "  \
@@ -61,17 +62,14 @@
 #define MEMBER_CONSTRAINTS                                                                                   \
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
-/*
- * A table or column can join an extension after its script.  Adding a column of a domain would evaluate a user's default as a
- * superuser, so such a table is left to extension_table_adjust().  One statement adds all columns or none, which keeps their order.
- */
+/* A table or column can join an extension after its script.  One statement adds all columns or none, which keeps their order. */
 #define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \
-	", a AS (SELECT id, attnum, typtype, concat_ws(' ', quote_ident(attname), "                              \
+	", a AS (SELECT id, attnum, concat_ws(' ', quote_ident(attname), "                                       \
 	"format_type(atttypid, atttypmod), 'COLLATE ' || nullif(attcollation, 0)::regcollation, "                \
 	"'GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ')', "                                        \
 	"CASE attgenerated WHEN 's' THEN 'STORED' END) AS definition "                                           \
-	"FROM t JOIN pg_attribute ON attrelid = id AND attnum > 0 JOIN pg_type AS y ON y.oid = atttypid "        \
+	"FROM t JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped "                         \
 	"LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) AND attgenerated <> '') "                       \
 	"SELECT sql FROM t, pg_get_userbyid(relowner) AS owner, LATERAL ( "                                      \
 	"SELECT -2, format('CREATE %sTABLE %s (%s)', CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END, t.id, "  \
@@ -81,7 +79,7 @@
 	"WHERE ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                              \
 	"UNION ALL SELECT 1, format('ALTER TABLE %s %s', t.id, "                                                 \
 	"string_agg('ADD IF NOT EXISTS ' || definition, ', ' ORDER BY attnum)) FROM a "                          \
-	"WHERE a.id = t.id AND reloftype = 0 HAVING every(typtype <> 'd')) AS s (rank, sql) ORDER BY id, rank"
+	"WHERE a.id = t.id AND reloftype = 0 HAVING count(*) > 0) AS s (rank, sql) ORDER BY id, rank"
 #define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
 #define TABLE_PARTS                                                                                          \
 	MEMBER_TABLES                                                                                            \

@@ -11,7 +11,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_type.h"
+#include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -20,20 +20,33 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/syscache.h"
 
 #include "command/row.h"
 #include "primary/copies/extension_tables.h"
 #include "primary/identity.h"
 #include "primary/replay/replay.h"
-#include "primary/replay/validation.h"
 #include "primary/roles.h"
 
 /* ---------------------------------------------------------------- on the sender */
 
+/* A child gets the columns that its parent has on the receiver.  A dump creates a partition with its own. */
+Oid extension_of_columns(Oid table)
+{
+	Oid extension = getExtensionOfObject(RelationRelationId, table);
+	ListCell *cell;
+
+	check_stack_depth();
+	if (!get_rel_relispartition(table) && has_superclass(table))
+		foreach (cell, catalog_query("SELECT inhparent FROM pg_inherits WHERE inhrelid = $1::oid",
+									 psprintf("%u", table)))
+			if (!OidIsValid(extension))
+				extension = extension_of_columns(atooid(lfirst(cell)));
+	return extension;
+}
+
 List *extension_table_describe(Oid id)
 {
-	Oid extension = getExtensionOfObject(RelationRelationId, id);
+	Oid extension = extension_of_columns(id);
 	ReplicatedTable *table;
 	List *fields;
 
@@ -53,10 +66,11 @@ List *extension_table_describe(Oid id)
 	return fields;
 }
 
-/* A value of type regclass, or of any type that is not built in, might name a user's object. */
+/* A value of type regclass, or of any type that is not built in, might name a user's object.  A collation or expression might need one. */
 #define DEPENDENT_COLUMNS                                                                                    \
 	"SELECT attname FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = $1::oid "       \
-	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg')"
+	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg' "                                 \
+	"OR attcollation <> typcollation OR attgenerated <> '')"
 
 bool extension_table_stands_alone(Oid table)
 {
@@ -149,38 +163,6 @@ static void append_default(StringInfo to, ReplicatedTable *table, ReplicatedColu
 	replay_restore(identity);
 }
 
-/*
- * Runs an ADD COLUMN of the given type.  A user's domain is without its default meanwhile, which would be evaluated as a superuser.
- * It also allows nulls, which the script's rows hold until they are replaced.
- */
-static void add_column(const char *sql, Oid type)
-{
-	int columns[] = {Anum_pg_type_typnotnull, Anum_pg_type_typdefaultbin, Anum_pg_type_typdefault};
-	Datum values[] = {BoolGetDatum(false), 0, 0};
-	bool nulls[] = {false, true, true};
-	Relation catalog;
-	HeapTuple original;
-	HeapTuple bare;
-
-	check_stack_depth();
-	if (get_typtype(type) != TYPTYPE_DOMAIN)
-	{
-		run(sql);
-		return;
-	}
-	domain_suspend_checks_of(type);
-	catalog = table_open(TypeRelationId, RowExclusiveLock);
-	original = SearchSysCacheCopy1(TYPEOID, ObjectIdGetDatum(type));
-	bare = heap_modify_tuple_by_cols(original, RelationGetDescr(catalog), lengthof(columns), columns, values,
-									 nulls);
-	CatalogTupleUpdate(catalog, &original->t_self, bare);
-	CommandCounterIncrement();
-	add_column(sql, ((Form_pg_type) GETSTRUCT(original))->typbasetype);
-	CatalogTupleUpdate(catalog, &bare->t_self, original);
-	CommandCounterIncrement();
-	table_close(catalog, RowExclusiveLock);
-}
-
 /* Adds the missing columns, and makes the sender's order that of the table's rows. */
 static void place_columns(Oid table, const char *name, const List *description)
 {
@@ -194,8 +176,7 @@ static void place_columns(Oid table, const char *name, const List *description)
 		const char *type = list_nth(description, i + 1);
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
-			add_column(psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type),
-					   DatumGetObjectId(DirectFunctionCall1(regtypein, CStringGetDatum(type))));
+			run(psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type));
 		numbers = lappend_int(numbers, get_attnum(table, column));
 	}
 	open = replicated_open_keyless(table, AccessExclusiveLock);

@@ -27,7 +27,7 @@
 #include "primary/copies/snapshot.h"
 #include "primary/identity.h"
 #include "primary/replay/index_build.h"
-#include "primary/replay/validation.h"
+#include "primary/replay/suspended_domains.h"
 #include "primary/roles.h"
 #include "primary/term/healing.h"
 #include "shared/clock.h"
@@ -78,6 +78,8 @@ static void begin_replay(void)
 {
 	replay_begin(&load.replay, true);
 	replay_rows_expect_copy();
+	if (load.is_dump)
+		extension_domains_suspend();
 	load.n_steps = 0;
 	load.commit_ms = clock_ms() + COMMIT_INTERVAL_MS;
 }
@@ -85,6 +87,7 @@ static void begin_replay(void)
 static void commit(void)
 {
 	replay_finish(&load.replay);
+	extension_domains_resume();
 	if (load.host->before_commit != NULL)
 		load.host->before_commit();
 	PopActiveSnapshot();
@@ -260,6 +263,7 @@ static void load_steps(void)
 	}
 	if (pending->len > 0)
 		step_refuse_malformed();
+	copy_steps_end_definitions(&load.replay);
 	replay_close_tables();
 }
 
@@ -421,7 +425,7 @@ void primary_load_finish(void)
 	if (load.is_dump)
 		old_copy_drop_unconfirmed(commit_if_due);
 	replay_finish(&load.replay);
-	domains_resume_checks();
+	domains_resume_all();
 	replay_trusts_by_contents = replay_suspends_domains = false;
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	objects_change(LIST_REMOVE, LISTED_INCOMPLETE, "", NULL);

@@ -580,9 +580,8 @@ static void send_current_schema(void *argument)
 	/* Version 0.4.0 could not skip the parts that it has already. */
 	if (copy.has_notes)
 	{
-		/* A user's view can need such a table, and the table can need a user's type. */
+		/* A user's view can need such a table.  If the table needs a user's type in turn, the receiver defers it. */
 		dump.extensions = list_concat(dump.extensions, dump.tables);
-		dump.before_rows = list_concat(dump.before_rows, dump.tables);
 		dump.after_rows = list_concat(list_concat(dump.table_parts, dump.after_rows), dump.table_keys);
 		send_totals(&dump);
 	}

@@ -41,7 +41,7 @@
 #include "primary/replay/replay.h"
 #include "primary/replay/script.h"
 #include "primary/replay/skipped.h"
-#include "primary/replay/validation.h"
+#include "primary/replay/suspended_domains.h"
 #include "primary/roles.h"
 #include "primary/term/term.h"
 #include "shared/workers.h"
@@ -316,6 +316,8 @@ static void run_ddl(void *argument)
 	step->runs_script = IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
 	if (step->runs_script)
 		script_replay(statement, step->fields, run_raw);
+	else if (replay_suspends_domains)
+		run_with_suspended_domains(statement, sql, run_raw);
 	else
 		run_without_validation(statement, sql, run_raw);
 	index_parents_reveal(hidden);
@@ -325,10 +327,7 @@ static void run_ddl(void *argument)
 	if (step->digest != NIL)
 		(void) digest_note_indexes(&step->effects, statement);
 	if (replay_suspends_domains)
-	{
 		key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
-		domain_suspend_checks(statement);
-	}
 	local_objects_reveal(spared);
 	foreach (cell, restore != NULL ? default_restorers(restore, step->table, &step->effects) : NIL)
 		run_raw(lfirst(cell), sql);

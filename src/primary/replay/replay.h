@@ -44,7 +44,7 @@ extern void replay_finish(StepReplay *replay);
 /* Disables STATEMENT_TIMEOUT.  If that has fired at the last moment, it will not cancel anything else. */
 extern void replay_stop_timer(void);
 
-/* Set while a dump is loaded; see domain_suspend_checks(). */
+/* Set while a dump is loaded; see suspended_domains.h. */
 extern bool replay_suspends_domains;
 /* Makes the functions that the next DDL step would confine return a substitute instead of running. */
 extern bool replay_skips_confined_calls;

@@ -26,7 +26,7 @@
 #include "primary/objects.h"
 #include "primary/replay/validation.h"
 
-static HeapTuple copy_constraint(Oid constraint)
+HeapTuple copy_constraint(Oid constraint)
 {
 	HeapTuple tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
 
@@ -35,7 +35,7 @@ static HeapTuple copy_constraint(Oid constraint)
 	return tuple;
 }
 
-static void store_tuple(Oid catalog_id, HeapTuple tuple)
+void update_catalog_tuple(Oid catalog_id, HeapTuple tuple)
 {
 	Relation catalog = table_open(catalog_id, RowExclusiveLock);
 
@@ -52,7 +52,7 @@ static void mark_constraint(Oid constraint, bool is_valid)
 	form->convalidated = is_valid;
 	if (OidIsValid(form->conrelid))
 		CacheInvalidateRelcacheByRelid(form->conrelid);
-	store_tuple(ConstraintRelationId, tuple);
+	update_catalog_tuple(ConstraintRelationId, tuple);
 	InvokeObjectPostAlterHook(ConstraintRelationId, constraint, 0);
 }
 
@@ -229,48 +229,8 @@ static void set_domain_not_null(AlterDomainStmt *alter, Oid domain, const char *
 		if (!HeapTupleIsValid(tuple))
 			elog(ERROR, "cache lookup failed for type %u", domain);
 		((Form_pg_type) GETSTRUCT(tuple))->typnotnull = true;
-		store_tuple(TypeRelationId, tuple);
+		update_catalog_tuple(TypeRelationId, tuple);
 	}
-}
-
-/* A domain cannot really have a constraint trigger, and the type cache skips all constraints but CHECK. */
-#define SUSPENDED_CHECK CONSTRAINT_TRIGGER
-
-static void change_kind(const List *constraints, char kind)
-{
-	ListCell *cell;
-
-	foreach (cell, constraints)
-	{
-		HeapTuple tuple = copy_constraint(atooid(lfirst(cell)));
-
-		((Form_pg_constraint) GETSTRUCT(tuple))->contype = kind;
-		store_tuple(ConstraintRelationId, tuple);
-	}
-}
-
-void domain_suspend_checks_of(Oid domain)
-{
-	change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid = $1::oid AND contype = 'c'",
-							  psprintf("%u", domain)),
-				SUSPENDED_CHECK);
-}
-
-void domain_suspend_checks(const Node *statement)
-{
-	List *name = IsA(statement, CreateDomainStmt)  ? ((const CreateDomainStmt *) statement)->domainname
-				 : IsA(statement, AlterDomainStmt) ? ((const AlterDomainStmt *) statement)->typeName
-												   : NIL;
-
-	if (name != NIL)
-		domain_suspend_checks_of(typenameTypeId(NULL, makeTypeNameFromNameList(name)));
-}
-
-void domains_resume_checks(void)
-{
-	change_kind(catalog_query("SELECT oid FROM pg_constraint WHERE contypid <> 0 AND contype::text = $1",
-							  psprintf("%c", SUSPENDED_CHECK)),
-				CONSTRAINT_CHECK);
 }
 
 /* The subtypes are ADD CONSTRAINT, SET NOT NULL and VALIDATE CONSTRAINT. */

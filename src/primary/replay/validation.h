@@ -13,13 +13,9 @@ typedef void (*RunRawStatement)(Node *statement, const char *sql);
 /* Runs a raw statement, which may be modified, and leaves its constraints marked as they are on the primary. */
 extern void run_without_validation(Node *statement, const char *sql, RunRawStatement run);
 
-/*
- * Merely parsing a constant can evaluate a domain's CHECK, and a dump is parsed by a superuser (M16).  So the checks that a statement of
- * a dump has created are switched off until the end of the load.  Other statements are ignored.
- */
-extern void domain_suspend_checks(const Node *statement);
-extern void domain_suspend_checks_of(Oid domain);
-extern void domains_resume_checks(void);
+extern HeapTuple copy_constraint(Oid constraint);
+/* Replaces the row at the tuple's t_self, and makes the change visible. */
+extern void update_catalog_tuple(Oid catalog_id, HeapTuple tuple);
 
 /* Whether the query is one with which PostgreSQL validates a foreign key. */
 extern bool is_foreign_key_query(const QueryDesc *query);
