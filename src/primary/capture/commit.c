@@ -473,6 +473,24 @@ static void warn_if_irreplaceable(void)
 								  errhint("See replay_error in paxos_status() on the other nodes.")));
 }
 
+static void begin_committing(void)
+{
+	xact.is_committing = true;
+	xact.bytes = spool_length();
+	xact.compresses = xact.bytes >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
+	submit_leading_parts();
+}
+
+/* The leading parts go first, because other commits could otherwise have to wait for all of them. */
+void primary_commit_enter(bool is_alone)
+{
+	LOCKTAG gate = commit_gate();
+
+	if (spool_has_unsent_leading_part())
+		begin_committing();
+	commit_lock_acquire(&gate, is_alone ? ExclusiveLock : ShareLock);
+}
+
 static void commit_through_log(void)
 {
 	LOCKTAG gate = commit_gate();
@@ -482,12 +500,9 @@ static void commit_through_log(void)
 	Assert(term_of_transaction() != 0);
 	Assert(!xact.is_in_doubt);
 	warn_if_irreplaceable();
-	xact.is_committing = true;
-	xact.bytes = spool_length();
-	xact.compresses = xact.bytes >= COMPRESSED_BYTES_MIN && term_members_have_lz4();
 	xact.may_end_early = may_commit_early();
 	(void) GetTopTransactionId();
-	submit_leading_parts();
+	begin_committing();
 	last = read_last_part(&length);
 	/* CommitTransaction() calls these after us, and they can fail.  Now is the last moment at which that is harmless (M4). */
 	PreCommit_on_commit_actions();

@@ -37,6 +37,8 @@ extern void primary_commit_extend(const CommitExtension *extension);
 /* Returns the slot of the last transaction that this process has committed. */
 extern uint64 primary_commit_last_slot(void);
 
+/* At COMMIT: makes this commit count as in progress.  If it has to be alone, it waits for the others, and makes new ones wait. */
+extern void primary_commit_enter(bool is_alone);
 /* Waits for the commits that are in progress, and makes new ones wait, across transactions; or lets them continue. */
 extern void primary_commit_hold_back(bool hold);
 

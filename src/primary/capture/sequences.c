@@ -32,6 +32,7 @@
 
 #include "client/client.h"
 #include "client/relation_locks.h"
+#include "primary/capture/commit.h"
 #include "primary/capture/commit_locks.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/sequences.h"
@@ -44,7 +45,7 @@ typedef enum PositionMode
 {
 	POSITION_AT_LEAST = 'f',
 	POSITION_EXACT = 't',   /* the sequence may move backwards */
-	POSITION_REPEATED = 'r' /* as POSITION_AT_LEAST, but an earlier command has carried it */
+	POSITION_REPEATED = 'r' /* as POSITION_EXACT, but an earlier command has carried it */
 } PositionMode;
 
 static struct
@@ -222,9 +223,9 @@ static void move_to(Oid sequence, Position position)
 	if (last != NULL && last->term != 0)
 		is_newer =
 			position.term != last->term ? position.term > last->term : position.reading >= last->reading;
-	else if (options.seqcycle && (last == NULL || position.mode == POSITION_REPEATED))
+	else if (options.seqcycle && last == NULL)
 		is_newer = true;
-	if (!is_newer && position.mode != POSITION_EXACT)
+	if (!is_newer && position.mode == POSITION_AT_LEAST)
 		return;
 	(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(sequence), Int64GetDatum(position.value),
 							   BoolGetDatum(position.is_called));
@@ -645,13 +646,18 @@ static List *sequences_of_others(const List *used)
 }
 
 /*
- * Moving a sequence back is only safe if nobody can draw from it between our reading it and our command being chosen.  If another
- * transaction is using it, the other nodes stay ahead of us, which never repeats a number.
+ * Moving a sequence back is only safe if all positions that were read earlier precede ours in the log, and all later ones follow it.
+ * A lock on the sequence ensures that.  But waiting for one would block nextval() behind open transactions, and two callers of
+ * setval() would deadlock.  So if it is not free, this commit excludes all others instead.
  */
-static bool may_move_back(Oid sequence)
+static bool must_commit_alone(const List *used)
 {
-	return locks_held(sequence, ShareRowExclusiveLock) ||
-		   (xact.has_called_setval && ConditionalLockRelationOid(sequence, ShareLock));
+	ListCell *cell;
+
+	foreach (cell, xact.has_called_setval ? used : NIL)
+		if (!ConditionalLockRelationOid(lfirst_oid(cell), ShareLock))
+			return true;
+	return false;
 }
 
 void moved_sequences_send(void)
@@ -665,8 +671,11 @@ void moved_sequences_send(void)
 		return;
 	begin_write(used);
 	of_others = sequences_of_others(used);
+	if (used != NIL || of_others != NIL)
+		primary_commit_enter(must_commit_alone(used));
 	foreach (cell, used)
-		sequence_send_position(spool_write, lfirst_oid(cell), may_move_back(lfirst_oid(cell)));
+		sequence_send_position(spool_write, lfirst_oid(cell),
+							   xact.has_called_setval || locks_held(lfirst_oid(cell), ShareRowExclusiveLock));
 	foreach (cell, of_others)
 		sequence_send_position(spool_write, lfirst_oid(cell), false);
 }

@@ -49,6 +49,30 @@ subtest 'a cycling sequence' => sub {
 	is(position($secondary, 'cycling'), 7, 'it does wrap around');
 };
 
+subtest 'a sequence that is set back while it is in use' => sub {
+	$cluster->query($primary, "CREATE SEQUENCE rewound; SELECT setval('rewound', 1000)");
+	my ($open, $slow, $holder, $setter) = map { $cluster->patient_client($primary) } 1 .. 4;
+	my $insert = "INSERT INTO invoices VALUES (nextval('rewound'))";
+	my $waiters = 'SELECT count(*) FROM pg_locks WHERE NOT granted';
+	$open->ask("BEGIN; $insert");
+	$cluster->query($primary, "SELECT setval('rewound', 500)");
+	is(position($secondary, 'rewound'), 500, 'it moves back on a secondary');
+
+	$slow->ask("BEGIN; CREATE TEMP TABLE dropped (a int) ON COMMIT DROP; $insert");
+	$holder->ask('BEGIN; LOCK pg_seclabel');
+	$slow->send('COMMIT');
+	$cluster->wait_for('the commit to wait', sub { $cluster->query($primary, $waiters) });
+	$setter->send("SELECT setval('rewound', 100)");
+	$cluster->comes_to_show($primary, $waiters, 2, 'setval() waits for a commit that has read an earlier position');
+	$holder->ask('COMMIT');
+	$cluster->answers_of($slow, $setter);
+	$open->ask("$insert; COMMIT");
+	is(position($secondary, 'rewound'), 101, '... and later ones continue from there');
+
+	$cluster->query($primary, "BEGIN; SELECT setval('rewound', 50); ROLLBACK; $insert; SELECT paxos_verify()");
+	is(position($secondary, 'rewound'), 51, 'after a rollback, a comparison moves it back');
+};
+
 subtest 'a sequence that is behind' => sub {
 	$cluster->try($secondary, "SET paxoskv.new_objects = local; SELECT setval('from_c', 1)");
 	is(position($secondary, 'from_c'), 1, 'a secondary is behind');
