@@ -184,6 +184,14 @@ static inline const char *compat_end_of_connection(void)
 #define compat_primary_key(relation) RelationGetPrimaryKeyIndex(relation)
 #endif
 
+/* From 18 on, a NOT NULL constraint can be NOT VALID, and old rows can then have nulls. */
+#if PG_VERSION_NUM >= 180000
+#define compat_has_no_nulls(columns, i)                                                                      \
+	(TupleDescCompactAttr(columns, i)->attnullability == ATTNULLABLE_VALID)
+#else
+#define compat_has_no_nulls(columns, i) (TupleDescAttr(columns, i)->attnotnull)
+#endif
+
 /* Whether a function is pg_logical_emit_message(), which has one more parameter from 17 on. */
 #if PG_VERSION_NUM >= 170000
 #define compat_emits_logical_message(function)                                                               \

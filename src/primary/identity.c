@@ -212,6 +212,23 @@ static bool depends_on_code(Oid index)
 	return false;
 }
 
+/* What compares the parts is only looked up at run time, and may not exist. */
+static bool compares_by_parts(Oid index)
+{
+	HeapTuple tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));
+	bool found = false;
+	Oid family;
+	Oid type;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	for (int i = 1; i <= ((Form_pg_index) GETSTRUCT(tuple))->indnkeyatts; i++)
+		found |= get_opclass_opfamily_and_input_type(get_index_column_opclass(index, i), &family, &type) &&
+				 replicated_compares_by_parts(family, type);
+	ReleaseSysCache(tuple);
+	return found;
+}
+
 static bool inspect_indexes(Oid id)
 {
 	Relation table = table_open(id, NoLock);
@@ -220,7 +237,10 @@ static bool inspect_indexes(Oid id)
 	bool has_code = false;
 
 	for (int i = 0; i < list_length(indexes); i++)
+	{
 		has_computed |= is_computed(list_nth_oid(indexes, i));
+		has_code |= compares_by_parts(list_nth_oid(indexes, i));
+	}
 	for (int i = 0; has_computed && i < list_length(indexes); i++)
 		has_code |= depends_on_code(list_nth_oid(indexes, i));
 	for (int i = 0; has_computed && i < RelationGetNumberOfAttributes(table); i++)

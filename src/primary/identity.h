@@ -32,7 +32,7 @@ extern Identity replay_become_found(TableOwner owner);
 
 extern void replay_restore(Identity identity);
 
-/* Whether an index expression or predicate of the table, which must be locked, may run code that is not built in. */
+/* Whether an index expression, predicate or comparison of the table, which must be locked, may run code that is not built in. */
 extern bool indexes_may_call_users(Oid table);
 
 /* The result is valid until the next call. */

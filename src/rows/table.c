@@ -5,6 +5,7 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/nbtree.h"
 #include "access/table.h"
 #include "access/transam.h"
 #include "catalog/dependency.h"
@@ -25,11 +26,13 @@
 #include "miscadmin.h"
 #include "pgtime.h"
 #include "tcop/tcopprot.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg_compat.h"
 #include "catalog/store_tables.h"
@@ -262,10 +265,32 @@ static void fill_column(ReplicatedColumn *column, Form_pg_attribute attribute)
 		column->contents = builtin_type_contents(column->input_type);
 }
 
+bool replicated_compares_by_parts(Oid family, Oid input_type)
+{
+	Oid function = get_opfamily_proc(family, input_type, input_type, BTORDER_PROC);
+
+	return function == F_BTARRAYCMP || function == F_BTRECORDCMP;
+}
+
+List *replicated_incomparable_columns(Relation index)
+{
+	List *columns = NIL;
+
+	for (int i = 0; i < IndexRelationGetNumberOfKeyAttributes(index); i++)
+		if ((index->rd_opcintype[i] == ANYARRAYOID || index->rd_opcintype[i] == RECORDOID) &&
+			replicated_compares_by_parts(index->rd_opfamily[i], index->rd_opcintype[i]) &&
+			!OidIsValid(lookup_type_cache(getBaseType(TupleDescAttr(RelationGetDescr(index), i)->atttypid),
+										  TYPECACHE_CMP_PROC)
+							->cmp_proc))
+			columns = lappend_int(columns, index->rd_index->indkey.values[i]);
+	return columns;
+}
+
 bool replicated_index_is_plain(Relation index)
 {
 	return index->rd_rel->relam == BTREE_AM_OID && index->rd_index->indisvalid &&
-		   RelationGetIndexExpressions(index) == NIL && RelationGetIndexPredicate(index) == NIL;
+		   replicated_incomparable_columns(index) == NIL && RelationGetIndexExpressions(index) == NIL &&
+		   RelationGetIndexPredicate(index) == NIL;
 }
 
 void replicated_use_key(ReplicatedTable *table, Relation index)

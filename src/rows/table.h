@@ -92,6 +92,10 @@ extern ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock);
 extern bool replicated_key_has_oids(const ReplicatedTable *table, TupleTableSlot *slot);
 /* Whether rows can be looked up in the index: it is a valid B-tree without expressions or a predicate. */
 extern bool replicated_index_is_plain(Relation index);
+/* Whether the operator family sorts arrays or rows by their parts.  PostgreSQL accepts that in an index even if those have no order. */
+extern bool replicated_compares_by_parts(Oid family, Oid input_type);
+/* Returns the table's column numbers for the keys on which a comparison can fail for that reason, with 0 for an expression. */
+extern List *replicated_incomparable_columns(Relation index);
 extern void replicated_use_key(ReplicatedTable *table, Relation index);
 extern void replicated_close(ReplicatedTable *table);
 

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -45,9 +46,10 @@ struct IndexCheck
 {
 	Relation table;
 	List *indexes;
-	List *folded;     /* the expressions and predicates of the indexes that replay opens */
-	Oid forbidden;    /* a function that the table's owner may not execute, or InvalidOid */
-	EState *executor; /* NULL until the first row */
+	List *folded;       /* the expressions and predicates of the indexes that replay opens */
+	Oid forbidden;      /* a function that the table's owner may not execute, or InvalidOid */
+	List *incomparable; /* see replicated_incomparable_columns() */
+	EState *executor;   /* NULL until the first row */
 	MemoryContext memory;
 	int settings; /* pinned as in replay */
 };
@@ -122,7 +124,7 @@ bool index_can_find_old_rows(Relation index)
 {
 	Node *expressions;
 
-	if (!index->rd_index->indisvalid ||
+	if (!index->rd_index->indisvalid || replicated_incomparable_columns(index) != NIL ||
 		(index->rd_rel->relam != BTREE_AM_OID && index->rd_rel->relam != HASH_AM_OID))
 		return false;
 	expressions = (Node *) list_make2(stored_expression(RelationGetRelid(index), Anum_pg_index_indexprs),
@@ -246,6 +248,32 @@ static void check_owner_privileges(IndexCheck *check, List *expressions)
 		refuse_if_forbidden(check->table, owner.function);
 }
 
+/* The index may be in the process of being dropped concurrently. */
+static void note_incomparable(IndexCheck *check, Oid id)
+{
+	Relation index = try_relation_open(id, AccessShareLock);
+
+	if (index == NULL)
+		return;
+	check->incomparable = list_concat(check->incomparable, replicated_incomparable_columns(index));
+	relation_close(index, NoLock);
+}
+
+/* The primary has not compared the value, but another node may have to, because it has other dead rows or cannot make a HOT update. */
+static void refuse_incomparable(const IndexCheck *check, TupleTableSlot *row)
+{
+	ListCell *cell;
+
+	foreach (cell, check->incomparable)
+		if (lfirst_int(cell) == InvalidAttrNumber || !slot_attisnull(row, lfirst_int(cell)))
+			ereport(ERROR, (errcode(ERRCODE_UNDEFINED_FUNCTION),
+							errmsg("an index of table \"%s\" cannot compare its values",
+								   RelationGetRelationName(check->table)),
+							errdetail("A key is an array or row that contains a type without a sort order, "
+									  "such as json or point."),
+							errhint("Drop the index, or move that column to its INCLUDE clause.")));
+}
+
 IndexCheck *index_check_begin(Relation table)
 {
 	IndexCheck check = {.table = table, .memory = CurrentMemoryContext};
@@ -263,12 +291,13 @@ IndexCheck *index_check_begin(Relation table)
 		if (get_index_isvalid(lfirst_oid(cell)) || pending_index_table() == RelationGetRelid(table))
 		{
 			check_owner_privileges(&check, both);
+			note_incomparable(&check, lfirst_oid(cell));
 			check.folded = lappend(check.folded, both);
 		}
 		if (calls_interpreted((Node *) both, NULL) || checks_domain((Node *) both, NULL))
 			check.indexes = lappend(check.indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
 	}
-	if (check.indexes == NIL && !OidIsValid(check.forbidden))
+	if (check.indexes == NIL && check.incomparable == NIL && !OidIsValid(check.forbidden))
 		return NULL;
 	check.settings = replicated_pin_settings();
 	replicated_limit_stack();
@@ -339,6 +368,7 @@ void index_check_row(IndexCheck *check, TupleTableSlot *row)
 	if (check == NULL)
 		return;
 	refuse_if_forbidden(check->table, check->forbidden);
+	refuse_incomparable(check, row);
 	if (!index_check_become(RelationGetRelid(check->table), &identity))
 		return;
 	callback.arg = RelationGetRelationName(check->table);
@@ -395,6 +425,8 @@ static void check_first_row(void *argument)
 		TupleTableSlot *row = table_slot_create(table, NULL);
 		TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
 
+		/* Every node compares the existing rows as this one has, so only new ones are refused. */
+		check->incomparable = NIL;
 		/* A secondary may have dead rows to index, even if the table is empty here. */
 		refuse_if_forbidden(table, check->forbidden);
 		if (table_scan_getnextslot(scan, ForwardScanDirection, row))

@@ -13,6 +13,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "pg_compat.h"
 #include "primary/capture/index_check.h"
 #include "primary/capture/row_key.h"
 #include "primary/term/term.h"
@@ -45,7 +46,7 @@ static int rank_index(Relation table, Relation index)
 	if (!form->indisunique || !form->indimmediate)
 		return form->indisunique ? KEY_NULLABLE : KEY_AMBIGUOUS;
 	for (int i = 0; i < form->indnkeyatts; i++)
-		is_nullable |= !TupleDescAttr(RelationGetDescr(table), form->indkey.values[i] - 1)->attnotnull;
+		is_nullable |= !compat_has_no_nulls(RelationGetDescr(table), form->indkey.values[i] - 1);
 	if (is_nullable)
 		return KEY_NULLABLE;
 	return form->indisprimary ? KEY_PRIMARY : KEY_UNIQUE;

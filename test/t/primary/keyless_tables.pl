@@ -105,9 +105,30 @@ for ([ 'wrapper(a)', 'DELETE FROM indirect' ], [ 'a + secret(a + NULL)', 'DELETE
 	is($cluster->try($cluster->primary, $write)->{state}, '42501', "... as is $write with an index on $expression");
 	$cluster->query($cluster->primary, 'DROP TABLE indirect; GRANT EXECUTE ON FUNCTION secret TO PUBLIC');
 }
+
+# PostgreSQL compares the second column only if the first is equal.
+$cluster->as_app(<<'SQL');
+CREATE TYPE place AS (name text, at point);
+CREATE TABLE tagged AS SELECT i AS id, ARRAY['{}'::json] AS tags FROM generate_series(1, 2) AS i;
+CREATE TABLE placed AS SELECT i AS id, ('a', point(0, 0))::place AS place FROM generate_series(1, 2) AS i;
+CREATE INDEX ON tagged (id, tags);
+ALTER TABLE placed ADD PRIMARY KEY (id, place);
+DELETE FROM tagged WHERE id = 1;
+DELETE FROM placed WHERE id = 1;
+INSERT INTO tagged VALUES (3, NULL);
+SQL
+like($cluster->try_as_app("UPDATE $_ SET id = id")->{err}, qr/cannot compare/, "... as is a value that an index of $_ cannot compare") for qw(tagged placed);
+
+$cluster->as_app(<<'SQL') if $cluster->node(1)->pg_version >= 18;
+CREATE TABLE backfilled (email text UNIQUE, name text);
+INSERT INTO backfilled VALUES (NULL, 'ann'), (NULL, 'bob'), (NULL, 'cy');
+ALTER TABLE backfilled ADD NOT NULL email NOT VALID;
+UPDATE backfilled SET email = 'cy@example.org' WHERE name = 'cy';
+DELETE FROM backfilled WHERE name = 'bob';
+SQL
 $cluster->is_same_everywhere('after the changes');
 
 # A replay error would be healed by a snapshot, so equal contents alone prove little.
-unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node($secondary)->logfile), qr/could not replay/, '... by replay');
+unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node($secondary)->logfile), qr/could not replay|requesting a snapshot/, '... by replay');
 
 done_testing();
