@@ -151,19 +151,6 @@ static bool is_claiming(void)
 	return is_set;
 }
 
-bool term_await_claim(void)
-{
-	if (worker_kind == WORKER_OTHER && is_claiming())
-	{
-		uint64 deadline = request_deadline();
-
-		while (is_claiming() && request_time_left(deadline) > 0)
-			term_wait_for_change();
-		ConditionVariableCancelSleep();
-	}
-	return term_is_ours();
-}
-
 static bool may_become_primary(void)
 {
 	if (RecoveryInProgress())
@@ -230,6 +217,21 @@ uint64 term_begin_write(const char *what)
 	Assert(session_term != 0);
 	transaction_term = session_term;
 	return transaction_term;
+}
+
+bool term_await_claim(void)
+{
+	if (worker_kind == WORKER_OTHER && is_claiming())
+	{
+		uint64 deadline = request_deadline();
+
+		while (is_claiming() && request_time_left(deadline) > 0)
+			term_wait_for_change();
+		ConditionVariableCancelSleep();
+		if (request_time_left(deadline) <= 0 && !term_is_ours())
+			refuse_on_secondary("change replicated objects");
+	}
+	return term_is_ours();
 }
 
 bool term_await(void)

@@ -33,7 +33,7 @@ extern void term_check_session(void);
 extern uint64 term_begin_write(const char *what);
 /* Waits as term_begin_write() does, but registers nothing.  Returns whether this node is the primary. */
 extern bool term_await(void);
-/* Like term_is_ours(), but if this node has claimed the term, it first waits for the outcome. */
+/* Like term_is_ours(), but if this node has claimed the term, it first waits for the outcome.  A timeout raises 25006. */
 extern bool term_await_claim(void);
 /* Returns the term in which the transaction has registered, or 0. */
 extern uint64 term_of_transaction(void);
