@@ -35,17 +35,18 @@
 /* Counts the calls that fmgr_hook sees, from that of an event trigger inward. */
 static int event_trigger_depth = 0;
 
+int count_temporary_objects(void)
+{
+	Oid schema;
+	Oid toast_schema;
+
+	GetTempNamespaceState(&schema, &toast_schema);
+	return OidIsValid(schema) ? list_length(dependents_of(NamespaceRelationId, schema)) : 0;
+}
+
 bool script_watches_function(Oid function)
 {
 	return creating_extension && get_func_rettype(function) == EVENT_TRIGGEROID;
-}
-
-void script_note_call(FmgrHookEventType event, Oid function)
-{
-	if (event_trigger_depth > 0)
-		event_trigger_depth += event == FHET_START ? 1 : -1;
-	else if (event == FHET_START && script_watches_function(function))
-		event_trigger_depth = 1;
 }
 
 static bool is_new(Oid catalog, Oid object)
@@ -79,6 +80,25 @@ static Placement script_placement(void)
 		return was_local(NamespaceRelationId, schema) ? PLACED_LOCAL : PLACED_REPLICATED;
 	/* In a replicated schema, the extension is refused afterwards, with a better message. */
 	return object_placement(NamespaceRelationId, schema) == PLACED_REPLICATED ? PLACED_NOWHERE : PLACED_LOCAL;
+}
+
+/* Event triggers do not fire in replay, so one must neither leave a temporary table to the script nor drop one for it. */
+void script_note_call(FmgrHookEventType event, Oid function)
+{
+	static int n_temporary;
+
+	if (event_trigger_depth > 0)
+	{
+		event_trigger_depth += event == FHET_START ? 1 : -1;
+		if (event_trigger_depth == 0 && event == FHET_END && script_placement() == PLACED_REPLICATED &&
+			count_temporary_objects() != n_temporary)
+			refuse_nested_ddl();
+	}
+	else if (event == FHET_START && script_watches_function(function))
+	{
+		n_temporary = count_temporary_objects();
+		event_trigger_depth = 1;
+	}
 }
 
 /* ---------------------------------------------------------------- objects */
@@ -213,7 +233,7 @@ static void run_confined(const Node *statement, RunStatement run, void *argument
 	SetUserIdAndSecContext(role, security);
 }
 
-/* Replay may skip a trigger, so this is the only DDL that one may run. */
+/* This is the only DDL that an event trigger may run. */
 static bool creates_or_drops_temporary_table(const Node *statement)
 {
 	const DropStmt *drop = (const DropStmt *) statement;
@@ -239,8 +259,8 @@ static void run_replicated_statement(const Node *statement, RunStatement run, vo
 {
 	StatementEffects *effects = effects_observed();
 
-	if ((event_trigger_depth > 0 || effects_in_trigger()) && statement_is_ddl(statement) &&
-		!creates_or_drops_temporary_table(statement))
+	if ((event_trigger_depth > 0 ? !creates_or_drops_temporary_table(statement) : effects_in_trigger()) &&
+		statement_is_ddl(statement))
 		refuse_nested_ddl();
 	/* Other nodes would have renamed it already, when they changed their list. */
 	if (IsA(statement, RenameStmt) && statement_is_about_roles(statement))

@@ -25,4 +25,6 @@ extern char *script_name_table(Oid table);
 extern bool script_watches_function(Oid function);
 extern void script_note_call(FmgrHookEventType event, Oid function);
 
+extern int count_temporary_objects(void);
+
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SCRIPT_CHECKS_H */

@@ -10,7 +10,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
@@ -120,15 +119,6 @@ typedef struct ScriptCall
 	const char *sql;
 	void (*run)(Node *statement, const char *sql);
 } ScriptCall;
-
-static int count_temporary_objects(void)
-{
-	Oid schema;
-	Oid toast_schema;
-
-	GetTempNamespaceState(&schema, &toast_schema);
-	return OidIsValid(schema) ? list_length(dependents_of(NamespaceRelationId, schema)) : 0;
-}
 
 static void attempt(void *argument)
 {

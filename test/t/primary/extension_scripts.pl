@@ -105,6 +105,12 @@ DROP EXTENSION scripted;
 DROP EVENT TRIGGER inspect;
 COMMIT;
 SQL
+is($cluster->try($primary, <<'SQL')->{state}, '0A000', '... which it cannot share with the script');
+BEGIN;
+CREATE FUNCTION tidy() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN DROP TABLE leftover; END';
+CREATE EVENT TRIGGER tidy ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION tidy();
+CREATE EXTENSION scripted VERSION leftover;
+SQL
 $cluster->is_same_everywhere('afterwards');
 
 $cluster->query($primary, <<'SQL');
