@@ -7,6 +7,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "commands/defrem.h"
+#include "common/hashfn.h"
 #include "parser/parser.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
@@ -264,7 +265,13 @@ static void begin_table(const List *fields, const List *description)
  * An extension's tables precede the users' objects, but one that users have changed can need some of those.  So its statements are
  * retried before each later definition, which may need the table in turn.
  */
-static List *deferred = NIL; /* their fields, in TopMemoryContext */
+typedef struct Deferred
+{
+	List *fields;
+	uint32 failure; /* a hash of its last error message */
+} Deferred;
+
+static List *deferred = NIL; /* in TopMemoryContext */
 static bool may_defer = true;
 
 /* The last two are raised for a second primary key, and for a column that already is an identity column. */
@@ -285,12 +292,52 @@ static void report_skipped(const ErrorData *error)
 static void defer(const CopyStep *step)
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+	Deferred *statement = palloc0(sizeof(*statement));
 
-	deferred = lappend(deferred, step_fields(step->payload, step->length, DDL_FIELDS));
+	statement->fields = step_fields(step->payload, step->length, DDL_FIELDS);
+	deferred = lappend(deferred, statement);
 	MemoryContextSwitchTo(context);
 }
 
-/* A new generated column is computed for the script's rows, which the sender's will replace, so its functions need not work yet. */
+/* Returns the table to which the statement adds a generated column, or InvalidOid.  A table that has been loaded has all its columns. */
+static Oid table_with_new_expression(const List *fields)
+{
+	Node *statement = linitial_node(RawStmt, raw_parser(list_nth(fields, DDL_SQL), RAW_PARSE_DEFAULT))->stmt;
+	Oid table = IsA(statement, AlterTableStmt) ? statement_relation(statement) : InvalidOid;
+	ListCell *cell;
+
+	foreach (cell, relation_has_replicated_rows(table) ? ((AlterTableStmt *) statement)->cmds : NIL)
+	{
+		const AlterTableCmd *command = lfirst(cell);
+		const ColumnDef *column = (const ColumnDef *) command->def;
+
+		if (command->subtype == AT_AddColumn && column->constraints != NIL &&
+			get_attnum(table, column->colname) == InvalidAttrNumber)
+			return table;
+	}
+	return InvalidOid;
+}
+
+/* The expression need not work yet, or not for the script's rows, which the sender's will replace. */
+static void run_without_script_rows(void *fields)
+{
+	replay_empty_table(table_with_new_expression(fields));
+	replay_ddl(fields, true);
+}
+
+static bool try_deferred(StepReplay *replay, Deferred *statement)
+{
+	const ErrorData *error = try_ddl(replay, statement->fields);
+
+	if (error != NULL && OidIsValid(table_with_new_expression(statement->fields)))
+		error = replay_try(run_without_script_rows, statement->fields);
+	if (error == NULL || exists_already(error))
+		return true;
+	statement->failure = hash_bytes((const unsigned char *) error->message, (int) strlen(error->message));
+	return false;
+}
+
+/* Many tables can be waiting for the same object, so of the statements that failed alike, one is tried for all. */
 static void retry_deferred(StepReplay *replay)
 {
 	int n_before;
@@ -298,16 +345,19 @@ static void retry_deferred(StepReplay *replay)
 
 	do
 	{
+		List *failures = NIL;
+
 		n_before = list_length(deferred);
 		foreach (cell, deferred)
 		{
-			const List *fields = lfirst(cell);
-			ErrorData *error = try_ddl(replay, fields);
+			Deferred *statement = lfirst(cell);
 
-			if (error == NULL || exists_already(error) ||
-				(strstr(list_nth(fields, DDL_SQL), " GENERATED ") != NULL &&
-				 succeeds_without_calls(replay, fields)))
+			if (list_member_int(failures, (int) statement->failure))
+				continue;
+			if (try_deferred(replay, statement))
 				deferred = foreach_delete_current(deferred, cell);
+			else
+				failures = lappend_int(failures, (int) statement->failure);
 		}
 	} while (list_length(deferred) < n_before);
 }
@@ -329,7 +379,7 @@ void copy_steps_end_definitions(StepReplay *replay)
 
 	retry_deferred(replay);
 	foreach (cell, deferred)
-		if ((error = try_ddl(replay, lfirst(cell))) != NULL)
+		if ((error = try_ddl(replay, ((Deferred *) lfirst(cell))->fields)) != NULL)
 			report_skipped(error);
 	deferred = NIL;
 	may_defer = false;

@@ -62,10 +62,16 @@
 #define MEMBER_CONSTRAINTS                                                                                   \
 	"format('ALTER TABLE %s ADD CONSTRAINT %I %s', id, conname, pg_get_constraintdef(k.oid)) "               \
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
-/* A table or column can join an extension after its script.  One statement adds all columns or none, which keeps their order. */
+/*
+ * A table or column can join an extension after its script.  One statement adds all columns or none, which keeps their order.
+ * Those before the first generated one also have a statement of their own, because pg_dump does not sort its functions ahead of the
+ * table's users.
+ */
 #define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \
-	", a AS (SELECT id, attnum, concat_ws(' ', quote_ident(attname), "                                       \
+	", a AS (SELECT id, attnum, "                                                                            \
+	"every(attgenerated = '') OVER (PARTITION BY id ORDER BY attnum) AS is_early, "                          \
+	"concat_ws(' ', quote_ident(attname), "                                                                  \
 	"format_type(atttypid, atttypmod), 'COLLATE ' || nullif(attcollation, 0)::regcollation, "                \
 	"'GENERATED ALWAYS AS (' || pg_get_expr(adbin, adrelid) || ')', "                                        \
 	"CASE attgenerated WHEN 's' THEN 'STORED' END) AS definition "                                           \
@@ -78,6 +84,9 @@
 	"UNION ALL SELECT 0, format('ALTER TABLE %s OWNER TO %I', id, owner) "                                   \
 	"WHERE ('r', owner) IN (TABLE paxoskv.replicated_objects) "                                              \
 	"UNION ALL SELECT 1, format('ALTER TABLE %s %s', t.id, "                                                 \
+	"string_agg('ADD IF NOT EXISTS ' || definition, ', ' ORDER BY attnum) FILTER (WHERE is_early)) FROM a "  \
+	"WHERE a.id = t.id AND reloftype = 0 HAVING count(DISTINCT is_early) = 2 "                               \
+	"UNION ALL SELECT 2, format('ALTER TABLE %s %s', t.id, "                                                 \
 	"string_agg('ADD IF NOT EXISTS ' || definition, ', ' ORDER BY attnum)) FROM a "                          \
 	"WHERE a.id = t.id AND reloftype = 0 HAVING count(*) > 0) AS s (rank, sql) ORDER BY id, rank"
 #define TABLE_KEYS MEMBER_TABLES " SELECT " MEMBER_CONSTRAINTS " AND contype = 'f' ORDER BY 1"
@@ -86,6 +95,8 @@
 	", a AS (SELECT format('ALTER TABLE ONLY %s ALTER %I ', id, attname) AS head, a.* "                      \
 	"FROM t JOIN pg_attribute AS a ON attrelid = id WHERE attnum > 0 AND NOT attisdropped) "                 \
 	"SELECT sql FROM (SELECT 0, head || 'SET NOT NULL' FROM a WHERE attnotnull "                             \
+	"UNION ALL SELECT -1, format('ALTER TABLE %s ALTER %I SET NOT NULL', id, attname) "                      \
+	"FROM a JOIN t ON id = attrelid WHERE attnotnull AND relhassubclass "                                    \
 	"UNION ALL SELECT 1, head || 'SET DEFAULT ' || pg_get_expr(adbin, adrelid) FROM a "                      \
 	"JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) WHERE attgenerated = '' "                      \
 	"UNION ALL SELECT 1, head || format('ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s START %s "           \

@@ -5,6 +5,7 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
@@ -20,6 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/syscache.h"
 
 #include "command/row.h"
 #include "primary/copies/extension_tables.h"
@@ -30,7 +32,7 @@
 /* ---------------------------------------------------------------- on the sender */
 
 /* A child gets the columns that its parent has on the receiver.  A dump creates a partition with its own. */
-Oid extension_of_columns(Oid table)
+static Oid extension_of_columns(Oid table)
 {
 	Oid extension = getExtensionOfObject(RelationRelationId, table);
 	ListCell *cell;
@@ -70,7 +72,11 @@ List *extension_table_describe(Oid id)
 #define DEPENDENT_COLUMNS                                                                                    \
 	"SELECT attname FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = $1::oid "       \
 	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg' "                                 \
-	"OR attcollation <> typcollation OR attgenerated <> '')"
+	"OR attcollation >= " CppAsString2(                                                                      \
+		FirstNormalObjectId) " OR attgenerated <> '' AND EXISTS ( "                                          \
+							 "SELECT FROM pg_attrdef AS d JOIN pg_depend ON (classid, objid) = "             \
+							 "(d.tableoid, d.oid) "                                                          \
+							 "WHERE (adrelid, adnum) = (attrelid, attnum) AND refobjid <> attrelid))"
 
 bool extension_table_stands_alone(Oid table)
 {
@@ -163,6 +169,29 @@ static void append_default(StringInfo to, ReplicatedTable *table, ReplicatedColu
 	replay_restore(identity);
 }
 
+static void run_callback(void *sql)
+{
+	run(sql);
+}
+
+/* The table is about to be emptied anyway.  If a view prevents the change, the rows may still fit the old type. */
+static void adjust_type(Oid table, const char *name, const char *column, const char *type)
+{
+	Form_pg_attribute own = (Form_pg_attribute) GETSTRUCT(SearchSysCacheCopyAttName(table, column));
+	const ErrorData *error;
+
+	if (own->attinhcount > 0 || strcmp(format_type_with_typemod(own->atttypid, own->atttypmod), type) == 0)
+		return;
+	replay_empty_table(table);
+	error =
+		replay_try(run_callback, psprintf("ALTER TABLE %s ALTER %s TYPE %s USING %s::text::%s", name,
+										  quote_identifier(column), type, quote_identifier(column), type));
+	if (error != NULL)
+		ereport(WARNING,
+				(errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),
+				 errdetail("Column \"%s\" of table %s should have type %s.", column, name, type)));
+}
+
 /* Adds the missing columns, and makes the sender's order that of the table's rows. */
 static void place_columns(Oid table, const char *name, const List *description)
 {
@@ -177,6 +206,8 @@ static void place_columns(Oid table, const char *name, const List *description)
 
 		if (get_attnum(table, column) == InvalidAttrNumber)
 			run(psprintf("ALTER TABLE %s ADD %s %s", name, quote_identifier(column), type));
+		else if (!extension_has_other_version(description))
+			adjust_type(table, name, column, type);
 		numbers = lappend_int(numbers, get_attnum(table, column));
 	}
 	open = replicated_open_keyless(table, AccessExclusiveLock);

@@ -12,9 +12,7 @@
 
 /* ---- on the sender */
 
-/* Returns the extension to which the table belongs, or from whose table it inherits, or InvalidOid. */
-extern Oid extension_of_columns(Oid table);
-/* Returns the further fields of the table's STEP_COPY_NOTE, or NIL if it has no such extension. */
+/* Returns the further fields of the table's STEP_COPY_NOTE, or NIL unless it or an ancestor belongs to an extension. */
 extern List *extension_table_describe(Oid table);
 /* Whether the table belongs to an extension, and its rows can be loaded before the users' objects exist. */
 extern bool extension_table_stands_alone(Oid table);

@@ -30,7 +30,6 @@
 #include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/copies/extension_queries.h"
-#include "primary/copies/extension_tables.h"
 #include "primary/copies/pg_dump.h"
 #include "primary/copies/schema_dump.h"
 #include "primary/database_objects.h"
@@ -306,8 +305,7 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 	const char *argument = psprintf("%u", table);
 	const char *parent;
 
-	/* An extension's table may have another order on the receiver. */
-	if (keeps_column_order(create, table) && !OidIsValid(extension_of_columns(table)))
+	if (keeps_column_order(create, table))
 	{
 		(void) add_sql(script, sql);
 		return;
