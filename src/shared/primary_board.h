@@ -172,6 +172,17 @@ typedef struct MovedSequences
 	} entries[MOVED_SEQUENCES_MAX];
 } MovedSequences;
 
+#define SENT_RANGES 61
+
+/* The values that commits have read from a sequence since all nodes were last given its exact position (M19). */
+typedef struct SentRange
+{
+	Oid sequence;
+	uint64 term;
+	int64 low;
+	int64 high;
+} SentRange;
+
 /* The index that a worker builds beside replay (M26).  Only the replay worker writes this, except for has_ended. */
 typedef struct IndexBuild
 {
@@ -183,7 +194,8 @@ typedef struct IndexBuild
 
 typedef struct PrimaryBoard
 {
-	LWLock *lock; /* protects "view", "lease", "replay_error", "check_round", "writers" and "sequences" */
+	LWLock *
+		lock; /* protects "view", "lease", "replay_error", "check_round", "writers", "sequences" and "sent_ranges" */
 	TermView view;
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
 	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
@@ -242,6 +254,7 @@ typedef struct PrimaryBoard
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	dlist_head writers;                        /* so that commits and replay need not look at all backends */
 	MovedSequences sequences;
+	SentRange sent_ranges[SENT_RANGES]; /* a cache, by the remainder of the OID */
 	IndexBuild index_build;
 
 	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */

@@ -35,6 +35,7 @@
 #include "primary/capture/commit.h"
 #include "primary/capture/commit_locks.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/capture/sent_ranges.h"
 #include "primary/capture/sequences.h"
 #include "primary/term/term.h"
 #include "shared/workers.h"
@@ -55,7 +56,9 @@ static struct
 	bool has_inspected;          /* it has called a function that locks a sequence only to read it */
 	bool may_have_stale_numbers; /* which were drawn while this node was not the primary */
 	uint64 sent_through;         /* the shared set's counter when the commit read it */
-	List *replayed;              /* sequences that replay still has locked, in TopTransactionContext */
+	Oid contended; /* the sequence for whose sake this commit excludes all others, or InvalidOid */
+	int64 contended_value;
+	List *replayed; /* sequences that replay still has locked, in TopTransactionContext */
 } xact;
 
 /* The set had overflowed again after this session's last commit. */
@@ -98,12 +101,14 @@ static FormData_pg_sequence_data read_position(Oid id, uint64 *reading)
 	tuple = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, FirstOffsetNumber));
 	memcpy(&position, (char *) tuple + tuple->t_hoff,
 		   offsetof(FormData_pg_sequence_data, is_called) + sizeof(bool));
+	sent_range_extend(id, position.last_value);
 	UnlockReleaseBuffer(buffer);
 	RelationClose(sequence);
 	return position;
 }
 
-static void send_position(StepSink sink, Oid sequence, PositionMode mode)
+/* Returns the value. */
+static int64 send_position(StepSink sink, Oid sequence, PositionMode mode)
 {
 	bool is_numbered = term_of_transaction() != 0 && read_options(sequence).seqcycle;
 	uint64 reading = 0;
@@ -117,11 +122,12 @@ static void send_position(StepSink sink, Oid sequence, PositionMode mode)
 		fields = list_concat(fields, list_make2(psprintf(UINT64_FORMAT, term_of_transaction()),
 												psprintf(UINT64_FORMAT, reading)));
 	step_send(sink, STEP_SEQUENCE, fields);
+	return position.last_value;
 }
 
 void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back)
 {
-	send_position(sink, sequence, may_move_back ? POSITION_EXACT : POSITION_AT_LEAST);
+	(void) send_position(sink, sequence, may_move_back ? POSITION_EXACT : POSITION_AT_LEAST);
 }
 
 /* ---------------------------------------------------------------- replay */
@@ -645,19 +651,37 @@ static List *sequences_of_others(const List *used)
 	return list_difference_oid(replicated_sequences(), used);
 }
 
+static bool may_have_moved_back(Oid sequence)
+{
+	bool is_ascending = read_options(sequence).seqincrement > 0;
+	FormData_pg_sequence_data position = read_position(sequence, NULL);
+
+	return !position.is_called || !sent_range_ends_by(sequence, position.last_value, is_ascending);
+}
+
 /*
  * Moving a sequence back is only safe if all positions that were read earlier precede ours in the log, and all later ones follow it.
  * A lock on the sequence ensures that.  But waiting for one would block nextval() behind open transactions, and two callers of
  * setval() would deadlock.  So if it is not free, this commit excludes all others instead.
  */
-static bool must_commit_alone(const List *used)
+static Oid lock_or_find_contended(const List *used)
 {
 	ListCell *cell;
 
 	foreach (cell, xact.has_called_setval ? used : NIL)
-		if (!ConditionalLockRelationOid(lfirst_oid(cell), ShareLock))
-			return true;
-	return false;
+		if (may_have_moved_back(lfirst_oid(cell)) && !ConditionalLockRelationOid(lfirst_oid(cell), ShareLock))
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+static void send_used(Oid sequence)
+{
+	bool is_exact = OidIsValid(xact.contended) || locks_held(sequence, ShareRowExclusiveLock) ||
+					(xact.has_called_setval && holds_lock(sequence, ShareLock));
+	int64 value = send_position(spool_write, sequence, is_exact ? POSITION_EXACT : POSITION_AT_LEAST);
+
+	if (sequence == xact.contended)
+		xact.contended_value = value;
 }
 
 void moved_sequences_send(void)
@@ -671,11 +695,11 @@ void moved_sequences_send(void)
 		return;
 	begin_write(used);
 	of_others = sequences_of_others(used);
+	xact.contended = lock_or_find_contended(used);
 	if (used != NIL || of_others != NIL)
-		primary_commit_enter(must_commit_alone(used));
+		primary_commit_enter(OidIsValid(xact.contended));
 	foreach (cell, used)
-		sequence_send_position(spool_write, lfirst_oid(cell),
-							   xact.has_called_setval || locks_held(lfirst_oid(cell), ShareRowExclusiveLock));
+		send_used(lfirst_oid(cell));
 	foreach (cell, of_others)
 		sequence_send_position(spool_write, lfirst_oid(cell), false);
 }
@@ -707,8 +731,8 @@ static void send_idle_sequences(PositionMode mode)
 
 		(void) term_begin_write("send the positions of sequences");
 		if (ConditionalLockRelationOid(id, ShareLock) && is_replicated_sequence(id))
-			send_position(spool_write, id,
-						  mode == POSITION_REPEATED && is_in_set(id) ? POSITION_AT_LEAST : mode);
+			(void) send_position(spool_write, id,
+								 mode == POSITION_REPEATED && is_in_set(id) ? POSITION_AT_LEAST : mode);
 		if ((foreach_current_index(cell) + 1) % SEQUENCES_PER_COMMIT != 0)
 			continue;
 		worker_end_transaction();
@@ -733,6 +757,8 @@ void moved_sequences_confirm(void)
 	MovedSequences *set = &primary_board->sequences;
 	int kept = 0;
 
+	if (OidIsValid(xact.contended))
+		sent_range_reset(xact.contended, xact.contended_value);
 	if (xact.sent_through == 0)
 		return;
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);

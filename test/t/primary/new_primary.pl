@@ -62,12 +62,13 @@ subtest 'a sequence that is set back while it is in use' => sub {
 	$holder->ask('BEGIN; LOCK pg_seclabel');
 	$slow->send('COMMIT');
 	$cluster->wait_for('the commit to wait', sub { $cluster->query($primary, $waiters) });
-	$setter->send("SELECT setval('rewound', 100)");
-	$cluster->comes_to_show($primary, $waiters, 2, 'setval() waits for a commit that has read an earlier position');
+	is($setter->ask("SELECT setval('rewound', 600)")->{value}, 600, 'moving it forward waits for nobody');
+	$setter->send("SELECT setval('rewound', 550)");
+	$cluster->comes_to_show($primary, $waiters, 2, 'moving it back waits for a commit that has read an earlier position');
 	$holder->ask('COMMIT');
 	$cluster->answers_of($slow, $setter);
 	$open->ask("$insert; COMMIT");
-	is(position($secondary, 'rewound'), 101, '... and later ones continue from there');
+	is(position($secondary, 'rewound'), 551, '... and later ones continue from there');
 
 	$cluster->query($primary, "BEGIN; SELECT setval('rewound', 50); ROLLBACK; $insert; SELECT paxos_verify()");
 	is(position($secondary, 'rewound'), 51, 'after a rollback, a comparison moves it back');
