@@ -259,13 +259,16 @@ static void note_incomparable(IndexCheck *check, Oid id)
 	relation_close(index, NoLock);
 }
 
-/* The primary has not compared the value, but another node may have to, because it has other dead rows or cannot make a HOT update. */
+/*
+ * The primary has not compared the value, but another node may have to, because it has other dead rows or cannot make a HOT update.
+ * NULL stands for any row.
+ */
 static void refuse_incomparable(const IndexCheck *check, TupleTableSlot *row)
 {
 	ListCell *cell;
 
 	foreach (cell, check->incomparable)
-		if (lfirst_int(cell) == InvalidAttrNumber || !slot_attisnull(row, lfirst_int(cell)))
+		if (row == NULL || lfirst_int(cell) == InvalidAttrNumber || !slot_attisnull(row, lfirst_int(cell)))
 			ereport(ERROR, (errcode(ERRCODE_UNDEFINED_FUNCTION),
 							errmsg("an index of table \"%s\" cannot compare its values",
 								   RelationGetRelationName(check->table)),
@@ -425,10 +428,9 @@ static void check_first_row(void *argument)
 		TupleTableSlot *row = table_slot_create(table, NULL);
 		TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
 
-		/* Every node compares the existing rows as this one has, so only new ones are refused. */
-		check->incomparable = NIL;
 		/* A secondary may have dead rows to index, even if the table is empty here. */
 		refuse_if_forbidden(table, check->forbidden);
+		refuse_incomparable(check, NULL);
 		if (table_scan_getnextslot(scan, ForwardScanDirection, row))
 			index_check_row(check, row);
 		release_check(check);

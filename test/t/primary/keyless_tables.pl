@@ -108,16 +108,18 @@ for ([ 'wrapper(a)', 'DELETE FROM indirect' ], [ 'a + secret(a + NULL)', 'DELETE
 
 # PostgreSQL compares the second column only if the first is equal.
 $cluster->as_app(<<'SQL');
-CREATE TYPE place AS (name text, at point);
-CREATE TABLE tagged AS SELECT i AS id, ARRAY['{}'::json] AS tags FROM generate_series(1, 2) AS i;
-CREATE TABLE placed AS SELECT i AS id, ('a', point(0, 0))::place AS place FROM generate_series(1, 2) AS i;
+CREATE TYPE place AS (name text);
+CREATE TABLE tagged AS SELECT i AS id, ARRAY[ROW('a')::place] AS tags FROM generate_series(1, 2) AS i;
+CREATE TABLE placed AS SELECT i AS id, ROW('a')::place AS place FROM generate_series(1, 2) AS i;
 CREATE INDEX ON tagged (id, tags);
 ALTER TABLE placed ADD PRIMARY KEY (id, place);
+ALTER TYPE place ADD ATTRIBUTE at point;
 DELETE FROM tagged WHERE id = 1;
 DELETE FROM placed WHERE id = 1;
 INSERT INTO tagged VALUES (3, NULL);
 SQL
-like($cluster->try_as_app("UPDATE $_ SET id = id")->{err}, qr/cannot compare/, "... as is a value that an index of $_ cannot compare") for qw(tagged placed);
+like($cluster->try_as_app($_)->{err}, qr/cannot compare/, "... as is $_, if an index cannot compare the values")
+  for 'UPDATE tagged SET id = id', 'UPDATE placed SET id = id', 'CREATE TABLE documents (id int, parts json[], UNIQUE (id, parts))';
 
 $cluster->as_app(<<'SQL') if $cluster->node(1)->pg_version >= 18;
 CREATE TABLE backfilled (email text UNIQUE, name text);
