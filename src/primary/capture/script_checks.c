@@ -35,13 +35,17 @@
 /* Counts the calls that fmgr_hook sees, from that of an event trigger inward. */
 static int event_trigger_depth = 0;
 
-int count_temporary_objects(void)
+uint64 temporary_objects_checksum(void)
 {
+	uint64 sum = 0;
 	Oid schema;
 	Oid toast_schema;
+	ListCell *cell;
 
 	GetTempNamespaceState(&schema, &toast_schema);
-	return OidIsValid(schema) ? list_length(dependents_of(NamespaceRelationId, schema)) : 0;
+	foreach (cell, OidIsValid(schema) ? dependents_of(NamespaceRelationId, schema) : NIL)
+		sum += ((Dependency *) lfirst(cell))->object.objectId;
+	return sum;
 }
 
 bool script_watches_function(Oid function)
@@ -85,18 +89,18 @@ static Placement script_placement(void)
 /* Event triggers do not fire in replay, so one must neither leave a temporary table to the script nor drop one for it. */
 void script_note_call(FmgrHookEventType event, Oid function)
 {
-	static int n_temporary;
+	static uint64 checksum;
 
 	if (event_trigger_depth > 0)
 	{
 		event_trigger_depth += event == FHET_START ? 1 : -1;
 		if (event_trigger_depth == 0 && event == FHET_END && script_placement() == PLACED_REPLICATED &&
-			count_temporary_objects() != n_temporary)
+			temporary_objects_checksum() != checksum)
 			refuse_nested_ddl();
 	}
 	else if (event == FHET_START && script_watches_function(function))
 	{
-		n_temporary = count_temporary_objects();
+		checksum = temporary_objects_checksum();
 		event_trigger_depth = 1;
 	}
 }

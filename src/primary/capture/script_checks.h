@@ -25,6 +25,7 @@ extern char *script_name_table(Oid table);
 extern bool script_watches_function(Oid function);
 extern void script_note_call(FmgrHookEventType event, Oid function);
 
-extern int count_temporary_objects(void);
+/* Changes when the session creates or drops a temporary object. */
+extern uint64 temporary_objects_checksum(void);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SCRIPT_CHECKS_H */

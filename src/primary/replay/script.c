@@ -123,7 +123,7 @@ typedef struct ScriptCall
 static void attempt(void *argument)
 {
 	const ScriptCall *call = argument;
-	int n_temporary = count_temporary_objects();
+	uint64 checksum = temporary_objects_checksum();
 	int security;
 	Oid role;
 
@@ -134,7 +134,7 @@ static void attempt(void *argument)
 	call->run(copyObjectImpl(call->statement), call->sql);
 	SetUserIdAndSecContext(role, security);
 	/* They could capture names in other roles' statements.  The primary has refused such a script, unless it acts differently here. */
-	if (count_temporary_objects() != n_temporary)
+	if (temporary_objects_checksum() != checksum)
 		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						errmsg("extension script has not dropped its temporary objects")));
 }
