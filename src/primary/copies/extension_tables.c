@@ -12,15 +12,14 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
-#include "miscadmin.h"
 #include "rewrite/rewriteHandler.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/ruleutils.h"
 #include "utils/syscache.h"
 
 #include "command/row.h"
@@ -31,24 +30,9 @@
 
 /* ---------------------------------------------------------------- on the sender */
 
-/* A child gets the columns that its parent has on the receiver.  A dump creates a partition with its own. */
-static Oid extension_of_columns(Oid table)
-{
-	Oid extension = getExtensionOfObject(RelationRelationId, table);
-	ListCell *cell;
-
-	check_stack_depth();
-	if (!get_rel_relispartition(table) && has_superclass(table))
-		foreach (cell, catalog_query("SELECT inhparent FROM pg_inherits WHERE inhrelid = $1::oid",
-									 psprintf("%u", table)))
-			if (!OidIsValid(extension))
-				extension = extension_of_columns(atooid(lfirst(cell)));
-	return extension;
-}
-
 List *extension_table_describe(Oid id)
 {
-	Oid extension = extension_of_columns(id);
+	Oid extension = getExtensionOfObject(RelationRelationId, id);
 	ReplicatedTable *table;
 	List *fields;
 
@@ -178,14 +162,17 @@ static void run_callback(void *sql)
 static void adjust_type(Oid table, const char *name, const char *column, const char *type)
 {
 	Form_pg_attribute own = (Form_pg_attribute) GETSTRUCT(SearchSysCacheCopyAttName(table, column));
+	const char *collation = "";
 	const ErrorData *error;
 
 	if (own->attinhcount > 0 || strcmp(format_type_with_typemod(own->atttypid, own->atttypmod), type) == 0)
 		return;
 	replay_empty_table(table);
-	error =
-		replay_try(run_callback, psprintf("ALTER TABLE %s ALTER %s TYPE %s USING %s::text::%s", name,
-										  quote_identifier(column), type, quote_identifier(column), type));
+	if (own->attcollation != get_typcollation(own->atttypid))
+		collation = psprintf("COLLATE %s", generate_collation_name(own->attcollation));
+	error = replay_try(run_callback,
+					   psprintf("ALTER TABLE %s ALTER %s TYPE %s %s USING %s::text::%s", name,
+								quote_identifier(column), type, collation, quote_identifier(column), type));
 	if (error != NULL)
 		ereport(WARNING,
 				(errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),

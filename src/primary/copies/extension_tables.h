@@ -12,7 +12,7 @@
 
 /* ---- on the sender */
 
-/* Returns the further fields of the table's STEP_COPY_NOTE, or NIL unless it or an ancestor belongs to an extension. */
+/* Returns the further fields of the table's STEP_COPY_NOTE, or NIL unless it belongs to an extension. */
 extern List *extension_table_describe(Oid table);
 /* Whether the table belongs to an extension, and its rows can be loaded before the users' objects exist. */
 extern bool extension_table_stands_alone(Oid table);

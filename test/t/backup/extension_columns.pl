@@ -14,7 +14,7 @@ CREATE DOMAIN label AS text CHECK (VALUE <> '');
 CREATE TABLE typed AS SELECT 1 AS id;
 CREATE TABLE computed AS SELECT 1 AS id;
 CREATE TABLE collated AS SELECT 1 AS id;
-CREATE TABLE retyped AS SELECT 1 AS id, 'seed' AS digits;
+CREATE TABLE retyped AS SELECT 1 AS id, 'seed' AS digits, 'a'::varchar(4) COLLATE "C" AS code;
 CREATE UNLOGGED TABLE volatile (id int);
 SQL
 append_to_file("$share/extension/widened.control", "superuser = false\n");
@@ -26,10 +26,10 @@ CREATE COLLATION bytewise (locale = 'C');
 CREATE TABLE factors AS SELECT 2 AS factor;
 CREATE FUNCTION scaled(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN IF current_user <> 'app' THEN RAISE WARNING 'called as %', 'another role'; END IF; RETURN $1 * (TABLE factors); END $$;
-ALTER TABLE typed ADD mood mood NOT NULL DEFAULT 'calm', ADD tenant tenant, ADD twice int GENERATED ALWAYS AS (2 * id) STORED;
+ALTER TABLE typed ADD twice int GENERATED ALWAYS AS (2 * id) STORED, ADD mood mood NOT NULL DEFAULT 'calm', ADD tenant tenant;
 ALTER TABLE computed ADD note text, ADD scaled int NOT NULL GENERATED ALWAYS AS (scaled(id)) STORED;
 CREATE FUNCTION notes() RETURNS bigint RETURN (SELECT count(note) FROM computed);
-ALTER TABLE retyped ALTER id TYPE bigint;
+ALTER TABLE retyped ALTER id TYPE bigint, ALTER code TYPE text COLLATE "C";
 UPDATE retyped SET id = 5e9, digits = '12';
 ALTER TABLE retyped ADD number int GENERATED ALWAYS AS (digits::int) STORED;
 ALTER TABLE collated ADD name text COLLATE bytewise;
@@ -76,5 +76,7 @@ is(($cluster->answers_of($resync))[0]{state}, '00000', '... but not by the loade
 is($cluster->try(2, $violation)->{state}, '23514', '... and is checked afterwards');
 $cluster->as_app('INSERT INTO heir (id, own) VALUES (4, 5)');
 is($cluster->query(2, 'SELECT id, mood, tenant, twice, own FROM heir ORDER BY 1'), "2|calm|x|4|3\n4|calm|x|8|5", 'a child of its table has the same rows');
+$cluster->is_same_everywhere('after the resync');
+$cluster->comes_to_show(1, 'SELECT count(*) FROM paxos_verify() WHERE agrees', 2, 'paxos_verify() agrees');
 
 done_testing();
