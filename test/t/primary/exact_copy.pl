@@ -290,7 +290,7 @@ SQL
 # Like pgvector, this raises an error from C that names the setting.
 replays('an index that needs more memory', <<'SQL', "SELECT attname FROM pg_attribute WHERE attrelid = 'hungry'::regclass");
 CREATE FUNCTION needs_memory(int) RETURNS int IMMUTABLE RETURN
-	CASE WHEN pg_size_bytes(current_setting('maintenance_work_mem')) > 2e8 THEN $1 ELSE ('maintenance_work_mem' || $1)::int END;
+	CASE WHEN pg_size_bytes(current_setting('maintenance_work_mem')) > 2e8 THEN $1 ELSE concat('maintenance_work_mem', $1)::int END;
 SET maintenance_work_mem = '1GB';
 CREATE INDEX hungry ON accounts (needs_memory(id));
 ALTER FUNCTION needs_memory RENAME TO renamed;

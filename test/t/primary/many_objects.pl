@@ -30,7 +30,7 @@ subtest 'a schema and a role for each tenant' => sub {
 		CREATE FUNCTION inner_$_(a int) RETURNS int IMMUTABLE RETURN a;
 		CREATE FUNCTION outer_$_(a int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN inner_$_(a); END';
 		CREATE TABLE t (a int); CREATE INDEX ON t (a) WHERE a > 0; INSERT INTO t VALUES (1);
-		CREATE INDEX ON t (outer_$_(a)); INSERT INTO t VALUES (2)}) for qw(a b);
+		CREATE INDEX ON t (outer_$_(a)) WHERE a > 1; INSERT INTO t VALUES (2)}) for qw(a b);
 	is(replayed('SELECT count(*) FROM a.t, b.t'), 4, 'a new index gets the search_path that its table did not need before');
 
 	# The primary rehearses replay with the same code, and can count its own scans.
