@@ -78,10 +78,12 @@ static char *explain_old_release(const struct connection *connection, const char
 static char *explain(const struct connection *connection, const PGresult *result)
 {
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+	bool has_position = PQresultErrorField(result, PG_DIAG_STATEMENT_POSITION) != NULL;
 
-	/* With a context, the error is about some other statement, such as DDL in a backup. */
+	/* With a context, the error is about some other statement, such as DDL in a backup.  So is a missing function without a position. */
 	if (state != NULL && PQresultErrorField(result, PG_DIAG_CONTEXT) == NULL &&
-		(strcmp(state, "42883") == 0 || strcmp(state, "42P01") == 0 || strcmp(state, "42703") == 0))
+		((strcmp(state, "42883") == 0 && has_position) || strcmp(state, "42P01") == 0 ||
+		 strcmp(state, "42703") == 0))
 		return explain_old_release(connection, PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY));
 	return trouble_text(result, connection->server);
 }
