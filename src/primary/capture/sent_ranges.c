@@ -11,27 +11,38 @@ static SentRange *slot_of(Oid sequence)
 	return &primary_board->sent_ranges[sequence % SENT_RANGES];
 }
 
-void sent_range_reset(Oid sequence, int64 value)
+/* A value that has yet to be issued counts as the one before it, in either direction. */
+static int64 low_of(FormData_pg_sequence_data position)
+{
+	return position.last_value + (!position.is_called && position.last_value < PG_INT64_MAX);
+}
+
+static int64 high_of(FormData_pg_sequence_data position)
+{
+	return position.last_value - (!position.is_called && position.last_value > PG_INT64_MIN);
+}
+
+void sent_range_reset(Oid sequence, FormData_pg_sequence_data position)
 {
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	*slot_of(sequence) = (SentRange){sequence, term_of_transaction(), value, value};
+	*slot_of(sequence) = (SentRange){sequence, term_of_transaction(), low_of(position), high_of(position)};
 	LWLockRelease(primary_board->lock);
 }
 
 /* The OID needs no lock, because it does not change while a commit is reading positions.  A range that is too wide does no harm. */
-void sent_range_extend(Oid sequence, int64 value)
+void sent_range_extend(Oid sequence, FormData_pg_sequence_data position)
 {
 	SentRange *range = slot_of(sequence);
 
 	if (range->sequence != sequence)
 		return;
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	range->low = Min(range->low, value);
-	range->high = Max(range->high, value);
+	range->low = Min(range->low, low_of(position));
+	range->high = Max(range->high, high_of(position));
 	LWLockRelease(primary_board->lock);
 }
 
-bool sent_range_ends_by(Oid sequence, int64 value, bool is_ascending)
+bool sent_range_ends_by(Oid sequence, FormData_pg_sequence_data position, bool is_ascending)
 {
 	SentRange range;
 
@@ -39,5 +50,5 @@ bool sent_range_ends_by(Oid sequence, int64 value, bool is_ascending)
 	range = *slot_of(sequence);
 	LWLockRelease(primary_board->lock);
 	return range.sequence == sequence && range.term == term_of_transaction() &&
-		   (is_ascending ? range.high <= value : range.low >= value);
+		   (is_ascending ? range.high <= high_of(position) : range.low >= low_of(position));
 }

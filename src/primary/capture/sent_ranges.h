@@ -9,11 +9,13 @@
 
 #include "postgres.h"
 
-/* The value has been chosen as the exact position.  No other commit may have been in progress since it was read. */
-extern void sent_range_reset(Oid sequence, int64 value);
-/* The caller must still have the sequence's buffer locked, so that a later setval() finds the value here. */
-extern void sent_range_extend(Oid sequence, int64 value);
-/* Returns false if a further value may have been sent. */
-extern bool sent_range_ends_by(Oid sequence, int64 value, bool is_ascending);
+#include "commands/sequence.h"
+
+/* The position has been chosen as an exact one.  No other commit may have been in progress since it was read. */
+extern void sent_range_reset(Oid sequence, FormData_pg_sequence_data position);
+/* The caller must still have the sequence's buffer locked, so that a later setval() finds the position here. */
+extern void sent_range_extend(Oid sequence, FormData_pg_sequence_data position);
+/* Returns false if a further position may have been sent. */
+extern bool sent_range_ends_by(Oid sequence, FormData_pg_sequence_data position, bool is_ascending);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SENT_RANGES_H */

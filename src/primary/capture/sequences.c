@@ -57,7 +57,7 @@ static struct
 	bool may_have_stale_numbers; /* which were drawn while this node was not the primary */
 	uint64 sent_through;         /* the shared set's counter when the commit read it */
 	Oid contended; /* the sequence for whose sake this commit excludes all others, or InvalidOid */
-	int64 contended_value;
+	FormData_pg_sequence_data contended_position;
 	List *replayed; /* sequences that replay still has locked, in TopTransactionContext */
 } xact;
 
@@ -101,14 +101,13 @@ static FormData_pg_sequence_data read_position(Oid id, uint64 *reading)
 	tuple = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, FirstOffsetNumber));
 	memcpy(&position, (char *) tuple + tuple->t_hoff,
 		   offsetof(FormData_pg_sequence_data, is_called) + sizeof(bool));
-	sent_range_extend(id, position.last_value);
+	sent_range_extend(id, position);
 	UnlockReleaseBuffer(buffer);
 	RelationClose(sequence);
 	return position;
 }
 
-/* Returns the value. */
-static int64 send_position(StepSink sink, Oid sequence, PositionMode mode)
+static FormData_pg_sequence_data send_position(StepSink sink, Oid sequence, PositionMode mode)
 {
 	bool is_numbered = term_of_transaction() != 0 && read_options(sequence).seqcycle;
 	uint64 reading = 0;
@@ -122,7 +121,7 @@ static int64 send_position(StepSink sink, Oid sequence, PositionMode mode)
 		fields = list_concat(fields, list_make2(psprintf(UINT64_FORMAT, term_of_transaction()),
 												psprintf(UINT64_FORMAT, reading)));
 	step_send(sink, STEP_SEQUENCE, fields);
-	return position.last_value;
+	return position;
 }
 
 void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back)
@@ -651,12 +650,13 @@ static List *sequences_of_others(const List *used)
 	return list_difference_oid(replicated_sequences(), used);
 }
 
+/* On a cycle, replay could mistake a long jump forward for an older position. */
 static bool may_have_moved_back(Oid sequence)
 {
-	bool is_ascending = read_options(sequence).seqincrement > 0;
-	FormData_pg_sequence_data position = read_position(sequence, NULL);
+	FormData_pg_sequence options = read_options(sequence);
 
-	return !position.is_called || !sent_range_ends_by(sequence, position.last_value, is_ascending);
+	return options.seqcycle ||
+		   !sent_range_ends_by(sequence, read_position(sequence, NULL), options.seqincrement > 0);
 }
 
 /*
@@ -678,10 +678,11 @@ static void send_used(Oid sequence)
 {
 	bool is_exact = OidIsValid(xact.contended) || locks_held(sequence, ShareRowExclusiveLock) ||
 					(xact.has_called_setval && holds_lock(sequence, ShareLock));
-	int64 value = send_position(spool_write, sequence, is_exact ? POSITION_EXACT : POSITION_AT_LEAST);
+	FormData_pg_sequence_data position =
+		send_position(spool_write, sequence, is_exact ? POSITION_EXACT : POSITION_AT_LEAST);
 
 	if (sequence == xact.contended)
-		xact.contended_value = value;
+		xact.contended_position = position;
 }
 
 void moved_sequences_send(void)
@@ -758,7 +759,7 @@ void moved_sequences_confirm(void)
 	int kept = 0;
 
 	if (OidIsValid(xact.contended))
-		sent_range_reset(xact.contended, xact.contended_value);
+		sent_range_reset(xact.contended, xact.contended_position);
 	if (xact.sent_through == 0)
 		return;
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);

@@ -47,6 +47,14 @@ subtest 'a cycling sequence' => sub {
 	is(position($secondary, 'cycling'), 8, 'a commit that was overtaken does not move it back');
 	$cluster->query($primary, "INSERT INTO invoices SELECT nextval('cycling') FROM generate_series(1, 9)");
 	is(position($secondary, 'cycling'), 7, 'it does wrap around');
+
+	$slow->ask("BEGIN; SELECT nextval('cycling')");
+	$cluster->query($primary, "SELECT setval('cycling', 1)");
+	$slow->ask('COMMIT');
+	position($secondary, 'cycling');
+	$cluster->query($secondary, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker'");
+	$cluster->query($primary, "SELECT setval('cycling', 9)");
+	is(position($secondary, 'cycling'), 9, 'setval() can skip most of a cycle after replay has restarted');
 };
 
 subtest 'a sequence that is set back while it is in use' => sub {
@@ -62,7 +70,7 @@ subtest 'a sequence that is set back while it is in use' => sub {
 	$holder->ask('BEGIN; LOCK pg_seclabel');
 	$slow->send('COMMIT');
 	$cluster->wait_for('the commit to wait', sub { $cluster->query($primary, $waiters) });
-	is($setter->ask("SELECT setval('rewound', 600)")->{value}, 600, 'moving it forward waits for nobody');
+	is($setter->ask("SELECT setval('rewound', 600, false)")->{value}, 600, 'moving it forward waits for nobody');
 	$setter->send("SELECT setval('rewound', 550)");
 	$cluster->comes_to_show($primary, $waiters, 2, 'moving it back waits for a commit that has read an earlier position');
 	$holder->ask('COMMIT');
