@@ -49,7 +49,8 @@ struct IndexCheck
 	List *folded;       /* the expressions and predicates of the indexes that replay opens */
 	Oid forbidden;      /* a function that the table's owner may not execute, or InvalidOid */
 	List *incomparable; /* see replicated_incomparable_columns() */
-	EState *executor;   /* NULL until the first row */
+	Oid incomparable_index;
+	EState *executor; /* NULL until the first row */
 	MemoryContext memory;
 	int settings; /* pinned as in replay */
 };
@@ -252,10 +253,14 @@ static void check_owner_privileges(IndexCheck *check, List *expressions)
 static void note_incomparable(IndexCheck *check, Oid id)
 {
 	Relation index = try_relation_open(id, AccessShareLock);
+	List *columns;
 
 	if (index == NULL)
 		return;
-	check->incomparable = list_concat(check->incomparable, replicated_incomparable_columns(index));
+	columns = replicated_incomparable_columns(index);
+	if (columns != NIL)
+		check->incomparable_index = id;
+	check->incomparable = list_concat(check->incomparable, columns);
 	relation_close(index, NoLock);
 }
 
@@ -270,8 +275,8 @@ static void refuse_incomparable(const IndexCheck *check, TupleTableSlot *row)
 	foreach (cell, check->incomparable)
 		if (row == NULL || lfirst_int(cell) == InvalidAttrNumber || !slot_attisnull(row, lfirst_int(cell)))
 			ereport(ERROR, (errcode(ERRCODE_UNDEFINED_FUNCTION),
-							errmsg("an index of table \"%s\" cannot compare its values",
-								   RelationGetRelationName(check->table)),
+							errmsg("index \"%s\" cannot compare its values",
+								   get_rel_name(check->incomparable_index)),
 							errdetail("A key is an array or row that contains a type without a sort order, "
 									  "such as json or point."),
 							errhint("Drop the index, or move that column to its INCLUDE clause.")));
