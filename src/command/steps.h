@@ -79,7 +79,7 @@ enum copy_field
 
 /*
  * More fields can follow.  For a CREATE EXTENSION, they are its name, version, owner and schema.  For the STEP_EMPTY of an extension's
- * table, they are the extension's name, and then the name and type of each column.
+ * table, they are the extension's name, and then the name and type of each column.  A type can have a COLLATE clause.
  */
 enum note_field
 {

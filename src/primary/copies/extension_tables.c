@@ -30,6 +30,15 @@
 
 /* ---------------------------------------------------------------- on the sender */
 
+static char *type_and_collation(Form_pg_attribute column)
+{
+	char *type = format_type_with_typemod(column->atttypid, column->atttypmod);
+
+	if (column->attcollation == get_typcollation(column->atttypid))
+		return type;
+	return psprintf("%s COLLATE %s", type, generate_collation_name(column->attcollation));
+}
+
 List *extension_table_describe(Oid id)
 {
 	Oid extension = getExtensionOfObject(RelationRelationId, id);
@@ -46,7 +55,7 @@ List *extension_table_describe(Oid id)
 			TupleDescAttr(RelationGetDescr(table->relation), table->columns[i].number - 1);
 
 		fields = lappend(fields, pstrdup(NameStr(column->attname)));
-		fields = lappend(fields, format_type_with_typemod(column->atttypid, column->atttypmod));
+		fields = lappend(fields, type_and_collation(column));
 	}
 	replicated_close(table);
 	return fields;
@@ -162,17 +171,14 @@ static void run_callback(void *sql)
 static void adjust_type(Oid table, const char *name, const char *column, const char *type)
 {
 	Form_pg_attribute own = (Form_pg_attribute) GETSTRUCT(SearchSysCacheCopyAttName(table, column));
-	const char *collation = "";
 	const ErrorData *error;
 
-	if (own->attinhcount > 0 || strcmp(format_type_with_typemod(own->atttypid, own->atttypmod), type) == 0)
+	if (own->attinhcount > 0 || strcmp(type_and_collation(own), type) == 0)
 		return;
 	replay_empty_table(table);
-	if (own->attcollation != get_typcollation(own->atttypid))
-		collation = psprintf("COLLATE %s", generate_collation_name(own->attcollation));
-	error = replay_try(run_callback,
-					   psprintf("ALTER TABLE %s ALTER %s TYPE %s %s USING %s::text::%s", name,
-								quote_identifier(column), type, collation, quote_identifier(column), type));
+	error =
+		replay_try(run_callback, psprintf("ALTER TABLE %s ALTER %s TYPE %s USING %s::text::%s", name,
+										  quote_identifier(column), type, quote_identifier(column), type));
 	if (error != NULL)
 		ereport(WARNING,
 				(errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),

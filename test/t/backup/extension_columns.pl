@@ -14,7 +14,7 @@ CREATE DOMAIN label AS text CHECK (VALUE <> '');
 CREATE TABLE typed AS SELECT 1 AS id;
 CREATE TABLE computed AS SELECT 1 AS id;
 CREATE TABLE collated AS SELECT 1 AS id;
-CREATE TABLE retyped AS SELECT 1 AS id, 'seed' AS digits, 'a'::varchar(4) COLLATE "C" AS code;
+CREATE TABLE retyped AS SELECT 1 AS id, 'seed' AS digits, 'a'::varchar(4) COLLATE "C" AS code, '1' COLLATE "C" AS rank;
 CREATE UNLOGGED TABLE volatile (id int);
 SQL
 append_to_file("$share/extension/widened.control", "superuser = false\n");
@@ -29,7 +29,7 @@ CREATE FUNCTION scaled(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 ALTER TABLE typed ADD twice int GENERATED ALWAYS AS (2 * id) STORED, ADD mood mood NOT NULL DEFAULT 'calm', ADD tenant tenant;
 ALTER TABLE computed ADD note text, ADD scaled int NOT NULL GENERATED ALWAYS AS (scaled(id)) STORED;
 CREATE FUNCTION notes() RETURNS bigint RETURN (SELECT count(note) FROM computed);
-ALTER TABLE retyped ALTER id TYPE bigint, ALTER code TYPE text COLLATE "C";
+ALTER TABLE retyped ALTER id TYPE bigint, ALTER code TYPE text COLLATE "POSIX", ALTER rank TYPE int USING rank::int;
 UPDATE retyped SET id = 5e9, digits = '12';
 ALTER TABLE retyped ADD number int GENERATED ALWAYS AS (digits::int) STORED;
 ALTER TABLE collated ADD name text COLLATE bytewise;
