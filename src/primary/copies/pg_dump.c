@@ -72,7 +72,7 @@ static char *read_and_close(File file)
 }
 
 /* The server's environment is not passed on, because variables such as PGSERVICE or PGHOSTADDR would redirect the connection. */
-static void start_program(char *const *words, File output, File errors)
+static void start_program(char **words, File output, File errors)
 {
 	const char *libraries = getenv("LD_LIBRARY_PATH");
 	char *environment[] = {libraries != NULL ? psprintf("LD_LIBRARY_PATH=%s", libraries) : NULL, NULL};
@@ -84,6 +84,8 @@ static void start_program(char *const *words, File output, File errors)
 	strlcpy(path, my_exec_path, sizeof(path));
 	get_parent_directory(path);
 	join_path_components(path, path, words[0]);
+	/* Without PATH, the program would begin its messages by complaining that it cannot find itself. */
+	words[0] = pstrdup(path);
 	if ((error = posix_spawn_file_actions_init(&files)) == 0)
 	{
 		error = posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, FilePathName(output), O_WRONLY, 0);
@@ -141,8 +143,9 @@ static void serve_if_connected(void)
 }
 
 /* Returns a temporary file with the program's output. */
-static File run_program(char *const *words)
+static File run_program(char **words)
 {
+	const char *name = words[0];
 	File output = OpenTemporaryFile(false);
 	File errors = OpenTemporaryFile(false);
 	int status = -1;
@@ -160,11 +163,15 @@ static File run_program(char *const *words)
 	child.pid = 0;
 	CHECK_FOR_INTERRUPTS();
 	message = read_and_close(errors);
+	/* Older releases of pg_dump crash if an identity column was added to an extension's table. */
+	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV)
+		ereport(ERROR,
+				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg("program \"%s\" has crashed", name),
+				 errhint("Install the latest minor release of PostgreSQL %s.", PG_MAJORVERSION)));
 	if (status != 0)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg("program \"%s\" failed", words[0]),
-			 errdetail_internal("%s", pg_strip_crlf(message) > 0 ? message : wait_result_to_str(status))));
+		ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg("program \"%s\" failed", name),
+						errdetail_internal("%s", pg_strip_crlf(message) > 0 ? message
+																			: wait_result_to_str(status))));
 	return output;
 }
 
