@@ -111,8 +111,13 @@ SQL
 		[ '', 'CREATE SCHEMA lot CREATE TABLE draw PARTITION OF public.draws FOR VALUES IN (random())', 'the partition bound of relation lot.draw' ])
 	{
 		my ($damage, $statement, $object) = @$_;
-		$cluster->query($secondary, "SELECT paxos_sync(); $local; $damage");
-		$cluster->query($primary, "$statement; UPDATE t SET n = n + 1");
+		# The lock holds back the comparison that follows a repair, which could find the damage first.
+		my $writer = $cluster->patient_client($primary);
+		$writer->ask('BEGIN; LOCK t');
+		$cluster->query($secondary, 'SELECT paxos_sync()');
+		$cluster->comes_to_show($secondary, "SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'checker'", 0, 'no comparison is running');
+		$cluster->query($secondary, "$local; $damage");
+		is($writer->ask("$statement; UPDATE t SET n = n + 1; COMMIT")->{state}, '00000', $statement);
 		is_repaired('TABLE t; TABLE v');
 		ok(secondary_log() =~ /: +\Q$object\E differs from the primary's/, "replay has reported $object");
 	}
