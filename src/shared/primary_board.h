@@ -181,6 +181,8 @@ typedef struct SentRange
 	uint64 term;
 	int64 low;
 	int64 high;
+	bool low_is_called;
+	bool high_is_called;
 } SentRange;
 
 /* The index that a worker builds beside replay (M26).  Only the replay worker writes this, except for has_ended. */

@@ -11,21 +11,22 @@ static SentRange *slot_of(Oid sequence)
 	return &primary_board->sent_ranges[sequence % SENT_RANGES];
 }
 
-/* A value that has yet to be issued counts as the one before it, in either direction. */
-static int64 low_of(FormData_pg_sequence_data position)
+/* Positions have the same order as in replay: by value, and then by whether that has been issued. */
+static bool reaches_end(const SentRange *range, FormData_pg_sequence_data position, bool is_ascending)
 {
-	return position.last_value + (!position.is_called && position.last_value < PG_INT64_MAX);
-}
+	int64 end = is_ascending ? range->high : range->low;
 
-static int64 high_of(FormData_pg_sequence_data position)
-{
-	return position.last_value - (!position.is_called && position.last_value > PG_INT64_MIN);
+	if (position.last_value != end)
+		return (position.last_value > end) == is_ascending;
+	return position.is_called || !(is_ascending ? range->high_is_called : range->low_is_called);
 }
 
 void sent_range_reset(Oid sequence, FormData_pg_sequence_data position)
 {
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	*slot_of(sequence) = (SentRange){sequence, term_of_transaction(), low_of(position), high_of(position)};
+	*slot_of(sequence) =
+		(SentRange){sequence,           term_of_transaction(), position.last_value, position.last_value,
+					position.is_called, position.is_called};
 	LWLockRelease(primary_board->lock);
 }
 
@@ -37,8 +38,16 @@ void sent_range_extend(Oid sequence, FormData_pg_sequence_data position)
 	if (range->sequence != sequence)
 		return;
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	range->low = Min(range->low, low_of(position));
-	range->high = Max(range->high, high_of(position));
+	if (reaches_end(range, position, false))
+	{
+		range->low = position.last_value;
+		range->low_is_called = position.is_called;
+	}
+	if (reaches_end(range, position, true))
+	{
+		range->high = position.last_value;
+		range->high_is_called = position.is_called;
+	}
 	LWLockRelease(primary_board->lock);
 }
 
@@ -50,5 +59,5 @@ bool sent_range_ends_by(Oid sequence, FormData_pg_sequence_data position, bool i
 	range = *slot_of(sequence);
 	LWLockRelease(primary_board->lock);
 	return range.sequence == sequence && range.term == term_of_transaction() &&
-		   (is_ascending ? range.high <= high_of(position) : range.low >= low_of(position));
+		   reaches_end(&range, position, is_ascending);
 }

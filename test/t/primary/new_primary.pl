@@ -77,6 +77,8 @@ subtest 'a sequence that is set back while it is in use' => sub {
 	$cluster->answers_of($slow, $setter);
 	$open->ask("$insert; COMMIT");
 	is(position($secondary, 'rewound'), 551, '... and later ones continue from there');
+	$cluster->query($primary, "SELECT setval('rewound', 701, false); SELECT setval('rewound', 700)");
+	is(position($secondary, 'rewound'), 700, 'it also moves back from a value that has yet to be issued');
 
 	$cluster->query($primary, "BEGIN; SELECT setval('rewound', 50); ROLLBACK; $insert; SELECT paxos_verify()");
 	is(position($secondary, 'rewound'), 51, 'after a rollback, a comparison moves it back');
