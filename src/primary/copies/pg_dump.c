@@ -38,7 +38,8 @@ static struct
 	pid_t pid;
 	pgsocket listener;
 	pgsocket connection;
-} child = {0, PGINVALID_SOCKET, PGINVALID_SOCKET};
+	int output[2]; /* a pipe */
+} child = {0, PGINVALID_SOCKET, PGINVALID_SOCKET, {PGINVALID_SOCKET, PGINVALID_SOCKET}};
 
 static void close_socket(pgsocket *socket)
 {
@@ -56,6 +57,8 @@ static void end_child(int code, Datum argument)
 	child.pid = 0;
 	close_socket(&child.listener);
 	close_socket(&child.connection);
+	close_socket(&child.output[0]);
+	close_socket(&child.output[1]);
 }
 
 static char *read_and_close(File file)
@@ -72,7 +75,7 @@ static char *read_and_close(File file)
 }
 
 /* The server's environment is not passed on, because variables such as PGSERVICE or PGHOSTADDR would redirect the connection. */
-static void start_program(char **words, File output, File errors)
+static void start_program(char **words, File errors)
 {
 	const char *libraries = getenv("LD_LIBRARY_PATH");
 	char *environment[] = {libraries != NULL ? psprintf("LD_LIBRARY_PATH=%s", libraries) : NULL, NULL};
@@ -86,9 +89,11 @@ static void start_program(char **words, File output, File errors)
 	join_path_components(path, path, words[0]);
 	/* Without PATH, the program would begin its messages by complaining that it cannot find itself. */
 	words[0] = pstrdup(path);
+	if (pipe2(child.output, O_CLOEXEC) != 0 || !pg_set_noblock(child.output[0]))
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not create a pipe: %m")));
 	if ((error = posix_spawn_file_actions_init(&files)) == 0)
 	{
-		error = posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, FilePathName(output), O_WRONLY, 0);
+		error = posix_spawn_file_actions_adddup2(&files, child.output[1], STDOUT_FILENO);
 		if (error == 0)
 			error =
 				posix_spawn_file_actions_addopen(&files, STDERR_FILENO, FilePathName(errors), O_WRONLY, 0);
@@ -142,37 +147,57 @@ static void serve_if_connected(void)
 	close_socket(&child.connection);
 }
 
-/* Returns a temporary file with the program's output. */
-static File run_program(char **words)
+/* Appends what is in the pipe.  We keep its other end open, so there is no end of file. */
+static void read_output(StringInfo output)
+{
+	char piece[BLCKSZ];
+	ssize_t length;
+
+	while ((length = read(child.output[0], piece, sizeof(piece))) > 0)
+		appendBinaryStringInfo(output, piece, (int) length);
+	if (errno != EAGAIN)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("could not read from a pipe: %m")));
+}
+
+/* Older releases of pg_dump crash if an identity column was added to an extension's table. */
+pg_noreturn static void report_failure(const char *name, int status, char *message)
+{
+	ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+					errmsg("program \"%s\" failed: %s", name, wait_result_to_str(status)),
+					pg_strip_crlf(message) > 0 ? errdetail_internal("%s", message) : 0,
+					wait_result_is_signal(status, SIGSEGV)
+						? errhint("Install the latest minor release of PostgreSQL %s.", PG_MAJORVERSION)
+						: 0));
+}
+
+/* Returns the program's output.  A file would not do for that, because pg_restore does not notice if its last write fails. */
+static char *run_program(char **words)
 {
 	const char *name = words[0];
-	File output = OpenTemporaryFile(false);
+	StringInfo output = makeStringInfo();
 	File errors = OpenTemporaryFile(false);
 	int status = -1;
 	char *message;
 
-	start_program(words, output, errors);
+	start_program(words, errors);
 	while (waitpid(child.pid, &status, WNOHANG) == 0)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-						 compat_wait_event("PaxoskvSnapshot"));
+		(void) WaitLatchOrSocket(MyLatch,
+								 WL_SOCKET_READABLE | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								 child.output[0], POLL_MS, compat_wait_event("PaxoskvSnapshot"));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
+		read_output(output);
 		serve_if_connected();
 	}
 	child.pid = 0;
+	read_output(output);
+	end_child(0, (Datum) 0);
 	CHECK_FOR_INTERRUPTS();
 	message = read_and_close(errors);
-	/* Older releases of pg_dump crash if an identity column was added to an extension's table. */
-	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV)
-		ereport(ERROR,
-				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg("program \"%s\" has crashed", name),
-				 errhint("Install the latest minor release of PostgreSQL %s.", PG_MAJORVERSION)));
 	if (status != 0)
-		ereport(ERROR, (errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION), errmsg("program \"%s\" failed", name),
-						errdetail_internal("%s", pg_strip_crlf(message) > 0 ? message
-																			: wait_result_to_str(status))));
-	return output;
+		report_failure(name, status, message);
+	return output->data;
 }
 
 /* ---------------------------------------------------------------- selecting the replicated objects */
@@ -229,7 +254,7 @@ static bool is_selected(const Entry *entry, const Bitmapset *excluded)
 static File select_entries(File archive)
 {
 	char *words[] = {"pg_restore", "--list", "--verbose", FilePathName(archive), NULL};
-	char *contents = read_and_close(run_program(words));
+	char *contents = run_program(words);
 	Bitmapset *excluded = NULL;
 	List *entries = parse_contents(contents, &excluded);
 	File file = OpenTemporaryFile(false);
@@ -270,23 +295,23 @@ static char *script_of(File archive, File list, char *section)
 	char *words[] = {"pg_restore", "--file=-",   "--verbose",        "--no-tablespaces",
 					 section,      "--use-list", FilePathName(list), FilePathName(archive),
 					 NULL};
-	char *script = read_and_close(run_program(words));
+	char *script = run_program(words);
 
-	/* pg_restore does not notice if its last write fails. */
-	if (strstr(script + strlen(script) - Min(strlen(script), 256), "-- PostgreSQL database dump complete") ==
-		NULL)
-		ereport(ERROR, (errcode(ERRCODE_IO_ERROR), errmsg("the output of pg_restore is incomplete"),
-						errhint("Check free disk space.")));
 	remove_psql_commands(script);
 	return script;
 }
 
+/* pg_dump does check its writes.  It makes them while it is still connected, when we would not be reading the pipe. */
 static void make_scripts(DumpScripts *scripts)
 {
+	File archive = OpenTemporaryFile(false);
 	char *words[] = {"pg_dump",
 					 "--schema-only",
 					 "--format=custom",
 					 "--compress=0",
+					 "--no-sync",
+					 "--file",
+					 FilePathName(archive),
 					 "--no-publications",
 					 "--no-subscriptions",
 					 "--no-password",
@@ -296,9 +321,10 @@ static void make_scripts(DumpScripts *scripts)
 					 "--host",
 					 open_listener(),
 					 NULL};
-	File archive = run_program(words);
-	File list = select_entries(archive);
+	File list;
 
+	(void) run_program(words);
+	list = select_entries(archive);
 	scripts->before_rows = script_of(archive, list, "--section=pre-data");
 	scripts->after_rows = script_of(archive, list, "--section=post-data");
 	FileClose(list);
