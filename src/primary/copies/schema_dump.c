@@ -11,6 +11,7 @@
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
+#include "commands/defrem.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "parser/parse_type.h"
@@ -326,6 +327,57 @@ static void add_child_table(Script *script, const CreateStmt *create, const char
 	(void) add_sql(script, psprintf("ALTER TABLE %s NO INHERIT %s",
 									quote_qualified_identifier(name->schemaname, name->relname), parent));
 	(void) add_sql(script, psprintf("DROP TABLE %s", parent));
+}
+
+/* ---------------------------------------------------------------- tables */
+
+/*
+ * From PostgreSQL 18 on, a NOT NULL constraint has a name, which pg_dump omits if it is the default.  The receiver would choose another
+ * one if a table that was created with LIKE has it too.  "start" is the statement's offset in the parsed text.
+ */
+static const char *name_not_null_constraints(const CreateStmt *create, const char *sql, int start)
+{
+	Oid table = RangeVarGetRelid(create->relation, NoLock, false);
+	StringInfo result = makeStringInfo();
+	int copied = 0;
+	ListCell *element;
+	ListCell *cell;
+
+	foreach (element, create->tableElts)
+	{
+		ColumnDef *column = lfirst(element);
+
+		foreach (cell, IsA(column, ColumnDef) ? column->constraints : list_make1(column))
+		{
+			const Constraint *constraint = lfirst_node(Constraint, cell);
+			const char *name;
+
+			if (constraint->contype != CONSTR_NOTNULL || constraint->conname != NULL)
+				continue;
+			name = makeObjectName(
+				create->relation->relname,
+				IsA(column, ColumnDef) ? column->colname : strVal(linitial(constraint->keys)), "not_null");
+			if (!OidIsValid(get_relation_constraint_oid(table, name, true)))
+				continue;
+			appendBinaryStringInfo(result, sql + copied, constraint->location - start - copied);
+			appendStringInfo(result, "CONSTRAINT %s ", quote_identifier(name));
+			copied = constraint->location - start;
+		}
+	}
+	appendStringInfoString(result, sql + copied);
+	return result->data;
+}
+
+static void add_table(Script *script, const CreateStmt *create, const char *dumped, int start)
+{
+	const char *sql = PG_MAJORVERSION_NUM >= 18 ? name_not_null_constraints(create, dumped, start) : dumped;
+	int added = (int) (strlen(sql) - strlen(dumped));
+
+	if (create->inhRelations != NIL)
+		add_child_table(script, create, sql,
+						linitial_node(RangeVar, create->inhRelations)->location - start + added);
+	else
+		(void) add_sql(script, sql);
 }
 
 /* ---------------------------------------------------------------- extensions */
@@ -745,7 +797,6 @@ static void add_piece(void *argument)
 		const RawStmt *raw = lfirst(cell);
 		int start = (int) (skip_comments(script->piece + raw->stmt_location) - script->piece);
 		const char *sql = pnstrdup(script->piece + start, raw->stmt_location + raw->stmt_len - start);
-		const CreateStmt *create = (const CreateStmt *) raw->stmt;
 
 		/* The only query sets the search_path, and schemas are created by steps of their own. */
 		if (IsA(raw->stmt, SelectStmt) || IsA(raw->stmt, CreateSchemaStmt) || is_local(script, raw->stmt))
@@ -754,9 +805,8 @@ static void add_piece(void *argument)
 			follow_setting(script, (const VariableSetStmt *) raw->stmt);
 		else if (IsA(raw->stmt, CreateExtensionStmt))
 			add_extension(script, (const CreateExtensionStmt *) raw->stmt, sql);
-		else if (IsA(raw->stmt, CreateStmt) && create->inhRelations != NIL)
-			add_child_table(script, create, sql,
-							linitial_node(RangeVar, create->inhRelations)->location - start);
+		else if (IsA(raw->stmt, CreateStmt))
+			add_table(script, (const CreateStmt *) raw->stmt, sql, start);
 		else
 			add_other(script, raw->stmt, sql);
 	}
