@@ -115,8 +115,6 @@ static void route_to_primary(void)
 {
 	uint64 deadline = request_deadline();
 	long retry_ms = POLL_MS;
-	const char *failure = NULL;
-	uint64 failed_term = 0;
 
 	primary_follow_term(true);
 	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
@@ -133,11 +131,6 @@ static void route_to_primary(void)
 										  : 0);
 			if (reason == NULL)
 				return;
-			/* An attempt that the deadline has cut short says less than the one before it. */
-			if (failed_term == view.term && request_time_left(deadline) == 0)
-				reason = failure;
-			failure = reason;
-			failed_term = view.term;
 			pause_ms = retry_ms;
 			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
 		}

@@ -132,13 +132,7 @@ sub login_to_mock
 	my (@messages) = @_;
 	my $pid = spawn_listener(sub { print { $_[0] } 'N', @messages; 1 while sysread $_[0], my $bytes, 65536; });
 	set_address($listener->sockport);
-	my $answer;
-	# The login is retried until its timeout, which should be short, but a busy machine may need longer to start the server's process.
-	for my $timeout (qw(100ms 1s 10s))
-	{
-		$answer = $cluster->login(2, "user=app options='-c paxoskv.commit_timeout=$timeout'");
-		last if $answer !~ /did not answer/;
-	}
+	my $answer = $cluster->login(2, "user=app options='-c paxoskv.commit_timeout=100ms'");
 	stop_listener($pid);
 	return $answer;
 }
