@@ -297,11 +297,14 @@ static char *script_of(File archive, File list, char *section)
 					 NULL};
 	char *script = run_program(words);
 
+	if (strstr(script + strlen(script) - Min(strlen(script), 256), "-- PostgreSQL database dump complete") ==
+		NULL)
+		ereport(ERROR, (errcode(ERRCODE_IO_ERROR), errmsg("the output of pg_restore is incomplete")));
 	remove_psql_commands(script);
 	return script;
 }
 
-/* pg_dump does check its writes.  It makes them while it is still connected, when we would not be reading the pipe. */
+/* pg_dump writes while it is still connected, when we would not be reading a pipe.  pg_restore rejects a truncated archive. */
 static void make_scripts(DumpScripts *scripts)
 {
 	File archive = OpenTemporaryFile(false);
