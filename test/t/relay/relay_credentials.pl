@@ -97,6 +97,8 @@ sub spawn_listener
 	my ($handler) = @_;
 	return spawn(sub {
 			local $SIG{PIPE} = 'IGNORE';
+			# A handler inherited from the test would interrupt accept().
+			local $SIG{CHLD} = 'DEFAULT';
 			while (my $secondary = $listener->accept) { spawn(sub { $handler->($secondary) }); }
 		});
 }
