@@ -224,10 +224,10 @@ static uint32 likely_source(ConsensusWorker *consensus)
 																  : wanted_slot(consensus));
 }
 
-/* Returns 0 if there is none. */
+/* Returns 0 if there is none.  A node counts even if its last heartbeat was behind this one, because dial() waits for the next. */
 static uint32 untried_source(ConsensusWorker *consensus)
 {
-	uint32 source = likely_source(consensus);
+	uint32 source = choose_source(consensus, consensus->status.first_slot - 1);
 
 	return source != 0 && !has_failed_lately(consensus, source) ? source : 0;
 }

@@ -65,6 +65,24 @@ subtest 'a difference that a comparison finds' => sub {
 	is($cluster->query($secondary, 'SELECT count(*) FROM t'), 2, 'it repairs itself');
 };
 
+# Under writes, the last heartbeat of a healthy node usually reports less than the receiver has applied.
+subtest 'a resync while the other secondary cannot send' => sub {
+	my $keeper = $cluster->query($secondary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+	my $writer = $cluster->patient_client($primary);
+	my $pid = $writer->ask('SELECT pg_backend_pid()')->{value};
+	lose_row($secondary);
+	prevent_copy($secondary);
+	$cluster->as_app('UPDATE t SET n = 0');
+	$cluster->comes_to_show($secondary, $marks, 1, 'its replay stops');
+	kill 'STOP', $keeper;
+	$writer->send(q{DO $$ BEGIN LOOP PERFORM paxos_put('k', 'v'), pg_sleep(0.01); COMMIT; END LOOP; END $$});
+	is(join('', map { $cluster->try($other, 'SELECT paxos_resync()')->{err} } 1 .. 8), '', 'each resync turns to the primary');
+	$cluster->query($primary, "SELECT pg_terminate_backend($pid)");
+	kill 'CONT', $keeper;
+	allow_copy($secondary);
+	wait_until_healed($secondary, $other);
+};
+
 subtest 'a row that both secondaries lack' => sub {
 	$cluster->comes_to_show($primary, $turn, '', 'no node has the turn');
 	my %before = map { $_ => requests($_) } $secondary, $other;
