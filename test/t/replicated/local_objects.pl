@@ -227,10 +227,8 @@ subtest 'a subscription' => sub {
 subtest 'a pipeline' => sub {
 	my $script = PostgreSQL::Test::Utils::tempdir() . '/pipeline';
 	append_to_file($script, join "\n", '\startpipeline', 'SELECT 1;', (map { "INSERT INTO replicated.items VALUES ($_);" } 35, 36, 1), "\\endpipeline\n");
-	my $offset = -s $cluster->node(1)->logfile;
-	run_command([ qw(pgbench -n -t 1 -M extended -f), $script, $cluster->node(1)->connstr('postgres') ]);
-	# Some releases of pgbench lose the text of an error in a pipeline.
-	like(slurp_file($cluster->node(1)->logfile, $offset), qr/ERROR: +duplicate key/, 'its last statement fails by itself');
+	my (undef, $error) = run_command([ qw(pgbench -n -t 1 -M extended -f), $script, $cluster->node(1)->connstr('postgres') ]);
+	like($error, qr/ERROR: +duplicate key/, 'its last statement fails by itself');
 	everywhere('SELECT count(*) FROM replicated.items WHERE id IN (35, 36)', 2, 'those before it stay');
 };
 
