@@ -212,7 +212,7 @@ static bool depends_on_code(Oid index)
 	return false;
 }
 
-/* What compares the parts is only looked up at run time, and may not exist. */
+/* Whether a key is an array or row.  The comparison functions of its parts are looked up at run time, and may not exist. */
 static bool compares_by_parts(Oid index)
 {
 	HeapTuple tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index));

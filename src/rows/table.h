@@ -90,7 +90,7 @@ extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
 extern ReplicatedTable *replicated_open_keyless(Oid relation, LOCKMODE lock);
 /* Whether the key names a dropped object, so that other nodes could not find the row by it. */
 extern bool replicated_key_has_oids(const ReplicatedTable *table, TupleTableSlot *slot);
-/* Whether rows can be looked up in the index: it is a valid B-tree without expressions or a predicate. */
+/* Whether rows can be looked up in the index: it is a valid B-tree without expressions, a predicate or an incomparable key. */
 extern bool replicated_index_is_plain(Relation index);
 /* Whether the operator family sorts arrays or rows by their parts.  PostgreSQL accepts that in an index even if those have no order. */
 extern bool replicated_compares_by_parts(Oid family, Oid input_type);

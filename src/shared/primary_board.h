@@ -196,8 +196,8 @@ typedef struct IndexBuild
 
 typedef struct PrimaryBoard
 {
-	LWLock *
-		lock; /* protects "view", "lease", "replay_error", "check_round", "writers", "sequences" and "sent_ranges" */
+	/* Protects "view", "lease", "replay_error", "check_round", "writers", "sequences" and "sent_ranges". */
+	LWLock *lock;
 	TermView view;
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
 	pg_atomic_uint32 is_loaded; /* "view" has been read from the tables since the server started */
@@ -259,7 +259,7 @@ typedef struct PrimaryBoard
 	SentRange sent_ranges[SENT_RANGES]; /* a cache, by the remainder of the OID */
 	IndexBuild index_build;
 
-	/* Broadcast when the view, active_term, is_draining or replayed_slot changes. */
+	/* Broadcast when the view, active_term, is_claiming, is_draining or replayed_slot changes. */
 	ConditionVariable changed_cv;
 	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
 } PrimaryBoard;

@@ -318,7 +318,7 @@ static Oid table_with_new_expression(const List *fields)
 	return InvalidOid;
 }
 
-/* The expression need not work yet, or not for the script's rows, which the sender's will replace. */
+/* The generation expression may fail for the rows that the extension's script has inserted.  Those will be replaced anyway. */
 static void run_without_script_rows(void *fields)
 {
 	replay_empty_table(table_with_new_expression(fields));
@@ -362,7 +362,7 @@ static void retry_deferred(StepReplay *replay)
 	} while (list_length(deferred) < n_before);
 }
 
-/* Only at these steps has the previous object got its owner.  Before that, a user's function would run as a superuser (M16). */
+/* A dump sets an object's owner after creating it, so retries wait for the next object.  Otherwise a user's function would run as a superuser (M16). */
 static bool begins_object(const CopyStep *step)
 {
 	const char *sql = step->kind == STEP_DDL

@@ -64,8 +64,8 @@
 	"FROM t JOIN pg_constraint AS k ON conrelid = id WHERE conislocal AND conparentid = 0"
 /*
  * A table or column can join an extension after its script.  One statement adds all columns or none, which keeps their order.
- * Those before the first generated one also have a statement of their own, because pg_dump does not sort its functions ahead of the
- * table's users.
+ * The columns before the first generated one are added separately, because a dump may use them before it creates the function that the
+ * generated column calls.
  */
 #define TABLE_DEFINITIONS                                                                                    \
 	MEMBER_TABLES                                                                                            \

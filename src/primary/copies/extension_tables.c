@@ -61,15 +61,15 @@ List *extension_table_describe(Oid id)
 	return fields;
 }
 
+#define FIRST_USER_OID CppAsString2(FirstNormalObjectId)
+
 /* A value of type regclass, or of any type that is not built in, might name a user's object.  A collation or expression might need one. */
 #define DEPENDENT_COLUMNS                                                                                    \
 	"SELECT attname FROM pg_attribute JOIN pg_type AS t ON t.oid = atttypid WHERE attrelid = $1::oid "       \
 	"AND (typnamespace <> 'pg_catalog'::regnamespace OR typname ~ '^_?reg' "                                 \
-	"OR attcollation >= " CppAsString2(                                                                      \
-		FirstNormalObjectId) " OR attgenerated <> '' AND EXISTS ( "                                          \
-							 "SELECT FROM pg_attrdef AS d JOIN pg_depend ON (classid, objid) = "             \
-							 "(d.tableoid, d.oid) "                                                          \
-							 "WHERE (adrelid, adnum) = (attrelid, attnum) AND refobjid <> attrelid))"
+	"OR attcollation >= " FIRST_USER_OID " OR attgenerated <> '' AND EXISTS ( "                              \
+	"SELECT FROM pg_attrdef AS d JOIN pg_depend ON (classid, objid) = (d.tableoid, d.oid) "                  \
+	"WHERE (adrelid, adnum) = (attrelid, attnum) AND refobjid <> attrelid))"
 
 bool extension_table_stands_alone(Oid table)
 {
