@@ -129,7 +129,7 @@ export function transferLeader(id) {
 export function transferPrimary(id) {
 	confirmAndRun({
 		title: "Transfer the primary",
-		explanation: `Node ${id} becomes the primary and the leader. The sessions that write through the old primary are ended.`,
+		explanation: `Node ${id} becomes the primary and the leader. Sessions move there, except for those in paxoskv.pinned_sessions.`,
 		sql: (schema) => `SELECT ${schema}.paxos_transfer_primary(${id}) AS term;`,
 		outcome: () => success(`Node ${id} is the primary.`),
 		outlastsCancel: true,
