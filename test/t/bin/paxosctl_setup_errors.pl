@@ -55,6 +55,11 @@ for (
 	PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 }
 
+unlike($cluster->ctl(@init, '--dry-run'), qr/standby/, 'a server without a standby gets no warning');
+$cluster->query(1, "SELECT pg_create_physical_replication_slot('standby')");
+like($cluster->ctl(@init, '--dry-run'), qr/^0 .*standbys would stop.*max_worker_processes to 22/s, '... but one with a standby does');
+$cluster->query(1, "SELECT pg_drop_replication_slot('standby')");
+
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', $picky), qr/^3 .*running again, without/s, 'a server that does not start');
 is(slurp_file("$data/postgresql.conf"), $settings, '... gets its old configuration back');

@@ -71,6 +71,20 @@ static const char *choose_listen_addresses(struct setup *setup, const char *host
 	return host_is_loopback(host) ? with_item(configured, host) : "*";
 }
 
+/* A hot standby pauses its recovery when it learns that its primary has more worker slots than it has itself. */
+static void warn_about_standbys(struct setup *setup, int slots)
+{
+	static const char has_standby[] =
+		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
+		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
+
+	if (slots > atoi(sql_setting(&setup->local, "max_worker_processes")) &&
+		sql_is_true(&setup->local, has_standby))
+		complain("WARNING:  this server's physical standbys would stop replaying after its restart\n"
+				 "HINT:  First raise max_worker_processes to %d on each standby, and restart it.",
+				 slots);
+}
+
 static void plan_server_settings(struct setup *setup, const struct node_spec *node)
 {
 	const char *libraries = local_configured(setup, "shared_preload_libraries");
@@ -80,6 +94,7 @@ static void plan_server_settings(struct setup *setup, const struct node_spec *no
 		slots += WORKER_SLOTS;
 	if (slots < DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 		slots = DEFAULT_WORKER_SLOTS + WORKER_SLOTS;
+	warn_about_standbys(setup, slots);
 	plan_restart_setting(setup, "max_worker_processes", keep_format("%d", slots));
 	plan_restart_setting(setup, "shared_preload_libraries", with_item(libraries, "paxoskv"));
 	plan_restart_setting(setup, "listen_addresses", choose_listen_addresses(setup, node->address.host));
