@@ -171,16 +171,19 @@ static void on_executor_start(QueryDesc *query, int flags)
  */
 static void correct_cancel(uint64 applied_before, MemoryContext context)
 {
+	ErrorData *error;
+
 	if (statement_nesting != 0 || geterrcode() != ERRCODE_QUERY_CANCELED)
 		return;
 	if (client_commands_applied() != applied_before)
 		client_raise_cancelled_late(context);
-	else if (preempt_was_requested())
-	{
-		MemoryContextSwitchTo(context);
-		FlushErrorState();
-		preempt_raise();
-	}
+	if (!preempt_was_requested())
+		return;
+	MemoryContextSwitchTo(context);
+	error = CopyErrorData();
+	FlushErrorState();
+	preempt_correct_error(error);
+	ReThrowError(error);
 }
 
 static void on_executor_run(QueryDesc *query, ScanDirection direction,
@@ -483,6 +486,8 @@ static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransac
 static void on_emit_log(ErrorData *error)
 {
 	late_errors_correct(error);
+	/* A cancel can also arrive where correct_cancel() does not see it, as in the parser or planner. */
+	preempt_correct_error(error);
 	relay_correct_error(error);
 	vitals_note_error(error);
 	if (next_emit_log != NULL)

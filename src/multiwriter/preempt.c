@@ -374,16 +374,16 @@ bool preempt_is_resolved(void)
 
 bool preempt_was_requested(void)
 {
-	bool was = yield_requested;
-
-	yield_requested = false;
-	return was;
+	return yield_requested;
 }
 
-void preempt_raise(void)
+void preempt_correct_error(ErrorData *error)
 {
-	ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					errmsg("canceling statement due to conflict with a replicated change"),
-					errdetail("The transaction held a lock that was needed to apply a committed change."),
-					errhint("Retry the transaction.")));
+	if (!yield_requested || error->elevel != ERROR || error->sqlerrcode != ERRCODE_QUERY_CANCELED)
+		return;
+	yield_requested = false;
+	error->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
+	error->message = pstrdup("canceling statement due to conflict with a replicated change");
+	error->detail = pstrdup("The transaction held a lock that was needed to apply a committed change.");
+	error->hint = pstrdup("Retry the transaction.");
 }

@@ -47,10 +47,10 @@ extern void preempt_keep_tables(int n);
  */
 extern bool preempt_is_resolved(void);
 
-/* Returns true, once, if a cancel (57014) came from preemption. */
+/* Returns whether a cancel (57014) came from preemption. */
 extern bool preempt_was_requested(void);
-/* Raises 40001 in place of that cancel. */
-pg_noreturn extern void preempt_raise(void);
+/* Turns such a cancel into 40001, and leaves other errors alone. */
+extern void preempt_correct_error(ErrorData *error);
 
 /* Called by hooks.c. */
 extern void preempt_xact_event(XactEvent event);

@@ -268,6 +268,17 @@ $cluster->wait_until_equal;
 	everywhere('SELECT person FROM replicated.seats WHERE seat IN (3, 4) ORDER BY seat', "new+\nnobody+", 'what it did');
 }
 {
+	my ($parser, $locker) = map { $cluster->patient_client(2) } 1 .. 2;
+	all_ok($locker, 'CREATE TABLE locked ()', 'BEGIN', 'LOCK locked');
+	all_ok($parser, 'BEGIN', q{UPDATE replicated.seats SET person = 'parser' WHERE seat = 5});
+	$parser->send('TABLE locked');
+	$cluster->wait_for('the parser to wait', sub { $cluster->query(2, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'relation'}) > 0 });
+	$cluster->query(1, q{UPDATE replicated.seats SET person = 'new' WHERE seat = 5});
+	is($parser->await($cluster->patience)->{state}, '40001', 'a statement that has not reached the executor ends as 40001 too');
+	all_ok($parser, 'ROLLBACK');
+	all_ok($locker, 'DROP TABLE locked', 'COMMIT');
+}
+{
 	my $idle = $cluster->patient_client(2);
 	all_ok($idle, 'BEGIN', q{UPDATE replicated.seats SET person = 'idle' WHERE seat = 1});
 	define('ALTER TABLE seats ADD COLUMN row int');
