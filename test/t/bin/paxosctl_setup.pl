@@ -12,6 +12,8 @@ my $role = q{o'b@r "x"};
 my $cluster = PaxosKV::Setup->new;
 my @patient = ("paxoskv.commit_timeout = '60s'", "paxoskv.primary_timeout = '20s'");
 $cluster->plain_server($_, @patient, 'max_worker_processes = 10', 'log_statement = all') for 1 .. 3;
+$cluster->node($_)->append_conf('pg_hba.conf', "host all all 192.0.2.0/24 ident\nhost\tall all 0.0.0.0/0  reject # the rest") for 1 .. 3;
+$cluster->node(1)->append_conf('postgresql.conf', 'default_transaction_isolation = serializable');
 
 sub in_database { my ($id, $sql) = @_; return $cluster->node($id)->safe_psql($database, "SET ROLE NONE; $sql"); }
 sub replicate { my (@options) = @_; return $cluster->ctl(1, '-d', $database, 'replicate', '--role', @options); }
@@ -40,6 +42,7 @@ subtest 'init' => sub {
 	my $settings = slurp_file($cluster->node(1)->data_dir . '/postgresql.conf');
 	like($cluster->set_up(1, 'init', '--yes'), qr/^2 .*Choose one with --dbname/s, 'the database is not guessed');
 	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/^0 .*paxoskv\.tls = 'require'.*restart PostgreSQL/s, '--dry-run shows the changes');
+	like($cluster->set_up(1, 'init', '-d', $database, '--dry-run'), qr/--exclude-schema=paxoskv/, "... and warns about owners' dumps");
 	like($cluster->set_up(1, 'init', '-d', $database), qr/^2 .*restart PostgreSQL\?.*use --yes/s, 'no answer means no');
 	ok($cluster->footprint(1) eq $before && !-e $cluster->join_file, '... and none of these changes anything');
 
@@ -55,7 +58,10 @@ subtest 'init' => sub {
 
 subtest 'join' => sub {
 	my @runs = map { $cluster->begin_set_up($_, undef, 'join', '--yes') } 2, 3;
-	like($cluster->finish_ctl($_), qr/^0 .*WARNING:  shared_preload_libraries.*This server is node [23]/s, 'two servers join at once') for @runs;
+	my @results = map { $cluster->finish_ctl($_) } @runs;
+	like($_, qr/^0 .*This server is node [23]/s, 'two servers join at once') for @results;
+	is(join(' ', $results[0] =~ /WARNING:  (\w+) is "/g), 'default_transaction_isolation shared_preload_libraries', '... and name the settings that differ');
+	is(join(' ', $results[0] =~ /WARNING:  line \d+ of pg_hba.conf.*method "(\w+)"/g), 'ident', '... and the lines that could keep the application out');
 	is(in_database(1, 'SELECT count(*) FROM paxoskv.nodes WHERE voter AND (self OR encrypted)'), 3, '... with TLS');
 	my $before = $cluster->footprint(2);
 	like($cluster->set_up(2, 'join'), qr/^0 .*The cluster is healthy/s, 'the command can be repeated');
@@ -85,6 +91,10 @@ subtest 'replicate' => sub {
 	like(replicate('billing', 'late', '--yes'), qr/^2 .*another node: forgotten\n.*"late" has tables on node/s, "... nor are its tables, and other roles are pointed out");
 	in_database(2, 'SET paxoskv.new_objects = local; DROP TABLE late.t; CREATE EXTENSION pg_buffercache SCHEMA late');
 	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"late" has objects on node.*pg_buffercache/s, '... nor are its other objects');
+	in_database(2, 'SET paxoskv.new_objects = local; DROP EXTENSION pg_buffercache');
+	# The servers share their files, so only another name can make an extension unavailable.
+	in_database(1, "SET paxoskv.new_objects = local; CREATE EXTENSION tcn SCHEMA late; UPDATE pg_extension SET extname = 'rare' WHERE extname = 'tcn'");
+	like(replicate('billing', 'late', '--dry-run'), qr/^2 .*"rare" is not available on node/s, 'the other nodes need the extensions');
 	in_database(1, q{SELECT paxos_define('CREATE TABLE shared (n int PRIMARY KEY)')});
 	in_database(2, 'SELECT paxos_sync()');
 	like(replicate('billing', 'replicated', '--dry-run'), qr/^0 /, 'multi-writer tables belong on every node');

@@ -55,10 +55,16 @@ for (
 	PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 }
 
-unlike($cluster->ctl(@init, '--dry-run'), qr/standby/, 'a server without a standby gets no warning');
 $cluster->query(1, "SELECT pg_create_physical_replication_slot('standby')");
-like($cluster->ctl(@init, '--dry-run'), qr/^0 .*standbys would stop.*max_worker_processes to 22/s, '... but one with a standby does');
+refuses('a change that would stop a standby', 'max_worker_processes to 22 on each standby', @init);
+append_to_file("$data/postgresql.conf", "max_worker_processes = 22\n");
+like($cluster->ctl(@init, '--dry-run'), qr/^0 (?!.*max_worker_processes = )/s, '... is left to the user');
+PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 $cluster->query(1, "SELECT pg_drop_replication_slot('standby')");
+
+$cluster->query(1, 'SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES');
+refuses('a change that would stop subscribers', 'publication "everything"', @init);
+$cluster->query(1, 'DROP PUBLICATION everything');
 
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', $picky), qr/^3 .*running again, without/s, 'a server that does not start');

@@ -166,7 +166,13 @@ static void check_node_schemas(struct connection *node, const char *id, const st
 
 static void check_node(struct connection *node, const char *id, const struct application *application)
 {
+	static const char extensions[] =
+		"SELECT extname, extversion FROM pg_extension JOIN pg_namespace AS n ON n.oid = extnamespace"
+		" WHERE nspname = ANY ($1::name[])";
+
 	check_node_schemas(node, id, application);
+	require_extensions(node, keep_format("node %s", id),
+					   sql_rows(application->primary, extensions, application->new_schemas));
 	/* Its own role would lose its password, which an application may still be using. */
 	if (application->password != NULL &&
 		sql_is_true(node, "SELECT true FROM pg_roles WHERE rolname = $1", application->role))

@@ -10,8 +10,11 @@
 /* PostgreSQL's default, and what paxoskv needs in addition (docs/operating/sizing.md). */
 #define DEFAULT_WORKER_SLOTS 8
 #define WORKER_SLOTS 14
+#define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 /* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
 #define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
+/* Matches a line of pg_hba.conf that only spells out what happens at the end of the file. */
+#define FINAL_REJECTION "^[ \t]*host(ssl)?[ \t]+all[ \t]+all[ \t]+(all|[0.:]+/0)[ \t]+reject"
 
 /* ---------------------------------------------------------------- settings */
 
@@ -31,7 +34,7 @@ static void plan_setting(struct setup *setup, const char *name, const char *valu
 				   name, value);
 	file = sql_value(&setup->local, automatic, name);
 	plan_line(setup, file[0] != '\0' ? file : setup->config_file,
-			  keep_format("%s = '%s'", name, keep_text(escape_quotes(value, '\''))), false);
+			  keep_format("%s = '%s'", name, keep_text(escape_quotes(value, '\''))), NULL);
 }
 
 /* With an absolute path, the server would keep using its old data directory after pg_upgrade, until that is deleted. */
@@ -71,30 +74,39 @@ static const char *choose_listen_addresses(struct setup *setup, const char *host
 	return host_is_loopback(host) ? with_item(configured, host) : "*";
 }
 
-/* A hot standby pauses its recovery when it learns that its primary has more worker slots than it has itself. */
-static void warn_about_standbys(struct setup *setup, int slots)
+/*
+ * A hot standby pauses its recovery if its primary has more worker slots than it has itself.  We cannot see its setting, so the user
+ * has to raise both.
+ */
+static int choose_worker_slots(struct setup *setup, bool adds_library)
 {
 	static const char has_standby[] =
 		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
 		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
+	int configured = atoi(local_configured(setup, "max_worker_processes"));
+	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
 
-	if (slots > atoi(sql_setting(&setup->local, "max_worker_processes")) &&
-		sql_is_true(&setup->local, has_standby))
-		complain("WARNING:  this server's physical standbys would stop replaying after its restart\n"
-				 "HINT:  First raise max_worker_processes to %d on each standby, and restart it.",
-				 slots);
+	if (wanted < WORKER_SLOTS_MIN)
+		wanted = WORKER_SLOTS_MIN;
+	if (wanted == configured || !sql_is_true(&setup->local, has_standby))
+		return wanted;
+	if (configured < WORKER_SLOTS_MIN)
+		setup_fail(
+			"paxoskv needs more worker slots, but adding them would stop this server's physical standbys\n"
+			"HINT:  Set max_worker_processes to %d on each standby, and restart it. Then set it here too, "
+			"and run this command again.",
+			wanted);
+	remark("keeping max_worker_processes at %d for this server's standbys; paxoskv will use up to %d of "
+		   "those slots",
+		   configured, WORKER_SLOTS);
+	return configured;
 }
 
 static void plan_server_settings(struct setup *setup, const struct node_spec *node)
 {
 	const char *libraries = local_configured(setup, "shared_preload_libraries");
-	int slots = atoi(local_configured(setup, "max_worker_processes"));
+	int slots = choose_worker_slots(setup, with_item(libraries, "paxoskv") != libraries);
 
-	if (with_item(libraries, "paxoskv") != libraries)
-		slots += WORKER_SLOTS;
-	if (slots < DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
-		slots = DEFAULT_WORKER_SLOTS + WORKER_SLOTS;
-	warn_about_standbys(setup, slots);
 	plan_restart_setting(setup, "max_worker_processes", keep_format("%d", slots));
 	plan_restart_setting(setup, "shared_preload_libraries", with_item(libraries, "paxoskv"));
 	plan_restart_setting(setup, "listen_addresses", choose_listen_addresses(setup, node->address.host));
@@ -168,7 +180,7 @@ static void plan_rule(struct setup *setup, const char *rule)
 	for (const char *line; (line = next_rule(&text)) != NULL;)
 		if (strcmp(line, rule) == 0)
 			return;
-	plan_line(setup, path, rule, strstr(rule, "+" APPLICATION_ROLE) == NULL);
+	plan_line(setup, path, rule, strstr(rule, "+" APPLICATION_ROLE) == NULL ? "^" : FINAL_REJECTION);
 }
 
 static void plan_network(struct setup *setup, const char *database, const char *network)
@@ -209,6 +221,25 @@ static void plan_rules(struct setup *setup, const struct node_spec *node)
 			(strstr(line, DBA_ROLE) != NULL || strstr(line, "+" APPLICATION_ROLE) != NULL))
 			plan_rule(setup, line);
 	configuration_plan_clients(setup, node->database);
+}
+
+/* The application may be using one node's own line, and would notice only when that node fails. */
+static void warn_about_earlier_rules(struct setup *setup, const char *database)
+{
+	static const char text[] =
+		"WITH rules AS (SELECT * FROM pg_hba_file_rules() WITH ORDINALITY)"
+		" SELECT line_number, auth_method FROM rules WHERE type IN ('host', 'hostssl', 'hostnogssenc')"
+		" AND database && ARRAY['all', $1] AND 'all' = ANY (user_name)"
+		" AND address NOT IN ('127.0.0.1', '::1', 'localhost', 'samehost')"
+		" AND auth_method NOT IN ('scram-sha-256', 'md5', 'password', 'trust')"
+		" AND ordinality < ANY (SELECT ordinality FROM rules WHERE user_name = '{+" APPLICATION_ROLE "}')";
+	const PGresult *rows = sql_rows(&setup->local, text, database);
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		complain("WARNING:  line %s of pg_hba.conf, with method \"%s\", takes precedence over those "
+				 "for " APPLICATION_ROLE "\n"
+				 "HINT:  If it matches your application's addresses, move it below them and reload.",
+				 PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
 }
 
 /* ---------------------------------------------------------------- the whole node */
@@ -257,6 +288,7 @@ void configuration_finish(struct setup *setup, const struct node_spec *node, con
 	if (setup->plan.restart_command != NULL)
 		setup_fail("the server has not been restarted\nHINT:  Restart it yourself, or run this command with "
 				   "sudo or --restart-command.");
+	warn_about_earlier_rules(setup, node->database);
 	local_use_database(setup, node->database);
 	if (local_has_extension(setup))
 		return;

@@ -37,6 +37,24 @@ static const char *choose_database(struct setup *setup)
 	return named;
 }
 
+/* The extension's tables affect programs that read all tables of the database. */
+static void check_other_readers(struct setup *setup)
+{
+	static const char has_ordinary_owner[] =
+		"SELECT true FROM pg_tables JOIN pg_roles ON rolname = tableowner WHERE NOT rolsuper LIMIT 1";
+	const char *publication =
+		sql_value(&setup->local, "SELECT pubname FROM pg_publication WHERE puballtables");
+
+	if (publication[0] != '\0')
+		setup_fail(
+			"publication \"%s\" would include paxoskv's own tables, which would stop its subscribers\n"
+			"HINT:  In one transaction, drop it and create it again FOR TABLES IN SCHEMA, with your schemas.",
+			publication);
+	if (sql_is_true(&setup->local, has_ordinary_owner))
+		complain("WARNING:  pg_dump of this database will need --exclude-schema=paxoskv, unless a superuser "
+				 "runs it");
+}
+
 static void plan_database(struct setup *setup, const char *database)
 {
 	const char *encoding = sql_value(
@@ -50,6 +68,8 @@ static void plan_database(struct setup *setup, const char *database)
 		setup_fail("database \"%s\" has the encoding %s, but paxoskv needs UTF8\nHINT:  Name a new database "
 				   "with --dbname, and restore any data into that.",
 				   database, encoding);
+	else if (setup->local.version[0] == '\0')
+		check_other_readers(setup);
 }
 
 /* ---------------------------------------------------------------- the node */
@@ -75,8 +95,9 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 		.ca_key = read_optional_file(local_credential(setup, "ca.key"))};
 
 	if (strchr(peers, ',') != NULL || local_configured(setup, "paxoskv.join")[0] != '\0')
-		setup_fail("this server is already configured for a cluster, in paxoskv.peers or paxoskv.join\nHINT: "
-				   " If \"paxosctl join\" was interrupted here, run that again.");
+		setup_fail("this server is already configured for a cluster, in paxoskv.peers or paxoskv.join\n"
+				   "HINT:  To join that cluster, run \"paxosctl join\". If it is gone for good, remove those "
+				   "settings to start a new one.");
 	if (node.cluster_name[0] == '\0' || strlen(node.cluster_name) > NAME_BYTES_MAX)
 		setup_fail("the cluster's name must have 1 to %d bytes", NAME_BYTES_MAX);
 	(void) next_item(&peers, '=');

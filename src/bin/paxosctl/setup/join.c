@@ -61,30 +61,42 @@ static void check_versions(struct setup *setup)
 		setup_fail("this server has paxoskv " VERSION ", but the cluster has %s\nHINT:  Install the same "
 				   "version, or first finish the cluster's upgrade.",
 				   setup->member.version);
-	for (int i = 0; i < PQntuples(extensions); i++)
-		if (!sql_is_true(&setup->local, "SELECT true FROM pg_available_extensions WHERE name = $1",
-						 PQgetvalue(extensions, i, 0)))
-			setup_fail("the cluster uses extension \"%s\", which is not available on this server\nHINT:  "
-					   "Install its package, in version %s.",
-					   PQgetvalue(extensions, i, 0), PQgetvalue(extensions, i, 1));
+	require_extensions(&setup->local, "this server", extensions);
 }
 
-/* An application would notice these only after a failover. */
-static void warn_about_differences(struct setup *setup)
+/*
+ * An application would notice a difference only after a failover.  Our own session or its database may override a setting, and then
+ * only the files have the server's value.  Categories are chosen by example, because their names are translated.
+ */
+static void warn_about_settings(struct setup *setup)
 {
 	static const char settings[] =
-		"SELECT name, btrim(regexp_replace(reset_val, '\\s|,?\\s*paxoskv', '', 'g'), ',') FROM pg_settings"
-		" WHERE name IN ('max_connections', 'max_locks_per_transaction', 'shared_preload_libraries', "
-		"'TimeZone', 'wal_level') ORDER BY name COLLATE \"C\"";
-	const PGresult *theirs = sql_rows(&setup->member, settings);
-	const PGresult *own = sql_rows(&setup->local, settings);
+		"SELECT json_object_agg(name, btrim(regexp_replace(value, '(,\\s*)?paxoskv', '', 'g'), ', '))"
+		" FROM pg_settings AS s, coalesce(CASE WHEN source !~ 'client|database|user' THEN reset_val END,"
+		" (SELECT setting FROM pg_file_settings WHERE lower(name) = lower(s.name) ORDER BY seqno DESC LIMIT "
+		"1),"
+		" boot_val, '') AS value"
+		" WHERE name IN ('max_connections', 'max_locks_per_transaction', 'wal_level')"
+		" OR category IN (SELECT category FROM pg_settings"
+		" WHERE name IN ('search_path', 'TimeZone', 'shared_preload_libraries', "
+		"'standard_conforming_strings'))";
+	static const char differences[] =
+		"SELECT key, own.value, theirs.value"
+		" FROM json_each_text($1::json) AS own JOIN json_each_text($2::json) AS theirs USING (key)"
+		" WHERE lower(replace(own.value, ' ', '')) <> lower(replace(theirs.value, ' ', '')) ORDER BY 1";
+	const PGresult *rows = sql_rows(&setup->local, differences, sql_value(&setup->local, settings),
+									sql_value(&setup->member, settings));
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		complain("WARNING:  %s is \"%s\" here, but \"%s\" in the cluster", PQgetvalue(rows, i, 0),
+				 PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
+}
+
+static void warn_about_roles(struct setup *setup)
+{
 	const char *roles = sql_value(
 		&setup->member, "SELECT ARRAY(SELECT name FROM paxoskv.replicated_objects WHERE kind = 'r')");
 
-	for (int i = 0; i < PQntuples(own) && i < PQntuples(theirs); i++)
-		if (strcmp(PQgetvalue(own, i, 1), PQgetvalue(theirs, i, 1)) != 0)
-			complain("WARNING:  %s is \"%s\" here, but \"%s\" in the cluster", PQgetvalue(own, i, 0),
-					 PQgetvalue(own, i, 1), PQgetvalue(theirs, i, 1));
 	roles = sql_value(&setup->local,
 					  "SELECT string_agg(quote_ident(rolname), ', ') FROM pg_roles WHERE rolname = ANY "
 					  "($1::name[]) AND rolname !~ '^paxoskv_'",
@@ -355,7 +367,8 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 	node.members = check_members(setup, node.address);
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);
-	warn_about_differences(setup);
+	warn_about_settings(setup);
+	warn_about_roles(setup);
 	if (!plan_confirm(setup,
 					  keep_format("create the extension\n%s node %s, at \"%s\"%s",
 								  replaces ? "replace the cluster's lost" : "join the cluster as", node.id,

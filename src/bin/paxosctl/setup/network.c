@@ -143,12 +143,27 @@ void network_check_own(struct setup *setup, struct address address)
 				   address.port);
 }
 
+/* Debian maps a machine's name to a loopback address, on which the server need not listen to be reachable by others. */
+static bool resolves_differently_here(const char *host)
+{
+	struct addrinfo *found;
+	char number[INET_ADDRSTRLEN] = "";
+
+	if (host_is_loopback(host) ||
+		getaddrinfo(host, NULL, &(struct addrinfo){.ai_family = AF_INET}, &found) != 0)
+		return false;
+	(void) getnameinfo(found->ai_addr, found->ai_addrlen, number, sizeof number, NULL, 0, NI_NUMERICHOST);
+	freeaddrinfo(found);
+	return host_is_loopback(number);
+}
+
 void network_check_sql_port(struct setup *setup, const char *host)
 {
 	struct address address = address_for_sql(setup, host);
 
 	if (setup->member.n_nodes > 0 ? !ping_from_member(&setup->member, address)
-								  : connection_probe(address.host, address.port) != NULL)
+								  : !resolves_differently_here(address.host) &&
+										connection_probe(address.host, address.port) != NULL)
 		setup_fail("PostgreSQL cannot be reached at \"%s\", so other nodes could not relay sessions to "
 				   "it\nHINT:  Open port %s in this machine's firewall, and check listen_addresses.",
 				   address_text(address), address.port);

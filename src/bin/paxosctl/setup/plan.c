@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -72,19 +73,35 @@ static struct file_change *find_configuration(struct plan *plan, const char *nam
 	return change;
 }
 
-void plan_line(struct setup *setup, const char *path, const char *line, bool at_top)
+static int find_place(const char *text, const char *pattern)
+{
+	regex_t expression;
+	regmatch_t match;
+	bool is_found = false;
+
+	if (pattern != NULL)
+	{
+		if (regcomp(&expression, pattern, REG_EXTENDED | REG_NEWLINE) != 0)
+			setup_fail("could not compile regular expression \"%s\"", pattern);
+		is_found = regexec(&expression, text, 1, &match, 0) == 0;
+		regfree(&expression);
+	}
+	return is_found ? match.rm_so : (int) strlen(text);
+}
+
+void plan_line(struct setup *setup, const char *path, const char *line, const char *before)
 {
 	struct file_change *change = find_configuration(&setup->plan, path);
 	const char *shown = keep_format("\n      %s", line);
 	const char *text = change->new_text;
-	bool lacks_newline = text[0] != '\0' && text[strlen(text) - 1] != '\n';
+	int place = find_place(text, before);
+	bool lacks_newline = place > 0 && text[place - 1] != '\n';
 
 	if (strstr(change->added, shown) != NULL)
 		return;
 	change->added = keep_format("%s%s", change->added, shown);
-	line = keep_format("%s\t# added by paxosctl\n", line);
-	change->new_text = at_top ? keep_format("%s%s", line, text)
-							  : keep_format("%s%s%s", text, lacks_newline ? "\n" : "", line);
+	change->new_text = keep_format("%.*s%s%s\t# added by paxosctl\n%s", place, text,
+								   lacks_newline ? "\n" : "", line, text + place);
 }
 
 /* ---------------------------------------------------------------- showing */

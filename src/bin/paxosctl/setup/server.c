@@ -145,6 +145,16 @@ bool local_has_extension(struct setup *setup)
 	return local_is_preloaded(setup) && setup->local.version[0] != '\0';
 }
 
+void require_extensions(struct connection *server, const char *place, const PGresult *extensions)
+{
+	for (int i = 0; i < PQntuples(extensions); i++)
+		if (!sql_is_true(server, "SELECT true FROM pg_available_extensions WHERE name = $1",
+						 PQgetvalue(extensions, i, 0)))
+			setup_fail("extension \"%s\" is not available on %s\n"
+					   "HINT:  Install its package there, in version %s.",
+					   PQgetvalue(extensions, i, 0), place, PQgetvalue(extensions, i, 1));
+}
+
 static bool runs_in_database(struct setup *setup, const char *database)
 {
 	if (!sql_is_true(&setup->local, "SELECT true FROM pg_database WHERE datname = $1", database))
@@ -201,8 +211,18 @@ static bool run_shell(const char *command, bool as_root)
 	return child > 0 && child_wait(child, &status) && status == 0;
 }
 
-static const char *debian_command(const struct setup *setup)
+static const char *read_control_groups(int pid)
 {
+	const char *groups = read_optional_file(keep_format("/proc/%d/cgroup", pid));
+
+	return groups != NULL ? groups : "";
+}
+
+/* pg_ctlcluster passes a restart on to systemd, which fails if it has not started that server. */
+static const char *debian_command(const struct setup *setup, int pid)
+{
+	bool bypasses_systemd =
+		access("/run/systemd/system", F_OK) == 0 && strstr(read_control_groups(pid), "/postgresql@") == NULL;
 	char name[256];
 	int major;
 	int end = 0;
@@ -211,13 +231,14 @@ static const char *debian_command(const struct setup *setup)
 			2 ||
 		setup->config_file[end] != '\0' || access("/usr/bin/pg_ctlcluster", X_OK) != 0)
 		return NULL;
-	return keep_format("pg_ctlcluster %d %s restart", major, quote_word(name));
+	return keep_format("pg_ctlcluster %s%d %s restart", bypasses_systemd ? "--skip-systemctl-redirect " : "",
+					   major, quote_word(name));
 }
 
 /* A server that was started by hand may be in the control group of an unrelated service, such as sshd's. */
 static const char *systemd_command(int pid)
 {
-	const char *groups = read_optional_file(keep_format("/proc/%d/cgroup", pid));
+	const char *groups = read_control_groups(pid);
 
 	for (const char *line; (line = next_item(&groups, '\n')) != NULL;)
 	{
@@ -315,8 +336,8 @@ const char *local_find_restart_command(struct setup *setup)
 	const char *command = setup->arguments->option[OPTION_RESTART_COMMAND];
 	int pid = atoi(read_required_file(local_path(setup, "postmaster.pid")));
 
-	if (command == NULL && (command = debian_command(setup)) == NULL)
-		command = systemd_command(pid);
+	if (command == NULL && (command = systemd_command(pid)) == NULL)
+		command = debian_command(setup, pid);
 	setup->restarts_as_root = command != NULL;
 	return command != NULL ? command : pg_ctl_command(setup, pid);
 }

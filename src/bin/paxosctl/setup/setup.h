@@ -159,6 +159,8 @@ bool local_enter_database(struct setup *setup, const char *database);
 bool local_is_preloaded(struct setup *setup);
 /* Whether paxoskv is preloaded, and the current database has the extension. */
 bool local_has_extension(struct setup *setup);
+/* Fails unless the server, which messages call "place", has the files of these extensions.  Each row has a name and a version. */
+void require_extensions(struct connection *server, const char *place, const PGresult *extensions);
 /* Returns the value that the setting would have after a restart, or "". */
 const char *local_configured(struct setup *setup, const char *name);
 const char *local_credential(const struct setup *setup, const char *name);
@@ -174,7 +176,8 @@ bool local_restart(struct setup *setup);
 void plan_statement(struct setup *setup, const char *text, const char *description);
 /* Returns false if the file already has that text. */
 bool plan_credential(struct setup *setup, const char *name, const char *text, mode_t mode);
-void plan_line(struct setup *setup, const char *path, const char *line, bool at_top);
+/* Adds a line before the first match of a regular expression, or at the end if there is none or "before" is NULL. */
+void plan_line(struct setup *setup, const char *path, const char *line, const char *before);
 /* Shows the plan, followed by last_steps, and asks whether to go on.  Returns false for --dry-run. */
 bool plan_confirm(struct setup *setup, const char *last_steps, bool must_ask);
 void plan_apply(struct setup *setup);

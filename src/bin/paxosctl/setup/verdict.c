@@ -75,7 +75,9 @@ enum exit_status verdict_await(struct connection *connection, enum verdict_wait 
 			break;
 		else if (now_ms() >= show_ms && !is_expected(rows, 0))
 		{
-			remark("waiting: %s", PQgetvalue(rows, 0, COLUMN_PROBLEM));
+			remark("waiting: %s", sql_is_true(connection, "SELECT true FROM paxoskv.snapshot_progress")
+									  ? "The data is being copied."
+									  : PQgetvalue(rows, 0, COLUMN_PROBLEM));
 			show_ms = now_ms() + PROGRESS_MS;
 		}
 	}
