@@ -125,21 +125,24 @@ sub is_same_outcome
 		return $step->{is_ddl} || join("\n", sort @{ $got->{rows} }) eq join("\n", sort @{ $expected->{rows} });
 	}
 	return 1 if $classes[0] eq $classes[1];
-
-	# Whether a long value fits a GiST page depends on the index's layout.  The cluster refuses it at COMMIT at the latest, so the
-	# other side can only have accepted a row that is rolled back.  If not, the comparison of rows fails.
-	return 1 if any { $_->{state} ne '00000' && $_->{value} =~ /failed to add item to index page/ } $got, $expected;
 	return 1 if $got->{state} ne '00000' && $expected->{value} =~ /index row (?:size|requires)/;
 
 	# If several rows of a scan would raise an error, their physical order decides which one does.
 	return $sql !~ /^(?:INSERT|COPY)/ && !any { !/^(?:22|23|54|P0)$/ } @classes;
 }
 
+# Whether a long value fits a GiST page depends on the index's layout, which differs between servers.
+sub overflows_index_page
+{
+	my ($answer) = @_;
+	return $answer->{state} ne '00000' && $answer->{value} =~ /failed to add item to index page/;
+}
+
 # The cluster may refuse DDL that it cannot replicate, and whatever exceeds one of its limits.
 sub is_refusal
 {
-	my ($step, $state) = @_;
-	return $state eq '54000' || ($step->{is_ddl} && $state eq '0A000');
+	my ($step, $answer) = @_;
+	return $answer->{state} eq '54000' || ($step->{is_ddl} && $answer->{state} eq '0A000') || overflows_index_page($answer);
 }
 
 # ---------------------------------------------------------------- steps
@@ -163,7 +166,7 @@ sub run_on_node
 	{
 		my $as_call = $step->{is_ddl} && $step->{use_paxos_define};
 		push @answers, run_statement($session, $as_call ? { sql => 'SELECT paxos_define(' . PaxosKV::Cluster::quote($statement->{sql}) . ')' } : $statement);
-		next if $answers[-1]{state} ne '53000' && !is_refusal($step, $answers[-1]{state});
+		next if $answers[-1]{state} ne '53000' && !is_refusal($step, $answers[-1]);
 		lines($session, 'ROLLBACK');
 		last;
 	}
@@ -174,13 +177,15 @@ sub run_on_node
 sub run_on_oracle
 {
 	my ($step, @answers) = @_;
-	my $outcome = 'done';
+	my ($outcome, $has_overflowed) = ('done', 0);
 	for my $statement (@{ $step->{statements} })
 	{
 		my ($got, $expected) = (shift @answers, run_statement($oracle, $statement));
+		# The cluster refuses such a value at COMMIT at the latest, so it cannot have kept it.  The comparison of rows checks that.
+		$has_overflowed ||= overflows_index_page($expected);
 		die "different outcomes of $statement->{sql}\n", map { "$_->[0]: $_->[1]{state} " . join("\n", @{ $_->[1]{rows} }) . "\n" }
 		  [ 'the cluster', $got ], [ 'the oracle', $expected ]
-		  if !is_same_outcome($step, $statement->{sql}, $got, $expected);
+		  if !$has_overflowed && !is_same_outcome($step, $statement->{sql}, $got, $expected);
 		$outcome = "failed $expected->{state}" if $outcome eq 'done' && $expected->{state} ne '00000';
 		$outcome = 'done' if $statement->{sql} =~ /^ROLLBACK TO/ && $expected->{state} eq '00000';
 	}
@@ -198,7 +203,7 @@ sub run_step
 	my $session = synced_session($id);
 	my @answers;
 	$cluster->wait_for('a majority', sub { @answers = run_on_node($session, $step); $answers[-1]{state} ne '53000' });
-	my $outcome = is_refusal($step, $answers[-1]{state}) ? "refused $answers[-1]{state}" : run_on_oracle($step, @answers);
+	my $outcome = is_refusal($step, $answers[-1]) ? "refused $answers[-1]{state}" : run_on_oracle($step, @answers);
 	push @transcript, "-- $outcome" . ($outcome =~ /^refused/ ? " $answers[-1]{value}" : '') if $outcome ne 'done';
 	$generator->read_schema if $step->{is_ddl};
 
