@@ -547,12 +547,20 @@ static void complete_function(Script *script, const CreateFunctionStmt *create, 
 	"JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid) WHERE atttypid <> seqtypid "          \
 	"AND " IS_REPLICATED("relnamespace") " ORDER BY 1"
 
-/* A child that was created after its parent's NOT VALID constraint has a valid one, which it keeps when it is detached. */
+/*
+ * A child that was created after its parent's NOT VALID constraint has a valid one, which it keeps when it is detached.  If it also
+ * inherits a valid NOT NULL from another parent, its copy is valid from the start, and may have the name of that one.
+ */
 #define VALID_CHILDREN                                                                                       \
 	"SELECT DISTINCT format('ALTER TABLE %s VALIDATE CONSTRAINT %I', inhrelid::regclass, c.conname) "        \
 	"FROM pg_constraint AS p JOIN pg_inherits ON inhparent = p.conrelid "                                    \
 	"JOIN pg_constraint AS c ON (c.conrelid, c.conname) = (inhrelid, p.conname) "                            \
-	"WHERE c.convalidated AND NOT p.convalidated AND " IS_REPLICATED("c.connamespace") " ORDER BY 1"
+	"WHERE c.convalidated AND NOT p.convalidated AND NOT EXISTS (SELECT FROM pg_inherits AS i "              \
+	"JOIN pg_constraint AS o ON (o.conrelid, o.contype, o.convalidated) = (i.inhparent, 'n', true) "         \
+	"JOIN pg_attribute AS oa ON (oa.attrelid, oa.attnum) = (o.conrelid, o.conkey[1]) "                       \
+	"JOIN pg_attribute AS ca ON (ca.attrelid, ca.attname) = (i.inhrelid, oa.attname) "                       \
+	"WHERE (c.conrelid, c.conkey[1], c.contype) = (ca.attrelid, ca.attnum, 'n')) "                           \
+	"AND " IS_REPLICATED("c.connamespace") " ORDER BY 1"
 
 static void add_optional(Script *script, const char *query)
 {
