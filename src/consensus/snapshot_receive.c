@@ -74,7 +74,8 @@ struct Receiver
 	char reason[2 * SNAPSHOT_TEXT_MAX];
 	uint64 answering; /* what was asked when this began */
 	uint64 asked_ms;  /* when somebody first asked for what is not answered */
-	struct log_limit troubles;
+	/* Indexed by a hash of the source, so that one node's refusal does not hide why another's snapshot fails. */
+	struct log_limit troubles[PAXOS_MAX_MEMBERS];
 };
 
 static const char being_cloned[] = "this node is being cloned";
@@ -265,7 +266,8 @@ static void fail(ConsensusWorker *consensus, const char *reason)
 
 	if (reason != consensus->receiver->reason)
 		strlcpy(consensus->receiver->reason, reason, sizeof(consensus->receiver->reason));
-	if (log_limit_pass(&consensus->receiver->troubles, consensus->now_ms, NULL))
+	if (log_limit_pass(&consensus->receiver->troubles[consensus->receiver->source % PAXOS_MAX_MEMBERS],
+					   consensus->now_ms, NULL))
 		ereport(LOG,
 				(errmsg("paxoskv could not load a snapshot from node %u: %s", consensus->receiver->source,
 						reason),

@@ -166,7 +166,7 @@ $cluster->wait_for('several attempts', sub { loads_begun() >= $begun + 3 });
 is(rows(), $generation - 1 . ', 500', "where the database's disk is full it has the old rows");
 $cluster->wait_for('it to say why',
 	sub { log_lines('could not load a snapshot from node \d: could not extend file .*: No space left on device') >= 1 });
-cmp_ok(log_lines('could not load a snapshot from node \d') - $failed, '<=', 2, '... once, or again after a minute');
+cmp_ok(log_lines('could not load a snapshot from node \d') - $failed, '<=', 4, '... once for each source, or again after a minute');
 is($cluster->try(3, q{SELECT paxos_put('a', 'b')})->{state}, '53000', '... its clients are refused');
 ok($cluster->put(1, 'meanwhile', 'yes'), '... the others go on');
 $disk->empty;
