@@ -29,6 +29,8 @@
 #include "api/admin_functions.h"
 #include "api/extension.h"
 #include "catalog/predefined_roles.h"
+#include "catalog/store_tables.h"
+#include "shared/workers.h"
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
 static const char *const ordinary_functions[] = {
@@ -173,13 +175,19 @@ static ObjectWithArgs *signature_of(Form_pg_proc function)
 	return signature;
 }
 
-/* A REVOKE fails on a function on which the user has no privilege at all, and a blanket grant to that user has left these out. */
+/*
+ * PostgreSQL fails the whole statement at a function on which the user has no privilege at all, and the extension usually shares its
+ * schema with an application.  A secondary of 0.4.0 would still fail there, so ordinary functions are skipped only after the update.
+ */
 static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
 {
-	return is_administrative(function) &&
-		   (grant->is_grant ||
-			!DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(function->oid),
-											  CStringGetTextDatum("EXECUTE"))));
+	bool has_privilege = DatumGetBool(DirectFunctionCall2(
+		has_function_privilege_id, ObjectIdGetDatum(function->oid), CStringGetTextDatum("EXECUTE")));
+
+	if (is_administrative(function))
+		return grant->is_grant || !has_privilege;
+	return !has_privilege && extension_has_function(function->oid) &&
+		   (worker_kind != WORKER_OTHER || store_has_extension_version("0.5.0"));
 }
 
 PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
