@@ -13,7 +13,7 @@ my $cluster = PaxosKV::Setup->new;
 my @patient = ("paxoskv.commit_timeout = '60s'", "paxoskv.primary_timeout = '20s'");
 $cluster->plain_server($_, @patient, 'max_worker_processes = 10', 'log_statement = all') for 1 .. 3;
 $cluster->node($_)->append_conf('pg_hba.conf', "host all all 192.0.2.0/24 ident\nhost\tall all 0.0.0.0/0  reject # the rest") for 1 .. 3;
-$cluster->node(1)->append_conf('postgresql.conf', 'default_transaction_isolation = serializable');
+$cluster->node(1)->append_conf('postgresql.conf', "default_transaction_isolation = serializable\napp.key = 'hidden'");
 
 sub in_database { my ($id, $sql) = @_; return $cluster->node($id)->safe_psql($database, "SET ROLE NONE; $sql"); }
 sub replicate { my (@options) = @_; return $cluster->ctl(1, '-d', $database, 'replicate', '--role', @options); }
@@ -61,6 +61,7 @@ subtest 'join' => sub {
 	my @results = map { $cluster->finish_ctl($_) } @runs;
 	like($_, qr/^0 .*This server is node [23]/s, 'two servers join at once') for @results;
 	is(join(' ', $results[0] =~ /WARNING:  (\w+) is "/g), 'default_transaction_isolation shared_preload_libraries', '... and name the settings that differ');
+	like($results[0], qr/\A(?!.*hidden).*another value here than in the cluster: app\.key$/ms, '... without the values of custom ones');
 	is(join(' ', $results[0] =~ /WARNING:  line \d+ of pg_hba.conf.*method "(\w+)"/g), 'ident', '... and the lines that could keep the application out');
 	is(in_database(1, 'SELECT count(*) FROM paxoskv.nodes WHERE voter AND (self OR encrypted)'), 3, '... with TLS');
 	my $before = $cluster->footprint(2);
@@ -79,10 +80,16 @@ subtest 'replicate' => sub {
 	in_database(1, 'ALTER TABLE billing.invoices SET TABLESPACE pg_default; ALTER INDEX billing.numbers SET TABLESPACE pg_default; SELECT lo_unlink(1)');
 	like(replicate('billing', 'billing', '--dry-run'), qr/^2 .*periods_n_excl.*operator class/s, "... including what a constraint's index needs");
 	in_database(1, 'ALTER INDEX billing.periods_n_excl SET TABLESPACE pg_default');
+	in_database(1, "SET client_min_messages = error; CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)");
+	like(replicate('billing', '--dry-run'), qr/^0 .*subscriptions.*: feed$/ms, 'subscriptions get a warning');
 	like(replicate('billing', '--dry-run'), qr/^0 .*: billing, public$/ms, '--dry-run names the schemas');
 	is(in_database(1, 'SELECT term IS NULL, (SELECT count(*) FROM paxoskv.schemas) FROM paxos_status()'), 't|0', '... and chooses no primary');
 	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
 	is(in_database($_, 'SET paxoskv.read_consistency = local; SELECT count(*) FROM billing.invoices'), 1000, "server $_ has the rows by then") for 2, 3;
+
+	is($cluster->node(1)->psql($database, 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC; GRANT ALL ON ALL ROUTINES IN SCHEMA public TO billing'),
+		0, "the extension's functions do not break an ordinary role's grants");
+	is(in_database(1, 'SELECT count(*) FROM paxos_verify() WHERE agrees'), 3, '... nor their replay');
 
 	in_database(3, "SET paxoskv.new_objects = local; CREATE ROLE reports LOGIN PASSWORD 'old'");
 	like(replicate('reports', '--yes'), qr/^2 .*"reports" exists on node.*nothing was changed/s, "another node's local role is not overwritten");

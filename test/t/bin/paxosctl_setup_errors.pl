@@ -62,9 +62,21 @@ like($cluster->ctl(@init, '--dry-run'), qr/^0 (?!.*max_worker_processes = )/s, '
 PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 $cluster->query(1, "SELECT pg_drop_replication_slot('standby')");
 
-$cluster->query(1, 'SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES');
-refuses('a change that would stop subscribers', 'publication "everything"', @init);
+$cluster->query(1, "SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES WITH (publish = 'insert')");
+refuses('a change that would stop subscribers', q{publication "everything".*publish = 'insert',}, @init);
 $cluster->query(1, 'DROP PUBLICATION everything');
+
+append_to_file("$data/pg_hba.conf", "host all all ::/0 reject\nhost all banned all reject\n");
+append_to_file("$data/postgresql.conf", "archive_mode = on\narchive_command = 'true'\n");
+$cluster->node(1)->restart;
+like($cluster->ctl(@init, '--dry-run'), qr/^0 .*restores this server's WAL archive/s, 'a standby that may exist gets a warning');
+$settings = slurp_file("$data/postgresql.conf");
+
+# This spelling leads to the loopback address too, but counts as a name by which other machines would connect.
+my $rules = slurp_file("$data/pg_hba.conf");
+append_to_file("$data/pg_hba.conf", "host all all 0.0.0.0/0 trust\n");
+refuses('opening a server that trusts the network', 'without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', $picky), qr/^3 .*running again, without/s, 'a server that does not start');
@@ -72,6 +84,7 @@ is(slurp_file("$data/postgresql.conf"), $settings, '... gets its old configurati
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', 'true'), qr/^3 .*has not been restarted/s, 'the restart can be left to the user');
 like($cluster->ctl(@init, '-y', '--clients', '10.1.2.3/16'), qr/^0 /, '... and the next run completes the setup');
 is($cluster->query(1, 'SHOW max_worker_processes; SHOW ssl_cert_file'), "22\n" . $files->file('node.crt'), '... with the choices of the first');
+like(slurp_file("$data/pg_hba.conf"), qr/\Q$rules\E.*paxoskv_app/, "... and with the user's rules ahead of the application's");
 
 my $text = slurp_file($file);
 for (
@@ -117,6 +130,8 @@ $successor->restart;
 $cluster->query(1, 'CREATE EXTENSION paxoskv');
 ok(!$cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('a', 'b')")->{ok}, 'the first node does not form a second cluster');
 $cluster->comes_to_show(1, "SELECT detail ~ 'paxos_replace_node' FROM paxos_status()", 't', '... and asks to be replaced');
+$successor->adjust_conf('postgresql.conf', 'paxoskv.join', undef);
+like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*restart PostgreSQL/s, '... until that setting is removed');
 $cluster->stop(1);
 
 # On Debian, the configuration survives the loss of the data directory.

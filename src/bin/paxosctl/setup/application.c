@@ -64,7 +64,14 @@ static void list_obstacles(const struct application *application)
 									"'HINT:  ' || hint) FROM paxoskv.read_obstacles($1::name[]) ORDER BY 1",
 									application->new_schemas);
 	const char *tables = sql_value(application->primary, unlogged, application->new_schemas);
+	const char *subscriptions = sql_value(
+		application->primary, "SELECT string_agg(quote_ident(subname), ', ') FROM pg_subscription"
+							  " JOIN pg_database AS d ON d.oid = subdbid WHERE datname = current_database()");
 
+	if (subscriptions[0] != '\0')
+		complain("WARNING:  these subscriptions can write to replicated tables only while this node is the "
+				 "primary: %s",
+				 subscriptions);
 	if (tables[0] != '\0')
 		complain("WARNING:  every change of primary will empty these unlogged tables: %s", tables);
 	for (int i = 0; i < PQntuples(rows); i++)
@@ -91,7 +98,8 @@ static void check_role(struct application *application)
 		application->password = random_hex(16);
 	else if (PQgetvalue(row, 0, 1)[0] != 't')
 		complain("WARNING:  role \"%s\" cannot log in with a SCRAM password\nHINT:  Give it one with "
-				 "\\password in psql, or admit it in pg_hba.conf on every node.",
+				 "\\password in psql, or admit it in pg_hba.conf on every node, above the lines "
+				 "for " APPLICATION_ROLE ".",
 				 role);
 	if (!sql_is_true(application->primary,
 					 "SELECT regexp_split_to_array(current_setting('paxoskv.relay_roles'), '[\\s,\"]+') && "

@@ -13,8 +13,8 @@
 #define WORKER_SLOTS_MIN (DEFAULT_WORKER_SLOTS + WORKER_SLOTS)
 /* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
 #define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
-/* Matches a line of pg_hba.conf that only spells out what happens at the end of the file. */
-#define FINAL_REJECTION "^[ \t]*host(ssl)?[ \t]+all[ \t]+all[ \t]+(all|[0.:]+/0)[ \t]+reject"
+/* A condition on pg_hba_file_rules. */
+#define IS_REMOTE_RULE "address NOT IN ('127.0.0.1', '::1', 'localhost', 'samehost')"
 
 /* ---------------------------------------------------------------- settings */
 
@@ -34,7 +34,7 @@ static void plan_setting(struct setup *setup, const char *name, const char *valu
 				   name, value);
 	file = sql_value(&setup->local, automatic, name);
 	plan_line(setup, file[0] != '\0' ? file : setup->config_file,
-			  keep_format("%s = '%s'", name, keep_text(escape_quotes(value, '\''))), NULL);
+			  keep_format("%s = '%s'", name, keep_text(escape_quotes(value, '\''))), strlen);
 }
 
 /* With an absolute path, the server would keep using its old data directory after pg_upgrade, until that is deleted. */
@@ -62,6 +62,19 @@ static const char *with_item(const char *list, const char *wanted)
 	return list[strspn(list, " \"")] == '\0' ? wanted : keep_format("%s, %s", list, wanted);
 }
 
+static void check_no_remote_trust(struct setup *setup)
+{
+	const char *line = sql_value(
+		&setup->local,
+		"SELECT line_number FROM pg_hba_file_rules WHERE auth_method = 'trust' AND " IS_REMOTE_RULE);
+
+	if (line[0] != '\0')
+		setup_fail("line %s of pg_hba.conf would let other machines log in without a password\n"
+				   "DETAIL:  The server has to listen on the network, which it does not do yet.\n"
+				   "HINT:  Change that line. If it is intended, set listen_addresses to '*' yourself.",
+				   line);
+}
+
 /* Addresses that the user has chosen are kept. */
 static const char *choose_listen_addresses(struct setup *setup, const char *host)
 {
@@ -71,7 +84,10 @@ static const char *choose_listen_addresses(struct setup *setup, const char *host
 	for (const char *item; (item = next_item(&rest, ',')) != NULL;)
 		if (!host_is_loopback(item))
 			return configured;
-	return host_is_loopback(host) ? with_item(configured, host) : "*";
+	if (host_is_loopback(host))
+		return with_item(configured, host);
+	check_no_remote_trust(setup);
+	return "*";
 }
 
 /*
@@ -88,8 +104,16 @@ static int choose_worker_slots(struct setup *setup, bool adds_library)
 
 	if (wanted < WORKER_SLOTS_MIN)
 		wanted = WORKER_SLOTS_MIN;
-	if (wanted == configured || !sql_is_true(&setup->local, has_standby))
+	if (wanted == configured)
 		return wanted;
+	if (!sql_is_true(&setup->local, has_standby))
+	{
+		if (strcmp(sql_setting(&setup->local, "archive_mode"), "off") != 0)
+			complain("WARNING:  any standby that restores this server's WAL archive would stop\n"
+					 "HINT:  First set max_worker_processes to %d there, and restart it.",
+					 wanted);
+		return wanted;
+	}
 	if (configured < WORKER_SLOTS_MIN)
 		setup_fail(
 			"paxoskv needs more worker slots, but adding them would stop this server's physical standbys\n"
@@ -120,15 +144,11 @@ static void plan_node_settings(struct setup *setup, const struct node_spec *node
 	plan_restart_setting(setup, "paxoskv.cluster_name", node->cluster_name);
 	plan_restart_setting(setup, "paxoskv.database", node->database);
 	plan_restart_setting(setup, "paxoskv.node_id", node->id);
-	if (node->members == NULL)
-		plan_restart_setting(setup, "paxoskv.peers",
-							 keep_format("%s=%s", node->id, address_text(node->address)));
-	else
-	{
-		/* The first node's line may have outlived its data directory. */
-		plan_restart_setting(setup, "paxoskv.peers", "");
-		plan_restart_setting(setup, "paxoskv.join", node->members);
-	}
+	/* Either setting may have outlived an earlier data directory. */
+	plan_restart_setting(setup, "paxoskv.peers",
+						 node->members != NULL ? ""
+											   : keep_format("%s=%s", node->id, address_text(node->address)));
+	plan_restart_setting(setup, "paxoskv.join", node->members != NULL ? node->members : "");
 	plan_restart_setting(setup, "paxoskv.listen", address_text(listen));
 	plan_setting(setup, "paxoskv.relay_roles",
 				 node->members != NULL ? node->relay_roles
@@ -171,6 +191,34 @@ static const char *next_rule(const char **text)
 	return line;
 }
 
+static bool rejects_everyone(const char *rule)
+{
+	int length = 0;
+
+	(void) sscanf(rule, "local all all reject%n", &length);
+	(void) sscanf(rule, "%*s all all all reject%n", &length);
+	(void) sscanf(rule, "%*s all all %*[0.:]/0 reject%n", &length);
+	return length > 0;
+}
+
+static size_t start_of_rules(const char *text)
+{
+	(void) text;
+	return 0;
+}
+
+/* Final lines that reject everyone only spell out PostgreSQL's default, so they do not count. */
+static size_t end_of_rules(const char *text)
+{
+	const char *rest = text;
+	const char *end = text;
+
+	for (const char *line; (line = next_rule(&rest)) != NULL;)
+		if (line[0] != '\0' && !rejects_everyone(line))
+			end = rest;
+	return (size_t) (end - text);
+}
+
 /* The first matching line wins.  The user's lines keep deciding for the application's roles, but must not catch our own. */
 static void plan_rule(struct setup *setup, const char *rule)
 {
@@ -180,7 +228,7 @@ static void plan_rule(struct setup *setup, const char *rule)
 	for (const char *line; (line = next_rule(&text)) != NULL;)
 		if (strcmp(line, rule) == 0)
 			return;
-	plan_line(setup, path, rule, strstr(rule, "+" APPLICATION_ROLE) == NULL ? "^" : FINAL_REJECTION);
+	plan_line(setup, path, rule, strstr(rule, "+" APPLICATION_ROLE) == NULL ? start_of_rules : end_of_rules);
 }
 
 static void plan_network(struct setup *setup, const char *database, const char *network)
@@ -230,8 +278,7 @@ static void warn_about_earlier_rules(struct setup *setup, const char *database)
 		"WITH rules AS (SELECT * FROM pg_hba_file_rules() WITH ORDINALITY)"
 		" SELECT line_number, auth_method FROM rules WHERE type IN ('host', 'hostssl', 'hostnogssenc')"
 		" AND database && ARRAY['all', $1] AND 'all' = ANY (user_name)"
-		" AND address NOT IN ('127.0.0.1', '::1', 'localhost', 'samehost')"
-		" AND auth_method NOT IN ('scram-sha-256', 'md5', 'password', 'trust')"
+		" AND " IS_REMOTE_RULE " AND auth_method NOT IN ('scram-sha-256', 'md5', 'password', 'trust')"
 		" AND ordinality < ANY (SELECT ordinality FROM rules WHERE user_name = '{+" APPLICATION_ROLE "}')";
 	const PGresult *rows = sql_rows(&setup->local, text, database);
 

@@ -42,14 +42,21 @@ static void check_other_readers(struct setup *setup)
 {
 	static const char has_ordinary_owner[] =
 		"SELECT true FROM pg_tables JOIN pg_roles ON rolname = tableowner WHERE NOT rolsuper LIMIT 1";
-	const char *publication =
-		sql_value(&setup->local, "SELECT pubname FROM pg_publication WHERE puballtables");
+	static const char find_publication[] =
+		"SELECT pubname, concat_ws(', ', CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN "
+		"'update' END,"
+		" CASE WHEN pubdelete THEN 'delete' END, CASE WHEN pubtruncate THEN 'truncate' END), "
+		"pubviaroot::text,"
+		" CASE to_jsonb(p) ->> 'pubgencols' WHEN 's' THEN ', publish_generated_columns = stored' END"
+		" FROM pg_publication AS p WHERE puballtables";
+	const PGresult *row = sql_rows(&setup->local, find_publication);
 
-	if (publication[0] != '\0')
-		setup_fail(
-			"publication \"%s\" would include paxoskv's own tables, which would stop its subscribers\n"
-			"HINT:  In one transaction, drop it and create it again FOR TABLES IN SCHEMA, with your schemas.",
-			publication);
+	if (PQntuples(row) > 0)
+		setup_fail("publication \"%s\" would include paxoskv's own tables, which would stop its subscribers\n"
+				   "HINT:  In one transaction, drop it and create it again FOR TABLES IN SCHEMA, with all "
+				   "your schemas and its present options: "
+				   "WITH (publish = '%s', publish_via_partition_root = %s%s).",
+				   first_value(row), PQgetvalue(row, 0, 1), PQgetvalue(row, 0, 2), PQgetvalue(row, 0, 3));
 	if (sql_is_true(&setup->local, has_ordinary_owner))
 		complain("WARNING:  pg_dump of this database will need --exclude-schema=paxoskv, unless a superuser "
 				 "runs it");

@@ -31,8 +31,9 @@
 static void connect_to_member(struct setup *setup)
 {
 	const struct node *node = &setup->member.nodes[0];
-	const char *hint = "Check that this machine can resolve that name, and that the port is open. If that "
-					   "server is gone, run \"paxosctl init FILE\" on another member.";
+	const char *hint =
+		"Check that this machine can resolve that name, that the port is open, and that listen_addresses "
+		"covers it. If that server is gone, run \"paxosctl init FILE\" on another member.";
 
 	if (sql_try(&setup->member, "SELECT") != NULL)
 		return;
@@ -65,14 +66,16 @@ static void check_versions(struct setup *setup)
 }
 
 /*
- * An application would notice a difference only after a failover.  Our own session or its database may override a setting, and then
- * only the files have the server's value.  Categories are chosen by example, because their names are translated.
+ * An application would notice a difference only after a failover.  Our own session or its database may override a setting, or a
+ * restart may change it, and then only the files have the server's value.  Categories are chosen by example, because their names
+ * are translated.
  */
 static void warn_about_settings(struct setup *setup)
 {
 	static const char settings[] =
 		"SELECT json_object_agg(name, btrim(regexp_replace(value, '(,\\s*)?paxoskv', '', 'g'), ', '))"
-		" FROM pg_settings AS s, coalesce(CASE WHEN source !~ 'client|database|user' THEN reset_val END,"
+		" FROM pg_settings AS s, coalesce(CASE WHEN source !~ 'client|database|user' AND context <> "
+		"'postmaster' OR source = 'command line' THEN reset_val END,"
 		" (SELECT setting FROM pg_file_settings WHERE lower(name) = lower(s.name) ORDER BY seqno DESC LIMIT "
 		"1),"
 		" boot_val, '') AS value"
@@ -90,6 +93,19 @@ static void warn_about_settings(struct setup *setup)
 	for (int i = 0; i < PQntuples(rows); i++)
 		complain("WARNING:  %s is \"%s\" here, but \"%s\" in the cluster", PQgetvalue(rows, i, 0),
 				 PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
+}
+
+/* These belong to applications and extensions, which may not be loaded yet.  Their values can be secrets. */
+static void warn_about_custom_settings(struct setup *setup)
+{
+	const PGresult *rows =
+		sql_rows(&setup->member, "SELECT DISTINCT ON (1) lower(name), setting FROM pg_file_settings"
+								 " WHERE name ~ '[.]' AND name !~* '^paxoskv[.]' ORDER BY 1, seqno DESC");
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		if (strcmp(local_configured(setup, PQgetvalue(rows, i, 0)), PQgetvalue(rows, i, 1)) != 0)
+			complain("WARNING:  this setting has another value here than in the cluster: %s",
+					 PQgetvalue(rows, i, 0));
 }
 
 static void warn_about_roles(struct setup *setup)
@@ -368,6 +384,7 @@ static enum exit_status join_new_server(struct setup *setup, const char *databas
 	make_plan(setup, &node);
 	network_check_own(setup, node.address);
 	warn_about_settings(setup);
+	warn_about_custom_settings(setup);
 	warn_about_roles(setup);
 	if (!plan_confirm(setup,
 					  keep_format("create the extension\n%s node %s, at \"%s\"%s",

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -73,28 +72,13 @@ static struct file_change *find_configuration(struct plan *plan, const char *nam
 	return change;
 }
 
-static int find_place(const char *text, const char *pattern)
-{
-	regex_t expression;
-	regmatch_t match;
-	bool is_found = false;
-
-	if (pattern != NULL)
-	{
-		if (regcomp(&expression, pattern, REG_EXTENDED | REG_NEWLINE) != 0)
-			setup_fail("could not compile regular expression \"%s\"", pattern);
-		is_found = regexec(&expression, text, 1, &match, 0) == 0;
-		regfree(&expression);
-	}
-	return is_found ? match.rm_so : (int) strlen(text);
-}
-
-void plan_line(struct setup *setup, const char *path, const char *line, const char *before)
+void plan_line(struct setup *setup, const char *path, const char *line,
+			   size_t (*find_offset)(const char *text))
 {
 	struct file_change *change = find_configuration(&setup->plan, path);
 	const char *shown = keep_format("\n      %s", line);
 	const char *text = change->new_text;
-	int place = find_place(text, before);
+	int place = (int) find_offset(text);
 	bool lacks_newline = place > 0 && text[place - 1] != '\n';
 
 	if (strstr(change->added, shown) != NULL)

@@ -176,8 +176,9 @@ bool local_restart(struct setup *setup);
 void plan_statement(struct setup *setup, const char *text, const char *description);
 /* Returns false if the file already has that text. */
 bool plan_credential(struct setup *setup, const char *name, const char *text, mode_t mode);
-/* Adds a line before the first match of a regular expression, or at the end if there is none or "before" is NULL. */
-void plan_line(struct setup *setup, const char *path, const char *line, const char *before);
+/* Adds a line at the offset that find_offset() returns for the file's text; strlen appends it. */
+void plan_line(struct setup *setup, const char *path, const char *line,
+			   size_t (*find_offset)(const char *text));
 /* Shows the plan, followed by last_steps, and asks whether to go on.  Returns false for --dry-run. */
 bool plan_confirm(struct setup *setup, const char *last_steps, bool must_ask);
 void plan_apply(struct setup *setup);
