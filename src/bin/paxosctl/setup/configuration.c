@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "say.h"
 #include "setup.h"
 #include "terminal.h"
 

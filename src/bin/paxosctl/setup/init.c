@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "command.h"
+#include "say.h"
 #include "setup.h"
 
 #define NAME_BYTES_MAX 63
