@@ -30,6 +30,7 @@
 #include "api/extension.h"
 #include "catalog/predefined_roles.h"
 #include "catalog/store_tables.h"
+#include "primary/relay/gate.h"
 #include "shared/workers.h"
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
@@ -177,17 +178,17 @@ static ObjectWithArgs *signature_of(Form_pg_proc function)
 
 /*
  * PostgreSQL fails the whole statement at a function on which the user has no privilege at all, and the extension usually shares its
- * schema with an application.  A secondary of 0.4.0 would still fail there, so ordinary functions are skipped only after the update.
+ * schema with an application.  A secondary of 0.4.0 would still fail there, so a primary skips those only after the update.
  */
 static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
 {
 	bool has_privilege = DatumGetBool(DirectFunctionCall2(
 		has_function_privilege_id, ObjectIdGetDatum(function->oid), CStringGetTextDatum("EXECUTE")));
 
-	if (is_administrative(function))
-		return grant->is_grant || !has_privilege;
-	return !has_privilege && extension_has_function(function->oid) &&
-		   (worker_kind != WORKER_OTHER || store_has_extension_version("0.5.0"));
+	if (has_privilege)
+		return grant->is_grant && is_administrative(function);
+	return extension_has_function(function->oid) &&
+		   (worker_kind != WORKER_OTHER || !is_primary_mode() || store_has_extension_version("0.5.0"));
 }
 
 PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)

@@ -132,6 +132,8 @@ is($cluster->answer(1, 'CREATE EXTENSION citext')->{err}, '', 'an extension can 
 $cluster->query(1, $grant_all);
 is(granted(), 't|f t|t t|t', 'each version replays a blanket grant by its own rules');
 is($cluster->agreeing(1), 3, '... which does not count as a divergence');
+is($cluster->answer(1, 'SET ROLE app; GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO PUBLIC')->{state}, '42501',
+	"an ordinary role's blanket grant is refused while old secondaries might fail to replay it");
 $cluster->query(1, $revoke_all);
 
 $cluster->kill(1);
