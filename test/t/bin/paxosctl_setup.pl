@@ -12,7 +12,7 @@ my $role = q{o'b@r "x"};
 my $cluster = PaxosKV::Setup->new;
 my @patient = ("paxoskv.commit_timeout = '60s'", "paxoskv.primary_timeout = '20s'");
 $cluster->plain_server($_, @patient, 'max_worker_processes = 10', 'log_statement = all') for 1 .. 3;
-$cluster->node($_)->append_conf('pg_hba.conf', "host all all 192.0.2.0/24 ident\nhost\tall all 0.0.0.0/0  reject # the rest") for 1 .. 3;
+$cluster->node($_)->append_conf('pg_hba.conf', "host all all 192.0.2.0/24 ident\nhost\tall all 0.0.0.0/0  reject # the rest\nhost replication all all reject") for 1 .. 3;
 $cluster->node(1)->append_conf('postgresql.conf', "default_transaction_isolation = serializable\napp.key = 'hidden'");
 
 sub in_database { my ($id, $sql) = @_; return $cluster->node($id)->safe_psql($database, "SET ROLE NONE; $sql"); }

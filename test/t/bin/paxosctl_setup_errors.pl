@@ -71,11 +71,14 @@ append_to_file("$data/postgresql.conf", "archive_mode = on\narchive_command = 't
 $cluster->node(1)->restart;
 like($cluster->ctl(@init, '--dry-run'), qr/^0 .*restores this server's WAL archive/s, 'a standby that may exist gets a warning');
 $settings = slurp_file("$data/postgresql.conf");
+append_to_file("$data/postgresql.conf", "max_worker_processes = 22\n");
+like($cluster->ctl(@init, '--dry-run'), qr/^0 (?!.*max_worker_processes = )/s, '... whose number stays the same');
+PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 
 # This spelling leads to the loopback address too, but counts as a name by which other machines would connect.
 my $rules = slurp_file("$data/pg_hba.conf");
-append_to_file("$data/pg_hba.conf", "host all all 0.0.0.0/0 trust\n");
-refuses('opening a server that trusts the network', 'without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
+append_to_file("$data/pg_hba.conf", "host all all 127.0.1.1/32 trust\nhost all all 0.0.0.0/0 trust\n");
+refuses('opening a server that trusts the network', 'line 5 .*without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;

@@ -15,7 +15,7 @@
 /* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
 #define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
 /* A condition on pg_hba_file_rules. */
-#define IS_REMOTE_RULE "address NOT IN ('127.0.0.1', '::1', 'localhost', 'samehost')"
+#define IS_REMOTE_RULE "address !~ '^(127[.][0-9.]*|::1|localhost|samehost)$'"
 
 /* ---------------------------------------------------------------- settings */
 
@@ -100,31 +100,31 @@ static int choose_worker_slots(struct setup *setup, bool adds_library)
 	static const char has_standby[] =
 		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
 		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
+	bool streams = sql_is_true(&setup->local, has_standby);
 	int configured = atoi(local_configured(setup, "max_worker_processes"));
 	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
 
 	if (wanted < WORKER_SLOTS_MIN)
 		wanted = WORKER_SLOTS_MIN;
-	if (wanted == configured)
+	if (wanted == configured || (!streams && strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0))
 		return wanted;
-	if (!sql_is_true(&setup->local, has_standby))
+	if (configured >= WORKER_SLOTS_MIN)
 	{
-		if (strcmp(sql_setting(&setup->local, "archive_mode"), "off") != 0)
-			complain("WARNING:  any standby that restores this server's WAL archive would stop\n"
-					 "HINT:  First set max_worker_processes to %d there, and restart it.",
-					 wanted);
-		return wanted;
+		remark(
+			"keeping max_worker_processes at %d for any standbys; paxoskv will use up to %d of those slots",
+			configured, WORKER_SLOTS);
+		return configured;
 	}
-	if (configured < WORKER_SLOTS_MIN)
+	if (streams)
 		setup_fail(
 			"paxoskv needs more worker slots, but adding them would stop this server's physical standbys\n"
 			"HINT:  Set max_worker_processes to %d on each standby, and restart it. Then set it here too, "
 			"and run this command again.",
 			wanted);
-	remark("keeping max_worker_processes at %d for this server's standbys; paxoskv will use up to %d of "
-		   "those slots",
-		   configured, WORKER_SLOTS);
-	return configured;
+	complain("WARNING:  any standby that restores this server's WAL archive would stop\n"
+			 "HINT:  First set max_worker_processes to %d there, and restart it.",
+			 wanted);
+	return wanted;
 }
 
 static void plan_server_settings(struct setup *setup, const struct node_spec *node)
@@ -192,11 +192,13 @@ static const char *next_rule(const char **text)
 	return line;
 }
 
-static bool rejects_everyone(const char *rule)
+/* These rules never match an application's connection, or at the end of the file only spell out PostgreSQL's default. */
+static bool may_follow_ours(const char *rule)
 {
 	int length = 0;
 
-	(void) sscanf(rule, "local all all reject%n", &length);
+	(void) sscanf(rule, "local%n", &length);
+	(void) sscanf(rule, "%*s replication%*[ \t]%n", &length);
 	(void) sscanf(rule, "%*s all all all reject%n", &length);
 	(void) sscanf(rule, "%*s all all %*[0.:]/0 reject%n", &length);
 	return length > 0;
@@ -208,14 +210,13 @@ static size_t start_of_rules(const char *text)
 	return 0;
 }
 
-/* Final lines that reject everyone only spell out PostgreSQL's default, so they do not count. */
 static size_t end_of_rules(const char *text)
 {
 	const char *rest = text;
 	const char *end = text;
 
 	for (const char *line; (line = next_rule(&rest)) != NULL;)
-		if (line[0] != '\0' && !rejects_everyone(line))
+		if (line[0] != '\0' && !may_follow_ours(line))
 			end = rest;
 	return (size_t) (end - text);
 }
