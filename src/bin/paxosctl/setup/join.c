@@ -74,15 +74,13 @@ static void warn_about_settings(struct setup *setup)
 {
 	static const char settings[] =
 		"SELECT json_object_agg(name, btrim(regexp_replace(value, '(,\\s*)?paxoskv', '', 'g'), ', '))"
-		" FROM pg_settings AS s, coalesce(CASE WHEN source !~ 'client|database|user' AND context <> "
-		"'postmaster' OR source = 'command line' THEN reset_val END,"
-		" (SELECT setting FROM pg_file_settings WHERE lower(name) = lower(s.name) ORDER BY seqno DESC LIMIT "
-		"1),"
-		" boot_val, '') AS value"
+		" FROM pg_settings AS s, coalesce(CASE WHEN source = 'command line'"
+		" OR source !~ 'client|database|user' AND context <> 'postmaster' THEN reset_val END,"
+		" (SELECT setting FROM pg_file_settings WHERE lower(name) = lower(s.name)"
+		" ORDER BY seqno DESC LIMIT 1), boot_val, '') AS value"
 		" WHERE name IN ('max_connections', 'max_locks_per_transaction', 'wal_level')"
-		" OR category IN (SELECT category FROM pg_settings"
-		" WHERE name IN ('search_path', 'TimeZone', 'shared_preload_libraries', "
-		"'standard_conforming_strings'))";
+		" OR category IN (SELECT category FROM pg_settings WHERE name IN"
+		" ('search_path', 'TimeZone', 'shared_preload_libraries', 'standard_conforming_strings'))";
 	static const char differences[] =
 		"SELECT key, own.value, theirs.value"
 		" FROM json_each_text($1::json) AS own JOIN json_each_text($2::json) AS theirs USING (key)"
