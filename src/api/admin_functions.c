@@ -30,7 +30,7 @@
 #include "api/extension.h"
 #include "catalog/predefined_roles.h"
 #include "catalog/store_tables.h"
-#include "primary/objects.h"
+#include "shared/primary_board.h"
 #include "shared/workers.h"
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
@@ -188,7 +188,8 @@ static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
 	if (has_privilege)
 		return grant->is_grant && is_administrative(function);
 	return extension_has_function(function->oid) &&
-		   (worker_kind != WORKER_OTHER || !objects_are_replicated() || store_has_extension_version("0.5.0"));
+		   (worker_kind != WORKER_OTHER || pg_atomic_read_u64(&primary_board->term) == 0 ||
+			store_has_extension_version("0.5.0"));
 }
 
 PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)
