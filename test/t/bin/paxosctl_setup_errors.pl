@@ -66,7 +66,7 @@ $cluster->query(1, "SET client_min_messages = error; CREATE PUBLICATION everythi
 refuses('a change that would stop subscribers', q{publication "everything".*publish = 'insert',}, @init);
 $cluster->query(1, 'DROP PUBLICATION everything');
 
-append_to_file("$data/pg_hba.conf", "host all all ::/0 reject\nhost all banned all reject\n");
+append_to_file("$data/pg_hba.conf", "host all all ::/0 reject\nhost all banned \\\n  localhost reject\n");
 append_to_file("$data/postgresql.conf", "archive_mode = on\narchive_command = 'true'\n");
 $cluster->node(1)->restart;
 like($cluster->ctl(@init, '--dry-run'), qr/^0 .*restores this server's WAL archive/s, 'a standby that may exist gets a warning');
@@ -77,8 +77,8 @@ PaxosKV::Cluster::write_lines("$data/postgresql.conf", split /\n/, $settings);
 
 # This spelling leads to the loopback address too, but counts as a name by which other machines would connect.
 my $rules = slurp_file("$data/pg_hba.conf");
-append_to_file("$data/pg_hba.conf", "host all all 127.0.1.1/32 trust\nhost all all 0.0.0.0/0 trust\n");
-refuses('opening a server that trusts the network', 'line 5 .*without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
+append_to_file("$data/pg_hba.conf", "host all all 127.0.1.1/32 trust\nhost all all 127.0.0.1/0 trust\n");
+refuses('opening a server that trusts the network', 'line 6 .*without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;

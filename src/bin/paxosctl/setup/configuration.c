@@ -15,7 +15,7 @@
 /* This role grants nothing, because the nodes go on to authenticate each other with their own credentials. */
 #define RELAY_RULE "hostssl all " RELAY_ROLE " all scram-sha-256"
 /* A condition on pg_hba_file_rules. */
-#define IS_REMOTE_RULE "address !~ '^(127[.][0-9.]*|::1|localhost|samehost)$'"
+#define IS_REMOTE_RULE "(address !~ '^(127[.][0-9.]*|::1|localhost|samehost)$' OR netmask !~ '^(255|ffff)')"
 
 /* ---------------------------------------------------------------- settings */
 
@@ -214,10 +214,14 @@ static size_t end_of_rules(const char *text)
 {
 	const char *rest = text;
 	const char *end = text;
+	bool is_continuation = false;
 
 	for (const char *line; (line = next_rule(&rest)) != NULL;)
-		if (line[0] != '\0' && !may_follow_ours(line))
+	{
+		if (is_continuation || (line[0] != '\0' && !may_follow_ours(line)))
 			end = rest;
+		is_continuation = line[0] != '\0' && line[strlen(line) - 1] == '\\';
+	}
 	return (size_t) (end - text);
 }
 
