@@ -33,6 +33,10 @@ SELECT lo_create(1);
 -- The database's owner could leave these for the commands' sessions.
 CREATE FUNCTION paxos_sync(int) RETURNS int RETURN 1;
 CREATE FUNCTION paxos_add_node(int, text) RETURNS int RETURN 1;
+-- This trigger depends on the search path.
+CREATE TYPE severity AS ENUM ('low');
+CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN PERFORM 'low'::severity; END$$;
+CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
 ALTER DATABASE :"DBNAME" SET standard_conforming_strings = off;
 ALTER DATABASE :"DBNAME" SET role = billing;
 SQL
@@ -86,6 +90,7 @@ subtest 'replicate' => sub {
 	is(in_database(1, 'SELECT term IS NULL, (SELECT count(*) FROM paxoskv.schemas) FROM paxos_status()'), 't|0', '... and chooses no primary');
 	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
 	is(in_database($_, 'SET paxoskv.read_consistency = local; SELECT count(*) FROM billing.invoices'), 1000, "server $_ has the rows by then") for 2, 3;
+	in_database(1, 'DROP EVENT TRIGGER audit');
 
 	is($cluster->node(1)->psql($database, 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC; GRANT ALL ON ALL ROUTINES IN SCHEMA public TO billing'),
 		0, "the extension's functions do not break an ordinary role's grants");

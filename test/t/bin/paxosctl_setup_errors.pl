@@ -81,11 +81,16 @@ append_to_file("$data/pg_hba.conf", "host all all 127.0.1.1/32 trust\nhost all a
 refuses('opening a server that trusts the network', 'line 6 .*without a password', 1, 'init', $file, 'LOCALHOST:' . $cluster->peer_port(1), '--dry-run');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
+append_to_file("$data/pg_hba.conf", "host all all ::1/128 trust \\\n");
+like($cluster->ctl(@init, '-y', tls('node')), qr/^3 (?!.*restarting).*would have an error in line \d+ of pg_hba/s, 'the written files are checked before the restart');
+is(slurp_file("$data/postgresql.conf"), $settings, '... and put back');
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
+
 my $picky = "pg_ctl stop -D $data; ! grep -q paxosctl $data/postgresql.conf && pg_ctl start -D $data -l " . $cluster->node(1)->logfile;
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', $picky), qr/^3 .*running again, without/s, 'a server that does not start');
 is(slurp_file("$data/postgresql.conf"), $settings, '... gets its old configuration back');
 like($cluster->ctl(@init, '-y', tls('node'), '--restart-command', 'true'), qr/^3 .*has not been restarted/s, 'the restart can be left to the user');
-like($cluster->ctl(@init, '-y', '--clients', '10.1.2.3/16'), qr/^0 /, '... and the next run completes the setup');
+like($cluster->ctl(@init, '-y', '--clients', '10.1.2.3/16'), qr/^0 (?!.*earlier cluster)/s, '... and the next run completes the setup');
 is($cluster->query(1, 'SHOW max_worker_processes; SHOW ssl_cert_file'), "22\n" . $files->file('node.crt'), '... with the choices of the first');
 like(slurp_file("$data/pg_hba.conf"), qr/\Q$rules\E.*paxoskv_app/, "... and with the user's rules ahead of the application's");
 
@@ -135,6 +140,10 @@ ok(!$cluster->try(1, "SET paxoskv.commit_timeout = '5s'; SELECT paxos_put('a', '
 $cluster->comes_to_show(1, "SELECT detail ~ 'paxos_replace_node' FROM paxos_status()", 't', '... and asks to be replaced');
 $successor->adjust_conf('postgresql.conf', 'paxoskv.join', undef);
 like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*restart PostgreSQL/s, '... until that setting is removed');
+like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 .*credentials of an earlier cluster/s, 'reusing its credentials gets a warning');
+unlink glob $successor->data_dir . '/paxoskv_credentials/*';
+PaxosKV::Cluster::write_lines($successor->data_dir . '/postgresql.conf', grep { !/added by paxosctl/ } split /\n/, slurp_file("$data/postgresql.conf"));
+like($cluster->set_up(1, 'init', '--dry-run'), qr/^0 (?!.*earlier cluster).*write these files in \S+ password secret/s, '... whose hint works');
 $cluster->stop(1);
 
 # On Debian, the configuration survives the loss of the data directory.

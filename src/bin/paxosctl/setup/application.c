@@ -233,6 +233,7 @@ static void set_up_role(const struct application *application)
 
 	sql_execute(primary, "BEGIN");
 	sql_execute(primary, "SET LOCAL paxoskv.new_objects = replicated");
+	sql_execute(primary, "SET LOCAL " WITHOUT_EVENT_TRIGGERS);
 	if (sql_is_true(primary, "SELECT to_regrole('" APPLICATION_ROLE "') IS NULL"))
 		sql_execute(primary, "CREATE ROLE " APPLICATION_ROLE);
 	sql_execute(primary, keep_format("GRANT CONNECT ON DATABASE %s TO " APPLICATION_ROLE,

@@ -100,13 +100,16 @@ static int choose_worker_slots(struct setup *setup, bool adds_library)
 	static const char has_standby[] =
 		"SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical')"
 		" OR EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walsender' AND datid IS NULL)";
-	bool streams = sql_is_true(&setup->local, has_standby);
 	int configured = atoi(local_configured(setup, "max_worker_processes"));
 	int wanted = configured + (adds_library ? WORKER_SLOTS : 0);
+	bool streams;
 
 	if (wanted < WORKER_SLOTS_MIN)
 		wanted = WORKER_SLOTS_MIN;
-	if (wanted == configured || (!streams && strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0))
+	if (wanted == configured)
+		return wanted;
+	streams = sql_is_true(&setup->local, has_standby);
+	if (!streams && strcmp(sql_setting(&setup->local, "archive_mode"), "off") == 0)
 		return wanted;
 	if (configured >= WORKER_SLOTS_MIN)
 	{
@@ -192,7 +195,10 @@ static const char *next_rule(const char **text)
 	return line;
 }
 
-/* These rules never match an application's connection, or at the end of the file only spell out PostgreSQL's default. */
+/*
+ * Whether the application's lines can go ahead of this rule at the end of the file.  Rules for local and replication connections never
+ * match the same clients.  A final rule that rejects everyone only states PostgreSQL's default, and would hide any line after it.
+ */
 static bool may_follow_ours(const char *rule)
 {
 	int length = 0;
@@ -346,6 +352,7 @@ void configuration_finish(struct setup *setup, const struct node_spec *node, con
 	if (local_has_extension(setup))
 		return;
 	setup_note_change();
+	sql_execute(&setup->local, "SET " WITHOUT_EVENT_TRIGGERS);
 	sql_execute(&setup->local, keep_format("CREATE SCHEMA IF NOT EXISTS %s", schema));
 	sql_execute(&setup->local, keep_format("CREATE EXTENSION paxoskv SCHEMA %s", schema));
 	local_use_database(setup, node->database);

@@ -115,6 +115,15 @@ static struct node_spec describe_first_node(struct setup *setup, const char *dat
 	return node;
 }
 
+/* On Debian, the credentials outlive the data directory.  An interrupted run would have created the role before them. */
+static void warn_about_old_credentials(struct setup *setup)
+{
+	if (sql_is_true(&setup->local, "SELECT to_regrole('" DBA_ROLE "') IS NULL"))
+		complain("WARNING:  reusing the credentials of an earlier cluster, so its join files remain valid\n"
+				 "HINT:  To get new ones, first delete \"%s\" and the settings marked \"added by paxosctl\".",
+				 local_credential(setup, ""));
+}
+
 /* A cluster of one forms at its first write, even one that changes nothing. */
 static void form_cluster(struct setup *setup)
 {
@@ -177,6 +186,8 @@ static enum exit_status init(struct setup *setup)
 									 local_configured(setup, "paxoskv.join")))
 		return init_member(setup, database, password);
 	node = describe_first_node(setup, database, password);
+	if (password != NULL)
+		warn_about_old_credentials(setup);
 	network_check_own(setup, node.address);
 	plan_database(setup, database);
 	configuration_plan(setup, &node);

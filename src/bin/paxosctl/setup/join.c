@@ -66,9 +66,9 @@ static void check_versions(struct setup *setup)
 }
 
 /*
- * An application would notice a difference only after a failover.  Our own session or its database may override a setting, or a
- * restart may change it, and then only the files have the server's value.  Categories are chosen by example, because their names
- * are translated.
+ * Warns about settings that an application would find changed after a failover.  A value comes from the configuration files if our
+ * session or its database overrides it, or if a restart could change it.  The names of categories are translated, so each category is
+ * identified by one of its settings.
  */
 static void warn_about_settings(struct setup *setup)
 {

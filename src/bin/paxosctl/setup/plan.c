@@ -1,7 +1,7 @@
 /*
  * plan.c - collects the changes to the local server, shows them, and makes them.
  *
- * Configuration files only gain lines.  If the server does not start with them, the old files are put back.
+ * Configuration files only gain lines.  If the server rejects them or does not start, the old files are put back.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -174,18 +174,35 @@ static void check_unchanged(const struct plan *plan)
 			setup_fail("file \"%s\" has changed in the meantime", plan->files[i].path);
 }
 
+static void restore_files(const struct plan *plan)
+{
+	for (int i = 0; i < plan->n_files; i++)
+		if (plan->files[i].old_text != NULL)
+			write_file(plan->files[i].path, plan->files[i].old_text, plan->files[i].mode);
+}
+
+/* A reload would only log the error, and the server would fail at its next start. */
+static void check_written_files(struct setup *setup)
+{
+	const char *error = local_find_broken_line(setup);
+
+	if (error[0] == '\0')
+		return;
+	restore_files(&setup->plan);
+	setup_fail("the new configuration would have an error in %s\n"
+			   "DETAIL:  The previous files have been restored.\n"
+			   "HINT:  Add the lines shown above to that file yourself.",
+			   error);
+}
+
 static void restart(struct setup *setup)
 {
-	const struct plan *plan = &setup->plan;
-
 	setup_note_change();
 	remark("restarting PostgreSQL");
 	if (local_restart(setup))
 		return;
 	complain("the server did not start; restoring its previous configuration");
-	for (int i = 0; i < plan->n_files; i++)
-		if (plan->files[i].old_text != NULL)
-			write_file(plan->files[i].path, plan->files[i].old_text, plan->files[i].mode);
+	restore_files(&setup->plan);
 	setup_fail("%s\nHINT:  Its log has the reason.",
 			   local_restart(setup) ? "the server is running again, without the new configuration"
 									: "the server does not start with that either, and is down");
@@ -209,6 +226,7 @@ void plan_apply(struct setup *setup)
 		write_file(plan->files[i].path, plan->files[i].new_text, plan->files[i].mode);
 		setup_note_change();
 	}
+	check_written_files(setup);
 	/* An interrupted run may have written its files without a reload. */
 	if (plan->restart_command == NULL)
 		sql_execute(&setup->local, "SELECT pg_reload_conf()");

@@ -82,20 +82,25 @@ static void connect_locally(struct setup *setup)
 				   PQuser(local->server));
 }
 
-/* The server could not start again with such a line.  A setting that merely awaits a restart is reported in the same way, and is no error. */
-static const char broken_lines[] =
-	"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, error) FROM pg_file_settings AS f"
-	" WHERE error IS NOT NULL AND sourcefile IS NOT NULL AND NOT EXISTS (SELECT FROM pg_settings AS s WHERE "
-	"lower(s.name) = lower(f.name) AND context = 'postmaster')"
-	" UNION ALL SELECT format('line %s of pg_hba.conf: %s', line_number, error) FROM pg_hba_file_rules WHERE "
-	"type IS NULL";
+/* PostgreSQL also reports an error for a setting that merely awaits a restart. */
+const char *local_find_broken_line(struct setup *setup)
+{
+	static const char text[] =
+		"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, error) FROM pg_file_settings AS f"
+		" WHERE error IS NOT NULL AND sourcefile IS NOT NULL AND NOT EXISTS"
+		" (SELECT FROM pg_settings AS s WHERE lower(s.name) = lower(f.name) AND context = 'postmaster')"
+		" UNION ALL SELECT format('line %s of pg_hba.conf: %s', line_number, error)"
+		" FROM pg_hba_file_rules WHERE type IS NULL";
+
+	return sql_value(&setup->local, text);
+}
 
 static void check_server(struct setup *setup)
 {
 	struct connection *local = &setup->local;
 	const char *version =
 		sql_value(local, "SELECT default_version FROM pg_available_extensions WHERE name = 'paxoskv'");
-	const char *error = sql_value(local, broken_lines);
+	const char *error = local_find_broken_line(setup);
 
 	if (strcmp(version, VERSION) != 0)
 		setup_fail(

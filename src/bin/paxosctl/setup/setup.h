@@ -40,6 +40,8 @@
 	"statement_timeout=0 -c client_min_messages=warning -c idle_session_timeout=0 -c role=none "             \
 	"-c lock_timeout=0 -c idle_in_transaction_session_timeout=0 -c standard_conforming_strings=on "          \
 	"-c exit_on_error=off -c local_preload_libraries= -c default_transaction_isolation=read\\ committed"
+/* A user's event trigger may depend on another search path, or change the owner or privileges of each new table, including ours. */
+#define WITHOUT_EVENT_TRIGGERS "session_replication_role = replica"
 
 #define PLAN_FILES_MAX 12
 #define PLAN_STATEMENTS_MAX 4
@@ -166,6 +168,8 @@ const char *local_configured(struct setup *setup, const char *name);
 const char *local_credential(const struct setup *setup, const char *name);
 /* Resolves a setting's file name as the server does. */
 const char *local_path(const struct setup *setup, const char *name);
+/* Describes a line of the configuration files with which the server could not start, or returns "". */
+const char *local_find_broken_line(struct setup *setup);
 /* Fails if the server might not start with the configuration that it has now. */
 void local_check_restart(struct setup *setup);
 const char *local_find_restart_command(struct setup *setup);
