@@ -106,10 +106,9 @@ for my $id ($follower, $leader)
 	$cluster->wait_for("node $id to be healed", sub { $cluster->status($id, 'role') =~ /^(leader|follower)$/ });
 	$cluster->wait_until_formed;
 	is($cluster->query($id, "SELECT paxos_sync() > 0"), 't', "node $id serves reads again");
-	$cluster->wait_for('the slot in the log again', sub {
-			$cluster->query($id, "SELECT value FROM paxos_log($slot, 1)") eq $needle x 20;
-		});
-	ok(1, '... and has the damaged slot from the other nodes');
+	# If fetching the entries is slow, the node trims them instead, since it has already applied them.
+	$cluster->comes_to_show($id, "SELECT first_slot > $slot OR (SELECT value FROM paxos_log($slot, 1)) = repeat('$needle', 20) FROM paxos_status()",
+		't', '... and its log no longer has the damaged record');
 	$cluster->put($id, "after rot on $id", 'goes on');
 	$cluster->wait_until_equal;
 }
