@@ -8,10 +8,9 @@ use warnings;
 
 use IPC::Run;
 use List::Util qw(sum0);
-use POSIX ();
 use PaxosKV::Ctl;
-use PaxosKV::Session;
 use PaxosKV::Setup;
+use PaxosKV::Workload;
 use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(sleep time);
@@ -24,6 +23,7 @@ srand $seed;
 
 my $work = PostgreSQL::Test::Utils::tempdir();
 my $cluster = PaxosKV::Setup->new;
+my $workload = PaxosKV::Workload->new($cluster);
 
 sub succeed { my ($result) = @_; return $result =~ /^0 / || die "paxosctl has failed: $result"; }
 sub median { my (@values) = @_; return (sort { $a <=> $b } @values)[ @values / 2 ]; }
@@ -31,60 +31,6 @@ sub median { my (@values) = @_; return (sort { $a <=> $b } @values)[ @values / 2
 sub wait_until_healthy
 {
 	return $cluster->wait_for('a healthy cluster', sub { $cluster->try(1, 'TABLE paxoskv.stat_health')->{out} eq 'healthy' });
-}
-
-# ---------------------------------------------------------------- clients
-
-# The last statement commits, and the output is a number: the client's own counter, or a fencing token.
-my %workloads = (
-	key => sub { "SELECT paxos_increment('$_[0]')" },
-	lock => sub { "SELECT paxos_lock('shared', '3 s')" },
-	table => sub {
-		my $account = 1 + int rand 999;
-		return ('BEGIN', "UPDATE accounts SET balance = balance - 1 WHERE id = $account",
-			"UPDATE accounts SET balance = balance + 1 WHERE id = $account + 1", "DELETE FROM jobs WHERE client = '$_[0]'",
-			"INSERT INTO jobs (client) VALUES ('$_[0]')",
-			"INSERT INTO counters AS c VALUES ('$_[0]', 1) ON CONFLICT (client) DO UPDATE SET n = c.n + 1 RETURNING n", 'COMMIT');
-	});
-
-# A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.
-sub run_client
-{
-	my ($kind, $name, $history, $test) = @_;
-	my ($previous, $unknown, $session) = (0, 0);
-	local $ENV{PGUSER} = 'app';
-	for (; !-e "$work/stop" && getppid == $test; sleep 0.05)
-	{
-		$session //= PaxosKV::Session->new($cluster->node(1 + int rand 3), 'postgres');
-		my $begun = time;
-		my $result = $session->run($cluster->patience, $workloads{$kind}->($name));
-		if (!$result->{ok})
-		{
-			$unknown++ if $result->{err} !~ /ERROR:  (?!40003|08006)/;
-			undef $session;
-			next;
-		}
-		my $is_right = $result->{out} > $previous && ($kind eq 'lock' || $result->{out} <= $previous + 1 + $unknown);
-		printf $history "%s %d %.2f\n", $is_right ? 'ok' : "wrong:$name:$previous:$result->{out}", $begun, 1000 * (time - $begun);
-		($previous, $unknown) = ($result->{out}, 0);
-		undef $session if $kind eq 'lock' && !$session->run($cluster->patience, "SELECT paxos_unlock('shared')")->{ok};
-		# Otherwise all sessions would end up on node 1.
-		undef $session if $name =~ /2$/ && rand 100 < 1;
-	}
-	return;
-}
-
-sub start_client
-{
-	my ($kind, $number) = @_;
-	my ($test, $own_seed) = ($$, int rand 2**31);
-	my $pid = fork // die "could not fork: $!";
-	return $pid if $pid;
-	srand $own_seed;
-	local $SIG{PIPE} = 'IGNORE';
-	open my $history, '>', "$work/$kind.$number" or POSIX::_exit(1);
-	my $has_finished = eval { run_client($kind, "$kind$number", $history, $test); 1 };
-	return POSIX::_exit(close($history) && $has_finished ? 0 : 1);
 }
 
 # ---------------------------------------------------------------- events
@@ -95,17 +41,6 @@ sub while_away
 	$cluster->$leave($id);
 	sleep 1 + rand 5;
 	return $cluster->$return($id);
-}
-
-# A statement may be repeated, because the primary can change under it.
-sub migrate
-{
-	for my $ddl ('ALTER TABLE accounts DROP IF EXISTS note', 'ALTER TABLE accounts ADD IF NOT EXISTS note float8 DEFAULT random()',
-		'CREATE INDEX IF NOT EXISTS notes ON accounts (note)', 'DROP TABLE IF EXISTS report; CREATE TABLE report AS SELECT generate_series(1, 30000) AS n')
-	{
-		$cluster->wait_for($ddl, sub { $cluster->try_as_app($ddl)->{ok} });
-	}
-	return;
 }
 
 sub replace_node
@@ -121,7 +56,7 @@ my %events = (
 	restart => sub { while_away(2 + int rand 2, 'stop', 'start') },
 	pause => sub { while_away(1 + int rand 3, 'pause', 'resume') },
 	switchover => sub { $cluster->wait_for('a switchover', sub { $cluster->ctl(1, 'transfer-primary', $cluster->primary % 3 + 1) =~ /^0 / }) },
-	migration => \&migrate);
+	migration => sub { $workload->migrate });
 
 # ---------------------------------------------------------------- resources
 
@@ -172,19 +107,12 @@ for my $id (1 .. 3)
 	succeed($cluster->set_up($id, $id == 1 ? 'init' : 'join', '--yes'));
 }
 succeed($cluster->ctl(1, 'replicate', '--role', 'app', '--yes'));
-$cluster->query($cluster->primary, 'GRANT paxoskv_writer, paxoskv_locker TO app');
-$cluster->as_app(<<'SQL');
-CREATE TABLE accounts (id int PRIMARY KEY, balance int);
-INSERT INTO accounts SELECT generate_series(1, 1000), 0;
-CREATE TABLE jobs (id bigserial PRIMARY KEY, client text UNIQUE);
-CREATE TABLE counters (client text PRIMARY KEY, n bigint);
-SQL
 
 fill_log() if $checks_growth;
 my $ctl = PaxosKV::Ctl->new($cluster);
 my $archiver = IPC::Run::start([ $ctl->command('archive', "$work/archive") ], '<', '/dev/null');
 my $begun = int time;
-my @clients = map { (start_client($_, 1), start_client($_, 2)) } sort keys %workloads;
+$workload->start;
 my %counts;
 while (time < $begun + $seconds)
 {
@@ -196,19 +124,16 @@ while (time < $begun + $seconds)
 	sleep 5;
 	sample($archiver->{KIDS}[0]{PID});
 }
-append_to_file("$work/stop", '');
-is(join(' ', map { waitpid($_, 0) && $? } @clients), '0 0 0 0 0 0', 'all clients have run until the end');
+$workload->stop_and_check;
 diag join ', ', map { "$_: $counts{$_}" } sort keys %counts;
 
-for my $kind (sort keys %workloads)
+for my $kind ($workload->kinds)
 {
-	my @lines = map { [ split ' ' ] } map { split /\n/, slurp_file($_) } glob "$work/$kind.*";
-	my $measure = 'ms of ' . @lines . " $kind operations";
-	is(join(' ', grep { $_ ne 'ok' } map { $_->[0] } @lines), '', "no $kind operation was lost or repeated");
-	$samples{$measure} = [ map { [ @$_[ 1, 2 ] ] } @lines ];
-	is(scalar(grep { $_ > 0 } report($measure, $begun)), 4, '... and some succeeded in each quarter');
+	my @latencies = map { [ @$_[ 1, 2 ] ] } $workload->operations($kind);
+	my $measure = 'ms of ' . @latencies . " $kind operations";
+	$samples{$measure} = \@latencies;
+	is(scalar(grep { $_ > 0 } report($measure, $begun)), 4, "some $kind operations succeeded in each quarter");
 }
-is($cluster->as_app('SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
 
 # The first quarter fills the caches, and autovacuum needs some minutes to reach a steady state.
 for my $measure (sort grep { !/^ms / } keys %samples)

@@ -1,0 +1,147 @@
+package PaxosKV::Workload;
+
+# An application that uses keys, a lock and tables through all three nodes, as the relayed role "app".  Its clients are separate
+# processes, so they keep working while the test waits for a restart.  Each checks every result against its previous one.
+#
+#   my $workload = PaxosKV::Workload->new($cluster);    # a PaxosKV::Primary
+#   $workload->start;
+#   ... restart nodes, and call $workload->migrate ...
+#   $workload->stop_and_check;
+
+use strict;
+use warnings;
+
+use POSIX ();
+use PaxosKV::Session;
+use PostgreSQL::Test::Utils ();
+use Test::More;
+use Time::HiRes qw(sleep time);
+
+# Each returns the statements of one operation, given the client's name.  The last statement commits, and the output is a number:
+# the client's own counter, or a fencing token.
+my %default_scripts = (
+	key => sub { "SELECT paxos_increment('$_[0]')" },
+	lock => sub { "SELECT paxos_lock('shared', '3 s')" },
+	table => sub {
+		my $account = 1 + int rand 999;
+		return ('BEGIN', "UPDATE accounts SET balance = balance - 1 WHERE id = $account",
+			"UPDATE accounts SET balance = balance + 1 WHERE id = $account + 1", "DELETE FROM jobs WHERE client = '$_[0]'",
+			"INSERT INTO jobs (client) VALUES ('$_[0]')",
+			"INSERT INTO counters AS c VALUES ('$_[0]', 1) ON CONFLICT (client) DO UPDATE SET n = c.n + 1 RETURNING n", 'COMMIT');
+	});
+
+# The given scripts add to the default ones, or replace them.
+sub new
+{
+	my ($class, $cluster, %scripts) = @_;
+	return bless { cluster => $cluster, scripts => { %default_scripts, %scripts }, directory => PostgreSQL::Test::Utils::tempdir() }, $class;
+}
+
+sub kinds { my ($self) = @_; my @kinds = sort keys %{ $self->{scripts} }; return @kinds; }
+
+# A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.
+sub run_client
+{
+	my ($self, $kind, $name, $history, $test) = @_;
+	my $cluster = $self->{cluster};
+	my ($previous, $unknown, $session) = (0, 0);
+	local $ENV{PGUSER} = 'app';
+	for (; !-e "$self->{directory}/stop" && getppid == $test; sleep 0.05)
+	{
+		$session //= PaxosKV::Session->new($cluster->node(1 + int rand 3), 'postgres');
+		my $begun = time;
+		my $result = $session->run($cluster->patience, $self->{scripts}{$kind}->($name));
+		if (!$result->{ok})
+		{
+			$unknown++ if $result->{err} !~ /ERROR:  (?!40003|08006)/;
+			undef $session;
+			next;
+		}
+		my $is_right = $result->{out} > $previous && ($kind eq 'lock' || $result->{out} <= $previous + 1 + $unknown);
+		syswrite $history, sprintf "%s %.3f %.2f\n", $is_right ? 'ok' : "wrong:$name:$previous:$result->{out}", $begun, 1000 * (time - $begun)
+		  or die "could not record an operation: $!";
+		($previous, $unknown) = ($result->{out}, 0);
+		undef $session if $kind eq 'lock' && !$session->run($cluster->patience, "SELECT paxos_unlock('shared')")->{ok};
+		# Otherwise all sessions would end up on the node that has been running longest.
+		undef $session if $name =~ /2$/ && rand 100 < 1;
+	}
+	return;
+}
+
+sub start_client
+{
+	my ($self, $kind, $number) = @_;
+	my ($test, $seed) = ($$, int rand 2**31);
+	my $pid = fork // die "could not fork: $!";
+	return $pid if $pid;
+	srand $seed;
+	local $SIG{PIPE} = 'IGNORE';
+	open my $history, '>', "$self->{directory}/$kind.$number" or POSIX::_exit(1);
+	my $has_finished = eval { $self->run_client($kind, "$kind$number", $history, $test); 1 };
+	return POSIX::_exit(close($history) && $has_finished ? 0 : 1);
+}
+
+sub start
+{
+	my ($self) = @_;
+	my $cluster = $self->{cluster};
+	$cluster->query($cluster->primary, 'GRANT paxoskv_writer, paxoskv_locker TO app');
+	$cluster->as_app(<<'SQL');
+CREATE TABLE accounts (id int PRIMARY KEY, balance int);
+INSERT INTO accounts SELECT generate_series(1, 1000), 0;
+CREATE TABLE jobs (id bigserial PRIMARY KEY, client text UNIQUE);
+CREATE TABLE counters (client text PRIMARY KEY, n bigint);
+SQL
+	$self->{pids} = [ map { ($self->start_client($_, 1), $self->start_client($_, 2)) } $self->kinds ];
+	return;
+}
+
+# A statement may be repeated, because the primary can change under it.
+sub migrate
+{
+	my ($self) = @_;
+	my $cluster = $self->{cluster};
+	for my $ddl ('ALTER TABLE accounts DROP IF EXISTS note', 'ALTER TABLE accounts ADD IF NOT EXISTS note float8 DEFAULT random()',
+		'CREATE INDEX IF NOT EXISTS notes ON accounts (note)', 'DROP TABLE IF EXISTS report; CREATE TABLE report AS SELECT generate_series(1, 30000) AS n')
+	{
+		$cluster->wait_for($ddl, sub { $cluster->try_as_app($ddl)->{ok} });
+	}
+	return;
+}
+
+# Returns [verdict, start time, milliseconds] for each acknowledged operation of that kind, by the given client or by both.
+sub operations
+{
+	my ($self, $kind, $number) = @_;
+	my @files = glob "$self->{directory}/$kind.[" . ($number // '12') . ']';
+	return map { [ split ' ' ] } map { PostgreSQL::Test::Utils::slurp_file($_) =~ /(.*)\n/g } @files;
+}
+
+# Waits until every client has begun and completed that many more operations.
+sub make_progress
+{
+	my ($self, $count) = @_;
+	my $now = time;
+	for my $client (map { ([ $_, 1 ], [ $_, 2 ]) } $self->kinds)
+	{
+		$self->{cluster}->wait_for("client @$client", sub { $count <= grep { $_->[1] > $now } $self->operations(@$client) });
+	}
+	return;
+}
+
+sub stop_and_check
+{
+	my ($self) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	# A lost write shows only in the same client's next result.
+	$self->make_progress(1);
+	PostgreSQL::Test::Utils::append_to_file("$self->{directory}/stop", '');
+	is(join(' ', grep { waitpid($_, 0) && $? } @{ $self->{pids} }), '', 'all clients have run until the end');
+	for my $kind ($self->kinds)
+	{
+		is(join(' ', grep { $_ ne 'ok' } map { $_->[0] } $self->operations($kind)), '', "no $kind operation was lost or repeated");
+	}
+	return is($self->{cluster}->as_app('SELECT sum(balance) FROM accounts'), 0, 'the balances add up');
+}
+
+1;
