@@ -123,7 +123,7 @@ static uint64 weight_of(const Suspect *suspect, uint64 now)
 	return (suspect->mean_us * suspect->count) >> Min((now - suspect->suspected_us) / SLOW_HOLD_US, 63);
 }
 
-/* Returns NULL if the signature is not worth watching.  Entries never move, because each has a queue on the primary. */
+/* Returns NULL if the signature is not worth watching. */
 static Suspect *find_suspect(uint32 signature, uint64 duration_us, uint64 now)
 {
 	Suspect *lightest = &suspects[0];
@@ -257,10 +257,40 @@ static int count_sharers(PaceClass kind)
 	return n;
 }
 
+/*
+ * Each secondary lists its slow changes in its own order, and the best successor can change with every report.  This moves each change to
+ * the queue that it already has, or its waiters would pay the cost of another one.
+ */
+static NodeReport match_queues(const NodeReport *original)
+{
+	NodeReport report = *original;
+	uint32 *signatures = report.slow_signatures;
+	uint64 *costs_us = report.costs_us + PACE_SLOW;
+
+	for (int queue = 0; queue < SLOW_CHANGES; queue++)
+	{
+		uint32 signature = pg_atomic_read_u32(&primary_board->paced_signatures[queue]);
+
+		for (int i = 0; signature != 0 && i < SLOW_CHANGES; i++)
+		{
+			uint64 cost_us = costs_us[i];
+
+			if (signatures[i] != signature)
+				continue;
+			signatures[i] = signatures[queue];
+			costs_us[i] = costs_us[queue];
+			signatures[queue] = signature;
+			costs_us[queue] = cost_us;
+		}
+	}
+	return report;
+}
+
 /* Unused credit expires, and debts are forgiven when pacing ends. */
 void pacing_follow(const NodeReport *successor, bool is_awaited)
 {
 	static uint64 followed_us = 0;
+	NodeReport matched = match_queues(successor);
 	uint64 now = metrics_clock_us();
 	uint64 elapsed_us = Min(now - followed_us, TARGET_MS * 1000);
 	/* The estimate reacts sooner to a burst, but it misses a few slow transactions among many fast ones. */
@@ -273,7 +303,7 @@ void pacing_follow(const NodeReport *successor, bool is_awaited)
 		Pace *pace = &primary_board->paces[kind];
 		uint64 credit = pg_atomic_read_u64(&pace->spent);
 		/* Without this limit, a quick ALTER TABLE would pay for yesterday's index build. */
-		uint64 cost_us = Min(successor->costs_us[kind], behind_ms * 1000);
+		uint64 cost_us = Min(matched.costs_us[kind], behind_ms * 1000);
 		double unit_us =
 			1 + (double) cost_us * slowdown_of(kind, behind_ms, is_awaited) * count_sharers(kind);
 
@@ -283,7 +313,7 @@ void pacing_follow(const NodeReport *successor, bool is_awaited)
 		pg_atomic_write_u64(&pace->credit, credit);
 	}
 	for (int i = 0; i < SLOW_CHANGES; i++)
-		pg_atomic_write_u32(&primary_board->paced_signatures[i], successor->slow_signatures[i]);
+		pg_atomic_write_u32(&primary_board->paced_signatures[i], matched.slow_signatures[i]);
 	pg_atomic_write_u32(&primary_board->is_paced, is_paced);
 }
 

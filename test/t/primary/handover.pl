@@ -193,22 +193,32 @@ subtest 'pacing of a slow change beside faster ones' => sub {
 	my $primary = settled_primary();
 	my @others = $cluster->secondaries;
 	my ($job, $fast) = map { app_session($primary) } 1 .. 2;
+	# This node forgets the earlier slow changes, so the two report the new ones at different positions.
+	$cluster->stop($others[0]);
+	$cluster->start($others[0]);
 	$job->ask("CREATE TABLE $_ (LIKE slow INCLUDING INDEXES); INSERT INTO $_ VALUES (0)") for qw(heavy mixed light);
 	$job->ask('BEGIN; UPDATE heavy SET ms = 4000; INSERT INTO light VALUES (0); COMMIT');
 	$job->ask("INSERT INTO mixed VALUES ($_)") for 500, (0) x 30, 500;
 	await_no_lag();
-	my @replay = $cluster->pause_replay(@others);
+	my @paused = $cluster->pause_replay($others[0]);
+	$fast->ask('INSERT INTO light VALUES (0)');
+	$cluster->query($others[1], 'TABLE light');
+	await_lag($primary, $others[0], 1000);
+	push @paused, $cluster->pause_replay($others[1]), await_process($others[0], "backend_type = 'paxoskv term keeper'");
 	$fast->ask('INSERT INTO light VALUES (0)');
 	await_lag($primary, $_, 4000) for @others;
 	$job->send('UPDATE heavy SET ms = 0');
 	$cluster->comes_to_show($primary, 'TABLE heavy', 0, 'the slow change commits');
+	# It must keep waiting when another node becomes the best successor, here because its report stands still.
+	kill 'STOP', $paused[-1];
+	await_lag($primary, $others[1], 1500 + (await_lag($primary, $others[0], 0))[1]);
 	for ([ light => 'another table' ], [ heavy => 'the same table' ], [ mixed => 'a table where a few are slow' ])
 	{
 		$fast->ask("INSERT INTO $_->[0] VALUES (0)");
 		is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE query ~ '^UPDATE heavy'"),
 			'active', "... and is overtaken by an insertion into $_->[1]");
 	}
-	kill 'CONT', @replay;
+	kill 'CONT', @paused;
 };
 
 subtest 'pacing of a background worker' => sub {
