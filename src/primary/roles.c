@@ -137,8 +137,15 @@ static void send_role(StepSink sink, Oid role)
 	"FROM aclexplode(defaclacl) AS a) AS s (position, action) "                                              \
 	"WHERE kind IS NOT NULL AND " condition " ORDER BY d.oid, s.position"
 
+#define REVOKE_MEMBERSHIPS(condition)                                                                        \
+	"SELECT format('REVOKE %s FROM %s%s CASCADE', roleid::regrole, member::regrole, "                        \
+	"CASE WHEN to_jsonb(m) ? 'set_option' THEN ' GRANTED BY ' || grantor::regrole END) "                     \
+	"FROM pg_auth_members AS m WHERE " condition
+
+/* A grantor is a member too, but the search does not go on through a predefined role. */
 #define CONNECTED_ROLES                                                                                      \
 	"SELECT unnest(ARRAY[roleid, member]) FROM pg_auth_members WHERE $1::oid IN (roleid, member) UNION "     \
+	"SELECT grantor FROM pg_auth_members AS m WHERE member = $1::oid AND to_jsonb(m) ? 'set_option' UNION "  \
 	"SELECT a.grantee FROM pg_default_acl, aclexplode(defaclacl) AS a "                                      \
 	"WHERE defaclrole = $1::oid AND defaclnamespace = 0"
 
@@ -166,6 +173,8 @@ static void list_roles(const List *roles, ListAction action)
 		found = add_connected_roles(found, lfirst_oid(cell));
 	if (found == NIL)
 		return;
+	/* PostgreSQL chooses a grantor among a user's roles by their OIDs, so those should be in the same order on all nodes. */
+	list_sort(found, list_oid_cmp);
 	initStringInfo(&array);
 	foreach (cell, found)
 	{
@@ -304,7 +313,8 @@ void roles_send_all(StepSink sink)
 {
 	ListCell *cell;
 
-	foreach (cell, catalog_query(LISTED_ROLES " ORDER BY rolname", NULL))
+	/* See list_roles() for the order. */
+	foreach (cell, catalog_query(LISTED_ROLES " ORDER BY 1", NULL))
 	{
 		step_send_object(sink, LIST_ADOPT, LISTED_ROLE, GetUserNameFromId(parse_oid(lfirst(cell)), false),
 						 NULL);
@@ -343,10 +353,7 @@ void roles_reset_all(void)
 	/* CASCADE may already have revoked a later one, which causes a warning. */
 	(void) set_config_option("log_min_messages", "error", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
 							 false);
-	run_generated("SELECT format('REVOKE %s FROM %s%s CASCADE', roleid::regrole, member::regrole, "
-				  "CASE WHEN to_jsonb(m) ? 'set_option' THEN ' GRANTED BY ' || grantor::regrole END) "
-				  "FROM pg_auth_members AS m WHERE " IS_REPLICATED_MEMBERSHIP,
-				  local_roles());
+	run_generated(REVOKE_MEMBERSHIPS(IS_REPLICATED_MEMBERSHIP), local_roles());
 	run_generated(COMMENTS("NULL"), NULL);
 	run_generated(
 		"SELECT DISTINCT format('REVOKE ALL ON PARAMETER %I FROM %s CASCADE', parname, " GRANTEE ") "
@@ -404,9 +411,7 @@ void role_replay_adopt(const char *name, bool may_take_over)
 	if (!OidIsValid(role))
 		run_sql(psprintf("CREATE ROLE %s", quote_identifier(name)));
 	else if (!objects_contain(LISTED_ROLE, name))
-		run_generated("SELECT format('REVOKE %s FROM %s CASCADE', roleid::regrole, member::regrole) "
-					  "FROM pg_auth_members WHERE member = $1::oid",
-					  psprintf("%u", role));
+		run_generated(REVOKE_MEMBERSHIPS("member = $1::oid"), psprintf("%u", role));
 	/* The primary's statement has no VALID UNTIL if its role never expires. */
 	run_generated("SELECT format('ALTER ROLE %I VALID UNTIL %L', rolname, 'infinity') FROM pg_authid "
 				  "WHERE rolname = $1 AND rolvaliduntil < 'infinity'",

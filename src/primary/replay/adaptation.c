@@ -284,6 +284,9 @@ void adapt_statement(Node *statement, const List *fields)
 		((CreateStmt *) statement)->relation->schemaname = result; /* IMPORT FOREIGN SCHEMA omits it */
 	else if (IsA(statement, DropOwnedStmt))
 		((DropOwnedStmt *) statement)->behavior = DROP_CASCADE;
+	else if (IsA(statement, GrantRoleStmt))
+		((GrantRoleStmt *) statement)->behavior =
+			DROP_CASCADE; /* a local role's membership may depend on a revoked one */
 	else if (IsA(statement, CreateTableAsStmt))
 		((CreateTableAsStmt *) statement)->into->skipData = true;
 	else if (IsA(statement, DropStmt))
