@@ -9,6 +9,7 @@
 #include "catalog/pg_event_trigger.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -143,7 +144,7 @@ void database_object_make_room(ListedKind kind, const char *name)
 	}
 }
 
-bool is_replicated_event_trigger(Oid function)
+bool event_trigger_needs_primary(Oid function)
 {
 	bool found = false;
 	ListCell *cell;
@@ -155,7 +156,7 @@ bool is_replicated_event_trigger(Oid function)
 
 		if (trigger == NULL || trigger->evtfoid != function)
 			continue;
-		if (strcmp(NameStr(trigger->evtevent), "login") == 0)
+		if (strcmp(NameStr(trigger->evtevent), "login") == 0 && !superuser_arg(GetSessionUserId()))
 			return false;
 		found = true;
 	}

@@ -28,7 +28,10 @@ extern void database_objects_unlist(void);
 /* In replay, before the statement that needs the name: renames or drops a local object that has it. */
 extern void database_object_make_room(ListedKind kind, const char *name);
 
-/* Whether the function is that of a replicated event trigger on DDL.  Those fire on the primary only (M14). */
-extern bool is_replicated_event_trigger(Oid function);
+/*
+ * Whether the function is that of a replicated event trigger that fires on the primary only (M14).  A login trigger may be what keeps
+ * a role out, so it counts only for superusers, who could turn it off anyway.  If it writes, it would lock them out of the other nodes.
+ */
+extern bool event_trigger_needs_primary(Oid function);
 
 #endif /* PAXOSKV_PRIMARY_DATABASE_OBJECTS_H */

@@ -630,12 +630,15 @@ static char *explain_absence(const PGresult *row)
 
 static enum reach identify(struct connection *connection, int64_t until)
 {
-	const struct query query = {.text = identity};
+	char *text = format_text("%s%s", identity,
+							 connection->lifts_transaction_timeout ? " WHERE " NO_TRANSACTION_TIMEOUT : "");
+	const struct query query = {.text = text};
 	PGresult *row = NULL;
 	enum wake wake = query_send(connection->server, &query, until);
 
 	if (wake == WAKE_READY)
 		wake = query_receive(connection->server, &query, until, &row);
+	free(text);
 	if (wake == WAKE_INTERRUPTED)
 		return REACH_INTERRUPTED;
 	if (wake == WAKE_LATE)

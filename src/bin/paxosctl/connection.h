@@ -14,6 +14,11 @@
 #include "arguments.h"
 #include "memory.h"
 
+/* A true condition that turns off transaction_timeout.  Servers before PostgreSQL 17 would reject that as a startup option. */
+#define NO_TRANSACTION_TIMEOUT                                                                               \
+	"(SELECT pg_catalog.count(pg_catalog.set_config('transaction_timeout', '0', false)) "                    \
+	"WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL) OPERATOR(pg_catalog.>=) 0"
+
 struct node
 {
 	char *host;     /* NULL: libpq's default */
@@ -45,12 +50,13 @@ struct connection
 	bool ask_password;         /* unless --no-password */
 	bool avoids_relay;         /* sets paxoskv.relay=off, if the server accepts that option */
 	bool accepts_plain_server; /* without the extension; "version" is then empty */
-	PGconn *server;            /* NULL: none */
-	int encoding;              /* of what came from there last */
-	char sqlstate[6];          /* of the last statement's error, or "" */
-	char *schema;              /* where the functions are, as SQL writes it */
-	char *functions;           /* their names, each between spaces */
-	char *version;             /* of the extension there */
+	bool lifts_transaction_timeout;
+	PGconn *server;   /* NULL: none */
+	int encoding;     /* of what came from there last */
+	char sqlstate[6]; /* of the last statement's error, or "" */
+	char *schema;     /* where the functions are, as SQL writes it */
+	char *functions;  /* their names, each between spaces */
+	char *version;    /* of the extension there */
 };
 
 /* False: the options are wrong, and it has said so. */

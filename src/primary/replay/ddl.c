@@ -80,7 +80,7 @@ static bool is_silenced(Oid function)
 	if (script_silences(function))
 		return true;
 	return (worker_kind == WORKER_SCHEMA_REPLAY || (primary_is_in_use() && !term_is_ours())) &&
-		   is_replicated_event_trigger(function);
+		   event_trigger_needs_primary(function);
 }
 
 static Datum do_nothing(PG_FUNCTION_ARGS)

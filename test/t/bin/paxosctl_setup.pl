@@ -66,7 +66,7 @@ subtest 'join' => sub {
 	like($_, qr/^0 .*This server is node [23]/s, 'two servers join at once') for @results;
 	is(join(' ', $results[0] =~ /WARNING:  (\w+) is "/g), 'default_transaction_isolation shared_preload_libraries', '... and name the settings that differ');
 	like($results[0], qr/\A(?!.*hidden).*another value here than in the cluster: app\.key$/ms, '... without the values of custom ones');
-	is(join(' ', $results[0] =~ /WARNING:  line \d+ of pg_hba.conf.*method "(\w+)"/g), 'ident', '... and the lines that could keep the application out');
+	is(join(' ', $results[0] =~ /WARNING:  line \d+ of \S*pg_hba.conf.*method "(\w+)"/g), 'ident', '... and the lines that could keep the application out');
 	is(in_database(1, 'SELECT count(*) FROM paxoskv.nodes WHERE voter AND (self OR encrypted)'), 3, '... with TLS');
 	my $before = $cluster->footprint(2);
 	like($cluster->set_up(2, 'join'), qr/^0 .*The cluster is healthy/s, 'the command can be repeated');
@@ -88,9 +88,15 @@ subtest 'replicate' => sub {
 	like(replicate('billing', '--dry-run'), qr/^0 .*subscriptions.*: feed$/ms, 'subscriptions get a warning');
 	like(replicate('billing', '--dry-run'), qr/^0 .*: billing, public$/ms, '--dry-run names the schemas');
 	is(in_database(1, 'SELECT term IS NULL, (SELECT count(*) FROM paxoskv.schemas) FROM paxos_status()'), 't|0', '... and chooses no primary');
+	in_database(1, <<'SQL') if $cluster->node(1)->pg_version >= 17;
+ALTER ROLE CURRENT_USER SET transaction_timeout = '1h';
+CREATE FUNCTION has_no_timeout() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN ASSERT current_setting('transaction_timeout') = '0'; END$$;
+CREATE EVENT TRIGGER has_no_timeout ON ddl_command_end EXECUTE FUNCTION has_no_timeout();
+ALTER EVENT TRIGGER has_no_timeout ENABLE ALWAYS;
+SQL
 	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
 	is(in_database($_, 'SET paxoskv.read_consistency = local; SELECT count(*) FROM billing.invoices'), 1000, "server $_ has the rows by then") for 2, 3;
-	in_database(1, 'DROP EVENT TRIGGER audit');
+	in_database(1, 'DROP EVENT TRIGGER IF EXISTS audit, has_no_timeout');
 
 	is($cluster->node(1)->psql($database, 'REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC; GRANT ALL ON ALL ROUTINES IN SCHEMA public TO billing'),
 		0, "the extension's functions do not break an ordinary role's grants");

@@ -82,7 +82,7 @@ refuses('opening a server that trusts the network', 'line 6 .*without a password
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 append_to_file("$data/pg_hba.conf", "host all all ::1/128 trust \\\n");
-like($cluster->ctl(@init, '-y', tls('node')), qr/^3 (?!.*restarting).*would have an error in line \d+ of pg_hba/s, 'the written files are checked before the restart');
+like($cluster->ctl(@init, '-y', tls('node')), qr/^3 (?!.*restarting).*would have an error in line \d+ of \S*pg_hba/s, 'the written files are checked before the restart');
 is(slurp_file("$data/postgresql.conf"), $settings, '... and put back');
 PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
@@ -119,6 +119,16 @@ my $set_version = "UPDATE pg_extension SET extversion = %s WHERE extname = 'paxo
 $cluster->query(1, sprintf $set_version, "extversion || 'x'");
 refuses('another version', 'Install the same version', @join);
 $cluster->query(1, sprintf $set_version, "rtrim(extversion, 'x')");
+
+$rules = slurp_file("$data/pg_hba.conf");
+my @other_rules = grep { !/paxoskv_app/ } split /\n/, $rules;
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules);
+like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*WARNING:  .*no line .* for \+paxoskv_app/s, "a missing rule for the application gets a warning");
+my $continued = "hostssl all +paxoskv_app \\\r\n 10.2.0.0/16 scram-sha-256";
+PaxosKV::Cluster::write_lines("$data/more.rules", $continued);
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", @other_rules, $cluster->node(1)->pg_version >= 16 ? 'include more.rules' : $continued);
+like($cluster->ctl(@join, '--dry-run', tls('node')), qr/^0 .*\+paxoskv_app +10\.2\.0\.0/s, '... but one that is continued or included is copied');
+PaxosKV::Cluster::write_lines("$data/pg_hba.conf", split /\n/, $rules);
 
 # Server 2 is left asking to join, which must not get it admitted in place of server 3.
 like($cluster->ctl(@join, '-y', tls('node'), '--restart-command', 'kill -9 $PPID'), qr/^signal 9/, 'a join is interrupted');

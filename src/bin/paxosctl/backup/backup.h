@@ -16,11 +16,6 @@
 	"-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c paxoskv.relay=off "                  \
 	"-c idle_session_timeout=0 -c default_transaction_read_only=off"
 
-/* A true condition that turns off transaction_timeout.  Servers before PostgreSQL 17 would reject that as a startup option. */
-#define NO_TRANSACTION_TIMEOUT                                                                               \
-	"(SELECT pg_catalog.count(pg_catalog.set_config('transaction_timeout', '0', false)) "                    \
-	"WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL) OPERATOR(pg_catalog.>=) 0"
-
 /* In the select list, the function's rows are streamed.  In FROM, they would be spooled to disk first. */
 #define BACKUP_QUERY "SELECT @paxos_backup($1, $2::boolean) WHERE " NO_TRANSACTION_TIMEOUT
 

@@ -67,7 +67,15 @@ static void list_obstacles(const struct application *application)
 	const char *subscriptions = sql_value(
 		application->primary, "SELECT string_agg(quote_ident(subname), ', ') FROM pg_subscription"
 							  " JOIN pg_database AS d ON d.oid = subdbid WHERE datname = current_database()");
+	const char *triggers = sql_value(application->primary,
+									 "SELECT string_agg(quote_ident(evtname), ', ')"
+									 " FROM pg_event_trigger WHERE evtevent = 'login' AND evtenabled <> 'D'");
 
+	if (triggers[0] != '\0')
+		complain(
+			"WARNING:  these login triggers will fail on a secondary if they write: %s\n"
+			"HINT:  Have them catch read_only_sql_transaction, because pg_is_in_recovery() is false there.",
+			triggers);
 	if (subscriptions[0] != '\0')
 		complain("WARNING:  these subscriptions can write to replicated tables only while this node is the "
 				 "primary: %s",
@@ -114,7 +122,8 @@ static void check_role(struct application *application)
 static void warn_about_other_roles(const struct application *application)
 {
 	static const char text[] = "SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_roles"
-							   " WHERE rolcanlogin AND NOT rolsuper AND rolname <> $1"
+							   " WHERE rolcanlogin AND NOT rolsuper"
+							   " AND pg_has_role(oid, to_regrole(quote_ident($1)), 'MEMBER') IS NOT TRUE"
 							   " AND has_database_privilege(oid, current_database(), 'CONNECT')"
 							   " AND NOT pg_has_role(oid, to_regrole('" APPLICATION_ROLE "'), 'MEMBER')";
 	const char *roles = sql_value(application->primary, text, application->role);
@@ -367,7 +376,10 @@ enum exit_status run_replicate(struct session *session, const struct arguments *
 		return EXIT_NOT_DONE;
 	}
 	if (!session->at_prompt)
+	{
 		session->connection = connection_duplicate(&session->connection, SESSION_OPTIONS);
+		session->connection.lifts_transaction_timeout = true;
+	}
 	connection_avoid_relay(&session->connection, true);
 	status = schemas_pin_primary(session, arguments) ? setup_run(session, arguments, replicate_for_role)
 													 : EXIT_NOT_DONE;

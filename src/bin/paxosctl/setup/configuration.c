@@ -67,10 +67,10 @@ static void check_no_remote_trust(struct setup *setup)
 {
 	const char *line = sql_value(
 		&setup->local,
-		"SELECT line_number FROM pg_hba_file_rules WHERE auth_method = 'trust' AND " IS_REMOTE_RULE);
+		"SELECT " RULE_PLACE " FROM pg_hba_file_rules AS r WHERE auth_method = 'trust' AND " IS_REMOTE_RULE);
 
 	if (line[0] != '\0')
-		setup_fail("line %s of pg_hba.conf would let other machines log in without a password\n"
+		setup_fail("%s would let other machines log in without a password\n"
 				   "DETAIL:  The server has to listen on the network, which it does not do yet.\n"
 				   "HINT:  Change that line. If it is intended, set listen_addresses to '*' yourself.",
 				   line);
@@ -180,12 +180,14 @@ static void plan_tls_settings(struct setup *setup, struct tls_files files)
 
 /* ---------------------------------------------------------------- pg_hba.conf */
 
-/* Returns the next line without its comment, or NULL at the end. */
+/* Returns the next line with its continuations and without its comment, or NULL at the end. */
 static const char *next_rule(const char **text)
 {
 	const char *line = next_item(text, '\n');
 	bool is_quoted = false;
 
+	while (line != NULL && line[0] != '\0' && line[strlen(line) - 1] == '\\' && **text != '\0')
+		line = keep_format("%.*s %s", (int) strlen(line) - 1, line, next_item(text, '\n'));
 	for (const char *at = line; at != NULL && *at != '\0'; at++)
 	{
 		is_quoted ^= *at == '"';
@@ -220,14 +222,10 @@ static size_t end_of_rules(const char *text)
 {
 	const char *rest = text;
 	const char *end = text;
-	bool is_continuation = false;
 
 	for (const char *line; (line = next_rule(&rest)) != NULL;)
-	{
-		if (is_continuation || (line[0] != '\0' && !may_follow_ours(line)))
+		if (line[0] != '\0' && !may_follow_ours(line))
 			end = rest;
-		is_continuation = line[0] != '\0' && line[strlen(line) - 1] == '\\';
-	}
 	return (size_t) (end - text);
 }
 
@@ -268,18 +266,33 @@ void configuration_plan_clients(struct setup *setup, const char *database)
 	}
 }
 
+/* Other methods than SCRAM can need files that this server lacks. */
+static void copy_rules(struct setup *setup, const char *text, const char *role)
+{
+	bool is_found = false;
+
+	for (const char *line; (line = next_rule(&text)) != NULL;)
+		if (strstr(line, "scram-sha-256") != NULL && strstr(line, role) != NULL)
+		{
+			plan_rule(setup, line);
+			is_found = true;
+		}
+	if (!is_found && setup->arguments->option[OPTION_CLIENTS] == NULL)
+		complain("WARNING:  the member's pg_hba.conf has no line with method scram-sha-256 for %s\n"
+				 "HINT:  Admit that role on this server with --clients, or with your own lines.",
+				 role);
+}
+
 static void plan_rules(struct setup *setup, const struct node_spec *node)
 {
-	const char *text = node->hba_text;
-
 	plan_rule(setup, RELAY_RULE);
-	if (text == NULL)
+	if (node->hba_text == NULL)
 		plan_network(setup, node->database, "samenet");
-	/* Other methods can need files that this server lacks. */
-	for (const char *line; (line = next_rule(&text)) != NULL;)
-		if (strstr(line, "scram-sha-256") != NULL &&
-			(strstr(line, DBA_ROLE) != NULL || strstr(line, "+" APPLICATION_ROLE) != NULL))
-			plan_rule(setup, line);
+	else
+	{
+		copy_rules(setup, node->hba_text, DBA_ROLE);
+		copy_rules(setup, node->hba_text, "+" APPLICATION_ROLE);
+	}
 	configuration_plan_clients(setup, node->database);
 }
 
@@ -288,14 +301,15 @@ static void warn_about_earlier_rules(struct setup *setup, const char *database)
 {
 	static const char text[] =
 		"WITH rules AS (SELECT * FROM pg_hba_file_rules() WITH ORDINALITY)"
-		" SELECT line_number, auth_method FROM rules WHERE type IN ('host', 'hostssl', 'hostnogssenc')"
-		" AND database && ARRAY['all', $1] AND 'all' = ANY (user_name)"
+		" SELECT " RULE_PLACE ", auth_method FROM rules AS r"
+		" WHERE type IN ('host', 'hostssl', 'hostnogssenc')"
+		" AND database && ARRAY['all', $1] AND ('all' = ANY (user_name) OR user_name::text ~ '/')"
 		" AND " IS_REMOTE_RULE " AND auth_method NOT IN ('scram-sha-256', 'md5', 'password', 'trust')"
 		" AND ordinality < ANY (SELECT ordinality FROM rules WHERE user_name = '{+" APPLICATION_ROLE "}')";
 	const PGresult *rows = sql_rows(&setup->local, text, database);
 
 	for (int i = 0; i < PQntuples(rows); i++)
-		complain("WARNING:  line %s of pg_hba.conf, with method \"%s\", takes precedence over those "
+		complain("WARNING:  %s, with method \"%s\", takes precedence over those "
 				 "for " APPLICATION_ROLE "\n"
 				 "HINT:  If it matches your application's addresses, move it below them and reload.",
 				 PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));

@@ -271,23 +271,32 @@ static bool reserve_id(struct setup *setup, const char *id, const char *address)
 
 /* ---------------------------------------------------------------- joining */
 
+/* Files are read as bytea, because their comments need not be valid UTF8. */
+static const char *decode_file(const char *value)
+{
+	size_t length;
+	char *bytes = require_memory(PQunescapeBytea((const unsigned char *) value, &length));
+	const char *text = keep_text(copy_bytes(bytes, length));
+
+	PQfreemem(bytes);
+	return text;
+}
+
 static const char *read_members_file(struct setup *setup, const char *setting)
 {
-	const char *text;
-	size_t length;
-	char *bytes;
-
 	if (sql_setting(&setup->member, setting)[0] == '\0')
 		setup_fail("the cluster no longer sets %s\nHINT:  See \"Manual configuration\" in the manual.",
 				   setting);
-	/* A comment in the file need not be valid UTF8. */
-	bytes = require_memory(
-		PQunescapeBytea((const unsigned char *) sql_value(
-							&setup->member, "SELECT pg_read_binary_file(current_setting($1))", setting),
-						&length));
-	text = keep_text(copy_bytes(bytes, length));
-	PQfreemem(bytes);
-	return text;
+	return decode_file(sql_value(&setup->member, "SELECT pg_read_binary_file(current_setting($1))", setting));
+}
+
+static const char *read_members_rules(struct setup *setup)
+{
+	static const char text[] =
+		"SELECT string_agg(pg_read_binary_file(file), E'\\n' ORDER BY file)"
+		" FROM (SELECT DISTINCT " RULE_FILE " FROM pg_hba_file_rules AS r) AS files (file)";
+
+	return decode_file(sql_value(&setup->member, text));
 }
 
 static struct node_spec describe_new_node(struct setup *setup, const char *database)
@@ -302,7 +311,7 @@ static struct node_spec describe_new_node(struct setup *setup, const char *datab
 							  .secret = read_members_file(setup, "paxoskv.secret_file"),
 							  .ca_certificate = read_members_file(setup, "paxoskv.tls_ca_file"),
 							  .ca_key = ca_key[0] != '\0' ? ca_key : NULL,
-							  .hba_text = read_members_file(setup, "hba_file")};
+							  .hba_text = read_members_rules(setup)};
 }
 
 static void make_plan(struct setup *setup, const struct node_spec *node)

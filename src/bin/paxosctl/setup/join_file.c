@@ -37,6 +37,7 @@ void prepare_admin_login(struct connection *connection, struct address address, 
 	connection_set(&model, "channel_binding", "require");
 	connection_set(&model, "gssencmode", "disable");
 	(void) connection_to_addresses(connection, &model, address_text(address_parse(address_text(address))));
+	connection->lifts_transaction_timeout = true;
 }
 
 /* ---------------------------------------------------------------- writing */

@@ -67,7 +67,7 @@ static void connect_locally(struct setup *setup)
 
 	*local =
 		connection_duplicate(&setup->session->connection, SESSION_OPTIONS " -c paxoskv.new_objects=local");
-	local->accepts_plain_server = true;
+	local->accepts_plain_server = local->lifts_transaction_timeout = true;
 	host = local->nodes[0].host != NULL ? local->nodes[0].host : local->nodes[0].hostaddr;
 	if (local->n_nodes > 1 || (host != NULL && host[0] != '/' && !host_is_loopback(host)))
 		setup_fail("this command sets up the local server, but the connection options name another "
@@ -89,8 +89,8 @@ const char *local_find_broken_line(struct setup *setup)
 		"SELECT format('line %s of \"%s\": %s', sourceline, sourcefile, error) FROM pg_file_settings AS f"
 		" WHERE error IS NOT NULL AND sourcefile IS NOT NULL AND NOT EXISTS"
 		" (SELECT FROM pg_settings AS s WHERE lower(s.name) = lower(f.name) AND context = 'postmaster')"
-		" UNION ALL SELECT format('line %s of pg_hba.conf: %s', line_number, error)"
-		" FROM pg_hba_file_rules WHERE type IS NULL";
+		" UNION ALL SELECT concat(" RULE_PLACE
+		", ': ', error) FROM pg_hba_file_rules AS r WHERE type IS NULL";
 
 	return sql_value(&setup->local, text);
 }

@@ -34,6 +34,9 @@
 #define READ_CREDENTIAL                                                                                      \
 	"SELECT pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '" CREDENTIALS_DIRECTORY   \
 	"/' || $1), 0, 65536, true)"
+/* Expressions on row "r" of pg_hba_file_rules.  From PostgreSQL 16 on, a rule can be in an included file. */
+#define RULE_FILE "coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file'))"
+#define RULE_PLACE "format('line %s of \"%s\"', line_number, " RULE_FILE ")"
 /* These override what a database's owner may have set with ALTER DATABASE. */
 #define SESSION_OPTIONS                                                                                      \
 	"-c search_path=pg_catalog,pg_temp -c paxoskv.relay=off -c default_transaction_read_only=off -c "        \
@@ -84,7 +87,7 @@ struct node_spec
 	const char *secret;         /* NULL keeps the configured file */
 	const char *ca_certificate; /* PEM, or NULL if there is no CA yet */
 	const char *ca_key;         /* PEM, or NULL if the CA is the user's */
-	const char *hba_text;       /* a member's pg_hba.conf, or NULL */
+	const char *hba_text;       /* a member's pg_hba.conf and the files that it includes, or NULL */
 };
 
 struct tls_files
