@@ -363,4 +363,11 @@ static inline void compat_reindex_table(Oid table)
 #define compat_make_range(type, lower, upper) make_range(type, lower, upper, false)
 #endif
 
+/* The options of a GrantRoleStmt, as DefElems.  Version 15 has only a flag for ADMIN. */
+#if PG_VERSION_NUM >= 160000
+#define compat_membership_options(grant) ((grant)->opt)
+#else
+#define compat_membership_options(grant) NIL
+#endif
+
 #endif /* PAXOSKV_PG_COMPAT_H */

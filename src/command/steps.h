@@ -118,6 +118,8 @@ enum ddl_field
 #define ATTACHED_WRITTEN ATTACHMENT_PREFIX "written"
 /* For a dump's CREATE INDEX: the names of its columns, from which partitions' indexes get their names. */
 #define ATTACHED_INDEX_COLUMNS ATTACHMENT_PREFIX "index_columns"
+/* For a copy's GRANT of one object or role to one grantee: the grantor, unless that is the owner or the bootstrap superuser (M17). */
+#define ATTACHED_GRANTOR ATTACHMENT_PREFIX "grantor"
 
 #define STEPS_KEY_BYTES 25
 #define STEPS_LAST 1u

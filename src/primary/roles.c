@@ -7,6 +7,7 @@
 #include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
+#include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_default_acl.h"
@@ -60,12 +61,27 @@ void history_record_sql(const char *sql, const char *role)
 	history_record(STEP_DDL, ddl_fields_of_sql(sql, role));
 }
 
+List *take_grantor(char **sql)
+{
+	Oid grantor = (Oid) strtoul(*sql, sql, 10);
+
+	if (!OidIsValid(grantor) || grantor == BOOTSTRAP_SUPERUSERID ||
+		object_placement(AuthIdRelationId, grantor) == PLACED_LOCAL)
+		return NIL;
+	return list_make1(GetUserNameFromId(grantor, false));
+}
+
 void send_generated(StepSink sink, const char *query, const char *argument)
 {
 	ListCell *cell;
 
 	foreach (cell, catalog_query(query, argument))
-		step_send(sink, STEP_DDL, ddl_fields_of_sql(lfirst(cell), NULL));
+	{
+		char *sql = lfirst(cell);
+		List *grantor = take_grantor(&sql);
+
+		step_send(sink, STEP_DDL, step_attach(ddl_fields_of_sql(sql, NULL), ATTACHED_GRANTOR, grantor));
+	}
 }
 
 void history_record_generated(const char *query, const char *argument)
@@ -113,9 +129,10 @@ static void send_role(StepSink sink, Oid role)
 	send_settings(sink, role, true);
 }
 
-/* From PostgreSQL 16 on, a membership has options and a grantor, who must have got the ADMIN option before. */
+/* From PostgreSQL 16 on, a membership has options and a grantor.  Version 0.4.0 needs the grantor's own membership first. */
 #define MEMBERSHIPS(condition, grantor)                                                                      \
-	"SELECT format('GRANT %s TO %s', roleid::regrole, member::regrole) || CASE "                             \
+	"SELECT format('%sGRANT %s TO %s', CASE WHEN j ? 'set_option' THEN grantor END, "                        \
+	"roleid::regrole, member::regrole) || CASE "                                                             \
 	"WHEN j ? 'set_option' THEN format(' WITH ADMIN %s, INHERIT %s, SET %s GRANTED BY %s', "                 \
 	"admin_option::text, j ->> 'inherit_option', j ->> 'set_option', (" grantor ")::regrole) "               \
 	"WHEN admin_option THEN ' WITH ADMIN OPTION' ELSE '' END "                                               \
@@ -136,11 +153,6 @@ static void send_role(StepSink sink, Oid role)
 	"SELECT 1, format('GRANT %s ON %s TO %s%s', a.privilege_type, kind, " GRANTEE ", " GRANT_OPTION ") "     \
 	"FROM aclexplode(defaclacl) AS a) AS s (position, action) "                                              \
 	"WHERE kind IS NOT NULL AND " condition " ORDER BY d.oid, s.position"
-
-#define REVOKE_MEMBERSHIPS(condition)                                                                        \
-	"SELECT format('REVOKE %s FROM %s%s CASCADE', roleid::regrole, member::regrole, "                        \
-	"CASE WHEN to_jsonb(m) ? 'set_option' THEN ' GRANTED BY ' || grantor::regrole END) "                     \
-	"FROM pg_auth_members AS m WHERE " condition
 
 /* A grantor is a member too, but the search does not go on through a predefined role. */
 #define CONNECTED_ROLES                                                                                      \
@@ -257,9 +269,9 @@ static char *local_roles(void)
 	"SELECT action FROM (" objects ") AS o (name, owner, acl), LATERAL ("                                    \
 	"SELECT 0, owner, format('ALTER " kind " %I OWNER TO %s', name, owner::regrole) UNION ALL "              \
 	"SELECT 1, 0, format('REVOKE ALL ON " kind " %I FROM PUBLIC', name) UNION ALL "                          \
-	"SELECT 2, a.grantee, format('GRANT %s ON " kind " %I TO %s%s', a.privilege_type, name, " GRANTEE        \
-	", " GRANT_OPTION ") FROM aclexplode(acl) AS a) AS s (position, role, action) WHERE " condition          \
-	" ORDER BY s.position"
+	"SELECT 2, a.grantee, format('%sGRANT %s ON " kind " %I TO %s%s', nullif(a.grantor, owner), "            \
+	"a.privilege_type, name, " GRANTEE ", " GRANT_OPTION                                                     \
+	") FROM aclexplode(acl) AS a) AS s (position, role, action) WHERE " condition " ORDER BY s.position"
 
 static void send_database(StepSink sink)
 {
@@ -353,7 +365,7 @@ void roles_reset_all(void)
 	/* CASCADE may already have revoked a later one, which causes a warning. */
 	(void) set_config_option("log_min_messages", "error", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
 							 false);
-	run_generated(REVOKE_MEMBERSHIPS(IS_REPLICATED_MEMBERSHIP), local_roles());
+	memberships_delete(IS_REPLICATED_MEMBERSHIP, local_roles());
 	run_generated(COMMENTS("NULL"), NULL);
 	run_generated(
 		"SELECT DISTINCT format('REVOKE ALL ON PARAMETER %I FROM %s CASCADE', parname, " GRANTEE ") "
@@ -393,6 +405,28 @@ void run_generated(const char *query, const char *argument)
 		run_sql(lfirst(cell));
 }
 
+void memberships_delete(const char *condition, const char *argument)
+{
+	Relation catalog = table_open(AuthMemRelationId, RowExclusiveLock);
+	const char *query =
+		psprintf("SELECT concat(to_jsonb(m) ->> 'oid', ctid) FROM pg_auth_members AS m WHERE %s", condition);
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, argument))
+	{
+		char *place = lfirst(cell);
+		Oid id = (Oid) strtoul(place, &place, 10);
+
+		/* Before PostgreSQL 16, a membership has no OID, and does not depend on its grantor. */
+		if (OidIsValid(id))
+			deleteSharedDependencyRecordsFor(AuthMemRelationId, id, 0);
+		CatalogTupleDelete(catalog,
+						   (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(place))));
+	}
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
 /* A namesake must not keep privileges that the primary's role lacks, or the primary's DDL would run with them. */
 void role_replay_adopt(const char *name, bool may_take_over)
 {
@@ -411,7 +445,7 @@ void role_replay_adopt(const char *name, bool may_take_over)
 	if (!OidIsValid(role))
 		run_sql(psprintf("CREATE ROLE %s", quote_identifier(name)));
 	else if (!objects_contain(LISTED_ROLE, name))
-		run_generated(REVOKE_MEMBERSHIPS("member = $1::oid"), psprintf("%u", role));
+		memberships_delete("member = $1::oid", psprintf("%u", role));
 	/* The primary's statement has no VALID UNTIL if its role never expires. */
 	run_generated("SELECT format('ALTER ROLE %I VALID UNTIL %L', rolname, 'infinity') FROM pg_authid "
 				  "WHERE rolname = $1 AND rolvaliduntil < 'infinity'",
@@ -446,6 +480,7 @@ void role_replay_drop(const char *name)
 		return;
 	}
 	run_sql(psprintf("ALTER ROLE %s NOLOGIN PASSWORD NULL", quote_identifier(name)));
+	memberships_delete("$1::oid IN (roleid, member)", psprintf("%u", role));
 	ereport(
 		LOG,
 		(errmsg("paxoskv has disabled role \"%s\" instead of dropping it, because local objects depend on it",

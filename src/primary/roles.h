@@ -52,6 +52,8 @@ extern void history_record_generated(const char *query, const char *argument);
 /* These make the same steps as history_record_sql() and history_record_generated(). */
 extern List *ddl_fields_of_sql(const char *sql, const char *role);
 extern void send_generated(StepSink sink, const char *query, const char *argument);
+/* A query may put the grantor's OID in front of a GRANT.  This removes it, and returns the value of ATTACHED_GRANTOR. */
+extern List *take_grantor(char **sql);
 /* Sends what pg_dump leaves out: the replicated roles, and the database's owner, privileges and settings. */
 extern void roles_send_all(StepSink sink);
 /* Removes the memberships, and the comments and privileges of objects that outlast a load, so that only those of the snapshot remain. */
@@ -59,6 +61,8 @@ extern void roles_reset_all(void);
 
 /* ---- on other nodes */
 
+/* Deletes the rows of pg_auth_members that meet the condition.  Unlike REVOKE, it keeps the memberships that depend on them. */
+extern void memberships_delete(const char *condition, const char *argument);
 extern void role_replay_adopt(const char *name, bool may_take_over);
 extern void role_replay_rename(const char *name, const char *new_name);
 extern void role_replay_drop(const char *name);

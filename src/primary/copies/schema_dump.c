@@ -188,6 +188,8 @@ static DumpStatement *add_sql(Script *script, const char *sql)
 		statement->index_columns = column_names(script->object);
 	if (script->object.classId == ConstraintRelationId && strstr(sql, " FOREIGN KEY ") != NULL)
 		statement->key_index = key_index_describe(script->object.objectId);
+	if (script->role != NULL && starts_with(sql, "GRANT ") && objects_contain(LISTED_ROLE, script->role))
+		statement->grantor = list_make1(pstrdup(script->role));
 	script->statements = lappend(script->statements, statement);
 	MemoryContextSwitchTo(context);
 	return statement;
@@ -384,8 +386,8 @@ static void add_table(Script *script, const CreateStmt *create, const char *dump
 
 /* Only pg_dumpall has these. */
 #define PARAMETER_PRIVILEGES                                                                                 \
-	"SELECT format('GRANT %s ON PARAMETER %I TO %s%s', privilege_type, parname, " GRANTEE ", " GRANT_OPTION  \
-	") "                                                                                                     \
+	"SELECT format('%sGRANT %s ON PARAMETER %I TO %s%s', a.grantor, privilege_type, "                        \
+	"parname, " GRANTEE ", " GRANT_OPTION ") "                                                               \
 	"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 "                                    \
 	"OR ('r', pg_get_userbyid(a.grantee)) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
 
@@ -567,7 +569,17 @@ static void add_optional(Script *script, const char *query)
 	ListCell *cell;
 
 	foreach (cell, catalog_query(query, NULL))
-		add_sql(script, lfirst(cell))->is_optional = true;
+	{
+		char *sql = lfirst(cell);
+		MemoryContext context = MemoryContextSwitchTo(script->memory);
+		List *grantor = take_grantor(&sql);
+		DumpStatement *statement;
+
+		MemoryContextSwitchTo(context);
+		statement = add_sql(script, sql);
+		statement->is_optional = true;
+		statement->grantor = grantor;
+	}
 }
 
 /* This has to precede the first ALTER INDEX ... ATTACH PARTITION, or renaming would recurse. */
@@ -946,6 +958,7 @@ void dump_send_statement(StepSink sink, const DumpStatement *statement)
 		fields = list_concat(
 			fields, list_make2("default_table_access_method", unconstify(char *, statement->table_method)));
 	fields = step_attach(fields, ATTACHED_INDEX_COLUMNS, statement->index_columns);
+	fields = step_attach(fields, ATTACHED_GRANTOR, statement->grantor);
 	fields = step_attach(fields, ATTACHED_KEY_INDEXES, statement->key_index);
 	step_send(sink, STEP_DDL, step_attach(fields, ATTACHED_TYPE_OIDS, statement->type_oids));
 	MemoryContextSwitchTo(caller);

@@ -14,6 +14,7 @@ typedef struct DumpStatement
 	const char *search_path; /* NULL for an empty one */
 	char *function_settings;
 	List *index_columns; /* ATTACHED_INDEX_COLUMNS */
+	List *grantor;       /* ATTACHED_GRANTOR */
 	List *key_index;     /* ATTACHED_KEY_INDEXES */
 	List *type_oids;     /* ATTACHED_TYPE_OIDS */
 	bool is_optional;    /* NOTE_IS_OPTIONAL */

@@ -177,6 +177,7 @@ typedef struct DdlStep
 	Oid table;
 	char *function_settings;
 	List *digest;
+	List *grantor;
 	StatementEffects effects;
 } DdlStep;
 
@@ -316,6 +317,8 @@ static void run_ddl(void *argument)
 	step->runs_script = IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
 	if (step->runs_script)
 		script_replay(statement, step->fields, run_raw);
+	else if (step->grantor != NIL)
+		replay_store_grant(statement, linitial(step->grantor));
 	else if (replay_suspends_domains)
 		run_with_suspended_domains(statement, sql, run_raw);
 	else
@@ -342,9 +345,11 @@ static void describe_ddl(void *sql)
 }
 
 /* The queries that validate foreign keys are planned although they are skipped, and a policy may need the writer's settings. */
-static Identity become_author(const List *fields)
+static Identity become_author(const DdlStep *step)
 {
-	Identity identity = replay_become(replay_ddl_role(fields));
+	/* A grantor may no longer be allowed to look up the object. */
+	Identity identity =
+		replay_become(step->grantor != NIL ? BOOTSTRAP_SUPERUSERID : replay_ddl_role(step->fields));
 	int security;
 	Oid role;
 
@@ -366,9 +371,10 @@ void replay_ddl(const List *fields, bool is_snapshot)
 		if (list_nth(fields, i) == NULL && i != DDL_RESULT && i != DDL_ADDED_VALUES)
 			step_refuse_malformed();
 	step.digest = step_attachment(fields, ATTACHED_DIGEST);
+	step.grantor = step_attachment(fields, ATTACHED_GRANTOR);
 	step.effects.wanted_type_oids = step_attachment(fields, ATTACHED_TYPE_OIDS);
 	replay_set_settings(fields, GUC_ACTION_SAVE);
-	identity = become_author(fields);
+	identity = become_author(&step);
 	PG_TRY();
 	{
 		error_context_stack = &callback;

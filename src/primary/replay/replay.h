@@ -16,6 +16,11 @@
 #include "primary/identity.h"
 #include "primary/spool.h"
 
+/* ---- grants.c */
+
+/* Has the effect of a GRANT with ATTACHED_GRANTOR. */
+extern void replay_store_grant(Node *statement, const char *grantor);
+
 /* ---- steps.c, ddl.c and adaptation.c */
 
 typedef struct StepReplay

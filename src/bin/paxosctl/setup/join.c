@@ -292,9 +292,9 @@ static const char *read_members_file(struct setup *setup, const char *setting)
 
 static const char *read_members_rules(struct setup *setup)
 {
-	static const char text[] =
-		"SELECT string_agg(pg_read_binary_file(file), E'\\n' ORDER BY file)"
-		" FROM (SELECT DISTINCT " RULE_FILE " FROM pg_hba_file_rules AS r) AS files (file)";
+	static const char text[] = "SELECT string_agg(pg_read_binary_file(file), E'\\n' ORDER BY position)"
+							   " FROM (SELECT " RULE_FILE " AS file, min(ordinality) AS position"
+							   " FROM pg_hba_file_rules() WITH ORDINALITY AS r GROUP BY 1) AS files";
 
 	return decode_file(sql_value(&setup->member, text));
 }
