@@ -11,13 +11,13 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_default_acl.h"
+#include "catalog/pg_parameter_acl.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -71,17 +71,19 @@ List *take_grantor(char **sql)
 	return list_make1(GetUserNameFromId(grantor, false));
 }
 
+static void send_statement(StepSink sink, char *sql)
+{
+	List *grantor = take_grantor(&sql);
+
+	step_send(sink, STEP_DDL, step_attach(ddl_fields_of_sql(sql, NULL), ATTACHED_GRANTOR, grantor));
+}
+
 void send_generated(StepSink sink, const char *query, const char *argument)
 {
 	ListCell *cell;
 
 	foreach (cell, catalog_query(query, argument))
-	{
-		char *sql = lfirst(cell);
-		List *grantor = take_grantor(&sql);
-
-		step_send(sink, STEP_DDL, step_attach(ddl_fields_of_sql(sql, NULL), ATTACHED_GRANTOR, grantor));
-	}
+		send_statement(sink, lfirst(cell));
 }
 
 void history_record_generated(const char *query, const char *argument)
@@ -175,6 +177,31 @@ static List *add_connected_roles(List *found, Oid role)
 	return found;
 }
 
+/* Parameters are built in too, whatever the OIDs of their ACLs. */
+static Placement place_privilege(const AclEntry *entry)
+{
+	const ObjectAddress *object = &entry->object;
+
+	return object->classId == ParameterAclRelationId ? PLACED_BUILTIN
+													 : object_placement(object->classId, object->objectId);
+}
+
+/* Returns what the roles in the oid[] have been granted on built-in objects.  The first query spares each CREATE ROLE a scan of all objects. */
+static List *builtin_privileges(const char *roles)
+{
+	static const char has_any[] = "SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
+								  " AND refobjid = ANY ($1::oid[]) AND deptype = 'a' LIMIT 1";
+	List *entries = NIL;
+	ListCell *cell;
+
+	if (history_is_kept() || catalog_query(has_any, roles) == NIL)
+		return NIL;
+	foreach (cell, acls_find_added("a.grantee = ANY ($1::oid[])", roles))
+		if (place_privilege(lfirst(cell)) == PLACED_BUILTIN)
+			entries = lappend(entries, lfirst(cell));
+	return entries;
+}
+
 static void list_roles(const List *roles, ListAction action)
 {
 	List *found = NIL;
@@ -198,6 +225,14 @@ static void list_roles(const List *roles, ListAction action)
 	history_record_generated(MEMBERSHIPS("ARRAY[roleid, member] && $1::oid[]", "grantor"), array.data);
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
 							 array.data);
+	foreach (cell, builtin_privileges(array.data))
+	{
+		const AclEntry *entry = lfirst(cell);
+
+		/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
+		list_roles(list_make1_oid(parse_oid(entry->statement)), action);
+		send_statement(history_write, entry->statement);
+	}
 }
 
 void roles_replicate(const List *roles)
@@ -341,46 +376,17 @@ void roles_send_all(StepSink sink)
 	send_generated(sink, COMMENTS("description"), NULL);
 }
 
-/* What replicated roles and PUBLIC have been granted on objects since these were installed, as "<catalog> <OID> <statement>". */
-#define ADDED_PRIVILEGES                                                                                     \
-	"SELECT format('%s %s REVOKE %s ON %s %s FROM %s CASCADE', class, id, a.privilege_type, what, "          \
-	"(pg_identify_object(class, id, 0)).identity, " GRANTEE ") FROM ("                                       \
-	"SELECT tableoid, oid, 'ROUTINE', proacl, acldefault('f', proowner) FROM pg_proc UNION ALL "             \
-	"SELECT tableoid, oid, 'TABLE', relacl, acldefault('r', relowner) || acldefault('s', relowner) FROM "    \
-	"pg_class "                                                                                              \
-	"WHERE relnamespace <> 'information_schema'::regnamespace UNION ALL "                                    \
-	"SELECT tableoid, oid, 'SCHEMA', nspacl, acldefault('n', nspowner) FROM pg_namespace WHERE nspname <> "  \
-	"'information_schema' UNION ALL "                                                                        \
-	"SELECT tableoid, oid, 'DATABASE', datacl, acldefault('d', datdba) FROM pg_database) AS o (class, id, "  \
-	"what, acl, initial) "                                                                                   \
-	"LEFT JOIN pg_init_privs ON classoid = class AND objoid = id AND objsubid = 0, aclexplode(acl) AS a "    \
-	"WHERE (a.grantee = 0 OR a.grantee IN " LISTED_ROLES ") AND NOT coalesce(initprivs, initial) @> "        \
-	"makeaclitem(a.grantee, a.grantor, a.privilege_type, false)"
-
+/* Nothing cascades, so local roles keep what replicated ones have granted to them. */
 void roles_reset_all(void)
 {
-	int settings = NewGUCNestLevel();
+	const char *local = local_roles();
 	ListCell *cell;
 
-	/* CASCADE may already have revoked a later one, which causes a warning. */
-	(void) set_config_option("log_min_messages", "error", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-							 false);
-	memberships_delete(IS_REPLICATED_MEMBERSHIP, local_roles());
+	memberships_delete(IS_REPLICATED_MEMBERSHIP, local);
 	run_generated(COMMENTS("NULL"), NULL);
-	run_generated(
-		"SELECT DISTINCT format('REVOKE ALL ON PARAMETER %I FROM %s CASCADE', parname, " GRANTEE ") "
-		"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 OR a.grantee IN " LISTED_ROLES,
-		NULL);
-	foreach (cell, catalog_query(ADDED_PRIVILEGES, NULL))
-	{
-		char *field = lfirst(cell);
-		Oid catalog = (Oid) strtoul(field, &field, 10);
-		Oid object = (Oid) strtoul(field, &field, 10);
-
-		if (object_placement(catalog, object) != PLACED_LOCAL)
-			run_sql(field);
-	}
-	AtEOXact_GUC(true, settings);
+	foreach (cell, acls_find_added("a.grantee <> ALL ($1::oid[] || " BOOTSTRAP_ROLE ")", local))
+		if (place_privilege(lfirst(cell)) != PLACED_LOCAL)
+			acl_remove(lfirst(cell));
 }
 
 /* ---------------------------------------------------------------- replay */

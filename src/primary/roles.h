@@ -11,11 +11,10 @@
 #include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
 
+#include "primary/acls.h"
 #include "primary/spool.h"
 
-/* Parts of queries that generate GRANT statements from "aclexplode() AS a" and from pg_default_acl. */
-#define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
-#define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
+/* Part of queries that generate statements from pg_default_acl. */
 #define DEFAULT_PRIVILEGES_KIND                                                                              \
 	"CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS' "         \
 	"WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' END"

@@ -388,7 +388,8 @@ static void add_table(Script *script, const CreateStmt *create, const char *dump
 #define PARAMETER_PRIVILEGES                                                                                 \
 	"SELECT format('%sGRANT %s ON PARAMETER %I TO %s%s', a.grantor, privilege_type, "                        \
 	"parname, " GRANTEE ", " GRANT_OPTION ") "                                                               \
-	"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee = 0 "                                    \
+	"FROM pg_parameter_acl, aclexplode(paracl) AS a "                                                        \
+	"WHERE a.grantee = 0 OR starts_with(pg_get_userbyid(a.grantee), 'pg_') "                                 \
 	"OR ('r', pg_get_userbyid(a.grantee)) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
 
 /* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */

@@ -17,165 +17,65 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_parameter_acl.h"
 #include "commands/defrem.h"
-#include "storage/lmgr.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 
 #include "pg_compat.h"
+#include "primary/acls.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/replay/replay.h"
 #include "primary/roles.h"
 
 /* ---------------------------------------------------------------- privileges */
 
-/* Where the ACL of an object or a column is stored. */
-typedef struct AclLocation
+static ObjectAddress find_target(GrantStmt *grant)
 {
-	ObjectAddress object;
-	ObjectType type; /* for acldefault() */
-	Oid owner;
-	Oid catalog;
-	int cache;
-	int column;
-} AclLocation;
+	const char *name;
 
-static HeapTuple copy_row(const AclLocation *location)
-{
-	HeapTuple row = SearchSysCacheCopy(location->cache, ObjectIdGetDatum(location->object.objectId),
-									   Int16GetDatum((int16) location->object.objectSubId), 0, 0);
-
-	if (row == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("the object of this grant does not exist")));
-	return row;
-}
-
-static AclLocation locate_parameter(const char *name)
-{
-	Oid id = ParameterAclLookup(name, true);
-
-	if (!OidIsValid(id))
-		id = ParameterAclCreate(name);
+	if (grant->objtype != OBJECT_PARAMETER_ACL)
+		return *(ObjectAddress *) linitial(statement_targets((Node *) grant));
+	name = strVal(linitial(grant->objects));
+	if (!OidIsValid(ParameterAclLookup(name, true)))
+		(void) ParameterAclCreate(name);
 	CommandCounterIncrement();
-	return (AclLocation){.object = {ParameterAclRelationId, id, 0},
-						 .type = OBJECT_PARAMETER_ACL,
-						 .owner = BOOTSTRAP_SUPERUSERID,
-						 .catalog = ParameterAclRelationId,
-						 .cache = PARAMETERACLOID,
-						 .column = Anum_pg_parameter_acl_paracl};
+	return *object_address(ParameterAclRelationId, ParameterAclLookup(name, false));
 }
 
-static AclLocation locate_object(GrantStmt *grant)
+static void store_for_columns(AclEntry entry, const List *columns)
 {
-	const ObjectAddress *object = linitial(statement_targets((Node *) grant));
-	AclLocation location = {.object = *object,
-							.type = grant->objtype == OBJECT_PROCEDURE ? OBJECT_FUNCTION : grant->objtype,
-							.catalog = object->classId,
-							.cache = get_object_catcache_oid(object->classId),
-							.column = get_object_attnum_acl(object->classId)};
-	bool is_null;
+	ListCell *cell;
 
-	location.owner = DatumGetObjectId(SysCacheGetAttr(location.cache, copy_row(&location),
-													  get_object_attnum_owner(object->classId), &is_null));
-	return location;
-}
-
-static AclLocation locate_column(const AclLocation *table, const char *name)
-{
-	Oid id = table->object.objectId;
-
-	return (AclLocation){.object = {RelationRelationId, id, get_attnum(id, name)},
-						 .type = OBJECT_COLUMN,
-						 .owner = table->owner,
-						 .catalog = AttributeRelationId,
-						 .cache = ATTNUM,
-						 .column = Anum_pg_attribute_attacl};
-}
-
-/* NULL stands for ALL, which is what an owner has by default. */
-static AclMode parse_privilege(const AclLocation *location, const char *name)
-{
-	if (name != NULL)
-		return DatumGetAclItemP(
-				   DirectFunctionCall4(makeaclitem, 0, 0, CStringGetTextDatum(name), BoolGetDatum(false)))
-			->ai_privs;
-	if (location->type == OBJECT_COLUMN)
-		return ACL_ALL_RIGHTS_COLUMN;
-	return aclmask(acldefault(location->type, location->owner), location->owner, location->owner,
-				   ACLITEM_ALL_PRIV_BITS, ACLMASK_ALL);
-}
-
-static void add_item(AclLocation location, const AclItem *item)
-{
-	Relation catalog = table_open(location.catalog, RowExclusiveLock);
-	ItemPointerData place = copy_row(&location)->t_self;
-	Oid *old_roles = NULL;
-	Oid *new_roles;
-	int n_old;
-	int n_new;
-	HeapTuple row;
-	Datum value;
-	bool is_null;
-	Acl *acl;
-
-	/* VACUUM updates rows of pg_class and pg_database in place, under this lock. */
-	LockTuple(catalog, &place, ExclusiveLock);
-	AcceptInvalidationMessages();
-	row = copy_row(&location);
-	value = heap_getattr(row, location.column, RelationGetDescr(catalog), &is_null);
-	acl = is_null ? acldefault(location.type, location.owner) : DatumGetAclP(value);
-	n_old = is_null ? 0 : aclmembers(acl, &old_roles);
-	/* Passing the grantor as the owner skips the check of its own grant option. */
-	acl = aclupdate(acl, item, ACL_MODECHG_ADD, item->ai_grantor, DROP_RESTRICT);
-	n_new = aclmembers(acl, &new_roles);
-	row = heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), 1, &location.column,
-									&(Datum){PointerGetDatum(acl)}, &(bool){false});
-	CatalogTupleUpdate(catalog, &row->t_self, row);
-	UnlockTuple(catalog, &place, ExclusiveLock);
-	updateAclDependencies(location.object.classId, location.object.objectId, location.object.objectSubId,
-						  location.owner, n_old, old_roles, n_new, new_roles);
-	table_close(catalog, RowExclusiveLock);
-	CommandCounterIncrement();
-}
-
-static void add_privilege(AclLocation location, const GrantStmt *grant, Oid grantor, const char *name)
-{
-	const RoleSpec *grantee = linitial(grant->grantees);
-	AclItem item = {.ai_grantee = grantee->roletype == ROLESPEC_PUBLIC ? ACL_ID_PUBLIC
-																	   : get_rolespec_oid(grantee, false),
-					.ai_grantor = grantor};
-	AclMode mode = parse_privilege(&location, name);
-
-	ACLITEM_SET_PRIVS_GOPTIONS(item, mode, grant->grant_option ? mode : ACL_NO_RIGHTS);
-	add_item(location, &item);
+	if (columns == NIL)
+		acl_add(&entry);
+	foreach (cell, columns)
+	{
+		entry.object.objectSubId = get_attnum(entry.object.objectId, strVal(lfirst(cell)));
+		if (entry.object.objectSubId == InvalidAttrNumber)
+			ereport(ERROR, (errcode(ERRCODE_UNDEFINED_COLUMN),
+							errmsg("column \"%s\" does not exist", strVal(lfirst(cell)))));
+		acl_add(&entry);
+	}
 }
 
 static void store_privileges(GrantStmt *grant, Oid grantor)
 {
-	AclLocation location;
-	ListCell *column;
+	AclEntry entry = {.grantor = grantor, .grantee = ACL_ID_PUBLIC};
 	ListCell *cell;
 
 	if (!IsA(grant, GrantStmt) || !grant->is_grant || grant->targtype != ACL_TARGET_OBJECT ||
 		list_length(grant->objects) != 1 || list_length(grant->grantees) != 1)
 		step_refuse_malformed();
-	location = grant->objtype == OBJECT_PARAMETER_ACL ? locate_parameter(strVal(linitial(grant->objects)))
-													  : locate_object(grant);
+	entry.object = find_target(grant);
+	entry.is_grantable = grant->grant_option;
+	if (linitial_node(RoleSpec, grant->grantees)->roletype != ROLESPEC_PUBLIC)
+		entry.grantee = get_rolespec_oid(linitial(grant->grantees), false);
 	if (grant->privileges == NIL)
-		add_privilege(location, grant, grantor, NULL);
+		acl_add(&entry);
 	foreach (cell, grant->privileges)
 	{
-		const AccessPriv *privilege = lfirst(cell);
-
-		if (privilege->cols == NIL)
-			add_privilege(location, grant, grantor, privilege->priv_name);
-		foreach (column, privilege->cols)
-			add_privilege(locate_column(&location, strVal(lfirst(column))), grant, grantor,
-						  privilege->priv_name);
+		entry.privilege = lfirst_node(AccessPriv, cell)->priv_name;
+		store_for_columns(entry, lfirst_node(AccessPriv, cell)->cols);
 	}
 }
 

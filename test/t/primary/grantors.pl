@@ -27,6 +27,7 @@ SET ROLE operator; GRANT ALL ON DATABASE postgres TO app; GRANT ALL ON PARAMETER
 SET ROLE alice; GRANT writers TO app; GRANT SELECT ON t TO app;
 SET ROLE operator; GRANT pg_read_all_data TO app;
 SET ROLE monitor; GRANT pg_monitor TO reports, bystander;
+RESET ROLE; GRANT SET ON PARAMETER log_statement TO pg_monitor;
 SQL
 $cluster->query(2, <<'SQL');
 CREATE ROLE reports; CREATE ROLE locals; CREATE ROLE local_admin;
@@ -42,11 +43,12 @@ sub grants
 {
 	my ($of, $id) = @_;
 	return $of->query($id, <<'SQL');
-SELECT concat_ws(' ', name, unnest(acl)) FROM (
+SELECT concat_ws(' ', name, item) FROM (
 	SELECT datname::text, datacl FROM pg_database UNION ALL SELECT parname, paracl FROM pg_parameter_acl
 	UNION ALL SELECT nspname, coalesce(nspacl, acldefault('n', nspowner)) FROM pg_namespace WHERE nspname IN (SELECT name FROM paxoskv.schemas)
 	UNION ALL SELECT relname, relacl FROM pg_class UNION ALL SELECT attname, attacl FROM pg_attribute
-	UNION ALL SELECT proname, proacl FROM pg_proc UNION ALL SELECT typname, typacl FROM pg_type) AS objects (name, acl)
+	UNION ALL SELECT proname, proacl FROM pg_proc UNION ALL SELECT typname, typacl FROM pg_type) AS objects (name, acl),
+	unnest(acl) AS item WHERE item::text !~ '^bystander='
 UNION ALL SELECT concat_ws(' ', roleid::regrole, member::regrole, admin_option, j -> 'set_option', j -> 'inherit_option',
 		CASE WHEN j ? 'set_option' THEN grantor::regrole END)
 	FROM pg_auth_members AS m, to_jsonb(m) AS j WHERE ('r', member::regrole::name) IN (TABLE paxoskv.replicated_objects)
@@ -69,14 +71,27 @@ replays('an empty schema is replicated', "SELECT paxos_replicate('empty')");
 replays('a privilege is revoked by a member of two groups', 'SET ROLE alice; REVOKE SELECT ON t FROM app');
 replays('... and so is a membership', 'SET ROLE alice; REVOKE writers FROM app');
 replays('a role loses a predefined role along with its grantor', 'REVOKE pg_read_all_data FROM operator CASCADE');
-replays('a role with such a grantor becomes replicated', 'GRANT USAGE ON SCHEMA public TO reports');
+$cluster->query(1, <<'SQL');
+SET paxoskv.new_objects = local; CREATE ROLE tuner;
+GRANT SELECT (rolname) ON pg_authid TO reports; GRANT EXECUTE ON FUNCTION paxos_sync TO reports;
+GRANT ALL ON PARAMETER "app.limit" TO tuner WITH GRANT OPTION;
+RESET paxoskv.new_objects; SET ROLE tuner; GRANT ALL ON PARAMETER "app.limit" TO reports, bystander;
+SQL
+replays('a role with such a grantor becomes replicated, with its privileges on built-in objects', 'GRANT USAGE ON SCHEMA public TO reports');
 is($cluster->query(2, "SELECT pg_has_role('reports', 'locals', 'MEMBER')"), 'f', '... and its namesake loses its memberships');
 
 $cluster->query(1, 'GRANT USAGE ON SCHEMA public TO monitor; SELECT paxos_transfer_primary(2)');
-$cluster->query(1, 'SELECT paxos_resync()');
+# These stand for grants that were revoked while the node was away.
+$cluster->query(1, <<'SQL');
+SET default_transaction_read_only = off; SET paxoskv.new_objects = local;
+GRANT SELECT (rolpassword) ON pg_authid TO app; GRANT EXECUTE ON FUNCTION pg_stat_reset TO pg_monitor;
+SELECT paxos_resync()
+SQL
 $cluster->node(1)->wait_for_log(qr/has loaded the rows/);
 $cluster->new_complaints;
-is($cluster->query(1, "SELECT pg_has_role('bystander', 'pg_monitor', 'MEMBER')"), 't', 'a snapshot keeps what that grantor has given a local role');
+is($cluster->query(1, "SELECT pg_has_role('bystander', 'pg_monitor', 'MEMBER'), has_parameter_privilege('bystander', 'app.limit', 'SET')"),
+	't|t', 'a snapshot keeps what those grantors have given a local role');
+is(PaxosKV::Primary::first_difference(map { grants($cluster, $_) } 1, 2), '', '... but no other extra privileges');
 replays("a local role's membership does not stop a REVOKE from its grantor",
 	'REVOKE pg_monitor FROM reports GRANTED BY monitor; REVOKE pg_monitor FROM monitor');
 

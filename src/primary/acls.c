@@ -1,0 +1,187 @@
+/*
+ * acls.c - reads and changes single privileges in the catalogs.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_parameter_acl.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+#include "primary/acls.h"
+#include "primary/objects.h"
+#include "primary/spool.h"
+
+/* ---------------------------------------------------------------- changing */
+
+/* Where the ACL of an object or a column is stored. */
+typedef struct AclLocation
+{
+	Oid catalog;
+	int cache;
+	int column;
+	ObjectType type; /* for acldefault() */
+	Oid owner;
+} AclLocation;
+
+static HeapTuple copy_row(int cache, const ObjectAddress *object)
+{
+	HeapTuple row = SearchSysCacheCopy(cache, ObjectIdGetDatum(object->objectId),
+									   Int16GetDatum((int16) object->objectSubId), 0, 0);
+
+	if (row == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("the object of this grant does not exist")));
+	return row;
+}
+
+static AclLocation locate(const ObjectAddress *object)
+{
+	Oid catalog = object->classId;
+	ObjectType type;
+	bool is_null;
+	Oid owner;
+	int cache;
+
+	if (catalog == ParameterAclRelationId)
+		return (AclLocation){catalog, PARAMETERACLOID, Anum_pg_parameter_acl_paracl, OBJECT_PARAMETER_ACL,
+							 BOOTSTRAP_SUPERUSERID};
+	cache = get_object_catcache_oid(catalog);
+	owner = DatumGetObjectId(
+		SysCacheGetAttr(cache, copy_row(cache, object), get_object_attnum_owner(catalog), &is_null));
+	if (object->objectSubId != 0)
+		return (AclLocation){AttributeRelationId, ATTNUM, Anum_pg_attribute_attacl, OBJECT_COLUMN, owner};
+	type = get_object_type(catalog, object->objectId);
+	if (catalog == RelationRelationId && type != OBJECT_SEQUENCE)
+		type = OBJECT_TABLE;
+	return (AclLocation){catalog, cache, get_object_attnum_acl(catalog), type, owner};
+}
+
+/* ALL is what an owner has by default. */
+static AclItem make_item(const AclEntry *entry, const AclLocation *location)
+{
+	AclItem item = {.ai_grantee = entry->grantee, .ai_grantor = entry->grantor};
+	Oid owner = location->owner;
+	AclMode mode;
+
+	if (entry->privilege != NULL)
+	{
+		Datum name = CStringGetTextDatum(entry->privilege);
+
+		mode = DatumGetAclItemP(DirectFunctionCall4(makeaclitem, 0, 0, name, BoolGetDatum(false)))->ai_privs;
+	}
+	else if (location->type == OBJECT_COLUMN)
+		mode = ACL_ALL_RIGHTS_COLUMN;
+	else
+		mode = aclmask(acldefault(location->type, owner), owner, owner, ACLITEM_ALL_PRIV_BITS, ACLMASK_ALL);
+	ACLITEM_SET_PRIVS_GOPTIONS(item, mode, entry->is_grantable ? mode : ACL_NO_RIGHTS);
+	return item;
+}
+
+static void change_acl(const AclEntry *entry, int change)
+{
+	const ObjectAddress *object = &entry->object;
+	AclLocation location = locate(object);
+	AclItem item = make_item(entry, &location);
+	Relation catalog = table_open(location.catalog, RowExclusiveLock);
+	ItemPointerData place = copy_row(location.cache, object)->t_self;
+	Oid *old_roles = NULL;
+	Oid *new_roles;
+	int n_old;
+	int n_new;
+	HeapTuple row;
+	Datum value;
+	bool is_null;
+	Acl *acl;
+
+	/* VACUUM updates rows of pg_class and pg_database in place, under this lock. */
+	LockTuple(catalog, &place, ExclusiveLock);
+	AcceptInvalidationMessages();
+	row = copy_row(location.cache, object);
+	value = heap_getattr(row, location.column, RelationGetDescr(catalog), &is_null);
+	acl = is_null ? acldefault(location.type, location.owner) : DatumGetAclP(value);
+	n_old = is_null ? 0 : aclmembers(acl, &old_roles);
+	/* An owner needs no grant option and cannot lose it, so naming these roles as the owner skips the check and the cascade. */
+	acl = aclupdate(acl, &item, change, change == ACL_MODECHG_ADD ? entry->grantor : entry->grantee,
+					DROP_RESTRICT);
+	n_new = aclmembers(acl, &new_roles);
+	value = PointerGetDatum(acl);
+	is_null = location.type == OBJECT_COLUMN && ACL_NUM(acl) == 0;
+	row = heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), 1, &location.column, &value, &is_null);
+	CatalogTupleUpdate(catalog, &row->t_self, row);
+	UnlockTuple(catalog, &place, ExclusiveLock);
+	updateAclDependencies(object->classId, object->objectId, object->objectSubId, location.owner, n_old,
+						  old_roles, n_new, new_roles);
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
+void acl_add(const AclEntry *entry)
+{
+	change_acl(entry, ACL_MODECHG_ADD);
+}
+
+void acl_remove(const AclEntry *entry)
+{
+	change_acl(entry, ACL_MODECHG_DEL);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+/*
+ * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  PostgreSQL does not record the initial
+ * privileges of information_schema.
+ */
+static const char added_privileges[] =
+	"WITH tables AS NOT MATERIALIZED (SELECT tableoid AS class, * FROM pg_class"
+	"  WHERE relnamespace <> 'information_schema'::regnamespace),"
+	" objects (class, id, number, name, what, kind, owner, acl) AS ("
+	"  SELECT tableoid, oid, 0, NULL, 'ROUTINE', 'f', proowner, proacl FROM pg_proc"
+	"  UNION ALL SELECT class, oid, 0, NULL, 'TABLE', CASE relkind WHEN 'S' THEN 's' ELSE 'r' END,"
+	"   relowner, relacl FROM tables"
+	"  UNION ALL SELECT class, oid, attnum, quote_ident(attname), 'TABLE', 'c', relowner, attacl"
+	"   FROM tables JOIN pg_attribute ON attrelid = oid WHERE attacl IS NOT NULL AND NOT attisdropped"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'SCHEMA', 'n', nspowner, nspacl FROM pg_namespace"
+	"   WHERE nspname <> 'information_schema'"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'DATABASE', 'd', datdba, datacl FROM pg_database"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'PARAMETER', 'p', 10, paracl FROM pg_parameter_acl)"
+	" SELECT concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type) ||"
+	"  format(',%sGRANT %s%s ON %s %s TO %s%s', nullif(grantor, owner), privilege_type,"
+	"  '(' || name || ')', what, format(CASE kind WHEN 'p' THEN '%I' ELSE '%s' END,"
+	"  (pg_identify_object(class, id, 0)).identity), " GRANTEE ", " GRANT_OPTION ")"
+	" FROM objects LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number),"
+	"  aclexplode(acl) AS a"
+	" WHERE NOT coalesce(initprivs, acldefault(kind::\"char\", owner))"
+	"  @> makeaclitem(grantee, grantor, privilege_type, false)";
+
+List *acls_find_added(const char *condition, const char *argument)
+{
+	List *rows = catalog_query(psprintf("%s AND (%s)", added_privileges, condition), argument);
+	ListCell *cell;
+
+	foreach (cell, rows)
+	{
+		char *field = lfirst(cell);
+		AclEntry *entry = palloc(sizeof(*entry));
+
+		entry->object.classId = (Oid) strtoul(field, &field, 10);
+		entry->object.objectId = (Oid) strtoul(field, &field, 10);
+		entry->object.objectSubId = (int32) strtol(field, &field, 10);
+		entry->grantee = (Oid) strtoul(field, &field, 10);
+		entry->grantor = (Oid) strtoul(field, &field, 10);
+		entry->is_grantable = strtoul(field, &field, 10) != 0;
+		entry->statement = field + 1;
+		entry->privilege = strsep(&entry->statement, ",");
+		lfirst(cell) = entry;
+	}
+	return rows;
+}
