@@ -146,6 +146,7 @@ static const char added_privileges[] =
 	"  WHERE relnamespace <> 'information_schema'::regnamespace),"
 	" objects (class, id, number, name, what, kind, owner, acl) AS ("
 	"  SELECT tableoid, oid, 0, NULL, 'ROUTINE', 'f', proowner, proacl FROM pg_proc"
+	"   WHERE pronamespace <> 'information_schema'::regnamespace"
 	"  UNION ALL SELECT class, oid, 0, NULL, 'TABLE', CASE relkind WHEN 'S' THEN 's' ELSE 'r' END,"
 	"   relowner, relacl FROM tables"
 	"  UNION ALL SELECT class, oid, attnum, quote_ident(attname), 'TABLE', 'c', relowner, attacl"

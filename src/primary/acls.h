@@ -26,7 +26,7 @@ typedef struct AclEntry
 extern void acl_add(const AclEntry *entry);
 extern void acl_remove(const AclEntry *entry);
 
-/* Returns the privileges that were granted after their objects were installed, if they meet a condition on "a.grantee". */
+/* Returns the privileges that were granted after their objects were installed, if they meet a condition on "grantee", "grantor" and "owner". */
 extern List *acls_find_added(const char *condition, const char *argument);
 
 #endif /* PAXOSKV_PRIMARY_ACLS_H */

@@ -5,6 +5,7 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_auth_members.h"
@@ -177,13 +178,19 @@ static List *add_connected_roles(List *found, Oid role)
 	return found;
 }
 
-/* Parameters are built in too, whatever the OIDs of their ACLs. */
+/* Parameters are built in too, whatever the OIDs of their ACLs.  What a user has created in our schema is on this node only. */
 static Placement place_privilege(const AclEntry *entry)
 {
 	const ObjectAddress *object = &entry->object;
+	Placement placement;
 
-	return object->classId == ParameterAclRelationId ? PLACED_BUILTIN
-													 : object_placement(object->classId, object->objectId);
+	if (object->classId == ParameterAclRelationId)
+		return PLACED_BUILTIN;
+	placement = object_placement(object->classId, object->objectId);
+	if (placement == PLACED_BUILTIN && object->objectId >= FirstNormalObjectId &&
+		!OidIsValid(getExtensionOfObject(object->classId, object->objectId)))
+		return PLACED_LOCAL;
+	return placement;
 }
 
 /* Returns what the roles in the oid[] have been granted on built-in objects.  The first query spares each CREATE ROLE a scan of all objects. */
@@ -196,7 +203,7 @@ static List *builtin_privileges(const char *roles)
 
 	if (history_is_kept() || catalog_query(has_any, roles) == NIL)
 		return NIL;
-	foreach (cell, acls_find_added("a.grantee = ANY ($1::oid[])", roles))
+	foreach (cell, acls_find_added("grantee = ANY ($1::oid[])", roles))
 		if (place_privilege(lfirst(cell)) == PLACED_BUILTIN)
 			entries = lappend(entries, lfirst(cell));
 	return entries;
@@ -376,15 +383,17 @@ void roles_send_all(StepSink sink)
 	send_generated(sink, COMMENTS("description"), NULL);
 }
 
-/* Nothing cascades, so local roles keep what replicated ones have granted to them. */
+/* Nothing cascades, so local roles keep what replicated ones have granted to them.  No snapshot would bring back their own grants. */
 void roles_reset_all(void)
 {
+	static const char is_replicated[] = "grantee <> ALL ($1::oid[] || " BOOTSTRAP_ROLE ")"
+										" AND (grantor = owner OR grantor <> ALL ($1::oid[]))";
 	const char *local = local_roles();
 	ListCell *cell;
 
 	memberships_delete(IS_REPLICATED_MEMBERSHIP, local);
 	run_generated(COMMENTS("NULL"), NULL);
-	foreach (cell, acls_find_added("a.grantee <> ALL ($1::oid[] || " BOOTSTRAP_ROLE ")", local))
+	foreach (cell, acls_find_added(is_replicated, local))
 		if (place_privilege(lfirst(cell)) != PLACED_LOCAL)
 			acl_remove(lfirst(cell));
 }

@@ -28,6 +28,8 @@ SET ROLE alice; GRANT writers TO app; GRANT SELECT ON t TO app;
 SET ROLE operator; GRANT pg_read_all_data TO app;
 SET ROLE monitor; GRANT pg_monitor TO reports, bystander;
 RESET ROLE; GRANT SET ON PARAMETER log_statement TO pg_monitor;
+CREATE VIEW paxoskv.local_view AS SELECT; GRANT SELECT ON paxoskv.local_view TO reports;
+GRANT SELECT ON pg_statistic TO bystander WITH GRANT OPTION; SET ROLE bystander; GRANT SELECT ON pg_statistic TO pg_monitor;
 SQL
 $cluster->query(2, <<'SQL');
 CREATE ROLE reports; CREATE ROLE locals; CREATE ROLE local_admin;
@@ -48,7 +50,7 @@ SELECT concat_ws(' ', name, item) FROM (
 	UNION ALL SELECT nspname, coalesce(nspacl, acldefault('n', nspowner)) FROM pg_namespace WHERE nspname IN (SELECT name FROM paxoskv.schemas)
 	UNION ALL SELECT relname, relacl FROM pg_class UNION ALL SELECT attname, attacl FROM pg_attribute
 	UNION ALL SELECT proname, proacl FROM pg_proc UNION ALL SELECT typname, typacl FROM pg_type) AS objects (name, acl),
-	unnest(acl) AS item WHERE item::text !~ '^bystander='
+	unnest(acl) AS item WHERE item::text !~ 'bystander' AND name <> 'local_view'
 UNION ALL SELECT concat_ws(' ', roleid::regrole, member::regrole, admin_option, j -> 'set_option', j -> 'inherit_option',
 		CASE WHEN j ? 'set_option' THEN grantor::regrole END)
 	FROM pg_auth_members AS m, to_jsonb(m) AS j WHERE ('r', member::regrole::name) IN (TABLE paxoskv.replicated_objects)
@@ -91,6 +93,8 @@ $cluster->node(1)->wait_for_log(qr/has loaded the rows/);
 $cluster->new_complaints;
 is($cluster->query(1, "SELECT pg_has_role('bystander', 'pg_monitor', 'MEMBER'), has_parameter_privilege('bystander', 'app.limit', 'SET')"),
 	't|t', 'a snapshot keeps what those grantors have given a local role');
+is($cluster->query(1, "SELECT has_table_privilege('pg_monitor', 'pg_statistic', 'SELECT'), has_table_privilege('reports', 'paxoskv.local_view', 'SELECT')"),
+	't|t', '... and the grants by local roles and on local objects');
 is(PaxosKV::Primary::first_difference(map { grants($cluster, $_) } 1, 2), '', '... but no other extra privileges');
 replays("a local role's membership does not stop a REVOKE from its grantor",
 	'REVOKE pg_monitor FROM reports GRANTED BY monitor; REVOKE pg_monitor FROM monitor');
