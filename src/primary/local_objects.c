@@ -9,6 +9,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
@@ -84,13 +85,20 @@ void local_objects_check_drop(Oid catalog, Oid object, int column)
  */
 #define HIDDEN InvalidOid
 
-static bool is_of_local_object(Form_pg_shdepend row)
+static bool is_spared(Form_pg_shdepend row, Spared spared)
 {
-	return (row->dbid == MyDatabaseId || !OidIsValid(row->dbid)) && row->classid != AuthMemRelationId &&
-		   object_placement(row->classid, row->objid) == PLACED_LOCAL;
+	Placement placement;
+
+	if ((row->dbid != MyDatabaseId && OidIsValid(row->dbid)) || row->classid == AuthMemRelationId)
+		return false;
+	placement = object_placement(row->classid, row->objid);
+	if (placement == PLACED_BUILTIN)
+		return row->objid >= FirstNormalObjectId && row->deptype != SHARED_DEPENDENCY_ACL;
+	return placement == PLACED_LOCAL &&
+		   spared >= (row->deptype == SHARED_DEPENDENCY_OWNER ? SPARE_LOCAL_OBJECTS : SPARE_LOCAL_PRIVILEGES);
 }
 
-static void move_references(Oid role, Oid from, Oid to, bool with_privileges)
+static void move_references(Oid role, Oid from, Oid to, Spared spared)
 {
 	Relation catalog = table_open(SharedDependRelationId, RowExclusiveLock);
 	ScanKeyData keys[2];
@@ -107,8 +115,7 @@ static void move_references(Oid role, Oid from, Oid to, bool with_privileges)
 		Form_pg_shdepend row = (Form_pg_shdepend) GETSTRUCT(copy);
 
 		row->refclassid = to;
-		if (from == HIDDEN ||
-			((with_privileges || row->deptype == SHARED_DEPENDENCY_OWNER) && is_of_local_object(row)))
+		if (from == HIDDEN || is_spared(row, spared))
 			CatalogTupleUpdate(catalog, &copy->t_self, copy);
 	}
 	systable_endscan(scan);
@@ -116,12 +123,12 @@ static void move_references(Oid role, Oid from, Oid to, bool with_privileges)
 	CommandCounterIncrement();
 }
 
-void local_objects_hide(const List *roles, bool with_privileges)
+void local_objects_hide(const List *roles, Spared spared)
 {
 	ListCell *cell;
 
 	foreach (cell, roles)
-		move_references(lfirst_oid(cell), AuthIdRelationId, HIDDEN, with_privileges);
+		move_references(lfirst_oid(cell), AuthIdRelationId, HIDDEN, spared);
 }
 
 void local_objects_reveal(const List *roles)
@@ -129,5 +136,5 @@ void local_objects_reveal(const List *roles)
 	ListCell *cell;
 
 	foreach (cell, roles)
-		move_references(lfirst_oid(cell), HIDDEN, AuthIdRelationId, true);
+		move_references(lfirst_oid(cell), HIDDEN, AuthIdRelationId, SPARE_LOCAL_PRIVILEGES);
 }

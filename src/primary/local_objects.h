@@ -14,11 +14,16 @@ extern bool local_publications_are_saved;
 /* Replay is about to drop the object.  If it is a local one, this raises an error for a table, and otherwise logs a warning. */
 extern void local_objects_check_drop(Oid catalog, Oid object, int column);
 
-/*
- * Hides from DROP OWNED and REASSIGN OWNED which local objects the roles (OIDs) own and, if "with_privileges", on which they have
- * privileges.  The same transaction must reveal them again.
- */
-extern void local_objects_hide(const List *roles, bool with_privileges);
+/* What DROP OWNED and REASSIGN OWNED leave alone.  Each includes those before it. */
+typedef enum Spared
+{
+	SPARE_PAXOSKV,
+	SPARE_LOCAL_OBJECTS,
+	SPARE_LOCAL_PRIVILEGES
+} Spared;
+
+/* Hides from those statements what the roles (OIDs) have of that kind.  The same transaction must reveal it again. */
+extern void local_objects_hide(const List *roles, Spared spared);
 extern void local_objects_reveal(const List *roles);
 
 #endif /* PAXOSKV_PRIMARY_LOCAL_OBJECTS_H */

@@ -54,6 +54,7 @@
 #include "primary/catalogs/index_choices.h"
 #include "primary/catalogs/type_oids.h"
 #include "primary/database_objects.h"
+#include "primary/local_objects.h"
 #include "primary/login_changes.h"
 #include "primary/pending_index.h"
 #include "primary/roles.h"
@@ -83,7 +84,8 @@ typedef struct Ddl
 	List *renamed_schemas; /* OIDs */
 	bool is_concurrent;
 	bool holds_lock;
-	bool is_recorded; /* by ddl_capture_xact_event() */
+	bool reassigns_locally; /* the objects of our extension's owner */
+	bool is_recorded;       /* by ddl_capture_xact_event() */
 	StatementEffects effects;
 } Ddl;
 
@@ -375,7 +377,7 @@ static bool is_replicated(const Ddl *ddl)
 		if (placement == PLACED_LOCAL)
 			check_local_object(address);
 	}
-	if (replicated && runs_local_script(ddl))
+	if (replicated && (runs_local_script(ddl) || ddl->reassigns_locally))
 		refuse_mixed_statement();
 	/* These name only roles.  Each node applies them to whatever it has, within the limits of M27. */
 	if (IsA(ddl->statement, ReassignOwnedStmt) || IsA(ddl->statement, DropOwnedStmt) ||
@@ -1023,19 +1025,42 @@ void ddl_capture_xact_event(XactEvent event)
 	ddl->is_recorded = true;
 }
 
+/* M27: the COMMIT would wait for the apply worker, and that for our locks on its tables.  Returns the roles to reveal afterwards. */
+static List *spare_own_objects(Ddl *ddl)
+{
+	if (!statement_reassigns_paxoskv(ddl->statement))
+		return NIL;
+	ddl->reassigns_locally = ddl->named != PLACED_REPLICATED;
+	if (ddl->reassigns_locally)
+	{
+		/* Other commits wait for apply too, and the deadlock detector would not see that. */
+		if (term_is_ours())
+			primary_commit_enter(true);
+		return NIL;
+	}
+	ereport(WARNING,
+			(errmsg("extension paxoskv keeps its owner"),
+			 errhint("On each node, set paxoskv.new_objects to \"local\" and repeat the statement.")));
+	local_objects_hide(ddl->named_roles, SPARE_PAXOSKV);
+	return ddl->named_roles;
+}
+
 static void run_and_record(Ddl *ddl, RunStatement run, void *argument, MemoryContext caller)
 {
 	int64 before;
+	List *spared;
 	bool replicated = false;
 
 	prepare(ddl);
 	CommandCounterIncrement();
 	before = counts_of_catalogs();
+	spared = spare_own_objects(ddl);
 	if (ddl->is_concurrent && !IsA(ddl->statement, IndexStmt))
 		uncommitted = ddl;
 	MemoryContextSwitchTo(caller);
 	effects_observe(&ddl->effects, run, argument);
 	MemoryContextSwitchTo(ddl->effects.memory);
+	local_objects_reveal(spared);
 	/* A statement that has changed no catalog, as with IF NOT EXISTS, need not be replayed. */
 	if (ddl->is_concurrent ? !ddl->is_recorded : counts_of_catalogs() != before)
 	{

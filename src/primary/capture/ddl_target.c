@@ -533,6 +533,16 @@ static Placement place_set_schema(const AlterObjectSchemaStmt *alter)
 	return only_placement(from | to);
 }
 
+bool statement_reassigns_paxoskv(const Node *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, IsA(statement, ReassignOwnedStmt) ? ((const ReassignOwnedStmt *) statement)->roles : NIL)
+		if (get_rolespec_oid(lfirst(cell), false) == relation_owner(store_relation_id("kv")))
+			return true;
+	return false;
+}
+
 static Placement place_statement_on_roles(Node *statement)
 {
 	switch (nodeTag(statement))
@@ -546,6 +556,8 @@ static Placement place_statement_on_roles(Node *statement)
 		case T_GrantRoleStmt:
 			return place_grant_role((GrantRoleStmt *) statement);
 		case T_ReassignOwnedStmt:
+			if (paxoskv_new_objects == NEW_OBJECTS_LOCAL && statement_reassigns_paxoskv(statement))
+				return PLACED_LOCAL;
 			return only_placement(place_roles(((ReassignOwnedStmt *) statement)->roles));
 		case T_DropRoleStmt:
 		case T_DropOwnedStmt:

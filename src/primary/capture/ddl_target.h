@@ -15,6 +15,8 @@
 extern bool statement_is_ddl(const Node *statement);
 /* Whether it is about roles or their settings, which belong to no database. */
 extern bool statement_is_about_roles(const Node *statement);
+/* Whether it is REASSIGN OWNED BY the owner of our own tables. */
+extern bool statement_reassigns_paxoskv(const Node *statement);
 
 /*
  * Before the statement runs: returns PLACED_REPLICATED or PLACED_LOCAL, or PLACED_NOWHERE if only its effects can tell.  Raises

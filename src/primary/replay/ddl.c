@@ -182,11 +182,16 @@ typedef struct DdlStep
 } DdlStep;
 
 /* M27: DROP OWNED would drop local tables, and a snapshot would repeat old statements on objects that were created since. */
-static List *roles_with_spared_objects(Node *statement, bool is_snapshot)
+static List *hide_spared_objects(Node *statement, bool is_snapshot)
 {
-	if (IsA(statement, DropOwnedStmt) || (is_snapshot && IsA(statement, ReassignOwnedStmt)))
-		return ddl_named_roles(statement);
-	return NIL;
+	Spared spared = IsA(statement, DropOwnedStmt) ? SPARE_LOCAL_OBJECTS : SPARE_PAXOSKV;
+	List *roles;
+
+	if (!IsA(statement, DropOwnedStmt) && !IsA(statement, ReassignOwnedStmt))
+		return NIL;
+	roles = ddl_named_roles(statement);
+	local_objects_hide(roles, is_snapshot ? SPARE_LOCAL_PRIVILEGES : spared);
+	return roles;
 }
 
 /* PostgreSQL clears this flag lazily, and rejects ADD COLUMN with SET NOT NULL in one statement while it is set. */
@@ -310,8 +315,7 @@ static void run_ddl(void *argument)
 		step->function_settings = list_nth(step->fields, DDL_RESULT);
 	if (added != NULL && OidIsValid(step->table))
 		restore = adapt_defaults((AlterTableStmt *) statement, added);
-	spared = roles_with_spared_objects(statement, step->is_snapshot);
-	local_objects_hide(spared, step->is_snapshot);
+	spared = hide_spared_objects(statement, step->is_snapshot);
 	key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
 	hidden = index_parents_adopt(statement, step_attachment(step->fields, ATTACHED_INDEX_NAMES));
 	step->runs_script = IsA(statement, CreateExtensionStmt) || IsA(statement, AlterExtensionStmt);
