@@ -98,17 +98,40 @@ static bool is_spared(Form_pg_shdepend row, Spared spared)
 		   spared >= (row->deptype == SHARED_DEPENDENCY_OWNER ? SPARE_LOCAL_OBJECTS : SPARE_LOCAL_PRIVILEGES);
 }
 
-static void move_references(Oid role, Oid from, Oid to, Spared spared)
+static SysScanDesc scan_references(Relation catalog, Oid from, Oid role)
 {
-	Relation catalog = table_open(SharedDependRelationId, RowExclusiveLock);
 	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
 
 	ScanKeyInit(&keys[0], Anum_pg_shdepend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(from));
 	ScanKeyInit(&keys[1], Anum_pg_shdepend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(role));
-	scan = systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, keys);
+	return systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, keys);
+}
+
+bool role_owns_part_of_paxoskv(Oid role)
+{
+	Relation catalog = table_open(SharedDependRelationId, AccessShareLock);
+	SysScanDesc scan = scan_references(catalog, AuthIdRelationId, role);
+	bool found = false;
+	HeapTuple tuple;
+
+	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_shdepend row = (Form_pg_shdepend) GETSTRUCT(tuple);
+
+		found = row->deptype == SHARED_DEPENDENCY_OWNER && is_spared(row, SPARE_PAXOSKV);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+static void move_references(Oid role, Oid from, Oid to, Spared spared)
+{
+	Relation catalog = table_open(SharedDependRelationId, RowExclusiveLock);
+	SysScanDesc scan = scan_references(catalog, from, role);
+	HeapTuple tuple;
+
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		HeapTuple copy = heap_copytuple(tuple);

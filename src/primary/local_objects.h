@@ -25,5 +25,6 @@ typedef enum Spared
 /* Hides from those statements what the roles (OIDs) have of that kind.  The same transaction must reveal it again. */
 extern void local_objects_hide(const List *roles, Spared spared);
 extern void local_objects_reveal(const List *roles);
+extern bool role_owns_part_of_paxoskv(Oid role);
 
 #endif /* PAXOSKV_PRIMARY_LOCAL_OBJECTS_H */

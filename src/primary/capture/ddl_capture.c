@@ -1033,9 +1033,12 @@ static List *spare_own_objects(Ddl *ddl)
 	ddl->reassigns_locally = ddl->named != PLACED_REPLICATED;
 	if (ddl->reassigns_locally)
 	{
-		/* Other commits wait for apply too, and the deadlock detector would not see that. */
+		/* Other commits wait for apply too, and the deadlock detector would not see that.  Open DDL must be able to commit first. */
 		if (term_is_ours())
+		{
+			(void) ddl_lock(ExclusiveLock, true);
 			primary_commit_enter(true);
+		}
 		return NIL;
 	}
 	ereport(WARNING,

@@ -23,6 +23,7 @@
 
 #include "catalog/store_tables.h"
 #include "primary/capture/ddl_target.h"
+#include "primary/local_objects.h"
 #include "primary/spool.h"
 #include "primary/term/term.h"
 
@@ -538,7 +539,7 @@ bool statement_reassigns_paxoskv(const Node *statement)
 	ListCell *cell;
 
 	foreach (cell, IsA(statement, ReassignOwnedStmt) ? ((const ReassignOwnedStmt *) statement)->roles : NIL)
-		if (get_rolespec_oid(lfirst(cell), false) == relation_owner(store_relation_id("kv")))
+		if (role_owns_part_of_paxoskv(get_rolespec_oid(lfirst(cell), false)))
 			return true;
 	return false;
 }

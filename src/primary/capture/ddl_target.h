@@ -15,7 +15,7 @@
 extern bool statement_is_ddl(const Node *statement);
 /* Whether it is about roles or their settings, which belong to no database. */
 extern bool statement_is_about_roles(const Node *statement);
-/* Whether it is REASSIGN OWNED BY the owner of our own tables. */
+/* Whether it is REASSIGN OWNED BY an owner of our own objects. */
 extern bool statement_reassigns_paxoskv(const Node *statement);
 
 /*

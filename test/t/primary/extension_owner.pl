@@ -27,6 +27,11 @@ is($cluster->query(2, $owned), 'kv', 'replay of DROP OWNED spares it too');
 $cluster->query(2, "$locally; $reassign");
 $cluster->query(1, 'DROP ROLE installer');
 $cluster->comes_to_show(2, "SELECT to_regrole('installer')", '', 'with the hint, the role can be dropped');
+
+$cluster->query(1, 'CREATE ROLE updater SUPERUSER');
+$cluster->query(1, "$locally; ALTER FUNCTION paxos_health OWNER TO updater");
+like($cluster->try(1, 'REASSIGN OWNED BY updater TO CURRENT_USER')->{err}, qr/paxoskv keeps its owner/,
+	'the same goes for a role that owns only the objects of an update');
 is($cluster->disagreements . $cluster->new_complaints, '', 'no node had to repair itself');
 
 done_testing();
