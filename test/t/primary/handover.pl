@@ -228,6 +228,8 @@ subtest 'pacing of a background worker' => sub {
 	$source->start;
 	$source->safe_psql('postgres', 'CREATE TABLE slower (ms int); CREATE PUBLICATION p FOR TABLE slower');
 	$cluster->try($primary, 'CREATE SUBSCRIPTION s CONNECTION $$' . $source->connstr('postgres') . '$$ PUBLICATION p WITH (copy_data = off)');
+	# A node that has restarted no longer knows that this change is slow.
+	$cluster->as_app('INSERT INTO slower VALUES (1500)');
 	await_no_lag();
 	my @replay = $cluster->pause_replay($cluster->secondaries);
 	$cluster->as_app('INSERT INTO light VALUES (0)');
