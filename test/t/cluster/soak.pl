@@ -9,6 +9,7 @@ use warnings;
 use IPC::Run;
 use List::Util qw(sum0);
 use PaxosKV::Ctl;
+use PaxosKV::Session;
 use PaxosKV::Setup;
 use PaxosKV::Workload;
 use PostgreSQL::Test::Utils;
@@ -73,6 +74,28 @@ sub fill_log
 	return;
 }
 
+# A plain server on the same disk shows whether a change in latency comes from the machine.
+sub start_baseline
+{
+	my $node = PaxosKV::Setup->new->plain_server(1);
+	my $session = PaxosKV::Session->new($node, 'postgres');
+	$session->run($cluster->patience, 'CREATE TABLE counter AS SELECT 0 AS n')->{ok} or die 'could not set up the plain server';
+	return $session;
+}
+
+# Takes about as many seconds as given, at the pace of the workload's clients.
+sub sample_baseline
+{
+	my ($session, $duration) = @_;
+	for (my $end = time + $duration; time < $end; sleep 0.05)
+	{
+		my $begun = time;
+		$session->run($cluster->patience, 'UPDATE counter SET n = n + 1')->{ok} or die 'the plain server has failed';
+		push @{ $samples{'ms of a commit on a plain server'} }, [ $begun, sprintf '%.2f', 1000 * (time - $begun) ];
+	}
+	return;
+}
+
 sub sample
 {
 	my ($archiver_pid) = @_;
@@ -113,6 +136,7 @@ my $ctl = PaxosKV::Ctl->new($cluster);
 my $archiver = IPC::Run::start([ $ctl->command('archive', "$work/archive") ], '<', '/dev/null');
 my $begun = int time;
 $workload->start;
+my $baseline = start_baseline();
 my %counts;
 while (time < $begun + $seconds)
 {
@@ -121,12 +145,13 @@ while (time < $begun + $seconds)
 	($events{$event} // \&replace_node)->();
 	$counts{$event}++;
 	wait_until_healthy();
-	sleep 5;
+	sample_baseline($baseline, 5);
 	sample($archiver->{KIDS}[0]{PID});
 }
 $workload->stop_and_check;
 diag join ', ', map { "$_: $counts{$_}" } sort keys %counts;
 
+report('ms of a commit on a plain server', $begun);
 for my $kind ($workload->kinds)
 {
 	my @latencies = map { [ @$_[ 1, 2 ] ] } $workload->operations($kind);
