@@ -191,6 +191,31 @@ static void activate(ConsensusWorker *consensus)
 	status_publish(consensus, true);
 }
 
+/*
+ * F1: the first server of a cluster may still list only itself in paxoskv.peers when it loses its data.  It has no peer to ask, but the
+ * other members keep dialing its address.
+ */
+static void refuse_to_form_second_cluster(ConsensusWorker *consensus)
+{
+	struct transport_guest guests[TRANSPORT_MAX_GUESTS];
+	uint32 n_guests;
+
+	if (consensus->transport == NULL || formation_activated(&consensus->formation) != NULL ||
+		!formation_alone(&consensus->formation))
+		return;
+	n_guests = transport_guests(consensus->transport, guests);
+	for (uint32 i = 0; i < n_guests; i++)
+		if (!paxos_id_is_none(&guests[i].cluster_id))
+			consensus_stay_dormant(
+				consensus, "outsider", ADMIT_OUTSIDER, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+				"this server has taken the address of a member of an existing cluster",
+				psprintf("Node %u of that cluster expects node %d here, but this server does not have its log.",
+						 guests[i].node_id, paxoskv_node_id),
+				"To replace that member, set paxoskv.join to the address of another node, restart this server, "
+				"and call paxos_replace_node() on that node. To start a new cluster, first stop the old nodes "
+				"or change the secret, and restart this server.");
+}
+
 /* What was agreed to was neither written down nor sent. */
 static void begin_formation_again(ConsensusWorker *consensus)
 {
@@ -211,7 +236,10 @@ void formation_step(ConsensusWorker *consensus)
 	struct plog_error error;
 
 	if (consensus->core == NULL)
+	{
+		refuse_to_form_second_cluster(consensus);
 		take_base(consensus);
+	}
 	formation_tick(formation, consensus->now_ms);
 	/* What is said of the other members changes by time and by their messages. */
 	if (consensus->core == NULL && !formation_alone(&consensus->formation))

@@ -91,7 +91,7 @@ SETTINGS
 sub add_node
 {
 	my ($self, $id) = @_;
-	my $node = PaxosKV::Node->new("$self->{name}_node$id",
+	my $node = PaxosKV::Node->new("$self->{name}_node$id" . ($self->{added}{$id}++ ? "_again$self->{added}{$id}" : ''),
 		defined $self->{install_path} ? (install_path => $self->{install_path}) : ());
 	$node->init($self->{node_init}{$id} ? (extra => [ '--encoding=UTF8', @{ $self->{node_init}{$id} } ]) : ());
 	write_lines($node->data_dir . '/pg_hba.conf', PaxosKV::Config::hba_lines());
