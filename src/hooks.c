@@ -143,7 +143,7 @@ static void on_executor_start(QueryDesc *query, int flags)
 
 	preempt_check_statement(NULL);
 	session_check_statement(NULL);
-	protect_check_restore(query->plannedstmt);
+	protect_check_reads(query->plannedstmt);
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
 		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 		protect_check_plan(query->plannedstmt);

@@ -6,6 +6,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/indexing.h"
@@ -20,6 +21,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "catalog/replay_queue.h"
 #include "catalog/store_tables.h"
 #include "client/client.h"
 #include "client/request.h"
@@ -203,21 +205,31 @@ static bool is_being_restored(void)
 		   MyBackendType == B_BACKEND && client_in_store_database();
 }
 
-void protect_check_restore_of(Oid relation)
+void protect_check_read(Oid relation)
 {
-	if (is_being_restored() && OidIsValid(relation) &&
-		(relation == store_find_relation("kv") || replicated_is_table(relation) ||
-		 relation_is_replicated(relation)))
+	if (!OidIsValid(relation))
+		return;
+	if (is_being_restored() && (relation == store_find_relation("kv") || replicated_is_table(relation) ||
+								relation_is_replicated(relation)))
 		request_check_not_restoring();
+	/*
+	 * M4: a commit writes to the queue after its submission.  A predicate lock there could abort it at that point, which would end the
+	 * primary's term.
+	 */
+	if (IsolationIsSerializable() && relation == store_find_relation(REPLAY_QUEUE))
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot read table \"paxoskv." REPLAY_QUEUE "\" in a SERIALIZABLE transaction"),
+						errdetail("Its predicate locks could abort other transactions after they have been replicated."),
+						errhint("Use REPEATABLE READ or READ COMMITTED.")));
 }
 
-void protect_check_restore(const PlannedStmt *plan)
+void protect_check_reads(const PlannedStmt *plan)
 {
 	ListCell *cell;
 
-	if (is_being_restored())
+	if (is_being_restored() || IsolationIsSerializable())
 		foreach (cell, plan->rtable)
-			protect_check_restore_of(lfirst_node(RangeTblEntry, cell)->relid);
+			protect_check_read(lfirst_node(RangeTblEntry, cell)->relid);
 }
 
 void protect_check_plan(const PlannedStmt *plan)

@@ -49,9 +49,12 @@ extern List *protect_tables(void);
  * replicated rows makes its transaction preemptible.
  */
 extern void protect_check_plan(const PlannedStmt *plan);
-/* Z3: refuses to read the replicated state while this node's tables may hold part of a restore. */
-extern void protect_check_restore(const PlannedStmt *plan);
-extern void protect_check_restore_of(Oid relation);
+/*
+ * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3), and to read the replay queue under
+ * SERIALIZABLE (M4).
+ */
+extern void protect_check_reads(const PlannedStmt *plan);
+extern void protect_check_read(Oid relation);
 
 /* All 42501. */
 pg_noreturn extern void protect_refuse_rows(Oid relation);

@@ -213,7 +213,7 @@ static void check_copy(const CopyStmt *copy)
 	Oid relation;
 
 	if (!copy->is_from && copy->relation != NULL)
-		protect_check_restore_of(RangeVarGetRelid(copy->relation, NoLock, true));
+		protect_check_read(RangeVarGetRelid(copy->relation, NoLock, true));
 	if (!copy->is_from)
 		return;
 	/* without the lock, which the start may need */

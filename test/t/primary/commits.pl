@@ -60,6 +60,20 @@ SQL
 	is(notes($secondary, 'fails late') . ' ' . term($primary), "0 $term", '... fails before the transaction is submitted');
 };
 
+# After its submission, a commit writes to the queue.  A predicate lock there would make this one a pivot, too late to abort it.
+subtest 'a SERIALIZABLE reader of the queue cannot abort a submitted COMMIT' => sub {
+	my $term = term($primary);
+	$two->ask('BEGIN ISOLATION LEVEL SERIALIZABLE');
+	is($two->ask('SELECT count(*) FROM paxoskv.replay_queue')->{state}, '0A000', 'the query is refused');
+	$one->ask('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT sum(balance) FROM accounts');
+	$cluster->query($primary, 'BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE accounts SET balance = balance WHERE id = 1; COMMIT');
+	is($one->ask("INSERT INTO journal (note) VALUES ('pivot'); COMMIT")->{state}, '00000', 'the writer commits');
+	$two->ask('ROLLBACK');
+	is(term($primary), $term, '... and the term continues');
+	is($cluster->try($primary, 'BEGIN ISOLATION LEVEL SERIALIZABLE; COPY paxoskv.replay_queue TO STDOUT')->{state}, '0A000', 'COPY is refused too');
+	is($cluster->try($primary, 'BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE paxoskv.replay_queue')->{state}, '00000', 'lower levels can read it');
+};
+
 subtest 'keys join a transaction' => sub {
 	$one->ask("SET paxoskv.in_transaction = 'join'");
 	$one->ask("BEGIN; INSERT INTO journal (note) VALUES ('with key'); SELECT paxos_put('k', 'v')");
