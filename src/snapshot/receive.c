@@ -18,6 +18,7 @@
 #include "apply/recount.h"
 #include "catalog/snapshot_rows.h"
 #include "catalog/store_tables.h"
+#include "shared/clock.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
@@ -30,8 +31,8 @@
 #define WORK_US 20000
 /* It cannot be stopped while it rests, and one chunk's work may be that of a whole table. */
 #define REST_MAX_MS 100
-/* How often to check whether the tables can be locked. */
-#define LOCK_POLL_MS 20
+/* How often to check whether the tables can be locked, or dropped. */
+#define POLL_MS 20
 
 static SnapshotWorker worker;
 static bool is_at_schemas = false;
@@ -76,8 +77,13 @@ static void after_chunk(uint64 length, uint64 keys)
 		rest_from_work();
 }
 
+/* A busy node that misses one heartbeat briefly counts as down, which must not fail the load. */
 static bool may_discard(void)
 {
+	uint64 deadline = clock_ms() + 2 * (uint64) paxoskv_election_timeout;
+
+	while (pg_atomic_read_u32(&worker.side->may_discard) == 0 && clock_ms() < deadline)
+		snapshot_worker_wait(&worker, POLL_MS);
 	return pg_atomic_read_u32(&worker.side->may_discard) != 0;
 }
 
@@ -98,7 +104,7 @@ static void report(SnapshotPhase phase, uint64 work_done, uint64 work_total)
 
 static void wait_for_lock(void)
 {
-	snapshot_worker_wait(&worker, LOCK_POLL_MS);
+	snapshot_worker_wait(&worker, POLL_MS);
 }
 
 static void put_files_in_place(void)
@@ -214,7 +220,7 @@ static void load_stages(void)
 {
 	while (pg_atomic_read_u32(&worker.side->step) != STEP_WORKING ||
 		   pg_atomic_read_u32(&paxos_shared->snapshot.held) != 0)
-		snapshot_worker_wait(&worker, LOCK_POLL_MS);
+		snapshot_worker_wait(&worker, POLL_MS);
 	worker_begin_transaction("loading a snapshot");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	load_schemas();

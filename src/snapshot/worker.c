@@ -6,6 +6,7 @@
 
 #include "access/xact.h"
 #include "mb/pg_wchar.h"
+#include "common/string.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -151,6 +152,9 @@ void snapshot_worker_failed(SnapshotWorker *worker)
 	{
 		strlcat(worker->side->error, ": ", sizeof(worker->side->error));
 		strlcat(worker->side->error, error->detail, sizeof(worker->side->error));
+		/* The text becomes part of another sentence. */
+		if (pg_str_endswith(worker->side->error, "."))
+			worker->side->error[strlen(worker->side->error) - 1] = '\0';
 	}
 	if (error->context != NULL)
 	{
