@@ -217,10 +217,12 @@ void protect_check_read(Oid relation)
 	 * primary's term.
 	 */
 	if (IsolationIsSerializable() && relation == store_find_relation(REPLAY_QUEUE))
-		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						errmsg("cannot read table \"paxoskv." REPLAY_QUEUE "\" in a SERIALIZABLE transaction"),
-						errdetail("Its predicate locks could abort other transactions after they have been replicated."),
-						errhint("Use REPEATABLE READ or READ COMMITTED.")));
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot read table \"paxoskv." REPLAY_QUEUE "\" in a SERIALIZABLE transaction"),
+			 errdetail("Its predicate locks could abort other transactions after they have been replicated."),
+			 errhint("Use REPEATABLE READ or READ COMMITTED.")));
 }
 
 void protect_check_reads(const PlannedStmt *plan)
