@@ -139,7 +139,8 @@ void acl_remove(const AclEntry *entry)
 
 /*
  * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  PostgreSQL does not record the initial
- * privileges of information_schema.
+ * privileges of information_schema, and pg_dump could not bring back those of row types and pseudo-types.  The grantors of the initial
+ * privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED does not update them.
  */
 static const char added_privileges[] =
 	"WITH tables AS NOT MATERIALIZED (SELECT tableoid AS class, * FROM pg_class"
@@ -153,6 +154,9 @@ static const char added_privileges[] =
 	"   FROM tables JOIN pg_attribute ON attrelid = oid WHERE attacl IS NOT NULL AND NOT attisdropped"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'SCHEMA', 'n', nspowner, nspacl FROM pg_namespace"
 	"   WHERE nspname <> 'information_schema'"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'TYPE', 'T', typowner, typacl FROM pg_type"
+	"   WHERE typtype NOT IN ('c', 'p') AND typnamespace <> 'information_schema'::regnamespace"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'LANGUAGE', 'l', lanowner, lanacl FROM pg_language"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'DATABASE', 'd', datdba, datacl FROM pg_database"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'PARAMETER', 'p', 10, paracl FROM pg_parameter_acl)"
 	" SELECT concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type) ||"
@@ -161,8 +165,9 @@ static const char added_privileges[] =
 	"  (pg_identify_object(class, id, 0)).identity), " GRANTEE ", " GRANT_OPTION ")"
 	" FROM objects LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number),"
 	"  aclexplode(acl) AS a"
-	" WHERE NOT coalesce(initprivs, acldefault(kind::\"char\", owner))"
-	"  @> makeaclitem(grantee, grantor, privilege_type, false)";
+	" WHERE (grantor <> owner OR grantee <> owner AND (grantee, privilege_type) NOT IN"
+	"  (SELECT i.grantee, i.privilege_type"
+	"   FROM aclexplode(nullif(coalesce(initprivs, acldefault(kind::\"char\", owner)), '{}')) AS i))";
 
 List *acls_find_added(const char *condition, const char *argument)
 {

@@ -25,7 +25,6 @@
 #include "primary/roles.h"
 #include "primary/spool.h"
 
-#define BOOTSTRAP_ROLE CppAsString2(BOOTSTRAP_SUPERUSERID) "::oid"
 #define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
 
 static Oid parse_oid(const char *text)
@@ -295,8 +294,7 @@ List *roles_in_use(void)
 	return roles;
 }
 
-/* Returns the text of an oid[]. */
-static char *local_roles(void)
+char *local_roles(void)
 {
 	StringInfo array = makeStringInfo();
 	ListCell *cell;
@@ -380,6 +378,12 @@ void roles_send_all(StepSink sink)
 							   " ELSE grantor END"),
 				   local_roles());
 	send_database(sink);
+	/* pg_dump covers only procedural languages, which leaves out "sql". */
+	send_generated(sink,
+				   OWNER_AND_GRANTS("LANGUAGE",
+									"SELECT lanname, lanowner, lanacl FROM pg_language WHERE NOT lanispl",
+									"acl IS NOT NULL AND position > 0 AND role <> ALL ($1::oid[])"),
+				   local_roles());
 	send_generated(sink, COMMENTS("description"), NULL);
 }
 
@@ -442,7 +446,7 @@ void memberships_delete(const char *condition, const char *argument)
 	CommandCounterIncrement();
 }
 
-/* A namesake must not keep privileges that the primary's role lacks, or the primary's DDL would run with them. */
+/* A namesake must not keep memberships that the primary's role lacks, or the primary's DDL would run with their privileges. */
 void role_replay_adopt(const char *name, bool may_take_over)
 {
 	Oid role = get_role_oid(name, true);

@@ -8,11 +8,15 @@
 
 #include "postgres.h"
 
+#include "catalog/pg_authid.h"
 #include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
 
 #include "primary/acls.h"
 #include "primary/spool.h"
+
+/* The bootstrap superuser's OID, for queries. */
+#define BOOTSTRAP_ROLE CppAsString2(BOOTSTRAP_SUPERUSERID) "::oid"
 
 /* Part of queries that generate statements from pg_default_acl. */
 #define DEFAULT_PRIVILEGES_KIND                                                                              \
@@ -48,6 +52,8 @@ extern void history_record_generated(const char *query, const char *argument);
 
 /* ---- for snapshots */
 
+/* Returns the roles that exist only on this node, as the text of an oid[]. */
+extern char *local_roles(void);
 /* These make the same steps as history_record_sql() and history_record_generated(). */
 extern List *ddl_fields_of_sql(const char *sql, const char *role);
 extern void send_generated(StepSink sink, const char *query, const char *argument);

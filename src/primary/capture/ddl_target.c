@@ -410,14 +410,32 @@ bool grant_names_object(const GrantStmt *grant, Placement placement)
 }
 
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
+static Placement place_by_grantees(const GrantStmt *grant)
+{
+	bool has_local = false;
+	bool has_other = false;
+	ListCell *cell;
+
+	if (paxoskv_new_objects == NEW_OBJECTS_LOCAL)
+		return PLACED_LOCAL;
+	foreach (cell, grant->grantees)
+	{
+		Placements grantee = place_roles(list_make1(lfirst(cell)));
+
+		has_local |= HAS(grantee, PLACED_LOCAL);
+		has_other |= !HAS(grantee, PLACED_LOCAL) && !HAS(grantee, PLACED_NOWHERE);
+	}
+	if (has_local && has_other)
+		refuse_mixed_statement();
+	return has_local ? PLACED_LOCAL : PLACED_REPLICATED;
+}
+
 static Placement place_grant(GrantStmt *grant)
 {
 	Placements placements;
 
 	if (grant->objtype == OBJECT_PARAMETER_ACL)
-		return replicates_server_changes() && !HAS(place_roles(grant->grantees), PLACED_LOCAL)
-				   ? PLACED_REPLICATED
-				   : PLACED_LOCAL;
+		return replicates_server_changes() ? place_by_grantees(grant) : PLACED_LOCAL;
 	if (grant->objtype == OBJECT_LARGEOBJECT || grant->objtype == OBJECT_TABLESPACE)
 		return PLACED_LOCAL;
 	placements =
@@ -426,9 +444,8 @@ static Placement place_grant(GrantStmt *grant)
 		return PLACED_LOCAL;
 	if (grant->objtype == OBJECT_DATABASE && paxoskv_new_objects == NEW_OBJECTS_LOCAL)
 		return PLACED_LOCAL;
-	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_await_claim() &&
-		!HAS(place_roles(grant->grantees), PLACED_LOCAL))
-		return place_new_object();
+	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_await_claim())
+		return place_by_grantees(grant);
 	return only_placement(placements);
 }
 

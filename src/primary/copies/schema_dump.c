@@ -388,9 +388,7 @@ static void add_table(Script *script, const CreateStmt *create, const char *dump
 #define PARAMETER_PRIVILEGES                                                                                 \
 	"SELECT format('%sGRANT %s ON PARAMETER %I TO %s%s', a.grantor, privilege_type, "                        \
 	"parname, " GRANTEE ", " GRANT_OPTION ") "                                                               \
-	"FROM pg_parameter_acl, aclexplode(paracl) AS a "                                                        \
-	"WHERE a.grantee = 0 OR starts_with(pg_get_userbyid(a.grantee), 'pg_') "                                 \
-	"OR ('r', pg_get_userbyid(a.grantee)) IN (TABLE paxoskv.replicated_objects) ORDER BY 1"
+	"FROM pg_parameter_acl, aclexplode(paracl) AS a WHERE a.grantee <> " BOOTSTRAP_ROLE
 
 /* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */
 static void add_extension(Script *script, const CreateExtensionStmt *create, const char *sql)
@@ -899,7 +897,8 @@ SchemaDump dump_make(void)
 	InvalidateSystemCaches();
 	add_optional(&owners, MEMBER_OWNERS);
 	add_optional(&owners, IMMUTABLE_MEMBERS);
-	add_optional(&owners, PARAMETER_PRIVILEGES);
+	add_optional(&owners,
+				 psprintf("%s AND a.grantee <> ALL ('%s') ORDER BY 1", PARAMETER_PRIVILEGES, local_roles()));
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
 	dump.grants = script.grants;

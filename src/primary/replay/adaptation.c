@@ -284,9 +284,11 @@ void adapt_statement(Node *statement, const List *fields)
 		((CreateStmt *) statement)->relation->schemaname = result; /* IMPORT FOREIGN SCHEMA omits it */
 	else if (IsA(statement, DropOwnedStmt))
 		((DropOwnedStmt *) statement)->behavior = DROP_CASCADE;
+	/* A local role's membership or privilege may depend on one that is revoked. */
 	else if (IsA(statement, GrantRoleStmt))
-		((GrantRoleStmt *) statement)->behavior =
-			DROP_CASCADE; /* a local role's membership may depend on a revoked one */
+		((GrantRoleStmt *) statement)->behavior = DROP_CASCADE;
+	else if (IsA(statement, GrantStmt))
+		((GrantStmt *) statement)->behavior = DROP_CASCADE;
 	else if (IsA(statement, CreateTableAsStmt))
 		((CreateTableAsStmt *) statement)->into->skipData = true;
 	else if (IsA(statement, DropStmt))

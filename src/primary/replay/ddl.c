@@ -181,16 +181,18 @@ typedef struct DdlStep
 	StatementEffects effects;
 } DdlStep;
 
-/* M27: DROP OWNED would drop local tables, and a snapshot would repeat old statements on objects that were created since. */
+/*
+ * M27: DROP OWNED would drop local tables, REASSIGN OWNED could fail on a local object, and a snapshot would repeat old statements on
+ * objects that were created since.
+ */
 static List *hide_spared_objects(Node *statement, bool is_snapshot)
 {
-	Spared spared = IsA(statement, DropOwnedStmt) ? SPARE_LOCAL_OBJECTS : SPARE_PAXOSKV;
 	List *roles;
 
 	if (!IsA(statement, DropOwnedStmt) && !IsA(statement, ReassignOwnedStmt))
 		return NIL;
 	roles = ddl_named_roles(statement);
-	local_objects_hide(roles, is_snapshot ? SPARE_LOCAL_PRIVILEGES : spared);
+	local_objects_hide(roles, is_snapshot ? SPARE_LOCAL_PRIVILEGES : SPARE_LOCAL_OBJECTS);
 	return roles;
 }
 
@@ -336,6 +338,8 @@ static void run_ddl(void *argument)
 	if (replay_suspends_domains)
 		key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
 	local_objects_reveal(spared);
+	if (IsA(statement, ReassignOwnedStmt) && !step->is_snapshot)
+		local_objects_reassign((ReassignOwnedStmt *) statement, spared);
 	foreach (cell, restore != NULL ? default_restorers(restore, step->table, &step->effects) : NIL)
 		run_raw(lfirst(cell), sql);
 }
