@@ -7,7 +7,7 @@ import uuid
 import psycopg
 
 # None means that the connection failed or was lost; 08006, 57P01 and 57P02 mean that the server has ended it.
-RETRYABLE = (None, "08006", "40003", "53000", "57P01", "57P02")
+RETRYABLE = (None, "08006", "08P01", "40003", "53000", "53100", "55000", "57P01", "57P02")
 
 
 def put(nodes: list[str], key: str, value: str, request_id: str) -> int:

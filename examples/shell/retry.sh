@@ -9,7 +9,7 @@ for _ in {1..30}; do
 	revision=$(psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=sqlstate -v key="$key" -v value="$value" -v id="$id" "$1" \
 		<<<"SELECT paxos_put(:'key', :'value', request_id => :'id');" 2>"$errors") && echo "$revision" && exit
 	# psql exits with 2 if the connection failed or was lost.
-	[ $? = 2 ] || grep -Eq '(08006|40003|53000|57P0[123])$' "$errors" || break
+	[ $? = 2 ] || grep -Eq '(08006|08P01|40003|53000|53100|55000|57P0[123])$' "$errors" || break
 	set -- "${@:2}" "$1"
 	sleep 0.3
 done

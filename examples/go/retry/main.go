@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +16,7 @@ import (
 
 // put returns the revision of the write.  After an error, an earlier attempt may have been applied: ask paxos_outcome().
 func put(ctx context.Context, nodes []string, key, value, requestID string) (revision int64, err error) {
-	retryable := map[string]bool{"08006": true, "40003": true, "53000": true, "57P01": true, "57P02": true, "57P03": true}
+	retryable := []string{"08006", "08P01", "40003", "53000", "53100", "55000", "57P01", "57P02", "57P03"}
 	for attempt := range 30 {
 		var node *pgx.Conn
 		if node, err = pgx.Connect(ctx, nodes[attempt%len(nodes)]); err == nil {
@@ -25,7 +26,7 @@ func put(ctx context.Context, nodes []string, key, value, requestID string) (rev
 		}
 		// An error without a SQLSTATE means that the connection failed or was lost.
 		var answer *pgconn.PgError
-		if err == nil || errors.As(err, &answer) && !retryable[answer.Code] {
+		if err == nil || errors.As(err, &answer) && !slices.Contains(retryable, answer.Code) {
 			return
 		}
 		time.Sleep(300 * time.Millisecond)

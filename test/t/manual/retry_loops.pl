@@ -73,15 +73,16 @@ check_all_answered(begin('first', @ids), 'all are up');
 	check_all_answered(begin('noisy', @ids), 'the server also sends messages');
 }
 
-# A function that hides the real one on node 1 reports a lost connection, as the relay does.
+# A function that hides the real one on node 1 reports a lost connection, as the relay does, or a node that cannot serve.
 $cluster->query(1, <<'SQL');
 CREATE SCHEMA lost;
 CREATE FUNCTION lost.paxos_put(key text, value text, partition text DEFAULT '', request_id text DEFAULT NULL) RETURNS bigint
-LANGUAGE plpgsql AS 'BEGIN RAISE connection_failure; END';
+LANGUAGE plpgsql AS $$BEGIN RAISE USING ERRCODE = current_setting('test.sqlstate'); END$$;
 SQL
+for my $state (qw(08006 08P01 53100 55000))
 {
-	local $ENV{PGOPTIONS} = '-c search_path=lost,public';
-	check_all_answered(begin('relayed', @ids), 'SQLSTATE 08006');
+	local $ENV{PGOPTIONS} = "-c search_path=lost,public -c test.sqlstate=$state";
+	check_all_answered(begin($state, @ids), "SQLSTATE $state");
 }
 
 # Its first node has the put chosen and does not come to apply it: the answer is that the outcome is unknown.
