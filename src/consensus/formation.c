@@ -213,10 +213,8 @@ static void refuse_to_form_second_cluster(ConsensusWorker *consensus)
 					"Node %u of that cluster expects node %d here, but this server does not have its log.",
 					guests[i].node_id, paxoskv_node_id),
 				"To replace that member, set paxoskv.join to the address of another node, restart this "
-				"server, "
-				"and call paxos_replace_node() on that node. To start a new cluster, first stop the old "
-				"nodes "
-				"or change the secret, and restart this server.");
+				"server, and call paxos_replace_node() on that node. To start a new cluster, first stop "
+				"the old nodes or change the secret, and restart this server.");
 }
 
 /* What was agreed to was neither written down nor sent. */

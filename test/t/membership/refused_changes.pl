@@ -76,7 +76,6 @@ my $taken = '127.0.0.1:' . $other->peer_port(1);
 $other->node(1)->append_conf('postgresql.conf', "paxoskv.node_id = 4\npaxoskv.peers = '4=$taken'\n");
 $other->start(1);
 $other->create_extension(1);
-$other->put(1, 'pear', 'its own');
 
 # On a busy machine its answer may come too late: the call then waits as for a server that is not there yet.
 sub try_to_add
@@ -88,6 +87,8 @@ sub try_to_add
 			return $answer->{err} =~ $expected && $answer;
 		});
 }
+like(try_to_add(4, qr/not configured to join as node 4/)->{err}, qr/DETAIL:  It does not have paxoskv.join set/, 'a notice names a missing setting');
+$other->put(1, 'pear', 'its own');
 like(try_to_add(5, qr/not configured to join as node 5/)->{err}, qr/DETAIL:  It has a different paxoskv.node_id/, 'a notice names a wrong id');
 my $not_empty = try_to_add(4, qr/server at "\Q$taken\E" is not empty/);
 is($not_empty->{state}, '55000', 'a server of another cluster is refused');
