@@ -139,8 +139,9 @@ void acl_remove(const AclEntry *entry)
 
 /*
  * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  PostgreSQL does not record the initial
- * privileges of information_schema, and pg_dump could not bring back those of row types and pseudo-types.  The grantors of the initial
- * privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED does not update them.
+ * privileges of information_schema, and pg_dump could not bring back those of the other kinds of types and languages.  The grantors of the
+ * initial privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED does not update them.  GRANT does not accept a type's SQL name,
+ * such as "bigint".
  */
 static const char added_privileges[] =
 	"WITH tables AS NOT MATERIALIZED (SELECT tableoid AS class, * FROM pg_class"
@@ -155,14 +156,17 @@ static const char added_privileges[] =
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'SCHEMA', 'n', nspowner, nspacl FROM pg_namespace"
 	"   WHERE nspname <> 'information_schema'"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'TYPE', 'T', typowner, typacl FROM pg_type"
-	"   WHERE typtype NOT IN ('c', 'p') AND typnamespace <> 'information_schema'::regnamespace"
+	"   WHERE typtype IN ('b', 'd', 'e', 'r') AND typnamespace <> 'information_schema'::regnamespace"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'LANGUAGE', 'l', lanowner, lanacl FROM pg_language"
+	"   WHERE lanpltrusted AND (lanispl OR lanname = 'sql')"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'DATABASE', 'd', datdba, datacl FROM pg_database"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'PARAMETER', 'p', 10, paracl FROM pg_parameter_acl)"
 	" SELECT concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type) ||"
 	"  format(',%sGRANT %s%s ON %s %s TO %s%s', nullif(grantor, owner), privilege_type,"
-	"  '(' || name || ')', what, format(CASE kind WHEN 'p' THEN '%I' ELSE '%s' END,"
-	"  (pg_identify_object(class, id, 0)).identity), " GRANTEE ", " GRANT_OPTION ")"
+	"  '(' || name || ')', what, (SELECT CASE kind WHEN 'p' THEN quote_ident(identity)"
+	"   WHEN 'T' THEN concat(o.schema, '.', o.name) ELSE identity END FROM pg_identify_object(class, id, 0) "
+	"AS o),"
+	"  " GRANTEE ", " GRANT_OPTION ")"
 	" FROM objects LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number),"
 	"  aclexplode(acl) AS a"
 	" WHERE (grantor <> owner OR grantee <> owner AND (grantee, privilege_type) NOT IN"

@@ -20,12 +20,10 @@
 #include "catalog/pg_publication_rel.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_shdepend.h"
-#include "commands/user.h"
 #include "miscadmin.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
-#include "primary/identity.h"
 #include "primary/local_objects.h"
 #include "primary/objects.h"
 
@@ -162,22 +160,4 @@ void local_objects_reveal(const List *roles)
 
 	foreach (cell, roles)
 		move_references(lfirst_oid(cell), HIDDEN, AuthIdRelationId, SPARE_LOCAL_PRIVILEGES);
-}
-
-static void reassign(void *statement)
-{
-	ReassignOwnedObjects(statement);
-}
-
-/* The author may lack a privilege that only a local object needs, and some kinds of objects must have a superuser as their owner. */
-void local_objects_reassign(ReassignOwnedStmt *statement, const List *roles)
-{
-	const ErrorData *error;
-
-	local_objects_hide(roles, SPARE_PAXOSKV);
-	if ((error = replay_try(reassign, statement)) != NULL)
-		ereport(WARNING, (errmsg("paxoskv could not reassign this node's local objects: %s", error->message),
-						  errdetail("A replayed REASSIGN OWNED has changed only the replicated objects."),
-						  errhint("Change the owners of the local objects with ALTER ... OWNER TO.")));
-	local_objects_reveal(roles);
 }

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
+#include "nodes/pg_list.h"
 
 /* Set by the snapshot loader, which restores the entries of publications.  Dropping one then logs no warning. */
 extern bool local_publications_are_saved;
@@ -25,8 +25,6 @@ typedef enum Spared
 /* Hides from those statements what the roles (OIDs) have of that kind.  The same transaction must reveal it again. */
 extern void local_objects_hide(const List *roles, Spared spared);
 extern void local_objects_reveal(const List *roles);
-/* Repeats a replayed statement for the local objects of the roles that it names.  If that fails, it only logs a warning. */
-extern void local_objects_reassign(ReassignOwnedStmt *statement, const List *roles);
 extern bool role_owns_part_of_paxoskv(Oid role);
 
 #endif /* PAXOSKV_PRIMARY_LOCAL_OBJECTS_H */

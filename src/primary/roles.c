@@ -381,7 +381,7 @@ void roles_send_all(StepSink sink)
 	/* pg_dump covers only procedural languages, which leaves out "sql". */
 	send_generated(sink,
 				   OWNER_AND_GRANTS("LANGUAGE",
-									"SELECT lanname, lanowner, lanacl FROM pg_language WHERE NOT lanispl",
+									"SELECT lanname, lanowner, lanacl FROM pg_language WHERE lanname = 'sql'",
 									"acl IS NOT NULL AND position > 0 AND role <> ALL ($1::oid[])"),
 				   local_roles());
 	send_generated(sink, COMMENTS("description"), NULL);

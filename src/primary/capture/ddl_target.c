@@ -410,10 +410,10 @@ bool grant_names_object(const GrantStmt *grant, Placement placement)
 }
 
 /* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
-static Placement place_by_grantees(const GrantStmt *grant)
+static Placement place_builtin_grant(const GrantStmt *grant, bool has_local_object)
 {
-	bool has_local = false;
-	bool has_other = false;
+	bool has_local_role = false;
+	bool has_other_role = false;
 	ListCell *cell;
 
 	if (paxoskv_new_objects == NEW_OBJECTS_LOCAL)
@@ -422,12 +422,18 @@ static Placement place_by_grantees(const GrantStmt *grant)
 	{
 		Placements grantee = place_roles(list_make1(lfirst(cell)));
 
-		has_local |= HAS(grantee, PLACED_LOCAL);
-		has_other |= !HAS(grantee, PLACED_LOCAL) && !HAS(grantee, PLACED_NOWHERE);
+		has_local_role |= HAS(grantee, PLACED_LOCAL);
+		has_other_role |= !HAS(grantee, PLACED_LOCAL) && !HAS(grantee, PLACED_NOWHERE);
 	}
-	if (has_local && has_other)
-		refuse_mixed_statement();
-	return has_local ? PLACED_LOCAL : PLACED_REPLICATED;
+	if (has_other_role && (has_local_role || has_local_object))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot change replicated and local privileges in the same statement"),
+				 errdetail("Privileges on built-in objects are replicated, but the statement also names %s "
+						   "that exists only on this node.",
+						   has_local_role ? "a role" : "an object"),
+				 errhint("Use a separate statement for each role and object.")));
+	return has_local_role || has_local_object ? PLACED_LOCAL : PLACED_REPLICATED;
 }
 
 static Placement place_grant(GrantStmt *grant)
@@ -435,7 +441,7 @@ static Placement place_grant(GrantStmt *grant)
 	Placements placements;
 
 	if (grant->objtype == OBJECT_PARAMETER_ACL)
-		return replicates_server_changes() ? place_by_grantees(grant) : PLACED_LOCAL;
+		return replicates_server_changes() ? place_builtin_grant(grant, false) : PLACED_LOCAL;
 	if (grant->objtype == OBJECT_LARGEOBJECT || grant->objtype == OBJECT_TABLESPACE)
 		return PLACED_LOCAL;
 	placements =
@@ -444,8 +450,8 @@ static Placement place_grant(GrantStmt *grant)
 		return PLACED_LOCAL;
 	if (grant->objtype == OBJECT_DATABASE && paxoskv_new_objects == NEW_OBJECTS_LOCAL)
 		return PLACED_LOCAL;
-	if (placements == PLACEMENT_BIT(PLACED_BUILTIN) && term_await_claim())
-		return place_by_grantees(grant);
+	if ((placements & ~PLACEMENT_BIT(PLACED_LOCAL)) == PLACEMENT_BIT(PLACED_BUILTIN) && term_await_claim())
+		return place_builtin_grant(grant, HAS(placements, PLACED_LOCAL));
 	return only_placement(placements);
 }
 

@@ -196,6 +196,24 @@ static List *hide_spared_objects(Node *statement, bool is_snapshot)
 	return roles;
 }
 
+static void run_reassign(void *statement)
+{
+	run_raw(statement, "REASSIGN OWNED");
+}
+
+/* The author may lack a privilege that only a local object needs, and some kinds of objects must have a superuser as their owner. */
+static void reassign_local_objects(Node *statement, const List *roles)
+{
+	const ErrorData *error;
+
+	local_objects_hide(roles, SPARE_PAXOSKV);
+	if ((error = replay_try(run_reassign, statement)) != NULL)
+		ereport(WARNING, (errmsg("paxoskv could not reassign this node's local objects: %s", error->message),
+						  errdetail("A replayed REASSIGN OWNED has changed only the replicated objects."),
+						  errhint("Change the owners of the local objects with ALTER ... OWNER TO.")));
+	local_objects_reveal(roles);
+}
+
 /* PostgreSQL clears this flag lazily, and rejects ADD COLUMN with SET NOT NULL in one statement while it is set. */
 static void forget_dropped_partitions(Oid table)
 {
@@ -339,7 +357,7 @@ static void run_ddl(void *argument)
 		key_indexes_adopt(step_attachment(step->fields, ATTACHED_KEY_INDEXES));
 	local_objects_reveal(spared);
 	if (IsA(statement, ReassignOwnedStmt) && !step->is_snapshot)
-		local_objects_reassign((ReassignOwnedStmt *) statement, spared);
+		reassign_local_objects(statement, spared);
 	foreach (cell, restore != NULL ? default_restorers(restore, step->table, &step->effects) : NIL)
 		run_raw(lfirst(cell), sql);
 }

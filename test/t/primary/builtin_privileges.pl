@@ -17,7 +17,9 @@ $cluster->wait_until_formed;
 $cluster->query(1, <<'SQL');
 CREATE ROLE monitor; CREATE ROLE author; CREATE TABLE t ();
 REVOKE USAGE ON LANGUAGE plpgsql, sql FROM PUBLIC; GRANT USAGE ON LANGUAGE plpgsql, sql TO author;
-REVOKE USAGE ON TYPE money FROM PUBLIC; GRANT USAGE ON TYPE money TO author
+REVOKE USAGE ON TYPE money FROM PUBLIC; GRANT USAGE ON TYPE money, timestamptz TO author;
+UPDATE pg_language SET lanpltrusted = true WHERE lanname = 'c'; GRANT USAGE ON LANGUAGE c TO author;
+UPDATE pg_language SET lanpltrusted = false WHERE lanname = 'c'
 SQL
 is((PaxosKV::Ctl->new($cluster, 1)->run('replicate', 'public'))[0], 0, 'the schema is adopted');
 $cluster->node(2)->wait_for_log(qr/has loaded the rows/);
@@ -57,11 +59,12 @@ SQL
 	is(locally("$usage FROM unnest('{author,outsider}'::name[]) AS r"), "t|t|t\nf|f|f", "a snapshot leaves exactly the primary's grants");
 };
 
-subtest 'local and replicated grantees in one statement' => sub {
+subtest 'a statement that is partly local' => sub {
 	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_ls_waldir TO author; GRANT EXECUTE ON FUNCTION pg_ls_waldir TO monitor');
 	is($cluster->try(1, $_)->{state}, '0A000', "$_ is refused")
 	  for 'REVOKE EXECUTE ON FUNCTION pg_ls_waldir FROM author, monitor', 'REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC, monitor',
-	  'GRANT SET ON PARAMETER log_statement TO monitor, pg_monitor';
+	  'GRANT SET ON PARAMETER log_statement TO monitor, pg_monitor',
+	  'CREATE TEMP TABLE scratch (); GRANT SELECT ON scratch, pg_statistic TO author';
 	is($cluster->try(1, 'SET paxoskv.new_objects = local; GRANT EXECUTE ON FUNCTION pg_ls_waldir TO author, monitor')->{state},
 		'00000', '... unless it is meant to be local');
 };

@@ -17,9 +17,11 @@ my $reassign = 'REASSIGN OWNED BY installer TO CURRENT_USER';
 my $locally = 'SET default_transaction_read_only = off; SET paxoskv.new_objects = local';
 my $owned = "SELECT FROM paxos_sync(); TABLE t; SELECT relname FROM pg_class WHERE relowner = to_regrole('installer') AND relname IN ('t', 'kv')";
 
+$cluster->query(2, "$locally; CREATE SCHEMA notes AUTHORIZATION installer");
 is($cluster->answer(1, "$locally; $reassign")->{state}, '0A000', 'replicated objects cannot be reassigned on one node');
 like($cluster->try(1, $reassign)->{err}, qr/\AWARNING: .*paxoskv keeps its owner.*new_objects/s, 'the replicated statement warns');
 is($cluster->query($_, $owned), 'kv', "... and leaves out paxoskv on node $_") for 1, 2;
+is($cluster->query(2, "SELECT nspowner = 'installer'::regrole FROM pg_namespace WHERE nspname = 'notes'"), 'f', '... but not a local schema');
 
 $cluster->query(1, "$locally; $reassign");
 $cluster->query(1, 'DROP OWNED BY installer');
