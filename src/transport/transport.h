@@ -265,9 +265,9 @@ void transport_set_hints(struct transport *t, const struct transport_peer *hints
 /*
  * Who is connected and no member: peers at another store than the configuration's, peers before there is one, and
  * *guests*.  A guest is no peer and is let in, once it has proven the secret, if it joins, if this node does, if it
- * has a later epoch of this node's cluster, or if it belongs to a cluster while this node has neither one nor any peers.
- * Formation messages go to and fro with all of them, nothing else.  While the member of its node id is connected, another
- * store under that id is refused.  Returns how many.
+ * has a later epoch of this node's cluster, or if it is a cluster's member that dials this node's ID for messages while this
+ * node has neither a cluster nor peers.  Formation messages go to and fro with all of them, nothing else.  While the member of its
+ * node id is connected, another store under that id is refused.  Returns how many.
  */
 uint32_t transport_guests(const struct transport *t, struct transport_guest guests[TRANSPORT_MAX_GUESTS]);
 

@@ -409,7 +409,10 @@ bool grant_names_object(const GrantStmt *grant, Placement placement)
 	return HAS(place_objects(grant->objtype, grant->objects), placement);
 }
 
-/* Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary. */
+/*
+ * Privileges on built-in objects, such as paxos_put(), follow a replicated role to all nodes if they are granted on the primary.  The other
+ * nodes could not run a statement that also names something local, and would silently differ without it, so that is refused.
+ */
 static Placement place_builtin_grant(const GrantStmt *grant, bool has_local_object)
 {
 	bool has_local_role = false;

@@ -192,10 +192,14 @@ static List *hide_spared_objects(Node *statement, bool is_snapshot)
 	if (!IsA(statement, DropOwnedStmt) && !IsA(statement, ReassignOwnedStmt))
 		return NIL;
 	roles = ddl_named_roles(statement);
+	/* The last is the new owner, whose objects a local transaction may be changing. */
+	if (IsA(statement, ReassignOwnedStmt))
+		roles = list_delete_last(roles);
 	local_objects_hide(roles, is_snapshot ? SPARE_LOCAL_PRIVILEGES : SPARE_LOCAL_OBJECTS);
 	return roles;
 }
 
+/* Only the utility hook lets the statement change the owner of schema "replicated". */
 static void run_reassign(void *statement)
 {
 	run_raw(statement, "REASSIGN OWNED");

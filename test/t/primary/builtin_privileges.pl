@@ -9,7 +9,7 @@ use PaxosKV::Primary;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 2, replicate => 0, start => 0);
+my $cluster = PaxosKV::Primary->new(nodes => 2, replicate => 0, start => 0, conf => "paxoskv.max_apply_delay = 1000\n");
 $cluster->start($_) for 1, 2;
 $cluster->query(1, 'CREATE EXTENSION paxoskv');
 $cluster->query(2, 'CREATE ROLE installer SUPERUSER; SET ROLE installer; CREATE EXTENSION paxoskv');
@@ -57,6 +57,11 @@ SQL
 	locally('GRANT USAGE ON LANGUAGE plpgsql, sql TO outsider; GRANT USAGE ON TYPE money TO outsider');
 	resync();
 	is(locally("$usage FROM unnest('{author,outsider}'::name[]) AS r"), "t|t|t\nf|f|f", "a snapshot leaves exactly the primary's grants");
+
+	# The local statement stands for one that node 2 has missed.
+	$cluster->query(1, 'SET paxoskv.new_objects = local; GRANT USAGE ON LANGUAGE plpgsql, sql TO PUBLIC; GRANT USAGE ON TYPE money TO PUBLIC');
+	resync();
+	is(locally("$usage FROM name('public') AS r"), 't|t|t', '... including those that PUBLIC has got back');
 };
 
 subtest 'a statement that is partly local' => sub {
@@ -73,6 +78,12 @@ subtest 'a grant to a local role' => sub {
 	$cluster->query(1, 'CREATE ROLE operator; GRANT EXECUTE ON FUNCTION pg_ls_logdir TO operator WITH GRANT OPTION');
 	locally('CREATE ROLE exporter; SET ROLE operator; GRANT EXECUTE ON FUNCTION pg_ls_logdir TO exporter');
 	replays('does not stop a REVOKE from its grantor', 'REVOKE EXECUTE ON FUNCTION pg_ls_logdir FROM operator');
+
+	# pg_dump writes a change to an initial privilege as REVOKE and GRANT.
+	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_ls_archive_statusdir TO pg_monitor WITH GRANT OPTION');
+	locally('SET ROLE pg_monitor; GRANT EXECUTE ON FUNCTION pg_ls_archive_statusdir TO exporter');
+	resync();
+	is(locally("SELECT has_function_privilege('exporter', 'pg_ls_archive_statusdir()', 'EXECUTE')"), 't', 'survives a snapshot');
 };
 
 subtest 'REASSIGN OWNED' => sub {
@@ -85,7 +96,12 @@ subtest 'REASSIGN OWNED' => sub {
 		'skips local objects that its author could not reassign');
 	is($cluster->new_complaints, '', '... without stopping replay');
 	like(slurp_file($cluster->node(2)->logfile), qr/WARNING: .*could not reassign .*: permission denied/, '... but with a warning');
+
+	locally('CREATE SCHEMA of_bob AUTHORIZATION bob');
+	my $dropper = $cluster->client(2);
+	$dropper->ask($_) for 'SET default_transaction_read_only = off', 'BEGIN', 'DROP SCHEMA of_bob';
 	replays('is replayed for a superuser', 'ALTER TABLE of_alice OWNER TO alice; REASSIGN OWNED BY alice TO bob');
+	is($dropper->ask('COMMIT')->{state}, '00000', "... without disturbing a transaction on the new owner's objects");
 	is(locally($owner), 'bob', '... including the local objects');
 };
 
