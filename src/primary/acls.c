@@ -5,7 +5,6 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
@@ -140,12 +139,13 @@ void acl_remove(const AclEntry *entry)
 
 /*
  * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  A type gets its catalog name, because
- * GRANT does not accept one such as "bigint".
+ * GRANT does not accept one such as "bigint".  The grantors of the initial privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED
+ * does not update them.
  *
  * PostgreSQL does not record the initial privileges of information_schema.  A copy could not bring back the privileges on row types,
  * pseudo-types, multiranges and untrusted languages, so those are left out too.
  */
-static const char all_privileges[] =
+static const char added_privileges[] =
 	"WITH tables AS NOT MATERIALIZED (SELECT tableoid AS class, * FROM pg_class"
 	"  WHERE relnamespace <> 'information_schema'::regnamespace),"
 	" objects (class, id, number, name, what, kind, owner, acl) AS ("
@@ -169,11 +169,14 @@ static const char all_privileges[] =
 	"   WHEN 'T' THEN concat(o.schema, '.', o.name) ELSE identity END"
 	"   FROM pg_identify_object(class, id, 0) AS o), " GRANTEE ", " GRANT_OPTION ")"
 	" FROM objects LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number),"
-	"  aclexplode(acl) AS a";
+	"  aclexplode(acl) AS a"
+	" WHERE (grantor <> owner OR grantee <> owner AND (grantee, privilege_type) NOT IN"
+	"  (SELECT i.grantee, i.privilege_type"
+	"   FROM aclexplode(nullif(coalesce(initprivs, acldefault(kind::\"char\", owner)), '{}')) AS i))";
 
-static List *find_privileges(const char *condition, const char *argument)
+List *acls_find_added(const char *condition, const char *argument)
 {
-	List *rows = catalog_query(psprintf("%s WHERE %s", all_privileges, condition), argument);
+	List *rows = catalog_query(psprintf("%s AND (%s)", added_privileges, condition), argument);
 	ListCell *cell;
 
 	foreach (cell, rows)
@@ -192,22 +195,4 @@ static List *find_privileges(const char *condition, const char *argument)
 		lfirst(cell) = entry;
 	}
 	return rows;
-}
-
-/* The grantors of the initial privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED does not update them. */
-List *acls_find_added(const char *condition, const char *argument)
-{
-	static const char is_added[] =
-		"grantor <> owner OR grantee <> owner AND (grantee, privilege_type) NOT IN"
-		" (SELECT i.grantee, i.privilege_type"
-		" FROM aclexplode(nullif(coalesce(initprivs, acldefault(kind::\"char\", owner)), '{}')) AS i)";
-
-	return find_privileges(psprintf("(%s) AND (%s)", is_added, condition), argument);
-}
-
-List *acls_find_public_defaults(void)
-{
-	return find_privileges("kind IN ('f', 'T', 'l') AND id < $1::oid AND initprivs IS NULL"
-						   " AND grantee = 0 AND grantor = owner",
-						   CppAsString2(FirstNormalObjectId));
 }

@@ -20,7 +20,7 @@ typedef struct AclEntry
 	Oid grantor;
 	const char *privilege; /* NULL for ALL */
 	bool is_grantable;
-	char *statement; /* set by the functions that find entries, in the form that take_grantor() reads */
+	char *statement; /* set by acls_find_added(), in the form that take_grantor() reads */
 } AclEntry;
 
 extern void acl_add(const AclEntry *entry);
@@ -28,10 +28,5 @@ extern void acl_remove(const AclEntry *entry);
 
 /* Returns the privileges that were granted after their objects were installed, if they meet a condition on "grantee", "grantor" and "owner". */
 extern List *acls_find_added(const char *condition, const char *argument);
-/*
- * Returns what PUBLIC has by default on built-in functions, types and languages, if their privileges have ever been changed.  pg_dump omits
- * those, but another node may have missed that they were granted again.
- */
-extern List *acls_find_public_defaults(void);
 
 #endif /* PAXOSKV_PRIMARY_ACLS_H */

@@ -694,17 +694,6 @@ static void move_last(Script *script, List **to)
 	MemoryContextSwitchTo(context);
 }
 
-static void add_public_defaults(Script *script)
-{
-	ListCell *cell;
-
-	foreach (cell, acls_find_public_defaults())
-	{
-		add_sql(script, ((const AclEntry *) lfirst(cell))->statement)->is_optional = true;
-		move_last(script, &script->grants);
-	}
-}
-
 static void add_other(Script *script, const Node *node, const char *sql)
 {
 	DumpStatement *statement;
@@ -912,7 +901,6 @@ SchemaDump dump_make(void)
 				 psprintf("%s AND a.grantee <> ALL ('%s') ORDER BY 1", PARAMETER_PRIVILEGES, local_roles()));
 	script = parse_script(scripts.before_rows);
 	dump.before_rows = list_concat(owners.statements, list_copy_tail(script.statements, script.n_extensions));
-	add_public_defaults(&script);
 	dump.grants = script.grants;
 	public_execute = script.public_execute;
 	dump.extensions =

@@ -284,9 +284,10 @@ void adapt_statement(Node *statement, const List *fields)
 		((CreateStmt *) statement)->relation->schemaname = result; /* IMPORT FOREIGN SCHEMA omits it */
 	else if (IsA(statement, DropOwnedStmt))
 		((DropOwnedStmt *) statement)->behavior = DROP_CASCADE;
-	/* A local role's membership or privilege may depend on one that is revoked.  A dump may revoke a privilege only to grant it again. */
+	/* A local role's membership or privilege may depend on one that is revoked. */
 	else if (IsA(statement, GrantRoleStmt))
 		((GrantRoleStmt *) statement)->behavior = DROP_CASCADE;
+	/* A dump, however, may revoke a privilege only to grant it again. */
 	else if (IsA(statement, GrantStmt) && !replay_suspends_domains)
 		((GrantStmt *) statement)->behavior = DROP_CASCADE;
 	else if (IsA(statement, CreateTableAsStmt))

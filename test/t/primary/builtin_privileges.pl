@@ -58,10 +58,10 @@ SQL
 	resync();
 	is(locally("$usage FROM unnest('{author,outsider}'::name[]) AS r"), "t|t|t\nf|f|f", "a snapshot leaves exactly the primary's grants");
 
-	# The local statement stands for one that node 2 has missed.
-	$cluster->query(1, 'SET paxoskv.new_objects = local; GRANT USAGE ON LANGUAGE plpgsql, sql TO PUBLIC; GRANT USAGE ON TYPE money TO PUBLIC');
+	locally('REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC');
+	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_sleep TO author');
 	resync();
-	is(locally("$usage FROM name('public') AS r"), 't|t|t', '... including those that PUBLIC has got back');
+	is(locally("SELECT has_function_privilege('outsider', 'pg_sleep(float8)', 'EXECUTE')"), 'f', "... but does not undo a node's own REVOKE");
 };
 
 subtest 'a statement that is partly local' => sub {
