@@ -5,6 +5,7 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
@@ -138,17 +139,13 @@ void acl_remove(const AclEntry *entry)
 /* ---------------------------------------------------------------- reading */
 
 /*
- * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  A type gets its catalog name, because
- * GRANT does not accept one such as "bigint".  The grantors of the initial privileges are ignored, because before PostgreSQL 17, REASSIGN OWNED
- * does not update them.
- *
- * PostgreSQL does not record the initial privileges of information_schema.  A copy could not bring back the privileges on row types,
- * pseudo-types, multiranges and untrusted languages, so those are left out too.
+ * The objects that have an ACL, with their initial privileges.  PostgreSQL does not record those of information_schema.  A copy could not bring
+ * back the privileges on row types, pseudo-types, multiranges and untrusted languages, so those are left out too.
  */
-static const char added_privileges[] =
+static const char objects_with_acls[] =
 	"WITH tables AS NOT MATERIALIZED (SELECT tableoid AS class, * FROM pg_class"
 	"  WHERE relnamespace <> 'information_schema'::regnamespace),"
-	" objects (class, id, number, name, what, kind, owner, acl) AS ("
+	" all_objects (class, id, number, name, what, kind, owner, acl) AS ("
 	"  SELECT tableoid, oid, 0, NULL, 'ROUTINE', 'f', proowner, proacl FROM pg_proc"
 	"   WHERE pronamespace <> 'information_schema'::regnamespace"
 	"  UNION ALL SELECT class, oid, 0, NULL, 'TABLE', CASE relkind WHEN 'S' THEN 's' ELSE 'r' END,"
@@ -162,21 +159,34 @@ static const char added_privileges[] =
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'LANGUAGE', 'l', lanowner, lanacl FROM pg_language"
 	"   WHERE lanpltrusted AND (lanispl OR lanname = 'sql')"
 	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'DATABASE', 'd', datdba, datacl FROM pg_database"
-	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'PARAMETER', 'p', 10, paracl FROM pg_parameter_acl)"
-	" SELECT concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type) ||"
-	"  format(',%sGRANT %s%s ON %s %s TO %s%s', nullif(grantor, owner), privilege_type,"
-	"  '(' || name || ')', what, (SELECT CASE kind WHEN 'p' THEN quote_ident(identity)"
-	"   WHEN 'T' THEN concat(o.schema, '.', o.name) ELSE identity END"
-	"   FROM pg_identify_object(class, id, 0) AS o), " GRANTEE ", " GRANT_OPTION ")"
-	" FROM objects LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number),"
-	"  aclexplode(acl) AS a"
+	"  UNION ALL SELECT tableoid, oid, 0, NULL, 'PARAMETER', 'p', 10, paracl FROM pg_parameter_acl),"
+	" objects AS (SELECT o.*, coalesce(initprivs, acldefault(kind::\"char\", owner)) AS initial"
+	"  FROM all_objects AS o LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, number)"
+	"  WHERE acl IS NOT NULL)";
+
+/* A type gets its catalog name, because GRANT does not accept one such as "bigint". */
+#define PRIVILEGE_ON_OBJECT                                                                                  \
+	"format('%s%s ON %s %s', privilege_type, '(' || name || ')', what,"                                      \
+	" (SELECT CASE kind WHEN 'p' THEN quote_ident(identity)"                                                 \
+	" WHEN 'T' THEN concat(o.schema, '.', o.name) ELSE identity END"                                         \
+	" FROM pg_identify_object(class, id, 0) AS o))"
+
+/*
+ * Each row is "<catalog> <OID> <column> <grantee> <grantor> <is grantable> <privilege>,<statement>".  The grantors of the initial privileges are
+ * ignored, because before PostgreSQL 17, REASSIGN OWNED does not update them.
+ */
+static const char added_privileges[] =
+	"SELECT concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type) ||"
+	" format(',%sGRANT %s TO %s%s', nullif(grantor, owner), " PRIVILEGE_ON_OBJECT ", " GRANTEE
+	", " GRANT_OPTION ")"
+	" FROM objects, aclexplode(acl) AS a"
 	" WHERE (grantor <> owner OR grantee <> owner AND (grantee, privilege_type) NOT IN"
-	"  (SELECT i.grantee, i.privilege_type"
-	"   FROM aclexplode(nullif(coalesce(initprivs, acldefault(kind::\"char\", owner)), '{}')) AS i))";
+	"  (SELECT i.grantee, i.privilege_type FROM aclexplode(initial) AS i))";
 
 List *acls_find_added(const char *condition, const char *argument)
 {
-	List *rows = catalog_query(psprintf("%s AND (%s)", added_privileges, condition), argument);
+	List *rows =
+		catalog_query(psprintf("%s %s AND (%s)", objects_with_acls, added_privileges, condition), argument);
 	ListCell *cell;
 
 	foreach (cell, rows)
@@ -195,4 +205,24 @@ List *acls_find_added(const char *condition, const char *argument)
 		lfirst(cell) = entry;
 	}
 	return rows;
+}
+
+/* Schema "public" and the database can have such an OID too, but they are replicated or local as a whole. */
+#define IS_SYSTEM_OBJECT "id < $1::oid AND kind NOT IN ('n', 'd')"
+
+/* The REVOKEs come first, because one on a table also removes the privileges on its columns. */
+List *acls_system_changes(void)
+{
+	static const char revoked[] =
+		"SELECT format('REVOKE %s FROM %s', " PRIVILEGE_ON_OBJECT ", " GRANTEE ")"
+		" FROM objects, aclexplode(initial) AS a WHERE " IS_SYSTEM_OBJECT " AND grantee <> owner"
+		" AND NOT acl @> makeaclitem(grantee, grantor, privilege_type, false)";
+	const char *first_normal_oid = CppAsString2(FirstNormalObjectId);
+	List *statements = catalog_query(psprintf("%s %s", objects_with_acls, revoked), first_normal_oid);
+	ListCell *cell;
+
+	foreach (cell,
+			 acls_find_added(IS_SYSTEM_OBJECT " AND grantee < $1::oid AND grantor = owner", first_normal_oid))
+		statements = lappend(statements, ((AclEntry *) lfirst(cell))->statement);
+	return statements;
 }

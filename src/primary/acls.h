@@ -28,5 +28,7 @@ extern void acl_remove(const AclEntry *entry);
 
 /* Returns the privileges that were granted after their objects were installed, if they meet a condition on "grantee", "grantor" and "owner". */
 extern List *acls_find_added(const char *condition, const char *argument);
+/* Returns the statements that repeat what PUBLIC and the predefined roles have lost or gained on PostgreSQL's own objects since initdb. */
+extern List *acls_system_changes(void);
 
 #endif /* PAXOSKV_PRIMARY_ACLS_H */

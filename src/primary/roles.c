@@ -332,7 +332,12 @@ static void send_database(StepSink sink)
 
 void privileges_record_for_database(void)
 {
+	ListCell *cell;
+
 	send_database(history_write);
+	/* As with roles, version 0.4.0 expects each node to have its own. */
+	foreach (cell, history_is_kept() ? NIL : acls_system_changes())
+		history_record_sql(lfirst(cell), NULL);
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
 							 CppAsString2(BOOTSTRAP_SUPERUSERID));
 }

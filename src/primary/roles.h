@@ -38,7 +38,7 @@ extern void role_record_settings(Oid role, bool for_this_database);
 
 /* Returns the roles that own, or have privileges on, the database or any replicated object. */
 extern List *roles_in_use(void);
-/* These record the owner and the privileges. */
+/* These record the owner and the privileges.  Those of the database include its system catalogs and built-in functions. */
 extern void privileges_record_for_database(void);
 extern void privileges_record_for_schema(const char *schema);
 
