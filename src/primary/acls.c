@@ -5,7 +5,6 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
@@ -207,22 +206,12 @@ List *acls_find_added(const char *condition, const char *argument)
 	return rows;
 }
 
-/* Schema "public" and the database can have such an OID too, but they are replicated or local as a whole. */
-#define IS_SYSTEM_OBJECT "id < $1::oid AND kind NOT IN ('n', 'd')"
-
-/* The REVOKEs come first, because one on a table also removes the privileges on its columns. */
-List *acls_system_changes(void)
+List *acls_system_revokes(void)
 {
 	static const char revoked[] =
 		"SELECT format('REVOKE %s FROM %s', " PRIVILEGE_ON_OBJECT ", " GRANTEE ")"
 		" FROM objects, aclexplode(initial) AS a WHERE " IS_SYSTEM_OBJECT " AND grantee <> owner"
 		" AND NOT acl @> makeaclitem(grantee, grantor, privilege_type, false)";
-	const char *first_normal_oid = CppAsString2(FirstNormalObjectId);
-	List *statements = catalog_query(psprintf("%s %s", objects_with_acls, revoked), first_normal_oid);
-	ListCell *cell;
 
-	foreach (cell,
-			 acls_find_added(IS_SYSTEM_OBJECT " AND grantee < $1::oid AND grantor = owner", first_normal_oid))
-		statements = lappend(statements, ((AclEntry *) lfirst(cell))->statement);
-	return statements;
+	return catalog_query(psprintf("%s %s", objects_with_acls, revoked), NULL);
 }

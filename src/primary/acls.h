@@ -6,12 +6,16 @@
 
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "catalog/objectaddress.h"
 #include "nodes/pg_list.h"
 
 /* Parts of queries that generate GRANT statements from "aclexplode() AS a". */
 #define GRANTEE "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
 #define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
+
+/* A condition for acls_find_added(): the object is one of PostgreSQL's own functions, relations, types or languages. */
+#define IS_SYSTEM_OBJECT "id < " CppAsString2(FirstNormalObjectId) " AND kind NOT IN ('n', 'd')"
 
 typedef struct AclEntry
 {
@@ -28,7 +32,7 @@ extern void acl_remove(const AclEntry *entry);
 
 /* Returns the privileges that were granted after their objects were installed, if they meet a condition on "grantee", "grantor" and "owner". */
 extern List *acls_find_added(const char *condition, const char *argument);
-/* Returns the statements that repeat what PUBLIC and the predefined roles have lost or gained on PostgreSQL's own objects since initdb. */
-extern List *acls_system_changes(void);
+/* Returns a REVOKE for each initial privilege that a system object has lost. */
+extern List *acls_system_revokes(void);
 
 #endif /* PAXOSKV_PRIMARY_ACLS_H */

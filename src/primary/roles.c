@@ -208,6 +208,15 @@ static List *builtin_privileges(const char *roles)
 	return entries;
 }
 
+static void list_roles(const List *roles, ListAction action);
+
+/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
+static void record_privilege(const AclEntry *entry, ListAction action)
+{
+	list_roles(list_make1_oid(parse_oid(entry->statement)), action);
+	send_statement(history_write, entry->statement);
+}
+
 static void list_roles(const List *roles, ListAction action)
 {
 	List *found = NIL;
@@ -232,13 +241,7 @@ static void list_roles(const List *roles, ListAction action)
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
 							 array.data);
 	foreach (cell, builtin_privileges(array.data))
-	{
-		const AclEntry *entry = lfirst(cell);
-
-		/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
-		list_roles(list_make1_oid(parse_oid(entry->statement)), action);
-		send_statement(history_write, entry->statement);
-	}
+		record_privilege(lfirst(cell), action);
 }
 
 void roles_replicate(const List *roles)
@@ -330,14 +333,29 @@ static void send_database(StepSink sink)
 					   NULL);
 }
 
-void privileges_record_for_database(void)
+/* Replicated roles bring their own privileges.  The REVOKEs come first, because one on a table also covers its columns. */
+static void record_system_privileges(void)
 {
 	ListCell *cell;
 
-	send_database(history_write);
-	/* As with roles, version 0.4.0 expects each node to have its own. */
-	foreach (cell, history_is_kept() ? NIL : acls_system_changes())
+	foreach (cell, acls_system_revokes())
 		history_record_sql(lfirst(cell), NULL);
+	foreach (cell, acls_find_added(IS_SYSTEM_OBJECT, NULL))
+	{
+		const AclEntry *entry = lfirst(cell);
+
+		if (entry->grantee == ACL_ID_PUBLIC ||
+			object_placement(AuthIdRelationId, entry->grantee) == PLACED_BUILTIN)
+			record_privilege(entry, LIST_ADOPT);
+	}
+}
+
+void privileges_record_for_database(void)
+{
+	send_database(history_write);
+	/* Version 0.4.0 leaves these to each node. */
+	if (!history_is_kept())
+		record_system_privileges();
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
 							 CppAsString2(BOOTSTRAP_SUPERUSERID));
 }
@@ -366,6 +384,12 @@ void privileges_record_for_schema(const char *schema)
 	"THEN objoid IN " LISTED_ROLES " WHEN 'pg_database'::regclass THEN objoid = " THIS_DATABASE              \
 	" END ORDER BY 1"
 
+/* pg_dump covers only procedural languages.  Like it, we do not grant PUBLIC's default again. */
+#define SQL_LANGUAGE_PRIVILEGES                                                                              \
+	OWNER_AND_GRANTS("LANGUAGE", "SELECT lanname, lanowner, lanacl FROM pg_language WHERE lanname = 'sql'",  \
+					 "CASE position WHEN 1 THEN NOT acl @> makeaclitem(0, owner, 'USAGE', false)"            \
+					 " WHEN 2 THEN role <> 0 AND role <> ALL ($1::oid[]) END")
+
 void roles_send_all(StepSink sink)
 {
 	ListCell *cell;
@@ -383,12 +407,7 @@ void roles_send_all(StepSink sink)
 							   " ELSE grantor END"),
 				   local_roles());
 	send_database(sink);
-	/* pg_dump covers only procedural languages, which leaves out "sql". */
-	send_generated(sink,
-				   OWNER_AND_GRANTS("LANGUAGE",
-									"SELECT lanname, lanowner, lanacl FROM pg_language WHERE lanname = 'sql'",
-									"acl IS NOT NULL AND position > 0 AND role <> ALL ($1::oid[])"),
-				   local_roles());
+	send_generated(sink, SQL_LANGUAGE_PRIVILEGES, local_roles());
 	send_generated(sink, COMMENTS("description"), NULL);
 }
 

@@ -58,10 +58,11 @@ SQL
 	resync();
 	is(locally("$usage FROM unnest('{author,outsider}'::name[]) AS r"), "t|t|t\nf|f|f", "a snapshot leaves exactly the primary's grants");
 
-	locally('REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC');
-	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_sleep TO author');
+	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_sleep TO author; GRANT USAGE ON LANGUAGE sql TO PUBLIC');
+	locally('REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; REVOKE USAGE ON LANGUAGE sql FROM PUBLIC');
 	resync();
-	is(locally("SELECT has_function_privilege('outsider', 'pg_sleep(float8)', 'EXECUTE')"), 'f', "... but does not undo a node's own REVOKE");
+	is(locally("SELECT has_function_privilege('outsider', 'pg_sleep(float8)', 'EXECUTE'), has_language_privilege('outsider', 'sql', 'USAGE')"),
+		'f|f', "... but does not undo a node's own REVOKE");
 };
 
 subtest 'a statement that is partly local' => sub {

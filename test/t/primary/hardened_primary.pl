@@ -10,7 +10,8 @@ use Test::More;
 my $cluster = PaxosKV::Primary->new(nodes => 2, replicate => 0);
 $cluster->query(1, <<'SQL');
 CREATE ROLE app; CREATE ROLE own; GRANT ALL ON SCHEMA public TO app;
-REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; GRANT EXECUTE ON FUNCTION pg_sleep TO pg_monitor, own;
+REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; GRANT EXECUTE ON FUNCTION pg_sleep TO pg_monitor, paxoskv_writer, own;
+GRANT EXECUTE ON FUNCTION pg_sleep TO app WITH GRANT OPTION; SET ROLE app; GRANT EXECUTE ON FUNCTION pg_sleep TO pg_read_all_data; RESET ROLE;
 REVOKE EXECUTE ON FUNCTION pg_ls_waldir FROM pg_monitor;
 REVOKE SELECT ON pg_proc FROM PUBLIC; GRANT SELECT (proname) ON pg_proc TO PUBLIC;
 REVOKE ALL ON pg_settings FROM PUBLIC; GRANT SELECT ON pg_settings TO app;
@@ -25,7 +26,7 @@ SELECT concat_ws(' ', name, item) FROM (
 	UNION ALL SELECT typname, typacl FROM pg_type UNION ALL SELECT lanname, lanacl FROM pg_language) AS objects (name, acl),
 	unnest(acl) AS item WHERE item::text !~ '^own=' ORDER BY 1
 SQL
-is($cluster->try(2, 'SET ROLE app; SELECT pg_sleep(0)')->{state}, '42501', 'a revoked function stays revoked on the new primary');
+is($cluster->try(2, 'SET ROLE paxoskv_reader; SELECT pg_sleep(0)')->{state}, '42501', 'a revoked function stays revoked on the new primary');
 is(PaxosKV::Primary::first_difference(map { $cluster->query($_, $privileges) } 1, 2), '', '... which has the same privileges altogether');
 is($cluster->disagreements . $cluster->new_complaints, '', 'no node had to repair itself');
 
