@@ -208,15 +208,6 @@ static List *builtin_privileges(const char *roles)
 	return entries;
 }
 
-static void list_roles(const List *roles, ListAction action);
-
-/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
-static void record_privilege(const AclEntry *entry, ListAction action)
-{
-	list_roles(list_make1_oid(parse_oid(entry->statement)), action);
-	send_statement(history_write, entry->statement);
-}
-
 static void list_roles(const List *roles, ListAction action)
 {
 	List *found = NIL;
@@ -241,7 +232,13 @@ static void list_roles(const List *roles, ListAction action)
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = ANY ($1::oid[])"),
 							 array.data);
 	foreach (cell, builtin_privileges(array.data))
-		record_privilege(lfirst(cell), action);
+	{
+		const AclEntry *entry = lfirst(cell);
+
+		/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
+		list_roles(list_make1_oid(parse_oid(entry->statement)), action);
+		send_statement(history_write, entry->statement);
+	}
 }
 
 void roles_replicate(const List *roles)
@@ -346,14 +343,14 @@ static void record_system_privileges(void)
 
 		if (entry->grantee == ACL_ID_PUBLIC ||
 			object_placement(AuthIdRelationId, entry->grantee) == PLACED_BUILTIN)
-			record_privilege(entry, LIST_ADOPT);
+			send_statement(history_write, entry->statement);
 	}
 }
 
 void privileges_record_for_database(void)
 {
 	send_database(history_write);
-	/* Version 0.4.0 leaves these to each node. */
+	/* Version 0.4.0 leaves the privileges on system objects to each node. */
 	if (!history_is_kept())
 		record_system_privileges();
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
@@ -384,11 +381,11 @@ void privileges_record_for_schema(const char *schema)
 	"THEN objoid IN " LISTED_ROLES " WHEN 'pg_database'::regclass THEN objoid = " THIS_DATABASE              \
 	" END ORDER BY 1"
 
-/* pg_dump covers only procedural languages.  Like it, we do not grant PUBLIC's default again. */
+/* pg_dump covers only procedural languages.  Like it, we do not grant PUBLIC's default again.  Other grantors' OIDs precede their GRANTs. */
 #define SQL_LANGUAGE_PRIVILEGES                                                                              \
 	OWNER_AND_GRANTS("LANGUAGE", "SELECT lanname, lanowner, lanacl FROM pg_language WHERE lanname = 'sql'",  \
 					 "CASE position WHEN 1 THEN NOT acl @> makeaclitem(0, owner, 'USAGE', false)"            \
-					 " WHEN 2 THEN role <> 0 AND role <> ALL ($1::oid[]) END")
+					 " WHEN 2 THEN (role <> 0 OR action ~ '^[0-9]') AND role <> ALL ($1::oid[]) END")
 
 void roles_send_all(StepSink sink)
 {

@@ -63,6 +63,13 @@ SQL
 	resync();
 	is(locally("SELECT has_function_privilege('outsider', 'pg_sleep(float8)', 'EXECUTE'), has_language_privilege('outsider', 'sql', 'USAGE')"),
 		'f|f', "... but does not undo a node's own REVOKE");
+
+	$cluster->query(1, <<'SQL');
+REVOKE USAGE ON LANGUAGE sql FROM PUBLIC; GRANT USAGE ON LANGUAGE sql TO author WITH GRANT OPTION;
+SET ROLE author; GRANT USAGE ON LANGUAGE sql TO PUBLIC
+SQL
+	resync();
+	is(locally("SELECT has_language_privilege('outsider', 'sql', 'USAGE')"), 't', '... and keeps what PUBLIC has from another grantor');
 };
 
 subtest 'a statement that is partly local' => sub {
