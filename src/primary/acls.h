@@ -15,8 +15,8 @@
 #define GRANT_OPTION "CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' ELSE '' END"
 
 /*
- * A condition for acls_find_added(): the object is one of PostgreSQL's own functions, relations, types or languages.  Schema "public" and the
- * database can have such an OID too.
+ * A condition for acls_find_added(): the object is one of PostgreSQL's own functions, relations, types or languages.  Schemas and the database
+ * are left out, although they can have a built-in OID.
  */
 #define IS_SYSTEM_OBJECT "id < " CppAsString2(FirstNormalObjectId) " AND kind NOT IN ('n', 'd')"
 
@@ -35,7 +35,7 @@ extern void acl_remove(const AclEntry *entry);
 
 /* Returns the privileges that were granted after their objects were installed, if they meet a condition on "grantee", "grantor" and "owner". */
 extern List *acls_find_added(const char *condition, const char *argument);
-/* Returns a REVOKE for each initial privilege that PUBLIC or a predefined role has lost on a system object, except on a column. */
+/* Returns a REVOKE for each initial privilege that PUBLIC or a predefined role has lost on a system object that still has an ACL. */
 extern List *acls_system_revokes(void);
 
 #endif /* PAXOSKV_PRIMARY_ACLS_H */

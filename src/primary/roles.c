@@ -381,7 +381,10 @@ void privileges_record_for_schema(const char *schema)
 	"THEN objoid IN " LISTED_ROLES " WHEN 'pg_database'::regclass THEN objoid = " THIS_DATABASE              \
 	" END ORDER BY 1"
 
-/* pg_dump covers only procedural languages.  Like it, we do not grant PUBLIC's default again.  Other grantors' OIDs precede their GRANTs. */
+/*
+ * pg_dump covers only procedural languages.  Like it, we do not grant PUBLIC's default again.  A grant by anyone but the owner is not that
+ * default, and its statement begins with the grantor's OID.
+ */
 #define SQL_LANGUAGE_PRIVILEGES                                                                              \
 	OWNER_AND_GRANTS("LANGUAGE", "SELECT lanname, lanowner, lanacl FROM pg_language WHERE lanname = 'sql'",  \
 					 "CASE position WHEN 1 THEN NOT acl @> makeaclitem(0, owner, 'USAGE', false)"            \
