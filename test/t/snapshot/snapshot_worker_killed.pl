@@ -10,10 +10,13 @@ use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, faults => [3], conf => "autovacuum = off\n");
 
-sub phase
+# In that phase, the loader first waits for the consensus worker's permission, and can still be terminated.
+sub wait_until_committing
 {
-	my ($id, $role) = @_;
-	return $cluster->query($id, "SELECT phase FROM paxoskv.snapshot_progress WHERE role = '$role'");
+	return $cluster->wait_for('the loader to commit', sub { $cluster->query(3, <<'SQL') });
+SELECT count(*) FROM paxoskv.snapshot_progress, pg_stat_activity
+WHERE phase = 'committing' AND backend_type = 'paxoskv snapshot receiver' AND wait_event ILIKE 'wal%'
+SQL
 }
 
 sub all_agree
@@ -49,7 +52,7 @@ $client->send('SELECT paxos_resync()');
 $cluster->wait_for('it to be asked for', sub { $cluster->query(3, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND query LIKE '%paxos_resync%' AND pid <> pg_backend_pid()}) > 0 });
 $cluster->fault(3, 'sync 8000 pg_wal');
 kill CONT => $apply;
-$cluster->wait_for('the loader to commit', sub { phase(3, 'receiving') eq 'committing' });
+wait_until_committing();
 kill TERM => $consensus;
 $cluster->wait_for('another consensus worker', sub { my $now = $cluster->worker_pid(3, 'consensus'); $now && $now != $consensus });
 $cluster->fault(3);
@@ -82,7 +85,7 @@ my $loads = log_lines(3, $loaded);
 $cluster->fault(3, 'sync 8000 pg_wal');
 $client = $cluster->client(3);
 $client->send('SELECT paxos_resync()');
-$cluster->wait_for('the loader to commit', sub { phase(3, 'receiving') eq 'committing' });
+wait_until_committing();
 kill STOP => $apply;
 $cluster->fault(3);
 $cluster->wait_for('the rows to be loaded', sub { log_lines(3, $loaded) > $loads });
