@@ -279,9 +279,11 @@ static bool hears_leader(const struct paxos *p)
 	return false;
 }
 
-/* E4 */
+/* E4: a candidate that cannot win must not be content, or it would keep a better connected node from taking over (E5). */
 static bool is_content(const struct paxos *p, const struct tally *t)
 {
+	if (p->role == PAXOS_CANDIDATE && t->n_agreeing < p->quorums.election)
+		return false;
 	if (is_proposing(p))
 		return self_accepting(p) && p->quorum_connected && t->n_agreeing >= p->quorums.write;
 	return hears_leader(p);
