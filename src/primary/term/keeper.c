@@ -47,6 +47,9 @@
 #define PREFERRED_RETRY_MS 10000
 /* A shorter time without a successor, as after the adoption of a small schema, is not reported. */
 #define NO_SUCCESSOR_MS 5000
+/* M34: a claimed term has this many timeouts to become active, and twice as many after each term that did not, up to a limit. */
+#define ACTIVATION_TIMEOUTS 2
+#define ACTIVATION_DOUBLINGS 10
 
 /* All times are by boot_clock_ms(). */
 typedef struct Keeper
@@ -66,6 +69,9 @@ typedef struct Keeper
 	NodeReport report;
 	char published_report[512];
 	uint64 reported_ms;
+	uint64 activation_due_ms;
+	int n_missed_activations; /* since a term of this node was last active */
+	const char *relief_reason;
 	uint32 relief;    /* the node to which this primary is handing over because it cannot serve, or 0 */
 	uint32 successor; /* the node to which a transfer has been requested, or 0 */
 	uint64 transfer_since_ms;
@@ -241,6 +247,9 @@ static void claim(Keeper *keeper)
 	else
 		keeper->chores_ms = 0;
 	keeper->relief = 0;
+	keeper->activation_due_ms =
+		boot_clock_ms() +
+		((uint64) timeout * ACTIVATION_TIMEOUTS << Min(keeper->n_missed_activations, ACTIVATION_DOUBLINGS));
 	drain_end();
 	term_claimed(&keeper->state, primary_lock_lease(), term, now, timeout, boot_clock_ms());
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
@@ -314,6 +323,11 @@ static void release(uint64 term, uint32 successor, const char *reason)
 				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
 }
 
+static bool is_activation_overdue(const Keeper *keeper)
+{
+	return primary_active_term() == 0 && boot_clock_ms() >= keeper->activation_due_ms;
+}
+
 /* M37: no session ends before the successor has replayed every commit.  A primary that cannot serve does not wait that long. */
 static void transfer(Keeper *keeper, uint64 term)
 {
@@ -323,9 +337,10 @@ static void transfer(Keeper *keeper, uint64 term)
 	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, drain_has_work(limit_ms)))
 		return;
 	if (keeper->relief != 0)
-		release(term, keeper->relief,
-				keeper->report.fitness == UNFIT_DISK ? "the database's disk is full or read-only"
-													 : "the server does not accept logins");
+	{
+		keeper->n_missed_activations += is_activation_overdue(keeper);
+		release(term, keeper->relief, keeper->relief_reason);
+	}
 	else if (keeper->successor_slot != 0 &&
 			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot) &&
 			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->early_slot))
@@ -601,36 +616,44 @@ static void maintain_relay_role(Keeper *keeper)
 }
 
 /* M34: if the other nodes cannot connect to the successor either, handing over would only go round in circles. */
-static bool needs_relief_by(const Keeper *keeper, uint32 successor)
+static bool is_less_reachable_than(uint32 successor)
 {
 	uint64 revision;
 	ListCell *cell;
 
-	if (keeper->report.fitness != FIT)
-		return true;
 	foreach (cell, relay_problems_read((uint32) paxoskv_node_id, &revision))
 		if (((RelayProblem *) lfirst(cell))->target == successor)
 			return false;
 	return revision != 0 && succession_is_unreachable((uint32) paxoskv_node_id);
 }
 
+/* M34: returns why this node should hand over, or NULL. */
+static const char *find_relief_reason(const Keeper *keeper, uint32 successor)
+{
+	if (keeper->report.fitness == UNFIT_DISK)
+		return "the database's disk is full or read-only";
+	if (keeper->report.fitness != FIT || is_less_reachable_than(successor))
+		return "the server does not accept logins";
+	return is_activation_overdue(keeper) ? "replay did not catch up after the term was claimed" : NULL;
+}
+
 static void watch_successors(Keeper *keeper)
 {
 	uint64 now = boot_clock_ms();
 	int n_voters = 0;
-	/* M34: a claimed term becomes active only when replay has caught up, which it may never do on a full disk. */
-	bool needs_successor = primary_active_term() != 0 || (term_is_ours() && keeper->report.fitness != FIT);
-	uint32 best = needs_successor ? succession_find_best(&n_voters) : 0;
+	uint32 best = term_is_ours() ? succession_find_best(&n_voters) : 0;
 	NodeReport report = {0};
 	bool is_lacking;
-	bool needs_relief = best != 0 && needs_relief_by(keeper, best);
 
+	if (primary_active_term() != 0)
+		keeper->n_missed_activations = 0;
+	keeper->relief_reason = best != 0 ? find_relief_reason(keeper, best) : NULL;
 	if (best != 0)
 		(void) node_report_read(best, &report);
 	/* While every other node lags, this one would only get the term back, without its sessions. */
-	keeper->relief = needs_relief && report.lag_ms == 0 ? best : 0;
+	keeper->relief = keeper->relief_reason != NULL && report.lag_ms == 0 ? best : 0;
 	if (keeper->successor == 0)
-		pacing_follow(&report, needs_relief);
+		pacing_follow(&report, keeper->relief_reason != NULL);
 	if (best != 0 || n_voters == 0)
 		keeper->alone_since_ms = 0;
 	else if (keeper->alone_since_ms == 0)
