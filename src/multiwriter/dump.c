@@ -38,8 +38,7 @@
 
 #define SCRIPT_HEAD                                                                                          \
 	"-- The multi-writer tables of a paxoskv cluster.  Restore them with psql -f; add -v rows_only=1 if "    \
-	"the "                                                                                                   \
-	"tables exist.\n"                                                                                        \
+	"the tables exist.\n"                                                                                    \
 	"\\set ON_ERROR_STOP on\n"                                                                               \
 	"SET array_nulls = on;\n"                                                                                \
 	"SET check_function_bodies = off;\n"                                                                     \

@@ -81,7 +81,7 @@ bool autocommit_handles_query(const QueryDesc *query)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot modify replicated and local tables in one statement"),
+			 errmsg("cannot modify multi-writer and local tables in one statement"),
 			 errdetail(
 				 "Multi-writer tables are committed through the log, and local tables only on this node."),
 			 errhint("Use separate statements.")));

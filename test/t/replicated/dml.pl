@@ -246,7 +246,7 @@ refused(1, 'BEGIN; DELETE FROM replicated.seats; INSERT INTO mine VALUES (1); CO
 refused(1, 'BEGIN; CREATE TEMP TABLE t (a int); DELETE FROM replicated.seats; COMMIT', '0A000', qr/changes to table/, 'a temporary table');
 refused(1, 'BEGIN; DELETE FROM replicated.seats; NOTIFY x; COMMIT', '0A000', qr/NOTIFY/, 'NOTIFY');
 refused(1, q{BEGIN; DELETE FROM replicated.seats; SELECT pg_notify('x', ''); COMMIT}, '0A000', qr/NOTIFY/, '... by its function');
-refused(1, 'WITH a AS (DELETE FROM replicated.seats RETURNING seat) INSERT INTO mine SELECT seat FROM a', '0A000', qr/replicated and local tables/, 'both in one statement');
+refused(1, 'WITH a AS (DELETE FROM replicated.seats RETURNING seat) INSERT INTO mine SELECT seat FROM a', '0A000', qr/multi-writer and local tables/, 'both in one statement');
 refused(1, 'BEGIN; DELETE FROM replicated.seats; COMMIT AND CHAIN', '0A000', qr/AND CHAIN/, 'COMMIT AND CHAIN');
 everywhere('SELECT count(*) FROM replicated.seats', 4, 'none of it did anything');
 is($cluster->query(1, 'BEGIN; SELECT f(); COMMIT; SELECT count(*) FROM replicated.seats') =~ s/\s//gr, 0, 'the function in a block');
