@@ -175,7 +175,7 @@ static const char objects_with_acls[] =
 	" WHEN 'T' THEN concat(o.schema, '.', o.name) ELSE identity END"                                         \
 	" FROM pg_identify_object(class, id, 0) AS o))"
 
-/* In the next two queries, each row is this, a comma and a statement. */
+/* The next two queries return one text per privilege, which find_entries() parses: these fields of an AclEntry, a comma, and its statement. */
 #define ENTRY_FIELDS "concat_ws(' ', class, id, number, grantee, grantor, is_grantable::int, privilege_type)"
 
 static const char granted_privileges[] =
@@ -223,8 +223,10 @@ List *acls_find_added(const char *condition, const char *argument)
 }
 
 /*
- * An initial privilege may have gained the grant option.  A new owner of one of PostgreSQL's objects is not replicated, so it needs its
- * privileges as grants.  The REVOKEs come first, because one on a table also covers its columns.
+ * Besides the added privileges, two kinds need a GRANT.  One is an initial privilege that has gained the grant option.  The other is
+ * what a role has because it became the owner of a built-in object, since that change of owner is not replicated.
+ *
+ * The REVOKEs come first, because revoking a privilege on a table also revokes it on the table's columns.
  */
 List *acls_find_changed(const char *condition)
 {

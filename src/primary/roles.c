@@ -81,8 +81,7 @@ static List *fields_with_grantor(char *sql)
 /* Another node may have an older version of our extension, or have it in another schema. */
 static void record_builtin_privilege(char *sql)
 {
-	step_send(history_write, STEP_DDL,
-			  step_attach(fields_with_grantor(sql), ATTACHED_IF_EXISTS, list_make1("t")));
+	history_record(STEP_DDL, step_attach(fields_with_grantor(sql), ATTACHED_IF_EXISTS, list_make1("t")));
 }
 
 void send_generated(StepSink sink, const char *query, const char *argument)

@@ -448,9 +448,11 @@ void replay_grant_if_exists(List *fields)
 	if (!is_about_missing_name(error) && error->sqlerrcode != ERRCODE_UNDEFINED_SCHEMA &&
 		error->sqlerrcode != ERRCODE_UNDEFINED_COLUMN && error->sqlerrcode != ERRCODE_INVALID_NAME)
 		ReThrowError(error);
-	ereport(WARNING, (errcode(error->sqlerrcode),
-					  errmsg("paxoskv could not copy a privilege on a built-in object: %s", error->message),
-					  errdetail("The statement was: %s", (char *) list_nth(fields, DDL_SQL)),
-					  errhint("If this node has the object in another schema or gets it later, repeat the "
-							  "statement here, with paxoskv.new_objects set to \"local\".")));
+	ereport(WARNING,
+			(errcode(error->sqlerrcode),
+			 errmsg("paxoskv could not copy a privilege on a built-in object: %s", error->message),
+			 errdetail("The statement was: %s", (char *) list_nth(fields, DDL_SQL)),
+			 errhint("If this node has the object in another schema or gets it later, set "
+					 "default_transaction_read_only to \"off\" and paxoskv.new_objects to \"local\", "
+					 "and repeat the statement here.")));
 }

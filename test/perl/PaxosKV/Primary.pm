@@ -33,6 +33,17 @@ sub new
 	return $self;
 }
 
+# Makes a secondary load a snapshot, and waits until it serves reads of $table again.
+sub resync
+{
+	my ($self, $id, $table) = @_;
+	my $offset = -s $self->node($id)->logfile;
+	$self->query($id, 'SELECT paxos_resync()');
+	$self->node($id)->wait_for_log(qr/has loaded the rows/, $offset);
+	$self->wait_for('the node to serve reads', sub { $self->try($id, "TABLE $table")->{ok} });
+	return;
+}
+
 # Returns the ID of the node that holds the term according to node $id, or 0 if the term is vacant.
 sub term_holder
 {

@@ -38,10 +38,7 @@ sub replays
 
 sub resync
 {
-	my $offset = -s $cluster->node(2)->logfile;
-	$cluster->query(2, 'SELECT paxos_resync()');
-	$cluster->node(2)->wait_for_log(qr/has loaded the rows/, $offset);
-	$cluster->wait_for('the node to serve reads', sub { $cluster->try(2, 'TABLE t')->{ok} });
+	$cluster->resync(2, 't');
 	return $cluster->new_complaints;
 }
 

@@ -56,10 +56,7 @@ is($cluster->disagreements . $cluster->new_complaints, '', 'no node had to repai
 $cluster->query(1, <<'SQL');
 SET default_transaction_read_only = off; SET paxoskv.new_objects = local; GRANT SELECT ON information_schema.columns TO app
 SQL
-my $offset = -s $cluster->node(1)->logfile;
-$cluster->query(1, 'SELECT paxos_resync()');
-$cluster->node(1)->wait_for_log(qr/has loaded the rows/, $offset);
-$cluster->wait_for('the node to serve reads', sub { $cluster->try(1, 'TABLE t')->{ok} });
+$cluster->resync(1, 't');
 is(difference_of_copy($cluster, 1), '', 'a snapshot repairs a node that has missed a REVOKE');
 is($cluster->query(1, "SELECT has_table_privilege('own', 'information_schema.tables', 'SELECT')"), 't', '... and spares its local roles');
 
