@@ -68,6 +68,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->consent_ms, 0);
 	pg_atomic_init_u32(&board->loads, 0);
 	pg_atomic_init_u32(&board->replay_gathers, 0);
+	pg_atomic_init_u32(&board->replay_is_stuck, 0);
 	pg_atomic_init_u32(&board->replay_stopped, 0);
 	pg_atomic_init_u32(&board->copy_state, COPY_UNKNOWN);
 	pg_atomic_init_u64(&board->copy_xid, 0);
@@ -304,6 +305,12 @@ bool primary_has_backlog(void)
 	return pg_atomic_read_u64(&primary_board->queued_slot) >
 			   pg_atomic_read_u64(&primary_board->replayed_slot) ||
 		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 || primary_is_incomplete();
+}
+
+bool primary_replay_is_responsive(void)
+{
+	return primary_worker_is_running(PRIMARY_REPLAY) &&
+		   pg_atomic_read_u32(&primary_board->replay_is_stuck) == 0;
 }
 
 bool primary_is_incomplete(void)

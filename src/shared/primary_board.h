@@ -221,12 +221,13 @@ typedef struct PrimaryBoard
 		early_slot; /* the consensus worker: it has let no later slot commit ahead of apply (M45) */
 	pg_atomic_uint32 early_vetoes; /* senders of snapshots add one to suspend early commits */
 
-	pg_atomic_uint64 queued_slot;    /* apply: no transaction in the queue ends after this slot */
-	pg_atomic_uint64 begun_slot;     /* apply: the first part of the latest transaction that has several */
-	pg_atomic_uint64 replayed_slot;  /* replay: the tables hold every command through this slot */
-	pg_atomic_uint32 loads;          /* the snapshot loader adds one before it replaces the queue */
-	pg_atomic_uint32 replay_gathers; /* replay will look at the queue shortly, so apply need not wake it */
-	pg_atomic_uint64 consent_ms;     /* replay: until when apply may replay directly (M46), by clock_ms() */
+	pg_atomic_uint64 queued_slot;     /* apply: no transaction in the queue ends after this slot */
+	pg_atomic_uint64 begun_slot;      /* apply: the first part of the latest transaction that has several */
+	pg_atomic_uint64 replayed_slot;   /* replay: the tables hold every command through this slot */
+	pg_atomic_uint32 loads;           /* the snapshot loader adds one before it replaces the queue */
+	pg_atomic_uint32 replay_gathers;  /* replay will look at the queue shortly, so apply need not wake it */
+	pg_atomic_uint64 consent_ms;      /* replay: until when apply may replay directly (M46), by clock_ms() */
+	pg_atomic_uint32 replay_is_stuck; /* set by the keeper, and reset when replay can go on */
 	pg_atomic_uint32 replay_stopped;
 	pg_atomic_uint32 copy_state; /* see primary_set_incomplete() */
 	pg_atomic_uint64 copy_xid;   /* the loader: the full ID of the last transaction of its last load, or 0 */
@@ -305,6 +306,8 @@ extern List *primary_writers_in_doubt(void);
 
 /* Whether the queue may hold transactions that replay has not seen, or a unique index is still being built. */
 extern bool primary_has_backlog(void);
+/* M34: false if the replay worker is not running, or is still busy with whatever kept this node's last term from becoming active. */
+extern bool primary_replay_is_responsive(void);
 /*
  * M28: objects_are_incomplete(), for processes without a transaction.  It is set under the replay lock.  Apply does not hold that, so
  * it only provides the first value after a server start.

@@ -12,6 +12,7 @@
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "storage/bufmgr.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "utils/inval.h"
@@ -370,6 +371,19 @@ static bool tend_index(ReplayWorker *worker)
 
 /* ---------------------------------------------------------------- becoming the primary */
 
+/* Emptying a table has to wait for its readers, and on a secondary most unlogged tables have never had a row. */
+static void empty_unlogged_table(Oid id)
+{
+	Relation table = table_open(id, ShareLock);
+	bool is_empty = table->rd_tableam == GetHeapamTableAmRoutine() && RelationGetNumberOfBlocks(table) == 0;
+
+	table_close(table, ShareLock);
+	if (is_empty)
+		replay_drop_invalid_indexes(id);
+	else
+		replay_empty_table(id);
+}
+
 /* pg_upgrade drops internal triggers.  Unlogged tables start empty, as after a crash, because their rows are not replicated. */
 static void prepare_tables(ReplayWorker *worker)
 {
@@ -383,7 +397,7 @@ static void prepare_tables(ReplayWorker *worker)
 
 		capture_trigger_ensure(id);
 		if (get_rel_relkind(id) == RELKIND_RELATION && get_rel_persistence(id) == RELPERSISTENCE_UNLOGGED)
-			replay_empty_table(id);
+			empty_unlogged_table(id);
 	}
 	PopActiveSnapshot();
 	worker_end_transaction();
@@ -554,6 +568,7 @@ static long take_turn(ReplayWorker *worker)
 	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
 	if (primary_has_writers())
 		return WRITERS_POLL_MS;
+	pg_atomic_write_u32(&primary_board->replay_is_stuck, 0);
 	/* Only a batch that drains the queue gives consent, so an empty one has to follow DDL or a long transaction. */
 	is_idle = claimed == 0 && !worker->is_cut_short && !primary_has_backlog() && worker->pause_ms == 0 &&
 			  !primary_cannot_replay();

@@ -47,9 +47,9 @@
 #define PREFERRED_RETRY_MS 10000
 /* A shorter time without a successor, as after the adoption of a small schema, is not reported. */
 #define NO_SUCCESSOR_MS 5000
-/* M34: a claimed term has this many timeouts to become active, and twice as many after each term that did not, up to a limit. */
+/* M34: a claimed term has this many timeouts to become active, and twice as many after each term that recently did not. */
 #define ACTIVATION_TIMEOUTS 2
-#define ACTIVATION_DOUBLINGS 10
+#define ACTIVATION_MEMORY_MS (60 * 60 * 1000)
 
 /* All times are by boot_clock_ms(). */
 typedef struct Keeper
@@ -68,6 +68,7 @@ typedef struct Keeper
 	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
 	NodeReport report;
 	char published_report[512];
+	bool has_reported_ready; /* the published report has a ready_slot */
 	uint64 reported_ms;
 	uint64 activation_due_ms;
 	int n_missed_activations; /* since a term of this node was last active */
@@ -213,7 +214,7 @@ static struct term_facts gather_facts(const Keeper *keeper, const TermView *view
 		.is_overtaken = keeper->alone_since_ms == 0 && is_overtaken(),
 		.successor_lags = keeper->relief == 0 && !is_successor_ready(keeper, view),
 		.has_backlog = primary_has_backlog(),
-		.replay_runs = primary_worker_is_running(PRIMARY_REPLAY),
+		.replay_runs = primary_replay_is_responsive(),
 		.wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
 
 	facts.is_voter = is_voter(&facts.leads);
@@ -247,9 +248,10 @@ static void claim(Keeper *keeper)
 	else
 		keeper->chores_ms = 0;
 	keeper->relief = 0;
+	if (now > keeper->activation_due_ms + ACTIVATION_MEMORY_MS)
+		keeper->n_missed_activations = 0;
 	keeper->activation_due_ms =
-		boot_clock_ms() +
-		((uint64) timeout * ACTIVATION_TIMEOUTS << Min(keeper->n_missed_activations, ACTIVATION_DOUBLINGS));
+		boot_clock_ms() + ((uint64) timeout * ACTIVATION_TIMEOUTS << keeper->n_missed_activations);
 	drain_end();
 	term_claimed(&keeper->state, primary_lock_lease(), term, now, timeout, boot_clock_ms());
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
@@ -328,6 +330,16 @@ static bool is_activation_overdue(const Keeper *keeper)
 	return primary_active_term() == 0 && boot_clock_ms() >= keeper->activation_due_ms;
 }
 
+static void hand_over(Keeper *keeper, uint64 term)
+{
+	if (is_activation_overdue(keeper))
+	{
+		keeper->n_missed_activations++;
+		pg_atomic_write_u32(&primary_board->replay_is_stuck, 1);
+	}
+	release(term, keeper->relief, keeper->relief_reason);
+}
+
 /* M37: no session ends before the successor has replayed every commit.  A primary that cannot serve does not wait that long. */
 static void transfer(Keeper *keeper, uint64 term)
 {
@@ -337,10 +349,7 @@ static void transfer(Keeper *keeper, uint64 term)
 	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, drain_has_work(limit_ms)))
 		return;
 	if (keeper->relief != 0)
-	{
-		keeper->n_missed_activations += is_activation_overdue(keeper);
-		release(term, keeper->relief, keeper->relief_reason);
-	}
+		hand_over(keeper, term);
 	else if (keeper->successor_slot != 0 &&
 			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot) &&
 			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->early_slot))
@@ -482,20 +491,27 @@ static void describe_node(Keeper *keeper)
 /*
  * Publishing takes a commit, so an idle node does not, and a lagging one only twice a second.  A drain may be waiting for a successor's
  * report, though, if that covers all transactions.
+ *
+ * M37: the caller of a transfer waits for the report that follows, so a successor holds that back until it serves, and then hurries.
  */
 static void publish_report(Keeper *keeper)
 {
 	const char *text = node_report_text(&keeper->report);
 	struct operation put = term_put(psprintf(PRIMARY_KEY_REPORT "%d", paxoskv_node_id), text);
 	uint64 now = boot_clock_ms();
-	bool is_urgent = keeper->report.ready_slot >= Max(pg_atomic_read_u64(&primary_board->queued_slot), 1);
+	bool ends_transfer = keeper->has_reported_ready && term_is_ours();
+	bool is_urgent =
+		ends_transfer || keeper->report.ready_slot >= Max(pg_atomic_read_u64(&primary_board->queued_slot), 1);
 	CommandFate fate;
 	uint64 slot;
 
+	if (ends_transfer && primary_active_term() == 0)
+		return;
 	if (strcmp(text, keeper->published_report) == 0 ||
 		now < keeper->reported_ms + (is_urgent ? TRANSFER_TURN_MS : REPORT_MS))
 		return;
 	keeper->reported_ms = now;
+	keeper->has_reported_ready = keeper->report.ready_slot != 0;
 	fate = submit(&put, 1, (Patience){now + lease_ms() / 8, false}, &slot);
 	strlcpy(keeper->published_report, fate == FATE_APPLIED || fate == FATE_CHOSEN ? text : "",
 			sizeof(keeper->published_report));
@@ -597,7 +613,7 @@ static void ask_for_term(Keeper *keeper)
 		return;
 	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
 		keeper->report.fitness != FIT || succession_is_unreachable((uint32) paxoskv_node_id) ||
-		!primary_worker_is_running(PRIMARY_REPLAY) || majors_prevent_takeover((uint32) paxoskv_node_id) ||
+		!primary_replay_is_responsive() || majors_prevent_takeover((uint32) paxoskv_node_id) ||
 		!replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)

@@ -146,9 +146,10 @@ NodeReport node_report_make(const TermView *view)
 		limit_stale_costs(&report, replayed, now);
 	}
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
-	else if (index_lag_ms != 0 || !primary_worker_is_running(PRIMARY_REPLAY))
+	else if (index_lag_ms != 0 || !primary_replay_is_responsive())
 		report.lag_ms = Max(index_lag_ms, REPORTED_LAG_MIN_MS);
-	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
+	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor &&
+			 !term_is_ours())
 		report.ready_slot = queued > replayed ? replayed : applied;
 	return report;
 }

@@ -245,17 +245,29 @@ static void override_preferences(uint32 node_id)
 		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
 }
 
+/* M37: a successor reports that it is ready until it serves.  Before that, it may still give the term away again (M34). */
+static bool is_transfer_pending(const TermView *view, uint32 node_id)
+{
+	NodeReport report;
+
+	if (view->primary_id != node_id)
+		return view->successor == node_id || view->primary_id == 0;
+	return node_report_read(node_id, &report) && report.ready_slot != 0;
+}
+
 /* Returns when the request has been carried out or replaced, at the deadline, or on a cancel request. */
 static TermView await_transfer(uint32 node_id, uint64 deadline)
 {
-	TermView view;
+	TermView view = primary_read_view();
 
-	while ((view = primary_read_view()).primary_id != node_id &&
-		   (view.successor == node_id || view.primary_id == 0) && request_time_left(deadline) > 0 &&
-		   !QueryCancelPending)
+	while (is_transfer_pending(&view, node_id) && request_time_left(deadline) > 0 && !QueryCancelPending)
+	{
 		term_wait_for_change();
+		view = primary_read_view();
+	}
 	ConditionVariableCancelSleep();
-	return view;
+	/* The report that ended the wait may be newer than the view. */
+	return primary_read_view();
 }
 
 /* The primary may be releasing its term just now.  Once it has renewed it after the withdrawal, it is not. */
@@ -299,7 +311,7 @@ uint64 succession_transfer(uint32 node_id)
 	check_transfer(node_id);
 	override_preferences(node_id);
 	view = primary_read_view();
-	if (view.primary_id == node_id)
+	if (view.primary_id == node_id && !is_transfer_pending(&view, node_id))
 		return view.term;
 	warn_of_relay(node_id);
 	term_unbind_session();
@@ -312,7 +324,7 @@ uint64 succession_transfer(uint32 node_id)
 		view = withdraw(view, asked);
 	RESUME_CANCEL_INTERRUPTS();
 	CHECK_FOR_INTERRUPTS();
-	if (view.primary_id != node_id)
+	if (view.primary_id != node_id || is_transfer_pending(&view, node_id))
 		report_failure(node_id, view.term < asked && view.successor == 0);
 	return view.term;
 }

@@ -9,38 +9,68 @@ use Test::More;
 
 my $timeout = 6;
 my $cluster = PaxosKV::Primary->new(faults => [ 1 .. 3 ], conf => "paxoskv.primary_timeout = '${timeout}s'");
-$cluster->query($cluster->primary, 'CREATE TABLE t (n int)');
+$cluster->query($cluster->primary, 'CREATE TABLE t (n int); CREATE UNLOGGED TABLE cache (n int)');
 
-my ($stuck, $witness) = $cluster->secondaries;
-my $replay;
-END { kill 'CONT', $replay if $replay; }
+my $patient_transfer = "SET paxoskv.commit_timeout = '50s'; SELECT paxos_transfer_primary(1)";
+my @frozen;
+END { kill 'CONT', @frozen; }
 
-# Gives the term to a node whose replay worker is frozen, injects a fault there, and returns the seconds until another node has the term.
-sub hands_over
+# Among equal successors the lowest node ID wins, so node 3 is the last to get the term back.
+sub freeze_replay
 {
-	my ($reason, @fault) = @_;
+	my @ids = @_;
 	my $idle_replay = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker' AND wait_event_type = 'Extension'";
-	$cluster->wait_for('replay', sub { $cluster->try($stuck, 'TABLE t')->{ok} });
-	$replay = $cluster->wait_for('an idle replay worker', sub { $cluster->query($stuck, $idle_replay) });
-	kill 'STOP', $replay;
-	my ($begun, $offset) = (time, -s $cluster->node($stuck)->logfile);
-	$cluster->wait_for('the claim', sub {
-		$cluster->try($witness, "SET statement_timeout = '2s'; SELECT paxos_transfer_primary($stuck)");
-		$cluster->term_holder($witness) == $stuck;
-	});
-	$cluster->fault($stuck, @fault);
-	my $new = $cluster->wait_for('another primary', sub { my $id = $cluster->term_holder($witness); $id != $stuck && $id });
-	my $seconds = time - $begun;
-	$cluster->wait_for('a write', sub { $cluster->try($new, 'INSERT INTO t VALUES (1)')->{ok} });
-	ok($cluster->node($stuck)->log_contains(qr/term as primary: \Q$reason/, $offset), "the node hands over without having served: $reason");
-	$cluster->fault($stuck);
-	kill 'CONT', $replay;
-	$cluster->is_same_everywhere('afterwards');
-	return $seconds;
+	$cluster->query(3, 'SELECT paxos_transfer_primary(3)');
+	$cluster->is_same_everywhere('before the fault');
+	for my $id (@ids)
+	{
+		push @frozen, $cluster->wait_for('an idle replay worker', sub { $cluster->query($id, $idle_replay) });
+		kill 'STOP', $frozen[-1];
+	}
+	return;
 }
 
-hands_over("the database's disk is full", 'free 0');
-hands_over('replay did not catch up');
-cmp_ok(hands_over('replay did not catch up'), '>=', 4 * $timeout, 'the next time it waits twice as long, in case all nodes are that slow');
+sub write_and_thaw
+{
+	$cluster->wait_for('a write', sub { my $id = $cluster->term_holder(3); $id && $cluster->try($id, 'INSERT INTO t VALUES (1)')->{ok} });
+	kill 'CONT', splice @frozen;
+	return;
+}
+
+sub has_handed_over { my ($id, $reason) = @_; return $cluster->node($id)->log_contains(qr/term as primary: \Q$reason/); }
+
+subtest 'a full disk' => sub {
+	freeze_replay(1);
+	$cluster->wait_for('the claim', sub {
+		$cluster->try(3, "SET statement_timeout = '2s'; SELECT paxos_transfer_primary(1)");
+		$cluster->term_holder(3) == 1;
+	});
+	$cluster->fault(1, 'free 0');
+	$cluster->wait_for('the handover', sub { $cluster->term_holder(3) != 1 });
+	ok(has_handed_over(1, "the database's disk is full"), 'the node hands over without having served');
+	$cluster->fault(1);
+	write_and_thaw();
+};
+
+subtest 'two nodes whose replay is stuck' => sub {
+	freeze_replay(1, 2);
+	is($cluster->try(3, $patient_transfer)->{state}, '55000', 'the transfer reports that it has failed');
+	$cluster->wait_for('the healthy node to get the term', sub { $cluster->term_holder(3) == 3 });
+	ok(has_handed_over(1, 'replay did not catch up'), 'the log has the reason');
+	write_and_thaw();
+};
+
+subtest 'the same node again' => sub {
+	freeze_replay(1);
+	cmp_ok($cluster->try(3, $patient_transfer)->{seconds}, '>=', 4 * $timeout,
+		'it gets twice as long, in case all nodes are that slow');
+	write_and_thaw();
+};
+
+$cluster->is_same_everywhere('afterwards');
+my $file = "SELECT pg_relation_filenode('cache')";
+my $before = $cluster->query(1, $file);
+$cluster->query(1, $_) for 'SELECT paxos_transfer_primary(1)', 'INSERT INTO t VALUES (1)';
+is($cluster->query(1, $file), $before, 'a new primary does not rewrite an empty unlogged table, for which it would have to wait for readers');
 
 done_testing();
