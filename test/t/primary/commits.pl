@@ -90,8 +90,10 @@ subtest 'keys join a transaction' => sub {
 	is($one->ask('BEGIN; INSERT INTO replicated.everywhere VALUES (1); DELETE FROM accounts; COMMIT')->{state},
 		'0A000', 'one transaction cannot use both modes');
 	$one->ask('ROLLBACK');
+	$cluster->query($secondary, 'SELECT paxos_sync()');
 	is($cluster->query($secondary, 'INSERT INTO replicated.everywhere VALUES (1) RETURNING id'),
 		1, 'schema "replicated" is still writable on a secondary');
+	$cluster->query($primary, 'SELECT paxos_sync()');
 	my $term = term($primary);
 	$one->ask("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE replicated.everywhere; INSERT INTO journal (note) VALUES ('stale')");
 	$cluster->query($primary, 'DELETE FROM replicated.everywhere');
