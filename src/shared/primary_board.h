@@ -60,6 +60,9 @@
 #define PRIMARY_KEY_DIFFERENCE "primary/difference/"
 #define PRIMARY_KEY_ROUND "primary/round/"
 
+/* Follows the timeout in PRIMARY_KEY_ALIVE until the primary serves. */
+#define TERM_STARTING " starting"
+
 /* The keys as this node has applied them. */
 typedef struct TermView
 {
@@ -68,6 +71,7 @@ typedef struct TermView
 	uint32 successor;  /* the node that is asked to take over, or 0 */
 	uint64 alive;      /* revision of the last renewal */
 	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
+	bool is_starting;  /* the primary has claimed the term, but does not serve yet */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 	char successor_address[PAXOS_ADDRESS_MAX + 1];
 } TermView;

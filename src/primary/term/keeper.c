@@ -68,8 +68,8 @@ typedef struct Keeper
 	uint64 alone_since_ms; /* since when no other node could take over, or 0 */
 	NodeReport report;
 	char published_report[512];
-	bool has_reported_ready; /* the published report has a ready_slot */
 	uint64 reported_ms;
+	bool is_starting; /* what the claim or the last renewal has said */
 	uint64 activation_due_ms;
 	int n_missed_activations; /* since a term of this node was last active */
 	const char *relief_reason;
@@ -104,6 +104,13 @@ static CommandFate submit(const struct operation *operations, uint32 n, Patience
 	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &patience};
 
 	return command_submit_watched(operations, n, "", &watch, slot);
+}
+
+static struct operation put_alive(Keeper *keeper, uint32 timeout_ms)
+{
+	keeper->is_starting = primary_active_term() == 0;
+	return term_put(PRIMARY_KEY_ALIVE,
+					psprintf("%u%s", timeout_ms, keeper->is_starting ? TERM_STARTING : ""));
 }
 
 static uint64 lease_ms(void)
@@ -233,7 +240,7 @@ static void claim(Keeper *keeper)
 		term_check(PRIMARY_KEY_TERM, keeper->state.keys.term, operands[0]),
 		term_check(PRIMARY_KEY_ALIVE, keeper->state.keys.alive, operands[1]),
 		term_put(PRIMARY_KEY_TERM, psprintf("%d", paxoskv_node_id)),
-		term_put(PRIMARY_KEY_ALIVE, psprintf("%u", timeout)),
+		put_alive(keeper, timeout),
 	};
 	uint64 now = boot_clock_ms();
 	uint64 term;
@@ -281,7 +288,7 @@ static void renew(Keeper *keeper, uint64 term)
 	char operand[PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {
 		term_check(PRIMARY_KEY_TERM, term, operand),
-		term_put(PRIMARY_KEY_ALIVE, psprintf("%u", timeout)),
+		put_alive(keeper, timeout),
 	};
 	const CommandWatch watch = {.keep_waiting = keep_waiting_for_renewal};
 	uint64 submitted = boot_clock_ms();
@@ -426,6 +433,9 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 	switch (action)
 	{
 		case TERM_WAIT:
+			/* M37: the caller of a transfer is waiting to hear that this node serves. */
+			if (keeper->is_starting && primary_active_term() != 0)
+				renew(keeper, term);
 			break;
 		case TERM_CLAIM:
 			set_claiming(true);
@@ -491,27 +501,20 @@ static void describe_node(Keeper *keeper)
 /*
  * Publishing takes a commit, so an idle node does not, and a lagging one only twice a second.  A drain may be waiting for a successor's
  * report, though, if that covers all transactions.
- *
- * M37: the caller of a transfer waits for the report that follows, so a successor holds that back until it serves, and then hurries.
  */
 static void publish_report(Keeper *keeper)
 {
 	const char *text = node_report_text(&keeper->report);
 	struct operation put = term_put(psprintf(PRIMARY_KEY_REPORT "%d", paxoskv_node_id), text);
 	uint64 now = boot_clock_ms();
-	bool ends_transfer = keeper->has_reported_ready && term_is_ours();
-	bool is_urgent =
-		ends_transfer || keeper->report.ready_slot >= Max(pg_atomic_read_u64(&primary_board->queued_slot), 1);
+	bool is_urgent = keeper->report.ready_slot >= Max(pg_atomic_read_u64(&primary_board->queued_slot), 1);
 	CommandFate fate;
 	uint64 slot;
 
-	if (ends_transfer && primary_active_term() == 0)
-		return;
 	if (strcmp(text, keeper->published_report) == 0 ||
 		now < keeper->reported_ms + (is_urgent ? TRANSFER_TURN_MS : REPORT_MS))
 		return;
 	keeper->reported_ms = now;
-	keeper->has_reported_ready = keeper->report.ready_slot != 0;
 	fate = submit(&put, 1, (Patience){now + lease_ms() / 8, false}, &slot);
 	strlcpy(keeper->published_report, fate == FATE_APPLIED || fate == FATE_CHOSEN ? text : "",
 			sizeof(keeper->published_report));

@@ -148,8 +148,7 @@ NodeReport node_report_make(const TermView *view)
 	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
 	else if (index_lag_ms != 0 || !primary_replay_is_responsive())
 		report.lag_ms = Max(index_lag_ms, REPORTED_LAG_MIN_MS);
-	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor &&
-			 !term_is_ours())
+	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
 		report.ready_slot = queued > replayed ? replayed : applied;
 	return report;
 }

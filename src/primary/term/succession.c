@@ -19,6 +19,8 @@
 
 /* In units of paxoskv.commit_timeout: one for open transactions, and two for the successor's replay. */
 #define TRANSFER_TIMEOUTS 3
+/* In units of paxoskv.primary_timeout: by then, a successor that has claimed the term normally serves or has handed over (M34). */
+#define STARTING_TIMEOUTS 3
 
 /* ---------------------------------------------------------------- successors */
 
@@ -245,14 +247,12 @@ static void override_preferences(uint32 node_id)
 		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
 }
 
-/* M37: a successor reports that it is ready until it serves.  Before that, it may still give the term away again (M34). */
+/* M37: until the successor serves, it may still give the term away again (M34). */
 static bool is_transfer_pending(const TermView *view, uint32 node_id)
 {
-	NodeReport report;
-
-	if (view->primary_id != node_id)
-		return view->successor == node_id || view->primary_id == 0;
-	return node_report_read(node_id, &report) && report.ready_slot != 0;
+	if (view->primary_id == node_id)
+		return view->is_starting;
+	return view->successor == node_id || view->primary_id == 0;
 }
 
 /* Returns when the request has been carried out or replaced, at the deadline, or on a cancel request. */
@@ -266,8 +266,7 @@ static TermView await_transfer(uint32 node_id, uint64 deadline)
 		view = primary_read_view();
 	}
 	ConditionVariableCancelSleep();
-	/* The report that ended the wait may be newer than the view. */
-	return primary_read_view();
+	return view;
 }
 
 /* The primary may be releasing its term just now.  Once it has renewed it after the withdrawal, it is not. */
@@ -311,7 +310,7 @@ uint64 succession_transfer(uint32 node_id)
 	check_transfer(node_id);
 	override_preferences(node_id);
 	view = primary_read_view();
-	if (view.primary_id == node_id && !is_transfer_pending(&view, node_id))
+	if (view.primary_id == node_id && !view.is_starting)
 		return view.term;
 	warn_of_relay(node_id);
 	term_unbind_session();
@@ -322,9 +321,17 @@ uint64 succession_transfer(uint32 node_id)
 	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
 	if (view.term < asked && view.successor == node_id)
 		view = withdraw(view, asked);
+	/* Once the term has been released, the request cannot be withdrawn, so giving up now could misreport it. */
+	if (view.primary_id == node_id || (view.primary_id == 0 && view.successor == node_id))
+		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
 	RESUME_CANCEL_INTERRUPTS();
 	CHECK_FOR_INTERRUPTS();
-	if (view.primary_id != node_id || is_transfer_pending(&view, node_id))
+	if (view.primary_id != node_id)
 		report_failure(node_id, view.term < asked && view.successor == 0);
+	if (view.is_starting)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u has taken over as the primary, but does not serve yet", node_id),
+						errdetail("It is still waiting for its replay worker."),
+						errhint("Repeat the call to wait longer, or transfer the primary to another node.")));
 	return view.term;
 }

@@ -123,7 +123,7 @@ SQL
 	is($cluster->query($secondary, $marks), 0, "a function's SQLSTATE does not count as a difference");
 	like($cluster->try($secondary, 'SELECT paxos_recover(true)')->{err}, qr/Node $primary is the primary/, 'there is no recovery beside a primary');
 	$cluster->query($primary, "ALTER SYSTEM SET paxoskv.primary_timeout = '4s'; SELECT pg_reload_conf()");
-	$cluster->wait_for('the new timeout', sub { $cluster->query($secondary, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'") == 4000 });
+	$cluster->wait_for('the new timeout', sub { $cluster->query($secondary, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'") eq '4000' });
 	$cluster->kill($primary);
 	$cluster->wait_for('the demand for force', sub { $cluster->try($secondary, 'SELECT paxos_recover()')->{err} =~ /use force => true/ });
 	like(
