@@ -11,6 +11,7 @@ use warnings;
 
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Time::HiRes qw(time);
 
 sub new
 {
@@ -31,6 +32,20 @@ sub run_with
 {
 	my ($self, $input, @arguments) = @_;
 	return finish($self->start_with($input, @arguments));
+}
+
+# Returns what Tab offers.  Completion gives a server only a second, so a run that took longer on a busy machine is repeated.
+sub complete
+{
+	my ($self, @arguments) = @_;
+	my $candidates;
+	for (1 .. 10)
+	{
+		my $begun = time;
+		$candidates = ($self->run('complete', '--', @arguments))[1];
+		last if time < $begun + 1;
+	}
+	return $candidates;
 }
 
 sub start { my ($self, @arguments) = @_; return $self->start_with(undef, @arguments); }

@@ -97,7 +97,7 @@ for my $input ('<.', '<&-')
 sub complete
 {
 	my ($line) = @_;
-	my ($candidates) = ($ctl->run('complete', '--', $line))[1];
+	my ($candidates) = $ctl->complete($line);
 	return join ' ', split /\n/, $candidates;
 }
 $cluster->put(1, 'flags/two words', 2);
@@ -141,7 +141,7 @@ for my $quote ('', "'", '"')
 is_deeply(\%offered, { '' => 'acdef', "'" => 'adef', '"' => 'c' }, 'only keys that are unsafe at that place are left out');
 is(complete("$where get $_"), '', "nothing is offered after $_") for "\$'a/", 'e/\\';
 unlike(complete("$where get "), qr/--host/, 'a key does not become an option');
-is(($ctl->run('complete', '--', "$where get --prefix=flags/t", 'flags/t'))[1], "flags/two\\ words\n", 'a shell names the part that it replaces');
+is($ctl->complete("$where get --prefix=flags/t", 'flags/t'), "flags/two\\ words\n", 'a shell names the part that it replaces');
 
 # ---------------------------------------------------------------- help and manual
 

@@ -21,7 +21,7 @@ like(run('status', '--csv'), qr/^0\|$released\n/, 'without a replicated schema, 
 like(run('transfer-primary', 1), qr/^2\|\|.*no primary/s, '... and there is no primary to transfer');
 like(run('replicate', 'missing'), qr/^2\|\|.*schema "missing" does not exist/, 'a missing schema is an error');
 like(run('stop-replicating', @$_), qr/^2\|\|.*usage/, "stop-replicating needs a schema or --all: (@$_)") for [], [ '--all', 'public' ];
-like(run('complete', '--', join ' ', $ctl->command('replicate', 'p')), qr/^0\|public\n\|$/, 'Tab completes schemas');
+is($ctl->complete(join ' ', $ctl->command('replicate', 'p')), "public\n", 'Tab completes schemas');
 
 # ---------------------------------------------------------------- an empty schema, and the status
 

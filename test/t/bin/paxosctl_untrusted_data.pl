@@ -98,8 +98,8 @@ SQL
 	}
 	is(watch_until("put a 1\n", 'a'), "clear\nput a 1\n", 'nor does watch');
 	my $line = join ' ', 'paxosctl', @{ $ctl->{where} };
-	is(($ctl->run('complete', '--', "$line get a"))[1], "a\n", 'nor the completion of keys');
-	is(($ctl->run('complete', '--', "$line transfer-leader "))[1], "1\n", '... or of nodes');
+	is($ctl->complete("$line get a"), "a\n", 'nor the completion of keys');
+	is($ctl->complete("$line transfer-leader "), "1\n", '... or of nodes');
 }
 
 # With an older extension, anyone with CREATE on its schema can take the name of a newer function.

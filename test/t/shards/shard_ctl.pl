@@ -50,7 +50,7 @@ is(join(' ', map { "$_->{name}:$_->{state}:$_->{addresses}" } rows('b', 'shards'
 	join(' ', map { "$_:active:" . $store->addresses($_) } $store->names), 'shards lists both');
 like(out('b', 'status'), qr/^ b +\| active +\| +1 \|.*other_shard.*^ a +\|[^|]*\| active/ms, 'status names its shard, and the other one');
 is(join(' ', map { $_->{shard} } rows('b', 'status')), 'b', '... but has only the nodes in JSON');
-is(out('a', 'complete', '--', join ' ', $ctl{a}->command('ranges', 'move', '')), "a\nb", 'Tab completes shards');
+is($ctl{a}->complete(join ' ', $ctl{a}->command('ranges', 'move', '')), "a\nb\n", 'Tab completes shards');
 like(run('a', 'shards', 'reattach', 'b'), qr/^2\|\|.*invalid shard "b"/, 'shards reattach needs addresses');
 
 # ---------------------------------------------------------------- ranges
