@@ -306,9 +306,9 @@ void link_close(Link *link)
 	link->socket = PGINVALID_SOCKET;
 }
 
-static void send_cancel(const Link *session, bool uses_tls, uint64 timeout_ms)
+static void send_cancel(const Link *session, uint64 term, bool uses_tls, uint64 timeout_ms)
 {
-	Link link = {.term = session->term, .deadline = clock_ms() + timeout_ms, .address = session->address};
+	Link link = {.term = term, .deadline = clock_ms() + timeout_ms, .address = session->address};
 	StringInfoData request;
 	char byte;
 
@@ -328,7 +328,13 @@ static void send_cancel(const Link *session, bool uses_tls, uint64 timeout_ms)
 
 void link_cancel(const Link *session)
 {
-	send_cancel(session, session->ssl != NULL, CANCEL_TIMEOUT_MS);
+	TermView view = primary_read_view();
+
+	/* The caller of a transfer stays on the old primary until the new one serves.  After a failover, though, that node may not answer. */
+	if (view.is_starting && view.term != session->term)
+		send_cancel(session, view.term, session->ssl != NULL, ABORT_TIMEOUT_MS);
+	else
+		send_cancel(session, session->term, session->ssl != NULL, CANCEL_TIMEOUT_MS);
 }
 
 /* After the reset, the primary cannot report the canceled statement's error, and so exits instead of reading the next one. */
@@ -340,5 +346,5 @@ void link_abort(Link *session)
 	(void) setsockopt(session->socket, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
 	link_close(session);
 	if (!link_term_has_ended(session))
-		send_cancel(session, uses_tls, ABORT_TIMEOUT_MS);
+		send_cancel(session, session->term, uses_tls, ABORT_TIMEOUT_MS);
 }

@@ -300,6 +300,23 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 					errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
 }
 
+/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own.  Returns the new term. */
+static uint64 await_service(uint32 node_id, uint32 timeout_ms)
+{
+	TermView view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) timeout_ms);
+
+	CHECK_FOR_INTERRUPTS();
+	if (view.primary_id != node_id)
+		report_failure(node_id, false);
+	if (view.is_starting)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u has taken over as the primary, but does not serve yet", node_id),
+						errdetail("It is still waiting for its replay worker."),
+						errhint("In a session that is not relayed, repeat the call to wait longer, "
+								"or transfer the primary to another node.")));
+	return view.term;
+}
+
 uint64 succession_transfer(uint32 node_id)
 {
 	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
@@ -310,8 +327,8 @@ uint64 succession_transfer(uint32 node_id)
 	check_transfer(node_id);
 	override_preferences(node_id);
 	view = primary_read_view();
-	if (view.primary_id == node_id && !view.is_starting)
-		return view.term;
+	if (view.primary_id == node_id)
+		return view.is_starting ? await_service(node_id, view.timeout_ms) : view.term;
 	warn_of_relay(node_id);
 	term_unbind_session();
 	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
@@ -321,17 +338,11 @@ uint64 succession_transfer(uint32 node_id)
 	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
 	if (view.term < asked && view.successor == node_id)
 		view = withdraw(view, asked);
-	/* Once the term has been released, the request cannot be withdrawn, so giving up now could misreport it. */
-	if (view.primary_id == node_id || (view.primary_id == 0 && view.successor == node_id))
-		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
 	RESUME_CANCEL_INTERRUPTS();
 	CHECK_FOR_INTERRUPTS();
-	if (view.primary_id != node_id)
+	if (view.primary_id == node_id && !view.is_starting)
+		return view.term;
+	if (view.primary_id != node_id && (view.primary_id != 0 || view.successor != node_id))
 		report_failure(node_id, view.term < asked && view.successor == 0);
-	if (view.is_starting)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u has taken over as the primary, but does not serve yet", node_id),
-						errdetail("It is still waiting for its replay worker."),
-						errhint("Repeat the call to wait longer, or transfer the primary to another node.")));
-	return view.term;
+	return await_service(node_id, view.timeout_ms);
 }

@@ -11,18 +11,36 @@ $cluster->change('GRANT paxoskv_admin TO app');
 
 my $commit_timeout = 3;
 my $caller = $cluster->wire(3, 'paxoskv.commit_timeout' => "${commit_timeout}s");
-my $idle_replay = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker' AND wait_event_type = 'Extension'";
-my $replay = $cluster->wait_for('an idle replay worker', sub { $cluster->query(2, $idle_replay) });
-kill 'STOP', $replay;
+my $replay;
 END { kill 'CONT', $replay if $replay; }
 
-$caller->send(PaxosKV::Wire::query('SELECT paxos_transfer_primary(2)'));
-$cluster->comes_to_show(3, "SELECT value FROM paxoskv.kv WHERE key = 'primary/term'", 2, 'the successor claims the term');
-# This outlasts both the caller's time limit for the claim and the relay's wait for the last replies of a former primary.
-sleep 3 * $commit_timeout + 1;
-kill 'CONT', $replay;
+sub begin_slow_transfer
+{
+	my ($id) = @_;
+	my $idle_replay = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker' AND wait_event_type = 'Extension'";
+	$replay = $cluster->wait_for('an idle replay worker', sub { $cluster->query($id, $idle_replay) });
+	kill 'STOP', $replay;
+	$caller->send(PaxosKV::Wire::query("SELECT paxos_transfer_primary($id)"));
+	$cluster->comes_to_show(3, "SELECT value FROM paxoskv.kv WHERE key = 'primary/term'", $id, "node $id claims the term");
+	return;
+}
 
+begin_slow_transfer(2);
+my $request = "SELECT revision FROM paxoskv.kv WHERE key = 'primary/successor'";
+my $first_request = $cluster->query(3, $request);
+is($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{state}, '57014', 'a second call waits too');
+is($cluster->query(3, $request), $first_request, '... but makes no request, which could outlive its caller');
+# This outlasts both the caller's time limit for the claim and the relay's wait for the last replies of a former primary.
+sleep 3 * $commit_timeout;
+kill 'CONT', $replay;
 is($caller->await->{state}, '00000', 'a relayed call succeeds once the successor serves');
 is($caller->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0], 2, '... and its session moves there');
+
+# A former primary cannot claim the term before it has replayed what it has queued.
+$cluster->wait_for('replay', sub { $cluster->try(1, 'TABLE replayed_1')->{ok} });
+begin_slow_transfer(1);
+$caller->cancel;
+is($caller->await->{state}, '57014', 'the wait can be canceled');
+kill 'CONT', $replay;
 
 done_testing();
