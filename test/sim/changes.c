@@ -356,6 +356,15 @@ void changes_entered(struct world *w, struct node *n)
 	net_new_peers(w, n->id);
 }
 
+/* C11: a store that was added again while it was empty may have joined in an old epoch, and then learns of its earlier removal. */
+static bool was_removed_meanwhile(const struct world *w, const struct node *n)
+{
+	for (uint64_t epoch = n->config.epoch + 1; epoch < epochs_settled(w)->epoch; epoch++)
+		if (config_member_of(epochs_config(w, epoch), n) == NULL)
+			return true;
+	return false;
+}
+
 /* C10: whoever is told so may vanish from now on. */
 void changes_released(struct world *w, struct node *n)
 {
@@ -365,7 +374,7 @@ void changes_released(struct world *w, struct node *n)
 	enum plog_code code;
 
 	TRACE(&w->trace, "n%u has left the cluster", n->id);
-	if (member != NULL && !member->leaving)
+	if (member != NULL && !member->leaving && !(member->learner && was_removed_meanwhile(w, n)))
 		world_fail(w, "C10", "n%u is released, and no quorum has entered an epoch without it", n->id);
 	n->released = true;
 	code = plog_set_config(n->log, blob, config_blob(&n->config, true, blob, sizeof(blob)), &error);
