@@ -9,14 +9,17 @@ use Test::More;
 my $cluster = PaxosKV::Relay->new(nodes => 3);
 $cluster->change('GRANT paxoskv_admin TO app');
 
-my $commit_timeout = 3;
+my $commit_timeout = 5;
 my $caller = $cluster->wire(3, 'paxoskv.commit_timeout' => "${commit_timeout}s");
 my $replay;
 END { kill 'CONT', $replay if $replay; }
 
 sub begin_slow_transfer
 {
-	my ($id) = @_;
+	my ($primary, $id) = @_;
+	# A node with a backlog does not claim the term, and a new primary commits in the background until it answers this.
+	$cluster->query($primary, 'SELECT paxos_verify()');
+	$cluster->wait_for('replay', sub { $cluster->try($id, 'TABLE replayed_1')->{ok} });
 	my $idle_replay = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker' AND wait_event_type = 'Extension'";
 	$replay = $cluster->wait_for('an idle replay worker', sub { $cluster->query($id, $idle_replay) });
 	kill 'STOP', $replay;
@@ -25,7 +28,7 @@ sub begin_slow_transfer
 	return;
 }
 
-begin_slow_transfer(2);
+begin_slow_transfer(1, 2);
 my $request = "SELECT revision FROM paxoskv.kv WHERE key = 'primary/successor'";
 my $first_request = $cluster->query(3, $request);
 is($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{state}, '57014', 'a second call waits too');
@@ -36,9 +39,7 @@ kill 'CONT', $replay;
 is($caller->await->{state}, '00000', 'a relayed call succeeds once the successor serves');
 is($caller->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0], 2, '... and its session moves there');
 
-# A former primary cannot claim the term before it has replayed what it has queued.
-$cluster->wait_for('replay', sub { $cluster->try(1, 'TABLE replayed_1')->{ok} });
-begin_slow_transfer(1);
+begin_slow_transfer(2, 1);
 $caller->cancel;
 is($caller->await->{state}, '57014', 'the wait can be canceled');
 kill 'CONT', $replay;
