@@ -42,7 +42,8 @@ sub complete
 	for (1 .. 10)
 	{
 		my $begun = time;
-		$candidates = ($self->run('complete', '--', @arguments))[1];
+		(my $status, $candidates, my $err) = $self->run('complete', '--', @arguments);
+		die "paxosctl complete: exit status $status: $err" if $status ne '0' || $err ne '';
 		last if time < $begun + 1;
 	}
 	return $candidates;
