@@ -36,13 +36,14 @@ INSERT INTO codes VALUES ('{}', '{NULL}');
 SQL
 
 # The trigger changes the last row when the first row's event fires, long before the last row's insertion has been noted.
-# Without a data-modifying CTE, each row would be noted as it is written.
+# A plain INSERT notes each row as it is written, and one with a data-modifying CTE does not.
 replays('a load whose trigger changes a later row', <<'SQL');
 CREATE TABLE triggered (id int PRIMARY KEY, touched bool);
 CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE triggered SET touched = true WHERE id = 50100; RETURN NULL; END';
 CREATE TRIGGER touch AFTER INSERT ON triggered FOR EACH ROW WHEN (NEW.id = 1) EXECUTE FUNCTION touch();
 WITH nothing AS (DELETE FROM triggered) INSERT INTO triggered SELECT generate_series(1, 50100);
 SQL
+replays('... and the same as a plain INSERT', 'TRUNCATE triggered; INSERT INTO triggered SELECT generate_series(1, 50100)');
 
 replays('a load that fails after its first rows were sent', <<'SQL');
 CREATE TABLE checked (id int);
