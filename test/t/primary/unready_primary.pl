@@ -12,28 +12,21 @@ my $cluster = PaxosKV::Primary->new(faults => [ 1 .. 3 ], conf => "paxoskv.prima
 $cluster->query($cluster->primary, 'CREATE TABLE t (n int); CREATE UNLOGGED TABLE cache (n int)');
 
 my $patient_transfer = "SET paxoskv.commit_timeout = '50s'; SELECT paxos_transfer_primary(1)";
-my @frozen;
-END { kill 'CONT', @frozen; }
 
 # Among equal successors the lowest node ID wins, so node 3 is the last to get the term back.
 sub freeze_replay
 {
 	my @ids = @_;
-	my $idle_replay = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv replay worker' AND wait_event_type = 'Extension'";
 	$cluster->query(3, 'SELECT paxos_transfer_primary(3)');
 	$cluster->is_same_everywhere('before the fault');
-	for my $id (@ids)
-	{
-		push @frozen, $cluster->wait_for('an idle replay worker', sub { $cluster->query($id, $idle_replay) });
-		kill 'STOP', $frozen[-1];
-	}
+	$cluster->freeze_worker($_, 'replay worker') for @ids;
 	return;
 }
 
 sub write_and_thaw
 {
 	$cluster->wait_for('a write', sub { my $id = $cluster->term_holder(3); $id && $cluster->try($id, 'INSERT INTO t VALUES (1)')->{ok} });
-	kill 'CONT', splice @frozen;
+	$cluster->resume($_) for $cluster->ids;
 	return;
 }
 
@@ -64,6 +57,17 @@ subtest 'the same node again' => sub {
 	freeze_replay(1);
 	cmp_ok($cluster->try(3, $patient_transfer)->{seconds}, '>=', 4 * $timeout,
 		'it gets twice as long, in case all nodes are that slow');
+	write_and_thaw();
+};
+
+subtest 'a successor that is stuck and has nobody to hand over to' => sub {
+	freeze_replay(2);
+	my $caller = $cluster->client(2);
+	$caller->send("SET paxoskv.commit_timeout = '5s'; SELECT paxos_transfer_primary(2)");
+	$cluster->wait_for('the claim', sub { $cluster->term_holder(2) == 2 });
+	$cluster->fault($_, 'free 0') for 1, 3;
+	like($caller->await->{value}, qr/does not serve yet/, 'the transfer says so');
+	$cluster->fault($_) for 1, 3;
 	write_and_thaw();
 };
 
