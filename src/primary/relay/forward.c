@@ -92,7 +92,7 @@ static void copy_up(Relay *relay)
 	{
 		QueryCancelPending = false;
 		talk->request.is_canceled |= was_running;
-		link_cancel(relay->link);
+		link_cancel(relay->link, relay->primary_id);
 		/* Its waits have reset the latch, which may have been set for another reason. */
 		SetLatch(MyLatch);
 	}

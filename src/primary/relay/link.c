@@ -18,6 +18,7 @@
 #include "client/port.h"
 #include "client/request.h"
 #include "primary/relay/link.h"
+#include "primary/term/term.h"
 #include "shared/clock.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
@@ -53,7 +54,7 @@ static bool await(Link *link)
 		long left = request_time_left(link->deadline);
 		int events;
 
-		if (link_term_has_ended(link))
+		if (link_term_has_ended(link) && (link->live_node == 0 || !term_node_is_live(link->live_node)))
 			return link_fail(link, "The primary has changed.");
 		if (left == 0)
 			return link_fail(link, "That node did not answer.");
@@ -306,9 +307,12 @@ void link_close(Link *link)
 	link->socket = PGINVALID_SOCKET;
 }
 
-static void send_cancel(const Link *session, uint64 term, bool uses_tls, uint64 timeout_ms)
+static void send_cancel(const Link *session, uint32 live_node, bool uses_tls, uint64 timeout_ms)
 {
-	Link link = {.term = term, .deadline = clock_ms() + timeout_ms, .address = session->address};
+	Link link = {.term = session->term,
+				 .deadline = clock_ms() + timeout_ms,
+				 .live_node = live_node,
+				 .address = session->address};
 	StringInfoData request;
 	char byte;
 
@@ -326,15 +330,10 @@ static void send_cancel(const Link *session, uint64 term, bool uses_tls, uint64 
 	link_close(&link);
 }
 
-void link_cancel(const Link *session)
+/* A session can outlast its term: the caller of a transfer stays on the old primary until the new one serves. */
+void link_cancel(const Link *session, uint32 node_id)
 {
-	TermView view = primary_read_view();
-
-	/* The caller of a transfer stays on the old primary until the new one serves.  After a failover, though, that node may not answer. */
-	if (view.is_starting && view.term != session->term)
-		send_cancel(session, view.term, session->ssl != NULL, ABORT_TIMEOUT_MS);
-	else
-		send_cancel(session, session->term, session->ssl != NULL, CANCEL_TIMEOUT_MS);
+	send_cancel(session, node_id, session->ssl != NULL, CANCEL_TIMEOUT_MS);
 }
 
 /* After the reset, the primary cannot report the canceled statement's error, and so exits instead of reading the next one. */
@@ -346,5 +345,5 @@ void link_abort(Link *session)
 	(void) setsockopt(session->socket, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
 	link_close(session);
 	if (!link_term_has_ended(session))
-		send_cancel(session, session->term, uses_tls, ABORT_TIMEOUT_MS);
+		send_cancel(session, 0, uses_tls, ABORT_TIMEOUT_MS);
 }

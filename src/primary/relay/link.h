@@ -17,8 +17,9 @@
 
 typedef struct Link
 {
-	uint64 term;     /* waits fail once this term has ended, */
-	uint64 deadline; /* or at this time, by clock_ms() */
+	uint64 term;      /* waits fail once this term has ended, */
+	uint64 deadline;  /* or at this time, by clock_ms() */
+	uint32 live_node; /* if set, waits outlast the term as long as this node is live */
 	struct socket_address address;
 	pgsocket socket;
 	SSL *ssl;    /* NULL for plaintext */
@@ -60,7 +61,7 @@ extern bool link_send_bytes(Link *link, char *bytes, size_t length);
 extern bool link_receive(Link *link, char *type, StringInfo body);
 
 /* Cancels the session's current statement, and waits until the primary has processed the request. */
-extern void link_cancel(const Link *session);
+extern void link_cancel(const Link *session, uint32 node_id);
 /* Ends the session on the primary at once, with whatever it is running or has yet to read. */
 extern void link_abort(Link *session);
 
