@@ -11,6 +11,8 @@
 #define FOLLOWER_DELAY_MS 100
 /* Nodes of higher preference get a longer one, which saves a second change of the primary.  So do older ones (M44). */
 #define OUTRANKED_DELAY_MS 400
+/* M34: a node without a free connection slot comes after all of those.  The delay is short, because every node may be full. */
+#define FULL_DELAY_MS 700
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */
 #define CALM_TIMEOUTS 5
@@ -87,7 +89,9 @@ static bool should_claim(const struct term_keeper *keeper, const struct term_lea
 		return facts->wants_first_term;
 	if (must_wait_for_older_nodes(keeper, lease, facts))
 		return false;
-	/* It is still better than no primary: it can serve reads, or delete rows to make room. */
+	if (facts->is_full)
+		rank_delay_ms += FULL_DELAY_MS;
+	/* An unfit node is still better than no primary: it can serve reads, or delete rows to make room. */
 	if (facts->is_unfit)
 		rank_delay_ms += keys->timeout_ms;
 	if (keys->primary_id == 0)
@@ -125,7 +129,10 @@ static enum term_action hold(const struct term_keeper *keeper, const struct term
 		return TERM_TRANSFER;
 	if (facts->now_ms >= keeper->renewed_ms + lease->timeout_ms / RENEWALS_PER_TIMEOUT)
 		return TERM_RENEW;
-	return wants_transfer(facts) ? TERM_TRANSFER : TERM_WAIT;
+	if (wants_transfer(facts))
+		return TERM_TRANSFER;
+	/* M37: the caller of a transfer is waiting to hear that this node serves. */
+	return keeper->is_starting && facts->is_serving ? TERM_RENEW : TERM_WAIT;
 }
 
 enum term_action term_decide(struct term_keeper *keeper, struct term_lease *lease,
@@ -142,7 +149,10 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 		keeper->no_quorum_ms = facts->now_ms;
 	keeper->keys = facts->keys;
 	if (lease->term == 0)
+	{
+		keeper->is_starting = true;
 		return should_claim(keeper, lease, facts) ? TERM_CLAIM : TERM_WAIT;
+	}
 	if (facts->now_ms > keeper->renewed_ms + 2 * (uint64_t) lease->timeout_ms / RENEWALS_PER_TIMEOUT)
 		keeper->calm_ms = facts->now_ms + CALM_TIMEOUTS * (uint64_t) lease->timeout_ms;
 	/* A later request can name the primary itself, and so withdraw a transfer. */
@@ -150,6 +160,8 @@ enum term_action term_decide(struct term_keeper *keeper, struct term_lease *leas
 		keeper->drain_until_ms = 0;
 	action = hold(keeper, lease, facts);
 	keeper->has_just_renewed = action == TERM_RENEW;
+	if (action == TERM_RENEW)
+		keeper->is_starting = !facts->is_serving;
 	return action;
 }
 

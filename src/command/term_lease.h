@@ -77,6 +77,8 @@ struct term_facts
 	bool is_leaving;     /* it is to be removed, or to become a replica */
 	bool needs_copy;     /* its data is wrong, or is being replaced by a snapshot */
 	bool is_unfit;       /* it accepts no logins, or cannot write */
+	bool is_full;        /* it has no free connection slot */
+	bool is_serving;     /* it holds the term, and its replay has caught up */
 	bool is_overtaken;   /* another voter has applied more of the log */
 	bool successor_lags; /* the node that is asked to take over is not about to catch up */
 	bool has_backlog;
@@ -96,6 +98,7 @@ struct term_keeper
 	uint64_t latencies_ms[2]; /* of the last two renewals, or else of the claim */
 	int unapplied_renewals;   /* chosen on time, while other nodes applied the log and this one did not */
 	bool has_just_renewed;
+	bool is_starting; /* the last claim or renewal says that this node does not serve yet */
 	int lead_attempts;
 };
 

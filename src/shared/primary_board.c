@@ -283,6 +283,11 @@ bool primary_has_writers(void)
 	return has_writers;
 }
 
+bool primary_has_old_writers(void)
+{
+	return pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_writers();
+}
+
 List *primary_writers_in_doubt(void)
 {
 	List *found = NIL;

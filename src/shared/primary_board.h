@@ -305,6 +305,8 @@ extern bool primary_transaction_precedes_promotion(void);
 /* Registers this backend's transaction as writing, or ends that.  It is a full memory barrier. */
 extern void primary_set_writing(bool is_writing);
 extern bool primary_has_writers(void);
+/* M3: whether replay has to wait for writers of a term that has ended. */
+extern bool primary_has_old_writers(void);
 /* Returns the PrimaryBackend of each writer whose command may have been submitted (M7). */
 extern List *primary_writers_in_doubt(void);
 

@@ -241,6 +241,7 @@ static struct term_facts gather_facts(struct world *w, const struct node *n)
 							   .is_leaving = member == NULL || member->leaving,
 							   .needs_copy = n->database.diverged || snapshot_is_loading(n),
 							   .has_backlog = queue_has_backlog(w->primary, &n->database.table.schema),
+							   .is_serving = server_active_term(w, n) != 0,
 							   .is_overtaken = is_overtaken,
 							   .replay_runs = true,
 							   .wants_first_term = true};

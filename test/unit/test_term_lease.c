@@ -278,6 +278,39 @@ static bool claims_at(struct term_facts *facts, uint64_t ms)
 	return term_decide(&nodes[2].keeper, &nodes[2].lease, facts) == TERM_CLAIM;
 }
 
+/* M34 */
+static void test_full_node(void)
+{
+	struct term_facts facts;
+
+	start();
+	facts = facts_of(2);
+	facts.is_outranked = true;
+	ok(claims_at(&facts, TIMEOUT_MS + 500), "a follower of low preference claims the term");
+	facts.is_outranked = false;
+	facts.leads = facts.is_full = true;
+	ok(!claims_at(&facts, TIMEOUT_MS + 600), "before a preferred leader without a free connection slot does");
+	ok(claims_at(&facts, TIMEOUT_MS + 700), "which takes over soon if nobody else has");
+}
+
+/* M37 */
+static void test_early_renewal(void)
+{
+	struct term_keeper *keeper = &nodes[2].keeper;
+	struct term_lease *lease = &nodes[2].lease;
+	struct term_facts facts;
+
+	start();
+	facts = facts_of(2);
+	facts.now_ms = START_MS;
+	term_claimed(keeper, lease, TERM, START_MS, TIMEOUT_MS, START_MS);
+	ok(term_decide(keeper, lease, &facts) == TERM_WAIT && keeper->is_starting, "a new primary is starting");
+	facts.is_serving = true;
+	ok(term_decide(keeper, lease, &facts) == TERM_RENEW && !keeper->is_starting,
+	   "it renews its term as soon as it serves");
+	ok(term_decide(keeper, lease, &facts) == TERM_WAIT, "but only once");
+}
+
 /* M44 */
 static void test_majors(void)
 {
@@ -318,6 +351,8 @@ int main(void)
 	test_slow_log();
 	test_stall_on_slow_log();
 	test_fitness();
+	test_full_node();
+	test_early_renewal();
 	test_preference();
 	test_majors();
 	test_pulses();

@@ -47,7 +47,10 @@
 #define PREFERRED_RETRY_MS 10000
 /* A shorter time without a successor, as after the adoption of a small schema, is not reported. */
 #define NO_SUCCESSOR_MS 5000
-/* M34: a claimed term has this many timeouts to become active, and twice as many after each term that recently did not. */
+/*
+ * M34: a node hands over if it does not serve within this many timeouts of its claim.  Each time that happens its limit doubles, until it
+ * has served or ACTIVATION_MEMORY_MS have passed.
+ */
 #define ACTIVATION_TIMEOUTS 2
 #define ACTIVATION_MEMORY_MS (60 * 60 * 1000)
 
@@ -69,7 +72,6 @@ typedef struct Keeper
 	NodeReport report;
 	char published_report[512];
 	uint64 reported_ms;
-	bool is_starting; /* what the claim or the last renewal has said */
 	uint64 activation_due_ms;
 	int n_missed_activations; /* since a term of this node was last active */
 	const char *relief_reason;
@@ -106,11 +108,10 @@ static CommandFate submit(const struct operation *operations, uint32 n, Patience
 	return command_submit_watched(operations, n, "", &watch, slot);
 }
 
-static struct operation put_alive(Keeper *keeper, uint32 timeout_ms)
+static struct operation put_alive(const Keeper *keeper, uint32 timeout_ms)
 {
-	keeper->is_starting = primary_active_term() == 0;
 	return term_put(PRIMARY_KEY_ALIVE,
-					psprintf("%u%s", timeout_ms, keeper->is_starting ? TERM_STARTING : ""));
+					psprintf("%u%s", timeout_ms, keeper->state.is_starting ? TERM_STARTING : ""));
 }
 
 static uint64 lease_ms(void)
@@ -217,7 +218,9 @@ static struct term_facts gather_facts(const Keeper *keeper, const TermView *view
 		.is_outranked = is_outranked(view->primary_id),
 		.is_leaving = is_leaving(),
 		.needs_copy = is_being_replaced(),
-		.is_unfit = keeper->report.fitness != FIT,
+		.is_unfit = keeper->report.fitness != FIT || primary_has_old_writers(),
+		.is_full = keeper->report.is_full,
+		.is_serving = primary_active_term() != 0,
 		.is_overtaken = keeper->alone_since_ms == 0 && is_overtaken(),
 		.successor_lags = keeper->relief == 0 && !is_successor_ready(keeper, view),
 		.has_backlog = primary_has_backlog(),
@@ -433,9 +436,6 @@ static void act(Keeper *keeper, enum term_action action, uint64 term)
 	switch (action)
 	{
 		case TERM_WAIT:
-			/* M37: the caller of a transfer is waiting to hear that this node serves. */
-			if (keeper->is_starting && primary_active_term() != 0)
-				renew(keeper, term);
 			break;
 		case TERM_CLAIM:
 			set_claiming(true);
@@ -615,9 +615,9 @@ static void ask_for_term(Keeper *keeper)
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
 	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
-		keeper->report.fitness != FIT || succession_is_unreachable((uint32) paxoskv_node_id) ||
-		!primary_replay_is_responsive() || majors_prevent_takeover((uint32) paxoskv_node_id) ||
-		!replay_keeps_up())
+		keeper->report.fitness != FIT || keeper->report.is_full ||
+		succession_is_unreachable((uint32) paxoskv_node_id) || keeper->report.lag_ms != 0 ||
+		majors_prevent_takeover((uint32) paxoskv_node_id) || !replay_keeps_up())
 		return;
 	if (now > keeper->term_asked_ms + PREFERENCE_MEMORY_MS)
 		keeper->term_retry_ms = 0;

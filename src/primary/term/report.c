@@ -57,6 +57,11 @@ static Fitness own_fitness(uint64 now)
 	return fitness;
 }
 
+static bool is_full(void)
+{
+	return (pg_atomic_read_u32(&paxos_shared->state.vitals.measured) & VITAL_CONNECTIONS_FULL) != 0;
+}
+
 /* ---------------------------------------------------------------- lag */
 
 /* Remembers when the queue had which end.  The longer the lag, the further apart these samples are. */
@@ -121,7 +126,8 @@ static uint64 unique_index_lag_ms(uint64 now)
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
-	NodeReport report = {.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime};
+	NodeReport report = {
+		.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime, .is_full = is_full()};
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 queued;
 	uint64 replayed;
@@ -145,8 +151,8 @@ NodeReport node_report_make(const TermView *view)
 			report.slow_signatures[i] = pg_atomic_read_u32(&primary_board->slow_signatures[i]);
 		limit_stale_costs(&report, replayed, now);
 	}
-	/* The node could not claim the term, so a primary must not take it to have caught up (M34). */
-	else if (index_lag_ms != 0 || !primary_replay_is_responsive())
+	/* The node could not take over, so a primary must not take it to have caught up (M34). */
+	else if (index_lag_ms != 0 || !primary_replay_is_responsive() || primary_has_old_writers())
 		report.lag_ms = Max(index_lag_ms, REPORTED_LAG_MIN_MS);
 	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
 		report.ready_slot = queued > replayed ? replayed : applied;
@@ -165,7 +171,8 @@ char *node_report_text(const NodeReport *report)
 		appendStringInfo(text, " " UINT64_FORMAT, report->costs_us[i]);
 	for (int i = 0; i < SLOW_CHANGES; i++)
 		appendStringInfo(text, " %u", report->slow_signatures[i]);
-	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT, report->ready_slot, report->reload_time);
+	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " %d", report->ready_slot, report->reload_time,
+					 report->is_full);
 	return text->data;
 }
 
@@ -200,6 +207,7 @@ bool node_report_read(uint32 node_id, NodeReport *report)
 		report->slow_signatures[i] = (uint32) strtou64(rest, &rest, 10);
 	report->ready_slot = strtou64(rest, &rest, 10);
 	report->reload_time = strtou64(rest, &rest, 10);
+	report->is_full = strtou64(rest, &rest, 10) != 0;
 	return true;
 }
 

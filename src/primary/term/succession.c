@@ -191,7 +191,8 @@ uint32 succession_find_best(int *n_voters)
 		if (succession_failover_obstacle(node_id) != NULL)
 			continue;
 		(void) node_report_read(node_id, &report);
-		behind_ms = Max(report.catch_up_ms, report.lag_ms);
+		/* Being full only breaks a tie, because the writers are held to the pace of the best node (M36). */
+		behind_ms = Max(report.catch_up_ms, report.lag_ms) + (report.is_full ? 1 : 0);
 		if (behind_ms > best_ms ||
 			(behind_ms == best_ms && !preference_outranks(&view->declared, node_id, best)))
 			continue;
@@ -202,6 +203,18 @@ uint32 succession_find_best(int *n_voters)
 }
 
 /* ---------------------------------------------------------------- transfers */
+
+/* M34: this is checked only at the start, because the sessions that are about to move may themselves fill the successor. */
+static void check_connection_slots(uint32 node_id)
+{
+	NodeReport report;
+
+	if (node_id != primary_read_view().primary_id && node_report_read(node_id, &report) && report.is_full)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("It has no free connection slot. Nothing was changed."),
+						errhint("Close some of its sessions, or increase its \"max_connections\".")));
+}
 
 static void check_transfer(uint32 node_id)
 {
@@ -222,6 +235,7 @@ static void check_transfer(uint32 node_id)
 						errmsg("node %u cannot become the primary now", node_id),
 						errdetail("%s Nothing was changed.", obstacle),
 						errhint("See paxoskv.nodes for the state of each node.")));
+	check_connection_slots(node_id);
 }
 
 static void warn_of_relay(uint32 node_id)
@@ -253,6 +267,11 @@ static bool is_transfer_pending(const TermView *view, uint32 node_id)
 	if (view->primary_id == node_id)
 		return view->is_starting;
 	return view->successor == node_id || view->primary_id == 0;
+}
+
+static bool is_taking_over(const TermView *view, uint32 node_id)
+{
+	return view->primary_id == node_id || (view->primary_id == 0 && view->successor == node_id);
 }
 
 /* Returns when the request has been carried out or replaced, at the deadline, or on a cancel request. */
@@ -342,7 +361,7 @@ uint64 succession_transfer(uint32 node_id)
 	CHECK_FOR_INTERRUPTS();
 	if (view.primary_id == node_id && !view.is_starting)
 		return view.term;
-	if (view.primary_id != node_id && (view.primary_id != 0 || view.successor != node_id))
+	if (!is_taking_over(&view, node_id))
 		report_failure(node_id, view.term < asked && view.successor == 0);
 	return await_service(node_id, view.timeout_ms);
 }
