@@ -54,8 +54,12 @@ static bool await(Link *link)
 		long left = request_time_left(link->deadline);
 		int events;
 
-		if (link_term_has_ended(link) && (link->live_node == 0 || !term_node_is_live(link->live_node)))
-			return link_fail(link, "The primary has changed.");
+		if (link_term_has_ended(link))
+		{
+			if (link->live_node == 0 || !term_node_is_live(link->live_node))
+				return link_fail(link, "The primary has changed.");
+			link->deadline = Min(link->deadline, clock_ms() + ABORT_TIMEOUT_MS);
+		}
 		if (left == 0)
 			return link_fail(link, "That node did not answer.");
 		events = WaitLatchOrSocket(MyLatch, link->awaited | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,

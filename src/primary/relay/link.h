@@ -19,7 +19,7 @@ typedef struct Link
 {
 	uint64 term;      /* waits fail once this term has ended, */
 	uint64 deadline;  /* or at this time, by clock_ms() */
-	uint32 live_node; /* if set, waits outlast the term as long as this node is live */
+	uint32 live_node; /* if set, waits briefly outlast the term while this node is live */
 	struct socket_address address;
 	pgsocket socket;
 	SSL *ssl;    /* NULL for plaintext */
