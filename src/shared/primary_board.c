@@ -36,6 +36,7 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u64(&backend->parts_after, 0);
 	pg_atomic_init_u32(&backend->xid, InvalidTransactionId);
 	pg_atomic_init_u32(&backend->relay_node, 0);
+	pg_atomic_init_u32(&backend->routed_pid, 0);
 	pg_atomic_init_u64(&backend->early_transaction, 0);
 	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
@@ -170,6 +171,11 @@ void primary_wake_followers(void)
 	for (int i = 0; i < MaxBackends; i++)
 		if (pg_atomic_read_u32(&primary_board->backends[i].follows_term) != 0)
 			shmem_wake_proc(i);
+}
+
+void primary_note_routed_session(void)
+{
+	pg_atomic_write_u32(&primary_own_backend()->routed_pid, (uint32) MyProcPid);
 }
 
 struct term_lease *primary_lock_lease(void)

@@ -115,6 +115,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 phase;             /* a SessionPhase */
 	pg_atomic_uint32 pin;               /* an enum session_pin */
 	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
+	pg_atomic_uint32 routed_pid;        /* see primary_note_routed_session() */
 	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
 	TicketBox tickets;
@@ -286,6 +287,8 @@ extern void primary_publish_view(const TermView *view);
  */
 extern void primary_follow_term(bool follows);
 extern void primary_wake_followers(void);
+/* M34: until it exits, this process runs or relays a session that belongs on the primary. */
+extern void primary_note_routed_session(void);
 
 /* Gives exclusive access to the lease, which is ended first if its term has been.  Only the keeper begins one. */
 extern struct term_lease *primary_lock_lease(void);

@@ -15,6 +15,7 @@
 
 #include "base/state_hash.h"
 #include "shared/clock.h"
+#include "shared/primary_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
 #include "shared/vitals.h"
@@ -63,20 +64,21 @@ void vitals_note_error(const ErrorData *error)
 }
 
 /*
- * Counts the PGPROCs in use that belong to a free list, except for parallel workers, which soon give theirs back.  PostgreSQL 15 leaves
- * the process ID in a PGPROC at exit, but it does disown the latch.
+ * Whether a PGPROC of that free list is in use, except by a parallel worker, which soon gives it back.  PostgreSQL 15 leaves the process ID
+ * in a PGPROC at exit, but it does disown the latch.
  */
+static bool is_in_use(const PGPROC *process, const void *free_list)
+{
+	return (const void *) process->procgloballist == free_list && process->procLatch.owner_pid != 0 &&
+		   (process->lockGroupLeader == NULL || process->lockGroupLeader == process);
+}
+
 static int count_processes(const void *free_list)
 {
 	int n = 0;
 
 	for (int i = 0; i < MaxBackends; i++)
-	{
-		const PGPROC *process = GetPGProcByNumber(i);
-
-		n += (const void *) process->procgloballist == free_list && process->procLatch.owner_pid != 0 &&
-			 (process->lockGroupLeader == NULL || process->lockGroupLeader == process);
-	}
+		n += is_in_use(GetPGProcByNumber(i), free_list);
 	return n;
 }
 
@@ -96,6 +98,23 @@ static uint32 measure_connections(VitalsBoard *board)
 	pg_atomic_write_u32(&board->connections, (uint32) used);
 	pg_atomic_write_u32(&board->connection_limit, (uint32) limit);
 	return used >= limit ? VITAL_CONNECTIONS_FULL : used > limit * 9 / 10 ? VITAL_CONNECTIONS_LOW : 0;
+}
+
+bool server_is_full_of_local_sessions(void)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+	uint32 n = 0;
+
+	if ((pg_atomic_read_u32(&board->measured) & VITAL_CONNECTIONS_FULL) == 0)
+		return false;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const PGPROC *process = GetPGProcByNumber(i);
+
+		n += is_in_use(process, &ProcGlobal->freeProcs) &&
+			 pg_atomic_read_u32(&primary_board->backends[i].routed_pid) != (uint32) process->pid;
+	}
+	return n >= pg_atomic_read_u32(&board->connection_limit);
 }
 
 /* The order of the roles and their quoting do not matter. */

@@ -52,5 +52,7 @@ extern void vitals_note_error(const ErrorData *error);
 /* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */
 extern uint64 vitals_ask(void);
 extern bool server_is_stopping(void);
+/* M34: relayed sessions do not count, because they would reuse or free their slots if this node became the primary. */
+extern bool server_is_full_of_local_sessions(void);
 
 #endif /* PAXOSKV_SHARED_VITALS_H */

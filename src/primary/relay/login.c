@@ -116,6 +116,7 @@ static void route_to_primary(void)
 	uint64 deadline = request_deadline();
 	long retry_ms = POLL_MS;
 
+	primary_note_routed_session();
 	primary_follow_term(true);
 	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
 	{

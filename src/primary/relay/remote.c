@@ -239,6 +239,7 @@ bool remote_begin_session(void)
 {
 	if (received_claim == NULL)
 		return false;
+	primary_note_routed_session();
 	/* A login trigger must run on the primary.  The relay logs in again after the transfer. */
 	if (received_claim->is_early && compat_has_login_triggers())
 		proc_exit(0);

@@ -415,6 +415,9 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	{
 		keeper->successor_slot =
 			node_report_read(view->successor, &report) ? report.ready_slot : PG_UINT64_MAX;
+		/* The report may be left over from the transfer that began an earlier term. */
+		if (keeper->successor_slot < view->term)
+			keeper->successor_slot = 0;
 		pacing_follow(&report, true);
 		keeper->are_sessions_prepared =
 			keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);

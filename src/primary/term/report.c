@@ -57,11 +57,6 @@ static Fitness own_fitness(uint64 now)
 	return fitness;
 }
 
-static bool is_full(void)
-{
-	return (pg_atomic_read_u32(&paxos_shared->state.vitals.measured) & VITAL_CONNECTIONS_FULL) != 0;
-}
-
 /* ---------------------------------------------------------------- lag */
 
 /* Remembers when the queue had which end.  The longer the lag, the further apart these samples are. */
@@ -126,8 +121,9 @@ static uint64 unique_index_lag_ms(uint64 now)
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
-	NodeReport report = {
-		.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime, .is_full = is_full()};
+	NodeReport report = {.fitness = own_fitness(now),
+						 .reload_time = (uint64) PgReloadTime,
+						 .is_full = server_is_full_of_local_sessions()};
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 queued;
 	uint64 replayed;

@@ -34,7 +34,7 @@ typedef struct NodeReport
 	uint64
 		ready_slot; /* if the node is asked to take over and keeps up, it has replayed this far; or else 0 */
 	uint64 reload_time; /* changes when it reloads its configuration */
-	bool is_full;       /* ordinary roles have no free connection slot */
+	bool is_full;       /* sessions that are not relayed take all slots of ordinary roles */
 } NodeReport;
 
 /* Needs a transaction.  Returns false, and a report of zeroes, if the node publishes none. */

@@ -204,7 +204,7 @@ uint32 succession_find_best(int *n_voters)
 
 /* ---------------------------------------------------------------- transfers */
 
-/* M34: this is checked only at the start, because the sessions that are about to move may themselves fill the successor. */
+/* M34: this is no obstacle to a failover, or to a transfer whose sessions have already logged in. */
 static void check_connection_slots(uint32 node_id)
 {
 	NodeReport report;

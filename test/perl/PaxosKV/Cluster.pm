@@ -693,14 +693,21 @@ sub resume
 	return;
 }
 
-# Stops a background worker, such as 'replay worker', while it is idle and so holds no lock.  resume() lets it go on.
+# Stops some of a node's processes, until resume() or the end of the test.
+sub freeze
+{
+	my ($self, $id, @pids) = @_;
+	CORE::kill('STOP', @pids);
+	$self->{frozen}{$id} = 1;
+	return;
+}
+
+# Freezes a background worker, such as 'replay worker', when it is idle.
 sub freeze_worker
 {
 	my ($self, $id, $type) = @_;
 	my $idle = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv $type' AND wait_event_type = 'Extension'";
-	CORE::kill('STOP', $self->wait_for("an idle $type on node $id", sub { $self->query($id, $idle) }));
-	$self->{has_frozen_worker}{$id} = 1;
-	return;
+	return $self->freeze($id, $self->wait_for("an idle $type on node $id", sub { $self->query($id, $idle) }));
 }
 
 # A paused server would make the end of a test, which stops what it started, wait for ever.
@@ -709,7 +716,7 @@ END
 	local $?;
 	for my $cluster (@clusters)
 	{
-		$cluster->resume($_) for map { keys %{ $cluster->{$_} } } qw(paused has_frozen_worker);
+		$cluster->resume($_) for map { keys %{ $cluster->{$_} } } qw(paused frozen);
 	}
 }
 

@@ -4,10 +4,12 @@ use strict;
 use warnings;
 
 use PaxosKV::Primary;
+use PaxosKV::Wire;
 use Test::More;
 
 my $slots = 10;
-my $cluster = PaxosKV::Primary->new(conf => "max_connections = ${\ (2 * $slots)}\nsuperuser_reserved_connections = $slots\n");
+my $cluster = PaxosKV::Primary->new(conf => "max_connections = ${\ (2 * $slots)}\nsuperuser_reserved_connections = $slots\n"
+	  . "paxoskv.relay_roles = app\n");
 $cluster->as_app('CREATE TABLE t (n int)');
 
 sub transfer_to { my ($id) = @_; return $cluster->try($id, "SELECT paxos_transfer_primary($id)"); }
@@ -23,27 +25,48 @@ sub fill
 }
 
 subtest 'a writer of an earlier term has not exited' => sub {
-	transfer_to(1);
-	# If the next primary had to create the relay role, that backlog alone would make node 1 lag.
-	$cluster->wait_for('the relay role', sub { $cluster->query(1, "SELECT oid FROM pg_roles WHERE rolname ^\@ 'paxoskv_relay'") });
+	# What a new cluster commits in the background would by itself make node 1 lag.
+	$cluster->query($cluster->primary, 'SELECT paxos_verify()');
+	transfer_to(3);
 	my $writer = $cluster->client(1);
+	my $pid = $writer->ask('SELECT pg_backend_pid()')->{value};
+	my $keeper = $cluster->query(1, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+	my ($postmaster) = $cluster->node(1)->pid_file;
+	transfer_to(1);
 	$writer->ask('BEGIN; INSERT INTO t VALUES (1)');
-	my $pid = $cluster->query(1, "SELECT pid FROM pg_locks WHERE relation = 't'::regclass AND mode = 'RowExclusiveLock'");
-	kill 'STOP', $pid;
-	# The term keeper releases the term when it exits, and the writer holds up replay on its node from then on.
-	$cluster->query(1, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
-	my $primary = $cluster->primary(not => 1);
-	my $answer = $cluster->try($primary, "SET paxoskv.commit_timeout = '4s'; SELECT paxos_transfer_primary(1)");
-	kill 'CONT', $pid;
-	like($answer->{err}, qr/The primary and its sessions are unchanged/, 'a transfer to that node ends no session');
+	# The term keeper releases the term when it exits.  Until it is restarted, its last report still says that the node is ready.
+	$cluster->freeze(1, $pid, $postmaster);
+	kill 'TERM', $keeper;
+	$cluster->wait_for('another primary', sub { $cluster->term_holder(3) > 1 });
+	my $term = $cluster->status(3, 'term');
+	my $caller = $cluster->client(3);
+	$caller->send("SET paxoskv.commit_timeout = '4s'; SELECT paxos_transfer_primary(1)");
+	sleep 1;
+	kill 'CONT', $postmaster;
+	my $answer = $caller->await;
+	$cluster->resume(1);
+	is($answer->{state}, '55000', 'a transfer to that node fails');
+	is($cluster->status(3, 'term'), $term, '... without ending the term');
 	ok(transfer_to(1)->{ok}, '... and succeeds once the writer is gone');
 };
 
-subtest 'no free connection slot' => sub {
+subtest 'a node is full only with its relayed sessions' => sub {
+	my @pool = map { PaxosKV::Wire->new($cluster->node(1), user => 'app') } 1 .. $slots / 2;
+	my @others = map { $cluster->client(1) } 1 .. $slots / 2;
+	$_->ask('SELECT') for @others;
+	ok(transfer_to(2)->{ok}, 'the sessions move away');
+	# By then, node 1 would have reported that it is full.
+	sleep 2;
+	ok(transfer_to(1)->{ok}, '... and back, because they reuse their slots');
+	is($_->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0], 1, 'a session runs there again') for @pool;
+};
+
+subtest 'local sessions take all connection slots' => sub {
 	my @sessions = fill(2);
 	like(transfer_to(2)->{err}, qr/no free connection slot/, 'a transfer is refused');
 	is($cluster->primary, 1, '... and changes nothing');
 
+	$cluster->comes_to_show(1, 'SELECT replay_lag_ms FROM paxoskv.read_successors() WHERE node_id = 3', 0, 'node 3 has caught up');
 	my $lingering = $cluster->client(1);
 	$lingering->ask('SELECT');
 	kill 'TERM', ($cluster->node(1)->pid_file)[0];
