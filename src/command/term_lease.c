@@ -11,7 +11,7 @@
 #define FOLLOWER_DELAY_MS 100
 /* Nodes of higher preference get a longer one, which saves a second change of the primary.  So do older ones (M44). */
 #define OUTRANKED_DELAY_MS 400
-/* M34: a node without a free connection slot comes after all of those.  The delay is short, because every node may be full. */
+/* M34: a node with too few connection slots comes after all of those.  The delay is short, because every node may be full. */
 #define FULL_DELAY_MS 700
 #define LEAD_ATTEMPTS 3
 /* The log counts as slow for this many timeouts after a renewal was late. */

@@ -77,7 +77,7 @@ struct term_facts
 	bool is_leaving;     /* it is to be removed, or to become a replica */
 	bool needs_copy;     /* its data is wrong, or is being replaced by a snapshot */
 	bool is_unfit;       /* it accepts no logins, or cannot write */
-	bool is_full;        /* it has no free connection slot */
+	bool is_full;        /* it has too few connection slots for the primary's sessions */
 	bool is_serving;     /* it holds the term, and its replay has caught up */
 	bool is_overtaken;   /* another voter has applied more of the log */
 	bool successor_lags; /* the node that is asked to take over is not about to catch up */

@@ -28,7 +28,8 @@
  * The keys of primary mode, in MEMBERS_PARTITION.
  *
  *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
- *	 alive		the primary's timeout in milliseconds.  Each new revision renews its term.
+ *	 alive		the primary's timeout in milliseconds, and then TERM_STARTING or the number of its routed sessions, if any.
+ *				Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
  *				and "failing" while replay retries after any error, or else "working".
@@ -71,6 +72,7 @@ typedef struct TermView
 	uint32 successor;  /* the node that is asked to take over, or 0 */
 	uint64 alive;      /* revision of the last renewal */
 	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
+	uint32 n_sessions; /* how many sessions would follow the term to its next holder */
 	bool is_starting;  /* the primary has claimed the term, but does not serve yet */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 	char successor_address[PAXOS_ADDRESS_MAX + 1];

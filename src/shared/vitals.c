@@ -100,21 +100,23 @@ static uint32 measure_connections(VitalsBoard *board)
 	return used >= limit ? VITAL_CONNECTIONS_FULL : used > limit * 9 / 10 ? VITAL_CONNECTIONS_LOW : 0;
 }
 
-bool server_is_full_of_local_sessions(void)
+SessionCounts server_count_sessions(void)
 {
-	VitalsBoard *board = &paxos_shared->state.vitals;
-	uint32 n = 0;
+	SessionCounts counts = {0};
 
-	if ((pg_atomic_read_u32(&board->measured) & VITAL_CONNECTIONS_FULL) == 0)
-		return false;
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		const PGPROC *process = GetPGProcByNumber(i);
+		PrimaryBackend *backend = &primary_board->backends[i];
 
-		n += is_in_use(process, &ProcGlobal->freeProcs) &&
-			 pg_atomic_read_u32(&primary_board->backends[i].routed_pid) != (uint32) process->pid;
+		if (!is_in_use(process, &ProcGlobal->freeProcs))
+			continue;
+		if (pg_atomic_read_u32(&backend->routed_pid) != (uint32) process->pid)
+			counts.local++;
+		else if (pg_atomic_read_u32(&backend->pid) != 0)
+			counts.routed++;
 	}
-	return n >= pg_atomic_read_u32(&board->connection_limit);
+	return counts;
 }
 
 /* The order of the roles and their quoting do not matter. */

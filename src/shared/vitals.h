@@ -52,7 +52,14 @@ extern void vitals_note_error(const ErrorData *error);
 /* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */
 extern uint64 vitals_ask(void);
 extern bool server_is_stopping(void);
-/* M34: relayed sessions do not count, because they would reuse or free their slots if this node became the primary. */
-extern bool server_is_full_of_local_sessions(void);
+
+/* M34: relays, and backends that await or have left a term, are in neither count.  A new primary reuses or frees their slots. */
+typedef struct SessionCounts
+{
+	uint32 local;  /* these stay on this node */
+	uint32 routed; /* these run here because this node is the primary, and would follow the term */
+} SessionCounts;
+
+extern SessionCounts server_count_sessions(void);
 
 #endif /* PAXOSKV_SHARED_VITALS_H */

@@ -110,8 +110,11 @@ static CommandFate submit(const struct operation *operations, uint32 n, Patience
 
 static struct operation put_alive(const Keeper *keeper, uint32 timeout_ms)
 {
+	uint32 n_sessions = server_count_sessions().routed;
+	const char *sessions = n_sessions != 0 ? psprintf(" %u", n_sessions) : "";
+
 	return term_put(PRIMARY_KEY_ALIVE,
-					psprintf("%u%s", timeout_ms, keeper->state.is_starting ? TERM_STARTING : ""));
+					psprintf("%u%s", timeout_ms, keeper->state.is_starting ? TERM_STARTING : sessions));
 }
 
 static uint64 lease_ms(void)

@@ -57,6 +57,18 @@ static Fitness own_fitness(uint64 now)
 	return fitness;
 }
 
+/* M34: without the tolerance of a tenth, one short session, such as that of a transfer's caller, could rule out the node. */
+static bool is_full(const TermView *view)
+{
+	VitalsBoard *vitals = &paxos_shared->state.vitals;
+	uint32 limit = pg_atomic_read_u32(&vitals->connection_limit);
+	uint32 needed = Max(view->n_sessions * 9 / 10, 1);
+
+	/* The last measurement, if there is one, usually saves counting the sessions. */
+	return limit != 0 && pg_atomic_read_u32(&vitals->connections) + needed > limit &&
+		   server_count_sessions().local + needed > limit;
+}
+
 /* ---------------------------------------------------------------- lag */
 
 /* Remembers when the queue had which end.  The longer the lag, the further apart these samples are. */
@@ -121,9 +133,8 @@ static uint64 unique_index_lag_ms(uint64 now)
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
-	NodeReport report = {.fitness = own_fitness(now),
-						 .reload_time = (uint64) PgReloadTime,
-						 .is_full = server_is_full_of_local_sessions()};
+	NodeReport report = {
+		.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime, .is_full = is_full(view)};
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 queued;
 	uint64 replayed;

@@ -34,7 +34,7 @@ typedef struct NodeReport
 	uint64
 		ready_slot; /* if the node is asked to take over and keeps up, it has replayed this far; or else 0 */
 	uint64 reload_time; /* changes when it reloads its configuration */
-	bool is_full;       /* sessions that are not relayed take all slots of ordinary roles */
+	bool is_full;       /* it has too few connection slots for the primary's sessions */
 } NodeReport;
 
 /* Needs a transaction.  Returns false, and a report of zeroes, if the node publishes none. */

@@ -210,10 +210,12 @@ static void check_connection_slots(uint32 node_id)
 	NodeReport report;
 
 	if (node_id != primary_read_view().primary_id && node_report_read(node_id, &report) && report.is_full)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u cannot become the primary now", node_id),
-						errdetail("It has no free connection slot. Nothing was changed."),
-						errhint("Close some of its sessions, or increase its \"max_connections\".")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u cannot become the primary now", node_id),
+				 errdetail(
+					 "It has too few free connection slots for the primary's sessions. Nothing was changed."),
+				 errhint("Close some of its sessions, or increase its \"max_connections\".")));
 }
 
 static void check_transfer(uint32 node_id)

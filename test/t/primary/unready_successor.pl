@@ -14,11 +14,13 @@ $cluster->as_app('CREATE TABLE t (n int)');
 
 sub transfer_to { my ($id) = @_; return $cluster->try($id, "SELECT paxos_transfer_primary($id)"); }
 
-# Returns sessions that take all the slots of ordinary roles, once the node has reported that.
+sub open_pool { my ($id, $n) = @_; return map { PaxosKV::Wire->new($cluster->node($id), user => 'app') } 1 .. $n; }
+
+# Opens local sessions, by default in all slots of ordinary roles.  Returns them once the node has reported that it is full.
 sub fill
 {
-	my ($id) = @_;
-	my @sessions = map { $cluster->client($id) } 1 .. $slots;
+	my ($id, $n) = @_;
+	my @sessions = map { $cluster->client($id) } 1 .. ($n // $slots);
 	$_->ask('SELECT') for @sessions;
 	$cluster->comes_to_show($id, "SELECT split_part(value, ' ', 26) FROM paxoskv.kv WHERE key = 'primary/report/$id'", 1, "node $id is full");
 	return @sessions;
@@ -50,20 +52,24 @@ subtest 'a writer of an earlier term has not exited' => sub {
 	ok(transfer_to(1)->{ok}, '... and succeeds once the writer is gone');
 };
 
-subtest 'a node is full only with its relayed sessions' => sub {
-	my @pool = map { PaxosKV::Wire->new($cluster->node(1), user => 'app') } 1 .. $slots / 2;
-	my @others = map { $cluster->client(1) } 1 .. $slots / 2;
+subtest 'relayed sessions take most connection slots' => sub {
+	my @pool = open_pool(2, $slots - 4);
+	my @others = map { $cluster->client(2) } 1 .. 2;
 	$_->ask('SELECT') for @others;
-	ok(transfer_to(2)->{ok}, 'the sessions move away');
-	# By then, node 1 would have reported that it is full.
+	$cluster->comes_to_show(2, "SELECT split_part(value, ' ', 2) FROM paxoskv.kv WHERE key = 'primary/alive'", scalar @pool, 'the primary counts them');
+	# By then, node 2 would have reported that it is full.
 	sleep 2;
-	ok(transfer_to(1)->{ok}, '... and back, because they reuse their slots');
-	is($_->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0], 1, 'a session runs there again') for @pool;
+	ok(transfer_to(2)->{ok}, 'their node can take over, because they reuse their slots');
+	is_deeply([ map { $_->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0] } @pool ], [ (2) x @pool ], '... and they run there');
+
+	my @sessions = fill(3, $slots - 4);
+	like(transfer_to(3)->{err}, qr/too few free connection slots/, 'a node that has room for only some of them is refused');
+	ok(transfer_to(1)->{ok}, 'the former primary is not');
 };
 
 subtest 'local sessions take all connection slots' => sub {
 	my @sessions = fill(2);
-	like(transfer_to(2)->{err}, qr/no free connection slot/, 'a transfer is refused');
+	like(transfer_to(2)->{err}, qr/too few free connection slots/, 'a transfer is refused');
 	is($cluster->primary, 1, '... and changes nothing');
 
 	$cluster->comes_to_show(1, 'SELECT replay_lag_ms FROM paxoskv.read_successors() WHERE node_id = 3', 0, 'node 3 has caught up');

@@ -123,7 +123,7 @@ is($cluster->login($_, 'user=app'), 'app on 2', "a new session through node $_")
 $wire = $cluster->wire(1);
 $wire->ask(query('LISTEN jobs'));
 $cluster->configure($_, "paxoskv.primary_timeout = '3s'") for 1 .. 3;
-$cluster->comes_to_show(1, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'", 3000, 'the primary has announced a short timeout');
+$cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'", 3000, 'the primary has announced a short timeout');
 $cluster->pause(2);
 like($cluster->login(3, 'user=app'), qr/^app on [13]$/, 'a login while the primary is unreachable waits for its successor');
 my $answer = $wire->await;
@@ -131,7 +131,7 @@ is("$answer->{state} $answer->{detail}", '57P01 The session has executed LISTEN.
 	'a pinned session on the unreachable primary is ended');
 $cluster->kill(2);
 $cluster->configure($_, "paxoskv.primary_timeout = '120s'") for 1, 3;
-$cluster->comes_to_show(1, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'", 120000, '... and a long one');
+$cluster->comes_to_show(1, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'", 120000, '... and a long one');
 
 my $primary = $cluster->wire(1)->ask($node_id)->{values}[0];
 my $survivor = 4 - $primary;
