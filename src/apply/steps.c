@@ -219,8 +219,8 @@ static TermView read_view(void)
 	if ((value = read_key(PRIMARY_KEY_ALIVE, &view.alive)) != NULL)
 	{
 		view.timeout_ms = (uint32) strtoul(value, &value, 10);
+		view.n_sessions = (uint32) strtoul(value, &value, 10);
 		view.is_starting = view.primary_id != 0 && strcmp(value, TERM_STARTING) == 0;
-		view.n_sessions = (uint32) strtoul(value, NULL, 10);
 	}
 	if ((value = read_key(PRIMARY_KEY_SUCCESSOR, &revision)) != NULL && revision > view.term)
 		view.successor = (uint32) strtoul(value, NULL, 10);

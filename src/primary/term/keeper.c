@@ -42,6 +42,8 @@
 #define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
+/* Idle sessions take up to this long to follow the term, so a new primary repeats its predecessor's count meanwhile. */
+#define SESSIONS_ARRIVE_MS 3000
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
 #define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
@@ -72,6 +74,7 @@ typedef struct Keeper
 	NodeReport report;
 	char published_report[512];
 	uint64 reported_ms;
+	uint64 starting_ms; /* when a claim or renewal last said that this node does not serve yet */
 	uint64 activation_due_ms;
 	int n_missed_activations; /* since a term of this node was last active */
 	const char *relief_reason;
@@ -108,13 +111,26 @@ static CommandFate submit(const struct operation *operations, uint32 n, Patience
 	return command_submit_watched(operations, n, "", &watch, slot);
 }
 
-static struct operation put_alive(const Keeper *keeper, uint32 timeout_ms)
+/* M34: returns how many of the slots of ordinary roles a successor would need. */
+static uint32 count_sessions(Keeper *keeper)
 {
-	uint32 n_sessions = server_count_sessions().routed;
+	uint32 n = server_count_sessions().routed;
+	uint64 now = boot_clock_ms();
+
+	if (keeper->state.is_starting)
+		keeper->starting_ms = now;
+	if (now < keeper->starting_ms + SESSIONS_ARRIVE_MS)
+		n = Max(n, primary_read_view().n_sessions);
+	return Min(n, pg_atomic_read_u32(&paxos_shared->state.vitals.connection_limit));
+}
+
+static struct operation put_alive(Keeper *keeper, uint32 timeout_ms)
+{
+	uint32 n_sessions = count_sessions(keeper);
 	const char *sessions = n_sessions != 0 ? psprintf(" %u", n_sessions) : "";
 
 	return term_put(PRIMARY_KEY_ALIVE,
-					psprintf("%u%s", timeout_ms, keeper->state.is_starting ? TERM_STARTING : sessions));
+					psprintf("%u%s%s", timeout_ms, sessions, keeper->state.is_starting ? TERM_STARTING : ""));
 }
 
 static uint64 lease_ms(void)

@@ -148,7 +148,7 @@ is(errors(@loads), '', 'the application has seen no error, and also works throug
 $cluster->node(1)->append_conf('postgresql.conf', "paxoskv.primary_timeout = '3s'\n");
 $cluster->node(1)->reload;
 $cluster->wait_for('the shorter timeout to be published',
-	sub { $cluster->query(2, "SELECT value FROM paxoskv.kv WHERE key = 'primary/alive'") eq '3000' });
+	sub { $cluster->query(2, "SELECT split_part(value, ' ', 1) FROM paxoskv.kv WHERE key = 'primary/alive'") eq '3000' });
 $cluster->kill(1);
 my $primary = $cluster->primary(not => 1);
 

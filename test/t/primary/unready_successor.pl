@@ -56,7 +56,8 @@ subtest 'relayed sessions take most connection slots' => sub {
 	my @pool = open_pool(2, $slots - 4);
 	my @others = map { $cluster->client(2) } 1 .. 2;
 	$_->ask('SELECT') for @others;
-	$cluster->comes_to_show(2, "SELECT split_part(value, ' ', 2) FROM paxoskv.kv WHERE key = 'primary/alive'", scalar @pool, 'the primary counts them');
+	my $count = "SELECT split_part(value, ' ', 2) FROM paxoskv.kv WHERE key = 'primary/alive'";
+	$cluster->comes_to_show(2, $count, scalar @pool, 'the primary counts them');
 	# By then, node 2 would have reported that it is full.
 	sleep 2;
 	ok(transfer_to(2)->{ok}, 'their node can take over, because they reuse their slots');
@@ -64,7 +65,9 @@ subtest 'relayed sessions take most connection slots' => sub {
 
 	my @sessions = fill(3, $slots - 4);
 	like(transfer_to(3)->{err}, qr/too few free connection slots/, 'a node that has room for only some of them is refused');
-	ok(transfer_to(1)->{ok}, 'the former primary is not');
+	like($cluster->query(3, 'SELECT obstacle FROM paxoskv.read_successors() WHERE node_id = 3'), qr/too few free/, '... and is not offered as a successor');
+	ok(transfer_to(1)->{ok}, 'the former primary has room');
+	is($cluster->query(1, $count), scalar @pool, 'it counts the idle sessions that have yet to arrive');
 };
 
 subtest 'local sessions take all connection slots' => sub {
