@@ -9,7 +9,8 @@ use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
 sub drain_script { return slurp_file("$ENV{TESTDIR}/$_[0]") =~ /^drain\(\).*?<<-'SQL'\n(.*?)\tSQL$/ms ? $1 : die "no drain() in $_[0]"; }
-is(drain_script('deploy/ansible/roles/paxoskv/files/node'), drain_script('docker/members'), 'the Ansible role drains as the image does');
+is(drain_script('deploy/ansible/roles/paxoskv/files/node') =~ s/^\t+\\set ON_ERROR_STOP .*\n//gmr,
+	drain_script('docker/members'), 'the Ansible role drains as the image does, except that it stops at a failed transfer');
 
 my $cluster = PaxosKV::Moving->new;
 $cluster->comes_to_show(1, 'SELECT count(*) FROM paxoskv.read_successors() WHERE obstacle IS NULL AND node_id <> 1', 2, 'there are successors');
