@@ -119,10 +119,14 @@ my @reported = (
 
 {
 	my @sessions = $cluster->sessions([ 1, 3 ], 'an early login' => { login => { application_name => 'early' }, @lives });
-	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
-	$cluster->wait_for('an early login', sub { $cluster->query(2, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") });
-	$caller->cancel;
-	outcome($caller);
+	# On a busy machine all early logins can time out, and only another transfer repeats them.
+	$cluster->wait_for('an early login', sub {
+		my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+		my $n_logins = $cluster->query(2, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'");
+		$caller->cancel;
+		outcome($caller);
+		return $n_logins;
+	});
 	ok($cluster->wait_for_sessions(2, "usename = 'app'", 0), 'a withdrawn transfer leaves no backend on the successor');
 	check('after a withdrawn transfer', @sessions);
 }
