@@ -39,28 +39,34 @@ sub new
 
 sub kinds { my ($self) = @_; my @kinds = sort keys %{ $self->{scripts} }; return @kinds; }
 
-# A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.
+# A counter must have advanced by one, plus at most the number of attempts whose outcome is unknown.  A key command of a paused
+# node is applied when that resumes, so it stays in doubt for a while after later ones have succeeded.  A transaction does not (M1).
 sub run_client
 {
 	my ($self, $kind, $name, $history, $test) = @_;
 	my $cluster = $self->{cluster};
-	my ($previous, $unknown, $session) = (0, 0);
+	my $seconds_in_doubt = $kind eq 'key' ? 15 : 0;
+	my ($previous, $session, @unknown_since) = (0);
 	local $ENV{PGUSER} = 'app';
 	for (; !-e "$self->{directory}/stop" && getppid == $test; sleep 0.05)
 	{
 		$session //= PaxosKV::Session->new($cluster->node(1 + int rand 3), 'postgres');
 		my $begun = time;
-		my $result = $session->run($cluster->patience, $self->{scripts}{$kind}->($name));
+		my $login = $session->run($cluster->patience);
+		my $result = $login->{ok} ? $session->run($cluster->patience, $self->{scripts}{$kind}->($name)) : $login;
 		if (!$result->{ok})
 		{
-			$unknown++ if $result->{err} !~ /ERROR:  (?!40003|08006)/;
+			push @unknown_since, time if $login->{ok} && $result->{err} !~ /ERROR:  (?!40003|08006)/;
 			undef $session;
 			next;
 		}
-		my $is_right = $result->{out} > $previous && ($kind eq 'lock' || $result->{out} <= $previous + 1 + $unknown);
+		my $skipped = $result->{out} - $previous - 1;
+		my $is_right = $skipped >= 0 && ($kind eq 'lock' || $skipped <= @unknown_since);
 		syswrite $history, sprintf "%s %.3f %.2f\n", $is_right ? 'ok' : "wrong:$name:$previous:$result->{out}", $begun, 1000 * (time - $begun)
 		  or die "could not record an operation: $!";
-		($previous, $unknown) = ($result->{out}, 0);
+		$previous = $result->{out};
+		splice @unknown_since, 0, $skipped;
+		@unknown_since = grep { $_ > $begun - $seconds_in_doubt } @unknown_since;
 		undef $session if $kind eq 'lock' && !$session->run($cluster->patience, "SELECT paxos_unlock('shared')")->{ok};
 		# Otherwise all sessions would end up on the node that has been running longest.
 		undef $session if $name =~ /2$/ && rand 100 < 1;
