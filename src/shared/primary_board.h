@@ -28,8 +28,8 @@
  * The keys of primary mode, in MEMBERS_PARTITION.
  *
  *	 term		"<node ID>", or "0 <preferred successor>" if vacant.  Its revision is the term.
- *	 alive		the primary's timeout in milliseconds, and then TERM_STARTING or the number of its routed sessions, if any.
- *				Each new revision renews its term.
+ *	 alive		the primary's timeout in milliseconds, then the number of its sessions of relayed roles, if any, and
+ *				TERM_STARTING until it serves.  Each new revision renews its term.
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
  *				and "failing" while replay retries after any error, or else "working".
@@ -61,7 +61,7 @@
 #define PRIMARY_KEY_DIFFERENCE "primary/difference/"
 #define PRIMARY_KEY_ROUND "primary/round/"
 
-/* Follows the timeout in PRIMARY_KEY_ALIVE until the primary serves. */
+/* Ends the value of PRIMARY_KEY_ALIVE until the primary serves. */
 #define TERM_STARTING " starting"
 
 /* The keys as this node has applied them. */
