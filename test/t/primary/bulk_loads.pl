@@ -45,6 +45,18 @@ WITH nothing AS (DELETE FROM triggered) INSERT INTO triggered SELECT generate_se
 SQL
 replays('... and the same as a plain INSERT', 'TRUNCATE triggered; INSERT INTO triggered SELECT generate_series(1, 50100)');
 
+# The deletion is noted after the whole load, so the trigger's row must not be sent with the load's first rows.  Replay would
+# delete whichever row of that key comes first, and the gap that VACUUM leaves makes that the new one.
+$cluster->as_app(q{CREATE TABLE latest (id int PRIMARY KEY, label text); INSERT INTO latest VALUES (0, 'gap'), (1, 'old')});
+$cluster->as_app('DELETE FROM latest WHERE id = 0');
+$cluster->wait_for('the gap', sub { $cluster->try($secondary, 'TABLE latest; VACUUM VERBOSE latest')->{err} =~ / 1 remain, 0 are dead/ });
+replays('a load whose trigger reuses a key that the statement has freed', <<'SQL');
+CREATE TABLE imported (id int);
+CREATE FUNCTION renew() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO latest VALUES (1, ''new''); RETURN NULL; END';
+CREATE TRIGGER renew AFTER INSERT ON imported FOR EACH ROW WHEN (NEW.id = 1) EXECUTE FUNCTION renew();
+WITH added AS (INSERT INTO imported SELECT generate_series(1, 10100) RETURNING id) DELETE FROM latest WHERE id = (SELECT min(id) FROM added);
+SQL
+
 replays('a load that fails after its first rows were sent', <<'SQL');
 CREATE TABLE checked (id int);
 CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''too many''; END';
