@@ -193,7 +193,7 @@ sub stall
 }
 
 # Suspends the primary.  Its apply worker goes first, so that it submits commits, but never learns that they were chosen.
-sub freeze
+sub suspend
 {
 	my ($self, $primary, @sessions) = @_;
 	$self->stall($primary, @sessions);
@@ -213,7 +213,7 @@ sub freeze
 sub crash
 {
 	my ($self, $primary, @sessions) = @_;
-	$self->freeze($primary, @sessions);
+	$self->suspend($primary, @sessions);
 	return $self->kill($primary);
 }
 

@@ -87,7 +87,7 @@ sub pause_replay
 {
 	my ($self, @ids) = @_;
 	my @pids = map { $self->worker_pid($_, 'replay') } @ids;
-	kill 'STOP', @pids;
+	$self->freeze($ids[$_], $pids[$_]) for keys @ids;
 	$self->query($self->primary, "COMMENT ON SCHEMA public IS 'standard public schema'");
 	return @pids;
 }

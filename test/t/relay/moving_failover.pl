@@ -171,7 +171,7 @@ for my $mode (qw(fast immediate))
 		'... which writes a key' => { held => "SELECT paxos_increment('<#>')", answer => 1, after => [ "SELECT paxos_get('<#>')" => 1 ] },
 		'an abandoned transaction' => { @in_transaction, answer => qr/^ended 25P03/, rows => 0 });
 	$cluster->configure($_, "idle_in_transaction_session_timeout = '3s'") for 2, 3;
-	$cluster->freeze(1, @sessions);
+	$cluster->suspend(1, @sessions);
 	send_all('held', @sessions);
 	check('while the primary hangs', @sessions);
 	$cluster->configure($_, 'idle_in_transaction_session_timeout = 0') for 2, 3;
