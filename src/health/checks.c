@@ -252,14 +252,13 @@ const char *health_obstacle(uint32 node_id)
 {
 	const char *obstacle = succession_failover_obstacle(node_id);
 	uint32 vitals = evidence_last_vitals(node_id);
-	NodeReport report;
 
 	if (obstacle != NULL)
 		return obstacle;
 	if ((vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	if (node_report_read(node_id, &report) && report.is_full)
-		return "It has too few free connection slots for the primary's sessions.";
+	if ((obstacle = succession_slots_obstacle(node_id)) != NULL)
+		return obstacle;
 	if ((vitals & VITAL_READ_ONLY) != 0)
 		return "Its sessions are read-only by default.";
 	if ((vitals & VITAL_BUILDS_UNIQUE_INDEX) != 0)

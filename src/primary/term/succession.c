@@ -119,6 +119,15 @@ const char *succession_failover_obstacle(uint32 node_id)
 	return obstacle == NULL && is_replay_failing(node_id) ? "Its replay is failing." : obstacle;
 }
 
+const char *succession_slots_obstacle(uint32 node_id)
+{
+	NodeReport report;
+
+	if (node_report_read(node_id, &report) && report.is_full)
+		return "It has too few free connection slots for the primary's sessions.";
+	return NULL;
+}
+
 static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revision)
 {
 	ListCell *cell;
@@ -204,18 +213,15 @@ uint32 succession_find_best(int *n_voters)
 
 /* ---------------------------------------------------------------- transfers */
 
-/* M34: this is no obstacle to a failover, or to a transfer whose sessions have already logged in. */
 static void check_connection_slots(uint32 node_id)
 {
-	NodeReport report;
+	const char *obstacle = succession_slots_obstacle(node_id);
 
-	if (node_id != primary_read_view().primary_id && node_report_read(node_id, &report) && report.is_full)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u cannot become the primary now", node_id),
-				 errdetail(
-					 "It has too few free connection slots for the primary's sessions. Nothing was changed."),
-				 errhint("Close some of its sessions, or increase its \"max_connections\".")));
+	if (obstacle != NULL && node_id != primary_read_view().primary_id)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("node %u cannot become the primary now", node_id),
+						errdetail("%s Nothing was changed.", obstacle),
+						errhint("Close some of its sessions, or increase its \"max_connections\".")));
 }
 
 static void check_transfer(uint32 node_id)

@@ -18,6 +18,8 @@ extern bool succession_is_leaving(uint32 node_id);
 extern const char *succession_obstacle(uint32 node_id);
 /* The same, but also counts replay that is retrying after an error.  A transfer can wait for that, and a failover cannot. */
 extern const char *succession_failover_obstacle(uint32 node_id);
+/* M34: a lack of connection slots prevents neither a failover nor a transfer whose sessions have already logged in. */
+extern const char *succession_slots_obstacle(uint32 node_id);
 /* Whether the last probe of the node has failed on all other secondaries that are up, of which there is at least one. */
 extern bool succession_lacks_relay(uint32 node_id);
 /* Returns the node other than this one that could take over soonest, or 0.  Also counts the other voters. */
