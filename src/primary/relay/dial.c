@@ -80,9 +80,9 @@ static char *hba_hint(const Link *link)
 /* Class 57 means that the server is starting or stopping, or is not the primary.  The client sees other errors as they are. */
 static bool pass_on_error(Dial *dial)
 {
+	dial->link->is_full = has_sqlstate(dial, "53300");
 	/* A moving session may find the connection slots taken by backends that are about to exit. */
-	if (!dial->greets_client && !has_sqlstate(dial, "57P") &&
-		(MyProcPort == NULL || !has_sqlstate(dial, "53300")))
+	if (!dial->greets_client && !has_sqlstate(dial, "57P") && (MyProcPort == NULL || !dial->link->is_full))
 		dial->link->hint = "See the server log of that node.";
 	if (!dial->greets_client || has_sqlstate(dial, "57P"))
 		return fail_with_error(dial);

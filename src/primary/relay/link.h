@@ -28,6 +28,7 @@ typedef struct Link
 	struct session_status status; /* at the end of the login */
 	const char *failure;          /* why the last call returned false, as a sentence */
 	const char *hint;             /* set with it if another attempt would fail too */
+	bool is_full;                 /* the login found no free connection slot */
 } Link;
 
 /* Sets link->failure, and returns false. */

@@ -312,6 +312,10 @@ static bool try_dial(const Move *move, const TermView *view)
 	pg_atomic_write_u32(&primary_board->wants_probe, 1);
 	if (backend.hint != NULL)
 		end_session(move, backend.failure);
+	/* If they retried, the sessions of a pool would wait for the slots that they themselves hold. */
+	if (backend.is_full && is_login_outdated && view->primary_id == (uint32) paxoskv_node_id)
+		end_session(move, "The session needs a second connection slot, because its role or its default "
+						  "settings have changed since the login, but none is free.");
 	return false;
 }
 

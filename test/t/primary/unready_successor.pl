@@ -70,6 +70,20 @@ subtest 'relayed sessions take most connection slots' => sub {
 	is($cluster->query(1, $count), scalar @pool, 'it counts the idle sessions that have yet to arrive');
 };
 
+subtest 'sessions need a second slot, because a default of their role was removed' => sub {
+	$cluster->query(1, "ALTER ROLE app SET work_mem = '9MB'");
+	$cluster->is_same_everywhere('with the default');
+	my @pool = open_pool(2, $slots - 3);
+	$cluster->query(1, 'ALTER ROLE app RESET work_mem');
+	$cluster->wait_for('a transfer', sub { transfer_to(2)->{ok} });
+	my @answers = map { $_->ask(PaxosKV::Wire::query('SHOW work_mem')) } @pool;
+	my @ended = grep { $_->{state} ne '00000' } @answers;
+	cmp_ok(scalar @ended, '>', 0, 'not all of them fit');
+	like($_->{detail}, qr/needs a second connection slot/, '... and a session that finds no slot frees its own') for @ended;
+	undef @pool;
+	$cluster->wait_for('a transfer', sub { transfer_to(1)->{ok} });
+};
+
 subtest 'local sessions take all connection slots' => sub {
 	my @sessions = fill(2);
 	like(transfer_to(2)->{err}, qr/too few free connection slots/, 'a transfer is refused');
