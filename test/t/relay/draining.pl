@@ -29,4 +29,11 @@ is($errors, '', '... without an error');
 $cluster->wait_for('the server to stop', sub { !-e $node->data_dir . '/postmaster.pid' });
 $node->stop('fast', fail_ok => 1);
 
+# Otherwise a client could connect after the hook has counted the sessions, and lose its connection to the fast shutdown.
+$cluster->start(1);
+my $bystander = $cluster->client(1);
+$bystander->ask('SELECT paxos_sync()');
+ok(IPC::Run::run([qw(members spare 10 600)]), 'the hook does not wait on a secondary without relayed sessions');
+is($cluster->wire(1)->login->{state}, '57P03', '... but that refuses new clients too');
+
 done_testing();
