@@ -94,9 +94,16 @@ subtest 'a writer that is interrupted while it waits for apply as a lock' => sub
 	{
 		my ($function, $row) = @$case;
 		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), "UPDATE replicated.stock SET n = n WHERE id = $row");
-		my $interrupt = "SELECT $function(pid) FROM pg_stat_activity WHERE pid = $writer->{backend} AND wait_event = 'virtualxid'";
-		$cluster->wait_for('its lock wait', sub { $cluster->query(1, $interrupt) eq 't' });
-		like(join(' ', @{ $writer->await($cluster->patience)->{rows} }), qr/(ERROR|FATAL):  40003/, "$function() leaves the outcome unknown");
+		# Each lock wait lasts 10 ms, so the server polls for it.  PostgreSQL drops a cancel that coincides with a lock timeout, hence the retry.
+		$cluster->query(1, <<"SQL");
+DO \$\$BEGIN WHILE state = 'active' FROM pg_stat_get_activity($writer->{backend}) LOOP
+	PERFORM $function(pid), pg_sleep(1) FROM pg_stat_get_activity($writer->{backend}) WHERE wait_event = 'virtualxid';
+	PERFORM pg_sleep(0.002), pg_stat_clear_snapshot();
+END LOOP; END\$\$
+SQL
+		my $error = join ' ', @{ $writer->await($cluster->patience)->{rows} };
+		like($error, qr/(ERROR|FATAL):  40003/, "$function() leaves the outcome unknown");
+		unlike($error, qr/commit_timeout/, '... and ends the wait');
 	}
 	$end_hold->();
 	outcome($put);
