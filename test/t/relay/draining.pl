@@ -29,7 +29,8 @@ is($errors, '', '... without an error');
 $cluster->wait_for('the server to stop', sub { !-e $node->data_dir . '/postmaster.pid' });
 $node->stop('fast', fail_ok => 1);
 
-# Otherwise a client could connect after the hook has counted the sessions, and lose its connection to the fast shutdown.
+# An idle secondary is drained too.  Otherwise the fast shutdown would disconnect a client that connects after the hook has counted
+# the sessions.  A local session keeps the server running for the last check.
 $cluster->start(1);
 my $bystander = $cluster->client(1);
 $bystander->ask('SELECT paxos_sync()');
