@@ -3,11 +3,14 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
+#include "tcop/tcopprot.h"
 #include "utils/resowner.h"
 #include "utils/timeout.h"
 
@@ -60,6 +63,39 @@ List *locks_relations(void)
 	return relations;
 }
 
+static volatile sig_atomic_t has_cancel_request = false;
+
+/* A timeout raises the same signal as a cancel request, so only the sender tells them apart. */
+static void note_cancel_request(int signal_number, siginfo_t *info, void *context)
+{
+	int saved_errno = errno;
+
+	if (info->si_pid != MyProcPid)
+		has_cancel_request = true;
+	StatementCancelHandler(signal_number);
+	errno = saved_errno;
+}
+
+static void watch_cancel_requests(struct sigaction *previous)
+{
+	struct sigaction action = {.sa_sigaction = note_cancel_request, .sa_flags = SA_SIGINFO | SA_RESTART};
+
+	has_cancel_request = false;
+	sigemptyset(&action.sa_mask);
+	sigaction(SIGINT, &action, previous);
+	if (QueryCancelPending && !get_timeout_indicator(STATEMENT_TIMEOUT, false))
+		has_cancel_request = true;
+}
+
+/* PostgreSQL reports only the lock timeout if a cancel request or a later statement timeout is pending at the same time. */
+static void repeat_masked_interrupt(bool had_statement_timeout)
+{
+	if (has_cancel_request)
+		StatementCancelHandler(SIGINT);
+	else if (had_statement_timeout && !get_timeout_active(STATEMENT_TIMEOUT) && !QueryCancelPending)
+		enable_timeout_after(STATEMENT_TIMEOUT, 1);
+}
+
 /*
  * The only way to stop waiting for a lock is an error, hence the subtransaction.  A lock is taken under the caller's resource
  * owner, so it survives the rollback.  LockTimeout is assigned directly: the lock manager reads the variable when it starts to
@@ -72,8 +108,10 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 	int users_timeout = LockTimeout;
 	bool had_statement_timeout = get_timeout_active(STATEMENT_TIMEOUT);
 	ErrorData *volatile error = NULL;
+	struct sigaction usual_handler;
 
 	BeginInternalSubTransaction(NULL);
+	watch_cancel_requests(&usual_handler);
 	CurrentResourceOwner = owner;
 	LockTimeout = timeout_ms;
 	PG_TRY();
@@ -88,14 +126,13 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 		FlushErrorState();
 	}
 	PG_END_TRY();
+	sigaction(SIGINT, &usual_handler, NULL);
 	LockTimeout = users_timeout;
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	/* If both timeouts expire together, PostgreSQL reports only the earlier one, so the statement's has to fire again. */
-	if (had_statement_timeout && error != NULL && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE &&
-		!get_timeout_active(STATEMENT_TIMEOUT) && !QueryCancelPending)
-		enable_timeout_after(STATEMENT_TIMEOUT, 1);
+	if (error != NULL && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
+		repeat_masked_interrupt(had_statement_timeout);
 	return error;
 }
 

@@ -90,23 +90,31 @@ subtest 'apply overtakes a statement that is queued behind a writer' => sub {
 subtest 'a writer that is interrupted while it waits for apply as a lock' => sub {
 	my $end_hold = $cluster->hold_table(1, 'paxoskv.kv');
 	my $put = submitted(session(), "SELECT paxos_put('holds', 'apply')");
-	for my $case ([ 'pg_cancel_backend', 4 ], [ 'pg_terminate_backend', 5 ])
+	for my $case (
+		[ 'a cancel', 'PERFORM pg_cancel_backend(%1$d)' ],
+		[ 'termination', 'PERFORM pg_terminate_backend(%1$d)' ],
+		[ 'a cancel that coincides with the lock timeout',
+			q{COPY (SELECT LIMIT 0) TO PROGRAM 'kill -STOP %1$d; sleep 0.05; kill -INT %1$d; kill -CONT %1$d'} ])
 	{
-		my ($function, $row) = @$case;
-		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), "UPDATE replicated.stock SET n = n WHERE id = $row");
-		# Each lock wait lasts 10 ms, so the server polls for it.  PostgreSQL drops a cancel that coincides with a lock timeout, hence the retry.
+		my ($name, $template) = @$case;
+		my $writer = submitted(session("\\set VERBOSITY verbose\nSELECT"), 'INSERT INTO replicated.stock VALUES (-pg_backend_pid(), 0)');
+		my $interrupt = sprintf $template, $writer->{backend};
+		# Each lock wait lasts 10 ms, so the server polls for it.
 		$cluster->query(1, <<"SQL");
-DO \$\$BEGIN WHILE state = 'active' FROM pg_stat_get_activity($writer->{backend}) LOOP
-	PERFORM $function(pid), pg_sleep(1) FROM pg_stat_get_activity($writer->{backend}) WHERE wait_event = 'virtualxid';
-	PERFORM pg_sleep(0.002), pg_stat_clear_snapshot();
-END LOOP; END\$\$
+DO \$\$BEGIN
+	WHILE state = 'active' AND wait_event IS DISTINCT FROM 'virtualxid' FROM pg_stat_get_activity($writer->{backend}) LOOP
+		PERFORM pg_sleep(0.001), pg_stat_clear_snapshot();
+	END LOOP;
+	$interrupt;
+END\$\$
 SQL
 		my $error = join ' ', @{ $writer->await($cluster->patience)->{rows} };
-		like($error, qr/(ERROR|FATAL):  40003/, "$function() leaves the outcome unknown");
+		like($error, qr/(ERROR|FATAL):  40003/, "$name leaves the outcome unknown");
 		unlike($error, qr/commit_timeout/, '... and ends the wait');
 	}
 	$end_hold->();
 	outcome($put);
+	$cluster->query(1, 'SELECT paxos_sync(); DELETE FROM replicated.stock WHERE id < 0');
 };
 
 subtest 'a commit in two phases holds nothing that apply needs' => sub {
