@@ -14,21 +14,15 @@
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_db_role_setting.h"
-#include "common/hashfn.h"
 #include "common/string.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
-#include "utils/guc_tables.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "client/replies.h"
@@ -36,6 +30,7 @@
 #include "primary/login_changes.h"
 #include "primary/objects.h"
 #include "primary/relay/gate.h"
+#include "primary/relay/role_defaults.h"
 #include "primary/relay_role.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
@@ -391,111 +386,12 @@ void gate_recheck_role(void)
 
 /* ---------------------------------------------------------------- logins that are used later (M38) */
 
-/* PostgreSQL reads these only during the login. */
+/* PostgreSQL reads this only during the login. */
 static bool was_superuser = false;
-static uint64 defaults_hash = 0;
-
-static uint64 hash_defaults_of(Oid database, Oid role, uint64 hash)
-{
-	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_db_role_setting_setdatabase, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(database));
-	ScanKeyInit(&keys[1], Anum_pg_db_role_setting_setrole, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(role));
-	scan = systable_beginscan(catalog, DbRoleSettingDatidRolidIndexId, true, NULL, lengthof(keys), keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		bool is_null;
-		Datum value =
-			heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
-		const struct varlena *array = is_null ? NULL : PG_DETOAST_DATUM(value);
-
-		if (array != NULL)
-			hash = hash_bytes_extended((const unsigned char *) array, (int) VARSIZE(array), hash);
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return hash;
-}
-
-static uint64 hash_defaults(void)
-{
-	uint64 hash = hash_defaults_of(InvalidOid, InvalidOid, 0);
-
-	hash = hash_defaults_of(MyDatabaseId, InvalidOid, hash);
-	hash = hash_defaults_of(InvalidOid, GetAuthenticatedUserId(), hash);
-	return hash_defaults_of(MyDatabaseId, GetAuthenticatedUserId(), hash);
-}
 
 void gate_note_role(const Port *port)
 {
 	was_superuser = superuser_arg(get_role_oid(port->user_name, true));
-}
-
-void gate_note_defaults(void)
-{
-	defaults_hash = hash_defaults();
-}
-
-/* This is process_settings(), which PostgreSQL does not export.  Their sources rank the values below the client's own. */
-static void apply_defaults(void)
-{
-	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
-	Snapshot snapshot = RegisterSnapshot(GetCatalogSnapshot(DbRoleSettingRelationId));
-
-	ApplySetting(snapshot, MyDatabaseId, GetAuthenticatedUserId(), catalog, PGC_S_DATABASE_USER);
-	ApplySetting(snapshot, InvalidOid, GetAuthenticatedUserId(), catalog, PGC_S_USER);
-	ApplySetting(snapshot, MyDatabaseId, InvalidOid, catalog, PGC_S_DATABASE);
-	ApplySetting(snapshot, InvalidOid, InvalidOid, catalog, PGC_S_GLOBAL);
-	UnregisterSnapshot(snapshot);
-	table_close(catalog, AccessShareLock);
-}
-
-/* Ranks the defaults of the login just below all new ones, and returns their settings. */
-static List *demote_defaults(void)
-{
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
-	List *demoted = NIL;
-
-	for (int i = 0; i < n; i++)
-	{
-		if (all[i]->reset_source < PGC_S_GLOBAL || all[i]->reset_source > PGC_S_DATABASE_USER)
-			continue;
-		if (all[i]->source == all[i]->reset_source)
-			all[i]->source = PGC_S_ARGV;
-		all[i]->reset_source = PGC_S_ARGV;
-		demoted = lappend(demoted, all[i]);
-	}
-	return demoted;
-}
-
-static char *preloaded_libraries(void)
-{
-	return psprintf("%s\n%s", session_preload_libraries_string, local_preload_libraries_string);
-}
-
-/* This fails if a default has been removed, because the process no longer knows the value that it had replaced. */
-static bool refresh_defaults(void)
-{
-	uint64 hash = hash_defaults();
-	const char *libraries = preloaded_libraries();
-	List *demoted;
-	ListCell *cell;
-
-	if (hash == defaults_hash)
-		return true;
-	demoted = demote_defaults();
-	apply_defaults();
-	defaults_hash = hash;
-	foreach (cell, demoted)
-		if (((struct config_generic *) lfirst(cell))->reset_source == PGC_S_ARGV)
-			return false;
-	return strcmp(libraries, preloaded_libraries()) == 0;
 }
 
 bool gate_refresh_login(void)
@@ -507,7 +403,7 @@ bool gate_refresh_login(void)
 
 	StartTransactionCommand();
 	is_current = get_role_oid(name, true) == role && superuser_arg(role) == was_superuser &&
-				 may_log_in(name) && is_in_relay_roles(name) && refresh_defaults();
+				 may_log_in(name) && is_in_relay_roles(name) && role_defaults_refresh();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	return is_current;

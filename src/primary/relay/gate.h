@@ -30,9 +30,8 @@ extern void gate_check_role(void);
 extern void gate_recheck_role(void);
 pg_noreturn extern void gate_refuse(const char *detail);
 
-/* Call the first before PostgreSQL looks up the role, and the second as soon as it has applied the role's settings. */
+/* Call this before PostgreSQL looks up the role. */
 extern void gate_note_role(const Port *port);
-extern void gate_note_defaults(void);
 /*
  * Applies the role's current defaults, in a transaction of its own.  Returns false if a new login would fail or still differ, and this
  * process must then never run the session.

@@ -70,11 +70,9 @@ subtest 'relayed sessions take most connection slots' => sub {
 	is($cluster->query(1, $count), scalar @pool, 'it counts the idle sessions that have yet to arrive');
 };
 
-subtest 'sessions need a second slot, because a default of their role was removed' => sub {
-	$cluster->query(1, "ALTER ROLE app SET work_mem = '9MB'");
-	$cluster->is_same_everywhere('with the default');
+subtest 'sessions need a second slot, because their preloaded libraries have changed' => sub {
 	my @pool = open_pool(2, $slots - 3);
-	$cluster->query(1, 'ALTER ROLE app RESET work_mem');
+	$cluster->query(1, 'ALTER ROLE app SET session_preload_libraries = plpgsql');
 	$cluster->wait_for('a transfer', sub { transfer_to(2)->{ok} });
 	my @answers = map { $_->ask(PaxosKV::Wire::query('SHOW work_mem')) } @pool;
 	my @ended = grep { $_->{state} ne '00000' } @answers;

@@ -157,6 +157,27 @@ my @reported = (
 	check('after a login there', @sessions);
 }
 
+# The server's values of these settings are built in, from its configuration file, reloaded after the login, or set during the login.
+{
+	my %defaults = (work_mem => '9MB', role => 'apps', log_statement => 'ddl', lock_timeout => '9min', client_encoding => 'LATIN1', DateStyle => 'SQL, DMY');
+	my $show = join ';', map { "SHOW $_" } sort(keys %defaults), 'paxoskv.commit_timeout';
+	$cluster->transfer(1);
+	for my $is_reloaded (0, 1)
+	{
+		$cluster->change(join ';', "ALTER ROLE tenant SET paxoskv.commit_timeout = '30s'", map { "ALTER ROLE tenant SET $_ = '$defaults{$_}'" } keys %defaults);
+		my ($pooled, $customized) = map { $cluster->wire(1, user => 'tenant', application_name => "pool $is_reloaded") } 1, 2;
+		ask($customized, "SET work_mem = '7MB'");
+		$cluster->transfer(2);
+		$cluster->configure(1, "lock_timeout = '5min'") if $is_reloaded;
+		$cluster->query(2, 'ALTER ROLE tenant RESET ALL');
+		$cluster->transfer(1);
+		is(ask($pooled, $show), ask($cluster->wire(1, user => 'tenant'), $show), 'a session that returns to its node loses the defaults that were removed');
+		is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), '7MB, 4MB', '... but not its own settings');
+		is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pool $is_reloaded'"), 2, '... and takes one connection slot');
+	}
+	$cluster->transfer(2);
+}
+
 # ---------------------------------------------------------------- switchovers
 
 {
