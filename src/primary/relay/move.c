@@ -314,8 +314,8 @@ static bool try_dial(const Move *move, const TermView *view)
 		end_session(move, backend.failure);
 	/* If they retried, the sessions of a pool would wait for the slots that they themselves hold. */
 	if (backend.is_full && is_login_outdated && view->primary_id == (uint32) paxoskv_node_id)
-		end_session(move, "The session needs a second connection slot, because its role or its preloaded "
-						  "libraries have changed since the login, but none is free.");
+		end_session(move, "The session needs a second connection slot, because its role or its default "
+						  "settings have changed since the login, but none is free.");
 	return false;
 }
 

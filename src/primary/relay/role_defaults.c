@@ -3,19 +3,14 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/pg_db_role_setting.h"
-#include "common/hashfn.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -33,10 +28,6 @@ typedef struct ServerValue
 /* Settings that have their built-in value are not listed. */
 static List *server_values = NIL;
 static TimestampTz server_values_time = 0;
-
-static uint64 defaults_hash = 0;
-
-/* ---------------------------------------------------------------- during the login */
 
 static void add_server_value(const char *name, const char *value, GucSource source)
 {
@@ -59,49 +50,6 @@ void role_defaults_begin_login(void)
 	server_values_time = PgReloadTime;
 }
 
-static uint64 hash_defaults_of(Oid database, Oid role, uint64 hash)
-{
-	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_db_role_setting_setdatabase, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(database));
-	ScanKeyInit(&keys[1], Anum_pg_db_role_setting_setrole, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(role));
-	scan = systable_beginscan(catalog, DbRoleSettingDatidRolidIndexId, true, NULL, lengthof(keys), keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		bool is_null;
-		Datum value =
-			heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
-		const struct varlena *array = is_null ? NULL : PG_DETOAST_DATUM(value);
-
-		if (array != NULL)
-			hash = hash_bytes_extended((const unsigned char *) array, (int) VARSIZE(array), hash);
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return hash;
-}
-
-static uint64 hash_defaults(void)
-{
-	uint64 hash = hash_defaults_of(InvalidOid, InvalidOid, 0);
-
-	hash = hash_defaults_of(MyDatabaseId, InvalidOid, hash);
-	hash = hash_defaults_of(InvalidOid, GetAuthenticatedUserId(), hash);
-	return hash_defaults_of(MyDatabaseId, GetAuthenticatedUserId(), hash);
-}
-
-void role_defaults_end_login(void)
-{
-	defaults_hash = hash_defaults();
-}
-
-/* ---------------------------------------------------------------- afterwards */
-
 /* This is process_settings(), which PostgreSQL does not export.  Their sources rank the values below the client's own. */
 static void apply_defaults(void)
 {
@@ -114,25 +62,6 @@ static void apply_defaults(void)
 	ApplySetting(snapshot, InvalidOid, InvalidOid, catalog, PGC_S_GLOBAL);
 	UnregisterSnapshot(snapshot);
 	table_close(catalog, AccessShareLock);
-}
-
-/* Ranks the defaults of the login just below all new ones, and returns their settings. */
-static List *demote_defaults(void)
-{
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
-	List *demoted = NIL;
-
-	for (int i = 0; i < n; i++)
-	{
-		if (all[i]->reset_source < PGC_S_GLOBAL || all[i]->reset_source > PGC_S_DATABASE_USER)
-			continue;
-		if (all[i]->source == all[i]->reset_source)
-			all[i]->source = PGC_S_ARGV;
-		all[i]->reset_source = PGC_S_ARGV;
-		demoted = lappend(demoted, all[i]);
-	}
-	return demoted;
 }
 
 static char *preloaded_libraries(void)
@@ -154,45 +83,56 @@ static ServerValue find_server_value(const char *name)
 	return found;
 }
 
+static bool has_default(const struct config_generic *setting)
+{
+	return setting->reset_source >= PGC_S_GLOBAL && setting->reset_source <= PGC_S_DATABASE_USER;
+}
+
+static bool try_set(const char *name, const char *value, GucContext context, GucSource source)
+{
+	return set_config_option(name, value, context, source, GUC_ACTION_SET, true, DEBUG1, false) != 0;
+}
+
 /*
- * Puts the server's value in place of a demoted default, and returns false if the setting rejects it.
+ * Puts the server's value in place of a default.  If that is impossible, it returns false, and the old value stays until any new default
+ * replaces it.
  *
- * A source that ranks below the current one changes only the value for RESET, so a RESET follows.  The current source cannot simply be
- * lowered to PGC_S_DEFAULT, because PostgreSQL 16 and later keep a private list of the settings that have any other.
+ * The current source cannot simply be lowered to PGC_S_DEFAULT, because PostgreSQL 16 and later keep a private list of the settings that
+ * have any other.  The server's value therefore ranks too low to take effect at once.  It becomes the value for RESET, and a RESET follows.
  */
 static bool undo_default(struct config_generic *setting)
 {
 	ServerValue server = find_server_value(setting->name);
+	bool is_in_effect = setting->source == setting->reset_source;
 
-	/* A reload since the login has skipped this setting, because the default outranked the configuration file. */
-	if (PgReloadTime != server_values_time)
-		ConfigReloadPending = true;
+	if (is_in_effect)
+		setting->source = PGC_S_ARGV;
 	setting->reset_source = PGC_S_DEFAULT;
-	if (set_config_option(setting->name, server.value, PGC_SIGHUP, server.source, GUC_ACTION_SET, true,
-						  DEBUG1, false) == 0)
+	/* A reload skips settings that have a default.  Reading the file now could apply edits that nobody has reloaded. */
+	if (PgReloadTime != server_values_time || ConfigReloadPending)
 		return false;
-	return setting->source != PGC_S_ARGV || set_config_option(setting->name, NULL, PGC_SUSET, PGC_S_SESSION,
-															  GUC_ACTION_SET, true, DEBUG1, false) != 0;
+	/* A custom setting cannot be removed from a process, so current_setting() would return an empty string instead of NULL. */
+	if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && server.value == NULL)
+		return false;
+	return try_set(setting->name, server.value, PGC_SIGHUP, server.source) &&
+		   (!is_in_effect || try_set(setting->name, NULL, PGC_SUSET, PGC_S_SESSION));
 }
 
+/* Unchanged defaults are applied again too, because their checks can depend on the catalogs, as that of "role" does on a membership. */
 bool role_defaults_refresh(void)
 {
-	uint64 hash = hash_defaults();
 	const char *libraries = preloaded_libraries();
-	List *demoted;
+	int n;
+	struct config_generic **all = compat_guc_variables(&n);
+	List *not_undone = NIL;
 	ListCell *cell;
 
-	if (hash == defaults_hash)
-		return true;
-	demoted = demote_defaults();
+	for (int i = 0; i < n; i++)
+		if (has_default(all[i]) && !undo_default(all[i]))
+			not_undone = lappend(not_undone, all[i]);
 	apply_defaults();
-	defaults_hash = hash;
-	foreach (cell, demoted)
-	{
-		struct config_generic *setting = lfirst(cell);
-
-		if (setting->reset_source == PGC_S_ARGV && !undo_default(setting))
+	foreach (cell, not_undone)
+		if (!has_default(lfirst(cell)))
 			return false;
-	}
 	return strcmp(libraries, preloaded_libraries()) == 0;
 }

@@ -157,26 +157,35 @@ my @reported = (
 	check('after a login there', @sessions);
 }
 
-# The server's values of these settings are built in, from its configuration file, reloaded after the login, or set during the login.
+# ---------------------------------------------------------------- defaults that change while a session is away from its node
+
+my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, source), ';'))
+	FROM pg_settings WHERE name !~ '^(application_name|tcp_)'};
+
+# The server's values of the first settings are built in, come from its configuration file, or are set during the login.
+$cluster->transfer(1);
+for my $case (
+	{ name => 'removed defaults', defaults => [ "work_mem = '9MB'", 'role = apps', "paxoskv.commit_timeout = '30s'", 'client_encoding = LATIN1' ] },
+	{ name => 'a partial value', defaults => ['DateStyle = SQL, DMY'], change => 'ALTER ROLE tenant SET DateStyle = ISO' },
+	{ name => 'a revoked default role', defaults => ['role = reader'], change => 'REVOKE reader FROM tenant' },
+	{ name => 'a removed custom setting', defaults => ['app.tenant = 1'], slots => 2 },
+	{ name => 'a reload', defaults => ["lock_timeout = '9min'"], conf => "lock_timeout = '5min'", slots => 2 })
 {
-	my %defaults = (work_mem => '9MB', role => 'apps', log_statement => 'ddl', lock_timeout => '9min', client_encoding => 'LATIN1', DateStyle => 'SQL, DMY');
-	my $show = join ';', map { "SHOW $_" } sort(keys %defaults), 'paxoskv.commit_timeout';
-	$cluster->transfer(1);
-	for my $is_reloaded (0, 1)
-	{
-		$cluster->change(join ';', "ALTER ROLE tenant SET paxoskv.commit_timeout = '30s'", map { "ALTER ROLE tenant SET $_ = '$defaults{$_}'" } keys %defaults);
-		my ($pooled, $customized) = map { $cluster->wire(1, user => 'tenant', application_name => "pool $is_reloaded") } 1, 2;
-		ask($customized, "SET work_mem = '7MB'");
-		$cluster->transfer(2);
-		$cluster->configure(1, "lock_timeout = '5min'") if $is_reloaded;
-		$cluster->query(2, 'ALTER ROLE tenant RESET ALL');
-		$cluster->transfer(1);
-		is(ask($pooled, $show), ask($cluster->wire(1, user => 'tenant'), $show), 'a session that returns to its node loses the defaults that were removed');
-		is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), '7MB, 4MB', '... but not its own settings');
-		is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pool $is_reloaded'"), 2, '... and takes one connection slot');
-	}
+	my $name = $case->{name};
+	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} });
+	my ($pooled, $customized) = map { $cluster->wire(1, user => 'tenant', application_name => $_) } $name, 'customized';
+	ask($customized, "SET work_mem = '7MB'");
 	$cluster->transfer(2);
+	$cluster->configure(1, $case->{conf}) if $case->{conf};
+	$cluster->query(2, $case->{change} // 'ALTER ROLE tenant RESET ALL');
+	$cluster->transfer(1);
+	is(ask($pooled, $show), ask($cluster->wire(1, user => 'tenant'), $show),
+		"$name: the session has the settings of a new login");
+	is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), '7MB, 4MB', '... unless it has set its own');
+	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), $case->{slots} // 1,
+		'... and takes a second connection slot only if it must');
 }
+$cluster->transfer(2);
 
 # ---------------------------------------------------------------- switchovers
 
