@@ -225,6 +225,8 @@ void relay_xact_event(XactEvent event)
 		return;
 	is_logging_in = false;
 	prober_finish_login();
+	if (paxoskv_relay_roles[0] != '\0')
+		role_defaults_end_login();
 	if (!remote_begin_session())
 		route();
 }

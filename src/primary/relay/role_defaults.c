@@ -3,14 +3,19 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/pg_db_role_setting.h"
+#include "common/hashfn.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "postmaster/interrupt.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
@@ -28,6 +33,10 @@ typedef struct ServerValue
 /* Settings that have their built-in value are not listed. */
 static List *server_values = NIL;
 static TimestampTz server_values_time = 0;
+
+static uint64 defaults_hash = 0;
+
+/* ---------------------------------------------------------------- during the login */
 
 static void add_server_value(const char *name, const char *value, GucSource source)
 {
@@ -49,6 +58,49 @@ void role_defaults_begin_login(void)
 			add_server_value(all[i]->name, GetConfigOption(all[i]->name, false, false), all[i]->source);
 	server_values_time = PgReloadTime;
 }
+
+static uint64 hash_defaults_of(Oid database, Oid role, uint64 hash)
+{
+	Relation catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_db_role_setting_setdatabase, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(database));
+	ScanKeyInit(&keys[1], Anum_pg_db_role_setting_setrole, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(role));
+	scan = systable_beginscan(catalog, DbRoleSettingDatidRolidIndexId, true, NULL, lengthof(keys), keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool is_null;
+		Datum value =
+			heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
+		const struct varlena *array = is_null ? NULL : PG_DETOAST_DATUM(value);
+
+		if (array != NULL)
+			hash = hash_bytes_extended((const unsigned char *) array, (int) VARSIZE(array), hash);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return hash;
+}
+
+static uint64 hash_defaults(void)
+{
+	uint64 hash = hash_defaults_of(InvalidOid, InvalidOid, 0);
+
+	hash = hash_defaults_of(MyDatabaseId, InvalidOid, hash);
+	hash = hash_defaults_of(InvalidOid, GetAuthenticatedUserId(), hash);
+	return hash_defaults_of(MyDatabaseId, GetAuthenticatedUserId(), hash);
+}
+
+void role_defaults_end_login(void)
+{
+	defaults_hash = hash_defaults();
+}
+
+/* ---------------------------------------------------------------- afterwards */
 
 /* This is process_settings(), which PostgreSQL does not export.  Their sources rank the values below the client's own. */
 static void apply_defaults(void)
@@ -94,8 +146,7 @@ static bool try_set(const char *name, const char *value, GucContext context, Guc
 }
 
 /*
- * Puts the server's value in place of a default.  If that is impossible, it returns false, and the old value stays until any new default
- * replaces it.
+ * Puts the server's value in place of a default.  Returns false if the result may differ from that of a login without this default.
  *
  * The current source cannot simply be lowered to PGC_S_DEFAULT, because PostgreSQL 16 and later keep a private list of the settings that
  * have any other.  The server's value therefore ranks too low to take effect at once.  It becomes the value for RESET, and a RESET follows.
@@ -108,25 +159,37 @@ static bool undo_default(struct config_generic *setting)
 	if (is_in_effect)
 		setting->source = PGC_S_ARGV;
 	setting->reset_source = PGC_S_DEFAULT;
+	if (!try_set(setting->name, server.value, PGC_SIGHUP, server.source) ||
+		(is_in_effect && !try_set(setting->name, NULL, PGC_SUSET, PGC_S_SESSION)))
+		return false;
 	/* A reload skips settings that have a default.  Reading the file now could apply edits that nobody has reloaded. */
 	if (PgReloadTime != server_values_time || ConfigReloadPending)
 		return false;
 	/* A custom setting cannot be removed from a process, so current_setting() would return an empty string instead of NULL. */
-	if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && server.value == NULL)
-		return false;
-	return try_set(setting->name, server.value, PGC_SIGHUP, server.source) &&
-		   (!is_in_effect || try_set(setting->name, NULL, PGC_SUSET, PGC_S_SESSION));
+	return (setting->flags & GUC_CUSTOM_PLACEHOLDER) == 0 || server.value != NULL;
 }
 
-/* Unchanged defaults are applied again too, because their checks can depend on the catalogs, as that of "role" does on a membership. */
+/* Runs the check of SET ROLE without changing anything.  The membership behind a default role may have been revoked. */
+static bool may_keep_role(void)
+{
+	return set_config_option("role", GetConfigOption("role", false, false), PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SET, false, DEBUG1, false) != 0;
+}
+
 bool role_defaults_refresh(void)
 {
+	uint64 hash = hash_defaults();
 	const char *libraries = preloaded_libraries();
-	int n;
-	struct config_generic **all = compat_guc_variables(&n);
+	struct config_generic **all;
 	List *not_undone = NIL;
 	ListCell *cell;
+	int n;
 
+	if (hash == defaults_hash && may_keep_role())
+		return true;
+	defaults_hash = hash;
+	/* All defaults are undone first, because a new value can depend on the current ones, as a partial DateStyle does. */
+	all = compat_guc_variables(&n);
 	for (int i = 0; i < n; i++)
 		if (has_default(all[i]) && !undo_default(all[i]))
 			not_undone = lappend(not_undone, all[i]);
