@@ -98,12 +98,23 @@ static void fold_part(struct world *w, uint64_t slot, struct transaction *transa
 	primary->is_stored[transaction->number] = transaction->is_chosen = true;
 }
 
+/* Only a timeout from before the healing excuses a late failover.  The margin is for slow clocks. */
+static void fold_timeout(struct world *w, const struct request *request)
+{
+	sim_time timeout = (sim_time) request->primary->timeout_ms * SIM_MS;
+	bool is_from_faults = w->phase < PHASE_HEALED || request->submitted < w->phase_began;
+
+	w->primary->timeout_ends_at = is_from_faults ? w->now + timeout + timeout / 8 : 0;
+}
+
 void oracle_primary_folded(struct world *w, const struct request *request)
 {
 	if (request->primary == NULL || !request->effect_succeeded)
 		return;
 	if (request->primary->transaction != NULL)
 		fold_part(w, request->applied, request->primary->transaction, request->primary->part);
+	if (request->primary->timeout_ms != 0)
+		fold_timeout(w, request);
 	if (request->rows[0] != ROW_TERM)
 		return;
 	TRACE(&w->trace, "term %u is chosen, with primary n%u", request->applied, request->primary->primary_id);
@@ -175,6 +186,11 @@ void oracle_primary_table(struct world *w, const struct node *n, const struct ta
 }
 
 /* ---------------------------------------------------------------- liveness */
+
+sim_time oracle_primary_timeout_end(const struct world *w)
+{
+	return w->primary != NULL ? w->primary->timeout_ends_at : 0;
+}
 
 void oracle_primary_steady(struct world *w)
 {

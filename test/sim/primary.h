@@ -142,6 +142,7 @@ struct primary
 	struct chosen_part parts[SIM_PARTS];
 	bool is_stored[SIM_PARTS + 1]; /* by number of the sequence */
 	sim_time last_commit_at;
+	sim_time timeout_ends_at; /* of the last claim or renewal, or 0 if that was submitted after the healing */
 	int64_t clock_offsets_ms[SIM_NODES + 1]; /* at the start */
 };
 

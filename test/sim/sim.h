@@ -1235,6 +1235,7 @@ bool primary_stop_writing(struct world *w, struct node *n);
 /* oracle_primary.c */
 void oracle_primary_folded(struct world *w, const struct request *request);
 void oracle_primary_table(struct world *w, const struct node *n, const struct table *table);
+sim_time oracle_primary_timeout_end(const struct world *w);
 void oracle_primary_steady(struct world *w);
 void oracle_primary_converged(struct world *w, const struct node *n);
 

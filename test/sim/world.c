@@ -248,12 +248,17 @@ void world_enter_phase(struct world *w, enum phase phase)
 		world_schedule(w, phase_length(w), (struct event){.kind = EVENT_PHASE});
 }
 
-/* Leaders work towards what is declared when all is healed, too: that phase is counted from their last step. */
+/*
+ * Leaders work towards what is declared when all is healed, too: that phase is counted from their last step.  It also outlasts the
+ * timeout of a lost primary, which a slow log may have raised tenfold (M2).
+ */
 static void end_phase(struct world *w)
 {
-	sim_time end = w->declarations.moved_at + phase_length(w);
+	sim_time end = w->declarations.moved_at > w->phase_began ? w->declarations.moved_at + phase_length(w) : 0;
 
-	if (w->phase == PHASE_HEALED && w->declarations.moved_at > w->phase_began && end > w->now)
+	if (end <= w->now)
+		end = oracle_primary_timeout_end(w);
+	if (w->phase == PHASE_HEALED && end > w->now)
 	{
 		world_schedule(w, end - w->now, (struct event){.kind = EVENT_PHASE});
 		return;
