@@ -122,6 +122,24 @@ static bool quorum_connected(const struct world *w, bool at_once)
 	return false;
 }
 
+/* E9: a follower that tolerates slow disks waits 4F for a silent leader, because it cannot tell a cut link from a flush. */
+static bool may_await_silent_leader(const struct world *w)
+{
+	for (uint32_t i = 1; i <= w->config.n_nodes && w->phase == PHASE_PARTIAL; i++)
+	{
+		const struct node *n = &w->nodes[i];
+		sim_time flush_ms;
+
+		if (n->state != NODE_RUNNING || status_of(n).role != PAXOS_FOLLOWER)
+			continue;
+		/* The core reveals F only through this limit, which is half an election timeout plus 2F. */
+		flush_ms = (paxos_overdue_ms(n->core) - w->config.election_timeout_ms / 2) / 2;
+		if (flush_ms > 0 && w->now < w->disturbed_at + 4 * flush_ms * SIM_MS)
+			return true;
+	}
+	return false;
+}
+
 /*
  * L3: within four election timeouts there is a leader, and something of it chosen; counted from the last thing
  * that changed who hears whom; a frozen process begins when it wakes.
@@ -145,7 +163,7 @@ void liveness_watch(struct world *w)
 	/* nor before there is such a node: a log may be put back, or begin behind what it lost, late */
 	if (!quorum_connected(w, true))
 		w->fit_since = 0;
-	else if (w->fit_since == 0)
+	else if (w->fit_since == 0 || may_await_silent_leader(w))
 		w->fit_since = w->now;
 	if (w->fit_since > from)
 		from = w->fit_since;
