@@ -83,8 +83,6 @@ static void watch_cancel_requests(struct sigaction *previous)
 	has_cancel_request = false;
 	sigemptyset(&action.sa_mask);
 	sigaction(SIGINT, &action, previous);
-	if (QueryCancelPending && !get_timeout_indicator(STATEMENT_TIMEOUT, false))
-		has_cancel_request = true;
 }
 
 /* PostgreSQL reports only the lock timeout if a cancel request or a later statement timeout is pending at the same time. */
@@ -94,6 +92,34 @@ static void repeat_masked_interrupt(bool had_statement_timeout)
 		StatementCancelHandler(SIGINT);
 	else if (had_statement_timeout && !get_timeout_active(STATEMENT_TIMEOUT) && !QueryCancelPending)
 		enable_timeout_after(STATEMENT_TIMEOUT, 1);
+}
+
+ErrorData *locks_catch_error(void (*wait)(void *argument), void *argument)
+{
+	MemoryContext context = CurrentMemoryContext;
+	bool had_statement_timeout = get_timeout_active(STATEMENT_TIMEOUT);
+	ErrorData *volatile error = NULL;
+	struct sigaction usual_handler;
+
+	watch_cancel_requests(&usual_handler);
+	PG_TRY();
+	{
+		/* An interrupt that is already pending must not be mistaken for the lock timeout later. */
+		CHECK_FOR_INTERRUPTS();
+		wait(argument);
+		CHECK_FOR_INTERRUPTS(); /* the timeout may have expired just as the lock was granted */
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData();
+		FlushErrorState();
+	}
+	PG_END_TRY();
+	sigaction(SIGINT, &usual_handler, NULL);
+	if (error != NULL && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
+		repeat_masked_interrupt(had_statement_timeout);
+	return error;
 }
 
 /*
@@ -106,33 +132,17 @@ ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int 
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
 	int users_timeout = LockTimeout;
-	bool had_statement_timeout = get_timeout_active(STATEMENT_TIMEOUT);
-	ErrorData *volatile error = NULL;
-	struct sigaction usual_handler;
+	ErrorData *error;
 
 	BeginInternalSubTransaction(NULL);
-	watch_cancel_requests(&usual_handler);
+	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	LockTimeout = timeout_ms;
-	PG_TRY();
-	{
-		wait(argument);
-		CHECK_FOR_INTERRUPTS(); /* the timeout may have expired just as the lock was granted */
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-	}
-	PG_END_TRY();
-	sigaction(SIGINT, &usual_handler, NULL);
+	error = locks_catch_error(wait, argument);
 	LockTimeout = users_timeout;
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	if (error != NULL && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
-		repeat_masked_interrupt(had_statement_timeout);
 	return error;
 }
 

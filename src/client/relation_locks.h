@@ -36,6 +36,12 @@ extern void locks_release(const List *relations, LOCKMODE mode);
 /* Whether this transaction has locked it in that mode or a stronger one. */
 extern bool locks_held(Oid relation, LOCKMODE weakest);
 
+/*
+ * Calls wait(argument), which waits for locks, and returns its error or NULL.  After an error, the caller must roll back its subtransaction.
+ * Unlike a plain PG_CATCH(), this keeps a cancel request or statement timeout that coincides with the lock timeout.
+ */
+extern ErrorData *locks_catch_error(void (*wait)(void *argument), void *argument);
+
 /* Calls wait(argument), which waits for a lock, with that lock_timeout.  Returns its error, or NULL; the transaction goes on. */
 extern ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int timeout_ms);
 

@@ -27,6 +27,7 @@
 
 #include "catalog/store_tables.h"
 #include "client/members.h"
+#include "client/relation_locks.h"
 #include "client/request.h"
 #include "multiwriter/format_support.h"
 #include "primary/capture/commit.h"
@@ -200,54 +201,55 @@ static void set_timeout(const char *name, int64 ms)
 							 GUC_ACTION_SAVE, true, 0, false);
 }
 
-/*
- * Locks all relations within the time given, or none.  Returns the one that was not available, or InvalidOid.  Our deadlock
- * check runs early, because it is also what cancels autovacuum.
- */
+typedef struct LockAttempt
+{
+	const List *relations;
+	LOCKMODE mode;
+	int64 time_ms;
+	Oid last_requested;
+} LockAttempt;
+
+/* Our deadlock check runs early, because it is also what cancels autovacuum. */
+static void lock_each(void *argument)
+{
+	LockAttempt *attempt = argument;
+	int64 deadline = (int64) clock_ms() + attempt->time_ms;
+	int settings = NewGUCNestLevel();
+	ListCell *cell;
+
+	set_timeout("deadlock_timeout", attempt->time_ms / 10);
+	foreach (cell, attempt->relations)
+	{
+		attempt->last_requested = lfirst_oid(cell);
+		set_timeout("lock_timeout", deadline - (int64) clock_ms());
+		LockRelationOid(attempt->last_requested, attempt->mode);
+	}
+	AtEOXact_GUC(true, settings);
+}
+
+/* Locks all relations within the time given, or none.  Returns the one that was not available, or InvalidOid. */
 static Oid try_lock_all(const List *relations, LOCKMODE mode, int64 time_ms)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
-	int64 deadline = (int64) clock_ms() + time_ms;
-	volatile Oid busy = InvalidOid;
+	LockAttempt attempt = {relations, mode, time_ms, InvalidOid};
+	ErrorData *error;
 
 	BeginInternalSubTransaction(NULL);
-	PG_TRY();
-	{
-		int settings = NewGUCNestLevel();
-		ListCell *cell;
-
-		set_timeout("deadlock_timeout", time_ms / 10);
-		foreach (cell, relations)
-		{
-			busy = lfirst_oid(cell);
-			set_timeout("lock_timeout", deadline - (int64) clock_ms());
-			LockRelationOid(busy, mode);
-		}
-		/* The timeout may have fired just as the last lock was granted. */
-		CHECK_FOR_INTERRUPTS();
-		busy = InvalidOid;
-		AtEOXact_GUC(true, settings);
+	MemoryContextSwitchTo(context);
+	error = locks_catch_error(lock_each, &attempt);
+	if (error == NULL)
 		ReleaseCurrentSubTransaction();
-	}
-	PG_CATCH();
-	{
-		ErrorData *error;
-
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
+	else
 		RollbackAndReleaseCurrentSubTransaction();
-		MemoryContextSwitchTo(context);
-		CurrentResourceOwner = owner;
-		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
-			error->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED)
-			ReThrowError(error);
-	}
-	PG_END_TRY();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
-	return busy;
+	if (error == NULL)
+		return InvalidOid;
+	if (!OidIsValid(attempt.last_requested) || (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE &&
+												error->sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED))
+		ReThrowError(error);
+	return attempt.last_requested;
 }
 
 /*
@@ -265,6 +267,7 @@ static void lock_all(List *relations, LOCKMODE mode)
 	{
 		uint64 now = clock_ms();
 
+		CHECK_FOR_INTERRUPTS();
 		if (LockTimeout > 0 && now - start >= (uint64) LockTimeout)
 			ereport(
 				ERROR,

@@ -192,9 +192,19 @@ $long->ask($_) for 'BEGIN', 'INSERT INTO archive.parcels DEFAULT VALUES';
 like(join(' ', $ctl->run('replicate', '--timeout', 2, 'archive')), qr/^2 .*could not lock relation "parcels"/s,
 	'paxosctl gives up on a long transaction');
 is($cluster->query($primary, 'SELECT count(*) FROM paxoskv.schemas'), 2, '... and has changed nothing');
-my $run = $ctl->start('replicate', '--timeout', 120, 'archive');
-$cluster->wait_for('paxosctl to wait for the table',
-	sub { $cluster->query($primary, "SELECT count(*) FROM pg_locks WHERE relation = 'archive.parcels'::regclass AND NOT granted") });
+
+# The session is frozen until its attempt has timed out, so that it finds both interrupts at once.
+my $find_waiter = sub { $cluster->query($primary, "SELECT pid FROM pg_locks WHERE relation = 'archive.parcels'::regclass AND NOT granted") };
+my $run = $ctl->start('replicate', '--timeout', 20, 'archive');
+my $waiter;
+$cluster->wait_for('paxosctl to wait for the table', sub { $waiter = $find_waiter->() });
+kill STOP => $waiter;
+sleep 1;
+kill $_ => $waiter for qw(INT CONT);
+like(join(' ', PaxosKV::Ctl::finish($run)), qr/due to user request/, 'a cancel request that coincides with the timeout of an attempt is not lost');
+
+$run = $ctl->start('replicate', '--timeout', 120, 'archive');
+$cluster->wait_for('paxosctl to wait again', $find_waiter);
 is($writer->ask('INSERT INTO archive.parcels DEFAULT VALUES')->{state}, '00000', 'while it waits, others can write');
 is($long->ask($_)->{state}, '00000', "... and the long transaction can $_") for 'DELETE FROM archive.letters WHERE id = 1', 'COMMIT';
 like(join(' ', PaxosKV::Ctl::finish($run)), qr/^0 \d+\n $/, 'then the schema is replicated, without a warning');
