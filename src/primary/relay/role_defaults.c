@@ -21,6 +21,7 @@
 
 #include "pg_compat.h"
 #include "primary/relay/role_defaults.h"
+#include "primary/session/records.h"
 
 /* The value of a setting for a role without defaults.  PostgreSQL forgets it when it applies a default. */
 typedef struct ServerValue
@@ -55,7 +56,7 @@ void role_defaults_begin_login(void)
 
 	for (int i = 0; i < n; i++)
 		if (all[i]->source != PGC_S_DEFAULT && all[i]->context >= PGC_SUSET)
-			add_server_value(all[i]->name, GetConfigOption(all[i]->name, false, false), all[i]->source);
+			add_server_value(all[i]->name, variables_exact_value(all[i], NULL), all[i]->source);
 	server_values_time = PgReloadTime;
 }
 
@@ -156,6 +157,7 @@ static bool undo_default(struct config_generic *setting)
 	ServerValue server = find_server_value(setting->name);
 	bool is_in_effect = setting->source == setting->reset_source;
 
+	/* This source ranks just below all defaults, so a new default can still take effect if a step below fails. */
 	if (is_in_effect)
 		setting->source = PGC_S_ARGV;
 	setting->reset_source = PGC_S_DEFAULT;

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "utils/guc_tables.h"
 
 /* The keys of records.  Each named statement has its own, from RECORD_FIRST_STATEMENT on. */
 #define RECORD_SETTINGS 1
@@ -32,6 +33,8 @@ static inline void record_add_text(StringInfo record, const char *text)
 
 /* ---- variables.c */
 
+/* SHOW would round numbers, and check privileges.  "saved" is NULL for the current value. */
+extern const char *variables_exact_value(struct config_generic *setting, const union config_var_val *saved);
 /* Returns the session's settings as they will be once its transaction has committed.  Reads no catalogs. */
 extern StringInfo variables_save(void);
 extern void variables_restore(StringInfo record);

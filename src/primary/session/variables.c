@@ -29,8 +29,7 @@ static int rank_of(const char *name)
 
 /* ---------------------------------------------------------------- saving */
 
-/* SHOW would round numbers, and check privileges.  "saved" is NULL for the current value. */
-static const char *value_of(struct config_generic *setting, const union config_var_val *saved)
+const char *variables_exact_value(struct config_generic *setting, const union config_var_val *saved)
 {
 	switch (setting->vartype)
 	{
@@ -62,7 +61,9 @@ static void save(struct config_generic *setting, StringInfo record)
 		setting->context < PGC_SUSET ||
 		((setting->flags & GUC_NO_RESET_ALL) != 0 && rank_of(setting->name) == 0))
 		return;
-	value = value_of(setting, is_local ? &stack->prior.val : is_masked ? &stack->masked.val : NULL);
+	value = variables_exact_value(setting, is_local    ? &stack->prior.val
+										   : is_masked ? &stack->masked.val
+													   : NULL);
 	/* Older minor releases leave the variable unchanged when SET SESSION AUTHORIZATION resets the role. */
 	if (strcmp(setting->name, "role") == 0 && !is_local && !is_masked && !OidIsValid(GetCurrentRoleId()))
 		value = "none";

@@ -8,7 +8,7 @@ use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\n");
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\ncpu_tuple_cost = 1.0000004\n");
 my $all = [ 1, 2, 3 ];
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
@@ -159,13 +159,16 @@ my @reported = (
 
 # ---------------------------------------------------------------- defaults that change while a session is away from its node
 
+# Only the plan shows all digits of cpu_tuple_cost.
 my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, source), ';'))
-	FROM pg_settings WHERE name !~ '^(application_name|tcp_)'};
+	FROM pg_settings WHERE name !~ '^(application_name|tcp_)';
+	EXPLAIN SELECT FROM generate_series(1, 1000000) LIMIT 1};
 
 # The server's values of the first settings are built in, come from its configuration file, or are set during the login.
 $cluster->transfer(1);
 for my $case (
 	{ name => 'removed defaults', defaults => [ "work_mem = '9MB'", 'role = apps', "paxoskv.commit_timeout = '30s'", 'client_encoding = LATIN1' ] },
+	{ name => 'a real number', defaults => ['cpu_tuple_cost = 2'] },
 	{ name => 'a partial value', defaults => ['DateStyle = SQL, DMY'], change => 'ALTER ROLE tenant SET DateStyle = ISO' },
 	{ name => 'a revoked default role', defaults => ['role = reader'], change => 'REVOKE reader FROM tenant' },
 	{ name => 'a removed custom setting', defaults => ['app.tenant = 1'], slots => 2 },
