@@ -19,7 +19,9 @@ CREATE TABLE orders_1 PARTITION OF orders DEFAULT;
 ALTER TABLE orders ADD FOREIGN KEY (customer) REFERENCES customers_1;
 $reattach
 SQL
-plan skip_all => 'this PostgreSQL keeps the foreign key intact' if !$cluster->try_as_app('INSERT INTO orders VALUES (1, 404)')->{ok};
+my $insert = $cluster->try_as_app('INSERT INTO orders VALUES (1, 404)');
+plan skip_all => 'this PostgreSQL keeps the foreign key intact' if $insert->{state} eq '23503';
+ok($insert->{ok}, 'the damaged key accepts any row');
 
 $cluster->resync(2, 'orders');
 $cluster->is_same_everywhere('after a snapshot with a row that violates the key');
