@@ -65,7 +65,10 @@ List *locks_relations(void)
 
 static volatile sig_atomic_t has_cancel_request = false;
 
-/* A timeout raises the same signal as a cancel request, so only the sender tells them apart. */
+/*
+ * A timeout raises the same signal as a cancel request, so only the sender tells them apart.  A request is still lost if it arrives in the
+ * microseconds while the timeout's signal is pending, because the kernel merges the two.
+ */
 static void note_cancel_request(int signal_number, siginfo_t *info, void *context)
 {
 	int saved_errno = errno;
