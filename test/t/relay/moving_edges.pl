@@ -163,6 +163,7 @@ my @reported = (
 my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, source), ';'))
 	FROM pg_settings WHERE name !~ '^(application_name|tcp_)';
 	EXPLAIN SELECT FROM generate_series(1, 1000000) LIMIT 1};
+my $replace_reader = 'DROP ROLE IF EXISTS former_reader; REVOKE reader FROM tenant; ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
 
 # The server's values of the first settings are built in, come from its configuration file, or are set during the login.
 $cluster->transfer(1);
@@ -171,19 +172,26 @@ for my $case (
 	{ name => 'a real number', defaults => ['cpu_tuple_cost = 2'] },
 	{ name => 'a partial value', defaults => ['DateStyle = SQL, DMY'], change => 'ALTER ROLE tenant SET DateStyle = ISO' },
 	{ name => 'a revoked default role', defaults => ['role = reader'], change => 'REVOKE reader FROM tenant' },
+	{ name => 'a replaced default role', defaults => ['role = reader'], change => $replace_reader },
+	{ name => 'a replaced role among the options', options => '-c role=reader', change => $replace_reader },
+	{ name => 'a default role that is granted later', defaults => ['role = former_reader'], change => 'GRANT former_reader TO tenant' },
+	{ name => 'a default that becomes valid', defaults => ["default_text_search_config = 'public.late'"],
+		change => 'CREATE TEXT SEARCH CONFIGURATION public.late (COPY = simple)' },
+	{ name => 'an invalid default', defaults => ['default_tablespace = missing'], change => "ALTER ROLE tenant SET lock_timeout = '9min'" },
 	{ name => 'a removed custom setting', defaults => ['app.tenant = 1'], slots => 2 },
 	{ name => 'a reload', defaults => ["lock_timeout = '9min'"], conf => "lock_timeout = '5min'", slots => 2 })
 {
 	my $name = $case->{name};
-	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} });
-	my ($pooled, $customized) = map { $cluster->wire(1, user => 'tenant', application_name => $_) } $name, 'customized';
+	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} // [] });
+	my @login = (1, user => 'tenant', options => $case->{options} // '');
+	my ($pooled, $customized) = map { $cluster->wire(@login, application_name => $_) } $name, 'customized';
 	ask($customized, "SET work_mem = '7MB'");
 	$cluster->transfer(2);
 	$cluster->configure(1, $case->{conf}) if $case->{conf};
 	$cluster->query(2, $case->{change} // 'ALTER ROLE tenant RESET ALL');
 	$cluster->transfer(1);
-	is(ask($pooled, $show), ask($cluster->wire(1, user => 'tenant'), $show),
-		"$name: the session has the settings of a new login");
+	ok(!$pooled->ask(query('SELECT 1'))->{notices}, "$name: the move causes no warning");
+	is(ask($pooled, $show), ask($cluster->wire(@login), $show), '... and the session has the settings of a new login');
 	is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), '7MB, 4MB', '... unless it has set its own');
 	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), $case->{slots} // 1,
 		'... and takes a second connection slot only if it must');
