@@ -16,17 +16,6 @@
 #include "client/replies.h"
 #include "primary/session/records.h"
 
-/* SET SESSION AUTHORIZATION resets the role, and both may give up the privileges for other settings. */
-static const char *const identities[] = {"session_authorization", "role"};
-
-static int rank_of(const char *name)
-{
-	for (int i = 0; i < (int) lengthof(identities); i++)
-		if (strcmp(name, identities[i]) == 0)
-			return i + 1;
-	return 0;
-}
-
 /* ---------------------------------------------------------------- saving */
 
 const char *variables_exact_value(struct config_generic *setting, const union config_var_val *saved)
@@ -55,17 +44,19 @@ static void save(struct config_generic *setting, StringInfo record)
 	const GucStack *stack = setting->stack;
 	bool is_local = stack != NULL && (stack->state == GUC_LOCAL || stack->state == GUC_SAVE);
 	bool is_masked = stack != NULL && stack->state == GUC_SET_LOCAL;
-	const char *value;
+	bool is_role = strcmp(setting->name, "role") == 0;
+	bool is_identity = is_role || strcmp(setting->name, "session_authorization") == 0;
+	const char *value = NULL;
 
-	if ((!is_masked && (is_local ? stack->source : setting->source) != PGC_S_SESSION) ||
-		setting->context < PGC_SUSET ||
-		((setting->flags & GUC_NO_RESET_ALL) != 0 && rank_of(setting->name) == 0))
+	if (setting->context < PGC_SUSET || ((setting->flags & GUC_NO_RESET_ALL) != 0 && !is_identity))
 		return;
-	value = variables_exact_value(setting, is_local    ? &stack->prior.val
-										   : is_masked ? &stack->masked.val
-													   : NULL);
+	if (is_masked || (is_local ? stack->source : setting->source) == PGC_S_SESSION)
+		value = variables_exact_value(setting, is_local    ? &stack->prior.val
+											   : is_masked ? &stack->masked.val
+														   : NULL);
 	/* Older minor releases leave the variable unchanged when SET SESSION AUTHORIZATION resets the role. */
-	if (strcmp(setting->name, "role") == 0 && !is_local && !is_masked && !OidIsValid(GetCurrentRoleId()))
+	if (is_role && !is_local && !is_masked && !OidIsValid(GetCurrentRoleId()) &&
+		strcmp(variables_exact_value(setting, NULL), "none") != 0)
 		value = "none";
 	if (value == NULL)
 		return;
@@ -122,18 +113,47 @@ StringInfo variables_save(void)
 
 /* ---------------------------------------------------------------- restoring */
 
+static bool restore(const char *name, const char *value, int error_level)
+{
+	GucContext context = superuser() || superuser_arg(GetAuthenticatedUserId()) ? PGC_SUSET : PGC_USERSET;
+
+	return set_config_option(name, value, context, PGC_S_SESSION, GUC_ACTION_SET, true, error_level, false) !=
+		   0;
+}
+
+/* The identities come last, because they may give up privileges.  They may also add some, so refused settings are tried again after them. */
 void variables_restore(StringInfo record)
 {
-	for (int rank = 0; rank <= (int) lengthof(identities); rank++)
-		for (record->cursor = 0; record->cursor < record->len;)
-		{
-			const char *name = pq_getmsgrawstring(record);
-			const char *value = pq_getmsgrawstring(record);
+	const char *authorization = NULL;
+	const char *role = NULL;
+	StringInfo refused = makeStringInfo();
 
-			if (rank_of(name) == rank)
-				(void) set_config_option(name, value, superuser() ? PGC_SUSET : PGC_USERSET, PGC_S_SESSION,
-										 GUC_ACTION_SET, true, ERROR, false);
+	for (record->cursor = 0; record->cursor < record->len;)
+	{
+		const char *name = pq_getmsgrawstring(record);
+		const char *value = pq_getmsgrawstring(record);
+
+		if (strcmp(name, "session_authorization") == 0)
+			authorization = value;
+		else if (strcmp(name, "role") == 0)
+			role = value;
+		else if (!restore(name, value, DEBUG1))
+		{
+			record_add_text(refused, name);
+			record_add_text(refused, value);
 		}
+	}
+	if (authorization != NULL)
+		(void) restore("session_authorization", authorization, ERROR);
+	/* That has set the role to NONE.  If the record has no role, the session has run RESET ROLE since, which NULL repeats. */
+	if (authorization != NULL || role != NULL)
+		(void) restore("role", role, ERROR);
+	while (refused->cursor < refused->len)
+	{
+		const char *name = pq_getmsgrawstring(refused);
+
+		(void) restore(name, pq_getmsgrawstring(refused), ERROR);
+	}
 }
 
 void variables_announce(void)

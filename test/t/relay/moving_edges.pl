@@ -196,7 +196,29 @@ for my $case (
 	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), $case->{slots} // 1,
 		'... and takes a second connection slot only if it must');
 }
-$cluster->transfer(2);
+
+# ---------------------------------------------------------------- sessions that have changed their identity
+
+{
+	$cluster->change('CREATE ROLE boss SUPERUSER LOGIN IN ROLE apps; ALTER ROLE boss SET role = reader; CREATE ROLE deputy LOGIN IN ROLE boss');
+	my $identity = "SELECT (session_user, current_user, current_setting('temp_file_limit'))";
+	my @sessions;
+	for my $case (
+		[ boss => 'SET SESSION AUTHORIZATION tenant' ],
+		[ boss => 'SET SESSION AUTHORIZATION tenant; RESET ROLE' ],
+		[ boss => 'SET ROLE NONE; SET temp_file_limit = 999; RESET ROLE' ],
+		[ deputy => 'SET ROLE boss; SET temp_file_limit = 999' ])
+	{
+		my ($user, $sql) = @$case;
+		for my $id (@$all)
+		{
+			my $wire = $cluster->wire($id, user => $user);
+			push @sessions, { wire => $wire, before => ask($wire, "$sql; $identity"), name => "$user via node $id: $sql" };
+		}
+	}
+	$cluster->transfer(2);
+	is(ask($_->{wire}, $identity), $_->{before}, $_->{name}) for @sessions;
+}
 
 # ---------------------------------------------------------------- switchovers
 
