@@ -108,6 +108,14 @@ static List *wanted_for(Oid type, const List *wanted)
 	return oids;
 }
 
+static bool is_wanted(Oid type, const List *wanted)
+{
+	for (int i = 1; i < list_length(wanted); i += 2)
+		if (atooid(list_nth(wanted, i)) == type)
+			return true;
+	return false;
+}
+
 static void warn_of_other_oids(Oid type)
 {
 	ereport(WARNING, (errmsg("paxoskv could not give type %s the same OIDs as on the primary",
@@ -224,19 +232,19 @@ static Oid renumber(Oid from, Oid to)
 }
 
 /* The counter keeps a dropped type's OID from being used again soon, and each node has a range so that a failover does not either. */
-static Oid unused_oid(void)
+static Oid unused_oid(const List *wanted)
 {
 	Oid first = FIRST_CHOSEN_OID + ((Oid) paxoskv_node_id % NODE_RANGES << COUNTER_BITS);
 	Oid oid;
 
 	do
 		oid = first + GetNewObjectId() % (1u << COUNTER_BITS);
-	while (is_taken(oid));
+	while (is_taken(oid) || is_wanted(oid, wanted));
 	return oid;
 }
 
 /* A shell type has got its OID before the statement that completes it. */
-List *type_oids_choose(const List *types)
+static List *move_to_own_range(const List *types, const List *wanted)
 {
 	List *oids = list_copy(types);
 	ListCell *cell;
@@ -244,14 +252,22 @@ List *type_oids_choose(const List *types)
 	foreach (cell, oids)
 		if (has_common_oid(lfirst_oid(cell)) &&
 			(lfirst_oid(cell) - FIRST_CHOSEN_OID) >> COUNTER_BITS >= NODE_RANGES)
-			lfirst_oid(cell) = renumber(lfirst_oid(cell), unused_oid());
+			lfirst_oid(cell) = renumber(lfirst_oid(cell), unused_oid(wanted));
 	return oids;
 }
 
-/* The types of an adopted database have ordinary OIDs, so the new ones are first moved out of each other's way. */
+List *type_oids_choose(const List *types)
+{
+	return move_to_own_range(types, NIL);
+}
+
+/*
+ * The types of an adopted database have ordinary OIDs, so the new ones are first moved out of each other's way.  The wanted OIDs can also
+ * be in this node's own range, as when it restores a backup that another server with its node ID has made.
+ */
 List *type_oids_adopt(const List *types, const List *wanted)
 {
-	List *oids = type_oids_choose(types);
+	List *oids = move_to_own_range(types, wanted);
 	ListCell *cell;
 
 	foreach (cell, oids)
