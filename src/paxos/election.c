@@ -98,8 +98,10 @@ uint64_t paxos_overdue_ms(const struct paxos *p)
 /* E6, E7, E9: how long a proposer waits for the others, whose disks may be as slow as its own. */
 static uint64_t patience_ms(const struct paxos *p)
 {
-	/* A slow disk does not close a connection, so the source of the log that is being adopted has probably died. */
-	if (p->role == PAXOS_CANDIDATE && p->adoption.active && !p->peers[p->adoption.source].connected)
+	const struct adoption *a = &p->adoption;
+
+	/* A slow disk rarely costs a connection, so the source that still owes us entries has probably died. */
+	if (a->active && a->through < a->end && !p->peers[a->source].connected)
 		return p->options.election_timeout_ms;
 	return p->options.election_timeout_ms + FLUSHES_PER_PROMISE * p->slow_flush_ms;
 }
