@@ -100,7 +100,7 @@ static uint64_t patience_ms(const struct paxos *p)
 {
 	const struct adoption *a = &p->adoption;
 
-	/* A slow disk rarely costs a connection, so the source that still owes us entries has probably died. */
+	/* A slow flush rarely breaks a connection, so a source that disconnects before sending its whole log has probably died. */
 	if (a->active && a->through < a->end && !p->peers[a->source].connected)
 		return p->options.election_timeout_ms;
 	return p->options.election_timeout_ms + FLUSHES_PER_PROMISE * p->slow_flush_ms;

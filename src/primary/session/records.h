@@ -33,7 +33,7 @@ static inline void record_add_text(StringInfo record, const char *text)
 
 /* ---- variables.c */
 
-/* SHOW would round numbers, and check privileges.  "saved" is NULL for the current value. */
+/* Returns "saved" as text, or the current value if that is NULL.  Unlike SHOW, this neither rounds numbers nor checks privileges. */
 extern const char *variables_exact_value(struct config_generic *setting, const union config_var_val *saved);
 /* Returns the session's settings as they will be once its transaction has committed.  Reads no catalogs. */
 extern StringInfo variables_save(void);

@@ -38,7 +38,7 @@ const char *variables_exact_value(struct config_generic *setting, const union co
 	return NULL;
 }
 
-/* Apart from the identities, the settings that RESET ALL skips are the random seed and those of the current transaction. */
+/* Apart from the session authorization and the role, RESET ALL skips only the random seed and the settings of the current transaction. */
 static void save(struct config_generic *setting, StringInfo record)
 {
 	const GucStack *stack = setting->stack;
@@ -121,7 +121,10 @@ static bool restore(const char *name, const char *value, int error_level)
 		   0;
 }
 
-/* The identities come last, because they may give up privileges.  They may also add some, so refused settings are tried again after them. */
+/*
+ * The session authorization and the role come last, because they may give up privileges.  They may also add some, so refused settings are
+ * tried again after them.
+ */
 void variables_restore(StringInfo record)
 {
 	const char *authorization = NULL;
