@@ -98,10 +98,8 @@ uint64_t paxos_overdue_ms(const struct paxos *p)
 /* E6, E7, E9: how long a proposer waits for the others, whose disks may be as slow as its own. */
 static uint64_t patience_ms(const struct paxos *p)
 {
-	const struct adoption *a = &p->adoption;
-
 	/* A slow flush rarely breaks a connection, so a source that disconnects before sending its whole log has probably died. */
-	if (a->active && a->through < a->end && !p->peers[a->source].connected)
+	if (phase1_is_pulling(p) && !p->peers[p->adoption.source].connected)
 		return p->options.election_timeout_ms;
 	return p->options.election_timeout_ms + FLUSHES_PER_PROMISE * p->slow_flush_ms;
 }

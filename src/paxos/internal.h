@@ -715,6 +715,7 @@ bool recv_refuse(struct paxos *p, struct peer *peer, const struct paxos_message 
 bool recv_pull(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 bool recv_chunk(struct paxos *p, struct peer *peer, const struct paxos_message *m);
 void phase1_durable(struct paxos *p);
+bool phase1_is_pulling(const struct paxos *p);
 void phase1_tick(struct paxos *p);
 void phase1_repaired(struct paxos *p);
 void owe_promise(struct paxos *p, struct peer *peer, struct paxos_ballot ballot);

@@ -235,12 +235,18 @@ void phase1_repaired(struct paxos *p)
 	phase1_durable(p);
 }
 
+/* P1: whether this candidate still needs entries from the source of the log that it adopts. */
+bool phase1_is_pulling(const struct paxos *p)
+{
+	return p->adoption.active && p->adoption.through < p->adoption.end;
+}
+
 /* Asks again for a chunk that did not come. */
 void phase1_tick(struct paxos *p)
 {
 	struct adoption *a = &p->adoption;
 
-	if (a->active && a->through < a->end && backoff_expired(p, &a->backoff))
+	if (phase1_is_pulling(p) && backoff_expired(p, &a->backoff))
 		a->owe_pull = true;
 	phase1_durable(p);
 }
@@ -256,7 +262,7 @@ static bool source_has_trimmed(const struct paxos *p, const struct peer *peer)
 {
 	const struct adoption *a = &p->adoption;
 
-	return a->active && peer == &p->peers[a->source] && a->through < a->end &&
+	return phase1_is_pulling(p) && peer == &p->peers[a->source] &&
 		   a->through + 1 < peer->follower.promise.first_slot;
 }
 
