@@ -223,7 +223,11 @@ static TermView read_view(void)
 		view.is_starting = view.primary_id != 0 && strcmp(value, TERM_STARTING) == 0;
 	}
 	if ((value = read_key(PRIMARY_KEY_SUCCESSOR, &revision)) != NULL && revision > view.term)
-		view.successor = (uint32) strtoul(value, NULL, 10);
+	{
+		view.request = revision;
+		if (strcmp(value, TRANSFER_WITHDRAWN) != 0)
+			view.successor = (uint32) strtoul(value, NULL, 10);
+	}
 	read_address(view.primary_id, view.address);
 	read_address(view.successor, view.successor_address);
 	return view;

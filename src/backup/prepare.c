@@ -165,7 +165,7 @@ static void jump(uint64 revision)
 	check_clock((uint64) Max(GetCurrentTimestamp(), 0), revision);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) check_empty();
-	(void) client_transfer_leader((uint32) paxoskv_node_id, TRANSFER_FOR_RESTORE);
+	(void) client_transfer_leader((uint32) paxoskv_node_id, TRANSFER_AUTOMATIC);
 	for (deadline = request_deadline(); !is_closed(); pause_briefly())
 	{
 		if (request_time_left(deadline) <= 0)

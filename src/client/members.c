@@ -703,11 +703,30 @@ static bool leads_for_good(const MembersView *view, uint32 node_id, bool is_auto
 										   !preference_is_outranked(&view->declared, &view->config, node_id));
 }
 
+void client_mark_transfer_unknown(void *detail)
+{
+	int code = geterrcode();
+
+	if (ERRCODE_TO_CATEGORY(code) == ERRCODE_SUCCESSFUL_COMPLETION ||
+		ERRCODE_TO_CATEGORY(code) == ERRCODE_WARNING)
+		return;
+	/* Drivers recognize a terminated session by its SQLSTATE, and 55000 is documented for a transfer that times out. */
+	if (code != ERRCODE_ADMIN_SHUTDOWN && code != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+		errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
+	errdetail_internal("%s", (const char *) detail);
+	errhint("See leader_id and primary_id in paxos_status(). It is safe to repeat the call.");
+}
+
 /* Until that node leads, or another one in the next epoch; or the time has passed. */
 static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic, uint64 deadline)
 {
 	uint64 epoch = view->config.epoch;
+	ErrorContextCallback callback = {
+		error_context_stack, client_mark_transfer_unknown,
+		psprintf("The transfer was not withdrawn, so node %u may still become the leader.", node_id)};
 
+	if (!is_automatic)
+		error_context_stack = &callback;
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while (!leads_for_good(view, node_id, is_automatic) && !is_over(view, epoch) &&
 		   request_time_left(deadline) > 0)
@@ -717,6 +736,7 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
+	error_context_stack = callback.previous;
 	return present_leader() == node_id;
 }
 

@@ -57,11 +57,14 @@ extern struct paxos_id client_force_new_cluster(const char *reason);
 typedef enum TransferCause
 {
 	TRANSFER_ON_REQUEST, /* an administrator's, which overrides preferences (G9) */
-	TRANSFER_FOR_RESTORE,
+	TRANSFER_AUTOMATIC,
 	TRANSFER_FOR_PRIMARY /* is given up if the leader is where it is on purpose */
 } TransferCause;
 
 /* Returns who leads.  node_id 0: the best placed other node.  55000 if it can't. */
 extern uint32 client_transfer_leader(uint32 node_id, TransferCause cause);
+
+/* An error context callback for a transfer that may still take place after the error.  Its argument becomes the DETAIL. */
+extern void client_mark_transfer_unknown(void *detail);
 
 #endif /* PAXOSKV_CLIENT_MEMBERS_H */

@@ -48,6 +48,7 @@
 #define PRIMARY_KEY_TERM "primary/term"
 #define PRIMARY_KEY_ALIVE "primary/alive"
 #define PRIMARY_KEY_SUCCESSOR "primary/successor"
+#define TRANSFER_WITHDRAWN "0" /* that key's value until the primary confirms a withdrawal (M37) */
 #define PRIMARY_KEY_NODE "primary/node/"
 #define PRIMARY_KEY_REPORT "primary/report/"
 #define PRIMARY_KEY_RELAY "primary/relay/"
@@ -70,6 +71,7 @@ typedef struct TermView
 	uint64 term;       /* 0: primary mode is not in use, or the tables have not been read yet */
 	uint32 primary_id; /* 0: the term is vacant */
 	uint32 successor;  /* the node that is asked to take over, or 0 */
+	uint64 request;    /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
 	uint64 alive;      /* revision of the last renewal */
 	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
 	uint32 n_sessions; /* how many sessions would follow the term to its next holder */

@@ -397,7 +397,7 @@ static void drain_briefly(void)
 
 static void withdraw_transfer(uint32 successor, const char *reason)
 {
-	struct operation withdrawal = term_put(PRIMARY_KEY_SUCCESSOR, NULL);
+	struct operation withdrawal = term_put(PRIMARY_KEY_SUCCESSOR, TRANSFER_WITHDRAWN);
 	uint64 slot;
 
 	if (submit(&withdrawal, 1, (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) == FATE_APPLIED)
@@ -445,6 +445,18 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	else if (drain_until_ms != 0 || now > keeper->transfer_since_ms + view->timeout_ms)
 		withdraw_transfer(view->successor, obstacle);
 	worker_end_transaction();
+}
+
+/* M37: only this worker releases the term, so once it has seen a withdrawal, the transfer cannot take place anymore. */
+static void confirm_withdrawal(const TermView *view)
+{
+	char operand[PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, view->request, operand),
+									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
+	uint64 slot;
+
+	(void) submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 8, true},
+				  &slot);
 }
 
 static void set_claiming(bool is_claiming)
@@ -762,6 +774,8 @@ static void take_turn(void *state)
 	analyzer_tend();
 	blockers_cancel(&view, heard_ms);
 	watch_transfer(keeper, &view);
+	if (view.request != 0 && view.successor == 0 && term_is_ours())
+		confirm_withdrawal(&view);
 	keeper->report = node_report_make(&view);
 	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */
 	if (keeper->report.fitness == UNFIT_STOPPING)

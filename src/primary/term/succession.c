@@ -260,13 +260,15 @@ static void warn_of_relay(uint32 node_id)
 							  errdetail_internal("%s", problem->reason), errhint("%s", problem->hint)));
 }
 
-/* G9: otherwise a preferred leader would ask for the term back at once. */
-static void override_preferences(uint32 node_id)
+/* G9: otherwise a preferred leader would ask for the term back at once.  Returns whether that was necessary. */
+static bool override_preferences(uint32 node_id)
 {
 	const MembersView *view = members();
 
-	if (preference_is_outranked(&view->declared, &view->config, node_id))
-		(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
+	if (!preference_is_outranked(&view->declared, &view->config, node_id))
+		return false;
+	(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
+	return true;
 }
 
 /* M37: until the successor serves, it may still give the term away again (M34). */
@@ -296,23 +298,27 @@ static TermView await_transfer(uint32 node_id, uint64 deadline)
 	return view;
 }
 
-/* The primary may be releasing its term just now.  Once it has renewed it after the withdrawal, it is not. */
-static TermView withdraw(TermView view, uint64 asked)
+/*
+ * M37: withdraws the request if it still stands, and returns whether the primary has confirmed that no transfer is pending.  Until then it
+ * may still release its term, so even a canceled call waits.
+ */
+static bool withdraw(uint64 asked)
 {
 	char operand[PRECONDITION_NUMBER_BYTES];
 	const struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, asked, operand),
-										   term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
+										   term_put(PRIMARY_KEY_SUCCESSOR, TRANSFER_WITHDRAWN)};
 	uint64 deadline = request_deadline();
 	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &deadline};
+	TermView view;
 	uint64 slot;
 
-	if (command_submit_watched(operations, lengthof(operations), "", &watch, &slot) != FATE_APPLIED)
-		return view;
-	while ((view = primary_read_view()).alive < slot && request_time_left(deadline) > 0 &&
-		   !QueryCancelPending)
+	if (primary_read_view().request == asked)
+		(void) command_submit_watched(operations, lengthof(operations), "", &watch, &slot);
+	while ((view = primary_read_view()).request != 0 && view.successor == 0 &&
+		   request_time_left(deadline) > 0)
 		term_wait_for_change();
 	ConditionVariableCancelSleep();
-	return view;
+	return view.term < asked && view.request == 0;
 }
 
 pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
@@ -327,12 +333,55 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 					errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
 }
 
-/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own.  Returns the new term. */
-static uint64 await_service(uint32 node_id, uint32 timeout_ms)
+/* Until the callback is popped, every error says that the transfer may still take place. */
+static void push_unknown_outcome(ErrorContextCallback *callback, uint32 node_id)
 {
-	TermView view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) timeout_ms);
+	*callback = (ErrorContextCallback){
+		error_context_stack, client_mark_transfer_unknown,
+		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
+				 node_id)};
+	error_context_stack = callback;
+}
 
+/* Requests the transfer and waits for it.  Returns false if it was withdrawn, and leaves a cancel request pending. */
+static bool request_transfer(uint32 node_id)
+{
+	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
+	TransferCause former_cause = members()->overrides_preferences ? TRANSFER_ON_REQUEST : TRANSFER_AUTOMATIC;
+	ErrorContextCallback callback;
+	bool has_moved_leader;
+	bool is_withdrawn;
+	uint64 asked;
+	TermView view;
+
+	HOLD_CANCEL_INTERRUPTS();
+	has_moved_leader = override_preferences(node_id);
+	asked = client_submit_own(&request, 1, "", 0).revision;
+	push_unknown_outcome(&callback, node_id);
+	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
+	/* G8: the leadership goes back first, because a leader that outranks the primary would request the transfer again. */
+	if (has_moved_leader && view.term < asked && view.primary_id != 0 &&
+		(view.request == asked || view.successor == 0))
+		(void) client_transfer_leader(view.primary_id, former_cause);
+	is_withdrawn = view.term < asked && view.primary_id != node_id && withdraw(asked);
+	RESUME_CANCEL_INTERRUPTS();
+	error_context_stack = callback.previous;
+	return !is_withdrawn;
+}
+
+/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own.  Returns the new term. */
+static uint64 await_service(uint32 node_id)
+{
+	TermView view = primary_read_view();
+	ErrorContextCallback callback;
+
+	push_unknown_outcome(&callback, node_id);
+	if (is_taking_over(&view, node_id))
+		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
 	CHECK_FOR_INTERRUPTS();
+	/* The outcome is still unknown while the term is vacant, or its holder may act on a request. */
+	if (view.primary_id == node_id || (view.primary_id != 0 && view.request == 0))
+		error_context_stack = callback.previous;
 	if (view.primary_id != node_id)
 		report_failure(node_id, false);
 	if (view.is_starting)
@@ -346,30 +395,19 @@ static uint64 await_service(uint32 node_id, uint32 timeout_ms)
 
 uint64 succession_transfer(uint32 node_id)
 {
-	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
-	uint64 asked;
-	TermView view;
-
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	check_transfer(node_id);
-	override_preferences(node_id);
-	view = primary_read_view();
-	if (view.primary_id == node_id)
-		return view.is_starting ? await_service(node_id, view.timeout_ms) : view.term;
+	if (primary_read_view().primary_id == node_id)
+	{
+		(void) override_preferences(node_id);
+		return await_service(node_id);
+	}
 	warn_of_relay(node_id);
 	term_unbind_session();
 	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
 	ResetSequenceCaches();
-	asked = client_submit_own(&request, 1, "", 0).revision;
-	HOLD_CANCEL_INTERRUPTS();
-	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
-	if (view.term < asked && view.successor == node_id)
-		view = withdraw(view, asked);
-	RESUME_CANCEL_INTERRUPTS();
+	if (request_transfer(node_id))
+		return await_service(node_id);
 	CHECK_FOR_INTERRUPTS();
-	if (view.primary_id == node_id && !view.is_starting)
-		return view.term;
-	if (!is_taking_over(&view, node_id))
-		report_failure(node_id, view.term < asked && view.successor == 0);
-	return await_service(node_id, view.timeout_ms);
+	report_failure(node_id, true);
 }

@@ -57,7 +57,7 @@ subtest 'a transfer to a node that lags' => sub {
 	my ($replay) = $cluster->pause_replay($successor);
 	$session->ask('INSERT INTO t VALUES (1)');
 	like($cluster->try($primary, "SET paxoskv.commit_timeout = '1500ms'; SELECT paxos_transfer_primary($successor)")->{err},
-		qr/did not catch up in time/, 'gives up');
+		qr/did not become the primary/, 'gives up');
 	is($session->ask('INSERT INTO t VALUES (2)')->{state}, '00000', '... and has ended no session');
 	my $caller = $cluster->patient_client($primary);
 	$caller->send("SELECT paxos_transfer_primary($successor)");

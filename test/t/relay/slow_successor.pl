@@ -28,7 +28,7 @@ sub begin_slow_transfer
 begin_slow_transfer(1, 2);
 my $request = "SELECT revision FROM paxoskv.kv WHERE key = 'primary/successor'";
 my $first_request = $cluster->query(3, $request);
-is($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{state}, '57014', 'a second call waits too');
+like($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{err}, qr/statement timeout/, 'a second call waits too');
 is($cluster->query(3, $request), $first_request, '... but makes no request, which could outlive its caller');
 # This outlasts both the caller's time limit for the claim and the relay's wait for the last replies of a former primary.
 sleep 3 * $commit_timeout;
@@ -38,7 +38,7 @@ is($caller->ask(PaxosKV::Wire::query('SHOW paxoskv.node_id'))->{values}[0], 2, '
 
 begin_slow_transfer(2, 1);
 $caller->cancel;
-is($caller->await->{state}, '57014', 'the wait can be canceled');
+is($caller->await->{state}, '40003', 'the wait can be canceled, but not the transfer');
 $cluster->resume(1);
 
 # An open transaction holds up the transfer until the successor, which has reported that it is ready, can no longer claim the term.
@@ -53,6 +53,6 @@ $cluster->freeze_worker(2, 'term keeper');
 $writer->ask('ROLLBACK');
 $cluster->comes_to_show(3, $term, '0 2', 'the term is vacant');
 $caller->cancel;
-is($caller->await->{state}, '57014', 'the wait can be canceled then too');
+is($caller->await->{state}, '40003', 'the wait can be canceled then too');
 
 done_testing();

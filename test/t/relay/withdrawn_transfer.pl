@@ -1,0 +1,86 @@
+# A transfer that is canceled or times out does not take place afterwards, unless its error says that it may (M37).
+
+use strict;
+use warnings;
+
+use IO::Select;
+use PaxosKV::Moving qw(ask);
+use PaxosKV::Wire qw(query);
+use Test::More;
+
+# Neither the term nor the drain may time out while a worker is frozen.
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '60s'\n");
+my $unknown = qr/\|.*node 2 may still become the primary/;
+
+sub error_of { return join '|', @{ $_[0]->await }{qw(state detail)}; }
+sub key { return $cluster->query(3, "SELECT $_[0] FROM paxoskv.kv WHERE key = 'primary/$_[1]'"); }
+sub await_withdrawal { return $cluster->wait_for('the withdrawal', sub { !key(value => 'successor') }); }
+
+sub send_transfer
+{
+	my (%settings) = @_;
+	my $caller = PaxosKV::Wire->new($cluster->node(3), %settings);
+	$cluster->query(3, 'SELECT paxos_sync()');
+	my $earlier = key(revision => 'successor');
+	$caller->send(query('SELECT paxos_transfer_primary(2)'));
+	$cluster->wait_for('the request', sub { key(revision => 'successor') ne $earlier });
+	return $caller;
+}
+
+# Ends the transaction that holds up a transfer, and gives the primary time to act on that.
+sub primary_after
+{
+	my ($blocker) = @_;
+	ask($blocker, $_) for 'ROLLBACK', 'SELECT pg_sleep(2)';
+	return ask($blocker, 'SHOW paxoskv.node_id');
+}
+
+subtest 'a primary that is slow to apply the withdrawal' => sub {
+	my ($blocker, $former) = $cluster->begin_drain(1, 2);
+	my $later = send_transfer();
+	$cluster->freeze_worker(1, 'apply worker');
+	$later->cancel;
+	await_withdrawal();
+	ok(!IO::Select->new(map { $_->{socket} } $former, $later)->can_read(1), 'both callers wait for it');
+	$cluster->resume(1);
+	is(error_of($later), '57014|', 'then one call is canceled');
+	like(error_of($former), qr/^55000\|.*sessions are unchanged/, '... and the other fails');
+	is(primary_after($blocker), 1, '... and the primary stays');
+};
+
+subtest 'a primary that does not confirm the withdrawal' => sub {
+	$cluster->freeze_worker(1, 'term keeper');
+	like(error_of(send_transfer('paxoskv.commit_timeout' => '5s')), qr/^55000$unknown/, 'a timeout leaves the outcome unknown');
+	$cluster->resume(1);
+};
+
+subtest 'a transfer that has overridden the preferences' => sub {
+	$cluster->query(1, "SELECT paxos_alter_node($_, preference => $_)") for 3, 2;
+	$cluster->transfer($_) for 3, 1;
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	$caller->cancel;
+	is(error_of($caller), '57014|', 'is canceled');
+	is(primary_after($blocker), 1, '... and the primary stays');
+	is($cluster->wait_for_leader, 1, '... and leads again');
+};
+
+subtest 'a caller that is terminated' => sub {
+	$cluster->transfer(1);
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	$cluster->query(2, 'SELECT pg_terminate_backend(' . $caller->pid . ')');
+	like(error_of($caller), qr/^57P01$unknown/, 'learns that the transfer continues');
+	ask($blocker, 'ROLLBACK');
+	$cluster->transfer(2);
+};
+
+subtest 'a transfer of the leadership' => sub {
+	my $caller = PaxosKV::Wire->new($cluster->node(3));
+	$cluster->freeze_worker(2, 'apply worker');
+	$caller->send(query('SELECT paxos_transfer_leader(3)'));
+	$cluster->wait_for('the request', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ 'leader\$' AND revision > " . key(revision => 'term')) });
+	$caller->cancel;
+	like(error_of($caller), qr/^40003\|/, 'has an unknown outcome after a cancel');
+	$cluster->resume(2);
+};
+
+done_testing();
