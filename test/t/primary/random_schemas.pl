@@ -11,7 +11,7 @@ use strict;
 use warnings;
 
 use File::Basename;
-use List::Util qw(any min);
+use List::Util qw(min);
 use PaxosKV::Dump;
 use PaxosKV::Grammar;
 use PaxosKV::Primary;
@@ -35,9 +35,6 @@ my @setup = (
 	  . q{WHERE relkind = 'p' AND relhassubclass AND oid NOT IN (SELECT inhparent FROM pg_inherits)$$},
 	'CREATE FUNCTION write_audit() RETURNS trigger LANGUAGE plpgsql AS '
 	  . q{'BEGIN INSERT INTO public.audit VALUES (TG_TABLE_NAME || TG_OP, NEW.id); RETURN NULL; END'});
-
-# What only the primary may refuse; see the limits in docs/using/applications.md.
-my @refusals = (qr/54000: row would be too large .* on the other nodes/);
 
 # This checks heaps and B-trees, and that each row is in the right partition, which a dump does not show for hashed enums.
 my $check_storage = <<'SQL';
@@ -86,6 +83,15 @@ sub connect_to
 # Which of several bad rows or violated constraints is reported depends on the order of rows and OIDs.
 sub error_class { my ($result) = @_; return $result->{state} =~ s/^(?:2[23]...|54000)$/bad data/r; }
 
+# Only the primary refuses a value that fits an index because of how it happens to be compressed; see the limits in
+# docs/using/applications.md.  If the primary has loaded the value from a snapshot, PostgreSQL itself cannot build the index.
+sub is_known_refusal
+{
+	my ($sql, $error) = @_;
+	return $error =~ /54000: row would be too large .* on the other nodes/
+	  || ($sql =~ /^(?:CREATE +(?:UNIQUE )?INDEX|ALTER TABLE)/ && $error =~ /54000: index row (?:requires|size)/);
+}
+
 sub run_statement
 {
 	my ($sql) = @_;
@@ -97,7 +103,7 @@ sub run_statement
 	# PostgreSQL rejects this combination on a table that once had partitions, which a dump does not tell.
 	ask($_, 'CALL public.forget_partitions()') for $sql =~ / ADD / && $sql =~ /SET NOT NULL/ ? ($primary_session, $plain_session) : ();
 	my $got = ask($primary_session, $sql);
-	if (!$got->{ok} && any { $got->{err} =~ $_ } @refusals)
+	if (!$got->{ok} && is_known_refusal($sql, $got->{err}))
 	{
 		ask($plain_session, $sql eq 'COMMIT' ? 'ROLLBACK' : 'SELECT 1 / 0');
 		$outcomes{refused}++;
