@@ -65,6 +65,7 @@ typedef struct Keeper
 	uint64 watch_ms;
 	uint64 term_asked_ms;
 	uint64 term_retry_ms;
+	uint64 named_ms; /* when a pending transfer last named this node */
 	unsigned int first_chore;
 	bool is_described;
 	bool described_as_stopped;
@@ -642,9 +643,14 @@ static void ask_for_term(Keeper *keeper)
 {
 	TermView view = primary_read_view();
 	uint64 now = boot_clock_ms();
-	struct operation request;
+	char operand[PRECONDITION_NUMBER_BYTES];
+	struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, view.request, operand),
+									 term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%d", paxoskv_node_id))};
 	uint64 slot;
 
+	/* M37: the caller of a failed transfer to this node needs time to move the leadership back. */
+	if (now < keeper->named_ms + PREFERRED_RETRY_MS)
+		return;
 	if (view.primary_id == 0 || view.successor != 0 || !leads_and_outranks(view.primary_id) ||
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
@@ -659,8 +665,10 @@ static void ask_for_term(Keeper *keeper)
 	keeper->term_asked_ms = now;
 	ereport(LOG, (errmsg("paxoskv is asking node %u to transfer the primary to this node, which is preferred",
 						 view.primary_id)));
-	request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%d", paxoskv_node_id));
-	(void) submit(&request, 1, (Patience){now + lease_ms() / 4, true}, &slot);
+	/* A caller could not withdraw a request that ours has replaced.  A key that is older than the term is no request. */
+	if (view.request == 0)
+		condition_set_number(&operations[0], PRECONDITION_REVISION, COMPARE_LESS, view.term, operand);
+	(void) submit(operations, lengthof(operations), (Patience){now + lease_ms() / 4, true}, &slot);
 }
 
 static void maintain_relay_role(Keeper *keeper)
@@ -776,6 +784,8 @@ static void take_turn(void *state)
 	watch_transfer(keeper, &view);
 	if (view.request != 0 && view.successor == 0 && term_is_ours())
 		confirm_withdrawal(&view);
+	if (view.request != 0 && view.successor == (uint32) paxoskv_node_id)
+		keeper->named_ms = facts.now_ms;
 	keeper->report = node_report_make(&view);
 	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */
 	if (keeper->report.fitness == UNFIT_STOPPING)

@@ -299,26 +299,73 @@ static TermView await_transfer(uint32 node_id, uint64 deadline)
 }
 
 /*
- * M37: withdraws the request if it still stands, and returns whether the primary has confirmed that no transfer is pending.  Until then it
- * may still release its term, so even a canceled call waits.
+ * M37: withdraws the request if it still stands, and waits for the primary to confirm that.  Until then it may still release its term, so even
+ * a canceled call waits, though no longer than the other nodes would wait for a silent primary.
  */
-static bool withdraw(uint64 asked)
+static void withdraw(TermView view, uint64 asked)
 {
 	char operand[PRECONDITION_NUMBER_BYTES];
 	const struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, asked, operand),
 										   term_put(PRIMARY_KEY_SUCCESSOR, TRANSFER_WITHDRAWN)};
 	uint64 deadline = request_deadline();
 	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &deadline};
-	TermView view;
 	uint64 slot;
 
-	if (primary_read_view().request == asked)
+	if (view.request == asked)
 		(void) command_submit_watched(operations, lengthof(operations), "", &watch, &slot);
+	deadline = Min(deadline, clock_ms() + view.timeout_ms);
 	while ((view = primary_read_view()).request != 0 && view.successor == 0 &&
 		   request_time_left(deadline) > 0)
 		term_wait_for_change();
 	ConditionVariableCancelSleep();
-	return view.term < asked && view.request == 0;
+}
+
+/* Requests the transfer, and withdraws it at the deadline or on a cancel request.  Installs the callback once the request is in the log. */
+static void request_transfer(uint32 node_id, ErrorContextCallback *unknown_outcome)
+{
+	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
+	uint64 asked;
+	TermView view;
+
+	warn_of_relay(node_id);
+	term_unbind_session();
+	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
+	ResetSequenceCaches();
+	asked = client_submit_own(&request, 1, "", 0).revision;
+	error_context_stack = unknown_outcome;
+	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
+	if (view.term < asked && view.primary_id != node_id)
+		withdraw(view, asked);
+}
+
+/* The outcome is unknown while the term is vacant, or its holder may still act on a request. */
+static bool has_certainly_failed(const TermView *view, uint32 node_id)
+{
+	return view->primary_id != node_id && view->primary_id != 0 && view->request == 0;
+}
+
+/* Carries out the transfer or undoes it, as far as possible.  A cancel request ends the waits for the successor, and stays pending. */
+static TermView attempt_transfer(uint32 node_id, ErrorContextCallback *unknown_outcome)
+{
+	uint32 pinned_id = members()->overrides_preferences ? primary_read_view().primary_id : 0;
+	bool has_moved_leader = override_preferences(node_id);
+	TermView view = primary_read_view();
+
+	if (has_moved_leader)
+		error_context_stack = unknown_outcome;
+	if (view.primary_id != node_id && !QueryCancelPending)
+		request_transfer(node_id, unknown_outcome);
+	error_context_stack = unknown_outcome;
+	view = primary_read_view();
+	/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own. */
+	if (is_taking_over(&view, node_id))
+		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
+	if (!has_moved_leader || !has_certainly_failed(&view, node_id))
+		return view;
+	/* G8: otherwise a leader that outranks the primary would request the transfer again. */
+	(void) client_transfer_leader(view.primary_id,
+								  view.primary_id == pinned_id ? TRANSFER_ON_REQUEST : TRANSFER_AUTOMATIC);
+	return primary_read_view();
 }
 
 pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
@@ -333,57 +380,27 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 					errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
 }
 
-/* Until the callback is popped, every error says that the transfer may still take place. */
-static void push_unknown_outcome(ErrorContextCallback *callback, uint32 node_id)
+uint64 succession_transfer(uint32 node_id)
 {
-	*callback = (ErrorContextCallback){
+	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
 		psprintf("The transfer could not be withdrawn for certain, so node %u may still become the primary.",
 				 node_id)};
-	error_context_stack = callback;
-}
-
-/* Requests the transfer and waits for it.  Returns false if it was withdrawn, and leaves a cancel request pending. */
-static bool request_transfer(uint32 node_id)
-{
-	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
-	TransferCause former_cause = members()->overrides_preferences ? TRANSFER_ON_REQUEST : TRANSFER_AUTOMATIC;
-	ErrorContextCallback callback;
-	bool has_moved_leader;
-	bool is_withdrawn;
-	uint64 asked;
+	uint64 former_term;
 	TermView view;
 
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	check_transfer(node_id);
+	former_term = primary_read_view().term;
 	HOLD_CANCEL_INTERRUPTS();
-	has_moved_leader = override_preferences(node_id);
-	asked = client_submit_own(&request, 1, "", 0).revision;
-	push_unknown_outcome(&callback, node_id);
-	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
-	/* G8: the leadership goes back first, because a leader that outranks the primary would request the transfer again. */
-	if (has_moved_leader && view.term < asked && view.primary_id != 0 &&
-		(view.request == asked || view.successor == 0))
-		(void) client_transfer_leader(view.primary_id, former_cause);
-	is_withdrawn = view.term < asked && view.primary_id != node_id && withdraw(asked);
+	view = attempt_transfer(node_id, &unknown_outcome);
 	RESUME_CANCEL_INTERRUPTS();
-	error_context_stack = callback.previous;
-	return !is_withdrawn;
-}
-
-/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own.  Returns the new term. */
-static uint64 await_service(uint32 node_id)
-{
-	TermView view = primary_read_view();
-	ErrorContextCallback callback;
-
-	push_unknown_outcome(&callback, node_id);
-	if (is_taking_over(&view, node_id))
-		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
+	if (has_certainly_failed(&view, node_id))
+		error_context_stack = unknown_outcome.previous;
 	CHECK_FOR_INTERRUPTS();
-	/* The outcome is still unknown while the term is vacant, or its holder may act on a request. */
-	if (view.primary_id == node_id || (view.primary_id != 0 && view.request == 0))
-		error_context_stack = callback.previous;
 	if (view.primary_id != node_id)
-		report_failure(node_id, false);
+		report_failure(node_id, view.term == former_term);
+	error_context_stack = unknown_outcome.previous;
 	if (view.is_starting)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("node %u has taken over as the primary, but does not serve yet", node_id),
@@ -391,23 +408,4 @@ static uint64 await_service(uint32 node_id)
 						errhint("In a session that is not relayed, repeat the call to wait longer, "
 								"or transfer the primary to another node.")));
 	return view.term;
-}
-
-uint64 succession_transfer(uint32 node_id)
-{
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	check_transfer(node_id);
-	if (primary_read_view().primary_id == node_id)
-	{
-		(void) override_preferences(node_id);
-		return await_service(node_id);
-	}
-	warn_of_relay(node_id);
-	term_unbind_session();
-	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
-	ResetSequenceCaches();
-	if (request_transfer(node_id))
-		return await_service(node_id);
-	CHECK_FOR_INTERRUPTS();
-	report_failure(node_id, true);
 }

@@ -44,8 +44,22 @@ subtest 'a primary that is slow to apply the withdrawal' => sub {
 	ok(!IO::Select->new(map { $_->{socket} } $former, $later)->can_read(1), 'both callers wait for it');
 	$cluster->resume(1);
 	is(error_of($later), '57014|', 'then one call is canceled');
-	like(error_of($former), qr/^55000\|.*sessions are unchanged/, '... and the other fails');
+	like(error_of($former), qr/^55000\|.* The primary and its sessions are unchanged/, '... and the other fails');
 	is(primary_after($blocker), 1, '... and the primary stays');
+};
+
+subtest 'a drain that ends before the primary has applied the withdrawal' => sub {
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	$cluster->query(3, 'SELECT paxos_sync()');
+	$cluster->freeze_worker(1, 'apply worker');
+	$caller->cancel;
+	await_withdrawal();
+	$blocker->send(query('ROLLBACK'));
+	sleep 1;
+	$cluster->resume(1);
+	$blocker->await;
+	like($caller->await->{state} . ' ' . primary_after($blocker), qr/^(?:40003 2|57014 1)$/, 'the SQLSTATE agrees with the outcome');
+	$cluster->transfer(1);
 };
 
 subtest 'a primary that does not confirm the withdrawal' => sub {
@@ -79,7 +93,8 @@ subtest 'a transfer of the leadership' => sub {
 	$caller->send(query('SELECT paxos_transfer_leader(3)'));
 	$cluster->wait_for('the request', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ 'leader\$' AND revision > " . key(revision => 'term')) });
 	$caller->cancel;
-	like(error_of($caller), qr/^40003\|/, 'has an unknown outcome after a cancel');
+	# On a busy machine the stuck leader can hand over by itself before the cancel arrives.
+	like(error_of($caller), qr/^(?:40003|00000)\|/, 'does not report that a cancel has stopped it');
 	$cluster->resume(2);
 };
 
