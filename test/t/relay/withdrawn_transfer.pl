@@ -68,6 +68,36 @@ subtest 'a primary that does not confirm the withdrawal' => sub {
 	$cluster->resume(1);
 };
 
+subtest 'a cancel while the leadership moves' => sub {
+	$cluster->query(1, 'SELECT paxos_alter_node(1, preference => 1)');
+	$cluster->transfer($_) for 2, 1;
+	$cluster->query(1, 'SELECT paxos_transfer_leader(1)');
+	my $caller = PaxosKV::Wire->new($cluster->node(3));
+	my $start = ask($caller, 'SELECT paxos_sync()');
+	my $earlier = key(revision => 'successor');
+	$cluster->freeze_worker(1, 'apply worker');
+	$caller->send(query('SELECT paxos_transfer_primary(2)'));
+	$cluster->wait_for('the call', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ '(leader|successor)\$' AND revision > $start") });
+	$caller->cancel;
+	my $is_late = $cluster->status(3, 'leader_id') ne '1';
+	$cluster->resume(1);
+	my $error = error_of($caller);
+	plan skip_all => 'the stuck leader has handed over by itself' if $is_late;
+	is($error, '57014|', 'ends the call');
+	is(key(revision => 'successor'), $earlier, '... before it requests the transfer');
+};
+
+subtest 'a term that ends during the transfer' => sub {
+	# In a new term, node 2 cannot have reported that it is ready.
+	$cluster->transfer($_) for 3, 1;
+	$cluster->freeze_worker(2, 'term keeper');
+	my $caller = send_transfer();
+	$cluster->query(1, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
+	is(error_of($caller), '55000|', 'makes the call fail');
+	isnt($cluster->wait_for_leader, 2, '... and take the leadership from its successor');
+	$cluster->resume(2);
+};
+
 subtest 'a transfer that has overridden the preferences' => sub {
 	$cluster->query(1, "SELECT paxos_alter_node($_, preference => $_)") for 3, 2;
 	$cluster->transfer($_) for 3, 1;
