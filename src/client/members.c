@@ -721,12 +721,7 @@ void client_mark_transfer_unknown(void *detail)
 static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic, uint64 deadline)
 {
 	uint64 epoch = view->config.epoch;
-	ErrorContextCallback callback = {
-		error_context_stack, client_mark_transfer_unknown,
-		psprintf("The transfer was not withdrawn, so node %u may still become the leader.", node_id)};
 
-	if (!is_automatic)
-		error_context_stack = &callback;
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	while (!leads_for_good(view, node_id, is_automatic) && !is_over(view, epoch) &&
 		   request_time_left(deadline) > 0)
@@ -736,7 +731,6 @@ static bool wait_for_leader(MembersView *view, uint32 node_id, bool is_automatic
 		client_copy_members(view);
 	}
 	ConditionVariableCancelSleep();
-	error_context_stack = callback.previous;
 	return present_leader() == node_id;
 }
 
@@ -758,7 +752,8 @@ static bool primary_defers(const MembersView *view)
 			preference_is_outranked(declared, &view->config, declared->leader));
 }
 
-uint32 client_transfer_leader(uint32 node_id, TransferCause cause)
+/* Installs the error callback once an administrator's request is in the log, because the leader may act on it even after its withdrawal. */
+static uint32 transfer_leader(uint32 node_id, TransferCause cause, ErrorContextCallback *unknown_outcome)
 {
 	bool is_automatic = cause != TRANSFER_ON_REQUEST;
 	MembersView *view = palloc(sizeof(MembersView));
@@ -780,6 +775,10 @@ uint32 client_transfer_leader(uint32 node_id, TransferCause cause)
 			return present_leader();
 		check_target(view, node_id);
 		declare_leader(view, node_id, is_automatic);
+		unknown_outcome->arg = psprintf(
+			"The transfer could not be withdrawn for certain, so node %u may still take over.", node_id);
+		if (!is_automatic)
+			error_context_stack = unknown_outcome;
 		if (wait_for_leader(view, node_id, is_automatic, deadline))
 			return node_id;
 		wait_for_candidate(view, node_id, present_leader());
@@ -789,8 +788,16 @@ uint32 client_transfer_leader(uint32 node_id, TransferCause cause)
 		return node_id;
 	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					errmsg("node %u did not become the leader within paxoskv.commit_timeout", node_id),
-					errdetail("The transfer request was withdrawn."),
 					errhint("See paxoskv.nodes for the state and lag of each node.")));
+}
+
+uint32 client_transfer_leader(uint32 node_id, TransferCause cause)
+{
+	ErrorContextCallback unknown_outcome = {error_context_stack, client_mark_transfer_unknown, NULL};
+	uint32 leader_id = transfer_leader(node_id, cause, &unknown_outcome);
+
+	error_context_stack = unknown_outcome.previous;
+	return leader_id;
 }
 
 /* ---------------------------------------------------------------- a new cluster */

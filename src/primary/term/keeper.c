@@ -784,7 +784,9 @@ static void take_turn(void *state)
 	watch_transfer(keeper, &view);
 	if (view.request != 0 && view.successor == 0 && term_is_ours())
 		confirm_withdrawal(&view);
-	if (view.request != 0 && view.successor == (uint32) paxoskv_node_id)
+	if (term != 0)
+		keeper->named_ms = 0;
+	else if (view.request != 0 && view.successor == (uint32) paxoskv_node_id)
 		keeper->named_ms = facts.now_ms;
 	keeper->report = node_report_make(&view);
 	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */

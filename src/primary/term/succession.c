@@ -260,15 +260,16 @@ static void warn_of_relay(uint32 node_id)
 							  errdetail_internal("%s", problem->reason), errhint("%s", problem->hint)));
 }
 
-/* G9: otherwise a preferred leader would ask for the term back at once.  Returns whether that was necessary. */
+/* G9: otherwise a preferred leader would ask for the term back at once.  Returns whether the override is new. */
 static bool override_preferences(uint32 node_id)
 {
 	const MembersView *view = members();
+	bool is_new = !view->overrides_preferences || view->declared.leader != node_id;
 
 	if (!preference_is_outranked(&view->declared, &view->config, node_id))
 		return false;
 	(void) client_transfer_leader(node_id, TRANSFER_ON_REQUEST);
-	return true;
+	return is_new;
 }
 
 /* M37: until the successor serves, it may still give the term away again (M34). */
@@ -320,22 +321,34 @@ static void withdraw(TermView view, uint64 asked)
 	ConditionVariableCancelSleep();
 }
 
-/* Requests the transfer, and withdraws it at the deadline or on a cancel request.  Installs the callback once the request is in the log. */
-static void request_transfer(uint32 node_id, ErrorContextCallback *unknown_outcome)
+/* Returns the request's revision. */
+static uint64 request_transfer(uint32 node_id)
 {
 	struct operation request = term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%u", node_id));
-	uint64 asked;
-	TermView view;
 
 	warn_of_relay(node_id);
 	term_unbind_session();
 	/* M19: this session outlives the term, and the next primary may issue the numbers that it has cached. */
 	ResetSequenceCaches();
-	asked = client_submit_own(&request, 1, "", 0).revision;
-	error_context_stack = unknown_outcome;
-	view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
-	if (view.term < asked && view.primary_id != node_id)
-		withdraw(view, asked);
+	return client_submit_own(&request, 1, "", 0).revision;
+}
+
+/* Waits for the request with that revision, if any, and withdraws it at the deadline or on a cancel request. */
+static TermView await_outcome(uint32 node_id, uint64 asked)
+{
+	TermView view;
+
+	if (asked != 0)
+	{
+		view = await_transfer(node_id, clock_ms() + TRANSFER_TIMEOUTS * (uint64) paxoskv_commit_timeout);
+		if (view.term < asked && view.primary_id != node_id)
+			withdraw(view, asked);
+	}
+	view = primary_read_view();
+	/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own. */
+	if (is_taking_over(&view, node_id))
+		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
+	return view;
 }
 
 /* The outcome is unknown while the term is vacant, or its holder may still act on a request. */
@@ -344,28 +357,33 @@ static bool has_certainly_failed(const TermView *view, uint32 node_id)
 	return view->primary_id != node_id && view->primary_id != 0 && view->request == 0;
 }
 
-/* Carries out the transfer or undoes it, as far as possible.  A cancel request ends the waits for the successor, and stays pending. */
+/*
+ * Carries out the transfer or undoes it, as far as possible, and installs the error callback as soon as anything has taken effect.  A cancel
+ * request that arrives after the transfer has been requested is left pending.
+ */
 static TermView attempt_transfer(uint32 node_id, ErrorContextCallback *unknown_outcome)
 {
 	uint32 pinned_id = members()->overrides_preferences ? primary_read_view().primary_id : 0;
 	bool has_moved_leader = override_preferences(node_id);
-	TermView view = primary_read_view();
+	uint64 asked = 0;
+	TermView view;
 
 	if (has_moved_leader)
 		error_context_stack = unknown_outcome;
-	if (view.primary_id != node_id && !QueryCancelPending)
-		request_transfer(node_id, unknown_outcome);
+	if (primary_read_view().primary_id != node_id)
+		asked = request_transfer(node_id);
 	error_context_stack = unknown_outcome;
-	view = primary_read_view();
-	/* Once the term has been released, the request cannot be withdrawn, so this wait has a time limit of its own. */
-	if (is_taking_over(&view, node_id))
-		view = await_transfer(node_id, clock_ms() + STARTING_TIMEOUTS * (uint64) view.timeout_ms);
-	if (!has_moved_leader || !has_certainly_failed(&view, node_id))
-		return view;
-	/* G8: otherwise a leader that outranks the primary would request the transfer again. */
-	(void) client_transfer_leader(view.primary_id,
-								  view.primary_id == pinned_id ? TRANSFER_ON_REQUEST : TRANSFER_AUTOMATIC);
-	return primary_read_view();
+	HOLD_CANCEL_INTERRUPTS();
+	view = await_outcome(node_id, asked);
+	/* G8: the leadership goes back, because a leader that outranks the primary would request the transfer again. */
+	if (has_moved_leader && has_certainly_failed(&view, node_id))
+	{
+		(void) client_transfer_leader(view.primary_id, view.primary_id == pinned_id ? TRANSFER_ON_REQUEST
+																					: TRANSFER_AUTOMATIC);
+		view = primary_read_view();
+	}
+	RESUME_CANCEL_INTERRUPTS();
+	return view;
 }
 
 pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
@@ -392,9 +410,7 @@ uint64 succession_transfer(uint32 node_id)
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	check_transfer(node_id);
 	former_term = primary_read_view().term;
-	HOLD_CANCEL_INTERRUPTS();
 	view = attempt_transfer(node_id, &unknown_outcome);
-	RESUME_CANCEL_INTERRUPTS();
 	if (has_certainly_failed(&view, node_id))
 		error_context_stack = unknown_outcome.previous;
 	CHECK_FOR_INTERRUPTS();

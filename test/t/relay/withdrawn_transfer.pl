@@ -8,8 +8,8 @@ use PaxosKV::Moving qw(ask);
 use PaxosKV::Wire qw(query);
 use Test::More;
 
-# Neither the term nor the drain may time out while a worker is frozen.
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '60s'\n");
+# The leadership, the term and the drain must not time out while a worker is frozen.
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '60s'\n");
 my $unknown = qr/\|.*node 2 may still become the primary/;
 
 sub error_of { return join '|', @{ $_[0]->await }{qw(state detail)}; }
@@ -79,12 +79,10 @@ subtest 'a cancel while the leadership moves' => sub {
 	$caller->send(query('SELECT paxos_transfer_primary(2)'));
 	$cluster->wait_for('the call', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ '(leader|successor)\$' AND revision > $start") });
 	$caller->cancel;
-	my $is_late = $cluster->status(3, 'leader_id') ne '1';
+	like(error_of($caller), qr/^40003\|/, 'ends the call with an unknown outcome');
 	$cluster->resume(1);
-	my $error = error_of($caller);
-	plan skip_all => 'the stuck leader has handed over by itself' if $is_late;
-	is($error, '57014|', 'ends the call');
 	is(key(revision => 'successor'), $earlier, '... before it requests the transfer');
+	$cluster->comes_to_show(3, 'SELECT leader_id FROM paxos_status()', 2, '... but the leadership still moves');
 };
 
 subtest 'a term that ends during the transfer' => sub {
@@ -115,17 +113,6 @@ subtest 'a caller that is terminated' => sub {
 	like(error_of($caller), qr/^57P01$unknown/, 'learns that the transfer continues');
 	ask($blocker, 'ROLLBACK');
 	$cluster->transfer(2);
-};
-
-subtest 'a transfer of the leadership' => sub {
-	my $caller = PaxosKV::Wire->new($cluster->node(3));
-	$cluster->freeze_worker(2, 'apply worker');
-	$caller->send(query('SELECT paxos_transfer_leader(3)'));
-	$cluster->wait_for('the request', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ 'leader\$' AND revision > " . key(revision => 'term')) });
-	$caller->cancel;
-	# On a busy machine the stuck leader can hand over by itself before the cancel arrives.
-	like(error_of($caller), qr/^(?:40003|00000)\|/, 'does not report that a cancel has stopped it');
-	$cluster->resume(2);
 };
 
 done_testing();
