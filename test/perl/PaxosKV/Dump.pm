@@ -42,7 +42,7 @@ sub new
 		# pg_dump lists a policy's roles in the order in which it finds them in pg_authid.
 		$text =~ s/^CREATE POLICY .*? TO \K(\w+(?:, \w+)+)/join ', ', sort split m{, }, $1/me;
 		# Restoring a dump changes how a null default is written, and drops leading line breaks of an xml constant.
-		$text =~ s/DEFAULT NULL\K::[a-z ]*[a-z](?:\[\])?//g;
+		$text =~ s/DEFAULT NULL\K::(?:"\w+"|[a-z ]*[a-z])(?:\[\])?//g;
 		$text =~ s/'\K\n+(?=[^']*'::xml)//g;
 		push @{ $entries{$title} }, grep { !/^(?:SET default_table.*)?$/ } split /\n/, $text;
 	}
