@@ -48,6 +48,7 @@
 #include "primary/capture/script_checks.h"
 #include "primary/capture/statements.h"
 #include "primary/relay/relay.h"
+#include "primary/replay/dead_rows.h"
 #include "primary/replay/decoding.h"
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
@@ -301,6 +302,8 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		protect_check_definition(access, catalog, object, column, argument);
 		local_effects_note_statement(true);
 	}
+	if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0)
+		dead_rows_note_relation(object);
 }
 
 /* The arguments of ProcessUtility_hook. */

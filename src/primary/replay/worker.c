@@ -25,6 +25,7 @@
 #include "catalog/store_tables.h"
 #include "client/relation_locks.h"
 #include "primary/pending_index.h"
+#include "primary/replay/dead_rows.h"
 #include "primary/replay/index_build.h"
 #include "primary/replay/parts.h"
 #include "primary/replay/replay.h"
@@ -329,7 +330,7 @@ static void restore_batches(void *state)
 	}
 }
 
-/* An index build fails on rows that were deleted for its sake as long as any session could see them, so errors get a few retries. */
+/* A failed restore has to start over, so errors get a few retries. */
 void replay_whole_queue(uint64 *position, void (*before_commit)(void))
 {
 	ReplayWorker worker = {
@@ -344,7 +345,7 @@ void replay_whole_queue(uint64 *position, void (*before_commit)(void))
 		*position = worker.position;
 		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED || pause_ms > RESTORE_RETRY_MAX_MS)
 			ReThrowError(error);
-		if (retries_singly(&worker) || replay_adapt_to(error))
+		if (retries_singly(&worker) || replay_adapt_to(error) || dead_rows_begin_skipping())
 			continue;
 		pg_usleep(pause_ms * 1000);
 		pause_ms *= 2;
@@ -509,7 +510,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
 		return;
 	}
-	if (is_stopped && skips_for_recovery(worker, error))
+	if (is_stopped && (dead_rows_begin_skipping() || skips_for_recovery(worker, error)))
 		return;
 	if (is_own_error(error, ERRCODE_DATA_CORRUPTED))
 		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, DIVERGED_IN_REPLAY);
@@ -538,6 +539,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 static void note_success(ReplayWorker *worker)
 {
 	widen_batch(worker);
+	dead_rows_reset();
 	if (worker->pause_ms == 0 && !primary_cannot_replay())
 		return;
 	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
