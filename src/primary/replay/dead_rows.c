@@ -9,9 +9,13 @@
 #include "postgres.h"
 
 #include "access/amapi.h"
+#include "access/htup_details.h"
+#include "access/table.h"
 #include "access/xact.h"
+#include "catalog/indexing.h"
 #include "nodes/execnodes.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "primary/replay/dead_rows.h"
 #include "shared/workers.h"
@@ -28,9 +32,6 @@ static IndexBuildResult *build_from_live_rows(Relation table, Relation index, In
 	IndexBuildResult *result;
 
 	index->rd_indam->ambuild = GetIndexAmRoutine(index->rd_amhandler)->ambuild;
-	/* An index that has taken over another one's storage is first built by some later transaction. */
-	if (index->rd_createSubid == InvalidSubTransactionId)
-		return index->rd_indam->ambuild(table, index, info);
 	Assert(!info->ii_Concurrent);
 	info->ii_Concurrent = true;
 	result = index->rd_indam->ambuild(table, index, info);
@@ -39,19 +40,42 @@ static IndexBuildResult *build_from_live_rows(Relation table, Relation index, In
 	return result;
 }
 
+static void hide_from_older_snapshots(Oid index)
+{
+	Relation catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for index %u", index);
+	((Form_pg_index) GETSTRUCT(tuple))->indcheckxmin = true;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+}
+
+static void prepare_index(Relation index)
+{
+	/* ALTER COLUMN TYPE can pass on the storage of an index that lacks dead rows, but does not pass on its indcheckxmin. */
+	bool reuses_storage = index->rd_rel->relfilenode != RelationGetRelid(index);
+
+	has_created_index = true;
+	if (!reuses_storage && !is_skipping)
+		return;
+	/* index_create() is about to do this too.  It gives the entry its own copy of the routines, which survives invalidations. */
+	CommandCounterIncrement();
+	if (reuses_storage)
+		hide_from_older_snapshots(RelationGetRelid(index));
+	else
+		index->rd_indam->ambuild = build_from_live_rows;
+}
+
 void dead_rows_note_relation(Oid id)
 {
 	Relation relation;
 
 	if (worker_kind != WORKER_SCHEMA_REPLAY || (relation = RelationIdGetRelation(id)) == NULL)
 		return;
-	has_created_index |= relation->rd_rel->relkind == RELKIND_INDEX;
-	if (is_skipping && relation->rd_rel->relkind == RELKIND_INDEX)
-	{
-		/* index_create() is about to do this too.  It gives the entry its own copy of the routines, which survives invalidations. */
-		CommandCounterIncrement();
-		relation->rd_indam->ambuild = build_from_live_rows;
-	}
+	if (relation->rd_rel->relkind == RELKIND_INDEX)
+		prepare_index(relation);
 	RelationClose(relation);
 }
 

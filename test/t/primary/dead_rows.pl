@@ -39,7 +39,7 @@ sub has_replayed
 sub prune
 {
 	my ($table) = @_;
-	return $cluster->wait_for('VACUUM', sub { $cluster->try($primary, "VACUUM (VERBOSE, PROCESS_TOAST off) $table")->{err} =~ /, 0 are dead but/ });
+	return $cluster->wait_for('VACUUM', sub { $cluster->try($primary, "VACUUM (FREEZE, VERBOSE, PROCESS_TOAST off) $table")->{err} =~ /, 0 are dead but/ });
 }
 
 $cluster->as_app('CREATE TABLE anchor ()');
@@ -47,6 +47,7 @@ my $n_tables = 0;
 for my $case (
 	[ 'a long value', $long, 10, 'CREATE INDEX ON %s (v)' ],
 	[ 'a constraint', $long, 10, 'ALTER TABLE %s ADD UNIQUE (v) DEFERRABLE' ],
+	[ 'a type change that keeps the index', $long, 10, 'CREATE INDEX ON %s (v); ALTER TABLE %1$s ALTER v TYPE varchar' ],
 	[ 'a failing expression', "'none'", 10, 'CREATE INDEX ON %s (v, (v::int))' ],
 	[ 'a parallel build', $long, 100_000, 'ALTER TABLE %s SET (parallel_workers = 2); CREATE INDEX ON %1$s (v)' ])
 {
