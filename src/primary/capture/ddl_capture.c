@@ -34,6 +34,7 @@
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 #include "utils/xml.h"
 
 #include "catalog/store_tables.h"
@@ -782,6 +783,41 @@ static void note_login_changes(const Ddl *ddl)
 		login_changes_note(NULL);
 }
 
+static bool is_not_null(Oid table, const char *column)
+{
+	HeapTuple tuple = SearchSysCacheCopyAttName(table, column);
+
+	return HeapTupleIsValid(tuple) && ((Form_pg_attribute) GETSTRUCT(tuple))->attnotnull;
+}
+
+/*
+ * If one statement drops a column's NOT NULL and sets it again, PostgreSQL before 18 sets it on the partitioned table alone.  No dump could
+ * attach the partitions then, so snapshots and backups would fail to load.
+ */
+static void check_partitions_not_null(const Ddl *ddl)
+{
+	ListCell *partition;
+	ListCell *cell;
+
+	if (!IsA(ddl->statement, AlterTableStmt) || get_rel_relkind(ddl->table) != RELKIND_PARTITIONED_TABLE)
+		return;
+	foreach (cell, ((const AlterTableStmt *) ddl->statement)->cmds)
+	{
+		const AlterTableCmd *command = lfirst(cell);
+
+		if (command->subtype != AT_DropNotNull || !is_not_null(ddl->table, command->name))
+			continue;
+		foreach (partition, find_inheritance_children(ddl->table, NoLock))
+			if (!is_not_null(lfirst_oid(partition), command->name))
+				ereport(ERROR,
+						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						 errmsg("column \"%s\" would be NOT NULL in table \"%s\" but not in its partitions",
+								command->name, get_rel_name(ddl->table)),
+						 errdetail("A snapshot or backup of such a table could not be loaded."),
+						 errhint("Run DROP NOT NULL in a separate statement.")));
+	}
+}
+
 static void check_replicable(const Ddl *ddl)
 {
 	ListCell *cell;
@@ -791,6 +827,7 @@ static void check_replicable(const Ddl *ddl)
 	term_check_members(NULL);
 	statement_check_sources(ddl->statement);
 	check_attached_indexes(ddl);
+	check_partitions_not_null(ddl);
 	/* ALTER COLUMN ... TYPE has dropped it, and created a valid one in its place. */
 	if (ddl->effects.dropped_invalid_index != NULL && IsA(ddl->statement, AlterTableStmt) &&
 		OidIsValid(first_new_relation(ddl, "i")))

@@ -85,10 +85,12 @@ sub error_class { my ($result) = @_; return $result->{state} =~ s/^(?:2[23]...|5
 
 # Only the primary refuses a value that fits an index because of how it happens to be compressed; see the limits in
 # docs/using/applications.md.  If the primary has loaded the value from a snapshot, PostgreSQL itself cannot build the index.
+# It also refuses a statement after which no dump could attach a partition.
 sub is_known_refusal
 {
 	my ($sql, $error) = @_;
 	return $error =~ /54000: row would be too large .* on the other nodes/
+	  || $error =~ /0A000: column .* would be NOT NULL in table/
 	  || ($sql =~ /^(?:CREATE +(?:UNIQUE )?INDEX|ALTER TABLE)/ && $error =~ /54000: index row (?:requires|size)/);
 }
 

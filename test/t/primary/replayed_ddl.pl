@@ -55,6 +55,16 @@ ALTER TABLE elder ADD c int DEFAULT 1 + 1, ADD d timestamptz DEFAULT now();
 SQL
 };
 
+subtest 'NOT NULL that one statement drops and sets again' => sub {
+	$cluster->as_app('CREATE TABLE whole (id int, n int NOT NULL) PARTITION BY LIST (id); CREATE TABLE whole_rest PARTITION OF whole DEFAULT');
+	my $flags = q{SELECT bool_and(attnotnull) FROM pg_attribute WHERE attrelid::regclass::text IN ('whole', 'whole_rest') AND attname = 'n'};
+	for my $command ('ALTER n SET NOT NULL', 'ADD PRIMARY KEY (id, n)')
+	{
+		like($cluster->try_as_app("ALTER TABLE whole ALTER n DROP NOT NULL, $command")->{state}, qr/^0[0A]000$/, "$command succeeds or is refused");
+		is($cluster->query($primary, $flags), 't', '... and the partition keeps the constraint');
+	}
+};
+
 subtest 'system catalogs' => sub {
 	$cluster->as_app(q{CREATE TYPE edited AS ENUM ('a')});
 	my $update = q{UPDATE pg_enum SET enumlabel = enumlabel WHERE enumtypid = 'edited'::regtype};
