@@ -66,8 +66,11 @@ COPY loaded FROM PROGRAM 'seq 3';
 COMMIT;
 REFRESH MATERIALIZED VIEW CONCURRENTLY m;
 SQL
-$cluster->node(1)->command_ok([ qw(pgbench -n -c 4 -t 5 -f), $script, $cluster->node(1)->connstr('postgres') ], 'concurrent writers');
-$cluster->comes_to_show(1, "SELECT pg_stat_get_tuples_deleted('raced'::regclass) > 0", 't', 'some have lost a race');
+# A writer that loses the race deletes its speculative row.  Whether that happens in one run is up to the scheduler.
+$cluster->wait_for('a writer to lose a race', sub {
+	$cluster->node(1)->command_ok([ qw(pgbench -n -c 4 -t 5 -f), $script, $cluster->node(1)->connstr('postgres') ], 'concurrent writers');
+	return $cluster->query(1, "SELECT pg_stat_get_tuples_deleted('raced'::regclass)");
+});
 is(join("\n", slurp_file($cluster->node(1)->logfile) =~ /is scanning table.*/g), '', 'no write counts as missed');
 
 my $new = $cluster->join_node;
