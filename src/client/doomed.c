@@ -18,9 +18,12 @@ bool doomed_block_admits(const Node *utility, bool *is_doomed)
 	if (kind != TRANS_STMT_COMMIT && kind != TRANS_STMT_PREPARE && kind != TRANS_STMT_ROLLBACK)
 		return false;
 	*is_doomed = false;
-	if (kind == TRANS_STMT_ROLLBACK || IsAbortedTransactionBlockState())
+	if (kind == TRANS_STMT_ROLLBACK)
 		return true;
-	/* A failed COMMIT must end the block, because drivers and pools send no ROLLBACK after it. */
+	/*
+	 * COMMIT fails even after earlier errors, which the driver may have swallowed: PDO ignores those of its DEALLOCATE.  It must also
+	 * end the block, because drivers and pools send no ROLLBACK after it.
+	 */
 	UserAbortTransactionBlock(false);
 	return false;
 }
