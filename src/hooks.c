@@ -28,6 +28,7 @@
 #include "apply/deleted_keys.h"
 #include "client/client.h"
 #include "client/deferred_writes.h"
+#include "client/doomed.h"
 #include "client/late_errors.h"
 #include "hooks.h"
 #include "multiwriter/ddl_execute.h"
@@ -142,7 +143,8 @@ static void on_executor_start(QueryDesc *query, int flags)
 {
 	bool has_pushed;
 
-	preempt_check_statement(NULL);
+	if (doomed_reason != NULL)
+		doomed_check_statement(NULL);
 	session_check_statement(NULL);
 	protect_check_reads(query->plannedstmt);
 	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
@@ -406,7 +408,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	UtilityCall call = {statement,  text,        read_only_tree, context,
 						parameters, environment, receiver,       completion};
 
-	preempt_check_statement(statement->utilityStmt);
+	if (doomed_reason != NULL)
+		doomed_check_statement(statement->utilityStmt);
 	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	if (statement_nesting == 0)
 		reads_before_utility(statement->utilityStmt);

@@ -16,6 +16,7 @@
 static const PQcommMethods *next_methods = NULL;
 static PQcommMethods methods;
 static ReplyFilter reply_filter = NULL;
+static ReplyFilter overriding_filter = NULL;
 static ReplyListener reply_listener = NULL;
 static ReplyGate reply_gate = NULL;
 static ReplyGate tracker_gate = NULL;
@@ -24,9 +25,11 @@ static void (*tracker_after_flush)(void) = NULL;
 
 static int put_message(char type, const char *body, size_t length)
 {
-	StringInfo replacement = reply_filter != NULL ? reply_filter(type, body) : NULL;
+	StringInfo replacement = overriding_filter != NULL ? overriding_filter(type, body) : NULL;
 	int result = 0;
 
+	if (replacement == NULL && reply_filter != NULL)
+		replacement = reply_filter(type, body);
 	if (replacement != NULL)
 	{
 		body = replacement->data;
@@ -67,6 +70,12 @@ void replies_set_filter(ReplyFilter filter)
 	install();
 }
 
+void replies_set_override(ReplyFilter filter)
+{
+	overriding_filter = filter;
+	install();
+}
+
 void replies_set_listener(ReplyListener listener)
 {
 	reply_listener = listener;
@@ -100,6 +109,21 @@ void reply_add_field(StringInfo body, char type, const char *value)
 {
 	appendStringInfoChar(body, type);
 	appendBinaryStringInfo(body, value, (int) strlen(value) + 1);
+}
+
+StringInfo reply_make_error(const char *body, const char *sqlstate, const char *message, const char *detail,
+							const char *hint)
+{
+	StringInfo error = makeStringInfo();
+
+	reply_add_field(error, PG_DIAG_SEVERITY, reply_field(body, PG_DIAG_SEVERITY));
+	reply_add_field(error, PG_DIAG_SEVERITY_NONLOCALIZED, reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED));
+	reply_add_field(error, PG_DIAG_SQLSTATE, sqlstate);
+	reply_add_field(error, PG_DIAG_MESSAGE_PRIMARY, message);
+	reply_add_field(error, PG_DIAG_MESSAGE_DETAIL, detail);
+	reply_add_field(error, PG_DIAG_MESSAGE_HINT, hint);
+	appendStringInfoChar(error, '\0');
+	return error;
 }
 
 void replies_send(char type, const char *body, size_t length)

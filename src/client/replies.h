@@ -13,7 +13,9 @@
 
 /* Message types of the frontend/backend protocol. */
 #define REPLY_COMMAND_COMPLETE 'C'
+#define REPLY_EMPTY_QUERY 'I'
 #define REPLY_ERROR 'E'
+#define REPLY_FUNCTION_RESULT 'V'
 #define REPLY_PORTAL_SUSPENDED 's'
 #define REPLY_READY_FOR_QUERY 'Z'
 
@@ -29,6 +31,8 @@ typedef bool (*ReplyGate)(char type, const char *body, size_t length);
 extern void replies_set_filter(ReplyFilter filter);
 extern void replies_set_listener(ReplyListener listener);
 extern void replies_set_gate(ReplyGate gate);
+/* Sets or removes a second filter, which goes first.  The other one does not see the messages that it replaces. */
+extern void replies_set_override(ReplyFilter filter);
 /* For a session that can move: a second gate after that one, and what is called last after each ReadyForQuery and flush. */
 extern void replies_set_tracker(ReplyGate gate, void (*after_ready)(void), void (*after_flush)(void));
 /* Sends a message that none of them sees. */
@@ -48,5 +52,8 @@ extern void replies_unread(const char *bytes, size_t length);
 /* Returns a field of an ErrorResponse or NoticeResponse, or "". */
 extern const char *reply_field(const char *body, char type);
 extern void reply_add_field(StringInfo body, char type, const char *value);
+/* Returns the body of an ErrorResponse with the severity of the given one. */
+extern StringInfo reply_make_error(const char *body, const char *sqlstate, const char *message,
+								   const char *detail, const char *hint);
 
 #endif /* PAXOSKV_CLIENT_REPLIES_H */

@@ -126,8 +126,15 @@ static volatile sig_atomic_t n_requests = 0;
 static volatile sig_atomic_t idle = false;
 /* A subtransaction is committing, which can reallocate its parent's list of XIDs. */
 static volatile sig_atomic_t in_subcommit = false;
-/* The transaction was rolled back while it was idle, and the client has yet to end its block. */
-static bool rolled_back = false;
+/* A statement has been canceled for apply, and the error is on its way to the client. */
+static bool was_canceled = false;
+
+static const DoomedReason idle_conflict = {
+	"transaction was rolled back because of concurrent changes",
+	"The transaction was idle while holding rows that a committed transaction changed. Nothing was changed."};
+static const DoomedReason active_conflict = {
+	"canceling statement due to conflict with a replicated change",
+	"The transaction held a lock that was needed to apply a committed change."};
 
 /* The tables in which the transaction has changed rows, or locked them for a foreign key. */
 static Oid changed[CHANGED_MAX];
@@ -257,8 +264,8 @@ static void arm_timer(void)
 /* ---------------------------------------------------------------- idle transactions */
 
 /*
- * The client believes that it is in a transaction block, and must not go on in autocommit mode.  So an empty block takes the
- * place of the real one, and preempt_check_statement() refuses everything in it.
+ * The client believes that it is in a transaction block, and must not go on in autocommit mode.  So an empty, doomed block
+ * takes the place of the real one.
  */
 static void roll_back_idle_transaction(void)
 {
@@ -275,7 +282,7 @@ static void roll_back_idle_transaction(void)
 	CommitTransactionCommand();
 	RestoreTransactionCharacteristics(&characteristics);
 	MemoryContextSwitchTo(context);
-	rolled_back = true;
+	doomed_begin(&idle_conflict, false);
 }
 
 /*
@@ -307,20 +314,15 @@ static void on_reply(char type)
 	 */
 	if (active && type == REPLY_ERROR && !get_timeout_active(timer))
 		arm_timer();
+	/* The cancel may have hit a statement whose errors the driver ignores, such as PDO's DEALLOCATE. */
+	if (was_canceled && type == REPLY_READY_FOR_QUERY)
+	{
+		was_canceled = false;
+		if (IsAbortedTransactionBlockState())
+			doomed_begin(&active_conflict, false);
+	}
 	if (active && type == REPLY_READY_FOR_QUERY)
 		wait_while_idle();
-}
-
-void preempt_check_statement(const Node *command)
-{
-	if (!rolled_back || doomed_block_admits(command, &rolled_back))
-		return;
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("transaction was rolled back because of concurrent changes"),
-			 errdetail("The transaction was idle while holding rows that a committed transaction changed. "
-					   "Nothing was changed."),
-			 errhint("Retry the transaction.")));
 }
 
 /* ---------------------------------------------------------------- statements */
@@ -382,8 +384,9 @@ void preempt_correct_error(ErrorData *error)
 	if (!yield_requested || error->elevel != ERROR || error->sqlerrcode != ERRCODE_QUERY_CANCELED)
 		return;
 	yield_requested = false;
+	was_canceled = true;
 	error->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
-	error->message = pstrdup("canceling statement due to conflict with a replicated change");
-	error->detail = pstrdup("The transaction held a lock that was needed to apply a committed change.");
+	error->message = pstrdup(active_conflict.message);
+	error->detail = pstrdup(active_conflict.detail);
 	error->hint = pstrdup("Retry the transaction.");
 }

@@ -28,12 +28,6 @@ extern void preempt_expect_sequences(const List *sequences);
  */
 extern void preempt_register_table(Oid table);
 
-/*
- * Called before each statement.  Raises 40001 if the transaction was rolled back while it was idle.  "command"
- * is NULL except for a utility statement.
- */
-extern void preempt_check_statement(const Node *command);
-
 /* Returns whether a registered table is still locked.  A statement can lock rows without changing any. */
 extern bool preempt_may_hold_rows(void);
 

@@ -20,13 +20,9 @@ static QueryCompletion completion_so_far;
 
 /* ---------------------------------------------------------------- statements */
 
-/* M43: only a statement that rolls the transaction back may run. */
-static pg_noinline void refuse_in_lost_transaction(const Node *utility)
+/* M43: doomed_check_statement() has let only ROLLBACK through. */
+static pg_noinline void check_rollback(const Node *utility)
 {
-	if (!doomed_block_admits(utility, &tracking.is_doomed))
-		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-						errmsg("transaction was rolled back because the primary has changed"),
-						errdetail(LOST_DETAIL), errhint(LOST_HINT)));
 	if (((const TransactionStmt *) utility)->chain)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
@@ -38,8 +34,8 @@ static pg_noinline void refuse_in_lost_transaction(const Node *utility)
 
 void session_check_statement(const Node *utility)
 {
-	if (tracking.is_doomed)
-		refuse_in_lost_transaction(utility);
+	if (doomed_reason == &lost_transaction && utility != NULL)
+		check_rollback(utility);
 	else if (tracking.is_canceled && (utility == NULL || !IsA(utility, TransactionStmt)))
 	{
 		tracking.is_canceled = false;
@@ -135,6 +131,8 @@ void session_note_function(Oid function)
 /* The command may take a lease.  The fast path can get here without any statement. */
 void session_note_command(void)
 {
+	if (doomed_reason != NULL)
+		doomed_check_statement(NULL);
 	if (!tracking.is_tracked)
 		return;
 	session_check_statement(NULL);

@@ -113,18 +113,18 @@ void session_resume(StringInfo state, bool awaits_sync)
 	QueryCancelHoldoffCount++;
 	restore_or_exit(state);
 	tracking.is_canceled = (flags & RESUME_CANCELED) != 0;
-	tracking.is_doomed = (flags & RESUME_IN_TRANSACTION) != 0;
-	tracking.is_idle = !tracking.is_doomed;
+	tracking.is_idle = (flags & RESUME_IN_TRANSACTION) == 0;
 	tracking.progress = tracking.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
 	tracking.must_announce = tracking.may_have_new_settings = true;
 	tracking.is_silent = tracking.may_ask_for_sequence = false;
-	if (tracking.is_doomed)
+	if (!tracking.is_idle)
 	{
 		/* From PostgreSQL 18 on, the end of a transaction returns to the context in which it began. */
 		MemoryContextSwitchTo(TopMemoryContext);
 		StartTransactionCommand();
 		BeginTransactionBlock();
 		CommitTransactionCommand();
+		doomed_begin(&lost_transaction, awaits_sync);
 	}
 	/* A statement that could not be restored has reset the count already. */
 	QueryCancelHoldoffCount = 0;

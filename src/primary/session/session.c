@@ -29,6 +29,8 @@
 #define OWN_SYNC_MS 250
 
 Tracking tracking;
+const DoomedReason lost_transaction = {"transaction was rolled back because the primary has changed",
+									   "None of its changes to replicated tables were committed."};
 
 static void (*ready_callback)(void);
 static bool has_copy_ended;
@@ -138,7 +140,6 @@ static bool before_ready(char transaction_status)
 		session_begin_counting(tracking.ticket);
 	tracking.is_idle = transaction_status == 'I';
 	tracking.progress = tracking.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
-	tracking.is_doomed &= !tracking.is_idle;
 	tracking_settle(tracking.is_idle);
 	pg_atomic_write_u32(&own->pin, session_status.pin);
 	if (pg_atomic_read_u32(&own->phase) == SESSION_SPARED &&
@@ -174,18 +175,9 @@ static bool before_ready(char transaction_status)
 	return true;
 }
 
-static bool replace_error(const char *body, const char *sqlstate, const char *message, const char *detail,
-						  const char *hint)
+static bool send_instead(const StringInfoData *error)
 {
-	StringInfo error = makeStringInfo();
-
-	reply_add_field(error, PG_DIAG_SEVERITY, reply_field(body, PG_DIAG_SEVERITY));
-	reply_add_field(error, PG_DIAG_SEVERITY_NONLOCALIZED, reply_field(body, PG_DIAG_SEVERITY_NONLOCALIZED));
-	reply_add_field(error, PG_DIAG_SQLSTATE, sqlstate);
-	reply_add_field(error, PG_DIAG_MESSAGE_PRIMARY, message);
-	reply_add_field(error, PG_DIAG_MESSAGE_DETAIL, detail);
-	reply_add_field(error, PG_DIAG_MESSAGE_HINT, hint);
-	replies_send(REPLY_ERROR, error->data, (size_t) error->len + 1);
+	replies_send(REPLY_ERROR, error->data, (size_t) error->len);
 	return false;
 }
 
@@ -210,13 +202,13 @@ static bool before_fatal_error(const char *body, const char *sqlstate)
 	}
 	if (!is_termination || !tracking_has_term_ended())
 		return true;
-	return replace_error(body, sqlstate, "terminating connection because this node is no longer the primary",
+	return send_instead(
+		reply_make_error(body, sqlstate, "terminating connection because this node is no longer the primary",
 						 session_status.pin != PIN_NONE ? session_pin_text(session_status.pin)
 														: "The session was not idle when the term ended.",
-						 "Reconnect to any node.");
+						 "Reconnect to any node."));
 }
 
-/* M43: a doomed transaction lacks the portals, savepoints and new tables of the lost one, which must not hide the real cause. */
 static bool before_error(const char *body)
 {
 	const char *sqlstate = reply_field(body, PG_DIAG_SQLSTATE);
@@ -227,10 +219,7 @@ static bool before_error(const char *body)
 	/* The client would take this for the answer to its next request, which runs nevertheless. */
 	if (tracking.progress == PROGRESS_OWN_SYNC || tracking.is_silent)
 		return false;
-	if (!(tracking.is_doomed || is_lost_copy) || strcmp(sqlstate, "25P02") == 0)
-		return true;
-	return replace_error(body, "40001", "transaction was rolled back because the primary has changed",
-						 LOST_DETAIL, LOST_HINT);
+	return !is_lost_copy || send_instead(doomed_replace_error(body, &lost_transaction));
 }
 
 /*
@@ -287,6 +276,9 @@ static pg_noinline bool before_reply(char type, const char *body, size_t length)
 				tracking_send_report(REPORT_LOST, "08006", 5);
 				return false;
 			}
+			break;
+		case REPLY_EMPTY_QUERY: /* A ping must not vouch for the locks of a term that has expired. */
+			term_check_session();
 			break;
 		case REPLY_COMMAND_COMPLETE:
 		case REPLY_PORTAL_SUSPENDED:

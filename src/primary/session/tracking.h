@@ -8,11 +8,12 @@
 
 #include "lib/stringinfo.h"
 
+#include "client/doomed.h"
 #include "command/conversation.h"
 #include "shared/primary_board.h"
 
-#define LOST_DETAIL "None of its changes to replicated tables were committed."
-#define LOST_HINT "Retry the transaction."
+/* M43: why the transaction of a session that has moved is doomed. */
+extern const DoomedReason lost_transaction;
 
 typedef enum RequestProgress
 {
@@ -33,7 +34,6 @@ typedef struct Tracking
 	RequestProgress progress;
 	bool must_announce;
 	bool is_idle;
-	bool is_doomed;   /* its transaction stands in for one that was lost (M43) */
 	bool is_canceled; /* the client has canceled the next request while it was waiting */
 	/* Nothing follows the running statement in its message, and it begins no other transaction. */
 	bool is_last_statement;

@@ -62,8 +62,14 @@ my @committed = (
 
 my @lost = (
 	'a running transaction' =>
-	  { @in_transaction, stalled => 'SELECT stall(1)', answer => '40001', after => [ $insert => '25P02', COMMIT => '40001' ], rows => 0 },
+	  { @in_transaction, stalled => 'SELECT stall(1)', answer => '40001', after => [ $insert => '40001', COMMIT => '40001' ], rows => 0 },
 	'an error that the driver ignores' => { @in_transaction, after => [ 'DEALLOCATE ALL' => '40001', COMMIT => '40001', 'SELECT 1' => 1 ], rows => 0 },
+	pings => {
+		before => ['BEGIN; SELECT pg_advisory_xact_lock(<#>)'],
+		after => [ (map { $_ => '40001' } (sync(), '-- ping', statement('') . sync()) x 2), ROLLBACK => 'ROLLBACK', '-- ping' => '', sync() => '' ]
+	},
+	'an empty query first' => { @in_transaction, after => [ ';' => '40001', COMMIT => '40001' ], rows => 0 },
+	'a ROLLBACK that is prepared first' => { @in_transaction, after => [ parse('r', 'ROLLBACK') . sync() => '', prepared('r') . sync() => 'ROLLBACK' ] },
 	'a savepoint' => {
 		before => ["BEGIN; $insert; SAVEPOINT s"],
 		after => [ 'RELEASE s' => '40001', 'ROLLBACK TO s' => '40001', COMMIT => '40001', 'SELECT 1' => 1 ],
@@ -104,7 +110,7 @@ my @retries = (query($copy) . $line . $done => 'COPY 1');
 my @copying = (
 	'COPY FROM' => { copy => query($copy) . $line, after => [ $line . $done => '40001', @retries ], rows => 1 },
 	'... in a transaction' =>
-	  { @in_transaction, copy => query($copy) . $line, after => [ $done => '40001', $insert => '25P02', COMMIT => '40001' ], rows => 0 },
+	  { @in_transaction, copy => query($copy) . $line, after => [ $done => '40001', $insert => '40001', COMMIT => '40001' ], rows => 0 },
 	'... in the extended protocol' => { copy => statement($copy) . sync() . $line, after => [ $done . sync() => '40001', @retries ], rows => 1 },
 	'... with another statement before the Sync' => { copy => statement($copy), after => [ $done . statement($insert) . sync() => '40001' ], rows => 0 },
 	(map { ("... after $_ bytes of a message" => { copy => query($copy) . substr($line, 0, $_), after => [ substr($line, $_) . $done => '40001', @retries ], rows => 1 }) } 3, 8),
