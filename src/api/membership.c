@@ -196,7 +196,7 @@ Datum paxos_add_node(PG_FUNCTION_ARGS)
 	node->wanted = true;
 	address_argument(fcinfo, 1, node->address);
 	request_id = sql_request_id_argument(fcinfo, 2);
-	client_look_at_members(view);
+	client_read_members(view);
 	check_not_elsewhere(view, node->node_id, node->address);
 	check_address_free(change, view, node->address);
 	return change_members(change, view, request_id);
@@ -213,7 +213,7 @@ Datum paxos_remove_node(PG_FUNCTION_ARGS)
 	node->node_id = sql_node_argument(fcinfo, 0, "node_id");
 	reason_argument(fcinfo, 1, "force_reason", node->force);
 	request_id = sql_request_id_argument(fcinfo, 2);
-	client_look_at_members(view);
+	client_read_members(view);
 	if (declared_find(&view->declared, node->node_id) == NULL)
 		check_known(view, node->node_id);
 	return change_members(change, view, request_id);
@@ -248,7 +248,7 @@ Datum paxos_replace_node(PG_FUNCTION_ARGS)
 	node->wanted = true;
 	address_argument(fcinfo, 2, node->address);
 	request_id = sql_request_id_argument(fcinfo, 3);
-	client_look_at_members(view);
+	client_read_members(view);
 	old = find_member(view, old_id);
 	if (request_id.length == 0 || old != NULL)
 		check_known(view, old_id);
@@ -295,7 +295,7 @@ Datum paxos_move_node(PG_FUNCTION_ARGS)
 	node->wanted = true;
 	address_argument(fcinfo, 1, node->address);
 	request_id = sql_request_id_argument(fcinfo, 2);
-	client_look_at_members(view);
+	client_read_members(view);
 	check_known(view, node->node_id);
 	keep_declared(view, node);
 	check_address_free(change, view, node->address);
@@ -379,7 +379,7 @@ Datum paxos_set_nodes(PG_FUNCTION_ARGS)
 	change->declared.replace_lost_after_s = seconds_argument(fcinfo, 1);
 	request_id = sql_request_id_argument(fcinfo, 2);
 	declare_listed(change, pnstrdup(nodes.data, nodes.length));
-	client_look_at_members(view);
+	client_read_members(view);
 	declare_unlisted(change, view);
 	return change_members(change, view, request_id);
 }

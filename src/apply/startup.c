@@ -77,7 +77,6 @@ static void read_state(ApplyWorker *apply)
 	apply_publish_points(apply); /* first: who has stopped is judged by how far it got (state_is_lost()) */
 	apply_publish_divergence(apply);
 	read_shard(apply);
-	publish_applied(&apply->state);
 	flush_begin(state.applied);
 }
 
@@ -103,7 +102,6 @@ static void read_members(ApplyWorker *apply)
 		PopActiveSnapshot();
 		worker_end_transaction();
 		steps_publish(apply->state.applied);
-		steps_wake_replay();
 	}
 	PG_CATCH();
 	{
@@ -151,9 +149,12 @@ static bool try_to_read_state(ApplyWorker *apply)
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(context);
-	if (done)
-		read_members(apply);
-	return done;
+	if (!done)
+		return false;
+	read_members(apply);
+	publish_applied(&apply->state);
+	steps_wake_replay();
+	return true;
 }
 
 /* Tables that can't be read are waited for, as an extension that is not there: a new life would find the same. */

@@ -179,12 +179,12 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	events_publish(apply_revision(&state));
 	shards_publish();
 	steps_publish(state.applied);
-	apply_publish_results(apply, apply->results, n_results);
-	steps_wake_replay();
-	events_wake();
 	if (state.members_changed)
 		apply_publish_members(apply);
 	apply->state.members_changed = false;
+	apply_publish_results(apply, apply->results, n_results);
+	steps_wake_replay();
+	events_wake();
 	flush_publish();
 	if (first) /* D3: from now on the database follows one log */
 		apply_report(apply, DATABASE_READY, false, "");

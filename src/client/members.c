@@ -132,6 +132,14 @@ void client_look_at_members(MembersView *view)
 	wait_for_view(view);
 }
 
+/* Apply publishes the declarations before their slot, so a view that is made after the read has them. */
+void client_read_members(MembersView *view)
+{
+	client_look_at_members(view);
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	wait_for_view(view);
+}
+
 uint32 client_member_without(uint64 features)
 {
 	if (find_member_without(features) == 0)
@@ -560,8 +568,6 @@ uint64 client_change_members(const MembersChange *change, MembersView *view, con
 	MembersView *now = memcpy(palloc(sizeof(MembersView)), view, sizeof(MembersView));
 	uint64 slot = 0;
 
-	if (request_id_length > 0)
-		(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (request_id_length > 0 && client_outcome(request_id, request_id_length, &slot) == CLIENT_APPLIED)
 	{
 		members_wait_for_change(change, slot, now);
@@ -761,7 +767,10 @@ static uint32 transfer_leader(uint32 node_id, TransferCause cause, ErrorContextC
 	uint32 leader_id;
 	struct operation forget = members_delete_row("leader");
 
-	client_look_at_members(view);
+	if (is_automatic)
+		client_look_at_members(view);
+	else
+		client_read_members(view);
 	leader_id = present_leader();
 	if (node_id != 0 && leads_for_good(view, node_id, is_automatic))
 		return node_id;

@@ -31,6 +31,8 @@ extern uint32 client_member_without(uint64 features);
 
 /* The cluster as this node sees it.  A cluster of one that has not formed is formed; 55000 where this node is in none. */
 extern void client_look_at_members(MembersView *view);
+/* The same, but with every change that any node has acknowledged.  This needs a quorum. */
+extern void client_read_members(MembersView *view);
 
 /*
  * Returns the epoch in which it is so.  A cancel ends the wait alone: the leader goes on.  55000 if that would leave no

@@ -122,10 +122,7 @@ static bool was_applied(const char *request_id, uint32 length)
 {
 	uint64 slot;
 
-	if (length == 0)
-		return false;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	return client_outcome(request_id, length, &slot) == CLIENT_APPLIED;
+	return length > 0 && client_outcome(request_id, length, &slot) == CLIENT_APPLIED;
 }
 
 static void prepare_alteration(const MembersChange *change, MembersView *view, uint32 node_id)
@@ -149,7 +146,7 @@ uint64 client_alter_node(const NodeAlteration *alteration, const char *request_i
 
 	change->altered = alteration->sets[NODE_OPTION_REPLICA] ? node_id : 0;
 	change->demotes = alteration->options.replica;
-	client_look_at_members(view);
+	client_read_members(view);
 	if (!was_applied(request_id, request_id_length))
 		prepare_alteration(change, view, node_id);
 	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
@@ -174,7 +171,7 @@ uint64 client_set_write_quorum(uint32 size, const char *request_id, uint32 reque
 	struct operation row = members_delete_row("write_quorum");
 
 	change->sets_write_quorum = true;
-	client_look_at_members(view);
+	client_read_members(view);
 	if (!was_applied(request_id, request_id_length))
 	{
 		check_support(view, "write quorums");

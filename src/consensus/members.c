@@ -515,9 +515,12 @@ static bool is_moving(ConsensusWorker *consensus)
 void members_step(ConsensusWorker *consensus)
 {
 	struct Membership *own = consensus->members;
-	uint64 changes = pg_atomic_read_u64(&paxos_shared->members.changes);
 	uint64 asked = pg_atomic_read_u64(&paxos_shared->members.asked);
+	uint64 changes;
 
+	/* A view must include the changes that preceded the request for it. */
+	pg_read_barrier();
+	changes = pg_atomic_read_u64(&paxos_shared->members.changes);
 	if (consensus->core == NULL ||
 		(changes == own->seen_changes && asked == own->seen_asked && consensus->now_ms < own->due_ms))
 		return;
