@@ -98,5 +98,8 @@ DROP ROLE planter;
 
 DROP TABLE plants, "Größe ""XL""";
 SELECT sql FROM paxoskv.definitions ORDER BY slot;
+-- COPY accepts the view, which was a table before 0.5.0.
+COPY paxoskv.definitions (sql) TO STDOUT (FORMAT csv, HEADER, FORCE_QUOTE (sql));
+\copy paxoskv.definitions TO '/dev/null'
 RESET search_path;
 RESET paxoskv.replicate_definitions;

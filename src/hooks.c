@@ -418,7 +418,8 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	read_set_note_utility(statement->utilityStmt);
 	local_effects_note_utility(statement->utilityStmt);
-	call.statement = primary_spare_capture_trigger(grant_name_all_overloads(statement));
+	call.statement =
+		primary_spare_capture_trigger(grant_name_all_overloads(copy_definitions_by_query(statement)));
 	local_effects_note_statement(false);
 	if (worker_kind == WORKER_SCHEMA_REPLAY)
 		decoding_flush();
@@ -465,7 +466,7 @@ static void on_xact_event(XactEvent event, void *argument)
 	capture_xact_event(event);
 	two_phase_xact_event(event);
 	blockers_xact_event(event);
-	serializable_xact_event(event);
+	serializable_xact_event(event, primary_commit_is_needed());
 	/* This one submits the transaction, after which nothing may refuse it (M4). */
 	primary_xact_event(event);
 	/* This can only refuse a transaction that was not submitted. */

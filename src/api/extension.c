@@ -1,5 +1,5 @@
 /*
- * extension.c - CREATE EXTENSION, and GRANT on the extension's overloaded functions.
+ * extension.c - CREATE EXTENSION, and GRANT and COPY on the extension's objects.
  */
 #include "postgres.h"
 
@@ -13,9 +13,11 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
+#include "utils/lsyscache.h"
 
 #include "api/admin_functions.h"
 #include "api/extension.h"
+#include "catalog/store_tables.h"
 #include "client/client.h"
 #include "protect/protect.h"
 #include "shared/settings.h"
@@ -148,5 +150,43 @@ PlannedStmt *grant_name_all_overloads(PlannedStmt *statement)
 		return statement;
 	statement = copyObject(statement);
 	((GrantStmt *) statement->utilityStmt)->objects = objects;
+	return statement;
+}
+
+static bool is_definitions_view(const RangeVar *name)
+{
+	Oid view = name != NULL && strcmp(name->relname, "definitions") == 0
+				   ? RangeVarGetRelid(name, NoLock, true)
+				   : InvalidOid;
+
+	return OidIsValid(view) && get_rel_relkind(view) == RELKIND_VIEW &&
+		   get_rel_namespace(view) == get_namespace_oid(PAXOSKV_SCHEMA, true);
+}
+
+PlannedStmt *copy_definitions_by_query(PlannedStmt *statement)
+{
+	CopyStmt *copy = (CopyStmt *) statement->utilityStmt;
+	SelectStmt *select;
+	ListCell *cell;
+
+	if (!IsA(copy, CopyStmt) || copy->is_from || !is_definitions_view(copy->relation))
+		return statement;
+	statement = copyObject(statement);
+	copy = (CopyStmt *) statement->utilityStmt;
+	select = makeNode(SelectStmt);
+	select->fromClause = list_make1(copy->relation);
+	foreach (cell, copy->attlist != NIL ? copy->attlist : list_make1(makeNode(A_Star)))
+	{
+		ColumnRef *column = makeNode(ColumnRef);
+		ResTarget *target = makeNode(ResTarget);
+
+		column->fields = list_make1(lfirst(cell));
+		column->location = target->location = -1;
+		target->val = (Node *) column;
+		select->targetList = lappend(select->targetList, target);
+	}
+	copy->query = (Node *) select;
+	copy->relation = NULL;
+	copy->attlist = NIL;
 	return statement;
 }

@@ -1,5 +1,5 @@
 /*
- * extension.h - CREATE EXTENSION, and GRANT on the extension's overloaded functions.
+ * extension.h - CREATE EXTENSION, and GRANT and COPY on the extension's objects.
  */
 #ifndef PAXOSKV_API_EXTENSION_H
 #define PAXOSKV_API_EXTENSION_H
@@ -16,6 +16,9 @@ extern bool extension_has_function(Oid function);
  * to run: this one, or a copy that names each of them with its arguments.
  */
 extern PlannedStmt *grant_name_all_overloads(PlannedStmt *statement);
+
+/* Turns COPY paxoskv.definitions TO into the COPY of a query, because that view was a table before 0.5.0. */
+extern PlannedStmt *copy_definitions_by_query(PlannedStmt *statement);
 
 /* Called by hooks.c: wakes the workers when CREATE EXTENSION has committed. */
 extern void extension_xact_event(XactEvent event);

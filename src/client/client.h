@@ -60,10 +60,6 @@ extern bool client_next_detail(const ClientResult *result, uint32 *at, struct op
 extern ClientResult client_submit(const struct operation *operations, uint32 n_operations,
 								  const char *request_id, uint32 request_id_length);
 
-/* The same at once, for the commit of writes that have been deferred (deferred_writes.h).  Their privileges are checked already. */
-extern ClientResult client_submit_now(const struct operation *operations, uint32 n_operations,
-									  const char *request_id, uint32 request_id_length);
-
 /* The same for operations on the store's own partition, which nobody else may change. */
 extern ClientResult client_submit_own(const struct operation *operations, uint32 n_operations,
 									  const char *request_id, uint32 request_id_length);

@@ -34,6 +34,7 @@ ClientResult (*command_router)(const Command *command) = NULL;
 void (*command_before_effect)(void) = NULL;
 bool command_holds_forwarded_locks = false;
 int command_retry_limit_ms = 0;
+List *command_own_revisions = NIL;
 
 /* ---------------------------------------------------------------- cancelled too late */
 
@@ -55,6 +56,13 @@ static void note_applied(const Request *request)
 	applied.session = request->session;
 	applied.number = request->number;
 	applied.slot = request->slot;
+	if (IsTransactionState() && IsolationIsSerializable() && !request->is_repeated)
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+
+		command_own_revisions = lappend_int(command_own_revisions, (int) request->revision);
+		MemoryContextSwitchTo(context);
+	}
 }
 
 /* A command that an earlier call, perhaps of another session, had applied: its name is not kept. */
@@ -586,14 +594,6 @@ ClientResult command_submit_checked(const struct operation *operations, uint32 n
 		.command = {operations, n_operations, request_id, request_id_length, operations, n_operations}};
 
 	return run_counted(&submission, call_kind_of(operations, n_operations));
-}
-
-ClientResult client_submit_now(const struct operation *operations, uint32 n_operations,
-							   const char *request_id, uint32 request_id_length)
-{
-	for (uint32 i = 0; i < n_operations; i++)
-		client_check_partition(&operations[i]);
-	return command_submit(operations, n_operations, request_id, request_id_length);
 }
 
 ClientResult client_submit(const struct operation *operations, uint32 n_operations, const char *request_id,

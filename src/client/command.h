@@ -36,7 +36,7 @@ extern bool command_holds_forwarded_locks;
 /* Called before a session submits or forwards a command that takes effect outside a transaction of the primary (M42). */
 extern void (*command_before_effect)(void);
 
-/* client_submit_now() without a look at which partitions the operations change. */
+/* Like client_submit(), but never defers the operations, and checks neither their partitions nor privileges. */
 extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,
 								   const char *request_id, uint32 request_id_length);
 
@@ -75,6 +75,9 @@ extern CommandFate command_submit_watched(const struct operation *operations, ui
 										  const char *request_id, const CommandWatch *watch, uint64 *slot);
 
 pg_noreturn extern void command_raise_over_quota(void);
+
+/* The low 32 bits of the revisions that the current SERIALIZABLE transaction has written.  It is reset with the read set. */
+extern List *command_own_revisions;
 
 /* What the session has had applied since client_commands_applied() was so many leaves nothing if the statement is cancelled. */
 extern void command_discount(uint64 applied);

@@ -22,8 +22,8 @@
 
 #define MEASURE_MS 250
 #define DISK_LOW_BYTES (UINT64CONST(1) << 30)
-/* A new primary starts the analyzer and the relay prober, and has to be able to send a snapshot. */
-#define SPARE_WORKER_SLOTS 3
+/* Jobs such as snapshots can take turns in one slot.  With the default of eight, primary mode leaves two, or one on a shard. */
+#define SPARE_WORKER_SLOTS 1
 
 /* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
 bool server_is_stopping(void)

@@ -22,6 +22,7 @@
 
 #include "pg_compat.h"
 #include "client/client.h"
+#include "client/command.h"
 #include "client/deferred_writes.h"
 #include "client/relation_locks.h"
 #include "multiwriter/optimistic/attempt.h"
@@ -146,8 +147,12 @@ static bool is_retryable(int sqlstate)
 static void add_writes(WriteSet *change, uint32 first)
 {
 	uint32 n;
-	const struct operation *operations = deferred_writes_operations(&n);
+	const struct operation *operations;
 
+	(void) deferred_writes_operations(&n);
+	if (change->n_operations > 0 || n > first)
+		read_set_check_keys();
+	operations = deferred_writes_operations(&n);
 	write_set_add(change, operations + first, n - first);
 }
 
@@ -337,8 +342,8 @@ static bool try_once(const Attempt *attempt, Turn *turn, WriteSet *change, uint6
 		add_statement(attempt, change);
 	serializable_before_submit(false);
 	turn_begin_submitting(turn);
-	result = client_submit_now(change->operations, change->n_operations, attempt->request_id.data,
-							   attempt->request_id.length);
+	result = command_submit(change->operations, change->n_operations, attempt->request_id.data,
+							attempt->request_id.length);
 	if (result.succeeded)
 	{
 		serializable_after_submit();

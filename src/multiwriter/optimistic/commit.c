@@ -71,6 +71,7 @@ static WriteSet take_change(void)
 	if (change.n_rows == 0)
 		read_set_add_checks(&change);
 	PopActiveSnapshot();
+	read_set_check_keys();
 	writes = deferred_writes_operations(&n_writes);
 	write_set_add(&change, writes, n_writes);
 	return change;
@@ -104,7 +105,7 @@ static void submit(const WriteSet *change)
 	Assert(!TransactionIdIsValid(GetTopTransactionIdIfAny()));
 	if (change->n_operations == 0)
 		return;
-	result = client_submit_now(change->operations, change->n_operations, NULL, 0);
+	result = command_submit(change->operations, change->n_operations, NULL, 0);
 	if (!result.succeeded)
 	{
 		command_discount(applied);
@@ -161,7 +162,6 @@ static bool take_and_check(WriteSet *change)
 	MemoryContextSwitchTo(context);
 	if (change->n_rows == 0 && !preempt_may_hold_rows() && needs_two_phases())
 	{
-		read_set_refuse_keys();
 		two_phase_check();
 		return true;
 	}

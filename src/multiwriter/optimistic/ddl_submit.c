@@ -27,6 +27,7 @@
 
 #include "base/bytes.h"
 #include "client/client.h"
+#include "client/command.h"
 #include "client/members.h"
 #include "multiwriter/ddl_execute.h"
 #include "multiwriter/ddl_validate.h"
@@ -141,7 +142,7 @@ void ddl_switch_format(void)
 		check.operation,
 		define_operation((TextArgument){.data = ""}, trial_empty_inputs(GetCurrentTimestamp()))};
 
-	if (!check.is_format_2 && client_submit_now(operations, lengthof(operations), NULL, 0).succeeded)
+	if (!check.is_format_2 && command_submit(operations, lengthof(operations), NULL, 0).succeeded)
 		ereport(LOG, (errmsg("paxoskv switched multi-writer tables to format 2"),
 					  errdetail(
 						  "All members support the new format. Nodes that run version 0.3.0 can no longer be "

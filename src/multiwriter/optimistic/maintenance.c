@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/log_limit.h"
 #include "client/client.h"
+#include "client/command.h"
 #include "multiwriter/format_support.h"
 #include "multiwriter/optimistic/ddl_submit.h"
 #include "multiwriter/optimistic/maintenance.h"
@@ -116,7 +117,7 @@ static void maintain_sequences(const DdlCheck *check)
 	worker_end_transaction();
 	worker_begin_transaction("announcing sequence positions");
 	MemoryContextSwitchTo(context);
-	if (client_submit_now(operations, n + 1, NULL, 0).succeeded)
+	if (command_submit(operations, n + 1, NULL, 0).succeeded)
 		remember_announced(news, n);
 }
 

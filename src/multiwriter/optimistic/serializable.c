@@ -34,9 +34,11 @@
 #include "pg_compat.h"
 #include "base/bytes.h"
 #include "catalog/store_tables.h"
+#include "client/command.h"
 #include "client/deferred_writes.h"
 #include "client/relation_locks.h"
 #include "command/command.h"
+#include "multiwriter/optimistic/key_queries.h"
 #include "multiwriter/optimistic/local_effects.h"
 #include "multiwriter/optimistic/serializable.h"
 #include "multiwriter/table_state.h"
@@ -49,13 +51,15 @@ static struct
 {
 	List *tables; /* OIDs of replicated tables, in TopTransactionContext */
 	LocalTables local_tables;
-	bool has_keys;    /* a plain query has read paxoskv.kv */
-	bool in_parallel; /* workers may have read tables that are not noted yet */
+	bool has_keys;         /* a plain query has read paxoskv.kv */
+	bool keys_are_checked; /* by the transaction's command */
+	bool in_parallel;      /* workers may have read tables that are not noted yet */
 } reads;
 
 static void reads_forget(void)
 {
 	memset(&reads, 0, sizeof(reads));
+	command_own_revisions = NIL;
 }
 
 static void reads_note_table(Oid table)
@@ -64,7 +68,7 @@ static void reads_note_table(Oid table)
 
 	if (!IsolationIsSerializable() || table < FirstNormalObjectId)
 		return;
-	reads.has_keys |= table == store_find_relation("kv");
+	reads.has_keys |= table == store_find_relation("kv") && client_in_store_database();
 	if (!OidIsValid(replicated_schema()))
 		return;
 	if (!replicated_is_table(table))
@@ -255,18 +259,13 @@ pg_noreturn static void refuse_stale_reads(const char *what)
 		 errhint("Retry the transaction.")));
 }
 
-/* Apply writes keys outside of SSI, and a command cannot check that the result of a query on them is unchanged. */
-void read_set_refuse_keys(void)
+void read_set_check_keys(void)
 {
+	if (!IsolationIsSerializable())
+		return;
 	note_reads_of_workers();
-	if (reads.has_keys)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot commit changes after querying keys in a SERIALIZABLE transaction"),
-				 errdetail(
-					 "Conflicts cannot be detected for queries on paxoskv.data, paxoskv.kv and their views."),
-				 errhint("Read the keys with paxos_txn() while paxoskv.in_transaction is \"join\". If "
-						 "they need not be serialized, use paxos_get() or paxos_range().")));
+	key_queries_check_command(reads.has_keys);
+	reads.keys_are_checked = true;
 }
 
 /* ---------------------------------------------------------------- writers of replicated tables */
@@ -303,7 +302,6 @@ static bool has_stale_reads(void)
 
 void serializable_before_submit(bool rolls_back)
 {
-	read_set_refuse_keys();
 	if (!IsolationIsSerializable() || reads_local_tables() == 0)
 		return;
 	acquire_commit_locks(reads_local_tables(), MODE_OF_COMMAND);
@@ -353,7 +351,7 @@ static void check_replicated_tables(const List *tables)
 }
 
 /*
- * Apply can still overwrite the replicated tables that were read before the local changes become visible,
+ * Apply can still overwrite the keys and tables that were read before the local changes become visible,
  * which for a prepared transaction may be much later.  A third transaction that saw the overwrite but not the
  * local changes would close a cycle.  So we set the flag by which SSI records a conflict out to a committed
  * transaction, and SSI then cancels transactions that miss the local changes.
@@ -369,13 +367,25 @@ static void assume_overwritten(void)
 	LWLockRelease(SerializableXactHashLock);
 }
 
-static void before_local_commit(void)
+static void check_keys_before_commit(bool has_command)
 {
 	uint32 n_deferred;
 
 	(void) deferred_writes_operations(&n_deferred);
-	if ((reads.has_keys || reads.in_parallel) && (n_deferred > 0 || local_effects_has_changes()))
-		read_set_refuse_keys();
+	if (n_deferred == 0 && !((reads.has_keys || reads.in_parallel) && local_effects_has_changes()))
+		return;
+	note_reads_of_workers();
+	if (has_command)
+		read_set_check_keys();
+	else if (reads.has_keys && !reads.keys_are_checked)
+		key_queries_check_local();
+	if (reads.has_keys)
+		assume_overwritten();
+}
+
+static void before_local_commit(bool has_command)
+{
+	check_keys_before_commit(has_command);
 	if (!IsolationIsSerializable() || !TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
 		!OidIsValid(replicated_schema()) || !local_effects_has_changes())
 		return;
@@ -386,11 +396,11 @@ static void before_local_commit(void)
 	assume_overwritten();
 }
 
-void serializable_xact_event(XactEvent event)
+void serializable_xact_event(XactEvent event, bool has_command)
 {
 	/* The commit locks are kept across the origin's rollback, and released when the next transaction ends. */
 	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
-		before_local_commit();
+		before_local_commit(has_command);
 	else if (outlasts_rollback)
 		outlasts_rollback = false;
 	else

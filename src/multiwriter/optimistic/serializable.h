@@ -22,8 +22,8 @@ extern void read_set_note_utility(const Node *command);
 extern List *read_set_checks(void);
 /* Adds those preconditions to the command of a transaction that read replicated tables and changed none. */
 extern void read_set_add_checks(WriteSet *change);
-/* For a transaction that is about to commit changes: raises 0A000 if a plain query in it has read keys. */
-extern void read_set_refuse_keys(void);
+/* Called before the deferred writes go into a command.  See key_queries_check_command(). */
+extern void read_set_check_keys(void);
 
 /*
  * Called before a command is submitted.  Raises 40001 if what the transaction has read from local tables is
@@ -34,7 +34,7 @@ extern void serializable_before_submit(bool rolls_back);
 /* Called when the command has taken effect and the local transaction that built it is still open. */
 extern void serializable_after_submit(void);
 
-/* Called by hooks.c. */
-extern void serializable_xact_event(XactEvent event);
+/* Called by hooks.c.  With has_command, primary mode is about to submit the transaction with its deferred writes. */
+extern void serializable_xact_event(XactEvent event, bool has_command);
 
 #endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_SERIALIZABLE_H */
