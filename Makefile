@@ -6,8 +6,9 @@ EXTENSION = paxoskv
 DATA = $(wildcard sql/*--*.sql)
 
 WIRE = src/transport/paxoskv.pb-c
-SOURCES = $(filter-out $(WIRE).c src/bin/%,$(wildcard src/*.c src/*/*.c src/*/*/*.c))
+SOURCES = $(filter-out $(WIRE).c src/bin/% src/plugin/%,$(wildcard src/*.c src/*/*.c src/*/*/*.c))
 OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
+PLUGIN = src/plugin/paxoskv_login_guard
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))
@@ -21,8 +22,8 @@ PG_CFLAGS += -Werror
 endif
 SHLIB_LINK = -lprotobuf-c -lssl -lcrypto -lpq
 
-DEPENDENCIES = $(OBJS:.o=.d)
-EXTRA_CLEAN = $(DEPENDENCIES) $(WIRE).c $(WIRE).h build/paxoskv-log build/paxosctl
+DEPENDENCIES = $(OBJS:.o=.d) $(PLUGIN).d
+EXTRA_CLEAN = $(DEPENDENCIES) $(PLUGIN).o $(PLUGIN).so $(WIRE).c $(WIRE).h build/paxoskv-log build/paxosctl
 
 # Nothing here is worth inlining into a query, and bitcode would double the time of a build.
 override with_llvm = no
@@ -53,7 +54,7 @@ requirements:
 	has stdio.h libc6-dev; has protobuf-c/protobuf-c.h libprotobuf-c-dev; has openssl/ssl.h libssl-dev; \
 	has lz4.h liblz4-dev; has zstd.h libzstd-dev; has libpq-fe.h libpq-dev; has postgres.h postgresql-server-dev-$(MAJORVERSION); \
 	$(if $(filter paxosctl,$(PROGRAMS)),has microhttpd.h libmicrohttpd-dev; has jansson.h libjansson-dev)
-$(OBJS) $(WIRE).h $(PROGRAMS:%=program-%): | requirements
+$(OBJS) $(PLUGIN).o $(WIRE).h $(PROGRAMS:%=program-%): | requirements
 
 # The generated header has to be there before anything is compiled; later the .d files know who needs it.
 $(OBJS): | $(WIRE).h
@@ -66,6 +67,17 @@ $(WIRE).h: src/transport/paxoskv.proto
 $(WIRE).o: override CFLAGS += -w
 
 -include $(DEPENDENCIES)
+
+# PostgreSQL looks for local_preload_libraries only in this directory.
+all: $(PLUGIN).so
+install: install-plugin
+uninstall: uninstall-plugin
+.PHONY: install-plugin uninstall-plugin
+install-plugin: $(PLUGIN).so
+	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/plugins'
+	$(INSTALL_SHLIB) $< '$(DESTDIR)$(pkglibdir)/plugins/'
+uninstall-plugin:
+	rm -f '$(DESTDIR)$(pkglibdir)/plugins/$(notdir $(PLUGIN)).so'
 
 # Debian has the server's programs in a directory that is on nobody's PATH, and links to its own from there: so do we, if
 # this is an installation and not the making of a package.

@@ -48,6 +48,7 @@
 #include "primary/capture/row_notes.h"
 #include "primary/capture/script_checks.h"
 #include "primary/capture/statements.h"
+#include "primary/guard_setting.h"
 #include "primary/relay/relay.h"
 #include "primary/replay/dead_rows.h"
 #include "primary/replay/decoding.h"
@@ -118,6 +119,7 @@ static void on_authentication(Port *port, int status)
 static PlannedStmt *on_planner(Query *query, const char *text, int options, ParamListInfo parameters)
 {
 	barrier_views_rewrite(query);
+	guard_setting_hide_from_dump(query, text);
 	return next_planner(query, text, options, parameters);
 }
 

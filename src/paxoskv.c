@@ -13,6 +13,8 @@
 #include "hooks.h"
 #include "leases/lease.h"
 #include "multiwriter/optimistic/maintenance.h"
+#include "primary/guard_setting.h"
+#include "primary/objects.h"
 #include "shared/settings.h"
 #include "shared/workers.h"
 
@@ -22,6 +24,8 @@ extern PGDLLEXPORT void _PG_init(void);
 
 void _PG_init(void)
 {
+	static GuardedNode node = {objects_are_replicated};
+
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 	paxoskv_settings_define();
@@ -29,6 +33,7 @@ void _PG_init(void)
 		return;
 	paxoskv_settings_check();
 	hooks_install();
+	*find_rendezvous_variable(LOGIN_GUARD) = &node;
 	workers_register();
 }
 

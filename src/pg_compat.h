@@ -363,6 +363,17 @@ static inline void compat_reindex_table(Oid table)
 #define compat_make_range(type, lower, upper) make_range(type, lower, upper, false)
 #endif
 
+#if PG_VERSION_NUM < 160000
+#define RelFileLocator RelFileNode
+#endif
+
+/* The owner that smgropen() takes for a permanent relation. */
+#if PG_VERSION_NUM >= 170000
+#define COMPAT_NOT_TEMPORARY INVALID_PROC_NUMBER
+#else
+#define COMPAT_NOT_TEMPORARY InvalidBackendId
+#endif
+
 /* The options of a GrantRoleStmt, as DefElems.  Version 15 has only a flag for ADMIN. */
 #if PG_VERSION_NUM >= 160000
 #define compat_membership_options(grant) ((grant)->opt)

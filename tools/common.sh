@@ -136,7 +136,7 @@ stage_sources()
 	(cd "$1" && find . -name '*.[ch]' ! -name '*.pb-c.*' -o -name '*.sql') | while IFS= read -r file; do
 		[ -e "$top/$file" ] || rm -f "$1/$file"
 	done
-	(cd "$top" && find Makefile paxoskv.control sql src -type f ! -name '*.[od]' ! -name '*.bc' \
+	(cd "$top" && find Makefile paxoskv.control sql src -type f ! -name '*.[od]' ! -name '*.bc' ! -name '*.so' \
 		! -name '*.pb-c.*' -exec cksum {} + >"$1/sources") || return 1
 	(cd "$1" && cut -d ' ' -f 3- sources | xargs -d '\n' cksum 2>/dev/null | grep -vxFf - sources) | cut -d ' ' -f 3- |
 		(cd "$top" && xargs -r -d '\n' cp --parents -t "$1")

@@ -53,6 +53,7 @@
 #include "client/client.h"
 #include "client/relation_locks.h"
 #include "primary/frozen_catalog.h"
+#include "primary/guard_setting.h"
 #include "primary/objects.h"
 #include "rows/table.h"
 
@@ -280,6 +281,8 @@ void objects_change(ListAction action, ListedKind kind, const char *name, const 
 	table_close(table, NoLock);
 	(void) GetCurrentCommandId(true);
 	CommandCounterIncrement();
+	if (kind == LISTED_SCHEMA || kind == LISTED_INCOMPLETE)
+		guard_setting_update(objects_are_replicated());
 }
 
 /* pg_class has no index by schema, and there may be thousands of those. */

@@ -73,7 +73,7 @@ extern bool objects_are_incomplete(void);
 extern uint64 objects_invalidations(void);
 extern bool objects_contain(ListedKind kind, const char *name);
 extern List *objects_names(ListedKind kind);
-/* Changes the list on this node, and nothing else.  "new_name" is only for LIST_RENAME. */
+/* Changes the list on this node, and the login guard with it.  "new_name" is only for LIST_RENAME. */
 extern void objects_change(ListAction action, ListedKind kind, const char *name, const char *new_name);
 
 /* Returns the OIDs of the tables, materialized views and sequences in replicated schemas. */

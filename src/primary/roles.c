@@ -22,6 +22,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "primary/guard_setting.h"
 #include "primary/roles.h"
 #include "primary/spool.h"
 
@@ -114,11 +115,10 @@ void role_record_attributes(Oid role)
 
 static void send_settings(StepSink sink, Oid role, bool for_this_database)
 {
-	List *settings =
-		catalog_query(psprintf("SELECT setconfig::text FROM pg_db_role_setting WHERE setrole = %u "
-							   "AND setdatabase = %u",
-							   role, for_this_database ? MyDatabaseId : InvalidOid),
-					  NULL);
+	List *settings = catalog_query(psprintf("SELECT nullif(array_remove(setconfig, $1), '{}')::text "
+											"FROM pg_db_role_setting WHERE setrole = %u AND setdatabase = %u",
+											role, for_this_database ? MyDatabaseId : InvalidOid),
+								   OidIsValid(role) ? NULL : GUARD_SETTING);
 
 	step_send(sink, STEP_SETTINGS,
 			  list_make3(OidIsValid(role) ? GetUserNameFromId(role, false) : NULL,
@@ -128,6 +128,8 @@ static void send_settings(StepSink sink, Oid role, bool for_this_database)
 void role_record_settings(Oid role, bool for_this_database)
 {
 	send_settings(history_write, role, for_this_database);
+	if (!OidIsValid(role))
+		guard_setting_update(objects_are_replicated());
 }
 
 static void send_role(StepSink sink, Oid role)
@@ -549,6 +551,8 @@ void role_replay_settings(const char *name, bool for_this_database, const char *
 			OidInputFunctionCall(F_ARRAY_IN, unconstify(char *, settings), TEXTOID, -1);
 		CatalogTupleInsert(catalog, heap_form_tuple(RelationGetDescr(catalog), values, nulls));
 	}
+	if (!OidIsValid(role))
+		guard_setting_update(objects_are_replicated());
 	table_close(catalog, RowExclusiveLock);
 }
 

@@ -203,6 +203,14 @@ typedef struct IndexBuild
 	pg_atomic_uint32 has_ended;  /* the builder has exited, with or without success */
 } IndexBuild;
 
+typedef struct TableLocation
+{
+	Oid database;
+	Oid relation;
+	Oid tablespace;
+	Oid file;
+} TableLocation;
+
 typedef struct PrimaryBoard
 {
 	/* Protects "view", "lease", "replay_error", "check_round", "writers", "sequences" and "sent_ranges". */
@@ -262,6 +270,8 @@ typedef struct PrimaryBoard
 	Pace paces[PACE_CLASSES];
 	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
 	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
+
+	TableLocation object_list; /* the keeper, under status_lock: see primary/role_list.c */
 
 	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
 	dlist_head writers;                        /* so that commits and replay need not look at all backends */

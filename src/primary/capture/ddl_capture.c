@@ -46,6 +46,7 @@
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/fragile_rows.h"
 #include "primary/capture/index_check.h"
+#include "primary/capture/local_roles.h"
 #include "primary/capture/row_sizes.h"
 #include "primary/capture/script_checks.h"
 #include "primary/capture/send_rows.h"
@@ -957,7 +958,10 @@ static void prepare(Ddl *ddl)
 	if (is_extension_statement(ddl->statement))
 		ddl->former_names = listed_schemas();
 	if (ddl->named == PLACED_LOCAL)
+	{
+		local_roles_check_statement(ddl->statement);
 		return;
+	}
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
 	ddl->settings = current_settings();

@@ -12,6 +12,9 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
@@ -33,6 +36,7 @@
 #include "primary/capture/ddl_capture.h"
 #include "primary/capture/ddl_target.h"
 #include "primary/capture/index_check.h"
+#include "primary/capture/local_roles.h"
 #include "primary/capture/reads.h"
 #include "primary/capture/row_notes.h"
 #include "primary/capture/script_checks.h"
@@ -74,29 +78,33 @@ static void begin_write(const char *what)
 		(void) term_begin_write(what);
 }
 
-static void refuse_unless_local(const char *what, const char *detail)
+#define LOCAL_HINT                                                                                           \
+	"To make the change on this node only, a superuser can set paxoskv.new_objects to \"local\"."
+
+static void refuse_unless_local(const char *what, const char *detail, const char *hint)
 {
 	if (pg_atomic_read_u64(&primary_board->term) != 0 && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
-				 errdetail_internal("%s", detail),
-				 errhint("To make the change on this node only, a superuser can set paxoskv.new_objects to "
-						 "\"local\".")));
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("cannot replicate %s", what),
+						errdetail_internal("%s", detail), errhint("%s", hint)));
 }
 
-static void check_new_database_object(const char *what)
+static void check_new_database_object(const char *what, const char *hint)
 {
 	refuse_unless_local(
-		what, psprintf("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database));
+		what, psprintf("Only schemas and roles of database \"%s\" are replicated.", paxoskv_database), hint);
 }
 
 /* Only DDL is replicated.  The exceptions hold the planner's statistics, which are each node's own. */
 static void check_catalog_change(Oid relation)
 {
+	bool has_roles =
+		relation == AuthIdRelationId || relation == AuthMemRelationId || relation == DbRoleSettingRelationId;
+
 	if (IsCatalogRelationOid(relation) && relation != RelationRelationId && relation != StatisticRelationId &&
 		!creating_extension && superuser())
-		refuse_unless_local("a direct change to a system catalog",
-							"Only the changes that DDL makes are replicated.");
+		refuse_unless_local(
+			"a direct change to a system catalog", "Only the changes that DDL makes are replicated.",
+			has_roles ? "Use ALTER ROLE, ALTER DATABASE, GRANT or REVOKE instead." : LOCAL_HINT);
 }
 
 static void note_target(Oid relation)
@@ -369,6 +377,21 @@ static void check_statement_in_replay(const Node *statement)
 		(void) term_begin_write("run a utility statement in a function");
 }
 
+/* Where no existing role decides, the statement would be replicated in the store's database, so it must not silently stay local. */
+static void check_in_other_database(Node *statement)
+{
+	const AlterRoleSetStmt *alter = (const AlterRoleSetStmt *) statement;
+
+	local_roles_check_statement(statement);
+	if (IsA(statement, CreateRoleStmt))
+		check_new_database_object("a role that is created in another database",
+								  "Connect to that database on the primary. " LOCAL_HINT);
+	else if (IsA(statement, AlterRoleSetStmt) && alter->role == NULL && alter->database != NULL &&
+			 strcmp(alter->database, paxoskv_database) == 0)
+		check_new_database_object("a setting that is changed in another database",
+								  "Connect to that database on the primary.");
+}
+
 void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
 					 RunStatement run, void *argument)
 {
@@ -398,9 +421,9 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		return;
 	}
 	if (IsA(statement, CreatedbStmt))
-		check_new_database_object("a new database");
-	if (statement_is_about_roles(statement) && !client_in_store_database())
-		check_new_database_object("a change to roles that is made in another database");
+		check_new_database_object("a new database", LOCAL_HINT);
+	if (pg_atomic_read_u64(&primary_board->term) != 0 && !client_in_store_database())
+		check_in_other_database(plan->utilityStmt);
 	/* The first paxos_replicate() has to wait for DDL that nobody has captured. */
 	if (!objects_are_replicated() && statement_is_ddl(statement) && client_in_store_database() &&
 		!RecoveryInProgress())
@@ -453,7 +476,7 @@ void primary_object_access(ObjectAccessType access, Oid catalog, Oid object, int
 		moved_sequences_note_function(object);
 	}
 	else if (access == OAT_POST_CREATE && catalog == LargeObjectRelationId && objects_are_replicated())
-		check_new_database_object("a large object");
+		check_new_database_object("a large object", LOCAL_HINT);
 	else if (access == OAT_POST_CREATE &&
 			 (catalog == PublicationRelationId || catalog == SubscriptionRelationId) &&
 			 objects_are_replicated())

@@ -22,6 +22,7 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "primary/guard_setting.h"
 #include "primary/relay/role_defaults.h"
 #include "primary/session/records.h"
 
@@ -139,9 +140,12 @@ void role_defaults_end_login(void)
 
 /* ---------------------------------------------------------------- afterwards */
 
+/* The login guard has no effect on a session that has begun. */
 static char *preloaded_libraries(void)
 {
-	return psprintf("%s\n%s", session_preload_libraries_string, local_preload_libraries_string);
+	return psprintf("%s\n%s", session_preload_libraries_string,
+					strcmp(local_preload_libraries_string, LOGIN_GUARD) != 0 ? local_preload_libraries_string
+																			 : "");
 }
 
 static SettingValue find_server_value(const char *name)

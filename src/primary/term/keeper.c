@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_db_role_setting.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
@@ -17,8 +18,10 @@
 #include "client/command.h"
 #include "client/members.h"
 #include "command/preference.h"
+#include "primary/guard_setting.h"
 #include "primary/objects.h"
 #include "primary/relay_role.h"
+#include "primary/role_list.h"
 #include "primary/term/analyzer.h"
 #include "primary/term/blockers.h"
 #include "primary/term/comparison.h"
@@ -671,9 +674,14 @@ static void ask_for_term(Keeper *keeper)
 	(void) submit(operations, lengthof(operations), (Patience){now + lease_ms() / 4, true}, &slot);
 }
 
-static void maintain_relay_role(Keeper *keeper)
+static void maintain_logins(Keeper *keeper)
 {
 	relay_role_maintain();
+	role_list_publish();
+	/* Dropping the extension also empties the list of schemas, and must not remove the guard. */
+	if (ConditionalLockRelationOid(DbRoleSettingRelationId, ShareRowExclusiveLock) &&
+		objects_are_replicated())
+		guard_setting_update(true);
 }
 
 /* M34: if the other nodes cannot connect to the successor either, handing over would only go round in circles. */
@@ -732,9 +740,9 @@ static void take_healing_turn(Keeper *keeper)
 
 static void do_chores(Keeper *keeper)
 {
-	static void (*const chores[])(Keeper * keeper) = {
-		describe_node, maintain_relay_role, dissolve_if_unused, ask_to_lead,
-		ask_for_term,  confirm_report,      take_healing_turn};
+	static void (*const chores[])(Keeper * keeper) = {describe_node,    maintain_logins, dissolve_if_unused,
+													  ask_to_lead,      ask_for_term,    confirm_report,
+													  take_healing_turn};
 
 	keeper->chores_ms = boot_clock_ms() + CHORES_MS;
 	/* Each has a transaction of its own, and they take turns to go first, so that one that keeps failing starves no other. */

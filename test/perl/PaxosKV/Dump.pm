@@ -16,7 +16,7 @@ use PaxosKV::Session;
 my %queries = (
 	roles => q{SELECT to_jsonb(a) - 'oid', shobj_description(oid, 'pg_authid') FROM pg_authid AS a WHERE rolname !~ '^(pg_|paxos)'},
 	memberships => q{SELECT roleid::regrole, member::regrole, admin_option FROM pg_auth_members WHERE member::regrole::text !~ '^paxos'},
-	settings => q{SELECT setrole::regrole, setdatabase <> 0, unnest(setconfig) FROM pg_db_role_setting},
+	settings => q{SELECT setrole::regrole, setdatabase <> 0, unnest(array_remove(setconfig, 'local_preload_libraries=paxoskv_login_guard')) FROM pg_db_role_setting},
 	extensions => q{SELECT extname, extversion, extowner::regrole FROM pg_extension WHERE extname <> 'paxoskv'},
 	database => q{
 		SELECT datdba::regrole, datconnlimit, item FROM pg_database, unnest(coalesce(datacl, acldefault('d', datdba))) AS item
