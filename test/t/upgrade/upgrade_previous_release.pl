@@ -1,0 +1,79 @@
+# A cluster of 0.5.0 with PostgreSQL's default number of worker slots is upgraded under load.  Afterwards, the backup and the archive
+# that 0.5.0 wrote are restored.
+
+use strict;
+use warnings;
+
+use PaxosKV::Ctl;
+use PaxosKV::Health;
+use PaxosKV::Primary;
+use PaxosKV::Workload;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $released = "$ENV{TESTDIR}/released/0.5.0";
+plan skip_all => 'version 0.5.0 was not built: test/upgrade/make-released' if !-x "$released/pg/bin/postgres";
+
+my $cluster = PaxosKV::Primary->new(install_path => "$released/pg", conf => <<'SETTINGS');
+paxoskv.relay_roles = 'app'
+max_worker_processes = 8
+log_statement = none
+SETTINGS
+my $archive = PostgreSQL::Test::Utils::tempdir() . '/archive';
+my $keys = "SELECT paxos_sync() > 0; SELECT key, value FROM paxoskv.data ORDER BY key";
+
+sub state_of { my ($of) = @_; return $of->query($of->primary, $keys) . $of->contents($of->primary); }
+
+$cluster->as_app('CREATE TABLE orders (id serial PRIMARY KEY, item text); INSERT INTO orders DEFAULT VALUES');
+$cluster->put(1, 'flag', 'on');
+my ($backup, $backed_up) = ($cluster->back_up, state_of($cluster));
+my $archiver = PaxosKV::Ctl->new($cluster)->start('archive', $archive);
+$cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
+
+sub upgrade
+{
+	my ($id) = @_;
+	$cluster->stop($id);
+	$cluster->node($id)->{_install_path} = undef;
+	$cluster->start($id);
+	return $cluster->wait_until_formed;
+}
+
+my ($first, @others) = ($cluster->secondaries, $cluster->primary);
+upgrade($first);
+is( $cluster->try($first, q{
+		BEGIN ISOLATION LEVEL SERIALIZABLE; SET LOCAL paxoskv.in_transaction = join;
+		SELECT paxos_put('copy', value) FROM paxoskv.data; COMMIT})->{err},
+	'', 'a serializable query on keys commits beside old nodes');
+
+my $workload = PaxosKV::Workload->new($cluster);
+$workload->start;
+for my $id (@others)
+{
+	$workload->migrate;
+	$workload->make_progress(10);
+	upgrade($id);
+}
+for my $id ($cluster->ids)
+{
+	$workload->make_progress(5);
+	is($cluster->query($id, 'SHOW local_preload_libraries'), '', "node $id needs no login guard while it can be downgraded");
+	is($cluster->try($id, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', '... updates the extension');
+	$cluster->comes_to_show($id, 'SHOW local_preload_libraries', 'paxoskv_login_guard', '... and then has the guard');
+}
+$workload->stop_and_check;
+comes_to_be_healthy($cluster, 1, 'the upgraded cluster is healthy');
+$cluster->is_same_everywhere('after the upgrade');
+is($cluster->agreeing(1), 3, 'the state hashes agree');
+
+my $revision = $cluster->put(1, 'last', 'x');
+my $archived = state_of($cluster);
+$cluster->wait_for('the archiver', sub { $cluster->query(1, "SELECT revision >= $revision FROM paxoskv.archives") eq 't' });
+$archiver->{handle}->signal('TERM');
+is((PaxosKV::Ctl::finish($archiver))[0], 0, 'the archiver of 0.5.0 has run throughout the upgrade');
+$cluster->discard;
+
+is(state_of(PaxosKV::Primary->restored([$backup])), $backed_up, 'the backup of 0.5.0 is restored');
+is(state_of(PaxosKV::Primary->restored([$archive])), $archived, '... and so is its archive');
+
+done_testing();
