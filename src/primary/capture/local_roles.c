@@ -14,7 +14,7 @@
 #include "primary/role_list.h"
 #include "shared/settings.h"
 
-static void check_role(Oid role)
+static void require_local(Oid role)
 {
 	if (role_placement(role) == PLACED_REPLICATED)
 		ereport(
@@ -27,23 +27,23 @@ static void check_role(Oid role)
 					 paxoskv_database)));
 }
 
-static void check_roles(const List *roles)
+static void require_all_local(const List *roles)
 {
 	ListCell *cell;
 
 	foreach (cell, roles)
 		if (lfirst_node(RoleSpec, cell)->roletype != ROLESPEC_PUBLIC)
-			check_role(get_rolespec_oid(lfirst(cell), true));
+			require_local(get_rolespec_oid(lfirst(cell), true));
 }
 
 /* Only this node has a membership in a local group, so revoking it removes a difference. */
 static void check_membership(Oid group, const List *members, bool is_grant)
 {
 	if (is_grant || role_placement(group) != PLACED_LOCAL)
-		check_roles(members);
+		require_all_local(members);
 	/* In the store's database, this statement would replicate the members. */
 	if (is_grant && paxoskv_new_objects != NEW_OBJECTS_LOCAL)
-		check_role(group);
+		require_local(group);
 }
 
 static void check_grant(const GrantRoleStmt *grant)
@@ -78,7 +78,7 @@ static void check_alter(const AlterRoleStmt *alter)
 	if (members != NIL)
 		check_membership(get_rolespec_oid(alter->role, true), members, alter->action > 0);
 	if (members == NIL || list_length(alter->options) > 1)
-		check_roles(list_make1(alter->role));
+		require_all_local(list_make1(alter->role));
 }
 
 static bool is_setting_of_other_database(const Node *statement)
@@ -96,11 +96,11 @@ void local_roles_check_statement(Node *statement)
 	else if (IsA(statement, AlterRoleStmt))
 		check_alter((AlterRoleStmt *) statement);
 	else if (IsA(statement, CreateRoleStmt))
-		check_roles(members_in_options(((CreateRoleStmt *) statement)->options));
+		require_all_local(members_in_options(((CreateRoleStmt *) statement)->options));
 	else if (IsA(statement, RenameStmt) && ((RenameStmt *) statement)->renameType == OBJECT_ROLE)
-		check_role(get_role_oid(((RenameStmt *) statement)->subname, true));
+		require_local(get_role_oid(((RenameStmt *) statement)->subname, true));
 	else if (IsA(statement, CommentStmt) && ((CommentStmt *) statement)->objtype == OBJECT_ROLE)
-		check_role(get_role_oid(strVal(((CommentStmt *) statement)->object), true));
+		require_local(get_role_oid(strVal(((CommentStmt *) statement)->object), true));
 	else if (statement_is_about_roles(statement) && !is_setting_of_other_database(statement))
-		check_roles(statement_roles(statement));
+		require_all_local(statement_roles(statement));
 }
