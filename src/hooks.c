@@ -55,6 +55,7 @@
 #include "primary/replay/replay.h"
 #include "primary/replay/validation.h"
 #include "primary/session/effects.h"
+#include "primary/session/process_ids.h"
 #include "primary/session/session.h"
 #include "primary/term/blockers.h"
 #include "primary/term/cron.h"
@@ -293,6 +294,7 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		admin_functions_check_caller(object);
 		local_effects_note_function(object);
 		session_note_function(object);
+		process_ids_note_function(object);
 	}
 	if (access == OAT_NAMESPACE_SEARCH && statement_nesting == 0)
 		reads_before_lookup(object);
@@ -539,6 +541,7 @@ void hooks_install(void)
 	needs_fmgr_hook = on_needs_fmgr;
 	next_fmgr = fmgr_hook;
 	fmgr_hook = on_fmgr;
+	process_ids_install();
 
 	primary_note_hook = row_notes_add;
 	command_before_effect = session_note_command;

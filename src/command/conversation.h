@@ -44,7 +44,9 @@ enum session_pin
 	PIN_LIBRARY,
 	PIN_ROW_TYPE,
 	PIN_SIZE,
-	PIN_PIPELINED_COPY
+	PIN_PIPELINED_COPY,
+	PIN_LOCAL_ROWS,
+	PIN_SEED
 };
 
 /* Returns a sentence about the session. */

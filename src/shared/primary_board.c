@@ -42,6 +42,8 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
 	pg_atomic_init_u32(&backend->follows_term, 0);
 	pg_atomic_init_u32(&backend->must_prepare, 0);
+	for (int i = 0; i < TOLD_PIDS; i++)
+		pg_atomic_init_u32(&backend->told_pids[i], 0);
 	SpinLockInit(&backend->tickets.mutex);
 }
 
@@ -54,6 +56,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u32(&board->is_claiming, 0);
 	pg_atomic_init_u64(&board->claimed_term, 0);
 	pg_atomic_init_u64(&board->active_term, 0);
+	pg_atomic_init_u64(&board->promoted_ms, 0);
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);
 	pg_atomic_init_u32(&board->is_wanted, 0);
@@ -251,6 +254,7 @@ static uint64 transaction_of(const volatile PGPROC *process)
 
 void primary_note_promotion(void)
 {
+	pg_atomic_write_u64(&primary_board->promoted_ms, boot_clock_ms());
 	pg_memory_barrier();
 	for (int i = 0; i < MaxBackends; i++)
 		pg_atomic_write_u64(&primary_board->backends[i].early_transaction,

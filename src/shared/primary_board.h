@@ -107,6 +107,10 @@ typedef struct TicketBox
 	struct ticket_record record;
 } TicketBox;
 
+#define TOLD_PIDS 16
+/* Idle sessions take up to this long to follow the term. */
+#define SESSIONS_ARRIVE_MS 3000
+
 /* One for each PGPROC, written by its process unless noted. */
 typedef struct PrimaryBackend
 {
@@ -121,6 +125,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
 	pg_atomic_uint32 routed_pid;        /* see primary_note_routed_session() */
 	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
+	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see primary/session/process_ids.h; 0 if unused */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
 	TicketBox tickets;
 } PrimaryBackend;
@@ -225,6 +230,7 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
+	pg_atomic_uint64 promoted_ms;     /* replay: when it last set that, by boot_clock_ms() */
 	pg_atomic_uint64 valid_until_ms;  /* a copy of lease.until_ms, for reading without the lock */
 	struct term_lease lease;          /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32 is_draining;     /* a DrainPhase */

@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/transam.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_largeobject.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
@@ -12,8 +13,11 @@
 #include "utils/pgstat_internal.h"
 
 #include "pg_compat.h"
+#include "catalog/store_tables.h"
 #include "primary/capture/write_counts.h"
 #include "primary/objects.h"
+#include "primary/session/session.h"
+#include "rows/table.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
 
@@ -242,6 +246,16 @@ bool counts_allow_difference(Oid table)
 	return !account_of(table)->has_steps && !written_to(table).is_truncated;
 }
 
+/* Temporary tables pin their session only while they exist, and our own tables hold nothing of the client's. */
+static bool keeps_rows_on_this_node(Oid table)
+{
+	RelationClass relation = relation_class(table);
+
+	return (relation.kind == RELKIND_RELATION || relation.kind == RELKIND_MATVIEW) &&
+		   relation.persistence != RELPERSISTENCE_TEMP && relation.schema != replicated_schema() &&
+		   relation.schema != get_namespace_oid(PAXOSKV_SCHEMA, true);
+}
+
 List *counts_find_missed(void)
 {
 	List *missed = NIL;
@@ -262,6 +276,8 @@ List *counts_find_missed(void)
 									"can set paxoskv.new_objects to \"local\".")));
 		if (relation_has_replicated_rows(table))
 			missed = lappend_oid(missed, table);
+		else if (keeps_rows_on_this_node(table))
+			session_note_local_rows();
 	}
 	return missed;
 }

@@ -24,7 +24,10 @@ extern void counts_settle(Oid table);
 
 /* Whether every write to the table is known to have a note. */
 extern bool counts_are_complete(Oid table);
-/* Returns the OIDs of the replicated tables with missed writes.  Raises 0A000 if a large object was changed. */
+/*
+ * Returns the OIDs of the replicated tables with missed writes.  Raises 0A000 if a large object was changed.  Writes to unlogged and local
+ * tables have no notes either, and pin the session (M39).
+ */
 extern List *counts_find_missed(void);
 /* Whether other nodes have the table as it was when the transaction began, and this node can still see those rows. */
 extern bool counts_allow_difference(Oid table);

@@ -30,7 +30,6 @@
 #include "primary/login_changes.h"
 #include "primary/objects.h"
 #include "primary/relay/gate.h"
-#include "primary/relay/role_defaults.h"
 #include "primary/relay_role.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
@@ -394,7 +393,7 @@ void gate_note_role(const Port *port)
 	was_superuser = superuser_arg(get_role_oid(port->user_name, true));
 }
 
-bool gate_refresh_login(void)
+bool gate_login_is_current(void)
 {
 	MemoryContext context = CurrentMemoryContext;
 	const char *name = MyProcPort->user_name;
@@ -403,7 +402,7 @@ bool gate_refresh_login(void)
 
 	StartTransactionCommand();
 	is_current = get_role_oid(name, true) == role && superuser_arg(role) == was_superuser &&
-				 may_log_in(name) && is_in_relay_roles(name) && role_defaults_refresh();
+				 may_log_in(name) && is_in_relay_roles(name);
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
 	return is_current;

@@ -32,10 +32,7 @@ pg_noreturn extern void gate_refuse(const char *detail);
 
 /* Call this before PostgreSQL looks up the role. */
 extern void gate_note_role(const Port *port);
-/*
- * Applies the role's current defaults, in a transaction of its own.  Returns false if a new login would fail or still differ, and this
- * process must then never run the session.
- */
-extern bool gate_refresh_login(void);
+/* Checks the role again, in a transaction of its own.  If that fails, this process must never run the session. */
+extern bool gate_login_is_current(void);
 
 #endif /* PAXOSKV_PRIMARY_RELAY_GATE_H */

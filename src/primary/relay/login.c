@@ -24,7 +24,6 @@
 #include "primary/relay/prober.h"
 #include "primary/relay/relay.h"
 #include "primary/relay/remote.h"
-#include "primary/relay/role_defaults.h"
 #include "primary/relay_role.h"
 #include "primary/term/term.h"
 #include "shared/clock.h"
@@ -201,8 +200,6 @@ void relay_client_authenticated(Port *port)
 	else
 		return;
 	gate_note_role(port);
-	if (paxoskv_relay_roles[0] != '\0')
-		role_defaults_begin_login();
 	is_logging_in = true;
 }
 
@@ -225,8 +222,6 @@ void relay_xact_event(XactEvent event)
 		return;
 	is_logging_in = false;
 	prober_finish_login();
-	if (paxoskv_relay_roles[0] != '\0')
-		role_defaults_end_login();
 	if (!remote_begin_session())
 		route();
 }

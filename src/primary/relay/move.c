@@ -242,7 +242,7 @@ static bool try_bind_here(void)
 {
 	if (!term_bind_movable_session())
 		return false;
-	is_login_outdated = !gate_refresh_login();
+	is_login_outdated = !gate_login_is_current();
 	if (is_login_outdated)
 		term_leave();
 	return !is_login_outdated;
@@ -314,8 +314,8 @@ static bool try_dial(const Move *move, const TermView *view)
 		end_session(move, backend.failure);
 	/* If they retried, the sessions of a pool would wait for the slots that they themselves hold. */
 	if (backend.is_full && is_login_outdated && view->primary_id == (uint32) paxoskv_node_id)
-		end_session(move, "The session needs a second connection slot, because its role or its default "
-						  "settings have changed since the login, but none is free.");
+		end_session(move, "The session needs a second connection slot, because its role has changed since "
+						  "the login, but none is free.");
 	return false;
 }
 
@@ -518,7 +518,7 @@ static void begin(const Claim *login)
 void move_begin_direct(const Claim *login)
 {
 	begin(login);
-	session_track(0, START_NEW, after_ready);
+	session_track(0, (uint32) MyProcPid, START_NEW, after_ready);
 }
 
 /* A relay must hold no snapshot, so it commits the startup transaction.  The caller gets another one to commit in its place. */
@@ -531,5 +531,5 @@ void move_begin_relayed(const Claim *login, const Link *link, uint32 primary_id)
 	pgstat_report_connect(MyDatabaseId);
 	relay(primary_id);
 	StartTransactionCommand();
-	session_track(0, START_SILENT, after_ready);
+	session_track(0, (uint32) MyProcPid, START_SILENT, after_ready);
 }

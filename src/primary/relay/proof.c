@@ -359,6 +359,7 @@ bool proof_send_claim(Channel *channel, uint32 primary_id, const Claim *claim)
 	pq_sendbyte(&payload, CLAIM_TAKES_REPORTS | (claim->resumes ? CLAIM_RESUMES : 0) |
 							  (claim->is_early ? CLAIM_IS_EARLY : 0));
 	pq_sendint32(&payload, compat_my_procno());
+	pq_sendint32(&payload, MyProcPid);
 	is_good = begin_exchange(exchange) && receive_hello(exchange) && send_hello(exchange) &&
 			  check_credentials(exchange) && send_signed(exchange, STEP_SECONDARY, &empty) &&
 			  receive_signed(exchange, STEP_PRIMARY, &empty) && send_signed(exchange, STEP_CLAIM, &payload);
@@ -395,5 +396,6 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->resumes = (flags & CLAIM_RESUMES) != 0;
 	claim->is_early = claim->resumes && claim->takes_reports && (flags & CLAIM_IS_EARLY) != 0;
 	claim->procno = claim->takes_reports ? pq_getmsgint(&payload, 4) : 0;
+	claim->pid = payload.cursor < payload.len ? pq_getmsgint(&payload, 4) : 0;
 	return true;
 }

@@ -33,6 +33,7 @@ typedef struct Claim
 	/* These are only set for the receiver. */
 	uint32 node_id;
 	uint32 procno;      /* of the relay, if it takes reports */
+	uint32 pid;         /* likewise, but 0 for version 0.5.0 */
 	bool takes_reports; /* false for version 0.4.0 */
 } Claim;
 

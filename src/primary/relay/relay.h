@@ -12,7 +12,6 @@
  *	 proof.c	lets the two nodes authenticate each other, independently of pg_hba.conf
  *	 move.c		moves a session to the next primary, which may be this very process
  *	 saved_state.c  keeps what that needs
- *	 role_defaults.c  applies the changes to the role's settings since the login
  *	 forward.c	copies bytes and cancel requests until the session or the term ends
  *	 link.c		the connection to the primary: a nonblocking socket, with or without TLS
  */

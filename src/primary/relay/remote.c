@@ -197,7 +197,7 @@ static void receive_state(void)
 	{
 		bind_to_term(received_claim, term);
 		/* This node may have lagged at the login.  The relay then logs in again. */
-		if (!gate_refresh_login())
+		if (!gate_login_is_current())
 			proc_exit(0);
 	}
 	session_resume(&state, true);
@@ -251,7 +251,7 @@ bool remote_begin_session(void)
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);
 	if (received_claim->takes_reports)
-		session_track(ticket_issue(received_claim->procno),
+		session_track(ticket_issue(received_claim->procno), received_claim->pid,
 					  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
 	return true;
 }

@@ -61,6 +61,21 @@ static void take_tcp_settings(void)
 		SetConfigOption(names[i], psprintf("%u", pq_getmsgint(report, 4)), PGC_USERSET, PGC_S_SESSION);
 }
 
+static void put_reported(StringInfo record)
+{
+	uint64 key = (uint64) pq_getmsgint64(record);
+
+	saved_state_put(key, record->data + record->cursor, record->len - record->cursor);
+}
+
+/* That record does not depend on the outcome of a request, and an idle session sends no ReadyForQuery that would confirm it. */
+static bool reports_login(void)
+{
+	StringInfoData copy = *report;
+
+	return (uint64) pq_getmsgint64(&copy) == RECORD_LOGIN;
+}
+
 void saved_state_take_report(void *argument, const char *bytes, size_t length, bool is_last)
 {
 	int kind;
@@ -73,6 +88,8 @@ void saved_state_take_report(void *argument, const char *bytes, size_t length, b
 		take_tcp_settings();
 	else if (kind == REPORT_TRANSFER)
 		saved_state_expects_transfer = true;
+	else if (kind == REPORT_RECORD && reports_login())
+		put_reported(report);
 	else if (kind == REPORT_RECORD)
 	{
 		MemoryContext context = MemoryContextSwitchTo(memory);
@@ -89,12 +106,7 @@ void saved_state_confirm(void *argument)
 	ListCell *cell;
 
 	foreach (cell, unconfirmed)
-	{
-		StringInfo record = lfirst(cell);
-		uint64 key = (uint64) pq_getmsgint64(record);
-
-		saved_state_put(key, record->data + record->cursor, record->len - record->cursor);
-	}
+		put_reported(lfirst(cell));
 	saved_state_discard_unconfirmed();
 }
 

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/fmgroids.h"
@@ -12,8 +13,10 @@
 #include "client/doomed.h"
 #include "client/port.h"
 #include "primary/session/effects.h"
+#include "primary/session/process_ids.h"
 #include "primary/session/session.h"
 #include "primary/session/tracking.h"
+#include "primary/term/term.h"
 
 /* The command tag of the client's own statement, until its CommandComplete. */
 static QueryCompletion completion_so_far;
@@ -106,6 +109,13 @@ void session_note_function(Oid function)
 		case F_SET_CONFIG:
 			tracking.may_have_new_settings = true;
 			break;
+		case F_SETSEED:
+			pins_set_permanent(PIN_SEED);
+			break;
+		case F_PG_BACKEND_PID:
+			if (term_of_session() != 0 && tracking.greetings == 0 && process_ids_add((uint32) MyProcPid))
+				tracking_report_login();
+			break;
 		case F_CURRVAL:
 		case F_LASTVAL:
 			tracking.asks_for_sequences = true;
@@ -126,6 +136,12 @@ void session_note_function(Oid function)
 			tracking.may_have_new_settings = true;
 			pins_suspect();
 	}
+}
+
+void session_note_local_rows(void)
+{
+	if (tracking.is_tracked)
+		pins_set_permanent(PIN_LOCAL_ROWS);
 }
 
 /* The command may take a lease.  The fast path can get here without any statement. */

@@ -12,6 +12,7 @@
 
 #include "client/port.h"
 #include "primary/session/effects.h"
+#include "primary/session/process_ids.h"
 #include "primary/session/session.h"
 #include "primary/session/tracking.h"
 #include "primary/term/term.h"
@@ -25,6 +26,7 @@ static void leave(void)
 
 void session_park(void)
 {
+	tracking_report_login();
 	tracking_report_settings();
 	tracking_settle(true);
 	tracking_send_status(&session_status);
@@ -37,7 +39,9 @@ void session_depart(RecordSink sink)
 {
 	MemoryContext context = CurrentMemoryContext;
 	StringInfo settings = variables_save();
+	StringInfo login = tracking_save_login();
 
+	sink(RECORD_LOGIN, login->data, login->len);
 	leave();
 	QueryCancelPending |= tracking.is_canceled;
 	sink(RECORD_SETTINGS, settings->data, settings->len);
@@ -56,15 +60,41 @@ void session_depart(RecordSink sink)
 	MemoryContextSwitchTo(context);
 }
 
+static uint64 read_record(StringInfo state, StringInfo record)
+{
+	uint64 key = (uint64) pq_getmsgint64(state);
+
+	*record = (StringInfoData){.len = (int) pq_getmsgint(state, 4)};
+	record->data = unconstify(char *, pq_getmsgbytes(state, record->len));
+	return key;
+}
+
+/* This record comes last, but is needed first.  A primary of version 0.5.0 does not make it. */
+static void restore_login(StringInfoData state)
+{
+	StringInfoData record;
+
+	(void) process_ids_add(tracking.login_pid);
+	while (state.cursor < state.len)
+		if (read_record(&state, &record) == RECORD_LOGIN)
+		{
+			(void) pq_getmsgbytes(&record, sizeof(LOGIN_HEADER));
+			process_ids_restore(&record);
+			defaults_restore(&record);
+		}
+}
+
 /* The relay sends the settings first, because a prepared SHOW needs its variable. */
 static void restore_records(StringInfo state)
 {
+	restore_login(*state);
 	while (state->cursor < state->len)
 	{
-		uint64 key = (uint64) pq_getmsgint64(state);
-		StringInfoData record = {.len = (int) pq_getmsgint(state, 4)};
+		StringInfoData record;
+		uint64 key = read_record(state, &record);
 
-		record.data = unconstify(char *, pq_getmsgbytes(state, record.len));
+		if (key == RECORD_LOGIN)
+			continue;
 		if (key == RECORD_ORIGINS)
 			origins_restore(&record);
 		else if (key != RECORD_SETTINGS)

@@ -7,8 +7,10 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "client/port.h"
 #include "client/replies.h"
@@ -44,8 +46,23 @@ static bool discards_message(void)
 	return true;
 }
 
+/* The server would put off a reload until the next request.  If the session moved first, it would keep the old values for good. */
+static void follow_reload(void)
+{
+	if (ConfigReloadPending)
+	{
+		ConfigReloadPending = false;
+		HOLD_CANCEL_INTERRUPTS();
+		ProcessConfigFile(PGC_SIGHUP);
+		RESUME_CANCEL_INTERRUPTS();
+	}
+	if (tracking.login_reload_time != PgReloadTime)
+		tracking_report_login();
+}
+
 static bool wait_for_request(long timeout_ms)
 {
+	follow_reload();
 	return replies_wait_for_client(timeout_ms) && !discards_message();
 }
 
@@ -110,6 +127,7 @@ bool session_await_request(void (*prepare_move)(void))
 	bool was_spared = pg_atomic_read_u32(phase) == SESSION_SPARED;
 	bool has_request = false;
 
+	follow_reload();
 	if (!tracking.is_idle || session_status.pin != PIN_NONE || term_of_session() == 0)
 		return true;
 	if (tracking.may_ask_for_sequence && !was_spared && linger())

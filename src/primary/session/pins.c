@@ -38,10 +38,33 @@ void pins_set_permanent(int pin)
 	is_suspected = true;
 }
 
+static bool sets_seed(const Node *statement)
+{
+	const VariableSetStmt *set = (const VariableSetStmt *) statement;
+
+	return IsA(statement, VariableSetStmt) && set->kind == VAR_SET_VALUE &&
+		   pg_strcasecmp(set->name, "seed") == 0;
+}
+
+/* The rewrite counts its rows for a table that no longer exists at the commit. */
+static bool makes_table_unlogged(const Node *statement)
+{
+	ListCell *cell;
+
+	foreach (cell, IsA(statement, AlterTableStmt) ? ((const AlterTableStmt *) statement)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_SetUnLogged)
+			return true;
+	return false;
+}
+
 void pins_note_utility(const Node *statement)
 {
 	if (IsA(statement, LoadStmt))
 		pins_set_permanent(PIN_LIBRARY);
+	else if (sets_seed(statement))
+		pins_set_permanent(PIN_SEED);
+	else if (makes_table_unlogged(statement))
+		pins_set_permanent(PIN_LOCAL_ROWS);
 	is_suspected |= IsA(statement, ListenStmt) ||
 					(IsA(statement, DeclareCursorStmt) &&
 					 (((const DeclareCursorStmt *) statement)->options & CURSOR_OPT_HOLD) != 0);

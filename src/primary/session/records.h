@@ -18,6 +18,12 @@
 	3 /* a hash of the result types, and then the body of a Parse message for the relay to send */
 #define RECORD_ORIGINS 4
 #define RECORD_FIRST_STATEMENT 16
+/*
+ * The process IDs and the defaults of the settings.  Version 0.5.0 would end the session for any other new key, but takes this record for a
+ * statement, and drops it because its header is a syntax error.  The header can go once 0.5.0 is no longer a supported peer.
+ */
+#define RECORD_LOGIN PG_UINT64_MAX
+#define LOGIN_HEADER "\0?\0\0\0\0\0"
 
 #define UNNAMED_HASH_BYTES 8
 /* The limit for the settings, and for all statements together. */
@@ -40,6 +46,13 @@ extern StringInfo variables_save(void);
 extern void variables_restore(StringInfo record);
 /* Sends a ParameterStatus message for every setting that has one. */
 extern void variables_announce(void);
+
+/* ---- defaults.c */
+
+/* Reads no catalogs. */
+extern void defaults_save(StringInfo record);
+/* Needs a transaction, and must precede variables_restore(). */
+extern void defaults_restore(StringInfo record);
 
 /* ---- prepared.c */
 

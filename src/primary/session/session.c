@@ -6,18 +6,21 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "storage/pmsignal.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "client/command.h"
 #include "client/port.h"
 #include "client/replies.h"
 #include "client/request.h"
 #include "primary/session/effects.h"
+#include "primary/session/process_ids.h"
 #include "primary/session/session.h"
 #include "primary/session/tracking.h"
 #include "primary/term/term.h"
@@ -27,6 +30,8 @@
 /* A session that has not called currval() or lastval() after this many commits is not expected to. */
 #define COMMITS_TO_LEARN 2
 #define OWN_SYNC_MS 250
+/* See look_for_custom_settings(). */
+#define CHANGES_PER_SCAN 64
 
 Tracking tracking;
 const DoomedReason lost_transaction = {"transaction was rolled back because the primary has changed",
@@ -88,6 +93,46 @@ void tracking_remember_settings(const StringInfoData *settings)
 	appendBinaryStringInfo(tracking.settings, settings->data, settings->len);
 }
 
+StringInfo tracking_save_login(void)
+{
+	StringInfo record = makeStringInfo();
+
+	pq_sendbytes(record, LOGIN_HEADER, sizeof(LOGIN_HEADER));
+	process_ids_save(record);
+	defaults_save(record);
+	return record;
+}
+
+void tracking_report_login(void)
+{
+	MemoryContext context;
+	StringInfo record;
+	uint64 hash;
+
+	tracking.login_reload_time = PgReloadTime;
+	if (!tracking_is_relayed())
+		return;
+	context = MemoryContextSwitchTo(MessageContext);
+	record = tracking_save_login();
+	MemoryContextSwitchTo(context);
+	hash = hash_bytes_extended((const unsigned char *) record->data, record->len, 0);
+	if (hash != tracking.login_hash)
+		send_record(RECORD_LOGIN, record->data, record->len);
+	tracking.login_hash = hash;
+}
+
+/*
+ * A custom setting still exists after RESET or SET LOCAL.  Finding it takes a scan of all settings, which is too slow for an application
+ * that calls set_config() in each transaction.  Such a one soon has used all its names, so later scans are rare.
+ */
+static void look_for_custom_settings(void)
+{
+	static uint64 n_changes = 0;
+
+	if (++n_changes < CHANGES_PER_SCAN || n_changes % CHANGES_PER_SCAN == 0)
+		tracking_report_login();
+}
+
 /* After a notification, older minor releases get here in TopMemoryContext. */
 void tracking_report_settings(void)
 {
@@ -95,6 +140,7 @@ void tracking_report_settings(void)
 	StringInfo settings = variables_save();
 
 	MemoryContextSwitchTo(context);
+	look_for_custom_settings();
 	tracking.may_have_new_settings = false;
 	tracking.has_large_settings = settings->len > RECORD_BYTES_MAX;
 	if (tracking.has_large_settings || tracking_relay_has_settings(settings))
@@ -321,12 +367,13 @@ static void after_flush(void)
 	replies_unread("S\0\0\0\4", 5);
 }
 
-void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))
+void session_track(uint64 ticket, uint32 login_pid, SessionStart start, void (*after_ready)(void))
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
 
 	tracking.own = primary_own_backend();
 	tracking.ticket = ticket;
+	tracking.login_pid = login_pid;
 	tracking.is_tracked = true;
 	tracking.is_resuming = start == START_RESUMED;
 	tracking.is_silent = start == START_SILENT;
@@ -334,6 +381,8 @@ void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void))
 	tracking.settings = makeStringInfo();
 	MemoryContextSwitchTo(context);
 	prepared_begin_tracking();
+	if (start == START_NEW)
+		(void) process_ids_add(login_pid);
 	ready_callback = after_ready;
 	replies_set_tracker(before_reply, after_ready, after_flush);
 }

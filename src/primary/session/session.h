@@ -8,6 +8,8 @@
  *	 effects.c	 lets the relay find out from the log what an unanswered request has done
  *	 pins.c		 finds state that cannot move
  *	 variables.c saves and restores the settings
+ *	 defaults.c	 does the same for their defaults
+ *	 process_ids.c finds a session by the process IDs that its client knows
  *	 origins.c	 remembers which OIDs of tables the client has seen
  *	 prepared.c	 saves and restores the prepared statements
  *
@@ -32,7 +34,7 @@ typedef enum SessionStart
 } SessionStart;
 
 /* In the startup transaction.  The ticket is 0 if the client is connected directly.  The function is called after each ReadyForQuery. */
-extern void session_track(uint64 ticket, SessionStart start, void (*after_ready)(void));
+extern void session_track(uint64 ticket, uint32 login_pid, SessionStart start, void (*after_ready)(void));
 /* For that function.  Returns false if the term has ended, and the session has to move before it reads anything.
  * Ahead of a transfer, it calls prepare_move(). */
 extern bool session_await_request(void (*prepare_move)(void));
@@ -59,6 +61,8 @@ extern void session_note_function(Oid function);
 extern void session_note_command(void);
 extern void session_xact_event(XactEvent event);
 
+/* The session has written rows that no other node gets. */
+extern void session_note_local_rows(void);
 /* For commit.c: just before it submits a transaction's last part. */
 extern void session_announce_commit(void);
 

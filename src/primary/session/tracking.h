@@ -28,7 +28,8 @@ typedef struct Tracking
 	bool is_tracked;
 	PrimaryBackend *own;
 	uint64 ticket;
-	int greetings; /* how many ReadyForQuery messages are still part of the login */
+	uint32 login_pid; /* the process ID that the client was given, or 0 if its relay has not said */
+	int greetings;    /* how many ReadyForQuery messages are still part of the login */
 	bool is_silent;
 	bool is_resuming;
 	RequestProgress progress;
@@ -43,7 +44,9 @@ typedef struct Tracking
 	int lingers;
 	bool may_have_new_settings;
 	bool has_large_settings;
-	StringInfo settings; /* as the relay has them */
+	StringInfo settings;           /* as the relay has them */
+	uint64 login_hash;             /* of RECORD_LOGIN, as the relay has it */
+	TimestampTz login_reload_time; /* PgReloadTime when that was last checked */
 	struct session_status reported;
 } Tracking;
 
@@ -63,6 +66,9 @@ extern void tracking_send_report(enum report_kind kind, const void *body, size_t
 /* These send nothing if the relay is up to date. */
 extern void tracking_send_status(const struct session_status *status);
 extern void tracking_report_settings(void);
+extern void tracking_report_login(void);
+/* Returns the value of RECORD_LOGIN. */
+extern StringInfo tracking_save_login(void);
 
 /* These take a result of variables_save(). */
 extern bool tracking_relay_has_settings(const StringInfoData *settings);

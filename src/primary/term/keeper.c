@@ -45,8 +45,6 @@
 #define WATCH_MS 200
 /* How long terminated sessions get to release their locks before the term is given away. */
 #define SESSIONS_EXIT_MS 100
-/* Idle sessions take up to this long to follow the term, so a new primary repeats its predecessor's count meanwhile. */
-#define SESSIONS_ARRIVE_MS 3000
 /* G8: a preferred leader asks for the term if its replay lags by less, and waits twice as long after each request. */
 #define PREFERRED_LAG_MS 200
 #define PREFERRED_RETRY_MS 10000
@@ -123,6 +121,7 @@ static uint32 count_sessions(Keeper *keeper)
 
 	if (keeper->state.is_starting)
 		keeper->starting_ms = now;
+	/* Until the idle sessions have arrived, a new primary repeats its predecessor's count. */
 	if (now < keeper->starting_ms + SESSIONS_ARRIVE_MS)
 		n = Max(n, primary_read_view().n_sessions);
 	return Min(n, pg_atomic_read_u32(&paxos_shared->state.vitals.connection_limit));

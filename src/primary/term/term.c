@@ -38,6 +38,8 @@ static void unbind(int code, Datum argument)
 	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
 	pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
 	pg_atomic_write_u32(&primary_own_backend()->pin, PIN_NONE);
+	for (int i = 0; i < TOLD_PIDS; i++)
+		pg_atomic_write_u32(&primary_own_backend()->told_pids[i], 0);
 }
 
 /* M40: a session that is on its way to an idle point must be able to finish its transaction. */

@@ -160,7 +160,7 @@ my @reported = (
 # ---------------------------------------------------------------- defaults that change while a session is away from its node
 
 # Only the plan shows all digits of cpu_tuple_cost.
-my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, source), ';'))
+my $show = q{SELECT (current_user, current_setting('app.tenant', true) IS NULL, string_agg(concat_ws(' ', name, setting, reset_val), ';'))
 	FROM pg_settings WHERE name !~ '^(application_name|tcp_)';
 	EXPLAIN SELECT FROM generate_series(1, 1000000) LIMIT 1};
 my $replace_reader = 'DROP ROLE IF EXISTS former_reader; REVOKE reader FROM tenant; ALTER ROLE reader RENAME TO former_reader; CREATE ROLE reader ROLE app, tenant';
@@ -171,30 +171,29 @@ for my $case (
 	{ name => 'removed defaults', defaults => [ "work_mem = '9MB'", 'role = apps', "paxoskv.commit_timeout = '30s'", 'client_encoding = LATIN1' ] },
 	{ name => 'a real number', defaults => ['cpu_tuple_cost = 2'] },
 	{ name => 'a partial value', defaults => ['DateStyle = SQL, DMY'], change => 'ALTER ROLE tenant SET DateStyle = ISO' },
-	{ name => 'a revoked default role', defaults => ['role = reader'], change => 'REVOKE reader FROM tenant' },
 	{ name => 'a replaced default role', defaults => ['role = reader'], change => $replace_reader },
 	{ name => 'a replaced role among the options', options => '-c role=reader', change => $replace_reader },
 	{ name => 'a default role that is granted later', defaults => ['role = former_reader'], change => 'GRANT former_reader TO tenant' },
 	{ name => 'a default that becomes valid', defaults => ["default_text_search_config = 'public.late'"],
 		change => 'CREATE TEXT SEARCH CONFIGURATION public.late (COPY = simple)' },
 	{ name => 'an invalid default', defaults => ['default_tablespace = missing'], change => "ALTER ROLE tenant SET lock_timeout = '9min'" },
-	{ name => 'a removed custom setting', defaults => ['app.tenant = 1'], slots => 2 },
-	{ name => 'a reload', defaults => ["lock_timeout = '9min'"], conf => "lock_timeout = '5min'", slots => 2 })
+	{ name => 'a removed custom setting', defaults => ['app.tenant = 1'] },
+	{ name => 'a reload', defaults => ["lock_timeout = '9min'"], conf => "lock_timeout = '5min'" })
 {
 	my $name = $case->{name};
 	$cluster->change(join ';', 'GRANT reader TO tenant; ALTER ROLE tenant RESET ALL', map { "ALTER ROLE tenant SET $_" } @{ $case->{defaults} // [] });
 	my @login = (1, user => 'tenant', options => $case->{options} // '');
 	my ($pooled, $customized) = map { $cluster->wire(@login, application_name => $_) } $name, 'customized';
 	ask($customized, "SET work_mem = '7MB'");
+	my ($settings, $work_mem) = map { ask($pooled, $_) } $show, 'SHOW work_mem';
 	$cluster->transfer(2);
 	$cluster->configure(1, $case->{conf}) if $case->{conf};
 	$cluster->query(2, $case->{change} // 'ALTER ROLE tenant RESET ALL');
 	$cluster->transfer(1);
 	ok(!$pooled->ask(query('SELECT 1'))->{notices}, "$name: the move causes no warning");
-	is(ask($pooled, $show), ask($cluster->wire(@login), $show), '... and the session has the settings of a new login');
-	is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), '7MB, 4MB', '... unless it has set its own');
-	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), $case->{slots} // 1,
-		'... and takes a second connection slot only if it must');
+	is(ask($pooled, $show), $settings, '... and the session keeps its settings');
+	is(ask($customized, 'SHOW work_mem; RESET work_mem; SHOW work_mem'), "7MB, $work_mem", '... and what RESET restores');
+	is($cluster->query(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$name'"), 1, '... and takes one connection slot');
 }
 
 # ---------------------------------------------------------------- sessions that have changed their identity

@@ -176,12 +176,10 @@ for my $mode (qw(fast immediate))
 		'a request that the primary has yet to read' => { held => $insert, answer => 'INSERT 0 1', rows => 1 },
 		'... which is a COMMIT' => { @in_transaction, held => 'COMMIT', answer => '40001', rows => 0 },
 		'... which writes a key' => { held => "SELECT paxos_increment('<#>')", answer => 1, after => [ "SELECT paxos_get('<#>')" => 1 ] },
-		'an abandoned transaction' => { @in_transaction, answer => qr/^ended 25P03/, rows => 0 });
-	$cluster->configure($_, "idle_in_transaction_session_timeout = '3s'") for 2, 3;
+		'an abandoned transaction' => { login => { idle_in_transaction_session_timeout => '10s' }, @in_transaction, answer => qr/^ended 25P03/, rows => 0 });
 	$cluster->suspend(1, @sessions);
 	send_all('held', @sessions);
 	check('while the primary hangs', @sessions);
-	$cluster->configure($_, 'idle_in_transaction_session_timeout = 0') for 2, 3;
 	$cluster->resume(1);
 	$cluster->wait_for_sessions(1, "query LIKE 'relayed to%'", 1);
 	check('when it is back', @direct, @sessions);

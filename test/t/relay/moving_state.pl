@@ -125,11 +125,11 @@ $cluster->change(
 	check('there', @sessions, @ending);
 	is($cluster->wire(3, user => 'limited')->login->{state}, '53300', 'moved sessions count against CONNECTION LIMIT');
 	ask($_, 'SELECT 1') for @discarding;
-	is($parameters->(), 'iso_8601/a iso_8601/a iso_8601/a', "clients are told the new primary's parameters");
+	is($parameters->(), 'postgres/a postgres/a postgres/a', 'clients are told the parameters that have moved');
 	ask($_, 'DISCARD ALL') for @discarding;
 	$cluster->transfer(1);
 	check('and back', @sessions, @discarding);
-	is($parameters->(), 'postgres/ postgres/ postgres/', '... and the old parameters again');
+	is($parameters->(), 'postgres/ postgres/ postgres/', '... and those that have been reset');
 	is($discarding[2]->ask(query(q{DO 'BEGIN RAISE WARNING admin_shutdown; END'}))->{notices}, 1, 'a warning is not taken for a crash');
 }
 

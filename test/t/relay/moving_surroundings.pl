@@ -1,0 +1,104 @@
+# A move carries a session's defaults, rows and process IDs, or the session ends (M38, M39).
+
+use strict;
+use warnings;
+
+use PaxosKV::Moving qw(ask check outcome);
+use PaxosKV::Wire qw(message query);
+use Test::More;
+
+my $cluster = PaxosKV::Moving->new;
+my $all = [ 1, 2, 3 ];
+$cluster->change(
+	join('', map { "CREATE ROLE $_ LOGIN IN ROLE apps;" } qw(tenant plain deputy)) . q{
+	ALTER ROLE tenant SET app.tenant = 'old'; GRANT app TO deputy; ALTER ROLE deputy SET role = app;
+	CREATE UNLOGGED TABLE staging (n int);
+	CREATE TABLE routed (n int) PARTITION BY LIST (n); CREATE UNLOGGED TABLE leaf PARTITION OF routed DEFAULT;
+	GRANT ALL ON staging, routed TO app;
+	CREATE FUNCTION inlined(pid int) RETURNS bool LANGUAGE sql AS 'SELECT pg_cancel_backend(pid)'});
+for my $id (@$all)
+{
+	$cluster->query($id, 'SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE t (n int); GRANT ALL ON SCHEMA own TO PUBLIC; GRANT ALL ON own.t TO PUBLIC');
+}
+$cluster->configure(1, "timezone = 'Asia/Tokyo'\ndatestyle = 'iso, dmy'\napp.site = 'one'");
+$cluster->configure(2, "timezone = 'America/New_York'\nbytea_output = escape\nlog_temp_files = 2");
+$cluster->configure(3, "timezone = 'Europe/Rome'\napp.site = 'three'");
+
+# ---------------------------------------------------------------- a switchover
+
+my $show = 'SHOW timezone; SHOW datestyle; SHOW bytea_output; SHOW app.site';
+my @keeps = ($show => 'Asia/Tokyo, ISO, DMY, hex, one');
+my @moving = $cluster->sessions(
+	$all,
+	'the configuration file' => { after => [ @keeps, 'DISCARD ALL' => 'DISCARD ALL', @keeps ] },
+	'a partial value among the options' => { login => { DateStyle => 'ISO' }, after => [@keeps] },
+	"the role's defaults" => { login => { user => 'tenant' }, after => [ 'SHOW app.tenant; SHOW work_mem' => 'old, 4MB' ] },
+	'custom settings without a value' => {
+		before => [ 'SET a.b = 1; RESET a.b', "SELECT set_config('a.c', '1', true)" ],
+		after => [ "SELECT current_setting('a.b') || current_setting('a.c') = ''" => 't' ]
+	},
+	'rows that were rolled back, temporary or replicated' => {
+		before => [
+			'BEGIN; INSERT INTO staging VALUES (1); ROLLBACK',
+			'CREATE TEMP TABLE x ON COMMIT DROP AS SELECT 1',
+			"CREATE TABLE t<#> AS SELECT string_agg(md5(i::text), '') FROM generate_series(1, 1000) AS i"
+		],
+		after => [ 'SELECT 1' => 1 ]
+	});
+my @unlogged = (answer => qr/^ended .*unlogged or local table/);
+my @pinned = $cluster->sessions(
+	$all,
+	(map { ("INSERT INTO $_" => { before => ["INSERT INTO $_ VALUES (1)"], @unlogged }) } qw(staging routed own.t)),
+	COPY => { before => [ query('COPY staging FROM STDIN') . message('d', "1\n") . message('c', '') ], @unlogged },
+	'CREATE TABLE AS' => { before => ['CREATE UNLOGGED TABLE t<#> AS SELECT 1'], @unlogged },
+	'SET UNLOGGED' => { before => [ 'CREATE TABLE t<#> AS SELECT 1', 'ALTER TABLE t<#> SET UNLOGGED' ], @unlogged },
+	map { ($_ => { before => [$_], answer => qr/^ended .*seed/ }) } 'SELECT setseed(0.5)', 'SET seed = 0.5');
+my @ending = $cluster->sessions(
+	$all,
+	'a new custom default' => { login => { user => 'plain' }, after => [ "SELECT current_setting('app.tenant', true) IS NULL" => qr/^t$|^ended .*given a default/ ] },
+	'a revoked default role' => { login => { user => 'deputy' }, after => [ 'SELECT 1' => qr/^ended .*permission denied to set role/ ] });
+my @targets = map { $cluster->wire($_) } @$all, @$all;
+$_->{told} = $_->pid for @targets[ 0 .. 2 ];
+$_->{told} = ask($_, 'SELECT pg_backend_pid()') for @targets[ 3 .. 5 ];
+my $caller = $cluster->wire(3);
+
+# Returns what the call and each target's statement end with.
+sub cancel_targets
+{
+	my ($primary, $call) = @_;
+	$_->send(query('SELECT pg_sleep(1000)')) for @targets;
+	$cluster->wait_for_sessions($primary, "wait_event = 'PgSleep'", scalar @targets);
+	my @results = map { ask($caller, sprintf $call, $_->{told}) } @targets;
+	$targets[$_]->cancel for grep { $results[$_] ne 't' } 0 .. $#targets;
+	return join ' ', map { shift(@results) . outcome($_) } @targets;
+}
+
+my $canceled = join ' ', ('t57014') x @targets;
+is(cancel_targets(1, 'SELECT pg_cancel_backend(%d)'), $canceled, 'pg_cancel_backend() takes the ID that a session was told');
+is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE usename = 'app'"), scalar @pinned, 'paxoskv.pinned_sessions lists the pins');
+$cluster->change("ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant SET work_mem = '9MB'; ALTER ROLE plain SET app.tenant = 1; REVOKE app FROM deputy");
+my $idle = $cluster->wire(3);
+$cluster->transfer(2);
+is(ask($caller, 'SELECT pg_terminate_backend(' . $idle->pid . ')'), 't', 'pg_terminate_backend() finds an idle session right after a move');
+like(ask($idle, 'SELECT 1'), qr/^ended 57P01: .*administrator command/, '... and ends it');
+is(cancel_targets(2, 'SELECT inlined(%d)'), $canceled, 'the IDs still work, also in a function');
+is(cancel_targets(2, 'SET LOCAL jit_above_cost = 0; SELECT pg_cancel_backend(%d)'), $canceled, '... and in a query that would be compiled');
+isnt(ask($cluster->wire(3, user => 'tenant'), "SELECT pg_terminate_backend($targets[2]{told})"), 't', '... but not for another role');
+check('after a switchover', @moving, @pinned, @ending);
+is(ask($moving[0], 'SHOW log_temp_files'), '2kB', 'the new primary decides what it logs');
+
+# ---------------------------------------------------------------- a reload, and a crash
+
+my @unused = $cluster->sessions([ 1, 3 ], 'a session that has sent nothing' => { after => [ 'SHOW timezone; SHOW lock_timeout' => 'America/New_York, 1h' ] });
+$cluster->configure(2, "lock_timeout = '1h'");
+check('after a reload', @moving);
+is(ask($moving[0], 'SHOW lock_timeout'), '1h', 'which still changes the other settings');
+my @chosen = $cluster->sessions([ 1, 3 ],
+	'unlogged rows in the last commit' =>
+	  { chosen => 'WITH s AS (INSERT INTO staging VALUES (1)) INSERT INTO t VALUES (<#>)', answer => [ 'INSERT 0 1', qr/^ended/ ] });
+$cluster->crash(2, @chosen);
+check('after a crash', @chosen, @unused, grep { $_->{id} != 2 } @moving);
+@targets = @targets[ 0, 2, 3, 5 ];
+is(cancel_targets(ask($caller, 'SHOW paxoskv.node_id'), 'SELECT pg_cancel_backend(%d)'), join(' ', ('t57014') x @targets), 'the IDs survive it');
+
+done_testing();
