@@ -64,6 +64,7 @@
 #include "shards/route.h"
 #include "shards/serve.h"
 #include "shared/shmem.h"
+#include "shared/storage_faults.h"
 #include "shared/vitals.h"
 #include "shared/workers.h"
 
@@ -225,6 +226,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	PG_CATCH();
 	{
 		statement_nesting--;
+		storage_note_caught_error(context);
 		correct_cancel(applied, context);
 		PG_RE_THROW();
 	}
@@ -501,6 +503,7 @@ static void on_emit_log(ErrorData *error)
 	preempt_correct_error(error);
 	relay_correct_error(error);
 	vitals_note_error(error);
+	storage_note_error(error);
 	if (next_emit_log != NULL)
 		next_emit_log(error);
 }

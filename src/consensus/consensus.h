@@ -537,6 +537,10 @@ extern bool lease_holder_wants_lease(void);
 
 extern void relay_watch_step(ConsensusWorker *consensus);
 
+/* ---- storage_watch.c */
+
+extern void storage_watch_step(ConsensusWorker *consensus);
+
 /* ---- pulses.c */
 
 extern void pulses_step(ConsensusWorker *consensus);

@@ -9,6 +9,7 @@
 #include "consensus/consensus.h"
 #include "shared/primary_board.h"
 #include "shared/settings.h"
+#include "shared/storage_faults.h"
 
 /* A keeper's turn can include several waits of one timeout each. */
 #define KEEPER_TIMEOUTS 5
@@ -73,6 +74,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_REFUSES_CALLS;
 	if (DefaultXactReadOnly)
 		vitals |= VITAL_READ_ONLY;
+	if (storage_is_failing())
+		vitals |= VITAL_STORAGE_FAILS;
 	if (consensus->sync_overdue)
 		vitals |= VITAL_LOG_HANGS;
 	if (apply_lags(consensus) || slow_disk_lags(consensus))

@@ -170,6 +170,7 @@ static void take_inputs(ConsensusWorker *consensus)
 	optional_workers_step(consensus);
 	pulses_step(consensus);
 	relay_watch_step(consensus);
+	storage_watch_step(consensus);
 	lease_holder_step(consensus);
 	requests_take(consensus);
 }

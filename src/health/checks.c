@@ -167,6 +167,9 @@ static const struct
 	 "Check that disk, or replace the node."},
 	{VITAL_LOG_DISK_LOW, "log_disk", "has little or no writable space for its log", FREE_SPACE},
 	{VITAL_DATA_DISK_LOW, "data_disk", "has little or no writable space for its database or WAL", FREE_SPACE},
+	{VITAL_STORAGE_FAILS, "data_disk", "has I/O errors, overdue I/O or corrupt pages in its database",
+	 "See its server log, and repair the disk. If data is damaged, call paxos_resync() there, or replace the "
+	 "node."},
 	{VITAL_WORKER_MISSING, "workers", "has a paxoskv worker that is stuck or not running",
 	 "See pg_stat_activity and the server log on that node."},
 	{VITAL_WORKER_SLOTS_LOW, "workers", "has too few free background worker slots",

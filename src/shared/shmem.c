@@ -16,6 +16,7 @@
 #include "shared/read_board.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
+#include "shared/storage_faults.h"
 #include "shared/tid_cache.h"
 #include "shared/waiters.h"
 #include "shared/watch.h"
@@ -66,6 +67,7 @@ void shmem_request_space(void)
 {
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
 	RequestAddinShmemSpace(add_size(primary_board_size(), sizeof(ReadBoard)));
+	RequestAddinShmemSpace(storage_board_size());
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
 
@@ -193,6 +195,7 @@ void shmem_startup(void)
 	metrics_attach(&paxos_shared->metrics, !found);
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
+	storage_board_attach();
 	read_board_attach();
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);

@@ -81,6 +81,8 @@ static const WorkerType worker_types[] = {
 	[ANALYZER] = {"paxoskv analyzer", "paxoskv_analyzer_main", FOR_ONE_JOB, .kind = WORKER_SCHEMA_REPLAY,
 				  .settings = {{"synchronous_commit", "off"}}},
 	[RELAY_PROBER] = {"paxoskv relay prober", "paxoskv_prober_main", FOR_ONE_JOB, .election_timeouts = 5},
+	[STORAGE_PROBER] = {"paxoskv storage prober", "paxoskv_storage_prober_main", FOR_ONE_JOB,
+						.wait_event = "PaxoskvStorage", .election_timeouts = 1},
 };
 
 StaticAssertDecl(lengthof(worker_types) == WORKER_IDS, "each worker needs a row");
@@ -90,13 +92,13 @@ const char *worker_name(WorkerId id)
 	return worker_types[id].name;
 }
 
-/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer and the prober never run beside a restore. */
+/* One worker of each type runs at a time, unless users start several backups at once.  The analyzer and the probers need not run beside a restore. */
 int errhint_worker_slots(void)
 {
 	return errhint(
 		"Increase max_worker_processes and restart the server. paxoskv needs up to %d worker slots, "
 		"in addition to those of parallel queries and other extensions.",
-		(int) lengthof(worker_types) - 2);
+		(int) lengthof(worker_types) - 3);
 }
 
 /* ---------------------------------------------------------------- launching */

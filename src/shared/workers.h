@@ -31,6 +31,7 @@ typedef enum WorkerId
 	INDEX_BUILDER,
 	ANALYZER,
 	RELAY_PROBER,
+	STORAGE_PROBER,
 	WORKER_IDS
 } WorkerId;
 
@@ -49,6 +50,7 @@ extern PGDLLEXPORT void paxoskv_checker_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_index_builder_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_analyzer_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_prober_main(Datum arg);
+extern PGDLLEXPORT void paxoskv_storage_prober_main(Datum arg);
 extern PGDLLEXPORT void paxoskv_shard_main(Datum arg);
 
 /* As pg_stat_activity.backend_type shows it. */

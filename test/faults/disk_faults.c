@@ -203,6 +203,12 @@ ssize_t pread64(int handle, void *bytes, size_t length, off64_t offset)
 	CALL_REAL(pread64, handle, bytes, length, offset);
 }
 
+ssize_t preadv(int handle, const struct iovec *parts, int n, off_t offset)
+{
+	FAIL_WITH(fault_of("read", handle));
+	CALL_REAL(preadv, handle, parts, n, offset);
+}
+
 /* These give the error back. */
 int posix_fallocate(int handle, off_t offset, off_t length)
 {

@@ -657,7 +657,7 @@ static void ask_for_term(Keeper *keeper)
 		now < keeper->term_asked_ms + keeper->term_retry_ms)
 		return;
 	if (is_being_replaced() || succession_is_unwanted((uint32) paxoskv_node_id) ||
-		keeper->report.fitness != FIT || keeper->report.is_full ||
+		keeper->report.fitness != FIT || keeper->report.is_full || keeper->report.is_suspect ||
 		succession_is_unreachable((uint32) paxoskv_node_id) || keeper->report.lag_ms != 0 ||
 		majors_prevent_takeover((uint32) paxoskv_node_id) || !replay_keeps_up())
 		return;
@@ -696,11 +696,14 @@ static bool is_less_reachable_than(uint32 successor)
 }
 
 /* M34: returns why this node should hand over, or NULL. */
-static const char *find_relief_reason(const Keeper *keeper, uint32 successor)
+static const char *find_relief_reason(const Keeper *keeper, uint32 successor, const NodeReport *report)
 {
+	/* A secondary may only look better because it does not get the queries that fail. */
+	if (keeper->report.fitness == UNFIT_STORAGE && !report->is_suspect)
+		return "the database's storage is failing";
 	if (keeper->report.fitness == UNFIT_DISK)
 		return "the database's disk is full or read-only";
-	if (keeper->report.fitness != FIT || is_less_reachable_than(successor))
+	if (keeper->report.fitness == UNFIT_STOPPING || is_less_reachable_than(successor))
 		return "the server does not accept logins";
 	return is_activation_overdue(keeper) ? "replay did not catch up after the term was claimed" : NULL;
 }
@@ -715,9 +718,9 @@ static void watch_successors(Keeper *keeper)
 
 	if (primary_active_term() != 0)
 		keeper->n_missed_activations = 0;
-	keeper->relief_reason = best != 0 ? find_relief_reason(keeper, best) : NULL;
 	if (best != 0)
 		(void) node_report_read(best, &report);
+	keeper->relief_reason = best != 0 ? find_relief_reason(keeper, best, &report) : NULL;
 	/* While every other node lags, this one would only get the term back, without its sessions. */
 	keeper->relief = keeper->relief_reason != NULL && report.lag_ms == 0 ? best : 0;
 	if (keeper->successor == 0)

@@ -17,6 +17,7 @@
 #include "shared/clock.h"
 #include "shared/settings.h"
 #include "shared/shmem.h"
+#include "shared/storage_faults.h"
 #include "shared/workers.h"
 
 #define FITNESS_CHECK_MS 200
@@ -54,6 +55,8 @@ static Fitness own_fitness(uint64 now)
 	if (!is_disk_unusable())
 		usable_ms = now;
 	fitness = server_is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
+	if (fitness == FIT && storage_is_failing())
+		fitness = UNFIT_STORAGE;
 	return fitness;
 }
 
@@ -133,8 +136,10 @@ static uint64 unique_index_lag_ms(uint64 now)
 NodeReport node_report_make(const TermView *view)
 {
 	uint64 now = clock_ms();
-	NodeReport report = {
-		.fitness = own_fitness(now), .reload_time = (uint64) PgReloadTime, .is_full = is_full(view)};
+	NodeReport report = {.fitness = own_fitness(now),
+						 .reload_time = (uint64) PgReloadTime,
+						 .is_full = is_full(view),
+						 .is_suspect = storage_is_suspect()};
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 queued;
 	uint64 replayed;
@@ -178,8 +183,8 @@ char *node_report_text(const NodeReport *report)
 		appendStringInfo(text, " " UINT64_FORMAT, report->costs_us[i]);
 	for (int i = 0; i < SLOW_CHANGES; i++)
 		appendStringInfo(text, " %u", report->slow_signatures[i]);
-	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " %d", report->ready_slot, report->reload_time,
-					 report->is_full);
+	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " %d %d", report->ready_slot,
+					 report->reload_time, report->is_full, report->is_suspect);
 	return text->data;
 }
 
@@ -215,6 +220,7 @@ bool node_report_read(uint32 node_id, NodeReport *report)
 	report->ready_slot = strtou64(rest, &rest, 10);
 	report->reload_time = strtou64(rest, &rest, 10);
 	report->is_full = strtou64(rest, &rest, 10) != 0;
+	report->is_suspect = strtou64(rest, &rest, 10) != 0;
 	return true;
 }
 

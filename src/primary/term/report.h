@@ -17,7 +17,8 @@ typedef enum Fitness
 {
 	FIT,
 	UNFIT_STOPPING, /* the server is shutting down, and accepts no logins */
-	UNFIT_DISK      /* the database's disk is full or read-only */
+	UNFIT_DISK,     /* the database's disk is full or read-only */
+	UNFIT_STORAGE   /* see storage_is_failing(); version 0.5.0 takes this for UNFIT_DISK */
 } Fitness;
 
 /* Replay that is behind by less than this counts as keeping up. */
@@ -35,6 +36,7 @@ typedef struct NodeReport
 		ready_slot; /* if the node is asked to take over and keeps up, it has replayed this far; or else 0 */
 	uint64 reload_time; /* changes when it reloads its configuration */
 	bool is_full;       /* it has too few connection slots for the primary's sessions */
+	bool is_suspect;    /* see storage_is_suspect() */
 } NodeReport;
 
 /* Needs a transaction.  Returns false, and a report of zeroes, if the node publishes none. */

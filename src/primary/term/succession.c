@@ -50,6 +50,8 @@ static const char *own_obstacle(const MembersView *view, uint32 node_id)
 		return "Its replay has stopped.";
 	if (!node_report_read(node_id, &report) || report.fitness == FIT)
 		return NULL;
+	if (report.fitness == UNFIT_STORAGE)
+		return "Its storage is failing.";
 	return report.fitness == UNFIT_STOPPING ? "It is shutting down."
 											: "Its database's disk is full or read-only.";
 }
@@ -200,8 +202,9 @@ uint32 succession_find_best(int *n_voters)
 		if (succession_failover_obstacle(node_id) != NULL)
 			continue;
 		(void) node_report_read(node_id, &report);
-		/* Being full only breaks a tie, because the writers are held to the pace of the best node (M36). */
-		behind_ms = Max(report.catch_up_ms, report.lag_ms) + (report.is_full ? 1 : 0);
+		/* Being full or suspect only breaks a tie, because the writers are held to the pace of the best node (M36). */
+		behind_ms =
+			Max(report.catch_up_ms, report.lag_ms) + (report.is_full ? 1 : 0) + (report.is_suspect ? 2 : 0);
 		if (behind_ms > best_ms ||
 			(behind_ms == best_ms && !preference_outranks(&view->declared, node_id, best)))
 			continue;

@@ -1,0 +1,49 @@
+/*
+ * storage_faults.h - whether this server's storage works, judged by what its processes get from it (M34).
+ *
+ *	 storage_faults.c			 classifies the errors of all processes, and keeps the verdict
+ *	 consensus/storage_watch.c	 finds I/O that is overdue, and starts the prober
+ *	 health/storage_prober.c	 repeats the failed access until it works
+ */
+#ifndef PAXOSKV_SHARED_STORAGE_FAULTS_H
+#define PAXOSKV_SHARED_STORAGE_FAULTS_H
+
+#include "postgres.h"
+
+/* Sizes the board, which is private to storage_faults.c, and attaches to it. */
+extern Size storage_board_size(void);
+extern void storage_board_attach(void);
+
+typedef enum StorageError
+{
+	STORAGE_UNRELATED,
+	STORAGE_DOUBTFUL, /* a client may have provoked it, so it counts only if the prober gets it too */
+	STORAGE_CERTAIN
+} StorageError;
+
+extern StorageError storage_classify(const ErrorData *error);
+/* For each error that is logged, and in PG_CATCH() for one that may never be.  The latter copies it into that context. */
+extern void storage_note_error(const ErrorData *error);
+extern void storage_note_caught_error(MemoryContext context);
+
+extern void storage_note_failure(void);
+/* An access that had failed repeatedly works again. */
+extern void storage_note_repair(void);
+
+/* Whether the storage has just failed. */
+extern bool storage_is_failing(void);
+/* Whether it has failed lately, and nothing shows that it would work under the application's load. */
+extern bool storage_is_suspect(void);
+
+/* The latest error, for the prober. */
+typedef struct StorageLead
+{
+	int sqlstate;
+	char message[256];
+} StorageLead;
+
+extern bool storage_has_lead(void);
+/* Returns false if there has been no error since the last call. */
+extern bool storage_take_lead(StorageLead *lead);
+
+#endif /* PAXOSKV_SHARED_STORAGE_FAULTS_H */
