@@ -42,6 +42,7 @@ static void initialize_backend(PrimaryBackend *backend)
 	pg_atomic_init_u32(&backend->pin, PIN_NONE);
 	pg_atomic_init_u32(&backend->follows_term, 0);
 	pg_atomic_init_u32(&backend->must_prepare, 0);
+	pg_atomic_init_u32(&backend->is_awaited, 0);
 	for (int i = 0; i < TOLD_PIDS; i++)
 		pg_atomic_init_u32(&backend->told_pids[i], 0);
 	SpinLockInit(&backend->tickets.mutex);

@@ -87,7 +87,7 @@ typedef enum SessionPhase
 	SESSION_BUSY,  /* it can move at its next idle point, for which a transfer waits */
 	SESSION_IDLE,  /* it waits for a request; any process may turn this into SESSION_HELD */
 	SESSION_HELD,  /* it begins no request during a drain, and moves if the term ends */
-	SESSION_SPARED /* it waits in paxos_transfer_primary(), and moves afterwards */
+	SESSION_SPARED /* it waits in paxos_transfer_primary() or is logging in, and moves afterwards */
 } SessionPhase;
 
 typedef enum DrainPhase
@@ -125,6 +125,7 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 follows_term;      /* see primary_follow_term() */
 	pg_atomic_uint32 routed_pid;        /* see primary_note_routed_session() */
 	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
+	pg_atomic_uint32 is_awaited; /* set by the keeper, and reset when the transaction has ended (M40) */
 	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see primary/session/process_ids.h; 0 if unused */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
 	TicketBox tickets;

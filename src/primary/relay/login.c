@@ -135,6 +135,9 @@ static void route_to_primary(void)
 			pause_ms = retry_ms;
 			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
 		}
+		/* The term keeper limits a drain, and the handover that follows needs time of its own. */
+		if (primary_active_term() != 0)
+			deadline = request_deadline();
 		/* Clients that give up and retry would otherwise fill all connection slots during a failover. */
 		if (!pq_check_connection())
 			proc_exit(0);

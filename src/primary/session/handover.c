@@ -155,6 +155,8 @@ void session_resume(StringInfo state, bool awaits_sync)
 		BeginTransactionBlock();
 		CommitTransactionCommand();
 		doomed_begin(&lost_transaction, awaits_sync);
+		/* The session has no idle point ahead, so the end of the term must not spare it. */
+		term_check_session();
 	}
 	/* A statement that could not be restored has reset the count already. */
 	QueryCancelHoldoffCount = 0;

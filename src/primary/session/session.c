@@ -188,6 +188,8 @@ static bool before_ready(char transaction_status)
 	tracking.progress = tracking.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
 	tracking_settle(tracking.is_idle);
 	pg_atomic_write_u32(&own->pin, session_status.pin);
+	if (tracking.is_idle)
+		pg_atomic_write_u32(&own->is_awaited, 0);
 	if (pg_atomic_read_u32(&own->phase) == SESSION_SPARED &&
 		(!tracking.is_idle || session_status.pin != PIN_NONE))
 		term_check_session();

@@ -378,6 +378,12 @@ static void transfer(Keeper *keeper, uint64 term)
 	uint64 limit_ms = (uint64) (keeper->relief != 0 ? Min(paxoskv_commit_timeout, paxoskv_primary_timeout / 2)
 													: paxoskv_commit_timeout);
 
+	if (keeper->relief == 0 && drain_back_off(limit_ms))
+	{
+		keeper->state.drain_until_ms = 0;
+		keeper->are_sessions_prepared = false;
+		return;
+	}
 	if (!term_is_drained(&keeper->state, boot_clock_ms(), limit_ms, drain_has_work(limit_ms)))
 		return;
 	if (keeper->relief != 0)
@@ -415,6 +421,7 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	uint64 drain_until_ms = keeper->state.drain_until_ms;
 	const char *obstacle;
 	NodeReport report;
+	bool are_logged_in;
 
 	keeper->successor_slot = 0;
 	if (!term_is_ours() || view->successor == 0 || view->successor == view->primary_id)
@@ -433,6 +440,9 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 	if (now > keeper->transfer_since_ms + TRANSFER_MAX_MS ||
 		(drain_until_ms != 0 && now > drain_until_ms + view->timeout_ms))
 		obstacle = "It did not catch up in time.";
+	/* The caller learns the reason from this node's report, so that has to be published first. */
+	if (drain_is_futile() && node_report_read(view->primary_id, &report) && report.blocker == drain_blocker())
+		obstacle = "Open transactions did not finish in time.";
 	if (obstacle == NULL)
 	{
 		keeper->successor_slot =
@@ -441,8 +451,9 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 		if (keeper->successor_slot < view->term)
 			keeper->successor_slot = 0;
 		pacing_follow(&report, true);
+		are_logged_in = keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);
 		keeper->are_sessions_prepared =
-			keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);
+			drain_await_transactions(are_logged_in && keeper->successor_slot != 0);
 	}
 	/* The caller's node may have seen the successor come back before this one has. */
 	else if (drain_until_ms != 0 || now > keeper->transfer_since_ms + view->timeout_ms)
@@ -799,6 +810,7 @@ static void take_turn(void *state)
 	else if (view.request != 0 && view.successor == (uint32) paxoskv_node_id)
 		keeper->named_ms = facts.now_ms;
 	keeper->report = node_report_make(&view);
+	keeper->report.blocker = term != 0 ? drain_blocker() : 0;
 	/* The vitals are measured less often, and paxos_health() must know of a shutdown before the handover ends any session. */
 	if (keeper->report.fitness == UNFIT_STOPPING)
 		(void) pg_atomic_fetch_or_u32(&paxos_shared->state.vitals.measured, VITAL_STOPPING);

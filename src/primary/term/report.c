@@ -183,8 +183,8 @@ char *node_report_text(const NodeReport *report)
 		appendStringInfo(text, " " UINT64_FORMAT, report->costs_us[i]);
 	for (int i = 0; i < SLOW_CHANGES; i++)
 		appendStringInfo(text, " %u", report->slow_signatures[i]);
-	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " %d %d", report->ready_slot,
-					 report->reload_time, report->is_full, report->is_suspect);
+	appendStringInfo(text, " " UINT64_FORMAT " " UINT64_FORMAT " %d %d %u", report->ready_slot,
+					 report->reload_time, report->is_full, report->is_suspect, report->blocker);
 	return text->data;
 }
 
@@ -221,6 +221,7 @@ bool node_report_read(uint32 node_id, NodeReport *report)
 	report->reload_time = strtou64(rest, &rest, 10);
 	report->is_full = strtou64(rest, &rest, 10) != 0;
 	report->is_suspect = strtou64(rest, &rest, 10) != 0;
+	report->blocker = (uint32) strtou64(rest, &rest, 10);
 	return true;
 }
 

@@ -37,6 +37,7 @@ typedef struct NodeReport
 	uint64 reload_time; /* changes when it reloads its configuration */
 	bool is_full;       /* it has too few connection slots for the primary's sessions */
 	bool is_suspect;    /* see storage_is_suspect() */
+	uint32 blocker;     /* on the primary, see drain_blocker() */
 } NodeReport;
 
 /* Needs a transaction.  Returns false, and a report of zeroes, if the node publishes none. */

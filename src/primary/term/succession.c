@@ -392,13 +392,23 @@ static TermView attempt_transfer(uint32 node_id, ErrorContextCallback *unknown_o
 pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 {
 	const char *obstacle = succession_obstacle(node_id);
+	const char *hint = "Check its replay lag with paxos_status(), and retry when it has caught up.";
+	uint32 primary_id = primary_read_view().primary_id;
+	NodeReport report;
 
+	if (is_unchanged && obstacle == NULL && node_report_read(primary_id, &report) && report.blocker != 0)
+	{
+		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", report.blocker,
+							primary_id);
+		hint = "Increase paxoskv.commit_timeout in this session to wait longer, or end that process with "
+			   "pg_terminate_backend().";
+	}
 	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					errmsg("node %u did not become the primary", node_id),
 					is_unchanged ? errdetail("%s The primary and its sessions are unchanged.",
 											 obstacle != NULL ? obstacle : "It did not catch up in time.")
 								 : 0,
-					errhint("Check its replay lag with paxos_status(), and retry when it has caught up.")));
+					errhint("%s", hint)));
 }
 
 uint64 succession_transfer(uint32 node_id)

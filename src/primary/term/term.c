@@ -38,6 +38,7 @@ static void unbind(int code, Datum argument)
 	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
 	pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
 	pg_atomic_write_u32(&primary_own_backend()->pin, PIN_NONE);
+	pg_atomic_write_u32(&primary_own_backend()->is_awaited, 0);
 	for (int i = 0; i < TOLD_PIDS; i++)
 		pg_atomic_write_u32(&primary_own_backend()->told_pids[i], 0);
 }
@@ -69,18 +70,27 @@ static bool bind_session(bool ignores_drain)
 	return primary_active_term() == session_term;
 }
 
-bool term_bind_session(void)
+static bool bind_for_good(SessionPhase phase)
 {
-	is_bound_for_good = bind_session(false);
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, phase);
+	is_bound_for_good = bind_session(phase == SESSION_SPARED);
 	if (!is_bound_for_good)
 		unbind(0, (Datum) 0);
 	return is_bound_for_good;
 }
 
+bool term_bind_session(void)
+{
+	return bind_for_good(SESSION_FIXED);
+}
+
+/*
+ * M40: a login does not wait for a drain, because clients limit its duration.  The session is held at its first idle point instead, and the
+ * end of the term spares it until then.  A login trigger would run statements before that point.
+ */
 bool term_bind_movable_session(void)
 {
-	(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, SESSION_BUSY);
-	return term_bind_session();
+	return bind_for_good(compat_has_login_triggers() ? SESSION_BUSY : SESSION_SPARED);
 }
 
 uint64 term_of_session(void)
@@ -256,10 +266,16 @@ uint64 term_of_transaction(void)
 
 void term_end_write(void)
 {
+	PrimaryBackend *own;
+
 	if (transaction_term == 0)
 		return;
+	own = primary_own_backend();
 	transaction_term = 0;
 	primary_set_writing(false);
+	/* A session that can move is awaited until its idle point. */
+	if (pg_atomic_read_u32(&own->phase) != SESSION_BUSY || pg_atomic_read_u32(&own->pin) > PIN_UNREPORTED)
+		pg_atomic_write_u32(&own->is_awaited, 0);
 	if (primary_active_term() == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
 	{
 		primary_wake(PRIMARY_KEEPER);

@@ -28,6 +28,7 @@ use IO::Select;
 use IPC::Run;
 use List::Util qw(pairs sum0);
 use PaxosKV::Certificates;
+use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Wire ();
 use POSIX ();
 use PostgreSQL::Test::Utils ();
@@ -165,14 +166,17 @@ sub transfer
 }
 
 # Begins a transfer, and returns once new requests are held.  Returns the session whose transaction keeps it so, and the caller.
+# The optional function can begin more transactions.  The drain lasts a fifth of paxoskv.commit_timeout.
 sub begin_drain
 {
-	my ($self, $from, $to) = @_;
+	my ($self, $from, $to, $before_drain) = @_;
 	my ($blocker, $probe) = map { $self->wire($from) } 1, 2;
 	my $caller = PaxosKV::Wire->new($self->node($to));
 	my $is_held = "SELECT count(*) FROM pg_stat_activity WHERE pid = ${\$probe->pid} AND state = 'idle' AND wait_event_type = 'Extension'";
-	ask($blocker, 'BEGIN');
-	post($caller, "SELECT paxos_transfer_primary($to) > 0");
+	enter_drain(
+		$self, $from,
+		sub { post($caller, "SELECT paxos_transfer_primary($to) > 0") },
+		sub { ask($blocker, 'BEGIN'); $before_drain->() if $before_drain });
 	post($probe, 'SELECT 1');
 	$self->wait_for(
 		'the drain',

@@ -3,22 +3,24 @@
 use strict;
 use warnings;
 
+use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Primary;
 use Test::More;
 
-my $cluster = PaxosKV::Primary->new(nodes => 2);
+my $cluster = PaxosKV::Primary->new(nodes => 2, conf => "paxoskv.commit_timeout = '300s'\n");
 my ($primary, $secondary) = ($cluster->primary, $cluster->secondaries);
 my ($reader, $migration, $operator, $writer, $indirect, $holder, $waiter) = map { $cluster->patient_client($primary) } 1 .. 7;
 
 $cluster->as_app('CREATE TABLE t (a int); CREATE TABLE other ()');
-$reader->ask($_) for 'BEGIN', 'TABLE t';
-$indirect->ask($_) for 'BEGIN', 'SELECT pg_advisory_xact_lock(1)';
-$reader->send('SELECT pg_advisory_xact_lock(1)');
-$holder->ask($_) for 'BEGIN', 'SELECT pg_advisory_xact_lock(2)';
-$waiter->send('SELECT pg_advisory_xact_lock(2)');
-$migration->send('ALTER TABLE t ADD b int');
-$cluster->comes_to_show($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 3, 'DDL waits for a reader');
-$operator->send("SELECT paxos_transfer_primary($secondary)");
+enter_drain($cluster, $primary, sub { $operator->send("SELECT paxos_transfer_primary($secondary)") }, sub {
+	$reader->ask($_) for 'BEGIN', 'TABLE t';
+	$indirect->ask($_) for 'BEGIN', 'SELECT pg_advisory_xact_lock(1)';
+	$reader->send('SELECT pg_advisory_xact_lock(1)');
+	$holder->ask($_) for 'BEGIN', 'SELECT pg_advisory_xact_lock(2)';
+	$waiter->send('SELECT pg_advisory_xact_lock(2)');
+	$migration->send('ALTER TABLE t ADD b int');
+	$cluster->comes_to_show($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 3, 'DDL waits for a reader');
+});
 $writer->ask("SET statement_timeout = '1s'");
 $cluster->wait_for('the drain', sub { $writer->ask('DELETE FROM other')->{state} eq '57014' });
 

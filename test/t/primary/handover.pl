@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Primary;
 use Test::More;
 
@@ -82,10 +83,9 @@ subtest 'a transfer that is canceled while it drains the writers' => sub {
 	my $primary = settled_primary();
 	my ($successor) = $cluster->secondaries;
 	my ($open, $writer, $caller) = (app_session($primary), app_session($primary), $cluster->patient_client($primary));
-	$open->ask('BEGIN; INSERT INTO t VALUES (1)');
 	$writer->ask("SET paxoskv.commit_timeout = '500ms'");
 	$writer->send('DO $$BEGIN LOOP INSERT INTO t VALUES (1); COMMIT; PERFORM pg_sleep(0.1); END LOOP; END$$');
-	$caller->send("SELECT paxos_transfer_primary($successor)");
+	enter_drain($cluster, $primary, sub { $caller->send("SELECT paxos_transfer_primary($successor)") }, sub { $open->ask('BEGIN; INSERT INTO t VALUES (1)') });
 	await_process($primary, "query ~ '^DO' AND backend_xid IS NULL AND (wait_event IN ('Extension', 'PaxoskvPrimary') OR state = 'idle')");
 	$open->ask('SELECT pg_sleep(1)');
 	cancel($primary, 'SELECT paxos_transfer');
@@ -246,9 +246,8 @@ subtest 'a login with relay=off during a drain that is given up' => sub {
 	my $primary = settled_primary();
 	my ($successor) = $cluster->secondaries;
 	my ($open, $caller) = (app_session($primary), $cluster->patient_client($primary));
-	$open->ask('BEGIN; INSERT INTO t VALUES (1)');
-	$caller->ask("SET statement_timeout = '4s'");
-	$caller->send("SELECT paxos_transfer_primary($successor)");
+	$caller->ask("SET statement_timeout = '8s'");
+	enter_drain($cluster, $primary, sub { $caller->send("SELECT paxos_transfer_primary($successor)") }, sub { $open->ask('BEGIN; INSERT INTO t VALUES (1)') });
 	$open->ask('SELECT pg_sleep(1.5)');
 	my $node = $cluster->node($primary);
 	my (undef, undef, $err) = $node->psql('postgres', "SELECT pg_sleep(3);\nINSERT INTO t VALUES (1);",

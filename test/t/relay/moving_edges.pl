@@ -8,7 +8,7 @@ use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '20s'\ncpu_tuple_cost = 1.0000004\n");
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.commit_timeout = '100s'\ncpu_tuple_cost = 1.0000004\n");
 my $all = [ 1, 2, 3 ];
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);

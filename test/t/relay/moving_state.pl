@@ -11,7 +11,7 @@ use PaxosKV::Wire qw(message query parse prepared statement sync);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = PaxosKV::Moving->new(tls => 1, conf => "paxoskv.commit_timeout = '20s'\n");
+my $cluster = PaxosKV::Moving->new(tls => 1, conf => "paxoskv.commit_timeout = '100s'\n");
 my $all = [ 1, 2, 3 ];
 my $insert = 'INSERT INTO t VALUES (<#>)';
 my @lives = (after => [ 'SELECT 1' => 1 ]);
@@ -174,7 +174,6 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 	my @open = $cluster->sessions(
 		$all,
 		'an open transaction, and lastval() after it' => {
-			before => ['BEGIN'],
 			held => query("$insert RETURNING nextval('ids') > 0; COMMIT") . query('SELECT lastval() > 0'),
 			answer => [ 't', 't' ]
 		});
@@ -185,7 +184,7 @@ my @cancel = ('a canceled request' => { held => "$insert RETURNING stall(2)", an
 		'idle_in_transaction_session_timeout' => { before => ['BEGIN; SET idle_in_transaction_session_timeout = 1'], answer => qr/^ended 25P03/ });
 	fail_copy($_) for grep { $_->{copy} } @sessions;
 
-	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
+	my ($blocker, $caller) = $cluster->begin_drain(1, 2, sub { ask($_, 'BEGIN') for @open });
 	send_all('held', @canceled, @open);
 	check('during a drain', @open);
 	$cluster->wait_for_sessions(1, "state = 'idle' AND wait_event_type = 'Extension'", 1 + @canceled);

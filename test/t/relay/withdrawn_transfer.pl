@@ -9,7 +9,7 @@ use PaxosKV::Wire qw(query);
 use Test::More;
 
 # The leadership, the term and the drain must not time out while a worker is frozen.
-my $cluster = PaxosKV::Moving->new(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '60s'\n");
+my $cluster = PaxosKV::Moving->new(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '300s'\n");
 my $unknown = qr/\|.*node 2 may still become the primary/;
 
 sub error_of { return join '|', @{ $_[0]->await }{qw(state detail)}; }

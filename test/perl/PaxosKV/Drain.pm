@@ -1,0 +1,38 @@
+package PaxosKV::Drain;
+
+# Gets a transaction into the drain of a transfer, which first waits for the open transactions twice (M40).
+
+use strict;
+use warnings;
+
+use Exporter 'import';
+use PaxosKV::Wire qw(query);
+
+our @EXPORT_OK = qw(await_blocker enter_drain);
+
+# Waits until the primary reports that a transfer is waiting for that process.
+sub await_blocker
+{
+	my ($cluster, $primary, $pid) = @_;
+	my $report = "SELECT value FROM paxoskv.kv WHERE key = 'primary/report/$primary'";
+	return $cluster->wait_for("a transfer that waits for process $pid", sub { $cluster->query($primary, $report) =~ / $pid$/ });
+}
+
+# Calls the first function to request a transfer, and the second just before its drain begins.  Needs a replicated table t.
+sub enter_drain
+{
+	my ($cluster, $primary, $request, $before_drain) = @_;
+	my ($first, $second) = map { PaxosKV::Wire->new($cluster->node($primary)) } 1, 2;
+	my $begin = query('BEGIN; LOCK public.t IN ROW SHARE MODE');
+	$first->ask($begin);
+	$request->();
+	await_blocker($cluster, $primary, $first->pid);
+	$second->ask($begin);
+	$first->ask(query('ROLLBACK'));
+	await_blocker($cluster, $primary, $second->pid);
+	$before_drain->();
+	$second->ask(query('ROLLBACK'));
+	return;
+}
+
+1;
