@@ -125,13 +125,20 @@ StorageError storage_classify(const ErrorData *error)
 	return STORAGE_UNRELATED;
 }
 
-/* Other databases are not replicated, so another primary would not help their clients. */
+/* Other databases are not replicated, so another primary would not help their clients.  The checkpointer works for all. */
+static bool serves_other_database(void)
+{
+	int apply = (int) pg_atomic_read_u32(&paxos_shared->apply_procno);
+
+	return OidIsValid(MyDatabaseId) &&
+		   (apply == NO_PROC || GetPGProcByNumber(apply)->databaseId != MyDatabaseId);
+}
+
 void storage_note_error(const ErrorData *error)
 {
 	StorageError kind = storage_classify(error);
 
-	if (kind == STORAGE_UNRELATED || MyProc == NULL ||
-		(OidIsValid(MyDatabaseId) && MyDatabaseId != paxos_shared->database_oid))
+	if (kind == STORAGE_UNRELATED || MyProc == NULL || serves_other_database())
 		return;
 	if (kind == STORAGE_CERTAIN)
 		storage_note_failure();

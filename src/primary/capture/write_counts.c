@@ -251,6 +251,8 @@ static bool keeps_rows_on_this_node(Oid table)
 {
 	RelationClass relation = relation_class(table);
 
+	if (relation.persistence == RELPERSISTENCE_PERMANENT && relation_is_replicated(table))
+		return false;
 	return (relation.kind == RELKIND_RELATION || relation.kind == RELKIND_MATVIEW) &&
 		   relation.persistence != RELPERSISTENCE_TEMP && relation.schema != replicated_schema() &&
 		   relation.schema != get_namespace_oid(PAXOSKV_SCHEMA, true);
@@ -265,8 +267,11 @@ List *counts_find_missed(void)
 	{
 		Oid table = ((PgStat_TableStatus *) lfirst(cell))->compat_table_id;
 
-		if ((table < FirstNormalObjectId && table != LargeObjectRelationId) ||
-			matches_notes(table, sum_levels(lfirst(cell))) || !objects_are_replicated())
+		if ((table < FirstNormalObjectId && table != LargeObjectRelationId) || !objects_are_replicated())
+			continue;
+		if (keeps_rows_on_this_node(table))
+			session_note_local_rows();
+		if (matches_notes(table, sum_levels(lfirst(cell))))
 			continue;
 		if (table == LargeObjectRelationId && !xact.allows_large_objects &&
 			paxoskv_new_objects != NEW_OBJECTS_LOCAL)
@@ -276,8 +281,6 @@ List *counts_find_missed(void)
 									"can set paxoskv.new_objects to \"local\".")));
 		if (relation_has_replicated_rows(table))
 			missed = lappend_oid(missed, table);
-		else if (keeps_rows_on_this_node(table))
-			session_note_local_rows();
 	}
 	return missed;
 }

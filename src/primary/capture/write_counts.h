@@ -26,7 +26,7 @@ extern void counts_settle(Oid table);
 extern bool counts_are_complete(Oid table);
 /*
  * Returns the OIDs of the replicated tables with missed writes.  Raises 0A000 if a large object was changed.  Writes to unlogged and local
- * tables have no notes either, and pin the session (M39).
+ * tables pin the session (M39).
  */
 extern List *counts_find_missed(void);
 /* Whether other nodes have the table as it was when the transaction began, and this node can still see those rows. */

@@ -27,7 +27,7 @@ static bool is_placeholder(const struct config_generic *setting)
 static bool belongs_to_server(const struct config_generic *setting)
 {
 	if (setting->context != PGC_SUSET)
-		return setting->context < PGC_SUSET;
+		return setting->context < PGC_SUSET || setting->group == CLIENT_CONN_PRELOAD;
 	return (setting->group >= LOGGING_WHERE && setting->group <= STATS_CUMULATIVE) ||
 		   setting->group == DEVELOPER_OPTIONS || (setting->flags & GUC_SUPERUSER_ONLY) != 0 ||
 		   strcmp(setting->name, "max_stack_depth") == 0;

@@ -16,6 +16,7 @@ my $count = 'SELECT count(*) FROM large';
 my $probers = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'paxoskv storage prober'";
 
 sub primary { return ask($cluster->wire(3), 'SHOW paxoskv.node_id'); }
+sub successor_of { my ($id) = @_; return $cluster->wait_for('another primary', sub { primary() =~ /^(?!$id)(\d)$/ && $1 }); }
 sub path_on { return $cluster->query($_[0], "SELECT pg_relation_filepath('large')"); }
 sub term { return $cluster->query(1, "SELECT revision FROM paxoskv.kv WHERE key = 'primary/term'"); }
 
@@ -29,7 +30,7 @@ sub moves_away
 	$break->($id);
 	like(ask($wire, $request), $error, $name);
 	comes_to_report($cluster, $id % 3 + 1, "degraded $id data_disk .*I/O errors", '... shows in the verdict');
-	isnt(ask($wire, 'SHOW paxoskv.node_id'), $id, '... and moves the term');
+	ok(successor_of($id), '... and moves the term');
 	is(ask($wire, $count), 1000, '... to a node that works');
 	return;
 }
@@ -48,12 +49,13 @@ subtest 'errors that a client can raise' => sub {
 	comes_to_be_healthy($cluster, 2, 'a new cluster is healthy');
 	my $term = term();
 	my $index = 'CREATE INDEX ON own (peek(n))';
-	ask($wire, q{CREATE TABLE own AS SELECT 1 AS n;
+	ask($wire, q{CREATE TABLE own AS SELECT 1 AS n; CREATE INDEX ON own (n);
 		CREATE FUNCTION peek(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM public.own WHERE n = $1); END'});
 	is(ask($wire, "DO \$\$BEGIN RAISE 'invalid page in block 9999 of relation ${\path_on(1)}' USING errcode = '$_'; END\$\$"), $_, "RAISE $_")
 	  for qw(58030 58P01 XX001 XX002);
-	is(ask($wire, $_), 'XX001', 'a short read') for $index, "DO 'BEGIN $index; EXCEPTION WHEN OTHERS THEN RAISE; END'";
-	$cluster->comes_to_show(1, $probers, $_, "$_ probers run") for 1, 0;
+	is(ask($cluster->wire(2), $_), 'XX001', 'a short read') for $index, "DO 'BEGIN $index; EXCEPTION WHEN OTHERS THEN RAISE; END'";
+	$cluster->wait_for('the prober', sub { ask($cluster->wire(2), $index); $cluster->query(1, $probers) });
+	$cluster->comes_to_show(1, $probers, 0, 'the prober finds nothing');
 	unlike(health_of($cluster, 2), qr/data_disk/, 'the verdict is unchanged');
 	is(term(), $term, '... and so is the term');
 };
@@ -84,7 +86,7 @@ await_confirmation(2, '.*invalid page');
 $cluster->query(2, 'SELECT paxos_resync()');
 comes_to_be_healthy($cluster, 1, 'paxos_resync() repairs it');
 
-moves_away('a write error', 1, sub { $cluster->fault($_[0], 'grow EIO /base/') }, 'INSERT INTO t VALUES (1)', qr/^58030/);
+moves_away('a write error', 1, sub { $cluster->fault($_[0], 'write EIO /base/') }, 'INSERT INTO t VALUES (1)', qr/^58030/);
 await_confirmation(1, '');
 $cluster->fault(1);
 comes_to_be_healthy($cluster, 1);
@@ -97,7 +99,7 @@ $cluster->transfer(1);
 $cluster->fault(1, 'sync hold pg_wal');
 $cluster->wire(2)->ask(query('INSERT INTO t VALUES (1)'));
 comes_to_report($cluster, 2, 'degraded 1 data_disk', 'a flush of the WAL that hangs');
-is(primary(), 2, '... moves the term to the only node that is not suspect');
+is(successor_of(1), 2, '... moves the term to the only node that is not suspect');
 $cluster->fault(1);
 comes_to_be_healthy($cluster, 2);
 
