@@ -70,9 +70,9 @@ subtest 'relayed sessions take most connection slots' => sub {
 	is($cluster->query(1, $count), scalar @pool, 'it counts the idle sessions that have yet to arrive');
 };
 
-subtest 'sessions need a second slot, because their preloaded libraries have changed' => sub {
+subtest 'sessions need a second slot, because their role has changed' => sub {
 	my @pool = open_pool(2, $slots - 3);
-	$cluster->query(1, 'ALTER ROLE app SET session_preload_libraries = plpgsql');
+	$cluster->query(1, 'ALTER ROLE app SUPERUSER');
 	$cluster->wait_for('a transfer', sub { transfer_to(2)->{ok} });
 	my @answers = map { $_->ask(PaxosKV::Wire::query('SHOW work_mem')) } @pool;
 	my @ended = grep { $_->{state} ne '00000' } @answers;
@@ -80,6 +80,7 @@ subtest 'sessions need a second slot, because their preloaded libraries have cha
 	like($_->{detail}, qr/needs a second connection slot/, '... and a session that finds no slot frees its own') for @ended;
 	undef @pool;
 	$cluster->wait_for('a transfer', sub { transfer_to(1)->{ok} });
+	$cluster->query(1, 'ALTER ROLE app NOSUPERUSER');
 };
 
 subtest 'local sessions take all connection slots' => sub {
