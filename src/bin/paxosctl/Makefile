@@ -36,7 +36,7 @@ $(BUILD)/shared.a: $(SHARED_OBJECTS)
 $(BUILD)/paxosctl.1: $(BUILD)/paxosctl
 	$< manual-page >$@
 
-$(BUILD)/%.o: %.c
+$(BUILD)/%.o: %.c $(ROOT)/paxoskv.control
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(CPPFLAGS) -c -o $@ $<
 
