@@ -71,8 +71,10 @@ subtest 'relayed sessions take most connection slots' => sub {
 };
 
 subtest 'sessions need a second slot, because their role has changed' => sub {
-	my @pool = open_pool(2, $slots - 3);
 	$cluster->query(1, 'ALTER ROLE app SUPERUSER');
+	$cluster->query(2, 'SELECT paxos_sync()');
+	my @pool = open_pool(2, $slots - 3);
+	$cluster->query(1, 'ALTER ROLE app NOSUPERUSER');
 	$cluster->wait_for('a transfer', sub { transfer_to(2)->{ok} });
 	my @answers = map { $_->ask(PaxosKV::Wire::query('SHOW work_mem')) } @pool;
 	my @ended = grep { $_->{state} ne '00000' } @answers;
@@ -80,7 +82,6 @@ subtest 'sessions need a second slot, because their role has changed' => sub {
 	like($_->{detail}, qr/needs a second connection slot/, '... and a session that finds no slot frees its own') for @ended;
 	undef @pool;
 	$cluster->wait_for('a transfer', sub { transfer_to(1)->{ok} });
-	$cluster->query(1, 'ALTER ROLE app NOSUPERUSER');
 };
 
 subtest 'local sessions take all connection slots' => sub {
