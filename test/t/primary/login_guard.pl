@@ -12,6 +12,7 @@ use Test::More;
 my $files = PaxosKV::Certificates->new;
 $files->ca('server');
 my $cluster = PaxosKV::Relay->new(nodes => 3, conf => <<"SETTINGS");
+wal_level = replica
 ssl = on
 ssl_cert_file = '${\$files->file('server.crt')}'
 ssl_key_file = '${\$files->file('server.key')}'
@@ -65,6 +66,11 @@ is_closed(3, 'a node that was removed while it was away');
 restart_with(3, "shared_preload_libraries = ''");
 $cluster->query(3, 'DROP EXTENSION paxoskv CASCADE');
 is_closed(3, 'a node without the extension');
+$cluster->node(3)->set_standby_mode;
+restart_with(3, 'hot_standby = on');
+is($cluster->login(3, $app, 'TABLE t'), 1, 'a physical standby is open');
+$cluster->node(3)->promote;
+is_closed(3, 'a promoted standby');
 my ($open) = grep { /^ALTER DATABASE shop RESET/ } map { s/^\s+//r } PaxosKV::Config::code_lines('operating/upgrading');
 $cluster->query(3, $open =~ s/shop/postgres/r);
 is($cluster->login(3, $app, 'INSERT INTO t VALUES (2) RETURNING n'), 2, "the manual's step opens it");
