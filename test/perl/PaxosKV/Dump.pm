@@ -9,7 +9,7 @@ use strict;
 use warnings;
 
 use IPC::Run;
-use List::Util qw(head uniq);
+use List::Util qw(first head max uniq);
 use PaxosKV::Cluster;
 use PaxosKV::Session;
 
@@ -41,8 +41,7 @@ sub new
 		($title, $text) = ($1, $2) if $text =~ /^(COPY [^\n]*) FROM stdin;\n(.*)^\\\.$/ms;
 		# pg_dump lists a policy's roles in the order in which it finds them in pg_authid.
 		$text =~ s/^CREATE POLICY .*? TO \K(\w+(?:, \w+)+)/join ', ', sort split m{, }, $1/me;
-		# Restoring a dump changes how a null default is written, and drops leading line breaks of an xml constant.
-		$text =~ s/DEFAULT NULL\K::(?:"\w+"|[a-z ]*[a-z])(?:\[\])?//g;
+		# Restoring a dump drops leading line breaks of an xml constant.
 		$text =~ s/'\K\n+(?=[^']*'::xml)//g;
 		push @{ $entries{$title} }, grep { !/^(?:SET default_table.*)?$/ } split /\n/, $text;
 	}
@@ -72,6 +71,15 @@ sub without_columns
 	return bless \%entries, ref $self;
 }
 
+# If a child lacks its parent's default, pg_dump writes DEFAULT NULL, which a restore stores with a cast if the type has a modifier or is a
+# domain.  Two different casts are a difference.
+sub is_same_line
+{
+	my ($one, $other) = @_;
+	my $cast = qr/DEFAULT NULL\K::(?:"bit"|[a-z ]*[a-z])(?:\[\])?/;
+	return defined $one && defined $other && ($one eq $other || $one =~ s/$cast//r eq $other || $other =~ s/$cast//r eq $one);
+}
+
 # Describes the first few entries that differ, or returns an empty string.
 sub differences
 {
@@ -85,9 +93,8 @@ sub differences
 			push @differences, ($own ? 'unexpected' : 'missing') . ": $title\n";
 			next;
 		}
-		next if join("\n", @$own) eq join("\n", @$other);
-		my $line = 0;
-		$line++ while ($own->[$line] // '') eq ($other->[$line] // '') && $line < @$own;
+		my $line = first { !is_same_line($own->[$_], $other->[$_]) } 0 .. max($#$own, $#$other);
+		next if !defined $line;
 		push @differences, sprintf "%s\n       got: %.300s\n  expected: %.300s\n", $title, map { $_->[$line] // 'the end' } $own, $other;
 	}
 	return join '', head 6, @differences;

@@ -57,8 +57,10 @@ subtest 'a transfer to a node that lags' => sub {
 	my $session = app_session($primary);
 	my ($replay) = $cluster->pause_replay($successor);
 	$session->ask('INSERT INTO t VALUES (1)');
+	# The short timeout also limits the wait for the primary to confirm the withdrawal.
+	my $detail = qr/It did not catch up in time\. The primary and its sessions are unchanged|The transfer could not be withdrawn for certain/;
 	like($cluster->try($primary, "SET paxoskv.commit_timeout = '1500ms'; SELECT paxos_transfer_primary($successor)")->{err},
-		qr/did not become the primary/, 'gives up');
+		qr/55000: node $successor did not become the primary\nDETAIL:  $detail/, 'gives up');
 	is($session->ask('INSERT INTO t VALUES (2)')->{state}, '00000', '... and has ended no session');
 	my $caller = $cluster->patient_client($primary);
 	$caller->send("SELECT paxos_transfer_primary($successor)");

@@ -28,7 +28,10 @@ sub begin_slow_transfer
 begin_slow_transfer(1, 2);
 my $request = "SELECT revision FROM paxoskv.kv WHERE key = 'primary/successor'";
 my $first_request = $cluster->query(3, $request);
-like($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{err}, qr/statement timeout/, 'a second call waits too');
+# The outcome is unknown, unless the timeout expires during the call's initial read.
+my $canceled = 'canceling statement due to statement timeout';
+like($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{err},
+	qr/40003: $canceled\nDETAIL:  The transfer could not be withdrawn|57014: $canceled\nLOCATION/, 'a second call waits too');
 is($cluster->query(3, $request), $first_request, '... but makes no request, which could outlive its caller');
 # This outlasts both the caller's time limit for the claim and the relay's wait for the last replies of a former primary.
 sleep 3 * $commit_timeout;
