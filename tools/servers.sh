@@ -89,12 +89,13 @@ server_is_paused()
 	[ -n "$pid" ] && grep -q '^State:[[:space:]]*T' "/proc/$pid/status" 2>/dev/null
 }
 
-# server_signal DATA SIGNAL: to all of its processes at once; new ones that appear meanwhile get it too
+# server_signal DATA SIGNAL: to all of its processes at once; new ones that appear meanwhile get it too.  The postmaster
+# is first, so that it does not log the death of the others as a crash.
 server_signal()
 {
 	local pids seen='' again=1
 	while [ $again -lt 5 ]; do
-		pids=$(server_pids "$1" | sort -n | tr '\n' ' ')
+		pids=$(server_pids "$1" | tr '\n' ' ')
 		[ "$pids" != "$seen" ] && [ -n "$pids" ] || return 0
 		# shellcheck disable=SC2086
 		kill -s "$2" $pids 2>/dev/null

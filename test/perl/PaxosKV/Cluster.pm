@@ -18,6 +18,7 @@ use warnings;
 
 use List::Util qw(min);
 use PaxosKV::Config;
+use PaxosKV::LogScan;
 use PaxosKV::Node;
 use PaxosKV::Psql;
 use PaxosKV::Session;
@@ -33,6 +34,9 @@ my $timeout = $PostgreSQL::Test::Utils::timeout_default || 60;
 my $commit_timeout = PaxosKV::Config::COMMIT_TIMEOUT_SECONDS;
 
 my @clusters;
+
+# This is shared by all clusters, because a fault in one shard affects the others.
+my $refusals_are_expected;
 
 # new(nodes => 3, conf => 'settings of all', node_conf => { 2 => 'settings of one' }, node_init => { 2 => [ options of
 # initdb in place of --no-locale ] }, install_path => where the programs of another server are, secret => 1, start => 1,
@@ -135,6 +139,7 @@ paxoskv.listen = '127.0.0.1:$self->{peer_port}{$id}'
 paxoskv.secret_file = '$self->{secret_file}'
 SETTINGS
 	$self->{node}{$id} = $node;
+	$self->expect_snapshot($id);
 	$self->start($id);
 	$self->create_extension($id);
 	return "127.0.0.1:$self->{peer_port}{$id}";
@@ -144,6 +149,7 @@ SETTINGS
 sub forget_node
 {
 	my ($self, $id) = @_;
+	$self->expect_refusals;
 	$self->node($id)->stop('immediate') if $self->is_up($id);
 	delete $self->{node}{$id};
 	return;
@@ -167,6 +173,34 @@ sub create_extension
 	my ($self, $id) = @_;
 	my $answer = $self->try($id, 'CREATE EXTENSION paxoskv');
 	die "node $id: CREATE EXTENSION: $answer->{err}" if !$answer->{ok};
+	return;
+}
+
+# ---------------------------------------------------------------- announcements
+
+# expect(ID or [IDS], 'KIND...', like => PATTERN, times => N): from now on, these nodes may log these kinds of PaxosKV::Alarms.
+sub expect
+{
+	my ($self, $ids, $kinds, %options) = @_;
+	$self->expect_refusals;
+	for my $id (ref $ids ? @$ids : $ids)
+	{
+		PaxosKV::LogScan::announce($self->node($id), $_, %options) for split ' ', $kinds;
+	}
+	return;
+}
+
+# Each of these nodes may load one snapshot.
+sub expect_snapshot { my ($self, @ids) = @_; return $self->expect(\@ids, 'snapshot', like => qr/has loaded/, times => 1); }
+
+# From now on, query() and its relatives retry after 53000.  The methods that cause a fault call this themselves.
+sub expect_refusals { $refusals_are_expected = 1; return; }
+
+# Ends all announcements of alarms.
+sub expect_no_more
+{
+	my ($self) = @_;
+	PaxosKV::LogScan::withdraw($self->node($_)) for $self->ids;
 	return;
 }
 
@@ -232,8 +266,20 @@ sub poll
 	return $self->poll($node, $database, $seconds, $statement);
 }
 
-# As try(), for what is not to be refused for the moment: on a busy machine the leader may change and the majority be out of
-# reach at any time.  53000 says that it is safe to repeat, and so it is; and what is chosen may take long to be applied.
+# Whether to repeat a statement that was refused with 53000.  A cluster needs time to recover from a fault that the test has caused.
+# Without one, only a lost majority is excused, because a busy machine can starve a node, and the test's output then reports it.
+sub should_retry
+{
+	my ($self, $answer, $until) = @_;
+	return 0 if $answer->{state} ne '53000' || time > $until;
+	my $error = $answer->{err} // "@{ $answer->{rows} }";
+	return 0 if !$refusals_are_expected && $error !~ /cannot reach a majority/;
+	($refusals_are_expected ? \&note : \&diag)->("retrying after $error") if $until != ($self->{reported_retry} // 0);
+	$self->{reported_retry} = $until;
+	return 1;
+}
+
+# As try(), but with a long timeout and the retries of should_retry().
 sub answer
 {
 	my ($self, $id, $statement, %options) = @_;
@@ -242,7 +288,7 @@ sub answer
 	while (1)
 	{
 		my $answer = $self->try($id, $statement, timeout => 5 * $timeout, %options);
-		return $answer if $answer->{state} ne '53000' || time > $until;
+		return $answer if !$self->should_retry($answer, $until);
 		sleep 0.05;
 	}
 }
@@ -298,7 +344,7 @@ sub ask
 	while (1)
 	{
 		my $answer = $client->ask($statement);
-		return $answer if $answer->{state} ne '53000' || time > $until;
+		return $answer if !$self->should_retry($answer, $until);
 		sleep 0.05;
 	}
 }
@@ -313,9 +359,8 @@ sub at_once
 	my $until = time + $timeout;
 	$clients[$_]->send($statements[$_]) for 0 .. $#statements;
 	my @answers = $self->answers_of(@clients);
-	while (my @refused = grep { $answers[$_]{state} eq '53000' } 0 .. $#answers)
+	while (my @refused = grep { $self->should_retry($answers[$_], $until) } 0 .. $#answers)
 	{
-		last if time > $until;
 		sleep 0.05;
 		$clients[$_]->send($statements[$_]) for @refused;
 		@answers[@refused] = $self->answers_of(@clients[@refused]);
@@ -455,12 +500,14 @@ sub agreeing
 {
 	my ($self, $id) = @_;
 	my @ids = $self->up_ids;
-	my %agrees;
+	my (%agrees, %differs);
 	$self->wait_for("node $id to know of each of nodes @ids whether it agrees", sub {
 			%agrees = map { split /\|/, $_, 2 } split /\n/, $self->query($id, 'SELECT node_id, agrees FROM paxos_verify()');
-			return !grep { $agrees{$_} eq '' } @ids;
+			# A node that differs repairs itself, so a later round would not show it.
+			$differs{$_} = 1 for grep { $agrees{$_} eq 'f' } @ids;
+			return !grep { $agrees{$_} eq '' && !$differs{$_} } @ids;
 		});
-	return scalar grep { $agrees{$_} eq 't' } @ids;
+	return scalar grep { !$differs{$_} } @ids;
 }
 
 # Until a node is connected to all others: who is not connected is not asked for anything.
@@ -532,6 +579,7 @@ sub worker_pid
 sub hold_others
 {
 	my ($self, $which, $prepare) = @_;
+	$self->expect_refusals;
 	my @held;
 	my $release = sub { CORE::kill('CONT', @held); return; };
 	my ($id, $prepared);
@@ -578,6 +626,7 @@ sub environment
 sub fault
 {
 	my ($self, $id, @lines) = @_;
+	$self->expect_refusals;
 	write_lines($self->{faults_file}{$id} // die("node $id was started without faults"), @lines);
 	return;
 }
@@ -586,6 +635,7 @@ sub fault
 sub cut
 {
 	my ($self, @links) = @_;
+	$self->expect_refusals;
 	for my $id ($self->ids)
 	{
 		my @others = map { my ($one, $other) = @$_; $one == $id ? $other : $other == $id ? $one : () } @links;
@@ -609,6 +659,7 @@ sub write_lines
 sub stop
 {
 	my ($self, $id, $mode) = @_;
+	$self->expect_refusals;
 	%$_ = () for grep { defined } $self->{pollers}, $self->{term_pollers}{$$};    # a smart shutdown would wait for them
 	$self->node($id)->stop($mode // 'fast');
 	return;
@@ -633,9 +684,19 @@ sub kill_postmaster
 	return;
 }
 
+# Sends a signal to some processes of a node.  After SIGKILL, the postmaster restarts all others.
+sub signal
+{
+	my ($self, $id, $signal, @pids) = @_;
+	$self->expect_refusals;
+	$self->expect($id, 'kill', like => qr/\(PID $_\)/) for $signal eq 'KILL' ? @pids : ();
+	return CORE::kill($signal, @pids);
+}
+
 sub after_kill
 {
 	my ($self, $id) = @_;
+	$self->expect_refusals;
 	my $node = $self->node($id);
 	my $data = $node->data_dir;
 	# A thread that waits for the disk outlives its process' entry in /proc, and no server starts while it has the segment.
@@ -679,6 +740,7 @@ sub copy_image
 sub pause
 {
 	my ($self, $id) = @_;
+	$self->expect_refusals;
 	CORE::kill('STOP', ($self->pids($id))[0]);
 	CORE::kill('STOP', $self->pids($id));
 	$self->{paused}{$id} = 1;
@@ -697,6 +759,7 @@ sub resume
 sub freeze
 {
 	my ($self, $id, @pids) = @_;
+	$self->expect_refusals;
 	CORE::kill('STOP', @pids);
 	$self->{frozen}{$id} = 1;
 	return;

@@ -14,6 +14,7 @@ use parent 'PaxosKV::Cluster';
 use IPC::Run;
 use PaxosKV::Config;
 use PaxosKV::Ctl;
+use PaxosKV::LogScan;
 use PostgreSQL::Test::Utils ();
 use Test::More;
 
@@ -131,32 +132,14 @@ sub is_same_everywhere
 	my ($self, $name) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	# A new primary aligns the sequences in the background, before it answers this.
-	$self->query($self->primary, 'SELECT paxos_verify()');
+	my @differences = $self->agreeing($self->primary) == $self->up_ids ? () : 'paxos_verify() has found a difference';
 	my $expected = $self->contents($self->primary);
-	my @differences = grep { !/: $/ } map { "node $_: " . first_difference($self->contents($_), $expected) } $self->secondaries;
+	push @differences, grep { !/: $/ } map { "node $_: " . first_difference($self->contents($_), $expected) } $self->secondaries;
 	return is(join("\n", @differences), '', "all nodes are the same $name");
 }
 
-# Returns what the nodes have logged since the last call about crashes, failed replay, differences and snapshots.  A node that
-# repairs itself ends up with the right contents, so only its log shows the fault.  The given nodes were asked to load one snapshot.
-sub new_complaints
-{
-	my ($self, @loading) = @_;
-	my $crash = qr/TRAP: |PANIC: |was terminated by signal /;
-	my $repair = qr/could not (?:replay|give type) |paxoskv is skipping |(?:requesting|could not load|could not send) a snapshot|has loaded the rows/;
-	my $difference = qr/(?:LOG|WARNING):  (?!statement: ).*\bdiffers? from /;
-	my $complaints = '';
-	$self->{expected_snapshots}{$_}++ for @loading;
-	for my $id ($self->ids)
-	{
-		my $file = $self->node($id)->logfile;
-		my $log = PostgreSQL::Test::Utils::slurp_file($file, $self->{log_offset}{$file} // 0);
-		$self->{log_offset}{$file} += length $log;
-		$self->{expected_snapshots}{$id}-- if $self->{expected_snapshots}{$id} && $log =~ s/has loaded the rows//;
-		$complaints .= "node $id: $1\n" if $log =~ /((?:$crash|$repair|$difference).*(?:\n(?:\t|.*(?:DETAIL|CONTEXT): ).*)*)/;
-	}
-	return $complaints;
-}
+# Returns the unannounced alarms since the last call, for a test that stops at the first or names its cause.  They still fail the test.
+sub new_complaints { return PaxosKV::LogScan::new_alarms(); }
 
 # Returns the warnings of paxos_verify() and the nodes that do not agree, or an empty string.
 sub disagreements
@@ -186,10 +169,12 @@ sub back_up
 }
 
 # restored([PATH, OPTION...], options of new()): returns a new cluster, by default of one node, that has restored the backup.
+# Option skips => PATTERN announces statements that the restore cannot run.
 sub restored
 {
 	my ($class, $arguments, %options) = @_;
 	my $self = $class->new(nodes => 1, replicate => 0, %options);
+	$self->expect(1, 'difference', like => qr/is skipping .*$options{skips}/) if $options{skips};
 	my ($status, undef, $errors) = PaxosKV::Ctl->new($self)->run('restore', @$arguments);
 	die "the restore has failed: $errors" if $status != 0;
 	$self->primary;

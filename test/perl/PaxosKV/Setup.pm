@@ -46,6 +46,7 @@ sub plain_server
 sub begin_ctl
 {
 	my ($self, $id, $input, @arguments) = @_;
+	$self->expect_snapshot($id) if grep({ $_ eq 'join' } @arguments) && !$self->{joining}{ $self->node($id)->name }++;
 	my $run = PaxosKV::Ctl->new($self, $id)->start_with($input, @arguments);
 	$run->{node} = $self->node($id);
 	return $run;

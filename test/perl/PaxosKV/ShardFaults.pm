@@ -134,7 +134,7 @@ sub leftovers
 	return @found;
 }
 
-# The lines of all server logs that report a crash or an internal error.  They need %e in log_line_prefix.
+# The lines of all server logs that report an internal error.  They need %e in log_line_prefix.
 sub alarms
 {
 	my ($self) = @_;
@@ -144,7 +144,7 @@ sub alarms
 		open my $log, '<', $node->logfile or die "@{[ $node->logfile ]}: $!";
 		while (my $line = <$log>)
 		{
-			push @alarms, $node->name . ": $line" if $line =~ /PANIC:|TRAP:|terminated by signal (?!9\b)|XX00\d (?:ERROR|FATAL):/;
+			push @alarms, $node->name . ": $line" if $line =~ /XX00\d (?:ERROR|FATAL):/;
 		}
 		close $log;
 	}

@@ -113,6 +113,7 @@ $cluster->wait_until_formed;
 
 # ---------------------------------------------------------------- a row is changed
 
+$cluster->expect(2, 'difference');
 behind_its_back(2, q{UPDATE paxoskv.kv SET value = 'forged' WHERE key = 'k7'});
 $cluster->wait_until_formed;
 $cluster->wait_until_equal;
@@ -173,6 +174,7 @@ is_one_state(verify(2), 'afterwards');
 
 # ---------------------------------------------------------------- found without being asked for
 
+$cluster->expect(3, 'difference');
 behind_its_back(3, q{UPDATE paxoskv.kv SET hash = decode(md5('forged'), 'hex') WHERE key = 'k8'});
 $cluster->node(3)->append_conf('postgresql.conf', "paxoskv.verify_interval = '1s'\n");
 $cluster->node(3)->reload;
@@ -196,6 +198,7 @@ is($cluster->get(2, 'still'), 'here', 'the others go on');
 is(all_of(verify(1), 'agrees'), 't t f', 'and agree');
 
 # Node 2's rows were changed: what it applied before that vouches for node 1 all the same, also once it has forgotten it.
+$cluster->expect(1, 'difference');
 behind_its_back(2, q{UPDATE paxoskv.kv SET value = 'forged' WHERE key = 'k7'});
 $cluster->wait_for('node 2 to answer', sub { all_of(verify(1), 'agrees') eq 't f f' });
 $cluster->wait_for('that node 2 stops', sub { log_lines(2, $stopped) == 4 });
@@ -233,6 +236,7 @@ $alone->node(1)->restart;
 $alone->put(1, 'second', 'command');
 my $rows = 2 + $cluster->query(1, 'SELECT count(*) FROM paxoskv.kv');
 is($alone->query(1, 'SELECT rows, agrees FROM paxos_verify()'), "$rows|t", 'rows that were copied in before the first command count');
+$alone->expect(1, 'difference');
 behind_its_back($alone->node(1), q{DELETE FROM paxoskv.kv WHERE key = 'k8'});
 $rows--;
 is($alone->query(1, 'SELECT rows, agrees FROM paxos_verify()'), "$rows|f", 'a row that is missing is missed');

@@ -19,6 +19,7 @@ $cluster->query(1, <<'SQL');
 CREATE FUNCTION broken(integer) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'broken by somebody'; END $$;
 CREATE STATISTICS bad ON (broken(1) || key), value FROM paxoskv.kv;
 SQL
+$cluster->expect(1, 'stall', like => qr/broken by somebody/);
 $node->adjust_conf('postgresql.conf', 'shared_preload_libraries', "'paxoskv'");
 $node->restart;
 $cluster->wait_for('the node to lead', sub { $cluster->status(1, 'role') eq 'leader' });

@@ -43,6 +43,7 @@ sub recover
 sub plant
 {
 	my ($id) = @_;
+	$cluster->expect($id, 'stall', like => qr/planted/);
 	return $cluster->query($id, <<'SQL');
 CREATE FUNCTION bug() RETURNS event_trigger LANGUAGE plpgsql AS $$
 BEGIN
@@ -97,6 +98,7 @@ subtest 'commands that stop every node' => sub {
 	$cluster->kill(3);
 	$cluster->wait_for('node 1 to lose node 3', sub { $cluster->query(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3') eq 'f' });
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
+	$cluster->expect_snapshot(2, 3);
 	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, a DDL statement, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
 	my ($name) = $result =~ /command (s\d+-\d+)/;
@@ -110,6 +112,8 @@ subtest 'commands that stop every node' => sub {
 };
 
 subtest 'all nodes differ' => sub {
+	$cluster->expect([ $cluster->ids ], 'difference');
+	$cluster->expect_snapshot(1, 3);
 	for my $id ($cluster->ids)
 	{
 		my $node = $cluster->node($id);
@@ -145,6 +149,7 @@ SKIP:
 	$cluster->node(1)->{_install_path} = $released;
 	$cluster->start(1);
 	$cluster->create_extension(1);
+	$cluster->expect(1, 'stall', like => qr/value too long/);
 	define($cluster, 'CREATE TABLE items (id int PRIMARY KEY, v varchar(3))');
 	my ($apply, $slot) = ($cluster->worker_pid(1, 'apply'), $cluster->status(1, 'applied_slot'));
 	my @clients = map { $cluster->patient_client(1) } 1, 2;

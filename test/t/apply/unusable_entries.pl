@@ -71,6 +71,7 @@ sub leave_unapplied
 # ---------------------------------------------------------------- entries that this release does not know
 
 $cluster->put($id, 'first', 'put');
+$cluster->expect($id, 'stall');
 leave_unapplied('second');
 for my $case (
 	[ 'a feature', sub { my ($entry) = @_; substr $entry, 2, 2, pack 'v', 0x8000; return $entry } ],

@@ -160,6 +160,7 @@ sub restore
 	$new->query(1, 'CREATE ROLE app SUPERUSER LOGIN');
 	like(join(' ', $new_ctl->run('restore', '-U', 'app', $directory)), qr/^[23] .*as role "app".*another superuser/s,
 		'a restore does not demote the role that runs it');
+	$new->expect(1, 'stall', like => qr/"late" is replicated/);
 	$new->query(1, 'CREATE SCHEMA late; CREATE TABLE late.t ()');
 	$new->query(1, q{SELECT paxos_archive_report('own', 0, NULL)});
 	like(join(' ', $new_ctl->run('restore', $directory)), qr/^[23] .*"(late|t)"/s, 'the replay of the log fails');

@@ -75,6 +75,7 @@ refused('postgres', 'CREATE DATABASE copy TEMPLATE postgres', '55006', qr/apply 
 
 works('postgres', 'ALTER DATABASE staging RENAME TO renamed', 'the copy gets another name');
 is($cluster->get(1, 'color'), 'red', '... and the store is where it was');
+$cluster->expect(1, 'difference stall', like => qr/invalid rows were loaded|initial data/);
 serve_database('renamed');
 $cluster->wait_for('apply to stop', sub { (tried('renamed', 'SELECT detail FROM paxos_status()')->{out} // '') =~ /Apply has stopped/ });
 refused('renamed', $_, '55000', qr/differs from what was written: "default" "color"/)

@@ -200,6 +200,7 @@ for my $id (1, 2)
 {
 	$cluster->wait_for("node $id to trim its log", sub { $cluster->query($id, 'SELECT paxos_trim()') >= $slot });
 }
+$cluster->expect_snapshot(3);
 $cluster->start(3);
 is_same($cluster, 3, 'a node that was away has the same dump and roles');
 is( $cluster->query(
@@ -215,7 +216,7 @@ $cluster->stop($_, 'immediate') for $cluster->ids;
 
 PaxosKV::Primary::install_package($share, 'copy_sample', 3,
 	3 => "CREATE TABLE options (name text PRIMARY KEY, fresh text NOT NULL DEFAULT 'new', level int, note text); $config");
-$restored = PaxosKV::Primary->restored([$backup]);
+$restored = PaxosKV::Primary->restored([$backup], skips => qr/added_id_seq/);
 is($restored->query(1, 'TABLE options'), 'size|new|3|a note', "a backup is restored with the package's version, and defaults for its new columns");
 
 done_testing();

@@ -54,7 +54,6 @@ my $expected = $cluster->query(1, $members);
 is($cluster->is_restorable('with added columns')->query(1, $members), $expected, "... including the extension's tables");
 $cluster->join_node;
 is($cluster->query(2, $members), $expected, 'a new node has them too');
-unlike($cluster->new_complaints(2), qr/skipping|could not/, '... and has skipped nothing');
 ok(!$cluster->node(2)->log_contains('called as another role'), '... or called a function with more privileges');
 
 # Parsing the constant evaluates the CHECK, which fails for a superuser.

@@ -117,6 +117,7 @@ $lost->restart;
 $new->query(3, 'DROP EXTENSION paxoskv');
 $lost->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\n");
 $lost->restart;
+$new->expect_snapshot(3);
 $new->create_extension(3);
 $new->wait_for('the rows to be there', sub { $new->try(3, "SELECT paxos_get('again')")->{out} eq 'x' });
 $new->wait_until_equal;

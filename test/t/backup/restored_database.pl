@@ -62,6 +62,7 @@ $cluster->wait_for('the log to begin later', sub {
 		$cluster->query($_, 'SELECT paxos_trim()') for @ids;
 		return $cluster->status(2, 'first_slot') > $slot + 1;
 	});
+$cluster->expect_snapshot(2);
 put_back();
 is_whole('fetched', "put back where the log doesn't reach");
 like(slurp_file($member->logfile), qr/the database is older than the start of the log and needs a snapshot from another node/, "... with another's rows");

@@ -67,6 +67,7 @@ $cluster->node($imaged)->append_conf('postgresql.conf',
 	"paxoskv.join = '127.0.0.1:@{[ $cluster->peer_port($leader) ]}'\n");
 $cluster->start($imaged);
 my $address = '127.0.0.1:' . $cluster->peer_port($imaged);
+$cluster->expect_snapshot($imaged);
 $cluster->answer($witness, "SELECT paxos_replace_node($imaged, $imaged, '$address')");
 $cluster->wait_until_equal;
 is($cluster->get($imaged, 'after'), 'acknowledged', 'without its log it joins anew, as its hint said');

@@ -42,6 +42,8 @@ sub lose_writes
 	$cluster->answer($absent, 'SELECT paxos_transfer_leader()');
 	$cluster->wait_until_formed;
 	is($cluster->get($imaged, 'lost 1'), '', 'a majority without the writes: nobody there can know of them');
+	$cluster->expect([ $cluster->ids ], 'difference', like => qr/writes were lost|hashes of two nodes/);
+	$cluster->expect($witness, 'difference');
 	return;
 }
 

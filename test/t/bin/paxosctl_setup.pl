@@ -94,6 +94,8 @@ CREATE FUNCTION has_no_timeout() RETURNS event_trigger LANGUAGE plpgsql AS $$BEG
 CREATE EVENT TRIGGER has_no_timeout ON ddl_command_end EXECUTE FUNCTION has_no_timeout();
 ALTER EVENT TRIGGER has_no_timeout ENABLE ALWAYS;
 SQL
+	# The adopted types have ordinary OIDs, which another server may have given to types of its own.
+	$cluster->expect([ 2, 3 ], 'difference', like => qr/could not give type public\.gbtreekey/);
 	like(replicate('billing', '--yes'), qr{^0 .*The cluster is healthy.*postgresql://billing\@}s, 'an existing role keeps its password');
 	is(in_database($_, 'SET paxoskv.read_consistency = local; SELECT count(*) FROM billing.invoices'), 1000, "server $_ has the rows by then") for 2, 3;
 	in_database(1, 'DROP EVENT TRIGGER IF EXISTS audit, has_no_timeout');

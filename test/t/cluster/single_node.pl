@@ -46,7 +46,7 @@ CORE::kill('TERM', $cluster->worker_pid(1, 'consensus'));
 back_after('SIGTERM to the consensus worker');
 CORE::kill('TERM', $cluster->worker_pid(1, 'apply'));
 back_after('SIGTERM to the apply worker');
-CORE::kill('KILL', $cluster->worker_pid(1, 'consensus'));
+$cluster->signal(1, 'KILL', $cluster->worker_pid(1, 'consensus'));
 back_after('kill -9 of the consensus worker');
 $node->restart;
 back_after('a restart');

@@ -16,7 +16,7 @@ sub signal_worker
 	my ($which, $signal) = @_;
 	return sub {
 		my ($leader) = @_;
-		CORE::kill($signal, $cluster->worker_pid($leader, $which));
+		$cluster->signal($leader, $signal, $cluster->worker_pid($leader, $which));
 	};
 }
 

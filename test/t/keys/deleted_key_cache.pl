@@ -73,6 +73,7 @@ for my $id (1, 3)
 {
 	$cluster->wait_for("node $id to forget that put", sub { $cluster->query($id, "SELECT paxos_trim() >= $slot") eq 't' });
 }
+$cluster->expect_snapshot(2);
 $cluster->cut;
 $cluster->wait_until_equal;
 like(slurp_file($cluster->node(2)->logfile), qr/has loaded the rows of node/, '... and gets it back with a table');

@@ -142,6 +142,7 @@ for my $id (@others)
 {
 	$cluster->wait_for("node $id to trim the restriction from its log", sub { $cluster->query($id, 'SELECT paxos_trim()') > $revision });
 }
+$cluster->expect_snapshot($lagging);
 $cluster->cut;
 $cluster->wait_until_equal;
 is($cluster->ask($bob, q{SELECT paxos_get('blob')})->{state}, '42501', '... and learns from a snapshot that it is not');

@@ -49,6 +49,7 @@ for my $trimmed (0, 1)
 		$cluster->wait_for("node $_ to forget the old epochs", sub { $cluster->query($_, 'SELECT paxos_trim()') > $cluster->query($_, 'SELECT max(slot) FROM paxoskv.configurations') }) for 1, 2;
 	}
 	cmp_ok($cluster->query(1, $epoch), '>', $before + 4, 'a member is away for several epochs');
+	$cluster->expect_snapshot(3);
 	$cluster->start(3);
 	$cluster->wait_until_formed;
 	check_rows($trimmed ? '... and comes back when the logs begin behind them' : '... and comes back');
@@ -112,6 +113,7 @@ check_rows('a disk is lost');
 PostgreSQL::Test::Utils::system_or_bail('rm', '-r', $cluster->node(2)->data_dir . '/paxoskv');
 $cluster->node(2)->append_conf('postgresql.conf', "paxoskv.join = '127.0.0.1:" . $cluster->peer_port(5) . "'\n");
 $cluster->start(2);
+$cluster->expect_snapshot(2);
 $cluster->query(5, "SELECT paxos_add_node(2, '127.0.0.1:" . $cluster->peer_port(2) . "')");
 $cluster->comes_to_show(2, $voters, '1 2 4 5', 'a removed server joins again');
 check_rows('... with its old rows');

@@ -69,6 +69,7 @@ is_refused('registered for node 3', "a copy with the donor's log");
 system_or_bail('cp', '-a', "$saved/good", "$saved/diverged");
 run_log([ 'postgres', '--single', '-D', "$saved/diverged", '-c', 'shared_preload_libraries=', '-c', 'session_replication_role=replica', 'postgres' ],
 	'<', \"ALTER TABLE paxoskv.state DISABLE TRIGGER ALL\nUPDATE paxoskv.state SET diverged = 'Its rows differ.'\n");
+$cluster->expect(3, 'difference', like => qr/Its rows differ/);
 install('diverged');
 is_refused('had diverged', 'a diverged copy');
 
@@ -90,7 +91,6 @@ $cluster->start(3);
 $cluster->wait_until_formed;
 ok(!-e $signal, 'after a crash just after the commit, the signal file is removed');
 is($cluster->get(3, 'only in the copy'), 'x', '... and the node serves the copy');
-unlike(slurp_file($cluster->node(3)->logfile), qr/has loaded the rows/, '... without a snapshot');
 is($cluster->query(3, 'INSERT INTO replicated.t DEFAULT VALUES RETURNING id % 16'), 3, "a sequence uses the node's own share");
 is($cluster->agreeing(3), 3, 'all nodes agree');
 

@@ -23,6 +23,7 @@ like($refused->{err}, qr/DETAIL: .*Node [23] .*HINT: .*paxoskv\.join/s, '... say
 
 $node->append_conf('postgresql.conf', "paxoskv.join = '$address{2}'\n");
 $node->restart;
+$cluster->expect_snapshot(1);
 $cluster->query(2, "SELECT paxos_replace_node(1, 1, '$address{1}')");
 is($cluster->get(1, 'apple'), 'green', 'the hint works');
 

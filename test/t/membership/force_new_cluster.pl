@@ -85,6 +85,7 @@ for my $id (1, 2)
 	$cluster->wait_for("node $id to forget the old epoch",
 		sub { $cluster->query($id, 'SELECT paxos_trim() > max(slot) FROM paxoskv.configurations') eq 't' });
 }
+$cluster->expect_snapshot(3);
 $cluster->cut;
 is(($cluster->answers_of($writer))[0]{state}, '40003', 'a table does not tell what became of a command, so that is unknown');
 

@@ -72,12 +72,14 @@ $cluster->wait_for('it to know', sub { $cluster->status(3, 'role') eq 'removed' 
 $cluster->put(1, 'pear', 'yellow');
 lose_log(3);
 $cluster->wait_for('it to ask for the call', sub { index($cluster->status(3, 'detail'), 'SELECT paxos_add_node(3') >= 0 });
+$cluster->expect_snapshot(3);
 $cluster->query(1, "SELECT paxos_add_node(3, '$address{3}')");
 is($cluster->get(3, 'pear'), 'yellow', 'a removed server joins again with an empty log directory');
 
 # ---- a lost log, and the call twice
 
 lose_log(3);
+$cluster->expect_snapshot(3);
 $cluster->query(1, "SELECT paxos_replace_node(3, 3, '$address{3}')") for 1, 2;
 is($cluster->query(1, 'SELECT count(*) FROM paxoskv.changes'), 0, 'a replacement that is asked for again is there already');
 $cluster->wait_until_equal;
@@ -95,6 +97,7 @@ is($cluster->get(2, 'pear', 'local'), 'yellow', 'rows of another cluster stay un
 $cluster->query(2, 'DROP EXTENSION paxoskv');
 $cluster->create_extension(2);
 $cluster->node(2)->restart;
+$cluster->expect_snapshot(2);
 $cluster->query(1, "SELECT paxos_add_node(2, '$address{2}')");
 $cluster->wait_until_equal;
 done_testing();

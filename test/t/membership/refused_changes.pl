@@ -103,6 +103,7 @@ $other->start(1);
 $other->wait_for('it to keep its rows', sub { $other->status(1, 'role') eq 'outsider' });
 $other->query(1, 'DROP EXTENSION paxoskv; CREATE EXTENSION paxoskv');
 $other->node(1)->restart;
+$other->expect_snapshot(1);
 $cluster->query(1, "SELECT paxos_add_node(4, '$taken')");
 is($other->query(1, q{SELECT paxos_get('apple'), paxos_get('pear')}), 'green|', 'as the hint says it joins, and has the rows of this cluster');
 done_testing();

@@ -32,7 +32,6 @@ $adoption->ask($_) for 'BEGIN', "SELECT paxos_replicate('{public, audit}'::name[
 $cluster->comes_to_show(1, "SELECT count(*) FROM pg_roles WHERE rolname ~ '^paxoskv_relay'", 1, 'a slow adoption does not hold up the relay role');
 is($adoption->ask('COMMIT')->{state}, '00000', '... and commits');
 $cluster->wait_for('the copy', sub { $cluster->answer(2, 'TABLE h')->{ok} });
-$cluster->new_complaints;
 is($cluster->disagreements, '', 'adoption raises no alarm');
 
 is($cluster->try_as_app($_)->{err} =~ s/.*NOTICE.*\n?//gr, '', $_) for split /\n/, <<'SQL';
@@ -82,7 +81,7 @@ CREATE EXTENSION tablefunc; ALTER TABLE audit.ddl ADD id serial; ALTER TABLE aud
 REASSIGN OWNED BY admin TO CURRENT_USER; DROP OWNED BY mapped, admin; DROP ROLE mapped, admin
 ALTER EVENT TRIGGER on_ddl DISABLE; DROP CAST (varchar AS uuid); DROP EVENT TRIGGER before_ddl
 SQL
-is($cluster->disagreements . $cluster->new_complaints($new), '', 'a new node can take over');
+is($cluster->disagreements, '', 'a new node can take over');
 $cluster->is_same_everywhere('at the end');
 
 done_testing();

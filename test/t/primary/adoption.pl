@@ -137,7 +137,10 @@ wait_for_commits(@loads);
 
 for my $id (2, 3)
 {
-	($status, $out, $err) = $ctl->run('members', 'add', $id, $cluster->new_server($id));
+	my $address = $cluster->new_server($id);
+	# The adopted types have ordinary OIDs, which the new server may have given to types of its own.
+	$cluster->expect($id, 'difference', like => qr/could not give type/);
+	($status, $out, $err) = $ctl->run('members', 'add', $id, $address);
 	is($status, 0, "node $id is added under load") or diag $err;
 	wait_for_commits(@loads);
 }

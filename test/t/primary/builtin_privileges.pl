@@ -23,7 +23,6 @@ UPDATE pg_language SET lanpltrusted = false WHERE lanname = 'c'
 SQL
 is((PaxosKV::Ctl->new($cluster, 1)->run('replicate', 'public'))[0], 0, 'the schema is adopted');
 $cluster->node(2)->wait_for_log(qr/has loaded the rows/);
-$cluster->new_complaints;
 
 sub locally { my ($sql) = @_; return $cluster->query(2, "SELECT FROM paxos_sync(); TABLE t; SET default_transaction_read_only = off; SET paxoskv.new_objects = local; $sql"); }
 
@@ -33,14 +32,10 @@ sub replays
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$cluster->query(1, $sql);
 	$cluster->wait_for('replay', sub { $cluster->try(2, 'SELECT paxos_sync(); TABLE t')->{ok} });
-	return is($cluster->disagreements . $cluster->new_complaints, '', $name);
+	return is($cluster->disagreements, '', $name);
 }
 
-sub resync
-{
-	$cluster->resync(2, 't');
-	return $cluster->new_complaints;
-}
+sub resync { return $cluster->resync(2, 't'); }
 
 my $usage = "SELECT has_language_privilege(r, 'plpgsql', 'USAGE'), has_language_privilege(r, 'sql', 'USAGE'), has_type_privilege(r, 'money', 'USAGE')";
 
@@ -87,6 +82,7 @@ subtest 'a grant to a local role' => sub {
 	# pg_dump writes a change to an initial privilege as REVOKE and GRANT.
 	$cluster->query(1, 'GRANT EXECUTE ON FUNCTION pg_ls_archive_statusdir TO pg_monitor WITH GRANT OPTION');
 	locally('SET ROLE pg_monitor; GRANT EXECUTE ON FUNCTION pg_ls_archive_statusdir TO exporter');
+	$cluster->expect(2, 'difference', like => qr/skipping .* dependent privileges exist/);
 	resync();
 	is(locally("SELECT has_function_privilege('exporter', 'pg_ls_archive_statusdir()', 'EXECUTE')"), 't', 'survives a snapshot');
 };
@@ -99,7 +95,6 @@ subtest 'REASSIGN OWNED' => sub {
 	$cluster->query(1, 'SET ROLE lead; REASSIGN OWNED BY alice TO bob');
 	is(locally("SELECT relowner::regrole FROM pg_class WHERE relname = 'of_alice'; $owner"), "bob\nalice",
 		'skips local objects that its author could not reassign');
-	is($cluster->new_complaints, '', '... without stopping replay');
 	like(slurp_file($cluster->node(2)->logfile), qr/WARNING: .*could not reassign .*: permission denied/, '... but with a warning');
 
 	locally('CREATE SCHEMA of_bob AUTHORIZATION bob');

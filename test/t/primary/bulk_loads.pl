@@ -17,8 +17,7 @@ sub replays
 	my ($name, $sql) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$cluster->as_app($sql);
-	$cluster->is_same_everywhere("after $name");
-	return unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node($secondary)->logfile), qr/could not replay/, '... by replay');
+	return $cluster->is_same_everywhere("after $name");
 }
 
 replays('a load of short and toasted rows', <<'SQL');

@@ -88,7 +88,6 @@ subtest 'rounds' => sub {
 	is(key("check/$secondary"), key("check/$other"), 'a new primary continues the comparison');
 	$cluster->start($primary);
 	$cluster->wait_until_formed;
-	unlike(slurp_file($cluster->node($_)->logfile), qr/differ from those/, "node $_ has reported no divergence") for $cluster->ids;
 
 	$cluster->query(
 		$primary, q{
@@ -101,6 +100,8 @@ subtest 'rounds' => sub {
 		COMMIT AND CHAIN;
 		UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE relname = 't1_1';
 		COMMIT});
+	$cluster->expect([ $cluster->ids ], 'difference');
+	$cluster->expect($primary, 'snapshot');
 	is($cluster->query($other, "$verify NOT agrees"), $primary, 'a missing row is found');
 };
 

@@ -30,13 +30,13 @@ $cluster->as_app('DELETE FROM orders');
 for my $primary (1, 2)
 {
 	$cluster->wait_for("a transfer to node $primary", sub { $cluster->try($primary, "SELECT paxos_transfer_primary($primary)")->{ok} });
-	$cluster->new_complaints;
+	$cluster->expect([ $cluster->secondaries ], 'difference snapshot');
 	$cluster->as_app("$reattach; INSERT INTO customers VALUES ($primary)");
 	for my $id ($cluster->secondaries)
 	{
 		$cluster->wait_for("node $id to recover", sub { $cluster->try($id, 'SELECT count(*) FROM customers')->{out} eq $primary });
 	}
-	like($cluster->new_complaints, qr/could not replay/, "another DETACH PARTITION on node $primary acts differently on a secondary");
+	ok($cluster->node(3 - $primary)->log_contains('could not replay'), "another DETACH PARTITION on node $primary acts differently on a secondary");
 	$cluster->is_same_everywhere('once that has loaded a snapshot');
 }
 

@@ -133,6 +133,4 @@ subtest 'under load' => sub {
 	$cluster->is_same_everywhere('after cancels, a restart of apply, a crash and a switchover');
 };
 
-is($cluster->new_complaints, '', 'no node has needed a repair');
-
 done_testing();

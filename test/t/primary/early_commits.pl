@@ -123,7 +123,4 @@ subtest 'a crash of all nodes while the tables are ahead' => sub {
 	has_each_once('after the restart');
 };
 
-is($cluster->new_complaints, '', 'no node needed a repair');
-ok(!$cluster->node($_)->log_contains('that is not in the log'), "node $_ had no stray receipt") for $cluster->ids;
-
 done_testing();

@@ -319,11 +319,13 @@ my $verify = 'SELECT count(*) FROM paxos_verify() WHERE agrees';
 is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, 'the nodes agree');
 my $session = PaxosKV::Session->new($cluster->node($secondary), 'postgres');
 my $before = $session->run(60, $range)->{out};
+# pg_dump sets the compression of a foreign table's column, which PostgreSQL rejects.
+$cluster->expect($secondary, 'difference', like => qr/skipping .* SET COMPRESSION/);
 $cluster->query($secondary, 'SELECT paxos_resync()');
 probe($cluster, $secondary, 'all of this survives a snapshot');
 is($session->run(60, 'SELECT WHERE false', $range)->{out}, $before, '... also in a session that has used the old types');
 is(join('', @{ $cluster->try($primary, $verify) }{qw(out err)}), 2, '... after which the nodes agree');
-probe(PaxosKV::Primary->restored([ $cluster->back_up ]), 1, 'it survives a restore');
+probe(PaxosKV::Primary->restored([ $cluster->back_up ], skips => qr/SET COMPRESSION/), 1, 'it survives a restore');
 $cluster->query($primary, 'CREATE TABLE thrice AS SELECT 1 AS a FROM generate_series(1, 3)');
 $cluster->try($primary, 'CREATE UNIQUE INDEX CONCURRENTLY thrice_a_key ON thrice (a)');
 $cluster->query($primary, <<'SQL');
@@ -340,18 +342,17 @@ for my $table (qw(indexed_later attached_later))
 $cluster->query($secondary, "SELECT paxos_transfer_primary($secondary); DELETE FROM audit; DELETE FROM stale; DROP SERVER crm CASCADE; DROP TYPE span");
 $cluster->query($secondary, 'DELETE FROM thrice; ALTER TABLE thrice ADD UNIQUE (a)');
 is($cluster->try($primary, 'TABLE thrice')->{err}, '', "a former primary's invalid index gives up its name");
-$cluster->new_complaints;
 $cluster->query($secondary, 'TRUNCATE emptied');
 is($cluster->query($primary, "SELECT count(*) FROM emptied; SELECT count(*) FROM pg_index WHERE indrelid = 'emptied'::regclass AND indisvalid"),
 	"0\n0", '... does not become valid through TRUNCATE');
 $cluster->query($secondary, 'ALTER TABLE widened ALTER a TYPE bigint; ALTER TABLE codes ALTER a TYPE text');
-is($cluster->try($primary, 'TABLE codes')->{err} . $cluster->new_complaints, '', "... and is not rebuilt when its column's type changes");
+is($cluster->try($primary, 'TABLE codes')->{err}, '', "... and is not rebuilt when its column's type changes");
 $cluster->query($secondary, <<'SQL');
 CREATE UNIQUE INDEX ON indexed_later (a);
 CREATE TABLE top_later (a int) PARTITION BY LIST (a); CREATE UNIQUE INDEX ON top_later (a);
 ALTER TABLE top_later ATTACH PARTITION attached_later DEFAULT;
 SQL
-is($cluster->query($primary, "TABLE top_later; SELECT indisvalid FROM pg_index WHERE indrelid = '$_'::regclass") . $cluster->new_complaints,
+is($cluster->query($primary, "TABLE top_later; SELECT indisvalid FROM pg_index WHERE indrelid = '$_'::regclass"),
 	't', "an invalid index of a partition does not invalidate that of $_") for qw(indexed_later attached_later);
 $cluster->is_same_everywhere('after a switchover');
 

@@ -34,6 +34,6 @@ $cluster->query(1, 'CREATE ROLE updater SUPERUSER');
 $cluster->query(1, "$locally; ALTER FUNCTION paxos_health OWNER TO updater");
 like($cluster->try(1, 'REASSIGN OWNED BY updater TO CURRENT_USER')->{err}, qr/paxoskv keeps its owner/,
 	'the same goes for a role that owns only the objects of an update');
-is($cluster->disagreements . $cluster->new_complaints, '', 'no node had to repair itself');
+is($cluster->disagreements, '', 'the nodes agree');
 
 done_testing();

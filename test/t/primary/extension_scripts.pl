@@ -122,7 +122,6 @@ $cluster->query($primary, 'CREATE EXTENSION scripted VERSION seeded; ALTER ROLE 
 my $state = "SELECT rolcanlogin, pg_has_role(oid, 'pg_monitor', 'MEMBER'), (SELECT id FROM child), (SELECT count(*) FROM audit) FROM pg_roles WHERE rolname = 'keeper'";
 is($cluster->query($_, $state), 'f|f|1|2', "node $_ has a script's seed data, and later changes to its role") for $cluster->ids;
 $cluster->query($primary, 'DROP EVENT TRIGGER note_ddl');
-is($cluster->new_complaints, '', 'no node has needed a repair');
 my ($secondary) = $cluster->secondaries;
 $cluster->query($primary, 'CREATE UNLOGGED TABLE queue (id int GENERATED ALWAYS AS IDENTITY, twice int GENERATED ALWAYS AS (2 * id) STORED, item shared);'
 	  . 'GRANT INSERT (id) ON queue TO app; GRANT USAGE ON queue_id_seq TO app; ALTER EXTENSION scripted ADD TABLE queue');
@@ -133,6 +132,8 @@ ALTER TABLE parent ADD half int GENERATED ALWAYS AS (id / 2) STORED;
 CREATE FUNCTION tenant(name text = current_setting('only.in_sessions')) RETURNS label IMMUTABLE RETURN name;
 ALTER DOMAIN tenant SET DEFAULT tenant();
 SQL
+# The dump's GRANT precedes the deferred table and is skipped, although the privilege arrives later.
+$cluster->expect($secondary, 'difference', like => qr/skipping .*queue_id_seq/);
 $cluster->query($secondary, 'SELECT paxos_resync()');
 is($cluster->query($secondary, "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attname IN ('half', 'tenant') AND atthasdef"),
 	'half', "a snapshot copies added columns without evaluating a domain's default");
@@ -142,7 +143,7 @@ is($cluster->query($secondary, $state), 'f|f|1|2', '... also after a resync');
 is($cluster->query($secondary, "SELECT has_sequence_privilege('app', 'queue_id_seq', 'USAGE'), has_any_column_privilege('app', 'queue', 'INSERT'), "
 	  . "attgenerated FROM pg_attribute WHERE attname = 'twice'"),
 	't|t|s', '... which includes an unlogged table that has joined the extension');
-is($cluster->is_restorable('a backup')->query(1, $state), 'f|f|1|2', '... and a restore');
+is($cluster->is_restorable('a backup', skips => qr/queue_id_seq/)->query(1, $state), 'f|f|1|2', '... and a restore');
 
 # Without the user's trigger, the update's DELETE would cascade to a table that is not sent again.
 $cluster->query($primary, <<'SQL');

@@ -60,6 +60,7 @@ subtest 'errors that a client can raise' => sub {
 	is(term(), $term, '... and so is the term');
 };
 
+$cluster->expect([ $cluster->ids ], 'stall', like => qr{Input/output error});
 my $unreadable = sub { $cluster->fault($_[0], 'read EIO ' . path_on($_[0])) };
 sub await_confirmation { return $cluster->node($_[0])->wait_for_log(qr/this node's storage is failing: $_[1]/); }
 
@@ -83,6 +84,7 @@ subtest 'a fault on all nodes' => sub {
 
 moves_away('a corrupt page', 2, sub { damage_file($_[0], sub { print { $_[0] } 'x' x (8192 * 1000) }) }, $count, qr/^XX001/);
 await_confirmation(2, '.*invalid page');
+$cluster->expect_snapshot(2);
 $cluster->query(2, 'SELECT paxos_resync()');
 comes_to_be_healthy($cluster, 1, 'paxos_resync() repairs it');
 

@@ -38,7 +38,6 @@ SET ROLE local_admin; GRANT locals TO reports;
 SQL
 is((PaxosKV::Ctl->new($cluster, 1)->run('replicate', 'public'))[0], 0, 'the schema is adopted');
 $cluster->node(2)->wait_for_log(qr/has loaded the rows/);
-$cluster->new_complaints;
 
 # Returns the grants and their dependencies.  The order within an ACL does not matter.
 sub grants
@@ -65,7 +64,7 @@ sub replays
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$cluster->query($cluster->primary, $sql);
 	$cluster->wait_for("replay on node $_", sub { $cluster->try($_, 'SELECT paxos_sync(); TABLE t')->{ok} }) for $cluster->ids;
-	return is($cluster->disagreements . $cluster->new_complaints . PaxosKV::Primary::first_difference(map { grants($cluster, $_) } 1, 2),
+	return is($cluster->disagreements . PaxosKV::Primary::first_difference(map { grants($cluster, $_) } 1, 2),
 		'', $name);
 }
 
@@ -90,7 +89,6 @@ GRANT SELECT (rolpassword) ON pg_authid TO app; GRANT EXECUTE ON FUNCTION pg_sta
 SELECT paxos_resync()
 SQL
 $cluster->node(1)->wait_for_log(qr/has loaded the rows/);
-$cluster->new_complaints;
 is($cluster->query(1, "SELECT pg_has_role('bystander', 'pg_monitor', 'MEMBER'), has_parameter_privilege('bystander', 'app.limit', 'SET')"),
 	't|t', 'a snapshot keeps what those grantors have given a local role');
 is($cluster->query(1, "SELECT has_table_privilege('pg_monitor', 'pg_statistic', 'SELECT'), has_table_privilege('reports', 'paxoskv.local_view', 'SELECT')"),

@@ -58,7 +58,7 @@ is($cluster->try_as_app("CREATE TEMP TABLE scratch (); INSERT INTO targets VALUE
 	'0A000', '... and so is that of a local table inside a nested value');
 $cluster->as_app('DROP SCHEMA tenant CASCADE');
 on_secondary('');
-is($cluster->new_complaints($secondary), '', 'the order in which objects are dropped raises no alarm');
+is($cluster->new_complaints, '', 'the order in which objects are dropped raises no alarm');
 
 $cluster->as_app(<<'SQL');
 CREATE TABLE orders (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE items (id int REFERENCES orders);

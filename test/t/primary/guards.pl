@@ -59,7 +59,6 @@ SQL
 	$cluster->comes_to_show($secondary, 'SELECT sum(id) FROM t', 1, '... and so is its TRUNCATE');
 	$cluster->query($primary, 'DROP SUBSCRIPTION s');
 	$source->stop;
-	unlike(secondary_log(), qr/could not replay/, 'replay has never failed');
 };
 
 subtest 'large objects' => sub {
@@ -84,6 +83,8 @@ UPDATE pg_sequence SET seqincrement = 2 WHERE seqrelid = 's'::regclass;
 UPDATE pg_proc SET proacl = '{}' WHERE proname = 'f';
 UPDATE pg_authid SET rolcreatedb = true WHERE rolname = 'app';
 SQL
+	$cluster->expect($primary, 'difference', like => qr/of node $secondary differ/);
+	$cluster->expect($secondary, 'difference snapshot');
 	my $answer = $cluster->try($primary, 'SELECT node_id FROM paxos_verify() WHERE NOT agrees');
 	is($answer->{out}, $secondary, 'paxos_verify() names the node');
 	like($answer->{err}, qr/\Q$_/, "... and $_") for 'relation public.s', 'function public.f(pg_catalog.int4)', 'role app';

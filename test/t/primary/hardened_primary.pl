@@ -51,7 +51,7 @@ sub difference_of_copy
 is($cluster->try(2, 'SET ROLE paxoskv_reader; SELECT pg_sleep(0)')->{state}, '42501', 'a revoked function stays revoked on the new primary');
 is(PaxosKV::Primary::first_difference(map { $cluster->query($_, $privileges) } 1, 2), '', '... which has the same privileges altogether');
 is($cluster->query(2, "SELECT to_regrole('own')"), '', 'a local grantor stays local');
-is($cluster->disagreements . $cluster->new_complaints, '', 'no node had to repair itself');
+is($cluster->disagreements, '', 'the nodes agree');
 
 $cluster->query(1, <<'SQL');
 SET default_transaction_read_only = off; SET paxoskv.new_objects = local; GRANT SELECT ON information_schema.columns TO app

@@ -24,6 +24,8 @@ sub requests { my ($id) = @_; return scalar(() = slurp_file($cluster->node($id)-
 sub lose_row
 {
 	my ($id) = @_;
+	$cluster->expect($primary, 'difference', like => qr/of node $id differ/);
+	$cluster->expect($id, 'difference stall snapshot failed_snapshot');
 	return $cluster->query(
 		$id, q{
 		SELECT paxos_sync();

@@ -313,7 +313,7 @@ my %faults = (
 		$cluster->cut;
 	},
 	transfer => sub { run_beside($_[0], 'SELECT paxos_transfer_primary(' . $random->pick(others($cluster->primary)) . ')') },
-	resync => sub { run_beside($_[0], 'SELECT paxos_resync()') },
+	resync => sub { $cluster->expect_snapshot($_[0]); run_beside($_[0], 'SELECT paxos_resync()') },
 	migration => sub { run_beside($cluster->primary, "ALTER TABLE journal ADD COLUMN c$last_item float8 DEFAULT random()") },
 	replacement => sub {
 		my ($old, $new) = ($_[0], ++$last_id);

@@ -141,7 +141,4 @@ subtest 'promotion' => sub {
 	$cluster->is_same_everywhere('after it has finished');
 };
 
-unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node($_)->logfile), qr/could not replay/, "replay has never failed on node $_")
-  for $cluster->ids;
-
 done_testing();

@@ -58,7 +58,6 @@ subtest 'a canceled drop of a unique index' => sub {
 	$cluster->query($primary, 'INSERT INTO u VALUES (1), (1); ALTER INDEX u_new RENAME TO u_key');
 	switch_over();
 	is($cluster->try($primary, 'INSERT INTO u VALUES (1)')->{err}, '', 'the index does not come back with the former primary');
-	is($cluster->new_complaints, '', '... whose replay has not stopped');
 };
 
 subtest 'a canceled drop, and maintenance during the switchover' => sub {

@@ -130,7 +130,4 @@ DELETE FROM backfilled WHERE name = 'bob';
 SQL
 $cluster->is_same_everywhere('after the changes');
 
-# A replay error would be healed by a snapshot, so equal contents alone prove little.
-unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node($secondary)->logfile), qr/could not replay|requesting a snapshot/, '... by replay');
-
 done_testing();

@@ -9,6 +9,7 @@ use Test::More;
 
 my $cluster = PaxosKV::Primary->new;
 my $primary = $cluster->primary;
+$cluster->expect([ $cluster->secondaries ], 'stall', like => qr/division by zero/);
 $cluster->as_app(<<"SQL");
 CREATE TABLE t (a int);
 CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN \$1 / (current_setting('paxoskv.node_id') = '$primary')::int;

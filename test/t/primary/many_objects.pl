@@ -92,7 +92,6 @@ subtest 'a new primary' => sub {
 	($primary, $secondary) = ($secondary, $primary);
 	is($cluster->disagreements, '', 'it compares the copies');
 	is(positions("s$n"), $cluster->query($primary, "SELECT last_value FROM s$n"), '... and has aligned the sequences');
-	is($cluster->new_complaints, '', 'no node has had to repair itself');
 };
 
 $secondary = $cluster->join_node;

@@ -94,11 +94,11 @@ for my $id (1, 2)
 {
 	$cluster->wait_for("node $id to trim its log", sub { $cluster->query($id, 'SELECT paxos_trim()') > $moved });
 }
+$cluster->expect_snapshot(3);
 $cluster->start(3);
 $cluster->wait_until_equal;
 $cluster->is_same_everywhere('after the move, with the primary\'s grants');
 is($cluster->query(2, 'SELECT count(*) FROM local_view'), 2061, 'a local view is kept, and no acknowledged row is lost');
-unlike(PostgreSQL::Test::Utils::slurp_file($cluster->node(2)->logfile), qr/could not replay|has loaded/, 'node 2 has needed no snapshot');
 like(PostgreSQL::Test::Utils::slurp_file($cluster->node(3)->logfile), qr/has loaded/, 'node 3 has loaded one');
 
 $cluster->query(3, 'SELECT paxos_resync()');

@@ -43,7 +43,6 @@ INSERT INTO nested (a, m, b, f, r) VALUES ('[0:1][2:2]={{a},{b}}', '{}', '{(1,1)
 UPDATE nested SET f = '{111}';
 SQL
 $cluster->is_same_everywhere('with domains inside other types');
-is($cluster->new_complaints, '', '... by replay');
 $cluster->is_restorable('with such rows');
 
 done_testing();

@@ -25,10 +25,10 @@ DROP TYPE gone;
 SQL
 is($cluster->disagreements, '', 'the nodes agree after the drop');
 $cluster->as_app('DELETE FROM keyless WHERE (t).n = 1; UPDATE keyed SET l = l || t; DELETE FROM keyed WHERE (t).n = 2');
-is($cluster->disagreements . $cluster->new_complaints, '', 'such rows can be changed');
+is($cluster->disagreements, '', 'such rows can be changed');
 is($cluster->try($secondary, "SELECT (t).n FROM keyed WHERE (t).r = 'kept'::regclass")->{out}, 4, '... and name no other relation then');
 $cluster->query($cluster->primary, "CREATE SCHEMA hidden CREATE TABLE t (); INSERT INTO keyed VALUES ((5, 'hidden.t'))");
-is($cluster->disagreements . $cluster->new_complaints, '', "the table's owner needs no access to the named schema");
+is($cluster->disagreements, '', "the table's owner needs no access to the named schema");
 
 # DDL must not overtake rows that it would break (M11).
 my $primary = $cluster->primary;
@@ -77,6 +77,6 @@ $cluster->query($primary, 'DELETE FROM by_key; DELETE FROM by_hash');
 
 # The name in this key is now ambiguous.
 $cluster->query($primary, 'DELETE FROM handlers');
-is($cluster->disagreements . $cluster->new_complaints, '', 'the secondary has replayed all of that');
+is($cluster->disagreements, '', 'the secondary has replayed all of that');
 
 done_testing();

@@ -79,6 +79,7 @@ subtest 'a schema with a name from the history' => sub {
 subtest 'a table that depends on a replicated type' => sub {
 	$cluster->as_app('CREATE TYPE pair AS (a int, b int)');
 	locally('CREATE SCHEMA typed; CREATE TABLE typed.t OF pair; INSERT INTO typed.t VALUES (1, 2)');
+	$cluster->expect($secondary, 'stall', like => qr/cannot drop table typed/);
 	$cluster->as_app('DROP TYPE pair');
 	$cluster->wait_for('replay to stop', sub { log_of_secondary() =~ /cannot drop table typed.t along with/ });
 	is($cluster->query($secondary, 'TABLE typed.t'), '1|2', 'replay stops instead of dropping it');
@@ -88,6 +89,7 @@ subtest 'a table that depends on a replicated type' => sub {
 
 subtest 'a schema that the primary creates too' => sub {
 	locally('CREATE SCHEMA archive AUTHORIZATION app CREATE TABLE t (a int); INSERT INTO archive.t VALUES (1)');
+	$cluster->expect($secondary, 'stall', like => qr/"archive" is replicated/);
 	$cluster->as_app('CREATE SCHEMA IF NOT EXISTS archive; DROP SCHEMA archive');
 	$cluster->wait_for('replay to stop', sub { log_of_secondary() =~ /schema "archive" is replicated, but/ });
 	resync();

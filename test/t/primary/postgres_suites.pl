@@ -121,21 +121,20 @@ SETTINGS
 	# The last numbers of these went to statements that failed, and only one that succeeds moves a sequence on other nodes (M19).
 	$cluster->query($cluster->primary, "SELECT nextval(to_regclass('clstr_tst_a_seq')), nextval(to_regclass('insert_seq'))");
 	$cluster->is_same_everywhere("after $suite");
-	my $joined = $cluster->join_node;
+	$cluster->join_node;
 	$cluster->is_same_everywhere("with a node that has joined after $suite");
-	is($cluster->new_complaints($joined), '', "$suite: nothing has failed during the join");
 	$cluster->is_restorable("after $suite", conf => $settings)->stop(1, 'immediate');
 	$cluster->stop($_, 'immediate') for $cluster->ids;
 	return;
 }
 
-# Returns the first sign that the secondary is not a copy of the primary.  The arguments are those of new_complaints().
+# Returns the first sign that the secondary is not a copy of the primary.
 sub faults
 {
-	my ($cluster, @loading) = @_;
+	my ($cluster) = @_;
 	my @ids = ($cluster->secondaries, $cluster->primary);
 	my $error = $cluster->try($ids[0], 'SELECT paxos_sync()')->{err};
-	my $faults = $cluster->new_complaints(@loading) || $error || $cluster->disagreements;
+	my $faults = $cluster->new_complaints || $error || $cluster->disagreements;
 	return $faults . $cluster->new_complaints if $faults;
 	my ($copy, $original) = map { PaxosKV::Dump->new($cluster->node($_)) } @ids;
 	return $copy->differences($original) . $cluster->new_complaints;
@@ -151,8 +150,9 @@ sub test_module
 	only_listed_tests_differ($cluster->node($cluster->primary), $suite);
 	if (is(faults($cluster), '', "$suite: the secondary is the same after replay"))
 	{
+		$cluster->expect_snapshot($secondary);
 		my $error = $cluster->try($secondary, 'SELECT paxos_resync()')->{err};
-		is(faults($cluster, $secondary) . $error, '', "$suite: the secondary is the same after a snapshot");
+		is(faults($cluster) . $error, '', "$suite: the secondary is the same after a snapshot");
 	}
 	$cluster->discard;
 	return;

@@ -125,6 +125,7 @@ has_obstacle('unique index');
 $reader->ask('COMMIT');
 recovers();
 
+$cluster->expect([ $cluster->ids ], 'difference');
 # This bypasses the capture, so that only the primary has the row.
 $cluster->query($primary, <<'SQL');
 BEGIN;
@@ -140,6 +141,7 @@ SELECT FROM paxos_verify();
 SQL
 reports('degraded copies', 'a primary that differs from the majority');
 
+$cluster->expect([ $cluster->ids ], 'stall', like => qr/division by zero/);
 $cluster->as_app(<<"SQL");
 CREATE TABLE fails (a int);
 CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN \$1 / (current_setting('paxoskv.node_id') = '$primary')::int;

@@ -33,6 +33,13 @@ my @setup = (
 	q{CREATE FUNCTION run(statement text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE statement; END'},
 	'CREATE PROCEDURE forget_partitions() SECURITY DEFINER LANGUAGE sql AS $$UPDATE pg_class SET relhassubclass = false '
 	  . q{WHERE relkind = 'p' AND relhassubclass AND oid NOT IN (SELECT inhparent FROM pg_inherits)$$},
+	<<'SQL',
+CREATE FUNCTION names_stale_storage(statement text) RETURNS boolean SECURITY DEFINER LANGUAGE sql AS $$
+	SELECT bool_or(query_to_xml(format('SELECT 1 FROM ONLY %s WHERE pg_column_compression(%I) IS NOT NULL', oid::regclass, attname),
+		true, true, '')::text <> '')
+	FROM pg_attribute JOIN pg_class ON oid = attrelid
+	WHERE relkind = 'r' AND attstorage = 'e' AND NOT attisdropped AND ARRAY[attname, relname]::text[] && regexp_split_to_array(statement, '\W')$$
+SQL
 	'CREATE FUNCTION write_audit() RETURNS trigger LANGUAGE plpgsql AS '
 	  . q{'BEGIN INSERT INTO public.audit VALUES (TG_TABLE_NAME || TG_OP, NEW.id); RETURN NULL; END'});
 
@@ -85,13 +92,15 @@ sub error_class { my ($result) = @_; return $result->{state} =~ s/^(?:2[23]...|5
 
 # Only the primary refuses a value that fits an index because of how it happens to be compressed; see the limits in
 # docs/using/applications.md.  If the primary has loaded the value from a snapshot, PostgreSQL itself cannot build the index.
-# It also refuses a statement after which no dump could attach a partition.
+# That needs a compressed value in a column whose storage no longer allows compression, which the plain server must confirm.
+# The primary also refuses a statement after which no dump could attach a partition.
 sub is_known_refusal
 {
 	my ($sql, $error) = @_;
 	return $error =~ /54000: row would be too large .* on the other nodes/
 	  || $error =~ /0A000: column .* would be NOT NULL in table/
-	  || ($sql =~ /^(?:CREATE +(?:UNIQUE )?INDEX|ALTER TABLE)/ && $error =~ /54000: index row (?:requires|size)/);
+	  || ($sql =~ /^(?:CREATE +(?:UNIQUE )?INDEX|ALTER TABLE)/ && $error =~ /54000: index row (?:requires|size)/
+		&& query_plain('SELECT public.names_stale_storage(' . PaxosKV::Cluster::quote($sql) . ')') eq 't');
 }
 
 sub run_statement
@@ -161,7 +170,7 @@ sub await_snapshot
 {
 	my ($id, $call, $loading) = @_;
 	my $client = $cluster->patient_client($id);
-	fail_if($cluster->new_complaints($loading), "before $call");
+	fail_if($cluster->new_complaints, "before $call");
 	$client->send("SELECT $call");
 	my $answer = $cluster->wait_for($call, sub { fail_if($cluster->new_complaints, "during $call"); $client->await(0.2) });
 	die "$call: $answer->{state} @{ $answer->{rows} }\n" if $answer->{state} ne '00000';
@@ -181,7 +190,7 @@ my %events = (
 		query_plain($prepared) if $prepared ne '';
 		$cluster->query($id, "SELECT paxos_transfer_primary($id)");
 	},
-	resync => sub { await_snapshot($_[0], 'paxos_resync()', $_[0]) },
+	resync => sub { $cluster->expect_snapshot($_[0]); await_snapshot($_[0], 'paxos_resync()', $_[0]) },
 	join => sub {
 		my ($old) = @_;
 		my ($primary, $new) = ($cluster->primary, ($cluster->ids)[-1] + 1);
@@ -191,7 +200,7 @@ my %events = (
 	},
 	restore => sub {
 		my $restored = PaxosKV::Primary->restored([ $cluster->back_up ], conf => $conf);
-		my $ok = eval { fail_if($restored->new_complaints(1), 'after a restore'); check_node($restored, 1, 'a restored backup'); 1 };
+		my $ok = eval { fail_if($restored->new_complaints, 'after a restore'); check_node($restored, 1, 'a restored backup'); 1 };
 		my $error = $@;
 		$restored->discard;
 		die $error if !$ok;

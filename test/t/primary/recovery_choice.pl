@@ -40,6 +40,7 @@ CREATE TABLE t (n int);
 CREATE INDEX ON t (fragile(n));
 SQL
 $cluster->query($_, 'SELECT paxos_sync()') for $behind, $ahead;
+$cluster->expect([ $behind, $ahead ], 'stall', like => qr/raise_exception|disk_full/);
 $cluster->as_app("INSERT INTO t VALUES ($_)") for 1 .. 3;
 wait_for_report($_, 'failing') for $behind, $ahead;
 $cluster->kill($primary);
@@ -48,6 +49,8 @@ like(refusal(), qr/Replay has not stopped on node $ahead/, 'no recovery beside a
 fail_at($ahead, 2, 'raise_exception');
 wait_for_report($ahead, 'stopped');
 like(refusal(), qr/Node $ahead has replayed transactions/, '... or beside one that has stopped later') or die 'recovered';
+$cluster->expect($ahead, 'difference', like => qr/is skipping/);
+$cluster->expect($behind, 'difference stall snapshot');
 $cluster->query($ahead, 'SELECT paxos_recover(true)');
 is($cluster->as_app('SELECT array_agg(n ORDER BY n) FROM t'), '{1,3}', 'that node keeps what it has');
 

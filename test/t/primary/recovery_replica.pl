@@ -16,6 +16,7 @@ for my $node (map { $cluster->node($_) } @voters)
 	$node->append_conf('postgresql.conf', 'test.fails = on');
 	$node->reload;
 }
+$cluster->expect(\@voters, 'stall', like => qr/broken/);
 $cluster->as_app(<<'SQL');
 CREATE FUNCTION fragile(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN IF current_setting('test.fails', true) = 'on' THEN RAISE 'broken'; END IF; RETURN n; END $$;

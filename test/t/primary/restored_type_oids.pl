@@ -22,6 +22,5 @@ my ($got, $expected) = map { [ split /\n/, $_->query(1, $oids) ] } $restored, $c
 
 is(scalar @$got, 300, 'all types are restored');
 is_deeply($got, $expected, '... with their OIDs');
-is($restored->new_complaints(1), '', '... and without a warning');
 
 done_testing();

@@ -145,6 +145,8 @@ UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'u'::regclass;
 COMMIT;
 SQL
 	is($cluster->query($other, 'SELECT count(*) FROM paxos_verify() WHERE agrees'), 3, 'paxos_verify() finds none');
+	$cluster->expect([ $cluster->ids ], 'difference');
+	$cluster->expect($secondary, 'snapshot');
 	$cluster->query($secondary, $bypass);
 	is($cluster->query($other, 'SELECT node_id FROM paxos_verify() WHERE NOT agrees'), $secondary, '... and names a node that differs');
 	$cluster->wait_for('the repair', sub { $cluster->try($secondary, 'SELECT max(id) FROM u')->{out} eq '2' });
@@ -164,6 +166,8 @@ subtest 'replay that fails' => sub {
 	$primary = $cluster->primary;
 	($secondary) = $cluster->secondaries;
 	my $port = $cluster->node($secondary)->port;
+	$cluster->expect_no_more;
+	$cluster->expect($secondary, 'stall', like => qr/division by zero/);
 	$cluster->as_app(<<"SQL");
 CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT \$1 / (current_setting(''port'')::int - $port)';
 CREATE INDEX fragile ON u (fragile(id));

@@ -292,6 +292,8 @@ UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE oid = 'informati
 UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 'created'::regclass;
 COMMIT;
 SQL
+	$cluster->expect([ $cluster->ids ], 'difference');
+	$cluster->expect($secondary, 'snapshot');
 	$cluster->query($cluster->primary, 'SELECT paxos_verify()');
 	$cluster->wait_for('the verdict', sub { $cluster->status($secondary, 'replay_error') =~ /differ/ });
 	my $reader = session('paxoskv.read_consistency' => 'local');

@@ -182,6 +182,5 @@ $cluster->stop($primary);
 $primary = $cluster->primary(not => $primary);
 is($cluster->query($primary, 'UPDATE big SET n = n; SELECT sum(n) FROM big'), $sum, 'so does the next primary');
 await_empty_queues();
-is($cluster->new_complaints, '', 'no node has needed a repair');
 
 done_testing();

@@ -86,6 +86,7 @@ same_rows('after a resync');
 $cluster->wait_until_equal;
 my $left_at = $cluster->status(3, 'last_slot');
 $cluster->stop(3);
+$cluster->expect_snapshot(3);
 $cluster->query(1, q{SELECT paxos_batch(array_agg('k' || i), array_agg('new'::text)) FROM generate_series(1000, 3000) AS i});
 $cluster->query(1, q{SELECT paxos_delete('k' || i) FROM generate_series(1, 20) AS i});
 for my $id (1, 2)

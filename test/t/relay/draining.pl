@@ -36,5 +36,6 @@ my $bystander = $cluster->client(1);
 $bystander->ask('SELECT paxos_sync()');
 ok(IPC::Run::run([qw(members spare 10 600)]), 'the hook does not wait on a secondary without relayed sessions');
 is($cluster->wire(1)->login->{state}, '57P03', '... but that refuses new clients too');
+$cluster->stop(1);
 
 done_testing();

@@ -272,6 +272,4 @@ for my $case (
 	check('after two crashes', grep { $_->{id} != $primary } @twice, @sessions[ 0 .. @reported - 1 ]);
 }
 
-unlike(slurp_file($cluster->node($_)->logfile), qr/TRAP: |terminated by signal (?!9)/, "node $_ has not crashed") for @$all;
-
 done_testing();

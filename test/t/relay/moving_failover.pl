@@ -193,6 +193,4 @@ $cluster->survives_pgbench(
 	[ map { "$_ --max-tries=3" } '2 -Msimple', '2 -Mprepared', '3 -Mextended', '3 -Mprepared' ],
 	sub { $cluster->kill(1) });
 
-unlike(slurp_file($cluster->node($_)->logfile), qr/TRAP: |terminated by signal/, "node $_ has not crashed") for 2, 3;
-
 done_testing();

@@ -168,5 +168,4 @@ subtest 'psql' => sub {
 
 $cluster->wait_until_equal;
 is($cluster->query(1, 'SELECT bool_and(agrees) FROM paxos_verify()'), 't', 'all nodes have the same rows');
-unlike(slurp_file($cluster->node($_)->logfile), qr/apply has stopped|terminated by signal/, "node $_ never stopped") for $cluster->ids;
 done_testing();

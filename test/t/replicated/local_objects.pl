@@ -168,6 +168,7 @@ subtest 'a new row that cannot be converted' => sub {
 subtest 'a table of one node with a replicated domain' => sub {
 	define('CREATE DOMAIN amount AS int');
 	$cluster->query(3, 'CREATE TABLE debts (sum replicated.amount); INSERT INTO debts VALUES (-1), (1)');
+	$cluster->expect(3, 'stall', like => qr/debts/);
 	$cluster->query(1, defining('ALTER DOMAIN amount ADD CONSTRAINT positive CHECK (VALUE > 0)'));
 	wait_for_log(3, qr/"debts" contains values/);
 	$cluster->query(3, 'DELETE FROM debts WHERE sum < 0');

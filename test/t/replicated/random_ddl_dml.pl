@@ -262,10 +262,6 @@ sub checkpoint
 		$cluster->wait_for('all troubles to end',
 			sub { !(@troubles = map { lines($_, 'SELECT node_id, trouble FROM paxoskv.nodes WHERE trouble IS NOT NULL') } @nodes) });
 	} or die $@, map { "$_\n" } @troubles;
-	for my $id ($cluster->ids)
-	{
-		die "node $id logged: $1\n" if slurp_file($cluster->node($id)->logfile) =~ /((?:apply has stopped|terminated by signal (?:6|11)\b).*)/;
-	}
 	return;
 }
 
@@ -285,6 +281,7 @@ sub take_down
 sub trim_past
 {
 	my ($id, $slot) = @_;
+	$cluster->expect_snapshot($id);
 	$cluster->wait_until_equal(others($id));
 	for my $other (others($id))
 	{

@@ -73,6 +73,7 @@ for my $id (1, 2)
 }
 # A definition comes while the rows are sent: node 3 must not take its own tables for damaged, and make them anew.
 my @releases = map { $cluster->hold_table($_, 'paxoskv.void_numbers') } 1, 2;
+$cluster->expect_snapshot(3);
 $cluster->start(3);
 $cluster->wait_for('the sender to wait', sub {
 		grep { $cluster->query($_, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE 'sending a snapshot%'}) } 1, 2;
@@ -91,6 +92,7 @@ all_agree('when it has written');
 
 my $forge = q{UPDATE replicated.items SET text = 'forged' WHERE id = (SELECT min(id) FROM replicated.items)};
 my $refused;
+$cluster->expect(2, 'difference');
 behind_its_back(2, sub { $refused = $cluster->try(2, $forge)->{state}; return; }, 'ALTER TABLE replicated.items DISABLE TRIGGER paxoskv_capture', $forge,
 	'ALTER TABLE replicated.items ENABLE ALWAYS TRIGGER paxoskv_capture',
 	'ALTER TABLE replicated.tags DISABLE TRIGGER paxoskv_capture', 'DELETE FROM replicated.tags');

@@ -239,6 +239,6 @@ for my $case (PaxosKV::ShardFaults::choose_cases($seed, \@sleepers, \@coordinato
 	my ($function, @arguments) = @{ $case->{run} };
 	subtest $case->{name} => $function, @arguments;
 }
-is_deeply([ $store->alarms ], [], 'no server has crashed or reported an internal error');
+is_deeply([ $store->alarms ], [], 'no server has reported an internal error');
 
 done_testing();

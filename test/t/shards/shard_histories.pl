@@ -103,7 +103,7 @@ sub strike
 	$history->rush(0.1);
 	Time::HiRes::sleep($choices->between(0, 5) / 1000);
 	@pids = grep { (readlink("/proc/$_/cwd") // '') eq $directory } @pids;
-	kill $signal, @pids;
+	$cluster->signal($id, $signal, @pids);
 	return @pids;
 }
 
@@ -183,6 +183,6 @@ note "$rounds rounds; ", $history->summary;
 
 is(join("\n", @anomalies), '', "the history of seed $seed is strictly serializable, and the watcher has followed it");
 is_deeply([ $store->leftovers ], [], 'no intents, records, moves or foreign rows are left, and the nodes of each shard agree');
-is_deeply([ $store->alarms ], [], 'no server has crashed or reported an internal error');
+is_deeply([ $store->alarms ], [], 'no server has reported an internal error');
 
 done_testing();

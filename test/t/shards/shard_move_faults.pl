@@ -233,6 +233,6 @@ for my $case (@cases)
 }
 $history->finish;
 note $history->summary;
-is_deeply([ $store->alarms ], [], 'no server has crashed or reported an internal error');
+is_deeply([ $store->alarms ], [], 'no server has reported an internal error');
 
 done_testing();

@@ -98,6 +98,7 @@ subtest 'a snapshot with moved ranges and an intent' => sub {
 	$store->wait_until_suspended('a');
 
 	my $id = $cluster->wait_for_leader % 3 + 1;
+	$cluster->expect_snapshot($id);
 	$cluster->wait_for('a snapshot', sub { $cluster->answer($id, 'SELECT paxos_resync()')->{ok} });
 	$cluster->wait_until_equal;
 	is($cluster->query($id, 'SELECT intents FROM paxoskv.stat_shard'), 1, 'the node has the intent');

@@ -100,6 +100,7 @@ subtest 'an old server' => sub {
 	$node->{_install_path} = "$released/pg";
 	$node->append_conf('postgresql.conf',
 		"paxoskv.peers = ''\npaxoskv.join = '127.0.0.1:@{[ $shard->peer_port(1) ]}'\npaxoskv.listen = '$address'\n");
+	$shard->expect_snapshot(2);
 	$shard->start(2);
 	$shard->create_extension(2);
 	my $admin = $shard->patient_client(1);

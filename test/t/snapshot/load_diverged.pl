@@ -34,6 +34,7 @@ my $node = $cluster->node(3);
 $node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 $cluster->stop(3);
 $cluster->start(3);
+$cluster->expect(3, 'difference');
 $node->safe_psql('postgres', "UPDATE paxoskv.kv SET value = 'forged' WHERE key = 'key'");
 $node->append_conf('postgresql.conf', "shared_preload_libraries = 'paxoskv'\n");
 $cluster->stop(3);

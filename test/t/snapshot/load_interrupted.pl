@@ -19,6 +19,7 @@ $cluster->query(3, "CREATE TABLESPACE small LOCATION '@{[ $disk->path ]}/space'"
 $cluster->query(3, 'SET default_tablespace = small; CREATE EXTENSION paxoskv');
 $cluster->create_extension($_) for 1, 2;
 $cluster->wait_until_formed;
+$cluster->expect(3, 'snapshot failed_snapshot');
 my $generation = 0;
 
 sub log_lines
@@ -120,7 +121,7 @@ $cluster->wait_until_equal;
 
 my $pid = bring_to_commit();
 hold_senders();
-CORE::kill('KILL', $pid);
+$cluster->signal(3, 'KILL', $pid);
 # the walwriter may be at that write, too, and is to end before it does it
 $cluster->wait_for('the end of all processes', sub { log_lines('all server processes terminated; reinitializing') == 1 });
 $cluster->fault(3);

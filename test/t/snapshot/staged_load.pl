@@ -45,6 +45,7 @@ my @reads = ('TABLE t1', 'COPY t1 TO STDOUT', 'BEGIN; LOCK t1 IN ACCESS SHARE MO
 
 my $address = $cluster->new_server(4);
 my $gate = close_gate($cluster, 4);
+$cluster->expect(4, 'failed_snapshot', like => qr/its own objects/);
 $cluster->query(4, 'CREATE TABLE in_the_way ()');
 my $adding = PaxosKV::Ctl->new($cluster, 1)->start('members', 'add', 4, $address);
 $cluster->node(4)->wait_for_log(qr/this node has its own objects in it/);
@@ -70,6 +71,7 @@ is($reader->ask('TABLE t1')->{state}, '40001', '... and a transaction from befor
 $reader->ask('ROLLBACK');
 is($cluster->query(4, 'SELECT paxos_sync() > 0; SELECT count(*), max(b) FROM t1, t2'), "t\n2|", '... which have the writes that came meanwhile');
 
+$cluster->expect(3, 'failed_snapshot', like => qr/obstacle|not enough disk space/);
 $cluster->query(3, 'SET paxoskv.new_objects = local; CREATE SCHEMA own CREATE TABLE obstacle (a public.t1)');
 like($cluster->try(3, 'SELECT paxos_resync()')->{err}, qr/obstacle/, 'a local table is in the way of a snapshot');
 is(local_state(3, 'TABLE t300'), '00000', '... which is noticed before the old copy is dropped');
@@ -82,6 +84,8 @@ my $resync = $cluster->client(3);
 $resync->send('SELECT paxos_resync()');
 wait_at_gate($cluster, 3);
 $cluster->query(3, 'CHECKPOINT');
+$cluster->expect(3, 'stall', like => qr/was interrupted/);
+$cluster->expect(3, 'snapshot');
 $cluster->kill(3);
 $cluster->as_app('CREATE TABLE large AS SELECT md5(i::text) FROM generate_series(1, 200000) AS i');
 $cluster->query($_, 'SELECT paxos_sync()') for 2, 4;
@@ -118,6 +122,7 @@ my $restore = $ctl->start('restore', $backup);
 wait_at_gate($cluster, 1);
 $cluster->query(1, 'CHECKPOINT');
 $restore->{handle}->kill_kill(grace => 1);
+$cluster->expect(1, 'stall', like => qr/was interrupted/);
 $cluster->kill(1);
 $cluster->start(1);
 is(local_state(1, 'TABLE t1'), '55000', 'after a crash, part of a restore cannot be read');

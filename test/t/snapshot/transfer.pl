@@ -145,6 +145,7 @@ pass('puts go on, on the others');
 
 # ---------------------------------------------------------------- its worker is ended half way
 
+$cluster->expect(3, 'snapshot failed_snapshot');
 $cluster->query(3, q{SELECT pg_terminate_backend(pid) FROM paxoskv.snapshot_progress});
 $cluster->wait_for('it to be noticed', sub { log_lines(3, 'could not load a snapshot from node \d: the snapshot receiver was terminated') });
 $cluster->wait_for('the sender to end, though it waits for a lock', sub { progress($source, 'pid IS NULL', 'sending') ne 'f' });
@@ -200,6 +201,7 @@ is($cluster->get(3, 'g2000', 'local'), 'new', 'killed afterwards it has them sti
 
 # ---------------------------------------------------------------- paxos_resync()
 
+$cluster->expect(2, 'difference');
 behind_its_back(2, q{UPDATE paxoskv.kv SET value = 'forged' WHERE key = 'g7'}, q{DELETE FROM paxoskv.kv WHERE key = 'g8'},
 	q{INSERT INTO paxoskv.kv SELECT partition, 'g8x', value, value_kind, revision, create_revision, written_at, hash FROM paxoskv.kv WHERE key = 'g9'},
 	q{DELETE FROM paxoskv.requests WHERE request_id = 'r1'});
@@ -250,6 +252,7 @@ my $rows = $cluster->query(2, 'SELECT count(*) FROM paxoskv.kv');
 my $loads = log_lines(2, $loaded);
 behind_its_back(2, 'DROP TABLE paxoskv.displaced_rows', 'DROP EXTENSION paxoskv');
 cmp_ok($cluster->status(1, 'last_slot'), '>', 1, 'the others go on');
+$cluster->expect_snapshot(2);
 $cluster->create_extension(2);
 wait_for_load(2, $loads + 1);
 $cluster->wait_until_formed;
@@ -264,6 +267,7 @@ $cluster->node(2)->append_conf('postgresql.conf', "max_worker_processes = 3\n");
 $cluster->node(2)->restart;
 $cluster->wait_until_formed;
 $cluster->wait_until_connected(2);
+$cluster->expect(2, 'failed_snapshot', like => qr/workers are in use/);
 my $full = $cluster->try(2, 'SELECT paxos_resync()');
 is($full->{state}, '55000', 'without a place for a worker');
 like($full->{err}, qr/DETAIL:  Node \d: all background workers are in use on this node\./, '... it is said');

@@ -72,6 +72,7 @@ sub is_whole
 
 put_generation('old');
 spoil(heap => 3, index => 2, TOAST => 1, requests => 0);
+$cluster->expect(3, 'failed_snapshot', like => qr/invalid page/);
 $cluster->start(3);
 $cluster->wait_until_formed;
 $cluster->wait_until_connected(3);
@@ -104,6 +105,7 @@ is($cluster->try(3, q{DELETE FROM paxoskv.kv})->{state}, '42501', '... which nob
 # ---------------------------------------------------------------- by itself
 
 $cluster->{left_at} = $cluster->status(3, 'last_slot');
+$cluster->expect_snapshot(3);
 spoil(heap => 0, index => 0);
 put_generation('new');
 for my $id (1, 2)

@@ -25,6 +25,7 @@ my $slot = outrun();
 is_trimmed($_, $slot, "node $_ keeps no log for a dead member") for 1, 2;
 
 # The suspended apply worker stands in for a long load: node 3 answers, and its applied slot does not change.
+$cluster->expect_snapshot(3);
 $cluster->start(3);
 $cluster->wait_until_equal;
 my $apply = $cluster->worker_pid(3, 'apply');

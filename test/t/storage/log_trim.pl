@@ -211,6 +211,7 @@ $last = $cluster->put($leader, 'alone', 'with one');
 $cluster->wait_until_equal;
 # on both, as either may lead when the third one asks, and would give it whatever its log still has
 cmp_ok(trim_past($cluster, $_, $last), '>', $last, "a node that is away is not waited for by node $_") for $cluster->up_ids;
+$cluster->expect_snapshot($id);
 $cluster->start($id);
 $cluster->wait_until_equal;
 is($cluster->get($id, 'alone', 'local'), 'with one', '... it gets the table when it is back');

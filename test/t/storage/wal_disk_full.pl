@@ -19,6 +19,7 @@ my @ids = $cluster->ids;
 my $writers = PaxosKV::Writers->new($cluster, clients => 1);
 $writers->run_until_done(@ids);
 
+$cluster->expect(1, 'crash', like => qr/No space left on device|signal 6/);
 $disk->fill;
 my $panic = qr/PANIC:  could not (?:write to|create) file "pg_wal.*: No space left on device/;
 $cluster->wait_for('the server to go down', sub {
