@@ -101,6 +101,7 @@ paxoskv.join = '127.0.0.1:@{[ $of->peer_port(1) ]}'
 paxoskv.listen = '$address'
 paxoskv.secret_file = '$of->{secret_file}'
 SETTINGS
+	$of->expect_snapshot($id);
 	start_old_server($of, $id);
 	my $client = $of->patient_client(1);
 	$client->send("SELECT paxos_add_node($id, '$address')");

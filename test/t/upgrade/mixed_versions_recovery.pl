@@ -46,10 +46,14 @@ UPDATE pg_class SET relnamespace = 'public'::regnamespace WHERE relname = 't';
 UPDATE pg_trigger SET tgenabled = 'A' WHERE tgrelid = 't'::regclass;
 COMMIT;
 SQL
+$cluster->expect($new, 'stall', like => qr/missing or different/);
+$cluster->expect($new, 'snapshot');
 $cluster->query($primary, 'UPDATE t SET n = 2');
 has_rows($new, '{2}', 'it heals with a snapshot of 0.4.0');
 is($cluster->query($new, 'SELECT tablename FROM pg_publication_tables'), 't', '... and keeps its publication');
 
+$cluster->expect([ $cluster->ids ], 'stall difference', like => qr/unlucky/);
+$cluster->expect([ $old, $primary ], 'snapshot');
 $cluster->query($primary, "INSERT INTO t VALUES ($_)") for 13, 14;
 $cluster->comes_to_show($new, "SELECT count(*) FROM paxoskv.kv WHERE key ~ '^primary/node/' AND value ~ 'stopped'", 2, 'replay stops');
 $cluster->kill($primary);

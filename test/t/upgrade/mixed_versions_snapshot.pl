@@ -74,6 +74,7 @@ my $backup = $cluster->back_up;
 $restored = PaxosKV::Primary->new(nodes => 1, replicate => 0);
 my $ctl = PaxosKV::Ctl->new($restored);
 like(join(' ', $ctl->run('restore', $backup)), qr/^2 .*vanished_sample/s, 'a history that needs a missing package is refused');
+$restored->expect(1, 'difference', like => qr/is skipping .*(?:vanished|orders)/);
 like(join(' ', $ctl->run('restore', '--skip-failed-ddl', $backup)), qr/^0 /, '... unless failing statements are to be skipped');
 is($restored->query(1, 'TABLE fine; TABLE orders_rescued'), "1\n1|book", '... and then all rows are there');
 

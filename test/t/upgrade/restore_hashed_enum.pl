@@ -40,6 +40,9 @@ my $found = 'SELECT count((SELECT 1 FROM h JOIN wide USING (l) WHERE l = e AND t
 $new->comes_to_show(1, $found, 10, 'after a restore, every row is found by its key');
 is($new->query(1, 'SELECT count(*) FROM refers JOIN h USING (l)'), 10, '... and no trigger or foreign key has acted');
 
+# The labels have other OIDs on each node, so the nodes differ once the rows have been moved.
+$old->expect([ $old->ids ], 'difference');
+$old->expect(1, 'snapshot');
 for my $id ($old->ids)
 {
 	$old->stop($id);

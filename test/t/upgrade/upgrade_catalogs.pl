@@ -63,6 +63,8 @@ is($cluster->disagreements . $cluster->new_complaints, '', 'the upgrade raises n
 
 my $session = PaxosKV::Session->new($cluster->node(2), 'postgres');
 $session->run(60, "SELECT m FROM t ORDER BY m, s");
+$cluster->expect(2, 'difference', like => qr/public\.h/);
+$cluster->expect(2, 'snapshot');
 $cluster->query(1, <<'SQL');
 CREATE TABLE h (m mood) PARTITION BY HASH (m);
 CREATE TABLE h0 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 0); CREATE TABLE h1 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 1);

@@ -47,10 +47,10 @@ finish_step();
 
 for my $id ($cluster->secondaries, $cluster->primary)
 {
-	is($cluster->new_complaints, '', "no node had to repair itself before the restart of node $id");
-	$cluster->stop($id);
 	# The apply worker of 0.4.0 can crash while it exits.
-	is($cluster->new_complaints =~ s/^node $id: was terminated by signal 11.*\n//mr, '', '... nor during its shutdown');
+	$cluster->expect($id, 'crash', like => qr/apply worker.*signal 11/, times => 1);
+	$cluster->stop($id);
+	$cluster->expect_no_more;
 	$workload->make_progress(5);
 	$cluster->node($id)->{_install_path} = undef;
 	$cluster->start($id);
