@@ -45,19 +45,22 @@ StringInfo doomed_replace_error(const char *body, const DoomedReason *reason)
 }
 
 /*
- * Some requests reach no hook, and so are caught by their replies: an empty query and a lone Sync, which drivers use as pings, and a
- * fast-path call.  Other errors must not hide the cause either.  A retry loop gives up on a missing portal or on 25P02, and JDBC's
+ * Some requests reach no hook, and so are caught by their replies: an empty query and a lone Sync, which drivers use as pings, a
+ * fast-path call, and a statement that a rule has rewritten to nothing.
+ *
+ * Other errors must not hide the cause either.  A retry loop gives up on a missing portal or on 25P02, and JDBC's
  * isValid() even takes 25P02 for success.
  */
 static StringInfo before_reply(char type, const char *body)
 {
-	if (type == REPLY_COMMAND_COMPLETE || (type == REPLY_READY_FOR_QUERY && body[0] == 'I'))
+	if ((type == REPLY_COMMAND_COMPLETE && strcmp(body, "ROLLBACK") == 0) ||
+		(type == REPLY_READY_FOR_QUERY && body[0] == 'I'))
 	{
 		doomed_reason = NULL;
 		replies_set_override(NULL);
 		return NULL;
 	}
-	if (type == REPLY_EMPTY_QUERY || type == REPLY_FUNCTION_RESULT ||
+	if (type == REPLY_COMMAND_COMPLETE || type == REPLY_EMPTY_QUERY || type == REPLY_FUNCTION_RESULT ||
 		(type == REPLY_READY_FOR_QUERY && !has_reply))
 		refuse();
 	/* Notices and parameters can be sent at any time. */

@@ -231,7 +231,9 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 claimed_term;
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
-	pg_atomic_uint64 promoted_ms;     /* replay: when it last set that, by boot_clock_ms() */
+	pg_atomic_uint64 promoted_ms; /* replay: when it last set that, by boot_clock_ms() */
+	pg_atomic_uint64
+		listing_term; /* the last term in which a session of a relayed role has listed the processes */
 	pg_atomic_uint64 valid_until_ms;  /* a copy of lease.until_ms, for reading without the lock */
 	struct term_lease lease;          /* by boot_clock_ms(); see primary_lock_lease() */
 	pg_atomic_uint32 is_draining;     /* a DrainPhase */

@@ -69,6 +69,11 @@ void process_ids_restore(StringInfo record)
 
 /* ---------------------------------------------------------------- finding the session */
 
+static bool is_routed(void)
+{
+	return pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid;
+}
+
 void process_ids_note_function(Oid function)
 {
 	switch (function)
@@ -78,6 +83,8 @@ void process_ids_note_function(Oid function)
 		case F_PG_LOCK_STATUS:
 		case F_PG_BLOCKING_PIDS:
 			listing_transaction = GetCurrentTransactionStartTimestamp();
+			if (is_routed())
+				pg_atomic_write_u64(&primary_board->listing_term, term_of_session());
 			break;
 		case F_PG_BACKEND_PID:
 			own_id_transaction = GetCurrentTransactionStartTimestamp();
@@ -92,11 +99,6 @@ void process_ids_note_function(Oid function)
 		default:
 			break;
 	}
-}
-
-static bool is_routed(void)
-{
-	return pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid;
 }
 
 static bool may_signal(const PGPROC *process)
@@ -125,7 +127,10 @@ static List *find_sessions(int pid)
 	return found;
 }
 
-/* An application that never lists the processes cannot mean the backend of a relayed session that has not asked for its own ID. */
+/*
+ * An application that has not listed the processes, on any of its connections, cannot mean the backend of a relayed session that has not
+ * asked for its own ID.
+ */
 static bool may_mean_process(int pid)
 {
 	const PGPROC *process = BackendPidGetProc(pid);
@@ -134,7 +139,7 @@ static bool may_mean_process(int pid)
 	if (process == NULL || !may_signal(process))
 		return false;
 	backend = &primary_board->backends[process - ProcGlobal->allProcs];
-	return listing_transaction != 0 || !is_routed() ||
+	return pg_atomic_read_u64(&primary_board->listing_term) == term_of_session() || !is_routed() ||
 		   has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
 		   pg_atomic_read_u32(&backend->relay_node) == 0 || was_told(backend, (uint32) pid);
 }
@@ -144,7 +149,11 @@ static bool are_sessions_arriving(void)
 	return boot_clock_ms() < pg_atomic_read_u64(&primary_board->promoted_ms) + SESSIONS_ARRIVE_MS;
 }
 
-static int find_target(int pid)
+/*
+ * Idle sessions reach a new primary late.  An application's termination waits for all of them, because any could have the ID.  A cancel is
+ * urgent and meant for a busy session, so it waits only while nothing matches.
+ */
+static int find_target(int pid, bool is_termination)
 {
 	TimestampTz transaction = GetCurrentTransactionStartTimestamp();
 	List *sessions;
@@ -152,8 +161,10 @@ static int find_target(int pid)
 	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_transaction == transaction) ||
 		(listing_transaction == transaction && BackendPidGetProc(pid) != NULL))
 		return pid;
-	while ((sessions = find_sessions(pid)) == NIL && !may_mean_process(pid) && are_sessions_arriving())
+	while (are_sessions_arriving() &&
+		   ((is_termination && is_routed()) || (find_sessions(pid) == NIL && !may_mean_process(pid))))
 		term_sleep(ARRIVAL_POLL_MS);
+	sessions = find_sessions(pid);
 	if (sessions == NIL)
 		return pid;
 	if (list_length(sessions) > 1 || may_mean_process(pid))
@@ -170,12 +181,12 @@ static int find_target(int pid)
 
 static Datum cancel_session(PG_FUNCTION_ARGS)
 {
-	return DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0))));
+	return DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), false)));
 }
 
 static Datum terminate_session(PG_FUNCTION_ARGS)
 {
-	return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0))),
+	return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), true)),
 							   PG_GETARG_DATUM(1));
 }
 

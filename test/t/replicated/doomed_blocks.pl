@@ -12,6 +12,7 @@ my $cluster = PaxosKV::Cluster->new(nodes => 1);
 my ($winner, $loser) = map { PaxosKV::Wire->new($cluster->node(1)) } 1, 2;
 my $update = 'UPDATE replicated.stock SET n = n + 1';
 ask($winner, $_) for "SELECT paxos_define('CREATE TABLE stock (id int PRIMARY KEY, n int)')", 'INSERT INTO replicated.stock VALUES (1, 0)';
+ask($winner, 'CREATE TABLE kept (); CREATE RULE keep AS ON DELETE TO kept DO INSTEAD NOTHING');
 
 sub wait_for_loser
 {
@@ -42,5 +43,7 @@ is( conflict("BEGIN; SAVEPOINT s; $update; SELECT pg_sleep(1000)", "wait_event =
 	"COMMIT | 40001 | $failures | 40001 | 2", 'a running statement');
 is( conflict("BEGIN; SAVEPOINT s; $update; SELECT pg_sleep(1000)", "wait_event = 'PgSleep'", 'ROLLBACK TO s', $update, 'COMMIT'),
 	'COMMIT | 40001 | ROLLBACK | UPDATE 1 | COMMIT', '... can still return to a savepoint');
+is( conflict("BEGIN; $update", "state = 'idle in transaction'", 'DELETE FROM kept', 'COMMIT'),
+	'COMMIT | BEGIN, UPDATE 1 | 40001 | 40001', 'a statement that a rule discards');
 
 done_testing();
