@@ -1,6 +1,7 @@
 """The asyncpg client of test/drivers/sessions, which describes its input and output."""
 
 import asyncio
+import os
 import sys
 
 import asyncpg
@@ -30,7 +31,7 @@ async def copy(connection, key):
 
 
 async def main():
-    connection = await asyncpg.connect(sys.argv[1])
+    connection = await asyncpg.connect(sys.argv[1], statement_cache_size=0 if os.environ.get("UNPREPARED") else 100)
     await connection.execute("SET search_path = shop")
     for line in sys.stdin:
         step, key = line.split()

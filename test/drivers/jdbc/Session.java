@@ -73,6 +73,9 @@ public class Session {
 					case "transaction": transaction(key); break;
 					case "batch": batch(key); break;
 					case "copy": copy(key); break;
+					case "begin": connection.setAutoCommit(false); break;
+					case "ping": if (!connection.isValid(0)) throw new SQLException("not valid"); break;
+					case "commit": connection.commit(); break;
 					default: throw new IllegalArgumentException(step);
 				}
 				System.out.println("00000");

@@ -35,6 +35,19 @@ def copy(key):
         stream.write_row((key, MOODS))
 
 
+def begin(_):
+    connection.execute("BEGIN")
+
+
+def ping(_):
+    """This is the check of psycopg_pool."""
+    connection.execute("")
+
+
+def commit(_):
+    connection.commit()
+
+
 threshold = None if os.environ.get("UNPREPARED") else 0
 with psycopg.connect(sys.argv[1], autocommit=True, prepare_threshold=threshold) as connection:
     connection.execute("SET search_path = shop")

@@ -65,7 +65,13 @@ func copyRows(key string) error {
 }
 
 func main() {
-	steps := map[string]func(string) error{"statement": statement, "transaction": transaction, "batch": batch, "copy": copyRows}
+	var tx pgx.Tx
+	steps := map[string]func(string) error{
+		"statement": statement, "transaction": transaction, "batch": batch, "copy": copyRows,
+		"begin":  func(string) (err error) { tx, err = conn.Begin(ctx); return },
+		"ping":   func(string) error { return conn.Ping(ctx) },
+		"commit": func(string) error { return tx.Commit(ctx) },
+	}
 	conn = must(pgx.Connect(ctx, os.Args[1]))
 	defer conn.Close(ctx)
 	must(conn.Exec(ctx, "SET search_path = shop"))
