@@ -65,6 +65,7 @@ sub new_alarms
 }
 
 # PostgreSQL's own tests often truncate a log, which must not hide what it had.
+no warnings 'once';
 *CORE::GLOBAL::truncate = sub {
 	my ($file, $length) = @_;
 	scan_all();

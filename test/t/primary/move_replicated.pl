@@ -109,6 +109,8 @@ is($cluster->query(1, 'SELECT bool_and(agrees) FROM paxos_verify()'), 't', 'the 
 
 $cluster->query(4, 'SELECT paxos_transfer_primary(4)');
 $cluster->as_app($work);
+# Replay retries if the DROP deadlocks with the dump for the snapshot.
+$cluster->expect([ 1, 3 ], 'stall', like => qr/deadlock detected/);
 $cluster->query(4, q{CREATE SCHEMA other; DROP SCHEMA replicated CASCADE});
 $cluster->query(2, 'SELECT paxos_sync(); SELECT paxos_resync()');
 $cluster->is_same_everywhere('after the schema was dropped on the next primary');
