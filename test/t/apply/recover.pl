@@ -99,6 +99,7 @@ subtest 'commands that stop every node' => sub {
 	$cluster->wait_for('node 1 to lose node 3', sub { $cluster->query(1, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3') eq 'f' });
 	recover(1, qr/55000.*Node 3 is not reachable.*force => true/s);
 	$cluster->expect_snapshot(2, 3);
+	$cluster->expect([ 2, 3 ], 'difference', like => qr/was called on another node/);
 	my $result = recover(1, qr/^2\|@{[ $slot + 1 ]}\|command s\d+-\d+, a DDL statement, which failed with: planted\n2\|$slot\|that node's state/, 'force => true');
 	is($cluster->get(1, 'after'), 'it', 'that node serves at once, and later commands are applied');
 	my ($name) = $result =~ /command (s\d+-\d+)/;
