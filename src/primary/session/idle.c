@@ -112,7 +112,7 @@ static bool hold_request(pg_atomic_uint32 *phase)
 			return false;
 		idle = SESSION_IDLE;
 		(void) pg_atomic_exchange_u32(phase, SESSION_IDLE);
-		if (is_own_term_draining())
+		if (is_own_term_draining() || tracking_has_term_ended())
 			pg_atomic_write_u32(phase, SESSION_HELD);
 	} while (!pg_atomic_compare_exchange_u32(phase, &idle, SESSION_BUSY));
 	tracking.is_canceled |= QueryCancelPending;
