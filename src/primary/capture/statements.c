@@ -377,6 +377,20 @@ static void check_statement_in_replay(const Node *statement)
 		(void) term_begin_write("run a utility statement in a function");
 }
 
+/* Returns the names of the databases whose settings, options, owner or privileges the statement changes. */
+static List *altered_databases(Node *statement)
+{
+	if (IsA(statement, AlterDatabaseSetStmt))
+		return list_make1(makeString(((AlterDatabaseSetStmt *) statement)->dbname));
+	if (IsA(statement, AlterDatabaseStmt))
+		return list_make1(makeString(((AlterDatabaseStmt *) statement)->dbname));
+	if (IsA(statement, AlterOwnerStmt) && ((AlterOwnerStmt *) statement)->objectType == OBJECT_DATABASE)
+		return list_make1(((AlterOwnerStmt *) statement)->object);
+	if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_DATABASE)
+		return ((GrantStmt *) statement)->objects;
+	return NIL;
+}
+
 /* Where no existing role decides, the statement would be replicated in the store's database, so it must not silently stay local. */
 static void check_in_other_database(Node *statement)
 {
@@ -390,6 +404,13 @@ static void check_in_other_database(Node *statement)
 			 strcmp(alter->database, paxoskv_database) == 0)
 		check_new_database_object("a setting that is changed in another database",
 								  "Connect to that database on the primary.");
+	/* This is no error, because it may be the only way to repair a database that refuses logins. */
+	else if (paxoskv_new_objects != NEW_OBJECTS_LOCAL &&
+			 list_member(altered_databases(statement), makeString(paxoskv_database)))
+		ereport(WARNING,
+				(errmsg("this statement changes database \"%s\" on this node only", paxoskv_database),
+				 errhint("To replicate its settings, owner, privileges or connection limit, run the "
+						 "statement in that database on the primary.")));
 }
 
 void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,

@@ -56,6 +56,12 @@ for my $id ($cluster->ids)
 my $primary = $cluster->node($cluster->primary);
 like(($primary->psql('template1', $replicated[0]))[2], qr/HINT: .*in database "postgres"/, 'the hint names the database');
 like(($primary->psql('postgres', 'UPDATE pg_authid SET rolpassword = NULL'))[2], qr/HINT: +Use ALTER ROLE/, '... or the statement to use');
+for my $change ('ALTER DATABASE %s SET work_mem = 99', 'ALTER DATABASE %s OWNER TO app', 'ALTER DATABASE %s CONNECTION LIMIT 9', 'REVOKE ALL ON DATABASE %s FROM app')
+{
+	my ($replicated, $local) = map { ($primary->psql('template1', sprintf "BEGIN; $change; ROLLBACK", $_))[2] } qw(postgres template1);
+	like($replicated, qr/WARNING: .*on this node only/, "$change warns in another database");
+	is($local, '', '... unless it names a local one');
+}
 $primary->safe_psql('postgres', "SET paxoskv.new_objects = local; $replicated[0]");
 $cluster->is_same_everywhere('after a change of the password with new_objects = local');
 
