@@ -22,9 +22,14 @@ PG_MODULE_MAGIC;
 
 extern PGDLLEXPORT void _PG_init(void);
 
+static bool has_replicated_tables(void)
+{
+	return objects_are_replicated() || replicated_is_in_use();
+}
+
 void _PG_init(void)
 {
-	static GuardedNode node = {objects_are_replicated};
+	static GuardedNode node = {has_replicated_tables};
 
 	if (!process_shared_preload_libraries_in_progress)
 		return;
@@ -37,8 +42,13 @@ void _PG_init(void)
 	workers_register();
 }
 
+static void maintain_tables(bool leads)
+{
+	replicated_maintain(leads, guard_setting_maintain);
+}
+
 /* The maintenance of multi-writer tables shares the lease keeper's process, so that it needs no worker slot of its own. */
 void paxoskv_lease_main(Datum arg)
 {
-	lease_keeper_run(replicated_maintain);
+	lease_keeper_run(maintain_tables);
 }

@@ -5,8 +5,10 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "funcapi.h"
 #include "mb/pg_wchar.h"
+#include "miscadmin.h"
 #include "nodes/supportnodes.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -18,8 +20,10 @@
 #include "client/command.h"
 #include "client/privileges.h"
 #include "features/features.h"
+#include "protect/protect.h"
 #include "shards/directory.h"
 #include "shards/route.h"
+#include "shared/shmem.h"
 
 PG_FUNCTION_INFO_V1(paxos_grant);
 PG_FUNCTION_INFO_V1(paxos_revoke);
@@ -290,11 +294,17 @@ Datum paxoskv_may_read(PG_FUNCTION_ARGS)
 				   may_read(sql_text_of_datum(PG_GETARG_DATUM(0)), sql_text_of_datum(PG_GETARG_DATUM(1))));
 }
 
-/* By default, the planner would expect the filter to remove two thirds of the rows. */
+/*
+ * By default, the planner would expect the filter to remove two thirds of the rows.
+ *
+ * On a node that has started without the library, this is also the only code of ours that every query on its stale keys runs.
+ */
 Datum paxoskv_may_read_support(PG_FUNCTION_ARGS)
 {
 	Node *request = (Node *) PG_GETARG_POINTER(0);
 
+	if (paxos_shared == NULL && !superuser() && !RecoveryInProgress() && protect_store_has_state())
+		client_require_preloaded();
 	if (!IsA(request, SupportRequestSelectivity))
 		PG_RETURN_POINTER(NULL);
 	((SupportRequestSelectivity *) request)->selectivity = 1.0;

@@ -10,9 +10,11 @@
 #include <unistd.h>
 
 #include "access/xlog.h"
+#include "catalog/pg_authid.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 
 #include "pg_compat.h"
 #include "client/port.h"
@@ -44,26 +46,46 @@ static void withdraw_authentication(void)
 	close(sockets[1]);
 }
 
+/*
+ * A superuser whose session paxoskv would have relayed is an application.  Without the library, its settings remain as placeholders.  The
+ * bootstrap superuser can always use the Unix socket.
+ */
+static bool is_administrator(Oid role)
+{
+	const char *relay_roles = GetConfigOption("paxoskv.relay_roles", true, false);
+	const char *relay = GetConfigOption("paxoskv.relay", true, false);
+	bool wants_relay;
+
+	if (!superuser_arg(role))
+		return false;
+	if (role == BOOTSTRAP_SUPERUSERID && MyProcPort->raddr.addr.ss_family == AF_UNIX)
+		return true;
+	if (relay != NULL && parse_bool(relay, &wants_relay) && !wants_relay)
+		return true;
+	return relay_roles == NULL || !role_matches_list(MyProcPort->user_name, relay_roles);
+}
+
 /* A physical standby follows its node without paxoskv, so it stays open until it is promoted. */
 void _PG_init(void)
 {
 	const GuardedNode *node = *find_rendezvous_variable(LOGIN_GUARD);
-	bool is_superuser;
+	bool is_admitted;
 
 	if (MyProcPort == NULL || !IsInitProcessingMode() || IsBinaryUpgrade || RecoveryInProgress() ||
 		(node != NULL && node->replicates_this_database()))
 		return;
-	is_superuser = superuser_arg(GetAuthenticatedUserId());
-	if (!is_superuser)
+	is_admitted = is_administrator(GetAuthenticatedUserId());
+	if (!is_admitted)
 		withdraw_authentication();
-	ereport(is_superuser ? WARNING : FATAL,
-			(errcode(is_superuser ? ERRCODE_WARNING : ERRCODE_CANNOT_CONNECT_NOW),
-			 errmsg("database \"%s\" is closed to applications because this server no longer replicates it",
-					MyProcPort->database_name),
-			 node == NULL
-				 ? errdetail("Library paxoskv is not in shared_preload_libraries.")
-				 : errdetail("Extension paxoskv was dropped, or paxoskv.database names another database."),
-			 errhint("Connect to another node. To use this copy apart from its cluster, a superuser can run "
-					 "ALTER DATABASE %s RESET local_preload_libraries.",
-					 quote_identifier(MyProcPort->database_name))));
+	ereport(
+		is_admitted ? WARNING : FATAL,
+		(errcode(is_admitted ? ERRCODE_WARNING : ERRCODE_CANNOT_CONNECT_NOW),
+		 errmsg("database \"%s\" is closed to applications because this server no longer replicates it",
+				MyProcPort->database_name),
+		 node == NULL
+			 ? errdetail("Library paxoskv is not in shared_preload_libraries.")
+			 : errdetail("Extension paxoskv was dropped, or paxoskv.database names another database."),
+		 errhint("Connect to another node. To use this copy apart from its cluster, a superuser can connect "
+				 "with the option paxoskv.relay=off and run ALTER DATABASE %s RESET local_preload_libraries.",
+				 quote_identifier(MyProcPort->database_name))));
 }

@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parser.h"
+#include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -115,6 +116,12 @@ void guard_setting_update(bool is_replicated)
 		alter_database("RESET " GUARD_PARAMETER);
 	PopActiveSnapshot();
 	table_close(catalog, NoLock);
+}
+
+void guard_setting_maintain(void)
+{
+	if (ConditionalLockRelationOid(DbRoleSettingRelationId, ShareRowExclusiveLock))
+		guard_setting_update(true);
 }
 
 /* A database that is restored from pg_dump --create belongs to no cluster, and its server may not even have the library. */

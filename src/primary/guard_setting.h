@@ -16,6 +16,8 @@
 
 /* Adds or removes the setting in the current transaction, depending on whether the database has replicated schemas. */
 extern void guard_setting_update(bool is_replicated);
+/* For a database with multi-writer tables.  Does nothing while another transaction is changing settings. */
+extern void guard_setting_maintain(void);
 /* Called by hooks.c before a query is planned. */
 extern void guard_setting_hide_from_dump(Query *query, const char *text);
 

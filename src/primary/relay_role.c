@@ -18,6 +18,7 @@
 #include "utils/varlena.h"
 
 #include "catalog/store_tables.h"
+#include "plugin/login_guard.h"
 #include "primary/objects.h"
 #include "primary/relay_role.h"
 #include "shared/settings.h"
@@ -80,20 +81,8 @@ void forget_early_memberships(void)
 
 bool is_in_relay_roles(const char *name)
 {
-	bool is_listed = false;
-	Oid role = get_role_oid(name, true);
-	List *entries;
-	ListCell *cell;
+	bool is_listed = role_matches_list(name, paxoskv_relay_roles);
 
-	if (!OidIsValid(role) || !SplitGUCList(pstrdup(paxoskv_relay_roles), ',', &entries))
-		return false;
-	foreach (cell, entries)
-	{
-		const char *entry = lfirst(cell);
-		Oid group = entry[0] == '+' ? get_role_oid(entry + 1, true) : InvalidOid;
-
-		is_listed |= OidIsValid(group) ? is_member_of_role_nosuper(role, group) : strcmp(entry, name) == 0;
-	}
 	forget_early_memberships();
 	return is_listed;
 }

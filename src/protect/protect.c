@@ -11,12 +11,14 @@
 #include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "parser/parsetree.h"
+#include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -29,6 +31,7 @@
 #include "primary/objects.h"
 #include "protect/protect.h"
 #include "rows/table.h"
+#include "shared/settings.h"
 #include "shared/snapshot.h"
 #include "shared/workers.h"
 
@@ -205,6 +208,14 @@ static bool is_being_restored(void)
 		   MyBackendType == B_BACKEND && client_in_store_database();
 }
 
+/* C10: a removed node's rows never get newer.  The monitoring views read keys too. */
+static bool is_closed_by_removal(void)
+{
+	return paxos_shared != NULL && pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_REMOVED &&
+		   paxoskv_read_consistency != READ_LOCAL && MyBackendType == B_BACKEND &&
+		   client_in_store_database() && !has_privs_of_role(GetOuterUserId(), ROLE_PG_MONITOR);
+}
+
 void protect_check_read(Oid relation)
 {
 	if (!OidIsValid(relation))
@@ -212,6 +223,12 @@ void protect_check_read(Oid relation)
 	if (is_being_restored() && (relation == store_find_relation("kv") || replicated_is_table(relation) ||
 								relation_is_replicated(relation)))
 		request_check_not_restoring();
+	if (is_closed_by_removal() && (relation == store_find_relation("kv") || replicated_is_table(relation)))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot read table \"%s\" on a node that was removed from the cluster",
+							   get_rel_name(relation)),
+						errhint("Connect to another node, or set paxoskv.read_consistency to \"local\" to "
+								"read stale data.")));
 	/*
 	 * M4: a commit writes to the queue after its submission.  A predicate lock there could abort it at that point, which would end the
 	 * primary's term.
@@ -229,7 +246,7 @@ void protect_check_reads(const PlannedStmt *plan)
 {
 	ListCell *cell;
 
-	if (is_being_restored() || IsolationIsSerializable())
+	if (is_being_restored() || is_closed_by_removal() || IsolationIsSerializable())
 		foreach (cell, plan->rtable)
 			protect_check_read(lfirst_node(RangeTblEntry, cell)->relid);
 }

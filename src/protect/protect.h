@@ -50,8 +50,8 @@ extern List *protect_tables(void);
  */
 extern void protect_check_plan(const PlannedStmt *plan);
 /*
- * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3), and to read the replay queue under
- * SERIALIZABLE (M4).
+ * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3) or after its removal, and to read the
+ * replay queue under SERIALIZABLE (M4).
  */
 extern void protect_check_reads(const PlannedStmt *plan);
 extern void protect_check_read(Oid relation);

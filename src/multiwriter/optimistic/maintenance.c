@@ -11,6 +11,7 @@
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 
 #include "base/bytes.h"
 #include "base/log_limit.h"
@@ -21,6 +22,7 @@
 #include "multiwriter/optimistic/maintenance.h"
 #include "multiwriter/sequences.h"
 #include "multiwriter/write_set.h"
+#include "multiwriter/table_state.h"
 #include "rows/table.h"
 #include "shared/clock.h"
 #include "shared/shmem.h"
@@ -133,21 +135,41 @@ static bool has_other_members(void)
 	return result;
 }
 
+bool replicated_is_in_use(void)
+{
+	bool is_in_use;
+
+	if (!client_in_store_database() || !OidIsValid(replicated_schema()))
+		return false;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_in_use = definition_newest() != 0;
+	PopActiveSnapshot();
+	return is_in_use;
+}
+
+typedef struct Round
+{
+	bool leads;
+	void (*guard_logins)(void);
+} Round;
+
 static void run_maintenance(void *argument)
 {
-	bool leads = *(const bool *) argument;
+	const Round *round = argument;
 	MemoryContext context = CurrentMemoryContext;
 	DdlCheck check;
 	uint32 node_id;
 
 	worker_begin_transaction("maintaining multi-writer tables");
 	table_support_create_schema();
+	if (replicated_is_in_use())
+		round->guard_logins();
 	worker_end_transaction();
 	worker_begin_transaction("maintaining multi-writer tables");
 	MemoryContextSwitchTo(context);
 	if (table_support_publish() >= TABLES_FORMAT_1 && (check = write_set_ddl_check()).definition != 0)
 	{
-		if (!check.is_format_2 && leads && table_support_of_cluster(&node_id) == TABLES_FORMAT_2)
+		if (!check.is_format_2 && round->leads && table_support_of_cluster(&node_id) == TABLES_FORMAT_2)
 			ddl_switch_format();
 		else if (has_other_members())
 			maintain_sequences(&check);
@@ -155,15 +177,16 @@ static void run_maintenance(void *argument)
 	worker_end_transaction();
 }
 
-void replicated_maintain(bool leads)
+void replicated_maintain(bool leads, void (*guard_logins)(void))
 {
 	static struct log_limit errors;
 	static uint64 due_ms = 0;
+	Round round = {leads, guard_logins};
 	ErrorData *error;
 
 	if (clock_ms() < due_ms)
 		return;
-	if ((error = worker_try(run_maintenance, &leads)) != NULL && log_limit_pass(&errors, clock_ms(), NULL))
+	if ((error = worker_try(run_maintenance, &round)) != NULL && log_limit_pass(&errors, clock_ms(), NULL))
 		ereport(LOG, (errcode(error->sqlerrcode),
 					  errmsg("paxoskv could not maintain multi-writer tables and will retry: %s",
 							 error->message)));

@@ -59,6 +59,10 @@ is($cluster->login(3, "$app dbname=template1", 'SELECT 1'), 1, 'its other databa
 my $answer = $cluster->try(3, 'TABLE t');
 is($answer->{out}, 1, 'a superuser gets in');
 like(slurp_file($cluster->node(3)->logfile), qr/WARNING: .*closed to applications/, '... with a warning');
+$cluster->query(3, 'ALTER ROLE app SUPERUSER');
+is_closed(3, 'even if its relayed role is a superuser, the node');
+is($cluster->login(3, "$app options='-c paxoskv.relay=off -c client_min_messages=error'", 'TABLE t'), 1, '... unless it asks for this node');
+$cluster->query(3, 'ALTER ROLE app NOSUPERUSER');
 
 $cluster->query(1, 'SELECT paxos_remove_node(3)');
 restart_with(3, "shared_preload_libraries = 'paxoskv'");
