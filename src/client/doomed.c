@@ -46,7 +46,8 @@ StringInfo doomed_replace_error(const char *body, const DoomedReason *reason)
 
 /*
  * Some requests reach no hook, and so are caught by their replies: an empty query and a lone Sync, which drivers use as pings, a
- * fast-path call, and a statement that a rule has rewritten to nothing.
+ * fast-path call, and a statement that a rule has rewritten to nothing.  After an error, a lone Sync has to succeed, because users of
+ * libpq's pipeline mode send one before they roll back.
  *
  * Other errors must not hide the cause either.  A retry loop gives up on a missing portal or on 25P02, and JDBC's
  * isValid() even takes 25P02 for success.
@@ -61,7 +62,7 @@ static StringInfo before_reply(char type, const char *body)
 		return NULL;
 	}
 	if (type == REPLY_COMMAND_COMPLETE || type == REPLY_EMPTY_QUERY || type == REPLY_FUNCTION_RESULT ||
-		(type == REPLY_READY_FOR_QUERY && !has_reply))
+		(type == REPLY_READY_FOR_QUERY && !has_reply && body[0] == 'T'))
 		refuse();
 	/* Notices and parameters can be sent at any time. */
 	if (type != 'N' && type != 'S')

@@ -26,6 +26,8 @@ static bool is_placeholder(const struct config_generic *setting)
 /* What a server logs and measures, and where it has its files, is up to its own administrator. */
 static bool belongs_to_server(const struct config_generic *setting)
 {
+	if (strcmp(setting->name, "default_tablespace") == 0 || strcmp(setting->name, "temp_tablespaces") == 0)
+		return true;
 	if (setting->context != PGC_SUSET)
 		return setting->context < PGC_SUSET || setting->group == CLIENT_CONN_PRELOAD;
 	return (setting->group >= LOGGING_WHERE && setting->group <= STATS_CUMULATIVE) ||
@@ -81,6 +83,9 @@ static const char *default_of(struct config_generic *setting, bool is_built_in)
  */
 static bool has_default(const struct config_generic *setting)
 {
+	/* Administrators use this to fence the old primary, which must not leave its sessions read-only for good. */
+	if (setting->reset_source == PGC_S_FILE && strcmp(setting->name, "default_transaction_read_only") == 0)
+		return false;
 	return setting->reset_source != PGC_S_DEFAULT &&
 		   !(is_placeholder(setting) && setting->reset_source == PGC_S_CLIENT);
 }

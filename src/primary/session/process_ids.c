@@ -13,6 +13,7 @@
 #include "catalog/pg_authid.h"
 #include "libpq/pqformat.h"
 #include "storage/procarray.h"
+#include "tcop/pquery.h"
 #include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
@@ -26,9 +27,9 @@
 
 #define ARRIVAL_POLL_MS 20
 
-/* The last transactions of this backend that have read the IDs of this server's processes, and its own. */
-static TimestampTz listing_transaction = 0;
-static TimestampTz own_id_transaction = 0;
+/* The last statements of this backend that have read the IDs of this server's processes, and its own. */
+static TimestampTz listing_statement = 0;
+static TimestampTz own_id_statement = 0;
 
 /* ---------------------------------------------------------------- a session's IDs */
 
@@ -69,6 +70,12 @@ void process_ids_restore(StringInfo record)
 
 /* ---------------------------------------------------------------- finding the session */
 
+/* The statement's own timestamp changes between Bind and Execute. */
+static TimestampTz current_statement(void)
+{
+	return ActivePortal != NULL ? ActivePortal->creation_time : GetCurrentStatementStartTimestamp();
+}
+
 static bool is_routed(void)
 {
 	return pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid;
@@ -82,12 +89,12 @@ void process_ids_note_function(Oid function)
 		case F_PG_STAT_GET_BACKEND_PID:
 		case F_PG_LOCK_STATUS:
 		case F_PG_BLOCKING_PIDS:
-			listing_transaction = GetCurrentTransactionStartTimestamp();
+			listing_statement = current_statement();
 			if (is_routed())
 				pg_atomic_write_u64(&primary_board->listing_term, term_of_session());
 			break;
 		case F_PG_BACKEND_PID:
-			own_id_transaction = GetCurrentTransactionStartTimestamp();
+			own_id_statement = current_statement();
 			break;
 		case F_PG_CANCEL_BACKEND:
 		case F_PG_TERMINATE_BACKEND:
@@ -155,11 +162,11 @@ static bool are_sessions_arriving(void)
  */
 static int find_target(int pid, bool is_termination)
 {
-	TimestampTz transaction = GetCurrentTransactionStartTimestamp();
+	TimestampTz statement = current_statement();
 	List *sessions;
 
-	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_transaction == transaction) ||
-		(listing_transaction == transaction && BackendPidGetProc(pid) != NULL))
+	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_statement == statement) ||
+		(listing_statement == statement && BackendPidGetProc(pid) != NULL))
 		return pid;
 	while (are_sessions_arriving() &&
 		   ((is_termination && is_routed()) || (find_sessions(pid) == NIL && !may_mean_process(pid))))

@@ -66,8 +66,9 @@ my @lost = (
 	'an error that the driver ignores' => { @in_transaction, after => [ 'DEALLOCATE ALL' => '40001', COMMIT => '40001', 'SELECT 1' => 1 ], rows => 0 },
 	pings => {
 		before => ['BEGIN; SELECT pg_advisory_xact_lock(<#>)'],
-		after => [ (map { $_ => '40001' } (sync(), '-- ping', statement('') . sync()) x 2), ROLLBACK => 'ROLLBACK', '-- ping' => '', sync() => '' ]
+		after => [ (map { $_ => '40001' } sync(), ('-- ping', statement('') . sync()) x 2), ROLLBACK => 'ROLLBACK', '-- ping' => '', sync() => '' ]
 	},
+	"libpq's recovery of a pipeline" => { @in_transaction, after => [ statement($insert) . sync() => '40001', sync() => '', ROLLBACK => 'ROLLBACK' ] },
 	'an empty query first' => { @in_transaction, after => [ ';' => '40001', COMMIT => '40001' ], rows => 0 },
 	'a ROLLBACK that is prepared first' => { @in_transaction, after => [ parse('r', 'ROLLBACK') . sync() => '', prepared('r') . sync() => 'ROLLBACK' ] },
 	'a savepoint' => {

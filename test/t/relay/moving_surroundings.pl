@@ -77,6 +77,7 @@ my $canceled = join ' ', ('t57014') x @targets;
 is(cancel_targets(1, 'SELECT pg_cancel_backend(%d)'), $canceled, 'pg_cancel_backend() takes the ID that a session was told');
 is($cluster->query(1, "SELECT count(*) FROM paxoskv.pinned_sessions WHERE usename = 'app'"), scalar @pinned, 'paxoskv.pinned_sessions lists the pins');
 $cluster->change("ALTER ROLE tenant SET app.tenant = 'new'; ALTER ROLE tenant SET work_mem = '9MB'; ALTER ROLE plain SET app.tenant = 1; REVOKE app FROM deputy");
+$cluster->configure(1, "default_transaction_read_only = on\ndefault_tablespace = 'only_here'");
 my $idle = $cluster->wire(3);
 $cluster->transfer(2);
 is(ask($caller, 'SELECT pg_terminate_backend(' . $idle->pid . ')'), 't', 'pg_terminate_backend() finds an idle session right after a move');
@@ -85,6 +86,8 @@ is(cancel_targets(2, 'SELECT inlined(%d)'), $canceled, 'the IDs still work, also
 is(cancel_targets(2, 'SET LOCAL jit_above_cost = 0; SELECT pg_cancel_backend(%d)'), $canceled, '... and in a query that would be compiled');
 isnt(ask($cluster->wire(3, user => 'tenant'), "SELECT pg_terminate_backend($targets[2]{told})"), 't', '... but not for another role');
 check('after a switchover', @moving, @pinned, @ending);
+is(ask($moving[0], 'CREATE TABLE later ()'), 'CREATE TABLE', "the old primary's read-only mode and tablespace stay there");
+$cluster->configure(1, "default_transaction_read_only = off\ndefault_tablespace = ''");
 is(ask($moving[0], 'SHOW log_temp_files'), '2kB', 'the new primary decides what it logs');
 
 # ---------------------------------------------------------------- a reload, and a crash

@@ -5,7 +5,7 @@ use warnings;
 
 use PaxosKV::Cluster;
 use PaxosKV::Moving qw(ask outcome);
-use PaxosKV::Wire qw(query sync);
+use PaxosKV::Wire qw(query);
 use Test::More;
 
 my $cluster = PaxosKV::Cluster->new(nodes => 1);
@@ -35,7 +35,7 @@ sub conflict
 	return join ' | ', outcome($winner), outcome($loser), map { ask($loser, $_) } @requests;
 }
 
-my @ignored = ('DEALLOCATE ALL', '-- ping', sync(), $update);
+my @ignored = ('DEALLOCATE ALL', '-- ping', $update);
 my $failures = join ' | ', ('40001') x @ignored;
 is( conflict("BEGIN; $update", "state = 'idle in transaction'", @ignored, 'COMMIT', 'SELECT n FROM replicated.stock'),
 	"COMMIT | BEGIN, UPDATE 1 | $failures | 40001 | 1", 'an idle transaction');
