@@ -41,7 +41,8 @@ typedef struct Prober
 {
 	Place place;
 	bool is_confirmed;
-	bool can_write;
+	bool is_truncated; /* later insertions make the blocks readable, but do not bring their rows back */
+	bool is_repaired;
 } Prober;
 
 /* ---------------------------------------------------------------- finding the place */
@@ -141,7 +142,8 @@ static void probe(void *state)
 
 	worker_begin_transaction("testing the storage");
 	read_blocks(&prober->place);
-	prober->can_write = can_write(prober->place.tablespace);
+	prober->is_repaired = can_write(prober->place.tablespace) &&
+						  !(prober->is_truncated && OidIsValid(find_relation(&prober->place)));
 	worker_end_transaction();
 }
 
@@ -156,13 +158,15 @@ static long take_turn(void *state, bool has_new_settings)
 	{
 		if (!storage_take_lead(&lead))
 			return WORKER_DONE;
-		prober->place = parse_place(&lead);
+		*prober = (Prober){.place = parse_place(&lead)};
 	}
 	/* Another kind of error, such as a lock timeout, decides nothing. */
 	if ((error = worker_try(probe, prober)) != NULL)
 		fails = prober->is_confirmed || storage_classify(error) != STORAGE_UNRELATED;
 	else
-		fails = !prober->can_write;
+		fails = !prober->is_repaired;
+	prober->is_truncated |= error != NULL && error->sqlerrcode == ERRCODE_DATA_CORRUPTED &&
+							storage_classify(error) == STORAGE_DOUBTFUL;
 	if (fails)
 		storage_note_failure();
 	else if (prober->is_confirmed)

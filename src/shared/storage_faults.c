@@ -94,7 +94,7 @@ static const struct
 	const char *file;
 	int sqlstate; /* 0 for any */
 	StorageError kind;
-	const char *function; /* NULL for any */
+	const char *origin; /* its function, or the beginning of an untranslated message; NULL for any */
 } sources[] = {
 	{"md.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
 	{"md.c", 0, STORAGE_DOUBTFUL, NULL},
@@ -103,6 +103,11 @@ static const struct
 	{"slru.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
 	{"sync.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
 	{"xlog.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
+	{"relmapper.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
+	{"relmapper.c", ERRCODE_UNDEFINED_FILE, STORAGE_CERTAIN, NULL},
+	{"relmapper.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
+	{"miscinit.c", 0, STORAGE_CERTAIN, "ValidatePgVersion"},
+	{"heaptoast.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, "unexpected chunk"},
 	{"bufmgr.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
 	{"bufpage.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
 	{"toast_compression.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
@@ -115,12 +120,13 @@ static const struct
 StorageError storage_classify(const ErrorData *error)
 {
 	if (error->elevel < ERROR || error->filename == NULL || error->funcname == NULL ||
-		ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES)
+		error->message == NULL || ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_INSUFFICIENT_RESOURCES)
 		return STORAGE_UNRELATED;
 	for (int i = 0; i < (int) lengthof(sources); i++)
 		if ((sources[i].sqlstate == 0 || sources[i].sqlstate == error->sqlerrcode) &&
 			strcmp(sources[i].file, error->filename) == 0 &&
-			(sources[i].function == NULL || strcmp(sources[i].function, error->funcname) == 0))
+			(sources[i].origin == NULL || strcmp(sources[i].origin, error->funcname) == 0 ||
+			 strncmp(sources[i].origin, error->message, strlen(sources[i].origin)) == 0))
 			return sources[i].kind;
 	return STORAGE_UNRELATED;
 }

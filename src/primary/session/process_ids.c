@@ -70,10 +70,13 @@ void process_ids_restore(StringInfo record)
 
 /* ---------------------------------------------------------------- finding the session */
 
-/* The statement's own timestamp changes between Bind and Execute. */
+/* Returns a number that identifies it.  Its own timestamp changes between Bind and Execute, and is shared by all statements of a message. */
 static TimestampTz current_statement(void)
 {
-	return ActivePortal != NULL ? ActivePortal->creation_time : GetCurrentStatementStartTimestamp();
+	if (ActivePortal == NULL || ActivePortal->stmts == NIL)
+		return GetCurrentStatementStartTimestamp();
+	return ActivePortal->creation_time ^
+		   (int64) Max(linitial_node(PlannedStmt, ActivePortal->stmts)->stmt_location, 0) << 32;
 }
 
 static bool is_routed(void)

@@ -49,6 +49,8 @@ static struct
 	uint64 since_ms; /* when the round began */
 	uint32 blocker;
 	int n_back_offs;
+	bool
+		are_long_common; /* the second round was long too, so the first drain has to sit such transactions out */
 } awaiting;
 
 static struct
@@ -115,7 +117,13 @@ bool drain_await_transactions(bool is_ready)
 	if (pid == 0 || boot_clock_ms() >= awaiting.since_ms + BLOCKER_MS)
 		awaiting.blocker = pid;
 	if (pid == 0 && awaiting.rounds_left == 1)
+	{
 		awaiting.rounds_left = 0;
+		awaiting.are_long_common =
+			awaiting.n_back_offs == 0 &&
+			(awaiting.are_long_common ||
+			 boot_clock_ms() >= awaiting.since_ms + (uint64) paxoskv_commit_timeout / STALL_DIVISOR);
+	}
 	else if (pid == 0 && awaiting.rounds_left > 1 && is_ready)
 		begin_round(1);
 	return awaiting.rounds_left == 0;
@@ -237,7 +245,7 @@ bool drain_has_work(uint64 limit_ms)
 	 */
 	phase = n_busy == 0 || now >= draining.since_ms + limit_ms * 9 / 10 ? DRAIN_WRITERS : DRAIN_SESSIONS;
 	(void) pg_atomic_exchange_u32(&primary_board->is_draining, phase);
-	if (awaits_client)
+	if (awaits_client && !awaiting.are_long_common)
 		suspend_if_stuck(now, limit_ms);
 	return n_busy > 0 || primary_has_writers();
 }
@@ -249,7 +257,8 @@ bool drain_has_work(uint64 limit_ms)
 bool drain_back_off(uint64 limit_ms)
 {
 	uint64 now = boot_clock_ms();
-	bool is_stalled = awaiting.n_back_offs == 0 && now >= draining.progress_ms + limit_ms / STALL_DIVISOR;
+	bool is_stalled = awaiting.n_back_offs == 0 && !awaiting.are_long_common &&
+					  now >= draining.progress_ms + limit_ms / STALL_DIVISOR;
 
 	if (draining.since_ms == 0 || (!is_stalled && now < draining.since_ms + limit_ms * 9 / 10))
 		return false;

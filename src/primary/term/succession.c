@@ -400,8 +400,8 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 	{
 		obstacle = psprintf("Process %u on node %u did not finish its transaction in time.", report.blocker,
 							primary_id);
-		hint = "Increase paxoskv.commit_timeout in this session to wait longer, or end that process with "
-			   "pg_terminate_backend().";
+		hint = "End that process with pg_terminate_backend(), or increase paxoskv.commit_timeout in this "
+			   "session. If such transactions always overlap, increase it on the primary too.";
 	}
 	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					errmsg("node %u did not become the primary", node_id),

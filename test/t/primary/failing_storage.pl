@@ -88,6 +88,22 @@ $cluster->expect_snapshot(2);
 $cluster->query(2, 'SELECT paxos_resync()');
 comes_to_be_healthy($cluster, 1, 'paxos_resync() repairs it');
 
+subtest 'a truncated file' => sub {
+	$cluster->transfer(1);
+	$cluster->change('CREATE TABLE cut (id int PRIMARY KEY) WITH (fillfactor = 10); INSERT INTO cut SELECT generate_series(1, 100)');
+	my $file = $cluster->node(2)->data_dir . '/' . $cluster->query(2, "SELECT pg_relation_filepath('cut')");
+	$cluster->stop(2);
+	truncate $file, 8192 or die "truncate: $!";
+	$cluster->start(2);
+	$cluster->wait_for('an error', sub { $cluster->try(2, 'SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT ctid FROM cut WHERE id = 100')->{state} eq 'XX001' });
+	await_confirmation(2, '.*read only 0');
+	$cluster->change('INSERT INTO cut SELECT generate_series(101, 400)');
+	$cluster->query(2, 'SELECT pg_sleep(3)');
+	like(health_of($cluster, 1), qr/\|2\|data_disk/, 'is not repaired by growing again');
+	$cluster->change('DROP TABLE cut');
+	comes_to_be_healthy($cluster, 1, '... but by dropping its table');
+};
+
 moves_away('a write error', 1, sub { $cluster->fault($_[0], 'write EIO /base/') }, 'INSERT INTO t VALUES (1)', qr/^58030/);
 await_confirmation(1, '');
 $cluster->fault(1);

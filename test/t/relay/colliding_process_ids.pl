@@ -99,11 +99,11 @@ is(outcomes("SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHER
 
 TODO:
 {
-	local $TODO = 'these hit the wrong session';
+	local $TODO = 'the primary does not know the IDs of sessions that have ended';
 	is(terminate(7000, session(3, 7200, 7000)), 'f alive', 'the ID of a session that has gone hits nobody');
-	@pair = (session(2, 8000, 8100), session(3, 8200, 8000));
-	like(outcomes('SELECT count(*) FROM pg_locks; SELECT pg_terminate_backend(8000, 100000)', @pair), qr/alive$/, 'an unrelated listing changes nothing');
 }
+@pair = (session(2, 8000, 8100), session(3, 8200, 8000));
+like(outcomes('SELECT count(*) FROM pg_locks; SELECT pg_terminate_backend(8000, 100000)', @pair), qr/alive$/, 'an unrelated listing changes nothing');
 
 @pair = (session(3, 9200, 9000), session(2, 9000, 9100));
 $name = ask($pair[0], 'SHOW application_name');

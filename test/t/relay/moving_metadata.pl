@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IO::Select;
+use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Moving qw(ask check);
 use PaxosKV::Wire qw(message parse prepared query statement sync);
 use Test::More;
@@ -56,12 +57,12 @@ ask($readers[0], message('C', "Pc\0") . sync());
 is($cluster->query(1, 'SELECT count(*) FROM paxoskv.pinned_sessions'), 0, 'a Close message releases its pin');
 
 {
-	$cluster->change("CREATE ROLE tuned LOGIN IN ROLE apps; ALTER ROLE tuned SET work_mem = '5MB'; CREATE TABLE gone ()");
+	$cluster->change("CREATE ROLE tuned LOGIN IN ROLE apps; ALTER ROLE tuned SET work_mem = '5MB'; ALTER ROLE tuned SET a.b = 'old'; CREATE TABLE gone ()");
 	my @tuned = (user => 'tuned', application_name => 'counted');
 	my @counted = (login => { application_name => 'counted' });
 	my @moving = $cluster->sessions(
 		[ 1, 2 ],
-		'new defaults' => { login => {@tuned}, after => [ 'SHOW work_mem; RESET ALL; SHOW a.b' => '6MB, new' ] },
+		'the defaults of the login' => { login => {@tuned}, after => [ 'SHOW work_mem; RESET ALL; SHOW a.b' => '5MB, old' ] },
 		'... yield to the client' =>
 		  { login => { @tuned, work_mem => '7MB' }, before => ["SET a.b = 'own'"], after => [ 'SHOW work_mem; SHOW a.b' => '7MB, own' ] },
 		'an unnamed statement' => { @counted, before => [ parse('', 'SELECT 7') . sync() ], after => [ prepared('') . sync() => 7 ] },
@@ -85,8 +86,7 @@ is($cluster->query(1, 'SELECT count(*) FROM paxoskv.pinned_sessions'), 0, 'a Clo
 # One thread uses a second connection inside a transaction.  It commits once a statement has been held and then answered.
 my ($outer, $inner) = map { $cluster->wire(1) } 1, 2;
 my $caller = PaxosKV::Wire->new($cluster->node(2));
-ask($outer, 'BEGIN; INSERT INTO t VALUES (0)');
-$caller->send(query('SELECT paxos_transfer_primary(2)'));
+enter_drain($cluster, 1, sub { $caller->send(query('SELECT paxos_transfer_primary(2)')) }, sub { ask($outer, 'BEGIN; INSERT INTO t VALUES (0)') });
 for (my $was_held = 0; !$was_held; $inner->await)
 {
 	$inner->send(query('SELECT 1'));
