@@ -24,7 +24,7 @@ extern PGDLLEXPORT void _PG_init(void);
 
 static bool has_replicated_tables(void)
 {
-	return objects_are_replicated() || replicated_is_in_use();
+	return objects_are_replicated() || replicated_may_be_in_use();
 }
 
 void _PG_init(void)

@@ -87,14 +87,15 @@ bool storage_is_suspect(void)
 /*
  * Any role can raise any SQLSTATE and message, but cannot choose the source file that an error names.  This has to be a list, because
  * ordinary SQL can also provoke some of PostgreSQL's own reports of corruption, for example with an index on a function that is wrongly
- * declared immutable.  If that function reads its own table, it even causes a short read in md.c.
+ * declared immutable.  If that function reads its own table, it even causes a short read in md.c.  A PL/pgSQL variable that outlives its
+ * row causes the errors about TOAST chunks.
  */
 static const struct
 {
 	const char *file;
 	int sqlstate; /* 0 for any */
 	StorageError kind;
-	const char *origin; /* its function, or the beginning of an untranslated message; NULL for any */
+	const char *function; /* NULL for any */
 } sources[] = {
 	{"md.c", ERRCODE_IO_ERROR, STORAGE_CERTAIN, NULL},
 	{"md.c", 0, STORAGE_DOUBTFUL, NULL},
@@ -107,7 +108,6 @@ static const struct
 	{"relmapper.c", ERRCODE_UNDEFINED_FILE, STORAGE_CERTAIN, NULL},
 	{"relmapper.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
 	{"miscinit.c", 0, STORAGE_CERTAIN, "ValidatePgVersion"},
-	{"heaptoast.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, "unexpected chunk"},
 	{"bufmgr.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
 	{"bufpage.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
 	{"toast_compression.c", ERRCODE_DATA_CORRUPTED, STORAGE_CERTAIN, NULL},
@@ -125,8 +125,7 @@ StorageError storage_classify(const ErrorData *error)
 	for (int i = 0; i < (int) lengthof(sources); i++)
 		if ((sources[i].sqlstate == 0 || sources[i].sqlstate == error->sqlerrcode) &&
 			strcmp(sources[i].file, error->filename) == 0 &&
-			(sources[i].origin == NULL || strcmp(sources[i].origin, error->funcname) == 0 ||
-			 strncmp(sources[i].origin, error->message, strlen(sources[i].origin)) == 0))
+			(sources[i].function == NULL || strcmp(sources[i].function, error->funcname) == 0))
 			return sources[i].kind;
 	return STORAGE_UNRELATED;
 }

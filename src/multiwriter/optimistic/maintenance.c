@@ -6,8 +6,10 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
@@ -15,6 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/log_limit.h"
+#include "catalog/store_tables.h"
 #include "client/client.h"
 #include "client/command.h"
 #include "multiwriter/format_support.h"
@@ -135,11 +138,25 @@ static bool has_other_members(void)
 	return result;
 }
 
-bool replicated_is_in_use(void)
+bool replicated_may_be_in_use(void)
+{
+	Relation history;
+	bool has_pages;
+
+	if (!client_in_store_database() || !OidIsValid(store_find_relation("ddl_history")))
+		return false;
+	if ((history = store_try_open_table("ddl_history")) == NULL)
+		return true;
+	has_pages = RelationGetNumberOfBlocks(history) > 0;
+	table_close(history, AccessShareLock);
+	return has_pages;
+}
+
+static bool replicated_is_in_use(void)
 {
 	bool is_in_use;
 
-	if (!client_in_store_database() || !OidIsValid(replicated_schema()))
+	if (!OidIsValid(replicated_schema()))
 		return false;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	is_in_use = definition_newest() != 0;

@@ -6,9 +6,12 @@
 
 #include "postgres.h"
 
-/* Does the work if it is due, in its own transactions, and logs any error.  "leads" is true on the leader. */
+/*
+ * Does the work if it is due, in its own transactions, and logs any error.  "leads" is true on the leader.  If the database has ever had
+ * multi-writer tables, each round calls guard_logins() in a transaction.
+ */
 extern void replicated_maintain(bool leads, void (*guard_logins)(void));
-/* Whether this database has ever had multi-writer tables.  If so, each round of maintenance calls guard_logins() in a transaction. */
-extern bool replicated_is_in_use(void);
+/* False only if it has had none.  Logins call this, so it neither waits for a lock nor reads a page. */
+extern bool replicated_may_be_in_use(void);
 
 #endif /* PAXOSKV_MULTIWRITER_OPTIMISTIC_MAINTENANCE_H */

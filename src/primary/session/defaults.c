@@ -40,6 +40,12 @@ static bool is_role(const struct config_generic *setting)
 	return strcmp(setting->name, "role") == 0;
 }
 
+/* Administrators make a server read-only to fence it, which must neither follow its sessions nor spare those that arrive. */
+static bool is_server_access_mode(const struct config_generic *setting)
+{
+	return setting->reset_source == PGC_S_FILE && strcmp(setting->name, "default_transaction_read_only") == 0;
+}
+
 static bool is_carried(const struct config_generic *setting)
 {
 	return !belongs_to_server(setting) && ((setting->flags & GUC_NO_RESET_ALL) == 0 || is_role(setting));
@@ -83,10 +89,7 @@ static const char *default_of(struct config_generic *setting, bool is_built_in)
  */
 static bool has_default(const struct config_generic *setting)
 {
-	/* Administrators use this to fence the old primary, which must not leave its sessions read-only for good. */
-	if (setting->reset_source == PGC_S_FILE && strcmp(setting->name, "default_transaction_read_only") == 0)
-		return false;
-	return setting->reset_source != PGC_S_DEFAULT &&
+	return setting->reset_source != PGC_S_DEFAULT && !is_server_access_mode(setting) &&
 		   !(is_placeholder(setting) && setting->reset_source == PGC_S_CLIENT);
 }
 
@@ -142,7 +145,8 @@ static const char *former_default(struct config_generic *setting, const SavedDef
 {
 	if (saved != NULL && saved->value != NULL)
 		return saved->value;
-	if (setting->reset_source == PGC_S_DEFAULT || setting->reset_source == PGC_S_CLIENT)
+	if (setting->reset_source == PGC_S_DEFAULT || setting->reset_source == PGC_S_CLIENT ||
+		is_server_access_mode(setting))
 		return NULL;
 	/* The previous server may have lacked the library, and a move must not turn off auditing, for example. */
 	if (setting->group == CUSTOM_OPTIONS && setting->context == PGC_SUSET)

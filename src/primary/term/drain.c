@@ -245,7 +245,8 @@ bool drain_has_work(uint64 limit_ms)
 	 */
 	phase = n_busy == 0 || now >= draining.since_ms + limit_ms * 9 / 10 ? DRAIN_WRITERS : DRAIN_SESSIONS;
 	(void) pg_atomic_exchange_u32(&primary_board->is_draining, phase);
-	if (awaits_client && !awaiting.are_long_common)
+	/* Each suspension lets new long transactions begin. */
+	if (awaits_client && (!awaiting.are_long_common || draining.resume_ms == 0))
 		suspend_if_stuck(now, limit_ms);
 	return n_busy > 0 || primary_has_writers();
 }

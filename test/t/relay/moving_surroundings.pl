@@ -104,4 +104,10 @@ check('after a crash', @chosen, @unused, grep { $_->{id} != 2 } @moving);
 @targets = @targets[ 0, 2, 3, 5 ];
 is(cancel_targets(ask($caller, 'SHOW paxoskv.node_id'), 'SELECT pg_cancel_backend(%d)'), join(' ', ('t57014') x @targets), 'the IDs survive it');
 
+my $next = ask($caller, 'SHOW paxoskv.node_id') == 1 ? 3 : 1;
+$cluster->configure($_, 'default_transaction_read_only = on') for 1, 3;
+my $operator = PaxosKV::Wire->new($cluster->node($next), default_transaction_read_only => 'off');
+$cluster->wait_for('a transfer', sub { ask($operator, "SELECT paxos_transfer_primary($next) > 0") eq 't' });
+is(ask($caller, 'INSERT INTO t VALUES (1)'), '25006', 'a session stays read-only if all nodes are');
+
 done_testing();
