@@ -39,6 +39,7 @@ typedef struct Place
 
 typedef struct Prober
 {
+	StorageLead lead;
 	Place place;
 	bool is_confirmed;
 	bool is_truncated; /* later insertions make the blocks readable, but do not bring their rows back */
@@ -62,15 +63,15 @@ static void parse_blocks(const char *message, Place *place)
 }
 
 /* An error has no fields for its file and block.  Its message may be translated, so only the path and the numbers are of use. */
-static Place parse_place(StorageLead *lead)
+static Place parse_place(StorageLead lead)
 {
 	Place place = {.tablespace = MyDatabaseTableSpace,
 				   .fork = MAIN_FORKNUM,
 				   .first = InvalidBlockNumber,
-				   .must_exist = lead->sqlstate == ERRCODE_DATA_CORRUPTED};
+				   .must_exist = lead.sqlstate == ERRCODE_DATA_CORRUPTED};
 	const char *database = psprintf("/%u/", MyDatabaseId);
-	char *tablespace = strstr(lead->message, TABLESPACES);
-	char *path = strstr(lead->message, database);
+	char *tablespace = strstr(lead.message, TABLESPACES);
+	char *path = strstr(lead.message, database);
 	char *end;
 
 	if (path == NULL)
@@ -82,8 +83,47 @@ static Place parse_place(StorageLead *lead)
 	end += strspn(end, "." DIGITS);
 	for (char *next = tablespace != NULL ? tablespace : path; next < end; next++)
 		*next = ' ';
-	parse_blocks(lead->message, &place);
+	parse_blocks(lead.message, &place);
 	return place;
+}
+
+/* ---------------------------------------------------------------- across restarts */
+
+/* The file has one line: the format's version, whether the relation was truncated, the SQLSTATE as a number, and the message. */
+#define FAULT_VERSION 1
+
+/* The disk is failing, so this may fail too.  A restart then forgets the fault. */
+static void save_fault(const Prober *prober)
+{
+	FILE *file = AllocateFile(STORAGE_FAULT_FILE, "w");
+
+	if (file == NULL)
+		return;
+	fprintf(file, "%d %d %d %s\n", FAULT_VERSION, prober->is_truncated, prober->lead.sqlstate,
+			prober->lead.message);
+	if (fflush(file) == 0)
+		(void) pg_fsync(fileno(file));
+	(void) FreeFile(file);
+}
+
+/* Even an unreadable file counts as a fault, which the first probe then finds repaired. */
+static void load_fault(Prober *prober)
+{
+	FILE *file = AllocateFile(STORAGE_FAULT_FILE, "r");
+	char line[2 * sizeof(StorageLead)];
+	char *rest = line;
+
+	if (file == NULL)
+		return;
+	if (fgets(line, sizeof(line), file) != NULL && strtol(rest, &rest, 10) == FAULT_VERSION)
+	{
+		prober->is_truncated = strtol(rest, &rest, 10) != 0;
+		prober->lead.sqlstate = (int) strtol(rest, &rest, 10);
+		strlcpy(prober->lead.message, rest, sizeof(prober->lead.message));
+	}
+	(void) FreeFile(file);
+	prober->place = parse_place(prober->lead);
+	prober->is_confirmed = true;
 }
 
 /* ---------------------------------------------------------------- probing */
@@ -158,7 +198,7 @@ static long take_turn(void *state, bool has_new_settings)
 	{
 		if (!storage_take_lead(&lead))
 			return WORKER_DONE;
-		*prober = (Prober){.place = parse_place(&lead)};
+		*prober = (Prober){.lead = lead, .place = parse_place(lead)};
 	}
 	/* Another kind of error, such as a lock timeout, decides nothing. */
 	if ((error = worker_try(probe, prober)) != NULL)
@@ -170,14 +210,20 @@ static long take_turn(void *state, bool has_new_settings)
 	if (fails)
 		storage_note_failure();
 	else if (prober->is_confirmed)
+	{
+		(void) unlink(STORAGE_FAULT_FILE);
 		storage_note_repair();
+	}
 	if (fails && !prober->is_confirmed)
+	{
+		save_fault(prober);
 		ereport(
 			LOG,
 			(errmsg("paxoskv has found that this node's storage is failing: %s",
 					error != NULL ? error->message : "could not write to the database's directory"),
 			 errhint(
 				 "Repair the disk. If data is damaged, call paxos_resync() on this node, or replace it.")));
+	}
 	prober->is_confirmed = fails;
 	return PROBE_INTERVAL_MS;
 }
@@ -187,5 +233,6 @@ void paxoskv_storage_prober_main(Datum arg)
 	Prober prober = {0};
 
 	worker_start(NULL);
+	load_fault(&prober);
 	worker_loop(take_turn, &prober);
 }

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/shmem.h"
@@ -38,14 +40,15 @@ Size storage_board_size(void)
 
 void storage_board_attach(void)
 {
+	bool was_failing = access(STORAGE_FAULT_FILE, F_OK) == 0;
 	bool found;
 
 	board = ShmemInitStruct("paxoskv storage faults", sizeof(StorageBoard), &found);
 	if (found)
 		return;
 	memset(board, 0, sizeof(StorageBoard));
-	pg_atomic_init_u64(&board->failed_ms, 0);
-	pg_atomic_init_u32(&board->has_lead, 0);
+	pg_atomic_init_u64(&board->failed_ms, was_failing ? clock_ms() : 0);
+	pg_atomic_init_u32(&board->has_lead, was_failing);
 	SpinLockInit(&board->mutex);
 }
 

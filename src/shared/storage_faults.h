@@ -10,6 +10,9 @@
 
 #include "postgres.h"
 
+/* In the data directory while the prober can reproduce a fault.  Base backups skip a file with this prefix. */
+#define STORAGE_FAULT_FILE "pgsql_tmp_paxoskv_fault"
+
 /* Sizes the board, which is private to storage_faults.c, and attaches to it. */
 extern Size storage_board_size(void);
 extern void storage_board_attach(void);

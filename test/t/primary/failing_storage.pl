@@ -98,8 +98,10 @@ subtest 'a truncated file' => sub {
 	$cluster->wait_for('an error', sub { $cluster->try(2, 'SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT ctid FROM cut WHERE id = 100')->{state} eq 'XX001' });
 	await_confirmation(2, '.*read only 0');
 	$cluster->change('INSERT INTO cut SELECT generate_series(101, 400)');
-	$cluster->query(2, 'SELECT pg_sleep(3)');
-	like(health_of($cluster, 1), qr/\|2\|data_disk/, 'is not repaired by growing again');
+	$cluster->stop(2);
+	$cluster->start(2);
+	$cluster->query(2, 'SELECT paxos_sync(), pg_sleep(3)');
+	like(health_of($cluster, 1), qr/\|2\|data_disk/, 'is not repaired by growing again, nor by a restart');
 	$cluster->change('DROP TABLE cut');
 	comes_to_be_healthy($cluster, 1, '... but by dropping its table');
 };
