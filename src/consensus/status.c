@@ -39,6 +39,9 @@ static bool is_apply_far_behind(ConsensusWorker *consensus)
 {
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 
+	/* A cluster that is formed from existing rows begins at a high slot, which the apply worker publishes only a moment later. */
+	if (applied == 0)
+		applied = consensus->applied;
 	if (consensus->chosen <= applied)
 		return false;
 	return consensus->chosen - applied > UNAPPLIED_SLOTS_MAX ||
