@@ -43,10 +43,11 @@ void role_list_publish(void)
 static List *append_page(List *objects, Buffer buffer, Oid relation)
 {
 	Page page = BufferGetPage(buffer);
+	OffsetNumber last = PageGetMaxOffsetNumber(page);
 	SnapshotData dirty;
 
 	InitDirtySnapshot(dirty);
-	for (OffsetNumber offset = FirstOffsetNumber; offset <= PageGetMaxOffsetNumber(page); offset++)
+	for (OffsetNumber offset = FirstOffsetNumber; offset <= last; offset++)
 	{
 		ItemId item = PageGetItemId(page, offset);
 		HeapTupleData tuple = {.t_len = ItemIdGetLength(item), .t_tableOid = relation};

@@ -11,7 +11,7 @@ my @unshare = qw(unshare --map-current-user --keep-caps --pid --fork);
 my $last_pid = '/proc/sys/kernel/ns_last_pid';
 plan skip_all => 'PID namespaces are unavailable' if system("@unshare sh -c 'echo 9 >$last_pid' 2>/dev/null") != 0;
 
-package IsolatedNode
+package IsolatedNode    ## no critic (RequireFilenameMatchesPackage)
 {
 	use parent 'PaxosKV::Node';
 
@@ -97,7 +97,6 @@ is(terminate(6000, @pair), '21000 alive alive', 'pg_backend_pid() makes the ID o
 is(outcomes("SELECT pg_terminate_backend(pid, 100000) FROM pg_stat_activity WHERE application_name = '$name'", @pair),
 	't alive ended', 'an ID from pg_stat_activity is not ambiguous');
 
-TODO:
 {
 	local $TODO = 'the primary does not know the IDs of sessions that have ended';
 	is(terminate(7000, session(3, 7200, 7000)), 'f alive', 'the ID of a session that has gone hits nobody');
