@@ -61,6 +61,7 @@ $cluster->is_same_everywhere('after a snapshot');
 
 my $odd = q{it's "a" \\ *.$x, {ü}};
 my $quoted = '"' . ($odd =~ s/"/""/gr) . '"';
+$cluster->expect(3, 'failed_snapshot', like => qr/has its own objects/);
 $cluster->query($_, "SET paxoskv.new_objects = local; CREATE SCHEMA $quoted; CREATE TABLE $quoted.own AS SELECT $_ AS node") for 1, 3;
 $cluster->query(1, "CREATE ROLE \"o'admin\" SUPERUSER LOGIN PASSWORD 'it''s \\ secret'");
 $cluster->query($_, 'SELECT paxos_sync()') for 2, 3;
