@@ -21,8 +21,8 @@ my @kinds = pairs(
 		|paxoskv\ (?:is\ skipping|could\ not\ give\ type|has\ committed\ a\ transaction\ that\ is\ not)|paxoskv:\ acknowledged\ writes)/x,
 	stall => qr/${logged}paxoskv (?:could not replay|apply has stopped)/,
 	snapshot => qr/${logged}paxoskv (?:has loaded the rows|is requesting a snapshot)/,
-	# A snapshot is simply tried again if its source is busy or behind, or if a connection ends.
-	failed_snapshot => qr/${logged}paxoskv could not load a snapshot(?!.*(?:being sent to another|other node cannot send|the request|connect))/);
+	# A snapshot is simply tried again if its source is busy or behind, if a connection ends, or if an upgrade has yet to update the extension.
+	failed_snapshot => qr/${logged}paxoskv could not load a snapshot(?!.*(?:being sent to another|other node cannot send|the request|connect|needs ALTER EXTENSION))/);
 
 # A snapshot is no repair if the log shows that a user has asked for it, by a resync, a restore, an adoption or a recovery.  Each such line
 # announces one load, which may be interrupted and begin again.
