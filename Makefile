@@ -5,10 +5,10 @@ MODULE_big = paxoskv
 EXTENSION = paxoskv
 DATA = $(wildcard sql/*--*.sql)
 
-WIRE = src/transport/paxoskv.pb-c
-SOURCES = $(filter-out $(WIRE).c src/bin/% src/plugin/%,$(wildcard src/*.c src/*/*.c src/*/*/*.c))
+WIRE = src/libs/transport/paxoskv.pb-c
+SOURCES = $(filter-out $(WIRE).c $(PLUGIN).c src/bin/%,$(shell find src -name '*.c'))
 OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
-PLUGIN = src/plugin/paxoskv_login_guard
+PLUGIN = src/engines/logical/plugin/paxoskv_login_guard
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))
@@ -60,8 +60,8 @@ $(OBJS) $(PLUGIN).o $(WIRE).h $(PROGRAMS:%=program-%): | requirements
 $(OBJS): | $(WIRE).h
 $(WIRE).c: $(WIRE).h
 	@test -f $@ && touch $@
-$(WIRE).h: src/transport/paxoskv.proto
-	protoc-c --proto_path=src/transport --c_out=src/transport paxoskv.proto
+$(WIRE).h: src/libs/transport/paxoskv.proto
+	protoc-c --proto_path=src/libs/transport --c_out=src/libs/transport paxoskv.proto
 
 # Generated code is not held to our warnings.
 $(WIRE).o: override CFLAGS += -w

@@ -38,7 +38,7 @@ RUN set -e; \
 	make -s -f Makefile PG_CONFIG="/usr/lib/postgresql/${PG_MAJOR}/bin/pg_config" DESTDIR=/out install; \
 	strip --strip-unneeded /out/usr/lib/postgresql/*/lib/paxoskv.so /out/usr/lib/postgresql/*/bin/*; \
 	rm -r /out/usr/share/postgresql/*/man; \
-	grep -hoE '"paxoskv\.[a-z_]+"' src/shared/settings.c | tr -d '"' | sort -u \
+	grep -hoE '"paxoskv\.[a-z_]+"' src/store/shared/settings.c | tr -d '"' | sort -u \
 		>"/out/usr/share/postgresql/${PG_MAJOR}/extension/paxoskv.settings"
 
 FROM ${BASE}

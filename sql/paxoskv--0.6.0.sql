@@ -1532,7 +1532,7 @@ CREATE FUNCTION @extschema@.paxos_restore_finish(OUT revision bigint, OUT state_
 AS 'MODULE_PATHNAME', 'paxos_restore_finish'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
--- The key's value is described in src/shared/backup_board.h.
+-- The key's value is described in src/store/shared/backup_board.h.
 CREATE VIEW paxoskv.archives WITH (security_barrier) AS
 SELECT pg_catalog.substr(k.key, 9) AS name, pg_catalog.split_part(k.value, ' ', 2)::pg_catalog.int8 AS revision,
 	k.written_at AS reported_at,
@@ -1573,7 +1573,7 @@ RETURNS void
 AS 'MODULE_PATHNAME', 'paxos_backup_report'
 LANGUAGE C VOLATILE PARALLEL UNSAFE;
 
--- The key's value is described in src/shared/backup_board.h.  A clone poses as an archive, but is no backup.
+-- The key's value is described in src/store/shared/backup_board.h.  A clone poses as an archive, but is no backup.
 CREATE VIEW paxoskv.last_backup WITH (security_barrier) AS
 SELECT greatest((SELECT pg_catalog.max(a.last_backup_at) FROM paxoskv.archives AS a WHERE NOT pg_catalog.starts_with(a.name, 'paxoskv:clone/')), (
 	SELECT pg_catalog.to_timestamp(k.value::pg_catalog.float8 OPERATOR(pg_catalog./) 1000000::pg_catalog.float8)
@@ -1744,7 +1744,7 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 100;
 CREATE VIEW paxoskv.grants AS
 SELECT g.role, g.privilege, g.partition, g.prefix, g.role_exists FROM paxoskv.read_grants() AS g;
 
--- src/command/policy.h describes the keys.
+-- src/libs/command/policy.h describes the keys.
 CREATE VIEW paxoskv.restrictions WITH (security_barrier) AS
 SELECT nullif(pg_catalog.substr(k.key, 19), '') AS partition
 FROM paxoskv.kv AS k

@@ -11,12 +11,12 @@
 
 #include "pg_compat.h"
 #include "hooks.h"
-#include "leases/lease.h"
-#include "multiwriter/optimistic/maintenance.h"
-#include "primary/guard_setting.h"
-#include "primary/objects.h"
-#include "shared/settings.h"
-#include "shared/workers.h"
+#include "store/leases/lease.h"
+#include "engines/multiwriter/optimistic/maintenance.h"
+#include "engines/logical/guard_setting.h"
+#include "engines/logical/objects.h"
+#include "store/shared/settings.h"
+#include "store/shared/workers.h"
 
 PG_MODULE_MAGIC;
 

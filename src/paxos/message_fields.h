@@ -2,7 +2,7 @@
  * message_fields.h - what each type of message carries, in one table: for whoever treats messages alike whatever their
  * type (the bytes on the wire, the check of what a peer says, traces).  Who knows the type reads its struct (paxos.h).
  *
- * A field here is one of the wire's (Head in src/transport/paxoskv.proto).  What a type calls it stands in the table.
+ * A field here is one of the wire's (Head in src/libs/transport/paxoskv.proto).  What a type calls it stands in the table.
  */
 #ifndef PAXOSKV_PAXOS_MESSAGE_FIELDS_H
 #define PAXOSKV_PAXOS_MESSAGE_FIELDS_H

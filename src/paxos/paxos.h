@@ -489,7 +489,7 @@ struct paxos_heard
 };
 
 /*
- * One message.  Its type says which member of the union it has (PREPARE none); no other may be read.  src/transport/ turns
+ * One message.  Its type says which member of the union it has (PREPARE none); no other may be read.  src/libs/transport/ turns
  * it into bytes.
  */
 struct paxos_message

@@ -9,7 +9,7 @@ BUILD := $(TOP)/build/cost
 CC := gcc
 FLAGS := -std=c11 -D_GNU_SOURCE -O2 -g -Wall -Wextra -Wno-unused-parameter -Werror -I$(TOP)/src -MMD -MP
 
-SOURCES := $(foreach folder,base paxos command log,$(wildcard $(TOP)/src/$(folder)/*.c))
+SOURCES := $(foreach folder,base paxos libs/command libs/log,$(wildcard $(TOP)/src/$(folder)/*.c))
 OBJECTS := $(SOURCES:$(TOP)/src/%.c=$(BUILD)/src/%.o) $(BUILD)/cost.o
 
 $(BUILD)/cost: $(OBJECTS)

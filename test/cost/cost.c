@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/log.h"
-#include "command/command.h"
+#include "libs/log/log.h"
+#include "libs/command/command.h"
 
 #define NODES 3
 #define WARM_UP 500

@@ -9,7 +9,7 @@ BUILD ?= $(TOP)/build/explore
 CFLAGS ?= -O2 -g
 FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter -Werror -I$(SOURCE) -I. -MMD -MP
 
-OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(foreach folder,base paxos command,$(wildcard $(SOURCE)/$(folder)/*.c))) \
+OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(foreach folder,base paxos libs/command,$(wildcard $(SOURCE)/$(folder)/*.c))) \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/explore: $(OBJECTS)

@@ -19,12 +19,12 @@ LDLIBS += -lprotobuf-c -lcrypto -lzstd
 
 TARGETS ?= $(basename $(wildcard fuzz_*.c))
 HELPERS := backend_model.c memory_disk.c core_node.c formation_world.c log_build.c log_damage.c
-TRANSPORT := $(ROOT)/src/transport
+TRANSPORT := $(ROOT)/src/libs/transport
 WIRE := $(TRANSPORT)/paxoskv.pb-c
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c) \
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c $(ROOT)/src/libs/log/*.c) \
 	$(addprefix $(TRANSPORT)/,frame.c wire.c wire_formation.c wire_state.c wire_relay.c handshake.c secret.c) $(WIRE).c \
 	$(patsubst %,$(ROOT)/src/bin/paxosctl/%.c,$(addprefix backup/,archive_directory backup_contents backup_file progress) memory say terminal wait)
-SOURCES += $(wildcard $(ROOT)/src/shards/rules/*.c)
+SOURCES += $(wildcard $(ROOT)/src/store/shards/rules/*.c)
 UNITS := $(SOURCES:$(ROOT)/src/%.c=src/%.o) $(HELPERS:.c=.o)
 
 all: $(TARGETS:%=$(BUILD)/%)
@@ -41,7 +41,7 @@ $(TARGETS:%=$(BUILD)/%): $(BUILD)/%: $(BUILD)/clang/%.o $(BUILD)/clang/options.o
 	$(CLANG) $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
 
 # CORE_ARCHIVE can name an archive that already has these folders, compiled.
-IN_CORE_ARCHIVE := src/base/% src/paxos/% src/command/% src/log/% src/shards/rules/%
+IN_CORE_ARCHIVE := src/base/% src/paxos/% src/libs/command/% src/libs/log/% src/store/shards/rules/%
 $(BUILD)/rest/code.a: $(addprefix $(BUILD)/plain/,$(filter-out $(IN_CORE_ARCHIVE),$(UNITS)))
 REPLAYED := $(if $(CORE_ARCHIVE),$(BUILD)/rest/code.a $(CORE_ARCHIVE),$(BUILD)/plain/code.a)
 
@@ -53,14 +53,14 @@ $(BUILD)/%-cover: $(BUILD)/cover/%.o $(BUILD)/cover/replay.o $(BUILD)/cover/code
 	$(CLANG) $(COVER_FLAGS) -o $@ $^ $(LDLIBS)
 
 # What compares numbers of its own making is not helped by their being traced, only slowed: the core and its world.
-UNTRACED := backend_model fuzz_conversation core_node log_build log_damage fuzz_core memory_disk $(filter-out command entry formation,$(basename $(notdir $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c))))
+UNTRACED := backend_model fuzz_conversation core_node log_build log_damage fuzz_core memory_disk $(filter-out command entry formation,$(basename $(notdir $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c))))
 COMPILE_clang = $(CLANG) $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link \
 	$(if $(filter $(UNTRACED),$(basename $(notdir $<))),-fno-sanitize-coverage=trace-cmp)
 COMPILE_plain = $(CC) $(CFLAGS)
 COMPILE_cover = $(CLANG) $(COVER_FLAGS) -std=c11 -D_GNU_SOURCE
 
 define compile
-$$(BUILD)/$(1)/src/transport/paxoskv.pb-c.o: $$(WIRE).c
+$$(BUILD)/$(1)/src/libs/transport/paxoskv.pb-c.o: $$(WIRE).c
 	@mkdir -p $$(@D)
 	$$(COMPILE_$(1)) -w $$(CPPFLAGS) -c -o $$@ $$<
 $$(BUILD)/$(1)/src/%.o: $$(ROOT)/src/%.c | $$(WIRE).h
@@ -115,7 +115,7 @@ coverage: $(TARGETS:%=$(BUILD)/%-cover)
 clean:
 	rm -rf $(BUILD)
 
--include $(wildcard $(BUILD)/*/*.d $(BUILD)/*/src/*/*.d $(BUILD)/*/src/*/*/*.d $(BUILD)/*/src/*/*/*/*.d)
+-include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
 
 .PHONY: all run replay coverage clean
 .SECONDARY:

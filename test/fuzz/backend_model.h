@@ -1,12 +1,12 @@
 /*
- * backend_model.h - a relayed session's backend, after PostgresMain(), CopyGetData() and src/primary/session/.
+ * backend_model.h - a relayed session's backend, after PostgresMain(), CopyGetData() and src/serving/session/.
  *
  * Its replies depend only on the client's messages.  A message's body is empty, or has a unique number, two actions and padding.
  */
 #ifndef BACKEND_MODEL_H
 #define BACKEND_MODEL_H
 
-#include "command/conversation.h"
+#include "libs/command/conversation.h"
 
 #define MESSAGES_MAX 64
 #define STATEMENTS_MAX (2 * MESSAGES_MAX + 2)

@@ -8,7 +8,7 @@
 #ifndef CORE_NODE_H
 #define CORE_NODE_H
 
-#include "command/command.h"
+#include "libs/command/command.h"
 #include "paxos/message_fields.h"
 #include "paxos/paxos.h"
 

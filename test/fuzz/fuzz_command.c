@@ -4,9 +4,9 @@
  *
  * The first byte chooses what the rest is: such bytes, or places and bytes to put into a sound one.
  */
-#include "command/command.h"
+#include "libs/command/command.h"
 #include "paxos/formation.h"
-#include "command/session.h"
+#include "libs/command/session.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,8 +3,8 @@
  *
  * The first byte selects the decoder, modulo 8.  What it accepts is then used as the server would use it.
  */
-#include "shards/rules/moves.h"
-#include "shards/rules/split.h"
+#include "store/shards/rules/moves.h"
+#include "store/shards/rules/split.h"
 
 #include "fuzz.h"
 

@@ -9,13 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/log.h"
+#include "libs/log/log.h"
 #include "base/bytes.h"
-#include "transport/frame.h"
-#include "transport/handshake.h"
-#include "transport/secret.h"
-#include "transport/wire.h"
-#include "transport/wire_relay.h"
+#include "libs/transport/frame.h"
+#include "libs/transport/handshake.h"
+#include "libs/transport/secret.h"
+#include "libs/transport/wire.h"
+#include "libs/transport/wire_relay.h"
 #include "base/crc32c.h"
 
 /* A stream's messages are joined up to so much here. */

@@ -5,8 +5,8 @@
 #define LOG_BUILD_H
 
 #include "fuzz.h"
-#include "log/format.h"
-#include "log/log.h"
+#include "libs/log/format.h"
+#include "libs/log/log.h"
 #include "memory_disk.h"
 
 #define BUILD_SLOTS 1024

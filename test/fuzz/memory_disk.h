@@ -7,7 +7,7 @@
 #ifndef MEMORY_DISK_H
 #define MEMORY_DISK_H
 
-#include "log/file_ops.h"
+#include "libs/log/file_ops.h"
 
 #define DISK_FILES 64
 #define DISK_NAME 64

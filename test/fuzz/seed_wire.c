@@ -9,9 +9,9 @@
 
 #include "fuzz.h"
 #include "paxos/message_fields.h"
-#include "transport/frame.h"
-#include "transport/wire.h"
-#include "transport/wire_relay.h"
+#include "libs/transport/frame.h"
+#include "libs/transport/wire.h"
+#include "libs/transport/wire_relay.h"
 
 /* The target's first byte: a stream whose CRCs it mends; one message. */
 #define MODE_STREAM 1

@@ -5,11 +5,11 @@ CFLAGS ?= -g -O1
 ALL_CFLAGS = -std=c11 -Wall -Wextra -Wno-unused-parameter -Werror -I$(TOP)/src $(CFLAGS)
 STORIES = $(sort $(wildcard *.txt))
 # CORE_ARCHIVE can name an archive that already has these files, compiled.
-CORE = $(or $(CORE_ARCHIVE),$(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/command/*.c))
+CORE = $(or $(CORE_ARCHIVE),$(wildcard $(TOP)/src/base/*.c $(TOP)/src/paxos/*.c $(TOP)/src/libs/command/*.c))
 
 all: $(BUILD)/scenario
 
-$(BUILD)/scenario: scenario.c $(wildcard $(TOP)/src/base/*.[ch] $(TOP)/src/paxos/*.[ch] $(TOP)/src/command/*.[ch])
+$(BUILD)/scenario: scenario.c $(wildcard $(TOP)/src/base/*.[ch] $(TOP)/src/paxos/*.[ch] $(TOP)/src/libs/command/*.[ch])
 	@mkdir -p $(BUILD)
 	$(CC) $(ALL_CFLAGS) $(LDFLAGS) scenario.c $(CORE) -o $@
 

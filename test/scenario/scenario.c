@@ -34,7 +34,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/command.h"
+#include "libs/command/command.h"
 #include "paxos/message_fields.h"
 #include "paxos/formation.h"
 #include "paxos/paxos.h"

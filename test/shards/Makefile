@@ -1,4 +1,4 @@
-# A random model of a sharded store, around the code in src/shards/rules.  Output goes to build/shards/, or to BUILD.
+# A random model of a sharded store, around the code in src/store/shards/rules.  Output goes to build/shards/, or to BUILD.
 #
 #   make check                          the short run and all planted bugs; the unit layer of "make check" runs this too
 #   make run SEEDS=50000 SEED_BASE=0    more seeds
@@ -10,7 +10,7 @@ SEED_BASE ?= 0
 CFLAGS ?= -O2 -g
 FLAGS := -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -Werror -I$(ROOT)/src -MMD -MP
 
-SOURCES := $(foreach folder,base paxos command shards/rules,$(wildcard $(ROOT)/src/$(folder)/*.c))
+SOURCES := $(foreach folder,base paxos libs/command store/shards/rules,$(wildcard $(ROOT)/src/$(folder)/*.c))
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o) $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/model: $(OBJECTS)

@@ -1,7 +1,7 @@
 /*
  * backup.c - a backup of all shards, whose snapshots are taken at different moments while the shards hold (N18).
  *
- * This mirrors src/shards/hold.c.
+ * This mirrors src/store/shards/hold.c.
  */
 #include "model.h"
 

@@ -7,9 +7,9 @@
 #ifndef MODEL_H
 #define MODEL_H
 
-#include "shards/rules/guard.h"
-#include "shards/rules/moves.h"
-#include "shards/rules/split.h"
+#include "store/shards/rules/guard.h"
+#include "store/shards/rules/moves.h"
+#include "store/shards/rules/split.h"
 
 #include "bugs.h"
 

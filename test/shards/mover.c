@@ -1,7 +1,7 @@
 /*
  * mover.c - how the worker of a move's destination carries out the step that shard_next_step() has chosen (N9 to N13).
  *
- * This mirrors src/shards/move.c and export.c.
+ * This mirrors src/store/shards/move.c and export.c.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /*
  * reattach.c - clusters that are forced or restored, and how they are added again around shard_reattach() (N14).
  *
- * This mirrors src/shards/reattach.c, with an administrator who names all shards.
+ * This mirrors src/store/shards/reattach.c, with an administrator who names all shards.
  */
 #include "model.h"
 

@@ -1,7 +1,7 @@
 /*
  * router.c - what a backend does with a call: it routes, coordinates transactions across shards, reads, and gives up request IDs.
  *
- * This mirrors route.c, commit.c, read.c and outcome.c in src/shards.
+ * This mirrors route.c, commit.c, read.c and outcome.c in src/store/shards.
  */
 #include "model.h"
 

@@ -1,7 +1,7 @@
 /*
  * settler.c - how a shard's worker ends what others have left behind: intents, commit records, a pause and holds.
  *
- * This mirrors src/shards/settle.c.
+ * This mirrors src/store/shards/settle.c.
  */
 #include "model.h"
 

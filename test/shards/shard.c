@@ -6,7 +6,7 @@
 #include <assert.h>
 
 #include "base/bytes.h"
-#include "command/condition.h"
+#include "libs/command/condition.h"
 #include "model.h"
 
 struct shard shards[SHARDS];

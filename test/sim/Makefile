@@ -8,7 +8,7 @@ FLAGS := -std=c11 -D_POSIX_C_SOURCE=200809L -Wall -Wextra -Wno-unused-parameter 
 	-I../unit/server -I$(SOURCE) -I. -MMD -MP
 
 # CORE_ARCHIVE can name an archive that already has these files, compiled.
-SOURCES := $(if $(CORE_ARCHIVE),,$(foreach folder,base paxos command log,$(wildcard $(SOURCE)/$(folder)/*.c)))
+SOURCES := $(if $(CORE_ARCHIVE),,$(foreach folder,base paxos libs/command libs/log,$(wildcard $(SOURCE)/$(folder)/*.c)))
 OBJECTS := $(patsubst $(SOURCE)/%.c,$(BUILD)/src/%.o,$(SOURCES)) \
 	$(BUILD)/shared/watch.o $(BUILD)/shared/watch_answer.o \
 	$(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
@@ -21,7 +21,7 @@ $(BUILD)/src/%.o: $(SOURCE)/%.c
 	@$(CC) $(FLAGS) $(CFLAGS) -c -o $@ $<
 
 # These include PostgreSQL's headers, for which ../unit/server stands in.
-$(BUILD)/shared/%.o: $(SOURCE)/shared/%.c
+$(BUILD)/shared/%.o: $(SOURCE)/store/shared/%.c
 	@mkdir -p $(@D)
 	@$(CC) $(FLAGS) $(CFLAGS) -c -o $@ $<
 

@@ -2,9 +2,9 @@
  * clone.c - a stopped node's database is replaced by a physical copy of another's (T9).
  *
  * The donor is any server, so the copy may be stale, diverged, or of another epoch.  The real clone_judge() decides, and the
- * steps are those of src/consensus/clone.c.  After a refusal the administrator puts the node's own database back.
+ * steps are those of src/store/consensus/clone.c.  After a refusal the administrator puts the node's own database back.
  */
-#include "command/clone.h"
+#include "libs/command/clone.h"
 #include "sim.h"
 
 #include <stdlib.h>

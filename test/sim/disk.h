@@ -10,7 +10,7 @@
 #ifndef SIM_DISK_H
 #define SIM_DISK_H
 
-#include "log/file_ops.h"
+#include "libs/log/file_ops.h"
 #include "rng.h"
 #include "trace.h"
 

@@ -4,7 +4,7 @@
  * Faults are numbered in order of time.  Each draws its gap, kind, target and parameters from a generator of
  * its own, so that leaving one out (struct sim_overrides) leaves the others as they were.
  */
-#include "log/format.h"
+#include "libs/log/format.h"
 #include "sim.h"
 
 /* Streams of the seed: one a fault, and one for the final shape. */

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/leases.h"
+#include "libs/command/leases.h"
 
 #define HOLDERS 3
 #define CLOCK_ROW (SIM_KEYS + HOLDERS)

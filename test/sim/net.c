@@ -408,7 +408,7 @@ static bool same_store(const struct paxos_id *a, const struct paxos_id *b)
 }
 
 /*
- * X1, as src/transport/admission.c has it: the machine lets nobody in who shows a lower run than the highest
+ * X1, as src/libs/transport/admission.c has it: the machine lets nobody in who shows a lower run than the highest
  * it has met, or that run with another nonce; and if its own question left after it met the higher one, two
  * are alive, and both are told.
  */

@@ -6,7 +6,7 @@
  * life ends as soon as that call is left (n->dying), and nothing more leaves the node.
  */
 #include "sim.h"
-#include "command/leases.h"
+#include "libs/command/leases.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
  *
  * Who is live and how far it has applied is taken from the heartbeats that were delivered, not from the core.
  */
-#include "command/retention.h"
+#include "libs/command/retention.h"
 #include "oracle.h"
 
 /* A claim does not outlast the life or the epoch of the node that honors it. */

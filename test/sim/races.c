@@ -4,7 +4,7 @@
  * An adoption, a Sync, a repair or the end of an epoch takes a few milliseconds, so faults at random times seldom hit one, and
  * almost never two that overlap.  Here the messages and writes of these procedures trigger the faults.
  */
-#include "log/format.h"
+#include "libs/log/format.h"
 #include "oracle.h"
 
 #include <string.h>

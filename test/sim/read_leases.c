@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/heard_keys.h"
+#include "libs/command/heard_keys.h"
 #include "paxos/message_fields.h"
 
 struct reader_node

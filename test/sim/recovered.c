@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 /*
  * D7: what is behind the first hole is there, too, but for what is said to be missing; that is taken from what was there

@@ -16,7 +16,7 @@
  */
 #include "scenario.h"
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -11,8 +11,8 @@
 
 #include <stdlib.h>
 
-#include "shared/settings.h"
-#include "shared/watch_answer.h"
+#include "store/shared/settings.h"
+#include "store/shared/watch_answer.h"
 
 #define VALUE_BYTES 64
 #define BATCH_BYTES (64 * 1024)

@@ -12,8 +12,8 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter -W
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 LDLIBS += -lpthread -lm
 
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c)
-SOURCES += $(wildcard $(ROOT)/src/shards/rules/*.c)
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c $(ROOT)/src/libs/log/*.c)
+SOURCES += $(wildcard $(ROOT)/src/store/shards/rules/*.c)
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o)
 HELPERS := $(filter-out test_%.c,$(wildcard *.c))
 OBJECTS += $(HELPERS:%.c=$(BUILD)/%.o)
@@ -21,10 +21,10 @@ TESTS ?= $(basename $(wildcard test_*.c)) test_shard_model
 PROGRAMS := $(TESTS:%=$(BUILD)/%)
 
 # Only what speaks of the transport is linked with it, and with its libraries.
-WIRE := $(ROOT)/src/transport/paxoskv.pb-c
-TRANSPORT_SOURCES := $(sort $(wildcard $(ROOT)/src/transport/*.c) $(WIRE).c)
+WIRE := $(ROOT)/src/libs/transport/paxoskv.pb-c
+TRANSPORT_SOURCES := $(sort $(wildcard $(ROOT)/src/libs/transport/*.c) $(WIRE).c)
 TRANSPORT_OBJECTS := $(TRANSPORT_SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o)
-TRANSPORT_TESTS := $(basename $(shell grep -l 'include "transport/' test_*.c))
+TRANSPORT_TESTS := $(basename $(shell grep -l 'include "libs/transport/' test_*.c))
 TRANSPORT_PROGRAMS := $(filter $(TRANSPORT_TESTS:%=$(BUILD)/%),$(PROGRAMS))
 
 all: $(PROGRAMS)
@@ -40,10 +40,10 @@ $(BUILD)/transport.a: $(TRANSPORT_OBJECTS)
 	$(AR) rcs $@ $^
 
 $(TRANSPORT_OBJECTS) $(TRANSPORT_PROGRAMS:=.o): | $(WIRE).h
-$(BUILD)/src/transport/paxoskv.pb-c.o: override CFLAGS += -w
+$(BUILD)/src/libs/transport/paxoskv.pb-c.o: override CFLAGS += -w
 $(WIRE).c: $(WIRE).h
 	@test -f $@ && touch $@
-$(WIRE).h: $(ROOT)/src/transport/paxoskv.proto
+$(WIRE).h: $(ROOT)/src/libs/transport/paxoskv.proto
 	protoc-c --proto_path=$(@D) --c_out=$(@D) paxoskv.proto
 
 $(TRANSPORT_PROGRAMS): LDLIBS += -lprotobuf-c -lssl -lcrypto

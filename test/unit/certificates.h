@@ -4,7 +4,7 @@
 #ifndef CERTIFICATES_H
 #define CERTIFICATES_H
 
-#include "transport/tls.h"
+#include "libs/transport/tls.h"
 
 struct certificate
 {

@@ -10,7 +10,7 @@
 #ifndef FAKE_DISK_H
 #define FAKE_DISK_H
 
-#include "log/file_ops.h"
+#include "libs/log/file_ops.h"
 
 struct fake_disk;
 

@@ -7,7 +7,7 @@
 #ifndef LOG_MODEL_H
 #define LOG_MODEL_H
 
-#include "log/log.h"
+#include "libs/log/log.h"
 
 #define MODEL_SLOTS 512
 #define MODEL_STEPS 400

@@ -5,7 +5,7 @@
 #ifndef LONE_CORE_H
 #define LONE_CORE_H
 
-#include "command/command.h"
+#include "libs/command/command.h"
 #include "paxos/paxos.h"
 
 #define LONE_SLOTS 2500

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "command/members.h"
+#include "libs/command/members.h"
 #include "unit.h"
 
 static inline void is_text(const char *got, const char *expected, const char *what)

@@ -1,5 +1,5 @@
 /*
- * shard_host.c - what the tests of src/shards/rules share.
+ * shard_host.c - what the tests of src/store/shards/rules share.
  */
 #include "shard_host.h"
 

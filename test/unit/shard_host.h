@@ -1,10 +1,10 @@
 /*
- * shard_host.h - what the tests of src/shards/rules share: shard_alloc(), random numbers, and short ways to write spans.
+ * shard_host.h - what the tests of src/store/shards/rules share: shard_alloc(), random numbers, and short ways to write spans.
  */
 #ifndef SHARD_HOST_H
 #define SHARD_HOST_H
 
-#include "shards/rules/directory.h"
+#include "store/shards/rules/directory.h"
 
 /* Frees all that shard_alloc() has returned.  Each piece is a separate allocation, so that sanitizers see its bounds. */
 void shard_free_all(void);

@@ -1,8 +1,8 @@
 /*
  * test_clone.c - the verdict on a physical copy (T9), and the log that is kept for it and for other readers (T8).
  */
-#include "command/clone.h"
-#include "command/retention.h"
+#include "libs/command/clone.h"
+#include "libs/command/retention.h"
 
 #include "unit.h"
 

@@ -1,7 +1,7 @@
 /*
  * test_coalesce.c - what a leader holds back, and that all of it leaves shortly afterwards.
  */
-#include "transport/coalesce.h"
+#include "libs/transport/coalesce.h"
 #include "unit.h"
 
 static struct coalescer coalescer;

@@ -1,10 +1,10 @@
 /*
  * test_command.c - entries to bytes and back: the format as documented, every limit, every refusal (T4).
  */
-#include "command/command.h"
-#include "command/ddl_inputs.h"
-#include "command/row.h"
-#include "command/steps.h"
+#include "libs/command/command.h"
+#include "libs/command/ddl_inputs.h"
+#include "libs/command/row.h"
+#include "libs/command/steps.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
  * test_condition.c - when a precondition holds, and what a command does then.
  */
-#include "command/condition.h"
+#include "libs/command/condition.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/conversation.h"
+#include "libs/command/conversation.h"
 #include "unit.h"
 
 #define READ_BYTES 128

@@ -1,7 +1,7 @@
 /*
  * test_evaluate.c - the table of operations agrees with the evaluator, and results keep their released encoding.
  */
-#include "command/evaluate.h"
+#include "libs/command/evaluate.h"
 
 #include <string.h>
 

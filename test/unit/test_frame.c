@@ -1,7 +1,7 @@
 /*
  * test_frame.c - frames: made, read, split, joined, and what is refused.
  */
-#include "transport/frame.h"
+#include "libs/transport/frame.h"
 
 #include <stdlib.h>
 #include <string.h>

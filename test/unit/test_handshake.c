@@ -1,7 +1,7 @@
 /*
  * test_handshake.c - hellos and proofs of two sides: who is let in, who is refused and why.
  */
-#include "transport/handshake.h"
+#include "libs/transport/handshake.h"
 
 #include <string.h>
 

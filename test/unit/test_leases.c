@@ -2,7 +2,7 @@
  * test_leases.c - rows of leases, and that no lease ends before its time: in a small world where the one who ends them reads
  * late, is paused, and submits commands that arrive later still.
  */
-#include "command/leases.h"
+#include "libs/command/leases.h"
 
 #include <stdlib.h>
 

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 #include "base/crc32c.h"
 
 static const struct paxos_ballot one = {1, 0, 1};

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 #include "base/crc32c.h"
 
 static const struct paxos_ballot one = {1, 0, 1};

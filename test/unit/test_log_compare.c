@@ -1,7 +1,7 @@
 /*
  * test_log_compare.c - T3: in which slots two nodes know other entries to be chosen.
  */
-#include "command/log_compare.h"
+#include "libs/command/log_compare.h"
 
 #include "unit.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 static const struct paxos_ballot one = {1, 0, 1};
 static const struct paxos_ballot two = {2, 0, 2};

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/internal.h"
+#include "libs/log/internal.h"
 
 static struct log_index index_of(void)
 {

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 #define MEBIBYTE (1u << 20)
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "log/log.h"
+#include "libs/log/log.h"
 #include "unit.h"
 
 static const struct plog_options options = {.segment_bytes = 1 << 16, .cache_bytes = 1 << 16};

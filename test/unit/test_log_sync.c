@@ -4,7 +4,7 @@
  */
 #include "unit.h"
 
-#include "log/file_ops.h"
+#include "libs/log/file_ops.h"
 #include "log_scene.h"
 
 #include <poll.h>

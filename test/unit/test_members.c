@@ -3,7 +3,7 @@
  * requests, deaths, lost disks and slow copies, each of which must come to an end without a step that bears less than
  * before and after.
  */
-#include "command/members.h"
+#include "libs/command/members.h"
 #include "paxos/formation.h"
 #include "paxos/quorum.h"
 

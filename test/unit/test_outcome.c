@@ -1,13 +1,13 @@
 /*
  * test_outcome.c - O1 to O5: verdicts on request ids, fences, names of commands, what counts in the state hash.
  */
-#include "command/outcome.h"
+#include "libs/command/outcome.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "guard_page.h"
-#include "command/session.h"
+#include "libs/command/session.h"
 #include "unit.h"
 
 static const struct state_hash one = {1, 1};

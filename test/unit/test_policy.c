@@ -3,9 +3,9 @@
  */
 #include <string.h>
 
-#include "command/condition.h"
-#include "command/heard_keys.h"
-#include "command/policy.h"
+#include "libs/command/condition.h"
+#include "libs/command/heard_keys.h"
+#include "libs/command/policy.h"
 #include "unit.h"
 
 static uint8_t buffer[4096];

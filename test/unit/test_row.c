@@ -1,7 +1,7 @@
 /*
  * test_row.c - rows of replicated tables as bytes: read back, cut, lied about, and what tells their hashes apart.
  */
-#include "command/row.h"
+#include "libs/command/row.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
  * test_session.c - X1 and X5: which commands take effect.
  */
-#include "command/session.h"
+#include "libs/command/session.h"
 
 #include <string.h>
 

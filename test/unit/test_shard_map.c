@@ -2,9 +2,9 @@
  * test_shard_map.c - spans, the map of ranges against an array with an owner for each key, and the guard (N1, N2, N4, N10).
  */
 #include "shard_host.h"
-#include "shards/rules/guard.h"
-#include "shards/rules/rows.h"
-#include "shards/rules/split.h"
+#include "store/shards/rules/guard.h"
+#include "store/shards/rules/rows.h"
+#include "store/shards/rules/split.h"
 #include "unit.h"
 
 /* In order.  Some are prefixes of others, and the last has a byte that is negative as a char. */

@@ -2,7 +2,7 @@
  * test_shard_rows.c - the encoding of a shard's rows: fixed examples of the format, round trips, and damaged rows.
  */
 #include "shard_host.h"
-#include "shards/rules/rows.h"
+#include "store/shards/rules/rows.h"
 #include "unit.h"
 
 static bool is_text(struct shard_text text, const char *expected)

@@ -2,10 +2,10 @@
  * test_shard_split.c - a command that is split, prepared, decided and finished does what it would do in a single store.
  */
 #include "base/bytes.h"
-#include "command/condition.h"
+#include "libs/command/condition.h"
 #include "shard_host.h"
-#include "shards/rules/rows.h"
-#include "shards/rules/split.h"
+#include "store/shards/rules/rows.h"
+#include "store/shards/rules/split.h"
 #include "unit.h"
 
 #define KEYS 6

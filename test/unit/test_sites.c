@@ -1,8 +1,8 @@
 /*
  * test_sites.c - preferences, replicas, zones and the write quorum, as the planner handles them (G8 to G13).
  */
-#include "command/placement.h"
-#include "command/preference.h"
+#include "libs/command/placement.h"
+#include "libs/command/preference.h"
 #include "paxos/formation.h"
 
 #include "planned.h"

@@ -1,7 +1,7 @@
 /*
  * test_state_compare.c - T3: which slots nodes have in common, and who stops when their states differ.
  */
-#include "command/state_compare.h"
+#include "libs/command/state_compare.h"
 
 #include <string.h>
 

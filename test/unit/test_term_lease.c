@@ -2,7 +2,7 @@
  * test_term_lease.c - the decisions about the primary's term, one rule of M2 at a time.  Node 1 is the primary, node 2 a voter,
  * and node 3 a learner.  The simulator's theme "primary" runs the same code under faults.
  */
-#include "command/term_lease.h"
+#include "libs/command/term_lease.h"
 
 #include <string.h>
 

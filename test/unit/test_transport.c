@@ -1,7 +1,7 @@
 /*
  * test_transport.c - nodes over real loopback sockets: connecting, lanes, membership, refusals, faults.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -15,7 +15,7 @@
 
 #include "certificates.h"
 #include "free_port.h"
-#include "transport/frame.h"
+#include "libs/transport/frame.h"
 #include "transport_hosts.h"
 #include "unit.h"
 

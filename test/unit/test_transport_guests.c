@@ -2,7 +2,7 @@
  * test_transport_guests.c - nodes that are no members: seeds, joining, and configurations that change; a node's two
  * addresses.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <string.h>
 

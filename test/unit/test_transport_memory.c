@@ -4,7 +4,7 @@
  * Two nodes connect and one sends a large message, again and again; each time one more allocation passes
  * before one fails.  Ends when none fails any more.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -5,7 +5,7 @@
  * This program's socket() and getaddrinfo() stand before the C library's.  A socket whose filter takes nothing sees no
  * packet, as behind a cable that was pulled: the kernel at the other end sends again, ever more rarely.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <dlfcn.h>
 #include <netdb.h>

@@ -4,7 +4,7 @@
  * This program's connect() stands before the C library's, so that a link can be cut: a socket whose filter takes nothing
  * sees no packet, as behind a firewall that drops them.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "transport/internal.h"
+#include "libs/transport/internal.h"
 #include "packet_filter.h"
 #include "transport_hosts.h"
 #include "unit.h"

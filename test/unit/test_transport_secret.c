@@ -1,7 +1,7 @@
 /*
  * test_transport_secret.c - which files may hold the nodes' secret, and what of their text it is.
  */
-#include "transport/secret.h"
+#include "libs/transport/secret.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /*
  * test_transport_tls.c - nodes that speak TLS over loopback: with whom, with whom not, and how that changes while they run.
  */
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #include <stdlib.h>
 #include <string.h>

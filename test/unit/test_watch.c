@@ -2,13 +2,13 @@
  * test_watch.c - S18: a watcher's copy of the keys is what the log made of them through "seen", whatever the writer of the ring
  * does between any two of the reader's steps, and the reader between the writer's.
  *
- * One apply worker commits changes in batches, puts them into the real ring (src/shared/watch.c) and says then that they are
+ * One apply worker commits changes in batches, puts them into the real ring (src/store/shared/watch.c) and says then that they are
  * applied.  Now and then it begins elsewhere: behind another node's table.  The reader goes on from "seen" as paxos_watch() does.
  */
 #define PAXOSKV_SHARED_SETTINGS_H /* of all settings only this one */
 static int paxoskv_watch_buffer = 1;
 
-#include "../../src/shared/watch.c"
+#include "../../src/store/shared/watch.c"
 
 #include <stdlib.h>
 

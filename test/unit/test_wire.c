@@ -1,7 +1,7 @@
 /*
  * test_wire.c - messages as bytes and back: every field, every limit, what later versions may send.
  */
-#include "transport/wire.h"
+#include "libs/transport/wire.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "paxos/message_fields.h"
-#include "transport/paxoskv.pb-c.h"
+#include "libs/transport/paxoskv.pb-c.h"
 #include "unit.h"
 
 static struct wire_encoded encoded;

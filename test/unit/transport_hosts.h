@@ -6,7 +6,7 @@
 #ifndef TRANSPORT_HOSTS_H
 #define TRANSPORT_HOSTS_H
 
-#include "transport/transport.h"
+#include "libs/transport/transport.h"
 
 #define MAX_NODES 6
 #define LOG_LINES 64

@@ -17,8 +17,8 @@ LIBRARIES := -L$(shell $(PG_CONFIG) --pkglibdir) -L$(shell $(PG_CONFIG) --libdir
 	-lmicrohttpd -ljansson -lcrypto -lm -ldl -pthread
 
 # The pure code, of which the linker takes what reads the formats of backups and logs.
-SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c \
-	$(ROOT)/src/shards/rules/*.c $(ROOT)/src/log/format.c))
+SHARED := $(patsubst $(ROOT)/src/%.c,%,$(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c \
+	$(ROOT)/src/store/shards/rules/*.c $(ROOT)/src/libs/log/format.c))
 SHARED_OBJECTS := $(SHARED:%=$(BUILD)/src/%.o)
 OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c backup/*.c clone/*.c setup/*.c ui/*.c))
 TEXTS := $(patsubst %,$(BUILD)/%.h,manual.1 completion.bash completion.zsh page_files)

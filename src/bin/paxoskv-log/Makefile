@@ -6,7 +6,7 @@ CFLAGS ?= -g -O2
 override CFLAGS += -std=c11 -D_GNU_SOURCE -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 override CPPFLAGS += -I$(ROOT)/src -MMD -MP
 
-SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/command/*.c $(ROOT)/src/log/*.c)
+SOURCES := $(wildcard $(ROOT)/src/base/*.c $(ROOT)/src/paxos/*.c $(ROOT)/src/libs/command/*.c $(ROOT)/src/libs/log/*.c)
 OBJECTS := $(SOURCES:$(ROOT)/src/%.c=$(BUILD)/src/%.o) $(patsubst %.c,$(BUILD)/%.o,$(wildcard *.c))
 
 $(BUILD)/paxoskv-log: $(OBJECTS)

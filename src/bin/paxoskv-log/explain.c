@@ -6,8 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "command/command.h"
-#include "command/row.h"
+#include "libs/command/command.h"
+#include "libs/command/row.h"
 #include "paxos/formation.h"
 
 /* Of keys and values so many bytes are shown. */

@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 /* "round.node", with the priority between where there is one. */
 void explain_ballot(FILE *out, struct paxos_ballot ballot);

@@ -7,7 +7,7 @@
 #ifndef OVERLAY_H
 #define OVERLAY_H
 
-#include "log/file_ops.h"
+#include "libs/log/file_ops.h"
 
 struct overlay;
 

@@ -18,7 +18,7 @@
 #include "explain.h"
 #include "overlay.h"
 #include "base/bytes.h"
-#include "command/command.h"
+#include "libs/command/command.h"
 #include "paxos/formation.h"
 #include "segment_file.h"
 

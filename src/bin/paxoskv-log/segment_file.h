@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "log/format.h"
+#include "libs/log/format.h"
 
 #define SEGMENT_NAME_MAX 64
 

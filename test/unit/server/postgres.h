@@ -1,5 +1,5 @@
 /*
- * postgres.h - as much of PostgreSQL's headers as src/shared/watch*.c need, for their unit test and the simulator.
+ * postgres.h - as much of PostgreSQL's headers as src/store/shared/watch*.c need, for their unit test and the simulator.
  *
  * Before and after each access to shared memory unit_interleave() may run what other processes do meanwhile.
  */

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/command.h"
-#include "command/row.h"
-#include "command/steps.h"
+#include "libs/command/command.h"
+#include "libs/command/row.h"
+#include "libs/command/steps.h"
 
 #include "archive_directory.h"
 #include "backup_contents.h"

@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "command/command.h"
-#include "command/outcome.h"
-#include "command/row.h"
-#include "shards/rules/rows.h"
+#include "libs/command/command.h"
+#include "libs/command/outcome.h"
+#include "libs/command/row.h"
+#include "store/shards/rules/rows.h"
 
 #include "backup_contents.h"
 #include "progress.h"

@@ -21,7 +21,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command/snapshot_format.h"
+#include "libs/command/snapshot_format.h"
 
 #define BACKUP_FILE_VERSION 1
 #define BACKUP_HEADER_BYTES 56

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "command/row.h"
-#include "command/steps.h"
+#include "libs/command/row.h"
+#include "libs/command/steps.h"
 
 #include "backup_contents.h"
 #include "inventory.h"

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "command/snapshot_format.h"
+#include "libs/command/snapshot_format.h"
 
 enum item_kind
 {

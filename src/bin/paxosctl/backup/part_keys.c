@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "shards/rules/rows.h"
+#include "store/shards/rules/rows.h"
 
 #include "part.h"
 #include "request.h"
@@ -40,7 +40,7 @@ static const char *selection(struct part *part, const char *relation, const char
 
 /* ---------------------------------------------------------------- the backup */
 
-/* What the decoders of src/shards/rules have allocated, which they leave to their host to free. */
+/* What the decoders of src/store/shards/rules have allocated, which they leave to their host to free. */
 static struct texts decoded;
 
 void *shard_alloc(size_t size)

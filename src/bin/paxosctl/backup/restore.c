@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "command/row.h"
+#include "libs/command/row.h"
 
 #include "backup.h"
 #include "command.h"

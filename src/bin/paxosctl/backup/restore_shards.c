@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "shards/rules/rows.h"
+#include "store/shards/rules/rows.h"
 
 #include "backup.h"
 #include "request.h"

@@ -16,7 +16,7 @@
 
 #include "clone.h"
 #include "command.h"
-#include "command/clone.h"
+#include "libs/command/clone.h"
 #include "request.h"
 #include "say.h"
 

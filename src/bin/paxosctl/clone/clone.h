@@ -14,9 +14,9 @@
 #ifndef CLONE_H
 #define CLONE_H
 
-#include "command/clone.h"
+#include "libs/command/clone.h"
 #include "connection.h"
-#include "log/format.h"
+#include "libs/log/format.h"
 
 /*
  * All work happens inside the data directory, which may be a mount point.  Base backups omit names with this prefix.  The name of

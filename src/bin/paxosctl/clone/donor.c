@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "clone.h"
-#include "command/clone.h"
+#include "libs/command/clone.h"
 #include "paxos/formation.h"
 #include "request.h"
 #include "say.h"

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "clone.h"
-#include "command/clone.h"
+#include "libs/command/clone.h"
 #include "say.h"
 
 #define OLD_FILES WORK_DIRECTORY "/old"

@@ -1,0 +1,208 @@
+/*
+ * move.c - moves schema "replicated" from the multi-writer mode to primary mode.
+ *
+ * All nodes have the same rows at the same slot, so one command does it.  Apply runs its first half, the release (../release.c),
+ * and starts to capture the tables.  Its second half is an ordinary transaction of the primary, which turns the schema's DDL into
+ * primary mode's history, and replaces each node's own grants with the primary's.  That transaction must lock none of the
+ * schema's objects, because it waits for apply, which locks them all.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "catalog/namespace.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "store/catalog/replay_queue.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/relation_locks.h"
+#include "libs/command/ddl_inputs.h"
+#include "libs/command/row.h"
+#include "engines/multiwriter/ddl_execute.h"
+#include "engines/multiwriter/release.h"
+#include "engines/multiwriter/sequences.h"
+#include "engines/multiwriter/table_state.h"
+#include "engines/multiwriter/write_set.h"
+#include "engines/logical/capture/commit.h"
+#include "engines/logical/capture/move.h"
+#include "engines/logical/roles.h"
+#include "engines/logical/spool.h"
+#include "engines/rows/table.h"
+#include "store/shared/primary_board.h"
+
+#define THE_SCHEMA "'" REPLICATED_SCHEMA "'::regnamespace"
+
+/* ---------------------------------------------------------------- privileges */
+
+/* Revoking a privilege on a table also revokes it on the columns, so tables come first. */
+#define OBJECTS                                                                                              \
+	"(SELECT 1, CASE relkind WHEN 'S' THEN 'SEQUENCE ' ELSE 'TABLE ' END || oid::regclass, '', relowner, "   \
+	"relacl "                                                                                                \
+	"FROM pg_class WHERE relnamespace = " THE_SCHEMA " UNION ALL "                                           \
+	"SELECT 2, 'TABLE ' || c.oid::regclass, format(' (%I)', attname), relowner, attacl FROM pg_class AS c "  \
+	"JOIN pg_attribute ON attrelid = c.oid WHERE relnamespace = " THE_SCHEMA                                 \
+	" AND NOT attisdropped UNION ALL "                                                                       \
+	"SELECT 3, 'ROUTINE ' || oid::regprocedure, '', proowner, coalesce(proacl, acldefault('f', proowner)) "  \
+	"FROM pg_proc WHERE pronamespace = " THE_SCHEMA " UNION ALL "                                            \
+	"SELECT 4, 'TYPE ' || oid::regtype, '', typowner, coalesce(typacl, acldefault('T', typowner)) FROM "     \
+	"pg_type "                                                                                               \
+	"WHERE typnamespace = " THE_SCHEMA " AND (typtype IN ('d', 'e') OR typrelid IN "                         \
+	"(SELECT oid FROM pg_class WHERE relkind = 'c'))) AS o (position, object, columns, owner, acl)"
+#define PRIVILEGES OBJECTS ", aclexplode(acl) WITH ORDINALITY AS a WHERE a.grantee <> owner"
+
+#define GRANTEES                                                                                             \
+	"SELECT a.grantee FROM " PRIVILEGES                                                                      \
+	" UNION SELECT datdba FROM pg_database WHERE datname = current_database() "                              \
+	"UNION SELECT defaclrole FROM pg_default_acl WHERE defaclnamespace = " THE_SCHEMA " UNION "              \
+	"SELECT (aclexplode(acl)).grantee FROM (SELECT nspacl FROM pg_namespace WHERE oid = " THE_SCHEMA         \
+	" UNION ALL "                                                                                            \
+	"SELECT defaclacl FROM pg_default_acl WHERE defaclnamespace = " THE_SCHEMA " UNION ALL "                 \
+	"SELECT datacl FROM pg_database WHERE datname = current_database()) AS others (acl)"
+
+List *move_roles(void)
+{
+	List *roles = NIL;
+	ListCell *cell;
+
+	foreach (cell, catalog_query(GRANTEES, NULL))
+		roles = lappend_oid(roles, (Oid) strtoul(lfirst(cell), NULL, 10));
+	return roles;
+}
+
+/* Not history_record_object(): apply lists the schema on this node too, and would wait for our row. */
+static void record_action(ListAction action)
+{
+	history_record(STEP_OBJECT, list_make4(psprintf("%c", action), psprintf("%c", LISTED_SCHEMA),
+										   REPLICATED_SCHEMA, NULL));
+}
+
+/* A node that has built the objects from the history revokes too, because they have got default privileges there. */
+static void record_privileges(void)
+{
+	record_action(LIST_MOVE);
+	history_record_generated(
+		"SELECT format('GRANT %s%s ON %s TO %s%s', a.privilege_type, columns, object, " GRANTEE
+		", " GRANT_OPTION ") FROM " PRIVILEGES " ORDER BY position, object, columns, a.ordinality",
+		NULL);
+	privileges_record_for_schema(REPLICATED_SCHEMA);
+}
+
+void move_replay(void)
+{
+	run_generated("SELECT DISTINCT format('REVOKE ALL ON %s FROM %s CASCADE', object, " GRANTEE
+				  ") FROM " PRIVILEGES,
+				  NULL);
+	run_generated("SELECT DISTINCT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA " REPLICATED_SCHEMA
+				  " REVOKE ALL ON %s FROM %s', "
+				  "defaclrole::regrole, " DEFAULT_PRIVILEGES_KIND ", " GRANTEE
+				  ") FROM pg_default_acl, aclexplode(defaclacl) AS a "
+				  "WHERE defaclnamespace = " THE_SCHEMA,
+				  NULL);
+	privileges_reset_for_schema(REPLICATED_SCHEMA);
+}
+
+/* ---------------------------------------------------------------- the DDL history */
+
+static void record_definition(const Definition *definition)
+{
+	struct ddl_inputs inputs = {.clock_us = GetCurrentTransactionStartTimestamp()};
+	char *added_values = NULL;
+
+	if (definition->inputs != NULL &&
+		ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs))
+		added_values = step_hex(inputs.added_values, inputs.kept_length - DDL_INPUTS_HEAD_BYTES);
+	if (definition->sql[0] != '\0')
+		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings(), added_values);
+}
+
+/* The DDL alone would not recreate what ddl_execute() has done to views, and what the release does to sequences. */
+static void record_objects(void)
+{
+	ListCell *cell;
+
+	history_is_passive = true;
+	record_action(LIST_ADOPT);
+	PushActiveSnapshot(GetLatestSnapshot());
+	foreach (cell, definitions_read("ddl_history"))
+		record_definition(lfirst(cell));
+	PopActiveSnapshot();
+	history_record_generated(
+		"SELECT format('ALTER VIEW %s SET (security_invoker = true)', oid::regclass) FROM pg_class "
+		"WHERE relnamespace = " THE_SCHEMA " AND 'security_invoker=true' = ANY (reloptions)",
+		NULL);
+	foreach (cell, replicated_relations(RELKIND_SEQUENCE))
+	{
+		const char *sql = sequence_uniting_sql(lfirst_oid(cell));
+
+		if (sql != NULL)
+			history_record_sql(sql, NULL);
+	}
+	history_is_passive = false;
+}
+
+/* The command ID with which the move ended.  Any later write increases it. */
+static CommandId recorded_through;
+
+void move_refuse_company(void)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("cannot move schema \"%s\" to primary mode together with other changes",
+						   REPLICATED_SCHEMA),
+					errhint("Call paxos_replicate() for this schema alone, in a transaction of its own.")));
+}
+
+/* The transaction would not see the schema as replicated, so its other changes could not be captured, and might block apply. */
+static void check_commit(void)
+{
+	ListCell *cell;
+
+	CommandCounterIncrement();
+	if (GetCurrentCommandId(false) != recorded_through)
+		move_refuse_company();
+	foreach (cell, replicated_relations(0))
+		if (locks_held(lfirst_oid(cell), RowShareLock))
+			move_refuse_company();
+}
+
+void move_record(void)
+{
+	/* The inputs of a statement that has computed nothing: zeros, except for the length of an empty row. */
+	static const char inputs[DDL_INPUTS_HEAD_BYTES + ROW_HEADER_BYTES] = {[8] = ROW_HEADER_BYTES};
+	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
+	CommitExtension *extension = palloc(sizeof(*extension));
+
+	/* The schema's version is read first, so that the command has no effect if DDL makes the history outdated. */
+	*extension = (CommitExtension){.check = check_commit,
+								   .operations = {write_set_ddl_check().operation,
+												  {.kind = OPERATION_DEFINE,
+												   .value_kind = VALUE_SQL,
+												   .value = RELEASE_SQL,
+												   .value_length = strlen(RELEASE_SQL),
+												   .operand = inputs,
+												   .operand_length = sizeof(inputs)}}};
+	MemoryContextSwitchTo(context);
+	primary_commit_extend(extension);
+	record_objects();
+	record_privileges();
+	CommandCounterIncrement();
+	recorded_through = GetCurrentCommandId(false);
+}
+
+/* ---------------------------------------------------------------- on every node */
+
+void move_apply(void)
+{
+	ListCell *cell;
+
+	objects_change(LIST_ADOPT, LISTED_SCHEMA, REPLICATED_SCHEMA, NULL);
+	foreach (cell, relations_of_schema(get_namespace_oid(REPLICATED_SCHEMA, false), RELKIND_RELATION))
+		capture_trigger_ensure(lfirst_oid(cell));
+	/* The nodes' sequences are at different positions, until the primary sends its own. */
+	pg_atomic_write_u32(&primary_board->needs_cleanup, CLEANUP_ALL);
+}
+
+bool move_is_incomplete(void)
+{
+	return replay_queue_has(release_slot());
+}

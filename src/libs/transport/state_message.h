@@ -1,0 +1,64 @@
+/*
+ * state_message.h - T3: what nodes tell each other of their tables.
+ *
+ * Each tells all it knows, again and again: a lost message costs time and nothing else.
+ */
+#ifndef PAXOSKV_TRANSPORT_STATE_MESSAGE_H
+#define PAXOSKV_TRANSPORT_STATE_MESSAGE_H
+
+#include "libs/command/log_compare.h"
+#include "libs/command/state_compare.h"
+
+/* W22: which commands on replicated tables a node's database can apply. */
+enum table_support
+{
+	TABLES_UNREPORTED = 0,    /* a version before 0.4.0, or a node that has not been heard from */
+	TABLES_UNKNOWN = 1,       /* the node has not looked into its database yet */
+	TABLES_OLD_EXTENSION = 2, /* none: the extension's objects are those of 0.2.0 */
+	TABLES_SCHEMA_TAKEN = 3,  /* none: the name "replicated" belongs to a user's schema */
+	TABLES_FORMAT_1 = 4,
+	TABLES_FORMAT_2 = 5
+};
+
+struct state_message
+{
+	uint32_t from;
+	uint32_t to;
+	uint64_t epoch;
+	bool
+		diverged; /* the sender's table is not a majority's, or not what its log makes of it: it has stopped */
+	struct state_points points; /* the sender's */
+
+	/* The sender wants the reader's state recomputed when it has applied through a slot; a number of the sender's,
+	 * 0: no. */
+	uint64_t asked;
+	uint64_t asked_slot;
+
+	/* The sender recomputed its own, for the reader's number "answered"; 0: it did not. */
+	uint64_t answered;
+	struct state_recount recount;
+
+	/* The sender wants to know what is chosen in the reader's log from that slot on, 0: it doesn't; and what it answers to
+	 * such a question of the reader's.  Versions that don't say compares_logs never answer. */
+	bool compares_logs;
+	uint64_t log_asked;
+	struct log_hashes log;
+
+	struct paxos_slots lost; /* there the sender has acknowledged writes that others lost; first 0: none */
+
+	uint32_t table_support; /* enum table_support */
+
+	/* T6 */
+	bool stopped;        /* its apply worker has stopped */
+	uint32_t recoveries; /* how many recoveries its state has been through */
+
+	/* For paxos_health(); all are 0 before version 0.5.0. */
+	uint32_t vitals;           /* the bits of shared/vitals.h */
+	uint32_t relay_roles;      /* a hash of that setting */
+	uint32_t connections;      /* the connection slots in use */
+	uint32_t connection_limit; /* how many ordinary roles may use */
+	uint64_t vitals_asked;     /* a new number asks the reader to send a message at once */
+	uint64_t vitals_answered;  /* the last such number that the sender has had from the reader */
+};
+
+#endif /* PAXOSKV_TRANSPORT_STATE_MESSAGE_H */

@@ -1,0 +1,197 @@
+/*
+ * evidence.c - gathers fresh facts for the health checks: a linearizable read, and each member's answer to a question sent just now.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xlog.h"
+#include "catalog/pg_db_role_setting.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+
+#include "pg_compat.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/members.h"
+#include "store/client/request.h"
+#include "serving/health/evidence.h"
+#include "serving/health/health.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+
+#define PATIENCE_MIN_MS 500
+#define POLL_MS 10
+
+/* A round trip may take a third of the election timeout.  A follower's read can take two (R1), and wait for an earlier round (R2). */
+uint64 health_patience_ms(void)
+{
+	return (uint64) Max(PATIENCE_MIN_MS, paxoskv_election_timeout);
+}
+
+bool health_try_lock_keys(void)
+{
+	Relation table = store_try_open_table("kv");
+	bool is_locked = true;
+	ListCell *cell;
+
+	if (table == NULL)
+		return false;
+	foreach (cell, RelationGetIndexList(table))
+		is_locked &= ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock);
+	table_close(table, NoLock);
+	return is_locked;
+}
+
+static void read_answer(Evidence *evidence, NodeEvidence *node, bool is_live, uint64 asked)
+{
+	const StateBoard *board = &paxos_shared->state;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < board->n_nodes; i++)
+	{
+		const NodeState *state = &board->nodes[i];
+
+		if (state->node_id != node->id || !(state->vitals != 0 ? state->vitals_answered >= asked
+															   : state->heard && state->connected && is_live))
+			continue;
+		node->answers = true;
+		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
+		node->relay_roles = state->relay_roles;
+		node->connections = state->connections;
+		node->connection_limit = state->connection_limit;
+		if (node->status->self && evidence->log_end == 0)
+			evidence->log_end = board->log_end;
+	}
+	LWLockRelease(paxos_shared->status_lock);
+}
+
+uint32 evidence_last_vitals(uint32 node_id)
+{
+	const StateBoard *board = &paxos_shared->state;
+	uint32 vitals = 0;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (int i = 0; i < board->n_nodes; i++)
+		if (board->nodes[i].node_id == node_id)
+			vitals = board->nodes[i].vitals;
+	LWLockRelease(paxos_shared->status_lock);
+	return vitals;
+}
+
+/* Returns false if an answer is missing that may still come. */
+static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
+{
+	bool is_complete = true;
+
+	client_status(&evidence->status);
+	client_copy_members(members);
+	evidence->n_nodes = 0;
+	for (int i = 0; i < evidence->status.n_nodes; i++)
+	{
+		const MemberStatus *status = &evidence->status.nodes[i];
+		int place = config_find(&members->config, status->node_id);
+		NodeEvidence node = {.id = status->node_id, .status = status};
+
+		if (place < 0 || members->config.members[place].leaving)
+			continue;
+		read_answer(evidence, &node, members->servers[place].live, asked);
+		is_complete &= node.answers || !status->connected || !members->servers[place].live;
+		evidence->nodes[evidence->n_nodes++] = node;
+	}
+	return is_complete;
+}
+
+/* A read needs no disk, so it does not show that writes work.  Any writes that are under way do. */
+static void ask_members(Evidence *evidence)
+{
+	MembersView *members = palloc(sizeof(MembersView));
+	uint64 asked = vitals_ask();
+	uint64 deadline = asked + health_patience_ms();
+
+	evidence->has_synced = client_try_sync(deadline);
+	for (;;)
+	{
+		bool is_complete = read_answers(evidence, members, asked);
+
+		evidence->has_committed = evidence->status.chosen_slot >= evidence->log_end;
+		if ((is_complete && (evidence->has_committed || !evidence->has_synced)) ||
+			request_time_left(deadline) == 0)
+			break;
+		(void) ConditionVariableTimedSleep(&paxos_shared->state.heard_cv, POLL_MS,
+										   compat_wait_event("PaxoskvApplied"));
+	}
+	ConditionVariableCancelSleep();
+	if (members->config.n_members > 0)
+		evidence->quorums = quorums_of(&members->config);
+}
+
+/* Returns false if this row of pg_db_role_setting does not have the setting. */
+static bool find_read_only_setting(Relation catalog, HeapTuple tuple, bool *is_on)
+{
+	static const char prefix[] = "default_transaction_read_only=";
+	bool is_null;
+	Datum value = heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &is_null);
+	ArrayIterator settings;
+
+	if (is_null)
+		return false;
+	settings = array_create_iterator(DatumGetArrayTypeP(value), 0, NULL);
+	while (array_iterate(settings, &value, &is_null))
+	{
+		const char *setting = is_null ? "" : TextDatumGetCString(value);
+
+		if (pg_strncasecmp(setting, prefix, strlen(prefix)) == 0)
+			return parse_bool(setting + strlen(prefix), is_on);
+	}
+	return false;
+}
+
+bool evidence_database_is_read_only(void)
+{
+	bool is_read_only = false;
+	bool has_exception = false;
+	Relation catalog;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	if (!ConditionalLockRelationOid(DbRoleSettingRelationId, AccessShareLock))
+		return false;
+	catalog = table_open(DbRoleSettingRelationId, NoLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_db_role_setting row = (Form_pg_db_role_setting) GETSTRUCT(tuple);
+		bool is_on;
+
+		if ((OidIsValid(row->setdatabase) && row->setdatabase != MyDatabaseId) ||
+			!find_read_only_setting(catalog, tuple, &is_on))
+			continue;
+		if (OidIsValid(row->setrole))
+			has_exception |= !is_on && !superuser_arg(row->setrole);
+		else if (OidIsValid(row->setdatabase))
+			is_read_only = is_on;
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return is_read_only && !has_exception;
+}
+
+Evidence *evidence_gather(void)
+{
+	Evidence *evidence = palloc0(sizeof(Evidence));
+
+	client_status(&evidence->status);
+	evidence->admission = paxos_shared == NULL || RecoveryInProgress()
+							  ? ADMIT_DORMANT
+							  : (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+	if (evidence->admission != ADMIT && evidence->admission != ADMIT_NO_QUORUM)
+		return evidence;
+	ask_members(evidence);
+	evidence->can_read_keys = health_try_lock_keys();
+	evidence->view = primary_read_view();
+	return evidence;
+}

@@ -1,0 +1,44 @@
+/*
+ * evidence.h - the facts on which the health checks are based.
+ */
+#ifndef PAXOSKV_HEALTH_EVIDENCE_H
+#define PAXOSKV_HEALTH_EVIDENCE_H
+
+#include "postgres.h"
+
+#include "paxos/quorum.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/shmem.h"
+
+typedef struct NodeEvidence
+{
+	uint32 id;
+	const MemberStatus *status;
+	bool answers;  /* it has answered just now, or runs version 0.4.0 and answers heartbeats */
+	uint32 vitals; /* 0 unless it answers */
+	uint32 relay_roles;
+	uint32 connections;
+	uint32 connection_limit;
+} NodeEvidence;
+
+typedef struct Evidence
+{
+	NodeStatus status;
+	Admission admission;
+	bool has_synced;    /* a linearizable read has succeeded */
+	uint64 log_end;     /* this node's, when it first answered */
+	bool has_committed; /* that slot has been chosen */
+	bool can_read_keys;
+	struct quorums quorums;
+	TermView view;
+	int n_nodes; /* without those that are leaving */
+	NodeEvidence nodes[PAXOS_MAX_MEMBERS];
+} Evidence;
+
+extern Evidence *evidence_gather(void);
+/* Returns what the node has last reported, without asking it. */
+extern uint32 evidence_last_vitals(uint32 node_id);
+/* Whether ALTER DATABASE has made sessions read-only, and no ordinary role overrides that.  False if the catalog is locked. */
+extern bool evidence_database_is_read_only(void);
+
+#endif /* PAXOSKV_HEALTH_EVIDENCE_H */

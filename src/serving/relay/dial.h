@@ -1,0 +1,25 @@
+/*
+ * dial.h - logging in at the primary on behalf of this backend's client.
+ */
+#ifndef PAXOSKV_PRIMARY_RELAY_DIAL_H
+#define PAXOSKV_PRIMARY_RELAY_DIAL_H
+
+#include "postgres.h"
+
+#include "serving/relay/link.h"
+#include "serving/relay/proof.h"
+#include "store/shared/primary_board.h"
+
+/*
+ * Makes one attempt, for a link whose term and deadline are set.  On success the link is open, and the client has been sent the
+ * primary's greeting up to ReadyForQuery.  Otherwise it returns false with link->failure, unless the primary has refused the client
+ * itself, which ends the process.  A worker can call this with a claim for PROBE_TERM, and a view that names any member.
+ */
+extern bool dial_primary(Link *link, const TermView *view, const Claim *claim);
+/*
+ * For a claim that resumes a session, the client is sent nothing, and a refusal sets link->hint.  This then sends the messages that
+ * restore the session, which end with a Sync.  It closes the link if that fails.
+ */
+extern bool dial_resume(Link *link, StringInfo messages);
+
+#endif /* PAXOSKV_PRIMARY_RELAY_DIAL_H */

@@ -1,0 +1,409 @@
+/*
+ * gate.c - answers with 57P03 wherever this node's verdict on a login could be out of date.
+ *
+ * Drivers try their next host after that error, but not after "password authentication failed".  libpq does so only before
+ * AuthenticationOk, so that message is held back until the session has been routed.
+ */
+#include "postgres.h"
+
+#include <openssl/sha.h>
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
+#include "common/string.h"
+#include "libpq/crypt.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/syscache.h"
+
+#include "store/client/replies.h"
+#include "store/client/request.h"
+#include "engines/logical/login_changes.h"
+#include "engines/logical/objects.h"
+#include "serving/relay/gate.h"
+#include "engines/logical/relay_role.h"
+#include "serving/term/term.h"
+#include "store/shared/clock.h"
+#include "store/shared/read_board.h"
+#include "store/shared/settings.h"
+
+/* A node that is further behind sends the client on, which is faster than waiting. */
+#define CATCH_UP_MS 1000
+#define BEHIND "It has not yet replayed all changes of roles."
+#define MAY_BE_OUTDATED "The login has failed, but this node may not have the current roles and passwords."
+
+static const char *password_hash = "";
+
+/* ---------------------------------------------------------------- roles */
+
+/* Returns "" if the role has no valid password. */
+char *hash_password(const char *role)
+{
+	const char *reason;
+	const char *verifier = get_role_password(role, &reason);
+	uint8 hash[SHA256_DIGEST_LENGTH];
+	char *text = palloc0(2 * sizeof(hash) + 1);
+
+	if (verifier == NULL)
+		return text;
+	if (SHA256((const uint8 *) verifier, strlen(verifier), hash) == NULL)
+		elog(FATAL, "could not compute a hash");
+	(void) hex_encode((const char *) hash, sizeof(hash), text);
+	return text;
+}
+
+bool is_password_method(int method)
+{
+	return method == uaPassword || method == uaMD5 || method == uaSCRAM;
+}
+
+/*
+ * Local roles of two nodes are different roles, even if they have the same name.  The exception is the bootstrap superuser, who
+ * can read the node's credentials anyway.
+ */
+void require_shared_role(const char *name, bool is_bootstrap_superuser)
+{
+	if (is_bootstrap_superuser ? GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID
+							   : objects_contain(LISTED_ROLE, name))
+		return;
+	if (primary_active_term() == 0 && (primary_has_backlog() || primary_cannot_replay()))
+		gate_refuse(BEHIND);
+	ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+					errmsg("cannot relay a session of role \"%s\", which is local to node %d", name,
+						   paxoskv_node_id),
+					errhint("To replicate the role, grant it USAGE on a replicated schema, on the primary. "
+							"To stay on this node, connect with the option paxoskv.relay=off.")));
+}
+
+/* The system cache would fetch a long list of privileges from the TOAST table, which is fatal until the database is open. */
+static bool can_read_privileges_early(Oid database)
+{
+	Relation catalog = table_open(DatabaseRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	bool is_inline = false;
+	HeapTuple tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (((Form_pg_database) GETSTRUCT(tuple))->oid == database)
+			is_inline = !HeapTupleHasExternal(tuple);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return is_inline;
+}
+
+/* True if it is too early to tell.  PostgreSQL checks the privilege itself when it opens the database. */
+static bool may_connect(Oid role)
+{
+	Oid database = OidIsValid(MyDatabaseId) ? MyDatabaseId : paxos_shared->database_oid;
+	AclResult result;
+
+	if (!OidIsValid(MyDatabaseId) && !can_read_privileges_early(database))
+		return true;
+	result = compat_database_aclcheck(database, role, ACL_CONNECT);
+	forget_early_memberships();
+	return result == ACLCHECK_OK;
+}
+
+/* This uses only shared catalogs, so it works before the database is opened. */
+static bool may_log_in(const char *name)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(AUTHNAME, CStringGetDatum(name));
+	Form_pg_authid role = HeapTupleIsValid(tuple) ? (Form_pg_authid) GETSTRUCT(tuple) : NULL;
+
+	return role != NULL && role->rolcanlogin && may_connect(role->oid);
+}
+
+/* ---------------------------------------------------------------- what this node knows */
+
+/* Until the apply worker has started, only the tables can tell. */
+bool is_primary_mode(void)
+{
+	if (pg_atomic_read_u32(&primary_board->is_loaded) != 0)
+		return pg_atomic_read_u64(&primary_board->term) != 0;
+	return objects_are_replicated();
+}
+
+static uint64 catch_up_deadline(void)
+{
+	return clock_ms() + (uint64) Max(CATCH_UP_MS, paxoskv_election_timeout);
+}
+
+/* Whether the node belongs to a cluster, or is meant to join one. */
+static bool has_cluster(void)
+{
+	Admission admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+
+	return paxos_shared->member || paxoskv_join[0] != '\0' ||
+		   (admission != ADMIT && admission != ADMIT_STARTING && admission != ADMIT_UNFORMED);
+}
+
+/* A server that waits for its peers may be the empty replacement of a member. */
+static bool may_have_cluster(void)
+{
+	return has_cluster() || strchr(paxoskv_peers, ',') != NULL;
+}
+
+static bool has_current_roles(void)
+{
+	uint64 deadline = catch_up_deadline();
+	uint64 queued;
+
+	if (primary_active_term() != 0 || !may_have_cluster())
+		return true;
+	if (!client_try_sync(deadline))
+		return false;
+	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued && !primary_cannot_replay() &&
+		   request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	AcceptInvalidationMessages();
+	return pg_atomic_read_u64(&primary_board->replayed_slot) >= queued && !primary_cannot_replay();
+}
+
+/*
+ * Whether the node lacks entries of the log, and cannot apply them in time.  Without a majority, it cannot tell.  A node that refuses
+ * calls for any other reason, such as its removal, may not even hear of new entries.
+ */
+static bool stays_behind(uint64 deadline)
+{
+	Admission admission;
+
+	while (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT_STARTING && request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	if (client_try_sync(deadline))
+		return false;
+	admission = (Admission) pg_atomic_read_u32(&paxos_shared->admission);
+	if (admission != ADMIT)
+		return admission != ADMIT_NO_QUORUM;
+	return pg_atomic_read_u64(&paxos_shared->chosen_slot) > pg_atomic_read_u64(&paxos_shared->applied_slot);
+}
+
+/* A role that was created by hand on a new node may belong to a relayed group in the cluster. */
+static bool may_lack_relayed_group(void)
+{
+	return paxoskv_relay && strchr(paxoskv_relay_roles, '+') != NULL &&
+		   !(is_primary_mode() && objects_are_replicated()) &&
+		   !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR);
+}
+
+/* A superuser has to be able to set up a new cluster. */
+bool gate_is_in_doubt(void)
+{
+	return !is_primary_mode() &&
+		   (superuser_arg(GetAuthenticatedUserId()) ? has_cluster() : may_have_cluster()) &&
+		   !client_try_sync(catch_up_deadline());
+}
+
+/* ---------------------------------------------------------------- refusing */
+
+void gate_refuse(const char *detail)
+{
+	ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					errmsg("node %d cannot accept a login of role \"%s\" now", paxoskv_node_id,
+						   MyProcPort->user_name),
+					errdetail_internal("%s", detail),
+					errhint("Connect to another node. To administer this one, connect as a local superuser "
+							"with the option paxoskv.relay=off.")));
+}
+
+static bool sends_client_on(char type, const char *body)
+{
+	return type == REPLY_ERROR && strcmp(reply_field(body, PG_DIAG_SQLSTATE), "57P03") == 0;
+}
+
+/*
+ * The only authentication message that can follow the hook is AuthenticationOk.  Notices, such as one about the database's collation
+ * version, must not overtake it.
+ */
+static bool hold_back_authentication(char type, const char *body, size_t length)
+{
+	static const char authentication_ok[4] = {0};
+	static bool is_held = false;
+	static List *notices = NIL;
+	ListCell *cell;
+
+	if (type == 'R')
+	{
+		is_held = true;
+		return false;
+	}
+	if (is_held && type == 'N')
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+		notices = lappend(notices, makeStringInfo());
+		appendBinaryStringInfo(llast(notices), body, (int) length);
+		MemoryContextSwitchTo(context);
+		return false;
+	}
+	replies_set_gate(NULL);
+	if (!is_held || sends_client_on(type, body))
+		return true;
+	replies_send('R', authentication_ok, sizeof(authentication_ok));
+	foreach (cell, notices)
+	{
+		const StringInfoData *notice = lfirst(cell);
+
+		replies_send('N', notice->data, (size_t) notice->len);
+	}
+	return true;
+}
+
+static bool is_gate_needed(void)
+{
+	return paxoskv_relay_roles[0] != '\0' || pg_atomic_read_u64(&primary_board->term) != 0;
+}
+
+/* PostgreSQL has already used the roles by now, so a node that catches up with DDL only at this point was too late. */
+static bool was_rejected_by_current_roles(const Port *port)
+{
+	return get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID ||
+		   (has_current_roles() &&
+			(TimestampTz) pg_atomic_read_u64(&read_board->ddl_time) < MyStartTimestamp);
+}
+
+static bool is_rejected_by_hba(const Port *port)
+{
+	return port->hba != NULL &&
+		   (port->hba->auth_method == uaReject || port->hba->auth_method == uaImplicitReject);
+}
+
+/* The parsed lines are private to the server.  Whatever refers to another file may name a group there. */
+static bool hba_may_name_groups(void)
+{
+	FILE *file = AllocateFile(HbaFileName, "r");
+	StringInfo line = makeStringInfo();
+	bool is_found = false;
+
+	if (file == NULL)
+		return true;
+	while (!is_found && pg_get_line_buf(file, line))
+	{
+		char *first = strpbrk(line->data, "#\"");
+
+		/* After a quote, "#" may be part of a name. */
+		if (first != NULL && *first == '#')
+			*first = '\0';
+		is_found = strpbrk(line->data, "+@") != NULL || strstr(line->data, "samerole") != NULL ||
+				   strstr(line->data, "samegroup") != NULL || strstr(line->data, "include") != NULL;
+	}
+	(void) FreeFile(file);
+	return is_found;
+}
+
+/* With sslmode=prefer or allow, libpq retries this node with other encryption after 28000, but not after 57P03. */
+static bool is_rejected_with_any_encryption(const Port *port)
+{
+	Port other = *port;
+
+	other.gss = NULL;
+	for (int uses_tls = 0; uses_tls <= 1; uses_tls++)
+	{
+		other.ssl_in_use = uses_tls;
+		hba_getauthmethod(&other);
+		if (!is_rejected_by_hba(&other))
+			return false;
+	}
+	return true;
+}
+
+/* A line of pg_hba.conf can name a group, and PostgreSQL rejects the others without calling the authentication hook. */
+void gate_correct_rejection(const Port *port, ErrorData *error)
+{
+	if (!is_rejected_by_hba(port) || !is_gate_needed() || !hba_may_name_groups() ||
+		!is_rejected_with_any_encryption(port) || was_rejected_by_current_roles(port))
+		return;
+	error->sqlerrcode = ERRCODE_CANNOT_CONNECT_NOW;
+	error->detail = pstrdup(MAY_BE_OUTDATED);
+}
+
+void gate_begin(const Port *port, bool is_authenticated)
+{
+	if (is_authenticated && is_password_method(port->hba->auth_method))
+		password_hash = MemoryContextStrdup(TopMemoryContext, hash_password(port->user_name));
+	if (!is_gate_needed())
+		return;
+	replies_set_gate(hold_back_authentication);
+	if (is_authenticated ? may_log_in(port->user_name) || has_current_roles()
+						 : !is_password_method(port->hba->auth_method) || was_rejected_by_current_roles(port))
+		return;
+	/* Tools that detect password guessing look for PostgreSQL's own message. */
+	if (!is_authenticated)
+		ereport(LOG_SERVER_ONLY, (errcode(ERRCODE_INVALID_PASSWORD),
+								  errmsg("password authentication failed for user \"%s\"", port->user_name)));
+	gate_refuse(MAY_BE_OUTDATED);
+}
+
+const char *gate_password_hash(void)
+{
+	return password_hash;
+}
+
+/* Without a majority, the node goes by what it has applied, so that monitoring and local reads still work. */
+void gate_check_role(void)
+{
+	const char *role = MyProcPort->user_name;
+	uint64 deadline = catch_up_deadline();
+
+	if (may_lack_relayed_group() && !has_current_roles())
+		gate_refuse("It has not caught up with its cluster, and does not know whether the role is relayed.");
+	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
+		!is_primary_mode() || !objects_contain(LISTED_ROLE, role))
+		return;
+	/* A node that is behind is the one that most needs to be monitored. */
+	if (stays_behind(deadline) && !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR))
+		gate_refuse("It has not caught up with its cluster.");
+	while (login_changes_are_pending(role))
+	{
+		if (primary_cannot_replay() || request_time_left(deadline) == 0)
+			gate_refuse(BEHIND);
+		term_wait_for_change();
+	}
+	ConditionVariableCancelSleep();
+	gate_recheck_role();
+}
+
+void gate_recheck_role(void)
+{
+	const char *role = MyProcPort->user_name;
+
+	AcceptInvalidationMessages();
+	if (!may_log_in(role) || (password_hash[0] != '\0' && strcmp(password_hash, hash_password(role)) != 0))
+		gate_refuse("The role has just been changed.");
+}
+
+/* ---------------------------------------------------------------- logins that are used later (M38) */
+
+/* PostgreSQL reads this only during the login. */
+static bool was_superuser = false;
+
+void gate_note_role(const Port *port)
+{
+	was_superuser = superuser_arg(get_role_oid(port->user_name, true));
+}
+
+bool gate_login_is_current(void)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const char *name = MyProcPort->user_name;
+	Oid role = GetAuthenticatedUserId();
+	bool is_current;
+
+	StartTransactionCommand();
+	is_current = get_role_oid(name, true) == role && superuser_arg(role) == was_superuser &&
+				 may_log_in(name) && is_in_relay_roles(name);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	return is_current;
+}

@@ -1,0 +1,230 @@
+/*
+ * login.c - decides where a session runs (M22).
+ *
+ * A session is routed when its startup transaction is about to commit.  By then PostgreSQL has applied everything that this
+ * node has to say about the client: pg_hba.conf, LOGIN, CONNECT, connection limits, reserved slots and startup options.  The
+ * backend is also visible in pg_stat_activity, and can read which roles are replicated.  No hook runs later.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "catalog/pg_authid.h"
+#include "postmaster/postmaster.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "utils/guc.h"
+
+#include "pg_compat.h"
+#include "store/client/members.h"
+#include "store/client/request.h"
+#include "engines/logical/objects.h"
+#include "serving/relay/dial.h"
+#include "serving/relay/gate.h"
+#include "serving/relay/move.h"
+#include "serving/relay/prober.h"
+#include "serving/relay/relay.h"
+#include "serving/relay/remote.h"
+#include "engines/logical/relay_role.h"
+#include "serving/term/term.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+
+#define POLL_MS 20
+#define RETRY_MAX_MS 500
+/* An attempt gets this long even if paxoskv.commit_timeout leaves less. */
+#define ATTEMPT_MIN_MS 1000
+
+static bool is_logging_in = false;
+
+/* ---------------------------------------------------------------- routing */
+
+static Claim make_claim(uint64 term)
+{
+	const char *authn_id = compat_authenticated_identity(MyProcPort);
+
+	return (Claim){.term = term,
+				   .role = MyProcPort->user_name,
+				   .is_bootstrap_superuser = GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID,
+				   .password_hash = gate_password_hash(),
+				   .auth_method = MyProcPort->hba->auth_method,
+				   .authn_id = authn_id != NULL ? authn_id : ""};
+}
+
+/* A local role exists on no other primary. */
+static bool try_run_here(void)
+{
+	Claim claim = make_claim(0);
+
+	if (!claim.is_bootstrap_superuser && !objects_contain(LISTED_ROLE, claim.role))
+		return term_bind_session();
+	if (!term_bind_movable_session())
+		return false;
+	move_begin_direct(&claim);
+	return true;
+}
+
+/* Returns why the attempt has failed, or NULL if the session was relayed until this node became the primary. */
+static const char *try_relay(const TermView *view, uint64 deadline)
+{
+	Link link = {.term = view->term,
+				 .deadline =
+					 Max(deadline, clock_ms() + (uint64) Max(ATTEMPT_MIN_MS, paxoskv_election_timeout))};
+	Claim claim = make_claim(view->term);
+
+	require_shared_role(claim.role, claim.is_bootstrap_superuser);
+	if (dial_primary(&link, view, &claim))
+	{
+		move_begin_relayed(&claim, &link, view->primary_id);
+		return NULL;
+	}
+	pg_atomic_write_u32(&primary_board->wants_probe, 1);
+	if (link.hint != NULL)
+		ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+						errmsg("could not relay the session to the primary, node %u at %s", view->primary_id,
+							   view->address),
+						errdetail("%s", link.failure), errhint("%s", link.hint)));
+	return psprintf("The primary is node %u at %s. %s", view->primary_id, view->address, link.failure);
+}
+
+/* False for a moment after the server has started, until the consensus worker has published the members. */
+static bool is_other_member(uint32 node_id)
+{
+	MembersView *members = palloc(sizeof(MembersView));
+	bool is_member = false;
+
+	client_copy_members(members);
+	for (uint32 i = 0; i < members->config.n_members; i++)
+		is_member |= members->config.members[i].node_id == node_id;
+	pfree(members);
+	return is_member && node_id != (uint32) paxoskv_node_id;
+}
+
+/* A node that is cut off or stuck would otherwise make every client wait before it tries the next host. */
+static bool has_long_lost_primary(const TermView *view)
+{
+	uint64 seen_ms = pg_atomic_read_u64(&primary_board->primary_seen_ms);
+	uint64 patience_ms = view->timeout_ms;
+
+	if (pg_atomic_read_u32(&paxos_shared->admission) == ADMIT)
+		patience_ms += (uint64) paxoskv_commit_timeout;
+	return seen_ms != 0 && boot_clock_ms() > seen_ms + patience_ms;
+}
+
+/* Returns only if the session is to run on this node. */
+static void route_to_primary(void)
+{
+	uint64 deadline = request_deadline();
+	long retry_ms = POLL_MS;
+
+	primary_note_routed_session();
+	primary_follow_term(true);
+	while (is_primary_mode() && (primary_active_term() == 0 || !try_run_here()))
+	{
+		TermView view = primary_read_view();
+		const char *reason = "The cluster has no primary, or this node cannot reach a majority.";
+		long pause_ms = POLL_MS;
+
+		if (is_other_member(view.primary_id))
+		{
+			reason = try_relay(&view, pg_atomic_read_u32(&paxos_shared->admission) == ADMIT &&
+											  !has_long_lost_primary(&view)
+										  ? deadline
+										  : 0);
+			if (reason == NULL)
+				return;
+			pause_ms = retry_ms;
+			retry_ms = Min(2 * retry_ms, RETRY_MAX_MS);
+		}
+		/* The term keeper limits a drain, and the handover that follows needs time of its own. */
+		if (primary_active_term() != 0)
+			deadline = request_deadline();
+		/* Clients that give up and retry would otherwise fill all connection slots during a failover. */
+		if (!pq_check_connection())
+			proc_exit(0);
+		if (request_time_left(deadline) == 0 || has_long_lost_primary(&view))
+			ereport(FATAL,
+					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					 errmsg("could not reach a primary within paxoskv.commit_timeout"),
+					 errdetail("%s", reason),
+					 errhint("Retry, or connect with the option paxoskv.relay=off to read on this node.")));
+		if (pg_atomic_read_u64(&primary_board->term) == view.term)
+			term_sleep(Min(pause_ms, request_time_left(deadline)));
+	}
+	primary_follow_term(false);
+	gate_recheck_role();
+}
+
+/* The default gives way to the client's own startup options. */
+static void stay_on_this_node(bool is_application)
+{
+	bool may_write;
+
+	/* A transfer that is draining the writers may yet be given up, and the session must not stay read-only then. */
+	while (is_application && primary_active_term() != 0 && !term_bind_session())
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	if (is_application && !superuser() && gate_is_in_doubt())
+		may_write = false;
+	else
+		may_write = !is_primary_mode() || (is_application ? term_bind_session() : primary_active_term() != 0);
+	if (!may_write)
+		SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_DATABASE_USER);
+}
+
+static void route(void)
+{
+	/* The primary checks a relayed session's role itself. */
+	if (!paxoskv_relay || !is_in_relay_roles(MyProcPort->user_name))
+		gate_check_role();
+	if (!paxoskv_relay)
+		stay_on_this_node(is_in_relay_roles(MyProcPort->user_name));
+	else if (is_in_relay_roles(MyProcPort->user_name))
+	{
+		if (gate_is_in_doubt())
+			gate_refuse(
+				"It has not caught up with its cluster, and does not know whether there is a primary.");
+		route_to_primary();
+	}
+}
+
+/* ---------------------------------------------------------------- hooks */
+
+static bool is_routable(const Port *port)
+{
+	return !am_walsender && strcmp(port->database_name, paxoskv_database) == 0 && !RecoveryInProgress();
+}
+
+void relay_client_authenticated(Port *port)
+{
+	if (strcmp(port->user_name, RELAY_ROLE) == 0)
+		remote_admit(port);
+	else if (is_routable(port))
+		gate_begin(port, true);
+	else
+		return;
+	gate_note_role(port);
+	is_logging_in = true;
+}
+
+void relay_client_rejected(Port *port)
+{
+	if (strcmp(port->user_name, RELAY_ROLE) != 0 && is_routable(port))
+		gate_begin(port, false);
+}
+
+void relay_correct_error(ErrorData *error)
+{
+	if (ClientAuthInProgress && error->sqlerrcode == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION &&
+		IsTransactionState() && strcmp(MyProcPort->user_name, RELAY_ROLE) != 0 && is_routable(MyProcPort))
+		gate_correct_rejection(MyProcPort, error);
+}
+
+void relay_xact_event(XactEvent event)
+{
+	if (!is_logging_in || event != XACT_EVENT_PRE_COMMIT)
+		return;
+	is_logging_in = false;
+	prober_finish_login();
+	if (!remote_begin_session())
+		route();
+}

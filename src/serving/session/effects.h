@@ -1,0 +1,37 @@
+/*
+ * effects.h - lets a relay find out from the log what an unanswered request has done (M41, M42).
+ */
+#ifndef PAXOSKV_PRIMARY_SESSION_EFFECTS_H
+#define PAXOSKV_PRIMARY_SESSION_EFFECTS_H
+
+#include "postgres.h"
+
+#include "access/xact.h"
+
+#include "libs/command/conversation.h"
+
+/* The ticket, commits and retired mark are kept here.  Without a ticket, the functions below submit nothing. */
+extern struct session_status session_status;
+
+/* At the end of the login.  A login trigger's commits and marks precede the moment from which the relay watches the log. */
+extern void session_begin_counting(uint64 ticket);
+/* Before an effect that no ticket covers.  Raises an error unless the mark is in the log. */
+extern void session_mark(void);
+/* Before a transaction is submitted, and after it has taken effect. */
+extern void session_begin_commit(void);
+extern void session_count_commit(void);
+/* Whether the current transaction has been counted. */
+extern bool session_has_committed(void);
+/* The relay has been told what to answer if the next commit takes effect. */
+extern void session_expect_commit(void);
+
+/* These mark the session if necessary.  The first returns whether the function could do anything at all. */
+extern bool session_mark_function(Oid function);
+extern void session_mark_trigger(Oid function);
+extern void session_mark_target(Oid relation);
+extern void session_mark_utility(const Node *statement);
+extern void session_mark_transaction(XactEvent event);
+/* At an idle point. */
+extern void session_retire_mark(void);
+
+#endif /* PAXOSKV_PRIMARY_SESSION_EFFECTS_H */

@@ -1,0 +1,232 @@
+/*
+ * process_ids.c - translates the process IDs that clients know into those of the primary's backends.
+ *
+ * A client learns one ID at its login, and another from pg_backend_pid() on each primary.  They cannot be made unique in the cluster: the
+ * postmaster finds the target of a cancel request by the first, and applications look up the others in pg_locks.  So one number can mean
+ * several sessions, and if nothing tells them apart, none is signaled.
+ */
+#include "postgres.h"
+
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "catalog/pg_authid.h"
+#include "libpq/pqformat.h"
+#include "storage/procarray.h"
+#include "tcop/pquery.h"
+#include "utils/acl.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+#include "utils/fmgrtab.h"
+#include "utils/guc.h"
+
+#include "serving/session/process_ids.h"
+#include "serving/term/term.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+
+#define ARRIVAL_POLL_MS 20
+
+/* The last statements of this backend that have read the IDs of this server's processes, and its own. */
+static TimestampTz listing_statement = 0;
+static TimestampTz own_id_statement = 0;
+
+/* ---------------------------------------------------------------- a session's IDs */
+
+static bool was_told(PrimaryBackend *backend, uint32 pid)
+{
+	for (int i = 0; i < TOLD_PIDS; i++)
+		if (pg_atomic_read_u32(&backend->told_pids[i]) == pid)
+			return true;
+	return false;
+}
+
+/* A client is most likely to remember the first IDs and the latest one, so a full list replaces its last entry. */
+bool process_ids_add(uint32 pid)
+{
+	PrimaryBackend *own = primary_own_backend();
+	int place = 0;
+
+	if (pid == 0 || was_told(own, pid))
+		return false;
+	while (place < TOLD_PIDS - 1 && pg_atomic_read_u32(&own->told_pids[place]) != 0)
+		place++;
+	pg_atomic_write_u32(&own->told_pids[place], pid);
+	return true;
+}
+
+void process_ids_save(StringInfo record)
+{
+	pq_sendbyte(record, TOLD_PIDS);
+	for (int i = 0; i < TOLD_PIDS; i++)
+		pq_sendint32(record, pg_atomic_read_u32(&primary_own_backend()->told_pids[i]));
+}
+
+void process_ids_restore(StringInfo record)
+{
+	for (int n = pq_getmsgbyte(record); n > 0; n--)
+		(void) process_ids_add(pq_getmsgint(record, 4));
+}
+
+/* ---------------------------------------------------------------- finding the session */
+
+/* Returns a number that identifies it.  Its own timestamp changes between Bind and Execute, and is shared by all statements of a message. */
+static TimestampTz current_statement(void)
+{
+	if (ActivePortal == NULL || ActivePortal->stmts == NIL)
+		return GetCurrentStatementStartTimestamp();
+	return ActivePortal->creation_time ^
+		   (int64) Max(linitial_node(PlannedStmt, ActivePortal->stmts)->stmt_location, 0) << 32;
+}
+
+static bool is_routed(void)
+{
+	return pg_atomic_read_u32(&primary_own_backend()->routed_pid) == (uint32) MyProcPid;
+}
+
+void process_ids_note_function(Oid function)
+{
+	switch (function)
+	{
+		case F_PG_STAT_GET_ACTIVITY:
+		case F_PG_STAT_GET_BACKEND_PID:
+		case F_PG_LOCK_STATUS:
+		case F_PG_BLOCKING_PIDS:
+			listing_statement = current_statement();
+			if (is_routed())
+				pg_atomic_write_u64(&primary_board->listing_term, term_of_session());
+			break;
+		case F_PG_BACKEND_PID:
+			own_id_statement = current_statement();
+			break;
+		case F_PG_CANCEL_BACKEND:
+		case F_PG_TERMINATE_BACKEND:
+			/* Compiled code would call the original function by its name. */
+			if (primary_active_term() != 0 && !IsInParallelMode())
+				(void) set_config_option("jit", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0,
+										 false);
+			break;
+		default:
+			break;
+	}
+}
+
+static bool may_signal(const PGPROC *process)
+{
+	return has_privs_of_role(GetUserId(), process->roleId) ||
+		   has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND);
+}
+
+/* Returns the backends whose sessions know themselves by that ID, apart from the process that really has it and from what that relays. */
+static List *find_sessions(int pid)
+{
+	List *found = NIL;
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		PrimaryBackend *backend = &primary_board->backends[i];
+		int current = (int) pg_atomic_read_u32(&backend->pid);
+
+		if (current == 0 || current == pid || !was_told(backend, (uint32) pid) ||
+			!may_signal(GetPGProcByNumber(i)))
+			continue;
+		if (pg_atomic_read_u32(&backend->relay_node) != (uint32) paxoskv_node_id ||
+			pg_atomic_read_u32(&backend->told_pids[0]) != (uint32) pid)
+			found = lappend_int(found, current);
+	}
+	return found;
+}
+
+/*
+ * An application that has not listed the processes, on any of its connections, cannot mean the backend of a relayed session that has not
+ * asked for its own ID.
+ */
+static bool may_mean_process(int pid)
+{
+	const PGPROC *process = BackendPidGetProc(pid);
+	PrimaryBackend *backend;
+
+	if (process == NULL || !may_signal(process))
+		return false;
+	backend = &primary_board->backends[process - ProcGlobal->allProcs];
+	return pg_atomic_read_u64(&primary_board->listing_term) == term_of_session() || !is_routed() ||
+		   has_privs_of_role(GetUserId(), ROLE_PG_SIGNAL_BACKEND) ||
+		   pg_atomic_read_u32(&backend->relay_node) == 0 || was_told(backend, (uint32) pid);
+}
+
+static bool are_sessions_arriving(void)
+{
+	return boot_clock_ms() < pg_atomic_read_u64(&primary_board->promoted_ms) + SESSIONS_ARRIVE_MS;
+}
+
+/*
+ * Idle sessions reach a new primary late.  An application's termination waits for all of them, because any could have the ID.  A cancel is
+ * urgent and meant for a busy session, so it waits only while nothing matches.
+ */
+static int find_target(int pid, bool is_termination)
+{
+	TimestampTz statement = current_statement();
+	List *sessions;
+
+	if (pid <= 0 || primary_active_term() == 0 || (pid == MyProcPid && own_id_statement == statement) ||
+		(listing_statement == statement && BackendPidGetProc(pid) != NULL))
+		return pid;
+	while (are_sessions_arriving() &&
+		   ((is_termination && is_routed()) || (find_sessions(pid) == NIL && !may_mean_process(pid))))
+		term_sleep(ARRIVAL_POLL_MS);
+	sessions = find_sessions(pid);
+	if (sessions == NIL)
+		return pid;
+	if (list_length(sessions) > 1 || may_mean_process(pid))
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_CARDINALITY_VIOLATION), errmsg("process ID %d is ambiguous", pid),
+			 errdetail("Several sessions have been given this ID, by different nodes. None was signaled."),
+			 errhint("Select the process ID from pg_stat_activity in the same statement, or send a cancel "
+					 "request.")));
+	return linitial_int(sessions);
+}
+
+/* ---------------------------------------------------------------- replacing the built-in functions */
+
+static Datum cancel_session(PG_FUNCTION_ARGS)
+{
+	return DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), false)));
+}
+
+static Datum terminate_session(PG_FUNCTION_ARGS)
+{
+	return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(find_target(PG_GETARG_INT32(0), true)),
+							   PG_GETARG_DATUM(1));
+}
+
+/*
+ * No hook sees the arguments of a built-in function.  Rewriting queries would cost every statement a walk of its tree, and still miss the
+ * calls in inlined SQL functions.  So this changes the function's entry in the server's table, which the loader has made read-only.
+ * Privileges and catalogs stay as they are.
+ */
+static void replace_builtin(Oid function, PGFunction replacement)
+{
+	FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[fmgr_builtin_oid_index[function]]);
+	size_t page_bytes = (size_t) sysconf(_SC_PAGESIZE);
+	char *page = (char *) &entry->func - (uintptr_t) &entry->func % page_bytes;
+
+	Assert(entry->foid == function);
+	if (mprotect(page, page_bytes, PROT_READ | PROT_WRITE) != 0)
+	{
+		ereport(WARNING, (errmsg("paxoskv could not adapt %s() to relayed sessions: %m", entry->funcName),
+						  errhint("Pass it only process IDs from pg_stat_activity.")));
+		return;
+	}
+	*(PGFunction volatile *) &entry->func = replacement;
+	/* A large page can also hold other data, which may have been writable. */
+	if (page >= (const char *) fmgr_builtins &&
+		page + page_bytes <= (const char *) &fmgr_builtins[fmgr_nbuiltins])
+		(void) mprotect(page, page_bytes, PROT_READ);
+}
+
+void process_ids_install(void)
+{
+	replace_builtin(F_PG_CANCEL_BACKEND, cancel_session);
+	replace_builtin(F_PG_TERMINATE_BACKEND, terminate_session);
+}

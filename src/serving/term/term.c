@@ -1,0 +1,520 @@
+/*
+ * term.c - a session's side of the term, and the keys in which nodes describe themselves.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_database.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+
+#include "base/host_port.h"
+#include "store/catalog/kv_lookup.h"
+#include "store/client/command.h"
+#include "store/client/members.h"
+#include "store/client/request.h"
+#include "engines/logical/objects.h"
+#include "serving/term/blockers.h"
+#include "serving/term/term.h"
+#include "store/shared/workers.h"
+
+#define POLL_MS 20
+
+static uint64 session_term = 0;
+static uint64 transaction_term = 0;
+/* The session stays bound when it transfers the primary, because it was bound at login. */
+static bool is_bound_for_good = false;
+
+/* ---------------------------------------------------------------- sessions */
+
+static void unbind(int code, Datum argument)
+{
+	session_term = 0;
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->pid, 0);
+	pg_atomic_write_u32(&primary_own_backend()->relay_node, 0);
+	pg_atomic_write_u32(&primary_own_backend()->phase, SESSION_FIXED);
+	pg_atomic_write_u32(&primary_own_backend()->pin, PIN_NONE);
+	pg_atomic_write_u32(&primary_own_backend()->is_awaited, 0);
+	for (int i = 0; i < TOLD_PIDS; i++)
+		pg_atomic_write_u32(&primary_own_backend()->told_pids[i], 0);
+}
+
+/* M40: a session that is on its way to an idle point must be able to finish its transaction. */
+static bool is_stopped_by_drain(void)
+{
+	uint32 drain = pg_atomic_read_u32(&primary_board->is_draining);
+
+	return drain == DRAIN_WRITERS ||
+		   (drain == DRAIN_SESSIONS &&
+			(session_term == 0 || pg_atomic_read_u32(&primary_own_backend()->phase) != SESSION_BUSY));
+}
+
+/* See primary_end_term() for why the term is read again after registering. */
+static bool bind_session(bool ignores_drain)
+{
+	static bool is_registered = false;
+	uint64 term = primary_active_term();
+
+	if (term == 0 || (is_stopped_by_drain() && !ignores_drain))
+		return false;
+	if (!is_registered)
+		before_shmem_exit(unbind, (Datum) 0);
+	is_registered = true;
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->pid, (uint32) MyProcPid);
+	if (session_term == 0)
+		session_term = term;
+	return primary_active_term() == session_term;
+}
+
+static bool bind_for_good(SessionPhase phase)
+{
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, phase);
+	is_bound_for_good = bind_session(phase == SESSION_SPARED);
+	if (!is_bound_for_good)
+		unbind(0, (Datum) 0);
+	return is_bound_for_good;
+}
+
+bool term_bind_session(void)
+{
+	return bind_for_good(SESSION_FIXED);
+}
+
+/*
+ * M40: a login does not wait for a drain, because clients limit its duration.  The session is held at its first idle point instead, and the
+ * end of the term spares it until then.  A login trigger would run statements before that point.
+ */
+bool term_bind_movable_session(void)
+{
+	return bind_for_good(compat_has_login_triggers() ? SESSION_BUSY : SESSION_SPARED);
+}
+
+uint64 term_of_session(void)
+{
+	return session_term;
+}
+
+void term_leave(void)
+{
+	unbind(0, (Datum) 0);
+}
+
+void term_check_session(void)
+{
+	if (session_term == 0)
+		return;
+	if (pg_atomic_read_u32(&primary_own_backend()->phase) == SESSION_SPARED)
+		(void) pg_atomic_exchange_u32(&primary_own_backend()->phase, SESSION_BUSY);
+	if (primary_active_term() == session_term)
+		return;
+	/* The last schema is no longer replicated, and this node's copy is as good as any. */
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+	{
+		unbind(0, (Datum) 0);
+		return;
+	}
+	ereport(FATAL, (errcode(ERRCODE_ADMIN_SHUTDOWN),
+					errmsg("terminating connection because this node is no longer the primary"),
+					errhint("Reconnect, and repeat the transaction.")));
+}
+
+bool term_is_ours(void)
+{
+	return pg_atomic_read_u64(&primary_board->claimed_term) != 0;
+}
+
+void term_unbind_session(void)
+{
+	PrimaryBackend *own = primary_own_backend();
+	bool can_move = pg_atomic_read_u32(&own->pin) == PIN_NONE && !compat_in_transaction_block();
+
+	if (!is_bound_for_good)
+		unbind(0, (Datum) 0);
+	else if (pg_atomic_read_u32(&own->phase) == SESSION_BUSY)
+		pg_atomic_write_u32(&own->phase, can_move ? SESSION_SPARED : SESSION_FIXED);
+}
+
+void term_sleep(long timeout_ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
+					 compat_wait_event("PaxoskvPrimary"));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+void term_wait_for_change(void)
+{
+	(void) ConditionVariableTimedSleep(&primary_board->changed_cv, POLL_MS,
+									   compat_wait_event("PaxoskvPrimary"));
+}
+
+/* ---------------------------------------------------------------- transactions */
+
+/* The keeper records a term that it has won before it resets the flag, so callers read them in the opposite order. */
+static bool is_claiming(void)
+{
+	bool is_set = pg_atomic_read_u32(&primary_board->is_claiming) != 0;
+
+	pg_read_barrier();
+	return is_set;
+}
+
+static bool may_become_primary(void)
+{
+	if (RecoveryInProgress())
+		return false;
+	return is_claiming() || term_is_ours() || pg_atomic_read_u32(&primary_board->is_loaded) == 0 ||
+		   primary_read_view().primary_id == (uint32) paxoskv_node_id;
+}
+
+pg_noreturn static void refuse_on_secondary(const char *what)
+{
+	uint32 primary_id = primary_read_view().primary_id;
+
+	ereport(
+		ERROR,
+		(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s on a secondary", what),
+		 primary_id != 0 && primary_id != (uint32) paxoskv_node_id
+			 ? errdetail("Only the primary, node %u, can change replicated schemas and roles.", primary_id)
+			 : errdetail("The cluster has no primary at the moment."),
+		 errhint("Connect to the primary, or add the role to paxoskv.relay_roles. To create a schema, role "
+				 "or extension on this node only, set paxoskv.new_objects to \"local\".")));
+}
+
+/*
+ * The deadlock detector cannot see a cycle that passes through the drain.  Once the drain waits only for writers, other waiters do not
+ * count, or clients that take turns with a lock would keep it from ending.
+ */
+static bool drain_needs_our_locks(void)
+{
+	return pg_atomic_read_u32(&primary_board->is_draining) == DRAIN_SESSIONS ? blockers_have_waiters()
+																			 : blockers_delay_writer();
+}
+
+static bool try_begin_write(void)
+{
+	bool ignores_drain;
+
+	term_check_session();
+	ignores_drain = is_stopped_by_drain() && drain_needs_our_locks();
+	primary_set_writing(true);
+	if (bind_session(ignores_drain))
+		return true;
+	primary_set_writing(false);
+	return false;
+}
+
+uint64 term_begin_write(const char *what)
+{
+	uint64 deadline = 0;
+
+	if (transaction_term != 0)
+		return transaction_term;
+	if (worker_kind != WORKER_OTHER)
+		ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errmsg("cannot %s during replay", what)));
+	while (!try_begin_write())
+	{
+		/* The term keeper limits a drain.  If it gives up the transfer, this node is still the primary. */
+		if (deadline == 0 || primary_active_term() != 0)
+			deadline = request_deadline();
+		if (!may_become_primary() || request_time_left(deadline) <= 0)
+			refuse_on_secondary(what);
+		term_wait_for_change();
+	}
+	ConditionVariableCancelSleep();
+	Assert(session_term != 0);
+	transaction_term = session_term;
+	return transaction_term;
+}
+
+bool term_await_claim(void)
+{
+	if (worker_kind == WORKER_OTHER && is_claiming())
+	{
+		uint64 deadline = request_deadline();
+
+		while (is_claiming() && request_time_left(deadline) > 0)
+			term_wait_for_change();
+		ConditionVariableCancelSleep();
+		if (request_time_left(deadline) <= 0 && !term_is_ours())
+			refuse_on_secondary("change replicated objects");
+	}
+	return term_is_ours();
+}
+
+bool term_await(void)
+{
+	uint64 deadline;
+
+	if (transaction_term != 0 || primary_active_term() != 0)
+		return true;
+	deadline = request_deadline();
+	while (primary_active_term() == 0 && may_become_primary() && request_time_left(deadline) > 0)
+		term_wait_for_change();
+	ConditionVariableCancelSleep();
+	return primary_active_term() != 0;
+}
+
+uint64 term_of_transaction(void)
+{
+	return transaction_term;
+}
+
+void term_end_write(void)
+{
+	PrimaryBackend *own;
+
+	if (transaction_term == 0)
+		return;
+	own = primary_own_backend();
+	transaction_term = 0;
+	primary_set_writing(false);
+	/* A session that can move is awaited until its idle point. */
+	if (pg_atomic_read_u32(&own->phase) != SESSION_BUSY || pg_atomic_read_u32(&own->pin) > PIN_UNREPORTED)
+		pg_atomic_write_u32(&own->is_awaited, 0);
+	if (primary_active_term() == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
+	{
+		primary_wake(PRIMARY_KEEPER);
+		primary_wake(PRIMARY_REPLAY);
+	}
+}
+
+/* ---------------------------------------------------------------- the first term */
+
+static void withdraw_wish(int code, Datum argument)
+{
+	pg_atomic_fetch_sub_u32(&primary_board->is_wanted, 1);
+}
+
+static void check_not_replica(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	client_copy_members(view);
+	if (declared_options(&view->declared, (uint32) paxoskv_node_id)->replica)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("a replica cannot become the primary"),
+						errhint("Connect to a voter; paxoskv.nodes lists them.")));
+}
+
+void term_claim_first(void)
+{
+	uint64 deadline = request_deadline();
+
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		check_not_replica();
+	pg_atomic_fetch_add_u32(&primary_board->is_wanted, 1);
+	PG_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
+	{
+		shmem_wake_consensus();
+		while (pg_atomic_read_u64(&primary_board->term) == 0 && request_time_left(deadline) > 0)
+			term_wait_for_change();
+		ConditionVariableCancelSleep();
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(withdraw_wish, (Datum) 0);
+	withdraw_wish(0, (Datum) 0);
+	if (pg_atomic_read_u64(&primary_board->term) == 0)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node could not become the primary within paxoskv.commit_timeout"),
+			 errhint("Check that a majority of the nodes is reachable, and that max_worker_processes leaves "
+					 "room for two more workers.")));
+}
+
+bool term_node_is_live(uint32 node_id)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool is_live = false;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+		is_live |= view->config.members[i].node_id == node_id && view->servers[i].live;
+	pfree(view);
+	return is_live;
+}
+
+/* ---------------------------------------------------------------- keys */
+
+char *term_read_key(const char *key)
+{
+	uint64 revision;
+	char *value;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	value = lookup_text(MEMBERS_PARTITION, key, &revision);
+	PopActiveSnapshot();
+	return value;
+}
+
+static struct operation operation_on(enum operation_kind kind, const char *key)
+{
+	return (struct operation){.kind = kind,
+							  .partition = MEMBERS_PARTITION,
+							  .partition_length = strlen(MEMBERS_PARTITION),
+							  .key = key,
+							  .key_length = (uint32) strlen(key)};
+}
+
+struct operation term_put(const char *key, const char *value)
+{
+	struct operation put = operation_on(value != NULL ? OPERATION_PUT : OPERATION_DELETE, key);
+
+	if (value == NULL)
+		return put;
+	put.value_kind = VALUE_TEXT;
+	put.value = value;
+	put.value_length = (uint32) strlen(value);
+	return put;
+}
+
+struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES])
+{
+	struct operation check = operation_on(OPERATION_CHECK, key);
+
+	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, revision, operand);
+	return check;
+}
+
+/* ---------------------------------------------------------------- what nodes say about themselves (M18) */
+
+char *term_node_fact(uint32 node_id, NodeFact fact)
+{
+	char *line = term_read_key(psprintf(PRIMARY_KEY_NODE "%u", node_id));
+
+	for (NodeFact skipped = 0; line != NULL && skipped < fact; skipped++)
+		if ((line = strchr(line, '\n')) != NULL)
+			line++;
+	return line == NULL ? NULL : pnstrdup(line, strcspn(line, "\n"));
+}
+
+static char *own_sql_address(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+
+	if (paxoskv_sql_address[0] != '\0')
+		return paxoskv_sql_address;
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		const char *address = view->config.members[i].address;
+		const char *port = host_port_parse(address).port;
+
+		if (view->config.members[i].node_id == (uint32) paxoskv_node_id && port != NULL)
+			return psprintf("%.*s%d", (int) (port - address), address, PostPortNumber);
+	}
+	return "";
+}
+
+/* The spellings "en_US.UTF-8" and "en_US.utf8" name the same locale. */
+#define OWN_LOCALE                                                                                           \
+	"SELECT replace(lower(concat_ws(' ', datcollate, datctype, datlocprovider, "                             \
+	"to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale')), 'utf-8', 'utf8') "                       \
+	"FROM pg_database AS d WHERE datname = current_database()"
+#define OWN_EXTENSIONS                                                                                       \
+	"SELECT string_agg(format(' %s=%s ', name, default_version), '' ORDER BY name) FROM "                    \
+	"pg_available_extensions"
+
+#ifdef USE_LZ4
+#define OWN_COMPRESSION "lz4"
+#else
+#define OWN_COMPRESSION "none"
+#endif
+
+char *term_own_locale(void)
+{
+	return linitial(catalog_query(OWN_LOCALE, NULL));
+}
+
+char *term_describe_node(void)
+{
+	bool is_stopped = primary_cannot_replay();
+
+	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds\n%s", own_sql_address(),
+					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, term_own_locale(),
+					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
+					primary_read_replay_error()[0] != '\0' ? "failing" : "working");
+}
+
+static void check_same_fact(uint32 node_id, NodeFact fact, const char *own, const char *name)
+{
+	const char *other = term_node_fact(node_id, fact);
+
+	if (own != NULL && other != NULL && strcmp(own, other) != 0)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot replicate DDL while node %u has a different %s", node_id, name),
+						errdetail("That node has \"%s\", and this one has \"%s\".", other, own),
+						errhint("Make the nodes the same, or remove that one from the cluster.")));
+}
+
+static void check_extension(uint32 node_id, const char *extension)
+{
+	const char *available = term_node_fact(node_id, NODE_EXTENSIONS);
+	List *own = catalog_query("SELECT format(' %s=%s ', name, default_version) FROM pg_available_extensions "
+							  "WHERE name = $1",
+							  extension);
+
+	if (available != NULL && own != NIL && strstr(available, linitial(own)) == NULL)
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("extension \"%s\" is not available in the same version on node %u", extension, node_id),
+			 errhint("Install the same package on every node, and reload the configuration there.")));
+}
+
+void term_check_members(const char *extension)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	const char *locale = term_node_fact((uint32) paxoskv_node_id, NODE_LOCALE);
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 node_id = view->config.members[i].node_id;
+
+		if (node_id == (uint32) paxoskv_node_id)
+			continue;
+		check_same_fact(node_id, NODE_MAJOR, PG_MAJORVERSION, "major version of PostgreSQL");
+		check_same_fact(node_id, NODE_LOCALE, locale, "locale");
+		if (extension != NULL)
+			check_extension(node_id, extension);
+	}
+	pfree(view);
+}
+
+bool term_members_have_lz4(void)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool have = strcmp(OWN_COMPRESSION, "lz4") == 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; have && i < view->config.n_members; i++)
+	{
+		const char *method = term_node_fact(view->config.members[i].node_id, NODE_COMPRESSION);
+
+		have = method == NULL || strcmp(method, "lz4") == 0;
+	}
+	pfree(view);
+	return have;
+}
+
+bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes)
+{
+	MembersView *view = palloc(sizeof(MembersView));
+	bool have = true;
+
+	client_copy_members(view);
+	for (uint32 i = 0; have && i < view->config.n_members; i++)
+	{
+		const struct paxos_member *member = &view->config.members[i];
+
+		have = member->leaving || term_node_fact(member->node_id, fact) != NULL ||
+			   (trusts_new_nodes && term_node_fact(member->node_id, NODE_ADDRESS) == NULL);
+	}
+	pfree(view);
+	return have;
+}

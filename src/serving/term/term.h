@@ -1,0 +1,88 @@
+/*
+ * term.h - a session's side of the term: whether it may write here, and ending it when the term ends (M1 to M3).
+ */
+#ifndef PAXOSKV_PRIMARY_TERM_TERM_H
+#define PAXOSKV_PRIMARY_TERM_TERM_H
+
+#include "postgres.h"
+
+#include "pg_compat.h"
+#include "store/client/client.h"
+#include "store/shared/primary_board.h"
+
+/*
+ * Ties this session to the node's active term, so that it is terminated when that term ends.  Returns false if the node is not
+ * the primary.  Needs no database connection.
+ */
+extern bool term_bind_session(void);
+/* Likewise for a session that can move, for which a transfer then waits (M40). */
+extern bool term_bind_movable_session(void);
+/* Returns the term to which the session is bound, or 0. */
+extern uint64 term_of_session(void);
+/* For a session that is moving away. */
+extern void term_leave(void);
+/* For the caller of a transfer, which must not wait for it.  A session that was bound at login still ends if it cannot move. */
+extern void term_unbind_session(void);
+/* Raises FATAL if the session is bound to a term that has ended.  Cheap enough to call for each statement. */
+extern void term_check_session(void);
+
+/*
+ * Registers the transaction as one that may change or lock replicated objects, and returns its term.  Waits if this node is
+ * about to become the primary, and raises 25006 if it is a secondary.  "what" completes "cannot ... on a secondary".
+ */
+extern uint64 term_begin_write(const char *what);
+/* Waits as term_begin_write() does, but registers nothing.  Returns whether this node is the primary. */
+extern bool term_await(void);
+/* Like term_is_ours(), but if this node has claimed the term, it first waits for the outcome.  A timeout raises 25006. */
+extern bool term_await_claim(void);
+/* Returns the term in which the transaction has registered, or 0. */
+extern uint64 term_of_transaction(void);
+extern void term_end_write(void);
+/* Whether this node is the primary, or has won the term and is still catching up. */
+extern bool term_is_ours(void);
+
+/* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
+extern void term_claim_first(void);
+extern bool term_node_is_live(uint32 node_id);
+/* Sleeps on the latch, and processes interrupts; for a process that has called primary_follow_term(). */
+extern void term_sleep(long timeout_ms);
+/* Sleeps briefly on the board's changed_cv.  The caller cancels the sleep after its loop. */
+extern void term_wait_for_change(void);
+
+/* ---------------------------------------------------------------- the keys under "primary/" */
+
+/* Returns a palloc'd copy of the value as this node has applied it, or NULL. */
+extern char *term_read_key(const char *key);
+/* A null value deletes the key. */
+extern struct operation term_put(const char *key, const char *value);
+/* The operand must stay valid until the operation has been submitted. */
+extern struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES]);
+
+/* The lines of a key "primary/node/<ID>". */
+typedef enum NodeFact
+{
+	NODE_ADDRESS,
+	NODE_REPLAY,
+	NODE_MAJOR,
+	NODE_LOCALE,
+	NODE_EXTENSIONS,
+	NODE_COMPRESSION,
+	NODE_COMPARISON, /* this and the following are absent in version 0.4.0 */
+	NODE_PROGRESS,
+	NODE_STOP_SLOT /* the term keeper appends this one: see recovery_stop_slot() */
+} NodeFact;
+
+/* Returns that line of the node's key, or NULL if the node has not published one. */
+extern char *term_node_fact(uint32 node_id, NodeFact fact);
+/* Returns the value that this node should publish. */
+extern char *term_describe_node(void);
+/* Returns the database's locale settings in a form that can be compared. */
+extern char *term_own_locale(void);
+/* M18: raises an error if some member could not replay DDL, or the creation of this extension (which may be NULL). */
+extern void term_check_members(const char *extension);
+/* Whether this node and all members that have described themselves were built with LZ4. */
+extern bool term_members_have_lz4(void);
+/* Whether all members run a version that publishes this fact.  A new node has not published any yet. */
+extern bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes);
+
+#endif /* PAXOSKV_PRIMARY_TERM_TERM_H */

@@ -1,0 +1,450 @@
+/*
+ * range.c - the SQL functions that read many rows: get_many, range, prefix.
+ *
+ * They give a row a call, so in a SELECT list the walk is as far as the caller is: a cursor over a million rows holds
+ * one.  In FROM the executor would collect all rows of any function first; planner/range_scan.c sees to that.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/stratnum.h"
+#include "access/table.h"
+#include "catalog/pg_collation.h"
+#include "executor/executor.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "store/api/range.h"
+#include "store/api/result.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/privileges.h"
+
+/* ---------------------------------------------------------------- scanning */
+
+static void open_scan(RowScan *scan)
+{
+	/* a copy: the scan numbers their columns as the index does */
+	ScanKeyData conditions[ROW_CONDITIONS_MAX];
+
+	memcpy(conditions, scan->query.conditions, sizeof(conditions));
+	scan->scan = systable_beginscan_ordered(scan->table, scan->index, scan->snapshot,
+											scan->query.n_conditions, conditions);
+}
+
+static void check_privileges(const RowQuery *query)
+{
+	if (query->keys == NULL)
+		privileges_check_range(&query->range);
+	for (int i = 0; i < query->n_keys; i++)
+		privileges_check_read((TextArgument){query->range.partition, query->range.partition_length},
+							  query->keys[i]);
+}
+
+/* Returns false if this shard does not own all the keys. */
+static bool begin_here(RowScan *scan, const ShardRead *read)
+{
+	int n_columns;
+
+	(void) client_wait_for_read(scan->query.level);
+	scan->table = store_open_table("kv");
+	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
+	if (!shard_push_snapshot(read))
+	{
+		index_close(scan->index, AccessShareLock);
+		table_close(scan->table, AccessShareLock);
+		return false;
+	}
+	scan->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	PopActiveSnapshot();
+	check_privileges(&scan->query);
+	open_scan(scan);
+	n_columns = RelationGetDescr(scan->table)->natts;
+	scan->columns = palloc(sizeof(Datum) * n_columns);
+	scan->column_nulls = palloc(sizeof(bool) * n_columns);
+	return true;
+}
+
+static void store_row(const ShardKeyValue *row, void *argument)
+{
+	RowScan *scan = argument;
+	Datum columns[KV_COLUMNS];
+	Datum values[KEY_VALUE_COLUMNS];
+	bool nulls[KEY_VALUE_COLUMNS] = {false};
+
+	sql_columns_of_shard_row(
+		columns, (TextArgument){scan->query.range.partition, scan->query.range.partition_length}, row);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		values[i] = columns[key_value_columns[i] - 1];
+	tuplestore_putvalues(scan->fetched, scan->slot->tts_tupleDescriptor, values, nulls);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		if (key_value_types[i] == TEXTOID)
+			pfree(DatumGetPointer(values[i]));
+}
+
+/* All rows are fetched at once, so that no other shard keeps a snapshot while the caller takes its time. */
+static void fetch_from_shards(RowScan *scan, const ShardRead *read)
+{
+	TupleDesc descriptor = CreateTemplateTupleDesc(KEY_VALUE_COLUMNS);
+
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+		TupleDescInitEntry(descriptor, (AttrNumber) (i + 1), NULL, key_value_types[i], -1, 0);
+	scan->slot = MakeSingleTupleTableSlot(descriptor, &TTSOpsMinimalTuple);
+	scan->fetched = tuplestore_begin_heap(false, false, work_mem);
+	shard_read(read, store_row, scan);
+}
+
+static int compare_own_writes(const ListCell *left, const ListCell *right)
+{
+	TextArgument a = ((const OwnWrite *) lfirst(left))->key;
+	TextArgument b = ((const OwnWrite *) lfirst(right))->key;
+
+	return compare_bytes(a.data, a.length, b.data, b.length);
+}
+
+/* They are collected at the start, so a query that writes while it reads does not meet its own rows. */
+static List *collect_own_writes(const RowQuery *query)
+{
+	TextArgument partition = {query->range.partition, query->range.partition_length};
+	List *found = query->keys == NULL ? deferred_writes_in_range(&query->range) : NIL;
+	List *distinct = NIL;
+	OwnWrite *write;
+	ListCell *cell;
+
+	for (int i = 0; i < query->n_keys; i++)
+		if ((write = deferred_writes_find(partition, query->keys[i])) != NULL)
+			found = lappend(found, write);
+	list_sort(found, compare_own_writes);
+	foreach (cell, found)
+		if (distinct == NIL || compare_own_writes(list_tail(distinct), cell) != 0)
+			distinct = lappend(distinct, lfirst(cell));
+	return distinct;
+}
+
+RowScan *row_scan_begin(FunctionCallInfo fcinfo, RowQueryReader read_query)
+{
+	RowScan *scan = palloc0(sizeof(RowScan));
+	const RowQuery *query = &scan->query;
+	const KeyRange *range = &query->range;
+	ShardRead read;
+
+	scan->memory = CurrentMemoryContext;
+	read_query(fcinfo, &scan->query);
+	scan->own_writes = collect_own_writes(query);
+	/* Each of those may hide a stored row. */
+	read = (ShardRead){{{range->partition, range->partition_length},
+						{range->start, range->start_length},
+						{range->end, range->end_length},
+						false},
+					   query->keys,
+					   query->n_keys,
+					   query->level,
+					   query->limited ? query->max_rows + list_length(scan->own_writes) : PG_UINT64_MAX};
+	if (!shard_read_seems_local(&read) || !begin_here(scan, &read))
+		fetch_from_shards(scan, &read);
+	return scan;
+}
+
+static bool next_fetched(RowScan *scan, Datum *values, bool *nulls)
+{
+	if (!tuplestore_gettupleslot(scan->fetched, true, false, scan->slot))
+		return false;
+	slot_getallattrs(scan->slot);
+	memcpy(values, scan->slot->tts_values, KEY_VALUE_COLUMNS * sizeof(*values));
+	memcpy(nulls, scan->slot->tts_isnull, KEY_VALUE_COLUMNS * sizeof(*nulls));
+	return true;
+}
+
+static bool next_stored(RowScan *scan, Datum *values, bool *nulls)
+{
+	MemoryContext caller;
+	HeapTuple tuple;
+
+	/* The index notes things for later as it steps. */
+	caller = MemoryContextSwitchTo(scan->memory);
+	if (scan->fetched != NULL)
+	{
+		bool found = next_fetched(scan, values, nulls);
+
+		MemoryContextSwitchTo(caller);
+		return found;
+	}
+	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	MemoryContextSwitchTo(caller);
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, scan->column_nulls);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+	{
+		values[i] = scan->columns[key_value_columns[i] - 1];
+		nulls[i] = scan->column_nulls[key_value_columns[i] - 1];
+	}
+	return true;
+}
+
+/* Compares the next stored row's key with that of an own write, which may be NULL.  The end of either comes last. */
+static int compare_ahead(RowScan *scan, const OwnWrite *write)
+{
+	TextArgument key;
+
+	if (!scan->has_ahead && !scan->is_at_end)
+		scan->has_ahead = next_stored(scan, scan->ahead, scan->ahead_nulls);
+	scan->is_at_end = !scan->has_ahead;
+	if (scan->is_at_end || write == NULL)
+		return scan->is_at_end ? 1 : -1;
+	Assert(key_value_columns[KV_KEY - 1] == KV_KEY);
+	key = sql_text_of_datum(scan->ahead[KV_KEY - 1]);
+	return compare_bytes(key.data, key.length, write->key.data, write->key.length);
+}
+
+static bool next_merged(RowScan *scan, Datum *values, bool *nulls)
+{
+	Datum columns[KV_COLUMNS];
+	bool column_nulls[KV_COLUMNS];
+	const OwnWrite *write;
+
+	do
+	{
+		int order;
+
+		write = scan->next_own < list_length(scan->own_writes) ? list_nth(scan->own_writes, scan->next_own)
+															   : NULL;
+		if ((order = compare_ahead(scan, write)) <= 0)
+			scan->has_ahead = false;
+		if (order < 0)
+		{
+			memcpy(values, scan->ahead, sizeof(scan->ahead));
+			memcpy(nulls, scan->ahead_nulls, sizeof(scan->ahead_nulls));
+			return true;
+		}
+		if (write == NULL)
+			return false;
+		scan->next_own++;
+	} while (!write->state.exists);
+	sql_columns_of_own_write(columns, column_nulls,
+							 (TextArgument){scan->query.range.partition, scan->query.range.partition_length},
+							 write);
+	for (int i = 0; i < KEY_VALUE_COLUMNS; i++)
+	{
+		values[i] = columns[key_value_columns[i] - 1];
+		nulls[i] = column_nulls[key_value_columns[i] - 1];
+	}
+	return true;
+}
+
+bool row_scan_next(RowScan *scan, Datum *values, bool *nulls)
+{
+	if (scan->query.limited && scan->n_rows >= scan->query.max_rows)
+		return false;
+	scan->n_rows++;
+	return scan->own_writes == NIL ? next_stored(scan, values, nulls) : next_merged(scan, values, nulls);
+}
+
+void row_scan_restart(RowScan *scan)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->memory);
+
+	scan->n_rows = 0;
+	scan->next_own = 0;
+	scan->has_ahead = scan->is_at_end = false;
+	if (scan->fetched != NULL)
+		tuplestore_rescan(scan->fetched);
+	else
+	{
+		systable_endscan_ordered(scan->scan);
+		open_scan(scan);
+	}
+	MemoryContextSwitchTo(caller);
+}
+
+void row_scan_end(RowScan *scan)
+{
+	if (scan->fetched != NULL)
+	{
+		ExecDropSingleTupleTableSlot(scan->slot);
+		tuplestore_end(scan->fetched);
+		return;
+	}
+	systable_endscan_ordered(scan->scan);
+	UnregisterSnapshot(scan->snapshot);
+	index_close(scan->index, AccessShareLock);
+	table_close(scan->table, AccessShareLock);
+}
+
+PG_FUNCTION_INFO_V1(paxos_get_many);
+PG_FUNCTION_INFO_V1(paxos_range);
+PG_FUNCTION_INFO_V1(paxos_prefix);
+
+/* ---------------------------------------------------------------- arguments */
+
+/* A condition of the table's index: bytewise, whatever the database's collation. */
+static void add_condition(RowQuery *query, AttrNumber column, StrategyNumber strategy, int flags,
+						  RegProcedure compare, Datum argument)
+{
+	Assert(query->n_conditions < ROW_CONDITIONS_MAX);
+	ScanKeyEntryInitialize(&query->conditions[query->n_conditions++], flags, column, strategy, InvalidOid,
+						   C_COLLATION_OID, compare, argument);
+}
+
+static void add_partition(RowQuery *query, TextArgument partition)
+{
+	sql_check_partition(partition);
+	query->range = (KeyRange){.partition = partition.data, .partition_length = partition.length, .start = ""};
+	add_condition(query, KV_PARTITION, BTEqualStrategyNumber, 0, F_TEXTEQ, sql_text_datum(partition));
+}
+
+/* Bounds may be longer than any key: the next page of one that ends with the longest key begins so. */
+static void add_start(RowQuery *query, TextArgument start)
+{
+	query->range.start = start.data;
+	query->range.start_length = start.length;
+	add_condition(query, KV_KEY, BTGreaterEqualStrategyNumber, 0, F_TEXT_PATTERN_GE, sql_text_datum(start));
+}
+
+static void add_end(RowQuery *query, TextArgument end)
+{
+	query->range.end = end.data;
+	query->range.end_length = end.length;
+	add_condition(query, KV_KEY, BTLessStrategyNumber, 0, F_TEXT_PATTERN_LT, sql_text_datum(end));
+}
+
+static void set_limit(RowQuery *query, FunctionCallInfo fcinfo, int position)
+{
+	int64 max_rows;
+
+	if (PG_ARGISNULL(position))
+		return;
+	max_rows = PG_GETARG_INT64(position);
+	if (max_rows < 0)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("max_rows must not be negative"),
+						errhint("Pass NULL for no limit.")));
+	query->limited = true;
+	query->max_rows = (uint64) max_rows;
+}
+
+/* The walk sorts the keys, and takes each once. */
+static void read_get_many(FunctionCallInfo fcinfo, RowQuery *query)
+{
+	int n;
+	TextArgument *keys = sql_text_array_argument(fcinfo, 0, "keys", &n);
+	TextArgument partition = sql_text_argument(fcinfo, 1, "partition");
+
+	query->level = sql_consistency_argument(fcinfo, 2);
+	add_partition(query, partition);
+	for (int i = 0; i < n; i++)
+		sql_check_key(partition, keys[i]);
+	query->keys = keys;
+	query->n_keys = n;
+	add_condition(query, KV_KEY, BTEqualStrategyNumber, SK_SEARCHARRAY, F_TEXTEQ,
+				  PointerGetDatum(PG_GETARG_ARRAYTYPE_P_COPY(0)));
+}
+
+static void read_range(FunctionCallInfo fcinfo, RowQuery *query)
+{
+	set_limit(query, fcinfo, 2);
+	add_partition(query, sql_text_argument(fcinfo, 3, "partition"));
+	query->level = sql_consistency_argument(fcinfo, 4);
+	if (!PG_ARGISNULL(0))
+		add_start(query, sql_text_argument(fcinfo, 0, "start_key"));
+	if (!PG_ARGISNULL(1))
+		add_end(query, sql_text_argument(fcinfo, 1, "end_key"));
+}
+
+static void read_prefix(FunctionCallInfo fcinfo, RowQuery *query)
+{
+	TextArgument prefix = sql_text_argument(fcinfo, 0, "prefix");
+	KeyRange range;
+
+	set_limit(query, fcinfo, 1);
+	add_partition(query, sql_text_argument(fcinfo, 2, "partition"));
+	query->level = sql_consistency_argument(fcinfo, 3);
+	range = key_range_of_prefix(query->range.partition, query->range.partition_length, prefix.data,
+								prefix.length);
+	add_start(query, prefix);
+	add_end(query, (TextArgument){range.end, range.end_length});
+}
+
+const RowFunction row_functions[ROW_FUNCTIONS] = {
+	{"paxos_get_many", paxos_get_many, read_get_many},
+	{"paxos_range", paxos_range, read_range},
+	{"paxos_prefix", paxos_prefix, read_prefix},
+};
+
+/* ---------------------------------------------------------------- rows */
+
+/* A walk that gives a row a call. */
+typedef struct RowCursor
+{
+	RowScan *scan;
+	Datum *values; /* of the width that the type has now: columns that somebody added to it are null */
+	bool *nulls;
+} RowCursor;
+
+/* When the executor wants no more rows, or wants them from the start.  Not called after an error. */
+static void end_early(Datum argument)
+{
+	row_scan_end((RowScan *) DatumGetPointer(argument));
+}
+
+static ExprContext *caller_context(FunctionCallInfo fcinfo)
+{
+	return ((ReturnSetInfo *) fcinfo->resultinfo)->econtext;
+}
+
+static void open_cursor(FunctionCallInfo fcinfo, FuncCallContext *call, RowQueryReader read_query)
+{
+	MemoryContext caller = MemoryContextSwitchTo(call->multi_call_memory_ctx);
+	RowCursor *cursor = palloc(sizeof(RowCursor));
+
+	call->tuple_desc = sql_result_type(fcinfo);
+	sql_check_key_value(call->tuple_desc);
+	cursor->values = palloc0(call->tuple_desc->natts * sizeof(Datum));
+	cursor->nulls = palloc(call->tuple_desc->natts * sizeof(bool));
+	memset(cursor->nulls, true, call->tuple_desc->natts * sizeof(bool));
+	cursor->scan = row_scan_begin(fcinfo, read_query);
+	call->user_fctx = cursor;
+	MemoryContextSwitchTo(caller);
+	RegisterExprContextCallback(caller_context(fcinfo), end_early, PointerGetDatum(cursor->scan));
+}
+
+static Datum next_row(FunctionCallInfo fcinfo, RowQueryReader read_query)
+{
+	FuncCallContext *call;
+	RowCursor *cursor;
+
+	if (SRF_IS_FIRSTCALL())
+	{
+		call = SRF_FIRSTCALL_INIT();
+		open_cursor(fcinfo, call, read_query);
+	}
+	call = SRF_PERCALL_SETUP();
+	cursor = call->user_fctx;
+	if (!row_scan_next(cursor->scan, cursor->values, cursor->nulls))
+	{
+		UnregisterExprContextCallback(caller_context(fcinfo), end_early, PointerGetDatum(cursor->scan));
+		row_scan_end(cursor->scan);
+		SRF_RETURN_DONE(call);
+	}
+	SRF_RETURN_NEXT(call,
+					HeapTupleGetDatum(heap_form_tuple(call->tuple_desc, cursor->values, cursor->nulls)));
+}
+
+Datum paxos_get_many(PG_FUNCTION_ARGS)
+{
+	return next_row(fcinfo, read_get_many);
+}
+
+Datum paxos_range(PG_FUNCTION_ARGS)
+{
+	return next_row(fcinfo, read_range);
+}
+
+Datum paxos_prefix(PG_FUNCTION_ARGS)
+{
+	return next_row(fcinfo, read_prefix);
+}

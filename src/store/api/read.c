@@ -1,0 +1,292 @@
+/*
+ * read.c - the SQL functions that read one key, get, get_bytea and get_row, and those that wait for plain queries' sake, sync and
+ * wait.
+ *
+ * A read first waits until this node has applied what its level must see (R1 to R3), then looks the key up
+ * in this node's table with a snapshot taken after that wait, whatever snapshot the caller's query has.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "utils/builtins.h"
+#include "utils/datum.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "store/api/arguments.h"
+#include "store/api/result.h"
+#include "store/catalog/kv_lookup.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/privileges.h"
+#include "engines/logical/capture/reads.h"
+#include "store/shards/route.h"
+#include "store/shared/absent_cache.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/tid_cache.h"
+
+PG_FUNCTION_INFO_V1(paxos_get);
+PG_FUNCTION_INFO_V1(paxos_get_bytea);
+PG_FUNCTION_INFO_V1(paxos_get_row);
+PG_FUNCTION_INFO_V1(paxos_sync);
+PG_FUNCTION_INFO_V1(paxos_wait);
+
+/* The row of one key.  "columns" says which of paxoskv.kv are wanted; values and nulls get copies of them, detoasted. */
+typedef struct KeyRead
+{
+	TextArgument partition;
+	TextArgument key;
+	const AttrNumber *columns;
+	int n_columns;
+	Datum *values;
+	bool *nulls;
+	bool found;
+	MemoryContext memory;
+} KeyRead;
+
+/* Finds the row in the active snapshot. */
+static bool find_row(Relation table, TextArgument partition, TextArgument key, const AttrNumber *columns,
+					 int n_columns, Datum *values, bool *nulls)
+{
+	TupleDesc descriptor = RelationGetDescr(table);
+	uint32 hash = tid_cache_hash(partition.data, partition.length, key.data, key.length);
+	LookupKey wanted = {partition.data, partition.length, key.data, key.length, tid_cache_find(hash)};
+	Lookup lookup;
+	bool found;
+
+	privileges_check_read(partition, key);
+	lookup = lookup_begin(table);
+	found = !absent_has((AbsentKey){hash, partition.data, partition.length, key.data, key.length}) &&
+			lookup_row(&lookup, &wanted);
+	/* A guess that was wrong may be the place of a newer version, which apply will ask for. */
+	if (found && !ItemPointerIsValid(&wanted.guess))
+		tid_cache_note(hash, &lookup.found->tts_tid);
+	if (found)
+	{
+		for (int i = 0; i < n_columns; i++)
+		{
+			Form_pg_attribute attribute = TupleDescAttr(descriptor, columns[i] - 1);
+
+			values[i] = slot_getattr(lookup.found, columns[i], &nulls[i]);
+			if (nulls[i])
+				continue;
+			if (attribute->attlen == -1)
+				values[i] = PointerGetDatum(PG_DETOAST_DATUM_COPY(values[i]));
+			else
+				values[i] = datumCopy(values[i], attribute->attbyval, attribute->attlen);
+		}
+	}
+	lookup_end(&lookup);
+	return found;
+}
+
+static void receive_row(const ShardKeyValue *row, void *argument)
+{
+	KeyRead *read = argument;
+	MemoryContext caller = MemoryContextSwitchTo(read->memory);
+	Datum columns[KV_COLUMNS];
+
+	sql_columns_of_shard_row(columns, read->partition, row);
+	for (int i = 0; i < read->n_columns; i++)
+	{
+		read->values[i] = columns[read->columns[i] - 1];
+		read->nulls[i] = false;
+	}
+	read->found = true;
+	MemoryContextSwitchTo(caller);
+}
+
+static bool read_own_write(KeyRead *read, const OwnWrite *write)
+{
+	Datum columns[KV_COLUMNS];
+	bool nulls[KV_COLUMNS];
+
+	privileges_check_read(read->partition, read->key);
+	if (!write->state.exists)
+		return false;
+	sql_columns_of_own_write(columns, nulls, read->partition, write);
+	for (int i = 0; i < read->n_columns; i++)
+	{
+		read->values[i] = columns[read->columns[i] - 1];
+		read->nulls[i] = nulls[read->columns[i] - 1];
+	}
+	return true;
+}
+
+/* Waits for what the level must see, and reads the row in the shard that owns it.  Returns false if there is no such key. */
+static bool read_key(KeyRead *read, ReadLevel level)
+{
+	ShardRead wanted = {.span.partition = {read->partition.data, read->partition.length},
+						.keys = &read->key,
+						.n_keys = 1,
+						.level = level};
+	const OwnWrite *write = deferred_writes_find(read->partition, read->key);
+	bool is_here;
+
+	if (write != NULL)
+		return read_own_write(read, write);
+	if ((is_here = shard_read_seems_local(&wanted)))
+	{
+		Relation table;
+
+		client_wait_for_key(level, read->partition, read->key);
+		table = store_open_table("kv");
+		if ((is_here = shard_push_snapshot(&wanted)))
+		{
+			read->found = find_row(table, read->partition, read->key, read->columns, read->n_columns,
+								   read->values, read->nulls);
+			PopActiveSnapshot();
+		}
+		table_close(table, AccessShareLock);
+	}
+	if (!is_here)
+	{
+		wanted.span.start = shard_text_of("");
+		read->memory = CurrentMemoryContext;
+		shard_read(&wanted, receive_row, read);
+	}
+	return read->found;
+}
+
+/* A read under a lease has not waited for the partition's other keys. */
+static void notice_empty_partition(TextArgument partition)
+{
+	if (!client_lags_behind_lease())
+		sql_notice_empty_partition(partition, "key, partition, consistency");
+}
+
+Datum paxos_get(PG_FUNCTION_ARGS)
+{
+	static const AttrNumber columns[] = {KV_VALUE};
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument partition = sql_text_argument(fcinfo, 1, "partition");
+	ReadLevel level = sql_consistency_argument(fcinfo, 2);
+	Datum value;
+	bool is_null;
+
+	sql_check_key(partition, key);
+	if (!read_key(&(KeyRead){partition, key, columns, lengthof(columns), &value, &is_null, false, NULL},
+				  level))
+	{
+		notice_empty_partition(partition);
+		PG_RETURN_NULL();
+	}
+	if (is_null)
+		PG_RETURN_NULL();
+	PG_RETURN_DATUM(value);
+}
+
+/* Whether the text is that of a bytea, as a put stores it. */
+static bool is_hex_format(TextArgument text)
+{
+	if (text.length < 2 || text.length % 2 != 0 || memcmp(text.data, "\\x", 2) != 0)
+		return false;
+	for (uint32 i = 2; i < text.length; i++)
+		if (!isxdigit((unsigned char) text.data[i]))
+			return false;
+	return true;
+}
+
+/* Unlike a cast, this returns the bytes of any other text unchanged, even if it has backslashes. */
+Datum paxos_get_bytea(PG_FUNCTION_ARGS)
+{
+	Datum value = paxos_get(fcinfo);
+	TextArgument text;
+	bytea *bytes;
+
+	if (fcinfo->isnull)
+		PG_RETURN_NULL();
+	text = sql_text_of_datum(value);
+	if (!is_hex_format(text))
+		PG_RETURN_DATUM(value);
+	bytes = palloc(VARHDRSZ + text.length / 2);
+	SET_VARSIZE(bytes, VARHDRSZ + hex_decode(text.data + 2, text.length - 2, VARDATA(bytes)));
+	PG_RETURN_BYTEA_P(bytes);
+}
+
+Datum paxos_get_row(PG_FUNCTION_ARGS)
+{
+	TextArgument key = sql_text_argument(fcinfo, 0, "key");
+	TextArgument partition = sql_text_argument(fcinfo, 1, "partition");
+	ReadLevel level = sql_consistency_argument(fcinfo, 2);
+	ReturnSetInfo *result;
+	Datum *values;
+	bool *nulls;
+
+	sql_check_key(partition, key);
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	result = (ReturnSetInfo *) fcinfo->resultinfo;
+	sql_check_key_value(result->setDesc);
+	values = palloc0(result->setDesc->natts * sizeof(Datum));
+	nulls = palloc(result->setDesc->natts * sizeof(bool));
+	memset(nulls, true, result->setDesc->natts * sizeof(bool));
+	if (read_key(&(KeyRead){partition, key, key_value_columns, KEY_VALUE_COLUMNS, values, nulls, false, NULL},
+				 level))
+		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	else
+		notice_empty_partition(partition);
+	PG_RETURN_NULL();
+}
+
+/* A later plain SELECT must take its snapshot after the call, which REPEATABLE READ and SERIALIZABLE don't. */
+static void check_new_snapshots(const char *function_name)
+{
+	if (IsolationUsesXactSnapshot())
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+			 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", function_name),
+			 errdetail(
+				 "Later queries would use the transaction's snapshot, which is taken before the wait ends."),
+			 errhint("Call %s before BEGIN, under READ COMMITTED.", function_name)));
+}
+
+/* M45: a position that the session is given must cover its commits.  Behind a pooler, another backend may have made them. */
+static void await_early_commits(void)
+{
+	uint64 slot = primary_board != NULL ? pg_atomic_read_u64(&primary_board->early_slot) : 0;
+
+	if (slot != 0 && slot > pg_atomic_read_u64(&paxos_shared->applied_slot))
+		(void) client_wait_for_applied(slot);
+}
+
+/* Returns the revision reached. */
+Datum paxos_sync(PG_FUNCTION_ARGS)
+{
+	ReadLevel level = sql_consistency_argument(fcinfo, 0);
+	uint64 revision;
+
+	client_require_database();
+	check_new_snapshots("paxos_sync()");
+	if (level == READ_LOCAL)
+		await_early_commits();
+	revision = client_wait_for_read(level);
+	/* With an offset, the revision is read before the slot that replay must reach. */
+	if (shards_use() != SHARDS_ABSENT)
+		revision = Max(revision, client_applied_revision());
+	if (level != READ_LOCAL)
+		primary_wait_for_replay(
+			shards_use() != SHARDS_ABSENT ? pg_atomic_read_u64(&paxos_shared->applied_slot) : revision);
+	PG_RETURN_INT64((int64) revision);
+}
+
+/* Returns the revision reached. */
+Datum paxos_wait(PG_FUNCTION_ARGS)
+{
+	int64 revision;
+
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "revision")));
+	revision = PG_GETARG_INT64(0);
+	if (revision < 0)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("revision must not be negative"),
+						errhint("Pass a revision that a write or paxos_get_row() returned.")));
+	client_require_database();
+	check_new_snapshots("paxos_wait()");
+	await_early_commits();
+	PG_RETURN_INT64((int64) client_wait_for_revision((uint64) revision));
+}

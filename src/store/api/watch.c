@@ -1,0 +1,293 @@
+/*
+ * watch.c - paxos_watch(): what has happened to keys since a revision, now or as soon as something does.
+ *
+ * shared/watch_answer.c decides what the rows are.  This file is its host: arguments, the table, the wait, the result.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "pg_compat.h"
+#include "store/api/arguments.h"
+#include "store/api/result.h"
+#include "store/catalog/caller.h"
+#include "store/catalog/kv_scan.h"
+#include "store/client/privileges.h"
+#include "store/client/watch_wait.h"
+#include "store/shards/functions.h"
+#include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/watch_answer.h"
+
+PG_FUNCTION_INFO_V1(paxos_watch);
+
+#define WATCH_COLUMNS 6
+/* An answer ends at the revision in which it gets larger than that. */
+#define ANSWER_BYTES (16u << 20)
+#define ANSWER_ROWS 100000
+/* A year. */
+#define MAX_WAIT_MS (366 * 86400000.0)
+
+typedef struct Watch
+{
+	TextArgument partition;
+	TextArgument prefix;
+	KeyRange range;
+	ReturnSetInfo *result;
+	WatchWait wait;
+	uint64 deadline;
+	ReadLevel level;
+	int64 after; /* negative if the watcher knows nothing yet */
+	struct shard_span span;
+	uint64 layout;
+	bool was_interrupted; /* by a change of the ranges */
+	uint64 since;         /* N12: from which revision this shard has owned the keys */
+} Watch;
+
+/* ---------------------------------------------------------------- shards */
+
+/* Returns false if the keys are in another shard. */
+static bool is_owned(const Watch *watch, uint64 *since)
+{
+	const ShardState *state = shard_state();
+	const char *owner;
+
+	*since = 0;
+	if (state == NULL || is_members_partition(watch->partition.data, watch->partition.length))
+		return true;
+	owner = shard_map_owner(&state->own, &watch->span, since);
+	return owner != NULL && strcmp(owner, state->self.name) == 0 && shard_is_attached(state);
+}
+
+static bool is_still_owned(const Watch *watch)
+{
+	uint64 since;
+
+	return is_owned(watch, &since) && since == watch->since;
+}
+
+/* ---------------------------------------------------------------- rows */
+
+static void add_text(RowBuilder *row, const char *bytes, uint32 length)
+{
+	if (bytes == NULL)
+		row_add_null(row);
+	else
+		row_add_bytes_as_text(row, bytes, length);
+}
+
+static void give_row(WatchAnswer *answer, const WatchRow *event, uint64 seen)
+{
+	const Watch *watch = answer->context;
+	Datum values[WATCH_COLUMNS];
+	bool nulls[WATCH_COLUMNS];
+	RowBuilder row = {values, nulls, 0};
+
+	row_add_text_or_null(&row, event->kind);
+	row_add_int64_or_null(&row, event->revision);
+	add_text(&row, event->key, event->key_length);
+	add_text(&row, event->value, event->value_length);
+	row_add_int64_or_null(&row, event->create_revision);
+	row_add_int64_or_null(&row, seen);
+	tuplestore_putvalues(watch->result->setResult, watch->result->setDesc, values, nulls);
+}
+
+static void forget_rows(WatchAnswer *answer)
+{
+	const Watch *watch = answer->context;
+
+	tuplestore_clear(watch->result->setResult);
+}
+
+/* ---------------------------------------------------------------- all keys */
+
+/* Each key as a put of the revision that it has. */
+static void list_rows(WatchAnswer *answer)
+{
+	const Watch *watch = answer->context;
+	KvScan scan;
+
+	kv_scan_begin(&scan, &watch->range, GetActiveSnapshot());
+	while (kv_scan_next(&scan))
+		watch_answer_list(answer, (WatchRow){"put", DatumGetUInt64(scan.columns[KV_REVISION - 1]),
+											 pnstrdup(scan.key, scan.key_length),
+											 pnstrdup(kv_scan_value(&scan), scan.value_length),
+											 scan.key_length, scan.value_length,
+											 DatumGetUInt64(scan.columns[KV_CREATE_REVISION - 1])});
+	kv_scan_end(&scan);
+}
+
+/* H3: the keys and what they are as of come from one snapshot. */
+static uint64 list_keys(WatchAnswer *answer)
+{
+	Watch *watch = answer->context;
+	Relation table;
+	uint64 revision;
+
+	watch_wait_end(&watch->wait); /* this takes long, and others would wait for it to wake them */
+	table = store_open_table("kv");
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = shard_applied_revision();
+	list_rows(answer);
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+	return revision;
+}
+
+/* ---------------------------------------------------------------- the answer */
+
+static bool wait_for_change(WatchAnswer *answer)
+{
+	Watch *watch = answer->context;
+	WatchCursor quiet;
+
+	/* Apply wakes all watchers when the ranges have changed.  The wait must not look at any table (H6). */
+	watch->was_interrupted =
+		shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.layout) != watch->layout;
+	if (watch->was_interrupted)
+		return false;
+	if (!primary_awaits_session() && watch_wait(&watch->wait, watch->deadline))
+		return true;
+	quiet = watch_quiet_through(watch->wait.sleepers, watch->wait.calls);
+	if (quiet.revision > answer->seen)
+	{
+		answer->seen = quiet.revision;
+		*answer->cursor = quiet;
+	}
+	return false;
+}
+
+/* Not inlined: gcc warns of variables that live across the jump. */
+static pg_noinline void give_answer(Watch *watch, int64 after)
+{
+	static const WatchHost host = {give_row, forget_rows, list_keys, wait_for_change};
+	static WatchCursor cursor;
+	WatchAnswer answer = {.host = &host,
+						  .context = watch,
+						  .cursor = &cursor,
+						  .partition = watch->partition.data,
+						  .partition_length = watch->partition.length,
+						  .prefix = watch->prefix.data,
+						  .prefix_length = watch->prefix.length,
+						  .max_bytes = ANSWER_BYTES,
+						  .max_rows = ANSWER_ROWS};
+
+	watch_wait_begin(&watch->wait, watch->partition, watch->prefix, watch->result->econtext);
+	PG_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
+	{
+		watch_answer(&answer, after);
+	}
+	PG_END_ENSURE_ERROR_CLEANUP(watch_wait_failed, PointerGetDatum(&watch->wait));
+	watch_wait_end(&watch->wait);
+}
+
+/* ---------------------------------------------------------------- the function */
+
+static void check_state(void)
+{
+	/* A call from another shard has this server's default isolation level, and waits for a second at most. */
+	if (IsolationUsesXactSnapshot() && !caller_is_remote())
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("%s cannot run in a REPEATABLE READ or SERIALIZABLE transaction", "paxos_watch()"),
+				 errdetail("The transaction's snapshot would hold back VACUUM during the wait."),
+				 errhint("Call %s before BEGIN, under READ COMMITTED.", "paxos_watch()")));
+	if (watch_ring() == NULL)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("watches are disabled on this node"), errdetail("paxoskv.watch_buffer is 0."),
+						errhint("Set it to a few megabytes and restart the server.")));
+}
+
+static uint64 deadline_of(FunctionCallInfo fcinfo)
+{
+	const Interval *wait;
+	double ms; /* an interval may be longer than a clock can show */
+
+	if (PG_ARGISNULL(2))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "max_wait")));
+	wait = PG_GETARG_INTERVAL_P(2);
+	ms = (double) wait->time / 1000 +
+		 (wait->day + (double) wait->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);
+	return clock_ms() + (uint64) Min(Max(ms, 0), MAX_WAIT_MS);
+}
+
+/*
+ * H4.  What was seen elsewhere may not be applied here yet, nor what was seen here just when it was committed.  A confirmed read
+ * has waited for all that there is.
+ */
+static void wait_for_revision(ReadLevel level, int64 after)
+{
+	uint64 applied = client_applied_revision();
+
+	if (after <= (int64) applied)
+		return;
+	if (level == READ_LINEARIZABLE)
+		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+						errmsg("revision %lld does not exist yet in this cluster", (long long) after),
+						errdetail("This node has applied through slot %llu.", (unsigned long long) applied),
+						errhint("Pass NULL to restart the watch from the current state.")));
+	(void) client_wait_for_revision((uint64) after);
+}
+
+/*
+ * The owner is checked before and after the answer is put together.  So no watcher is told a revision of this shard from after the
+ * release, which could be above the next owner's (N12).
+ */
+static bool watch_here(void *argument)
+{
+	Watch *watch = argument;
+
+	(void) client_wait_for_read(watch->level);
+	do
+	{
+		tuplestore_clear(watch->result->setResult);
+		watch->was_interrupted = false;
+		watch->layout = pg_atomic_read_u64(&paxos_shared->shards.layout);
+		if (!is_owned(watch, &watch->since))
+			return false;
+		/*
+		 * An earlier owner's revision only calls for a listing.  It can be above the revision that apply has published, because
+		 * the takeover that raises this shard's revisions is visible a moment sooner.
+		 */
+		if (watch->after >= (int64) watch->since)
+			wait_for_revision(watch->level, watch->after);
+		check_state();
+		privileges_check_range(&watch->range);
+		give_answer(watch, watch->after < (int64) watch->since ? -1 : watch->after);
+	} while (watch->was_interrupted || !is_still_owned(watch));
+	/* No row has been sent yet, and the privilege may have been revoked during the wait. */
+	privileges_check_range(&watch->range);
+	return true;
+}
+
+Datum paxos_watch(PG_FUNCTION_ARGS)
+{
+	Watch watch = {0};
+
+	watch.prefix = sql_text_argument(fcinfo, 1, "prefix");
+	watch.partition = sql_text_argument(fcinfo, 3, "partition");
+	sql_check_partition(watch.partition);
+	watch.deadline = deadline_of(fcinfo);
+	client_require_database();
+	InitMaterializedSRF(fcinfo, 0);
+	watch.result = (ReturnSetInfo *) fcinfo->resultinfo;
+	watch.after = PG_ARGISNULL(0) ? -1 : PG_GETARG_INT64(0);
+	watch.level = sql_consistency_argument(fcinfo, 4);
+	watch.range = key_range_of_prefix(watch.partition.data, watch.partition.length, watch.prefix.data,
+									  watch.prefix.length);
+	watch.span = (struct shard_span){{watch.partition.data, watch.partition.length},
+									 {watch.prefix.data, watch.prefix.length},
+									 {watch.range.end, watch.range.end_length},
+									 false};
+	shard_route_watch(fcinfo, &watch.span, watch_here, &watch);
+	PG_RETURN_NULL();
+}

@@ -1,0 +1,111 @@
+/*
+ * events.c - gathers the changes of a batch in the order of the log, for those who watch keys.
+ *
+ * The rows that are written in the end are one for each key; here each revision has its own.
+ */
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+#include "utils/memutils.h"
+
+#include "store/apply/events.h"
+
+/* Memory beyond that is given back. */
+#define KEPT_BYTES (1 << 20)
+
+static StringInfoData events;
+static bool lost; /* more than the ring can hold */
+
+void events_begin(void)
+{
+	if (events.data != NULL && events.maxlen > KEPT_BYTES)
+	{
+		pfree(events.data);
+		events.data = NULL;
+	}
+	if (events.data == NULL)
+	{
+		MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+		initStringInfo(&events);
+		MemoryContextSwitchTo(context);
+	}
+	resetStringInfo(&events);
+	lost = false;
+}
+
+bool events_are_wanted(void)
+{
+	return watch_ring() != NULL;
+}
+
+bool events_are_lost(void)
+{
+	return lost;
+}
+
+/* False: there is no room for so much at once, and the ring begins anew behind it (H2). */
+static bool append(const WatchHead *head, const char *partition, const char *key, const char *value)
+{
+	uint64 length =
+		MAXALIGN(sizeof(*head) + head->partition_length + head->key_length + (uint64) head->value_length);
+	WatchHead written = *head;
+
+	lost |= (uint64) events.len + length > watch_ring()->size;
+	if (lost)
+		return false;
+	written.length = (uint32) length;
+	enlargeStringInfo(&events, (int) length);
+	appendBinaryStringInfoNT(&events, (char *) &written, sizeof(written));
+	appendBinaryStringInfoNT(&events, partition, head->partition_length);
+	appendBinaryStringInfoNT(&events, key, (int) head->key_length);
+	appendBinaryStringInfoNT(&events, value, (int) head->value_length);
+	while ((uint64) events.len % MAXIMUM_ALIGNOF != 0)
+		appendStringInfoChar(&events, '\0');
+	return true;
+}
+
+/* One for each key and revision: of several operations of a command the last one counts. */
+static void take_back(const ApplyRow *row)
+{
+	((WatchHead *) (events.data + row->event))->kind = WATCH_VOID;
+}
+
+void events_add(WatchKind kind, ApplyRow *row, uint64 slot, const char *value, uint32 value_length)
+{
+	WatchHead head = {.kind = (uint8) kind,
+					  .partition_length = (uint16) row->partition_length,
+					  .key_length = row->key_length,
+					  .value_length = value_length,
+					  .revision = slot,
+					  .create_revision = row->create_revision};
+	int place = events.len;
+
+	if (row->event_slot == slot)
+		take_back(row);
+	if (!append(&head, row->partition, row->key, value))
+		return;
+	row->event = place;
+	row->event_slot = slot;
+}
+
+void events_add_clear(WatchKind kind, const struct operation *operation, uint64 slot)
+{
+	WatchHead head = {
+		.kind = (uint8) kind, .partition_length = operation->partition_length, .revision = slot};
+
+	(void) append(&head, operation->partition, "", "");
+}
+
+void events_publish(uint64 applied)
+{
+	watch_put(events.data, lost ? UINT64_MAX : (uint64) events.len, applied);
+}
+
+void events_wake(void)
+{
+	if (lost)
+		watch_wake_all();
+	else
+		watch_wake(events.data, (uint64) events.len);
+}

@@ -1,0 +1,180 @@
+/*
+ * force_state.c - T6, the apply worker's half: makes this node's state the cluster's, when every node has stopped.
+ *
+ * One durable transaction gives up the command that apply has stopped at, or accepts the rows as they are, and counts the
+ * recovery.  The count is a row of the store's own partition, so it reaches the other nodes with the snapshot that they then take.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "utils/snapmgr.h"
+
+#include "store/apply/events.h"
+#include "store/apply/recount.h"
+#include "store/apply/worker.h"
+#include "libs/command/steps.h"
+#include "engines/multiwriter/apply.h"
+#include "serving/term/term.h"
+#include "store/shared/settings.h"
+#include "store/shared/workers.h"
+
+/* ---------------------------------------------------------------- the command that is given up */
+
+static void describe_operations(StringInfo text, const ApplyEntry *entry)
+{
+	struct command_reader reader;
+	struct operation operation;
+	uint32 n = 0;
+
+	if (command_open(&reader, &entry->entry) != DECODE_OK)
+		return;
+	while (command_next(&reader, &operation) == DECODE_OK)
+	{
+		if (operation.value_kind == VALUE_SQL)
+			appendStringInfoString(text, ", a DDL statement");
+		else if (!operation_type(&operation)->is_condition && !operation_type(&operation)->answers)
+			n++;
+	}
+	if (n > 0)
+		appendStringInfo(text, ", with %u %s", n, n == 1 ? "operation" : "operations");
+}
+
+/*
+ * M45: the primary may have acknowledged a transaction that no node has applied, and then only its tables have it.  If that node is
+ * unreachable, the caller has already accepted such a loss with "force".
+ */
+static void check_for_early_commit(const ApplyEntry *entry, uint32 origin)
+{
+	MembersView *members = palloc(sizeof(MembersView));
+	struct steps_key key;
+
+	if (origin == (uint32) paxoskv_node_id || !entry_has_only_steps(&entry->entry, &key))
+		return;
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	*members = paxos_shared->members.view;
+	LWLockRelease(paxos_shared->status_lock);
+	for (uint32 i = 0; i < members->config.n_members; i++)
+		if (members->config.members[i].node_id == origin && members->servers[i].live)
+			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+							errmsg("only node %u can skip the entry of slot %llu, because it may have "
+								   "committed that transaction",
+								   origin, (unsigned long long) entry->slot)));
+}
+
+/* Sessions and configurations are the protocol's own state: only a client's command can be done without. */
+static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, const char *why,
+					RecoveryBoard *result)
+{
+	struct entry_header header;
+	StringInfoData text;
+
+	if (!entry_decode_header(&entry.entry, &header) || !entry_is_numbered(header.kind))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("cannot skip the entry of slot %llu, because it is not a client command",
+							   (unsigned long long) entry.slot)));
+	check_for_early_commit(&entry, header.node_id);
+	initStringInfo(&text);
+	appendStringInfo(&text, "command s%llu-%llu", (unsigned long long) header.session,
+					 (unsigned long long) header.number);
+	describe_operations(&text, &entry);
+	appendStringInfo(&text, ", which failed with: %s", why);
+	strlcpy(result->text, text.data, sizeof(result->text));
+	result->slot = entry.slot;
+	result->origin = header.node_id;
+	entry.given_up = true;
+	(void) apply_fold(&entry, 1, paxos_shared->map_session, state, apply->results, apply->details_context);
+}
+
+/* ---------------------------------------------------------------- recovering */
+
+static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEntry *entry, const char *why,
+											   RecoveryBoard *result)
+{
+	struct operation count = term_put(RECOVERIES_KEY, psprintf("%u", result->count));
+	ApplyState state = apply->state;
+	Recount recount;
+
+	if (!state.stored)
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+						errmsg("nothing has been applied on this node")));
+	apply_begin_transaction("recovering the cluster");
+	events_begin();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	/* The other nodes will verify their snapshots against this hash, so it must be that of the rows as they are. */
+	recount_and_repair(&recount);
+	state.hash = recount.result.found.hash;
+	state.rows = (int64) recount.result.found.rows;
+	state.request_count = (int64) recount.requests;
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+	if (entry != NULL)
+		give_up(apply, &state, *entry, why, result);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+	apply_own(&state, &count, 1);
+	store_write_state(&state);
+	CommandCounterIncrement();
+	UpdateActiveSnapshotCommandId();
+	store_write_diverged(NULL); /* commits synchronously: the log cannot repeat this transaction */
+	PopActiveSnapshot();
+	worker_end_transaction();
+}
+
+bool apply_is_recovery_asked(void)
+{
+	RecoveryBoard *board = &paxos_shared->state.recovery;
+	bool asked;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	asked = board->step == RECOVERY_ASKED;
+	LWLockRelease(paxos_shared->status_lock);
+	return asked;
+}
+
+/* False: the caller has withdrawn it, or it was meant for another slot. */
+static bool take_request(const ApplyWorker *apply, RecoveryBoard *request)
+{
+	RecoveryBoard *board = &paxos_shared->state.recovery;
+	bool taken;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	taken = board->step == RECOVERY_ASKED && board->applied == apply->state.applied;
+	if (board->step == RECOVERY_ASKED)
+		board->step = taken ? RECOVERY_RUNNING : RECOVERY_IDLE;
+	*request = *board;
+	LWLockRelease(paxos_shared->status_lock);
+	return taken;
+}
+
+bool apply_recover_if_asked(ApplyWorker *apply, const ApplyEntry *entry, const char *why)
+{
+	MemoryContext context = CurrentMemoryContext;
+	static RecoveryBoard result; /* static, to keep its value across the jump of an error */
+
+	if (!take_request(apply, &result))
+		return false;
+	PG_TRY();
+	{
+		recover_in_transaction(apply, entry, why, &result);
+		result.step = RECOVERY_DONE;
+	}
+	PG_CATCH();
+	{
+		strlcpy(result.text, apply_take_error(context)->message, sizeof(result.text));
+		result.step = RECOVERY_FAILED;
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(context);
+	if (result.step == RECOVERY_DONE)
+	{
+		ereport(LOG, (errmsg("paxoskv recovered the cluster from this node's state after slot %llu",
+							 (unsigned long long) result.applied),
+					  entry != NULL ? errdetail("Recovery skipped %s.", result.text) : 0));
+		apply_begin(apply);
+		apply_forget_divergence();
+	}
+	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
+	paxos_shared->state.recovery = result;
+	LWLockRelease(paxos_shared->status_lock);
+	return result.step == RECOVERY_DONE;
+}

@@ -1,0 +1,72 @@
+/*
+ * backup.h - backups, restores and archives, as the SQL functions use them (section Z of docs/internals/protocol.md).
+ *
+ *	 job.c			the worker of a backup or restore, and the pipe to it
+ *	 dump.c			the backup worker: a manifest, and then a snapshot
+ *	 manifest.c		what a backup says about its origin, and whether this server can restore it
+ *	 prepare.c		closes an empty cluster for a restore
+ *	 restore.c		the restore worker: loads the snapshot, and replays the archived log
+ *	 takeover.c		replaces the old cluster's leases, membership and term in the restored state
+ *	 archive.c		serves the log to an archiver, and records its position
+ */
+#ifndef PAXOSKV_BACKUP_BACKUP_H
+#define PAXOSKV_BACKUP_BACKUP_H
+
+#include "postgres.h"
+
+#include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
+
+#include "pg_compat.h"
+#include "store/apply/apply.h"
+#include "store/catalog/disk_space.h"
+#include "store/shared/clock.h"
+
+/* ---- manifest.c */
+
+/* Returns the fields that have to be read while DDL is locked out, and then the payload of a CHUNK_MANIFEST. */
+extern List *manifest_describe(void);
+extern StringInfo manifest_make(List *fields, TableSize size);
+/* Raises an error if it is already known that the backup cannot be restored on this server. */
+extern void manifest_check(const char *payload, uint32 length);
+/* For a restore that would take the privileges of the role that is running it. */
+pg_noreturn extern void manifest_refuse_role(const char *name);
+
+/* ---- prepare.c */
+
+/* Makes the log jump, unless it is waiting for a restore already.  Returns the slot that the restored state will have. */
+extern uint64 restore_prepare(uint64 revision);
+
+/* ---- takeover.c; both need a transaction and an active snapshot */
+
+/* Returns the keys in which this cluster has declared its members and archives, as a list of puts in TopMemoryContext. */
+extern List *takeover_save_own_keys(const struct paxos_config *config);
+/* Durably creates RESTORE_MARKER_FILE, which keeps those keys for a restore that has to be repeated. */
+extern void takeover_create_marker(const List *own_keys);
+/* Turns the restored state into this cluster's state at the base of its configuration. */
+extern void takeover_state(ApplyState *state, const struct paxos_config *config, const List *own_keys);
+
+/* ---- archive.c */
+
+/* Returns 32 hexadecimal digits, palloc'd. */
+extern char *cluster_id_text(const struct paxos_id *id);
+pg_noreturn extern void backup_refuse_old_member(uint32 node_id);
+
+typedef struct ArchiveBatch
+{
+	struct paxos_id cluster_id;
+	uint64 base_slot;     /* the cluster's log has never had an earlier entry */
+	uint64 backup_needed; /* the state changed outside of the log at this slot, or 0 */
+	uint64 first_slot;    /* of the entries; after the requested one if that has been trimmed */
+	StringInfoData entries;
+} ArchiveBatch;
+
+/* Slot 0 asks for no entries, and returns the next slot to be chosen as first_slot. */
+extern ArchiveBatch archive_read(uint64 slot);
+/* Returns the revision of the report.  "backup_at" is 0 if there is no base backup. */
+extern uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at);
+extern bool archive_drop(const char *name);
+/* Records the time of a backup that belongs to no archive. */
+extern void backup_report(TimestampTz backup_at);
+
+#endif /* PAXOSKV_BACKUP_BACKUP_H */

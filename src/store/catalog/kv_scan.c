@@ -1,0 +1,127 @@
+/*
+ * kv_scan.c - scans a range of keys in paxoskv.kv, in bytewise order.
+ */
+#include "postgres.h"
+
+#include "access/detoast.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "pg_compat.h"
+#include "store/catalog/kv_scan.h"
+#include "libs/command/partitions.h"
+
+KeyRange key_range_of_operation(const struct operation *operation)
+{
+	return operation_range(operation, palloc((Size) operation->key_length + 1));
+}
+
+KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
+							 uint32 prefix_length)
+{
+	KeyRange range = key_range_of_operation(
+		&(struct operation){.kind = OPERATION_DELETE_PREFIX, .key = prefix, .key_length = prefix_length});
+
+	range.partition = partition;
+	range.partition_length = partition_length;
+	return range;
+}
+
+void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot)
+{
+	ScanKeyData keys[3];
+	int n = 0;
+
+	scan->table = store_open_table("kv");
+	scan->index = index_open(RelationGetReplicaIndex(scan->table), AccessShareLock);
+	scan->row_memory = AllocSetContextCreate(CurrentMemoryContext, "paxoskv key", ALLOCSET_SMALL_SIZES);
+	store_text_condition(&keys[n++], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, range->partition,
+						 range->partition_length);
+	store_text_condition(&keys[n++], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, range->start,
+						 range->start_length);
+	if (range->end != NULL)
+		store_text_condition(&keys[n++], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, range->end,
+							 range->end_length);
+	scan->scan = systable_beginscan_ordered(scan->table, scan->index, snapshot, n, keys);
+}
+
+uint32 kv_text_length(Datum value)
+{
+	return (uint32) (toast_raw_datum_size(value) - VARHDRSZ);
+}
+
+static const char *detoast(KvScan *scan, Datum value)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->row_memory);
+	text *plain = DatumGetTextPP(value);
+
+	MemoryContextSwitchTo(caller);
+	return VARDATA_ANY(plain);
+}
+
+bool kv_scan_next(KvScan *scan)
+{
+	bool nulls[KV_COLUMNS];
+	HeapTuple tuple;
+
+	CHECK_FOR_INTERRUPTS();
+	MemoryContextReset(scan->row_memory);
+	tuple = systable_getnext_ordered(scan->scan, ForwardScanDirection);
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	heap_deform_tuple(tuple, RelationGetDescr(scan->table), scan->columns, nulls);
+	scan->place = tuple->t_self;
+	scan->key = detoast(scan, scan->columns[KV_KEY - 1]);
+	scan->key_length = kv_text_length(scan->columns[KV_KEY - 1]);
+	scan->value_length = nulls[KV_VALUE - 1] ? 0 : kv_text_length(scan->columns[KV_VALUE - 1]);
+	return true;
+}
+
+const char *kv_scan_value(KvScan *scan)
+{
+	return scan->value_length > 0 ? detoast(scan, scan->columns[KV_VALUE - 1]) : "";
+}
+
+void kv_scan_end(KvScan *scan)
+{
+	systable_endscan_ordered(scan->scan);
+	index_close(scan->index, AccessShareLock);
+	table_close(scan->table, AccessShareLock);
+	MemoryContextDelete(scan->row_memory);
+}
+
+char *kv_next_user_partition(const char *after)
+{
+	Relation table = store_open_table("kv");
+	Relation index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
+	char *partition = NULL;
+
+	do
+	{
+		const char *previous = partition != NULL ? partition : after;
+		ScanKeyData key;
+		SysScanDesc scan;
+		HeapTuple tuple;
+		bool is_null;
+
+		CHECK_FOR_INTERRUPTS();
+		store_text_condition(&key, KV_PARTITION, BTGreaterStrategyNumber, F_TEXT_PATTERN_GT, previous,
+							 (uint32) strlen(previous));
+		scan = systable_beginscan_ordered(table, index, GetActiveSnapshot(), 1, &key);
+		tuple = systable_getnext_ordered(scan, ForwardScanDirection);
+		partition =
+			HeapTupleIsValid(tuple)
+				? TextDatumGetCString(heap_getattr(tuple, KV_PARTITION, RelationGetDescr(table), &is_null))
+				: NULL;
+		systable_endscan_ordered(scan);
+	} while (partition != NULL && is_internal_partition(partition, (uint32) strlen(partition)));
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+	return partition;
+}

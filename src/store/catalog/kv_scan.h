@@ -1,0 +1,49 @@
+/*
+ * kv_scan.h - scans a range of keys in paxoskv.kv, in bytewise order.
+ */
+#ifndef PAXOSKV_CATALOG_KV_SCAN_H
+#define PAXOSKV_CATALOG_KV_SCAN_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+
+#include "store/catalog/store_tables.h"
+#include "libs/command/command.h"
+
+typedef struct key_range KeyRange;
+
+/* These allocate the end of a prefix in the current memory context. */
+extern KeyRange key_range_of_prefix(const char *partition, uint32 partition_length, const char *prefix,
+									uint32 prefix_length);
+/* For an operation that deletes a range or a prefix, or clears a partition. */
+extern KeyRange key_range_of_operation(const struct operation *operation);
+
+typedef struct KvScan
+{
+	Relation table;
+	Relation index;
+	SysScanDesc scan;
+	MemoryContext row_memory;
+	/* The current row, valid until the next call. */
+	ItemPointerData place;
+	Datum columns[KV_COLUMNS];
+	const char *key;
+	uint32 key_length;
+	uint32 value_length;
+} KvScan;
+
+/* Without a snapshot, the scan sees the latest state, including this transaction's earlier commands.  It works in parallel mode. */
+extern void kv_scan_begin(KvScan *scan, const KeyRange *range, Snapshot snapshot);
+extern bool kv_scan_next(KvScan *scan);
+/* Returns the current row's value, which is fetched only on request because it can be large. */
+extern const char *kv_scan_value(KvScan *scan);
+extern void kv_scan_end(KvScan *scan);
+
+/* Returns the first partition of users' keys after that one in the active snapshot, palloc'd, or NULL. */
+extern char *kv_next_user_partition(const char *after);
+
+/* Returns the length of a text column's value without fetching it. */
+extern uint32 kv_text_length(Datum value);
+
+#endif /* PAXOSKV_CATALOG_KV_SCAN_H */

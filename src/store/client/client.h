@@ -1,0 +1,233 @@
+/*
+ * client.h - what a backend asks of the workers: submit a command, wait for a read, look at status and log.
+ *
+ * Every function here waits interruptibly and raises its errors itself (docs/reference/sqlstates.md lists
+ * them): what was refused is certainly not applied, and 40003 means that it may have been.  Callers check
+ * only their own arguments.
+ *
+ * What commands, conditions, names and entries are made of comes with it from the core: data and no more.
+ */
+#ifndef PAXOSKV_CLIENT_CLIENT_H
+#define PAXOSKV_CLIENT_CLIENT_H
+
+#include "postgres.h"
+
+#include "pg_compat.h"
+
+#include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
+
+#include "libs/command/condition.h"
+#include "libs/command/outcome.h"
+#include "paxos/paxos.h"
+#include "libs/command/state_compare.h"
+#include "store/shared/node_status.h"
+#include "store/shared/settings.h"
+#include "store/shared/snapshot.h"
+
+/* The bytes of a text argument, detoasted; they live as long as the call. */
+typedef struct TextArgument
+{
+	const char *data;
+	uint32 length;
+} TextArgument;
+
+/* What apply says of a command that took effect. */
+typedef struct ClientResult
+{
+	uint64 revision;    /* its slot, plus a shard's offset (N12); 0 if it has no single one */
+	uint8 verdict;      /* only from command_submit_here(): an enum shard_verdict */
+	bool is_repeated;   /* O2: the result is that of an earlier command */
+	int64 rows_removed; /* delete, clear: keys that were there */
+	bool succeeded;     /* all its preconditions held */
+	/* what each operation that was done did, in their order (client_next_detail()); palloc'd, NULL: nothing */
+	const char *details;
+	uint32 details_length;
+} ClientResult;
+
+/* Takes the next detail; false: there is none.  *at counts bytes, from 0. */
+extern bool client_next_detail(const ClientResult *result, uint32 *at, struct operation_result *detail);
+
+/*
+ * Submits one command and waits until this node has applied it.  The operations have been checked.
+ * Refuses in a read-only transaction, on a standby, while not preloaded, and where
+ * paxoskv.in_transaction = error forbids it.
+ *
+ * With a request id (length 0: none): if that command is applied already, its first result is returned (O2);
+ * 22023 if the id belongs to another command, 55000 if it was given up.  42501 for the store's own partition,
+ * or if the user lacks a privilege on a key; 53400 if the command would exceed a quota.
+ */
+extern ClientResult client_submit(const struct operation *operations, uint32 n_operations,
+								  const char *request_id, uint32 request_id_length);
+
+/* The same for operations on the store's own partition, which nobody else may change. */
+extern ClientResult client_submit_own(const struct operation *operations, uint32 n_operations,
+									  const char *request_id, uint32 request_id_length);
+
+/*
+ * O2: whether a command with that request id is applied here already, *result is its first result then; the operations say as
+ * much of it as its digest is made of.
+ */
+extern bool client_is_remembered(const struct operation *operations, uint32 n_operations,
+								 const char *request_id, uint32 request_id_length, ClientResult *result);
+
+/* O4: submits a fence, likewise; what it changed is told by client_outcome(). */
+extern void client_give_up(const struct fence *fence);
+
+typedef enum ClientOutcome
+{
+	CLIENT_APPLIED,
+	CLIENT_NOT_APPLIED, /* and never will be */
+	CLIENT_UNKNOWN
+} ClientOutcome;
+
+/*
+ * O5: what became of a request id, or of a command by its name (s<session>-<number>), as this node's tables have it: wait
+ * for a read first.  *revision: its slot where that is kept, else 0.
+ */
+extern ClientOutcome client_outcome(const char *request_id, uint32 length, uint64 *revision);
+
+/* How many commands of this session were applied so far. */
+extern uint64 client_commands_applied(void);
+
+/*
+ * In a PG_CATCH block: raises the cancel (57014) that is being handled again as 40003, because it came after
+ * a command of the statement was applied; context: one that outlives the block.
+ */
+pg_noreturn extern void client_raise_cancelled_late(MemoryContext context);
+
+/*
+ * Waits until this node has applied whatever a read of that level must see.  Returns the slot reached.
+ * Afterwards the caller reads the table with a fresh snapshot (GetLatestSnapshot()).
+ */
+extern uint64 client_wait_for_read(ReadLevel level);
+/* Like a linearizable read, but needs no database, and returns false if that is refused or not done by the deadline. */
+extern bool client_try_sync(uint64 deadline);
+/* Waits, for at most a second, until the applied slot covers all that this node has committed as the primary (M45).  Never fails. */
+extern void client_await_early_commits(void);
+/* The same for a read of one key.  Under a read lease, that need not wait for writes to other keys (Q9). */
+extern void client_wait_for_key(ReadLevel level, TextArgument partition, TextArgument key);
+/* Whether this node has a read lease, and has heard of writes that it has not applied yet. */
+extern bool client_lags_behind_lease(void);
+
+/* One entry of the log; bytes are palloc'd. */
+typedef struct ClientLogEntry
+{
+	uint64 slot;
+	uint64 epoch;
+	struct paxos_ballot ballot;
+	struct paxos_entry entry;
+} ClientLogEntry;
+
+/*
+ * Reads the chosen entry in slot from this node's log, or its first one if that comes later (entry->slot says which).
+ * False: nothing is known to be chosen there; entry->slot is beyond slot where the log begins behind it.
+ */
+extern bool client_read_log(uint64 slot, ClientLogEntry *entry);
+/*
+ * Appends some of the chosen entries from that slot on, each after its 4 bytes of length.  Returns the slot of the first, which is
+ * a later one if the log has been trimmed.
+ */
+extern uint64 client_read_entries(uint64 slot, StringInfo entries);
+
+/*
+ * Has this node's log begin behind what its table holds durably and what connected nodes have applied.  Returns the first
+ * slot that it has then.
+ */
+extern uint64 client_trim(void);
+
+/* D1: the copy of a log that this server has becomes its log; returns once that is open. */
+extern void client_adopt_log(void);
+
+/* Copies the workers' last published status; works in every state, also while dormant. */
+extern void client_status(NodeStatus *status);
+
+/* Whether this server is a member of a formed cluster, and its paxoskv.database: for the 55006 refusals. */
+extern bool client_is_member(void);
+/*
+ * F5: rows are about to be loaded into the tables, whose lock is held.  False: this server has agreed to a cluster, and
+ * what that begins with is settled.
+ */
+extern bool client_begin_load(void);
+/* F5: keeps a cluster from forming with rows that are being dropped.  The caller has locked paxoskv.kv. */
+extern void client_begin_drop(void);
+
+/* Tells the apply worker that its extension was just created, so that it looks at once. */
+extern void client_extension_created(void);
+
+/* One node's answer to paxos_verify(). */
+typedef struct ClientVerified
+{
+	uint32 node_id;
+	bool connected;
+	bool answered; /* the state below is as its rows are */
+	struct state_point state;
+	bool judged; /* "agrees" is known */
+	bool agrees;
+} ClientVerified;
+
+/*
+ * T3: has all nodes recompute their states from their rows when they have applied through slot (0: through what is known
+ * to be chosen now), and compares them.  Waits for paxoskv.commit_timeout at most; who has not answered by then is not
+ * known.  Returns their number.  22023 if slot is not known to be chosen.
+ */
+extern int client_verify(uint64 slot, ClientVerified nodes[PAXOS_MAX_MEMBERS]);
+
+/*
+ * T5: has this node take the rows of another one, whatever its own are, and waits until it has; it goes on by itself when
+ * the wait is cancelled.  Returns the slot that they are as of.  55000, with what was in the way, where it can't.
+ */
+extern uint64 client_resync(void);
+
+/* A table on its way: a row of view paxoskv.snapshot_progress.  Totals are 0 while they are not known. */
+typedef struct ClientSnapshot
+{
+	SnapshotRole role;
+	uint32 pid; /* 0: its worker has not started yet, or ended */
+	uint32 peer;
+	SnapshotPhase phase;
+	uint64 slot;
+	uint64 rows_total;
+	uint64 rows_done;
+	uint64 bytes_total;
+	uint64 bytes_done;
+	TimestampTz started;
+	TimestampTz expected_end;
+} ClientSnapshot;
+
+/* Returns their number. */
+extern int client_snapshots(ClientSnapshot snapshots[SNAPSHOT_ROLES]);
+
+/* Waits until this node has applied through slot; returns the slot reached.  53000 at paxoskv.commit_timeout. */
+extern uint64 client_wait_for_applied(uint64 slot);
+
+/* The same for a revision, which in a shard is not a slot (N12). */
+extern uint64 client_wait_for_revision(uint64 revision);
+extern uint64 client_applied_revision(void);
+
+/* Whether the library was preloaded, so that there are workers and settings. */
+extern bool client_preloaded(void);
+
+/* Whether this session's database is the one that the store lives in. */
+extern bool client_in_store_database(void);
+/* 55000 unless it is, or the library was not preloaded, which the functions above say themselves. */
+extern void client_require_database(void);
+/* Refuses writes that could only fail later: read-only transaction, standby, parallel worker (25006, 25000). */
+extern void client_check_may_write(const char *function_name);
+/* Only the check of paxoskv.read_only, for maintenance that a read-only transaction allows. */
+extern void client_check_session_may_write(const char *function_name);
+
+/* ---------------------------------------------------------------- statement nesting */
+
+/* The depth of nested statements, as in functions, DO and EXECUTE.  Only hooks.c changes this and the next variable. */
+extern int statement_nesting;
+/* The outermost statement is EXECUTE, so the statement that it runs counts as the client's own. */
+extern bool statement_is_execute;
+
+/* Whether a statement with so many others around it is the client's own. */
+static inline bool statement_is_top_level(int outer)
+{
+	return outer == 0 || (outer == 1 && statement_is_execute);
+}
+
+#endif /* PAXOSKV_CLIENT_CLIENT_H */

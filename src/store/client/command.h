@@ -1,0 +1,97 @@
+/*
+ * command.h - what judges the partitions that commands change, and commands that were judged.
+ */
+#ifndef PAXOSKV_CLIENT_COMMAND_H
+#define PAXOSKV_CLIENT_COMMAND_H
+
+#include "store/client/client.h"
+
+/* Refuses a write that this session may not make now, as client_submit() does. */
+extern void client_check_write_allowed(void);
+
+/* A command on its way to a log. */
+typedef struct Command
+{
+	const struct operation *operations;
+	uint32 n_operations;
+	const char *request_id;
+	uint32 request_id_length; /* 0: none */
+	/* The operations on whose keys the caller needs privileges; NULL if these are not checked. */
+	const struct operation *checked;
+	uint32 n_checked;
+} Command;
+
+/* Set by hooks.c.  In a shard, it submits each command whose keys have an owner, here or elsewhere (section N). */
+extern ClientResult (*command_router)(const Command *command);
+/* If not 0, the router retries a refused command for only this long, and then returns SHARD_BUSY if its keys are still held. */
+extern int command_retry_limit_ms;
+/* For the router, and for a call from another shard: submits to this cluster's log.  The result's verdict may be a refusal (N1). */
+extern ClientResult command_submit_here(const Command *command);
+/* Returns the command as an entry.  Raises the errors that its text or its size would cause in this cluster. */
+extern struct paxos_entry command_as_entry(const Command *command);
+/* Another shard has applied a command of this session (W19). */
+extern void command_note_forwarded(void);
+/* Only this process knows the locks that it has taken in another shard, so they pin the session (M39). */
+extern bool command_holds_forwarded_locks;
+/* Called before a session submits or forwards a command that takes effect outside a transaction of the primary (M42). */
+extern void (*command_before_effect)(void);
+
+/* Like client_submit(), but never defers the operations, and checks neither their partitions nor privileges. */
+extern ClientResult command_submit(const struct operation *operations, uint32 n_operations,
+								   const char *request_id, uint32 request_id_length);
+
+/* The same, after checking the user's privileges on the keys. */
+extern ClientResult command_submit_checked(const struct operation *operations, uint32 n_operations,
+										   const char *request_id, uint32 request_id_length);
+
+/* What became of a command whose submitter decides how long to wait. */
+typedef enum CommandFate
+{
+	FATE_APPLIED,
+	FATE_FAILED,     /* no effect: a precondition did not hold */
+	FATE_ID_USED,    /* no effect: its request ID belongs to another command, or was given up */
+	FATE_OVER_QUOTA, /* no effect; command_raise_over_quota() says why */
+	FATE_REFUSED,    /* no effect: it was withdrawn, or the cluster cannot take it at the moment */
+	FATE_CHOSEN,     /* it is in the log, but the wait ended before it was applied */
+	FATE_UNKNOWN
+} CommandFate;
+
+typedef struct CommandWatch
+{
+	/* Called, unless NULL, right before the command is handed over.  No error is raised after that. */
+	void (*before_submit)(void *argument);
+	/* Called every few milliseconds, with interrupts held. */
+	bool (*keep_waiting)(bool is_chosen, void *argument);
+	void *argument;
+	/* For a transaction of the primary: FATE_APPLIED may be returned before apply has reached the slot (M45). */
+	bool may_end_early;
+} CommandWatch;
+
+/*
+ * Submits a command, and waits without regard to interrupts or paxoskv.commit_timeout.  An error means that it was not
+ * submitted.  An empty request ID means none.  *slot is set for FATE_APPLIED.
+ */
+extern CommandFate command_submit_watched(const struct operation *operations, uint32 n_operations,
+										  const char *request_id, const CommandWatch *watch, uint64 *slot);
+
+pg_noreturn extern void command_raise_over_quota(void);
+
+/* The low 32 bits of the revisions that the current SERIALIZABLE transaction has written.  It is reset with the read set. */
+extern List *command_own_revisions;
+
+/* What the session has had applied since client_commands_applied() was so many leaves nothing if the statement is cancelled. */
+extern void command_discount(uint64 applied);
+
+/* After 40003: whether that command is chosen, and only this node has not applied it yet. */
+extern bool command_will_be_applied(void);
+
+/* 42501 if the operation changes what belongs to the store. */
+extern void client_check_partition(const struct operation *operation);
+
+/*
+ * Submits a command that only prepares for the client's own, and is harmless to repeat.  If its outcome is unknown, this raises
+ * 53000, because the client would take 40003 and its command name to be about its own write.
+ */
+extern void command_submit_preparatory(const struct operation *operations, uint32 n_operations);
+
+#endif /* PAXOSKV_CLIENT_COMMAND_H */

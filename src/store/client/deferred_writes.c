@@ -1,0 +1,472 @@
+/*
+ * deferred_writes.c - writes to keys that wait for their transaction's COMMIT.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/stratnum.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "lib/stringinfo.h"
+#include "utils/fmgroids.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "store/catalog/store_tables.h"
+#include "store/client/errors.h"
+#include "store/client/deferred_writes.h"
+#include "libs/command/members.h"
+#include "store/shared/settings.h"
+
+/* A key that the transaction has looked at or written, as it sees it. */
+typedef struct SeenKey
+{
+	struct state_hash name; /* of partition and key */
+	struct key_state row;
+	bool written;  /* by this transaction: it has no revision yet */
+	bool is_blind; /* it was overwritten without being read, so its create revision is yet to be looked up */
+	uint32 last_write; /* if written: the index of that operation */
+} SeenKey;
+
+/* A check that already waits for COMMIT. */
+typedef struct CheckedKey
+{
+	struct state_hash name;
+	uint64 revision;
+} CheckedKey;
+
+/* All of it in the transaction's memory. */
+static struct
+{
+	struct operation *operations;
+	SubTransactionId *subtransactions; /* of each */
+	uint32 n;
+	uint32 room;
+	uint64 bytes;  /* of their keys and values */
+	HTAB *seen;    /* NULL: it must be rebuilt */
+	HTAB *checked; /* of CheckedKey, or NULL; unlike "seen", it survives a rollback to a savepoint */
+	SubTransactionId first_call; /* of the earliest call outside an attempt that is not rolled back, if any */
+	bool in_attempt;
+	uint32 first; /* the first operation of the attempt, which sees no earlier ones; otherwise 0 */
+} joined;
+
+static void discard(HTAB **table)
+{
+	hash_destroy(*table);
+	*table = NULL;
+}
+
+bool deferred_writes_is_wanted(void)
+{
+	return joined.in_attempt ||
+		   (paxoskv_in_transaction == IN_TRANSACTION_JOIN && compat_in_transaction_block());
+}
+
+void deferred_writes_begin(void)
+{
+	Assert(!joined.in_attempt);
+	joined.in_attempt = true;
+	joined.first = joined.n;
+	discard(&joined.seen);
+	discard(&joined.checked);
+}
+
+static uint64 bytes_of(const struct operation *operation);
+
+void deferred_writes_end(void)
+{
+	while (joined.n > joined.first)
+		joined.bytes -= bytes_of(&joined.operations[--joined.n]);
+	joined.in_attempt = false;
+	joined.first = 0;
+	discard(&joined.seen);
+	discard(&joined.checked);
+}
+
+/* If all its calls were rolled back, a transaction commits like one that has made none, unless it is serializable. */
+static uint32 count_operations(void)
+{
+	return joined.in_attempt || joined.first_call != InvalidSubTransactionId || IsolationIsSerializable()
+			   ? joined.n
+			   : 0;
+}
+
+const struct operation *deferred_writes_operations(uint32 *n)
+{
+	*n = count_operations();
+	return joined.operations;
+}
+
+void deferred_writes_forget(void)
+{
+	joined.n = 0;
+	joined.bytes = 0;
+	discard(&joined.seen);
+	discard(&joined.checked);
+}
+
+/* ---------------------------------------------------------------- what the transaction sees */
+
+static void take_row(SeenKey *seen, HeapTuple tuple, TupleDesc columns)
+{
+	bool is_null;
+	text *value = DatumGetTextPCopy(heap_getattr(tuple, KV_VALUE, columns, &is_null));
+
+	seen->row.exists = true;
+	seen->row.value = VARDATA(value);
+	seen->row.value_length = (uint32) (VARSIZE(value) - VARHDRSZ);
+	seen->row.revision = (uint64) DatumGetInt64(heap_getattr(tuple, KV_REVISION, columns, &is_null));
+	seen->row.create_revision =
+		(uint64) DatumGetInt64(heap_getattr(tuple, KV_CREATE_REVISION, columns, &is_null));
+	seen->row.written_at_us = DatumGetTimestampTz(heap_getattr(tuple, KV_WRITTEN_AT, columns, &is_null)) +
+							  (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
+}
+
+/* As this node has it, in the snapshot that the transaction's queries have. */
+static void read_row(SeenKey *seen, const struct operation *operation)
+{
+	Relation table = store_open_table("kv");
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	store_text_condition(&keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, operation->partition,
+						 operation->partition_length);
+	store_text_condition(&keys[1], KV_KEY, BTEqualStrategyNumber, F_TEXTEQ, operation->key,
+						 operation->key_length);
+	PushActiveSnapshot(IsolationUsesXactSnapshot() ? GetTransactionSnapshot() : GetLatestSnapshot());
+	scan = systable_beginscan(table, RelationGetReplicaIndex(table), true, GetActiveSnapshot(), 2, keys);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+		take_row(seen, tuple, RelationGetDescr(table));
+	systable_endscan(scan);
+	PopActiveSnapshot();
+	table_close(table, AccessShareLock);
+}
+
+static struct state_hash name_of(const struct operation *operation)
+{
+	struct state_hash partition = state_hash_bytes(0, operation->partition, operation->partition_length);
+
+	return state_hash_bytes(partition.low, operation->key, operation->key_length);
+}
+
+static SeenKey *find_seen(const struct operation *operation, bool *found)
+{
+	struct state_hash name = name_of(operation);
+	SeenKey *seen = hash_search(joined.seen, &name, HASH_ENTER, found);
+
+	if (!*found)
+		memset((char *) seen + sizeof(name), 0, sizeof(*seen) - sizeof(name));
+	return seen;
+}
+
+/* Applies one of the waiting writes to what the transaction sees.  Their values are final, so this cannot fail. */
+static void see_write(uint32 index)
+{
+	bool found;
+	SeenKey *seen = find_seen(&joined.operations[index], &found);
+	struct operation_result result;
+
+	Assert(!operation_can_fail(&joined.operations[index]));
+	(void) evaluate(&joined.operations[index], (struct write_context){0}, &seen->row, &result);
+	seen->is_blind = seen->row.exists && (seen->is_blind || !found);
+	seen->written = true;
+	seen->last_write = index;
+}
+
+static void look_up_creation(SeenKey *seen)
+{
+	SeenKey stored = {0};
+
+	if (!seen->is_blind)
+		return;
+	read_row(&stored, &joined.operations[seen->last_write]);
+	seen->row.create_revision = stored.row.create_revision;
+	seen->is_blind = false;
+}
+
+/* What was seen of keys that were only looked at is looked up again when it is needed. */
+static void see_anew(void)
+{
+	HASHCTL control = {
+		.keysize = sizeof(struct state_hash), .entrysize = sizeof(SeenKey), .hcxt = TopTransactionContext};
+
+	joined.seen = hash_create("keys of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	for (uint32 i = joined.first; i < joined.n; i++)
+		if (operation_type(&joined.operations[i])->writes)
+			see_write(i);
+}
+
+static SeenKey *find_written(const struct operation *operation)
+{
+	struct state_hash name = name_of(operation);
+	SeenKey *seen;
+
+	if (joined.seen == NULL)
+		see_anew();
+	seen = hash_search(joined.seen, &name, HASH_FIND, NULL);
+	return seen != NULL && seen->written ? seen : NULL;
+}
+
+static OwnWrite *own_write(SeenKey *seen)
+{
+	const struct operation *write = &joined.operations[seen->last_write];
+	OwnWrite *own = palloc(sizeof(*own));
+
+	look_up_creation(seen);
+	*own = (OwnWrite){{write->key, write->key_length}, seen->row};
+	return own;
+}
+
+OwnWrite *deferred_writes_find(TextArgument partition, TextArgument key)
+{
+	SeenKey *seen;
+
+	if (joined.n == 0)
+		return NULL;
+	seen = find_written(&(struct operation){.partition = partition.data,
+											.partition_length = (uint16) partition.length,
+											.key = key.data,
+											.key_length = key.length});
+	return seen != NULL ? own_write(seen) : NULL;
+}
+
+List *deferred_writes_in_range(const struct key_range *range)
+{
+	List *writes = NIL;
+
+	for (uint32 i = joined.first; i < joined.n; i++)
+	{
+		const struct operation *operation = &joined.operations[i];
+		SeenKey *seen;
+
+		if (key_range_contains(range, operation->partition, operation->partition_length, operation->key,
+							   operation->key_length) &&
+			(seen = find_written(operation)) != NULL && seen->last_write == i)
+			writes = lappend(writes, own_write(seen));
+	}
+	return writes;
+}
+
+/* ---------------------------------------------------------------- what waits */
+
+static const char *copy(const char *bytes, uint32 length)
+{
+	return length == 0 ? "" : memcpy(MemoryContextAllocHuge(TopTransactionContext, length), bytes, length);
+}
+
+static uint64 bytes_of(const struct operation *operation)
+{
+	return (uint64) operation->partition_length + operation->key_length + operation->value_length;
+}
+
+/* All of it goes into one command: what COMMIT would refuse is not collected first. */
+static void check_room(const struct operation *operation)
+{
+	client_check_command_bytes(joined.bytes + bytes_of(operation));
+	if (joined.n >= COMMAND_OPERATIONS_MAX)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("the command is too large"),
+						errdetail("A transaction is limited to %d reads and writes of keys.",
+								  COMMAND_OPERATIONS_MAX),
+						errhint("Split the work into several transactions.")));
+}
+
+static void wait_for_commit(const struct operation *operation)
+{
+	struct operation *waiting;
+
+	check_room(operation);
+	if (joined.n == joined.room)
+	{
+		uint32 room = Max(joined.room * 2, 64);
+		MemoryContext memory = TopTransactionContext;
+
+		joined.operations = joined.room == 0
+								? MemoryContextAlloc(memory, room * sizeof(struct operation))
+								: repalloc_huge(joined.operations, room * sizeof(struct operation));
+		joined.subtransactions = joined.room == 0
+									 ? MemoryContextAlloc(memory, room * sizeof(SubTransactionId))
+									 : repalloc_huge(joined.subtransactions, room * sizeof(SubTransactionId));
+		joined.room = room;
+	}
+	joined.subtransactions[joined.n] = GetCurrentSubTransactionId();
+	waiting = &joined.operations[joined.n++];
+	*waiting = *operation;
+	joined.bytes += bytes_of(operation);
+	waiting->partition = copy(operation->partition, operation->partition_length);
+	waiting->key = copy(operation->key, operation->key_length);
+	waiting->value = copy(operation->value, operation->value_length);
+	waiting->operand = copy(operation->operand, operation->operand_length);
+}
+
+/* Adds the check only once, because a loop with an exception block reads its keys again after every error. */
+static void check_at_commit(const struct operation *operation, const SeenKey *seen)
+{
+	HASHCTL control = {
+		.keysize = sizeof(CheckedKey), .entrysize = sizeof(CheckedKey), .hcxt = TopTransactionContext};
+	CheckedKey key = {seen->name, seen->row.revision};
+	struct operation check = {.kind = OPERATION_CHECK,
+							  .partition = operation->partition,
+							  .partition_length = operation->partition_length,
+							  .key = operation->key,
+							  .key_length = operation->key_length};
+	char operand[PRECONDITION_NUMBER_BYTES];
+
+	if (joined.checked == NULL)
+		joined.checked =
+			hash_create("checks of a transaction", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	if (hash_search(joined.checked, &key, HASH_FIND, NULL) != NULL)
+		return;
+	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, key.revision, operand);
+	wait_for_commit(&check);
+	(void) hash_search(joined.checked, &key, HASH_ENTER, NULL);
+}
+
+/* The key as the transaction sees it; from now on it commits only if that holds. */
+static SeenKey *look_at(const struct operation *operation)
+{
+	bool found;
+	SeenKey *seen = find_seen(operation, &found);
+	MemoryContext context;
+
+	if (found)
+		return seen;
+	context = MemoryContextSwitchTo(TopTransactionContext);
+	read_row(seen, operation);
+	MemoryContextSwitchTo(context);
+	check_at_commit(operation, seen);
+	return seen;
+}
+
+/* ---------------------------------------------------------------- a write */
+
+pg_noreturn static void refuse(const char *what, const char *instead)
+{
+	ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					errmsg("%s cannot take part in a transaction", what), errhint("%s", instead)));
+}
+
+static void check_operation(const struct operation *operation)
+{
+	if (operation_is_clear(operation))
+		refuse("paxos_clear() or paxos_clear_all()", "Call it outside the transaction.");
+	if (!operation_is_on_one_key(operation))
+		refuse("a range or prefix delete", "Call it outside the transaction, or delete the keys one by one.");
+	if ((operation->precondition == PRECONDITION_REVISION ||
+		 operation->precondition == PRECONDITION_CREATE_REVISION) &&
+		find_written(operation) != NULL)
+		refuse("a condition on the revision of a key that the transaction has written",
+			   "Compare the value instead. The key's new revision is not assigned until COMMIT.");
+}
+
+/* What waits for COMMIT is the operation's outcome.  The check that look_at() has added makes sure that it still holds then. */
+static void defer_outcome(const struct operation *operation, const struct key_state *state)
+{
+	wait_for_commit(&(struct operation){.kind = state->exists ? OPERATION_PUT : OPERATION_DELETE,
+										.value_kind = state->exists ? VALUE_TEXT : VALUE_NONE,
+										.partition = operation->partition,
+										.partition_length = operation->partition_length,
+										.key = operation->key,
+										.key_length = operation->key_length,
+										.value = state->value,
+										.value_length = state->value_length});
+	see_write(joined.n - 1);
+}
+
+static void do_operation(const struct operation *operation, ClientResult *result, StringInfo details)
+{
+	const struct operation_type *type = operation_type(operation);
+	char computed[COMPUTED_VALUE_BYTES];
+	uint8 head[RESULT_DETAIL_BYTES];
+	struct key_state state = {0};
+	struct operation_result done;
+	enum operation_failure failure;
+
+	if (!operation_is_plain_write(operation))
+	{
+		SeenKey *seen = look_at(operation);
+
+		if (type->reads)
+			look_up_creation(seen);
+		state = seen->row;
+	}
+	if ((failure = evaluate(operation, (struct write_context){.buffer = computed}, &state, &done)) !=
+		FAILURE_NONE)
+	{
+		FailedOperation failed = failed_operation(failure, operation);
+
+		client_raise_failed(&failed, REFUSED_COMMAND);
+	}
+	result_encode(head, &done);
+	appendBinaryStringInfo(details, (char *) head, sizeof(head));
+	if (done.row.exists)
+		appendBinaryStringInfo(details, done.row.value, (int) done.row.value_length);
+	else
+		result->rows_removed += (int64) done.count;
+	if (type->writes)
+		defer_outcome(operation, &state);
+}
+
+ClientResult deferred_writes_add(const struct operation *operations, uint32 n_operations,
+								 uint32 request_id_length)
+{
+	ClientResult result = {.succeeded = true};
+	StringInfoData details;
+
+	if (request_id_length > 0)
+		refuse("a write with a request ID",
+			   "Omit the request ID. COMMIT reports the outcome of the transaction.");
+	if (!joined.in_attempt && joined.first_call == InvalidSubTransactionId)
+		joined.first_call = GetCurrentSubTransactionId();
+	if (joined.seen == NULL)
+		see_anew();
+	for (uint32 i = 0; i < n_operations; i++)
+	{
+		check_operation(&operations[i]);
+		if (operations[i].precondition != PRECONDITION_NONE)
+			result.succeeded &= condition_holds(&operations[i], &look_at(&operations[i])->row);
+	}
+	initStringInfo(&details);
+	for (uint32 i = 0; i < n_operations; i++)
+		if (operation_is_done(&operations[i], result.succeeded))
+			do_operation(&operations[i], &result, &details);
+	result.details = details.data;
+	result.details_length = (uint32) details.len;
+	return result;
+}
+
+/* ---------------------------------------------------------------- the end of a transaction */
+
+void deferred_writes_xact_event(XactEvent event)
+{
+	if ((event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) && count_operations() > 0)
+		refuse("a deferred key write",
+			   "End the transaction with a top-level COMMIT, not inside a procedure.");
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		memset(&joined, 0, sizeof(joined));
+}
+
+/* The checks survive a rollback, because the transaction can still act on what it has read. */
+void deferred_writes_subxact_event(SubXactEvent event, SubTransactionId id)
+{
+	uint32 kept = joined.n;
+
+	if (event != SUBXACT_EVENT_ABORT_SUB)
+		return;
+	if (joined.first_call >= id)
+		joined.first_call = InvalidSubTransactionId;
+	while (kept > 0 && joined.subtransactions[kept - 1] >= id)
+		kept--;
+	for (uint32 i = kept; i < joined.n; i++)
+		if (operation_type(&joined.operations[i])->writes)
+			joined.bytes -= bytes_of(&joined.operations[i]);
+		else
+			joined.operations[kept++] = joined.operations[i];
+	joined.n = kept;
+	discard(&joined.seen);
+}

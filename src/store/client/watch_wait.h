@@ -1,0 +1,36 @@
+/*
+ * watch_wait.h - waiting for changes of keys, as cheaply as can be for who makes them and for VACUUM.
+ */
+#ifndef PAXOSKV_CLIENT_WATCH_WAIT_H
+#define PAXOSKV_CLIENT_WATCH_WAIT_H
+
+#include "postgres.h"
+
+#include "nodes/execnodes.h"
+
+#include "store/client/client.h"
+#include "store/shared/watch.h"
+
+typedef struct WatchWait
+{
+	WatchSleepers *sleepers;
+	uint64 calls; /* of those, as it has passed them on */
+	uint32 place;
+	uint32 hashed_length;
+	bool hidden; /* its snapshot holds nothing back */
+	bool ended;
+} WatchWait;
+
+/* From here on nothing is missed. */
+extern void watch_wait_begin(WatchWait *wait, TextArgument partition, TextArgument prefix,
+							 const ExprContext *context);
+/* Until something has changed that may be wanted; false: the deadline has come (clock_ms()). */
+extern bool watch_wait(WatchWait *wait, uint64 deadline);
+extern void watch_wait_end(WatchWait *wait);
+/* The same after an error; one of watch_wait() itself has done it. */
+extern void watch_wait_failed(int code, Datum wait);
+
+/* For other long waits: sleeps once, interruptibly, and does not hold back VACUUM meanwhile if the statement does nothing else. */
+extern void client_sleep_without_snapshot(long ms);
+
+#endif /* PAXOSKV_CLIENT_WATCH_WAIT_H */

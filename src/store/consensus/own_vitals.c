@@ -1,0 +1,92 @@
+/*
+ * own_vitals.c - adds what the consensus worker knows to this node's vitals (shared/vitals.h).  It touches no disk.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "storage/proc.h"
+
+#include "store/consensus/consensus.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/settings.h"
+#include "store/shared/storage_faults.h"
+
+/* A keeper's turn can include several waits of one timeout each. */
+#define KEEPER_TIMEOUTS 5
+#define KEEPER_MIN_MS 5000
+
+/* Whether a slot that was chosen an election timeout ago has still not been applied. */
+static bool apply_lags(const ConsensusWorker *consensus)
+{
+	static uint64 awaited_slot = 0;
+	static uint64 since_ms = 0;
+
+	if (pg_atomic_read_u64(&paxos_shared->applied_slot) >= Min(awaited_slot, consensus->chosen))
+	{
+		awaited_slot = consensus->chosen;
+		since_ms = consensus->now_ms;
+	}
+	return consensus->now_ms >= since_ms + (uint64) paxoskv_election_timeout;
+}
+
+/* A node counts a slot as chosen only once it has flushed it, so apply_lags() would notice this too late. */
+static bool slow_disk_lags(const ConsensusWorker *consensus)
+{
+	for (uint32 i = 0; consensus->now_ms < consensus->slow_until_ms && i < consensus->status.n_peers; i++)
+		if (consensus->status.peers[i].applied > consensus->applied ||
+			consensus->status.peers[i].epoch > consensus->config.epoch)
+			return true;
+	return false;
+}
+
+static bool is_stuck(const ConsensusWorker *consensus, pg_atomic_uint64 *turn_ms, int timeout_ms)
+{
+	return consensus->now_ms >
+		   pg_atomic_read_u64(turn_ms) + Max(KEEPER_TIMEOUTS * (uint64) timeout_ms, KEEPER_MIN_MS);
+}
+
+static uint32 status_vitals(void)
+{
+	const NodeStatus *status = &paxos_shared->status;
+	uint32 vitals = 0;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	if (status->detail[0] != '\0' || paxos_shared->report.detail[0] != '\0')
+		vitals |= VITAL_HAS_DETAIL;
+	for (int i = 0; i < status->n_nodes; i++)
+		if (status->nodes[i].connected && status->nodes[i].trouble[0] != '\0')
+			vitals |= VITAL_PEER_TROUBLE;
+	LWLockRelease(paxos_shared->status_lock);
+	return vitals;
+}
+
+uint32 own_vitals(const ConsensusWorker *consensus)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+	uint32 vitals = VITAL_REPORTED | pg_atomic_read_u32(&board->measured) | status_vitals();
+	int replay = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]);
+
+	if (primary_active_term() != 0 && pg_atomic_read_u32(&primary_board->is_draining) == 0)
+		vitals |= VITAL_SERVES_AS_PRIMARY;
+	if (consensus->log_full)
+		vitals |= VITAL_LOG_FULL;
+	else if (consensus->admission != ADMIT)
+		vitals |= VITAL_REFUSES_CALLS;
+	if (DefaultXactReadOnly)
+		vitals |= VITAL_READ_ONLY;
+	if (storage_is_failing())
+		vitals |= VITAL_STORAGE_FAILS;
+	if (consensus->sync_overdue)
+		vitals |= VITAL_LOG_HANGS;
+	if (apply_lags(consensus) || slow_disk_lags(consensus))
+		vitals |= VITAL_APPLY_LAGS;
+	if (optional_workers_are_missing() ||
+		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
+		(primary_is_in_use() && is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
+		vitals |= VITAL_WORKER_MISSING;
+	if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0)
+		vitals |= VITAL_BUILDS_UNIQUE_INDEX;
+	if (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL)
+		vitals |= VITAL_REPLAY_BLOCKED;
+	return vitals;
+}

@@ -1,0 +1,746 @@
+/*
+ * commands.c - leases as this node's table has them, and the commands that change them.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/stratnum.h"
+#include "access/table.h"
+#include "miscadmin.h"
+#include "utils/fmgroids.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "pg_compat.h"
+#include "base/state_hash.h"
+#include "store/catalog/caller.h"
+#include "store/catalog/store_tables.h"
+#include "store/client/command.h"
+#include "store/client/errors.h"
+#include "store/client/members.h"
+#include "store/client/privileges.h"
+#include "store/client/request_history.h"
+#include "store/leases/commands.h"
+#include "store/leases/holds.h"
+#include "store/shards/state/state.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+
+/* With its longest keys a lease still ends in one command. */
+#define KEYS_MAX 1000
+/* Calls at the same moment can each come up to that limit.  So many keys end in one command. */
+#define KEYS_ENDED_MAX (2 * KEYS_MAX)
+/* Deleting this many rows takes a command of about 60 kB. */
+#define KEYS_FORGOTTEN_MAX 500
+/* Clients that keep detaching keys must not be able to prolong that forever. */
+#define FORGETTING_COMMANDS_MAX 100
+
+/* ---------------------------------------------------------------- reading */
+
+void lease_walk_begin(LeaseWalk *walk, const char *from, const char *below, ScanDirection direction)
+{
+	ScanKeyData keys[3];
+
+	walk->table = store_open_table("kv");
+	walk->index = index_open(RelationGetReplicaIndex(walk->table), AccessShareLock);
+	walk->direction = direction;
+	store_text_condition(&keys[0], KV_PARTITION, BTEqualStrategyNumber, F_TEXTEQ, LEASES_PARTITION,
+						 strlen(LEASES_PARTITION));
+	store_text_condition(&keys[1], KV_KEY, BTGreaterEqualStrategyNumber, F_TEXT_PATTERN_GE, from,
+						 (uint32) strlen(from));
+	store_text_condition(&keys[2], KV_KEY, BTLessStrategyNumber, F_TEXT_PATTERN_LT, below,
+						 (uint32) strlen(below));
+	walk->scan = systable_beginscan_ordered(walk->table, walk->index, GetActiveSnapshot(), 3, keys);
+}
+
+static const char *copy_text(Datum datum, uint32 *length)
+{
+	text *value = DatumGetTextPP(datum);
+
+	*length = (uint32) VARSIZE_ANY_EXHDR(value);
+	return pnstrdup(VARDATA_ANY(value), *length);
+}
+
+bool lease_walk_next(LeaseWalk *walk, LeaseRow *row)
+{
+	HeapTuple tuple = systable_getnext_ordered(walk->scan, walk->direction);
+	Datum values[KV_COLUMNS];
+	bool nulls[KV_COLUMNS];
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	heap_deform_tuple(tuple, RelationGetDescr(walk->table), values, nulls);
+	row->key = copy_text(values[KV_KEY - 1], &row->key_length);
+	row->value = copy_text(values[KV_VALUE - 1], &row->value_length);
+	row->revision = (uint64) DatumGetInt64(values[KV_REVISION - 1]);
+	row->create_revision = (uint64) DatumGetInt64(values[KV_CREATE_REVISION - 1]);
+	return true;
+}
+
+void lease_walk_end(LeaseWalk *walk)
+{
+	systable_endscan_ordered(walk->scan);
+	index_close(walk->index, AccessShareLock);
+	table_close(walk->table, AccessShareLock);
+}
+
+/* The row with that key, of which no other key is the beginning. */
+static bool find_row(const char *key, LeaseRow *row)
+{
+	LeaseWalk walk;
+	bool found;
+
+	lease_walk_begin(&walk, key, psprintf("%s0", key), ForwardScanDirection);
+	found = lease_walk_next(&walk, row);
+	lease_walk_end(&walk);
+	return found;
+}
+
+static bool take_terms_of_lock(Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+	struct lease_terms terms;
+	LeaseRow place;
+
+	lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
+	if (!find_row(key, &place) || !lease_read_value(place.value, place.value_length, &terms))
+		return false;
+	lease->terms.ttl_ms = terms.ttl_ms;
+	lease->terms.node_id = terms.node_id;
+	return true;
+}
+
+static bool take_lease(const LeaseRow *row, Lease *lease)
+{
+	if (row->key_length != strlen("lease/") + LEASE_NAME_LENGTH ||
+		!lease_read_value(row->value, row->value_length, &lease->terms))
+		return false;
+	strlcpy(lease->name, row->key + strlen("lease/"), sizeof(lease->name));
+	lease->number = row->create_revision;
+	lease->revision = row->revision;
+	return lease->terms.lock_length == 0 || take_terms_of_lock(lease);
+}
+
+/* Its name begins with a slot that was applied when it was asked for: so it lies not far before its number. */
+static void begin_search(LeaseWalk *walk, uint64 number)
+{
+	char below[LEASE_KEY_MAX];
+
+	snprintf(below, sizeof(below), "lease/%016llx", (unsigned long long) number);
+	lease_walk_begin(walk, "lease/", below, BackwardScanDirection);
+}
+
+bool lease_find(uint64 number, Lease *lease)
+{
+	LeaseWalk walk;
+	LeaseRow row;
+	bool found = false;
+
+	begin_search(&walk, number);
+	while (!found && lease_walk_next(&walk, &row))
+		found = row.create_revision == number && take_lease(&row, lease);
+	lease_walk_end(&walk);
+	return found;
+}
+
+bool lease_find_named(const char *name, Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+	LeaseRow row;
+
+	lease_key(key, name);
+	return find_row(key, &row) && take_lease(&row, lease);
+}
+
+uint64 lease_count(void)
+{
+	LeaseWalk walk;
+	uint64 n = 0;
+
+	lease_walk_begin(&walk, "lease/", "lease0", ForwardScanDirection);
+	while (HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
+		n++;
+	lease_walk_end(&walk);
+	return n;
+}
+
+/* ---------------------------------------------------------------- commands */
+
+static struct operation *add_operation(LeaseChange *change, uint8 kind)
+{
+	struct operation *operation;
+
+	if (change->n == change->room)
+	{
+		change->room = Max(2 * change->room, 8);
+		change->operations = change->operations == NULL
+								 ? palloc(change->room * sizeof(struct operation))
+								 : repalloc(change->operations, change->room * sizeof(struct operation));
+	}
+	operation = &change->operations[change->n++];
+	*operation = (struct operation){.kind = kind};
+	return operation;
+}
+
+static void set_name(struct operation *operation, const char *partition, uint32 partition_length,
+					 const char *key, uint32 key_length)
+{
+	operation->partition = partition;
+	operation->partition_length = (uint16) partition_length;
+	operation->key = key;
+	operation->key_length = key_length;
+}
+
+struct operation *lease_change_add(LeaseChange *change, uint8 kind, const char *key)
+{
+	struct operation *operation = add_operation(change, kind);
+
+	set_name(operation, LEASES_PARTITION, strlen(LEASES_PARTITION), pstrdup(key), (uint32) strlen(key));
+	return operation;
+}
+
+void lease_change_set_value(struct operation *operation, const char *value, uint32 length)
+{
+	operation->value_kind = VALUE_TEXT;
+	operation->value = pnstrdup(value, length);
+	operation->value_length = length;
+}
+
+void lease_change_require(struct operation *operation, enum operation_precondition precondition,
+						  uint64 number)
+{
+	condition_set_number(operation, precondition, COMPARE_EQUAL, number, palloc(PRECONDITION_NUMBER_BYTES));
+}
+
+static struct operation *put_terms(LeaseChange *change, const char *key, struct lease_terms terms)
+{
+	struct operation *operation = lease_change_add(change, OPERATION_PUT, key);
+	char value[LEASE_VALUE_MAX];
+
+	lease_change_set_value(operation, value, lease_value(value, &terms));
+	return operation;
+}
+
+struct operation *lease_change_renew(LeaseChange *change, const Lease *lease)
+{
+	struct lease_terms terms = lease->terms;
+	char key[LEASE_KEY_MAX];
+
+	if (terms.lock_length > 0)
+		terms.ttl_ms = terms.node_id = 0;
+	lease_key(key, lease->name);
+	return put_terms(change, key, terms);
+}
+
+void lease_change_place(LeaseChange *change, const Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+
+	lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
+	(void) put_terms(change, key,
+					 (struct lease_terms){.ttl_ms = lease->terms.ttl_ms, .node_id = lease->terms.node_id});
+}
+
+void lease_change_renew_node(LeaseChange *change)
+{
+	char key[LEASE_KEY_MAX];
+	char value[32];
+
+	lease_node_key(key, (uint32) paxoskv_node_id);
+	snprintf(value, sizeof(value), "%llu", (unsigned long long) boot_clock_ms());
+	lease_change_set_value(lease_change_add(change, OPERATION_PUT, key), value, (uint32) strlen(value));
+}
+
+/* Reads which key a row attaches to its lease.  Returns false if the key has been written or deleted since. */
+static bool read_attachment(const LeaseRow *row, TextArgument *partition, TextArgument *key)
+{
+	uint64 length;
+	uint32 at = lease_read_number(row->value, row->value_length, &length) + 1;
+
+	if (at + length > row->value_length)
+		return false;
+	*partition = (TextArgument){row->value + at, (uint32) length};
+	*key = (TextArgument){partition->data + length, row->value_length - at - (uint32) length};
+	return client_revision_of_key(partition->data, partition->length, key->data, key->length) ==
+		   row->revision;
+}
+
+/* The key of that row, unless it has been written otherwise since, and the row itself. */
+static void end_key(LeaseChange *change, const LeaseRow *row)
+{
+	TextArgument partition;
+	TextArgument key;
+	struct operation *operation;
+
+	(void) lease_change_add(change, OPERATION_DELETE, row->key);
+	if (!read_attachment(row, &partition, &key))
+		return;
+	operation = add_operation(change, OPERATION_DELETE);
+	set_name(operation, partition.data, partition.length, key.data, key.length);
+	lease_change_require(operation, PRECONDITION_REVISION, row->revision);
+}
+
+static void begin_keys(LeaseWalk *walk, const char *lease)
+{
+	char from[LEASE_KEY_MAX];
+	char below[LEASE_KEY_MAX];
+
+	snprintf(from, sizeof(from), "key/%s/", lease);
+	snprintf(below, sizeof(below), "key/%s0", lease);
+	lease_walk_begin(walk, from, below, ForwardScanDirection);
+}
+
+static bool may_write_attached_keys(const Lease *lease)
+{
+	TextArgument partition;
+	TextArgument key;
+	LeaseWalk walk;
+	LeaseRow row;
+	bool may_write = true;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	begin_keys(&walk, lease->name);
+	while (may_write && lease_walk_next(&walk, &row))
+		may_write =
+			!read_attachment(&row, &partition, &key) || privileges_allow_key(PRIVILEGE_WRITE, partition, key);
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	return may_write;
+}
+
+bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease)
+{
+	uint64 revision = client_revision_of_key(partition.data, partition.length, key.data, key.length);
+	TextArgument its_partition;
+	TextArgument its_key;
+	LeaseWalk walk;
+	LeaseRow row;
+	bool found = false;
+
+	lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
+	while (!found && lease_walk_next(&walk, &row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		found =
+			row.revision == revision && read_attachment(&row, &its_partition, &its_key) &&
+			compare_bytes(its_partition.data, its_partition.length, partition.data, partition.length) == 0 &&
+			compare_bytes(its_key.data, its_key.length, key.data, key.length) == 0 &&
+			lease_find_named(pnstrdup(row.key + strlen("key/"), LEASE_NAME_LENGTH), lease);
+	}
+	lease_walk_end(&walk);
+	return found;
+}
+
+static bool is_own_lock(const Lease *lease)
+{
+	return lease->terms.lock_length > 0 &&
+		   (lease_is_mine(lease->name, HOLD_LIFE) || lease_is_mine(lease->name, HOLD_MARK));
+}
+
+static bool may_use_lock(const Lease *lease)
+{
+	return lease->terms.lock_length == 0 ||
+		   privileges_allow_key(PRIVILEGE_WRITE, (TextArgument){LOCKS_PARTITION, strlen(LOCKS_PARTITION)},
+								(TextArgument){lease->terms.lock, lease->terms.lock_length}) ||
+		   is_own_lock(lease);
+}
+
+/* The message names neither the lock nor the keys, which the user may not be allowed to see. */
+void lease_check_privileges(const Lease *lease)
+{
+	if (privileges_are_limited(PRIVILEGE_WRITE) && !(may_use_lock(lease) && may_write_attached_keys(lease)))
+		ereport(
+			ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("permission denied for lease %llu", (unsigned long long) lease->number),
+			 errdetail("Role \"%s\" does not have the write privilege on its lock, or on all keys that are "
+					   "attached to it. Nothing was written.",
+					   caller_name()),
+			 errhint("Create a lease of your own with paxos_lease().")));
+}
+
+/* A connection can always release its own lock.  The keys that this deletes would also go if it disconnected or let the lock expire. */
+void lease_change_authorize_end(LeaseChange *change, const Lease *lease)
+{
+	change->is_exempt = is_own_lock(lease);
+	if (!change->is_exempt)
+		lease_check_privileges(lease);
+}
+
+void lease_change_end(LeaseChange *change, const Lease *lease)
+{
+	char key[LEASE_KEY_MAX];
+	LeaseWalk walk;
+	LeaseRow row;
+	uint32 n_keys = 0;
+
+	lease_key(key, lease->name);
+	lease_change_require(lease_change_add(change, OPERATION_DELETE, key), PRECONDITION_REVISION,
+						 lease->revision);
+	if (lease->terms.lock_length > 0)
+	{
+		lease_lock_key(key, lease->terms.lock, lease->terms.lock_length, lease->name);
+		(void) lease_change_add(change, OPERATION_DELETE, key);
+	}
+	begin_keys(&walk, lease->name);
+	while (lease_walk_next(&walk, &row) && ++n_keys <= KEYS_ENDED_MAX)
+		end_key(change, &row);
+	lease_walk_end(&walk);
+	/* K5: the rest goes with a new lease of that name, whose number nobody is told, and which runs out at once. */
+	lease_key(key, lease->name);
+	if (n_keys > KEYS_ENDED_MAX)
+		(void) put_terms(change, key, (struct lease_terms){.ttl_ms = 1});
+}
+
+void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put)
+{
+	struct state_hash hash = state_hash_bytes(put->partition_length, put->partition, put->partition_length);
+	char key[LEASE_KEY_MAX];
+	char *value = psprintf("%u:%.*s%.*s", put->partition_length, put->partition_length, put->partition,
+						   (int) put->key_length, put->key);
+	struct operation *operation;
+
+	hash = state_hash_bytes(hash.low, put->key, put->key_length);
+	snprintf(key, sizeof(key), "key/%s/%016llx%016llx", lease->name, (unsigned long long) hash.high,
+			 (unsigned long long) hash.low);
+	operation = lease_change_add(change, OPERATION_PUT, key);
+	operation->branch = put->branch;
+	lease_change_set_value(operation, value, (uint32) strlen(value));
+}
+
+static bool attaches_new_key(const struct operation *operation, const char *prefix)
+{
+	return operation_type(operation)->stores &&
+		   is_leases_partition(operation->partition, operation->partition_length) &&
+		   strncmp(operation->key, prefix, strlen(prefix)) == 0 &&
+		   client_revision_of_key(operation->partition, operation->partition_length, operation->key,
+								  operation->key_length) == 0;
+}
+
+/* Returns the number of rows of keys that the lease would have after the change, or 0 if that adds none. */
+static uint32 count_attachments(const LeaseChange *change, const Lease *lease)
+{
+	const char *prefix = psprintf("key/%s/", lease->name);
+	LeaseWalk walk;
+	uint32 n = 0;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (uint32 i = 0; i < change->n; i++)
+		n += attaches_new_key(&change->operations[i], prefix);
+	begin_keys(&walk, lease->name);
+	while (n > 0 && HeapTupleIsValid(systable_getnext_ordered(walk.scan, walk.direction)))
+		n++;
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	return n;
+}
+
+/*
+ * Deletes the rows of keys that have left the lease, or any lease for NULL, and returns whether there were any.  This is a command of
+ * its own, because it must have no effect if one of the keys is attached again meanwhile, and that is no reason for the caller's
+ * command to fail.
+ */
+static bool forget_detached_keys(const Lease *lease)
+{
+	LeaseChange change = {0};
+	TextArgument partition;
+	TextArgument key;
+	LeaseWalk walk;
+	LeaseRow row;
+
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	PushActiveSnapshot(GetLatestSnapshot());
+	if (lease != NULL)
+		begin_keys(&walk, lease->name);
+	else
+		lease_walk_begin(&walk, "key/", "key0", ForwardScanDirection);
+	while (change.n < KEYS_FORGOTTEN_MAX && lease_walk_next(&walk, &row))
+		if (!read_attachment(&row, &partition, &key))
+			lease_change_require(lease_change_add(&change, OPERATION_DELETE, row.key), PRECONDITION_REVISION,
+								 row.revision);
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	if (change.n > 0)
+		command_submit_preparatory(change.operations, change.n);
+	return change.n > 0;
+}
+
+void leases_forget_detached_keys(void)
+{
+	for (int i = 0; i < FORGETTING_COMMANDS_MAX && forget_detached_keys(NULL); i++)
+		CHECK_FOR_INTERRUPTS();
+}
+
+void lease_change_check_keys(const LeaseChange *change, const Lease *lease)
+{
+	for (bool may_shrink = true; count_attachments(change, lease) > KEYS_MAX;
+		 may_shrink = forget_detached_keys(lease))
+		if (!may_shrink)
+			ereport(ERROR,
+					(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+					 errmsg("too many keys are attached to lease %llu", (unsigned long long) lease->number),
+					 errdetail("The limit is %d.", KEYS_MAX),
+					 errhint("Attach further keys to another lease.")));
+}
+
+void lease_change_append(LeaseChange *change, const struct operation *operation)
+{
+	*add_operation(change, operation->kind) = *operation;
+}
+
+static ClientResult submit(const LeaseChange *change, const char *request_id, uint32 request_id_length)
+{
+	if (change->is_exempt)
+		return command_submit(change->operations, change->n, request_id, request_id_length);
+	return command_submit_checked(change->operations, change->n, request_id, request_id_length);
+}
+
+ClientResult lease_change_submit(const LeaseChange *change)
+{
+	return submit(change, "", 0);
+}
+
+/* ---------------------------------------------------------------- request ids */
+
+LeaseRequest lease_request(const char *id, uint32 length, const char *asked)
+{
+	LeaseRequest request = {.id = id, .length = length};
+
+	state_hash_to_bytes(state_hash_bytes(FEATURE_LEASES, asked, (uint32) strlen(asked)),
+						(uint8 *) request.digest);
+	return request;
+}
+
+static struct operation statement_of(const LeaseRequest *request)
+{
+	return (struct operation){.kind = OPERATION_STATEMENT,
+							  .value_kind = VALUE_TEXT,
+							  .key = request->digest,
+							  .key_length = STATEMENT_DIGEST_BYTES};
+}
+
+bool lease_request_is_done(const LeaseRequest *request, ClientResult *result)
+{
+	struct operation statement = statement_of(request);
+
+	return request->length > 0 && client_is_remembered(&statement, 1, request->id, request->length, result);
+}
+
+ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *request)
+{
+	struct operation statement = statement_of(request);
+
+	if (request->length > 0)
+		lease_change_append(change, &statement);
+	return submit(change, request->id, request->length);
+}
+
+/* ---------------------------------------------------------------- the first one */
+
+static bool have_begun(void)
+{
+	uint64 revision;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	revision = client_revision_of_key(LEASES_PARTITION, strlen(LEASES_PARTITION), LEASES_BEGUN,
+									  strlen(LEASES_BEGUN));
+	PopActiveSnapshot();
+	return revision != 0;
+}
+
+static void check_nodes(void)
+{
+	uint32 unable = client_member_without(FEATURE_LEASES);
+
+	if (unable != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node %u is not known to support leases", unable),
+				 errdetail("It runs an older version of paxoskv, or has not connected since this node "
+						   "started. Leases would not expire while an older version is the leader."),
+				 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
+}
+
+/*
+ * X7: a leader of an older version ends no lease.  So the first one waits for all nodes to know what it is.  From then on a row
+ * says so, whoever is down.
+ */
+bool lease_check_nodes(void)
+{
+	if (have_begun())
+		return true;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (have_begun())
+		return true;
+	check_nodes();
+	return false;
+}
+
+/* ---------------------------------------------------------------- by number */
+
+static bool look(uint64 number, Lease *lease)
+{
+	bool found;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = lease_find(number, lease);
+	PopActiveSnapshot();
+	return found;
+}
+
+/* One that began on another node may not be here yet.  One that was here, and is not, has ended for good. */
+bool lease_look_up(uint64 number, Lease *lease)
+{
+	uint64 applied;
+
+	client_require_database();
+	applied = client_applied_revision();
+	if (look(number, lease))
+		return true;
+	if (number <= applied)
+		return false;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	return look(number, lease);
+}
+
+static int compare_number(const void *number, const void *lease)
+{
+	uint64 a = *(const uint64 *) number;
+	uint64 b = ((const Lease *) lease)->number;
+
+	return (a > b) - (a < b);
+}
+
+/*
+ * The search for a lease that has ended passes all older leases.  It picks up the wanted ones on its way, so that many ended
+ * leases cost only one such search.
+ */
+static void find_many(Lease *leases, uint32 n)
+{
+	bool at_end = false;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (uint32 i = 0; i < n; i++)
+		leases[i].revision = 0;
+	for (uint32 i = n; i-- > 0 && !at_end;)
+	{
+		LeaseWalk walk;
+		LeaseRow row;
+
+		if (leases[i].revision != 0)
+			continue;
+		begin_search(&walk, leases[i].number);
+		while (leases[i].revision == 0 && !(at_end = !lease_walk_next(&walk, &row)))
+		{
+			Lease *wanted = bsearch(&row.create_revision, leases, i + 1, sizeof(Lease), compare_number);
+
+			if (wanted != NULL && !take_lease(&row, wanted))
+				wanted->revision = 0;
+		}
+		lease_walk_end(&walk);
+	}
+	PopActiveSnapshot();
+}
+
+void lease_look_up_many(Lease *leases, uint32 n)
+{
+	uint64 applied = client_applied_revision();
+
+	client_require_database();
+	if (n > 0 && leases[n - 1].number > applied)
+		(void) client_wait_for_read(READ_LINEARIZABLE);
+	find_many(leases, n);
+}
+
+/* One that has ended has no name any more: then the check is of a row that never is there. */
+bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
+					 Lease *lease)
+{
+	bool found = number != 0 && lease_look_up(number, lease);
+	const char *name = found ? lease->name : "";
+	char *key = palloc(LEASE_KEY_MAX);
+	uint32 length = lock_length > 0 ? lease_lock_key(key, lock, lock_length, name) : lease_key(key, name);
+
+	operation->kind = OPERATION_CHECK;
+	set_name(operation, LEASES_PARTITION, strlen(LEASES_PARTITION), key, length);
+	lease_change_require(operation, PRECONDITION_CREATE_REVISION, Max(number, 1));
+	return found;
+}
+
+/* ---------------------------------------------------------------- transactions with leases */
+
+static int compare_leases(const void *left, const void *right)
+{
+	uint64 a = ((const LeasedPut *) left)->lease;
+	uint64 b = ((const LeasedPut *) right)->lease;
+
+	return (a > b) - (a < b);
+}
+
+static bool writes_key_of(const struct operation *write, const struct operation *put)
+{
+	return operation_type(write)->writes &&
+		   operation_covers_key(write, put->partition, put->partition_length, put->key, put->key_length);
+}
+
+/* All writes of a command have one revision, so a later one would not take the key off the lease by itself. */
+static bool is_written_again(const struct operation *operations, uint32 n_operations, uint32 place)
+{
+	CHECK_FOR_INTERRUPTS();
+	for (uint32 i = place + 1; i < n_operations && operations[i].branch == BRANCH_THEN; i++)
+		if (writes_key_of(&operations[i], &operations[place]))
+			return true;
+	return false;
+}
+
+/* For puts of one lease. */
+static void add_lease(LeaseChange *change, const struct operation *operations, uint32 n_operations,
+					  const LeasedPut *puts, uint32 n_puts)
+{
+	struct operation check = {0};
+	Lease lease;
+	bool found = lease_set_check(&check, puts[0].lease, "", 0, &lease);
+
+	lease_change_append(change, &check);
+	if (!found)
+		return;
+	lease_check_privileges(&lease);
+	lease_change_renew(change, &lease)->branch = BRANCH_THEN;
+	for (uint32 i = 0; i < n_puts; i++)
+		if (!is_written_again(operations, n_operations, puts[i].place))
+			lease_change_attach(change, &lease, &operations[puts[i].place]);
+	lease_change_check_keys(change, &lease);
+}
+
+ClientResult lease_submit_transaction(const struct operation *operations, uint32 n_operations,
+									  LeasedPut *puts, uint32 n_puts, const LeaseRequest *request)
+{
+	LeaseChange change = {0};
+	ClientResult first = {0};
+
+	/* A remembered result can contain values.  With shards, it can be in parts, which only the router puts together. */
+	client_require_preloaded();
+	(void) privileges_check_command(operations, n_operations, request->length > 0);
+	if (shard_state() == NULL && lease_request_is_done(request, &first))
+		return first;
+	for (uint32 i = 0; i < n_operations; i++)
+	{
+		client_check_partition(&operations[i]);
+		lease_change_append(&change, &operations[i]);
+	}
+	qsort(puts, n_puts, sizeof(LeasedPut), compare_leases);
+	for (uint32 from = 0, to = 0; from < n_puts; from = to)
+	{
+		while (to < n_puts && puts[to].lease == puts[from].lease)
+			to++;
+		add_lease(&change, operations, n_operations, &puts[from], to - from);
+	}
+	if (request->length > 0)
+	{
+		/* K11: an older node does not know the digest, and "no" is an answer that has to be remembered */
+		(void) lease_check_nodes();
+		lease_change_add(&change, OPERATION_GET, LEASES_BEGUN)->branch = BRANCH_ELSE;
+	}
+	return lease_change_submit_once(&change, request);
+}

@@ -1,0 +1,148 @@
+/*
+ * commands.h - leases as this node's table has them, and the commands that change them (command/leases.h).
+ *
+ * Everything that reads does so with the active snapshot.
+ */
+#ifndef PAXOSKV_LEASES_COMMANDS_H
+#define PAXOSKV_LEASES_COMMANDS_H
+
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "utils/relcache.h"
+
+#include "store/client/client.h"
+#include "libs/command/leases.h"
+
+/* Its bytes are palloc'd, and terminated by a zero. */
+typedef struct LeaseRow
+{
+	const char *key;
+	uint32 key_length;
+	const char *value;
+	uint32 value_length;
+	uint64 revision;
+	uint64 create_revision;
+} LeaseRow;
+
+/* The rows of the leases' partition from a key on and below another, forwards or backwards. */
+typedef struct LeaseWalk
+{
+	Relation table;
+	Relation index;
+	SysScanDesc scan;
+	ScanDirection direction;
+} LeaseWalk;
+
+extern void lease_walk_begin(LeaseWalk *walk, const char *from, const char *below, ScanDirection direction);
+extern bool lease_walk_next(LeaseWalk *walk, LeaseRow *row);
+extern void lease_walk_end(LeaseWalk *walk);
+
+typedef struct Lease
+{
+	char name[LEASE_NAME_LENGTH + 1];
+	uint64 number;
+	uint64 revision; /* of the last sign of life */
+	struct lease_terms terms;
+} Lease;
+
+/* False: there is none, any more or yet. */
+extern bool lease_find(uint64 number, Lease *lease);
+extern bool lease_find_named(const char *name, Lease *lease);
+extern uint64 lease_count(void);
+/* Finds the lease that a key is attached to.  This scans the attached keys of all leases. */
+extern bool lease_find_of_key(TextArgument partition, TextArgument key, Lease *lease);
+
+/* V2: raises 42501 unless the user may write the lease's lock and all its keys, which is needed to use, renew or end it. */
+extern void lease_check_privileges(const Lease *lease);
+
+/* A command in the making; palloc'd. */
+typedef struct LeaseChange
+{
+	struct operation *operations;
+	uint32 n;
+	uint32 room;
+	bool is_exempt; /* from the privileges on its keys */
+} LeaseChange;
+
+/* Adds an operation on a row of the leases' partition; good until the next one.  The key is copied. */
+extern struct operation *lease_change_add(LeaseChange *change, uint8 kind, const char *key);
+extern void lease_change_set_value(struct operation *operation, const char *value, uint32 length);
+/* Only if the row's revision, or create_revision, is that one; 0: it is not there. */
+extern void lease_change_require(struct operation *operation, enum operation_precondition precondition,
+								 uint64 number);
+
+/* Writes the lease's row: it is alive. */
+extern struct operation *lease_change_renew(LeaseChange *change, const Lease *lease);
+/* Writes the place of a lock's lease, with its terms. */
+extern void lease_change_place(LeaseChange *change, const Lease *lease);
+/* The connections of this node are alive. */
+extern void lease_change_renew_node(LeaseChange *change);
+/* Ends it with all that goes with it, unless there has been a sign of life since. */
+extern void lease_change_end(LeaseChange *change, const Lease *lease);
+/* V2: raises 42501 unless the user may end the lease. */
+extern void lease_change_authorize_end(LeaseChange *change, const Lease *lease);
+/* Has the key that the operation puts go with the lease, in that operation's branch.  It takes a renewal, too (K3). */
+extern void lease_change_attach(LeaseChange *change, const Lease *lease, const struct operation *put);
+/* Deletes the rows that still name keys which have been deleted or detached.  They keep a range from moving (N15). */
+extern void leases_forget_detached_keys(void);
+/* 54000: too many keys would go with the lease. */
+extern void lease_change_check_keys(const LeaseChange *change, const Lease *lease);
+/* Adds an operation of the caller's, whose bytes stay his. */
+extern void lease_change_append(LeaseChange *change, const struct operation *operation);
+
+extern ClientResult lease_change_submit(const LeaseChange *change);
+
+/*
+ * K11: a call's request id.  The commands of two calls that ask the same differ: by a new lease's name, or by what the node
+ * knows.  So the id is bound to a digest of what was asked.
+ */
+typedef struct LeaseRequest
+{
+	const char *id; /* the caller's bytes */
+	uint32 length;  /* 0: it has none */
+	char digest[STATEMENT_DIGEST_BYTES];
+} LeaseRequest;
+
+/* Asked: the function's name and its arguments, written so that no other call reads the same. */
+extern LeaseRequest lease_request(const char *id, uint32 length, const char *asked);
+/* Whether this node has applied a command of that call; *result is its result then.  22023: the id is another call's. */
+extern bool lease_request_is_done(const LeaseRequest *request, ClientResult *result);
+/* A command that fails and has no BRANCH_ELSE is not remembered, so it can be made anew under the same id. */
+extern ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *request);
+
+/* X7: 55000 while there has been no lease, and a node may not know them.  Returns whether there has been one. */
+extern bool lease_check_nodes(void);
+
+/* Finds it, if it is there at some moment of this call; needs no snapshot. */
+extern bool lease_look_up(uint64 number, Lease *lease);
+/* The same for leases of which only the numbers are set, distinct and ascending.  Those that have ended get revision 0. */
+extern void lease_look_up_many(Lease *leases, uint32 n);
+/*
+ * Makes the operation a check that the lease is there, and that it is that lock's where one is named (length 0: none).  Returns
+ * lease_look_up(); after false the check fails.
+ */
+extern bool lease_set_check(struct operation *operation, uint64 number, const char *lock, uint32 lock_length,
+							Lease *lease);
+
+/* ---------------------------------------------------------------- transactions with leases */
+
+/*
+ * A transaction of several keys that checks leases, or puts keys under them.
+ */
+
+/* A put of BRANCH_THEN whose key is to go with a lease. */
+typedef struct LeasedPut
+{
+	uint32 place; /* among the operations */
+	uint64 lease;
+} LeasedPut;
+
+/*
+ * As client_submit(), but never deferred; it succeeds only if the leases of these puts are there, too, and keeps them alive.  The details of its
+ * result begin with those of the operations.  The puts are sorted.
+ */
+extern ClientResult lease_submit_transaction(const struct operation *operations, uint32 n_operations,
+											 LeasedPut *puts, uint32 n_puts, const LeaseRequest *request);
+
+#endif /* PAXOSKV_LEASES_COMMANDS_H */

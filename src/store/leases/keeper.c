@@ -1,0 +1,527 @@
+/*
+ * keeper.c - the lease keeper: it keeps the leases of this node's connections alive and ends those whose connection is gone,
+ * and on the leader's node it ends those that have run out.
+ *
+ * It knows all leases, from the table at first and from the ring of changes then.  Whatever it submits takes effect only if the
+ * leases are as it knows them (command/leases.h).  The first lease wakes it.  From then on it has a turn ten times a
+ * second, and when a connection here lets go of one; a wake for each sign of life would cost more than all else.  A turn looks at
+ * all leases only where the node leads, or its connections have some.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "utils/snapmgr.h"
+
+#include "pg_compat.h"
+#include "base/log_limit.h"
+#include "store/client/command.h"
+#include "store/leases/commands.h"
+#include "store/leases/holds.h"
+#include "store/leases/keeper_cache.h"
+#include "store/leases/lease.h"
+#include "store/leases/wait.h"
+#include "store/shards/state/state.h"
+#include "store/shared/clock.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/workers.h"
+
+/* ---------------------------------------------------------------- the cluster clock */
+
+/*
+ * The cluster's clock and its marks as rows; command/leases.h says what they mean.
+ *
+ * A tick is one command, however many leases there are.  It takes effect only if the clock's row is as the keeper knows it.  Marks
+ * change with that row alone, so its success also proves that the marks which were read belong to that clock.
+ */
+
+/* In election timeouts. */
+#define TICK_EVERY 10
+/* So many marks are deleted in one command. */
+#define DROP_MAX 1000
+
+typedef struct Marks
+{
+	struct lease_mark *marks;
+	uint32 n;
+} Marks;
+
+static KnownLease *next_long(HASH_SEQ_STATUS *all)
+{
+	KnownLease *lease;
+
+	while ((lease = hash_seq_search(all)) != NULL)
+		if (lease->node_id == 0 && lease_is_long(lease->ttl_ms))
+			break;
+	return lease;
+}
+
+static Marks read_marks(void)
+{
+	uint32 room = 16;
+	Marks read = {palloc(room * sizeof(struct lease_mark)), 0};
+	LeaseWalk walk;
+	LeaseRow row;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	lease_walk_begin(&walk, "mark/", "mark0", ForwardScanDirection);
+	while (lease_walk_next(&walk, &row))
+	{
+		struct lease_mark mark;
+
+		(void) lease_read_number(row.key + strlen("mark/"), row.key_length - strlen("mark/"), &mark.through);
+		(void) lease_read_number(row.value, row.value_length, &mark.time_ms);
+		if (read.n == room)
+		{
+			room *= 2;
+			read.marks = repalloc(read.marks, room * sizeof(mark));
+		}
+		read.marks[read.n++] = mark;
+	}
+	lease_walk_end(&walk);
+	PopActiveSnapshot();
+	return read;
+}
+
+static struct operation *put_time(LeaseChange *change, const char *key, uint64 time_ms)
+{
+	struct operation *put = lease_change_add(change, OPERATION_PUT, key);
+	const char *value = psprintf(UINT64_FORMAT, time_ms);
+
+	lease_change_set_value(put, value, (uint32) strlen(value));
+	return put;
+}
+
+/* Deletes the marks that no lease counts from, and adds one for the leases that have none.  Returns how many there will be. */
+static uint32 change_marks(LeaseChange *change, const KnownLeases *known, Marks old, uint64 time_ms)
+{
+	bool *needed = palloc0((old.n + 1) * sizeof(bool));
+	char key[LEASE_KEY_MAX];
+	HASH_SEQ_STATUS all;
+	KnownLease *lease;
+	uint32 dropped = 0;
+
+	hash_seq_init(&all, known->leases);
+	while ((lease = next_long(&all)) != NULL)
+		needed[lease_find_mark(old.marks, old.n, lease->life.revision)] = true;
+	for (uint32 i = 0; i < old.n && dropped < DROP_MAX; i++)
+	{
+		if (needed[i])
+			continue;
+		lease_mark_key(key, old.marks[i].through);
+		(void) lease_change_add(change, OPERATION_DELETE, key);
+		dropped++;
+	}
+	if (!needed[old.n])
+		return old.n - dropped;
+	lease_mark_key(key, known->seen);
+	(void) put_time(change, key, time_ms);
+	return old.n - dropped + 1;
+}
+
+/* The clock begins when a long lease has been left alone for a while, and goes with the last one. */
+static bool is_due(const KnownLeases *known, const struct lease_clock *clock)
+{
+	uint64 every_ms = TICK_EVERY * (uint64) paxoskv_election_timeout;
+	HASH_SEQ_STATUS all;
+	KnownLease *lease;
+	bool due = false;
+
+	if (known->tick.revision != 0)
+		return hash_get_num_entries(known->leases) == 0 || lease_tick_is_due(clock, known->tick, every_ms);
+	hash_seq_init(&all, known->leases);
+	while ((lease = next_long(&all)) != NULL)
+		due |= lease_has_run_out(clock, &lease->life, every_ms);
+	return due;
+}
+
+/* Submits a tick if one is due.  For the leader, in a turn in which it has seen all signs of life (lease_see()). */
+static void lease_tick(KnownLeases *known, struct lease_clock *clock)
+{
+	uint64 time_ms = lease_cluster_time(clock, known->tick);
+	LeaseChange change = {0};
+	struct operation *operation;
+	ClientResult result;
+	HASH_SEQ_STATUS all;
+	KnownLease *lease;
+	Marks marks;
+
+	if (!is_due(known, clock))
+		return;
+	marks = read_marks();
+	if (change_marks(&change, known, marks, time_ms) > 0)
+		operation = put_time(&change, LEASES_CLOCK, time_ms);
+	else
+		operation = lease_change_add(&change, OPERATION_DELETE, LEASES_CLOCK);
+	lease_change_require(operation, PRECONDITION_REVISION, known->tick.revision);
+	known_distrust(known);
+	result = lease_change_submit(&change);
+	if (!result.succeeded)
+		return;
+	lease_ticked(clock, result.revision);
+	hash_seq_init(&all, known->leases);
+	while ((lease = next_long(&all)) != NULL)
+		lease_credit(clock, &lease->life, marks.marks, marks.n, time_ms);
+}
+
+#define DATABASE_POLL_MS 250
+/* How often it looks at least; DISCARD ALL wakes nobody. */
+#define BUSY_MS 100
+#define IDLE_MS 1000
+/* Changes come in crowds: one that it wakes for is looked at at once, the next ones together. */
+#define COLLECT_US 2000
+/* In election timeouts; a lease of a connection lasts 10. */
+#define RENEW_AFTER 3
+#define CUT_OFF_AFTER 8
+/* So many leases are ended in one command, and none more once it has so many bytes: the last one may add 2.5 MB. */
+#define BATCH 100
+#define BATCH_BYTES (1u << 20)
+
+typedef struct LeaseWorker
+{
+	KnownLeases known;
+	struct lease_clock clock;
+	uint64 turn_ms;    /* boot_clock_ms() of the last turn */
+	uint64 asked_ms;   /* when it asked to keep this node's connections alive; 0: it has its answer */
+	uint64 chosen_ms;  /* the last such time whose command was chosen */
+	uint64 cut_off_ms; /* what "renewed" was when the holders were ended */
+	uint64 swept_ms;   /* turn_ms of the last sweep of the holds */
+	uint64 sampled_ms;
+	uint64 sampled_slot; /* the applied slot at that time */
+	uint64 old_slot;     /* the sample before that one */
+	bool leads;          /* in this turn, with a majority */
+	bool has_holders;
+	bool has_long; /* in this turn, where it leads */
+	bool has_more; /* to end than one command does */
+	struct log_limit errors;
+	void (*other_duty)(bool leads);
+} LeaseWorker;
+
+/* ---------------------------------------------------------------- connections of this node */
+
+static uint64 renewed_ms(const LeaseWorker *worker)
+{
+	return Max(known_node(&worker->known, (uint32) paxoskv_node_id).clock_ms, worker->chosen_ms);
+}
+
+/*
+ * Others may soon have what the connections here hold, or have it already.  So this comes before it is known what has become
+ * of the leases.
+ */
+static void end_cut_off(LeaseWorker *worker)
+{
+	uint64 now = boot_clock_ms();
+	uint64 limit = CUT_OFF_AFTER * (uint64) paxoskv_election_timeout;
+	uint64 renewed = renewed_ms(worker);
+	bool paused = worker->turn_ms != 0 && now - worker->turn_ms > limit;
+	int n;
+
+	worker->turn_ms = now;
+	if (!paused && (!worker->has_holders || now < renewed + limit || worker->cut_off_ms == renewed))
+		return;
+	worker->cut_off_ms = renewed;
+	n = lease_end_holders();
+	if (n > 0)
+		ereport(
+			LOG,
+			(errmsg("paxoskv is terminating %d connections whose leases could not be renewed", n),
+			 errdetail("This node could not reach a majority, or was stalled, for %d election timeouts.",
+					   CUT_OFF_AFTER),
+			 errhint(
+				 "Other clients may now hold their locks. The clients should reconnect to another node.")));
+}
+
+/* Runs between end_cut_off() and the next turn: a holder whose lease ended during a pause must be terminated first (K8). */
+static void sweep_holds(LeaseWorker *worker)
+{
+	if (worker->turn_ms < worker->swept_ms + IDLE_MS)
+		return;
+	worker->swept_ms = worker->turn_ms;
+	lease_sweep_holds(&worker->known);
+}
+
+static void renew_node(LeaseWorker *worker)
+{
+	LeaseChange change = {0};
+
+	if (!worker->has_holders ||
+		boot_clock_ms() < renewed_ms(worker) + RENEW_AFTER * (uint64) paxoskv_election_timeout)
+		return;
+	worker->asked_ms = boot_clock_ms();
+	lease_change_renew_node(&change);
+	if (lease_change_submit(&change).verdict == SHARD_DONE)
+		worker->chosen_ms = worker->asked_ms;
+	worker->asked_ms = 0;
+}
+
+/* ---------------------------------------------------------------- ending */
+
+/* Adds what ends it, if the table has it as it is known. */
+static void add_end(LeaseChange *change, const LeaseWorker *worker, const KnownLease *known, bool run_out)
+{
+	char key[LEASE_KEY_MAX];
+	Lease lease;
+
+	if (!lease_find_named(known->name, &lease) || lease.revision != known->revision)
+		return;
+	lease_change_end(change, &lease);
+	if (!run_out || known->node_id == 0)
+		return;
+	lease_node_key(key, known->node_id);
+	lease_change_require(lease_change_add(change, OPERATION_CHECK, key), PRECONDITION_REVISION,
+						 known_node(&worker->known, known->node_id).revision);
+}
+
+/* As many as one command holds.  False: another one of them has changed meanwhile, and none has ended. */
+static bool end_leases(LeaseWorker *worker, KnownLease *const *leases, const bool *run_out, int n)
+{
+	LeaseChange change = {0};
+	int i = 0;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	for (; i < n && (change.n == 0 || command_size(0, change.operations, change.n) < BATCH_BYTES); i++)
+		add_end(&change, worker, leases[i], run_out[i]);
+	worker->has_more |= i < n;
+	PopActiveSnapshot();
+	return change.n == 0 || lease_change_submit(&change).succeeded;
+}
+
+static bool leads(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	bool result;
+
+	client_status(status);
+	result = strcmp(status->role, "leader") == 0 && status->quorum;
+	pfree(status);
+	return result;
+}
+
+static bool has_run_out(LeaseWorker *worker, KnownLease *lease)
+{
+	uint64 revision = lease->revision;
+
+	if (lease->node_id != 0)
+		revision = Max(revision, known_node(&worker->known, lease->node_id).revision);
+	lease_see(&worker->clock, &lease->life, revision);
+	return lease_has_run_out(&worker->clock, &lease->life, lease->ttl_ms);
+}
+
+/* Returns the intents that are older than half an election timeout.  Their shards may be down, whereas newer ones are about to end. */
+static struct shard_holdings lasting_intents(LeaseWorker *worker)
+{
+	struct shard_holdings lasting = {0};
+
+	if (clock_ms() >= worker->sampled_ms + (uint64) paxoskv_election_timeout / 2)
+	{
+		worker->old_slot = worker->sampled_slot;
+		worker->sampled_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+		worker->sampled_ms = clock_ms();
+	}
+	if (shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.intents) % 2 != 0)
+		shard_intents_read(&lasting, NULL, worker->old_slot);
+	return lasting;
+}
+
+/* N1: apply would refuse the end of such a lease, and with it the ends of all others in the same command. */
+static bool is_held_by_intent(const LeaseWorker *worker, const KnownLease *lease,
+							  const struct shard_holdings *intents)
+{
+	LeaseChange change = {0};
+
+	if (intents->n_intents == 0)
+		return false;
+	PushActiveSnapshot(GetLatestSnapshot());
+	add_end(&change, worker, lease, false);
+	PopActiveSnapshot();
+	for (uint32 i = 0; i < change.n; i++)
+	{
+		struct shard_span span = shard_span_of_operation(&change.operations[i]);
+
+		if (shard_holds(intents, &span, false))
+			return true;
+	}
+	return false;
+}
+
+/* Those that have ended by now, up to BATCH, except those that the intents hold; notes whether connections here have any that live. */
+static int find_ended(LeaseWorker *worker, const struct shard_holdings *intents, KnownLease **ended,
+					  bool *run_out)
+{
+	HASH_SEQ_STATUS all;
+	KnownLease *lease;
+	bool has_own = false;
+	bool has_holders = false;
+	int n = 0;
+
+	worker->leads = leads();
+	lease_turn(&worker->clock, clock_ms(), worker->leads);
+	worker->has_long = false;
+	if (!worker->leads && !worker->known.may_have_own)
+		return 0;
+	hash_seq_init(&all, worker->known.leases);
+	while ((lease = hash_seq_search(&all)) != NULL)
+	{
+		bool is_here = lease->node_id == (uint32) paxoskv_node_id;
+		bool is_held = is_here && lease_is_held(lease->name);
+		bool is_over = worker->leads && has_run_out(worker, lease);
+
+		has_own |= is_here;
+		has_holders |= is_held;
+		worker->has_long |= lease_is_long(lease->ttl_ms);
+		if (n == BATCH || !(is_over || (is_here && !is_held)) || is_held_by_intent(worker, lease, intents))
+			continue;
+		run_out[n] = is_over;
+		ended[n++] = lease;
+	}
+	/* Not before: after an error above, this node would neither renew its holders nor end them (K7, K8). */
+	worker->known.may_have_own = has_own;
+	worker->has_holders = has_holders;
+	return n;
+}
+
+static void end_unless_held(LeaseWorker *worker, const struct shard_holdings *intents)
+{
+	KnownLease *ended[BATCH];
+	bool run_out[BATCH];
+	int n = find_ended(worker, intents, ended, run_out);
+	bool done;
+
+	if (n == 0)
+		return;
+	known_distrust(&worker->known);
+	done = end_leases(worker, ended, run_out, n);
+	worker->has_more = done && (worker->has_more || n == BATCH);
+	if (done || n == 1)
+		return;
+	/* one by one, not for so long that this node's own ones are not kept alive meanwhile */
+	for (int i = 0; i < n && boot_clock_ms() < worker->turn_ms + (uint64) paxoskv_election_timeout; i++)
+		(void) end_leases(worker, &ended[i], &run_out[i], 1);
+}
+
+/* Free leases end first, in their own command, because even a new intent may never finish. */
+static void end_those(LeaseWorker *worker)
+{
+	struct shard_holdings lasting = lasting_intents(worker);
+	struct shard_holdings all = {0};
+
+	if (shards_use() == SHARDS_PRESENT && pg_atomic_read_u64(&paxos_shared->shards.intents) % 2 != 0)
+		shard_intents_read(&all, NULL, PG_UINT64_MAX);
+	end_unless_held(worker, &all);
+	if (all.n_intents > lasting.n_intents && !worker->has_more)
+		end_unless_held(worker, &lasting);
+}
+
+/* ---------------------------------------------------------------- turns */
+
+static void do_turn(void *state)
+{
+	LeaseWorker *worker = state;
+
+	worker->has_more = false;
+	worker_begin_transaction("maintaining leases");
+	known_follow(&worker->known);
+	renew_node(worker);
+	end_those(worker);
+	if (worker->leads && (worker->has_long || worker->known.tick.revision != 0))
+		lease_tick(&worker->known, &worker->clock);
+	worker_end_transaction();
+}
+
+/* What can't be done now, mostly for want of a majority, is tried again at the next turn. */
+static void try_turn(LeaseWorker *worker)
+{
+	ErrorData *error = worker_try(do_turn, worker);
+
+	pg_atomic_write_u32(&paxos_shared->keeper_fails, error != NULL);
+	if (error == NULL)
+		return;
+	/* somebody may have locked the table here, which is no reason to end connections */
+	if (worker->asked_ms != 0 && error->sqlerrcode == ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN &&
+		command_will_be_applied())
+		worker->chosen_ms = worker->asked_ms;
+	worker->asked_ms = 0;
+	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv could not maintain leases and will retry: %s", error->message)));
+}
+
+/* Before there are tables and a cluster there are no leases. */
+static void wait_for_database(Datum argument)
+{
+	for (;;)
+	{
+		bool ready;
+
+		LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+		ready = paxos_shared->member && paxos_shared->report.database == DATABASE_READY;
+		LWLockRelease(paxos_shared->status_lock);
+		if (ready)
+			return;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, DATABASE_POLL_MS,
+						 compat_wait_event("PaxoskvLease"));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+static bool is_busy(const LeaseWorker *worker)
+{
+	return hash_get_num_entries(worker->known.leases) > 0;
+}
+
+/* A cancel is for statements.  In a turn it ends what is under way, as lock_timeout does, and here nothing. */
+static void wait_for_next(const LeaseWorker *worker, LeaseWait *wait, uint64 begun_ms)
+{
+	uint64 pause = worker->has_more ? 0 : is_busy(worker) ? BUSY_MS : IDLE_MS;
+
+	HOLD_CANCEL_INTERRUPTS();
+	lease_wait(wait, clock_ms() + pause);
+	lease_wait_end(wait);
+	/*
+	 * On a removed node, a turn fails immediately and the wait returns immediately.  Space such turns BUSY_MS apart.  A slow
+	 * failure gets no extra pause, which would delay the termination of lock holders (K8).
+	 */
+	for (uint64 now = clock_ms();
+		 pg_atomic_read_u32(&paxos_shared->keeper_fails) != 0 && now < begun_ms + BUSY_MS; now = clock_ms())
+		lease_nap(begun_ms + BUSY_MS - now);
+	RESUME_CANCEL_INTERRUPTS();
+}
+
+/* The turn does its own waiting, because it has to watch the leases from before it reads them. */
+static long take_turn(void *state, bool has_new_settings)
+{
+	LeaseWorker *worker = state;
+	uint64 begun_ms = clock_ms();
+	LeaseWait wait;
+
+	/* The command that ends a lease with many keys may be larger than what clients may submit. */
+	paxoskv_max_command_size = Max(paxoskv_max_command_size, 4 * 1024 * 1024);
+	lease_wait_begin(&wait, is_busy(worker) ? LEASES_LET_GO : "");
+	end_cut_off(worker);
+	sweep_holds(worker);
+	try_turn(worker);
+	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
+	end_cut_off(worker);
+	worker->other_duty(worker->leads);
+	vitals_measure();
+	pg_usleep(COLLECT_US);
+	wait_for_next(worker, &wait, begun_ms);
+	return 0;
+}
+
+void lease_keeper_run(void (*other_duty)(bool leads))
+{
+	LeaseWorker worker = {.other_duty = other_duty};
+
+	worker_start(wait_for_database);
+	/* K8: the keeper must not wait long for an intent, because it renews no leases meanwhile. */
+	command_retry_limit_ms = 2 * BUSY_MS;
+	known_create(&worker.known);
+	lease_keeper_announce();
+	worker_loop(take_turn, &worker);
+}

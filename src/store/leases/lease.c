@@ -1,0 +1,365 @@
+/*
+ * lease.c - the life of a lease: it begins, is kept alive, ends.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "pg_compat.h"
+#include "store/client/command.h"
+#include "libs/command/shards.h"
+#include "store/leases/lease.h"
+#include "store/leases/wait.h"
+#include "store/shards/state/state.h"
+#include "store/shared/clock.h"
+#include "store/shared/shmem.h"
+
+/* In election timeouts. */
+#define TTL_OF_CONNECTION 10
+#define TTL_LONG 60
+
+/* ---------------------------------------------------------------- terms */
+
+struct lease_terms lease_terms_of(uint64 ttl_ms)
+{
+	if (ttl_ms > 0)
+		return (struct lease_terms){.ttl_ms = ttl_ms};
+	return (struct lease_terms){.ttl_ms = TTL_OF_CONNECTION * (uint64) paxoskv_election_timeout,
+								.node_id = (uint32) paxoskv_node_id};
+}
+
+bool lease_is_long(uint64 ttl_ms)
+{
+	return ttl_ms >= TTL_LONG * (uint64) paxoskv_election_timeout;
+}
+
+void lease_raise_ended(int64 number)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("lease %lld does not exist", (long long) number),
+			 errdetail("It has ended or never existed. Nothing was written."),
+			 errhint("Create a new lease, and assume that the keys and locks of this one are gone.")));
+}
+
+/* ---------------------------------------------------------------- how many */
+
+/* A slot begins one lease at most.  The keeper may have read a slot that does not count as applied yet. */
+uint64 lease_count_at_most(void)
+{
+	uint64 without;
+	uint64 applied;
+
+	if (paxos_shared == NULL)
+		return 0;
+	without = pg_atomic_read_u64(&paxos_shared->slots_without_lease);
+	applied = client_applied_revision();
+	return applied - Min(applied, without);
+}
+
+/* How many there are, where that may be the limit; else 0, and the table is not read. */
+static uint64 count_near_limit(void)
+{
+	uint64 n;
+
+	if (lease_count_at_most() < (uint64) paxoskv_max_leases)
+		return 0;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	PushActiveSnapshot(GetLatestSnapshot());
+	n = lease_count();
+	PopActiveSnapshot();
+	return n;
+}
+
+/* K9 */
+static void check_room(uint64 n)
+{
+	if (n >= (uint64) paxoskv_max_leases)
+		ereport(ERROR, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED), errmsg("too many leases"),
+						errdetail("The cluster has %llu, and paxoskv.max_leases is %d. Nothing was written.",
+								  (unsigned long long) n, paxoskv_max_leases),
+						errhint("End unused leases (see paxoskv.leases), share one lease among several keys, "
+								"or raise the limit.")));
+}
+
+/* ---------------------------------------------------------------- its life */
+
+static void make_name(char name[LEASE_NAME_LENGTH + 1])
+{
+	uint64 applied = client_applied_revision();
+	uint64 random;
+
+	if (!pg_strong_random(&random, sizeof(random)))
+		ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate random bytes")));
+	lease_name(name, applied, random);
+}
+
+void lease_let_go(const char *lease)
+{
+	lease_release(lease, HOLD_MARK);
+	lease_release(lease, HOLD_LIFE);
+	lease_wake();
+}
+
+/* It connects a moment after the cluster has formed. */
+static void wait_for_worker(void)
+{
+	uint64 until = clock_ms() + (uint64) paxoskv_commit_timeout;
+
+	while (!lease_keeper_runs())
+	{
+		if (clock_ms() >= until)
+			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+							errmsg("the lease keeper is not running on this node"),
+							errdetail("The lease could not be renewed without it, and is being ended."),
+							errhint("Raise max_worker_processes and restart the server, or specify a TTL.")));
+		lease_nap(10);
+	}
+}
+
+static bool is_there(const char *name)
+{
+	Lease lease;
+	bool found;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	found = lease_find_named(name, &lease);
+	PopActiveSnapshot();
+	return found;
+}
+
+/* A connection's is held before it is there: if its begin fails, or nobody knows, nobody holds it and it ends. */
+static void begin_for_connection(Lease *lease, LeaseChange *change, const LeaseRequest *request)
+{
+	lease_change_renew_node(change);
+	lease_hold(lease->name, HOLD_LIFE);
+	PG_TRY();
+	{
+		lease->number = lease_change_submit_once(change, request).revision;
+		lease_hold_confirm(lease->name, lease->number);
+		if (request->length > 0 && !is_there(lease->name)) /* an earlier call's command came first */
+			lease_let_go(lease->name);
+		wait_for_worker();
+	}
+	PG_CATCH();
+	{
+		lease_let_go(lease->name);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *request)
+{
+	LeaseChange change = {0};
+	ClientResult first = {0};
+	uint64 n;
+
+	client_require_database();
+	n = count_near_limit(); /* before the id is looked up: the first call's lease may be among them */
+	if (lease_request_is_done(request, &first))
+	{
+		lease->number = first.revision;
+		return;
+	}
+	check_room(n);
+	if (!lease_check_nodes())
+		lease_change_set_value(lease_change_add(&change, OPERATION_PUT, LEASES_BEGUN), "", 0);
+	make_name(lease->name);
+	lease->terms = terms;
+	(void) lease_change_renew(&change, lease);
+	if (terms.lock_length > 0)
+		lease_change_place(&change, lease);
+	if (terms.node_id != 0)
+		begin_for_connection(lease, &change, request);
+	else
+		lease->number = lease_change_submit_once(&change, request).revision;
+}
+
+bool lease_renew(const Lease *lease, bool with_terms)
+{
+	LeaseChange change = {0};
+
+	lease_change_require(lease_change_renew(&change, lease), PRECONDITION_CREATE_REVISION, lease->number);
+	if (with_terms)
+		lease_change_place(&change, lease);
+	/* K8 goes by this node's last renewal, which may be old */
+	if (with_terms && lease->terms.node_id != 0)
+		lease_change_renew_node(&change);
+	return lease_change_submit(&change).succeeded;
+}
+
+/* Returns SHARD_BUSY as the verdict instead of waiting for an intent. */
+static void submit_unless_held(const LeaseChange *change, ClientResult *result)
+{
+	command_retry_limit_ms = 1;
+	PG_TRY();
+	{
+		*result = lease_change_submit(change);
+	}
+	PG_FINALLY();
+	{
+		command_retry_limit_ms = 0;
+	}
+	PG_END_TRY();
+}
+
+/*
+ * The command has no effect if one of the leases ends before it is applied.  While leases keep ending, a retry with all the others
+ * could fail until those have expired too, so each half is retried on its own.  The same goes for leases that intents hold, which
+ * are appended to *held.
+ */
+static void renew_free(Lease *leases, uint32 n, List **held)
+{
+	ClientResult result;
+	LeaseChange change = {0};
+
+	CHECK_FOR_INTERRUPTS();
+	lease_look_up_many(leases, n);
+	for (uint32 i = 0; i < n; i++)
+	{
+		if (leases[i].revision == 0)
+			continue;
+		lease_check_privileges(&leases[i]);
+		lease_change_require(lease_change_renew(&change, &leases[i]), PRECONDITION_CREATE_REVISION,
+							 leases[i].number);
+	}
+	if (change.n == 0)
+		return;
+	submit_unless_held(&change, &result);
+	if (result.succeeded)
+		return;
+	if (n == 1)
+	{
+		if (result.verdict == SHARD_BUSY)
+			*held = lappend(*held, leases);
+		else
+			leases[0].revision = 0;
+		return;
+	}
+	renew_free(leases, n / 2, held);
+	renew_free(leases + n / 2, n - n / 2, held);
+}
+
+/* Returns the leases that are still held.  Those of intents up to old_slot cost no command, which leaves the time to the others. */
+static List *renew_held(const List *leases, uint64 old_slot)
+{
+	struct shard_holdings old = {0};
+	List *held = NIL;
+	ListCell *cell;
+
+	shard_intents_read(&old, NULL, old_slot);
+	foreach (cell, leases)
+	{
+		LeaseChange change = {0};
+		struct shard_span row = shard_span_of_operation(lease_change_renew(&change, lfirst(cell)));
+
+		if (shard_holds(&old, &row, false))
+			held = lappend(held, lfirst(cell));
+		else
+			renew_free(lfirst(cell), 1, &held);
+	}
+	return held;
+}
+
+/* Waits for held leases for only a third of the shortest TTL, so that the caller can renew the others again in time. */
+void lease_renew_many(Lease *leases, uint32 n)
+{
+	uint64 until = clock_ms() + (uint64) Min(paxoskv_election_timeout, paxoskv_commit_timeout);
+	uint64 old_slot;
+	List *held = NIL;
+
+	renew_free(leases, n, &held);
+	old_slot = pg_atomic_read_u64(&paxos_shared->applied_slot);
+	for (int round = 1; held != NIL; round++)
+	{
+		lease_nap(20);
+		held = renew_held(held, old_slot);
+		/* A busy lease needs a few rounds, even if finding the held ones has used up the time. */
+		if (held != NIL && round >= 5 && clock_ms() >= until)
+			ereport(ERROR,
+					(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+					 errmsg("could not renew lease %llu",
+							(unsigned long long) ((Lease *) linitial(held))->number),
+					 errdetail(
+						 "A transaction across shards holds it. All leases that are not held were renewed."),
+					 errhint("Retry the call. See paxoskv.shards for old intents and unreachable shards.")));
+	}
+}
+
+/* Where somebody keeps it alive meanwhile, or has another key go with it, it is tried again. */
+bool lease_end(uint64 number, const LeaseRequest *request)
+{
+	ClientResult first = {0};
+	Lease lease;
+
+	while (lease_look_up(number, &lease))
+	{
+		LeaseChange change = {0};
+
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (lease_find(number, &lease))
+		{
+			lease_change_authorize_end(&change, &lease);
+			lease_change_end(&change, &lease);
+		}
+		PopActiveSnapshot();
+		if (change.n > 0 && lease_change_submit_once(&change, request).succeeded)
+		{
+			lease_let_go(lease.name);
+			return true;
+		}
+		CHECK_FOR_INTERRUPTS();
+	}
+	return lease_request_is_done(request, &first);
+}
+
+/* ---------------------------------------------------------------- batching keep-alives */
+
+/*
+ * Keep-alives that wait a moment for each other.
+ *
+ * What a command costs the workers is mostly its round, its sync and its transaction, and commands that come together share
+ * these.  So where keep-alives are many, each waits for the next of some moments that all nodes have in common, as far as their
+ * clocks agree.  A clock that is wrong only makes the crowds smaller.
+ */
+
+/* With fewer leases there is little to share. */
+#define MANY_LEASES 1000
+/* So many of these moments an election timeout has; the shortest ttl has 60 then. */
+#define MOMENTS 20
+
+/* clock_ms() when this connection's last keep-alive was answered. */
+static uint64 answered_ms = 0;
+
+/*
+ * A short lease is kept alive by a timer, and nobody waits for that.  A long one may be kept alive whenever it is used.  A
+ * connection that asks for one after the other has no time to spare.
+ */
+static bool has_time(const Lease *lease, uint64 step_ms)
+{
+	return !lease_is_long(lease->terms.ttl_ms) && clock_ms() > answered_ms + step_ms;
+}
+
+static void wait_for_moment(uint64 step_ms)
+{
+	uint64 now = clock_ms();
+	uint64 until = now + step_ms - (uint64) (GetCurrentTimestamp() / 1000) % step_ms;
+
+	for (; now < until; now = clock_ms())
+		lease_nap(until - now);
+}
+
+bool lease_renew_with_others(const Lease *lease)
+{
+	uint64 step_ms = Max((uint64) paxoskv_election_timeout / MOMENTS, 1);
+	bool alive;
+
+	lease_check_privileges(lease);
+	if (lease_count_at_most() >= MANY_LEASES && has_time(lease, step_ms))
+		wait_for_moment(step_ms);
+	alive = lease_renew(lease, false);
+	answered_ms = clock_ms();
+	return alive;
+}

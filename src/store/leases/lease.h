@@ -1,0 +1,71 @@
+/*
+ * lease.h - the life of a lease, as functions of leases and of locks need it.  Each is one command, or several tries of one.
+ */
+#ifndef PAXOSKV_LEASES_LEASE_H
+#define PAXOSKV_LEASES_LEASE_H
+
+#include "postgres.h"
+
+#include "store/client/client.h"
+#include "store/leases/commands.h"
+#include "store/leases/holds.h"
+
+/* In election timeouts.  A failover must not end a lease that is renewed every third of its TTL. */
+#define LEASE_TTL_MIN 3
+
+/* ttl_ms 0: it lives with this connection. */
+extern struct lease_terms lease_terms_of(uint64 ttl_ms);
+
+/* K6 */
+extern bool lease_is_long(uint64 ttl_ms);
+
+/* The keeper's last count of the leases, and one for each slot since. */
+extern uint64 lease_count_at_most(void);
+
+/* Of a call without a request id. */
+#define LEASE_NO_REQUEST (&(const LeaseRequest){.id = ""})
+
+/* Begins one with these terms.  Where an earlier call with that request id has, only the number is filled in. */
+extern void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *request);
+
+/* Another sign of life; with_terms: it is a lock's, and its holder gives it these terms.  False: it has ended. */
+extern bool lease_renew(const Lease *lease, bool with_terms);
+
+/* Renews all that have not ended, normally in one command.  The leases are as for lease_look_up_many(). */
+extern void lease_renew_many(Lease *leases, uint32 n);
+
+/* False: it had ended, and not by a call with that request id. */
+extern bool lease_end(uint64 number, const LeaseRequest *request);
+
+/* This connection lets go of it: if it lived with the connection, it ends now. */
+extern void lease_let_go(const char *lease);
+
+/* 42704 */
+pg_noreturn extern void lease_raise_ended(int64 number);
+
+/* ---- lock.c */
+
+/* Returns the fencing token, or 0 if another client holds the lock and "waits" is false.  A TTL of 0 ties it to the connection. */
+extern uint64 lock_acquire(TextArgument name, uint64 requested_ttl_ms, bool waits);
+/* Returns false if this connection does not hold the lock. */
+extern bool lock_release(TextArgument name);
+
+/* ---------------------------------------------------------------- batching keep-alives */
+
+/*
+ * Keep-alives that wait a moment for each other.
+ */
+
+/* lease_renew(), up to a twentieth of an election timeout later where the cluster has many leases. */
+extern bool lease_renew_with_others(const Lease *lease);
+
+/* Gives a lock that is held with this token a new TTL, for a session in another shard.  Returns false if it is not held. */
+extern bool lock_acquire_again(TextArgument name, uint64 token, uint64 ttl_ms);
+
+/*
+ * The lease keeper's main function.  "other_duty" runs after each turn, outside a transaction.  It must catch its own errors, and
+ * may wait for one election timeout at most (K8).
+ */
+extern void lease_keeper_run(void (*other_duty)(bool leads));
+
+#endif /* PAXOSKV_LEASES_LEASE_H */

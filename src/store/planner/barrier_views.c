@@ -1,0 +1,111 @@
+/*
+ * barrier_views.c - keeps index scans available through security barrier views of paxoskv.kv, such as paxoskv.data.
+ *
+ * The planner never pushes a join condition into a security barrier view, so a join with paxoskv.data would read the whole
+ * partition.  Row security protects rows as well, without that cost: its conditions are evaluated before all others that are
+ * not leakproof, and column statistics are hidden from such operators.  So we turn the WHERE clause of a simple barrier view into
+ * the same kind of condition, as the rewriter does when such a view is updated.
+ *
+ * A view that this misses, as in an inlined SQL function or on a server without the library, stays an ordinary barrier.
+ */
+#include "postgres.h"
+
+#include <limits.h>
+
+#include "nodes/nodeFuncs.h"
+#include "optimizer/paths.h"
+#include "optimizer/planner.h"
+
+#include "store/catalog/store_tables.h"
+#include "store/planner/planner.h"
+
+static bool is_kv(const RangeTblEntry *entry)
+{
+	return entry->rtekind == RTE_RELATION && entry->relid == store_find_relation("kv");
+}
+
+/* ---------------------------------------------------------------- views */
+
+/* The entry of paxoskv.kv if the query is SELECT columns FROM paxoskv.kv WHERE ..., and nothing more; else NULL. */
+static RangeTblEntry *filtered_table(const Query *view)
+{
+	RangeTblEntry *table;
+	ListCell *cell;
+
+	if (view->hasAggs || view->hasWindowFuncs || view->hasSubLinks || view->cteList != NIL ||
+		view->groupClause != NIL || view->groupingSets != NIL || view->havingQual != NULL ||
+		view->distinctClause != NIL || view->sortClause != NIL || view->limitCount != NULL ||
+		view->limitOffset != NULL || view->rowMarks != NIL || view->jointree->quals == NULL ||
+		list_length(view->jointree->fromlist) != 1 || !IsA(linitial(view->jointree->fromlist), RangeTblRef))
+		return NULL;
+	foreach (cell, view->targetList)
+		if (!IsA(lfirst_node(TargetEntry, cell)->expr, Var))
+			return NULL;
+	table = list_nth(view->rtable, linitial_node(RangeTblRef, view->jointree->fromlist)->rtindex - 1);
+	return is_kv(table) ? table : NULL;
+}
+
+static void convert_barrier(RangeTblEntry *entry)
+{
+	RangeTblEntry *table;
+
+	if (entry->rtekind != RTE_SUBQUERY || !entry->security_barrier)
+		return;
+	table = filtered_table(entry->subquery);
+	if (table == NULL)
+		return;
+	table->securityQuals = lappend(table->securityQuals, entry->subquery->jointree->quals);
+	entry->subquery->jointree->quals = NULL;
+	entry->security_barrier = false;
+}
+
+static bool convert_barriers(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, RangeTblEntry))
+	{
+		convert_barrier((RangeTblEntry *) node);
+		return false;
+	}
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, convert_barriers, context, QTW_EXAMINE_RTES_BEFORE);
+	return expression_tree_walker(node, convert_barriers, context);
+}
+
+/* Most queries have no view or subquery, and need not be walked. */
+static bool has_subqueries(const Query *query)
+{
+	ListCell *cell;
+
+	foreach (cell, query->rtable)
+		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_SUBQUERY)
+			return true;
+	return query->hasSubLinks || query->cteList != NIL;
+}
+
+void barrier_views_rewrite(Query *query)
+{
+	if (has_subqueries(query))
+		(void) convert_barriers((Node *) query, NULL);
+}
+
+/* ---------------------------------------------------------------- index conditions */
+
+/*
+ * The planner uses no condition that is not leakproof for an index of a protected table, such as key LIKE 'a%' or
+ * key = 'a' || other.id.  Here that is safe.  Nobody can add an index to this table, the operators of its only index are
+ * leakproof, and their other argument is computed without a row of the table.  A condition that remains as a filter keeps its
+ * security level, and so its place behind the view's.
+ */
+void barrier_views_add_index_paths(PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry)
+{
+	if (entry->securityQuals != NIL && entry->tablesample == NULL && is_kv(entry) && !IS_DUMMY_REL(relation))
+	{
+		Index level = relation->baserestrict_min_security;
+
+		relation->baserestrict_min_security = UINT_MAX;
+		create_index_paths(root, relation);
+		relation->baserestrict_min_security = level;
+	}
+}

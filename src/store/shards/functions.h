@@ -1,0 +1,36 @@
+/*
+ * functions.h - runs SQL functions in another shard.
+ */
+#ifndef PAXOSKV_SHARDS_FUNCTIONS_H
+#define PAXOSKV_SHARDS_FUNCTIONS_H
+
+#include "postgres.h"
+
+#include "fmgr.h"
+
+#include "store/shards/route.h"
+
+/* Whether this node is in a shard other than the first, which has all leases. */
+extern bool shard_leases_are_elsewhere(void);
+/* As shard_call_first(), for a function that writes nothing and returns one value. */
+extern Datum shard_ask_first(FunctionCallInfo fcinfo);
+/* Runs the called function in the first shard.  A set-returning function must not have set up its result yet. */
+extern Datum shard_call_first(FunctionCallInfo fcinfo, TextArgument request_id, bool may_block);
+
+/* The same for paxos_lock() and paxos_try_lock() with a TTL, and for paxos_unlock(). */
+extern Datum shard_lock_in_first(FunctionCallInfo fcinfo, TextArgument name, uint64 ttl_ms, bool waits);
+extern bool shard_unlock_in_first(TextArgument name);
+
+/*
+ * Runs paxos_watch() in the shard that owns the span.  "watch_here" runs it on this node, and returns false without any rows if
+ * this shard does not own the span.
+ */
+extern void shard_route_watch(FunctionCallInfo fcinfo, const struct shard_span *span,
+							  bool (*watch_here)(void *argument), void *argument);
+
+/* Serves METHOD_FUNCTION.  shard_end_function() must follow, also after an error. */
+extern void shard_serve_function(struct shard_reader *arguments, ShardReply *reply);
+extern void shard_end_function(void);
+extern void shard_serve_relock(struct shard_reader *arguments, ShardReply *reply);
+
+#endif /* PAXOSKV_SHARDS_FUNCTIONS_H */

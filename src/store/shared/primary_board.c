@@ -1,0 +1,418 @@
+/*
+ * primary_board.c - the state of primary mode in shared memory.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+
+#include "pg_compat.h"
+#include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/shmem.h"
+
+enum
+{
+	COPY_UNKNOWN,
+	COPY_COMPLETE,
+	COPY_INCOMPLETE
+};
+
+PrimaryBoard *primary_board = NULL;
+
+Size primary_board_size(void)
+{
+	return add_size(offsetof(PrimaryBoard, backends), mul_size(MaxBackends, sizeof(PrimaryBackend)));
+}
+
+static void initialize_backend(PrimaryBackend *backend)
+{
+	pg_atomic_init_u32(&backend->pid, 0);
+	pg_atomic_init_u32(&backend->is_writing, 0);
+	pg_atomic_init_u64(&backend->parts_after, 0);
+	pg_atomic_init_u32(&backend->xid, InvalidTransactionId);
+	pg_atomic_init_u32(&backend->relay_node, 0);
+	pg_atomic_init_u32(&backend->routed_pid, 0);
+	pg_atomic_init_u64(&backend->early_transaction, 0);
+	pg_atomic_init_u32(&backend->phase, SESSION_FIXED);
+	pg_atomic_init_u32(&backend->pin, PIN_NONE);
+	pg_atomic_init_u32(&backend->follows_term, 0);
+	pg_atomic_init_u32(&backend->must_prepare, 0);
+	pg_atomic_init_u32(&backend->is_awaited, 0);
+	for (int i = 0; i < TOLD_PIDS; i++)
+		pg_atomic_init_u32(&backend->told_pids[i], 0);
+	SpinLockInit(&backend->tickets.mutex);
+}
+
+static void initialize(PrimaryBoard *board, LWLock *lock)
+{
+	memset(board, 0, primary_board_size());
+	board->lock = lock;
+	pg_atomic_init_u64(&board->term, 0);
+	pg_atomic_init_u32(&board->is_loaded, 0);
+	pg_atomic_init_u32(&board->is_claiming, 0);
+	pg_atomic_init_u64(&board->claimed_term, 0);
+	pg_atomic_init_u64(&board->active_term, 0);
+	pg_atomic_init_u64(&board->promoted_ms, 0);
+	pg_atomic_init_u64(&board->listing_term, 0);
+	pg_atomic_init_u64(&board->valid_until_ms, 0);
+	pg_atomic_init_u32(&board->is_draining, 0);
+	pg_atomic_init_u32(&board->is_wanted, 0);
+	pg_atomic_init_u32(&board->needs_cleanup, 0);
+	pg_atomic_init_u64(&board->abandoned_parts, 0);
+	pg_atomic_init_u64(&board->repaired_term, 0);
+	pg_atomic_init_u64(&board->tickets, 0);
+	pg_atomic_init_u64(&board->early_slot, 0);
+	pg_atomic_init_u32(&board->early_vetoes, 0);
+	pg_atomic_init_u64(&board->queued_slot, 0);
+	pg_atomic_init_u64(&board->begun_slot, 0);
+	pg_atomic_init_u64(&board->replayed_slot, 0);
+	pg_atomic_init_u64(&board->consent_ms, 0);
+	pg_atomic_init_u32(&board->loads, 0);
+	pg_atomic_init_u32(&board->replay_gathers, 0);
+	pg_atomic_init_u32(&board->replay_is_stuck, 0);
+	pg_atomic_init_u32(&board->replay_stopped, 0);
+	pg_atomic_init_u32(&board->copy_state, COPY_UNKNOWN);
+	pg_atomic_init_u64(&board->copy_xid, 0);
+	pg_atomic_init_u64(&board->check_slot, 0);
+	pg_atomic_init_u64(&board->hashed_slot, 0);
+	pg_atomic_init_u32(&board->has_diverged, 0);
+	pg_atomic_init_u32(&board->wants_copy, 0);
+	pg_atomic_init_u32(&board->lacks_successor, 0);
+	pg_atomic_init_u64(&board->expired_renewal, 0);
+	pg_atomic_init_u64(&board->recovery_slot, 0);
+	pg_atomic_init_u32(&board->analyze_requests, 0);
+	pg_atomic_init_u64(&board->sequence_readings, 0);
+	pg_atomic_init_u32(&board->slot_cost_us, 0);
+	pg_atomic_init_u32(&board->replaying_class, PACE_SMALL);
+	pg_atomic_init_u32(&board->is_paced, 0);
+	for (int i = 0; i < SLOW_CHANGES; i++)
+	{
+		pg_atomic_init_u32(&board->slow_signatures[i], 0);
+		pg_atomic_init_u32(&board->paced_signatures[i], 0);
+	}
+	for (int i = 0; i < PACE_CLASSES; i++)
+	{
+		pg_atomic_init_u32(&board->paces[i].cost_us, 0);
+		pg_atomic_init_u64(&board->paces[i].spent, 0);
+		pg_atomic_init_u64(&board->paces[i].credit, 0);
+	}
+	pg_atomic_init_u64(&board->primary_seen_ms, 0);
+	pg_atomic_init_u32(&board->wants_probe, 0);
+	pg_atomic_init_u32(&board->index_build.table, InvalidOid);
+	pg_atomic_init_u32(&board->index_build.is_unique, 0);
+	pg_atomic_init_u32(&board->index_build.is_awaited, 0);
+	pg_atomic_init_u32(&board->index_build.has_ended, 0);
+	for (int i = 0; i < PRIMARY_WORKERS; i++)
+		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
+	dlist_init(&board->writers);
+	ConditionVariableInit(&board->changed_cv);
+	for (int i = 0; i < MaxBackends; i++)
+		initialize_backend(&board->backends[i]);
+}
+
+void primary_board_attach(LWLock *lock)
+{
+	bool found;
+
+	primary_board = ShmemInitStruct("paxoskv primary mode", primary_board_size(), &found);
+	if (!found)
+		initialize(primary_board, lock);
+}
+
+PrimaryBackend *primary_own_backend(void)
+{
+	Assert(compat_my_procno() < MaxBackends);
+
+	return &primary_board->backends[compat_my_procno()];
+}
+
+/* ---------------------------------------------------------------- the term */
+
+TermView primary_read_view(void)
+{
+	TermView view;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	view = primary_board->view;
+	LWLockRelease(primary_board->lock);
+	return view;
+}
+
+void primary_publish_view(const TermView *view)
+{
+	uint64 claimed = pg_atomic_read_u64(&primary_board->claimed_term);
+	bool is_new_term;
+
+	if (claimed != 0 && view->term > claimed)
+		primary_end_term();
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	is_new_term = view->term != primary_board->view.term;
+	primary_board->view = *view;
+	pg_atomic_write_u64(&primary_board->term, view->term);
+	pg_atomic_write_u32(&primary_board->is_loaded, 1);
+	LWLockRelease(primary_board->lock);
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+	primary_wake(PRIMARY_KEEPER);
+	if (!is_new_term)
+		return;
+	shmem_wake_consensus(); /* which starts the workers */
+	primary_wake_followers();
+}
+
+/* If a process exits without resetting this, the next one in its place only gets spurious wakeups. */
+void primary_follow_term(bool follows)
+{
+	(void) pg_atomic_exchange_u32(&primary_own_backend()->follows_term, follows);
+}
+
+void primary_wake_followers(void)
+{
+	pg_memory_barrier();
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].follows_term) != 0)
+			shmem_wake_proc(i);
+}
+
+void primary_note_routed_session(void)
+{
+	pg_atomic_write_u32(&primary_own_backend()->routed_pid, (uint32) MyProcPid);
+}
+
+struct term_lease *primary_lock_lease(void)
+{
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	if (primary_board->lease.term != pg_atomic_read_u64(&primary_board->claimed_term))
+		term_lease_end(&primary_board->lease);
+	return &primary_board->lease;
+}
+
+void primary_unlock_lease(void)
+{
+	pg_atomic_write_u64(&primary_board->valid_until_ms, primary_board->lease.until_ms);
+	LWLockRelease(primary_board->lock);
+}
+
+uint64 primary_active_term(void)
+{
+	uint64 term = pg_atomic_read_u64(&primary_board->active_term);
+
+	if (term == 0 || term != pg_atomic_read_u64(&primary_board->claimed_term))
+		return 0;
+	return boot_clock_ms() < pg_atomic_read_u64(&primary_board->valid_until_ms) ? term : 0;
+}
+
+SessionPhase primary_hold_session(PrimaryBackend *backend)
+{
+	uint32 phase = SESSION_IDLE;
+
+	return pg_atomic_compare_exchange_u32(&backend->phase, &phase, SESSION_HELD) ? SESSION_HELD
+																				 : (SessionPhase) phase;
+}
+
+bool primary_awaits_session(void)
+{
+	PrimaryBackend *own = primary_own_backend();
+
+	return pg_atomic_read_u32(&primary_board->is_draining) != DRAIN_NONE &&
+		   pg_atomic_read_u32(&own->phase) == SESSION_BUSY && pg_atomic_read_u32(&own->pin) == PIN_NONE;
+}
+
+/*
+ * A session registers before it checks the term, and we reset the term before we look for sessions, so either it sees the end
+ * or we see it.  Both exchanges are full barriers.
+ */
+void primary_end_term(void)
+{
+	uint64 claimed = pg_atomic_exchange_u64(&primary_board->claimed_term, 0);
+
+	if (pg_atomic_exchange_u64(&primary_board->active_term, 0) == 0 && claimed == 0)
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		pid_t pid = (pid_t) pg_atomic_read_u32(&primary_board->backends[i].pid);
+
+		if (pid == 0 || pid == MyProcPid)
+			continue;
+		if (primary_hold_session(&primary_board->backends[i]) >= SESSION_HELD)
+			shmem_wake_proc(i);
+		/* A session that has just left to become a relay resets its process ID before its phase. */
+		else if (pg_atomic_read_u32(&primary_board->backends[i].pid) == (uint32) pid)
+			(void) kill(pid, SIGTERM);
+	}
+	primary_wake(PRIMARY_KEEPER);
+	primary_wake(PRIMARY_REPLAY);
+}
+
+/* Unlike its start time, this does not depend on a clock that can be set back. */
+static uint64 transaction_of(const volatile PGPROC *process)
+{
+	return (uint64) process->pid << 32 | compat_local_transaction_id(process);
+}
+
+void primary_note_promotion(void)
+{
+	pg_atomic_write_u64(&primary_board->promoted_ms, boot_clock_ms());
+	pg_memory_barrier();
+	for (int i = 0; i < MaxBackends; i++)
+		pg_atomic_write_u64(&primary_board->backends[i].early_transaction,
+							transaction_of(GetPGProcByNumber(i)));
+}
+
+bool primary_transaction_precedes_promotion(void)
+{
+	const PGPROC *leader = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader : MyProc;
+
+	pg_read_barrier();
+	return pg_atomic_read_u64(&primary_board->backends[leader - ProcGlobal->allProcs].early_transaction) ==
+		   transaction_of(leader);
+}
+
+void primary_set_writing(bool is_writing)
+{
+	PrimaryBackend *own = primary_own_backend();
+
+	Assert(!TransactionIdIsValid(pg_atomic_read_u32(&own->xid)));
+	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	if (pg_atomic_exchange_u32(&own->is_writing, is_writing) != 0)
+		dlist_delete(&own->writer_link);
+	if (is_writing)
+		dlist_push_tail(&primary_board->writers, &own->writer_link);
+	LWLockRelease(primary_board->lock);
+}
+
+bool primary_has_writers(void)
+{
+	bool has_writers;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	has_writers = !dlist_is_empty(&primary_board->writers);
+	LWLockRelease(primary_board->lock);
+	return has_writers;
+}
+
+bool primary_has_old_writers(void)
+{
+	return pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_writers();
+}
+
+List *primary_writers_in_doubt(void)
+{
+	List *found = NIL;
+	dlist_iter iterator;
+
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	dlist_foreach(iterator, &primary_board->writers)
+	{
+		PrimaryBackend *writer = dlist_container(PrimaryBackend, writer_link, iterator.cur);
+
+		if (TransactionIdIsValid(pg_atomic_read_u32(&writer->xid)))
+			found = lappend(found, writer);
+	}
+	LWLockRelease(primary_board->lock);
+	return found;
+}
+
+bool primary_has_backlog(void)
+{
+	return pg_atomic_read_u64(&primary_board->queued_slot) >
+			   pg_atomic_read_u64(&primary_board->replayed_slot) ||
+		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 || primary_is_incomplete();
+}
+
+bool primary_replay_is_responsive(void)
+{
+	return primary_worker_is_running(PRIMARY_REPLAY) &&
+		   pg_atomic_read_u32(&primary_board->replay_is_stuck) == 0;
+}
+
+bool primary_is_incomplete(void)
+{
+	return pg_atomic_read_u32(&primary_board->copy_state) == COPY_INCOMPLETE;
+}
+
+void primary_set_incomplete(bool is_incomplete)
+{
+	(void) pg_atomic_exchange_u32(&primary_board->copy_state,
+								  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
+}
+
+void primary_assume_copy_state(bool is_incomplete, uint32 divergence)
+{
+	uint32 expected = COPY_UNKNOWN;
+
+	Assert((divergence & ~(DIVERGED_IN_COMPARISON | DIVERGED_IN_REPLAY)) == 0);
+	if (pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
+									   is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE))
+		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, divergence);
+}
+
+void primary_note_new_copy(void)
+{
+	Assert(!primary_is_incomplete());
+	pg_atomic_write_u32(&primary_board->wants_copy, 0);
+	pg_atomic_write_u32(&primary_board->has_diverged, 0);
+	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
+}
+
+bool primary_cannot_replay(void)
+{
+	return pg_atomic_read_u32(&primary_board->replay_stopped) != 0 ||
+		   pg_atomic_read_u32(&primary_board->has_diverged) != 0 || primary_is_incomplete();
+}
+
+char *primary_read_replay_error(void)
+{
+	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
+	char *error = palloc(sizeof(primary_board->replay_error));
+
+	/* A load that is under way is no cause for an alert. */
+	if (primary_is_incomplete() &&
+		(pg_atomic_read_u32(&loader->job) == 0 || pg_atomic_read_u32(&loader->is_staging) == 0))
+		return strcpy(error, "Replay is waiting until a snapshot has been loaded.");
+	LWLockAcquire(primary_board->lock, LW_SHARED);
+	strlcpy(error, primary_board->replay_error, sizeof(primary_board->replay_error));
+	LWLockRelease(primary_board->lock);
+	/* A long message may have been truncated inside a character. */
+	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
+	return error;
+}
+
+bool primary_is_in_use(void)
+{
+	return pg_atomic_read_u64(&primary_board->term) != 0 ||
+		   pg_atomic_read_u32(&primary_board->is_wanted) != 0 || primary_has_backlog();
+}
+
+/* ---------------------------------------------------------------- workers */
+
+static void detach_worker(int code, Datum worker)
+{
+	pg_atomic_write_u32(&primary_board->workers[DatumGetInt32(worker)], (uint32) NO_PROC);
+	shmem_wake_consensus();
+}
+
+bool primary_worker_attach(PrimaryWorker worker)
+{
+	uint32 nobody = (uint32) NO_PROC;
+
+	if (!pg_atomic_compare_exchange_u32(&primary_board->workers[worker], &nobody,
+										(uint32) compat_my_procno()))
+		return false;
+	before_shmem_exit(detach_worker, Int32GetDatum(worker));
+	return true;
+}
+
+bool primary_worker_is_running(PrimaryWorker worker)
+{
+	return (int) pg_atomic_read_u32(&primary_board->workers[worker]) != NO_PROC;
+}
+
+void primary_wake(PrimaryWorker worker)
+{
+	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->workers[worker]));
+}

@@ -1,0 +1,170 @@
+/*
+ * vitals.c - measures this server's disks, process slots and settings for paxos_health().
+ */
+#include "postgres.h"
+
+#include <sys/statvfs.h>
+
+#include "access/xlog_internal.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/proc.h"
+#include "utils/guc.h"
+#include "utils/pidfile.h"
+#include "utils/varlena.h"
+
+#include "base/state_hash.h"
+#include "store/shared/clock.h"
+#include "store/shared/primary_board.h"
+#include "store/shared/settings.h"
+#include "store/shared/shmem.h"
+#include "store/shared/vitals.h"
+
+#define MEASURE_MS 250
+#define DISK_LOW_BYTES (UINT64CONST(1) << 30)
+/* Jobs such as snapshots can take turns in one slot.  With the default of eight, primary mode leaves two, or one on a shard. */
+#define SPARE_WORKER_SLOTS 1
+
+/* A smart shutdown sends workers no signal, but the postmaster announces it in its lock file. */
+bool server_is_stopping(void)
+{
+	FILE *file = AllocateFile("postmaster.pid", "r");
+	char line[MAXPGPATH];
+	bool found = false;
+
+	if (file == NULL)
+		return false;
+	for (int number = 1; fgets(line, sizeof(line), file) != NULL; number++)
+		found |= number == LOCK_FILE_LINE_PM_STATUS &&
+				 strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
+	(void) FreeFile(file);
+	return found;
+}
+
+static bool is_disk_low(const char *path)
+{
+	struct statvfs disk;
+
+	if (statvfs(path, &disk) != 0)
+		return errno == EIO;
+	return (disk.f_flag & ST_RDONLY) != 0 || (disk.f_files != 0 && disk.f_favail == 0) ||
+		   (disk.f_bavail < disk.f_blocks / 10 && (uint64) disk.f_bavail * disk.f_frsize < DISK_LOW_BYTES);
+}
+
+static bool is_data_disk_low(void)
+{
+	return is_disk_low(DatabasePath) || is_disk_low(XLOGDIR);
+}
+
+/* Any role can raise this SQLSTATE, so it only prompts a measurement. */
+void vitals_note_error(const ErrorData *error)
+{
+	if (error->sqlerrcode == ERRCODE_DISK_FULL && DatabasePath != NULL && is_data_disk_low())
+		(void) pg_atomic_fetch_or_u32(&paxos_shared->state.vitals.measured, VITAL_DATA_DISK_LOW);
+}
+
+/*
+ * Whether a PGPROC of that free list is in use, except by a parallel worker, which soon gives it back.  PostgreSQL 15 leaves the process ID
+ * in a PGPROC at exit, but it does disown the latch.
+ */
+static bool is_in_use(const PGPROC *process, const void *free_list)
+{
+	return (const void *) process->procgloballist == free_list && process->procLatch.owner_pid != 0 &&
+		   (process->lockGroupLeader == NULL || process->lockGroupLeader == process);
+}
+
+static int count_processes(const void *free_list)
+{
+	int n = 0;
+
+	for (int i = 0; i < MaxBackends; i++)
+		n += is_in_use(GetPGProcByNumber(i), free_list);
+	return n;
+}
+
+static int setting_or_zero(const char *name)
+{
+	const char *value = GetConfigOption(name, true, false);
+
+	return value != NULL ? (int) strtol(value, NULL, 10) : 0;
+}
+
+static uint32 measure_connections(VitalsBoard *board)
+{
+	int limit = MaxConnections - setting_or_zero("superuser_reserved_connections") -
+				setting_or_zero("reserved_connections");
+	int used = count_processes(&ProcGlobal->freeProcs);
+
+	pg_atomic_write_u32(&board->connections, (uint32) used);
+	pg_atomic_write_u32(&board->connection_limit, (uint32) limit);
+	return used >= limit ? VITAL_CONNECTIONS_FULL : used > limit * 9 / 10 ? VITAL_CONNECTIONS_LOW : 0;
+}
+
+SessionCounts server_count_sessions(void)
+{
+	SessionCounts counts = {0};
+
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		const PGPROC *process = GetPGProcByNumber(i);
+		PrimaryBackend *backend = &primary_board->backends[i];
+
+		if (!is_in_use(process, &ProcGlobal->freeProcs))
+			continue;
+		if (pg_atomic_read_u32(&backend->routed_pid) != (uint32) process->pid)
+			counts.local++;
+		else if (pg_atomic_read_u32(&backend->pid) != 0)
+			counts.routed++;
+	}
+	return counts;
+}
+
+/* The order of the roles and their quoting do not matter. */
+static uint32 hash_relay_roles(void)
+{
+	uint32 hash = 0;
+	List *roles;
+	ListCell *cell;
+
+	if (!SplitGUCList(pstrdup(paxoskv_relay_roles), ',', &roles) || roles == NIL)
+		return 0;
+	foreach (cell, roles)
+		hash += (uint32) state_hash_bytes(0, lfirst(cell), (uint32) strlen(lfirst(cell))).low;
+	return hash | 1;
+}
+
+void vitals_measure(void)
+{
+	VitalsBoard *board = &paxos_shared->state.vitals;
+	char log_directory[MAXPGPATH];
+	uint32 vitals;
+
+	if (clock_ms() < pg_atomic_read_u64(&board->measured_ms) + MEASURE_MS)
+		return;
+	vitals = measure_connections(board);
+	paxoskv_settings_log_directory(log_directory);
+	if (is_disk_low(log_directory))
+		vitals |= VITAL_LOG_DISK_LOW;
+	if (is_data_disk_low())
+		vitals |= VITAL_DATA_DISK_LOW;
+	if (max_worker_processes - count_processes(&ProcGlobal->bgworkerFreeProcs) < SPARE_WORKER_SLOTS)
+		vitals |= VITAL_WORKER_SLOTS_LOW;
+	if (server_is_stopping())
+		vitals |= VITAL_STOPPING;
+	pg_atomic_write_u32(&board->measured, vitals);
+	pg_atomic_write_u32(&board->relay_roles, hash_relay_roles());
+	pg_atomic_write_u64(&board->measured_ms, clock_ms());
+}
+
+uint64 vitals_ask(void)
+{
+	StateBoard *board = &paxos_shared->state;
+	uint64 now = clock_ms();
+	uint64 asked = 0;
+
+	while (asked < now && !pg_atomic_compare_exchange_u64(&board->vitals.asked_ms, &asked, now))
+		continue;
+	pg_atomic_fetch_add_u64(&board->changes, 1);
+	shmem_wake_consensus();
+	return now;
+}

@@ -1,0 +1,133 @@
+/*
+ * watch_answer.c - the rows that a watcher is told, and the "seen" of each.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+
+#include "store/shared/watch_answer.h"
+
+static void give_last(WatchAnswer *answer, uint64 seen)
+{
+	if (answer->last.kind != NULL)
+		answer->host->give(answer, &answer->last, seen);
+}
+
+/* ---------------------------------------------------------------- all keys */
+
+/* A watcher that has only a part of the listing must begin anew. */
+void watch_answer_list(WatchAnswer *answer, WatchRow row)
+{
+	give_last(answer, 0);
+	answer->last = row;
+}
+
+static void list_all(WatchAnswer *answer)
+{
+	answer->host->forget(answer);
+	answer->last = (WatchRow){.kind = "clear"};
+	answer->seen = answer->host->list(answer);
+}
+
+/* ---------------------------------------------------------------- changes */
+
+static bool is_watched(const WatchAnswer *answer, const WatchHead *head, const char *partition)
+{
+	if (head->kind == WATCH_VOID)
+		return false;
+	if (head->kind == WATCH_CLEAR_ALL)
+		return true;
+	if (head->partition_length != answer->partition_length ||
+		memcmp(partition, answer->partition, answer->partition_length) != 0)
+		return false;
+	return head->kind == WATCH_CLEAR ||
+		   (head->key_length >= answer->prefix_length &&
+			memcmp(partition + head->partition_length, answer->prefix, answer->prefix_length) == 0);
+}
+
+static WatchRow row_of_event(const WatchHead *head, const char *partition)
+{
+	const char *key = partition + head->partition_length;
+
+	if (head->kind == WATCH_CLEAR || head->kind == WATCH_CLEAR_ALL)
+		return (WatchRow){.kind = "clear", .revision = head->revision};
+	return (WatchRow){.kind = head->kind == WATCH_PUT ? "put" : "delete",
+					  .revision = head->revision,
+					  .key = key,
+					  .value = key + head->key_length,
+					  .key_length = head->key_length,
+					  .value_length = head->value_length,
+					  .create_revision = head->create_revision};
+}
+
+/* A revision is seen with its last row. */
+static void add_change(WatchAnswer *answer, WatchRow row)
+{
+	if (answer->last.kind != NULL && answer->last.revision != row.revision)
+		answer->seen = answer->last.revision;
+	give_last(answer, answer->seen);
+	answer->last = row;
+	answer->bytes += row.key_length + row.value_length;
+	answer->rows++;
+}
+
+static bool is_full(const WatchAnswer *answer)
+{
+	return answer->bytes > answer->max_bytes || answer->rows > answer->max_rows;
+}
+
+/* Adds the changes from there on through that revision, or fewer where there are many.  False: they have gone meanwhile. */
+static bool add_changes(WatchAnswer *answer, uint64 position, uint64 through)
+{
+	uint64 end = pg_atomic_read_u64(&watch_ring()->end);
+
+	while (position < end)
+	{
+		WatchHead head;
+		char *copy;
+
+		CHECK_FOR_INTERRUPTS();
+		if (!watch_copy(position, &head, sizeof(head)))
+			return false;
+		if (is_full(answer))
+			through = answer->last.revision;
+		if (head.revision > through)
+			break;
+		copy = palloc(head.length);
+		if (!watch_copy(position, copy, head.length))
+			return false;
+		if (is_watched(answer, &head, copy + sizeof(head)))
+			add_change(answer, row_of_event(&head, copy + sizeof(head)));
+		else
+			pfree(copy);
+		position += head.length;
+	}
+	/* The ring may end before what the watcher has seen, if this node was given an older table. */
+	answer->seen = Max(answer->seen, through);
+	return true;
+}
+
+/* Adds what has happened behind "seen", or what comes in time.  False: not all of it is known any more. */
+static bool wait_for_changes(WatchAnswer *answer)
+{
+	do
+	{
+		uint64 through = pg_atomic_read_u64(&watch_ring()->through);
+
+		pg_read_barrier();
+		if (!watch_find(answer->cursor, answer->seen) ||
+			!add_changes(answer, answer->cursor->position, through))
+			return false;
+	} while (answer->last.kind == NULL && answer->host->wait(answer));
+	return true;
+}
+
+void watch_answer(WatchAnswer *answer, int64 after)
+{
+	answer->seen = (uint64) Max(after, 0);
+	if (after < 0 || !wait_for_changes(answer))
+		list_all(answer);
+	if (answer->last.kind == NULL)
+		answer->last = (WatchRow){.kind = "idle"};
+	give_last(answer, answer->seen);
+}
