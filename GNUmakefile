@@ -41,6 +41,15 @@ $(CHECKS:%=check-%): check-%:
 check-majors:
 	@tools/check-majors $(MAJORS)
 
+#: make gate           the tests that a release must pass on one commit (as root, about two hours); it resumes, and repeats
+#:                     only the parts whose inputs have changed
+gate:
+	@tools/check-large --gate
+
+#: make search         look for bugs with new seeds for MINUTES=60 (as root), mostly in the parts that have found the most
+search:
+	@tools/check-large --search $(or $(MINUTES),60)
+
 #: make check-large    all tests, which takes many hours (as root), and resumes if interrupted;
 #:                     PARTS="mutants fuzz" runs some parts, each under an hour
 check-large:
@@ -119,8 +128,8 @@ down:
 tidy:
 	@tools/tidy
 
-.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors check-large list-parts coverage fuzz sim \
-	sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
+.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors gate search check-large list-parts coverage fuzz \
+	sim sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
 
 # make itself asks whether these can be remade.
 GNUmakefile Makefile: ;

@@ -1,4 +1,4 @@
-# make check-large, with one job for each part in test/parts.
+# Every part in test/parts, each in a job of its own, with a new seed every night.
 name: nightly
 
 on:
@@ -45,12 +45,12 @@ jobs:
           go-version: stable
           cache: false
       # Some parts need root, to create namespaces and to mount.  PATH keeps Go, Node.js and conda within reach.
-      - name: make check-large PARTS=${{ matrix.part }}
+      - name: tools/check-large ${{ matrix.part }}
         env:
           PART: ${{ matrix.part }}
         run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" make check-large "PARTS=$PART"
+          sudo env "PATH=$PATH" tools/check-large --seed "$((GITHUB_RUN_ID % 2000000000 + 1))" "$PART"
       # Root owns the logs, and build/ also holds whole system trees, so the upload gets an archive.
       - name: Collect the logs
         if: failure()

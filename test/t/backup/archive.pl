@@ -10,6 +10,10 @@ use PaxosKV::Primary;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
+srand $seed;
+note "PAXOSKV_TEST_SEED=$seed";
+
 my $restores = $ENV{PAXOSKV_TEST_RESTORES} // 1;
 my $directory = PostgreSQL::Test::Utils::tempdir() . '/archive';
 my $old = PaxosKV::Primary->new(replicate => 0, conf => "paxoskv.primary_timeout = '3s'\n");

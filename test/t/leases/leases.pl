@@ -8,6 +8,10 @@ use PaxosKV::Cluster;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
+srand $seed;
+note "PAXOSKV_TEST_SEED=$seed";
+
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my @ids = $cluster->ids;
 

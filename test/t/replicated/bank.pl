@@ -11,6 +11,10 @@ use PaxosKV::Cluster;
 use Test::More;
 use Time::HiRes qw(time);
 
+my $seed = $ENV{PAXOSKV_TEST_SEED} // $ENV{PAXOSKV_DEFAULT_SEED} // int time;
+srand $seed;
+note "PAXOSKV_TEST_SEED=$seed";
+
 my $cluster = PaxosKV::Cluster->new(nodes => 3);
 my $bank = PaxosKV::Bank->new($cluster);
 my $until = time + ($ENV{PAXOSKV_TEST_SECONDS} // 0);
