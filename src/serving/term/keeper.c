@@ -33,6 +33,7 @@
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
@@ -349,6 +350,7 @@ static void release(uint64 term, uint32 successor, const char *reason)
 	uint64 until = boot_clock_ms() + SESSIONS_EXIT_MS;
 	uint64 slot;
 
+	injection_point("term_ending");
 	end_term(reason);
 	while (has_bound_sessions() && boot_clock_ms() < until)
 		pg_usleep(1000);

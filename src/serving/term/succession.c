@@ -14,6 +14,7 @@
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -295,6 +296,7 @@ static TermView await_transfer(uint32 node_id, uint64 deadline)
 
 	while (is_transfer_pending(&view, node_id) && request_time_left(deadline) > 0 && !QueryCancelPending)
 	{
+		injection_point("transfer_pending");
 		term_wait_for_change();
 		view = primary_read_view();
 	}

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "libs/command/condition.h"
 #include "store/shards/state/state.h"
+#include "store/shared/injection.h"
 #include "store/shared/watch.h"
 #include "store/shared/workers.h"
 
@@ -177,7 +178,7 @@ void shards_publish(void)
 	make_even(&board->layout);
 	if (!cache.is_in_use)
 		return;
-	shard_suspend_at("ranges_changed");
+	injection_point("ranges_changed");
 	watch_wake_all(); /* N12 */
 	shmem_wake_proc((int) pg_atomic_read_u32(&board->worker) - 1);
 	shmem_wake_consensus(); /* which starts that worker */

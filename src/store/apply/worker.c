@@ -29,6 +29,7 @@
 #include "engines/multiwriter/apply.h"
 #include "pg_compat.h"
 #include "engines/logical/replay/direct.h"
+#include "store/shared/injection.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -419,6 +420,7 @@ void paxoskv_apply_main(Datum arg)
 
 		apply_check_interrupts();
 		(void) worker_reload_settings();
+		injection_point(worker_name(APPLY_WORKER));
 		if (apply_is_hold_asked() || apply->stale)
 		{
 			stay_held(apply);

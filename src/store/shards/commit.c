@@ -7,6 +7,7 @@
 
 #include "store/shards/route.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 
 #define PREPARE_MIN_MS 500
 
@@ -248,7 +249,7 @@ static ClientResult prepare_and_decide(Attempt *attempt, const struct shard_deci
 		return (ClientResult){.verdict = (uint8) verdict};
 	if (attempt->over_quota != NULL)
 		return repeat_or_refuse(attempt, *decision);
-	shard_suspend_at("prepared");
+	injection_point("prepared");
 	attempt->has_sent_decision = true;
 	return send_decision(attempt, decision);
 }
@@ -306,7 +307,7 @@ ClientResult shard_commit_across(ShardState *state, const Command *command, cons
 		finish(&attempt, SHARD_ABORTED);
 		return result;
 	}
-	shard_suspend_at("decided");
+	injection_point("decided");
 	branch = result.succeeded ? BRANCH_THEN : BRANCH_ELSE;
 	finish(&attempt, branch);
 	shards_count(COUNT_CROSS_SHARD);

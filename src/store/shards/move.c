@@ -10,6 +10,7 @@
 #include "store/shards/rules/moves.h"
 #include "store/shards/worker.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 
 /* Calls wait for the step after the release, so that should be small.  But writers must not be able to put it off forever. */
 #define CAUGHT_UP_CHANGES 500
@@ -155,7 +156,7 @@ static void clear(Side *here)
 	if ((is_dropping && shard_map_owns_any(&here->own, here->shard->name, &here->move.span)) ||
 		purge_part(here, &here->move))
 		if (set_state(here, is_dropping ? MOVE_DROPPED : MOVE_COPYING, here->move.has_failed))
-			shard_suspend_at("cleared");
+			injection_point("cleared");
 }
 
 /* Closes the move as that side's row says, unless the side's cluster has since been replaced (N14). */
@@ -187,7 +188,7 @@ static bool purge_source(const Move *move)
 
 	if (source.move.number <= row.number && !purge_part(&source, &row))
 		return true;
-	shard_suspend_at("purged");
+	injection_point("purged");
 	close_move(move, &move->here);
 	return false;
 }
@@ -375,10 +376,10 @@ static bool copy_once(Move *move)
 		(void) set_state(&move->here, MOVE_DROPPING, false);
 	else
 	{
-		shard_suspend_at("exported");
+		injection_point("exported");
 		if (!import(&move->here, &export, takes_over))
 			return false;
-		shard_suspend_at(takes_over ? "taken_over" : "imported");
+		injection_point(takes_over ? "taken_over" : "imported");
 		return has_everything && !takes_over &&
 			   (export.n_changes <= CAUGHT_UP_CHANGES || ++progress.n_catch_up_steps > CATCH_UP_STEPS_MAX);
 	}
@@ -396,7 +397,7 @@ static long copy(Move *move)
 		(void) cancel(move, true);
 	if (verdict != SHARD_DONE)
 		return verdict == SHARD_BUSY ? RELEASE_RETRY_MS : PAUSE_MS;
-	shard_suspend_at("released");
+	injection_point("released");
 	(void) copy_once(move);
 	return 0;
 }

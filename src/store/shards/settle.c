@@ -10,6 +10,7 @@
 #include "store/shards/directory.h"
 #include "store/shards/worker.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 
 #define PAUSE_MS 100
@@ -177,7 +178,7 @@ long shard_settle_intents(ShardState *state, const struct shard_member *self)
 		if ((home = find_shard(&others, intent->value.data)) != NULL &&
 			!ask_home(&others, home, attempt, &branch))
 			continue;
-		shard_suspend_at("settled");
+		injection_point("settled");
 		finish = shard_finish_operation(attempt, branch);
 		(void) shard_submit(self, &finish, 1);
 	}

@@ -62,6 +62,7 @@ bool paxoskv_read_only = false;
 char *paxoskv_relay_roles = "";
 char *paxoskv_sql_address = "";
 char *paxoskv_shard_conninfo = "";
+char *paxoskv_suspend_at = "";
 char *paxoskv_shard_suspend_at = "";
 int paxoskv_primary_timeout = 2000;
 int paxoskv_max_apply_delay = 30000;
@@ -463,10 +464,11 @@ void paxoskv_settings_define(void)
 				&paxoskv_drop_rate);
 	define_int("paxoskv.delay", "Sets a delay for messages to other nodes, for testing.", &paxoskv_delay, 0,
 			   0, 60000, PGC_SIGHUP, GUC_UNIT_MS | GUC_NOT_IN_SAMPLE);
-	define_string_at(
-		PGC_SUSET, "paxoskv.shard_suspend_at",
-		"Lists the steps of a transaction across shards or of a move at which to suspend, for testing.",
-		&paxoskv_shard_suspend_at, "", GUC_NOT_IN_SAMPLE, NULL);
+	define_string_at(PGC_SUSET, "paxoskv.suspend_at",
+					 "Lists the injection points at which processes wait, for testing.", &paxoskv_suspend_at,
+					 "", GUC_NOT_IN_SAMPLE, NULL);
+	define_string_at(PGC_SUSET, "paxoskv.shard_suspend_at", "Has the same effect as paxoskv.suspend_at.",
+					 &paxoskv_shard_suspend_at, "", GUC_NOT_IN_SAMPLE, NULL);
 	find_unknown_settings();
 	MarkGUCPrefixReserved("paxoskv");
 }

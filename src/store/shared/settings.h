@@ -63,6 +63,7 @@ extern bool paxoskv_read_only;
 /* With a reload. */
 extern char *paxoskv_relay_roles;
 extern char *paxoskv_shard_conninfo;
+extern char *paxoskv_suspend_at;
 extern char *paxoskv_shard_suspend_at;
 extern char *paxoskv_sql_address;
 extern int paxoskv_primary_timeout; /* ms */

@@ -19,6 +19,7 @@
 #include "utils/memutils.h"
 
 #include "pg_compat.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -269,6 +270,7 @@ void worker_loop(long (*turn)(void *state, bool has_new_settings), void *state)
 		if ((pause_ms = turn(state, worker_reload_settings())) == WORKER_DONE)
 			return;
 		MemoryContextReset(memory);
+		injection_point(own_type()->name);
 		/* Unless it is forced, the report goes by the time of the last transaction, so an idle worker would never make it. */
 		(void) pgstat_report_stat(pause_ms >= 1000);
 		if (pause_ms > 0)

@@ -605,6 +605,7 @@ sub start
 	my ($self, @ids) = @_;
 	for my $id (@ids)
 	{
+		$self->disarm($id);
 		local %ENV = (%ENV, $self->environment($id));
 		$self->node($id)->launch;
 	}
@@ -747,11 +748,18 @@ sub pause
 	return;
 }
 
+# Also ends freeze() and suspend_at().
 sub resume
 {
 	my ($self, $id) = @_;
 	CORE::kill('CONT', $self->pids($id));
 	delete $self->{paused}{$id};
+	my $suspension = $self->disarm($id) or return;
+	my ($node, $pid) = ($self->node($id), $suspension->{pid});
+	$node->reload;
+	# Otherwise the process could miss this change of the setting, if the test arms the same point again.
+	$self->wait_for("process $pid to resume", sub { !CORE::kill(0, $pid) || $node->log_contains(qr/\[$pid\].*has resumed from/, $suspension->{offset}) })
+	  if $pid;
 	return;
 }
 
@@ -765,12 +773,42 @@ sub freeze
 	return;
 }
 
-# Freezes a background worker, such as 'replay worker', when it is idle.
-sub freeze_worker
+# From now on, the node's processes wait at this injection point, until resume() or start().
+sub suspend_at
+{
+	my ($self, $id, $point) = @_;
+	my $node = $self->node($id);
+	$self->expect_refusals;
+	$self->{suspensions}{$id} = { point => $point, offset => -s $node->logfile };
+	$node->append_conf('postgresql.conf', "paxoskv.suspend_at = '$point'");
+	$node->reload;
+	return $self->wait_for("node $id to reload", sub { $self->query($id, 'SHOW paxoskv.suspend_at') eq $point });
+}
+
+# Returns the ID of the first process that has reached the point.
+sub wait_until_suspended
+{
+	my ($self, $id) = @_;
+	my $suspension = $self->{suspensions}{$id};
+	my $line = qr/\[(\d+)\].*paxoskv is suspended at step "$suspension->{point}"/;
+	return $suspension->{pid} = $self->wait_for("node $id to reach $suspension->{point}",
+		sub { slurp_file($self->node($id)->logfile, $suspension->{offset}) =~ $line && $1 });
+}
+
+# Suspends a background worker, such as 'replay worker', between two rounds of its work, where it holds no lock.
+sub suspend_worker
 {
 	my ($self, $id, $type) = @_;
-	my $idle = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv $type' AND wait_event_type = 'Extension'";
-	return $self->freeze($id, $self->wait_for("an idle $type on node $id", sub { $self->query($id, $idle) }));
+	$self->suspend_at($id, "paxoskv $type");
+	return $self->wait_until_suspended($id);
+}
+
+sub disarm
+{
+	my ($self, $id) = @_;
+	my $suspension = delete $self->{suspensions}{$id} or return;
+	$self->node($id)->append_conf('postgresql.conf', "paxoskv.suspend_at = ''");
+	return $suspension;
 }
 
 # A paused server would make the end of a test, which stops what it started, wait for ever.

@@ -82,15 +82,14 @@ sub secondaries
 sub as_app { my ($self, $sql) = @_; return $self->query($self->primary, "SET SESSION AUTHORIZATION app;\n$sql"); }
 sub try_as_app { my ($self, $sql) = @_; return $self->try($self->primary, "SET SESSION AUTHORIZATION app;\n$sql"); }
 
-# Stops the replay workers of those nodes, and returns their process IDs.  Apply would go on replaying simple transactions for a
-# while, so this puts DDL into the queue.
+# Suspends the replay workers of those nodes until resume().  Apply would go on replaying simple transactions for a while, so this
+# puts DDL into the queue.
 sub pause_replay
 {
 	my ($self, @ids) = @_;
-	my @pids = map { $self->worker_pid($_, 'replay') } @ids;
-	$self->freeze($ids[$_], $pids[$_]) for keys @ids;
+	$self->suspend_worker($_, 'replay worker') for @ids;
 	$self->query($self->primary, "COMMENT ON SCHEMA public IS 'standard public schema'");
-	return @pids;
+	return;
 }
 
 # Returns the node's schemas, rows, sequences and replicated roles as text, with the rows of each table sorted.

@@ -32,13 +32,14 @@ sub prepared
 # Parse, Bind and Execute.
 sub statement { my ($sql, %options) = @_; return parse('', $sql) . prepared('', %options); }
 
-# The settings are those of the session.
+# The settings are those of the session.  With undef, it gets the value of the server.
 sub new
 {
 	my ($class, $node, %settings) = @_;
 	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "connect: $!\n";
 	my $self = bless { socket => $socket, path => $socket->peerpath }, $class;
 	%settings = (user => scalar getpwuid($<), database => 'postgres', 'paxoskv.commit_timeout' => '180s', %settings);
+	delete @settings{ grep { !defined $settings{$_} } keys %settings };
 	$self->{login} = $self->ask(message('', pack('n2', 3, 0) . join('', map { "$_\0" } %settings) . "\0"));
 	return $self;
 }

@@ -19,7 +19,7 @@ sub call_after_adding
 {
 	my ($id, $call) = @_;
 	my $adder = $cluster->client($leader);
-	$cluster->freeze_worker($lagging, 'apply worker');
+	$cluster->suspend_worker($lagging, 'apply worker');
 	$adder->send("SELECT paxos_add_node($id, '$address')");
 	$cluster->wait_for('the declaration', sub { $cluster->query($leader, $wanted) });
 	$caller->send("SELECT $call /* $id */");

@@ -42,7 +42,7 @@ CREATE INDEX CONCURRENTLY i ON p0 (n); REINDEX TABLE CONCURRENTLY p0
 CREATE TEMP TABLE scratch (a mood); CREATE TYPE pg_temp.e AS ENUM ('a'); CREATE CAST (pg_temp.e AS int) WITH INOUT; DROP TABLE scratch
 CREATE TEMP TABLE pg_class (); CREATE VIEW hidden AS SELECT 'pg_catalog.pg_class'::regclass, 'pg_catalog.pg_class'::regtype
 CREATE TEMP TABLE line (); CREATE TABLE types AS SELECT 'pg_catalog.line'::regtype; DELETE FROM types
-CREATE FUNCTION slow(k int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.002); RETURN k; END'
+CREATE FUNCTION slow(k int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN IF set_config('test.calls', current_setting('test.calls', true) || '.', true) = 'loser..' THEN PERFORM pg_advisory_xact_lock_shared(1); END IF; RETURN k; END$$
 CREATE TABLE raced (k int, n int); CREATE UNIQUE INDEX ON raced (slow(k)); CREATE TABLE loaded (a int)
 CREATE MATERIALIZED VIEW m AS TABLE p; CREATE UNIQUE INDEX ON m (k)
 BEGIN; INSERT INTO loaded VALUES (1); SAVEPOINT s; TRUNCATE loaded; ROLLBACK TO s; ALTER TABLE loaded ALTER a TYPE bigint; INSERT INTO loaded VALUES (2); COMMIT
@@ -65,11 +65,18 @@ COPY loaded FROM PROGRAM 'seq 3';
 COMMIT;
 REFRESH MATERIALIZED VIEW CONCURRENTLY m;
 SQL
-# A writer that loses the race deletes its speculative row.  Whether that happens in one run is up to the scheduler.
-$cluster->wait_for('a writer to lose a race', sub {
-	$cluster->node(1)->command_ok([ qw(pgbench -n -c 4 -t 5 -f), $script, $cluster->node(1)->connstr('postgres') ], 'concurrent writers');
-	return $cluster->query(1, "SELECT pg_stat_get_tuples_deleted('raced'::regclass)");
-});
+$cluster->node(1)->command_ok([ qw(pgbench -n -c 4 -t 5 -f), $script, $cluster->node(1)->connstr('postgres') ], 'concurrent writers');
+
+# An upsert that loses a race deletes its speculative row.  It calls slow() first to look for a conflict, and then to insert the index
+# entry, where the loser waits for the winner's advisory lock.
+my ($winner, $loser) = map { $cluster->patient_client(1) } 1, 2;
+my $upsert = 'INSERT INTO raced VALUES (-1, 0) ON CONFLICT (slow(k)) DO UPDATE SET n = raced.n + 1 RETURNING n';
+$winner->ask('SELECT pg_advisory_lock(1)');
+$loser->ask($_) for 'SET log_min_messages = debug1', 'SET track_counts = off', "SET test.calls = 'loser'";
+$loser->send($upsert);
+$cluster->comes_to_show(1, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 1 AND NOT granted", 1, 'an upsert has found no conflict');
+$winner->ask($_) for $upsert, 'SELECT pg_advisory_unlock(1)';
+is($loser->await->{value}, 1, '... but then loses the race, and updates the row');
 is(join("\n", slurp_file($cluster->node(1)->logfile) =~ /is scanning table.*/g), '', 'no write counts as missed');
 
 my $new = $cluster->join_node;

@@ -5,6 +5,7 @@ use warnings;
 
 use PaxosKV::Drain qw(enter_drain);
 use PaxosKV::Primary;
+use PaxosKV::Wire ();
 use Test::More;
 
 my $cluster = PaxosKV::Primary->new(faults => [ 1 .. 3 ], conf => "paxoskv.primary_timeout = '4s'\npaxoskv.relay_roles = app\nlisten_addresses = '127.0.0.1'\n");
@@ -53,19 +54,24 @@ sub hands_over
 
 subtest 'a transfer to a node that lags' => sub {
 	my $primary = settled_primary();
-	my ($successor) = $cluster->secondaries;
-	my $session = app_session($primary);
-	my ($replay) = $cluster->pause_replay($successor);
+	my ($successor, $third) = $cluster->secondaries;
+	my ($session, $impatient) = (app_session($primary), PaxosKV::Wire->new($cluster->node($third), 'paxoskv.commit_timeout' => undef));
+	$cluster->pause_replay($successor);
 	$session->ask('INSERT INTO t VALUES (1)');
-	# The short timeout also limits the wait for the primary to confirm the withdrawal.
-	my $detail = qr/It did not catch up in time\. The primary and its sessions are unchanged|The transfer could not be withdrawn for certain/;
-	like($cluster->try($primary, "SET paxoskv.commit_timeout = '1500ms'; SELECT paxos_transfer_primary($successor)")->{err},
-		qr/55000: node $successor did not become the primary\nDETAIL:  $detail/, 'gives up');
+	# The short timeout must end the wait for the successor, but not the later one for the primary to confirm the withdrawal.
+	$cluster->query($third, "ALTER SYSTEM SET paxoskv.commit_timeout = '1500ms'");
+	$cluster->suspend_at($third, 'transfer_pending');
+	$impatient->send(PaxosKV::Wire::query("SELECT paxos_transfer_primary($successor)"));
+	$cluster->wait_until_suspended($third);
+	$cluster->query($third, 'ALTER SYSTEM RESET paxoskv.commit_timeout');
+	$cluster->resume($third);
+	is(join('|', @{ $impatient->await }{qw(state message detail)}),
+		"55000|node $successor did not become the primary|It did not catch up in time. The primary and its sessions are unchanged.", 'gives up');
 	is($session->ask('INSERT INTO t VALUES (2)')->{state}, '00000', '... and has ended no session');
 	my $caller = $cluster->patient_client($primary);
 	$caller->send("SELECT paxos_transfer_primary($successor)");
 	$cluster->comes_to_show($primary, "SELECT value FROM paxoskv.kv WHERE key = 'primary/successor'", $successor, 'another one waits');
-	kill 'CONT', $replay;
+	$cluster->resume($successor);
 	is($caller->await->{state}, '00000', '... until the node has caught up');
 	like($cluster->try($successor, "SELECT paxos_transfer_leader($primary)")->{err}, qr/still the primary/, 'moving only the leader gets a warning');
 };
@@ -160,7 +166,7 @@ subtest 'pacing of large transactions' => sub {
 	$job->ask('CREATE TABLE wide (x text)');
 	$job->ask($_) for 'BEGIN', 'INSERT INTO slow VALUES (1500)', $insert_kb->(40), 'COMMIT';
 	await_no_lag();
-	my @replay = $cluster->pause_replay(@others);
+	$cluster->pause_replay(@others);
 	$job->ask('INSERT INTO t VALUES (1)');
 	await_lag($primary, $_, 4000) for @others;
 	my @bulk = map { app_session($primary) } 1 .. 2;
@@ -171,7 +177,7 @@ subtest 'pacing of large transactions' => sub {
 	is($cluster->query($primary, "SELECT count(*) $waiting"), 2, '... and waits');
 	$cluster->query($primary, "SELECT pg_cancel_backend(min(pid)), pg_terminate_backend(max(pid)) $waiting");
 	is(join(' ', map { $_->await->{state} } @bulk), '00000 00000', 'it is acknowledged even if it is canceled or terminated');
-	kill 'CONT', @replay;
+	$cluster->resume($_) for @others;
 };
 
 subtest 'pacing of small transactions that are slow only in replay' => sub {
@@ -202,17 +208,18 @@ subtest 'pacing of a slow change beside faster ones' => sub {
 	$job->ask('BEGIN; UPDATE heavy SET ms = 4000; INSERT INTO light VALUES (0); COMMIT');
 	$job->ask("INSERT INTO mixed VALUES ($_)") for 500, (0) x 30, 500;
 	await_no_lag();
-	my @paused = $cluster->pause_replay($others[0]);
+	$cluster->pause_replay($others[0]);
 	$fast->ask('INSERT INTO light VALUES (0)');
 	$cluster->query($others[1], 'TABLE light');
 	await_lag($primary, $others[0], 1000);
-	push @paused, $cluster->pause_replay($others[1]), await_process($others[0], "backend_type = 'paxoskv term keeper'");
+	$cluster->pause_replay($others[1]);
+	my $keeper = await_process($others[0], "backend_type = 'paxoskv term keeper'");
 	$fast->ask('INSERT INTO light VALUES (0)');
 	await_lag($primary, $_, 4000) for @others;
 	$job->send('UPDATE heavy SET ms = 0');
 	$cluster->comes_to_show($primary, 'TABLE heavy', 0, 'the slow change commits');
 	# It must keep waiting when another node becomes the best successor, here because its report stands still.
-	kill 'STOP', $paused[-1];
+	$cluster->freeze($others[0], $keeper);
 	await_lag($primary, $others[1], 1500 + (await_lag($primary, $others[0], 0))[1]);
 	for ([ light => 'another table' ], [ heavy => 'the same table' ], [ mixed => 'a table where a few are slow' ])
 	{
@@ -220,7 +227,7 @@ subtest 'pacing of a slow change beside faster ones' => sub {
 		is($cluster->query($primary, "SELECT state FROM pg_stat_activity WHERE query ~ '^UPDATE heavy'"),
 			'active', "... and is overtaken by an insertion into $_->[1]");
 	}
-	kill 'CONT', @paused;
+	$cluster->resume($_) for @others;
 };
 
 subtest 'pacing of a background worker' => sub {
@@ -233,13 +240,13 @@ subtest 'pacing of a background worker' => sub {
 	# A node that has restarted no longer knows that this change is slow.
 	$cluster->as_app('INSERT INTO slower VALUES (1500)');
 	await_no_lag();
-	my @replay = $cluster->pause_replay($cluster->secondaries);
+	$cluster->pause_replay($cluster->secondaries);
 	$cluster->as_app('INSERT INTO light VALUES (0)');
 	await_lag($primary, $_, 4000) for $cluster->secondaries;
 	$source->safe_psql('postgres', 'INSERT INTO slower VALUES (0);' x 20);
 	ok(await_process($primary, "backend_type ~ '^logical replication' AND wait_event IN ('Extension', 'PaxoskvReplayLag') AND backend_xid IS NULL"),
 		"a subscription's worker waits like a client");
-	kill 'CONT', @replay;
+	$cluster->resume($_) for $cluster->ids;
 	$cluster->query($primary, 'DROP SUBSCRIPTION s');
 	$source->stop;
 };
@@ -287,11 +294,9 @@ $old = hands_over('so does one whose disk alone hangs', sub { $cluster->fault($_
 	'it could not be renewed|this node has stopped applying|a transaction was aborted');
 $cluster->fault($old);
 
-my $apply;
-hands_over('... or whose apply worker does',
-	sub { kill 'STOP', $apply = $cluster->query($_[0], "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv apply worker'") },
+$old = hands_over('... or whose apply worker does', sub { $cluster->suspend_worker($_[0], 'apply worker') },
 	'this node has stopped applying|it could not be renewed');
-kill 'CONT', $apply;
+$cluster->resume($old);
 
 $old = settled_primary();
 $cluster->query($old, "SELECT paxos_alter_node($old, preference => 1)");

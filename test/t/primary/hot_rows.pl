@@ -50,9 +50,9 @@ my @interruptions = (
 	'CREATE INDEX CONCURRENTLY ON plain ((v + 1));',
 	'CLUSTER plain USING plain_pkey;');
 
-my @workers = $cluster->pause_replay(@secondaries);
+$cluster->pause_replay(@secondaries);
 my $result = $cluster->try_as_app($updates x 8 . join '', map { "$_\n$updates" } @interruptions);
-kill 'CONT', @workers;
+$cluster->resume($_) for @secondaries;
 
 is($result->{err}, '', 'the primary runs the updates while replay is stopped');
 $cluster->is_same_everywhere('after the backlog');

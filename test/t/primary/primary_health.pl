@@ -89,13 +89,12 @@ is($cluster->query($witness, "SELECT replay_lag_ms > 0 FROM paxoskv.read_success
 $reader->ask('COMMIT');
 recovers();
 
-my @workers = $cluster->query($secondary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv lease keeper'");
-kill 'STOP', @workers;
-push @workers, $cluster->pause_replay($secondary);
+$cluster->freeze($secondary, $cluster->query($secondary, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'paxoskv lease keeper'"));
+$cluster->pause_replay($secondary);
 $cluster->as_app('INSERT INTO t VALUES (1)');
 reports("degraded $secondary replay Replay on node . is \\d+ s behind", 'lagging replay');
 reports("degraded $secondary workers .* stuck", 'a stuck worker');
-kill 'CONT', @workers;
+$cluster->resume($secondary);
 recovers();
 
 $cluster->as_app(<<"SQL");

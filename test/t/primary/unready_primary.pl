@@ -19,7 +19,7 @@ sub freeze_replay
 	my @ids = @_;
 	$cluster->query(3, 'SELECT paxos_transfer_primary(3)');
 	$cluster->is_same_everywhere('before the fault');
-	$cluster->freeze_worker($_, 'replay worker') for @ids;
+	$cluster->suspend_worker($_, 'replay worker') for @ids;
 	return;
 }
 

@@ -19,7 +19,7 @@ sub begin_slow_transfer
 	# A node with a backlog does not claim the term, and a new primary commits in the background until it answers this.
 	$cluster->query($primary, 'SELECT paxos_verify()');
 	$cluster->wait_for('replay', sub { $cluster->try($id, 'TABLE replayed_1')->{ok} });
-	$cluster->freeze_worker($id, 'replay worker');
+	$cluster->suspend_worker($id, 'replay worker');
 	$caller->send(PaxosKV::Wire::query("SELECT paxos_transfer_primary($id)"));
 	$cluster->comes_to_show(3, $term, $id, "node $id claims the term");
 	return;
@@ -28,10 +28,11 @@ sub begin_slow_transfer
 begin_slow_transfer(1, 2);
 my $request = "SELECT revision FROM paxoskv.kv WHERE key = 'primary/successor'";
 my $first_request = $cluster->query(3, $request);
-# The outcome is unknown, unless the timeout expires during the call's initial read.
-my $canceled = 'canceling statement due to statement timeout';
-like($cluster->try(3, "SET statement_timeout = '1s'; SELECT paxos_transfer_primary(2)")->{err},
-	qr/40003: $canceled\nDETAIL:  The transfer could not be withdrawn|57014: $canceled\nLOCATION/, 'a second call waits too');
+my $second = PaxosKV::Wire->new($cluster->node(3), 'paxoskv.suspend_at' => 'transfer_pending');
+$second->send(PaxosKV::Wire::query('SELECT paxos_transfer_primary(2)'));
+$cluster->node(3)->wait_for_log(qr/\[${\$second->pid}\].*is suspended at step/);
+$second->cancel;
+like(join('|', @{ $second->await }{qw(state detail)}), qr/^40003\|.*The transfer could not be withdrawn/, 'a second call waits too');
 is($cluster->query(3, $request), $first_request, '... but makes no request, which could outlive its caller');
 # This outlasts both the caller's time limit for the claim and the relay's wait for the last replies of a former primary.
 sleep 3 * $commit_timeout;
@@ -52,7 +53,7 @@ $writer->ask('BEGIN; INSERT INTO replayed_1 DEFAULT VALUES');
 $caller->send(PaxosKV::Wire::query('SELECT paxos_transfer_primary(2)'));
 my $is_ready = "SELECT split_part(value, ' ', 24)::bigint >= ($request) FROM paxoskv.kv WHERE key = 'primary/report/2'";
 $cluster->comes_to_show(1, $is_ready, 't', 'the successor is ready');
-$cluster->freeze_worker(2, 'term keeper');
+$cluster->suspend_worker(2, 'term keeper');
 $writer->ask('ROLLBACK');
 $cluster->comes_to_show(3, $term, '0 2', 'the term is vacant');
 $caller->cancel;

@@ -8,7 +8,7 @@ use PaxosKV::Moving qw(ask);
 use PaxosKV::Wire qw(query);
 use Test::More;
 
-# The leadership, the term and the drain must not time out while a worker is frozen.
+# The leadership, the term and the drain must not time out while a worker is suspended.
 my $cluster = PaxosKV::Moving->new(conf => "paxoskv.election_timeout = '5s'\npaxoskv.primary_timeout = '120s'\npaxoskv.commit_timeout = '300s'\n");
 my $unknown = qr/\|.*node 2 may still become the primary/;
 
@@ -38,7 +38,7 @@ sub primary_after
 subtest 'a primary that is slow to apply the withdrawal' => sub {
 	my ($blocker, $former) = $cluster->begin_drain(1, 2);
 	my $later = send_transfer();
-	$cluster->freeze_worker(1, 'apply worker');
+	$cluster->suspend_worker(1, 'apply worker');
 	$later->cancel;
 	await_withdrawal();
 	ok(!IO::Select->new(map { $_->{socket} } $former, $later)->can_read(1), 'both callers wait for it');
@@ -48,22 +48,22 @@ subtest 'a primary that is slow to apply the withdrawal' => sub {
 	is(primary_after($blocker), 1, '... and the primary stays');
 };
 
-subtest 'a drain that ends before the primary has applied the withdrawal' => sub {
+subtest 'a withdrawal after the primary has decided to release its term' => sub {
 	my ($blocker, $caller) = $cluster->begin_drain(1, 2);
-	$cluster->query(3, 'SELECT paxos_sync()');
-	$cluster->freeze_worker(1, 'apply worker');
+	$cluster->suspend_at(1, 'term_ending');
+	$blocker->send(query('ROLLBACK'));
+	$cluster->wait_until_suspended(1);
 	$caller->cancel;
 	await_withdrawal();
-	$blocker->send(query('ROLLBACK'));
-	sleep 1;
 	$cluster->resume(1);
 	$blocker->await;
-	like($caller->await->{state} . ' ' . primary_after($blocker), qr/^(?:40003 2|57014 1)$/, 'the SQLSTATE agrees with the outcome');
+	like(error_of($caller), qr/^40003$unknown/, 'leaves the outcome unknown');
+	is(ask($blocker, 'SHOW paxoskv.node_id'), 2, '... and the transfer takes place');
 	$cluster->transfer(1);
 };
 
 subtest 'a primary that does not confirm the withdrawal' => sub {
-	$cluster->freeze_worker(1, 'term keeper');
+	$cluster->suspend_worker(1, 'term keeper');
 	like(error_of(send_transfer('paxoskv.commit_timeout' => '5s')), qr/^55000$unknown/, 'a timeout leaves the outcome unknown');
 	$cluster->resume(1);
 };
@@ -75,7 +75,7 @@ subtest 'a cancel while the leadership moves' => sub {
 	my $caller = PaxosKV::Wire->new($cluster->node(3));
 	my $start = ask($caller, 'SELECT paxos_sync()');
 	my $earlier = key(revision => 'successor');
-	$cluster->freeze_worker(1, 'apply worker');
+	$cluster->suspend_worker(1, 'apply worker');
 	$caller->send(query('SELECT paxos_transfer_primary(2)'));
 	$cluster->wait_for('the call', sub { $cluster->query(3, "SELECT count(*) FROM paxoskv.kv WHERE key ~ '(leader|successor)\$' AND revision > $start") });
 	$caller->cancel;
@@ -88,7 +88,7 @@ subtest 'a cancel while the leadership moves' => sub {
 subtest 'a term that ends during the transfer' => sub {
 	# In a new term, node 2 cannot have reported that it is ready.
 	$cluster->transfer($_) for 3, 1;
-	$cluster->freeze_worker(2, 'term keeper');
+	$cluster->suspend_worker(2, 'term keeper');
 	my $caller = send_transfer();
 	$cluster->query(1, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'paxoskv term keeper'");
 	is(error_of($caller), '55000|', 'makes the call fail');

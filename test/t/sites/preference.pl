@@ -17,13 +17,13 @@ sub log_of { return slurp_file($cluster->node($_[0])->logfile); }
 $cluster->as_app('CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)');
 $cluster->query(1, 'SELECT paxos_transfer_primary(2)');
 $cluster->query(3, 'SELECT paxos_sync()');
-my ($replay) = $cluster->pause_replay(3);
+$cluster->pause_replay(3);
 $cluster->as_app('INSERT INTO orders VALUES (3)');
 $cluster->query(1, 'SELECT paxos_alter_node(3, preference => 2), paxos_alter_node(1, preference => -1)');
 $cluster->wait_for('node 3 to lead', sub { $cluster->status(2, 'leader_id') eq '3' });
 $cluster->query(1, 'SELECT pg_sleep(2)');
 unlike(log_of(3), qr/is asking node/, 'a preferred leader does not ask for the term while its replay lags');
-kill 'CONT', $replay;
+$cluster->resume(3);
 comes_to('3|3', 'the preferred node becomes the leader and the primary');
 is($cluster->query(3, q{SELECT string_agg(preference::text, ' ' ORDER BY node_id) FROM paxoskv.nodes}), '-1 0 2', 'the view shows preferences');
 

@@ -42,6 +42,7 @@
 #include "serving/term/term.h"
 #include "engines/rows/capture.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/metrics.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
@@ -509,10 +510,12 @@ static void commit_through_log(void)
 	session_announce_commit();
 	commit_lock_acquire(&gate, ShareLock);
 	PreCommit_CheckForSerializationFailure();
+	injection_point("commit_ready");
 	check_for_orphans();
 	last_slot = submit_part(last, length, STEPS_LAST);
 	Assert(xact.is_in_doubt);
 	Assert(xact.holds_interrupts);
+	injection_point("commit_chosen");
 	session_count_commit();
 	late_error_callback.previous = error_context_stack;
 	error_context_stack = &late_error_callback;

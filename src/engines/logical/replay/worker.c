@@ -37,6 +37,7 @@
 #include "serving/term/term.h"
 #include "engines/rows/table.h"
 #include "store/shared/clock.h"
+#include "store/shared/injection.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
@@ -285,6 +286,7 @@ static bool replay_batch(ReplayWorker *worker, bool speculates)
 	replay_finish(&replay);
 	if (replay.has_ddl)
 		index_build_publish();
+	injection_point("replay_uncommitted");
 	worker_end_transaction();
 	(void) speculation_end(NULL);
 	worker->attempted_slot = 0;

@@ -1,17 +1,14 @@
 /*
- * sleep.c - pauses between retries, and the steps at which tests can suspend a process.
+ * sleep.c - pauses between retries.
  */
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "postmaster/interrupt.h"
 #include "storage/latch.h"
-#include "utils/guc.h"
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
 #include "store/shards/state/state.h"
-#include "store/shared/settings.h"
 
 void shard_sleep(long microseconds)
 {
@@ -24,26 +21,4 @@ void shard_sleep(long microseconds)
 		ResetLatch(MyLatch);
 	}
 	CHECK_FOR_INTERRUPTS();
-}
-
-/* The setting can list several steps, and no name of a step contains another. */
-static bool is_suspended_at(const char *step)
-{
-	return strstr(paxoskv_shard_suspend_at, step) != NULL;
-}
-
-void shard_suspend_at(const char *step)
-{
-	if (!is_suspended_at(step))
-		return;
-	ereport(LOG, (errmsg("paxoskv is suspended at step \"%s\"", step)));
-	while (is_suspended_at(step))
-	{
-		shard_sleep(20 * 1000L);
-		if (ConfigReloadPending)
-		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-		}
-	}
 }

@@ -110,7 +110,5 @@ extern bool shard_must_yield_to_write(const struct operation *prepare);
 
 /* Sleeps interruptibly. */
 extern void shard_sleep(long microseconds);
-/* For tests: waits while paxoskv.shard_suspend_at names this step. */
-extern void shard_suspend_at(const char *step);
 
 #endif /* PAXOSKV_SHARDS_STATE_STATE_H */
