@@ -36,6 +36,10 @@ check:
 $(CHECKS:%=check-%): check-%:
 	@tools/check $*
 
+#: make check-store    the tests of keys, on a library that is linked without the table engines
+check-store:
+	@WITHOUT_ENGINES=1 PROVE_TESTS='keys leases failover/leader_killed.pl' tools/check regress tap
+
 #: make check-majors   the extension and its servers' tests on PostgreSQL 15 to 18, each in a tree of its own (as root;
 #:                     MAJORS="17 18" for some; tools/check-majors --quick for the core tests alone)
 check-majors:
@@ -128,8 +132,8 @@ down:
 tidy:
 	@tools/tidy
 
-.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-majors gate search check-large list-parts coverage fuzz \
-	sim sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
+.PHONY: default help deps pgtree demo check $(CHECKS:%=check-%) check-store check-majors gate search check-large list-parts coverage \
+	fuzz sim sim-mutants sim-mutate sim-determinism lint format deb check-deb dist bench compose compose-down compose-check down tidy
 
 # make itself asks whether these can be remade.
 GNUmakefile Makefile: ;

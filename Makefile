@@ -8,7 +8,7 @@ DATA = $(wildcard sql/*--*.sql)
 WIRE = src/libs/transport/paxoskv.pb-c
 SOURCES = $(filter-out $(WIRE).c $(PLUGIN).c src/bin/%,$(shell find src -name '*.c'))
 OBJS = $(sort $(SOURCES:.c=.o)) $(WIRE).o
-PLUGIN = src/engines/logical/plugin/paxoskv_login_guard
+PLUGIN = src/serving/guard/paxoskv_login_guard
 
 # A regression test is any file in sql/ that is not an install or upgrade script (those have -- in their names).
 REGRESS = $(foreach file,$(sort $(wildcard sql/*.sql)),$(if $(findstring --,$(file)),,$(basename $(notdir $(file)))))
@@ -67,6 +67,10 @@ $(WIRE).h: src/libs/transport/paxoskv.proto
 $(WIRE).o: override CFLAGS += -w
 
 -include $(DEPENDENCIES)
+
+# The library without the table engines, for make check-store.  The server loads it only if no symbol is missing.
+store-only.so: $(filter-out src/engines%,$(OBJS)) src/engines.c
+	$(CC) $(CFLAGS) $(CPPFLAGS) -DWITHOUT_ENGINES -shared -o $@ $^ $(LDFLAGS) $(LDFLAGS_SL) $(SHLIB_LINK)
 
 # PostgreSQL looks for local_preload_libraries only in this directory.
 all: $(PLUGIN).so

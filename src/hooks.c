@@ -1,5 +1,5 @@
 /*
- * hooks.c - installs every hook and transaction callback of the extension, and dispatches them to the features.
+ * hooks.c - installs every hook and transaction callback of the extension, and dispatches them to the store, serving and the engines.
  *
  * No other file sets a hook or registers a transaction callback ("make lint" checks this), so the order in which features see an
  * event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so each
@@ -11,18 +11,16 @@
 
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
-#include "catalog/pg_class.h"
 #include "executor/executor.h"
 #include "optimizer/paths.h"
 #include "optimizer/planner.h"
-#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "tcop/pquery.h"
 #include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/selfuncs.h"
-#include "utils/snapmgr.h"
 
+#include "serving/health/shards.h"
 #include "store/api/admin_functions.h"
 #include "store/api/extension.h"
 #include "store/apply/deleted_keys.h"
@@ -31,36 +29,19 @@
 #include "store/client/doomed.h"
 #include "store/client/late_errors.h"
 #include "hooks.h"
-#include "engines/multiwriter/ddl_execute.h"
-#include "engines/multiwriter/optimistic/autocommit.h"
-#include "engines/multiwriter/optimistic/commit.h"
-#include "engines/multiwriter/optimistic/ddl_submit.h"
-#include "engines/multiwriter/optimistic/local_effects.h"
-#include "engines/multiwriter/optimistic/serializable.h"
-#include "engines/multiwriter/optimistic/two_phase.h"
-#include "engines/multiwriter/preempt.h"
-#include "engines/multiwriter/size_limits.h"
+#include "store/commit/commit.h"
+#include "store/commit/local_effects.h"
+#include "store/commit/serializable.h"
+#include "store/commit/two_phase.h"
 #include "pg_compat.h"
+#include "store/engine/hooks.h"
 #include "store/planner/planner.h"
-#include "engines/logical/capture/commit.h"
-#include "engines/logical/capture/ddl_capture.h"
-#include "engines/logical/capture/reads.h"
-#include "engines/logical/capture/row_notes.h"
-#include "engines/logical/capture/script_checks.h"
-#include "engines/logical/capture/statements.h"
-#include "engines/logical/guard_setting.h"
+#include "serving/guard/guard_setting.h"
 #include "serving/relay/relay.h"
-#include "engines/logical/replay/dead_rows.h"
-#include "engines/logical/replay/decoding.h"
-#include "engines/logical/replay/replay.h"
-#include "engines/logical/replay/validation.h"
 #include "serving/session/effects.h"
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
-#include "serving/term/blockers.h"
-#include "serving/term/cron.h"
 #include "store/protect/protect.h"
-#include "engines/rows/capture.h"
 #include "store/shards/route.h"
 #include "store/shards/serve.h"
 #include "store/shared/shmem.h"
@@ -86,6 +67,13 @@ static ExecutorRun_hook_type next_executor_run = NULL;
 static ExecutorFinish_hook_type next_executor_finish = NULL;
 static ProcessUtility_hook_type next_utility = NULL;
 
+/* Runs the following statement for each engine that handles the event. */
+#define foreach_hook(engine, event)                                                                          \
+	for (const EngineHooks *const *next_engine = engine_hooks, *engine; (engine = *next_engine++) != NULL;)  \
+		if (engine->event == NULL)                                                                           \
+			continue;                                                                                        \
+		else
+
 /* ---------------------------------------------------------------- shared memory */
 
 static void on_shmem_request(void)
@@ -93,6 +81,8 @@ static void on_shmem_request(void)
 	if (next_shmem_request != NULL)
 		next_shmem_request();
 	shmem_request_space();
+	foreach_hook (engine, shmem_size)
+		RequestAddinShmemSpace(engine->shmem_size());
 }
 
 static void on_shmem_startup(void)
@@ -100,6 +90,10 @@ static void on_shmem_startup(void)
 	if (next_shmem_startup != NULL)
 		next_shmem_startup();
 	shmem_startup();
+	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+	foreach_hook (engine, shmem_attach)
+		engine->shmem_attach();
+	LWLockRelease(AddinShmemInitLock);
 }
 
 /* ---------------------------------------------------------------- logins */
@@ -143,32 +137,70 @@ static bool on_relation_stats(PlannerInfo *root, RangeTblEntry *entry, AttrNumbe
 
 /* ---------------------------------------------------------------- executor */
 
+/* The arguments of ExecutorStart_hook or ExecutorRun_hook, on their way through the engines. */
+typedef struct ExecutorCall
+{
+	const EngineHooks *const *engines; /* those that have yet to see it */
+	QueryDesc *query;
+	int flags;
+	ScanDirection direction;
+	uint64 count;
+	bool execute_once;
+} ExecutorCall;
+
+static void start_executor(void *argument)
+{
+	ExecutorCall call = *(ExecutorCall *) argument;
+	const EngineHooks *engine = *call.engines++;
+
+	if (engine != NULL)
+	{
+		engine->executor_start(call.query, call.flags, start_executor, &call);
+		return;
+	}
+	/* This comes last, because an engine may turn track_counts on. */
+	if (call.query->plannedstmt->resultRelations != NIL && !(call.flags & EXEC_FLAG_EXPLAIN_ONLY))
+		local_effects_note_statement(true);
+	next_executor_start(call.query, call.flags);
+}
+
 static void on_executor_start(QueryDesc *query, int flags)
 {
-	bool has_pushed;
-
 	if (doomed_reason != NULL)
 		doomed_check_statement(NULL);
 	session_check_statement(NULL);
 	protect_check_reads(query->plannedstmt);
-	if ((query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL) &&
-		!(flags & EXEC_FLAG_EXPLAIN_ONLY))
-		protect_check_plan(query->plannedstmt);
-	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY) && !replay_skips_query(query))
+	if (!(flags & EXEC_FLAG_EXPLAIN_ONLY))
 	{
+		if (query->plannedstmt->resultRelations != NIL || query->plannedstmt->rowMarks != NIL)
+			protect_check_plan(query->plannedstmt);
 		read_set_note_plan(query->plannedstmt);
-		primary_executor_start(query);
 	}
-	if (query->plannedstmt->resultRelations != NIL && !(flags & EXEC_FLAG_EXPLAIN_ONLY))
-		local_effects_note_statement(true);
-	has_pushed = reads_push_snapshot(query);
-	next_executor_start(query, flags);
-	if (has_pushed)
-		PopActiveSnapshot();
-	if (query->plannedstmt->resultRelations != NIL && !am_state_writer())
-		size_limits_watch_executor(query->estate);
-	if (query->plannedstmt->resultRelations != NIL && statement_nesting == 0)
-		row_notes_begin_statement(query);
+	start_executor(&(ExecutorCall){engine_hooks, query, .flags = flags});
+}
+
+static void run_executor(void *argument)
+{
+	ExecutorCall call = *(ExecutorCall *) argument;
+	const EngineHooks *engine = *call.engines++;
+
+	if (engine != NULL)
+		engine->executor_run(call.query, run_executor, &call);
+	else
+		next_executor_run(call.query, call.direction,
+						  call.count COMPAT_EXECUTE_ONCE_ARGUMENT(call.execute_once));
+}
+
+static void end_statement(bool may_have_written)
+{
+	foreach_hook (engine, end_statement)
+		engine->end_statement(may_have_written);
+}
+
+static void let_engines_correct(ErrorData *error)
+{
+	foreach_hook (engine, correct_error)
+		engine->correct_error(error);
 }
 
 /*
@@ -184,12 +216,10 @@ static void correct_cancel(uint64 applied_before, MemoryContext context)
 		return;
 	if (client_commands_applied() != applied_before)
 		client_raise_cancelled_late(context);
-	if (!preempt_was_requested())
-		return;
 	MemoryContextSwitchTo(context);
 	error = CopyErrorData();
 	FlushErrorState();
-	preempt_correct_error(error);
+	let_engines_correct(error);
 	ReThrowError(error);
 }
 
@@ -198,30 +228,15 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 {
 	uint64 applied = client_commands_applied();
 	MemoryContext context = CurrentMemoryContext;
-
-	bool is_autocommit =
-		statement_is_top_level(statement_nesting) && !am_state_writer() && autocommit_handles_query(query);
+	ExecutorCall call = {engine_hooks, query, .direction = direction,
+						 .count = count COMPAT_EXECUTE_ONCE_ARGUMENT(execute_once)};
 
 	if (statement_nesting == 0 && ActivePortal != NULL)
-	{
 		late_errors_resume(query->estate->es_query_cxt);
-		autocommit_check_snapshot();
-	}
 	statement_nesting++;
 	PG_TRY();
 	{
-		if (is_autocommit)
-			autocommit_run_query(query);
-		else if (replay_skips_query(query))
-			skip_query(query);
-		else
-		{
-			bool has_pushed = reads_push_snapshot(query);
-
-			next_executor_run(query, direction, count COMPAT_EXECUTE_ONCE_ARGUMENT);
-			if (has_pushed)
-				PopActiveSnapshot();
-		}
+		run_executor(&call);
 	}
 	PG_CATCH();
 	{
@@ -234,7 +249,7 @@ static void on_executor_run(QueryDesc *query, ScanDirection direction,
 	statement_nesting--;
 	session_note_query(query);
 	if (statement_nesting == 0 && query->operation == CMD_SELECT)
-		primary_statement_end(false);
+		end_statement(false);
 	if (statement_nesting == 0 && count != 0 && client_commands_applied() != applied)
 		late_errors_suspend(query->estate->es_query_cxt);
 }
@@ -260,7 +275,7 @@ static void on_executor_finish(QueryDesc *query)
 	statement_nesting--;
 	local_effects_note_statement(false);
 	if (statement_nesting == 0 && query->operation != CMD_SELECT)
-		primary_statement_end(true);
+		end_statement(true);
 }
 
 /* ---------------------------------------------------------------- function calls */
@@ -268,16 +283,18 @@ static void on_executor_finish(QueryDesc *query)
 static bool on_needs_fmgr(Oid function)
 {
 	session_mark_trigger(function);
-	return replay_confines_function(function) || script_watches_function(function) ||
-		   (next_needs_fmgr != NULL && next_needs_fmgr(function));
+	foreach_hook (engine, needs_fmgr)
+	{
+		if (engine->needs_fmgr(function))
+			return true;
+	}
+	return next_needs_fmgr != NULL && next_needs_fmgr(function);
 }
 
 static void on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *private)
 {
-	if (event == FHET_START)
-		primary_check_function(function->fn_oid);
-	replay_confine_function(event, function);
-	script_note_call(event, function->fn_oid);
+	foreach_hook (engine, fmgr)
+		engine->fmgr(event, function);
 	if (next_fmgr != NULL)
 		next_fmgr(event, function, private);
 }
@@ -290,7 +307,8 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		next_object_access(access, catalog, object, column, argument);
 	if (access == OAT_TRUNCATE && protect_keeps_state(object))
 		protect_refuse_rows(object);
-	primary_object_access(access, catalog, object, column, argument);
+	foreach_hook (engine, object_access)
+		engine->object_access(access, catalog, object, column, argument);
 	if (access == OAT_FUNCTION_EXECUTE)
 	{
 		admin_functions_check_caller(object);
@@ -298,29 +316,19 @@ static void on_object_access(ObjectAccessType access, Oid catalog, Oid object, i
 		session_note_function(object);
 		process_ids_note_function(object);
 	}
-	if (access == OAT_NAMESPACE_SEARCH && statement_nesting == 0)
-		reads_before_lookup(object);
-	if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0)
-		decoding_note_created(object);
-	/* Only a schema that the statement names is looked up with ereport_on_violation; those of search_path are not. */
-	if (access == OAT_NAMESPACE_SEARCH && ((ObjectAccessNamespaceSearch *) argument)->ereport_on_violation)
-		ddl_note_schema(object);
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP)
 	{
 		protect_check_definition(access, catalog, object, column, argument);
 		local_effects_note_statement(true);
 	}
-	if (access == OAT_POST_CREATE && catalog == RelationRelationId && column == 0)
-		dead_rows_note_relation(object);
 }
 
-/* The arguments of ProcessUtility_hook. */
+/* The arguments of ProcessUtility_hook, on their way through the engines. */
 typedef struct UtilityCall
 {
-	PlannedStmt *statement;
-	const char *text;
+	const EngineHooks *const *engines; /* those that have yet to see it */
+	Utility utility;
 	bool read_only_tree;
-	ProcessUtilityContext context;
 	ParamListInfo parameters;
 	QueryEnvironment *environment;
 	DestReceiver *receiver;
@@ -332,8 +340,9 @@ static void call_next_hook(void *argument)
 	const UtilityCall *call = argument;
 
 	/* Rewritten last, because primary mode decides by the schemas of a GRANT whether to replicate it. */
-	next_utility(admin_functions_omit_from_grant(call->statement), call->text, call->read_only_tree,
-				 call->context, call->parameters, call->environment, call->receiver, call->completion);
+	next_utility(admin_functions_omit_from_grant(call->utility.statement), call->utility.text,
+				 call->read_only_tree, call->utility.context, call->parameters, call->environment,
+				 call->receiver, call->completion);
 }
 
 /* An error resets the setting too. */
@@ -349,32 +358,54 @@ static void call_with_row_security(void *argument)
 
 static void call_next(void *argument)
 {
-	Oid table = copy_replicated_target(((UtilityCall *) argument)->statement);
-
-	if (OidIsValid(table))
-		size_limits_watch_copy(table, call_next_hook, argument);
-	else if (protect_needs_row_security(((UtilityCall *) argument)->statement->utilityStmt))
+	if (protect_needs_row_security(((UtilityCall *) argument)->utility.statement->utilityStmt))
 		call_with_row_security(argument);
 	else
 		call_next_hook(argument);
 }
 
-/* A top-level COMMIT, DDL statement or COPY may have to go through the log. */
+static void call_engines(void *argument)
+{
+	UtilityCall call = *(UtilityCall *) argument;
+	const EngineHooks *engine = *call.engines++;
+
+	if (engine != NULL)
+		engine->run_utility(&call.utility, call_engines, &call);
+	else
+		call_next(&call);
+}
+
+static bool engine_will_submit(void)
+{
+	bool will_submit = false;
+
+	foreach_hook (engine, will_submit)
+		will_submit |= engine->will_submit();
+	return will_submit;
+}
+
+/* A top-level statement may have to go through the log instead.  Returns true if it has. */
+static bool take_over(UtilityCall *call)
+{
+	if (!engine_will_submit() && commit_is_replicated(call->utility.statement))
+	{
+		commit_run();
+		return true;
+	}
+	foreach_hook (engine, take_over_utility)
+	{
+		if (engine->take_over_utility(&call->utility, call_next, call))
+			return true;
+	}
+	return false;
+}
+
 static void dispatch(UtilityCall *call)
 {
-	bool is_top_level = call->context == PROCESS_UTILITY_TOPLEVEL;
-
-	if (is_top_level && !primary_commit_is_needed() && commit_is_replicated(call->statement))
-		commit_run();
-	else if (is_top_level && ddl_is_replicated(call->statement, call->text))
-		ddl_run_replicated(call->statement, call->text);
-	else if (is_top_level && autocommit_handles_copy(call->statement))
-		autocommit_run_copy(call_next, call);
-	else
-	{
-		protect_check_local_utility(call->statement);
-		primary_utility(call->statement, call->text, call->context, call_next, call);
-	}
+	if (call->utility.context == PROCESS_UTILITY_TOPLEVEL && take_over(call))
+		return;
+	protect_check_local_utility(call->utility.statement);
+	call_engines(call);
 }
 
 /* Never inlined: a longjmp to PG_CATCH() may clobber registers of the caller, and gcc 14 warns about that. */
@@ -382,9 +413,10 @@ static pg_noinline void run_utility(UtilityCall *call)
 {
 	uint64 applied = client_commands_applied();
 	MemoryContext memory = CurrentMemoryContext;
-	Waiver outer = protect_begin_waiver(call->statement, call->context == PROCESS_UTILITY_TOPLEVEL);
+	Waiver outer =
+		protect_begin_waiver(call->utility.statement, call->utility.context == PROCESS_UTILITY_TOPLEVEL);
 
-	statement_is_execute = statement_nesting == 0 && IsA(call->statement->utilityStmt, ExecuteStmt);
+	statement_is_execute = statement_nesting == 0 && IsA(call->utility.statement->utilityStmt, ExecuteStmt);
 	statement_nesting++;
 	PG_TRY();
 	{
@@ -411,96 +443,105 @@ static void on_utility(PlannedStmt *statement, const char *text, bool read_only_
 	/* Determined first, because running the statement may free it. */
 	ReplicationChange change = protect_replication_change(statement);
 	bool is_prepare = IsA(statement->utilityStmt, PrepareStmt);
-	UtilityCall call = {statement,  text,        read_only_tree, context,
-						parameters, environment, receiver,       completion};
+	UtilityCall call = {
+		engine_hooks, {statement, text, context}, read_only_tree, parameters, environment, receiver,
+		completion};
 
 	if (doomed_reason != NULL)
 		doomed_check_statement(statement->utilityStmt);
 	session_before_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
-	if (statement_nesting == 0)
-		reads_before_utility(statement->utilityStmt);
-	if (context == PROCESS_UTILITY_TOPLEVEL)
-		autocommit_check_snapshot();
+	foreach_hook (engine, before_utility)
+		engine->before_utility(&call.utility);
 	protect_check_utility(statement, context == PROCESS_UTILITY_TOPLEVEL);
 	read_set_note_utility(statement->utilityStmt);
 	local_effects_note_utility(statement->utilityStmt);
-	call.statement =
-		primary_spare_capture_trigger(grant_name_all_overloads(copy_definitions_by_query(statement)));
+	call.utility.statement = grant_name_all_overloads(copy_definitions_by_query(statement));
 	local_effects_note_statement(false);
-	if (worker_kind == WORKER_SCHEMA_REPLAY)
-		decoding_flush();
 	run_utility(&call);
 	if (is_prepare)
 		session_note_prepare((const PrepareStmt *) statement->utilityStmt);
 	session_after_utility(completion, context == PROCESS_UTILITY_TOPLEVEL);
-	if (worker_kind == WORKER_SCHEMA_REPLAY)
-		decoding_flush();
 	local_effects_note_statement(false);
 	protect_check_replication(change);
 	if (statement_nesting == 0)
-		primary_statement_end(true);
+		end_statement(true);
 }
 
 /* ---------------------------------------------------------------- transactions and errors */
 
-static void on_worker_xact_event(XactEvent event)
+/* The last engine goes first, because it knows the earlier ones and can explain a transaction that has used several. */
+static void let_engines_refuse(const EngineHooks *const *engines, XactEvent event)
 {
-	if (event == XACT_EVENT_PRE_COMMIT)
-	{
-		cron_before_commit();
-		decoding_flush();
-	}
-	else if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
-		decoding_reset();
+	if (*engines == NULL)
+		return;
+	let_engines_refuse(engines + 1, event);
+	(*engines)->refuse(event);
 }
 
 /*
- * The order matters before a commit or prepare, when a callback may still raise an error.  Those that refuse the transaction
- * outright come first, so that it fails with their error and not with a serialization failure, which the client would retry.
+ * Those that refuse the transaction outright come first, so that it fails with their error and not with a serialization failure, which the
+ * client would retry.
  */
-static void on_xact_event(XactEvent event, void *argument)
+static void refuse(XactEvent event)
 {
-	if (MyBgworkerEntry != NULL)
-		on_worker_xact_event(event);
-	reads_xact_event(event);
+	bool will_submit;
+
 	relay_xact_event(event);
-	preempt_xact_event(event);
-	ddl_capture_xact_event(event);
-	primary_check_xact_event(event);
-	if (event != XACT_EVENT_PRE_COMMIT || !primary_commit_is_needed())
+	let_engines_refuse(engine_hooks, event);
+	will_submit = engine_will_submit();
+	if (event != XACT_EVENT_PRE_COMMIT || !will_submit)
 		deferred_writes_xact_event(event);
-	capture_xact_event(event);
 	two_phase_xact_event(event);
-	blockers_xact_event(event);
-	serializable_xact_event(event, primary_commit_is_needed());
-	/* This one submits the transaction, after which nothing may refuse it (M4). */
-	primary_xact_event(event);
+	serializable_xact_event(event, will_submit);
+}
+
+static void submit(XactEvent event)
+{
+	/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
+	foreach_hook (engine, submit)
+		engine->submit(event);
 	/* This can only refuse a transaction that was not submitted. */
 	session_xact_event(event);
+}
 
-	/* These only act once the outcome is final. */
-	autocommit_xact_event(event);
+static void finish(XactEvent event)
+{
+	deferred_writes_xact_event(event);
+	two_phase_xact_event(event);
+	serializable_xact_event(event, false);
+	foreach_hook (engine, finish)
+		engine->finish(event);
+	session_xact_event(event);
 	local_effects_xact_event(event);
-	size_limits_xact_event(event);
 	deleted_xact_event(event);
 	extension_xact_event(event);
+}
+
+/* Only the first two phases may raise an error. */
+static void on_xact_event(XactEvent event, void *argument)
+{
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+	{
+		refuse(event);
+		submit(event);
+	}
+	else
+		finish(event);
 }
 
 static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)
 {
 	deferred_writes_subxact_event(event, id);
-	capture_subxact_event(event, id);
-	primary_subxact_event(event, id); /* after capture, because it may bring notes back */
 	local_effects_subxact_event(event, id);
-	size_limits_subxact_event(event, id);
-	preempt_subxact_event(event);
+	foreach_hook (engine, subxact_event)
+		engine->subxact_event(event, id);
 }
 
 static void on_emit_log(ErrorData *error)
 {
 	late_errors_correct(error);
 	/* A cancel can also arrive where correct_cancel() does not see it, as in the parser or planner. */
-	preempt_correct_error(error);
+	let_engines_correct(error);
 	relay_correct_error(error);
 	vitals_note_error(error);
 	storage_note_error(error);
@@ -546,10 +587,10 @@ void hooks_install(void)
 	fmgr_hook = on_fmgr;
 	process_ids_install();
 
-	primary_note_hook = row_notes_add;
 	command_before_effect = session_note_command;
 	command_router = shard_route_command;
 	shard_dispatch = shard_serve_method;
+	shard_health_method = shard_serve_health;
 	RegisterXactCallback(on_xact_event, NULL);
 	RegisterSubXactCallback(on_subxact_event, NULL);
 	next_emit_log = emit_log_hook;

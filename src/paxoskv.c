@@ -11,10 +11,8 @@
 
 #include "pg_compat.h"
 #include "hooks.h"
-#include "store/leases/lease.h"
-#include "engines/multiwriter/optimistic/maintenance.h"
-#include "engines/logical/guard_setting.h"
-#include "engines/logical/objects.h"
+#include "serving/guard/login_guard.h"
+#include "store/engine/engine.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -24,7 +22,11 @@ extern PGDLLEXPORT void _PG_init(void);
 
 static bool has_replicated_tables(void)
 {
-	return objects_are_replicated() || replicated_may_be_in_use();
+	bool has_any = false;
+
+	foreach_engine (engine, is_in_use)
+		has_any = has_any || engine->is_in_use();
+	return has_any;
 }
 
 void _PG_init(void)
@@ -40,15 +42,4 @@ void _PG_init(void)
 	hooks_install();
 	*find_rendezvous_variable(LOGIN_GUARD) = &node;
 	workers_register();
-}
-
-static void maintain_tables(bool leads)
-{
-	replicated_maintain(leads, guard_setting_maintain);
-}
-
-/* The maintenance of multi-writer tables shares the lease keeper's process, so that it needs no worker slot of its own. */
-void paxoskv_lease_main(Datum arg)
-{
-	lease_keeper_run(maintain_tables);
 }

@@ -301,12 +301,10 @@ static inline bool compat_in_transaction_block(void)
 /* The last parameter of ExecutorRun(), which 18 no longer has. */
 #if PG_VERSION_NUM >= 180000
 #define COMPAT_EXECUTE_ONCE_PARAMETER
-#define COMPAT_EXECUTE_ONCE_ARGUMENT
-#define COMPAT_EXECUTE_ONCE
+#define COMPAT_EXECUTE_ONCE_ARGUMENT(value)
 #else
 #define COMPAT_EXECUTE_ONCE_PARAMETER , bool execute_once
-#define COMPAT_EXECUTE_ONCE_ARGUMENT , execute_once
-#define COMPAT_EXECUTE_ONCE , true
+#define COMPAT_EXECUTE_ONCE_ARGUMENT(value) , value
 #endif
 
 /* Appends this backend's cancel key to a message; for who includes libpq/pqformat.h.  18 has longer keys. */

@@ -8,11 +8,11 @@
 #include "utils/snapmgr.h"
 
 #include "base/crc32c.h"
+#include "engines/logical/board.h"
 #include "store/catalog/kv_lookup.h"
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/replay_queue.h"
 #include "libs/command/members.h"
 #include "engines/logical/login_changes.h"
-#include "store/shared/primary_board.h"
 
 /* Key 0 is for all roles.  Nodes of different versions must agree on this number. */
 #define ROLE_KEYS 255

@@ -53,7 +53,7 @@
 #include "store/client/client.h"
 #include "store/client/relation_locks.h"
 #include "engines/logical/frozen_catalog.h"
-#include "engines/logical/guard_setting.h"
+#include "serving/guard/guard_setting.h"
 #include "engines/logical/objects.h"
 #include "engines/rows/table.h"
 
@@ -369,45 +369,6 @@ ObjectAddress *object_address(Oid catalog, Oid object)
 	return address;
 }
 
-static List *scan_dependencies(Oid catalog, Oid object, bool incoming)
-{
-	Relation depend = table_open(DependRelationId, AccessShareLock);
-	List *found = NIL;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
-
-	ScanKeyInit(&keys[0], incoming ? Anum_pg_depend_refclassid : Anum_pg_depend_classid,
-				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(catalog));
-	ScanKeyInit(&keys[1], incoming ? Anum_pg_depend_refobjid : Anum_pg_depend_objid, BTEqualStrategyNumber,
-				F_OIDEQ, ObjectIdGetDatum(object));
-	scan = systable_beginscan(depend, incoming ? DependReferenceIndexId : DependDependerIndexId, true, NULL,
-							  2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Form_pg_depend row = (Form_pg_depend) GETSTRUCT(tuple);
-		Dependency *dependency = palloc(sizeof(*dependency));
-
-		dependency->object = incoming ? (ObjectAddress){row->classid, row->objid, row->objsubid}
-									  : (ObjectAddress){row->refclassid, row->refobjid, row->refobjsubid};
-		dependency->type = row->deptype;
-		found = lappend(found, dependency);
-	}
-	systable_endscan(scan);
-	table_close(depend, AccessShareLock);
-	return found;
-}
-
-List *dependencies_of(Oid catalog, Oid object)
-{
-	return scan_dependencies(catalog, object, false);
-}
-
-List *dependents_of(Oid catalog, Oid object)
-{
-	return scan_dependencies(catalog, object, true);
-}
-
 Oid relation_owner(Oid relation)
 {
 	HeapTuple tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relation));
@@ -418,17 +379,6 @@ Oid relation_owner(Oid relation)
 	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
 	ReleaseSysCache(tuple);
 	return owner;
-}
-
-Oid extension_schema(Oid extension)
-{
-	ListCell *cell;
-
-	foreach (cell, dependencies_of(ExtensionRelationId, extension))
-		if (((Dependency *) lfirst(cell))->object.classId == NamespaceRelationId)
-			return ((Dependency *) lfirst(cell))->object.objectId;
-	/* No dependency on a pinned object is recorded. */
-	return PG_CATALOG_NAMESPACE;
 }
 
 List *objects_in_schema(Oid schema)
@@ -723,50 +673,4 @@ void storage_lock_for_ddl(const Node *statement)
 				   ((const AlterTableStmt *) statement)->objtype == OBJECT_TABLE &&
 				   AlterTableGetLockLevel(((const AlterTableStmt *) statement)->cmds) == AccessExclusiveLock))
 		(void) storage_lock(RowExclusiveLock, true);
-}
-
-static List *fetch_first_column(const char *sql, const char *argument)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	Datum value = CStringGetTextDatum(argument != NULL ? argument : "");
-	Oid type = TEXTOID;
-	List *values = NIL;
-
-	SPI_connect();
-	if (SPI_execute_with_args(sql, 1, &type, &value, NULL, true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not run \"%s\"", sql);
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		MemoryContext spi = MemoryContextSwitchTo(caller);
-		char *text = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
-
-		if (text != NULL)
-			values = lappend(values, text);
-		MemoryContextSwitchTo(spi);
-	}
-	SPI_finish();
-	return values;
-}
-
-/* An error restores the user and the settings when it aborts the transaction or subtransaction. */
-List *catalog_query(const char *sql, const char *argument)
-{
-	int settings = replicated_pin_settings();
-	int security;
-	Oid user;
-	List *values;
-
-	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-							 true, 0, false);
-	GetUserIdAndSecContext(&user, &security);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
-	CommandCounterIncrement();
-	PushActiveSnapshot(HistoricSnapshotActive() ? frozen_snapshot_or(NULL) : GetLatestSnapshot());
-	values = fetch_first_column(sql, argument);
-	PopActiveSnapshot();
-	SetUserIdAndSecContext(user, security);
-	replicated_unpin_settings(settings);
-	return values;
 }

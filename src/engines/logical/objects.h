@@ -13,6 +13,7 @@
 #include "storage/lockdefs.h"
 
 #include "engines/rows/table.h"
+#include "store/catalog/system_catalogs.h"
 
 #define LIST_TABLE "replicated_objects"
 
@@ -94,18 +95,7 @@ extern void objects_place_column(Oid table, AttrNumber column, int position);
 /* Returns a palloc'd address. */
 extern ObjectAddress *object_address(Oid catalog, Oid object);
 
-typedef struct Dependency
-{
-	ObjectAddress object;
-	char type; /* a DependencyType */
-} Dependency;
-
-/* Return lists of Dependency: what the object or any of its columns depends on, and what depends on it. */
-extern List *dependencies_of(Oid catalog, Oid object);
-extern List *dependents_of(Oid catalog, Oid object);
-
 extern Oid relation_owner(Oid relation);
-extern Oid extension_schema(Oid extension);
 
 /* The capture trigger's name, to which PostgreSQL appends its OID. */
 #define PRIMARY_TRIGGER "PaxosKV_capture"
@@ -125,11 +115,5 @@ extern void ddl_unlock(LOCKMODE mode);
 extern bool storage_lock(LOCKMODE mode, bool wait);
 extern void storage_unlock(LOCKMODE mode);
 extern void storage_lock_for_ddl(const Node *statement);
-
-/*
- * Runs a query on the system catalogs as the bootstrap superuser, with a safe search_path and a current snapshot.  $1 is the
- * argument, as text.  Returns the non-null values of the first column as C strings.
- */
-extern List *catalog_query(const char *sql, const char *argument);
 
 #endif /* PAXOSKV_PRIMARY_OBJECTS_H */

@@ -12,10 +12,10 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "engines/logical/board.h"
 #include "engines/logical/identity.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/spool.h"
-#include "store/shared/primary_board.h"
 
 /* Parsing the statement needs the settings of the step. */
 bool pending_index_read(const List *fields, PendingIndex *index)
@@ -50,7 +50,7 @@ bool pending_index_find(PendingIndex *index)
 
 Oid pending_index_table(void)
 {
-	return pg_atomic_read_u32(&primary_board->index_build.table);
+	return pg_atomic_read_u32(&logical_board->index_build.table);
 }
 
 void pending_index_check_ddl(void)

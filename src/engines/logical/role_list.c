@@ -6,7 +6,10 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
@@ -16,10 +19,11 @@
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
+#include "engines/logical/board.h"
+#include "serving/guard/relay_role.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "engines/logical/role_list.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -34,7 +38,7 @@ void role_list_publish(void)
 							  .file = table->rd_rel->relfilenode};
 
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
-	primary_board->object_list = location;
+	logical_board->object_list = location;
 	LWLockRelease(paxos_shared->status_lock);
 	table_close(table, AccessShareLock);
 }
@@ -95,7 +99,7 @@ static bool is_listed(const char *role)
 	ListCell *cell;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
-	location = primary_board->object_list;
+	location = logical_board->object_list;
 	LWLockRelease(paxos_shared->status_lock);
 	objects = OidIsValid(location.relation) ? read_objects(location) : NIL;
 	is_complete = objects != NIL;
@@ -122,4 +126,31 @@ Placement role_placement(Oid role)
 	if (placement == PLACED_LOCAL && !client_in_store_database() && is_listed(GetUserNameFromId(role, false)))
 		return PLACED_REPLICATED;
 	return placement;
+}
+
+List *relay_roles_find_local(void)
+{
+	Relation list = paxoskv_relay_roles[0] != '\0' ? store_try_open_table("replicated_objects") : NULL;
+	List *names = NIL;
+	Relation catalog;
+	SysScanDesc scan;
+	HeapTuple tuple;
+
+	if (list == NULL)
+		return NIL;
+	catalog = table_open(AuthIdRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (objects_are_replicated() && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_authid role = (Form_pg_authid) GETSTRUCT(tuple);
+		const char *name = NameStr(role->rolname);
+
+		if (role->rolcanlogin && role->oid != BOOTSTRAP_SUPERUSERID && !objects_contain(LISTED_ROLE, name) &&
+			is_in_relay_roles(name))
+			names = lappend(names, pstrdup(name));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	table_close(list, AccessShareLock);
+	return names;
 }

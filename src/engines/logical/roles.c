@@ -22,7 +22,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "engines/logical/guard_setting.h"
+#include "serving/guard/guard_setting.h"
 #include "engines/logical/roles.h"
 #include "engines/logical/spool.h"
 

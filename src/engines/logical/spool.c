@@ -17,11 +17,12 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/row.h"
 #include "engines/logical/frozen_catalog.h"
 #include "engines/logical/spool.h"
+#include "store/catalog/text_row.h"
 #include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- building a step */
@@ -41,20 +42,9 @@ void step_end(StringInfo step)
 StringInfo step_of_fields(enum step_kind kind, const List *fields)
 {
 	StringInfo step = makeStringInfo();
-	uint8 head[ROW_COLUMN_BYTES];
-	ListCell *cell;
 
 	step_begin(step, kind);
-	put_u16(head, (uint16) list_length(fields));
-	appendBinaryStringInfo(step, (char *) head, ROW_HEADER_BYTES);
-	foreach (cell, fields)
-	{
-		const char *text = lfirst(cell);
-
-		row_put_column(head, text != NULL ? ROW_TEXT : ROW_NULL, text != NULL ? (uint32) strlen(text) : 0);
-		appendBinaryStringInfo(step, (char *) head, sizeof(head));
-		appendStringInfoString(step, text != NULL ? text : "");
-	}
+	text_row_append(step, fields);
 	step_end(step);
 	return step;
 }
@@ -75,19 +65,9 @@ void step_refuse_malformed(void)
 
 List *step_fields(const char *payload, uint32 length, int least)
 {
-	List *fields = NIL;
-	struct row_reader reader;
-
 	if (!row_is_whole(payload, length) || row_open(payload).n_columns < least)
 		step_refuse_malformed();
-	reader = row_open(payload);
-	for (int i = reader.n_columns; i > 0; i--)
-	{
-		struct row_column field = row_next(&reader);
-
-		fields = lappend(fields, field.format == ROW_TEXT ? pnstrdup(field.bytes, field.length) : NULL);
-	}
-	return fields;
+	return text_row_read(payload);
 }
 
 int64 step_number(const char *field)

@@ -17,21 +17,13 @@
 
 #include "libs/command/command.h"
 #include "engines/multiwriter/table_state.h"
+#include "store/engine/engine.h"
 
 /*
  * The maximum number of commands in a batch.  More than 64 subtransactions would overflow the cache in
  * PGPROC, which slows down MVCC snapshots throughout the server (W7).
  */
 #define REPLAY_BATCH_COMMANDS 60
-
-/* The parts of the replicated state that replay reads or updates.  They belong to the caller and outlive the batch. */
-typedef struct ReplayTarget
-{
-	const uint64 *applied;    /* the last slot applied */
-	struct state_hash *hash;  /* the state hash */
-	uint64 *definition;       /* the slot of the newest DDL statement */
-	void (*before_ddl)(void); /* releases clients whose commands the DDL invalidates (W18) */
-} ReplayTarget;
 
 /* The replay of one batch.  The caller sets "target" and zeroes the rest. */
 typedef struct Replay

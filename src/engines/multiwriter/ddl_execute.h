@@ -50,7 +50,7 @@ extern Node *ddl_parse(const char *sql);
 /* The replicated table that a CREATE INDEX or ALTER TABLE names; InvalidOid for other statements. */
 extern Oid ddl_target_table(const Node *statement);
 
-/* Called by hooks.c when the server looks up a name that is qualified with this schema. */
+/* Called by multiwriter_hooks.c when the server looks up a name that is qualified with this schema. */
 extern void ddl_note_schema(Oid schema);
 /* Returns a schema other than "replicated" and pg_catalog that the last statement named, or InvalidOid. */
 extern Oid ddl_other_schema(void);

@@ -17,6 +17,7 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
+#include "storage/shmem.h"
 #include "tcop/tcopprot.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
@@ -42,15 +43,49 @@
  * - A table OID, if DDL waits for a relation lock.  For a sequence, PREEMPT_ALL addresses all writers.
  */
 
+/*
+ * In place of a table: a sequence is wanted, and who has taken a number from it has changed some table.  Behind a definition none of
+ * them could commit (W10).
+ */
+#define PREEMPT_ALL 1
+
+/* Only the apply worker writes these.  0 means that it waits for nothing. */
+typedef struct PreemptBoard
+{
+	pg_atomic_uint32 xid;
+	pg_atomic_uint32 queue;
+	pg_atomic_uint32 table;
+} PreemptBoard;
+
+/* NULL unless the library is preloaded. */
+static PreemptBoard *board = NULL;
+
+Size preempt_shmem_size(void)
+{
+	return sizeof(PreemptBoard);
+}
+
+void preempt_shmem_attach(void)
+{
+	bool found;
+
+	board = ShmemInitStruct("paxoskv preemption", sizeof(PreemptBoard), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&board->xid, 0);
+	pg_atomic_init_u32(&board->queue, 0);
+	pg_atomic_init_u32(&board->table, 0);
+}
+
 static TimeoutId apply_timer = MAX_TIMEOUTS;
 static bool apply_active = false;
 static const List *expected_sequences = NIL;
 
 static void request_preemption(uint32 xid, uint32 queue, uint32 table)
 {
-	pg_atomic_write_u32(&paxos_shared->preempt_xid, xid);
-	pg_atomic_write_u32(&paxos_shared->preempt_queue, queue);
-	pg_atomic_write_u32(&paxos_shared->preempt_table, table);
+	pg_atomic_write_u32(&board->xid, xid);
+	pg_atomic_write_u32(&board->queue, queue);
+	pg_atomic_write_u32(&board->table, table);
 }
 
 /* This is a signal handler.  The lock that it reads stays in place while this process is waiting for it. */
@@ -178,9 +213,9 @@ void preempt_subxact_event(SubXactEvent event)
 
 static bool blocks_apply(void)
 {
-	TransactionId xid = pg_atomic_read_u32(&paxos_shared->preempt_xid);
-	Oid queue = pg_atomic_read_u32(&paxos_shared->preempt_queue);
-	Oid table = pg_atomic_read_u32(&paxos_shared->preempt_table);
+	TransactionId xid = pg_atomic_read_u32(&board->xid);
+	Oid queue = pg_atomic_read_u32(&board->queue);
+	Oid table = pg_atomic_read_u32(&board->table);
 
 	return (xid != InvalidTransactionId && is_own_xid(xid)) ||
 		   (OidIsValid(queue) && waits_for_row() && has_changed(queue)) ||
@@ -340,7 +375,7 @@ static void start_watching(void)
 
 void preempt_register_table(Oid table)
 {
-	if (paxos_shared == NULL)
+	if (board == NULL)
 		return;
 	if (!has_changed(table))
 	{
@@ -367,16 +402,11 @@ void preempt_keep_tables(int n)
 
 bool preempt_is_resolved(void)
 {
-	if (!yield_requested || blocks_apply() || OidIsValid(pg_atomic_read_u32(&paxos_shared->preempt_table)))
+	if (!yield_requested || blocks_apply() || OidIsValid(pg_atomic_read_u32(&board->table)))
 		return false;
 	yield_requested = false;
 	n_requests = 0;
 	return true;
-}
-
-bool preempt_was_requested(void)
-{
-	return yield_requested;
 }
 
 void preempt_correct_error(ErrorData *error)

@@ -13,7 +13,10 @@
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
 
-/* Between these calls, apply publishes what it waits for.  The second is also needed after an error. */
+extern Size preempt_shmem_size(void);
+extern void preempt_shmem_attach(void);
+
+/* Between these calls, apply publishes what it waits for.  An abort also calls the second. */
 extern void preempt_begin_apply(void);
 extern void preempt_end_apply(void);
 
@@ -41,12 +44,10 @@ extern void preempt_keep_tables(int n);
  */
 extern bool preempt_is_resolved(void);
 
-/* Returns whether a cancel (57014) came from preemption. */
-extern bool preempt_was_requested(void);
-/* Turns such a cancel into 40001, and leaves other errors alone. */
+/* Turns a cancel (57014) that came from preemption into 40001, and leaves other errors alone. */
 extern void preempt_correct_error(ErrorData *error);
 
-/* Called by hooks.c. */
+/* Called by multiwriter_hooks.c. */
 extern void preempt_xact_event(XactEvent event);
 extern void preempt_subxact_event(SubXactEvent event);
 

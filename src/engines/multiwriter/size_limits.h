@@ -15,7 +15,7 @@ extern void size_limits_watch_executor(EState *executor);
 /* Calls run(argument), a COPY into that replicated table, and counts its rows. */
 extern void size_limits_watch_copy(Oid table, void (*run)(void *argument), void *argument);
 
-/* Called by hooks.c. */
+/* Called by multiwriter_hooks.c. */
 extern void size_limits_xact_event(XactEvent event);
 extern void size_limits_subxact_event(SubXactEvent event, SubTransactionId id);
 

@@ -10,11 +10,9 @@
 
 #include "nodes/execnodes.h"
 
-#include "libs/command/snapshot_format.h"
+#include "store/engine/engine.h"
 
 /* ---- snapshot_send.c; these use the active MVCC snapshot */
-
-typedef void (*ChunkWriter)(SnapshotChunkKind kind, uint8 table, const void *payload, uint64 length);
 
 /* Returns the oldest snapshot format that can carry the tables. */
 extern uint32 replicated_snapshot_version(void);
@@ -26,13 +24,6 @@ extern bool replicated_fix_contents(List **tables);
 extern void replicated_send(ChunkWriter writer);
 
 /* ---- snapshot_load.c */
-
-typedef struct ChunkReader
-{
-	/* Returns the current chunk.  Its payload is valid until next() is called. */
-	const SnapshotChunk *(*current)(const uint8 **payload);
-	void (*next)(void);
-} ChunkReader;
 
 /*
  * Loads the tables, beginning with the current chunk.  If this node's DDL history is a prefix of the snapshot's, its tables are

@@ -213,15 +213,10 @@ static bool changes_unique(TouchedTable *touched)
 
 /* ---------------------------------------------------------------- operations */
 
-static const char *copy_bytes(const char *bytes, uint32 length)
-{
-	return length == 0 ? NULL : memcpy(MemoryContextAllocHuge(CurrentMemoryContext, length), bytes, length);
-}
-
 /* Copies the bytes and frees the StringInfo, whose buffer of at least 1 kB the next row can then reuse. */
 static const char *shrink_to_fit(StringInfoData bytes)
 {
-	const char *kept = copy_bytes(bytes.data, (uint32) bytes.len);
+	const char *kept = write_set_copy_bytes(bytes.data, (uint32) bytes.len);
 
 	pfree(bytes.data);
 	return kept;
@@ -378,28 +373,6 @@ static WriteSet make_change(const Collected *collected, const List *checks)
 		(const unsigned char *) change.operations[change.n_operations - change.n_rows].key,
 		(int) change.operations[change.n_operations - change.n_rows].key_length, 0);
 	return change;
-}
-
-void write_set_add(WriteSet *change, const struct operation *operations, uint32 n)
-{
-	struct operation *all;
-
-	if (n == 0)
-		return;
-	all = MemoryContextAllocHuge(CurrentMemoryContext, (change->n_operations + n) * sizeof(struct operation));
-	if (change->n_operations > 0)
-		memcpy(all, change->operations, change->n_operations * sizeof(struct operation));
-	for (uint32 i = 0; i < n; i++)
-	{
-		struct operation *to = &all[change->n_operations++];
-
-		*to = operations[i];
-		to->partition = copy_bytes(to->partition, to->partition_length);
-		to->key = copy_bytes(to->key, to->key_length);
-		to->value = copy_bytes(to->value, to->value_length);
-		to->operand = copy_bytes(to->operand, to->operand_length);
-	}
-	change->operations = all;
 }
 
 /* ---------------------------------------------------------------- the schema version */

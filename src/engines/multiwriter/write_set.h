@@ -8,16 +8,7 @@
 
 #include "nodes/pg_list.h"
 
-#include "libs/command/command.h"
-
-typedef struct WriteSet
-{
-	struct operation *operations; /* palloc'd with their bytes */
-	uint32 n_operations;          /* 0 if nothing was changed */
-	uint32 n_rows;
-	uint64 contended;                 /* hash of the first row's key, for taking turns (W16) */
-	struct SessionSettings *settings; /* to reapply once it has taken effect, or NULL */
-} WriteSet;
+#include "store/commit/write_set.h"
 
 /*
  * Builds the write set from the capture notes from first_note on, in the current memory context.  Deferred
@@ -25,9 +16,6 @@ typedef struct WriteSet
  * Raises 54000 if the change does not fit in a command.
  */
 extern WriteSet write_set_take(int first_note, List *(*make_checks)(void) );
-
-/* Appends operations, copying their bytes. */
-extern void write_set_add(WriteSet *change, const struct operation *operations, uint32 n);
 
 typedef struct DdlCheck
 {

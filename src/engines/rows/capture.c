@@ -32,7 +32,7 @@ PG_FUNCTION_INFO_V1(paxoskv_capture);
 
 static RowNotes captured;
 RowNotes primary_notes;
-void (*primary_note_hook)(const RowNote *note) = NULL;
+void (*primary_note_receiver)(const RowNote *note) = NULL;
 
 const RowNote *capture_notes(int *n)
 {
@@ -83,7 +83,7 @@ Datum paxoskv_capture(PG_FUNCTION_ARGS)
 	if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event))
 		note.new = trigger->tg_newtuple->t_self;
 	if (trigger->tg_trigger->tgisinternal)
-		primary_note_hook(&note);
+		primary_note_receiver(&note);
 	else
 		notes_add(&captured, &note);
 	return PointerGetDatum(NULL);
@@ -122,7 +122,7 @@ static void refuse_to_commit(void)
 			 errhint("Enclose the statement in BEGIN and COMMIT.")));
 }
 
-static void forget_all(RowNotes *list)
+void notes_forget(RowNotes *list)
 {
 	list->n = 0;
 	if (list->room <= ROOM_KEPT)
@@ -136,14 +136,12 @@ void capture_xact_event(XactEvent event)
 {
 	if (captured.n > 0 && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE))
 		refuse_to_commit();
-	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
-		return;
-	forget_all(&captured);
-	forget_all(&primary_notes);
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+		notes_forget(&captured);
 }
 
 /* Subtransaction IDs only increase, so the notes of an aborted one and its children are the last ones. */
-static void discard_from(RowNotes *list, SubTransactionId id)
+void notes_discard_from(RowNotes *list, SubTransactionId id)
 {
 	while (list->n > 0 && list->notes[list->n - 1].subtransaction >= id)
 		list->n--;
@@ -151,10 +149,8 @@ static void discard_from(RowNotes *list, SubTransactionId id)
 
 void capture_subxact_event(SubXactEvent event, SubTransactionId id)
 {
-	if (event != SUBXACT_EVENT_ABORT_SUB)
-		return;
-	discard_from(&captured, id);
-	discard_from(&primary_notes, id);
+	if (event == SUBXACT_EVENT_ABORT_SUB)
+		notes_discard_from(&captured, id);
 }
 
 /* ---------------------------------------------------------------- deferred triggers */

@@ -32,12 +32,15 @@ typedef struct RowNotes
 
 /*
  * The notes for tables of primary mode, whose trigger is an internal one.  These changes do commit locally, and
- * primary/send_rows.c consumes the notes.  The rest of this header is about schema "replicated".
+ * logical/capture/send_rows.c consumes the notes.  The rest of this header is about schema "replicated".
  */
 extern RowNotes primary_notes;
-/* Receives each new note of such a table.  Set by hooks.c. */
-extern void (*primary_note_hook)(const RowNote *note);
+/* Receives each new note of such a table.  Set by logical_hooks.c. */
+extern void (*primary_note_receiver)(const RowNote *note);
 extern void notes_add(RowNotes *list, const RowNote *note);
+/* For the end of a transaction, and the abort of a subtransaction. */
+extern void notes_forget(RowNotes *list);
+extern void notes_discard_from(RowNotes *list, SubTransactionId id);
 
 /*
  * Gives one of the target's AFTER triggers a WHEN condition for this statement.  It is evaluated as soon as a row is written, with the old
@@ -48,7 +51,7 @@ extern void capture_set_condition(ResultRelInfo *target, int trigger, ExprStateE
 /* Returns the notes of the current transaction.  The array is valid until the next one is added. */
 extern const RowNote *capture_notes(int *n);
 
-/* Called by hooks.c. */
+/* Called by multiwriter_hooks.c. */
 extern void capture_xact_event(XactEvent event);
 extern void capture_subxact_event(SubXactEvent event, SubTransactionId id);
 

@@ -1,5 +1,5 @@
 /*
- * table.c - finds and opens the tables of schema "replicated", and pins the settings that their values depend on.
+ * table.c - opens replicated tables, and describes their columns and keys.
  */
 #include "postgres.h"
 
@@ -8,7 +8,6 @@
 #include "access/nbtree.h"
 #include "access/table.h"
 #include "access/transam.h"
-#include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
@@ -21,148 +20,20 @@
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
-#include "commands/dbcommands.h"
-#include "commands/extension.h"
 #include "miscadmin.h"
 #include "pgtime.h"
-#include "tcop/tcopprot.h"
 #include "utils/fmgroids.h"
-#include "utils/guc.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
 #include "pg_compat.h"
-#include "store/catalog/store_tables.h"
 #include "engines/rows/nested_names.h"
 #include "engines/rows/table.h"
-#include "store/shared/settings.h"
 
 /* A prime, with which the common types have places of their own. */
 #define BUILTIN_TYPES_CACHED 83
-#define RELATIONS_CACHED 251
-
-/* ---------------------------------------------------------------- which tables */
-
-static uint64 class_version = 0; /* 0 until the callback is registered */
-
-static void forget_classes(Datum argument, int cache, uint32 hash)
-{
-	class_version++;
-}
-
-/* Every statement asks this several times for each of its tables, and so does its commit. */
-RelationClass relation_class(Oid relation)
-{
-	static struct
-	{
-		uint64 version;
-		Oid relation;
-		RelationClass fields;
-	} cache[RELATIONS_CACHED];
-	int i = (int) (relation % RELATIONS_CACHED);
-
-	if (class_version == 0)
-	{
-		CacheRegisterSyscacheCallback(RELOID, forget_classes, (Datum) 0);
-		class_version++;
-	}
-	if (cache[i].relation != relation || cache[i].version != class_version)
-	{
-		/* The lookup may process an invalidation, so the version is read first. */
-		uint64 version = class_version;
-		HeapTuple tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relation));
-		Form_pg_class row;
-
-		if (!HeapTupleIsValid(tuple))
-			return (RelationClass){0};
-		row = (Form_pg_class) GETSTRUCT(tuple);
-		cache[i].version = version;
-		cache[i].relation = relation;
-		cache[i].fields = (RelationClass){row->relnamespace, row->relkind, row->relpersistence};
-		ReleaseSysCache(tuple);
-	}
-	return cache[i].fields;
-}
-
-/* The schema's OID is cached, because every data-modifying statement in the server needs it. */
-static struct
-{
-	bool known;
-	bool watched;
-	uint64 changes; /* invalidations of pg_namespace seen */
-	Oid schema;
-} schema_cache;
-
-static void forget_schema(Datum argument, int cache, uint32 hash)
-{
-	schema_cache.known = false;
-	schema_cache.changes++;
-}
-
-static bool is_store_database(void)
-{
-	const char *current = get_database_name(MyDatabaseId);
-
-	return current != NULL && strcmp(current, paxoskv_database) == 0;
-}
-
-static Oid find_schema(void)
-{
-	Oid schema = is_store_database() ? get_namespace_oid(REPLICATED_SCHEMA, true) : InvalidOid;
-	Oid extension = OidIsValid(schema) ? getExtensionOfObject(NamespaceRelationId, schema) : InvalidOid;
-
-	return OidIsValid(extension) && extension == get_extension_oid(PAXOSKV_EXTENSION, true) ? schema
-																							: InvalidOid;
-}
-
-Oid replicated_schema(void)
-{
-	if (!schema_cache.watched)
-		CacheRegisterSyscacheCallback(NAMESPACEOID, forget_schema, (Datum) 0);
-	schema_cache.watched = true;
-	if (!schema_cache.known)
-	{
-		uint64 changes = schema_cache.changes;
-
-		schema_cache.schema = find_schema();
-		/* The lookup itself may have processed an invalidation, in which case its result is not cached. */
-		schema_cache.known = schema_cache.changes == changes;
-	}
-	return schema_cache.schema;
-}
-
-bool replicated_is_table(Oid relation)
-{
-	Oid schema = replicated_schema();
-
-	return OidIsValid(schema) && relation_class(relation).schema == schema &&
-		   relation_class(relation).kind == RELKIND_RELATION;
-}
-
-static int compare_names(const ListCell *a, const ListCell *b)
-{
-	const char *first = get_rel_name(lfirst_oid(a));
-	const char *second = get_rel_name(lfirst_oid(b));
-
-	/* The tables are not locked, so one may just have been dropped. */
-	return strcmp(first != NULL ? first : "", second != NULL ? second : "");
-}
-
-List *replicated_relations(char kind)
-{
-	return relations_of_schema(replicated_schema(), kind);
-}
-
-List *replicated_tables(void)
-{
-	List *tables = replicated_relations(RELKIND_RELATION);
-
-	list_sort(tables, compare_names);
-	return tables;
-}
 
 /* ---------------------------------------------------------------- opening */
 
@@ -362,66 +233,6 @@ void replicated_close(ReplicatedTable *table)
 	table_close(table->relation, NoLock);
 }
 
-/* ---------------------------------------------------------------- settings */
-
-#define PINNED_SEARCH_PATH "pg_catalog, pg_temp"
-
-/*
- * All settings that affect the input and output functions of the types that a column may have.  Unless pg_temp comes last, a name that
- * a temporary table hides is written differently.
- */
-static const char *const pinned_settings[][2] = {
-	{"array_nulls", "on"},         {"bytea_output", "hex"},
-	{"datestyle", "ISO, YMD"},     {"extra_float_digits", "1"},
-	{"intervalstyle", "postgres"}, {"search_path", PINNED_SEARCH_PATH},
-	{"timezone", "UTC"},           {"xmloption", "content"},
-	{"lc_monetary", "C"},          {"quote_all_identifiers", "off"},
-};
-
-/* The stack that the origin may use to parse a row, and what workers get if the system allows it. */
-#define ORIGIN_STACK_KB 2048
-#define WORKER_STACK_KB 6144
-
-void replicated_deepen_stack(void)
-{
-	int64 allowed = ((int64) get_stack_depth_rlimit() - STACK_DEPTH_SLOP) / 1024;
-	int wanted = (int) Min(allowed, WORKER_STACK_KB);
-
-	/* Override the setting even if it is high enough now, because a reload could lower it. */
-	if (wanted > 0)
-		SetConfigOption("max_stack_depth", psprintf("%d", Max(wanted, max_stack_depth)), PGC_SUSET,
-						PGC_S_OVERRIDE);
-}
-
-void replicated_limit_stack(void)
-{
-	if (max_stack_depth > ORIGIN_STACK_KB)
-		(void) set_config_option("max_stack_depth", CppAsString2(ORIGIN_STACK_KB), PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-}
-
-void replicated_pin_settings_for_life(void)
-{
-	replicated_deepen_stack();
-	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
-		SetConfigOption(pinned_settings[i][0], pinned_settings[i][1], PGC_SUSET, PGC_S_OVERRIDE);
-}
-
-int replicated_pin_settings(void)
-{
-	int level = NewGUCNestLevel();
-
-	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
-		(void) set_config_option(pinned_settings[i][0], pinned_settings[i][1], PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	return level;
-}
-
-int replicated_repin_settings(void)
-{
-	return strcmp(namespace_search_path, PINNED_SEARCH_PATH) != 0 ? replicated_pin_settings() : 0;
-}
-
 /* Changing DateStyle and search_path is expensive, and most sessions write these types just as the pinned settings do. */
 bool replicated_needs_pinning(const ReplicatedTable *table)
 {
@@ -438,11 +249,4 @@ bool replicated_needs_pinning(const ReplicatedTable *table)
 			return true;
 	}
 	return false;
-}
-
-void replicated_unpin_settings(int level)
-{
-	Assert(level > 0);
-
-	AtEOXact_GUC(true, level);
 }

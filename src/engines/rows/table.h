@@ -18,6 +18,8 @@
 #include "utils/relcache.h"
 
 #include "base/state_hash.h"
+#include "store/catalog/pinned_settings.h"
+#include "store/engine/applied_tables.h"
 
 /*
  * Text that reads back as the same value, for the types whose output function loses something (W12).
@@ -65,24 +67,6 @@ typedef struct ReplicatedTable
 	bool needs_settings; /* its text depends on replicated_pin_settings() */
 } ReplicatedTable;
 
-typedef struct RelationClass
-{
-	Oid schema;
-	char kind;
-	char persistence;
-} RelationClass;
-
-/* Returns these fields of pg_class as the system cache would, but faster.  They are 0 if there is no such relation. */
-extern RelationClass relation_class(Oid relation);
-
-/* Returns the schema's OID, or InvalidOid if it does not belong to the extension or this is another database. */
-extern Oid replicated_schema(void);
-extern bool replicated_is_table(Oid relation);
-/* Returns the OIDs of the schema's relations of that relkind, or of all if it is 0. */
-extern List *replicated_relations(char kind);
-/* Returns the OIDs of the replicated tables, ordered by name. */
-extern List *replicated_tables(void);
-
 /* Raises 42P01 if there is no such table.  Both functions raise 0A000 if it has no primary key. */
 extern ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock);
 extern ReplicatedTable *replicated_open_id(Oid relation, LOCKMODE lock);
@@ -99,21 +83,8 @@ extern List *replicated_incomparable_columns(Relation index);
 extern void replicated_use_key(ReplicatedTable *table, Relation index);
 extern void replicated_close(ReplicatedTable *table);
 
-/* Pins the settings in a new GUC nesting level, which is returned, or for the life of the process. */
-extern int replicated_pin_settings(void);
-/* The same, but does nothing and returns 0 if search_path still has its pinned value. */
-extern int replicated_repin_settings(void);
-extern void replicated_unpin_settings(int level);
-extern void replicated_pin_settings_for_life(void);
 /* Whether the session's current settings could give the table's rows another text than the pinned ones. */
 extern bool replicated_needs_pinning(const ReplicatedTable *table);
-
-/*
- * Parsing nested values, such as JSON, needs stack.  Workers permanently get more than the origin allows
- * itself while the settings are pinned, so they can parse whatever the origin could.
- */
-extern void replicated_deepen_stack(void);
-extern void replicated_limit_stack(void);
 
 /*
  * Appends the slot's row.  Out-of-line values that it shares with unchanged_from, an older version or NULL,

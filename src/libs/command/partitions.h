@@ -8,7 +8,7 @@
 #include "libs/command/members.h"
 
 /*
- * A transaction that changes both keys and local tables is prepared first (multiwriter/optimistic/two_phase.h).  The command with
+ * A transaction that changes both keys and local tables is prepared first (commit/two_phase.h).  The command with
  * its keys also puts the transaction's name into this partition, as a lasting record that it took effect.
  */
 #define COMMITS_PARTITION "paxoskv:commits"

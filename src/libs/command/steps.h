@@ -38,7 +38,7 @@ enum step_kind
 
 	/* The next three make up the DDL history. */
 	STEP_DDL = 'S',    /* enum ddl_field, and then pairs of a setting's name and value */
-	STEP_OBJECT = 'O', /* an action, a kind, a name and a new name (primary/objects.h) */
+	STEP_OBJECT = 'O', /* an action, a kind, a name and a new name (logical/objects.h) */
 	STEP_SETTINGS =
 		'G', /* a role or null, "t" if for this database only, and the settings as a text[] or null */
 
@@ -62,7 +62,7 @@ enum sequence_field
 	SEQUENCE_NAME,
 	SEQUENCE_VALUE,
 	SEQUENCE_IS_CALLED, /* "t" or "f" */
-	SEQUENCE_MODE, /* the letter of a PositionMode (primary/capture/sequences.c); version 0.4.0 knows only "t" */
+	SEQUENCE_MODE, /* the letter of a PositionMode (logical/capture/sequences.c); version 0.4.0 knows only "t" */
 	/* A cycling sequence has two more, which order its positions.  Version 0.4.0 ignores them. */
 	SEQUENCE_TERM,
 	SEQUENCE_READING

@@ -8,9 +8,8 @@
 
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
-#include "engines/logical/relay_role.h"
-#include "serving/term/comparison.h"
 #include "serving/term/majors.h"
+#include "serving/term/replicator.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 
@@ -395,7 +394,7 @@ static void check_local_roles(Checker *checker)
 {
 	ListCell *cell;
 
-	foreach (cell, checker->node->status->self ? relay_roles_find_local() : NIL)
+	foreach (cell, checker->node->status->self && replicator != NULL ? replicator->find_local_roles() : NIL)
 		report(checker, DEGRADED,
 			   psprintf("Role \"%s\" is local to node %u, so its sessions cannot be relayed.",
 						(char *) lfirst(cell), checker->node->id),
@@ -420,7 +419,7 @@ static void check_room_for_sessions(Checker *checker)
 /* M24: nothing repairs this automatically, and a failover would change the data that clients see. */
 static void check_copies(Checker *checker)
 {
-	if (checker_is_outvoted(checker->evidence->view.primary_id))
+	if (replicator->is_outvoted(checker->evidence->view.primary_id))
 		report(checker, DEGRADED, "The primary's replicated tables differ from those of the majority.",
 			   "Dump both copies, and compare them. Call paxos_resync() on each node whose copy is wrong, "
 			   "and then paxos_verify().");

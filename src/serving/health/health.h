@@ -1,7 +1,7 @@
 /*
  * health.h - judges whether this cluster serves its clients, and whether it would after the loss of any one node.
  *
- * evidence.c asks the members, within a time limit, and checks.c judges their answers.  shards/health.c adds the other shards.
+ * evidence.c asks the members, within a time limit, and checks.c judges their answers.  shards.c adds the other shards.
  */
 #ifndef PAXOSKV_HEALTH_HEALTH_H
 #define PAXOSKV_HEALTH_HEALTH_H

@@ -17,7 +17,7 @@
 #include "pg_compat.h"
 #include "store/client/port.h"
 #include "serving/relay/dial.h"
-#include "engines/logical/relay_role.h"
+#include "serving/guard/relay_role.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 

@@ -25,15 +25,13 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "serving/term/replicator.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
-#include "engines/logical/login_changes.h"
-#include "engines/logical/objects.h"
 #include "serving/relay/gate.h"
-#include "engines/logical/relay_role.h"
+#include "serving/guard/relay_role.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
-#include "store/shared/read_board.h"
 #include "store/shared/settings.h"
 
 /* A node that is further behind sends the client on, which is faster than waiting. */
@@ -73,7 +71,7 @@ bool is_password_method(int method)
 void require_shared_role(const char *name, bool is_bootstrap_superuser)
 {
 	if (is_bootstrap_superuser ? GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID
-							   : objects_contain(LISTED_ROLE, name))
+							   : replicator->role_is_shared(name))
 		return;
 	if (primary_active_term() == 0 && (primary_has_backlog() || primary_cannot_replay()))
 		gate_refuse(BEHIND);
@@ -129,7 +127,7 @@ bool is_primary_mode(void)
 {
 	if (pg_atomic_read_u32(&primary_board->is_loaded) != 0)
 		return pg_atomic_read_u64(&primary_board->term) != 0;
-	return objects_are_replicated();
+	return replicator != NULL && replicator->has_data();
 }
 
 static uint64 catch_up_deadline(void)
@@ -161,13 +159,13 @@ static bool has_current_roles(void)
 		return true;
 	if (!client_try_sync(deadline))
 		return false;
-	queued = pg_atomic_read_u64(&primary_board->queued_slot);
-	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued && !primary_cannot_replay() &&
+	queued = engines_progress().received_slot;
+	while (engines_progress().replayed_slot < queued && !primary_cannot_replay() &&
 		   request_time_left(deadline) > 0)
 		term_wait_for_change();
 	ConditionVariableCancelSleep();
 	AcceptInvalidationMessages();
-	return pg_atomic_read_u64(&primary_board->replayed_slot) >= queued && !primary_cannot_replay();
+	return engines_progress().replayed_slot >= queued && !primary_cannot_replay();
 }
 
 /*
@@ -193,7 +191,7 @@ static bool stays_behind(uint64 deadline)
 static bool may_lack_relayed_group(void)
 {
 	return paxoskv_relay && strchr(paxoskv_relay_roles, '+') != NULL &&
-		   !(is_primary_mode() && objects_are_replicated()) &&
+		   !(is_primary_mode() && replicator->has_data()) &&
 		   !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR);
 }
 
@@ -269,8 +267,7 @@ static bool is_gate_needed(void)
 static bool was_rejected_by_current_roles(const Port *port)
 {
 	return get_role_oid(port->user_name, true) == BOOTSTRAP_SUPERUSERID ||
-		   (has_current_roles() &&
-			(TimestampTz) pg_atomic_read_u64(&read_board->ddl_time) < MyStartTimestamp);
+		   (has_current_roles() && engines_progress().ddl_time < MyStartTimestamp);
 }
 
 static bool is_rejected_by_hba(const Port *port)
@@ -359,12 +356,12 @@ void gate_check_role(void)
 	if (may_lack_relayed_group() && !has_current_roles())
 		gate_refuse("It has not caught up with its cluster, and does not know whether the role is relayed.");
 	if (GetAuthenticatedUserId() == BOOTSTRAP_SUPERUSERID || primary_active_term() != 0 ||
-		!is_primary_mode() || !objects_contain(LISTED_ROLE, role))
+		!is_primary_mode() || !replicator->role_is_shared(role))
 		return;
 	/* A node that is behind is the one that most needs to be monitored. */
 	if (stays_behind(deadline) && !has_privs_of_role(GetAuthenticatedUserId(), ROLE_PG_MONITOR))
 		gate_refuse("It has not caught up with its cluster.");
-	while (login_changes_are_pending(role))
+	while (replicator->role_is_stale(role))
 	{
 		if (primary_cannot_replay() || request_time_left(deadline) == 0)
 			gate_refuse(BEHIND);

@@ -15,16 +15,16 @@
 #include "utils/guc.h"
 
 #include "pg_compat.h"
+#include "serving/term/replicator.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
-#include "engines/logical/objects.h"
 #include "serving/relay/dial.h"
 #include "serving/relay/gate.h"
 #include "serving/relay/move.h"
 #include "serving/relay/prober.h"
 #include "serving/relay/relay.h"
 #include "serving/relay/remote.h"
-#include "engines/logical/relay_role.h"
+#include "serving/guard/relay_role.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -55,7 +55,7 @@ static bool try_run_here(void)
 {
 	Claim claim = make_claim(0);
 
-	if (!claim.is_bootstrap_superuser && !objects_contain(LISTED_ROLE, claim.role))
+	if (!claim.is_bootstrap_superuser && !replicator->role_is_shared(claim.role))
 		return term_bind_session();
 	if (!term_bind_movable_session())
 		return false;

@@ -15,10 +15,10 @@
 #include "utils/ps_status.h"
 #include "utils/timeout.h"
 
+#include "serving/term/replicator.h"
 #include "store/client/port.h"
 #include "store/client/replies.h"
 #include "store/client/request.h"
-#include "engines/logical/login_changes.h"
 #include "serving/relay/dial.h"
 #include "serving/relay/forward.h"
 #include "serving/relay/gate.h"
@@ -191,7 +191,7 @@ static bool confirm_role(const Move *move)
 	bool is_same;
 
 	StartTransactionCommand();
-	is_known = !login_changes_are_pending(claim.role);
+	is_known = !replicator->role_is_stale(claim.role);
 	AcceptInvalidationMessages();
 	name = GetUserNameFromId(GetAuthenticatedUserId(), true);
 	is_same = name != NULL && strcmp(name, claim.role) == 0;

@@ -20,7 +20,7 @@
 #include "store/client/request.h"
 #include "serving/relay/dial.h"
 #include "serving/relay/prober.h"
-#include "engines/logical/relay_role.h"
+#include "serving/guard/relay_role.h"
 #include "serving/term/report.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -155,7 +155,7 @@ void paxoskv_prober_main(Datum arg)
 	ListCell *cell;
 
 	worker_start(NULL);
-	if (!primary_worker_attach(PRIMARY_PROBER))
+	if (!primary_worker_attach(RELAY_PROBER))
 		return;
 	worker_begin_transaction("testing the relay");
 	MemoryContextSwitchTo(TopMemoryContext);

@@ -30,8 +30,8 @@
 
 #include "pg_compat.h"
 #include "libs/command/conversation.h"
-#include "engines/logical/catalogs/type_oids.h"
 #include "serving/session/records.h"
+#include "serving/term/replicator.h"
 
 /* The flags of a statement's record. */
 #define FROM_SQL 1
@@ -105,7 +105,7 @@ void prepared_begin_tracking(void)
 /* Some of the OIDs that initdb assigns differ between major versions. */
 static bool is_common_type(Oid type)
 {
-	return type < FirstGenbkiObjectId || type_oid_is_chosen(type);
+	return type < FirstGenbkiObjectId || replicator->type_is_shared(type);
 }
 
 /* The OID is followed by a schema and a name, which are empty if every node has the same OID. */

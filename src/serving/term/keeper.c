@@ -7,29 +7,19 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/pg_db_role_setting.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/lmgr.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "base/log_limit.h"
+#include "serving/term/replicator.h"
 #include "store/client/command.h"
 #include "store/client/members.h"
 #include "libs/command/preference.h"
-#include "engines/logical/guard_setting.h"
-#include "engines/logical/objects.h"
-#include "engines/logical/relay_role.h"
-#include "engines/logical/role_list.h"
-#include "serving/term/analyzer.h"
-#include "serving/term/blockers.h"
-#include "serving/term/comparison.h"
+#include "serving/guard/relay_role.h"
 #include "serving/term/drain.h"
-#include "serving/term/healing.h"
 #include "serving/term/majors.h"
-#include "serving/term/pacing.h"
-#include "serving/term/recovery.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
@@ -290,7 +280,7 @@ static void claim(Keeper *keeper)
 	(void) pg_atomic_exchange_u64(&primary_board->claimed_term, term);
 	primary_unlock_lease();
 	shmem_wake_consensus();
-	primary_wake(PRIMARY_REPLAY);
+	primary_wake(REPLAY_WORKER);
 }
 
 /* ---------------------------------------------------------------- as the primary */
@@ -390,8 +380,7 @@ static void transfer(Keeper *keeper, uint64 term)
 		return;
 	if (keeper->relief != 0)
 		hand_over(keeper, term);
-	else if (keeper->successor_slot != 0 &&
-			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->queued_slot) &&
+	else if (keeper->successor_slot != 0 && keeper->successor_slot >= engines_progress().received_slot &&
 			 keeper->successor_slot >= pg_atomic_read_u64(&primary_board->early_slot))
 		release(term, keeper->state.keys.successor, "a transfer was requested");
 }
@@ -452,7 +441,7 @@ static void watch_transfer(Keeper *keeper, const TermView *view)
 		/* The report may be left over from the transfer that began an earlier term. */
 		if (keeper->successor_slot < view->term)
 			keeper->successor_slot = 0;
-		pacing_follow(&report, true);
+		replicator->pace(&report, true);
 		are_logged_in = keeper->successor_slot == PG_UINT64_MAX || drain_prepare_sessions(view->successor);
 		keeper->are_sessions_prepared =
 			drain_await_transactions(are_logged_in && keeper->successor_slot != 0);
@@ -527,7 +516,7 @@ static void describe_node(Keeper *keeper)
 {
 	bool is_stopped = primary_cannot_replay();
 	bool is_failing = primary_read_replay_error()[0] != '\0';
-	uint64 stop_slot = recovery_stop_slot();
+	uint64 stop_slot = replicator->stop_slot();
 	const char *key = psprintf(PRIMARY_KEY_NODE "%d", paxoskv_node_id);
 	const char *published;
 	const char *description;
@@ -557,7 +546,7 @@ static void publish_report(Keeper *keeper)
 	const char *text = node_report_text(&keeper->report);
 	struct operation put = term_put(psprintf(PRIMARY_KEY_REPORT "%d", paxoskv_node_id), text);
 	uint64 now = boot_clock_ms();
-	bool is_urgent = keeper->report.ready_slot >= Max(pg_atomic_read_u64(&primary_board->queued_slot), 1);
+	bool is_urgent = keeper->report.ready_slot >= Max(engines_progress().received_slot, 1);
 	CommandFate fate;
 	uint64 slot;
 
@@ -579,10 +568,7 @@ static void confirm_report(Keeper *keeper)
 	relay_problems_refresh();
 }
 
-/*
- * With no schema left, primary mode ends, and no session needs to.  A paxos_replicate() that is still running holds the DDL
- * lock.
- */
+/* With no replicated data left, primary mode ends, and no session needs to. */
 static void dissolve_if_unused(Keeper *keeper)
 {
 	uint64 term = primary_active_term();
@@ -592,7 +578,7 @@ static void dissolve_if_unused(Keeper *keeper)
 									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
 	uint64 slot;
 
-	if (term == 0 || objects_are_replicated() || !ddl_lock(ShareLock, false) || objects_are_replicated())
+	if (term == 0 || !replicator->lock_if_unused())
 		return;
 	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) !=
 		FATE_APPLIED)
@@ -638,16 +624,16 @@ static bool leads_and_outranks(uint32 primary_id)
 /* The lag is measured in time, because a single slot can be an index build of many minutes. */
 static bool replay_keeps_up(void)
 {
-	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 queued = engines_progress().received_slot;
 	uint64 until = boot_clock_ms() + PREFERRED_LAG_MS;
 
-	while (pg_atomic_read_u64(&primary_board->replayed_slot) < queued)
+	while (engines_progress().replayed_slot < queued)
 	{
 		if (boot_clock_ms() >= until)
 			return false;
 		pg_usleep(2000);
 	}
-	return pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0;
+	return !engines_progress().builds_index;
 }
 
 /*
@@ -689,11 +675,7 @@ static void ask_for_term(Keeper *keeper)
 static void maintain_logins(Keeper *keeper)
 {
 	relay_role_maintain();
-	role_list_publish();
-	/* Dropping the extension also empties the list of schemas, and must not remove the guard. */
-	if (ConditionalLockRelationOid(DbRoleSettingRelationId, ShareRowExclusiveLock) &&
-		objects_are_replicated())
-		guard_setting_update(true);
+	replicator->do_chore(CHORE_LOGINS);
 }
 
 /* M34: if the other nodes cannot connect to the successor either, handing over would only go round in circles. */
@@ -737,7 +719,7 @@ static void watch_successors(Keeper *keeper)
 	/* While every other node lags, this one would only get the term back, without its sessions. */
 	keeper->relief = keeper->relief_reason != NULL && report.lag_ms == 0 ? best : 0;
 	if (keeper->successor == 0)
-		pacing_follow(&report, keeper->relief_reason != NULL);
+		replicator->pace(&report, keeper->relief_reason != NULL);
 	if (best != 0 || n_voters == 0)
 		keeper->alone_since_ms = 0;
 	else if (keeper->alone_since_ms == 0)
@@ -750,7 +732,7 @@ static void watch_successors(Keeper *keeper)
 
 static void take_healing_turn(Keeper *keeper)
 {
-	healing_take_turn();
+	replicator->do_chore(CHORE_HEAL);
 }
 
 static void do_chores(Keeper *keeper)
@@ -776,8 +758,7 @@ static void watch_nodes(Keeper *keeper)
 	worker_begin_transaction("watching the other nodes");
 	keeper->majors = majors_compare((uint32) paxoskv_node_id);
 	watch_successors(keeper);
-	checker_schedule();
-	healing_remember();
+	replicator->do_chore(CHORE_WATCH);
 	worker_end_transaction();
 }
 
@@ -795,15 +776,14 @@ static void take_turn(void *state)
 
 	primary_unlock_lease();
 	if (term == 0 && view.primary_id == 0 && facts.has_backlog)
-		primary_wake(PRIMARY_REPLAY);
+		primary_wake(REPLAY_WORKER);
 	if (term != 0 && keeper->state.drain_until_ms == 0)
 		drain_end();
 	pg_atomic_write_u64(&primary_board->expired_renewal,
 						facts.now_ms >= heard_ms + view.timeout_ms ? view.alive : 0);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, keeper->state.changed_ms);
 	act(keeper, action, term);
-	analyzer_tend();
-	blockers_cancel(&view, heard_ms);
+	replicator->take_turn(&view, heard_ms);
 	watch_transfer(keeper, &view);
 	if (view.request != 0 && view.successor == 0 && term_is_ours())
 		confirm_withdrawal(&view);
@@ -860,7 +840,7 @@ static void end_term_at_exit(int code, Datum argument)
 	primary_end_term();
 	set_claiming(false);
 	pg_atomic_write_u32(&primary_board->lacks_successor, 0);
-	pg_atomic_write_u32(&primary_board->is_paced, 0);
+	replicator->pace(NULL, false);
 	pg_atomic_write_u64(&primary_board->primary_seen_ms, 0);
 	pg_atomic_write_u64(&primary_board->expired_renewal, 0);
 }
@@ -872,7 +852,7 @@ void paxoskv_term_keeper_main(Datum arg)
 
 	worker_start(NULL);
 	pqsignal(SIGTERM, request_exit); /* so that the term is released before the exit */
-	if (!primary_worker_attach(PRIMARY_KEEPER))
+	if (!primary_worker_attach(TERM_KEEPER))
 		return;
 	before_shmem_exit(end_term_at_exit, (Datum) 0);
 	worker_loop(try_turn, &keeper);

@@ -10,6 +10,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "serving/term/replicator.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/client/members.h"
 #include "serving/term/report.h"
@@ -25,8 +26,6 @@
 /* A query's temporary files are deleted as soon as they have filled the disk, which is no reason for a switchover. */
 #define DISK_FULL_MS 1000
 #define LAG_SAMPLES 256
-#define REPLAY_STALL_MS 2000
-#define STALLED_COST_MAX_US 1000
 #define PROBE_INTERVAL_MS 30000
 #define PROBE_RETRY_MS 10000
 
@@ -99,31 +98,12 @@ static uint64 measure_lag_ms(uint64 queued, uint64 replayed, uint64 now)
 	return n > 0 ? now - samples[0].ms : 0;
 }
 
-/*
- * M36: replay measures nothing during a long statement.  If a backfill came just before an index build, the cost of its batches would
- * otherwise set the pace of all writers until the index is built.
- */
-static void limit_stale_costs(NodeReport *report, uint64 replayed, uint64 now)
-{
-	static uint64 position = 0;
-	static uint64 advanced_ms = 0;
-
-	if (replayed != position || pg_atomic_read_u32(&primary_board->replaying_class) == PACE_SMALL)
-		advanced_ms = now;
-	position = replayed;
-	if (now < advanced_ms + REPLAY_STALL_MS)
-		return;
-	report->costs_us[PACE_SMALL] = Min(report->costs_us[PACE_SMALL], STALLED_COST_MAX_US);
-	for (int i = PACE_SLOW; i < PACE_CLASSES; i++)
-		report->costs_us[i] = Min(report->costs_us[i], STALLED_COST_MAX_US);
-}
-
 /* Replay goes on beside the build of a unique index, but the node cannot claim the term until it is done (M26). */
-static uint64 unique_index_lag_ms(uint64 now)
+static uint64 unique_index_lag_ms(bool builds_index, uint64 now)
 {
 	static uint64 since_ms = 0;
 
-	if (pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0)
+	if (!builds_index)
 	{
 		since_ms = 0;
 		return 0;
@@ -141,33 +121,28 @@ NodeReport node_report_make(const TermView *view)
 						 .is_full = is_full(view),
 						 .is_suspect = storage_is_suspect()};
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
-	uint64 queued;
-	uint64 replayed;
+	EngineProgress progress;
 	uint64 lag_ms;
 	uint64 index_lag_ms;
 
 	pg_atomic_write_u64(&paxos_shared->state.vitals.term_keeper_ms, now);
 	pg_read_barrier();
-	queued = pg_atomic_read_u64(&primary_board->queued_slot);
-	replayed = term_is_ours() ? queued : pg_atomic_read_u64(&primary_board->replayed_slot);
-	index_lag_ms = unique_index_lag_ms(now);
-	if ((lag_ms = measure_lag_ms(queued, replayed, now)) >= REPORTED_LAG_MIN_MS)
+	progress = engines_progress();
+	if (term_is_ours())
+		progress.replayed_slot = progress.received_slot;
+	index_lag_ms = unique_index_lag_ms(progress.builds_index, now);
+	if ((lag_ms = measure_lag_ms(progress.received_slot, progress.replayed_slot, now)) >= REPORTED_LAG_MIN_MS)
 	{
+		report.lag_ms = lag_ms;
+		replicator->report_costs(&report, progress, now);
 		report.lag_ms = Max(lag_ms, index_lag_ms);
-		report.catch_up_ms =
-			replayed != 0 ? (queued - replayed) * pg_atomic_read_u32(&primary_board->slot_cost_us) / 1000
-						  : lag_ms;
-		for (int i = 0; i < PACE_CLASSES; i++)
-			report.costs_us[i] = pg_atomic_read_u32(&primary_board->paces[i].cost_us);
-		for (int i = 0; i < SLOW_CHANGES; i++)
-			report.slow_signatures[i] = pg_atomic_read_u32(&primary_board->slow_signatures[i]);
-		limit_stale_costs(&report, replayed, now);
 	}
 	/* The node could not take over, so a primary must not take it to have caught up (M34). */
 	else if (index_lag_ms != 0 || !primary_replay_is_responsive() || primary_has_old_writers())
 		report.lag_ms = Max(index_lag_ms, REPORTED_LAG_MIN_MS);
 	else if (view->successor == (uint32) paxoskv_node_id && view->primary_id != view->successor)
-		report.ready_slot = queued > replayed ? replayed : applied;
+		report.ready_slot =
+			progress.received_slot > progress.replayed_slot ? progress.replayed_slot : applied;
 	return report;
 }
 
@@ -298,7 +273,7 @@ void relay_problems_refresh(void)
 	bool has_problems = relay_problems_read((uint32) paxoskv_node_id, &revision) != NIL;
 	uint64 current;
 
-	if ((paxoskv_relay_roles[0] == '\0' && !has_problems) || primary_worker_is_running(PRIMARY_PROBER))
+	if ((paxoskv_relay_roles[0] == '\0' && !has_problems) || primary_worker_is_running(RELAY_PROBER))
 		return;
 	current = circumstances();
 	if (pg_atomic_exchange_u32(&primary_board->wants_probe, 0) == 0 && current == probed &&

@@ -13,6 +13,19 @@
 
 #include "store/shared/primary_board.h"
 
+#define SLOW_CHANGES 8
+
+/* M36: transactions are paced by class.  The unit of medium and bulk ones is 32 kB, and that of the others is a transaction. */
+typedef enum PaceClass
+{
+	PACE_SMALL,
+	PACE_MEDIUM,
+	PACE_BULK,
+	PACE_DDL,
+	PACE_SLOW, /* the first of the classes that each belong to one signature of slow changes */
+	PACE_CLASSES = PACE_SLOW + SLOW_CHANGES
+} PaceClass;
+
 typedef enum Fitness
 {
 	FIT,

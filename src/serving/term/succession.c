@@ -4,9 +4,11 @@
 #include "postgres.h"
 
 #include "commands/sequence.h"
+#include "fmgr.h"
 #include "miscadmin.h"
 
 #include "store/client/command.h"
+#include "store/client/errors.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "libs/command/preference.h"
@@ -413,7 +415,8 @@ pg_noreturn static void report_failure(uint32 node_id, bool is_unchanged)
 					errhint("%s", hint)));
 }
 
-uint64 succession_transfer(uint32 node_id)
+/* Returns the new term. */
+static uint64 succession_transfer(uint32 node_id)
 {
 	ErrorContextCallback unknown_outcome = {
 		error_context_stack, client_mark_transfer_unknown,
@@ -439,4 +442,17 @@ uint64 succession_transfer(uint32 node_id)
 						errhint("In a session that is not relayed, repeat the call to wait longer, "
 								"or transfer the primary to another node.")));
 	return view.term;
+}
+
+PG_FUNCTION_INFO_V1(paxos_transfer_primary);
+
+Datum paxos_transfer_primary(PG_FUNCTION_ARGS)
+{
+	client_require_preloaded();
+	client_require_database();
+	client_check_may_write("paxos_transfer_primary()");
+	if (PG_ARGISNULL(0))
+		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+						errmsg("parameter \"%s\" must not be null", "node_id")));
+	PG_RETURN_INT64((int64) succession_transfer((uint32) PG_GETARG_INT32(0)));
 }

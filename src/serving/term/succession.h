@@ -26,7 +26,5 @@ extern bool succession_lacks_relay(uint32 node_id);
 extern uint32 succession_find_best(int *n_voters);
 /* Whether at least two nodes have probed that one (during its term, if it is the primary), and none could connect to its SQL port. */
 extern bool succession_is_unreachable(uint32 node_id);
-/* Implements paxos_transfer_primary(), and returns the new term. */
-extern uint64 succession_transfer(uint32 node_id);
 
 #endif /* PAXOSKV_PRIMARY_TERM_SUCCESSION_H */

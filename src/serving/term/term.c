@@ -10,16 +10,18 @@
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "base/host_port.h"
 #include "store/catalog/kv_lookup.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/client/command.h"
 #include "store/client/members.h"
+#include "store/client/relation_locks.h"
 #include "store/client/request.h"
-#include "engines/logical/objects.h"
-#include "serving/term/blockers.h"
 #include "serving/term/term.h"
+#include "store/engine/engine.h"
 #include "store/shared/workers.h"
 
 #define POLL_MS 20
@@ -185,6 +187,27 @@ pg_noreturn static void refuse_on_secondary(const char *what)
 				 "or extension on this node only, set paxoskv.new_objects to \"local\".")));
 }
 
+/* Whether a writer of the term is waiting for our locks, directly or behind other transactions. */
+static bool blockers_delay_writer(void)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurTransactionContext, "paxoskv blockers", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = MemoryContextSwitchTo(memory);
+	List *pids = NIL;
+	bool found;
+
+	for (int i = 0; i < MaxBackends; i++)
+		if (pg_atomic_read_u32(&primary_board->backends[i].is_writing) != 0 &&
+			GetPGProcByNumber(i)->waitLock != NULL)
+			pids = lappend_int(pids, GetPGProcByNumber(i)->pid);
+	for (int i = 0; i < list_length(pids); i++)
+		pids = list_concat_unique_int(pids, blockers_of(list_nth_int(pids, i)));
+	found = list_member_int(pids, MyProcPid);
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+	return found;
+}
+
 /*
  * The deadlock detector cannot see a cycle that passes through the drain.  Once the drain waits only for writers, other waiters do not
  * count, or clients that take turns with a lock would keep it from ending.
@@ -278,12 +301,28 @@ void term_end_write(void)
 		pg_atomic_write_u32(&own->is_awaited, 0);
 	if (primary_active_term() == 0 || pg_atomic_read_u32(&primary_board->is_draining) != 0)
 	{
-		primary_wake(PRIMARY_KEEPER);
-		primary_wake(PRIMARY_REPLAY);
+		primary_wake(TERM_KEEPER);
+		primary_wake(REPLAY_WORKER);
 	}
 }
 
-/* ---------------------------------------------------------------- the first term */
+/* ---------------------------------------------------------------- beginning a term */
+
+bool term_activate(uint64 term)
+{
+	primary_note_promotion();
+	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
+	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
+	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
+	{
+		pg_atomic_write_u64(&primary_board->active_term, 0);
+		return false;
+	}
+	ConditionVariableBroadcast(&primary_board->changed_cv);
+	primary_wake_followers();
+	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
+	return true;
+}
 
 static void withdraw_wish(int code, Datum argument)
 {
@@ -410,96 +449,18 @@ static char *own_sql_address(void)
 	return "";
 }
 
-/* The spellings "en_US.UTF-8" and "en_US.utf8" name the same locale. */
-#define OWN_LOCALE                                                                                           \
-	"SELECT replace(lower(concat_ws(' ', datcollate, datctype, datlocprovider, "                             \
-	"to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale')), 'utf-8', 'utf8') "                       \
-	"FROM pg_database AS d WHERE datname = current_database()"
 #define OWN_EXTENSIONS                                                                                       \
 	"SELECT string_agg(format(' %s=%s ', name, default_version), '' ORDER BY name) FROM "                    \
 	"pg_available_extensions"
-
-#ifdef USE_LZ4
-#define OWN_COMPRESSION "lz4"
-#else
-#define OWN_COMPRESSION "none"
-#endif
-
-char *term_own_locale(void)
-{
-	return linitial(catalog_query(OWN_LOCALE, NULL));
-}
 
 char *term_describe_node(void)
 {
 	bool is_stopped = primary_cannot_replay();
 
 	return psprintf("%s\n%s\n%d\n%s\n%s\n" OWN_COMPRESSION "\nrounds\n%s", own_sql_address(),
-					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, term_own_locale(),
+					is_stopped ? "stopped" : "ok", PG_MAJORVERSION_NUM, catalog_locale(),
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
 					primary_read_replay_error()[0] != '\0' ? "failing" : "working");
-}
-
-static void check_same_fact(uint32 node_id, NodeFact fact, const char *own, const char *name)
-{
-	const char *other = term_node_fact(node_id, fact);
-
-	if (own != NULL && other != NULL && strcmp(own, other) != 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("cannot replicate DDL while node %u has a different %s", node_id, name),
-						errdetail("That node has \"%s\", and this one has \"%s\".", other, own),
-						errhint("Make the nodes the same, or remove that one from the cluster.")));
-}
-
-static void check_extension(uint32 node_id, const char *extension)
-{
-	const char *available = term_node_fact(node_id, NODE_EXTENSIONS);
-	List *own = catalog_query("SELECT format(' %s=%s ', name, default_version) FROM pg_available_extensions "
-							  "WHERE name = $1",
-							  extension);
-
-	if (available != NULL && own != NIL && strstr(available, linitial(own)) == NULL)
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("extension \"%s\" is not available in the same version on node %u", extension, node_id),
-			 errhint("Install the same package on every node, and reload the configuration there.")));
-}
-
-void term_check_members(const char *extension)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-	const char *locale = term_node_fact((uint32) paxoskv_node_id, NODE_LOCALE);
-
-	client_copy_members(view);
-	for (uint32 i = 0; i < view->config.n_members; i++)
-	{
-		uint32 node_id = view->config.members[i].node_id;
-
-		if (node_id == (uint32) paxoskv_node_id)
-			continue;
-		check_same_fact(node_id, NODE_MAJOR, PG_MAJORVERSION, "major version of PostgreSQL");
-		check_same_fact(node_id, NODE_LOCALE, locale, "locale");
-		if (extension != NULL)
-			check_extension(node_id, extension);
-	}
-	pfree(view);
-}
-
-bool term_members_have_lz4(void)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-	bool have = strcmp(OWN_COMPRESSION, "lz4") == 0;
-
-	client_copy_members(view);
-	for (uint32 i = 0; have && i < view->config.n_members; i++)
-	{
-		const char *method = term_node_fact(view->config.members[i].node_id, NODE_COMPRESSION);
-
-		have = method == NULL || strcmp(method, "lz4") == 0;
-	}
-	pfree(view);
-	return have;
 }
 
 bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes)

@@ -41,6 +41,8 @@ extern void term_end_write(void);
 /* Whether this node is the primary, or has won the term and is still catching up. */
 extern bool term_is_ours(void);
 
+/* For the engine, once it has replayed all earlier terms: lets sessions write in the claimed one.  Returns false if that has ended. */
+extern bool term_activate(uint64 term);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);
 extern bool term_node_is_live(uint32 node_id);
@@ -58,6 +60,12 @@ extern struct operation term_put(const char *key, const char *value);
 /* The operand must stay valid until the operation has been submitted. */
 extern struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES]);
 
+#ifdef USE_LZ4
+#define OWN_COMPRESSION "lz4"
+#else
+#define OWN_COMPRESSION "none"
+#endif
+
 /* The lines of a key "primary/node/<ID>". */
 typedef enum NodeFact
 {
@@ -69,19 +77,13 @@ typedef enum NodeFact
 	NODE_COMPRESSION,
 	NODE_COMPARISON, /* this and the following are absent in version 0.4.0 */
 	NODE_PROGRESS,
-	NODE_STOP_SLOT /* the term keeper appends this one: see recovery_stop_slot() */
+	NODE_STOP_SLOT /* the term keeper appends this one: see Replicator.stop_slot */
 } NodeFact;
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */
 extern char *term_node_fact(uint32 node_id, NodeFact fact);
 /* Returns the value that this node should publish. */
 extern char *term_describe_node(void);
-/* Returns the database's locale settings in a form that can be compared. */
-extern char *term_own_locale(void);
-/* M18: raises an error if some member could not replay DDL, or the creation of this extension (which may be NULL). */
-extern void term_check_members(const char *extension);
-/* Whether this node and all members that have described themselves were built with LZ4. */
-extern bool term_members_have_lz4(void);
 /* Whether all members run a version that publishes this fact.  A new node has not published any yet. */
 extern bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes);
 

@@ -21,7 +21,7 @@
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/privileges.h"
-#include "engines/logical/capture/reads.h"
+#include "store/engine/engine.h"
 #include "store/shards/route.h"
 #include "store/shared/absent_cache.h"
 #include "store/shared/primary_board.h"
@@ -267,9 +267,11 @@ Datum paxos_sync(PG_FUNCTION_ARGS)
 	/* With an offset, the revision is read before the slot that replay must reach. */
 	if (shards_use() != SHARDS_ABSENT)
 		revision = Max(revision, client_applied_revision());
-	if (level != READ_LOCAL)
-		primary_wait_for_replay(
-			shards_use() != SHARDS_ABSENT ? pg_atomic_read_u64(&paxos_shared->applied_slot) : revision);
+	if (level == READ_LOCAL)
+		PG_RETURN_INT64((int64) revision);
+	foreach_engine (engine, await_replay)
+		engine->await_replay(shards_use() != SHARDS_ABSENT ? pg_atomic_read_u64(&paxos_shared->applied_slot)
+														   : revision);
 	PG_RETURN_INT64((int64) revision);
 }
 

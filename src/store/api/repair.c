@@ -14,8 +14,7 @@
 #include "pg_compat.h"
 #include "store/api/arguments.h"
 #include "store/api/result.h"
-#include "serving/term/comparison.h"
-#include "serving/term/recovery.h"
+#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
@@ -82,7 +81,8 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	n = client_verify(slot, nodes);
-	checker_verify(nodes, n);
+	foreach_engine (engine, verify)
+		engine->verify(nodes, n);
 	for (int i = 0; i < n; i++)
 	{
 		Datum values[VERIFY_COLUMNS];
@@ -428,9 +428,12 @@ static void report_other_nodes(FunctionCallInfo fcinfo, const Members *members)
 /* M32: apply works, but replay does not. */
 static void recover_replay(FunctionCallInfo fcinfo, const Members *members, bool force)
 {
+	List *skipped = NIL;
 	ListCell *cell;
 
-	foreach (cell, primary_recover(force))
+	foreach_engine (engine, recover)
+		skipped = list_concat(skipped, engine->recover(force));
+	foreach (cell, skipped)
 	{
 		char *error;
 		uint64 slot = strtou64(lfirst(cell), &error, 10);

@@ -20,6 +20,7 @@
 #include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/catalog/store_tables.h"
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 
 PG_FUNCTION_INFO_V1(paxos_status_sql);
@@ -134,10 +135,12 @@ static void add_status(RowBuilder *row, const NodeStatus *status, const AppliedS
 /* The primary's backends take their own transactions out of the queue, so its replay position stands still. */
 static uint64 replay_lag(void)
 {
-	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
-	uint64 replayed = pg_atomic_read_u64(&primary_board->replayed_slot);
+	EngineProgress progress = engines_progress();
 
-	return pg_atomic_read_u64(&primary_board->active_term) == 0 && queued > replayed ? queued - replayed : 0;
+	if (pg_atomic_read_u64(&primary_board->active_term) != 0 ||
+		progress.received_slot <= progress.replayed_slot)
+		return 0;
+	return progress.received_slot - progress.replayed_slot;
 }
 
 /* Adds primary_id, term, replay_lag and replay_error. */

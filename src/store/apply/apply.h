@@ -11,7 +11,7 @@
  *	 request_history.c	request IDs, abandoned numbers and closed sessions (O)
  *	 members.c			the cluster's nodes (C14, G1)
  *
- * Commands on replicated tables are passed to multiwriter/apply.c.
+ * Commands on replicated tables are passed to their engine (engine/engine.h).
  *
  * The tables it relies on (the install script makes them):
  *

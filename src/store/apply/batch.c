@@ -14,12 +14,11 @@
 #include "store/apply/policy.h"
 #include "store/apply/quotas.h"
 #include "store/apply/shards.h"
-#include "store/apply/steps.h"
+#include "store/apply/term.h"
 #include "base/bytes.h"
 #include "libs/command/condition.h"
 #include "libs/command/row.h"
-#include "engines/multiwriter/apply.h"
-#include "engines/logical/capture/move.h"
+#include "store/engine/engine.h"
 #include "store/shared/failed_operation.h"
 
 /* ---------------------------------------------------------------- checks (T4) */
@@ -132,6 +131,37 @@ static struct command_reader open_command(const ApplyEntry *entry)
 	return reader;
 }
 
+/* A library without the engine must stop at such a command, because skipping it would let this node diverge. */
+pg_noreturn static void refuse_missing_engine(void)
+{
+	elog(ERROR, "the command needs a table engine that this build of paxoskv does not have");
+}
+
+static const TableEngine *engine_of_tables(void)
+{
+	foreach_engine (engine, schema)
+		return engine;
+	refuse_missing_engine();
+}
+
+static const TableEngine *engine_of_steps(void)
+{
+	foreach_engine (engine, receive)
+		return engine;
+	refuse_missing_engine();
+}
+
+/* The engine whose tables they are comes first.  The others only hear of a command that has taken effect. */
+static bool execute_on_tables(const ApplyEntry *entry)
+{
+	bool is_done = true;
+
+	(void) engine_of_tables();
+	foreach_engine (engine, execute)
+		is_done = is_done && engine->execute(entry->slot, &entry->entry);
+	return is_done;
+}
+
 static bool operation_condition_holds(Fold *fold, const struct operation *operation)
 {
 	const ApplyRow *row;
@@ -142,7 +172,7 @@ static bool operation_condition_holds(Fold *fold, const struct operation *operat
 	if (operation->precondition == PRECONDITION_ROW) /* when the row's turn comes */
 		return true;
 	if (operation_is_of_tables(operation))
-		return replay_check(&fold->replay, operation);
+		return engine_of_tables()->check(operation);
 	row = fold_find_row(fold, operation);
 	value = fold_fetch_prefix(fold, row, condition_value_bytes(operation));
 	state = fold_state(row);
@@ -245,8 +275,8 @@ static int64 execute_other(Fold *fold, const ApplyEntry *entry, const struct ent
 		deleted.keys = fold_clear(fold, entry, operation);
 	}
 	else if (operation->kind == OPERATION_STEPS)
-		steps_enqueue(entry->slot, operation);
-	else if (!operation_is_of_tables(operation)) /* replay_command() has done those */
+		engine_of_steps()->receive(entry->slot, operation);
+	else if (!operation_is_of_tables(operation)) /* execute_on_tables() has done those */
 		fold_raise_unknown(entry, operation);
 	return deleted.keys;
 }
@@ -262,7 +292,7 @@ static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_h
 		fold->policy_changed = true;
 		quotas_note_policy(fold, entry, header, operation);
 	}
-	else if (!steps_note_key(operation) && !archives_note_key(operation) &&
+	else if (!applied_term_note_key(operation) && !archives_note_key(operation) &&
 			 !shards_note_row(fold->state, operation))
 		fold->state->members_changed |=
 			is_members_partition(operation->partition, operation->partition_length);
@@ -365,9 +395,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 		(can_fail && would_fail(fold, &reader, result)))
 		return;
 	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
-		result->succeeded = replay_command(&fold->replay, entry->slot, &entry->entry);
-	if (result->succeeded && replay_has_released(&fold->replay))
-		move_apply();
+		result->succeeded = execute_on_tables(entry);
 	if (detailed)
 		begin_details(fold, &reader, &details);
 	quotas_begin_counting();
@@ -584,7 +612,7 @@ static void fold_numbered(Fold *fold, const ApplyEntry *entry, const struct entr
 	{
 		void_number(fold, header);
 		if (is_definition(entry))
-			replay_skip_ddl(fold->replay.target, entry->slot);
+			engine_of_tables()->skip_ddl(entry->slot);
 		result->outcome = APPLY_GIVEN_UP;
 		return;
 	}
@@ -642,8 +670,8 @@ static void note_point(Fold *fold, uint64 slot)
 /* W7, W18, V4: whether what comes next is for another transaction. */
 static bool is_full(const Fold *fold, const ApplyEntry *next)
 {
-	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->replay.n_commands == REPLAY_BATCH_COMMANDS ||
-		   fold->replay.defined || fold->policy_changed || is_definition(next);
+	return fold->details_bytes >= RESULT_DETAILS_MAX || fold->is_full || fold->policy_changed ||
+		   is_definition(next);
 }
 
 int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state, ApplyResult *results,
@@ -658,7 +686,9 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 	fold.own_session = own_session;
 	fold.details_context = details_context;
 	load_rows(&fold, entries, n);
-	steps_begin_batch();
+	foreach_engine (engine, begin_batch)
+		engine->begin_batch((ReplayTarget){&state->applied, &state->hash, &state->definition, &fold.is_full,
+										   results_refuse_outdated});
 	for (i = 0; i < n && (i == 0 || !is_full(&fold, &entries[i])); i++)
 	{
 		enum session_verdict verdict =
@@ -677,11 +707,11 @@ int apply_fold(ApplyEntry *entries, int n, uint64 own_session, ApplyState *state
 			note_point(&fold, entries[i].slot);
 	}
 	fold_end(&fold);
-	replay_end(&fold.replay);
 	if (fold.policy_changed)
 		policy_note_change(state);
 	state->applied = entries[i - 1].slot;
-	steps_end_batch(state->applied);
+	foreach_engine (engine, end_batch)
+		engine->end_batch(state->applied);
 	note_point(&fold, state->applied);
 	return n_results;
 }

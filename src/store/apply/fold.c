@@ -11,7 +11,7 @@
 #include "store/apply/events.h"
 #include "store/apply/fold.h"
 #include "store/apply/policy.h"
-#include "store/apply/steps.h"
+#include "store/apply/term.h"
 #include "base/bytes.h"
 #include "store/catalog/kv_scan.h"
 #include "libs/command/shards.h"
@@ -57,8 +57,7 @@ void fold_init(Fold *fold, ApplyState *state, int n_entries)
 	fold->details_bytes = 0;
 	fold->policy_changed = false;
 	fold->state = state;
-	fold->replay =
-		(Replay){.target = {&state->applied, &state->hash, &state->definition, results_refuse_outdated}};
+	fold->is_full = false;
 }
 
 static ApplyRow probe_for(const struct operation *operation, const char *key, uint32 key_length)
@@ -335,7 +334,7 @@ static StoreClear what_is_cleared(const ApplyState *state, const struct operatio
 {
 	if (operation_type(operation)->scope == SCOPE_PARTITION)
 		return CLEAR_PARTITION;
-	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || steps_term_exists())
+	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || applied_term_exists())
 		return CLEAR_ALL_BUT_MEMBERS;
 	return CLEAR_ALL;
 }

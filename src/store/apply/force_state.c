@@ -13,8 +13,7 @@
 #include "store/apply/recount.h"
 #include "store/apply/worker.h"
 #include "libs/command/steps.h"
-#include "engines/multiwriter/apply.h"
-#include "serving/term/term.h"
+#include "store/catalog/policy_rows.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
@@ -90,7 +89,7 @@ static void give_up(ApplyWorker *apply, ApplyState *state, ApplyEntry entry, con
 static pg_noinline void recover_in_transaction(ApplyWorker *apply, const ApplyEntry *entry, const char *why,
 											   RecoveryBoard *result)
 {
-	struct operation count = term_put(RECOVERIES_KEY, psprintf("%u", result->count));
+	struct operation count = policy_operation(OPERATION_PUT, RECOVERIES_KEY, psprintf("%u", result->count));
 	ApplyState state = apply->state;
 	Recount recount;
 

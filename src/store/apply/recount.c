@@ -26,10 +26,7 @@
 #include "store/apply/recount.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/outcome.h"
-#include "engines/multiwriter/ddl_execute.h"
-#include "engines/multiwriter/ddl_rehash.h"
-#include "engines/multiwriter/table_state.h"
-#include "engines/rows/table.h"
+#include "store/engine/engine.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
@@ -248,46 +245,18 @@ static bool read_kept(struct state_point *kept)
 	return found;
 }
 
-/* One whose rows are others than its own hash says is named. */
-static void recount_replicated(Recount *recount, const List *tables)
+static bool recount_engine(const TableEngine *engine, void *recount)
 {
-	struct state_hash *sum = &recount->result.found.hash;
-	ListCell *cell;
-
-	*sum = state_hash_add(*sum, definitions_hash());
-	foreach (cell, tables)
-	{
-		ReplicatedTable *table = replicated_open_id(lfirst_oid(cell), NoLock);
-		const char *name = RelationGetRelationName(table->relation);
-		TableState kept;
-		bool is_known = table_state_read(name, &kept);
-		TableState found = {.added = kept.added};
-
-		table_count_rows(table, &found);
-		*sum = state_hash_add(*sum, found.hash);
-		if (!is_known || kept.rows != found.rows || kept.hash.low != found.hash.low ||
-			kept.hash.high != found.hash.high)
-		{
-			recount->result.differs = true;
-			if (repairs)
-				table_state_write(&(TableState){kept.name, found.rows, found.hash, kept.changed, kept.added});
-			if (recount->detail[0] == '\0')
-				snprintf(recount->detail, RECOUNT_DETAIL_MAX,
-						 "The rows of replicated.%s differ from what was written.", name);
-		}
-		replicated_close(table);
-	}
+	return engine->recount == NULL || engine->recount(recount, repairs);
 }
 
 static void recount_all(Recount *recount)
 {
 	struct state_point *kept = &recount->result.kept;
 	struct state_point *found = &recount->result.found;
-	List *tables = ddl_lock_tables_and_push_snapshot();
 
 	memset(recount, 0, sizeof(*recount));
-	recount_replicated(recount, tables);
-	ddl_unlock_tables(tables);
+	engines_push_snapshot(recount_engine, recount);
 	found->rows = recount_table(recount, "kv", KV_COLUMNS, 2, read_kv);
 	recount->requests = recount_table(recount, "requests", REQUEST_COLUMNS, 1, read_request);
 	recount_table(recount, "void_numbers", VOID_COLUMNS, 0, read_void);

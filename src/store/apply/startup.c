@@ -14,11 +14,11 @@
 #include "store/apply/flush.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
-#include "store/apply/steps.h"
+#include "store/apply/term.h"
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
-#include "engines/multiwriter/format_support.h"
-#include "engines/multiwriter/recent_writes.h"
+#include "store/engine/engine.h"
+#include "store/engine/table_support.h"
 #include "store/shared/watch.h"
 #include "store/shared/workers.h"
 
@@ -69,8 +69,9 @@ static void read_state(ApplyWorker *apply)
 		log_place_read(&state.store_id, &apply->log_place);
 	SPI_finish();
 	(void) table_support_publish();
-	recent_writes_forget();
-	steps_note_start(state.applied);
+	applied_term_start(state.applied);
+	foreach_engine (engine, start)
+		engine->start(state.applied);
 	PopActiveSnapshot();
 	worker_end_transaction();
 	apply->state = state;
@@ -95,13 +96,13 @@ static void read_members(ApplyWorker *apply)
 		PushActiveSnapshot(GetTransactionSnapshot());
 		members_read(&apply->state.config.cluster_id, &apply->declared);
 		apply->recoveries = recoveries_read();
-		steps_read_all();
+		applied_term_read_all();
 		archives_publish(true);
 		if (apply->state.stored)
 			policy_load(&apply->state);
 		PopActiveSnapshot();
 		worker_end_transaction();
-		steps_publish(apply->state.applied);
+		applied_term_publish(apply->state.applied);
 	}
 	PG_CATCH();
 	{
@@ -153,7 +154,8 @@ static bool try_to_read_state(ApplyWorker *apply)
 		return false;
 	read_members(apply);
 	publish_applied(&apply->state);
-	steps_wake_replay();
+	foreach_engine (engine, wake)
+		engine->wake();
 	return true;
 }
 

@@ -10,8 +10,8 @@
 
 #include "store/apply/apply.h"
 #include "store/catalog/store_tables.h"
-#include "engines/multiwriter/table_state.h"
 #include "paxos/formation.h"
+#include "store/engine/engine.h"
 
 enum
 {
@@ -105,7 +105,7 @@ bool store_read_state(ApplyState *state)
 	state->place = *(ItemPointer) DatumGetPointer(column(0, 8));
 	read_diverged(state->diverged);
 	read_config(&state->config);
-	state->definition = definition_newest();
+	state->definition = engines_schema_version();
 	state_points_add(&state->points, (struct state_point){state->applied, (uint64) state->rows, state->hash});
 	state->stored = true;
 	return true;

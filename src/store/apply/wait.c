@@ -14,7 +14,6 @@
 #include "store/apply/deleted_keys.h"
 #include "store/apply/flush.h"
 #include "store/apply/worker.h"
-#include "engines/multiwriter/preempt.h"
 #include "store/shared/workers.h"
 
 /* How often to look whether the server has flushed what was committed. */
@@ -122,7 +121,6 @@ ErrorData *apply_take_error(MemoryContext context)
 	ErrorData *error = worker_abort_transaction(context);
 
 	deleted_forget_all();
-	preempt_end_apply();
 	blockers_explain(error);
 	return error;
 }

@@ -22,14 +22,13 @@
 #include "store/apply/flush.h"
 #include "store/apply/policy.h"
 #include "store/apply/shards.h"
-#include "store/apply/steps.h"
+#include "store/apply/term.h"
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
 #include "libs/log/log.h"
-#include "engines/multiwriter/apply.h"
 #include "pg_compat.h"
-#include "engines/logical/replay/direct.h"
 #include "store/shared/injection.h"
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/workers.h"
@@ -90,7 +89,7 @@ static int apply_in_transaction(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	n_results =
 		apply_fold(entries, n, paxos_shared->map_session, state, apply->results, apply->details_context);
 	store_write_state(state);
-	steps_read_term();
+	applied_term_read();
 	archives_publish(state->members_changed);
 	if (!apply->log_place_noted)
 		apply->log_place_noted = log_place_write(&state->store_id);
@@ -156,7 +155,7 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 		ErrorData *error = apply_take_error(context);
 
 		apply->log_place_noted = false;
-		if (direct_replay_has_failed(error) || replay_wants_retry(error))
+		if (engines_want_retry(error))
 			outcome = BATCH_REPEAT;
 		else
 			outcome = judge_error(apply, entries[0].slot, error);
@@ -179,12 +178,13 @@ static BatchOutcome try_entries(ApplyWorker *apply, ApplyEntry *entries, int n, 
 	}
 	events_publish(apply_revision(&state));
 	shards_publish();
-	steps_publish(state.applied);
+	applied_term_publish(state.applied);
 	if (state.members_changed)
 		apply_publish_members(apply);
 	apply->state.members_changed = false;
 	apply_publish_results(apply, apply->results, n_results);
-	steps_wake_replay();
+	foreach_engine (engine, wake)
+		engine->wake();
 	events_wake();
 	flush_publish();
 	if (first) /* D3: from now on the database follows one log */

@@ -9,10 +9,11 @@
 #include "store/backup/backup.h"
 #include "base/bytes.h"
 #include "store/catalog/kv_lookup.h"
+#include "store/catalog/policy_rows.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "libs/command/clone.h"
-#include "serving/term/term.h"
+#include "store/shared/primary_board.h"
 
 #define NAME_BYTES_MAX 63
 
@@ -92,9 +93,10 @@ static const char *key_of(const char *name)
 uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at)
 {
 	const char *key = key_of(name);
-	struct operation put = term_put(key, psprintf("%s " UINT64_FORMAT " " INT64_FORMAT,
-												  cluster_id_text(&current_config()->cluster_id), revision,
-												  backup_at != 0 ? backup_at + UNIX_EPOCH_US : 0));
+	struct operation put = policy_operation(OPERATION_PUT, key,
+											psprintf("%s " UINT64_FORMAT " " INT64_FORMAT,
+													 cluster_id_text(&current_config()->cluster_id), revision,
+													 backup_at != 0 ? backup_at + UNIX_EPOCH_US : 0));
 	uint32 node_id;
 
 	/* Only a new archive needs this.  A member that is down must not keep an existing one from reporting, nor prevent its own clone. */
@@ -106,7 +108,7 @@ uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at)
 
 bool archive_drop(const char *name)
 {
-	struct operation delete = term_put(key_of(name), NULL);
+	struct operation delete = policy_operation(OPERATION_PUT, key_of(name), NULL);
 
 	return client_submit_own(&delete, 1, "", 0).rows_removed > 0;
 }
@@ -114,7 +116,8 @@ bool archive_drop(const char *name)
 /* Outside primary mode, an idle cluster keeps the revision and the state hash of its backup, and scripts may compare them. */
 void backup_report(TimestampTz backup_at)
 {
-	struct operation put = term_put(LAST_BACKUP_KEY, psprintf(INT64_FORMAT, backup_at + UNIX_EPOCH_US));
+	struct operation put =
+		policy_operation(OPERATION_PUT, LAST_BACKUP_KEY, psprintf(INT64_FORMAT, backup_at + UNIX_EPOCH_US));
 
 	if (backup_at != 0 && primary_read_view().term != 0)
 		(void) client_submit_own(&put, 1, "", 0);

@@ -27,6 +27,8 @@
 /* Returns the fields that have to be read while DDL is locked out, and then the payload of a CHUNK_MANIFEST. */
 extern List *manifest_describe(void);
 extern StringInfo manifest_make(List *fields, TableSize size);
+/* Adds a field of that name for each value. */
+extern List *manifest_add_all(List *fields, const char *name, const List *values);
 /* Raises an error if it is already known that the backup cannot be restored on this server. */
 extern void manifest_check(const char *payload, uint32 length);
 /* For a restore that would take the privileges of the role that is running it. */

@@ -8,11 +8,7 @@
 
 #include "store/backup/backup.h"
 #include "store/backup/job.h"
-#include "store/catalog/kv_lookup.h"
-#include "store/catalog/replay_queue.h"
-#include "engines/multiwriter/ddl_execute.h"
-#include "engines/multiwriter/snapshot.h"
-#include "engines/logical/copies/snapshot.h"
+#include "store/engine/engine.h"
 #include "store/shared/shmem.h"
 #include "store/shared/throttle.h"
 #include "store/shared/workers.h"
@@ -33,18 +29,6 @@ static void write_chunk(SnapshotChunkKind kind, uint8 table, const void *payload
 		throttle(PAUSE_FACTOR);
 }
 
-/* The rows of an adopted schema are not in the queue, so the backup would lack them (M8). */
-static void check_adoption(void)
-{
-	uint64 slot;
-
-	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_ADOPTED, &slot);
-	if (replay_queue_has(slot))
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("this node has not yet copied the rows of a newly replicated schema"),
-						errhint("Retry later, or take the backup on the primary.")));
-}
-
 static void count_out(int code, Datum argument)
 {
 	pg_atomic_fetch_sub_u32(&paxos_shared->backup.backups_running, 1);
@@ -60,32 +44,22 @@ static void count_in(void)
 						errhint("Retry later, or use another node.")));
 }
 
-/* Nobody retries a backup, so unlike a node's snapshot it locks the multi-writer tables from the start. */
-static void push_snapshot(void)
+static bool begin_backup(const TableEngine *engine, void *fields)
 {
-	for (;;)
-	{
-		List *tables;
-
-		PushActiveSnapshot(GetLatestSnapshot());
-		if (replicated_fix_contents(&tables))
-			return;
-		PopActiveSnapshot();
-		ddl_unlock_tables(tables);
-	}
+	return engine->begin_backup == NULL || engine->begin_backup(fields);
 }
 
 static JobResult make_backup(void)
 {
-	List *fields;
+	List *fields = NIL;
 	StringInfo manifest;
 
 	count_in();
 	worker_begin_transaction("making a backup");
-	primary_snapshot_lock();
-	push_snapshot();
-	check_adoption();
-	fields = manifest_describe();
+	foreach_engine (engine, lock_copy)
+		engine->lock_copy();
+	engines_push_snapshot(begin_backup, &fields);
+	fields = list_concat(manifest_describe(), fields);
 	manifest = manifest_make(fields, snapshot_prepare());
 	write_chunk(CHUNK_MANIFEST, 0, manifest->data, (uint64) manifest->len);
 	snapshot_write_all(write_chunk);

@@ -12,14 +12,11 @@
 #include "utils/timestamp.h"
 
 #include "store/backup/backup.h"
-#include "store/catalog/replay_queue.h"
 #include "store/catalog/snapshot_rows.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
 #include "libs/command/shards.h"
-#include "engines/multiwriter/release.h"
-#include "engines/logical/objects.h"
-#include "engines/rows/table.h"
+#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 
 #define POLL_MS 20
@@ -68,25 +65,6 @@ static const char *find_key(void)
 	return found;
 }
 
-static const char *find_object(void)
-{
-	List *schemas = OidIsValid(replicated_schema()) ? list_make1_oid(replicated_schema()) : NIL;
-	ListCell *cell;
-
-	if (release_slot() != 0)
-		return "schema \"" REPLICATED_SCHEMA "\" in primary mode";
-	foreach (cell, objects_names(LISTED_SCHEMA))
-		schemas = lappend_oid(schemas, get_namespace_oid(lfirst(cell), false));
-	foreach (cell, schemas)
-	{
-		List *objects = objects_in_schema(lfirst_oid(cell));
-
-		if (objects != NIL)
-			return getObjectDescription(linitial(objects), false);
-	}
-	return NULL;
-}
-
 /*
  * Returns a slot at which the cluster held no data, or 0 if that cannot be told yet.  The catalogs are read after the snapshot was
  * taken, so they show every transaction that was no longer in the queue.
@@ -98,8 +76,11 @@ static uint64 check_empty(void)
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	InvalidateCatalogSnapshot();
-	slot = replay_queue_has_transaction() ? 0 : store_applied_slot();
-	if ((found = find_key()) != NULL || (found = find_object()) != NULL)
+	slot = engines_have_unreplayed() ? 0 : store_applied_slot();
+	found = find_key();
+	foreach_engine (engine, find_data)
+		found = found != NULL ? found : engine->find_data();
+	if (found != NULL)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_OBJECT_IN_USE), errmsg("cannot restore into a cluster that holds data"),

@@ -21,13 +21,9 @@
 #include "store/apply/worker.h"
 #include "store/backup/backup.h"
 #include "store/backup/job.h"
-#include "base/role_names.h"
-#include "store/catalog/replay_queue.h"
-#include "engines/multiwriter/apply.h"
-#include "engines/multiwriter/preempt.h"
-#include "engines/logical/copies/snapshot.h"
-#include "engines/logical/replay/replay.h"
-#include "engines/rows/table.h"
+#include "store/catalog/pinned_settings.h"
+#include "store/engine/applied_tables.h"
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/workers.h"
 #include "store/snapshot/load.h"
@@ -44,7 +40,6 @@ typedef struct Restore
 	List *own_keys;
 	bool has_marker;
 	char *user_name; /* of job_user(), which the log may drop */
-	uint64 replayed; /* the replay queue has no transaction through this slot */
 	ApplyEntry entries[APPLY_BATCH_ENTRIES];
 	ApplyResult results[APPLY_BATCH_ENTRIES];
 } Restore;
@@ -159,12 +154,11 @@ static void load_base(Restore *restore)
 	ApplyState *state = &restore->state;
 
 	worker_begin_transaction("restoring a backup");
-	replay_lock_for_life();
+	foreach_engine (engine, begin_restore)
+		engine->begin_restore();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_still_awaited(restore);
 	restore->user_name = MemoryContextStrdup(TopMemoryContext, GetUserNameFromId(job_user(), false));
-	/* The old cluster's password would invalidate the new cluster's join file, which the client may be using. */
-	replay_kept_login = get_role_oid(DBA_ROLE, true);
 	restore->own_keys = takeover_save_own_keys(&restore->config);
 	*state = (ApplyState){.applied = header->slot,
 						  .hash = header->hash,
@@ -177,7 +171,7 @@ static void load_base(Restore *restore)
 	(void) load_tables();
 	load_schemas();
 	verify(state);
-	state->definition = definition_newest();
+	state->definition = engines_schema_version();
 	SPI_connect();
 	store_prepare();
 	SPI_finish();
@@ -185,11 +179,12 @@ static void load_base(Restore *restore)
 }
 
 /* Users' functions may run here, so the worker gives up its exemptions (M16). */
-static void replay_queue(Restore *restore)
+static void replay_queue(void)
 {
 	SetConfigOption("search_path", "", PGC_SUSET, PGC_S_OVERRIDE);
 	worker_kind = WORKER_SCHEMA_REPLAY;
-	replay_whole_queue(&restore->replayed, before_commit);
+	foreach_engine (engine, replay_restored)
+		engine->replay_restored(before_commit);
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 }
 
@@ -226,7 +221,6 @@ static ErrorData *try_entries(Restore *restore, ApplyEntry *entries, int n)
 	}
 	PG_CATCH();
 	{
-		preempt_end_apply();
 		error = worker_abort_transaction(context);
 		deleted_forget_all();
 	}
@@ -244,18 +238,18 @@ static void apply_entries(Restore *restore, int n)
 	if (done < n)
 		refuse_input(psprintf("Revision " UINT64_FORMAT " of the archived log cannot be applied: %s.",
 							  restore->entries[done].slot, why));
-	SetConfigOption("search_path", REPLICATED_SCHEMA, PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("search_path", replicated_schema_name(), PGC_SUSET, PGC_S_OVERRIDE);
 	for (done = 0; done < n; done = (int) (restore->state.applied + 1 - restore->entries[0].slot))
 	{
 		ErrorData *error = try_entries(restore, restore->entries + done, n - done);
 
-		if (error == NULL || replay_wants_retry(error))
+		if (error == NULL || engines_want_retry(error))
 			continue;
 		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || ++retries > LOCK_RETRIES)
 			ReThrowError(error);
 		pg_usleep(LOCK_RETRY_US);
 	}
-	replay_queue(restore);
+	replay_queue();
 }
 
 static void describe_position(void *restore)
@@ -293,7 +287,7 @@ static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *ch
 
 	before_commit();
 	end_batch();
-	replay_queue(restore);
+	replay_queue();
 	apply_override_settings();
 	SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
 	error_context_stack = &callback;
@@ -351,7 +345,7 @@ static JobResult restore_backup(void)
 	load_base(restore);
 	check_user();
 	chunk = load_next_chunk(&payload);
-	if (chunk->kind == CHUNK_LOG || replay_queue_has_transaction())
+	if (chunk->kind == CHUNK_LOG || engines_have_unreplayed())
 		chunk = replay_log(restore, chunk, payload);
 	if (chunk->kind != CHUNK_END || restore->state.applied >= restore->config.base.slot)
 		refuse_input("It does not end where it was announced to.");

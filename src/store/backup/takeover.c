@@ -12,11 +12,12 @@
 
 #include "store/backup/backup.h"
 #include "store/catalog/kv_lookup.h"
-#include "store/catalog/replay_queue.h"
+#include "store/catalog/policy_rows.h"
 #include "store/client/deferred_writes.h"
 #include "libs/command/shards.h"
-#include "serving/term/term.h"
+#include "store/engine/engine.h"
 #include "store/shared/backup_board.h"
+#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
 typedef struct Key
@@ -176,10 +177,11 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);
 		if (strcmp(key->name, PRIMARY_KEY_TERM) == 0)
-			add(operations, term_put(key->name, psprintf("0 %d", paxoskv_node_id)));
+			add(operations, policy_operation(OPERATION_PUT, key->name, psprintf("0 %d", paxoskv_node_id)));
 	}
 	foreach (cell, own_keys)
-		add(operations, term_put(((Key *) lfirst(cell))->name, ((Key *) lfirst(cell))->value));
+		add(operations,
+			policy_operation(OPERATION_PUT, ((Key *) lfirst(cell))->name, ((Key *) lfirst(cell))->value));
 }
 
 void takeover_state(ApplyState *state, const struct paxos_config *config, const List *own_keys)
@@ -193,6 +195,6 @@ void takeover_state(ApplyState *state, const struct paxos_config *config, const 
 	state->config = *config;
 	state->sessions.n = 0;
 	apply_own(state, (struct operation *) operations.data, operations.len / (int) sizeof(struct operation));
-	/* What is left there are the leading parts of transactions that had not committed. */
-	store_table_empty(REPLAY_QUEUE);
+	foreach_engine (engine, end_restore)
+		engine->end_restore();
 }

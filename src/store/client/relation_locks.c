@@ -7,10 +7,14 @@
 
 #include "access/xact.h"
 #include "catalog/catalog.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
+#include "utils/array.h"
+#include "utils/fmgrprotos.h"
+#include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/timeout.h"
 
@@ -167,4 +171,48 @@ void locks_release_after(void (*work)(void *argument), void *argument)
 	ResourceOwnerRelease(owner, RESOURCE_RELEASE_LOCKS, false, false);
 	ResourceOwnerRelease(owner, RESOURCE_RELEASE_AFTER_LOCKS, true, false);
 	ResourceOwnerDelete(owner);
+}
+
+/* ---------------------------------------------------------------- who waits for whom */
+
+List *blockers_of(int pid)
+{
+	/* Given this, the iterator needs no catalog, and so no transaction. */
+	ArrayMetaState integers = {
+		.element_type = INT4OID, .typlen = sizeof(int32), .typbyval = true, .typalign = TYPALIGN_INT};
+	ArrayIterator pids = array_create_iterator(
+		DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(pid))), 0, &integers);
+	List *blockers = NIL;
+	Datum value;
+	bool is_null;
+
+	while (array_iterate(pids, &value, &is_null))
+		blockers = lappend_int(blockers, DatumGetInt32(value));
+	return blockers;
+}
+
+bool blocks_any_of(List *pids)
+{
+	MemoryContext memory =
+		AllocSetContextCreate(CurTransactionContext, "paxoskv blockers", ALLOCSET_SMALL_SIZES);
+	MemoryContext context = MemoryContextSwitchTo(memory);
+	bool found = false;
+	ListCell *cell;
+
+	foreach (cell, pids)
+		found |= list_member_int(blockers_of(lfirst_int(cell)), MyProcPid);
+	MemoryContextSwitchTo(context);
+	MemoryContextDelete(memory);
+	list_free(pids);
+	return found;
+}
+
+bool blockers_have_waiters(void)
+{
+	List *pids = NIL;
+
+	for (int i = 0; i < MaxBackends; i++)
+		if (GetPGProcByNumber(i)->waitLock != NULL)
+			pids = lappend_int(pids, GetPGProcByNumber(i)->pid);
+	return blocks_any_of(pids);
 }

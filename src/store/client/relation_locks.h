@@ -45,4 +45,12 @@ extern ErrorData *locks_catch_error(void (*wait)(void *argument), void *argument
 /* Calls wait(argument), which waits for a lock, with that lock_timeout.  Returns its error, or NULL; the transaction goes on. */
 extern ErrorData *locks_wait_briefly(void (*wait)(void *argument), void *argument, int timeout_ms);
 
+/* Returns the processes whose locks keep that one waiting, as pg_blocking_pids() does.  Needs no transaction. */
+extern List *blockers_of(int pid);
+/* Whether this process is one of those, for any process in the list.  Frees the list. */
+extern bool blocks_any_of(List *pids);
+
+/* Whether any process is waiting for a lock of this transaction. */
+extern bool blockers_have_waiters(void);
+
 #endif /* PAXOSKV_CLIENT_RELATION_LOCKS_H */

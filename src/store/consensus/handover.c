@@ -79,7 +79,7 @@ static bool is_releasing_term(const ConsensusWorker *consensus)
 
 	if (release_until_ms == 0)
 		release_until_ms = consensus->now_ms + RELEASE_TERM_MS;
-	return consensus->now_ms < release_until_ms && primary_worker_is_running(PRIMARY_KEEPER);
+	return consensus->now_ms < release_until_ms && primary_worker_is_running(TERM_KEEPER);
 }
 
 /* Otherwise the other nodes' writes would wait for it to expire. */

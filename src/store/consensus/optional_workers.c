@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "store/consensus/consensus.h"
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/workers.h"
 
@@ -29,7 +30,7 @@ bool optional_workers_are_missing(void)
 {
 	return is_apply_missing() || is_shard_worker_missing() ||
 		   (primary_is_in_use() &&
-			(!primary_worker_is_running(PRIMARY_KEEPER) || !primary_worker_is_running(PRIMARY_REPLAY)));
+			(!primary_worker_is_running(TERM_KEEPER) || !primary_worker_is_running(REPLAY_WORKER)));
 }
 
 void optional_workers_step(ConsensusWorker *consensus)
@@ -45,9 +46,8 @@ void optional_workers_step(ConsensusWorker *consensus)
 		log_limit_pass(&failures, consensus->now_ms, NULL))
 		ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 					  errmsg("paxoskv could not start the shard worker"), errhint_worker_slots()));
-	for (PrimaryWorker worker = PRIMARY_KEEPER; worker <= PRIMARY_REPLAY && primary_is_in_use(); worker++)
-		if (!primary_worker_is_running(worker) &&
-			!worker_launch(worker == PRIMARY_KEEPER ? TERM_KEEPER : REPLAY_WORKER) &&
+	for (WorkerId worker = TERM_KEEPER; worker <= REPLAY_WORKER && primary_is_in_use(); worker++)
+		if (!primary_worker_is_running(worker) && !worker_launch(worker) &&
 			log_limit_pass(&failures, consensus->now_ms, NULL))
 			ereport(LOG, (errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 						  errmsg("paxoskv could not start the workers for replicated schemas"),

@@ -7,6 +7,7 @@
 #include "storage/proc.h"
 
 #include "store/consensus/consensus.h"
+#include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/storage_faults.h"
@@ -64,7 +65,7 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 {
 	VitalsBoard *board = &paxos_shared->state.vitals;
 	uint32 vitals = VITAL_REPORTED | pg_atomic_read_u32(&board->measured) | status_vitals();
-	int replay = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]);
+	int replay = (int) pg_atomic_read_u32(&primary_board->workers[REPLAY_WORKER]);
 
 	if (primary_active_term() != 0 && pg_atomic_read_u32(&primary_board->is_draining) == 0)
 		vitals |= VITAL_SERVES_AS_PRIMARY;
@@ -84,7 +85,7 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		is_stuck(consensus, &board->measured_ms, paxoskv_election_timeout) ||
 		(primary_is_in_use() && is_stuck(consensus, &board->term_keeper_ms, paxoskv_primary_timeout)))
 		vitals |= VITAL_WORKER_MISSING;
-	if (pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0)
+	if (engines_progress().builds_index)
 		vitals |= VITAL_BUILDS_UNIQUE_INDEX;
 	if (replay != NO_PROC && GetPGProcByNumber(replay)->waitLock != NULL)
 		vitals |= VITAL_REPLAY_BLOCKED;

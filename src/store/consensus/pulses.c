@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "store/consensus/consensus.h"
+#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"

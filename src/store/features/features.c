@@ -17,8 +17,8 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/members.h"
+#include "store/engine/table_support.h"
 #include "store/features/features.h"
-#include "engines/multiwriter/format_support.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
 

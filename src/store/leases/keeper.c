@@ -19,6 +19,7 @@
 #include "pg_compat.h"
 #include "base/log_limit.h"
 #include "store/client/command.h"
+#include "store/engine/engine.h"
 #include "store/leases/commands.h"
 #include "store/leases/holds.h"
 #include "store/leases/keeper_cache.h"
@@ -198,7 +199,6 @@ typedef struct LeaseWorker
 	bool has_long; /* in this turn, where it leads */
 	bool has_more; /* to end than one command does */
 	struct log_limit errors;
-	void (*other_duty)(bool leads);
 } LeaseWorker;
 
 /* ---------------------------------------------------------------- connections of this node */
@@ -507,16 +507,18 @@ static long take_turn(void *state, bool has_new_settings)
 	try_turn(worker);
 	/* On a node that is cut off, each of the two waits for an election timeout, and K8 has no room for both. */
 	end_cut_off(worker);
-	worker->other_duty(worker->leads);
+	/* The engines share this process, so that they need no worker slot of their own. */
+	foreach_engine (engine, maintain)
+		engine->maintain(worker->leads);
 	vitals_measure();
 	pg_usleep(COLLECT_US);
 	wait_for_next(worker, &wait, begun_ms);
 	return 0;
 }
 
-void lease_keeper_run(void (*other_duty)(bool leads))
+void paxoskv_lease_main(Datum arg)
 {
-	LeaseWorker worker = {.other_duty = other_duty};
+	LeaseWorker worker = {0};
 
 	worker_start(wait_for_database);
 	/* K8: the keeper must not wait long for an intent, because it renews no leases meanwhile. */

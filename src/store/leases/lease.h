@@ -62,10 +62,4 @@ extern bool lease_renew_with_others(const Lease *lease);
 /* Gives a lock that is held with this token a new TTL, for a session in another shard.  Returns false if it is not held. */
 extern bool lock_acquire_again(TextArgument name, uint64 token, uint64 ttl_ms);
 
-/*
- * The lease keeper's main function.  "other_duty" runs after each turn, outside a transaction.  It must catch its own errors, and
- * may wait for one election timeout at most (K8).
- */
-extern void lease_keeper_run(void (*other_duty)(bool leads));
-
 #endif /* PAXOSKV_LEASES_LEASE_H */

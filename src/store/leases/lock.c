@@ -18,9 +18,9 @@
 #include "store/client/command.h"
 #include "store/client/privileges.h"
 #include "store/client/relation_locks.h"
+#include "store/engine/applied_tables.h"
 #include "store/leases/lease.h"
 #include "store/leases/wait.h"
-#include "engines/rows/table.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
 

@@ -23,14 +23,13 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "store/catalog/replay_queue.h"
 #include "store/catalog/store_tables.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
-#include "engines/multiwriter/preempt.h"
-#include "engines/logical/objects.h"
+#include "store/engine/applied_tables.h"
+#include "store/engine/engine.h"
 #include "store/protect/protect.h"
-#include "engines/rows/table.h"
 #include "store/shared/settings.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/workers.h"
@@ -221,7 +220,7 @@ void protect_check_read(Oid relation)
 	if (!OidIsValid(relation))
 		return;
 	if (is_being_restored() && (relation == store_find_relation("kv") || replicated_is_table(relation) ||
-								relation_is_replicated(relation)))
+								engines_own_relation(relation)))
 		request_check_not_restoring();
 	if (is_closed_by_removal() && (relation == store_find_relation("kv") || replicated_is_table(relation)))
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -229,17 +228,7 @@ void protect_check_read(Oid relation)
 							   get_rel_name(relation)),
 						errhint("Connect to another node, or set paxoskv.read_consistency to \"local\" to "
 								"read stale data.")));
-	/*
-	 * M4: a commit writes to the queue after its submission.  A predicate lock there could abort it at that point, which would end the
-	 * primary's term.
-	 */
-	if (IsolationIsSerializable() && relation == store_find_relation(REPLAY_QUEUE))
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot read table \"paxoskv." REPLAY_QUEUE "\" in a SERIALIZABLE transaction"),
-			 errdetail("Its predicate locks could abort other transactions after they have been replicated."),
-			 errhint("Use REPEATABLE READ or READ COMMITTED.")));
+	engines_check_use(relation, USE_READ, NULL);
 }
 
 void protect_check_reads(const PlannedStmt *plan)
@@ -262,8 +251,8 @@ void protect_check_plan(const PlannedStmt *plan)
 
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
-		if (replicated_is_table(relation) && !am_state_writer())
-			preempt_register_table(relation);
+		if (!am_state_writer())
+			engines_check_use(relation, USE_WRITE, NULL);
 	}
 	foreach (cell, plan->rowMarks)
 	{
@@ -272,16 +261,9 @@ void protect_check_plan(const PlannedStmt *plan)
 
 		if (RowMarkRequiresRowShareLock(mark->markType) && protect_keeps_state(relation))
 			protect_refuse_row_locks(relation);
-		if (!RowMarkRequiresRowShareLock(mark->markType) || !replicated_is_table(relation) ||
-			am_state_writer())
-			continue;
 		/* Foreign keys ask for the weakest one, which hinders nobody but who deletes the row. */
-		if (mark->markType == ROW_MARK_KEYSHARE)
-			preempt_register_table(relation);
-		else
-			protect_refuse_replicated(
-				"FOR UPDATE or FOR SHARE",
-				"Remove the clause. COMMIT fails with 40001 if another transaction has changed the same rows "
-				"or, under SERIALIZABLE, rows that this transaction has read.");
+		if (RowMarkRequiresRowShareLock(mark->markType) && !am_state_writer())
+			engines_check_use(relation, mark->markType == ROW_MARK_KEYSHARE ? USE_WRITE : USE_LOCK_ROWS,
+							  NULL);
 	}
 }

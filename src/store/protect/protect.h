@@ -5,7 +5,6 @@
  *	 utility.c				utility commands, checked before they run
  *	 object_access.c		DDL, checked while it runs
  *	 publications.c			publications and subscriptions, checked after their command has run
- *	 replicated_schema.c	schema "replicated" (W17)
  *	 key_privileges.c		roles that have privileges on keys, and pg_dump of the keys
  *
  * These checks are called from hooks, not triggers: they bind superusers, cover DDL and locks, and cannot be disabled.
@@ -44,14 +43,11 @@ extern bool protect_store_has_state(void);
 /* The protected tables of this database, as a list of OIDs. */
 extern List *protect_tables(void);
 
-/*
- * Refuses a plan that writes or locks rows of a protected table, or that locks rows of a replicated table.  A plan that may write
- * replicated rows makes its transaction preemptible.
- */
+/* Refuses a plan that writes or locks rows of a protected table, and lets the engines check its other tables. */
 extern void protect_check_plan(const PlannedStmt *plan);
 /*
- * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3) or after its removal, and to read the
- * replay queue under SERIALIZABLE (M4).
+ * Refuses to read the replicated state while this node's tables may hold part of a restore (Z3) or after its removal, and lets the
+ * engines check the read.
  */
 extern void protect_check_reads(const PlannedStmt *plan);
 extern void protect_check_read(Oid relation);
@@ -98,16 +94,6 @@ extern void protect_end_waiver(Waiver outer);
 /* Refuses (42501) what the object access hook reports, where it touches a protected table. */
 extern void protect_check_definition(ObjectAccessType access, Oid catalog, Oid object, int column,
 									 void *argument);
-
-/* ---- replicated_schema.c */
-
-/* 42501 where an object of schema "replicated" is made, changed or dropped by anybody but apply. */
-extern void protect_check_replicated(Oid catalog, Oid object);
-/* Likewise of what belongs or refers to such a table: a trigger, a policy, a foreign key. */
-extern void protect_check_replicated_owner(Oid relation);
-/* A column is dropped: 2BP01 where a worker does that to a table of this node, by CASCADE. */
-extern void protect_check_own_column(Oid table, int column);
-pg_noreturn extern void protect_refuse_replicated(const char *what, const char *instead);
 
 /* ---- key_privileges.c */
 

@@ -20,8 +20,8 @@
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
+#include "store/engine/applied_tables.h"
 #include "store/protect/protect.h"
-#include "engines/rows/table.h"
 
 ReplicationChange protect_replication_change(const PlannedStmt *statement)
 {

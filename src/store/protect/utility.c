@@ -27,9 +27,9 @@
 
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
-#include "engines/multiwriter/preempt.h"
+#include "store/engine/applied_tables.h"
+#include "store/engine/engine.h"
 #include "store/protect/protect.h"
-#include "engines/rows/table.h"
 #include "store/shared/settings.h"
 
 static Oid relation_named(const RangeVar *name)
@@ -192,8 +192,7 @@ static void check_truncate(const TruncateStmt *truncate)
 
 		if (protect_keeps_state(relation))
 			protect_refuse_rows(relation);
-		if (replicated_is_table(relation))
-			protect_refuse_replicated("TRUNCATE", "Use DELETE, in batches if there are many rows.");
+		engines_check_use(relation, USE_TRUNCATE, "TRUNCATE");
 	}
 }
 
@@ -220,8 +219,7 @@ static void check_copy(const CopyStmt *copy)
 	if (superuser() && protect_keeps_state(RangeVarGetRelid(copy->relation, NoLock, true)))
 		wait_for_start();
 	relation = RangeVarGetRelid(copy->relation, RowExclusiveLock, true);
-	if (replicated_is_table(relation))
-		preempt_register_table(relation);
+	engines_check_use(relation, USE_WRITE, NULL);
 	if (!protect_keeps_state(relation) ||
 		(superuser() && !is_member() && !protect_store_has_state() && begin_load()))
 		return;
@@ -281,9 +279,7 @@ static void check_lock_of(Oid relation, LockWalk *walk)
 	check_stack_depth();
 	if (protect_keeps_state(relation))
 		protect_refuse_table_lock(relation, lock_command(walk->mode));
-	if (replicated_is_table(relation))
-		protect_refuse_replicated(lock_command(walk->mode),
-								  "Remove the LOCK statement, and use SERIALIZABLE if necessary.");
+	engines_check_use(relation, USE_LOCK_TABLE, lock_command(walk->mode));
 	if (get_rel_relkind(relation) != RELKIND_VIEW || list_member_oid(walk->views, relation))
 		return;
 	walk->views = lappend_oid(walk->views, relation);
@@ -315,43 +311,10 @@ static void check_rewrite(const RangeVar *name, const char *command, bool is_top
 	if (!is_replicated && !protect_keeps_state(relation))
 		return;
 	if (is_replicated && IsInTransactionBlock(is_top_level))
-		protect_refuse_replicated(psprintf("%s in a transaction block", command),
-								  "Call it outside a transaction block.");
+		engines_check_use(relation, USE_REWRITE_IN_BLOCK, command);
 	if (IsInTransactionBlock(is_top_level))
 		protect_refuse_table_lock(relation, command);
 	MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT;
-}
-
-/* Whether the command comes to replicated tables; whoever rebuilds all of a database has no other name for them. */
-static bool reindexes_replicated(const ReindexStmt *reindex)
-{
-	Oid relation = relation_named(reindex->relation);
-
-	if (OidIsValid(relation))
-		return get_rel_namespace(relation) == replicated_schema();
-	if (reindex->kind == REINDEX_OBJECT_SCHEMA && strcmp(reindex->name, REPLICATED_SCHEMA) != 0)
-		return false;
-	return (reindex->kind == REINDEX_OBJECT_SCHEMA || reindex->kind == REINDEX_OBJECT_DATABASE) &&
-		   replicated_tables() != NIL;
-}
-
-static void check_reindex(const ReindexStmt *reindex, bool is_top_level)
-{
-	bool concurrently = false;
-	ListCell *cell;
-
-	foreach (cell, reindex->params)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "concurrently") == 0)
-			concurrently = defGetBoolean(lfirst(cell));
-	if (concurrently && OidIsValid(replicated_schema()) && reindexes_replicated(reindex))
-		ereport(
-			ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("cannot use REINDEX CONCURRENTLY on multi-writer tables"),
-			 errdetail("If interrupted, it would leave behind an index that the other nodes do not have."),
-			 errhint("Use REINDEX without CONCURRENTLY, one node at a time; it blocks only that node. Other "
-					 "schemas can be reindexed concurrently by name.")));
-	check_rewrite(reindex->relation, "REINDEX", is_top_level);
 }
 
 static void check_alter(const AlterTableStmt *alter, bool is_top_level)
@@ -457,7 +420,7 @@ static bool check_special(Node *command, bool is_top_level)
 			check_lock((LockStmt *) command);
 			return true;
 		case T_ReindexStmt:
-			check_reindex((ReindexStmt *) command, is_top_level);
+			check_rewrite(((ReindexStmt *) command)->relation, "REINDEX", is_top_level);
 			return true;
 		case T_ClusterStmt:
 			check_rewrite(((ClusterStmt *) command)->relation, "CLUSTER", is_top_level);
@@ -489,7 +452,7 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
 			break;
 		case T_RuleStmt:
 			check_definition_of(((RuleStmt *) command)->relation);
-			protect_check_replicated(RelationRelationId, relation_named(((RuleStmt *) command)->relation));
+			engines_check_object(RelationRelationId, relation_named(((RuleStmt *) command)->relation));
 			break;
 		case T_CreatePolicyStmt:
 			check_definition_of(((CreatePolicyStmt *) command)->table);
@@ -520,7 +483,7 @@ void protect_check_utility(PlannedStmt *statement, bool is_top_level)
  */
 static void check_before_lock(const RangeVar *name)
 {
-	protect_check_replicated_owner(relation_named(name));
+	engines_check_use(relation_named(name), USE_ATTACH, NULL);
 	check_definition_of(name);
 }
 
@@ -581,7 +544,8 @@ void protect_check_local_utility(const PlannedStmt *statement)
 		case T_AlterTableStmt:
 			/* The object access hook does not hear of all that ALTER TABLE does. */
 			if (!protect_only_adjusts((const AlterTableStmt *) command))
-				protect_check_replicated_owner(relation_named(((const AlterTableStmt *) command)->relation));
+				engines_check_use(relation_named(((const AlterTableStmt *) command)->relation), USE_ATTACH,
+								  NULL);
 			check_alter_operands((const AlterTableStmt *) command);
 			break;
 		case T_CreateStmt:

@@ -34,7 +34,7 @@ typedef enum ShardMethod
 	METHOD_CHECK_JOIN = 9, /* candidate.c */
 	METHOD_RELOCK = 10,    /* functions.c; since 0.5.0 */
 	METHOD_IS_HELD = 11,   /* route.c; since 0.5.0 */
-	METHOD_HEALTH = 12     /* health.c; since 0.5.0 */
+	METHOD_HEALTH = 12     /* serving/health/shards.c; since 0.5.0 */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */

@@ -16,7 +16,6 @@
 #include "store/client/late_errors.h"
 #include "store/shards/admin.h"
 #include "store/shards/functions.h"
-#include "store/shards/health.h"
 #include "store/shards/route.h"
 #include "store/shards/serve.h"
 #include "store/shards/worker.h"
@@ -24,6 +23,8 @@
 
 #define HEARTBEAT_AFTER_MS 200
 #define CONNECTION_CHECK_MS 100
+
+void (*shard_health_method)(struct shard_reader *arguments, ShardReply *reply) = NULL;
 
 /*
  * These defaults of the database or role would take effect before a call begins.  A link cannot override them with startup options,
@@ -57,9 +58,13 @@ void shard_serve_method(ShardMethod method, struct shard_reader *arguments, Shar
 														  [METHOD_FUNCTION] = shard_serve_function,
 														  [METHOD_CHECK_JOIN] = shard_serve_check_join,
 														  [METHOD_RELOCK] = shard_serve_relock,
-														  [METHOD_IS_HELD] = shard_serve_is_held,
-														  [METHOD_HEALTH] = shard_serve_health};
+														  [METHOD_IS_HELD] = shard_serve_is_held};
 
+	if (method == METHOD_HEALTH)
+	{
+		shard_health_method(arguments, reply);
+		return;
+	}
 	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg_internal(UNKNOWN_METHOD_MESSAGE), errhint("Upgrade paxoskv on all shards.")));

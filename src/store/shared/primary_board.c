@@ -1,11 +1,10 @@
 /*
- * primary_board.c - the state of primary mode in shared memory.
+ * primary_board.c - the term in shared memory.
  */
 #include "postgres.h"
 
 #include <signal.h>
 
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
@@ -33,8 +32,6 @@ static void initialize_backend(PrimaryBackend *backend)
 {
 	pg_atomic_init_u32(&backend->pid, 0);
 	pg_atomic_init_u32(&backend->is_writing, 0);
-	pg_atomic_init_u64(&backend->parts_after, 0);
-	pg_atomic_init_u32(&backend->xid, InvalidTransactionId);
 	pg_atomic_init_u32(&backend->relay_node, 0);
 	pg_atomic_init_u32(&backend->routed_pid, 0);
 	pg_atomic_init_u64(&backend->early_transaction, 0);
@@ -62,52 +59,16 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);
 	pg_atomic_init_u32(&board->is_wanted, 0);
-	pg_atomic_init_u32(&board->needs_cleanup, 0);
-	pg_atomic_init_u64(&board->abandoned_parts, 0);
-	pg_atomic_init_u64(&board->repaired_term, 0);
 	pg_atomic_init_u64(&board->tickets, 0);
 	pg_atomic_init_u64(&board->early_slot, 0);
 	pg_atomic_init_u32(&board->early_vetoes, 0);
-	pg_atomic_init_u64(&board->queued_slot, 0);
-	pg_atomic_init_u64(&board->begun_slot, 0);
-	pg_atomic_init_u64(&board->replayed_slot, 0);
-	pg_atomic_init_u64(&board->consent_ms, 0);
-	pg_atomic_init_u32(&board->loads, 0);
-	pg_atomic_init_u32(&board->replay_gathers, 0);
 	pg_atomic_init_u32(&board->replay_is_stuck, 0);
-	pg_atomic_init_u32(&board->replay_stopped, 0);
 	pg_atomic_init_u32(&board->copy_state, COPY_UNKNOWN);
-	pg_atomic_init_u64(&board->copy_xid, 0);
-	pg_atomic_init_u64(&board->check_slot, 0);
-	pg_atomic_init_u64(&board->hashed_slot, 0);
-	pg_atomic_init_u32(&board->has_diverged, 0);
-	pg_atomic_init_u32(&board->wants_copy, 0);
 	pg_atomic_init_u32(&board->lacks_successor, 0);
 	pg_atomic_init_u64(&board->expired_renewal, 0);
-	pg_atomic_init_u64(&board->recovery_slot, 0);
-	pg_atomic_init_u32(&board->analyze_requests, 0);
-	pg_atomic_init_u64(&board->sequence_readings, 0);
-	pg_atomic_init_u32(&board->slot_cost_us, 0);
-	pg_atomic_init_u32(&board->replaying_class, PACE_SMALL);
-	pg_atomic_init_u32(&board->is_paced, 0);
-	for (int i = 0; i < SLOW_CHANGES; i++)
-	{
-		pg_atomic_init_u32(&board->slow_signatures[i], 0);
-		pg_atomic_init_u32(&board->paced_signatures[i], 0);
-	}
-	for (int i = 0; i < PACE_CLASSES; i++)
-	{
-		pg_atomic_init_u32(&board->paces[i].cost_us, 0);
-		pg_atomic_init_u64(&board->paces[i].spent, 0);
-		pg_atomic_init_u64(&board->paces[i].credit, 0);
-	}
 	pg_atomic_init_u64(&board->primary_seen_ms, 0);
 	pg_atomic_init_u32(&board->wants_probe, 0);
-	pg_atomic_init_u32(&board->index_build.table, InvalidOid);
-	pg_atomic_init_u32(&board->index_build.is_unique, 0);
-	pg_atomic_init_u32(&board->index_build.is_awaited, 0);
-	pg_atomic_init_u32(&board->index_build.has_ended, 0);
-	for (int i = 0; i < PRIMARY_WORKERS; i++)
+	for (int i = 0; i < WORKER_IDS; i++)
 		pg_atomic_init_u32(&board->workers[i], (uint32) NO_PROC);
 	dlist_init(&board->writers);
 	ConditionVariableInit(&board->changed_cv);
@@ -157,7 +118,7 @@ void primary_publish_view(const TermView *view)
 	pg_atomic_write_u32(&primary_board->is_loaded, 1);
 	LWLockRelease(primary_board->lock);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
-	primary_wake(PRIMARY_KEEPER);
+	primary_wake(TERM_KEEPER);
 	if (!is_new_term)
 		return;
 	shmem_wake_consensus(); /* which starts the workers */
@@ -244,8 +205,8 @@ void primary_end_term(void)
 		else if (pg_atomic_read_u32(&primary_board->backends[i].pid) == (uint32) pid)
 			(void) kill(pid, SIGTERM);
 	}
-	primary_wake(PRIMARY_KEEPER);
-	primary_wake(PRIMARY_REPLAY);
+	primary_wake(TERM_KEEPER);
+	primary_wake(REPLAY_WORKER);
 }
 
 /* Unlike its start time, this does not depend on a clock that can be set back. */
@@ -276,7 +237,6 @@ void primary_set_writing(bool is_writing)
 {
 	PrimaryBackend *own = primary_own_backend();
 
-	Assert(!TransactionIdIsValid(pg_atomic_read_u32(&own->xid)));
 	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
 	if (pg_atomic_exchange_u32(&own->is_writing, is_writing) != 0)
 		dlist_delete(&own->writer_link);
@@ -300,33 +260,9 @@ bool primary_has_old_writers(void)
 	return pg_atomic_read_u64(&primary_board->active_term) == 0 && primary_has_writers();
 }
 
-List *primary_writers_in_doubt(void)
-{
-	List *found = NIL;
-	dlist_iter iterator;
-
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	dlist_foreach(iterator, &primary_board->writers)
-	{
-		PrimaryBackend *writer = dlist_container(PrimaryBackend, writer_link, iterator.cur);
-
-		if (TransactionIdIsValid(pg_atomic_read_u32(&writer->xid)))
-			found = lappend(found, writer);
-	}
-	LWLockRelease(primary_board->lock);
-	return found;
-}
-
-bool primary_has_backlog(void)
-{
-	return pg_atomic_read_u64(&primary_board->queued_slot) >
-			   pg_atomic_read_u64(&primary_board->replayed_slot) ||
-		   pg_atomic_read_u32(&primary_board->index_build.is_unique) != 0 || primary_is_incomplete();
-}
-
 bool primary_replay_is_responsive(void)
 {
-	return primary_worker_is_running(PRIMARY_REPLAY) &&
+	return primary_worker_is_running(REPLAY_WORKER) &&
 		   pg_atomic_read_u32(&primary_board->replay_is_stuck) == 0;
 }
 
@@ -341,51 +277,12 @@ void primary_set_incomplete(bool is_incomplete)
 								  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
 }
 
-void primary_assume_copy_state(bool is_incomplete, uint32 divergence)
+bool primary_assume_copy_state(bool is_incomplete)
 {
 	uint32 expected = COPY_UNKNOWN;
 
-	Assert((divergence & ~(DIVERGED_IN_COMPARISON | DIVERGED_IN_REPLAY)) == 0);
-	if (pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
-									   is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE))
-		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, divergence);
-}
-
-void primary_note_new_copy(void)
-{
-	Assert(!primary_is_incomplete());
-	pg_atomic_write_u32(&primary_board->wants_copy, 0);
-	pg_atomic_write_u32(&primary_board->has_diverged, 0);
-	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
-}
-
-bool primary_cannot_replay(void)
-{
-	return pg_atomic_read_u32(&primary_board->replay_stopped) != 0 ||
-		   pg_atomic_read_u32(&primary_board->has_diverged) != 0 || primary_is_incomplete();
-}
-
-char *primary_read_replay_error(void)
-{
-	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
-	char *error = palloc(sizeof(primary_board->replay_error));
-
-	/* A load that is under way is no cause for an alert. */
-	if (primary_is_incomplete() &&
-		(pg_atomic_read_u32(&loader->job) == 0 || pg_atomic_read_u32(&loader->is_staging) == 0))
-		return strcpy(error, "Replay is waiting until a snapshot has been loaded.");
-	LWLockAcquire(primary_board->lock, LW_SHARED);
-	strlcpy(error, primary_board->replay_error, sizeof(primary_board->replay_error));
-	LWLockRelease(primary_board->lock);
-	/* A long message may have been truncated inside a character. */
-	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
-	return error;
-}
-
-bool primary_is_in_use(void)
-{
-	return pg_atomic_read_u64(&primary_board->term) != 0 ||
-		   pg_atomic_read_u32(&primary_board->is_wanted) != 0 || primary_has_backlog();
+	return pg_atomic_compare_exchange_u32(&primary_board->copy_state, &expected,
+										  is_incomplete ? COPY_INCOMPLETE : COPY_COMPLETE);
 }
 
 /* ---------------------------------------------------------------- workers */
@@ -396,7 +293,7 @@ static void detach_worker(int code, Datum worker)
 	shmem_wake_consensus();
 }
 
-bool primary_worker_attach(PrimaryWorker worker)
+bool primary_worker_attach(WorkerId worker)
 {
 	uint32 nobody = (uint32) NO_PROC;
 
@@ -407,12 +304,12 @@ bool primary_worker_attach(PrimaryWorker worker)
 	return true;
 }
 
-bool primary_worker_is_running(PrimaryWorker worker)
+bool primary_worker_is_running(WorkerId worker)
 {
 	return (int) pg_atomic_read_u32(&primary_board->workers[worker]) != NO_PROC;
 }
 
-void primary_wake(PrimaryWorker worker)
+void primary_wake(WorkerId worker)
 {
 	shmem_wake_proc((int) pg_atomic_read_u32(&primary_board->workers[worker]));
 }

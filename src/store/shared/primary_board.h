@@ -1,11 +1,12 @@
 /*
- * primary_board.h - the state of primary mode in shared memory: who holds the term, whether this node may write, and how far
- * replay has come.  Section M of docs/internals/protocol.md has the rules, and src/engines/logical/README.md the overview.
+ * primary_board.h - the term in shared memory: who holds it, whether this node may write, and which sessions depend on it.
  *
- *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/steps.c)
- *	 the term keeper	 claims, renews and releases this node's term (primary/term/keeper.c)
+ * This is in the store because its workers publish and extend the term.  Section M of docs/internals/protocol.md has the rules.
+ *
+ *	 the apply worker	 publishes the keys under "primary/" whenever a command changes them (apply/term.c)
+ *	 the term keeper	 claims, renews and releases this node's term (serving/term/keeper.c)
  *	 the consensus worker extends the lease by pulses (consensus/pulses.c)
- *	 the replay worker	 replays other primaries' transactions, and then activates a term that the keeper has claimed
+ *	 the replay worker	 belongs to the engine.  It catches up, and then activates a term that the keeper has claimed
  *	 backends			 register while they write, so that the end of a term can wait for them
  */
 #ifndef PAXOSKV_SHARED_PRIMARY_BOARD_H
@@ -23,6 +24,7 @@
 #include "libs/command/conversation.h"
 #include "libs/command/term_lease.h"
 #include "paxos/paxos.h"
+#include "store/shared/workers.h"
 
 /*
  * The keys of primary mode, in MEMBERS_PARTITION.
@@ -33,15 +35,9 @@
  *	 successor	"<node ID>": paxos_transfer_primary() has asked for that node, if this is newer than the term.
  *	 node/<ID>	lines: SQL address, "ok" or "stopped" for replay, major version, locale, available extensions, compression, "rounds",
  *				and "failing" while replay retries after any error, or else "working".
- *	 report/<ID> the node's replay lag and fitness (primary/term/report.h).
+ *	 report/<ID> the node's replay lag and fitness (serving/term/report.h).
  *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
- *	 login/<N>	empty.  Written by a transaction that changes who may log in (primary/login_changes.h).
  *	 mark		"<ticket> <number>": a relayed session is about to have an effect that has no ticket (M42).
- *	 healing	"<node ID>": that node has the turn to replace its copy (primary/term/healing.c).
- *	 check		empty.  A new revision asks the primary to have all nodes compare their tables.
- *	 check/<ID>	"<slot> <hash>": the node's result of the last comparison of the tables.  After several rounds, it
- *				begins with "from <slot of the first> ".
- *	 round/<ID>	the node's progress in a comparison (primary/term/rounds.h).
  *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.
  */
 #define PRIMARY_KEY_PREFIX "primary/"
@@ -52,15 +48,8 @@
 #define PRIMARY_KEY_NODE "primary/node/"
 #define PRIMARY_KEY_REPORT "primary/report/"
 #define PRIMARY_KEY_RELAY "primary/relay/"
-#define PRIMARY_KEY_LOGIN "primary/login/"
 #define PRIMARY_KEY_MARK "primary/mark"
-#define PRIMARY_KEY_HEALING "primary/healing"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
-#define PRIMARY_KEY_CHECK_REQUEST "primary/check"
-#define PRIMARY_KEY_CHECK "primary/check/"
-#define PRIMARY_KEY_SCHEMA "primary/schema/"
-#define PRIMARY_KEY_DIFFERENCE "primary/difference/"
-#define PRIMARY_KEY_ROUND "primary/round/"
 
 /* Ends the value of PRIMARY_KEY_ALIVE until the primary serves. */
 #define TERM_STARTING " starting"
@@ -114,11 +103,9 @@ typedef struct TicketBox
 /* One for each PGPROC, written by its process unless noted. */
 typedef struct PrimaryBackend
 {
-	pg_atomic_uint32 pid;         /* nonzero if the session must end with the term (M3) */
-	pg_atomic_uint32 is_writing;  /* its transaction may hold rows or locks of replicated tables */
-	pg_atomic_uint64 parts_after; /* a slot before the parts that it has submitted (M20), or 0 */
-	pg_atomic_uint32 xid;         /* nonzero while its command may have been submitted (M7) */
-	pg_atomic_uint32 relay_node;  /* the node that relays its session, or 0; also reset by relay_watch.c */
+	pg_atomic_uint32 pid;        /* nonzero if the session must end with the term (M3) */
+	pg_atomic_uint32 is_writing; /* its transaction may hold rows or locks of replicated tables */
+	pg_atomic_uint32 relay_node; /* the node that relays its session, or 0; also reset by relay_watch.c */
 	pg_atomic_uint64 early_transaction; /* replay: see primary_note_promotion() */
 	pg_atomic_uint32 phase;             /* a SessionPhase */
 	pg_atomic_uint32 pin;               /* an enum session_pin */
@@ -126,100 +113,17 @@ typedef struct PrimaryBackend
 	pg_atomic_uint32 routed_pid;        /* see primary_note_routed_session() */
 	pg_atomic_uint32 must_prepare;      /* the keeper: it is this session's turn to log in at the successor */
 	pg_atomic_uint32 is_awaited; /* set by the keeper, and reset when the transaction has ended (M40) */
-	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see primary/session/process_ids.h; 0 if unused */
+	pg_atomic_uint32 told_pids[TOLD_PIDS]; /* see serving/session/process_ids.h; 0 if unused */
 	dlist_node writer_link; /* in "writers" while is_writing is set; protected by the board's lock */
 	TicketBox tickets;
 } PrimaryBackend;
 
-typedef enum PrimaryWorker
-{
-	PRIMARY_KEEPER,
-	PRIMARY_REPLAY,
-	PRIMARY_CHECKER,
-	PRIMARY_INDEX_BUILDER,
-	PRIMARY_ANALYZER,
-	PRIMARY_PROBER,
-	PRIMARY_WORKERS
-} PrimaryWorker;
-
-/* The bits of has_diverged, which say how this node knows that its copy differs.  Loading a snapshot clears both. */
-#define DIVERGED_IN_COMPARISON 1u
-#define DIVERGED_IN_REPLAY 2u /* also cleared if the step succeeds after all */
-
-#define SLOW_CHANGES 8
-
-/* M36: transactions are paced by class.  The unit of medium and bulk ones is 32 kB, and that of the others is a transaction. */
-typedef enum PaceClass
-{
-	PACE_SMALL,
-	PACE_MEDIUM,
-	PACE_BULK,
-	PACE_DDL,
-	PACE_SLOW, /* the first of the classes that each belong to one signature of slow changes */
-	PACE_CLASSES = PACE_SLOW + SLOW_CHANGES
-} PaceClass;
-
-typedef struct Pace
-{
-	pg_atomic_uint32 cost_us; /* replay: how long a unit typically takes */
-	pg_atomic_uint64 spent;   /* backends add what they have committed, */
-	pg_atomic_uint64 credit;  /* and wait until the keeper has raised this to the sum */
-} Pace;
-
 /* M45: apply follows early commits after at most this long, unless somebody waits for it. */
 #define EARLY_COMMIT_GATHER_MS 50
 
-#define CLEANUP_PARTS 1 /* delete the parts that belong to no transaction (M20) */
-#define CLEANUP_ALL 3   /* and send the positions of all sequences (M19) */
-
-#define MOVED_SEQUENCES_MAX 512
-
-/* Sequences that have advanced since a command last carried them (M19). */
-typedef struct MovedSequences
-{
-	uint64 moves;      /* counts all additions */
-	uint64 overflowed; /* "moves" when an addition last found no room, or 0 */
-	int n;
-	struct
-	{
-		Oid sequence;
-		uint64 move;
-	} entries[MOVED_SEQUENCES_MAX];
-} MovedSequences;
-
-#define SENT_RANGES 61
-
-/* The values that commits have read from a sequence since all nodes were last given its exact position (M19). */
-typedef struct SentRange
-{
-	Oid sequence;
-	uint64 term;
-	int64 low;
-	int64 high;
-	bool low_is_called;
-	bool high_is_called;
-} SentRange;
-
-/* The index that a worker builds beside replay (M26).  Only the replay worker writes this, except for has_ended. */
-typedef struct IndexBuild
-{
-	pg_atomic_uint32 table;      /* its OID, or InvalidOid if no index is pending */
-	pg_atomic_uint32 is_unique;  /* the node cannot be the primary without it */
-	pg_atomic_uint32 is_awaited; /* replay has come to a step that needs it */
-	pg_atomic_uint32 has_ended;  /* the builder has exited, with or without success */
-} IndexBuild;
-
-typedef struct TableLocation
-{
-	Oid database;
-	Oid relation;
-	Oid tablespace;
-	Oid file;
-} TableLocation;
-
 typedef struct PrimaryBoard
 {
-	/* Protects "view", "lease", "replay_error", "check_round", "writers", "sequences" and "sent_ranges". */
+	/* Protects "view", "lease" and "writers". */
 	LWLock *lock;
 	TermView view;
 	pg_atomic_uint64 term;      /* a copy of view.term, for reading without the lock */
@@ -234,61 +138,27 @@ typedef struct PrimaryBoard
 	pg_atomic_uint64 promoted_ms; /* replay: when it last set that, by boot_clock_ms() */
 	pg_atomic_uint64
 		listing_term; /* the last term in which a session of a relayed role has listed the processes */
-	pg_atomic_uint64 valid_until_ms;  /* a copy of lease.until_ms, for reading without the lock */
-	struct term_lease lease;          /* by boot_clock_ms(); see primary_lock_lease() */
-	pg_atomic_uint32 is_draining;     /* a DrainPhase */
-	pg_atomic_uint32 is_wanted;       /* calls of paxos_replicate() that are waiting for the first term */
-	pg_atomic_uint32 needs_cleanup;   /* CLEANUP_ flags */
-	pg_atomic_uint64 abandoned_parts; /* at most this many, of ended transactions, are still in the queue */
-	pg_atomic_uint64 repaired_term; /* the checker: the last one in which it has looked for misplaced rows */
-	pg_atomic_uint64 tickets;       /* how many have been issued */
+	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */
+	struct term_lease lease;         /* by boot_clock_ms(); see primary_lock_lease() */
+	pg_atomic_uint32 is_draining;    /* a DrainPhase */
+	pg_atomic_uint32 is_wanted;      /* calls of paxos_replicate() that are waiting for the first term */
+	pg_atomic_uint64 tickets;        /* how many have been issued */
 
 	pg_atomic_uint64
 		early_slot; /* the consensus worker: it has let no later slot commit ahead of apply (M45) */
 	pg_atomic_uint32 early_vetoes; /* senders of snapshots add one to suspend early commits */
+	pg_atomic_uint32 copy_state;   /* see primary_set_incomplete() */
 
-	pg_atomic_uint64 queued_slot;     /* apply: no transaction in the queue ends after this slot */
-	pg_atomic_uint64 begun_slot;      /* apply: the first part of the latest transaction that has several */
-	pg_atomic_uint64 replayed_slot;   /* replay: the tables hold every command through this slot */
-	pg_atomic_uint32 loads;           /* the snapshot loader adds one before it replaces the queue */
-	pg_atomic_uint32 replay_gathers;  /* replay will look at the queue shortly, so apply need not wake it */
-	pg_atomic_uint64 consent_ms;      /* replay: until when apply may replay directly (M46), by clock_ms() */
 	pg_atomic_uint32 replay_is_stuck; /* set by the keeper, and reset when replay can go on */
-	pg_atomic_uint32 replay_stopped;
-	pg_atomic_uint32 copy_state; /* see primary_set_incomplete() */
-	pg_atomic_uint64 copy_xid;   /* the loader: the full ID of the last transaction of its last load, or 0 */
-	char replay_error[512];      /* why replay is stopped or retrying, or "" */
-
-	char check_round[256];        /* see round_post() */
-	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
-	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
-	pg_atomic_uint32 has_diverged; /* DIVERGED_ bits, which the keeper saves in the list of objects */
-
-	pg_atomic_uint32 wants_copy;      /* set by replay, and reset by the keeper when it is this node's turn */
 	pg_atomic_uint32 lacks_successor; /* the keeper: this is the primary, and no other node could take over */
 	pg_atomic_uint64 expired_renewal; /* the keeper: view.alive if the primary has timed out, or else 0 */
-	pg_atomic_uint64 recovery_slot;   /* paxos_recover(): replay skips what fails before this slot; or 0 */
-	pg_atomic_uint32 analyze_requests;  /* a new term or copy adds one, and the analyzer resets it */
-	pg_atomic_uint64 sequence_readings; /* orders the positions of cycling sequences */
-
-	pg_atomic_uint32 slot_cost_us;    /* replay: how long it typically takes per slot of the log */
-	pg_atomic_uint32 replaying_class; /* replay: the PaceClass of its transaction so far; never PACE_SLOW */
-	pg_atomic_uint32 is_paced;        /* the keeper: commits need credit (M36) */
-	pg_atomic_uint32 slow_signatures[SLOW_CHANGES];  /* replay: the changes that are slow here; 0 if unused */
-	pg_atomic_uint32 paced_signatures[SLOW_CHANGES]; /* the keeper: those that are slow on the successor */
-	Pace paces[PACE_CLASSES];
 	pg_atomic_uint64 primary_seen_ms; /* the keeper: when the term or its renewal last changed */
 	pg_atomic_uint32 wants_probe;     /* set by a backend that could not relay, and reset by the keeper */
 
-	TableLocation object_list; /* the keeper, under status_lock: see primary/role_list.c */
+	pg_atomic_uint32 workers[WORKER_IDS]; /* PGPROC numbers of those that have attached, or NO_PROC */
+	dlist_head writers;                   /* so that commits and replay need not look at all backends */
 
-	pg_atomic_uint32 workers[PRIMARY_WORKERS]; /* PGPROC numbers, or NO_PROC */
-	dlist_head writers;                        /* so that commits and replay need not look at all backends */
-	MovedSequences sequences;
-	SentRange sent_ranges[SENT_RANGES]; /* a cache, by the remainder of the OID */
-	IndexBuild index_build;
-
-	/* Broadcast when the view, active_term, is_claiming, is_draining or replayed_slot changes. */
+	/* Broadcast when the view, active_term, is_claiming, is_draining or the replayed slot changes. */
 	ConditionVariable changed_cv;
 	PrimaryBackend backends[FLEXIBLE_ARRAY_MEMBER];
 } PrimaryBoard;
@@ -333,33 +203,21 @@ extern void primary_set_writing(bool is_writing);
 extern bool primary_has_writers(void);
 /* M3: whether replay has to wait for writers of a term that has ended. */
 extern bool primary_has_old_writers(void);
-/* Returns the PrimaryBackend of each writer whose command may have been submitted (M7). */
-extern List *primary_writers_in_doubt(void);
 
-/* Whether the queue may hold transactions that replay has not seen, or a unique index is still being built. */
-extern bool primary_has_backlog(void);
 /* M34: false if the replay worker is not running, or is still busy with whatever kept this node's last term from becoming active. */
 extern bool primary_replay_is_responsive(void);
 /*
- * M28: objects_are_incomplete(), for processes without a transaction.  It is set under the replay lock.  Apply does not hold that, so
+ * M28: whether a snapshot is partly loaded, for processes without a transaction.  It is set under the replay lock.  Apply does not hold that, so
  * it only provides the first value after a server start.
  */
 extern bool primary_is_incomplete(void);
 extern void primary_set_incomplete(bool is_incomplete);
-extern void primary_assume_copy_state(bool is_incomplete, uint32 divergence);
-/* For the snapshot loader, after its last commit. */
-extern void primary_note_new_copy(void);
-/* Whether replay has stopped or waits for a staged load, or the copy is known to differ. */
-extern bool primary_cannot_replay(void);
-/* Returns a palloc'd copy of replay_error. */
-extern char *primary_read_replay_error(void);
-
-/* Whether the workers of primary mode are needed. */
-extern bool primary_is_in_use(void);
+/* Provides that first value.  Returns false if there already is one. */
+extern bool primary_assume_copy_state(bool is_incomplete);
 
 /* Registers the calling worker, or returns false if another process already has that role. */
-extern bool primary_worker_attach(PrimaryWorker worker);
-extern bool primary_worker_is_running(PrimaryWorker worker);
-extern void primary_wake(PrimaryWorker worker);
+extern bool primary_worker_attach(WorkerId worker);
+extern bool primary_worker_is_running(WorkerId worker);
+extern void primary_wake(WorkerId worker);
 
 #endif /* PAXOSKV_SHARED_PRIMARY_BOARD_H */

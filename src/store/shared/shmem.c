@@ -13,7 +13,6 @@
 #include "store/shared/arena.h"
 #include "store/shared/lease_holds.h"
 #include "store/shared/primary_board.h"
-#include "store/shared/read_board.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
@@ -66,7 +65,7 @@ static Size shared_size(void)
 void shmem_request_space(void)
 {
 	RequestAddinShmemSpace(add_size(shared_size(), lease_holds_shmem_size()));
-	RequestAddinShmemSpace(add_size(primary_board_size(), sizeof(ReadBoard)));
+	RequestAddinShmemSpace(primary_board_size());
 	RequestAddinShmemSpace(storage_board_size());
 	RequestNamedLWLockTranche(TRANCHE_NAME, N_LWLOCKS);
 }
@@ -138,11 +137,8 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->commands, 0);
 	pg_atomic_init_u64(&shared->syncs, 0);
 	pg_atomic_init_u32(&shared->flush_asked, 0);
-	pg_atomic_init_u32(&shared->preempt_xid, 0);
 	pg_atomic_init_u32(&shared->settle_asked, 1); /* what a crash has left */
 	pg_atomic_init_u32(&shared->commit_records_left, 0);
-	pg_atomic_init_u32(&shared->preempt_queue, 0);
-	pg_atomic_init_u32(&shared->preempt_table, 0);
 	pg_atomic_init_u32(&shared->log_origin, LOG_OWN);
 	pg_atomic_init_u64(&shared->slots_without_lease, 0);
 	pg_atomic_init_u32(&shared->keeper_fails, 0);
@@ -196,7 +192,6 @@ void shmem_startup(void)
 	lease_holds_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[3].lock);
 	primary_board_attach(&GetNamedLWLockTranche(TRANCHE_NAME)[4].lock);
 	storage_board_attach();
-	read_board_attach();
 	watch_attach(feed_bytes + FEED_BYTES, !found);
 	LWLockRelease(AddinShmemInitLock);
 }

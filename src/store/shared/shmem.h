@@ -121,12 +121,6 @@ typedef enum LogOrigin
 
 /* W8: for so long apply waits for a transaction of this server's users before it asks it to go. */
 #define PREEMPT_MS 100
-/*
- * In place of a table: a sequence is wanted, and who has taken a number from it has changed some table.  Behind a definition none of
- * them could commit (W10).
- */
-#define PREEMPT_ALL 1
-
 typedef struct Request
 {
 	pg_atomic_uint32 state; /* see above */
@@ -264,11 +258,6 @@ typedef struct PaxosShared
 	/* set by it, cleared by the apply worker: that one is to flush what it has committed */
 	pg_atomic_uint32 flush_asked;
 
-	/* W8, the apply worker: what it has waited for too long; 0: nothing */
-	pg_atomic_uint32 preempt_xid;   /* a transaction */
-	pg_atomic_uint32 preempt_queue; /* those who wait for a row of this table */
-	pg_atomic_uint32
-		preempt_table; /* those who have changed this table, which is to be defined anew; or PREEMPT_ALL */
 	/* a session has left a prepared transaction that waits for a command: the apply worker starts who settles it */
 	pg_atomic_uint32 settle_asked;
 	/* sessions that have ended and left a commit record */

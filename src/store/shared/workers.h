@@ -9,7 +9,6 @@
 #include "postmaster/bgworker.h"
 #include "storage/dsm.h"
 
-#include "store/shared/primary_board.h"
 #include "store/shared/snapshot.h"
 
 /* The rows of the table in workers.c. */

@@ -10,8 +10,9 @@
 #include "utils/lsyscache.h"
 #include "utils/resowner.h"
 
+#include "store/catalog/pinned_settings.h"
 #include "store/catalog/store_tables.h"
-#include "engines/rows/table.h"
+#include "store/engine/applied_tables.h"
 #include "store/shared/shmem.h"
 #include "store/snapshot/displaced_rows.h"
 
@@ -47,7 +48,8 @@ static void for_each_table(void (*use)(const char *name, const char *rows))
 	use("paxoskv.kv", KEYS);
 	foreach (cell, replicated_tables())
 	{
-		const char *name = quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(lfirst_oid(cell)));
+		const char *name =
+			quote_qualified_identifier(replicated_schema_name(), get_rel_name(lfirst_oid(cell)));
 
 		use(name, name);
 	}

@@ -23,8 +23,7 @@
 #include "store/catalog/policy_rows.h"
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
-#include "engines/multiwriter/snapshot.h"
-#include "engines/logical/copies/snapshot.h"
+#include "store/engine/engine.h"
 #include "store/shared/shmem.h"
 #include "store/snapshot/load.h"
 
@@ -273,7 +272,9 @@ static void merge_table(int number)
 
 bool load_tables(void)
 {
-	const ChunkReader reader = {snapshot_chunk, snapshot_next_chunk};
+	const CopyLoad load = {
+		{snapshot_chunk, snapshot_next_chunk}, &source->host, in.header.version, source->replace};
+	bool is_staged = false;
 
 	snapshot_next_chunk();
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
@@ -287,21 +288,24 @@ bool load_tables(void)
 	if (in.rows[SNAPSHOT_REQUESTS] != in.header.request_count)
 		refuse_stream("number of request IDs in the snapshot does not match its header");
 	in.taking = false;
-	replicated_load(reader, in.header.version, source->replace);
+	foreach_engine (engine, begin_load)
+		is_staged |= engine->begin_load(&load);
 	/* The new rows may have other privileges and quotas. */
 	(void) pg_atomic_exchange_u32(&paxos_shared->policy.use, POLICY_UNKNOWN);
 	policy_invalidate();
 	shard_board_invalidate(&paxos_shared->shards);
-	return primary_load_begin(reader, &source->host);
+	return is_staged;
 }
 
 void load_schemas(void)
 {
-	primary_load_stream();
+	foreach_engine (engine, continue_load)
+		engine->continue_load();
 	check_end();
 	if (source->host.after_stream != NULL)
 		source->host.after_stream();
-	primary_load_finish();
+	foreach_engine (engine, finish_load)
+		engine->finish_load();
 }
 
 void load_write_state(const SnapshotHeader *header, const struct paxos_id *store_id)

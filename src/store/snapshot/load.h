@@ -8,7 +8,6 @@
 
 #include "libs/command/session.h"
 #include "libs/command/snapshot_format.h"
-#include "engines/logical/copies/snapshot.h"
 
 typedef struct SnapshotSource
 {

@@ -18,6 +18,7 @@
 #include "store/apply/recount.h"
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
+#include "store/engine/engine.h"
 #include "store/shared/clock.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -161,7 +162,10 @@ static void commit(SnapshotStep step, bool is_incomplete)
 	CommitTransactionCommand();
 	primary_set_incomplete(is_incomplete);
 	if (!is_incomplete)
-		primary_note_new_copy();
+	{
+		foreach_engine (engine, note_new_copy)
+			engine->note_new_copy();
+	}
 	if (step == STEP_COMMITTED)
 		pg_atomic_fetch_add_u64(&paxos_shared->snapshot.loads, 1);
 	snapshot_worker_step(&worker, step);

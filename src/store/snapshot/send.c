@@ -7,6 +7,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/pg_class.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
@@ -20,9 +21,8 @@
 #include "store/catalog/snapshot_rows.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/snapshot_format.h"
-#include "engines/multiwriter/snapshot.h"
-#include "engines/logical/copies/snapshot.h"
-#include "engines/rows/table.h"
+#include "store/engine/applied_tables.h"
+#include "store/engine/engine.h"
 #include "store/shared/shmem.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/throttle.h"
@@ -36,6 +36,7 @@
 static SnapshotWorker worker;
 static ChunkWriter write_chunk;
 static TableSize size;
+static uint32 version = SNAPSHOT_VERSION;
 
 /* ---------------------------------------------------------------- the header */
 
@@ -43,7 +44,8 @@ TableSize snapshot_prepare(void)
 {
 	ListCell *cell;
 
-	size = primary_snapshot_prepare();
+	foreach_engine (engine, prepare_copy)
+		engine->prepare_copy(&size, &version);
 	foreach (cell, lappend_oid(replicated_relations(RELKIND_RELATION), store_relation_id("kv")))
 	{
 		TableSize table = disk_size_of(lfirst_oid(cell));
@@ -66,7 +68,7 @@ static void fill_header(SnapshotHeader *header, const Datum *values, const bool 
 {
 	if (!nulls[STATE_DIVERGED - 1])
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("this node has diverged from the cluster")));
-	header->version = replicated_snapshot_version();
+	header->version = version;
 	header->slot = (uint64) DatumGetInt64(values[STATE_APPLIED_SLOT - 1]);
 	header->hash = store_hash_of(values[STATE_HASH - 1]);
 	header->rows = (uint64) DatumGetInt64(values[STATE_ROW_COUNT - 1]);
@@ -151,9 +153,8 @@ void snapshot_write_all(ChunkWriter writer)
 	send_header();
 	for (int i = 0; i < SNAPSHOT_TABLES; i++)
 		put_u64(counts + 8 * i, send_table(i));
-	if (replicated_snapshot_version() != SNAPSHOT_VERSION)
-		replicated_send(writer);
-	primary_snapshot_send(writer, worker.side != NULL && worker.side->is_for_old_version);
+	foreach_engine (engine, send_copy)
+		engine->send_copy(writer);
 	writer(CHUNK_END, 0, counts, sizeof(counts));
 }
 
@@ -177,7 +178,8 @@ static void send_all(void)
 	worker_begin_transaction("sending a snapshot");
 	XactIsoLevel = XACT_REPEATABLE_READ;
 	XactReadOnly = true;
-	primary_snapshot_lock();
+	foreach_engine (engine, lock_copy)
+		engine->lock_copy();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	pg_atomic_write_u32(&worker.side->phase, SNAPSHOT_COPYING);
 	(void) snapshot_prepare();

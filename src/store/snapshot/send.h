@@ -5,7 +5,6 @@
 #define PAXOSKV_SNAPSHOT_SEND_H
 
 #include "store/catalog/disk_space.h"
-#include "engines/multiwriter/snapshot.h"
 
 /* Call primary_snapshot_lock(), push an MVCC snapshot, and then call these in order. */
 extern TableSize snapshot_prepare(void);

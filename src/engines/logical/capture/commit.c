@@ -24,7 +24,9 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/keeper/members.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/deferred_writes.h"
@@ -38,7 +40,7 @@
 #include "engines/logical/login_changes.h"
 #include "serving/session/effects.h"
 #include "serving/session/session.h"
-#include "serving/term/pacing.h"
+#include "engines/logical/keeper/pacing.h"
 #include "serving/term/term.h"
 #include "engines/rows/capture.h"
 #include "store/shared/clock.h"
@@ -156,7 +158,7 @@ static ErrorContextCallback late_error_callback = {.callback = report_as_unknown
 static void set_in_doubt(bool is_in_doubt)
 {
 	xact.is_in_doubt = is_in_doubt;
-	(void) pg_atomic_exchange_u32(&primary_own_backend()->xid,
+	(void) pg_atomic_exchange_u32(&logical_own_backend()->xid,
 								  is_in_doubt ? GetTopTransactionId() : InvalidTransactionId);
 }
 
@@ -172,7 +174,7 @@ static void check_for_orphans(void)
 
 	foreach (cell, writers)
 	{
-		pg_atomic_uint32 *slot = &((PrimaryBackend *) lfirst(cell))->xid;
+		pg_atomic_uint32 *slot = &((LogicalBackend *) lfirst(cell))->xid;
 		TransactionId xid = pg_atomic_read_u32(slot);
 
 		if (TransactionIdIsValid(xid) && TransactionIdDidAbort(xid) && pg_atomic_read_u32(slot) == xid)
@@ -341,7 +343,7 @@ static void submit_leading_parts(void)
 
 		CHECK_FOR_INTERRUPTS();
 		if (xact.n_leading++ == 0)
-			(void) pg_atomic_exchange_u64(&primary_own_backend()->parts_after,
+			(void) pg_atomic_exchange_u64(&logical_own_backend()->parts_after,
 										  pg_atomic_read_u64(&paxos_shared->applied_slot));
 		if ((slot = submit_part(part, length, compressed != NULL ? STEPS_COMPRESSED : 0)) == 0)
 		{
@@ -360,7 +362,7 @@ void primary_commit_send_ahead(void)
 		xact.compresses = term_members_have_lz4();
 	/* Stop once a part has been rolled back, or a loop of failing subtransactions would keep resending the earlier rows. */
 	xact.defers_parts = xact.n_leading != spool_sent_parts() ||
-						pg_atomic_read_u64(&primary_board->abandoned_parts) >= ABANDONED_PARTS_MAX;
+						pg_atomic_read_u64(&logical_board->abandoned_parts) >= ABANDONED_PARTS_MAX;
 	if (!xact.defers_parts)
 		submit_leading_parts();
 }
@@ -370,9 +372,9 @@ static void end_leading_parts(bool is_commit)
 {
 	int64 n_abandoned = (int64) (xact.n_leading - (is_commit ? spool_sent_parts() : 0));
 
-	pg_atomic_write_u64(&primary_own_backend()->parts_after, 0);
-	if (pg_atomic_add_fetch_u64(&primary_board->abandoned_parts, n_abandoned) > 0)
-		(void) pg_atomic_fetch_or_u32(&primary_board->needs_cleanup, CLEANUP_PARTS);
+	pg_atomic_write_u64(&logical_own_backend()->parts_after, 0);
+	if (pg_atomic_add_fetch_u64(&logical_board->abandoned_parts, n_abandoned) > 0)
+		(void) pg_atomic_fetch_or_u32(&logical_board->needs_cleanup, CLEANUP_PARTS);
 }
 
 /* ---------------------------------------------------------------- committing */
@@ -570,8 +572,6 @@ void primary_check_xact_event(XactEvent event)
 
 static void end_transaction(bool is_commit)
 {
-	PrimaryBackend *own = primary_own_backend();
-
 	if (error_context_stack == &late_error_callback)
 		error_context_stack = late_error_callback.previous;
 	if (xact.skips_wal_flush)
@@ -587,7 +587,7 @@ static void end_transaction(bool is_commit)
 	if (xact.n_leading > 0)
 		end_leading_parts(is_commit);
 	pg_memory_barrier();
-	pg_atomic_write_u32(&own->xid, InvalidTransactionId);
+	pg_atomic_write_u32(&logical_own_backend()->xid, InvalidTransactionId);
 	/* An error has already reset the count of held interrupts. */
 	if (xact.holds_interrupts && is_commit)
 	{

@@ -42,7 +42,7 @@ extern void primary_commit_enter(bool is_alone);
 /* Waits for the commits that are in progress, and makes new ones wait, across transactions; or lets them continue. */
 extern void primary_commit_hold_back(bool hold);
 
-/* Called by hooks.c, for all of primary mode. */
+/* Called by logical_hooks.c, for all of primary mode. */
 extern void primary_check_xact_event(XactEvent event);
 extern void primary_xact_event(XactEvent event);
 extern void primary_subxact_event(SubXactEvent event, SubTransactionId id);

@@ -37,6 +37,7 @@
 #include "utils/syscache.h"
 #include "utils/xml.h"
 
+#include "engines/logical/keeper/members.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/row.h"
 #include "engines/multiwriter/ddl_execute.h"
@@ -60,7 +61,7 @@
 #include "engines/logical/login_changes.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/roles.h"
-#include "serving/term/blockers.h"
+#include "engines/logical/keeper/blockers.h"
 #include "serving/term/term.h"
 #include "engines/rows/nested_names.h"
 

@@ -13,7 +13,7 @@
 #include "engines/logical/capture/ddl_effects.h"
 
 extern void ddl_capture(const PlannedStmt *plan, const char *text, RunStatement run, void *argument);
-/* Called by hooks.c. */
+/* Called by logical_hooks.c. */
 extern void ddl_capture_xact_event(XactEvent event);
 /* For TRUNCATE and REFRESH MATERIALIZED VIEW, which are replicated as the contents that they leave. */
 extern void ddl_capture_refill(const Node *statement, RunStatement run, void *argument);

@@ -9,9 +9,7 @@
 #include "catalog/objectaccess.h"
 
 #include "engines/logical/objects.h"
-
-/* Runs the statement, by way of the next utility hook. */
-typedef void (*RunStatement)(void *argument);
+#include "store/engine/hooks.h"
 
 typedef struct TouchedObject
 {
@@ -85,7 +83,7 @@ extern Oid effects_function(const StatementEffects *effects);
 /* Gives new tables their capture trigger, and enables it again after ALTER TABLE ... DISABLE TRIGGER ALL on "table". */
 extern void effects_ensure_triggers(const StatementEffects *effects, Oid table);
 
-/* Called by hooks.c. */
+/* Called by logical_hooks.c. */
 extern void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_EFFECTS_H */

@@ -14,7 +14,8 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/relation_locks.h"
 #include "libs/command/ddl_inputs.h"
@@ -29,7 +30,6 @@
 #include "engines/logical/roles.h"
 #include "engines/logical/spool.h"
 #include "engines/rows/table.h"
-#include "store/shared/primary_board.h"
 
 #define THE_SCHEMA "'" REPLICATED_SCHEMA "'::regnamespace"
 
@@ -199,7 +199,7 @@ void move_apply(void)
 	foreach (cell, relations_of_schema(get_namespace_oid(REPLICATED_SCHEMA, false), RELKIND_RELATION))
 		capture_trigger_ensure(lfirst_oid(cell));
 	/* The nodes' sequences are at different positions, until the primary sends its own. */
-	pg_atomic_write_u32(&primary_board->needs_cleanup, CLEANUP_ALL);
+	pg_atomic_write_u32(&logical_board->needs_cleanup, CLEANUP_ALL);
 }
 
 bool move_is_incomplete(void)

@@ -35,15 +35,15 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
+#include "engines/logical/board.h"
 #include "store/client/client.h"
 #include "store/client/request.h"
 #include "engines/logical/capture/read_forecast.h"
 #include "engines/logical/capture/reads.h"
 #include "engines/logical/objects.h"
-#include "serving/term/blockers.h"
-#include "serving/term/healing.h"
+#include "engines/logical/keeper/blockers.h"
+#include "engines/logical/keeper/healing.h"
 #include "serving/term/term.h"
-#include "store/shared/read_board.h"
 #include "store/shared/workers.h"
 
 #define POLL_MS 20
@@ -132,7 +132,7 @@ static void check_not_diverged(void)
 {
 	bool is_loaded = pg_atomic_read_u32(&primary_board->is_loaded) != 0;
 
-	if ((is_loaded ? pg_atomic_read_u32(&primary_board->has_diverged) : healing_saved_divergence()) == 0 ||
+	if ((is_loaded ? pg_atomic_read_u32(&logical_board->has_diverged) : healing_saved_divergence()) == 0 ||
 		(paxoskv_read_consistency == READ_LOCAL && paxoskv_new_objects == NEW_OBJECTS_LOCAL && superuser()))
 		return;
 	ereport(ERROR,
@@ -247,7 +247,7 @@ static bool precedes_all_snapshots(uint64 xid)
 
 static bool sees_all_replay(Snapshot snapshot)
 {
-	uint64 xid = pg_atomic_read_u64(&read_board->replay_xid);
+	uint64 xid = pg_atomic_read_u64(&logical_board->replay_xid);
 
 	return precedes_all_snapshots(xid) || !XidInMVCCSnapshot((TransactionId) xid, snapshot);
 }
@@ -286,19 +286,19 @@ static void check_sees_file(Oid relation, Snapshot snapshot)
 
 static bool is_replayed(uint64 slot)
 {
-	return pg_atomic_read_u64(&primary_board->replayed_slot) >= slot || primary_active_term() != 0;
+	return pg_atomic_read_u64(&logical_board->replayed_slot) >= slot || primary_active_term() != 0;
 }
 
 /* Gives up if replay has stopped, or has not got there within paxoskv.commit_timeout. */
 static WaitOutcome wait_for_replay(uint64 applied)
 {
-	uint64 queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	uint64 queued = pg_atomic_read_u64(&logical_board->queued_slot);
 	uint64 slot = Min(applied, queued);
 	uint64 deadline = request_deadline();
 	bool is_blocker = false;
 
 	if (!is_replayed(slot))
-		primary_wake(PRIMARY_REPLAY);
+		primary_wake(REPLAY_WORKER);
 	for (int n = 1;
 		 !is_replayed(slot) && !is_blocker && !primary_cannot_replay() && request_time_left(deadline) > 0;
 		 n++)
@@ -322,7 +322,7 @@ void primary_wait_for_replay(uint64 slot)
 	/* Readiness probes rely on this. */
 	if (primary_is_incomplete())
 		refuse_incomplete();
-	if (pg_atomic_read_u32(&primary_board->replay_stopped) == 0)
+	if (pg_atomic_read_u32(&logical_board->replay_stopped) == 0)
 		check_outcome(outcome);
 }
 
@@ -367,7 +367,7 @@ static bool has_waited(void)
 
 static TimestampTz last_ddl_time(void)
 {
-	return (TimestampTz) pg_atomic_read_u64(&read_board->ddl_time);
+	return (TimestampTz) pg_atomic_read_u64(&logical_board->ddl_time);
 }
 
 /* Returns the time of the last DDL that the catalog caches are sure to reflect. */
@@ -483,7 +483,7 @@ void reads_note_replayed_ddl(void)
 
 static void publish_ddl_time(void *argument)
 {
-	pg_atomic_write_u64(&read_board->ddl_time, (uint64) GetCurrentTimestamp());
+	pg_atomic_write_u64(&logical_board->ddl_time, (uint64) GetCurrentTimestamp());
 }
 
 /* Transaction callbacks run before other backends are told to invalidate their caches.  The transaction's memory is freed after that. */
@@ -491,13 +491,13 @@ static void publish_ddl(void)
 {
 	static MemoryContextCallback callback = {.func = publish_ddl_time};
 
-	pg_atomic_write_u64(&read_board->ddl_time, (uint64) DT_NOEND);
+	pg_atomic_write_u64(&logical_board->ddl_time, (uint64) DT_NOEND);
 	MemoryContextRegisterResetCallback(TopTransactionContext, &callback);
 }
 
 void reads_note_replayed_rows(void)
 {
-	pg_atomic_write_u64(&read_board->replay_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
+	pg_atomic_write_u64(&logical_board->replay_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
 }
 
 void reads_xact_event(XactEvent event)
@@ -512,7 +512,7 @@ void reads_xact_event(XactEvent event)
 	}
 	else if (worker_kind == WORKER_SCHEMA_REPLAY && event == XACT_EVENT_PRE_COMMIT &&
 			 TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-			 (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_REPLAY]) == compat_my_procno())
+			 (int) pg_atomic_read_u32(&primary_board->workers[REPLAY_WORKER]) == compat_my_procno())
 		reads_note_replayed_rows();
 }
 
@@ -532,7 +532,7 @@ void reads_check_is_loaded(Oid catalog, Oid object)
 void reads_check_sees_load(Snapshot snapshot)
 {
 	static uint64 seen = 0;
-	uint64 xid = pg_atomic_read_u64(&primary_board->copy_xid);
+	uint64 xid = pg_atomic_read_u64(&logical_board->copy_xid);
 
 	if (xid == seen || worker_kind != WORKER_OTHER || snapshot == NULL ||
 		snapshot->snapshot_type != SNAPSHOT_MVCC)

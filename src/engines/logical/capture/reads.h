@@ -9,7 +9,7 @@
 #include "access/xact.h"
 #include "executor/execdesc.h"
 
-/* Called by hooks.c. */
+/* Called by logical_hooks.c. */
 extern void reads_before_lookup(Oid schema);
 extern void reads_before_utility(const Node *statement);
 extern void reads_xact_event(XactEvent event);

@@ -21,7 +21,7 @@ extern void script_check_write(Oid table);
 extern List *script_name_tables(const List *tables);
 extern char *script_name_table(Oid table);
 
-/* Called by hooks.c, as needs_fmgr_hook and fmgr_hook, since nothing else tells that an event trigger is running. */
+/* Called by logical_hooks.c, as needs_fmgr_hook and fmgr_hook, since nothing else tells that an event trigger is running. */
 extern bool script_watches_function(Oid function);
 extern void script_note_call(FmgrHookEventType event, Oid function);
 

@@ -3,12 +3,13 @@
  */
 #include "postgres.h"
 
+#include "engines/logical/board.h"
 #include "engines/logical/capture/sent_ranges.h"
 #include "serving/term/term.h"
 
 static SentRange *slot_of(Oid sequence)
 {
-	return &primary_board->sent_ranges[sequence % SENT_RANGES];
+	return &logical_board->sent_ranges[sequence % SENT_RANGES];
 }
 
 /* Positions have the same order as in replay: by value, and then by whether that has been issued. */
@@ -23,11 +24,11 @@ static bool reaches_end(const SentRange *range, FormData_pg_sequence_data positi
 
 void sent_range_reset(Oid sequence, FormData_pg_sequence_data position)
 {
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	*slot_of(sequence) =
 		(SentRange){sequence,           term_of_transaction(), position.last_value, position.last_value,
 					position.is_called, position.is_called};
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 }
 
 /* The OID needs no lock, because it does not change while a commit is reading positions.  A range that is too wide does no harm. */
@@ -37,7 +38,7 @@ void sent_range_extend(Oid sequence, FormData_pg_sequence_data position)
 
 	if (range->sequence != sequence)
 		return;
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	if (reaches_end(range, position, false))
 	{
 		range->low = position.last_value;
@@ -48,16 +49,16 @@ void sent_range_extend(Oid sequence, FormData_pg_sequence_data position)
 		range->high = position.last_value;
 		range->high_is_called = position.is_called;
 	}
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 }
 
 bool sent_range_ends_by(Oid sequence, FormData_pg_sequence_data position, bool is_ascending)
 {
 	SentRange range;
 
-	LWLockAcquire(primary_board->lock, LW_SHARED);
+	LWLockAcquire(&logical_board->lock, LW_SHARED);
 	range = *slot_of(sequence);
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 	return range.sequence == sequence && range.term == term_of_transaction() &&
 		   reaches_end(&range, position, is_ascending);
 }

@@ -30,6 +30,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "engines/logical/board.h"
 #include "store/client/client.h"
 #include "store/client/relation_locks.h"
 #include "engines/logical/capture/commit.h"
@@ -96,7 +97,7 @@ static FormData_pg_sequence_data read_position(Oid id, uint64 *reading)
 	buffer = ReadBuffer(sequence, 0);
 	LockBuffer(buffer, BUFFER_LOCK_SHARE);
 	if (reading != NULL)
-		*reading = pg_atomic_add_fetch_u64(&primary_board->sequence_readings, 1);
+		*reading = pg_atomic_add_fetch_u64(&logical_board->sequence_readings, 1);
 	page = BufferGetPage(buffer);
 	tuple = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, FirstOffsetNumber));
 	memcpy(&position, (char *) tuple + tuple->t_hoff,
@@ -475,7 +476,7 @@ static void add_to_set(MovedSequences *set, Oid sequence)
 
 	while (i < set->n && set->entries[i].sequence != sequence)
 		i++;
-	Assert(LWLockHeldByMeInMode(primary_board->lock, LW_EXCLUSIVE));
+	Assert(LWLockHeldByMeInMode(&logical_board->lock, LW_EXCLUSIVE));
 	set->moves++;
 	if (i == MOVED_SEQUENCES_MAX)
 	{
@@ -496,10 +497,10 @@ void moved_sequences_publish(void)
 	if ((used = used_sequences(false)) == NIL)
 		return;
 	begin_write(used);
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	foreach (cell, used)
-		add_to_set(&primary_board->sequences, lfirst_oid(cell));
-	LWLockRelease(primary_board->lock);
+		add_to_set(&logical_board->sequences, lfirst_oid(cell));
+	LWLockRelease(&logical_board->lock);
 	list_free(used);
 }
 
@@ -528,9 +529,9 @@ static void publish_after_error(void)
 			MemoryContextSwitchTo(context);
 			continue;
 		}
-		LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-		add_to_set(&primary_board->sequences, id);
-		LWLockRelease(primary_board->lock);
+		LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
+		add_to_set(&logical_board->sequences, id);
+		LWLockRelease(&logical_board->lock);
 	}
 }
 
@@ -541,15 +542,15 @@ static List *replicated_sequences(void)
 
 static List *read_set(bool *has_overflowed)
 {
-	const MovedSequences *set = &primary_board->sequences;
+	const MovedSequences *set = &logical_board->sequences;
 	List *sequences = NIL;
 
-	LWLockAcquire(primary_board->lock, LW_SHARED);
+	LWLockAcquire(&logical_board->lock, LW_SHARED);
 	for (int i = 0; i < set->n; i++)
 		sequences = lappend_oid(sequences, set->entries[i].sequence);
 	*has_overflowed = set->overflowed != 0;
 	xact.sent_through = sequences != NIL || *has_overflowed ? set->moves : 0;
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 	return sequences;
 }
 
@@ -707,14 +708,14 @@ void moved_sequences_send(void)
 
 static bool is_in_set(Oid sequence)
 {
-	const MovedSequences *set = &primary_board->sequences;
+	const MovedSequences *set = &logical_board->sequences;
 	bool is_found;
 
-	LWLockAcquire(primary_board->lock, LW_SHARED);
+	LWLockAcquire(&logical_board->lock, LW_SHARED);
 	is_found = set->overflowed != 0;
 	for (int i = 0; i < set->n; i++)
 		is_found |= set->entries[i].sequence == sequence;
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 	return is_found;
 }
 
@@ -755,14 +756,14 @@ void sequences_compare(void)
 /* An entry stays until a command that carries it has taken effect, because other commits may overtake that command. */
 void moved_sequences_confirm(void)
 {
-	MovedSequences *set = &primary_board->sequences;
+	MovedSequences *set = &logical_board->sequences;
 	int kept = 0;
 
 	if (OidIsValid(xact.contended))
 		sent_range_reset(xact.contended, xact.contended_position);
 	if (xact.sent_through == 0)
 		return;
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	for (int i = 0; i < set->n; i++)
 		if (set->entries[i].move > xact.sent_through)
 			set->entries[kept++] = set->entries[i];
@@ -770,7 +771,7 @@ void moved_sequences_confirm(void)
 	if (set->overflowed <= xact.sent_through)
 		set->overflowed = 0;
 	overflow_has_lasted = set->overflowed != 0;
-	LWLockRelease(primary_board->lock);
+	LWLockRelease(&logical_board->lock);
 }
 
 void moved_sequences_subxact_event(SubXactEvent event)

@@ -11,7 +11,7 @@
 
 #include "engines/logical/capture/ddl_effects.h"
 
-/* Called by hooks.c. */
+/* Called by logical_hooks.c. */
 extern void primary_executor_start(QueryDesc *query);
 extern void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityContext context,
 							RunStatement run, void *argument);

@@ -13,12 +13,12 @@
 #include "utils/pgstat_internal.h"
 
 #include "pg_compat.h"
+#include "engines/logical/board.h"
 #include "store/catalog/store_tables.h"
 #include "engines/logical/capture/write_counts.h"
 #include "engines/logical/objects.h"
 #include "serving/session/session.h"
 #include "engines/rows/table.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
 typedef struct Counts

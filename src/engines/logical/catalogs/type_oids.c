@@ -32,10 +32,10 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "engines/logical/board.h"
 #include "engines/logical/catalogs/catalog_rows.h"
 #include "engines/logical/catalogs/type_oids.h"
 #include "engines/logical/objects.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
 
 /* Far from the OIDs that other nodes have used for tables, and still positive for drivers that keep OIDs in signed integers. */
@@ -371,7 +371,7 @@ static void refresh_entries(void)
 void type_oids_refresh_cache(void)
 {
 	static uint64 seen = PG_UINT64_MAX;
-	uint64 xid = pg_atomic_read_u64(&primary_board->copy_xid);
+	uint64 xid = pg_atomic_read_u64(&logical_board->copy_xid);
 	bool is_first_call = seen == PG_UINT64_MAX;
 
 	if (xid == seen)

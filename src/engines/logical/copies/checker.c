@@ -24,7 +24,8 @@
 #include "utils/snapmgr.h"
 
 #include "base/crc32c.h"
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "engines/logical/capture/commit.h"
 #include "engines/logical/capture/move.h"
@@ -32,7 +33,7 @@
 #include "engines/logical/copies/misplaced_rows.h"
 #include "engines/logical/frozen_catalog.h"
 #include "engines/logical/spool.h"
-#include "serving/term/comparison.h"
+#include "engines/logical/keeper/comparison.h"
 #include "serving/term/term.h"
 #include "engines/rows/table.h"
 #include "store/shared/clock.h"
@@ -291,9 +292,9 @@ static void finish_round(Hashing *scan)
 	if (round->state == ROUND_UNFINISHED)
 		round->state = ROUND_DONE;
 	if (round->last == LAST_POSITION)
-		(void) pg_atomic_exchange_u64(&primary_board->hashed_slot, round->slot);
+		(void) pg_atomic_exchange_u64(&logical_board->hashed_slot, round->slot);
 	/* A snapshot loader that counts itself after this check resets hashed_slot on its own. */
-	if (pg_atomic_read_u32(&primary_board->loads) == round->loads)
+	if (pg_atomic_read_u32(&logical_board->loads) == round->loads)
 		checker_publish(round, scan->summary);
 	worker_end_transaction();
 }
@@ -311,8 +312,8 @@ static void check_as_secondary(uint64 slot)
 			   scan.round.state != ROUND_ABSENT && lock_round(&scan.round, &scan.tables);
 	take_snapshot();
 	/* A snapshot loader resets replayed_slot before it changes anything. */
-	is_ready &= pg_atomic_read_u64(&primary_board->replayed_slot) == slot;
-	if (pg_atomic_compare_exchange_u64(&primary_board->check_slot, &expected, 0) && is_ready)
+	is_ready &= pg_atomic_read_u64(&logical_board->replayed_slot) == slot;
+	if (pg_atomic_compare_exchange_u64(&logical_board->check_slot, &expected, 0) && is_ready)
 		finish_round(&scan);
 }
 
@@ -367,8 +368,8 @@ static void check_as_primary(void)
 /* A transaction that begins to submit parts after the slot was read gets later slots. */
 static void clean_up(void)
 {
-	uint32 needs = pg_atomic_exchange_u32(&primary_board->needs_cleanup, 0);
-	uint64 n_abandoned = pg_atomic_read_u64(&primary_board->abandoned_parts);
+	uint32 needs = pg_atomic_exchange_u32(&logical_board->needs_cleanup, 0);
+	uint64 n_abandoned = pg_atomic_read_u64(&logical_board->abandoned_parts);
 	uint64 applied = pg_atomic_read_u64(&paxos_shared->applied_slot);
 	uint64 slot = applied;
 	Relation queue;
@@ -378,7 +379,7 @@ static void clean_up(void)
 	pg_read_barrier();
 	for (int i = 0; i < MaxBackends; i++)
 	{
-		uint64 parts_after = pg_atomic_read_u64(&primary_board->backends[i].parts_after);
+		uint64 parts_after = pg_atomic_read_u64(&logical_board->backends[i].parts_after);
 
 		/* That transaction asks for another cleanup when it ends. */
 		if (parts_after != 0)
@@ -396,7 +397,7 @@ static void clean_up(void)
 		sequences_send_all();
 	worker_end_transaction();
 	if (slot == applied)
-		(void) pg_atomic_fetch_sub_u64(&primary_board->abandoned_parts, (int64) n_abandoned);
+		(void) pg_atomic_fetch_sub_u64(&logical_board->abandoned_parts, (int64) n_abandoned);
 }
 
 /* Returns whether a new comparison is about to begin. */
@@ -417,19 +418,19 @@ void paxoskv_checker_main(Datum arg)
 	uint64 slot;
 
 	worker_start(NULL);
-	if (!primary_worker_attach(PRIMARY_CHECKER))
+	if (!primary_worker_attach(SCHEMA_CHECKER))
 		return;
 	replicated_pin_settings_for_life();
-	if ((slot = pg_atomic_read_u64(&primary_board->check_slot)) != 0)
+	if ((slot = pg_atomic_read_u64(&logical_board->check_slot)) != 0)
 		check_as_secondary(slot);
 	else if (primary_active_term() != 0)
 	{
 		uint64 term = primary_active_term();
 
 		clean_up();
-		if (compare_sequences() || pg_atomic_read_u64(&primary_board->repaired_term) != term)
+		if (compare_sequences() || pg_atomic_read_u64(&logical_board->repaired_term) != term)
 			misplaced_rows_move();
-		pg_atomic_write_u64(&primary_board->repaired_term, term);
+		pg_atomic_write_u64(&logical_board->repaired_term, term);
 		check_as_primary();
 	}
 }

@@ -25,6 +25,7 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+#include "engines/logical/keeper/members.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/members.h"
 #include "store/client/relation_locks.h"

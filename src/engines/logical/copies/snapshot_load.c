@@ -18,7 +18,8 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/relation_locks.h"
 #include "engines/logical/copies/copy_steps.h"
@@ -29,9 +30,8 @@
 #include "engines/logical/replay/index_build.h"
 #include "engines/logical/replay/suspended_domains.h"
 #include "engines/logical/roles.h"
-#include "serving/term/healing.h"
+#include "engines/logical/keeper/healing.h"
 #include "store/shared/clock.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 
@@ -303,9 +303,9 @@ static void stop_all_writing(void)
 	}
 	replay_lock_for_life();
 	index_build_terminate();
-	pg_atomic_write_u64(&primary_board->recovery_slot, 0);
-	pg_atomic_fetch_add_u32(&primary_board->loads, 1);
-	pg_atomic_write_u64(&primary_board->replayed_slot, 0);
+	pg_atomic_write_u64(&logical_board->recovery_slot, 0);
+	pg_atomic_fetch_add_u32(&logical_board->loads, 1);
+	pg_atomic_write_u64(&logical_board->replayed_slot, 0);
 }
 
 /* Returns the fields of the STEP_COPY_BEGIN, or NIL. */
@@ -353,15 +353,15 @@ static bool needs_stages(const List *totals, bool has_old_copy)
 	return is_staged;
 }
 
-bool primary_load_begin(ChunkReader reader, const CopyHost *host)
+bool primary_load_begin(const CopyLoad *input)
 {
 	const uint8 *payload;
-	SnapshotChunkKind first = reader.current(&payload)->kind;
+	SnapshotChunkKind first = input->reader.current(&payload)->kind;
 	bool has_objects;
 	List *totals;
 
-	load.reader = reader;
-	load.host = host;
+	load.reader = input->reader;
+	load.host = input->host;
 	load.has_steps = first == CHUNK_STEPS;
 	load.is_needed = load.has_steps || first == CHUNK_QUEUED || OidIsValid(store_find_relation(REPLAY_QUEUE));
 	if (!load.is_needed)
@@ -430,7 +430,7 @@ void primary_load_finish(void)
 	worker_kind = WORKER_SNAPSHOT_LOADER;
 	objects_change(LIST_REMOVE, LISTED_INCOMPLETE, "", NULL);
 	if (load.has_steps)
-		pg_atomic_write_u64(&primary_board->copy_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
-	pg_atomic_write_u64(&primary_board->hashed_slot, 0);
+		pg_atomic_write_u64(&logical_board->copy_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
+	pg_atomic_write_u64(&logical_board->hashed_slot, 0);
 	healing_save_divergence(0);
 }

@@ -20,7 +20,8 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "store/client/relation_locks.h"
@@ -34,7 +35,6 @@
 #include "engines/logical/frozen_catalog.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/roles.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
 /* A copy takes at most this fraction of the lock table. */
@@ -221,7 +221,7 @@ static void keep_position(const char *step, Size length)
 	copy.positions = lappend(copy.positions, cstring_to_text_with_len(step, (int) length));
 }
 
-TableSize primary_snapshot_prepare(void)
+void primary_snapshot_prepare(TableSize *total, uint32 *version)
 {
 	ListCell *cell;
 
@@ -248,7 +248,8 @@ TableSize primary_snapshot_prepare(void)
 		copy.size.rows += size.rows;
 		copy.size.indexes += size.indexes;
 	}
-	return copy.size;
+	total->rows += copy.size.rows;
+	total->indexes += copy.size.indexes;
 }
 
 /* ---------------------------------------------------------------- the stream */
@@ -617,8 +618,9 @@ static void send_after_history(void *argument)
  * Version 0.4.0 can load the current schema too, but learns only from a history which roles were dropped while it was away.
  * Without primary mode nothing is sent, so that still older versions can read the snapshot.
  */
-void primary_snapshot_send(ChunkWriter writer, bool is_for_old_version)
+void primary_snapshot_send(ChunkWriter writer)
 {
+	const bool is_for_old_version = false; // XXX
 	int settings;
 
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))

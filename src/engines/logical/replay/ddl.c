@@ -28,6 +28,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "engines/logical/board.h"
 #include "engines/multiwriter/ddl_execute.h"
 #include "engines/logical/capture/ddl_digest.h"
 #include "engines/logical/capture/ddl_effects.h"

@@ -8,13 +8,13 @@
 
 #include "utils/timeout.h"
 
+#include "engines/logical/board.h"
 #include "libs/command/row.h"
 #include "engines/logical/capture/reads.h"
 #include "engines/logical/replay/direct.h"
 #include "engines/logical/replay/replay.h"
 #include "store/shared/clock.h"
 #include "store/shared/metrics.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/workers.h"
 
 #define TRANSACTION_BYTES_MAX (16 * 1024)
@@ -44,11 +44,11 @@ static uint64 since_failure = 0;
 void direct_replay_begin_batch(void)
 {
 	memset(&batch, 0, sizeof(batch));
-	batch.start_slot = pg_atomic_read_u64(&primary_board->replayed_slot);
+	batch.start_slot = pg_atomic_read_u64(&logical_board->replayed_slot);
 	pg_read_barrier();
 	batch.accepts = worker_kind == WORKER_APPLY && since_failure >= backoff && batch.start_slot != 0 &&
-					batch.start_slot >= pg_atomic_read_u64(&primary_board->queued_slot) &&
-					pg_atomic_read_u64(&primary_board->consent_ms) > clock_ms() && !primary_cannot_replay();
+					batch.start_slot >= pg_atomic_read_u64(&logical_board->queued_slot) &&
+					pg_atomic_read_u64(&logical_board->consent_ms) > clock_ms() && !primary_cannot_replay();
 }
 
 /* The positions of a cycling sequence are ordered by numbers that only the replay worker remembers (M19). */
@@ -144,7 +144,7 @@ List *direct_replay_run(void)
 void direct_replay_publish(void)
 {
 	if (batch.end_slot != 0)
-		(void) pg_atomic_compare_exchange_u64(&primary_board->replayed_slot, &batch.start_slot,
+		(void) pg_atomic_compare_exchange_u64(&logical_board->replayed_slot, &batch.start_slot,
 											  batch.end_slot);
 	memset(&batch, 0, sizeof(batch));
 }

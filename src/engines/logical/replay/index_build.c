@@ -20,6 +20,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "engines/logical/board.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/replay/index_build.h"
 #include "engines/logical/replay/replay.h"
@@ -53,7 +54,7 @@ bool index_build_is_deferred(const List *fields)
 
 void index_build_terminate(void)
 {
-	int procno = (int) pg_atomic_read_u32(&primary_board->workers[PRIMARY_INDEX_BUILDER]);
+	int procno = (int) pg_atomic_read_u32(&primary_board->workers[INDEX_BUILDER]);
 	int pid = procno != NO_PROC ? GetPGProcByNumber(procno)->pid : 0;
 
 	if (pid != 0)
@@ -67,7 +68,7 @@ static uint64 started_ms = 0;
 
 void index_build_publish(void)
 {
-	IndexBuild *build = &primary_board->index_build;
+	IndexBuild *build = &logical_board->index_build;
 	PendingIndex index;
 	bool is_pending = pending_index_find(&index);
 
@@ -82,11 +83,11 @@ void index_build_publish(void)
 /* A plain build would block the application's writes, so a primary retries the builder instead. */
 bool index_build_tend(void)
 {
-	IndexBuild *build = &primary_board->index_build;
+	IndexBuild *build = &logical_board->index_build;
 	bool is_primary = pg_atomic_read_u64(&primary_board->active_term) != 0;
 	uint64 now = clock_ms();
 
-	if (!OidIsValid(pending_index_table()) || primary_worker_is_running(PRIMARY_INDEX_BUILDER))
+	if (!OidIsValid(pending_index_table()) || primary_worker_is_running(INDEX_BUILDER))
 		return false;
 	if (started_ms != 0 && pg_atomic_read_u32(&build->has_ended) == 0 && now < started_ms + START_TIMEOUT_MS)
 		return false;
@@ -141,7 +142,7 @@ static void build(const PendingIndex *index, MemoryContext memory)
 
 static void report_end(int code, Datum argument)
 {
-	pg_atomic_write_u32(&primary_board->index_build.has_ended, 1);
+	pg_atomic_write_u32(&logical_board->index_build.has_ended, 1);
 }
 
 /* An error ends the worker, and is logged.  The replay worker then sees that the index is still pending. */
@@ -154,7 +155,7 @@ void paxoskv_index_builder_main(Datum arg)
 
 	before_shmem_exit(report_end, (Datum) 0);
 	worker_start(NULL);
-	if (!primary_worker_attach(PRIMARY_INDEX_BUILDER))
+	if (!primary_worker_attach(INDEX_BUILDER))
 		return;
 	replicated_deepen_stack();
 	worker_begin_transaction("preparing to build an index");
@@ -174,5 +175,5 @@ void paxoskv_index_builder_main(Datum arg)
 	worker_end_transaction();
 	if (is_pending)
 		build(&index, memory);
-	primary_wake(PRIMARY_REPLAY);
+	primary_wake(REPLAY_WORKER);
 }

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/replay_queue.h"
 #include "engines/logical/spool.h"
 
 /* Passes the part to steps_cut(). */

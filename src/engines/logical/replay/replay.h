@@ -68,11 +68,11 @@ extern void replay_drop_invalid_indexes(Oid table);
 /* The SQLSTATE of the error after which only a snapshot can help.  It never reaches a client. */
 #define ERRCODE_COPY_NEEDED MAKE_SQLSTATE('5', '5', 'K', 'V', '1')
 
-/* Whether hooks.c has to skip this query of replayed DDL, such as the validation of a foreign key (M14, M48). */
+/* Whether logical_hooks.c has to skip this query of replayed DDL, such as the validation of a foreign key (M14, M48). */
 extern bool replay_skips_query(const QueryDesc *query);
 
 /*
- * Called by hooks.c, as needs_fmgr_hook and fmgr_hook.  A dump does not run an ordinary role's function as a superuser, and
+ * Called by logical_hooks.c, as needs_fmgr_hook and fmgr_hook.  A dump does not run an ordinary role's function as a superuser, and
  * replicated event triggers fire only on the primary.
  */
 extern bool replay_confines_function(Oid function);

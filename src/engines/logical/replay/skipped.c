@@ -16,7 +16,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/row.h"
 #include "engines/logical/capture/sequences.h"

@@ -15,9 +15,11 @@
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 
+#include "engines/logical/board.h"
 #include "engines/logical/replay/parts.h"
 #include "engines/logical/replay/speculation.h"
-#include "serving/term/blockers.h"
+#include "engines/logical/keeper/blockers.h"
+#include "store/client/relation_locks.h"
 #include "store/shared/clock.h"
 
 #define POLL_MS 10
@@ -51,7 +53,7 @@ static uint64 retry_ms = 0;
 
 bool speculation_is_due(void)
 {
-	return pg_atomic_read_u64(&primary_board->begun_slot) != tried_slot && clock_ms() >= retry_ms;
+	return pg_atomic_read_u64(&logical_board->begun_slot) != tried_slot && clock_ms() >= retry_ms;
 }
 
 static void poll_conditions(Speculation *speculation)
@@ -155,7 +157,7 @@ uint64 speculation_run(StepReplay *replay, void (*on_poll)(void))
 	Speculation speculation = {.replay = replay,
 							   .on_poll = on_poll,
 							   .term = pg_atomic_read_u64(&primary_board->term),
-							   .next_slot = pg_atomic_read_u64(&primary_board->begun_slot)};
+							   .next_slot = pg_atomic_read_u64(&logical_board->begun_slot)};
 
 	Assert(replay->pending.len == 0);
 	is_active = true;

@@ -30,7 +30,7 @@
 #include "engines/logical/replay/replay.h"
 #include "engines/logical/replay/skipped.h"
 #include "engines/logical/roles.h"
-#include "serving/term/comparison.h"
+#include "engines/logical/keeper/comparison.h"
 #include "store/shared/settings.h"
 
 static bool is_true(const char *field)

@@ -21,7 +21,8 @@
 #include "utils/snapmgr.h"
 
 #include "base/log_limit.h"
-#include "store/catalog/replay_queue.h"
+#include "engines/logical/board.h"
+#include "engines/logical/replay_queue.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/relation_locks.h"
 #include "engines/logical/pending_index.h"
@@ -31,9 +32,9 @@
 #include "engines/logical/replay/replay.h"
 #include "engines/logical/replay/skipped.h"
 #include "engines/logical/replay/speculation.h"
-#include "serving/term/comparison.h"
-#include "serving/term/healing.h"
-#include "serving/term/pacing.h"
+#include "engines/logical/keeper/comparison.h"
+#include "engines/logical/keeper/healing.h"
+#include "engines/logical/keeper/pacing.h"
 #include "serving/term/term.h"
 #include "engines/rows/table.h"
 #include "store/shared/clock.h"
@@ -115,12 +116,12 @@ void replay_lock_for_life(void)
 /* The consent expires, because a node whose replay worker hangs cannot become the primary, and so must show a lag. */
 static void set_consent(bool consents)
 {
-	(void) pg_atomic_exchange_u64(&primary_board->consent_ms, consents ? clock_ms() + CONSENT_MS : 0);
+	(void) pg_atomic_exchange_u64(&logical_board->consent_ms, consents ? clock_ms() + CONSENT_MS : 0);
 }
 
 static bool has_consented(void)
 {
-	return pg_atomic_read_u64(&primary_board->consent_ms) != 0;
+	return pg_atomic_read_u64(&logical_board->consent_ms) != 0;
 }
 
 static void renew_consent(void)
@@ -162,9 +163,9 @@ static void replay_transaction(StepReplay *replay, Relation queue, uint64 specul
 /* The loader counts itself and then resets the position, so a position of the old tables cannot outlast that. */
 static void publish_position(const ReplayWorker *worker, uint64 slot)
 {
-	(void) pg_atomic_exchange_u64(&primary_board->replayed_slot, slot);
-	if (pg_atomic_read_u32(&primary_board->loads) != worker->loads)
-		pg_atomic_write_u64(&primary_board->replayed_slot, 0);
+	(void) pg_atomic_exchange_u64(&logical_board->replayed_slot, slot);
+	if (pg_atomic_read_u32(&logical_board->loads) != worker->loads)
+		pg_atomic_write_u64(&logical_board->replayed_slot, 0);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
@@ -178,7 +179,7 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	primary_set_incomplete(objects_are_incomplete());
 	if (objects_are_incomplete())
 		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED), errmsg("the loading of a snapshot was interrupted")));
-	loads = pg_atomic_read_u32(&primary_board->loads);
+	loads = pg_atomic_read_u32(&logical_board->loads);
 	if (loads != worker->loads)
 		worker->position = 0;
 	if (loads != worker->loads || !worker->knows_index)
@@ -276,9 +277,9 @@ static bool replay_batch(ReplayWorker *worker, bool speculates)
 	set_consent(false);
 	/* The slots that apply has replayed meanwhile must not count towards this batch's speed. */
 	position =
-		worker->position != 0 ? Max(worker->position, pg_atomic_read_u64(&primary_board->replayed_slot)) : 0;
+		worker->position != 0 ? Max(worker->position, pg_atomic_read_u64(&logical_board->replayed_slot)) : 0;
 	/* Read before the snapshot is taken, which therefore sees everything up to it. */
-	queued = pg_atomic_read_u64(&primary_board->queued_slot);
+	queued = pg_atomic_read_u64(&logical_board->queued_slot);
 	pg_read_barrier();
 	is_drained = replay_queued(worker, &replay, &position);
 	if (is_drained && term != worker->swept_term)
@@ -358,10 +359,10 @@ void replay_whole_queue(uint64 *position, void (*before_commit)(void))
 /* Returns whether an index is still pending.  Afterwards the board says so too. */
 static bool tend_index(ReplayWorker *worker)
 {
-	IndexBuild *build = &primary_board->index_build;
+	IndexBuild *build = &logical_board->index_build;
 
 	if (worker->knows_index &&
-		(pg_atomic_read_u32(&build->table) == InvalidOid || primary_worker_is_running(PRIMARY_INDEX_BUILDER)))
+		(pg_atomic_read_u32(&build->table) == InvalidOid || primary_worker_is_running(INDEX_BUILDER)))
 		return pg_atomic_read_u32(&build->table) != InvalidOid;
 	worker->knows_index = false;
 	begin_transaction(worker, "looking for an index to build");
@@ -412,30 +413,20 @@ static void activate(ReplayWorker *worker, uint64 term)
 	Assert(term != 0);
 	prepare_tables(worker);
 	worker->has_no_unlogged_rows = worker->has_no_leftover_indexes = false;
-	pg_atomic_write_u32(&primary_board->needs_cleanup, CLEANUP_ALL);
-	primary_note_promotion();
-	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
-	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */
-	if (pg_atomic_read_u64(&primary_board->claimed_term) != term)
-	{
-		pg_atomic_write_u64(&primary_board->active_term, 0);
-		return;
-	}
-	ConditionVariableBroadcast(&primary_board->changed_cv);
-	primary_wake_followers();
-	(void) pg_atomic_fetch_add_u32(&primary_board->analyze_requests, 1);
-	ereport(LOG, (errmsg("paxoskv node %d is the primary in term " UINT64_FORMAT, paxoskv_node_id, term)));
+	pg_atomic_write_u32(&logical_board->needs_cleanup, CLEANUP_ALL);
+	if (term_activate(term))
+		(void) pg_atomic_fetch_add_u32(&logical_board->analyze_requests, 1);
 }
 
 /* ---------------------------------------------------------------- errors */
 
 static void set_status(bool is_stopped, const char *error)
 {
-	LWLockAcquire(primary_board->lock, LW_EXCLUSIVE);
-	strlcpy(primary_board->replay_error, error, sizeof(primary_board->replay_error));
-	LWLockRelease(primary_board->lock);
-	pg_atomic_write_u32(&primary_board->replay_stopped, is_stopped);
-	primary_wake(PRIMARY_KEEPER);
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
+	strlcpy(logical_board->replay_error, error, sizeof(logical_board->replay_error));
+	LWLockRelease(&logical_board->lock);
+	pg_atomic_write_u32(&logical_board->replay_stopped, is_stopped);
+	primary_wake(TERM_KEEPER);
 	ConditionVariableBroadcast(&primary_board->changed_cv);
 }
 
@@ -447,16 +438,16 @@ static void ask_for_copy_if_due(ReplayWorker *worker, bool is_urgent)
 	if (worker->copy_ms == 0)
 		worker->copy_ms = is_urgent ? now : now + COPY_FIRST_MS;
 	if (now < worker->copy_ms || pg_atomic_read_u32(&paxos_shared->snapshot.hold) != 0 ||
-		primary_is_incomplete() || pg_atomic_read_u32(&primary_board->wants_copy) != 0)
+		primary_is_incomplete() || pg_atomic_read_u32(&logical_board->wants_copy) != 0)
 		return;
 	worker->copy_pause_ms =
 		Min(Max(2 * worker->copy_pause_ms, is_urgent ? COPY_URGENT_MS : 2 * COPY_FIRST_MS), COPY_MAX_MS);
 	worker->copy_ms = now + worker->copy_pause_ms;
 	/* After an adoption or a recovery, only one node has the data, so the others do not take turns. */
-	if (is_urgent && pg_atomic_read_u32(&primary_board->has_diverged) == 0)
+	if (is_urgent && pg_atomic_read_u32(&logical_board->has_diverged) == 0)
 		healing_request_copy();
 	else
-		pg_atomic_write_u32(&primary_board->wants_copy, 1);
+		pg_atomic_write_u32(&logical_board->wants_copy, 1);
 }
 
 /* A user's function can raise any SQLSTATE, but only in the message domain of its procedural language. */
@@ -474,7 +465,7 @@ static void skip_failed(void *state)
 
 	Assert(worker->batch_limit == 1);
 	begin_transaction(worker, "skipping a transaction of the primary");
-	recovery = pg_atomic_read_u64(&primary_board->recovery_slot);
+	recovery = pg_atomic_read_u64(&logical_board->recovery_slot);
 	if (worker->attempted_slot >= recovery || (worker->attempted_slot == 0 && !worker->is_at_index))
 		elog(ERROR, "no transaction that precedes the recovery has failed");
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -489,14 +480,14 @@ static void skip_failed(void *state)
 
 static bool skips_for_recovery(ReplayWorker *worker, const ErrorData *error)
 {
-	if (pg_atomic_read_u64(&primary_board->recovery_slot) == 0)
+	if (pg_atomic_read_u64(&logical_board->recovery_slot) == 0)
 		return false;
 	worker->skip_reason = error->message;
 	if ((error = worker_try(skip_failed, worker)) == NULL)
 		return true;
 	ereport(LOG, (errcode(error->sqlerrcode),
 				  errmsg("paxoskv could not skip a transaction of the primary: %s", error->message)));
-	pg_atomic_write_u64(&primary_board->recovery_slot, 0);
+	pg_atomic_write_u64(&logical_board->recovery_slot, 0);
 	return false;
 }
 
@@ -509,16 +500,16 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		return;
 	if (needs_index)
 	{
-		pg_atomic_write_u32(&primary_board->index_build.is_awaited, 1);
+		pg_atomic_write_u32(&logical_board->index_build.is_awaited, 1);
 		return;
 	}
 	if (is_stopped && (dead_rows_begin_skipping() || skips_for_recovery(worker, error)))
 		return;
 	if (is_own_error(error, ERRCODE_DATA_CORRUPTED))
-		(void) pg_atomic_fetch_or_u32(&primary_board->has_diverged, DIVERGED_IN_REPLAY);
+		(void) pg_atomic_fetch_or_u32(&logical_board->has_diverged, DIVERGED_IN_REPLAY);
 	set_status(is_stopped, psprintf("Replay %s after slot " UINT64_FORMAT ": %s.",
 									is_stopped ? "has stopped" : "is waiting",
-									pg_atomic_read_u64(&primary_board->replayed_slot), error->message));
+									pg_atomic_read_u64(&logical_board->replayed_slot), error->message));
 	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
 		ereport(
 			LOG,
@@ -546,8 +537,8 @@ static void note_success(ReplayWorker *worker)
 		return;
 	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
 	worker->errors = (struct log_limit){0};
-	pg_atomic_write_u32(&primary_board->wants_copy, 0);
-	(void) pg_atomic_fetch_and_u32(&primary_board->has_diverged, ~DIVERGED_IN_REPLAY);
+	pg_atomic_write_u32(&logical_board->wants_copy, 0);
+	(void) pg_atomic_fetch_and_u32(&logical_board->has_diverged, ~DIVERGED_IN_REPLAY);
 	set_status(false, "");
 }
 
@@ -567,7 +558,7 @@ static long take_turn(ReplayWorker *worker)
 	is_building = tend_index(worker);
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
 		return IDLE_MS;
-	if (is_building && pg_atomic_read_u32(&primary_board->index_build.is_awaited) != 0)
+	if (is_building && pg_atomic_read_u32(&logical_board->index_build.is_awaited) != 0)
 		return INDEX_POLL_MS;
 	/* M3: until they end, the last term's transactions may still take their own steps from the queue. */
 	if (primary_has_writers())
@@ -589,15 +580,15 @@ static long take_turn(ReplayWorker *worker)
 		return 0;
 	}
 	/* Without its unique index, the table would accept duplicates. */
-	if (claimed != 0 && pg_atomic_read_u32(&primary_board->index_build.is_unique) == 0)
+	if (claimed != 0 && pg_atomic_read_u32(&logical_board->index_build.is_unique) == 0)
 		activate(worker, claimed);
 	note_success(worker);
 	set_consent(claimed == 0 && worker->has_no_leftover_indexes &&
-				pg_atomic_read_u32(&primary_board->index_build.table) == InvalidOid);
+				pg_atomic_read_u32(&logical_board->index_build.table) == InvalidOid);
 	/* The keeper may be waiting for the backlog to end before it claims a vacant term. */
 	if (primary_read_view().primary_id == 0)
-		primary_wake(PRIMARY_KEEPER);
-	pg_atomic_write_u32(&primary_board->replay_gathers, 1);
+		primary_wake(TERM_KEEPER);
+	pg_atomic_write_u32(&logical_board->replay_gathers, 1);
 	return GATHER_MS;
 }
 
@@ -618,9 +609,9 @@ static long try_turn(void *state, bool has_new_settings)
 
 	if (!primary_is_in_use())
 		return WORKER_DONE;
-	(void) pg_atomic_exchange_u32(&primary_board->replay_gathers, 0);
-	if (has_new_settings || (pg_atomic_read_u64(&primary_board->recovery_slot) != 0 &&
-							 pg_atomic_read_u32(&primary_board->replay_stopped) != 0))
+	(void) pg_atomic_exchange_u32(&logical_board->replay_gathers, 0);
+	if (has_new_settings || (pg_atomic_read_u64(&logical_board->recovery_slot) != 0 &&
+							 pg_atomic_read_u32(&logical_board->replay_stopped) != 0))
 		worker->retry_ms = 0;
 	/* A new primary may be the first node in a long time that can send a snapshot. */
 	if (term != worker->seen_term && worker->copy_pause_ms != 0)
@@ -629,11 +620,11 @@ static long try_turn(void *state, bool has_new_settings)
 		worker->copy_ms = clock_ms();
 	}
 	worker->seen_term = term;
-	if (pg_atomic_read_u32(&primary_board->loads) == worker->loads && clock_ms() < worker->retry_ms)
+	if (pg_atomic_read_u32(&logical_board->loads) == worker->loads && clock_ms() < worker->retry_ms)
 		return RETRY_FIRST_MS;
 	if ((error = worker_try(run_turn, worker)) == NULL)
 		return worker->sleep_ms;
-	worker->loads = pg_atomic_read_u32(&primary_board->loads);
+	worker->loads = pg_atomic_read_u32(&logical_board->loads);
 	worker->position = 0;
 	worker->knows_index = false;
 	handle_error(worker, error);
@@ -645,7 +636,7 @@ void paxoskv_replay_main(Datum arg)
 	ReplayWorker worker = {.batch_limit = BATCH_TRANSACTIONS};
 
 	worker_start(NULL);
-	if (!primary_worker_attach(PRIMARY_REPLAY))
+	if (!primary_worker_attach(REPLAY_WORKER))
 		return;
 	set_consent(false);
 	replicated_pin_settings_for_life();

@@ -23,7 +23,7 @@
 #include "store/client/late_errors.h"
 #include "engines/multiwriter/optimistic/attempt.h"
 #include "engines/multiwriter/optimistic/autocommit.h"
-#include "engines/multiwriter/optimistic/local_effects.h"
+#include "store/commit/local_effects.h"
 #include "engines/rows/table.h"
 
 typedef struct Statement
@@ -112,7 +112,7 @@ static void run(void *argument)
 									   InvalidSnapshot, receiver, outer->params, outer->queryEnv, 0);
 
 	ExecutorStart(query, 0);
-	ExecutorRun(query, ForwardScanDirection, 0 COMPAT_EXECUTE_ONCE);
+	ExecutorRun(query, ForwardScanDirection, 0 COMPAT_EXECUTE_ONCE_ARGUMENT(true));
 	statement->processed = query->estate->es_processed;
 	ExecutorFinish(query);
 	ExecutorEnd(query);

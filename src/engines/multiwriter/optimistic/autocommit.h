@@ -20,7 +20,7 @@ extern void autocommit_note_effect(uint64 slot);
 /* Raises 0A000 if the client's next statement would not see what an earlier one in its pipeline wrote. */
 extern void autocommit_check_snapshot(void);
 
-/* Called by hooks.c. */
+/* Called by multiwriter_hooks.c. */
 extern void autocommit_xact_event(XactEvent event);
 
 /* ---------------------------------------------------------------- COPY */

@@ -17,6 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/log_limit.h"
+#include "serving/guard/guard_setting.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
 #include "store/client/command.h"
@@ -164,15 +165,9 @@ static bool replicated_is_in_use(void)
 	return is_in_use;
 }
 
-typedef struct Round
-{
-	bool leads;
-	void (*guard_logins)(void);
-} Round;
-
 static void run_maintenance(void *argument)
 {
-	const Round *round = argument;
+	const bool *leads = argument;
 	MemoryContext context = CurrentMemoryContext;
 	DdlCheck check;
 	uint32 node_id;
@@ -180,13 +175,13 @@ static void run_maintenance(void *argument)
 	worker_begin_transaction("maintaining multi-writer tables");
 	table_support_create_schema();
 	if (replicated_is_in_use())
-		round->guard_logins();
+		guard_setting_maintain();
 	worker_end_transaction();
 	worker_begin_transaction("maintaining multi-writer tables");
 	MemoryContextSwitchTo(context);
 	if (table_support_publish() >= TABLES_FORMAT_1 && (check = write_set_ddl_check()).definition != 0)
 	{
-		if (!check.is_format_2 && round->leads && table_support_of_cluster(&node_id) == TABLES_FORMAT_2)
+		if (!check.is_format_2 && *leads && table_support_of_cluster(&node_id) == TABLES_FORMAT_2)
 			ddl_switch_format();
 		else if (has_other_members())
 			maintain_sequences(&check);
@@ -194,16 +189,15 @@ static void run_maintenance(void *argument)
 	worker_end_transaction();
 }
 
-void replicated_maintain(bool leads, void (*guard_logins)(void))
+void replicated_maintain(bool leads)
 {
 	static struct log_limit errors;
 	static uint64 due_ms = 0;
-	Round round = {leads, guard_logins};
 	ErrorData *error;
 
 	if (clock_ms() < due_ms)
 		return;
-	if ((error = worker_try(run_maintenance, &round)) != NULL && log_limit_pass(&errors, clock_ms(), NULL))
+	if ((error = worker_try(run_maintenance, &leads)) != NULL && log_limit_pass(&errors, clock_ms(), NULL))
 		ereport(LOG, (errcode(error->sqlerrcode),
 					  errmsg("paxoskv could not maintain multi-writer tables and will retry: %s",
 							 error->message)));

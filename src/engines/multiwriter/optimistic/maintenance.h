@@ -6,11 +6,8 @@
 
 #include "postgres.h"
 
-/*
- * Does the work if it is due, in its own transactions, and logs any error.  "leads" is true on the leader.  If the database has ever had
- * multi-writer tables, each round calls guard_logins() in a transaction.
- */
-extern void replicated_maintain(bool leads, void (*guard_logins)(void));
+/* Does the work if it is due, in its own transactions, and logs any error.  "leads" is true on the leader. */
+extern void replicated_maintain(bool leads);
 /* False only if it has had none.  Logins call this, so it neither waits for a lock nor reads a page. */
 extern bool replicated_may_be_in_use(void);
 

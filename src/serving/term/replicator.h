@@ -1,0 +1,61 @@
+/*
+ * replicator.h - what serving needs from the engine that replicates the primary's data.
+ *
+ * Serving decides which node is the primary, and keeps the sessions.  The engine's part of the bargain is this:
+ *
+ * - A transaction calls term_begin_write() before it changes replicated data, and its commit is conditional on that term.
+ * - The engine reports how far this node has come through the "progress" of its TableEngine.
+ * - Its REPLAY_WORKER is woken when this node claims or loses a term.  Once it has caught up, it calls term_activate().
+ */
+#ifndef PAXOSKV_SERVING_TERM_REPLICATOR_H
+#define PAXOSKV_SERVING_TERM_REPLICATOR_H
+
+#include "postgres.h"
+
+#include "serving/term/report.h"
+#include "store/engine/engine.h"
+
+/* The term keeper runs each of these in a transaction. */
+typedef enum Chore
+{
+	CHORE_WATCH,  /* several times a second */
+	CHORE_LOGINS, /* about once a second, like the next */
+	CHORE_HEAL
+} Chore;
+
+typedef struct Replicator
+{
+	/* ---- Backends call these in a transaction. */
+
+	/* Whether the catalogs show any replicated data.  Until apply has started, there is no term to tell. */
+	bool (*has_data)(void);
+	/* Whether the role of that name is the same role on all nodes. */
+	bool (*role_is_shared)(const char *name);
+	/* Whether this node has received a change to that role, but not replayed it (M35). */
+	bool (*role_is_stale)(const char *name);
+	/* Returns the login roles in paxoskv.relay_roles that are not shared, or NIL if finding them would mean waiting for a lock. */
+	List *(*find_local_roles)(void);
+	/* Whether a type that is not built in has the same OID on all nodes. */
+	bool (*type_is_shared)(Oid type);
+	/* Whether that node's data differed from a majority's when they were last compared. */
+	bool (*is_outvoted)(uint32 node_id);
+
+	/* ---- The term keeper calls these. */
+
+	/* On every turn, outside a transaction.  "heard_ms" is when it last heard of the primary, by boot_clock_ms(). */
+	void (*take_turn)(const TermView *view, uint64 heard_ms);
+	void (*do_chore)(Chore chore);
+	/* In a transaction.  Returns true if no data is replicated, and keeps it so until the transaction ends. */
+	bool (*lock_if_unused)(void);
+	/* In a transaction.  Returns the slot at which replay has stopped, if a recovery could skip that; or else 0. */
+	uint64 (*stop_slot)(void);
+	/* Adds what replay costs to the report of a node that lags. */
+	void (*report_costs)(NodeReport *report, EngineProgress progress, uint64 now_ms);
+	/* Holds the primary's writers to the pace of that successor (M36), or stops doing so if it is NULL. */
+	void (*pace)(const NodeReport *successor, bool is_awaited);
+} Replicator;
+
+/* Defined in src/engines.c.  It is NULL in a library without engines, where there is never a term. */
+extern const Replicator *const replicator;
+
+#endif /* PAXOSKV_SERVING_TERM_REPLICATOR_H */
