@@ -1,9 +1,9 @@
 /*
  * hooks.c - installs every hook and transaction callback of the extension, and dispatches them to the store, serving and the engines.
  *
- * No other file sets a hook or registers a transaction callback ("make lint" checks this), so the order in which features see an
- * event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so each
- * feature returns at once if it has nothing to do.
+ * No other file sets a hook or registers a transaction callback ("make lint" checks this), so the order in which the store, serving and
+ * the engines see an event can be read here.  All of this runs in every process of the server, including those that never use paxoskv, so
+ * each feature returns at once if it has nothing to do.
  *
  * Only sessions that use paxoskv replace PqCommMethods, which is a hook in all but name; client/replies.c does that.
  */
@@ -47,7 +47,6 @@
 #include "store/shared/shmem.h"
 #include "store/shared/storage_faults.h"
 #include "store/shared/vitals.h"
-#include "store/shared/workers.h"
 
 /* The hooks that other extensions had installed, or NULL. */
 static shmem_request_hook_type next_shmem_request = NULL;

@@ -125,7 +125,7 @@ static bool begin_backup(List **manifest)
 
 static void prepare_copy(TableSize *size, uint32 *version)
 {
-	*version = replicated_snapshot_version();
+	*version = Max(*version, replicated_snapshot_version());
 }
 
 static void send_copy(ChunkWriter writer)

@@ -108,7 +108,7 @@ uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at)
 
 bool archive_drop(const char *name)
 {
-	struct operation delete = policy_operation(OPERATION_PUT, key_of(name), NULL);
+	struct operation delete = policy_operation(OPERATION_DELETE, key_of(name), NULL);
 
 	return client_submit_own(&delete, 1, "", 0).rows_removed > 0;
 }

@@ -2,7 +2,7 @@
  * engine.h - the table of callbacks through which the store knows the table engines.
  *
  * An engine replicates users' tables through the store's log.  src/engines.c lists the engines.  The store calls them in that order, and works
- * without any.  Every member may be NULL.
+ * without any.  Any member may be NULL, except that an engine with a "schema" must have check(), execute() and skip_ddl().
  */
 #ifndef PAXOSKV_STORE_ENGINE_ENGINE_H
 #define PAXOSKV_STORE_ENGINE_ENGINE_H
@@ -206,7 +206,7 @@ extern const TableEngine *const table_engines[];
 
 /* ---- engine.c */
 
-/* Pushes a new snapshot, and repeats that until use() returns true for every engine. */
+/* Pushes a new snapshot, and repeats that until use() returns true for every engine.  Nothing is undone, so only the first may decline. */
 extern void engines_push_snapshot(bool (*use)(const TableEngine *engine, void *argument), void *argument);
 /* Must be called for every error that aborts a batch. */
 extern bool engines_want_retry(const ErrorData *error);

@@ -121,6 +121,7 @@ typedef enum LogOrigin
 
 /* W8: for so long apply waits for a transaction of this server's users before it asks it to go. */
 #define PREEMPT_MS 100
+
 typedef struct Request
 {
 	pg_atomic_uint32 state; /* see above */

@@ -8,6 +8,7 @@
 
 #include "libs/command/session.h"
 #include "libs/command/snapshot_format.h"
+#include "store/engine/engine.h"
 
 typedef struct SnapshotSource
 {

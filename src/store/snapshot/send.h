@@ -5,8 +5,9 @@
 #define PAXOSKV_SNAPSHOT_SEND_H
 
 #include "store/catalog/disk_space.h"
+#include "store/engine/engine.h"
 
-/* Call primary_snapshot_lock(), push an MVCC snapshot, and then call these in order. */
+/* Call the engines' lock_copy(), push an MVCC snapshot, and then call these in order. */
 extern TableSize snapshot_prepare(void);
 extern void snapshot_write_all(ChunkWriter writer);
 

@@ -83,7 +83,7 @@ extern Oid effects_function(const StatementEffects *effects);
 /* Gives new tables their capture trigger, and enables it again after ALTER TABLE ... DISABLE TRIGGER ALL on "table". */
 extern void effects_ensure_triggers(const StatementEffects *effects, Oid table);
 
-/* Called by logical_hooks.c. */
+/* Called by statements.c. */
 extern void effects_note_access(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_EFFECTS_H */

@@ -18,7 +18,6 @@
 #include "engines/logical/board.h"
 #include "engines/logical/replay/parts.h"
 #include "engines/logical/replay/speculation.h"
-#include "engines/logical/keeper/blockers.h"
 #include "store/client/relation_locks.h"
 #include "store/shared/clock.h"
 
