@@ -307,13 +307,10 @@ bool formation_init(struct formation *f, const struct formation_options *options
 
 /*
  * F5: the cluster that a dump came from may have gone on after the dump, so its clients may know higher revisions and tokens
- * than the rows have.  The new cluster begins beyond those, unless a member's version would refuse such a base.
+ * than the rows have.  The new cluster begins beyond those.
  */
 static void raise_base(struct paxos_config *proposal, uint64_t slot_min)
 {
-	for (uint32_t i = 0; i < proposal->n_members; i++)
-		if ((proposal->members[i].features & FEATURE_LATE_BASE) == 0)
-			return;
 	if (proposal->base.slot < slot_min && slot_min <= PAXOS_BASE_SLOT_MAX)
 		proposal->base.slot = slot_min;
 }

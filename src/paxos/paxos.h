@@ -88,15 +88,7 @@ struct paxos_entry
 	uint32_t length; /* bytes, header included */
 };
 
-/* X7: what a node's version can do, as bits. */
-#define FEATURE_MEMBERS 1u     /* the members of a cluster can change (section C) */
-#define FEATURE_TABLES 4u      /* it applies commands on replicated tables (section W) */
-#define FEATURE_PRIMARY 16u    /* it supports primary mode (section M) */
-#define FEATURE_LATE_BASE 64u  /* it accepts a base whose slot lies beyond the revisions of its rows (F5) */
-#define FEATURE_DISMISSAL 128u /* it releases itself when sent a later configuration without it (C10) */
-#define FEATURE_BACKUP 256u    /* it supports restores (C16), archives, and the role in an entry's header */
-#define FEATURE_SITES 4096u    /* it knows node options and write quorums (G8 to G13) */
-/* It runs definitions as that major version of PostgreSQL does, 16 to 63; any before 16 counts as 15. */
+/* X7: a node announces its major version of PostgreSQL as one of the bits 15 to 47 of its features. */
 #define FEATURE_MAJOR(major) (1ull << ((major) < 16 ? 15 : (major)))
 
 /* F1: a voter is a (node id, store id) pair. */
@@ -106,7 +98,7 @@ struct paxos_member
 	bool learner;     /* receives the log, does not vote */
 	bool leaving;     /* C10: nor that, though "learner" is set: it is a member no more, and is told so */
 	struct paxos_id store_id;
-	uint64_t features;                   /* X7: entry kinds and feature bits it announced */
+	uint64_t features;                   /* X7: what it announced when it became a member */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* host:port */
 };
 

@@ -212,17 +212,12 @@ static void look(struct world *w, const struct node *leader, struct plan_view *v
 			(struct plan_server){.node_id = member->node_id,
 								 .store_id = member->store_id,
 								 .live = member->node_id == leader->id || status.peers[i].answers,
-								 .caught_up = changes_is_caught_up(leader, &status, member->node_id),
-								 .able = true};
+								 .caught_up = changes_is_caught_up(leader, &status, member->node_id)};
 	}
 	for (uint32_t i = 1; i <= w->config.n_nodes; i++)
 		if (changes_is_waiting(w, leader, i))
-			view->servers[view->n_servers++] =
-				(struct plan_server){.node_id = i,
-									 .store_id = w->nodes[i].log_state.store_id,
-									 .live = true,
-									 .empty = true,
-									 .able = true};
+			view->servers[view->n_servers++] = (struct plan_server){
+				.node_id = i, .store_id = w->nodes[i].log_state.store_id, .live = true, .empty = true};
 }
 
 /* G8.  The waits are a tenth of the real ones, so that handovers happen within a seed. */

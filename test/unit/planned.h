@@ -34,13 +34,13 @@ static inline struct plan_server *server(uint32_t node_id, uint32_t store_number
 {
 	struct plan_server *s = &view.servers[view.n_servers++];
 
-	*s = (struct plan_server){.node_id = node_id,
-							  .store_id = store(store_number),
-							  .live = true,
-							  .caught_up = true,
-							  .applied = 1,
-							  .able = true,
-							  .features = FEATURE_MEMBERS};
+	*s = (struct plan_server){
+		.node_id = node_id,
+		.store_id = store(store_number),
+		.live = true,
+		.caught_up = true,
+		.applied = 1,
+	};
 	return s;
 }
 

@@ -643,17 +643,14 @@ static void test_bases(void)
 }
 
 /* Forms three nodes that have the same rows, of which the proposer wants to begin at slot 1000; returns the base's slot. */
-static uint64_t form_with_late_base(uint64_t features_of_third)
+static uint64_t form_with_late_base(void)
 {
 	struct paxos_base base = {42, id_of(5, 5)};
 
 	start_three();
 	nodes[1].base_slot_min = 1000;
 	for (uint32_t id = 1; id <= 3; id++)
-	{
-		nodes[id].options.features = id == 3 ? features_of_third : FEATURE_LATE_BASE;
 		formation_set_base(&nodes[id], &base);
-	}
 	exchange("123123123");
 	return formation_activated(&nodes[3]) == NULL ? 0 : formation_activated(&nodes[3])->base.slot;
 }
@@ -663,8 +660,7 @@ static void test_late_base(void)
 {
 	struct paxos_base rows = {42, id_of(5, 5)};
 
-	is_u64(form_with_late_base(FEATURE_LATE_BASE), 1000, "the proposer raises the base's slot");
-	is_u64(form_with_late_base(0), 42, "unless a member would refuse that");
+	is_u64(form_with_late_base(), 1000, "the proposer raises the base's slot");
 	ok(!base_fits(&rows, &(struct paxos_base){41, id_of(5, 5)}), "a base never lies below the rows");
 }
 

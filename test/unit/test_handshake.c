@@ -123,29 +123,41 @@ static void what_a_hello_says(void)
 	is_u64(handshake_take_hello(&db, &b, da.mine, da.mine_length), REFUSE_MALFORMED, "a node has a store id");
 }
 
-/* Whether two nodes prove themselves to each other, of which one has version 0.2.0: its hello ends before the last field. */
-static bool shake_with_old(const struct handshake_self *dialer, const struct handshake_self *dialed,
-						   bool old_dialer)
+/* X7: a node is admitted if it is as new as the cluster, whichever side dials. */
+static void versions(void)
 {
-	struct handshake da;
-	struct handshake db;
-	uint8_t proof[HANDSHAKE_PAYLOAD_MAX];
+	static const struct
+	{
+		uint64_t features;
+		uint32_t cluster_version;
+		enum handshake_refusal outcome;
+	} table[] = {
+		{0, 5, REFUSE_OLD_RELEASE},      /* 0.2.0 */
+		{0x000D, 5, REFUSE_OLD_RELEASE}, /* 0.3.0 */
+		{0x13DD, 5, REFUSE_OLD_RELEASE}, /* 0.4.0 */
+		{0x13DD, 6, REFUSE_OLD_RELEASE},
+		{0x73DD, 5, REFUSE_NOT}, /* 0.5.0 */
+		{0x73DD, 6, REFUSE_CLUSTER_VERSION},
+		{0x73DD | FEATURE_VERSION(6), 6, REFUSE_NOT},
+		{0x73DD | FEATURE_VERSION(6), 7, REFUSE_CLUSTER_VERSION},
+		{FEATURE_VERSION(7), 6, REFUSE_NOT},
+	};
 
-	handshake_begin(&da, dialer, dialed->node_id, PURPOSE_MESSAGES, challenge_a);
-	handshake_begin(&db, dialed, 0, PURPOSE_MESSAGES, challenge_b);
-	*(old_dialer ? &da.mine_length : &db.mine_length) -= 2;
-	if (handshake_take_hello(&db, dialed, da.mine, da.mine_length) != REFUSE_NOT ||
-		handshake_take_hello(&da, dialer, db.mine, db.mine_length) != REFUSE_NOT)
-		return false;
-	/* The old one's key is its file's text, as it is. */
-	da.hello.lists_secrets = db.hello.lists_secrets = false;
-	return handshake_make_proof(&da, dialer, proof) == PROOF_LENGTH &&
-		   handshake_take_proof(&db, dialed, proof, PROOF_LENGTH) == REFUSE_NOT &&
-		   handshake_make_proof(&db, dialed, proof) == PROOF_LENGTH &&
-		   handshake_take_proof(&da, dialer, proof, PROOF_LENGTH) == REFUSE_NOT;
+	for (unsigned i = 0; i < sizeof(table) / sizeof(table[0]); i++)
+	{
+		struct handshake_self a = node(1, "pear");
+		struct handshake_self b = node(2, "pear");
+
+		a.cluster_version = table[i].cluster_version;
+		b.features = table[i].features | FEATURE_MAJOR(17);
+		ok(shake(&a, 2, &b) == table[i].outcome && shake(&b, 1, &a) == table[i].outcome, "versions, row %u",
+		   i);
+	}
+	ok(strlen(handshake_reject_text(REFUSE_OLD_RELEASE)) <= HANDSHAKE_TEXT_MAX,
+	   "the old node gets the whole advice");
 }
 
-/* What editors put around a secret is no part of it, but where the other node is too old to know. */
+/* What editors put around a secret is no part of it. */
 static void secrets_as_files_have_them(void)
 {
 	static const char *const same[] = {"\xEF\xBB\xBFpear", " pear",  "\n\npear",
@@ -156,12 +168,9 @@ static void secrets_as_files_have_them(void)
 	for (unsigned i = 0; i < sizeof(same) / sizeof(same[0]); i++)
 	{
 		struct handshake_self file = node(2, same[i]);
-		struct handshake_self copy = node(1, same[i]);
 
 		ok(shake(&plain, 2, &file) == REFUSE_NOT, "file %u has the same secret", i);
 		ok(shake(&file, 1, &plain) == REFUSE_NOT, "... whoever dials");
-		ok(shake_with_old(&copy, &file, false) && shake_with_old(&copy, &file, true),
-		   "... and an old node has it by the same file");
 	}
 	for (unsigned i = 0; i < sizeof(others) / sizeof(others[0]); i++)
 	{
@@ -193,8 +202,6 @@ static void changing_secrets(void)
 
 		ok(shake(&a, 2, &b) == table[i].outcome && shake(&b, 1, &a) == table[i].outcome,
 		   "files %u: both ways %s", i, table[i].outcome == REFUSE_NOT ? "let in" : "refused");
-		if (table[i].outcome == REFUSE_NOT && strchr(table[i].b, '\n') == NULL)
-			ok(shake_with_old(&b, &a, true), "... an old node that dials, too");
 	}
 }
 
@@ -287,13 +294,6 @@ static void purposes(void)
 	is_u64(handshake_take_hello(&db, &b, da.mine, da.mine_length), REFUSE_NOT, "a stream is known");
 	is_u64(db.hello.purpose, PURPOSE_STREAM, "as one");
 	is_u64(handshake_take_hello(&da, &a, db.mine, db.mine_length), REFUSE_NOT, "on both sides");
-	/* The hello of a version that knows of none ends with the challenge. */
-	handshake_begin(&da, &a, 2, PURPOSE_STREAM, challenge_a);
-	is_u64(db.mine[db.mine_length - 4], 13 << 3, "the last field but one says so");
-	is_u64(handshake_take_hello(&da, &a, db.mine, db.mine_length - 4u), REFUSE_NO_STREAM,
-		   "an older node is spared");
-	handshake_begin(&da, &a, 2, PURPOSE_MESSAGES, challenge_a);
-	is_u64(handshake_take_hello(&da, &a, db.mine, db.mine_length - 4u), REFUSE_NOT, "but for messages");
 	handshake_begin(&da, &a, 2, (enum handshake_purpose) 2, challenge_a);
 	handshake_begin(&db, &b, 0, PURPOSE_MESSAGES, challenge_b);
 	is_u64(handshake_take_hello(&db, &b, da.mine, da.mine_length), REFUSE_NO_STREAM,
@@ -307,6 +307,7 @@ int main(void)
 	attacks();
 	rejects();
 	purposes();
+	versions();
 	secrets_as_files_have_them();
 	changing_secrets();
 	bound_to_a_session();

@@ -238,17 +238,6 @@ static void test_removed_before_it_joined(void)
 static void test_others(void)
 {
 	begin(3);
-	view.servers[1].able = false;
-	declare(3, false);
-	is_text(step(), "nothing", "an older version among the members is upgraded first");
-	ok(plan_wait(&view, 3) == WAIT_UPGRADE, "which is said");
-	declare(2, false);
-	declare(3, true);
-	is_text(step(), "nothing", "also where it is to go itself");
-	view.servers[1].live = false;
-	is_text(step(), "1 2x 3 led by 1", "unless it is silent");
-
-	begin(3);
 	strcpy(view.servers[1].address, "new2:7432");
 	is_text(step(), "1 2 3 led by 1", "a node that says it has moved");
 	is_text(config.members[1].address, "new2:7432", "has its new address in the configuration");
@@ -263,8 +252,6 @@ static void test_others(void)
 	server(10, 10);
 	is_text(step(), "nothing", "nine are as many as there can be");
 	ok(plan_wait(&view, 10) == WAIT_ROOM, "which is said");
-	view.servers[view.n_servers - 1].able = false;
-	ok(plan_wait(&view, 10) == WAIT_UPGRADE, "a newcomer that is too old waits for its upgrade");
 }
 
 /* ---------------------------------------------------------------- many steps */

@@ -37,7 +37,6 @@ static void test_rows(void)
 	char key[MEMBERS_KEY_MAX];
 	char value[MEMBERS_VALUE_MAX];
 
-	ok(!declared_uses_sites(&set), "nothing needs the feature at first");
 	for (enum node_option option = 0; option < NODE_OPTIONS; option++)
 	{
 		uint32_t length = declared_option(&cluster, &given, option, value);
@@ -49,7 +48,6 @@ static void test_rows(void)
 	ok(set.n_options == 1 && set.options[0].preference == -7 && set.options[0].replica,
 	   "options are read back");
 	is_text(declared_options(&set, given.node_id)->zone, given.zone, "... with the whole name of the zone");
-	ok(declared_uses_sites(&set), "they need the feature");
 }
 
 static void test_configuration(void)

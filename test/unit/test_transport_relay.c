@@ -224,19 +224,20 @@ static void one_hop(void)
 	end();
 }
 
-/* The node that reaches both has a version that passes nothing on. */
-static void an_old_node_between(void)
+/* X7: a node that is older than the cluster is cut off, although a third node still admits it and offers to relay. */
+static void an_old_node_behind_a_relay(void)
 {
-	set_cut(1, 2, true);
 	begin(3);
-	hosts[2].t->self.features = 0;
-	ok(UNTIL_BEATING(reached(0) == 1 && reached(1) == 1 && reached(2) == 2), "connected with it");
+	hosts[0].t->self.features |= FEATURE_VERSION(6);
+	hosts[1].t->self.features |= FEATURES_OF_VERSION_5;
+	hosts[2].t->self.features |= FEATURE_VERSION(6);
+	ok(UNTIL_BEATING(reached(0) == 2 && reached(1) == 2 && reached(2) == 2), "all are connected");
+	transport_require_version(hosts[0].t, 6);
+	ok(UNTIL_BEATING(status_of(1, 1).via == 3), "the old node tries the relay");
 	for (int i = 0; i < 50; i++)
 		beat(), turn(10);
-	ok(!transport_connected(hosts[0].t, 2) && !transport_connected(hosts[1].t, 1),
-	   "nothing goes by way of it");
-	is_u64(status_of(2, 1).messages_refused + status_of(2, 2).messages_refused, 0,
-		   "nor is anything sent for that");
+	ok(!transport_connected(hosts[0].t, 2) && status_of(0, 2).messages_refused > 0, "but is not heard");
+	is_u64(status_of(0, 3).connections, 1, "the other connection stays");
 	end();
 }
 
@@ -276,7 +277,7 @@ int main(void)
 	by_way_of_another();
 	the_relay_dies();
 	one_hop();
-	an_old_node_between();
+	an_old_node_behind_a_relay();
 	in_anothers_name();
 	return done();
 }

@@ -1,13 +1,11 @@
 /*
  * schemas.c - commands about replicated schemas and their primary.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "child.h"
 #include "command.h"
 #include "memory.h"
 #include "output.h"
@@ -43,65 +41,6 @@ char *array_of(char *const *words, int count)
 		free(shorter);
 	}
 	return array;
-}
-
-/* ---------------------------------------------------------------- the dump */
-
-/* In pg_dump's patterns, double quotes switch off case folding and wildcards. */
-static char *schema_option(const char *name)
-{
-	char *option = resize(NULL, 2 * strlen(name) + sizeof "--schema=\"\"");
-	char *end = stpcpy(option, "--schema=\"");
-
-	for (; *name != '\0'; name++)
-	{
-		if (*name == '"')
-			*end++ = '"';
-		*end++ = *name;
-	}
-	strcpy(end, "\"");
-	return option;
-}
-
-static bool run_pg_dump(const Adoption *adoption, const PGresult *schemas, FILE *output)
-{
-	static const char *const fixed[] = {"pg_dump",   "--schema-only",     "--no-password",
-										"--no-sync", "--no-publications", "--no-tablespaces"};
-	const struct connection *connection = &adoption->session->connection;
-	const char *password = PQpass(connection->server);
-	const struct variable variables[] = {{password[0] != '\0' ? "PGPASSWORD" : NULL, password}, {0}};
-	struct texts words = {0};
-	pid_t child;
-	int status;
-
-	for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++)
-		texts_add(&words, copy_text(fixed[i]));
-	texts_add(&words, format_text("--encoding=%s", pg_encoding_to_char(connection->encoding)));
-	texts_add(&words, format_text("--lock-wait-timeout=%" PRId64, timeout_of(adoption->arguments)));
-	texts_add(&words, format_text("--file=/dev/fd/%d", fileno(output)));
-	for (int row = 0; row < PQntuples(schemas); row++)
-		texts_add(&words, schema_option(PQgetvalue(schemas, row, 0)));
-	texts_add(&words, copy_text("--dbname"));
-	texts_add(&words, connection_string(connection));
-	child = child_start(words.item, variables, NULL);
-	texts_free(&words);
-	return child > 0 && child_wait(child, &status) && status == 0;
-}
-
-/* Returns the DDL of the schemas in the first column, or NULL after reporting an error. */
-static char *dump_schemas(const Adoption *adoption, const PGresult *schemas)
-{
-	FILE *file = tmpfile();
-	char *dump = NULL;
-
-	if (file != NULL && !run_pg_dump(adoption, schemas, file))
-		complain("could not dump the schemas, so nothing was changed\n"
-				 "HINT:  PATH must have a pg_dump that is at least as new as the server.");
-	else if (file == NULL || (dump = read_whole_file(file)) == NULL)
-		complain("could not use a temporary file: %s", strerror(errno));
-	if (file != NULL)
-		fclose(file);
-	return dump;
 }
 
 /* ---------------------------------------------------------------- the transaction on the primary */
@@ -157,7 +96,7 @@ static bool execute(Adoption *adoption, struct query query, enum effect effect)
 	return adoption->status == EXIT_DONE;
 }
 
-/* On a schema that is already replicated, paxos_replicate() only takes the DDL lock, which keeps the dump from going stale. */
+/* On a schema that is already replicated, paxos_replicate() only takes the DDL lock, so that no DDL comes between the next two statements. */
 static bool begin(Adoption *adoption)
 {
 	static const char settings[] = "SELECT pg_catalog.set_config('lock_timeout', $1, true),"
@@ -174,32 +113,30 @@ static bool begin(Adoption *adoption)
 		   execute(adoption, (struct query){.text = lock}, EFFECT_NONE);
 }
 
-/* The replicated and the named schemas.  The second column tells whether a named one is replicated or has objects. */
-static const char schemas_to_dump[] =
-	"SELECT n.nspname, n.nspname" IS "ANY ($1::pg_catalog.name[]) AND (s.name IS NOT NULL OR EXISTS ("
+/* Has a row for each named schema that is replicated or has objects. */
+static const char schemas_to_copy[] =
+	"SELECT FROM pg_catalog.pg_namespace AS n JOIN pg_catalog.pg_extension AS x ON x.extname" IS "'paxoskv'"
+	" LEFT JOIN paxoskv.schemas AS s ON s.name" IS "n.nspname"
+	" WHERE n.nspname" IS "ANY ($1::pg_catalog.name[]) AND (s.name IS NOT NULL OR EXISTS ("
 	"  SELECT FROM pg_catalog.pg_depend AS d WHERE d.refclassid" IS "n.tableoid AND d.refobjid" IS "n.oid"
 	"  AND NOT d.objid" IS "x.oid AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend AS m"
-	"   WHERE m.classid" IS "d.classid AND m.objid" IS "d.objid AND m.refobjid" IS "x.oid)))"
-	" FROM pg_catalog.pg_namespace AS n JOIN pg_catalog.pg_extension AS x ON x.extname" IS "'paxoskv'"
-	" LEFT JOIN paxoskv.schemas AS s ON s.name" IS "n.nspname"
-	" WHERE s.name IS NOT NULL OR n.nspname" IS "ANY ($1::pg_catalog.name[])";
+	"   WHERE m.classid" IS "d.classid AND m.objid" IS "d.objid AND m.refobjid" IS "x.oid)))";
 
-/* Leaves *dump NULL if none is needed.  Returns false after reporting an error. */
-static bool dump_if_needed(Adoption *adoption, char **dump)
+/* Returns false after reporting an error.  Release 0.4.0 would expect a dump, and take an empty one for the schema's definition. */
+static bool check_copies(Adoption *adoption, bool *has_copies)
 {
 	PGresult *schemas =
-		fetch(adoption, (struct query){.text = schemas_to_dump, .values = {adoption->names}, .count = 1},
+		fetch(adoption, (struct query){.text = schemas_to_copy, .values = {adoption->names}, .count = 1},
 			  EFFECT_NONE);
-	bool is_needed = false;
 
-	for (int row = 0; row < PQntuples(schemas); row++)
-		is_needed |= PQgetvalue(schemas, row, 1)[0] == 't';
-	/* Since 0.5.0, the server makes its own dump. */
-	if (is_needed && strcmp(adoption->session->connection.version, "0.4.0") != 0)
-		*dump = copy_text("");
-	else if (is_needed && (*dump = dump_schemas(adoption, schemas)) == NULL)
-		adoption->status = EXIT_NOT_DONE;
+	*has_copies = PQntuples(schemas) > 0;
 	PQclear(schemas);
+	if (*has_copies && strcmp(adoption->session->connection.version, "0.4.0") == 0)
+	{
+		complain("replicating existing objects needs paxoskv 0.5.0 or later on the server\n"
+				 "HINT:  Upgrade the server and run ALTER EXTENSION paxoskv UPDATE, or use paxosctl 0.4.0.");
+		adoption->status = EXIT_NOT_DONE;
+	}
 	return adoption->status == EXIT_DONE;
 }
 
@@ -208,20 +145,19 @@ static bool replicate(Adoption *adoption, bool prints_term)
 {
 	static const char call[] = "SELECT @paxos_replicate($1::pg_catalog.name[], $2) AS term";
 	PGresult *term = NULL;
-	char *dump = NULL;
-	bool has_dump;
+	bool has_copies = false;
 
-	if (begin(adoption) && dump_if_needed(adoption, &dump))
-		term = fetch(adoption, (struct query){.text = call, .values = {adoption->names, dump}, .count = 2},
-					 EFFECT_NONE);
+	if (begin(adoption) && check_copies(adoption, &has_copies))
+		term = fetch(
+			adoption,
+			(struct query){.text = call, .values = {adoption->names, has_copies ? "" : NULL}, .count = 2},
+			EFFECT_NONE);
 	if (term == NULL || !execute(adoption, (struct query){.text = "COMMIT"}, EFFECT_ONCE))
 		connection_leave(&adoption->session->connection, NULL); /* This rolls back. */
 	else if (prints_term)
 		print_value(adoption->arguments, &adoption->session->connection, term);
-	has_dump = dump != NULL;
 	PQclear(term);
-	free(dump);
-	return has_dump && adoption->status == EXIT_DONE;
+	return has_copies && adoption->status == EXIT_DONE;
 }
 
 /* ---------------------------------------------------------------- waiting for the copies */

@@ -51,9 +51,6 @@ bool database_object_is_replicable(Oid catalog, Oid object, bool is_primary)
 	const char *obstacle = is_primary ? NULL : "This node is not the primary.";
 	ListCell *cell;
 
-	/* Version 0.4.0 would take it for a local object. */
-	if (history_is_kept())
-		obstacle = "Extension paxoskv has not been updated to version 0.5.0.";
 	foreach (cell, dependencies_of(catalog, object))
 	{
 		const ObjectAddress *on = &((Dependency *) lfirst(cell))->object;

@@ -35,26 +35,15 @@ static Oid parse_oid(const char *text)
 
 /* ---------------------------------------------------------------- recording */
 
-static List *fields_at(const char *sql, const char *role, TimestampTz clock, char *added_values)
+List *ddl_fields_of_sql(const char *sql, const char *role)
 {
 	char *bootstrap = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false);
-	char *now = psprintf(INT64_FORMAT, clock);
+	char *now = psprintf(INT64_FORMAT, GetCurrentTransactionStartTimestamp());
 	List *fields = list_make4(unconstify(char *, sql), role != NULL ? unconstify(char *, role) : bootstrap,
 							  bootstrap, bootstrap);
 
-	return list_concat(fields, list_make4(now, now, NULL, added_values));
-}
-
-List *ddl_fields_of_sql(const char *sql, const char *role)
-{
-	return list_concat(fields_at(sql, role, GetCurrentTransactionStartTimestamp(), NULL),
-					   list_make4("search_path", "", "standard_conforming_strings", "on"));
-}
-
-void history_record_sql_with(const char *sql, const char *role, TimestampTz clock, const List *settings,
-							 char *added_values)
-{
-	history_record(STEP_DDL, list_concat(fields_at(sql, role, clock, added_values), settings));
+	fields = list_concat(fields, list_make4(now, now, NULL, NULL));
+	return list_concat(fields, list_make4("search_path", "", "standard_conforming_strings", "on"));
 }
 
 void history_record_sql(const char *sql, const char *role)
@@ -139,7 +128,7 @@ static void send_role(StepSink sink, Oid role)
 	send_settings(sink, role, true);
 }
 
-/* From PostgreSQL 16 on, a membership has options and a grantor.  Version 0.4.0 needs the grantor's own membership first. */
+/* From PostgreSQL 16 on, a membership has options and a grantor.  The grantor's own membership comes first. */
 #define MEMBERSHIPS(condition, grantor)                                                                      \
 	"SELECT format('%sGRANT %s TO %s', CASE WHEN j ? 'set_option' THEN grantor END, "                        \
 	"roleid::regrole, member::regrole) || CASE "                                                             \
@@ -208,7 +197,7 @@ static List *builtin_privileges(const char *roles)
 	List *entries = NIL;
 	ListCell *cell;
 
-	if (history_is_kept() || catalog_query(has_any, roles) == NIL)
+	if (catalog_query(has_any, roles) == NIL)
 		return NIL;
 	foreach (cell, acls_find_added("grantee = ANY ($1::oid[])", roles))
 		if (place_privilege(lfirst(cell)) == PLACED_BUILTIN)
@@ -331,12 +320,10 @@ static void send_database(StepSink sink)
 									"role <> ALL ($1::oid[])"),
 				   local_roles());
 	send_settings(sink, InvalidOid, true);
-	/* Version 0.4.0 would not adapt the name. */
-	if (!history_is_kept())
-		send_generated(sink,
-					   "SELECT format('ALTER DATABASE %I CONNECTION LIMIT %s', datname, datconnlimit) "
-					   "FROM pg_database WHERE datname = current_database()",
-					   NULL);
+	send_generated(sink,
+				   "SELECT format('ALTER DATABASE %I CONNECTION LIMIT %s', datname, datconnlimit) "
+				   "FROM pg_database WHERE datname = current_database()",
+				   NULL);
 }
 
 List *privileges_changed_on_builtins(const char *condition)
@@ -362,10 +349,8 @@ void privileges_record_for_database(void)
 	ListCell *cell;
 
 	send_database(history_write);
-	/* Version 0.4.0 leaves the privileges on system objects to each node. */
-	if (!history_is_kept())
-		foreach (cell, privileges_changed_on_builtins("true"))
-			record_builtin_privilege(lfirst(cell));
+	foreach (cell, privileges_changed_on_builtins("true"))
+		record_builtin_privilege(lfirst(cell));
 	history_record_generated(DEFAULT_PRIVILEGES("defaclnamespace = 0 AND defaclrole = $1::oid"),
 							 CppAsString2(BOOTSTRAP_SUPERUSERID));
 }

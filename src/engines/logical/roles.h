@@ -44,9 +44,6 @@ extern void privileges_record_for_schema(const char *schema);
 
 /* Records a statement that other nodes run as their bootstrap superuser, with an empty search_path. */
 extern void history_record_sql(const char *sql, const char *role);
-/* The same with a clock, settings as names and values, and the value of DDL_ADDED_VALUES. */
-extern void history_record_sql_with(const char *sql, const char *role, TimestampTz clock,
-									const List *settings, char *added_values);
 /* Records each statement that a catalog query returns. */
 extern void history_record_generated(const char *query, const char *argument);
 

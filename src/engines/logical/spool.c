@@ -405,30 +405,12 @@ void spool_subxact_event(SubXactEvent event, SubTransactionId id)
 
 bool history_is_passive = false;
 
-static SysScanDesc scan_history(Relation table, Relation *index, Snapshot snapshot)
-{
-	*index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
-	return systable_beginscan_ordered(table, *index, snapshot, 0, NULL);
-}
-
-bool history_is_kept(void)
-{
-	return !store_has_extension_version("0.5.0");
-}
-
 static void insert_step(const char *step, Size length)
 {
 	Relation table = table_open(store_relation_id(HISTORY_TABLE), RowExclusiveLock);
-	Relation index;
-	SysScanDesc scan = scan_history(table, &index, SnapshotSelf);
-	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
 	bool nulls[] = {false, false};
-	int64 number =
-		last != NULL ? DatumGetInt64(heap_getattr(last, 1, RelationGetDescr(table), &nulls[0])) : 0;
-	Datum values[] = {Int64GetDatum(number + 1), store_bytes_datum(step, length)};
+	Datum values[] = {Int64GetDatum(1), store_bytes_datum(step, length)};
 
-	systable_endscan_ordered(scan);
-	index_close(index, NoLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	CatalogTupleInsert(table, heap_form_tuple(RelationGetDescr(table), values, nulls));
 	PopActiveSnapshot();
@@ -459,42 +441,18 @@ bool step_builds_index_concurrently(const List *fields)
 
 void history_append(const char *step, Size length)
 {
-	bool is_kept = history_is_kept();
-
-	if (!is_kept)
-		history_clear();
-	if (is_kept || (length >= STEP_HEADER_BYTES && step[0] == STEP_DDL &&
-					step_builds_index_concurrently(step_fields(
-						step + STEP_HEADER_BYTES, (uint32) length - STEP_HEADER_BYTES, DDL_FIELDS))))
+	history_clear();
+	if (length >= STEP_HEADER_BYTES && step[0] == STEP_DDL &&
+		step_builds_index_concurrently(
+			step_fields(step + STEP_HEADER_BYTES, (uint32) length - STEP_HEADER_BYTES, DDL_FIELDS)))
 		insert_step(step, length);
-}
-
-void history_send(StepSink sink)
-{
-	Relation table = store_open_table(HISTORY_TABLE);
-	Relation index;
-	SysScanDesc scan = scan_history(table, &index, GetActiveSnapshot());
-	HeapTuple tuple;
-	bool is_null;
-
-	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
-	{
-		bytea *step = DatumGetByteaPCopy(heap_getattr(tuple, 2, RelationGetDescr(table), &is_null));
-
-		CHECK_FOR_INTERRUPTS();
-		sink(VARDATA(step), VARSIZE(step) - VARHDRSZ);
-		pfree(step);
-	}
-	systable_endscan_ordered(scan);
-	index_close(index, AccessShareLock);
-	table_close(table, AccessShareLock);
 }
 
 List *history_last_ddl(void)
 {
 	Relation table = store_open_table(HISTORY_TABLE);
-	Relation index;
-	SysScanDesc scan = scan_history(table, &index, frozen_snapshot_or(SnapshotSelf));
+	Relation index = index_open(RelationGetReplicaIndex(table), AccessShareLock);
+	SysScanDesc scan = systable_beginscan_ordered(table, index, frozen_snapshot_or(SnapshotSelf), 0, NULL);
 	HeapTuple last = systable_getnext_ordered(scan, BackwardScanDirection);
 	List *fields = NIL;
 	bool is_null;
@@ -515,9 +473,11 @@ List *history_last_ddl(void)
 
 void history_write(const char *step, Size length)
 {
-	if (!history_is_passive || history_is_kept())
+	if (!history_is_passive)
 		history_append(step, length);
-	if (history_is_passive)
+	else if (step[0] != STEP_OBJECT)
+		return;
+	else
 	{
 		char header[STEP_HEADER_BYTES] = {STEP_HISTORY};
 

@@ -71,18 +71,13 @@ extern void spool_subxact_event(SubXactEvent event, SubTransactionId id);
 
 /* ---- the DDL history */
 
+/* It holds the last step if that step's index may be pending (M26).  Until the next DDL, it can also hold all steps of release 0.4.0. */
 #define HISTORY_TABLE "schema_history"
-
-/*
- * Version 0.4.0 makes its snapshots from the history, so a node keeps that for as long as it could be downgraded.  Afterwards the
- * table only holds the last step, and only if its index may be pending (M26).
- */
-extern bool history_is_kept(void);
 
 /* Adds a step to the history and to the transaction.  The caller holds the DDL lock. */
 extern void history_record(enum step_kind kind, const List *fields);
 extern void history_write(const char *step, Size length);
-/* While this is set, other nodes only add recorded steps to their history, and do not run them. */
+/* While this is set, the objects exist already, so only their entries in the list of replicated objects are recorded. */
 extern bool history_is_passive;
 /* Changes the list of replicated objects here, and records the change. */
 extern void history_record_object(ListAction action, ListedKind kind, const char *name, const char *new_name);
@@ -90,8 +85,6 @@ extern void history_record_object(ListAction action, ListedKind kind, const char
 /* These affect only this node's table. */
 extern void history_append(const char *step, Size length);
 extern void history_clear(void);
-/* Passes each step that the active snapshot sees to the sink, in order. */
-extern void history_send(StepSink sink);
 /* Returns the fields of the last step if that is a STEP_DDL, or else NIL.  Needs an active snapshot. */
 extern List *history_last_ddl(void);
 

@@ -298,15 +298,6 @@ int ddl_pin_settings(void)
 	return level;
 }
 
-List *ddl_pinned_settings(void)
-{
-	List *settings = NIL;
-
-	for (int i = 0; i < (int) lengthof(pinned_settings); i++)
-		settings = lappend(lappend(settings, pstrdup(pinned_settings[i][0])), pstrdup(pinned_settings[i][1]));
-	return settings;
-}
-
 Node *ddl_parse(const char *sql)
 {
 	int settings = ddl_pin_settings();

@@ -43,8 +43,6 @@ extern void ddl_set_clock(TimestampTz transaction, TimestampTz statement);
 
 /* Sets the settings under which DDL is parsed and run.  Pass the result to replicated_unpin_settings(). */
 extern int ddl_pin_settings(void);
-/* Returns those settings, as names and values. */
-extern List *ddl_pinned_settings(void);
 /* Returns the raw parse tree of a string that holds one statement. */
 extern Node *ddl_parse(const char *sql);
 /* The replicated table that a CREATE INDEX or ALTER TABLE names; InvalidOid for other statements. */

@@ -448,7 +448,7 @@ static void note_used_number(SequenceCopy *copy, int64 number)
 
 /* ---------------------------------------------------------------- becoming an ordinary sequence (M25) */
 
-char *sequence_uniting_sql(Oid sequence)
+static char *sequence_uniting_sql(Oid sequence)
 {
 	FormData_pg_sequence form = properties_of(sequence);
 	int64 offset = usual_share((uint32) paxoskv_node_id);

@@ -36,8 +36,6 @@ extern Oid sequences_type(Oid sequence);
 extern void sequence_divide(Oid sequence);
 /* Makes it an ordinary sequence again, which continues beyond the shares of all nodes. */
 extern void sequence_unite(Oid sequence);
-/* Returns the DDL that sequence_unite() runs, or NULL if it needs none. */
-extern char *sequence_uniting_sql(Oid sequence);
 
 /*
  * Gets the last value that this node's copy has returned or passed.  Returns false if there is none, or if

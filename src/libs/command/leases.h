@@ -10,7 +10,7 @@
  *   node/<id>                      <a clock of that node, ms>: the connections of that node are alive
  *   clock                          <ms>: the cluster's clock, while there are long leases
  *   mark/<revision>                <ms>: all through that revision was written when the clock showed that
- *   begun                          written with the first lease, when all nodes had said that they know leases
+ *   begun                          unused; releases up to 0.5.0 write it with the first lease
  *
  * A lease's number is the create_revision of its row; to keep it alive is to write the row again.  Its value never changes, so
  * nobody can write an old one back (K2): a lock's terms, which do change, lie in its place.  A key goes with its lease as long as
@@ -29,9 +29,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
-
-/* X7: its version has leases.  A leader of an older one would end none. */
-#define FEATURE_LEASES 8u
 
 #define LEASES_PARTITION "paxoskv:leases"
 #define LEASES_BEGUN "begun"

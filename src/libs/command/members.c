@@ -266,8 +266,3 @@ bool declared_voter(const struct declared_set *set, const struct paxos_config *c
 {
 	return declared_wanted(set, config, node_id) && !declared_options(set, node_id)->replica;
 }
-
-bool declared_uses_sites(const struct declared_set *set)
-{
-	return set->n_options > 0 || set->write_quorum != 0;
-}

@@ -120,8 +120,6 @@ bool declared_wanted(const struct declared_set *set, const struct paxos_config *
 const struct node_options *declared_options(const struct declared_set *set, uint32_t node_id);
 /* Whether the node is wanted, and not as a replica. */
 bool declared_voter(const struct declared_set *set, const struct paxos_config *config, uint32_t node_id);
-/* X7: whether anything is declared that needs FEATURE_SITES. */
-bool declared_uses_sites(const struct declared_set *set);
 
 /* ---------------------------------------------------------------- steps */
 
@@ -133,7 +131,6 @@ struct plan_server
 	bool live;        /* it answers */
 	bool caught_up;   /* its log and its table are nearly the leader's */
 	bool empty;       /* J1: it calls, and belongs to no cluster yet */
-	bool able;        /* X7: its version can change members */
 	uint64_t applied; /* the last slot that it has reported as applied; 0: none */
 	uint64_t features;
 	char address[PAXOS_ADDRESS_MAX + 1]; /* where it says that others reach it; "": it does not say */
@@ -170,7 +167,6 @@ enum plan_wait
 	WAIT_MAJORITY, /* G5: too few would be left that answer */
 	WAIT_ZONES,    /* G11: alone, this change would make the cluster depend on one zone */
 	WAIT_PRIMARY,  /* M34: the primary has to hand over first */
-	WAIT_UPGRADE,  /* X7: a member's version knows no changes, or the newcomer's is too old */
 	WAIT_ROOM      /* there are as many members as there can be */
 };
 
@@ -178,9 +174,6 @@ enum plan_wait
 bool plan_step(const struct plan_view *view, struct paxos_config *next);
 
 enum plan_wait plan_wait(const struct plan_view *view, uint32_t node_id);
-
-/* X7: the first member that answers and whose version can't change members; 0: none. */
-uint32_t plan_too_old(const struct plan_view *view);
 
 /* G12: whether the configuration's write quorum is not yet the declared one. */
 bool plan_write_quorum_is_pending(const struct paxos_config *config, const struct declared_set *declared);

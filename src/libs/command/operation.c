@@ -12,12 +12,10 @@ const struct operation_type operation_types[UINT8_MAX + 1] = {
 	[OPERATION_CLEAR_ALL] = {"clear_all", FAMILY_KEYS, SCOPE_STORE, .writes = true},
 	[OPERATION_GET] = {"get", FAMILY_KEYS, SCOPE_KEY, .reads = true},
 	[OPERATION_CHECK] = {"check", FAMILY_KEYS, SCOPE_KEY, .is_condition = true},
-	[OPERATION_DELETE_RANGE] = {"delete_range", FAMILY_KEYS, SCOPE_RANGE, .writes = true,
-								.feature = FEATURE_POLICIES},
-	[OPERATION_DELETE_PREFIX] = {"delete_prefix", FAMILY_KEYS, SCOPE_PREFIX, .writes = true,
-								 .feature = FEATURE_POLICIES},
+	[OPERATION_DELETE_RANGE] = {"delete_range", FAMILY_KEYS, SCOPE_RANGE, .writes = true},
+	[OPERATION_DELETE_PREFIX] = {"delete_prefix", FAMILY_KEYS, SCOPE_PREFIX, .writes = true},
 	[OPERATION_INCREMENT] = {"increment", FAMILY_KEYS, SCOPE_KEY, .reads = true, .writes = true,
-							 .stores = true, .computes = true, .feature = FEATURE_INCREMENTS},
+							 .stores = true, .computes = true},
 	[OPERATION_ROW_INSERT] = {"row_insert", FAMILY_TABLES, SCOPE_NONE, .writes = true},
 	[OPERATION_ROW_UPDATE] = {"row_update", FAMILY_TABLES, SCOPE_NONE, .writes = true},
 	[OPERATION_ROW_DELETE] = {"row_delete", FAMILY_TABLES, SCOPE_NONE, .writes = true},
@@ -34,7 +32,7 @@ const struct operation_type operation_types[UINT8_MAX + 1] = {
 	[OPERATION_RELEASE] = {"release", FAMILY_SHARDS, SCOPE_RANGE, .writes = false},
 	[OPERATION_REMEMBER] = {"remember", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
 	[OPERATION_RAISE] = {"raise", FAMILY_SHARDS, SCOPE_NONE, .writes = true},
-	[OPERATION_FAIL] = {"fail", FAMILY_SHARDS, SCOPE_NONE, .feature = FEATURE_INCREMENTS},
+	[OPERATION_FAIL] = {"fail", FAMILY_SHARDS, SCOPE_NONE},
 };
 
 const char *operation_kind_name(uint8_t kind)

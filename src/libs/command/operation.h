@@ -157,16 +157,8 @@ struct operation_type
 	bool stores;       /* it has a value, and its key exists afterwards */
 	bool computes;     /* the new value depends on the old one, so it can fail */
 	bool answers;      /* its key is the digest of a call, and its value goes into the command's result */
-	uint32_t
-		feature; /* X7: what all members must support before it is submitted, unless its family implies that */
+	uint8_t version;   /* X7: the cluster version that it needs, or 0 if every supported peer knows it */
 };
-
-/* X7: the node enforces the policy (policy.h), and applies range and prefix deletes. */
-#define FEATURE_POLICIES 512u
-/* X7: the node applies increments, and OPERATION_FAIL. */
-#define FEATURE_INCREMENTS 8192u
-/* X7: the node applies commands with ENTRY_FEATURE_SHARING. */
-#define FEATURE_SHARING 16384u
 
 extern const struct operation_type operation_types[UINT8_MAX + 1];
 

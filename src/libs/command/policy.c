@@ -3,12 +3,6 @@
  */
 #include "libs/command/policy.h"
 
-const struct recorded_feature recorded_features[RECORDED_FEATURES] = {
-	[RECORDED_POLICIES] = {FEATURE_POLICIES, FEATURE_POLICIES_KEY, "0.4.0", "range deletes"},
-	[RECORDED_INCREMENTS] = {FEATURE_INCREMENTS, FEATURE_INCREMENTS_KEY, "0.5.0", "increments"},
-	[RECORDED_SHARING] = {FEATURE_SHARING, FEATURE_SHARING_KEY, "0.5.0", "shared holds"},
-};
-
 bool entry_changes_policy(const struct paxos_entry *entry)
 {
 	struct command_reader reader;

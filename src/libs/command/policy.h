@@ -15,30 +15,7 @@
 #define PAXOSKV_COMMAND_POLICY_H
 
 #include "libs/command/partitions.h"
-
-/* These keys of MEMBERS_PARTITION record that all members have announced a feature (X7). */
-#define FEATURE_PREFIX "feature/"
-#define FEATURE_POLICIES_KEY FEATURE_PREFIX "policies"
-#define FEATURE_INCREMENTS_KEY FEATURE_PREFIX "increments"
-#define FEATURE_SHARING_KEY FEATURE_PREFIX "sharing"
-
-struct recorded_feature
-{
-	uint32_t feature;
-	const char *key;
-	const char *since;      /* the version of the extension that brought it */
-	const char *operations; /* that need it, for messages */
-};
-
-enum
-{
-	RECORDED_POLICIES,
-	RECORDED_INCREMENTS,
-	RECORDED_SHARING,
-	RECORDED_FEATURES
-};
-
-extern const struct recorded_feature recorded_features[RECORDED_FEATURES];
+#include "libs/command/version.h"
 
 #define POLICY_VERSION "1"
 #define POLICY_PREFIX "policy/"
@@ -54,6 +31,11 @@ extern const struct recorded_feature recorded_features[RECORDED_FEATURES];
 static inline bool is_locks_partition(const char *partition, uint32_t length)
 {
 	return length == sizeof(LOCKS_PARTITION) - 1 && memcmp(partition, LOCKS_PARTITION, length) == 0;
+}
+
+static inline bool operation_raises_version(const struct operation *operation)
+{
+	return is_own_key_with_prefix(operation, VERSION_PREFIX) && operation->kind == OPERATION_PUT;
 }
 
 static inline bool operation_changes_policy(const struct operation *operation)

@@ -252,7 +252,7 @@ static bool add_learners(const struct plan_view *view, struct paxos_config *next
 									   .features = server->features};
 		struct paxos_config tried = *next;
 
-		if (!server->live || !server->able || !is_wanted(view, server->node_id) ||
+		if (!server->live || !is_wanted(view, server->node_id) ||
 			(declared == NULL && view->replace != server->node_id) ||
 			find_newcomer(view, server->node_id) != server ||
 			(member != NULL && !member->leaving && !is_lost(view, member)))
@@ -364,8 +364,8 @@ static bool some_need_room(const struct plan_view *view, const struct paxos_conf
 	{
 		const struct plan_server *server = &view->servers[i];
 
-		if (server->able && is_wanted_voter(view, server->node_id) &&
-			!config_keeps(view->config, server->node_id) && find_newcomer(view, server->node_id) == server)
+		if (is_wanted_voter(view, server->node_id) && !config_keeps(view->config, server->node_id) &&
+			find_newcomer(view, server->node_id) == server)
 			return true;
 	}
 	return false;
@@ -676,27 +676,10 @@ bool plan_step(const struct plan_view *view, struct paxos_config *next)
 	next->write_quorum = fit_write_quorum(next, next->write_quorum);
 	if (next->first_leader == 0)
 		choose_leader(view, next);
-	return plan_too_old(view) == 0;
+	return true;
 }
 
 /* ---------------------------------------------------------------- for people */
-
-uint32_t plan_too_old(const struct plan_view *view)
-{
-	for (uint32_t i = 0; i < view->config->n_members; i++)
-	{
-		const struct paxos_member *member = &view->config->members[i];
-		const struct plan_server *server = plan_server_of(view, member);
-
-		/*
-		 * Also one that is to go: what ends this configuration comes to it as well, and it would not know it.  One that is
-		 * silent may come back as it was: it takes no part until it is upgraded (C2, C7).
-		 */
-		if (!member->leaving && server != NULL && server->live && !server->able)
-			return member->node_id;
-	}
-	return 0;
-}
 
 /* Why the leader does not give this member a vote, or take it away. */
 static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
@@ -705,8 +688,6 @@ static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
 
 	if (view->outdated || plan_step(view, &next))
 		return WAIT_STEP;
-	if (plan_too_old(view) != 0)
-		return WAIT_UPGRADE;
 	next = *view->config;
 	next.members[place].learner = !next.members[place].learner;
 	if (!stays_available(view, &next))
@@ -718,14 +699,11 @@ static enum plan_wait wait_for_vote(const struct plan_view *view, int place)
 
 static enum plan_wait wait_for_newcomer(const struct plan_view *view, uint32_t node_id)
 {
-	const struct plan_server *newcomer = find_newcomer(view, node_id);
 	struct paxos_config next;
 
-	if (newcomer == NULL)
+	if (find_newcomer(view, node_id) == NULL)
 		return WAIT_CALL;
-	if (plan_step(view, &next))
-		return WAIT_STEP;
-	return plan_too_old(view) != 0 || !newcomer->able ? WAIT_UPGRADE : WAIT_ROOM;
+	return plan_step(view, &next) ? WAIT_STEP : WAIT_ROOM;
 }
 
 /* G10: a replica that is merely down or behind is no pending change. */

@@ -1,7 +1,7 @@
 /*
  * shards.h - what commands have to do with shards (section N of docs/internals/protocol.md).  Pure.
  *
- * These operations need ENTRY_FEATURE_SHARDS, and all members must have FEATURE_POLICIES, which came with the same release.  "Row"
+ * These operations need ENTRY_FEATURE_SHARDS.  "Row"
  * means a key of MEMBERS_PARTITION (shards/rules/rows.h), and "range" a partition, a start key, and an end key as the value or none.
  *
  *	 REQUIRE    row, precondition.  If that fails, the command is refused, whatever its branches.

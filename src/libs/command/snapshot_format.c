@@ -19,12 +19,11 @@ void snapshot_put_request(uint8_t bytes[SNAPSHOT_REQUEST_BYTES], uint64_t slot)
 	put_u64(bytes + 16, slot);
 }
 
-bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot, uint32_t *flags)
+bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot)
 {
 	if (length != SNAPSHOT_REQUEST_BYTES || memcmp(bytes, magic, sizeof(magic)) != 0 ||
 		get_u32(bytes + 8) != SNAPSHOT_VERSION)
 		return false;
-	*flags = get_u32(bytes + 12);
 	*slot = get_u64(bytes + 16);
 	return true;
 }

@@ -3,7 +3,7 @@
  *
  * The receiver says once what it wants:
  *
- *	 8 "pxsnapsh", 4 version, 4 flags (zero and ignored through 0.4.0), 8 the oldest slot that will do
+ *	 8 "pxsnapsh", 4 version, 4 flags, 8 the oldest slot that will do
  *
  * and gets chunks, each {1 kind, 1 table, 2 zero, 4 CRC-32C of the rest, 8 length, payload}:
  *
@@ -51,7 +51,7 @@
 #define SNAPSHOT_HASHED_OTHERWISE 1
 /* The table's number in the CHUNK_STEPS of "paxosctl restore --skip-failed-ddl".  It is never stored. */
 #define SNAPSHOT_SKIP_ERRORS 1
-/* A flag of the request: the receiver knows the STEP_COPY kinds of steps, and sends a byte now and then while it is at work. */
+/* Without this flag in the request, release 0.5.0 would send a DDL history.  It can be deleted in 0.7.0. */
 #define SNAPSHOT_WANTS_DUMP 1u
 #define SNAPSHOT_REQUEST_BYTES 24
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
@@ -116,7 +116,7 @@ typedef struct SnapshotHeader
 
 extern void snapshot_put_request(uint8_t bytes[SNAPSHOT_REQUEST_BYTES], uint64_t slot);
 /* False: it is none, or of another version. */
-extern bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot, uint32_t *flags);
+extern bool snapshot_get_request(const uint8_t *bytes, uint64_t length, uint64_t *slot);
 
 /* The chunk's header before its payload. */
 extern void snapshot_put_chunk(uint8_t bytes[SNAPSHOT_CHUNK_HEADER_BYTES], SnapshotChunkKind kind,

@@ -43,13 +43,14 @@ enum step_kind
 		'G', /* a role or null, "t" if for this database only, and the settings as a text[] or null */
 
 	STEP_NEW_HISTORY = 'H', /* no fields: discards the DDL history */
-	STEP_HISTORY = 'h',     /* the payload is a whole step, which is added to the history but not run */
+	STEP_HISTORY =
+		'h', /* the payload is a whole step, which only lists an existing object; others are ignored */
 	STEP_COPY_NEEDED =
 		'C', /* a schema ("" for all), and the one node that has its rows; all others must load a snapshot */
 	STEP_SWEEP = 'W', /* a slot: parts up to it belong to transactions that have ended */
 	STEP_CHECK = 'K', /* no fields: every node hashes its tables as of this command */
 
-	/* The next three occur only in a snapshot that carries the current schema, and are never sent to version 0.4.0. */
+	/* The next three occur only in a snapshot that carries the current schema. */
 	STEP_COPY_BEGIN = 'B', /* comes first: enum copy_field */
 	STEP_COPY_NOTE = 'N',  /* describes the next step: enum note_field */
 	STEP_COPY_FINISH =

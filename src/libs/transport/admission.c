@@ -245,7 +245,9 @@ static void take_hello(struct connection *c, const struct frame *frame)
 
 	if (stream_is_probe(c)) /* it has found nothing wrong with this node's hello */
 	{
-		c->stream->refusal = REFUSE_NOT;
+		refusal = handshake_take_hello(&c->handshake, &c->t->self, frame->payload, frame->length);
+		c->stream->refusal =
+			refusal == REFUSE_OLD_RELEASE || refusal == REFUSE_CLUSTER_VERSION ? refusal : REFUSE_NOT;
 		c->stream->greeted = true;
 		route_stop(&c->stream->route);
 		connection_close(c, false, NULL);
@@ -388,10 +390,7 @@ static void take_reject(struct connection *c, const struct frame *frame)
 	{
 		if (c->dialed)
 			p->backoff_ms = REFUSED_MS;
-		if (code == REFUSE_OTHER_NODE && p->kind == PEER_SEED)
-			peer_refusal(c->t, p, code, "the node at %s runs a version that does not support joining",
-						 c->where);
-		else if (code != REFUSE_DUPLICATE)
+		if (code != REFUSE_DUPLICATE)
 			peer_refusal(c->t, p, code, "the node at %s refused this node: %s", c->where, text);
 	}
 	connection_close(c, false, NULL);

@@ -15,13 +15,11 @@
 bool guest_is_welcome(const struct transport *t, const struct handshake_hello *hello)
 {
 	bool same_cluster = t->have_members && paxos_id_equal(&hello->cluster_id, &t->self.cluster_id);
-	bool ahead = same_cluster && hello->epoch > t->self.epoch;
-	bool removed = same_cluster && hello->epoch < t->self.epoch && (hello->features & FEATURE_DISMISSAL) != 0;
 	/* F1: a node that is about to form a cluster of one has to learn that an existing cluster has its address. */
 	bool seeks_member = !t->have_members && t->options.n_peers == 0 && hello->purpose == PURPOSE_MESSAGES &&
 						hello->to_node_id == t->self.node_id && !paxos_id_is_none(&hello->cluster_id);
 
-	return hello->joins || t->self.joins || ahead || removed || seeks_member;
+	return hello->joins || t->self.joins || (same_cluster && hello->epoch != t->self.epoch) || seeks_member;
 }
 
 struct peer *guest_slot(struct transport *t, uint32_t node_id)

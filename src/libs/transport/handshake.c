@@ -71,6 +71,12 @@ static const struct
 								 "this node's certificate does not match its host name"},
 	[REFUSE_CERTIFICATE_BAD] = {"has a certificate that OpenSSL does not accept",
 								"OpenSSL on the refusing node does not accept this node's certificate"},
+	[REFUSE_OLD_RELEASE] = {"runs paxoskv older than 0.5.0; upgrade all nodes to 0.5.0 first, "
+							"or stop all nodes and upgrade them together",
+							"this node runs paxoskv older than 0.5.0; upgrade all nodes to 0.5.0 first, "
+							"or stop all nodes and upgrade them together"},
+	[REFUSE_CLUSTER_VERSION] = {"runs paxoskv older than the cluster version; upgrade that node",
+								"this node runs paxoskv older than the cluster version; upgrade this node"},
 };
 
 const char *handshake_refusal_text(enum handshake_refusal refusal)
@@ -105,8 +111,7 @@ void handshake_begin(struct handshake *h, const struct handshake_self *self, uin
 	hello.challenge.len = HANDSHAKE_CHALLENGE_BYTES;
 	hello.challenge.data = (uint8_t *) challenge;
 	hello.purpose = purpose;
-	hello.takes_streams = true;
-	hello.lists_secrets = true;
+	hello.takes_streams = hello.lists_secrets = true; /* for 0.5.0; 0.7.0 can leave them out */
 	hello.election_timeout_ms = self->election_timeout_ms;
 	hello.epoch = self->epoch;
 	hello.features = self->features;
@@ -138,8 +143,6 @@ static bool unpack_hello(struct handshake_hello *to, const uint8_t *bytes, uint3
 	to->nonce = from->nonce;
 	to->has_secret = from->has_secret;
 	to->purpose = from->purpose;
-	to->takes_streams = from->takes_streams;
-	to->lists_secrets = from->lists_secrets;
 	to->election_timeout_ms = from->election_timeout_ms;
 	to->epoch = from->epoch;
 	to->features = from->features;
@@ -152,9 +155,12 @@ static bool unpack_hello(struct handshake_hello *to, const uint8_t *bytes, uint3
 static enum handshake_refusal check_hello(const struct handshake *h, const struct handshake_self *self)
 {
 	const struct handshake_hello *hello = &h->hello;
+	uint32_t version = version_in_features(hello->features);
 
 	if (hello->version_min > HANDSHAKE_VERSION_MAX || hello->version_max < HANDSHAKE_VERSION_MIN)
 		return REFUSE_VERSION;
+	if (version < self->cluster_version)
+		return version < VERSION_OLDEST ? REFUSE_OLD_RELEASE : REFUSE_CLUSTER_VERSION;
 	if (strcmp(hello->cluster_name, self->cluster_name) != 0)
 		return REFUSE_CLUSTER_NAME;
 	if (self->secret != NULL && !hello->has_secret)
@@ -168,8 +174,7 @@ static enum handshake_refusal check_hello(const struct handshake *h, const struc
 	if (h->dialer ? h->expected_node_id != HANDSHAKE_ANYONE && hello->node_id != h->expected_node_id
 				  : hello->to_node_id != 0 && hello->to_node_id != self->node_id)
 		return REFUSE_OTHER_NODE;
-	/* A node that knows of no purpose would take a stream for the connection that replaces the present one. */
-	if (h->dialer ? h->purpose != PURPOSE_MESSAGES && !hello->takes_streams : hello->purpose > PURPOSE_STREAM)
+	if (!h->dialer && hello->purpose > PURPOSE_STREAM)
 		return REFUSE_NO_STREAM;
 	/* Before formation a side knows no cluster id. */
 	if (!paxos_id_is_none(&self->cluster_id) && !paxos_id_is_none(&hello->cluster_id) &&
@@ -191,24 +196,15 @@ enum handshake_refusal handshake_take_hello(struct handshake *h, const struct ha
 	return check_hello(h, self);
 }
 
-#define KEYS_MAX (1 + SECRETS_MAX)
 _Static_assert(1 + SECRETS_MAX * HANDSHAKE_PROOF_BYTES <= HANDSHAKE_PAYLOAD_MAX, "a proof of each secret");
 
-/* What this side can prove itself with to that other one, and takes from it.  Returns their number. */
-static uint32_t list_keys(const struct handshake *h, const struct handshake_self *self,
-						  struct secret keys[KEYS_MAX])
+/* Returns the number of this side's keys.  Without a secret it has one, which is empty. */
+static uint32_t list_keys(const struct handshake_self *self, struct secret keys[SECRETS_MAX])
 {
-	uint32_t n = 0;
-
-	if (self->secret == NULL)
-	{
-		keys[0] = (struct secret){(const uint8_t *) "", 0};
-		return 1;
-	}
-	/* Version 0.2.0 takes the file's whole text for one secret. */
-	if (!h->hello.lists_secrets)
-		keys[n++] = (struct secret){self->secret, self->secret_length};
-	return n + secret_list(self->secret, self->secret_length, keys + n);
+	if (self->secret != NULL)
+		return secret_list(self->secret, self->secret_length, keys);
+	keys[0] = (struct secret){(const uint8_t *) "", 0};
+	return 1;
 }
 
 /* What a side proves: "dialer" says which, whichever side this one is.  Returns its length. */
@@ -249,15 +245,12 @@ static bool compute_proof(const struct handshake *h, const struct secret *key, b
 uint32_t handshake_make_proof(const struct handshake *h, const struct handshake_self *self,
 							  uint8_t payload[HANDSHAKE_PAYLOAD_MAX])
 {
-	struct secret keys[KEYS_MAX];
+	struct secret keys[SECRETS_MAX];
+	uint32_t n = list_keys(self, keys);
 	uint32_t first = h->dialer ? 0 : h->proven;
-	uint32_t end = first + 1;
+	uint32_t end = h->dialer ? n : first + 1;
 	uint32_t length = 1;
 
-	if (h->dialer && h->hello.lists_secrets)
-		end = list_keys(h, self, keys);
-	else
-		(void) list_keys(h, self, keys);
 	payload[0] = HANDSHAKE_PROOF;
 	for (uint32_t i = first; i < end; i++, length += HANDSHAKE_PROOF_BYTES)
 	{
@@ -270,8 +263,8 @@ uint32_t handshake_make_proof(const struct handshake *h, const struct handshake_
 enum handshake_refusal handshake_take_proof(struct handshake *h, const struct handshake_self *self,
 											const uint8_t *payload, uint32_t length)
 {
-	struct secret keys[KEYS_MAX];
-	uint32_t n = list_keys(h, self, keys);
+	struct secret keys[SECRETS_MAX];
+	uint32_t n = list_keys(self, keys);
 	uint8_t proof[HANDSHAKE_PROOF_BYTES];
 
 	if (length < 1 + HANDSHAKE_PROOF_BYTES || length > HANDSHAKE_PAYLOAD_MAX ||

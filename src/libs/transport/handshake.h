@@ -9,6 +9,7 @@
 #ifndef PAXOSKV_TRANSPORT_HANDSHAKE_H
 #define PAXOSKV_TRANSPORT_HANDSHAKE_H
 
+#include "libs/command/version.h"
 #include "paxos/paxos.h"
 
 /* Protocol versions that this code speaks. */
@@ -50,7 +51,7 @@ enum handshake_refusal
 	REFUSE_OLDER_RUN = 11,   /* X1 */
 	REFUSE_OTHER_STORE = 12, /* F1: a member of that id, at its configured store id, is connected */
 	REFUSE_DUPLICATE = 13,   /* two connections at once; the other one stays */
-	REFUSE_NO_STREAM = 14,   /* it knows of no streams, or of no such purpose, or is no member yet */
+	REFUSE_NO_STREAM = 14,   /* it knows of no such purpose, or is no member yet */
 	REFUSE_BUSY = 15,        /* it sends a stream to another node already */
 	REFUSE_ITSELF = 16,      /* another node's address leads to the node that dials it */
 	REFUSE_FULL = 17,        /* too many are connected that are no members */
@@ -64,7 +65,9 @@ enum handshake_refusal
 	REFUSE_CERTIFICATE_CA = 24,  /* signed by none that the refusing side trusts */
 	REFUSE_CERTIFICATE_NAME = 25,
 	REFUSE_CERTIFICATE_BAD = 26,
-	REFUSE_TLS = 27, /* never sent: there was no TLS to say it in */
+	REFUSE_TLS = 27,             /* never sent: there was no TLS to say it in */
+	REFUSE_OLD_RELEASE = 28,     /* X7: the refused side is older than VERSION_OLDEST ... */
+	REFUSE_CLUSTER_VERSION = 29, /* ... or than the cluster's version */
 	REFUSE_MAX
 };
 
@@ -87,6 +90,7 @@ struct handshake_self
 	uint32_t election_timeout_ms;
 	uint64_t epoch;
 	uint64_t features;
+	uint32_t cluster_version; /* X7: older nodes are refused */
 	bool joins;
 	char address[PAXOS_ADDRESS_MAX + 1];
 	const uint8_t *secret; /* the text of its file; NULL: none */
@@ -106,12 +110,10 @@ struct handshake_hello
 	uint64_t run;
 	uint64_t nonce;
 	bool has_secret;
-	uint32_t purpose;   /* of the dialer; 0 from the dialed side */
-	bool takes_streams; /* it knows what a purpose is */
-	bool lists_secrets; /* its secrets are lines of a file, and it takes a proof of each of the other's */
+	uint32_t purpose;             /* of the dialer; 0 from the dialed side */
 	uint32_t election_timeout_ms; /* 0: it doesn't say */
 	uint64_t epoch;
-	uint64_t features; /* 0: it doesn't say */
+	uint64_t features;
 	bool joins;
 	char address[PAXOS_ADDRESS_MAX + 1]; /* empty: it doesn't say */
 };

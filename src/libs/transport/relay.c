@@ -33,10 +33,10 @@ static bool is_direct(const struct transport *t, const struct peer *p)
 
 static bool can_relay(const struct transport *t, const struct peer *p)
 {
-	return p->used && peer_is_member(p, t) && (p->hello.features & TRANSPORT_RELAYS) != 0;
+	return p->used && peer_is_member(p, t);
 }
 
-/* Whether that member is connected with the other one, as it says. */
+/* Whether that member is connected with the other one, as it says.  It may have admitted a version that this node refuses (X7). */
 static bool leads_to(const struct transport *t, const struct peer *relay, const struct peer *p)
 {
 	if (relay == p || !can_relay(t, relay) || !paxos_id_equal(&relay->links_cluster, &t->self.cluster_id))
@@ -44,7 +44,8 @@ static bool leads_to(const struct transport *t, const struct peer *relay, const 
 	for (uint32_t i = 0; i < relay->links.n; i++)
 	{
 		if (relay->links.links[i].node_id == p->node_id)
-			return paxos_id_equal(&relay->links.links[i].store_id, &p->member_store);
+			return paxos_id_equal(&relay->links.links[i].store_id, &p->member_store) &&
+				   version_in_features(relay->links.links[i].features) >= t->self.cluster_version;
 	}
 	return false;
 }
@@ -124,7 +125,7 @@ static bool same_links(const struct wire_links *a, const struct wire_links *b)
 	return same;
 }
 
-/* Who speaks, and understands what is passed on.  One that is silent is not vouched for. */
+/* Lists the connected members.  One that is silent is not vouched for. */
 static void collect_links(struct transport *t)
 {
 	struct wire_links links = {.n = 0};

@@ -13,7 +13,7 @@
 #include "libs/transport/transport.h"
 
 /*
- * Reads a file's text, but for the line ends behind it, which is what version 0.2.0 takes as the secret.  NULL: *length
+ * Reads a file's text, but for the line ends behind it.  NULL: *length
  * bytes of it, at least one; else why the file can't be used.  Never waits.
  */
 const char *secret_read(const char *path, uint8_t secret[TRANSPORT_SECRET_MAX + 1], uint32_t *length);

@@ -12,7 +12,7 @@
 /* W22: which commands on replicated tables a node's database can apply. */
 enum table_support
 {
-	TABLES_UNREPORTED = 0,    /* a version before 0.4.0, or a node that has not been heard from */
+	TABLES_UNREPORTED = 0,    /* a node that has not been heard from */
 	TABLES_UNKNOWN = 1,       /* the node has not looked into its database yet */
 	TABLES_OLD_EXTENSION = 2, /* none: the extension's objects are those of 0.2.0 */
 	TABLES_SCHEMA_TAKEN = 3,  /* none: the name "replicated" belongs to a user's schema */
@@ -52,7 +52,7 @@ struct state_message
 	bool stopped;        /* its apply worker has stopped */
 	uint32_t recoveries; /* how many recoveries its state has been through */
 
-	/* For paxos_health(); all are 0 before version 0.5.0. */
+	/* For paxos_health(). */
 	uint32_t vitals;           /* the bits of shared/vitals.h */
 	uint32_t relay_roles;      /* a hash of that setting */
 	uint32_t connections;      /* the connection slots in use */

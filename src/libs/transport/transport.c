@@ -259,6 +259,16 @@ uint64_t transport_next_deadline(const struct transport *t)
 	return deadline;
 }
 
+void transport_require_version(struct transport *t, uint32_t version)
+{
+	if (version <= t->self.cluster_version)
+		return;
+	t->self.cluster_version = version;
+	for (struct connection *c = t->connections; c != NULL; c = c->next)
+		if (c->handshake.theirs_length != 0 && version_in_features(c->handshake.hello.features) < version)
+			connection_close(c, false, handshake_refusal_text(REFUSE_CLUSTER_VERSION));
+}
+
 void transport_flush(struct transport *t)
 {
 	for (struct connection *c = t->connections; c != NULL; c = c->next)

@@ -33,7 +33,7 @@
 #include "libs/transport/state_message.h"
 #include "libs/transport/tls.h"
 
-/* A feature that the transport itself announces, beside transport_options.features: it passes messages on. */
+/* Release 0.5.0 relays messages only for peers that announce this feature.  It can be deleted in 0.7.0. */
 #define TRANSPORT_RELAYS (UINT64_C(1) << 62)
 
 /* Members of a transport, at most. */
@@ -377,13 +377,16 @@ bool transport_peer_error(const struct transport *t, uint32_t node_id, char erro
 /* Why no seed has led to a node: the last error, with the address.  False: one has, or nothing went wrong yet. */
 bool transport_seed_error(const struct transport *t, char error[TRANSPORT_ERROR_MAX]);
 
+/* X7: closes the connections to nodes that are older than this version, and refuses them from now on.  Not for a callback. */
+void transport_require_version(struct transport *t, uint32_t version);
+
 /* The store id that node proved in its last handshake.  False: there was none. */
 bool transport_peer_store(const struct transport *t, uint32_t node_id, struct paxos_id *store_id);
 
 /*
  * What that node told in its last handshake: its features, and where others reach it.  Of a member only what it said at
  * its configured store id; of one that is reached by way of another node, the features as that one knows them.  False:
- * there was none, or it is of version 0.2.0, which doesn't say; its administrator set no address.
+ * there was none; its administrator set no address.
  */
 bool transport_peer_features(const struct transport *t, uint32_t node_id, uint64_t *features);
 bool transport_peer_address(const struct transport *t, uint32_t node_id, char address[PAXOS_ADDRESS_MAX + 1]);

@@ -1,8 +1,7 @@
 /*
  * checks.c - the health checks.  docs/operating/monitoring.md lists them by name.
  *
- * What cannot be confirmed counts as a problem.  The exception is what a node of version 0.4.0 does not report, because a rolling
- * upgrade would otherwise raise alerts that nobody can act on.
+ * What cannot be confirmed counts as a problem.
  */
 #include "postgres.h"
 
@@ -210,10 +209,6 @@ static const char *why_primary_fails(const Evidence *evidence)
 		return "It does not answer.";
 	if ((primary->vitals & CANNOT_SERVE) != 0)
 		return "It does not accept logins or writes.";
-	if ((primary->vitals & VITAL_REPORTED) == 0)
-		return pg_atomic_read_u64(&primary_board->expired_renewal) == evidence->view.alive
-				   ? "It has not renewed its term."
-				   : NULL;
 	if ((primary->vitals & VITAL_SERVES_AS_PRIMARY) == 0)
 		return "Its term has expired, is being transferred, or is waiting for replay.";
 	return succession_obstacle(primary->id);
@@ -320,7 +315,7 @@ static void check_replay(Checker *checker)
 	else if (progress.lag_ms >= REPLAY_LAG_MS)
 		report(checker, DEGRADED, psprintf("Replay on node %u is %u s behind.", node->id, seconds),
 			   "Reduce the load on that node, or wait for a large transaction to be replayed.");
-	else if (!has_report && (node->vitals & VITAL_REPORTED) != 0)
+	else if (!has_report)
 		report(checker, DEGRADED, psprintf("Node %u has not reported on its replay yet.", node->id),
 			   SEE_STATUS);
 }
@@ -381,8 +376,7 @@ static void check_relay_roles(Checker *checker)
 	const NodeEvidence *primary = find_node(checker->evidence, checker->evidence->view.primary_id);
 	const NodeEvidence *node = checker->node;
 
-	if (primary != NULL && (primary->vitals & node->vitals & VITAL_REPORTED) != 0 &&
-		primary->relay_roles != node->relay_roles)
+	if (primary != NULL && primary->relay_roles != node->relay_roles)
 		report(checker, DEGRADED,
 			   psprintf("paxoskv.relay_roles differs between node %u and the primary, node %u.", node->id,
 						primary->id),

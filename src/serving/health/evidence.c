@@ -46,7 +46,7 @@ bool health_try_lock_keys(void)
 	return is_locked;
 }
 
-static void read_answer(Evidence *evidence, NodeEvidence *node, bool is_live, uint64 asked)
+static void read_answer(Evidence *evidence, NodeEvidence *node, uint64 asked)
 {
 	const StateBoard *board = &paxos_shared->state;
 
@@ -55,8 +55,7 @@ static void read_answer(Evidence *evidence, NodeEvidence *node, bool is_live, ui
 	{
 		const NodeState *state = &board->nodes[i];
 
-		if (state->node_id != node->id || !(state->vitals != 0 ? state->vitals_answered >= asked
-															   : state->heard && state->connected && is_live))
+		if (state->node_id != node->id || state->vitals == 0 || state->vitals_answered < asked)
 			continue;
 		node->answers = true;
 		node->vitals = state->vitals | (state->stopped || state->diverged ? VITAL_REFUSES_CALLS : 0);
@@ -98,7 +97,7 @@ static bool read_answers(Evidence *evidence, MembersView *members, uint64 asked)
 
 		if (place < 0 || members->config.members[place].leaving)
 			continue;
-		read_answer(evidence, &node, members->servers[place].live, asked);
+		read_answer(evidence, &node, asked);
 		is_complete &= node.answers || !status->connected || !members->servers[place].live;
 		evidence->nodes[evidence->n_nodes++] = node;
 	}

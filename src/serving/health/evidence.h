@@ -14,7 +14,7 @@ typedef struct NodeEvidence
 {
 	uint32 id;
 	const MemberStatus *status;
-	bool answers;  /* it has answered just now, or runs version 0.4.0 and answers heartbeats */
+	bool answers;  /* it has answered just now */
 	uint32 vitals; /* 0 unless it answers */
 	uint32 relay_roles;
 	uint32 connections;

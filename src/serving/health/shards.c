@@ -76,14 +76,6 @@ void shard_serve_health(struct shard_reader *arguments, ShardReply *reply)
 
 static void add_answer(Health *health, ShardCall *call)
 {
-	/* A shard of version 0.4.0 can only show that it serves a linearizable read. */
-	if (call->status == CALL_REJECTED && strcmp(call->message, UNKNOWN_METHOD_MESSAGE) == 0)
-	{
-		*call = shard_rows_call(call->shard, SHARD_TROUBLE);
-		call->probe_ms = health_patience_ms();
-		if (shard_try_call(call))
-			return;
-	}
 	if (call->status != CALL_ANSWERED)
 		report(health, UNAVAILABLE,
 			   psprintf("Shard \"%s\" is unavailable at %s: %s", call->shard->name, call->address,

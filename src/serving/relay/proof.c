@@ -33,7 +33,7 @@
 /* Flags of a hello. */
 #define HELLO_HAS_CERTIFICATE 1
 #define HELLO_VERIFIES 2
-/* Flags of a claim, which version 0.4.0 neither sends nor reads. */
+/* Flags of a claim.  Only release 0.5.0 reads the first, so 0.7.0 need not send it. */
 #define CLAIM_TAKES_REPORTS 1
 #define CLAIM_RESUMES 2
 #define CLAIM_IS_EARLY 4
@@ -391,11 +391,10 @@ bool proof_receive_claim(Channel *channel, Claim *claim)
 	claim->role = pq_getmsgrawstring(&payload);
 	claim->password_hash = pq_getmsgrawstring(&payload);
 	claim->authn_id = pq_getmsgrawstring(&payload);
-	flags = payload.cursor < payload.len ? pq_getmsgbyte(&payload) : 0;
-	claim->takes_reports = (flags & CLAIM_TAKES_REPORTS) != 0;
+	flags = pq_getmsgbyte(&payload);
 	claim->resumes = (flags & CLAIM_RESUMES) != 0;
-	claim->is_early = claim->resumes && claim->takes_reports && (flags & CLAIM_IS_EARLY) != 0;
-	claim->procno = claim->takes_reports ? pq_getmsgint(&payload, 4) : 0;
+	claim->is_early = claim->resumes && (flags & CLAIM_IS_EARLY) != 0;
+	claim->procno = pq_getmsgint(&payload, 4);
 	claim->pid = payload.cursor < payload.len ? pq_getmsgint(&payload, 4) : 0;
 	return true;
 }

@@ -32,9 +32,8 @@ typedef struct Claim
 	bool is_early;               /* that primary still has the term, so the login is not bound to one yet */
 	/* These are only set for the receiver. */
 	uint32 node_id;
-	uint32 procno;      /* of the relay, if it takes reports */
-	uint32 pid;         /* likewise, but 0 for version 0.5.0 */
-	bool takes_reports; /* false for version 0.4.0 */
+	uint32 procno; /* of the relay */
+	uint32 pid;    /* likewise, but 0 for release 0.5.0, a case that 0.7.0 can delete */
 } Claim;
 
 /* One end of the connection.  The callbacks return false if it is lost. */

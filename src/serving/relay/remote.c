@@ -91,8 +91,7 @@ static void bind_to_term(const Claim *claim, uint64 term)
 	uint64 deadline = request_deadline();
 
 	primary_follow_term(true);
-	while (primary_active_term() != term ||
-		   !(claim->takes_reports ? term_bind_movable_session() : term_bind_session()))
+	while (primary_active_term() != term || !term_bind_movable_session())
 	{
 		if (pg_atomic_read_u64(&primary_board->term) > term || request_time_left(deadline) == 0)
 			ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
@@ -155,7 +154,7 @@ static void pass_on_tcp_settings(bool is_login)
 		return;
 	memcpy(reported, settings, sizeof(settings));
 	link_set_keepalives(MyProcPort->sock);
-	if (is_login || !received_claim->takes_reports)
+	if (is_login)
 		return;
 	initStringInfo(&report);
 	pq_sendbyte(&report, REPORT_TCP_SETTINGS);
@@ -250,8 +249,7 @@ bool remote_begin_session(void)
 							 NULL);
 	pass_on_tcp_settings(true);
 	replies_set_gate(before_reply);
-	if (received_claim->takes_reports)
-		session_track(ticket_issue(received_claim->procno), received_claim->pid,
-					  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
+	session_track(ticket_issue(received_claim->procno), received_claim->pid,
+				  received_claim->resumes ? START_RESUMED : START_NEW, after_ready);
 	return true;
 }

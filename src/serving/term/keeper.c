@@ -405,7 +405,6 @@ static void withdraw_transfer(uint32 successor, const char *reason)
 					  errdetail_internal("%s", reason)));
 }
 
-/* A node of version 0.4.0 does not report its replay, and so counts as ready. */
 static void watch_transfer(Keeper *keeper, const TermView *view)
 {
 	uint64 now = boot_clock_ms();

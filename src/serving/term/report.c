@@ -163,14 +163,10 @@ char *node_report_text(const NodeReport *report)
 	return text->data;
 }
 
-/* A node that was downgraded leaves its last reports behind. */
 static char *read_key_of(const char *prefix, uint32 node_id, uint64 *revision)
 {
 	char *value;
 
-	*revision = 0;
-	if (term_node_fact(node_id, NODE_PROGRESS) == NULL)
-		return NULL;
 	PushActiveSnapshot(GetLatestSnapshot());
 	value = lookup_text(MEMBERS_PARTITION, psprintf("%s%u", prefix, node_id), revision);
 	PopActiveSnapshot();

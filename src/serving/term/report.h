@@ -2,7 +2,7 @@
  * report.h - what each node tells the others about its ability to take over (M34 to M37).
  *
  * The key "primary/report/<ID>" has the fields of a NodeReport as decimal numbers, in that order; later versions may append more.  The key
- * "primary/relay/<ID>" has a line for each RelayProblem, with tabs between the fields.  Version 0.4.0 writes neither.
+ * "primary/relay/<ID>" has a line for each RelayProblem, with tabs between the fields.
  */
 #ifndef PAXOSKV_PRIMARY_TERM_REPORT_H
 #define PAXOSKV_PRIMARY_TERM_REPORT_H

@@ -462,20 +462,3 @@ char *term_describe_node(void)
 					(char *) linitial(catalog_query(OWN_EXTENSIONS, NULL)),
 					primary_read_replay_error()[0] != '\0' ? "failing" : "working");
 }
-
-bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes)
-{
-	MembersView *view = palloc(sizeof(MembersView));
-	bool have = true;
-
-	client_copy_members(view);
-	for (uint32 i = 0; have && i < view->config.n_members; i++)
-	{
-		const struct paxos_member *member = &view->config.members[i];
-
-		have = member->leaving || term_node_fact(member->node_id, fact) != NULL ||
-			   (trusts_new_nodes && term_node_fact(member->node_id, NODE_ADDRESS) == NULL);
-	}
-	pfree(view);
-	return have;
-}

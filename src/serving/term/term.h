@@ -75,7 +75,7 @@ typedef enum NodeFact
 	NODE_LOCALE,
 	NODE_EXTENSIONS,
 	NODE_COMPRESSION,
-	NODE_COMPARISON, /* this and the following are absent in version 0.4.0 */
+	NODE_COMPARISON, /* only release 0.5.0 reads this; 0.7.0 can leave it empty */
 	NODE_PROGRESS,
 	NODE_STOP_SLOT /* the term keeper appends this one: see Replicator.stop_slot */
 } NodeFact;
@@ -84,7 +84,5 @@ typedef enum NodeFact
 extern char *term_node_fact(uint32 node_id, NodeFact fact);
 /* Returns the value that this node should publish. */
 extern char *term_describe_node(void);
-/* Whether all members run a version that publishes this fact.  A new node has not published any yet. */
-extern bool term_members_have_fact(NodeFact fact, bool trusts_new_nodes);
 
 #endif /* PAXOSKV_PRIMARY_TERM_TERM_H */

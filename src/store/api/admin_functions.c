@@ -29,9 +29,6 @@
 #include "store/api/admin_functions.h"
 #include "store/api/extension.h"
 #include "store/catalog/predefined_roles.h"
-#include "store/catalog/store_tables.h"
-#include "store/shared/primary_board.h"
-#include "store/shared/workers.h"
 
 /* Every function of the extension is administrative unless it is listed here.  The most frequent calls come first. */
 static const char *const ordinary_functions[] = {
@@ -178,7 +175,7 @@ static ObjectWithArgs *signature_of(Form_pg_proc function)
 
 /*
  * PostgreSQL fails the whole statement at a function on which the user has no privilege at all, and the extension usually shares its
- * schema with an application.  A secondary of 0.4.0 would still fail there, so a primary skips those only after the update.
+ * schema with an application.
  */
 static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
 {
@@ -187,9 +184,7 @@ static bool is_omitted(const GrantStmt *grant, Form_pg_proc function)
 
 	if (has_privilege)
 		return grant->is_grant && is_administrative(function);
-	return extension_has_function(function->oid) &&
-		   (worker_kind != WORKER_OTHER || pg_atomic_read_u64(&primary_board->term) == 0 ||
-			store_has_extension_version("0.5.0"));
+	return extension_has_function(function->oid);
 }
 
 PlannedStmt *admin_functions_omit_from_grant(PlannedStmt *statement)

@@ -81,7 +81,7 @@ static ClientResult submit_change(const PolicyChange *change, FunctionCallInfo f
 {
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
-	require_upgraded_members(feature);
+	require_updated_extensions(feature);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	if (shard_active_state() != NULL)
 	{

@@ -275,9 +275,6 @@ static Objection objection_of(const Members *members, const NodeState *node, boo
 											"this node has not.",
 											node->node_id),
 								   "Start that node. If it is lost, use force => true."};
-	if (node->table_support == TABLES_UNREPORTED)
-		return (Objection){psprintf("Node %u runs a version before 0.4.0.", node->node_id),
-						   "Upgrade that node first."};
 	if (node->recoveries > members->recoveries)
 		return (Objection){psprintf("Node %u has already been recovered.", node->node_id),
 						   "This node loads a snapshot from it automatically. If that node stops again, call "

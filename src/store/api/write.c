@@ -22,7 +22,6 @@
 #include "store/api/arguments.h"
 #include "store/client/deferred_writes.h"
 #include "libs/command/partitions.h"
-#include "store/features/features.h"
 
 PG_FUNCTION_INFO_V1(paxos_put);
 PG_FUNCTION_INFO_V1(paxos_put_any);
@@ -97,7 +96,6 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 	sql_operation_set_key(&operation, key);
 	sql_operation_set_value(&operation,
 							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});
-	require_known_operations(&operation, 1);
 	result = sql_submit_operations(&operation, 1, request_id);
 	if (!client_next_detail(&result, &at, &sum))
 		elog(ERROR, "increment has no result");
@@ -132,7 +130,6 @@ static Datum delete_range(FunctionCallInfo fcinfo, enum operation_kind kind, Tex
 	TextArgument request_id = sql_request_id_argument(fcinfo, PG_NARGS() - 1);
 
 	sql_operation_set_range(&operation, partition, start, end);
-	require_upgraded_members("range deletes");
 	PG_RETURN_INT64(sql_submit_operations(&operation, 1, request_id).rows_removed);
 }
 

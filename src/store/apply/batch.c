@@ -285,8 +285,8 @@ static int64 execute_other(Fold *fold, const ApplyEntry *entry, const struct ent
 static void note_write(Fold *fold, const ApplyEntry *entry, const struct entry_header *header,
 					   const struct operation *operation)
 {
-	if (operation_type(operation)->stores && is_own_key_with_prefix(operation, FEATURE_PREFIX))
-		policy_note_feature(operation);
+	if (operation_raises_version(operation))
+		policy_note_version(operation);
 	if (operation_changes_policy(operation))
 	{
 		fold->policy_changed = true;

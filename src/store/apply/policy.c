@@ -57,24 +57,33 @@ static void empty_cache(void)
 								   HASH_ELEM | HASH_FUNCTION | HASH_COMPARE | HASH_CONTEXT);
 }
 
-void policy_note_feature(const struct operation *put)
+/* X7: a node that is older than the cluster must not apply any further command. */
+static void note_version(const char *number)
 {
-	for (int i = 0; i < RECORDED_FEATURES; i++)
-		if (is_own_key_with_prefix(put, recorded_features[i].key))
-			pg_atomic_fetch_or_u32(&paxos_shared->policy.features, recorded_features[i].feature);
+	uint32 version = (uint32) atoi(number);
+
+	if (version > VERSION_CURRENT)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("the cluster requires paxoskv 0.%u.0 or later", version),
+						errhint("Upgrade paxoskv on this node.")));
+	pg_atomic_write_u32(&paxos_shared->policy.cluster_version, Max(shmem_cluster_version(), version));
+}
+
+void policy_note_version(const struct operation *put)
+{
+	note_version(pnstrdup(put->key, put->key_length) + strlen(VERSION_PREFIX));
 }
 
 void policy_load(ApplyState *state)
 {
-	uint64 revision;
+	ListCell *cell;
 
 	if (state->policy_generation != 0 && state->policy_generation == cache.generation &&
 		(!cache.is_in_use || hash_get_num_entries(cache.partitions) <= CACHED_PARTITIONS_MAX))
 		return;
 	empty_cache();
-	for (int i = 0; i < RECORDED_FEATURES; i++)
-		if (policy_read(recorded_features[i].key, &revision) != NULL)
-			pg_atomic_fetch_or_u32(&paxos_shared->policy.features, recorded_features[i].feature);
+	foreach (cell, policy_partitions(VERSION_PREFIX, 0))
+		note_version(lfirst(cell));
 	cache.is_in_use = policy_exists();
 	if (cache.is_in_use)
 	{

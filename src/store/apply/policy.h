@@ -32,8 +32,8 @@ typedef struct PartitionPolicy
 extern void policy_load(ApplyState *state);
 /* Must be called before the commit of a batch that has changed the policy. */
 extern void policy_note_change(ApplyState *state);
-/* Tells the consensus worker that nodes without the feature that this put records can no longer join. */
-extern void policy_note_feature(const struct operation *put);
+/* Tells the other processes of the cluster version that this put records.  Raises an error if this node is older. */
+extern void policy_note_version(const struct operation *put);
 
 extern bool policy_is_in_use(void);
 extern PartitionPolicy *policy_of_partition(const char *partition, uint32 length);

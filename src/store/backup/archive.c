@@ -25,15 +25,6 @@ char *cluster_id_text(const struct paxos_id *id)
 	return text;
 }
 
-void backup_refuse_old_member(uint32 node_id)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("node %u does not support archives and restores", node_id),
-			 errdetail("It runs an older version of paxoskv, or has not been seen since it was updated."),
-			 errhint("Update paxoskv on all nodes, and start them.")));
-}
-
 static uint64 revision_of(const char *key)
 {
 	uint64 revision;
@@ -97,12 +88,7 @@ uint64 archive_report(const char *name, uint64 revision, TimestampTz backup_at)
 											psprintf("%s " UINT64_FORMAT " " INT64_FORMAT,
 													 cluster_id_text(&current_config()->cluster_id), revision,
 													 backup_at != 0 ? backup_at + UNIX_EPOCH_US : 0));
-	uint32 node_id;
 
-	/* Only a new archive needs this.  A member that is down must not keep an existing one from reporting, nor prevent its own clone. */
-	if (strncmp(name, CLONE_ARCHIVE_PREFIX, strlen(CLONE_ARCHIVE_PREFIX)) != 0 && revision_of(key) == 0 &&
-		(node_id = client_member_without(FEATURE_BACKUP)) != 0)
-		backup_refuse_old_member(node_id);
 	return client_submit_own(&put, 1, "", 0).revision;
 }
 

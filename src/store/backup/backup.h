@@ -52,7 +52,6 @@ extern void takeover_state(ApplyState *state, const struct paxos_config *config,
 
 /* Returns 32 hexadecimal digits, palloc'd. */
 extern char *cluster_id_text(const struct paxos_id *id);
-pg_noreturn extern void backup_refuse_old_member(uint32 node_id);
 
 typedef struct ArchiveBatch
 {

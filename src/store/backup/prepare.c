@@ -93,15 +93,6 @@ static uint64 check_empty(void)
 
 /* ---------------------------------------------------------------- the jump */
 
-static void check_members(void)
-{
-	uint32 node_id;
-
-	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = client_member_without(FEATURE_BACKUP)) != 0)
-		backup_refuse_old_member(node_id);
-}
-
 static void check_clock(uint64 slot, uint64 revision)
 {
 	if (slot <= revision)
@@ -142,7 +133,7 @@ static void jump(uint64 revision)
 	uint64 repeat_ms = 0;
 	uint64 deadline;
 
-	check_members();
+	client_look_at_members(palloc(sizeof(MembersView)));
 	check_clock((uint64) Max(GetCurrentTimestamp(), 0), revision);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) check_empty();

@@ -98,7 +98,10 @@ static List *keys_in_marker(void)
 	return keys;
 }
 
-/* Their values begin with the cluster's ID (command/members.h).  After an interrupted restore, the table has the backup's keys. */
+/*
+ * Their values begin with the cluster's ID (command/members.h), except for the cluster version.  After an interrupted restore, the
+ * table has the backup's keys.
+ */
 List *takeover_save_own_keys(const struct paxos_config *config)
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
@@ -107,7 +110,8 @@ List *takeover_save_own_keys(const struct paxos_config *config)
 	ListCell *cell;
 
 	foreach (cell, access(RESTORE_MARKER_FILE, F_OK) == 0 ? keys_in_marker() : keys_of(MEMBERS_PARTITION))
-		if (strncmp(((Key *) lfirst(cell))->value, id, strlen(id)) == 0)
+		if (strncmp(((Key *) lfirst(cell))->value, id, strlen(id)) == 0 ||
+			strncmp(((Key *) lfirst(cell))->name, VERSION_PREFIX, strlen(VERSION_PREFIX)) == 0)
 			own = lappend(own, lfirst(cell));
 	MemoryContextSwitchTo(context);
 	return own;
@@ -155,8 +159,7 @@ static void end_leases(StringInfo operations)
 
 		if (strncmp(key->name, "key/", strlen("key/")) == 0)
 			delete_attached_key(operations, key);
-		if (strcmp(key->name, LEASES_BEGUN) != 0)
-			add_delete(operations, LEASES_PARTITION, key->name);
+		add_delete(operations, LEASES_PARTITION, key->name);
 	}
 }
 
@@ -171,8 +174,9 @@ static void replace_cluster_keys(StringInfo operations, const List *own_keys)
 	{
 		const Key *key = lfirst(cell);
 
-		/* Privileges and quotas belong to the data, and so do a shard's ranges, although it is detached now (N14). */
+		/* The policy and the version belong to the data, and so do a shard's ranges, although it is detached now (N14). */
 		if (strncmp(key->name, POLICY_PREFIX, strlen(POLICY_PREFIX)) == 0 ||
+			strncmp(key->name, VERSION_PREFIX, strlen(VERSION_PREFIX)) == 0 ||
 			strncmp(key->name, SHARD_PREFIX, strlen(SHARD_PREFIX)) == 0)
 			continue;
 		add_delete(operations, MEMBERS_PARTITION, key->name);

@@ -208,19 +208,18 @@ static void encode(const Submission *submission, uint8 *bytes, uint32 size)
 					   submission->command.operations, submission->command.n_operations);
 	if (submission->command.checked != NULL && submission->command.request_id_length == 0)
 		command_set_stamp(bytes, size, submission->stamp);
-	/* Z6: older versions reject the field, but an archive can only be started once all members have been updated. */
+	/* Z6: only an archive needs the role. */
 	if (MyBackendType == B_BACKEND && pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) != 0)
 		entry_set_role_tag(bytes, entry_role_tag(caller_is_remote() ? caller_name()
 																	: GetConfigOption("session_authorization",
 																					  false, false)));
 }
 
-/* N4: each shard decides this for its own log, because another shard may still run an older version. */
+/* N4: the bit tells apply to share holds, which it must not do for the commands of older logs. */
 static void encode_for_log(const Submission *submission, uint8 *bytes, uint32 size)
 {
 	encode(submission, bytes, size);
-	if (shard_use() == SHARDS_PRESENT && has_operation(&submission->command, operation_shares_key) &&
-		policy_has_row(FEATURE_SHARING_KEY))
+	if (shard_use() == SHARDS_PRESENT && has_operation(&submission->command, operation_shares_key))
 		command_set_sharing(bytes, size);
 }
 

@@ -80,14 +80,15 @@ void client_copy_members(MembersView *view)
 }
 
 /* A removed node can stay listed long after its server is gone (C10). */
-static uint32 find_member_without(uint64 features)
+static uint32 find_member_without(uint32 version, uint64 features)
 {
 	const MembersView *view = &paxos_shared->members.view;
 	uint32 node_id = 0;
 
 	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < view->config.n_members && node_id == 0; i++)
-		if ((view->servers[i].features & features) != features &&
+		if ((version_in_features(view->servers[i].features) < version ||
+			 (view->servers[i].features & features) != features) &&
 			(!view->config.members[i].leaving || view->servers[i].live))
 			node_id = view->config.members[i].node_id;
 	LWLockRelease(paxos_shared->status_lock);
@@ -140,13 +141,13 @@ void client_read_members(MembersView *view)
 	wait_for_view(view);
 }
 
-uint32 client_member_without(uint64 features)
+uint32 client_member_without(uint32 version, uint64 features)
 {
-	if (find_member_without(features) == 0)
+	if (find_member_without(version, features) == 0)
 		return 0;
 	/* That can be a second old, and the node may just have come back. */
 	client_look_at_members(palloc(sizeof(MembersView)));
-	return find_member_without(features);
+	return find_member_without(version, features);
 }
 
 /* ---------------------------------------------------------------- what can't be */
@@ -156,22 +157,6 @@ static bool is_removed(const MembersChange *change, uint32 node_id)
 	const struct declared_node *node = declared_find(&change->declared, node_id);
 
 	return node != NULL && !node->wanted;
-}
-
-/* X7: also where it is the old one that is to go. */
-static void check_versions(const MembersView *view)
-{
-	for (uint32 i = 0; i < view->config.n_members; i++)
-	{
-		const struct plan_server *server = &view->servers[i];
-
-		if (view->config.members[i].leaving || !server->live || server->able)
-			continue;
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u runs a version that does not support membership changes", server->node_id),
-				 errdetail("Nothing was changed."), errhint("Upgrade node %u first.", server->node_id)));
-	}
 }
 
 static bool is_replica(const MembersView *view, uint32 node_id)
@@ -576,7 +561,6 @@ uint64 client_change_members(const MembersChange *change, MembersView *view, con
 			check_others_reached(change, now);
 		return now->config.epoch;
 	}
-	check_versions(view);
 	for (uint32 i = 0; i < change->declared.n; i++)
 		if (change->declared.nodes[i].wanted &&
 			declared_options(&view->declared, change->declared.nodes[i].node_id)->node_id != 0)
@@ -777,7 +761,6 @@ static uint32 transfer_leader(uint32 node_id, TransferCause cause, ErrorContextC
 	wait_for_candidate(view, node_id, leader_id);
 	if (node_id == 0)
 		node_id = choose_leader(view, leader_id);
-	check_versions(view);
 	do /* another change may come first, and end the epoch */
 	{
 		if (cause == TRANSFER_FOR_PRIMARY && primary_defers(view))

@@ -26,8 +26,8 @@ typedef struct MembersChange
 extern void client_copy_members(MembersView *view);
 /* Sleeps until the consensus worker updates its view of the members, or until the deadline. */
 extern void client_sleep_on_members(uint64 deadline);
-/* X7: a member that has not said that it has all of these features; 0: there is none. */
-extern uint32 client_member_without(uint64 features);
+/* X7: returns a member that is not known to have at least this version and all of these features, or 0. */
+extern uint32 client_member_without(uint32 version, uint64 features);
 
 /* The cluster as this node sees it.  A cluster of one that has not formed is formed; 55000 where this node is in none. */
 extern void client_look_at_members(MembersView *view);

@@ -85,6 +85,9 @@ static const char *wrong_setting(enum handshake_refusal refusal)
 			return "It has a different paxoskv.node_id.";
 		case REFUSE_UNKNOWN_NODE:
 			return "It does not have paxoskv.join set.";
+		case REFUSE_OLD_RELEASE:
+		case REFUSE_CLUSTER_VERSION:
+			return "It runs a version of paxoskv that is too old for this cluster.";
 		default:
 			return NULL;
 	}

@@ -12,19 +12,6 @@
 
 /* ---------------------------------------------------------------- checks */
 
-/* X7.  Once something is declared, no older node can join, so a member that is down does not stand in the way. */
-static void check_support(const MembersView *view, const char *what)
-{
-	uint32 node_id = declared_uses_sites(&view->declared) ? 0 : client_member_without(FEATURE_SITES);
-
-	if (node_id != 0)
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u is not known to support %s", node_id, what),
-						errdetail("It runs an older version of paxoskv, or has not connected since this node "
-								  "started. Nothing was changed."),
-						errhint("Update paxoskv on all nodes, and start them.")));
-}
-
 /* Returns the ID of a node that has options although it is not wanted, or 0. */
 static uint32 find_unused_options(const MembersView *view)
 {
@@ -127,7 +114,6 @@ static bool was_applied(const char *request_id, uint32 length)
 
 static void prepare_alteration(const MembersChange *change, MembersView *view, uint32 node_id)
 {
-	check_support(view, "node options");
 	members_forget_removed(view, node_id);
 	check_room(view, node_id);
 	if (!change->demotes)
@@ -173,10 +159,7 @@ uint64 client_set_write_quorum(uint32 size, const char *request_id, uint32 reque
 	change->sets_write_quorum = true;
 	client_read_members(view);
 	if (!was_applied(request_id, request_id_length))
-	{
-		check_support(view, "write quorums");
 		check_write_quorum(view, size);
-	}
 	if (size != 0)
 		row = members_put_row("write_quorum", value, declared_setting(&view->config.cluster_id, size, value));
 	members_wait_for_change(change, client_submit_own(&row, 1, request_id, request_id_length).revision, view);

@@ -61,11 +61,9 @@
 #include "store/shared/shmem.h"
 #include "libs/command/policy.h"
 
-/* X7: every kind and feature of this version. */
+/* X7: what this node announces to its peers. */
 #define NODE_FEATURES                                                                                        \
-	(FEATURE_MEMBERS | FEATURE_TABLES | FEATURE_LEASES | FEATURE_LATE_BASE | FEATURE_DISMISSAL |             \
-	 FEATURE_PRIMARY | FEATURE_BACKUP | FEATURE_POLICIES | FEATURE_SITES | FEATURE_INCREMENTS |              \
-	 FEATURE_SHARING | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
+	(FEATURE_VERSION(VERSION_CURRENT) | FEATURES_OF_VERSION_5 | FEATURE_MAJOR(PG_MAJORVERSION_NUM))
 
 /* A read or an un-numbered command that waits in the worker, by request index. */
 typedef struct RequestQueue

@@ -98,6 +98,7 @@ void inbox_poll(ConsensusWorker *consensus)
 
 	consensus->is_in_inbox = true;
 	blocking_flush_deliver(&callbacks);
+	transport_require_version(consensus->transport, shmem_cluster_version());
 	transport_poll(consensus->transport, consensus->now_ms, &callbacks);
 	consensus->is_in_inbox = false;
 }

@@ -75,22 +75,6 @@ static bool is_caught_up(ConsensusWorker *consensus, const struct paxos_member *
 		   (!member->learner || peer->applied >= consensus->config.start);
 }
 
-/* X7: an older version would promote replicas, and cannot read a configuration with a write quorum. */
-static bool knows_declarations(const struct plan_view *view, uint64 features)
-{
-	return (features & FEATURE_SITES) != 0 || !declared_uses_sites(view->declared);
-}
-
-/* V7: an older version would ignore grants and quotas, and stop at an operation that it does not know. */
-static bool knows_policy(uint64 features)
-{
-	uint32 needed = pg_atomic_read_u32(&paxos_shared->policy.features);
-
-	if (shmem_policy_use() != POLICY_ABSENT)
-		needed |= FEATURE_POLICIES;
-	return (features & needed) == needed;
-}
-
 static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint32 place)
 {
 	const struct paxos_peer_status *peer = &consensus->status.peers[place];
@@ -115,8 +99,6 @@ static void add_member(ConsensusWorker *consensus, struct plan_view *view, uint3
 		server->features = member->features;
 	else
 		(void) transport_peer_address(consensus->transport, member->node_id, server->address);
-	server->able = (server->features & FEATURE_MEMBERS) != 0 &&
-				   (!server->live || knows_declarations(view, server->features));
 	/* Who formed a cluster of one had no need of an address. */
 	if (self && member->address[0] == '\0' && server->address[0] == '\0' && view->declared->n > 0)
 		own_address_guess(server->address);
@@ -139,11 +121,6 @@ static void add_newcomers(ConsensusWorker *consensus, struct plan_view *view)
 		server->store_id = guests[i].store_id;
 		server->live = server->empty = true;
 		server->features = guests[i].features;
-		/* Z6: with an archive, commands carry a tag at which an older version would stop applying. */
-		server->able = (guests[i].features & FEATURE_MEMBERS) != 0 &&
-					   knows_declarations(view, guests[i].features) && knows_policy(guests[i].features) &&
-					   ((guests[i].features & FEATURE_BACKUP) != 0 ||
-						pg_atomic_read_u64(&paxos_shared->backup.first_unarchived) == 0);
 		strlcpy(server->address, guests[i].address, sizeof(server->address));
 		view->n_servers++;
 	}
@@ -291,7 +268,7 @@ static uint32 find_successor(ConsensusWorker *consensus, uint64 min_applied)
 		const struct paxos_peer_status *peer = &consensus->status.peers[i];
 
 		if (consensus->config.members[i].learner || server->node_id == (uint32) paxoskv_node_id ||
-			!server->live || !server->caught_up || !server->able || peer->applied < min_applied)
+			!server->live || !server->caught_up || peer->applied < min_applied)
 			continue;
 		if (best == NULL || preference_outranks(view->declared, peer->node_id, best->node_id) ||
 			(!preference_outranks(view->declared, best->node_id, peer->node_id) &&
@@ -299,15 +276,6 @@ static uint32 find_successor(ConsensusWorker *consensus, uint64 min_applied)
 			best = peer;
 	}
 	return best != NULL ? best->node_id : 0;
-}
-
-/* X7: nobody has asked for a change: one of an older version that is down must be able to come back as it is. */
-static bool all_are_able(const struct plan_view *view)
-{
-	for (uint32 i = 0; i < view->config->n_members; i++)
-		if (!view->servers[i].able)
-			return false;
-	return true;
 }
 
 bool members_hand_over(ConsensusWorker *consensus, uint64 min_applied, const char *why)
@@ -319,7 +287,7 @@ bool members_hand_over(ConsensusWorker *consensus, uint64 min_applied, const cha
 		return false;
 	look(consensus);
 	next.first_leader = find_successor(consensus, min_applied);
-	if (next.first_leader == 0 || !all_are_able(&consensus->members->view))
+	if (next.first_leader == 0)
 		return false;
 	next.same_members = true;
 	snprintf(next.reason, sizeof(next.reason), "node %u leads, as node %d %s", next.first_leader,
@@ -382,10 +350,6 @@ static void describe_wait(const struct plan_view *view, bool listens, MemberWait
 			break;
 		case WAIT_PRIMARY:
 			strlcpy(wait->text, "a remaining voter to take over as the primary", sizeof(wait->text));
-			break;
-		case WAIT_UPGRADE:
-			snprintf(wait->text, sizeof(wait->text), "an upgrade of node %u",
-					 plan_too_old(view) != 0 ? plan_too_old(view) : wait->node_id);
 			break;
 		case WAIT_ROOM:
 			snprintf(wait->text, sizeof(wait->text), "a free place: a cluster can have at most %d nodes",

@@ -71,12 +71,9 @@ static void refuse_sending(ConsensusWorker *consensus, const char *reason)
 
 static void take_request(ConsensusWorker *consensus, const uint8 *bytes, uint32 length)
 {
-	uint32 flags = 0;
 	uint64 slot;
-	bool is_supported = snapshot_get_request(bytes, length, &slot, &flags);
 
-	side_of(SNAPSHOT_SENDING)->is_for_old_version = (flags & SNAPSHOT_WANTS_DUMP) == 0;
-	if (!is_supported)
+	if (!snapshot_get_request(bytes, length, &slot))
 		refuse_sending(consensus, "the request is not supported by the sender's version");
 	else if (pg_atomic_read_u32(&paxos_shared->state.diverged) != 0)
 		refuse_sending(consensus, "the sender has diverged from the cluster");

@@ -44,7 +44,7 @@ enum table_support table_support_publish(void)
 	return support;
 }
 
-/* A node that reports nothing runs 0.3.0, or has been down since this one started, and counts as format 1. */
+/* A node that has been down since this one started counts as format 1. */
 static enum table_support support_of(const NodeState *node)
 {
 	if (node->node_id == (uint32) paxoskv_node_id)

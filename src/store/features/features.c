@@ -1,17 +1,7 @@
 /*
- * features.c - keeps new features from being used before all members support them (X7).
- *
- * The first use records in a key that they do.  From then on, a member that is down does not stand in the way.
+ * features.c - raises the cluster version, and keeps new features from being used before that (X7).
  */
 #include "postgres.h"
-
-#include "access/htup_details.h"
-#include "access/table.h"
-#include "catalog/objectaddress.h"
-#include "catalog/pg_extension.h"
-#include "commands/extension.h"
-#include "utils/builtins.h"
-#include "utils/rel.h"
 
 #include "store/catalog/policy_rows.h"
 #include "store/catalog/store_tables.h"
@@ -20,11 +10,14 @@
 #include "store/engine/table_support.h"
 #include "store/features/features.h"
 #include "store/shared/clock.h"
+#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
 /* A node notices its updated extension within a second, and then tells the others. */
 #define UPDATE_WAIT_MS 3000
 #define POLL_MS 100
+/* This key records that all members have the SQL objects of 0.4.0, so that a member that is down does not stand in the way. */
+#define POLICIES_KEY "feature/policies"
 
 /*
  * Returns a member that is not known to have the SQL objects of 0.4.0, or 0.  Its views would ignore privileges.  The table format
@@ -46,21 +39,55 @@ static uint32 member_without_update(void)
 	return support == TABLES_FORMAT_2 || support == TABLES_SCHEMA_TAKEN ? 0 : node_id;
 }
 
-static void check_own_extension(const char *since, const char *feature)
+static void record(const char *key)
 {
-	if (!store_has_extension_version(since))
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("node %u is not known to support %s", (uint32) paxoskv_node_id, feature),
-						errdetail("Its extension is older than version %s. Nothing was changed.", since),
-						errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
+	struct operation put = policy_operation(OPERATION_PUT, key, "");
+
+	command_submit_preparatory(&put, 1);
 }
 
-static void check_members(uint32 bit, const char *feature)
+static void refuse_old_extension(uint32 node_id, const char *feature)
+{
+	ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					errmsg("node %u is not known to support %s", node_id, feature),
+					errdetail("It has not reported that its extension is up to date. Nothing was changed."),
+					errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
+}
+
+void require_updated_extensions(const char *feature)
 {
 	uint32 node_id;
 
+	if (policy_has_row(POLICIES_KEY))
+		return;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (policy_has_row(POLICIES_KEY))
+		return;
 	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = client_member_without(bit)) != 0)
+	if ((node_id = member_without_update()) != 0)
+		refuse_old_extension(node_id, feature);
+	record(POLICIES_KEY);
+}
+
+/* ---------------------------------------------------------------- the cluster version */
+
+/* The cluster can be downgraded until a node updates its extension, so only such a node raises the version. */
+static bool has_extension_of(uint32 version)
+{
+	return store_has_extension_version(psprintf("0.%u.0", version));
+}
+
+void require_cluster_version(uint32 version, const char *feature)
+{
+	uint32 node_id;
+
+	if (shmem_cluster_version() >= version)
+		return;
+	(void) client_wait_for_read(READ_LINEARIZABLE);
+	if (shmem_cluster_version() >= version)
+		return;
+	client_look_at_members(palloc(sizeof(MembersView)));
+	if ((node_id = client_member_without(version, 0)) != 0)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -68,51 +95,39 @@ static void check_members(uint32 bit, const char *feature)
 			 errdetail("It runs an older version of paxoskv, or has not connected since this node started. "
 					   "Nothing was changed."),
 			 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
-	if ((node_id = member_without_update()) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u is not known to support %s", node_id, feature),
-				 errdetail("It has not reported that its extension is up to date. Nothing was changed."),
-				 errhint("Run ALTER EXTENSION paxoskv UPDATE on each node, and then retry.")));
-}
-
-static void require_feature(const struct recorded_feature *wanted, const char *feature)
-{
-	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
-
-	if (policy_has_row(wanted->key))
-		return;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (policy_has_row(wanted->key))
-		return;
-	check_members(wanted->feature, feature);
-	check_own_extension(wanted->since, feature);
-	command_submit_preparatory(&record, 1);
-}
-
-void enable_feature_if_supported(const struct recorded_feature *wanted)
-{
-	struct operation record = policy_operation(OPERATION_PUT, wanted->key, "");
-
-	if (policy_has_row(wanted->key) || !store_has_extension_version(wanted->since))
-		return;
-	client_look_at_members(palloc(sizeof(MembersView)));
-	if (client_member_without(wanted->feature) == 0)
-		command_submit_preparatory(&record, 1);
-}
-
-void require_upgraded_members(const char *feature)
-{
-	require_feature(&recorded_features[RECORDED_POLICIES], feature);
+	if (!has_extension_of(version))
+		refuse_old_extension((uint32) paxoskv_node_id, feature);
+	record(psprintf(VERSION_PREFIX "%u", version));
 }
 
 void require_known_operations(const struct operation *operations, uint32 n)
 {
-	uint32 needed = 0;
-
 	for (uint32 i = 0; i < n; i++)
-		needed |= operation_type(&operations[i])->feature;
-	for (int i = 0; needed != 0 && i < RECORDED_FEATURES; i++)
-		if ((needed & recorded_features[i].feature) != 0)
-			require_feature(&recorded_features[i], recorded_features[i].operations);
+		require_cluster_version(operation_type(&operations[i])->version,
+								operation_type(&operations[i])->name);
+}
+
+/* Whether all members run this version, and some of them joined with an older one. */
+static bool members_were_upgraded(void)
+{
+	const MembersView *view = &paxos_shared->members.view;
+	bool some_were_older = false;
+	bool all_are_current = true;
+
+	LWLockAcquire(paxos_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		some_were_older |= version_in_features(view->config.members[i].features) < VERSION_CURRENT;
+		all_are_current &= version_in_features(view->servers[i].features) >= VERSION_CURRENT ||
+						   (view->config.members[i].leaving && !view->servers[i].live);
+	}
+	LWLockRelease(paxos_shared->status_lock);
+	return some_were_older && all_are_current;
+}
+
+void raise_cluster_version_after_upgrade(void)
+{
+	if (shmem_cluster_version() < VERSION_CURRENT && members_were_upgraded() &&
+		has_extension_of(VERSION_CURRENT))
+		require_cluster_version(VERSION_CURRENT, "this version");
 }

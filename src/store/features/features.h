@@ -1,5 +1,5 @@
 /*
- * features.h - keeps new features from being used before all members support them (X7).
+ * features.h - raises the cluster version, and keeps new features from being used before that (X7).
  */
 #ifndef PAXOSKV_FEATURES_FEATURES_H
 #define PAXOSKV_FEATURES_FEATURES_H
@@ -8,11 +8,16 @@
 
 #include "libs/command/policy.h"
 
-/* For a feature that no call asks for: records it once all members support it. */
-extern void enable_feature_if_supported(const struct recorded_feature *wanted);
-/* Raises 55000 unless all members support privileges on keys, quotas and range deletes.  "feature" names one for the message. */
-extern void require_upgraded_members(const char *feature);
-/* Raises 55000 unless all members can apply these operations. */
+/* Raises the cluster to this version, or fails with 55000 if a member is older.  "feature" names what needs it, for the message. */
+extern void require_cluster_version(uint32 version, const char *feature);
+/* Likewise for the versions in the table of operations. */
 extern void require_known_operations(const struct operation *operations, uint32 n);
+/*
+ * The leader calls this regularly.  The configuration shows each member's version when it joined, so after an upgrade a member that is
+ * down would otherwise block the first use of a feature.
+ */
+extern void raise_cluster_version_after_upgrade(void);
+/* Raises 55000 unless all members have the SQL objects that privileges on keys, quotas and shards need. */
+extern void require_updated_extensions(const char *feature);
 
 #endif /* PAXOSKV_FEATURES_FEATURES_H */

@@ -503,11 +503,14 @@ ClientResult lease_change_submit(const LeaseChange *change)
 
 /* ---------------------------------------------------------------- request ids */
 
+/* All versions must compute the same digest. */
+#define LEASE_DIGEST_SEED 8
+
 LeaseRequest lease_request(const char *id, uint32 length, const char *asked)
 {
 	LeaseRequest request = {.id = id, .length = length};
 
-	state_hash_to_bytes(state_hash_bytes(FEATURE_LEASES, asked, (uint32) strlen(asked)),
+	state_hash_to_bytes(state_hash_bytes(LEASE_DIGEST_SEED, asked, (uint32) strlen(asked)),
 						(uint8 *) request.digest);
 	return request;
 }
@@ -534,47 +537,6 @@ ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *r
 	if (request->length > 0)
 		lease_change_append(change, &statement);
 	return submit(change, request->id, request->length);
-}
-
-/* ---------------------------------------------------------------- the first one */
-
-static bool have_begun(void)
-{
-	uint64 revision;
-
-	PushActiveSnapshot(GetLatestSnapshot());
-	revision = client_revision_of_key(LEASES_PARTITION, strlen(LEASES_PARTITION), LEASES_BEGUN,
-									  strlen(LEASES_BEGUN));
-	PopActiveSnapshot();
-	return revision != 0;
-}
-
-static void check_nodes(void)
-{
-	uint32 unable = client_member_without(FEATURE_LEASES);
-
-	if (unable != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u is not known to support leases", unable),
-				 errdetail("It runs an older version of paxoskv, or has not connected since this node "
-						   "started. Leases would not expire while an older version is the leader."),
-				 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
-}
-
-/*
- * X7: a leader of an older version ends no lease.  So the first one waits for all nodes to know what it is.  From then on a row
- * says so, whoever is down.
- */
-bool lease_check_nodes(void)
-{
-	if (have_begun())
-		return true;
-	(void) client_wait_for_read(READ_LINEARIZABLE);
-	if (have_begun())
-		return true;
-	check_nodes();
-	return false;
 }
 
 /* ---------------------------------------------------------------- by number */
@@ -736,11 +698,8 @@ ClientResult lease_submit_transaction(const struct operation *operations, uint32
 			to++;
 		add_lease(&change, operations, n_operations, &puts[from], to - from);
 	}
+	/* K11: with an else branch, the answer "no" is remembered too. */
 	if (request->length > 0)
-	{
-		/* K11: an older node does not know the digest, and "no" is an answer that has to be remembered */
-		(void) lease_check_nodes();
 		lease_change_add(&change, OPERATION_GET, LEASES_BEGUN)->branch = BRANCH_ELSE;
-	}
 	return lease_change_submit_once(&change, request);
 }

@@ -111,9 +111,6 @@ extern bool lease_request_is_done(const LeaseRequest *request, ClientResult *res
 /* A command that fails and has no BRANCH_ELSE is not remembered, so it can be made anew under the same id. */
 extern ClientResult lease_change_submit_once(LeaseChange *change, const LeaseRequest *request);
 
-/* X7: 55000 while there has been no lease, and a node may not know them.  Returns whether there has been one. */
-extern bool lease_check_nodes(void);
-
 /* Finds it, if it is there at some moment of this call; needs no snapshot. */
 extern bool lease_look_up(uint64 number, Lease *lease);
 /* The same for leases of which only the numbers are set, distinct and ascending.  Those that have ended get revision 0. */

@@ -20,6 +20,7 @@
 #include "base/log_limit.h"
 #include "store/client/command.h"
 #include "store/engine/engine.h"
+#include "store/features/features.h"
 #include "store/leases/commands.h"
 #include "store/leases/holds.h"
 #include "store/leases/keeper_cache.h"
@@ -429,6 +430,8 @@ static void do_turn(void *state)
 	end_those(worker);
 	if (worker->leads && (worker->has_long || worker->known.tick.revision != 0))
 		lease_tick(&worker->known, &worker->clock);
+	if (worker->leads)
+		raise_cluster_version_after_upgrade();
 	worker_end_transaction();
 }
 

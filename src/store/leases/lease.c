@@ -164,8 +164,6 @@ void lease_begin(Lease *lease, struct lease_terms terms, const LeaseRequest *req
 		return;
 	}
 	check_room(n);
-	if (!lease_check_nodes())
-		lease_change_set_value(lease_change_add(&change, OPERATION_PUT, LEASES_BEGUN), "", 0);
 	make_name(lease->name);
 	lease->terms = terms;
 	(void) lease_change_renew(&change, lease);

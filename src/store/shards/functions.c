@@ -243,7 +243,7 @@ void shard_serve_relock(struct shard_reader *arguments, ShardReply *reply)
 					   lock_acquire_again((TextArgument){name.data, name.length}, token, ttl_ms));
 }
 
-/* Returns false if the lock has ended.  With the same TTL this is a keep-alive, which a first shard of 0.4.0 can serve too. */
+/* Returns false if the lock has ended.  With the same TTL this is a keep-alive. */
 static bool lock_again(HeldLock *held, uint64 ttl_ms)
 {
 	ShardCall call = {.shard = &shard_require_state()->directory->members[0],

@@ -534,7 +534,7 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	const char *code = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *source = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
 
-	/* This is how every version, 0.4.0 included, rejects an operation that it does not know.  It has submitted nothing. */
+	/* This is how every version rejects an operation that it does not know.  It has submitted nothing. */
 	if (source != NULL && strcmp(source, "shard_decode_command") == 0)
 	{
 		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
@@ -554,11 +554,6 @@ static ShardCallStatus take_error(ShardCall *call, const PGresult *result)
 	call->message = copy_field(result, PG_DIAG_MESSAGE_PRIMARY);
 	call->detail = copy_field(result, PG_DIAG_MESSAGE_DETAIL);
 	call->hint = copy_field(result, PG_DIAG_MESSAGE_HINT);
-	/* Version 0.4.0 lacks these methods, and the answer is not worth trying the shard's other nodes. */
-	if (call->method == METHOD_IS_HELD && call->sqlstate == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
-		return CALL_REJECTED;
-	if (call->method == METHOD_HEALTH && strcmp(call->message, UNKNOWN_METHOD_MESSAGE) == 0)
-		return CALL_REJECTED;
 	if (call->sqlstate == ERRCODE_UNDEFINED_FUNCTION || call->sqlstate == ERRCODE_UNDEFINED_SCHEMA)
 	{
 		call->sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;

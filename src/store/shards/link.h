@@ -17,8 +17,6 @@
 #define LINK_APPLICATION_NAME "paxoskv shard"
 #define REPLY_PART 'p'
 #define REPLY_END 'e'
-/* Every version answers a method that it lacks with this text. */
-#define UNKNOWN_METHOD_MESSAGE "the server does not support this call from another shard"
 
 /* The numbers are part of the format.  The file that is named has both sides of the method. */
 typedef enum ShardMethod
@@ -32,9 +30,9 @@ typedef enum ShardMethod
 	METHOD_PARTITIONS = 7, /* balance.c */
 	METHOD_FUNCTION = 8,   /* functions.c */
 	METHOD_CHECK_JOIN = 9, /* candidate.c */
-	METHOD_RELOCK = 10,    /* functions.c; since 0.5.0 */
-	METHOD_IS_HELD = 11,   /* route.c; since 0.5.0 */
-	METHOD_HEALTH = 12     /* serving/health/shards.c; since 0.5.0 */
+	METHOD_RELOCK = 10,    /* functions.c */
+	METHOD_IS_HELD = 11,   /* route.c */
+	METHOD_HEALTH = 12     /* serving/health/shards.c */
 } ShardMethod;
 
 /* ---------------------------------------------------------------- serving */

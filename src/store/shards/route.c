@@ -160,7 +160,7 @@ void shard_serve_is_held(struct shard_reader *arguments, ShardReply *reply)
 	shard_write_number(&reply->fields, is_held);
 }
 
-/* Returns false if the shard cannot tell, as in version 0.4.0. */
+/* Returns false if the shard does not answer. */
 static bool is_held_since(const struct shard_member *shard, uint64 slot, const struct operation *operations,
 						  uint32 n)
 {

@@ -67,7 +67,8 @@ void shard_serve_method(ShardMethod method, struct shard_reader *arguments, Shar
 	}
 	if ((size_t) method >= lengthof(methods) || methods[method] == NULL)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg_internal(UNKNOWN_METHOD_MESSAGE), errhint("Upgrade paxoskv on all shards.")));
+						errmsg("the server does not support this call from another shard"),
+						errhint("Upgrade paxoskv on all shards.")));
 	methods[method](arguments, reply);
 }
 

@@ -12,7 +12,6 @@
 
 #include "base/log_limit.h"
 #include "store/client/request.h"
-#include "store/features/features.h"
 #include "store/shards/admin.h"
 #include "store/shards/directory.h"
 #include "store/shards/rules/moves.h"
@@ -26,7 +25,6 @@
 #define TROUBLE_AFTER_MS 3000
 #define TROUBLE_MAX 512
 #define REPLACEMENT_CHECK_MS 10000
-#define UPGRADE_CHECK_MS 2000
 
 /* ---------------------------------------------------------------- every shard */
 
@@ -66,13 +64,6 @@ static long detach_if_replaced(ShardState *state, const struct shard_member *sel
 		shard_detach(&(struct shard_member){self->name, self->addresses, state->self.cluster_id, false}, row);
 	}
 	return SHARD_IDLE_MS;
-}
-
-/* N4 */
-static long enable_sharing(ShardState *state, const struct shard_member *self)
-{
-	enable_feature_if_supported(&recorded_features[RECORDED_SHARING]);
-	return UPGRADE_CHECK_MS;
 }
 
 /* ---------------------------------------------------------------- the first shard */
@@ -189,7 +180,6 @@ typedef struct Duty
 static long report_trouble(ShardState *state, const struct shard_member *self);
 
 static Duty duties[] = {
-	{.activity = "checking the versions of the members", .run = enable_sharing},
 	{.activity = "checking whether this shard was replaced", .run = detach_if_replaced},
 	{.activity = "deleting expired pauses and holds", .run = shard_expire_rows},
 	{.activity = "settling transactions across shards", .run = shard_settle_intents},

@@ -8,6 +8,8 @@
 
 #include "port/atomics.h"
 
+#include "libs/command/version.h"
+
 /* Whether this node's table has a policy.  Without one, backends need not read the table to check privileges. */
 typedef enum PolicyUse
 {
@@ -20,8 +22,8 @@ typedef struct PolicyBoard
 {
 	/* A PolicyUse.  Whichever worker writes the table leaves POLICY_ABSENT before it commits a policy. */
 	pg_atomic_uint32 use;
-	/* Written by apply: the features of which the cluster has recorded that all members support them (V7). */
-	pg_atomic_uint32 features;
+	/* Written by apply, and only ever raised (X7). */
+	pg_atomic_uint32 cluster_version;
 	/* Written by the consensus worker: no entry that apply has yet to apply, through this slot, changes the policy (V6). */
 	pg_atomic_uint64 unchanged_through;
 } PolicyBoard;

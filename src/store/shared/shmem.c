@@ -147,7 +147,7 @@ static void init_shared(PaxosShared *shared)
 	pg_atomic_init_u64(&shared->flushed_slot, 0);
 	pg_atomic_init_u32(&shared->fsync_was_off, 0);
 	pg_atomic_init_u32(&shared->policy.use, POLICY_UNKNOWN);
-	pg_atomic_init_u32(&shared->policy.features, 0);
+	pg_atomic_init_u32(&shared->policy.cluster_version, VERSION_OLDEST);
 	pg_atomic_init_u64(&shared->policy.unchanged_through, 0);
 	pg_atomic_init_u64(&shared->state.changes, 0);
 	vitals_board_init(&shared->state.vitals);

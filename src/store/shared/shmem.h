@@ -323,6 +323,11 @@ typedef struct PaxosShared
 /* NULL while the library is not preloaded. */
 extern PaxosShared *paxos_shared;
 
+static inline uint32 shmem_cluster_version(void)
+{
+	return pg_atomic_read_u32(&paxos_shared->policy.cluster_version);
+}
+
 static inline PolicyUse shmem_policy_use(void)
 {
 	return paxos_shared != NULL ? (PolicyUse) pg_atomic_read_u32(&paxos_shared->policy.use) : POLICY_UNKNOWN;

@@ -89,10 +89,9 @@ typedef struct SnapshotSide
 
 	/* the consensus worker, before it starts the worker */
 	uint32 peer;
-	bool is_for_learner;     /* sending: no voter waits for it */
-	bool is_for_old_version; /* sending: the request lacks SNAPSHOT_WANTS_DUMP */
-	uint64 wanted;           /* receiving: no older table will do */
-	bool replace;            /* likewise: nothing that is there is to be read */
+	bool is_for_learner; /* sending: no voter waits for it */
+	uint64 wanted;       /* receiving: no older table will do */
+	bool replace;        /* likewise: nothing that is there is to be read */
 	struct paxos_id store_id;
 	uint64 run;
 	uint64 nonce;

@@ -13,7 +13,7 @@
 /* The numbers are part of the wire format. */
 typedef enum Vital
 {
-	VITAL_REPORTED = 1 << 0, /* always set, except by version 0.4.0 */
+	VITAL_REPORTED = 1 << 0, /* always set, so that 0 means no report */
 	VITAL_SERVES_AS_PRIMARY = 1 << 1,
 	VITAL_REFUSES_CALLS = 1 << 2,
 	VITAL_HAS_DETAIL = 1 << 3,   /* in paxos_status() */

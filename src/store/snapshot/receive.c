@@ -93,7 +93,6 @@ static void after_stream(void)
 	snapshot_worker_step(&worker, STEP_RECEIVED);
 }
 
-/* A snapshot of version 0.4.0 has no totals. */
 static void report(SnapshotPhase phase, uint64 work_done, uint64 work_total)
 {
 	is_at_schemas = true;

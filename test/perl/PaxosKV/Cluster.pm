@@ -613,6 +613,15 @@ sub start
 	return;
 }
 
+# Stops all of these nodes, and then starts them with the programs in $path, or with the current ones.
+sub restart_with
+{
+	my ($self, $path, @ids) = @_;
+	$self->stop($_) for grep { $self->is_up($_) } @ids;
+	$self->node($_)->{_install_path} = $path for @ids;
+	return $self->start(@ids);
+}
+
 # Of a server whose disk calls can be made to fail, or whose links can be cut.
 sub environment
 {

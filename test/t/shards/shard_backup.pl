@@ -91,9 +91,6 @@ sub wait_for_change
 	return $store->shard('a')->wait_for($what, sub { $store->query('a', $sql) ne $before });
 }
 
-my $shares_holds = q{SELECT count(*) FROM paxoskv.kv WHERE key = 'feature/sharing'};
-$store->shard('b')->wait_for('shared holds', sub { $store->query('b', $shares_holds) });
-
 my @clients = (repeat_until_stopped('a', $move), map { repeat_until_stopped($_, $transfer) } qw(a b a b));
 for my $round (1 .. $rounds)
 {
@@ -195,14 +192,12 @@ is(join(' ', map { $new->try($_, q{SELECT paxos_get('10', 'bank')})->{state} } $
 # This leaves the same state as an interruption between the commits of two shards.
 my $detached = PaxosKV::Ctl->new($new->shard('b'));
 like(join('|', $detached->run('restore', $file, '--shard', 'b')), qr/^0\|restored shard b /, 'one shard is restored');
-is($new->query('b', $shares_holds), 0, '... without the features that its former members supported');
 like(join('|', $detached->run(@$_)), qr/^2\|\|.*detached/s, "... and does not lead $_->[0] to the original store")
   for [ 'backup', "$directory/original.pxb" ], [ 'restore', $file, '--partition', 'docs' ], [ 'lock', 'x', '--', 'true' ];
 like(run('a', 'restore', $moving, $to_a, $to_b), qr/^2\|\|.*not from this backup/s, 'another backup cannot complete it');
 like(run_with($piped, 'restore', '-', $to_a, $to_b), qr/^2\|\|.*not from this backup/s, '... even through a pipe');
 like(run_with($bytes, 'restore', '-', $to_a, $to_b), qr/^0\|restored shard a [^\n]*\n\|.*b has already been restored/s, 'the same backup does');
 check_bank($new, 'the repeated restore');
-$new->shard('b')->comes_to_show(1, $shares_holds, 1, '... and shares holds after checking its own members');
 discard($new);
 
 # ---------------------------------------------------------------- an archive of one shard

@@ -1,4 +1,4 @@
-# Shards and version 0.3.0: a cluster becomes a shard only once all its members are upgraded (V7), and no old server joins one.
+# Shards and version 0.3.0: a cluster becomes a shard only once all its members have updated the extension (V7).
 
 use strict;
 use warnings;
@@ -24,17 +24,6 @@ for my $id ($cluster->ids)
 	$cluster->query($id, 'CREATE ROLE shards LOGIN SUPERUSER');    # 0.3.0 has no role paxoskv_shard
 }
 $cluster->wait_until_formed;
-
-sub restart_upgraded
-{
-	my ($id) = @_;
-	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = undef;
-	$cluster->start($id);
-	$cluster->wait_until_formed;
-	$cluster->wait_until_connected($_) for $cluster->ids;
-	return;
-}
 
 sub update_extension
 {
@@ -67,10 +56,9 @@ my $old_row = $cluster->query(1, $row);
 
 subtest 'a cluster with an old member' => sub {
 	refused_as_new(1, qr/ERROR:  55000: .*does not support shards.*Upgrade the server/s, 'all nodes are old');
-	restart_upgraded(1);
+	$cluster->restart_with(undef, $cluster->ids);
+	$cluster->wait_until_formed;
 	update_extension(1);
-	refused_as_either(qr/ERROR:  55000: .*node 2.*upgrade/si, 'one node is old');
-	restart_upgraded(2);
 	refused_as_either(qr/ERROR:  55000: .*node 2.*ALTER EXTENSION paxoskv UPDATE/s, 'one node has the old extension');
 	refused_as_new(2, qr/ERROR:  55000: .*does not support shards.*ALTER EXTENSION paxoskv UPDATE/s, 'through that node');
 	is($cluster->query(1, 'SELECT count(*) FROM paxos_shard_addresses()'), 0, 'it has not become a shard');
@@ -81,7 +69,7 @@ subtest 'a cluster with an old member' => sub {
 subtest 'after the upgrade' => sub {
 	update_extension(2);
 	$cluster->wait_for('the cluster to become a shard', sub { $cluster->answer(1, $add_first)->{ok} });
-	$store->new_cluster('b', grows => 1);
+	$store->new_cluster('b');
 	$store->add('b');
 	$cluster->query(2, q{SELECT paxos_move_range('b', 'old')});
 	is($store->query('b', q{SELECT value FROM paxoskv.owned_keys}), 'second', 'the old key has moved');
@@ -91,31 +79,6 @@ subtest 'after the upgrade' => sub {
 		is($store->query($name, q{SELECT outcome FROM paxos_outcome('put by 0.3.0')}), 'applied', '... and reports their outcome');
 		is($store->query($name, $row), $old_row, '... and the row is as it was');
 	}
-};
-
-subtest 'an old server' => sub {
-	my $shard = $store->shard('b');
-	my $address = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
-	my $node = $shard->add_node(2);
-	$node->{_install_path} = "$released/pg";
-	$node->append_conf('postgresql.conf',
-		"paxoskv.peers = ''\npaxoskv.join = '127.0.0.1:@{[ $shard->peer_port(1) ]}'\npaxoskv.listen = '$address'\n");
-	$shard->expect_snapshot(2);
-	$shard->start(2);
-	$shard->create_extension(2);
-	my $admin = $shard->patient_client(1);
-	$admin->send("SELECT paxos_add_node(2, '$address')");
-	$shard->comes_to_show(1, 'SELECT waits_for FROM paxoskv.changes', 'an upgrade of node 2', 'it cannot join a shard');
-	is($shard->query(2, 'SELECT count(*) FROM paxoskv.kv'), 0, 'and gets no keys');
-	is($store->query('a', q{SELECT paxos_put('k', 'third', 'old') > 0}), 't', 'the shard works meanwhile');
-
-	$shard->stop(2);
-	$node->{_install_path} = undef;
-	$shard->start(2);
-	$shard->query(2, 'ALTER EXTENSION paxoskv UPDATE');
-	is($admin->await($shard->patience)->{state}, '00000', 'it joins once it is upgraded');
-	is($shard->query(2, q{SELECT paxos_get('k', 'old'), (SELECT name FROM paxoskv.stat_shard)}), 'third|b', 'and serves the shard');
-	is($shard->agreeing(1), 2, 'with the same state');
 };
 
 done_testing;

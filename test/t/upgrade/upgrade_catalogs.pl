@@ -50,12 +50,10 @@ CREATE CAST (varchar AS uuid) WITH INOUT;
 CREATE SERVER remote FOREIGN DATA WRAPPER postgres_fdw OPTIONS (dbname 'db$_'); CREATE USER MAPPING FOR app SERVER remote;
 SQL
 
+$cluster->restart_with(undef, 1, 2);
+$cluster->wait_for('node 1 as the primary', sub { $cluster->answer(1, 'SELECT paxos_transfer_primary(1)')->{ok} });
 for my $id (1, 2)
 {
-	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = undef;
-	$cluster->start($id);
-	$cluster->wait_for('node 1 as the primary', sub { $cluster->answer(1, 'SELECT paxos_transfer_primary(1)')->{ok} });
 	$cluster->query(1, "ALTER TYPE mood ADD VALUE 'm$id'; CREATE DOMAIN d$id AS mood; ALTER TABLE t ADD c$id d$id; GRANT ALL ON ALL TABLES IN SCHEMA public TO app");
 }
 $cluster->query($_, 'SELECT paxos_sync(); ALTER EXTENSION paxoskv UPDATE') for 1, 2;

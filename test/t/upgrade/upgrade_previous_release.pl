@@ -1,9 +1,10 @@
-# A cluster of 0.5.0 with PostgreSQL's default number of worker slots is upgraded under load.  Afterwards, the backup and the archive
-# that 0.5.0 wrote are restored.
+# A cluster of 0.5.0 with PostgreSQL's default number of worker slots is upgraded as docs/operating/upgrading.md describes, while clients
+# use keys, a lock and both kinds of tables.  Afterwards, the backup and the archive that 0.5.0 wrote are restored.
 
 use strict;
 use warnings;
 
+use PaxosKV::Config;
 use PaxosKV::Ctl;
 use PaxosKV::Health;
 use PaxosKV::Primary;
@@ -26,17 +27,27 @@ sub state_of { my ($of) = @_; return $of->query($of->primary, $keys) . $of->cont
 
 $cluster->as_app('CREATE TABLE orders (id serial PRIMARY KEY, item text); INSERT INTO orders DEFAULT VALUES');
 $cluster->put(1, 'flag', 'on');
+$cluster->query(
+	$cluster->primary, q{
+	SELECT paxos_define('CREATE TABLE counters (client text PRIMARY KEY, n int)');
+	INSERT INTO replicated.counters VALUES ('multiwriter1', 0), ('multiwriter2', 0)});
 my ($backup, $backed_up) = ($cluster->back_up, state_of($cluster));
 my $archiver = PaxosKV::Ctl->new($cluster)->start('archive', $archive);
 $cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
 
+my @readiness_checks = grep { /^SELECT .*lag\w* > 100/ } PaxosKV::Config::code_lines('operating/failover');
+is(scalar @readiness_checks, 2, 'the manual has two queries for a rolling restart');
+
 sub upgrade
 {
-	my ($id) = @_;
-	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = undef;
-	$cluster->start($id);
-	return $cluster->wait_until_formed;
+	my ($id, $path) = @_;
+	$cluster->restart_with($path, $id);
+	$cluster->wait_until_formed;
+	for my $other ($cluster->ids)
+	{
+		$cluster->wait_for("node $other to catch up", sub { $cluster->query($other, "@readiness_checks") eq '' });
+	}
+	return;
 }
 
 my ($first, @others) = ($cluster->secondaries, $cluster->primary);
@@ -46,13 +57,28 @@ is( $cluster->try($first, q{
 		SELECT paxos_put('copy', value) FROM paxoskv.data; COMMIT})->{err},
 	'', 'a serializable query on keys commits beside old nodes');
 
-my $workload = PaxosKV::Workload->new($cluster);
+$cluster->expect_snapshot($cluster->secondaries);
+$cluster->resync($_, 'orders') for $cluster->secondaries;
+$cluster->is_same_everywhere('after a snapshot for each version');
+
+$cluster->query($_, 'SELECT paxos_sync(); GRANT USAGE ON SCHEMA replicated TO app; GRANT SELECT, UPDATE ON replicated.counters TO app')
+  for $cluster->ids;
+my $workload = PaxosKV::Workload->new($cluster,
+	multiwriter => sub { "UPDATE replicated.counters SET n = n + 1 WHERE client = '$_[0]' RETURNING n" });
 $workload->start;
 for my $id (@others)
 {
 	$workload->migrate;
 	$workload->make_progress(10);
 	upgrade($id);
+}
+
+# Until the extension is updated, a node can go back with what the new version has written.
+for my $path ("$released/pg", undef)
+{
+	$workload->migrate;
+	upgrade($first, $path);
+	$workload->make_progress(10);
 }
 for my $id ($cluster->ids)
 {

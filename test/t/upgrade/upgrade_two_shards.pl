@@ -1,5 +1,5 @@
-# Two shards of 0.4.0 are upgraded one after the other.  Forwarded calls, transactions, moves, grants and quotas work between
-# the versions, and a backup that 0.4.0 took of both shards is restored into new clusters.
+# Two shards of 0.4.0 are upgraded to 0.5.0, and then to this version one after the other.  Forwarded calls, transactions, moves, grants
+# and quotas work between the versions, and a backup that 0.4.0 took of both shards is restored into new clusters.
 
 use strict;
 use warnings;
@@ -13,6 +13,7 @@ my $released = "$ENV{TESTDIR}/released/0.4.0";
 plan skip_all => -r "$released/missing" ? slurp_file("$released/missing") : 'not made: test/upgrade/make-released'
   if !-x "$released/pg/bin/postgres";
 
+my $previous = "$ENV{TESTDIR}/released/0.5.0/pg";
 my $backup = PostgreSQL::Test::Utils::tempdir() . '/old.pxb';
 my $store = PaxosKV::Shards->new(cluster => { install_path => "$released/pg" });
 
@@ -23,9 +24,7 @@ sub restart_with
 {
 	my ($name, $path) = @_;
 	my $shard = $store->shard($name);
-	$shard->stop(1);
-	$shard->node(1)->{_install_path} = $path;
-	$shard->start(1);
+	$shard->restart_with($path, 1);
 	return $shard->wait_until_formed;
 }
 
@@ -84,17 +83,20 @@ my $backed_up = $store->query('a', $values);
 		qr/55000: .*Restart the server/s, 'the update is refused while the old library is loaded');
 }
 
+for my $name ($store->names)
+{
+	restart_with($name, $previous);
+	$store->query($name, 'ALTER EXTENSION paxoskv UPDATE');
+}
+
 # The first shard keeps the directory and the grants, so both orders matter.
 restart_with('a');
 work('only the first shard new');
-restart_with('a', "$released/pg");
+restart_with('a', $previous);
 restart_with('b');
 $store->query('b', 'ALTER EXTENSION paxoskv UPDATE');
 work('only the second shard new');
-like($store->try('b', "SELECT $_")->{err}, qr/55000: .*Upgrade paxoskv on all shards/s, "the old shard refuses $_")
-  for q{paxos_increment('n', 1, 'in a')},
-  map { qq{paxos_txn('[]', '[{"op": "increment", "partition": "in b", "key": "k"}, {"op": "increment", "partition": "$_", "key": "n"}]', '[]')} }
-  'in a', 'later in a';
+is($store->query('b', q{SELECT paxos_increment('n', 1, 'in a')}), 1, 'the old shard takes an increment');
 restart_with('a');
 $store->query('a', 'ALTER EXTENSION paxoskv UPDATE');
 work('both shards new');

@@ -50,7 +50,6 @@
 #include "store/shared/workers.h"
 
 #define RETRY_US 10000
-#define SUPPORT_CHECK_MS 10000
 #define WARNING_INTERVAL_MS 60000
 /* A commit that has waited this long checks whether its own locks are what holds up apply. */
 #define SLOW_COMMIT_MS 50
@@ -437,29 +436,11 @@ static void take_from_queue(uint64 slot)
 	table_close(queue, NoLock);
 }
 
-/* Version 0.4.0 knows no receipts, and could meet them after a downgrade or in a clone. */
-static bool are_receipts_supported(void)
-{
-	static uint64 next_check_ms = 0;
-	static bool are_supported = false;
-	uint64 now = clock_ms();
-
-	if (now >= next_check_ms)
-	{
-		are_supported = store_has_extension_version("0.5.0") && term_members_have_fact(NODE_PROGRESS, false);
-		next_check_ms = now + SUPPORT_CHECK_MS;
-	}
-	return are_supported;
-}
-
-/*
- * M45.  Other transactions are rare, and the code that follows them expects the applied slot to cover them.  A session's first commit
- * may be its only one, which would not repay the check of the versions.
- */
+/* M45.  Other transactions are rare, and the code that follows them expects the applied slot to cover them. */
 static bool may_commit_early(void)
 {
 	return last_slot != 0 && spool_parts() == 1 && !spool_has_ddl() && !xact.has_local_changes &&
-		   MyBgworkerEntry == NULL && are_receipts_supported();
+		   MyBgworkerEntry == NULL;
 }
 
 /* The term keeper reports this in the server log, which short sessions would otherwise flood. */

@@ -50,11 +50,10 @@ static bool is_this_database(const char *name)
 	return get_database_oid(name, true) == MyDatabaseId;
 }
 
-/* Version 0.4.0 ran some statements on each node, and they stay local on a secondary. */
+/* Such statements stay local on a secondary. */
 static bool replicates_server_changes(void)
 {
-	return paxoskv_new_objects != NEW_OBJECTS_LOCAL && term_await_claim() && objects_are_replicated() &&
-		   !history_is_kept();
+	return paxoskv_new_objects != NEW_OBJECTS_LOCAL && term_await_claim() && objects_are_replicated();
 }
 
 static bool sets_connection_limit(const AlterDatabaseStmt *alter)

@@ -2,8 +2,8 @@
  * move.c - moves schema "replicated" from the multi-writer mode to primary mode.
  *
  * All nodes have the same rows at the same slot, so one command does it.  Apply runs its first half, the release (../release.c),
- * and starts to capture the tables.  Its second half is an ordinary transaction of the primary, which turns the schema's DDL into
- * primary mode's history, and replaces each node's own grants with the primary's.  That transaction must lock none of the
+ * and starts to capture the tables.  Its second half is an ordinary transaction of the primary, which lists the schema as
+ * replicated, and replaces each node's own grants with the primary's.  That transaction must lock none of the
  * schema's objects, because it waits for apply, which locks them all.
  */
 #include "postgres.h"
@@ -12,7 +12,6 @@
 #include "catalog/namespace.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 
 #include "engines/logical/board.h"
 #include "engines/logical/replay_queue.h"
@@ -20,9 +19,7 @@
 #include "store/client/relation_locks.h"
 #include "libs/command/ddl_inputs.h"
 #include "libs/command/row.h"
-#include "engines/multiwriter/ddl_execute.h"
 #include "engines/multiwriter/release.h"
-#include "engines/multiwriter/sequences.h"
 #include "engines/multiwriter/table_state.h"
 #include "engines/multiwriter/write_set.h"
 #include "engines/logical/capture/commit.h"
@@ -77,7 +74,7 @@ static void record_action(ListAction action)
 										   REPLICATED_SCHEMA, NULL));
 }
 
-/* A node that has built the objects from the history revokes too, because they have got default privileges there. */
+/* Each node first revokes its own grants: see move_replay(). */
 static void record_privileges(void)
 {
 	record_action(LIST_MOVE);
@@ -102,44 +99,7 @@ void move_replay(void)
 	privileges_reset_for_schema(REPLICATED_SCHEMA);
 }
 
-/* ---------------------------------------------------------------- the DDL history */
-
-static void record_definition(const Definition *definition)
-{
-	struct ddl_inputs inputs = {.clock_us = GetCurrentTransactionStartTimestamp()};
-	char *added_values = NULL;
-
-	if (definition->inputs != NULL &&
-		ddl_inputs_decode(definition->inputs, definition->inputs_length, &inputs))
-		added_values = step_hex(inputs.added_values, inputs.kept_length - DDL_INPUTS_HEAD_BYTES);
-	if (definition->sql[0] != '\0')
-		history_record_sql_with(definition->sql, NULL, inputs.clock_us, ddl_pinned_settings(), added_values);
-}
-
-/* The DDL alone would not recreate what ddl_execute() has done to views, and what the release does to sequences. */
-static void record_objects(void)
-{
-	ListCell *cell;
-
-	history_is_passive = true;
-	record_action(LIST_ADOPT);
-	PushActiveSnapshot(GetLatestSnapshot());
-	foreach (cell, definitions_read("ddl_history"))
-		record_definition(lfirst(cell));
-	PopActiveSnapshot();
-	history_record_generated(
-		"SELECT format('ALTER VIEW %s SET (security_invoker = true)', oid::regclass) FROM pg_class "
-		"WHERE relnamespace = " THE_SCHEMA " AND 'security_invoker=true' = ANY (reloptions)",
-		NULL);
-	foreach (cell, replicated_relations(RELKIND_SEQUENCE))
-	{
-		const char *sql = sequence_uniting_sql(lfirst_oid(cell));
-
-		if (sql != NULL)
-			history_record_sql(sql, NULL);
-	}
-	history_is_passive = false;
-}
+/* ---------------------------------------------------------------- the transaction */
 
 /* The command ID with which the move ended.  Any later write increases it. */
 static CommandId recorded_through;
@@ -172,7 +132,7 @@ void move_record(void)
 	MemoryContext context = MemoryContextSwitchTo(TopTransactionContext);
 	CommitExtension *extension = palloc(sizeof(*extension));
 
-	/* The schema's version is read first, so that the command has no effect if DDL makes the history outdated. */
+	/* The schema's version is read first, so that the command has no effect if DDL makes the grants outdated. */
 	*extension = (CommitExtension){.check = check_commit,
 								   .operations = {write_set_ddl_check().operation,
 												  {.kind = OPERATION_DEFINE,
@@ -183,7 +143,9 @@ void move_record(void)
 												   .operand_length = sizeof(inputs)}}};
 	MemoryContextSwitchTo(context);
 	primary_commit_extend(extension);
-	record_objects();
+	history_is_passive = true;
+	record_action(LIST_ADOPT);
+	history_is_passive = false;
 	record_privileges();
 	CommandCounterIncrement();
 	recorded_through = GetCurrentCommandId(false);

@@ -80,18 +80,6 @@ bool row_key_choose(ReplicatedTable *table, int n_old_rows)
 
 /* ---------------------------------------------------------------- more columns */
 
-/*
- * Version 0.4.0 scans the table unless an index has exactly the key's columns.  That is slow but correct, so a session need not notice a
- * downgrade.
- */
-static bool members_use_wide_keys(void)
-{
-	static bool all_do = false;
-
-	all_do = all_do || term_members_have_fact(NODE_PROGRESS, true);
-	return all_do;
-}
-
 /* Reading an old value stops replay if it names an object that is gone.  A row's stored bytes can also predate a change of its type. */
 static bool is_always_readable(const ReplicatedColumn *column)
 {
@@ -167,8 +155,6 @@ void row_key_widen(ReplicatedTable *table, int n_old_rows, TupleTableSlot *sampl
 
 	if (n_old_rows > FEW_OLD_ROWS &&
 		(BlockNumber) n_old_rows / OLD_ROWS_PER_PAGE > RelationGetNumberOfBlocks(table->relation))
-		return;
-	if (!members_use_wide_keys())
 		return;
 	table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
 	for (int i = 0; i < table->n_keys; i++)

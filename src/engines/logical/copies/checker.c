@@ -141,7 +141,6 @@ static int64 size_of(Oid id)
 static void choose_tables(Round *round)
 {
 	List *tables = tables_in_range(round);
-	bool is_divisible = round->base != 0 || rounds_are_supported();
 	int timeout_ms = LockTimeout;
 	uint32 position = 0;
 	int64 bytes = 0;
@@ -151,7 +150,7 @@ static void choose_tables(Round *round)
 	foreach (cell, tables)
 	{
 		const RoundTable *table = lfirst(cell);
-		bool can_end = is_divisible && n > 0 && table->position != position;
+		bool can_end = n > 0 && table->position != position;
 		bool is_locked;
 
 		if (!relation_has_replicated_rows(table->id))

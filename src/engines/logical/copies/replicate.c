@@ -57,7 +57,7 @@ static void require_superuser(const char *function)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("must be superuser to call %s", function)));
 }
 
-/* X7: an older node would stop at the first transaction. */
+/* A node whose extension is older than 0.4.0 would stop at the first transaction. */
 static void check_members(void)
 {
 	uint64 deadline = request_deadline();
@@ -65,12 +65,6 @@ static void check_members(void)
 	uint32 node_id;
 
 	client_look_at_members(palloc(sizeof(MembersView)));
-	if ((node_id = client_member_without(FEATURE_PRIMARY)) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node %u does not support replicated schemas", node_id),
-				 errdetail("It runs an older version of paxoskv, or has not been seen since it was updated."),
-				 errhint("Update paxoskv on all nodes, and start them.")));
 	while ((support = table_support_of_cluster(&node_id)) == TABLES_UNKNOWN &&
 		   request_time_left(deadline) > 0)
 	{
@@ -338,22 +332,16 @@ static void record_schemas(const List *schemas, const List *more_roles, bool is_
 						  "It was created before any schema was replicated.");
 }
 
-/* Version 0.4.0 needs the history for its snapshots.  For later ones, this only shows that pg_dump works before anything relies on it. */
-static void replace_history(void)
+/* The dump only shows that pg_dump works, before anything relies on it. */
+static void record_existing_objects(void)
 {
-	SchemaDump dump;
-	ListCell *cell;
-
 	PushActiveSnapshot(GetLatestSnapshot());
-	dump = dump_make();
+	(void) dump_make();
 	PopActiveSnapshot();
 	begin_new_history();
 	history_is_passive = true;
 	roles_send_all(history_write);
 	dump_send_schemas(history_write);
-	foreach (cell, list_concat(list_concat(list_concat(dump.grants, dump.extensions), dump.before_rows),
-							   dump.after_rows))
-		dump_send_statement(history_write, lfirst(cell));
 	history_is_passive = false;
 }
 
@@ -401,7 +389,7 @@ static void adopt(const List *new_schemas)
 					  list_make2(lfirst(cell), psprintf("%d", paxoskv_node_id)));
 	history_is_passive = new_schemas != NIL;
 	roles_replicate(roles_in_use());
-	replace_history();
+	record_existing_objects();
 	/* Only now are the application's writes blocked. */
 	capture_tables(new_schemas);
 	foreach (cell, new_schemas)

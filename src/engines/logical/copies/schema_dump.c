@@ -385,7 +385,7 @@ static void add_table(Script *script, const CreateStmt *create, const char *dump
 
 /* ---------------------------------------------------------------- extensions */
 
-/* If a role may no longer create its extension, it becomes the owner afterwards, except on a node of 0.4.0. */
+/* If a role may no longer create its extension, it becomes the owner afterwards. */
 static void add_extension(Script *script, const CreateExtensionStmt *create, const char *sql)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);

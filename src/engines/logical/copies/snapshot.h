@@ -3,7 +3,7 @@
  *
  * They are sent as one stream of steps, in pg_dump's order: roles, definitions, rows, and then indexes and constraints.  The replay queue
  * follows, so the snapshot is complete as of the applied slot, however far the sender's replay has come, and even if the sender is the
- * primary.  Version 0.4.0 sends its DDL history instead, followed by the rows.
+ * primary.  A backup of release 0.4.0 has its DDL history instead, followed by the rows.
  */
 #ifndef PAXOSKV_PRIMARY_COPIES_SNAPSHOT_H
 #define PAXOSKV_PRIMARY_COPIES_SNAPSHOT_H

@@ -66,8 +66,6 @@ static struct
 	List *positions; /* for each, a text value with its step */
 	TableSize size;
 	bool has_schemas;
-	bool has_history;
-	bool has_notes;
 } copy;
 
 static ChunkWriter send_chunk;
@@ -229,7 +227,6 @@ void primary_snapshot_prepare(TableSize *total, uint32 *version)
 	if (OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		check_state();
 	copy.has_schemas = objects_are_replicated();
-	copy.has_history = history_is_kept();
 	/* Sequences have no old versions, so they are read while DDL cannot restart or drop them. */
 	foreach (cell, copy.sequences)
 	{
@@ -280,8 +277,7 @@ static void send_note(uint64 work, bool is_optional, const List *more)
 	List *fields = list_concat(list_make2(number, is_optional ? "t" : NULL), more);
 
 	(void) pg_lltoa((int64) work, number);
-	if (copy.has_notes)
-		step_send(write_steps, STEP_COPY_NOTE, fields);
+	step_send(write_steps, STEP_COPY_NOTE, fields);
 	list_free(fields);
 }
 
@@ -306,7 +302,7 @@ static void send_queue_row(QueuedPart part)
  * The tables are still ahead if apply cannot advance, as on a crashed primary without a majority.  A backup is most valuable just
  * then, so it takes the receipts along.
  */
-static void send_queue(bool is_for_old_version)
+static void send_queue(void)
 {
 	Relation queue = replay_queue_open(AccessShareLock);
 	QueueScan scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
@@ -317,10 +313,6 @@ static void send_queue(bool is_for_old_version)
 	{
 		const Receipt *receipt = lfirst(cell);
 
-		if (is_for_old_version)
-			ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-							errmsg("this node has not yet applied all transactions that it has committed"),
-							errhint("Retry later, or use another node.")));
 		send_queue_row(receipt_as_part(receipt->slot, receipt->term));
 	}
 	while (replay_queue_next(&scan, &part))
@@ -514,12 +506,6 @@ static void send_positions(void)
 	}
 }
 
-static void send_data(void)
-{
-	send_tables(is_urgent);
-	send_tables(is_on_time);
-}
-
 /* ---------------------------------------------------------------- the schema */
 
 /* A B-tree takes about a quarter of the time that loading its table has taken, and other indexes about as long as that. */
@@ -579,14 +565,10 @@ static void send_current_schema(void *argument)
 		if (view != NULL)
 			view->is_late = true;
 	}
-	/* Version 0.4.0 could not skip the parts that it has already. */
-	if (copy.has_notes)
-	{
-		/* A user's view can need such a table.  If the table needs a user's type in turn, the receiver defers it. */
-		dump.extensions = list_concat(dump.extensions, dump.tables);
-		dump.after_rows = list_concat(list_concat(dump.table_parts, dump.after_rows), dump.table_keys);
-		send_totals(&dump);
-	}
+	/* A user's view can need such a table.  If the table needs a user's type in turn, the receiver defers it. */
+	dump.extensions = list_concat(dump.extensions, dump.tables);
+	dump.after_rows = list_concat(list_concat(dump.table_parts, dump.after_rows), dump.table_keys);
+	send_totals(&dump);
 	roles_send_all(write_steps);
 	send_statements(dump.grants);
 	dump_send_schemas(write_steps);
@@ -594,51 +576,32 @@ static void send_current_schema(void *argument)
 	/* Definitions can need an extension's rows, as a column of PostGIS needs its spatial reference system. */
 	send_tables(is_configuration);
 	send_statements(dump.before_rows);
-	send_data();
-	if (copy.has_notes)
-		step_send(write_steps, STEP_COPY_FINISH, NIL);
+	send_tables(is_urgent);
+	send_tables(is_on_time);
+	step_send(write_steps, STEP_COPY_FINISH, NIL);
 	send_statements(dump.after_rows);
 	send_tables(is_late);
 	send_positions();
 	/* Its step has left the queue, but pg_dump does not see the index yet (M26). */
 	if (pending_index_find(&index))
 		step_send(write_steps, STEP_DDL, index.fields);
-	if (copy.has_notes)
-		send_statements(dump.last_grants);
+	send_statements(dump.last_grants);
 }
 
-static void send_after_history(void *argument)
-{
-	send_data();
-	send_tables(is_late);
-	send_positions();
-}
-
-/*
- * Version 0.4.0 can load the current schema too, but learns only from a history which roles were dropped while it was away.
- * Without primary mode nothing is sent, so that still older versions can read the snapshot.
- */
 void primary_snapshot_send(ChunkWriter writer)
 {
-	const bool is_for_old_version = false; // XXX
 	int settings;
 
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
 	send_chunk = writer;
-	copy.has_notes = !is_for_old_version;
 	initStringInfo(&unsent);
 	replicated_deepen_stack();
 	settings = replicated_pin_settings();
-	if (copy.has_schemas && is_for_old_version && copy.has_history)
-	{
-		history_send(write_steps);
-		frozen_catalog_run(send_after_history, NULL);
-	}
-	else if (copy.has_schemas)
+	if (copy.has_schemas)
 		frozen_catalog_run(send_current_schema, NULL);
 	if (unsent.len > 0)
 		flush_steps();
-	send_queue(is_for_old_version);
+	send_queue();
 	replicated_unpin_settings(settings);
 }

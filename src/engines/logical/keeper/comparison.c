@@ -30,7 +30,7 @@
 #define REQUEST_TIMEOUT_MS 100
 /* After a check that did not finish, the next attempt waits for this long, and then for twice as long each time. */
 #define RETRY_FIRST_MS 1000
-/* Version 0.4.0 takes a result with this prefix for none, and so never compares its own hash with a sum of several rounds. */
+/* Marks a result that is the sum of several rounds. */
 #define ROUNDS_PREFIX "from "
 
 /* ---------------------------------------------------------------- results */

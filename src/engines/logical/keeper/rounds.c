@@ -137,16 +137,6 @@ static List *working_peers(void)
 	return peers;
 }
 
-bool rounds_are_supported(void)
-{
-	ListCell *cell;
-
-	foreach (cell, working_peers())
-		if (term_node_fact((uint32) lfirst_int(cell), NODE_COMPARISON) == NULL)
-			return false;
-	return true;
-}
-
 /* Returns false if some peer has yet to report on the round. */
 static bool have_peers_reported(const Round *own, bool *has_failed)
 {
@@ -173,7 +163,7 @@ bool round_is_due(Round *next, bool is_requested)
 	bool has_peer_failed;
 
 	*next = (Round){.last = LAST_POSITION, .attempt = own.state == ROUND_UNFINISHED ? own.attempt + 1 : 0};
-	if (own.state == ROUND_ABSENT || (is_complete && is_requested) || !rounds_are_supported())
+	if (own.state == ROUND_ABSENT || (is_complete && is_requested))
 		return is_requested;
 	if (!have_peers_reported(&own, &has_peer_failed))
 		return false;

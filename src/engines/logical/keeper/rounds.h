@@ -37,7 +37,7 @@ typedef struct Round
 	struct state_hash sum;
 } Round;
 
-/* The text of a key and of a STEP_CHECK.  That step has none in version 0.4.0, so "" stands for a round over all tables. */
+/* The text of a key and of a STEP_CHECK.  That step has none in a log of release 0.4.0, so "" stands for a round over all tables. */
 extern char *round_text(const Round *round);
 extern Round round_parse(const char *text);
 extern void round_set_slot(Round *round, uint64 slot);
@@ -51,8 +51,6 @@ extern Round round_posted(void);
 extern Round round_of_node(uint32 node_id);
 /* Sets the second group of fields to what this node has before it scans. */
 extern void round_join(Round *round);
-/* Version 0.4.0 scans all tables at each STEP_CHECK, so beside it a comparison has only one round. */
-extern bool rounds_are_supported(void);
 /* For the primary: returns whether a round is due, and describes it except for its slot.  The checker may lower "last". */
 extern bool round_is_due(Round *next, bool is_requested);
 

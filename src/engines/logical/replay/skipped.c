@@ -190,9 +190,6 @@ void skip_pending_index(uint64 recovery, const char *reason)
 
 	if (fields == NIL)
 		return;
-	if (history_is_kept())
-		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-						errmsg("an index build cannot be skipped before ALTER EXTENSION paxoskv UPDATE")));
 	save_reason(&skipping, recovery, reason);
 	save_ddl(&skipping, fields);
 	history_clear();

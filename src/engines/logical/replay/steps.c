@@ -226,13 +226,11 @@ static void replay_adoption(const StepReplay *replay, const List *fields)
 		capture_trigger_ensure(lfirst_oid(cell));
 }
 
-/* The objects exist already, so only the list and the history change. */
+/* The objects exist already, so only the list changes. */
 static void replay_passive_step(const char *step, uint32 length)
 {
 	List *fields;
 
-	if (history_is_kept())
-		history_append(step, length);
 	if (length < STEP_HEADER_BYTES || step[0] != STEP_OBJECT)
 		return;
 	fields = step_fields(step + STEP_HEADER_BYTES, length - STEP_HEADER_BYTES, 4);
@@ -249,7 +247,7 @@ static void replay_history_step(StepReplay *replay, enum step_kind kind, const c
 		history_clear();
 	else if (kind == STEP_HISTORY)
 		replay_passive_step(payload, length);
-	else if (!replay->is_snapshot || history_is_kept())
+	else if (!replay->is_snapshot)
 		history_append(payload - STEP_HEADER_BYTES, STEP_HEADER_BYTES + length);
 	if (kind == STEP_DDL)
 	{

@@ -46,18 +46,18 @@
 
 /* ---------------------------------------------------------------- preconditions */
 
-/* DDL requires that all members support replicated tables and run the same PostgreSQL major version (X7). */
+/* DDL requires that all members run the same PostgreSQL major version (X7). */
 static void check_versions(void)
 {
-	uint32 unable = client_member_without(FEATURE_TABLES | FEATURE_MAJOR(PG_MAJORVERSION_NUM));
+	uint32 unable = client_member_without(0, FEATURE_MAJOR(PG_MAJORVERSION_NUM));
 
 	if (unable != 0)
 		ereport(
 			ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("cannot run replicated DDL because node %u is not known to support it", unable),
-			 errdetail("The node runs an older version of paxoskv or a different major version of "
-					   "PostgreSQL, or has not been connected since this node started."),
+			 errdetail("The node runs a different major version of PostgreSQL, or has not been connected "
+					   "since this node started."),
 			 errhint("Start or upgrade the node, or remove it with paxos_remove_node(), and then retry.")));
 }
 
@@ -144,9 +144,7 @@ void ddl_switch_format(void)
 
 	if (!check.is_format_2 && command_submit(operations, lengthof(operations), NULL, 0).succeeded)
 		ereport(LOG, (errmsg("paxoskv switched multi-writer tables to format 2"),
-					  errdetail(
-						  "All members support the new format. Nodes that run version 0.3.0 can no longer be "
-						  "members.")));
+					  errdetail("All members have updated the extension.")));
 }
 
 /* Returns whether the statement uses table format 2.  A cluster with tables in format 1 is switched first. */

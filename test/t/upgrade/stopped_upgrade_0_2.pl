@@ -1,6 +1,5 @@
-# From the released version to this one, with its own library and data of every kind: alone and node by node under load.
-# The new library does all that the old one did before ALTER EXTENSION ... UPDATE is said, and after it; nodes of both
-# versions serve one cluster; a dump of the old one restores into the new one.
+# From 0.2.0 to this version, with data of every kind: a single server, and a cluster with all nodes stopped.  The new library does all
+# that the old one did, before and after ALTER EXTENSION ... UPDATE, and a dump of the old one restores into the new one.
 
 use strict;
 use warnings;
@@ -12,31 +11,6 @@ use Test::More;
 my $released = "$ENV{TESTDIR}/released/0.2.0";
 plan skip_all => -r "$released/missing" ? slurp_file("$released/missing") : 'not made: test/upgrade/make-released'
   if !-x "$released/pg/bin/postgres";
-
-# The programs that a node is started with the next time: a path, or this version's.  The servers' common class takes it
-# when a node is made, and here it changes.
-sub use_programs { my ($cluster, $id, $path) = @_; $cluster->node($id)->{_install_path} = $path; return; }
-
-sub start_released
-{
-	my ($cluster) = @_;
-	for my $id ($cluster->ids)
-	{
-		use_programs($cluster, $id, "$released/pg");
-		$cluster->start($id);
-		$cluster->create_extension($id);
-	}
-	return;
-}
-
-sub upgrade
-{
-	my ($cluster, $id) = @_;
-	$cluster->stop($id);
-	use_programs($cluster, $id, undef);
-	$cluster->start($id);
-	return;
-}
 
 # ---------------------------------------------------------------- what there is in the store
 
@@ -113,8 +87,7 @@ my @calls = (
 
 # ---------------------------------------------------------------- a server alone
 
-my $alone = PaxosKV::Cluster->new(nodes => 1, name => 'alone', start => 0, secret => 0);
-start_released($alone);
+my $alone = PaxosKV::Cluster->new(nodes => 1, name => 'alone', secret => 0, install_path => "$released/pg");
 is($alone->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.2.0', 'a server of the released version');
 write_data($alone, 1);
 $alone->query(1, $own);
@@ -142,7 +115,7 @@ sub check_same
 	return;
 }
 
-upgrade($alone, 1);
+$alone->restart_with(undef, 1);
 is($alone->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.2.0', 'the new library finds the old objects');
 check_same('before UPDATE');
 is($alone->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', 'ALTER EXTENSION paxoskv UPDATE says nothing');
@@ -179,86 +152,35 @@ is($restored->query(1, q{SET ROLE kv_writer; SELECT paxos_insert('restored', 'ye
 dumps_quietly($restored, 'a fresh install');
 $_->stop(1) for $alone, $restored;
 
-# ---------------------------------------------------------------- three, one after the other, under load
+# ---------------------------------------------------------------- three nodes
 
-# Counts on under keys of its own until it is told to stop.  Each put has a request id, and is repeated until it is answered.
-my $load = <<'SQL';
-DO $$
-DECLARE
-	n int := 0;
-BEGIN
-	WHILE paxos_get('stop', consistency => 'local') IS DISTINCT FROM 'ROUND' LOOP
-		n := n + 1;
-		LOOP
-			BEGIN
-				PERFORM paxos_put('load/NAME/' || n, n::text, request_id => 'NAME ' || n);
-				EXIT;
-			EXCEPTION WHEN statement_completion_unknown OR insufficient_resources THEN
-			END;
-		END LOOP;
-	END LOOP;
-	LOOP
-		BEGIN
-			PERFORM paxos_put('count/NAME', n::text, request_id => 'NAME count');
-			EXIT;
-		EXCEPTION WHEN statement_completion_unknown OR insufficient_resources THEN
-		END;
-	END LOOP;
-END $$
-SQL
-
-my $cluster = PaxosKV::Cluster->new(nodes => 3, name => 'rolling', start => 0);
-start_released($cluster);
+my $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => "$released/pg");
+$cluster->put(1, 'before', 'node 3 stopped');
+$cluster->wait_until_equal;
+$cluster->stop(3);
+$cluster->wait_for_leader(not => 3);
+write_data($cluster, 1);
+my $written = $cluster->query(1, $rows);
+$cluster->restart_with(undef, $cluster->ids);
 $cluster->wait_until_formed;
-my $leader = $cluster->wait_for_leader;
-my @order = ((grep { $_ != $leader } $cluster->ids), $leader);    # as docs/operating/upgrading.md prescribes
-# through the one that is restarted first: a number of its session is given up ahead, and a command would come to have it
-write_data($cluster, $order[0]);
-$cluster->query($_, $own) for $cluster->ids;
-for my $id (@order)
-{
-	my @loaded = grep { $_ != $id } $cluster->ids;
-	my @clients = map { $cluster->client($_) } @loaded;
-	$clients[$_]->send($load =~ s/ROUND/$id/gr =~ s/NAME/$id through $loaded[$_]/gr) for 0 .. $#clients;
-	$cluster->wait_for('the load', sub { $cluster->query($loaded[0], "SELECT count(*) FROM paxos_prefix('load/$id ')") > 10 });
-	upgrade($cluster, $id);
-	$cluster->wait_until_formed;
-	my $revision = $cluster->put($id, "written through $id", 'by the new version');
-	is($cluster->get($_, "written through $id"), 'by the new version', "node $id is new, and what it writes is read through node $_") for @loaded;
-	if ($id == $order[0])
-	{
-		$cluster->query($id, 'ALTER EXTENSION paxoskv UPDATE');
-		my $refused = $cluster->try($id, q{SELECT paxos_lock('report')});
-		is($refused->{state}, '55000', '... which gives no lock while others know none');
-		like($refused->{err}, qr/node [$order[1]$order[2]] is not known to support leases/, '... and names one');
-		is($cluster->try($id, q{SELECT paxos_txn('[{"lease": 7}]', '[]', '[]', request_id => 'of a lease')})->{state},
-			'55000', '... nor sends them a command about leases that they could not apply');
-	}
-	$cluster->put($id, 'stop', $id);
-	is($_->await($cluster->patience)->{state}, '00000', '... and the load has gone on') for @clients;
-	for my $through (@loaded)
-	{
-		is($cluster->query($id, "SELECT count(*) = paxos_get('count/$id through $through')::int AND bool_and(revision = create_revision)
-			FROM paxos_prefix('load/$id through $through/')"), 't', "... each of its puts through node $through had its effect once");
-	}
-	$cluster->wait_until_equal;
-	is($cluster->agreeing($id), 3, '... and all rows are the same');
-}
+$cluster->wait_until_equal;
+is($cluster->query($_, $rows), $written, "node $_ has the rows, also from entries that it had missed") for $cluster->ids;
 is($cluster->query(3, $asked), $before{asked}, 'what was asked of the old nodes is remembered by the new ones');
 for my $id ($cluster->ids)
 {
 	is($cluster->try($id, 'SET client_min_messages = warning; ALTER EXTENSION paxoskv UPDATE')->{err}, '', "node $id: ALTER EXTENSION paxoskv UPDATE");
-	is($cluster->query($id, "SELECT paxos_put('n', 1) > 0, paxos_cas('n', 1, 2), paxos_get('n')"), 't|t|2', '... and what is new works');
+	is($cluster->query($id, "SELECT paxos_put('n', 1) > 0, paxos_cas('n', 1, 2), paxos_increment('n')"), 't|t|3', '... and what is new works');
 }
-$cluster->wait_until_equal;
 
-# The configuration has what the old version's nodes said of themselves, and one that is down says nothing.
-my $lock = q{SELECT paxos_lock('report') > 0, paxos_unlock('report')};
-is($cluster->query(1, $lock), 't|t', 'locks, once all nodes know them');
+# The configuration has the features of 0.2.0, which are none, and a node that is down announces no others.
 $cluster->kill(3);
-$cluster->stop(1);
-$cluster->start(1);
+$cluster->restart_with(undef, 1);
 $cluster->wait_until_formed;
-is($cluster->query(1, $lock), 't|t', '... also when one is down, and another one has been restarted since');
+is($cluster->query(1, q{SELECT paxos_lock('report') > 0, paxos_unlock('report')}), 't|t', 'locks work while a node is down');
+$cluster->query(1, 'SELECT paxos_remove_node(3)');
+$cluster->forget_node(3);
+$cluster->query(1, "SELECT paxos_add_node(4, '@{[ $cluster->new_server(4) ]}')");
+$cluster->wait_until_equal;
+is($cluster->agreeing(4), 3, '... and it can be replaced');
 
 done_testing();

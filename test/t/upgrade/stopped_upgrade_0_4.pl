@@ -1,4 +1,4 @@
-# A rolling upgrade from 0.4.0 in primary mode, with relayed sessions and a failover in each direction between the versions.
+# A cluster of 0.4.0 with keys, multi-writer tables, primary mode and relayed sessions is upgraded with all nodes stopped.
 # Afterwards, the backup and the archive that 0.4.0 wrote are restored into new clusters.
 
 use strict;
@@ -27,23 +27,6 @@ my $old_ctl = PaxosKV::Ctl->new($cluster);
 is(($old_ctl->run('--version'))[1], "paxosctl 0.4.0\n", 'the client is that of the release');
 
 sub relayed { my ($id, $script) = @_; return PaxosKV::Relay::login($cluster, $id, 'user=app password=apple', $script); }
-
-# Starts a node with the programs in $path, or with the current ones.
-sub restart_with
-{
-	my ($id, $path) = @_;
-	$cluster->stop($id) if $cluster->is_up($id);
-	$cluster->node($id)->{_install_path} = $path;
-	$cluster->start($id);
-	return $cluster->wait_until_formed;
-}
-
-sub make_primary
-{
-	my ($id) = @_;
-	return $cluster->wait_for("node $id to be the primary",
-		sub { $cluster->answer($id, "SELECT paxos_transfer_primary($id)")->{ok} && $cluster->primary == $id });
-}
 
 # Writes through every running node in all three data models, and runs DDL in primary mode.
 my $writes = 0;
@@ -119,38 +102,35 @@ my $archiver = $old_ctl->start('archive', $archive);
 $cluster->wait_for('the base backup', sub { () = glob "$archive/*.pxb" });
 work('after the base backup');
 
-# ---------------------------------------------------------------- both versions
-
-restart_with(1);
-make_primary(1);
-work('new primary, old secondaries');
-enforces_policy($cluster, $_, 'mixed versions') for 1, 2;
-
-# The nodes now have different versions of paxoskv available, which must not count as a difference in their extensions.
-is($cluster->answer(1, 'CREATE EXTENSION citext')->{err}, '', 'an extension can be replicated between the versions');
-
-$cluster->query(1, $grant_all);
-is(granted(), 't|f t|t t|t', 'each version replays a blanket grant by its own rules');
-is($cluster->agreeing(1), 3, '... which does not count as a divergence');
-is($cluster->answer(1, 'SET ROLE app; GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO PUBLIC')->{state}, '42501',
-	"an ordinary role's blanket grant is refused while old secondaries might fail to replay it");
-$cluster->query(1, $revoke_all);
-
-$cluster->kill(1);
+# The lagging node will replay these entries of 0.4.0 with the new library, and the others will recover from a crash.
+my ($lagging) = $cluster->secondaries;
+$cluster->query($cluster->primary, $grant_all);
+is(granted(), 't|t t|t t|t', 'a blanket grant of 0.4.0 includes the administrative functions');
+$cluster->stop($lagging, 'immediate');
 $cluster->wait_until_formed;
-work('failover from new to old');
-restart_with(1, "$released/pg");
-$cluster->is_same_everywhere('after node 1 has been downgraded');
+work('without one node');
+$cluster->query($cluster->primary, 'CREATE INDEX CONCURRENTLY ON orders (item)');
+$cluster->stop($_, 'immediate') for $cluster->up_ids;
 
-restart_with($_) for 1, 2;
-make_primary(3);
-$cluster->query(3, $grant_all);
-is(granted(), 't|f t|f t|t', "new secondaries omit the administrative functions from an old primary's blanket grant");
-work('old primary, new secondaries');
-$cluster->kill(3);
+# ---------------------------------------------------------------- the new library with the old SQL objects
+
+$cluster->restart_with(undef, $cluster->ids);
 $cluster->wait_until_formed;
-work('failover from old to new');
-restart_with(3);
+$cluster->is_same_everywhere('after the restart');
+work('new libraries');
+enforces_policy($cluster, $_, 'new libraries') for $cluster->ids;
+is($cluster->query($_, 'SELECT paxos_sync() > 0; SELECT count(*) FROM paxoskv.schema_history'), "t\n0", "node $_ has dropped its DDL history")
+  for $cluster->ids;
+is($cluster->answer($cluster->primary, 'CREATE EXTENSION citext; CREATE CAST (varchar AS uuid) WITH INOUT')->{err},
+	'', 'an extension and a cast are replicated');
+$cluster->resync(($cluster->secondaries)[0], 'orders');
+my $failed = $cluster->primary;
+$cluster->kill($failed);
+$cluster->wait_until_formed;
+work('after a snapshot and a failover');
+$cluster->start($failed);
+$cluster->wait_until_formed;
+$cluster->is_same_everywhere('before the update');
 
 like($cluster->answer(3, 'SET ROLE app; SELECT paxos_dump_tables()')->{err}, qr/42501.*grant on all/s, 'the upgraded node ignores that grant');
 $cluster->comes_to_show(3, "SELECT detail ~ '$revoke_all' FROM paxos_status()", 't', '... and warns of it');

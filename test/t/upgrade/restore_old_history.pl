@@ -1,4 +1,4 @@
-# Nodes of 0.4.0 exchange snapshots with newer ones, and its backups are restored even if their DDL history no longer runs.
+# Backups of 0.4.0 are restored even if their DDL history no longer runs.
 use strict;
 use warnings;
 
@@ -18,47 +18,7 @@ PaxosKV::Primary::install_package($old_share, 'upgraded_sample', 1, %scripts);
 PaxosKV::Primary::install_package($new_share, 'upgraded_sample', 3, %scripts);
 PaxosKV::Primary::install_package($old_share, 'vanished_sample', 1, 1 => 'CREATE DOMAIN vanished AS int');
 
-# With two nodes, each is the other's only source.
-my $cluster = PaxosKV::Primary->new(nodes => 2, install_path => "$released/pg");
-$cluster->query(1, 'SELECT paxos_transfer_primary(1)');
-$cluster->as_app(q{CREATE TABLE parent (id serial PRIMARY KEY); CREATE TABLE child (own text) INHERITS (parent); CREATE EXTENSION citext});
-
-sub restart_with
-{
-	my ($id, $path) = @_;
-	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = $path;
-	$cluster->start($id);
-	return $cluster->wait_until_formed;
-}
-
-my $columns = 0;
-
-sub copies_to
-{
-	my ($id, $name) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	$cluster->wait_for('the transfer', sub { $cluster->answer(3 - $id, 'SELECT paxos_transfer_primary(' . (3 - $id) . ')')->{ok} });
-	$cluster->as_app('ALTER TABLE parent ADD c' . ++$columns . " citext; INSERT INTO child (own, c1) VALUES ('own', 'inherited')");
-	$cluster->query($id, 'SELECT paxos_sync(); SELECT paxos_resync()');
-	return $cluster->is_same_everywhere($name);
-}
-
-restart_with(2);
-copies_to(2, 'after a snapshot from 0.4.0');
-copies_to(1, 'after a snapshot for 0.4.0');
-restart_with(1);
-copies_to(1, 'after a snapshot between upgraded nodes');
-restart_with(1, "$released/pg");
-copies_to(2, 'after a snapshot from a node that was then downgraded');
-$cluster->query(2, 'ALTER EXTENSION paxoskv UPDATE');
-copies_to(1, 'after a snapshot for 0.4.0 from a node without a history');
-is($cluster->query(2, 'SELECT count(*) FROM paxoskv.schema_history'), 0, '... which the first DDL after the update has removed');
-$cluster->stop($_, 'immediate') for $cluster->ids;
-
-# ---------------------------------------------------------------- old histories
-
-$cluster = PaxosKV::Primary->new(nodes => 1, install_path => "$released/pg");
+my $cluster = PaxosKV::Primary->new(nodes => 1, install_path => "$released/pg");
 $cluster->query(1, q{CREATE EXTENSION upgraded_sample; ALTER EXTENSION upgraded_sample UPDATE TO '2'; CREATE TABLE fine AS SELECT 1});
 my $restored = PaxosKV::Primary->restored([ $cluster->back_up ]);
 is($restored->query(1, 'TABLE fine'), 1, "a history that updates an extension runs after the package's upgrade");

@@ -1,10 +1,11 @@
-# Replicated tables in a rolling upgrade from 0.3.0: nodes of both versions decide alike, and the new format begins only when all
-# members can apply it (W22).  And DDL is refused while a member cannot have replicated tables at all.
+# A cluster of 0.3.0 is upgraded with all nodes stopped.  Its multi-writer tables keep format 1, and privileges, backups and primary mode
+# wait, until all members have updated the extension (W22, V7).  DDL is refused while a member cannot have such tables at all.
 
 use strict;
 use warnings;
 
 use PaxosKV::Cluster;
+use PaxosKV::Ctl;
 use PaxosKV::Tables;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -35,27 +36,13 @@ if (!-x "$released/pg/bin/postgres")
 }
 
 my $cluster = PaxosKV::Cluster->new(nodes => 3, grows => 1, start => 0);
-for my $id ($cluster->ids)
-{
-	$cluster->node($id)->{_install_path} = "$released/pg";
-	$cluster->start($id);
-	$cluster->create_extension($id);
-}
+
+# This comes first, so that it uses the current paxosctl.
+my $ctl = PaxosKV::Ctl->new($cluster, 1);
+my $backup = PostgreSQL::Test::Utils::tempdir() . '/upgraded.pxb';
+$cluster->restart_with("$released/pg", $cluster->ids);
+$cluster->create_extension($_) for $cluster->ids;
 $cluster->wait_until_formed;
-
-# Restarts a node with the given installation; undef is the current version.
-sub restart_with
-{
-	my ($id, $install_path) = @_;
-	$cluster->stop($id);
-	$cluster->node($id)->{_install_path} = $install_path;
-	$cluster->start($id);
-	$cluster->wait_until_formed;
-	$cluster->wait_until_connected($id);
-	return;
-}
-
-sub upgrade { return restart_with($_[0], undef); }
 
 my $round = 0;
 
@@ -63,7 +50,7 @@ my $round = 0;
 sub work
 {
 	my ($name) = @_;
-	for my $id ($cluster->ids)
+	for my $id ($cluster->up_ids)
 	{
 		$round++;
 		run_sql($cluster, $id, defining("ALTER TABLE items ADD c$round int DEFAULT $round") . <<"SQL");
@@ -82,20 +69,30 @@ define($cluster, 'CREATE TABLE items (id bigserial PRIMARY KEY, code int UNIQUE,
 	'CREATE TABLE events (id int PRIMARY KEY, n int)', 'CREATE INDEX ON events USING brin (id int4_minmax_multi_ops, n)');
 work('all nodes of 0.3.0');
 
-# Until the extension is updated, the cluster can go back, with what the new version has written to its logs and tables.
-upgrade($_) for $cluster->ids;
-work('new libraries with the old extension');
+like(join(' ', $ctl->run('backup', $backup)), qr/^2 .*needs paxoskv 0.4.0 or later/s, 'a server of 0.3.0 cannot be backed up');
 my $lease = $cluster->query(1, q{SELECT paxos_lease('1 day')});
-$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', 'the new version')");
-restart_with($_, "$released/pg") for $cluster->ids;
-work('downgraded');
-is($cluster->get(2, 'written by'), 'the new version', '... with its keys');
-is($cluster->query(2, "SELECT ttl = '1 day', keys FROM paxoskv.leases WHERE lease = $lease"), 't|1', '... and its leases');
+$cluster->query(1, "SELECT paxos_lease_put($lease, 'written by', '0.3.0')");
 
-upgrade(1);
+# Node 3 will apply these entries of 0.3.0 with the new library.
+$cluster->stop(3);
+$cluster->wait_for_leader(not => 3);
+work('without node 3');
+$cluster->restart_with(undef, $cluster->ids);
+$cluster->wait_until_formed;
+$cluster->wait_until_connected($_) for $cluster->ids;
+work('new libraries with the old extension');
+is($cluster->get(3, 'written by'), '0.3.0', '... with its keys');
+is($cluster->query(3, "SELECT ttl = '1 day', keys FROM paxoskv.leases WHERE lease = $lease"), 't|1', '... and its leases');
+$cluster->query(3, q{SELECT paxos_txn('[]', '[{"op": "increment", "key": "n"}, {"op": "delete_prefix", "prefix": "written"}]', '[]')});
+is($cluster->query(1, q{SELECT paxos_get('n'), paxos_get('written by')}), '1|', 'later operations on keys need only the library');
+like(join(' ', $ctl->run('backup', $backup)), qr/^2 .*ALTER EXTENSION paxoskv UPDATE/s, 'a backup needs the update');
+
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
-work('one node upgraded');
-is(state_of($cluster, 1, defining($_)), '0A000', "refused beside nodes of 0.3.0: $_")
+work('one node updated');
+my @calls = (q{paxos_grant('public', 'read', 'team')}, q{paxos_restrict('team')}, q{paxos_set_quota('team', 100)});
+like($cluster->answer(1, "SELECT $_")->{err}, qr/55000: node [23] .*ALTER EXTENSION paxoskv UPDATE/s, "$_ is refused")
+  for @calls, q{paxos_replicate('public')};
+is(state_of($cluster, 1, defining($_)), '0A000', "refused in format 1: $_")
   for q{ALTER TABLE items ADD t timestamptz DEFAULT 'now()'}, 'ALTER TABLE items ADD t timestamptz DEFAULT now()', 'CREATE SEQUENCE s START 9223372036854775807';
 {
 	# An update from the upgraded node, of a row that another node has changed meanwhile.
@@ -110,16 +107,20 @@ is(state_of($cluster, 1, defining($_)), '0A000', "refused beside nodes of 0.3.0:
 	is($client->await($cluster->patience)->{state}, '40001', 'a conflict is judged by the contents of rows');
 }
 $cluster->wait_for("a snapshot for node $_", sub { $cluster->answer($_, 'SELECT paxos_resync()')->{ok} }) for 1, 2;
-work('snapshots beside nodes of 0.3.0');
+work('snapshots in format 1');
 
-upgrade($_) for 2, 3;
 $cluster->query(2, 'ALTER EXTENSION paxoskv UPDATE');
 work('one node with the new library and the old objects');
 ok(!is_format_2(), '... which keeps the old format');
 
 my $history = 'SELECT paxos_sync() > 0; SELECT slot, sql FROM paxoskv.definitions ORDER BY slot';
 my $old_history = $cluster->query(3, $history);
-$cluster->query(3, 'ALTER EXTENSION paxoskv UPDATE');
+$cluster->query(3, 'CREATE ROLE paxoskv_admin LOGIN');
+is($cluster->try(3, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '42710', 'the update does not make an existing login an administrator');
+$cluster->query(3, 'ALTER ROLE paxoskv_admin NOLOGIN; CREATE ROLE owner; GRANT paxoskv_admin TO owner WITH ADMIN OPTION');
+is($cluster->try(3, 'ALTER EXTENSION paxoskv UPDATE')->{state}, '42710', '... nor a role that another one controls');
+$cluster->query(3, 'DROP ROLE owner');
+like($cluster->try(3, 'ALTER EXTENSION paxoskv UPDATE')->{err}, qr/\A[^\n]*WARNING: .*"paxoskv_admin"/, '... and warns about any other');
 $cluster->wait_for('the switch', \&is_format_2);
 is($cluster->query(3, $history), $old_history, 'the switch of the format adds no row to paxoskv.definitions');
 my ($dump) = run_command([ 'pg_dump', '-d', $cluster->node(3)->connstr('postgres') ]);
@@ -127,14 +128,20 @@ like($dump, qr/^COPY paxoskv\.dumped_definitions .*\n(?:\d+\t\w.*\n)+\\\.$/m, '.
 work('all nodes upgraded');
 is(state_of($cluster, 1, defining('ALTER TABLE events ADD note text')), '00000', 'an index that only 0.3.0 would create is not in the way of DDL');
 is(state_of($cluster, 1, q{SELECT paxoskv.restore_ddl('CREATE INDEX ON events USING brin (id int4_minmax_multi_ops, n)', NULL)}), '00000', '... or of a restore');
+is($cluster->answer(1, "SELECT $calls[0]")->{state}, '00000', 'after the update, a grant works');
 $cluster->stop(3);
 $cluster->stop(1);
 $cluster->start(1);
 $cluster->wait_for('a majority', sub { $cluster->answer(1, 'SELECT paxos_sync()')->{ok} });
 is(state_of($cluster, 1, defining('ALTER TABLE items ADD t timestamptz DEFAULT now()')), '00000', 'the format stays when a member is not heard from');
+is($cluster->answer(1, 'SELECT ' . join ', ', @calls)->{state}, '00000', '... and so do privileges');
 $cluster->start(3);
 $cluster->wait_until_formed;
 join_by_snapshot($cluster, 4);
 work('a new node gets a history of both formats');
+like(join(' ', $ctl->run('backup', $backup)), qr/^0 /, 'the upgraded cluster is backed up');
+$cluster->wait_for('primary mode', sub { $cluster->answer(1, "SELECT paxos_replicate('public')")->{ok} });
+$cluster->query(1, 'CREATE TABLE t AS SELECT 7 AS a');
+is($cluster->query(4, 'SELECT paxos_sync() > 0; TABLE t'), "t\n7", '... and can use primary mode');
 
 done_testing();
