@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include <sys/statvfs.h>
-
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "utils/snapmgr.h"
@@ -31,17 +29,6 @@
 
 /* ---------------------------------------------------------------- fitness */
 
-/* Some file systems report no totals, and then their free counts mean nothing. */
-static bool is_disk_unusable(void)
-{
-	struct statvfs disk;
-
-	if (statvfs(DatabasePath, &disk) != 0)
-		return errno == EIO;
-	return (disk.f_flag & ST_RDONLY) != 0 || (disk.f_files != 0 && disk.f_favail == 0) ||
-		   (disk.f_blocks != 0 && (uint64) disk.f_bavail * disk.f_frsize < DISK_FULL_BYTES);
-}
-
 static Fitness own_fitness(uint64 now)
 {
 	static Fitness fitness = FIT;
@@ -51,7 +38,7 @@ static Fitness own_fitness(uint64 now)
 	if (now < checked_ms + FITNESS_CHECK_MS)
 		return fitness;
 	checked_ms = now;
-	if (!is_disk_unusable())
+	if (!disk_has_less_than(DatabasePath, DISK_FULL_BYTES, 1))
 		usable_ms = now;
 	fitness = server_is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
 	if (fitness == FIT && storage_is_failing())

@@ -41,14 +41,19 @@ bool server_is_stopping(void)
 	return found;
 }
 
-static bool is_disk_low(const char *path)
+bool disk_has_less_than(const char *path, uint64 bytes, int divisor)
 {
 	struct statvfs disk;
 
 	if (statvfs(path, &disk) != 0)
 		return errno == EIO;
 	return (disk.f_flag & ST_RDONLY) != 0 || (disk.f_files != 0 && disk.f_favail == 0) ||
-		   (disk.f_bavail < disk.f_blocks / 10 && (uint64) disk.f_bavail * disk.f_frsize < DISK_LOW_BYTES);
+		   (disk.f_bavail < disk.f_blocks / divisor && (uint64) disk.f_bavail * disk.f_frsize < bytes);
+}
+
+static bool is_disk_low(const char *path)
+{
+	return disk_has_less_than(path, DISK_LOW_BYTES, 10);
 }
 
 static bool is_data_disk_low(void)

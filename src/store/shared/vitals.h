@@ -52,6 +52,8 @@ extern void vitals_measure(void);
 extern void vitals_note_error(const ErrorData *error);
 /* Has the consensus worker ask all members.  Their answers are in the StateBoard once vitals_answered has reached the result. */
 extern uint64 vitals_ask(void);
+/* Whether a disk takes no new files, or has less free space than both "bytes" and its size divided by "divisor". */
+extern bool disk_has_less_than(const char *path, uint64 bytes, int divisor);
 extern bool server_is_stopping(void);
 
 /* M34: relays, and backends that await or have left a term, are in neither count.  A new primary reuses or frees their slots. */
