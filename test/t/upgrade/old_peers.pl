@@ -34,10 +34,10 @@ for my $version (qw(0.2.0 0.3.0 0.4.0))
 		comes_to_log($cluster, 3, qr/node 2 .*(?:by way of|relayed through) node 1/, '... and offers to relay') if $version ne '0.2.0';
 		is($cluster->query(2, 'SELECT connected FROM paxoskv.nodes WHERE node_id = 3'), 'f', '... but the new node does not hear the old one');
 
-		$cluster->restart_with($released{'0.5.0'}, 2);
+		$cluster->restart_with($released{'0.5.0'}, $_) for 2, 3;
 		$cluster->wait_until_formed;
 		$cluster->put(2, 'apple', 'yellow');
-		is($cluster->get(3, 'apple'), 'yellow', 'the new node can go back to 0.5.0');
+		is($cluster->get(3, 'apple'), 'yellow', 'the new node goes back to 0.5.0, and the upgrade to that is completed');
 		$cluster->discard;
 	};
 }
