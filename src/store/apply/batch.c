@@ -151,6 +151,18 @@ static const TableEngine *engine_of_steps(void)
 	refuse_missing_engine();
 }
 
+/* K11: a lease call with a request ID has ENTRY_FEATURE_TABLES too, but only for the operation that stores its answer. */
+static bool concerns_tables(struct command_reader reader)
+{
+	struct operation operation;
+
+	while ((reader.header.features & ENTRY_FEATURE_TABLES) != 0 &&
+		   command_next(&reader, &operation) == DECODE_OK)
+		if (operation_is_of_tables(&operation) && operation.kind != OPERATION_STATEMENT)
+			return true;
+	return false;
+}
+
 /* The engine whose tables they are comes first.  The others only hear of a command that has taken effect. */
 static bool execute_on_tables(const ApplyEntry *entry)
 {
@@ -394,7 +406,7 @@ static void fold_command(Fold *fold, const ApplyEntry *entry, ApplyResult *resul
 	if ((policy_is_in_use() && !is_admitted(fold, &reader, result)) ||
 		(can_fail && would_fail(fold, &reader, result)))
 		return;
-	if (result->succeeded && (reader.header.features & ENTRY_FEATURE_TABLES) != 0)
+	if (result->succeeded && concerns_tables(reader))
 		result->succeeded = execute_on_tables(entry);
 	if (detailed)
 		begin_details(fold, &reader, &details);

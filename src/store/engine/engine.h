@@ -100,7 +100,7 @@ typedef struct TableEngine
 	void (*begin_batch)(ReplayTarget target);
 	/* Evaluates a precondition on the tables in "schema". */
 	bool (*check)(const struct operation *operation);
-	/* Applies the operations of a command with ENTRY_FEATURE_TABLES.  Returns false if the command must have no effect. */
+	/* Applies a command's operations on those tables.  Returns false if the command must have no effect. */
 	bool (*execute)(uint64 slot, const struct paxos_entry *entry);
 	/* Takes an OPERATION_STEPS whose command has taken effect. */
 	void (*receive)(uint64 slot, const struct operation *operation);
