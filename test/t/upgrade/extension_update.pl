@@ -1,5 +1,5 @@
 # ALTER EXTENSION paxoskv UPDATE makes of every earlier version what a fresh install makes, along every path; and a node
-# whose library is newer than its extension works.  upgrade/rolling_upgrade has the old library and its data.
+# whose library is newer than its extension works.  upgrade/stopped_upgrade_0_2 has the old library and its data.
 
 use strict;
 use warnings;
