@@ -10,7 +10,6 @@
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
-#include "utils/lsyscache.h"
 
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"

@@ -8,7 +8,6 @@
 #include "access/table.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
-#include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -25,7 +24,6 @@
 #include "engines/multiwriter/ddl_validate.h"
 #include "engines/rows/table.h"
 #include "store/shared/settings.h"
-#include "store/shared/snapshot.h"
 #include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- errors */

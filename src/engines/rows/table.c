@@ -7,8 +7,6 @@
 #include "access/nbtree.h"
 #include "access/table.h"
 #include "access/transam.h"
-#include "catalog/indexing.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"

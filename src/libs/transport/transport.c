@@ -317,16 +317,6 @@ bool transport_peer_error(const struct transport *t, uint32_t node_id, char erro
 	return true;
 }
 
-bool transport_peer_store(const struct transport *t, uint32_t node_id, struct paxos_id *store_id)
-{
-	const struct peer *p = peer_find(t, node_id);
-
-	if (p == NULL || paxos_id_is_none(&p->status.store_id))
-		return false;
-	*store_id = p->status.store_id;
-	return true;
-}
-
 /* What that node's last hello said.  NULL: there was none, or it was an outsider's, who doesn't speak for the member. */
 static const struct handshake_hello *last_hello(const struct transport *t, uint32_t node_id)
 {

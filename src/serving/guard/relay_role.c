@@ -13,7 +13,6 @@
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
-#include "utils/varlena.h"
 
 #include "serving/guard/login_guard.h"
 #include "serving/guard/relay_role.h"

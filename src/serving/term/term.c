@@ -3,20 +3,15 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
-#include "catalog/pg_database.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
-#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "base/host_port.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/system_catalogs.h"
-#include "store/client/command.h"
 #include "store/client/members.h"
 #include "store/client/relation_locks.h"
 #include "store/client/request.h"

@@ -12,7 +12,6 @@
 #include "store/catalog/policy_rows.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
-#include "libs/command/clone.h"
 #include "store/shared/primary_board.h"
 
 #define NAME_BYTES_MAX 63

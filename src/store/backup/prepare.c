@@ -3,8 +3,6 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "utils/builtins.h"

@@ -3,17 +3,14 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "executor/spi.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 
 #include "store/backup/backup.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/policy_rows.h"
-#include "store/client/deferred_writes.h"
 #include "libs/command/shards.h"
 #include "store/engine/engine.h"
 #include "store/shared/backup_board.h"

@@ -8,7 +8,6 @@
 
 #include "store/client/sites.h"
 #include "libs/command/placement.h"
-#include "paxos/formation.h"
 
 /* ---------------------------------------------------------------- checks */
 

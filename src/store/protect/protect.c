@@ -4,12 +4,10 @@
 #include "postgres.h"
 
 #include "access/genam.h"
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
@@ -19,9 +17,7 @@
 #include "nodes/pg_list.h"
 #include "parser/parsetree.h"
 #include "utils/acl.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "store/catalog/store_tables.h"
 #include "store/catalog/system_catalogs.h"
@@ -31,7 +27,6 @@
 #include "store/engine/engine.h"
 #include "store/protect/protect.h"
 #include "store/shared/settings.h"
-#include "store/shared/snapshot.h"
 #include "store/shared/workers.h"
 
 /* The table that keeps its long values in that relation; InvalidOid: none. */

@@ -3,18 +3,14 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
-#include "storage/bufmgr.h"
 #include "storage/ipc.h"
-#include "utils/builtins.h"
 #include "utils/memutils.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "base/bytes.h"
@@ -23,7 +19,6 @@
 #include "libs/command/snapshot_format.h"
 #include "store/engine/applied_tables.h"
 #include "store/engine/engine.h"
-#include "store/shared/shmem.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/throttle.h"
 #include "store/shared/workers.h"

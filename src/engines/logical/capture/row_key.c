@@ -16,7 +16,6 @@
 #include "pg_compat.h"
 #include "engines/logical/capture/index_check.h"
 #include "engines/logical/capture/row_key.h"
-#include "serving/term/term.h"
 
 /* With more old rows than this, hashing all rows of the table is cheaper than sending keys. */
 #define OLD_ROWS_PER_PAGE 16

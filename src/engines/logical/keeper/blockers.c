@@ -5,7 +5,6 @@
 
 #include <signal.h>
 
-#include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"

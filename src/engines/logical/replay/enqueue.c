@@ -7,7 +7,6 @@
 #include "access/table.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
-#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "engines/logical/board.h"

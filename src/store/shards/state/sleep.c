@@ -5,7 +5,6 @@
 
 #include "miscadmin.h"
 #include "storage/latch.h"
-#include "utils/wait_event.h"
 
 #include "pg_compat.h"
 #include "store/shards/state/state.h"
