@@ -380,7 +380,6 @@ bool transport_seed_error(const struct transport *t, char error[TRANSPORT_ERROR_
 /* X7: closes the connections to nodes that are older than this version, and refuses them from now on.  Not for a callback. */
 void transport_require_version(struct transport *t, uint32_t version);
 
-
 /*
  * What that node told in its last handshake: its features, and where others reach it.  Of a member only what it said at
  * its configured store id; of one that is reached by way of another node, the features as that one knows them.  False:
