@@ -122,7 +122,7 @@ make_older_majors()
 {
 	local major
 	for major in ${OLDER_MAJORS:-}; do
-		mkdir -p "$1/$major" && PAXOSKV_PG_MAJOR=$major COPT=-std=gnu17 WERROR='' "$top/tools/pgtree" "$1/$major/pg" || return 1
+		mkdir -p "$1/$major" && PAXOSKV_PG_MAJOR=$major COPT="-std=gnu17 ${COPT:-}" WERROR='' "$top/tools/pgtree" "$1/$major/pg" || return 1
 	done
 }
 
