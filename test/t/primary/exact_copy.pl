@@ -46,6 +46,17 @@ ALTER TABLE counted DROP since, ADD since date DEFAULT now();
 CREATE TABLE alike (LIKE counted INCLUDING ALL);
 SQL
 
+replays('a range type that has left its constructors behind', <<'SQL', <<'QUERY', "public.depth public.depth_multirange\n{[1,3)}");
+CREATE TYPE depth AS RANGE (subtype = int);
+CREATE VIEW shallow AS SELECT depth_multirange(depth(1, 3));
+CREATE SCHEMA sea;
+ALTER TYPE depth SET SCHEMA sea;
+ALTER TYPE sea.depth RENAME TO "Depth 2";
+ALTER TYPE depth_multirange RENAME TO depths;
+SQL
+SELECT string_agg(DISTINCT pronamespace::regnamespace || '.' || proname, ' ') FROM pg_proc WHERE proname ~* '^depth'; TABLE shallow
+QUERY
+
 replays('a constraint that is valid only in a child', <<'SQL', "SELECT count(*) FROM pg_constraint WHERE conname = 'small' AND convalidated", 1);
 ALTER TABLE counted ADD CONSTRAINT small CHECK (id < 9) NOT VALID;
 CREATE TABLE heir () INHERITS (counted);

@@ -576,6 +576,20 @@ static void add_optional_statements(Script *script, const List *statements)
 	}
 }
 
+/* ALTER TYPE neither renames nor moves the constructors of a range, but a dump creates them with the type's present name and schema. */
+#define RANGE_CONSTRUCTORS                                                                                   \
+	"SELECT unnest(ARRAY[CASE WHEN proname <> t.typname THEN "                                               \
+	"format('ALTER FUNCTION %s.%I(%s) RENAME TO %I', home, t.typname, arguments, proname) END, "             \
+	"CASE WHEN pronamespace <> home THEN "                                                                   \
+	"format('ALTER FUNCTION %s.%I(%s) SET SCHEMA %s', home, proname, arguments, "                            \
+	"pronamespace::regnamespace) END]) "                                                                     \
+	"FROM pg_range JOIN pg_type AS r ON r.oid = rngtypid JOIN pg_type AS t ON t.oid IN (rngtypid, "          \
+	"rngmultitypid) "                                                                                        \
+	"JOIN pg_depend ON (refclassid, refobjid, deptype) = (t.tableoid, t.oid, 'i') "                          \
+	"JOIN pg_proc AS p ON (p.tableoid, p.oid) = (classid, objid), "                                          \
+	"CAST(r.typnamespace AS regnamespace) AS home, pg_get_function_identity_arguments(p.oid) AS arguments "  \
+	"WHERE rngtypid = $1::oid ORDER BY p.oid"
+
 static void add_optional(Script *script, const char *query)
 {
 	add_optional_statements(script, catalog_query(query, NULL));
@@ -745,6 +759,9 @@ static void add_other(Script *script, const Node *node, const char *sql)
 		move_last(script, &script->public_execute);
 	else if (IsA(node, CreateFunctionStmt))
 		complete_function(script, (const CreateFunctionStmt *) node, statement);
+	else if (IsA(node, CreateRangeStmt))
+		add_optional_statements(script,
+								catalog_query(RANGE_CONSTRUCTORS, psprintf("%u", script->object.objectId)));
 	else if (IsA(node, CreateTableAsStmt))
 		statement->view = RangeVarGetRelid(((const CreateTableAsStmt *) node)->into->rel, NoLock, false);
 	else if (IsA(node, IndexStmt))
