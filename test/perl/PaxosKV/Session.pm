@@ -1,8 +1,8 @@
 package PaxosKV::Session;
 
-# A session that speaks PostgreSQL's wire protocol from Perl.  Tests run tens of thousands of short scripts, and starting
-# psql for each costs more than the server's part.  Results and messages are formatted as by "psql -XAtq -v VERBOSITY=verbose
-# -v ON_ERROR_STOP=1", without the file name and the LINE context.
+# Runs scripts over PaxosKV::Wire.  Tests run tens of thousands of short scripts, and starting psql for each costs more than the
+# server's part.  Results and messages are formatted as by "psql -XAtq -v VERBOSITY=verbose -v ON_ERROR_STOP=1", without the file
+# name and the LINE context.
 #
 #   my $session = PaxosKV::Session->new($node, 'postgres');
 #   my $result = $session->run($seconds, PaxosKV::Session::split_script('SELECT 1; SELECT 2'));    # { ok, timed_out, out, err }
@@ -10,8 +10,7 @@ package PaxosKV::Session;
 use strict;
 use warnings;
 
-use Errno ();
-use Socket qw(AF_UNIX SOCK_STREAM pack_sockaddr_un);
+use PaxosKV::Wire qw(message query startup);
 use Time::HiRes qw(time);
 
 my $user = getpwuid $<;
@@ -44,7 +43,7 @@ sub new
 	my ($class, $node, $database) = @_;
 	my %parameters = (user => $ENV{PGUSER} // $user, database => $database, options => $ENV{PGOPTIONS} // '',
 		application_name => $ENV{PGAPPNAME} // '');
-	return bless { path => $node->host . '/.s.PGSQL.' . $node->port, parameters => \%parameters, input => '' }, $class;
+	return bless { node => $node, startup => startup(%parameters) }, $class;
 }
 
 # Runs statements until one fails or the timeout expires.
@@ -53,12 +52,12 @@ sub run
 	my ($self, $timeout, @statements) = @_;
 	my $result = $self->{result} = { out => '', err => '', ok => 1 };
 	$self->{deadline} = time + $timeout;
-	$self->open_connection if !$self->{socket};
+	$self->open_connection if !$self->{wire};
 	for my $statement (@statements)
 	{
 		last if !$result->{ok};
 		utf8::encode($statement) if utf8::is_utf8($statement);
-		$self->exchange('Q', "$statement\0");
+		$self->exchange(query($statement));
 	}
 	chomp @$result{qw(out err)};
 	return $result;
@@ -75,55 +74,29 @@ sub fail
 sub open_connection
 {
 	my ($self) = @_;
-	socket my $socket, AF_UNIX, SOCK_STREAM, 0 or die "socket: $!";
-	connect $socket, pack_sockaddr_un($self->{path}) or return $self->fail("connection to server on socket \"$self->{path}\" failed: $!\n");
-	$self->{socket} = $socket;
+	$self->{wire} = PaxosKV::Wire->dial($self->{node})
+	  or return $self->fail(sprintf qq{connection to server on socket "%s" failed: %s\n}, PaxosKV::Wire::socket_path($self->{node}), $!);
 	local $self->{connecting} = 1;
-	$self->exchange('', pack('N', 3 << 16) . join('', map { "$_\0" } %{ $self->{parameters} }) . "\0");
-	return;
+	return $self->exchange($self->{startup});
 }
 
-# Sends a message and handles the replies, up to ReadyForQuery.  A failed write shows as the end of the input, after the
-# server's last message.
+# Sends a message and handles the replies, up to ReadyForQuery.
 sub exchange
 {
-	my ($self, $type, $body) = @_;
-	my $output = $type . pack('N', 4 + length $body) . $body;
+	my ($self, $message) = @_;
 	my $rows = '';
-	while (length $output)
-	{
-		my $written = syswrite $self->{socket}, $output;
-		last if !defined $written && !$!{EINTR};
-		substr $output, 0, $written // 0, '';
-	}
-	while (my ($kind, $content) = $self->read_message)
+	$self->{wire}->send($message);
+	while (my ($kind, $content) = $self->{wire}->read_message($self->{deadline}))
 	{
 		return if $kind eq 'Z';
+		return $self->fail('') if $self->{result}{timed_out} = $kind eq '';
 		if ($kind eq 'D') { $rows .= format_row($content); }
 		elsif ($kind eq 'C') { $self->{result}{out} .= $rows; $rows = ''; }
 		elsif ($kind eq 'N') { $self->{result}{err} .= format_message($content, with_state => !$self->{connecting}); }
 		elsif ($kind eq 'E') { $self->fail(format_message($content, with_state => !$self->{connecting}, with_context => 1)); }
 		elsif ($kind eq 'R' && unpack('N', $content) != 0) { die 'the server asks for authentication'; }
 	}
-	return;
-}
-
-# The type and body of the next message; nothing once the connection has ended or the deadline has passed.
-sub read_message
-{
-	my ($self) = @_;
-	while (length $self->{input} < 5 || length $self->{input} < 1 + unpack('x N', $self->{input}))
-	{
-		my $left = $self->{deadline} - time;
-		vec(my $readable = '', fileno $self->{socket}, 1) = 1;
-		my $ready = select $readable, undef, undef, $left > 0 ? $left : 0;
-		next if $ready < 0;
-		$self->{result}{timed_out} = !$ready;
-		return $self->fail('') if !$ready;
-		my $got = sysread $self->{socket}, $self->{input}, 65536, length $self->{input};
-		return $self->fail("server closed the connection unexpectedly\n") if !$got && (defined $got || !$!{EINTR});
-	}
-	return unpack 'a x4 a*', substr $self->{input}, 0, 1 + unpack('x N', $self->{input}), '';
+	return $self->fail("server closed the connection unexpectedly\n");
 }
 
 sub format_row
@@ -144,7 +117,7 @@ sub format_row
 sub format_message
 {
 	my ($content, %options) = @_;
-	my %field = map { unpack 'a a*', $_ } split /\0/, $content;
+	my %field = PaxosKV::Wire::fields($content);
 	delete $field{W} if !$options{with_context};
 	return "$field{S}:  " . ($options{with_state} ? "$field{C}: " : '') . "$field{M}\n"
 	  . join('', map { "$_->[1]:  $field{ $_->[0] }\n" } grep { defined $field{ $_->[0] } } @message_fields)
@@ -155,8 +128,8 @@ sub format_message
 sub DESTROY
 {
 	my ($self) = @_;
-	local ($!, $SIG{PIPE}) = (0, 'IGNORE');
-	syswrite $self->{socket}, pack 'a N', 'X', 4 if $self->{socket};
+	local $! = 0;
+	$self->{wire}->send(message('X', '')) if $self->{wire} && ${^GLOBAL_PHASE} ne 'DESTRUCT';
 	return;
 }
 

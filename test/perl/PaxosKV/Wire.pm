@@ -1,21 +1,31 @@
 package PaxosKV::Wire;
 
-# A client that speaks the frontend/backend protocol itself, for what psql cannot send: pipelines and portals with row limits.
+# The tests' client for the frontend/backend protocol.  It can send what psql cannot, such as pipelines and portals with row limits.
 #
 #   my $wire = PaxosKV::Wire->new($cluster->node(1));
 #   $wire->send(statement('SELECT 1'), statement('SELECT 2', rows => 1), sync());
-#   my $answer = $wire->await;    # { state => SQLSTATE or '00000', message, detail, values => [ first column of each row ], tags }
+#   my $answer = $wire->await;    # { state => SQLSTATE or '00000' or 'lost', message, detail, values => [ first column of each row ], tags }
+#
+# With callbacks, one process can drive many connections while nodes are paused:
+#
+#   my $wire = PaxosKV::Wire->dial($cluster->node(1)) or ...;    # undef if the node is down
+#   $wire->post(startup(user => 'app'), sub { my ($answer) = @_; ... });
+#   PaxosKV::Wire::poll(0.01, @wires);
 
 use strict;
 use warnings;
 
 use Exporter 'import';
+use IO::Select;
 use IO::Socket::UNIX;
+use List::Util qw(max);
+use Time::HiRes qw(sleep time);
 
-our @EXPORT_OK = qw(message query parse prepared statement execute sync);
+our @EXPORT_OK = qw(message startup query parse prepared statement execute sync);
 
 sub message { my ($type, $body) = @_; return $type . pack('N', length($body) + 4) . $body; }
 
+sub startup { my %parameters = (database => 'postgres', @_); return message('', pack 'n2 (Z*)*', 3, 0, %parameters, ''); }
 sub query { return message('Q', "$_[0]\0"); }
 sub sync { return message('S', ''); }
 sub execute { my (%options) = @_; return message('E', pack 'Z* N', $options{portal} // '', $options{rows} // 0); }
@@ -32,15 +42,20 @@ sub prepared
 # Parse, Bind and Execute.
 sub statement { my ($sql, %options) = @_; return parse('', $sql) . prepared('', %options); }
 
+sub socket_path { my ($node) = @_; return $node->host . '/.s.PGSQL.' . $node->port; }
+
+# These two do not log in.
+sub on_socket { my ($class, $socket) = @_; return $socket && bless { socket => $socket, unread => '', callbacks => [] }, $class; }
+sub dial { my ($class, $node) = @_; return $class->on_socket(scalar IO::Socket::UNIX->new(Peer => socket_path($node))); }
+
 # The settings are those of the session.  With undef, it gets the value of the server.
 sub new
 {
 	my ($class, $node, %settings) = @_;
-	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or die "connect: $!\n";
-	my $self = bless { socket => $socket, path => $socket->peerpath }, $class;
-	%settings = (user => scalar getpwuid($<), database => 'postgres', 'paxoskv.commit_timeout' => '180s', %settings);
+	my $self = $class->dial($node) or die "connect: $!\n";
+	%settings = (user => scalar getpwuid($<), 'paxoskv.commit_timeout' => '180s', %settings);
 	delete @settings{ grep { !defined $settings{$_} } keys %settings };
-	$self->{login} = $self->ask(message('', pack('n2', 3, 0) . join('', map { "$_\0" } %settings) . "\0"));
+	@$self{qw(path login)} = (socket_path($node), $self->ask(startup(%settings)));
 	return $self;
 }
 
@@ -49,7 +64,8 @@ sub pid { return $_[0]{pid}; }
 sub login { return $_[0]{login}; }
 # The value of the last ParameterStatus message.
 sub parameter { return $_[0]{parameters}{ $_[1] }; }
-sub send { my ($self, @messages) = @_; print { $self->{socket} } @messages; return; }
+# A failed write shows as the end of the input, after the server's last message.
+sub send { my ($self, @messages) = @_; local $SIG{PIPE} = 'IGNORE'; print { $self->{socket} } @messages; return; }
 sub ask { my ($self, @messages) = @_; $self->send(@messages); return $self->await; }
 
 # Sends a cancel request, and waits until the server has processed it.
@@ -62,29 +78,83 @@ sub cancel
 	return;
 }
 
-# What the server says up to the next ReadyForQuery or message of the given type, or until it closes the connection.
+# The type and body of the next message.  Returns nothing once the connection has ended, and the type '' after the optional deadline.
+sub read_message
+{
+	my ($self, $deadline) = @_;
+	while (length $self->{unread} < 5 || length $self->{unread} <= unpack('x N', $self->{unread}))
+	{
+		if (defined $deadline && !IO::Select->new($self->{socket})->can_read(max(0, $deadline - time)))
+		{
+			return '' if time >= $deadline;
+			next;    # A signal has interrupted the wait.
+		}
+		return if !(sysread($self->{socket}, $self->{unread}, 65536, length $self->{unread}) // $!{EINTR});
+	}
+	return unpack 'a x4 a*', substr $self->{unread}, 0, 1 + unpack('x N', $self->{unread}), '';
+}
+
+# The fields of an ErrorResponse or NoticeResponse, by their codes.
+sub fields { my ($body) = @_; return map { unpack 'a a*', $_ } split /\0/, $body; }
+
+# What the server says up to the next ReadyForQuery or message of the given type, or until it closes the connection.  After the
+# optional deadline it returns nothing, and the next call continues the same answer.
 sub await
 {
-	my ($self, $last) = @_;
-	my %answer = (state => '00000', message => '', detail => '', values => [], tags => [], notices => 0);
-	while (read($self->{socket}, my $head, 5))
+	my ($self, $last, $deadline) = @_;
+	my $answer = $self->{partial} //= { state => '00000', message => '', detail => '', values => [], tags => [], notices => 0, types => '' };
+	while (my ($type, $body) = $self->read_message($deadline))
 	{
-		my ($type, $length) = unpack 'a N', $head;
-		read $self->{socket}, my $body, $length - 4;
-		return \%answer if $type eq 'Z' || $type eq ($last // '');
+		return if $type eq '';
+		return delete $self->{partial} if $type eq 'Z' || $type eq ($last // '');
+		$answer->{types} .= $type;
 		$self->{parameters}{ unpack 'Z*', $body } = (unpack 'Z* Z*', $body)[1] if $type eq 'S';
-		push @{ $answer{tags} }, unpack 'Z*', $body if $type eq 'C';
-		$answer{notices}++ if $type eq 'N';
-		$answer{table} = (unpack 'x2 Z* N', $body)[1] if $type eq 'T';
+		push @{ $answer->{tags} }, unpack 'Z*', $body if $type eq 'C';
+		$answer->{notices}++ if $type eq 'N';
+		$answer->{table} = (unpack 'x2 Z* N', $body)[1] if $type eq 'T';
 		@$self{qw(pid key)} = (unpack('N', $body), $body) if $type eq 'K';
-		push @{ $answer{values} }, unpack 'x2 N/a', $body if $type eq 'D';
+		push @{ $answer->{values} }, unpack 'x2 N/a', $body if $type eq 'D';
 		next if $type ne 'E';
-		my %fields = map { substr($_, 0, 1) => substr $_, 1 } split /\0/, $body;
-		@answer{qw(state message detail)} = (@fields{qw(C M)}, $fields{D} // '');
+		my %fields = fields($body);
+		@$answer{qw(state message detail)} = (@fields{qw(C M)}, $fields{D} // '');
+		$answer->{first_error} //= "$fields{C} " . ($fields{D} // $fields{M});
 	}
-	$answer{is_closed} = 1;
-	$answer{state} = 'lost' if $answer{state} eq '00000';
-	return \%answer;
+	@$answer{qw(is_closed truncated_message)} = (1, $self->{unread});
+	$answer->{state} = 'lost' if $answer->{state} eq '00000';
+	return delete $self->{partial};
+}
+
+# ---------------------------------------------------------------- callbacks
+
+# The request must get exactly one ReadyForQuery, and fit into the socket's buffer.  The answer's state is that of its first error.
+sub post { my ($self, $request, $callback) = @_; push @{ $self->{callbacks} }, $callback; return $self->send($request); }
+sub is_busy { return scalar @{ $_[0]{callbacks} }; }
+# Why the connection has ended, or undef while it is open.
+sub end { return $_[0]{ending}; }
+
+sub run_callbacks
+{
+	my ($self) = @_;
+	while (my $answer = $self->await(undef, 0))
+	{
+		die "unexpected message of type \"$1\"" if $answer->{types} =~ /([^RKSN12TDCE])/;
+		$answer->{state} = substr $answer->{first_error}, 0, 5 if $answer->{first_error};
+		$self->{ending} //= $answer->{first_error} // 'lost' if $answer->{is_closed};
+		last if $self->end && !$self->is_busy;
+		my $callback = shift @{ $self->{callbacks} } or die 'a reply has no request';
+		$callback->($answer);
+	}
+	return;
+}
+
+# Waits for input for at most that many seconds, and runs the callbacks of the requests that it answers.
+sub poll
+{
+	my ($seconds, @wires) = @_;
+	my @open = map { [ $_->{socket}, $_ ] } grep { !$_->end } @wires;
+	$_->[1]->run_callbacks for IO::Select->new(@open)->can_read($seconds);
+	sleep $seconds if !@open;
+	return;
 }
 
 1;

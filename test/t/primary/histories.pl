@@ -11,10 +11,9 @@ use strict;
 use warnings;
 
 use List::Util qw(all max);
-use PaxosKV::Pipeline;
 use PaxosKV::Primary;
 use PaxosKV::Random;
-use PaxosKV::Wire qw(query statement sync);
+use PaxosKV::Wire qw(query startup statement sync);
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -108,7 +107,7 @@ sub send_request
 	my ($client) = @_;
 	my ($operation, $request) = @{ shift @{ $client->{requests} } };
 	$operation->{sent} //= time;
-	$client->{session}->send($request, sub {
+	$client->{session}->post($request, sub {
 		my ($answer) = @_;
 		push @{ $operation->{$_} }, @{ $answer->{$_} } for qw(tags values);
 		$operation->{state} //= $answer->{state} if $answer->{state} ne '00000';
@@ -159,8 +158,9 @@ sub open_session
 {
 	my ($client, $id) = @_;
 	%$client = (%$client{qw(writes is_scripted)}, node_id => $id, requests => [], not_before => time + 0.2);
-	$client->{session} = PaxosKV::Pipeline->new($cluster->node($id), $client->{writes} ? 'app' : 'reader', sub { }) or return;
-	$client->{session}->send(query($client->{writes} ? 'PREPARE append AS SELECT append($1, $2, $3)' : 'SELECT 1'),
+	$client->{session} = PaxosKV::Wire->dial($cluster->node($id)) or return;
+	$client->{session}->post(startup(user => $client->{writes} ? 'app' : 'reader'), sub { });
+	$client->{session}->post(query($client->{writes} ? 'PREPARE append AS SELECT append($1, $2, $3)' : 'SELECT 1'),
 		sub { $client->{is_ready} = $_[0]{state} eq '00000' });
 	return;
 }
@@ -199,7 +199,7 @@ sub run_until
 	{
 		die "waited in vain for $what\n" . $cluster->describe if time > $deadline;
 		drive($_) for @clients;
-		PaxosKV::Pipeline::poll($rest ? 0.05 : 0.01, map { $_->{session} // () } @clients);
+		PaxosKV::Wire::poll($rest ? 0.05 : 0.01, map { $_->{session} // () } @clients);
 	}
 	return;
 }

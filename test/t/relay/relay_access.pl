@@ -88,7 +88,7 @@ is($cluster->login(2, "$app sslmode=require", "SELECT repeat('x', 3000000) = '${
 {
 	# The server reads part of the query together with the startup packet.  The rest is in the socket, or buffered by OpenSSL.
 	$cluster->set_hba(2, 'host all all 127.0.0.1/32 trust');
-	my $input = PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0app\0database\0postgres\0\0")
+	my $input = PaxosKV::Wire::startup(user => 'app')
 	  . query("SELECT 'length ' || length('" . 'x' x 12000 . "')") . PaxosKV::Wire::message('X', '');
 	my @command = (qw(openssl s_client -quiet -starttls postgres -connect), '127.0.0.1:' . $cluster->node(2)->port);
 	IPC::Run::run(\@command, \$input, \my $output, \my $errors, IPC::Run::timeout($cluster->patience));
@@ -163,8 +163,8 @@ SKIP:
 	# libpq would ask an issuer for the token.  This returns the answer to the query, or the login's SQLSTATE.
 	my $login_with = sub {
 		my ($token, $role) = @_;
-		my $wire = bless { socket => IO::Socket::INET->new('127.0.0.1:' . $cluster->node(2)->port) }, 'PaxosKV::Wire';
-		$wire->send(PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0$role\0database\0postgres\0\0"),
+		my $wire = PaxosKV::Wire->on_socket(IO::Socket::INET->new('127.0.0.1:' . $cluster->node(2)->port));
+		$wire->send(PaxosKV::Wire::startup(user => $role),
 			PaxosKV::Wire::message('p', pack 'Z* N/a', 'OAUTHBEARER', "n,,\1auth=Bearer $token\1\1"));
 		# The server waits for the client to acknowledge a rejected token.
 		$wire->send(PaxosKV::Wire::message('p', "\1")) if $token !~ /^valid-/;

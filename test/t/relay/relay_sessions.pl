@@ -33,9 +33,8 @@ $cluster->configure(1, "client_min_messages = notice\nsession_preload_libraries 
 is($cluster->login(2, 'user=app', "DO \$\$BEGIN RAISE NOTICE 'hello'; END\$\$"), 'NOTICE:  hello', '... and later ones');
 
 {
-	my $socket = IO::Socket::UNIX->new(Peer => $cluster->node(2)->host . '/.s.PGSQL.' . $cluster->node(2)->port);
-	my $wire = bless { socket => $socket }, 'PaxosKV::Wire';
-	$wire->ask(PaxosKV::Wire::message('', pack('n2', 3, 0) . "user\0app\0database\0postgres\0\0") . $node_id);
+	my $wire = PaxosKV::Wire->dial($cluster->node(2));
+	$wire->ask(PaxosKV::Wire::startup(user => 'app') . $node_id);
 	is($wire->await->{values}[0], 1, 'a query that arrives together with the startup packet');
 }
 
@@ -98,7 +97,7 @@ $wire->send(query("SELECT repeat('x', 30000000)"));
 wait_for_activity(1, "wait_event = 'ClientWrite'", 1);
 $cluster->query(2, 'SELECT pg_terminate_backend(' . $wire->pid . ')');
 ok(wait_for_activity(2, 'true', 0), '... also if the client is not reading');
-like($wire->await->{values}[0], qr/\Ax+\z/, '... and puts no error into the middle of a row');
+like($wire->await->{truncated_message}, qr/\AD.{10}x+\z/s, '... and puts no error into the middle of a row');
 
 $wire = $cluster->wire(2);
 is($wire->ask(query('SELECT pg_terminate_backend(pg_backend_pid())'))->{state}, '57P01', "the primary's FATAL is the last message");
