@@ -7,7 +7,8 @@ package PaxosKV::Grammar;
 #
 # "run" executes a statement and returns whether it has succeeded.  "query" returns the output of a query in the same session of
 # the reference server.  The generator reads the catalogs that way instead of keeping a model, so any statement may fail.
-# "without" is an optional pattern for templates to leave out.
+# "without" is an optional pattern for templates to leave out.  "attempts" is the number of templates that a rule tries before
+# it gives up, "separator" replaces ";;" in a nested rule, and "builtins" adds placeholders.
 
 use strict;
 use warnings;
@@ -16,11 +17,11 @@ use PaxosKV::Random;
 use PaxosKV::RandomTypes qw(%TYPES);
 use PostgreSQL::Test::Utils qw(slurp_file);
 
-use constant { MAX_ID => 60, ATTEMPTS => 4, NOT_APPLICABLE => "the template does not apply\n" };
+use constant { MAX_ID => 60, NOT_APPLICABLE => "the template does not apply\n" };
 
 my @type_names = sort keys %TYPES;
 
-# The placeholders that are neither rules nor kinds of objects.  Each takes the generator and the bound objects.
+# The placeholders that are neither rules nor kinds of objects.  Each takes the generator, the bound objects and its flags.
 my %builtins = (
 	n => sub { $_[0]{random}->between(1, MAX_ID) },
 	builtin_type => sub { $_[0]{random}->pick(@type_names) },
@@ -34,10 +35,12 @@ my %builtins = (
 	index_method => \&index_method,
 	rows => \&rows);
 
+sub weighted { return map { /^(?:(\d+)x )?(.*)/s; ("$2") x ($1 // 1) } @_; }
+
 sub new
 {
 	my ($class, %options) = @_;
-	my $self = bless { %options, random => PaxosKV::Random->new($options{seed}), names => 0 }, $class;
+	my $self = bless { attempts => 4, separator => ';', %options, random => PaxosKV::Random->new($options{seed}), names => 0 }, $class;
 	for my $section (split /^(?=\S)/m, slurp_file($self->{file}) =~ s/^\s*(?:#.*)?\n//mgr =~ s/\n\t\t/ /gr)
 	{
 		my ($head, @lines) = split /\n\t?/, $section;
@@ -45,7 +48,7 @@ sub new
 		{
 			my $rule = $1;
 			@lines = grep { !/$self->{without}/ } @lines if $self->{without};
-			$self->{rules}{$rule} = [ map { /^(?:(\d+)x )?(.*)/; ("$2") x ($1 // 1) } @lines ];
+			$self->{rules}{$rule} = [ weighted(@lines) ];
 			next;
 		}
 		my ($kind, $fields, $parent, $prefix, $limit) = $head =~ /^kind (\w+)\((.*)\)(?: of (\w+))?(?:, named (\w+), at most (\d+))?$/
@@ -81,7 +84,7 @@ sub object
 	for my $flag (@flags)
 	{
 		my ($negated, $field) = $flag =~ /^(!?)(.*)/;
-		@objects = grep { ($_->{$field} =~ /^f?$/) == !!$negated } @objects;
+		@objects = grep { ($_->{$field} =~ /^[f0]?$/) == !!$negated } @objects;
 	}
 	return $bound->{$variable} = $self->pick(@objects);
 }
@@ -154,13 +157,15 @@ sub rows
 sub placeholder
 {
 	my ($self, $bound, $name, $flags, $field) = @_;
-	return $builtins{$name}->($self, $bound) if $builtins{$name};
-	return $self->with_template($name, sub { $self->expand({%$bound}, $_[0] =~ s/;;/;/gr) }) if $self->{rules}{$name};
+	my @flags = $flags =~ /[!\w]+/g;
+	my $builtin = $self->{builtins}{$name} // $builtins{$name};
+	return $builtin->($self, $bound, @flags) if $builtin;
+	return $self->with_template($name, sub { $self->expand({%$bound}, $_[0] =~ s/;;/$self->{separator}/gr) }) if $self->{rules}{$name};
 	if (my ($how, $kind) = $name =~ /^(new|fresh)_(\D+)/)
 	{
 		return $bound->{$name} //= $self->new_name($bound, $kind, $how eq 'new');
 	}
-	return $self->object($bound, $name, $flags =~ /[!\w]+/g)->{ $field // 'name' } // die "\"$name\" has no field \"$field\"";
+	return $self->object($bound, $name, @flags)->{ $field // 'name' } // die "\"$name\" has no field \"$field\"";
 }
 
 sub expand
@@ -186,10 +191,10 @@ sub with_template
 {
 	my ($self, $rule, $function) = @_;
 	my $templates = $self->{rules}{$rule};
-	for (1 .. (@$templates ? ATTEMPTS : 0))
+	for (1 .. (@$templates ? $self->{attempts} : 0))
 	{
 		my $template = $templates->[ $self->{random}->between(0, $#$templates) ];
-		1 while $template =~ s/\{([^{}]*)\}/$self->pick(split m{\|}, "$1", -1)/e;
+		1 while $template =~ s/\{([^{}]*)\}/$self->pick(weighted(split m{\|}, "$1", -1))/e;
 		return if_applicable(sub { $function->($template) }) // next;
 	}
 	die NOT_APPLICABLE;

@@ -1,5 +1,5 @@
-# Replicated tables behave like ordinary ones.  Random DDL and DML (PaxosKV::RandomSQL) goes to random nodes of a cluster and to
-# a plain server, the oracle; each statement must have the same outcome on both, and leave the same rows.  Meanwhile nodes are
+# Replicated tables behave like ordinary ones.  Random DDL and DML (random_ddl_dml.grammar) goes to random nodes of a cluster and
+# to a plain server, the oracle; each statement must have the same outcome on both, and leave the same rows.  Meanwhile nodes are
 # paused, restarted, killed, vacuumed and rebuilt from a snapshot, so that they apply the same commands in different batches
 # and on different physical layouts.
 #
@@ -325,7 +325,8 @@ sub run_seed
 	my ($seed, $major) = @_;
 	reset_oracle();
 	$random = PaxosKV::Random->new("faults $seed");
-	$generator = PaxosKV::RandomSQL->new(seed => $seed, major => $major, without => \@without, query => sub { lines($oracle, $_[0]) });
+	$generator = PaxosKV::RandomSQL->new(file => $0 =~ s/pl$/grammar/r, seed => "statements $seed", major => $major, without => \@without,
+		query => sub { lines($oracle, $_[0]) });
 	$cluster->wait_until_connected($_) for $cluster->ids;
 	for my $step ($generator->setup_steps)
 	{
