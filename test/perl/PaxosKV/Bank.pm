@@ -19,7 +19,6 @@ use warnings;
 use Time::HiRes qw(time);
 
 use parent 'PaxosKV::Clients';
-use PaxosKV::Clients qw(is_waiting);
 
 use constant { ACCOUNTS => 8, MONEY => 1000 };
 
@@ -50,7 +49,7 @@ my %ways = (
 sub new
 {
 	my ($class, $cluster) = @_;
-	my $self = bless { cluster => $cluster, acknowledged => {}, unknown => {}, strange => [], done => {}, count => {} }, $class;
+	my $self = bless { cluster => $cluster, strange => [], count => {} }, $class;
 	my ($accounts, $money) = (ACCOUNTS, MONEY);
 	$cluster->query(1, "SELECT paxos_define('$_')") for 'CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)',
 	  'CREATE TABLE transfers (name text PRIMARY KEY, accounts int NOT NULL CHECK (accounts = 2))';
@@ -69,10 +68,11 @@ sub new
 
 sub begin
 {
-	my ($client) = @_;
+	my ($self, $client) = @_;
 	my $from = 1 + int rand ACCOUNTS;
 	my $to = 1 + ($from + int rand(ACCOUNTS - 1)) % ACCOUNTS;
 	my %value = (from => $from, to => $to, amount => 1 + int(rand 9), name => "$client->{name}-$client->{number}");
+	$self->begin_write($client, $value{name});
 	$client->{todo} = [ map { s/\{(from|to|amount|name)\}/$value{$1}/gr } @{ $ways{ $client->{way} } } ];
 	return;
 }
@@ -80,7 +80,7 @@ sub begin
 sub send_next
 {
 	my ($self, $client) = @_;
-	begin($client) if !@{ $client->{todo} };
+	$self->begin($client) if !@{ $client->{todo} };
 	$client->{psql} //= $self->{cluster}->client($client->{id});
 	my $statement = shift @{ $client->{todo} };
 	$statement =~ s/\{read\}/$client->{read}/;
@@ -94,16 +94,16 @@ sub send_next
 sub settle
 {
 	my ($self, $client, $state) = @_;
-	my $name = "$client->{name}-$client->{number}";
+	my $write = $client->{write};
 	$self->{count}{ $client->{way} }{$state}++;
 	$client->{todo} = [];
-	if ($state eq '00000') { $self->{acknowledged}{$name} = 1; }
+	if ($state eq '00000') { $write->{acknowledged} = time; }
 	elsif ($is_refusal{$state} || !$client->{is_last}) { $client->{free_at} = time + rand 0.05; }
-	else { $self->{unknown}{$name} = 1; }
+	else { $write->{is_unknown} = 1; }
 	# with a request id the same call says what became of the first one
-	my $is_repeated = $self->{unknown}{$name} && !$self->{acknowledged}{$name} && $client->{way} eq 'execute';
+	my $is_repeated = $write->{is_unknown} && !$write->{acknowledged} && $client->{way} eq 'execute';
 	$client->{todo} = [ $client->{said} ] if $is_repeated;
-	$client->{number}++ if !$is_repeated && ($self->{acknowledged}{$name} || $self->{unknown}{$name});
+	$client->{number}++ if !$is_repeated && ($write->{acknowledged} || $write->{is_unknown});
 	return;
 }
 
@@ -127,22 +127,6 @@ sub judge
 
 # ---------------------------------------------------------------- all of them
 
-# Ends what is begun; false when some answers never came.
-sub finish
-{
-	my ($self) = @_;
-	my $until = time + $self->{cluster}->patience;
-	while (time < $until && grep { is_waiting($_) || @{ $_->{todo} } } @{ $self->{clients} })
-	{
-		$self->send_next($_) for grep { !is_waiting($_) && @{ $_->{todo} } } @{ $self->{clients} };
-		$self->take(0.05);
-	}
-	my @waiting = grep { is_waiting($_) } @{ $self->{clients} };
-	$self->{unknown}{"$_->{name}-$_->{number}"} = 1 for @waiting;
-	$_->{psql} = undef for @{ $self->{clients} };
-	return !@waiting;
-}
-
 # How the transfers of each way ended.
 sub summary
 {
@@ -164,8 +148,7 @@ sub mistakes
 	my $money = $cluster->query($id, 'SELECT paxos_sync(); SELECT sum(balance) FROM replicated.accounts') =~ s/.*\n//sr;
 	push @mistakes, "there is $money in place of $all" if $money != $all;
 	my %found = map { $_ => 1 } split /\n/, $cluster->query($id, 'SELECT name FROM replicated.transfers');
-	push @mistakes, map { "$_: acknowledged, and not there" } grep { !$found{$_} } sort keys %{ $self->{acknowledged} };
-	push @mistakes, map { "$_: refused, and there" } grep { !$self->{acknowledged}{$_} && !$self->{unknown}{$_} } sort keys %found;
+	push @mistakes, $self->contradictions(\%found);
 	for my $way (sort keys %ways)
 	{
 		push @mistakes, "nothing was done by way of $way" if !$self->{count}{$way}{'00000'};

@@ -16,7 +16,6 @@ use List::Util qw(max);
 use Time::HiRes qw(time);
 
 use parent 'PaxosKV::Clients';
-use PaxosKV::Clients qw(is_waiting);
 
 use constant ACCOUNTS => 50;
 
@@ -53,9 +52,10 @@ sub send_next
 	my ($self, $client) = @_;
 	my @ids = $self->{cluster}->up_ids;
 	$client->{psql} //= $self->{cluster}->client($ids[ rand @ids ]);
-	$client->{name} = "$client->{kind}-" . keys %{ $self->{writes} };
-	$self->{writes}{ $client->{name} } = { kind => $client->{kind}, sent => time };
-	$client->{psql}->send(statement(@$client{qw(kind name)}));
+	my $name = "$client->{kind}-" . keys %{ $self->{writes} };
+	# Errors are not classified here, so any write may have taken effect.
+	$self->begin_write($client, $name, is_unknown => 1);
+	$client->{psql}->send(statement($client->{kind}, $name));
 	return;
 }
 
@@ -67,18 +67,10 @@ sub judge
 		@$client{qw(psql free_at)} = (undef, time + 0.1);
 		return;
 	}
-	my $write = $self->{writes}{ $client->{name} };
+	my $write = $client->{write};
 	$write->{acknowledged} = $answer->{received};
 	$write->{revision} = $answer->{value} if $client->{kind} eq 'keys';
 	$self->{latest}{ $client->{kind} } = max($write->{sent}, $self->{latest}{ $client->{kind} } // 0);
-	return;
-}
-
-# Keeps the clients running until the condition holds.
-sub run_until
-{
-	my ($self, $what, $condition) = @_;
-	$self->run($self->{cluster}->patience, $condition) or die "waited in vain for $what\n" . $self->{cluster}->describe;
 	return;
 }
 
@@ -89,16 +81,6 @@ sub make_progress
 	my $begun = time;
 	return $self->run_until('writes of each kind', sub { 3 == grep { $_ >= $begun } values %{ $self->{latest} } });
 }
-
-sub finish
-{
-	my ($self) = @_;
-	$self->{cluster}->wait_for('the last replies', sub { $self->take(0.05); !grep { is_waiting($_) } @{ $self->{clients} } });
-	$_->{psql} = undef for @{ $self->{clients} };
-	return;
-}
-
-sub acknowledged { return scalar grep { $_->{acknowledged} } values %{ $_[0]{writes} }; }
 
 # ---------------------------------------------------------------- checking a restored cluster
 
@@ -123,18 +105,11 @@ sub anomalies
 	my %found = map { $_ => 1 } split /\n/,
 	  $cluster->query($id, join ' UNION ALL ', q{SELECT key FROM paxoskv.kv WHERE partition = 'ledger'},
 		map { "SELECT name FROM $_.transfers" } @schemas);
-	my @anomalies = map { wrong_balances($cluster, $id, $_) } @schemas;
-
-	push @anomalies, map { "$_ was never written" } grep { !$writes->{$_} } sort keys %found;
-	$not_before = max($not_before, map { $writes->{$_}{sent} } grep { $found{$_} } keys %$writes);
-	for my $name (grep { $writes->{$_}{acknowledged} } sort keys %$writes)
-	{
-		my $write = $writes->{$name};
-		my $is_due = $write->{acknowledged} < $not_before || ($write->{revision} // 'inf') <= $revision;
-		push @anomalies, "$name is missing" if $is_due && !$found{$name};
-		push @anomalies, "$name is later than revision $revision" if $found{$name} && ($write->{revision} // 0) > $revision;
-	}
-	return @anomalies;
+	my @present = grep { $found{ $_->{name} } } @$writes{ sort keys %$writes };
+	$not_before = max($not_before, map { $_->{sent} } @present);
+	return (map { wrong_balances($cluster, $id, $_) } @schemas),
+	  $self->contradictions(\%found, sub { $_[0]{acknowledged} < $not_before || ($_[0]{revision} // 'inf') <= $revision }),
+	  map { "$_->{name} is later than revision $revision" } grep { ($_->{revision} // 0) > $revision } @present;
 }
 
 1;

@@ -362,12 +362,10 @@ sub failed
 
 # ---------------------------------------------------------------- running and checking
 
-# Keeps the clients running until the condition holds.
-sub run_until
+sub describe
 {
-	my ($self, $what, $condition) = @_;
-	return if $self->run($self->{cluster}->patience, $condition);
-	die "waited in vain for $what\n", (map { "$_\n" } @{ $self->{anomalies} }, $self->summary),
+	my ($self) = @_;
+	return join '', (map { "$_\n" } @{ $self->{anomalies} }, $self->summary),
 	  (map { "waiting: $_->{call}{sql}\n" } grep { $_->{call} } @{ $self->{clients} }), map { $_->describe } @{ $self->{clusters} };
 }
 

@@ -250,7 +250,7 @@ $archiver->{handle}->signal('TERM');
 is((PaxosKV::Ctl::finish($archiver))[0], 0, 'the archiver stops');
 ok(!-e $partial, '... and has renamed its partial file');
 $new->resume(1);
-$ledger->finish;
+$ledger->finish or die "waited in vain for the last replies\n" . $old->describe;
 note $ledger->acknowledged, ' writes were acknowledged';
 $old->stop($_) for $old->ids;
 check_restored($new, $restore, qr/\d+/, $archived_by, 'the end of the archive');
