@@ -44,6 +44,7 @@ static bool is_same_key(const ApplyRow *left, const ApplyRow *right)
 #define SH_DECLARE
 #define SH_DEFINE
 #include "lib/simplehash.h"
+#include "utils/snapmgr.h"
 
 /* ---------------------------------------------------------------- the table of rows */
 
@@ -325,16 +326,29 @@ void fold_import(Fold *fold, const struct operation *operation)
 								  .written_at_us = (int64) get_u64(operand + 16)});
 }
 
+/* X7: this reads the table, with the rows of this batch, because shared memory can be ahead of the replicated state. */
+static bool has_cluster_version(void)
+{
+	bool has_one;
+
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetLatestSnapshot());
+	has_one = policy_partitions(VERSION_PREFIX, 1) != NIL;
+	PopActiveSnapshot();
+	return has_one;
+}
+
 /*
  * All of a store, but for its own partition: what is declared of the nodes is no user's data.  In the first epoch an older
  * version may be among them, which knows no such thing; not after a recovery, whose count must stay (T6), nor in primary mode,
- * nor with privileges or quotas.
+ * nor with privileges, quotas or a cluster version.
  */
 static StoreClear what_is_cleared(const ApplyState *state, const struct operation *operation)
 {
 	if (operation_type(operation)->scope == SCOPE_PARTITION)
 		return CLEAR_PARTITION;
-	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || applied_term_exists())
+	if (state->config.epoch > 1 || policy_is_in_use() || recoveries_read() > 0 || applied_term_exists() ||
+		has_cluster_version())
 		return CLEAR_ALL_BUT_MEMBERS;
 	return CLEAR_ALL;
 }

@@ -91,6 +91,22 @@ static uint64 check_empty(void)
 
 /* ---------------------------------------------------------------- the jump */
 
+/* X7: the backup or its archive can raise the cluster version, which would lock older members out of the closed cluster. */
+static void check_members(void)
+{
+	uint32 node_id;
+
+	client_look_at_members(palloc(sizeof(MembersView)));
+	if (shmem_cluster_version() < VERSION_CURRENT &&
+		(node_id = client_member_without(VERSION_CURRENT, 0)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot restore while node %u is not known to run this version of paxoskv", node_id),
+				 errdetail("It runs an older version, or has not connected since this node started. Nothing "
+						   "was changed."),
+				 errhint("Upgrade it, start it, or remove it with paxos_remove_node(), and then retry.")));
+}
+
 static void check_clock(uint64 slot, uint64 revision)
 {
 	if (slot <= revision)
@@ -131,7 +147,7 @@ static void jump(uint64 revision)
 	uint64 repeat_ms = 0;
 	uint64 deadline;
 
-	client_look_at_members(palloc(sizeof(MembersView)));
+	check_members();
 	check_clock((uint64) Max(GetCurrentTimestamp(), 0), revision);
 	(void) client_wait_for_read(READ_LINEARIZABLE);
 	(void) check_empty();

@@ -36,7 +36,10 @@ sub stays_unraised
 $cluster->put(1, 'apple', 'green');
 like(join(' ', $ctl->run('backup', '--fast', $old_backup)), qr/^0 /, 'a backup is taken before the upgrade');
 
-restart_with(undef, $_) for $cluster->ids;
+restart_with(undef, 1);
+like(join(' ', $ctl->run('restore', $old_backup)), qr/cannot restore while node [23] is not known to run this version/,
+	'a restore, which could raise the version, is refused beside nodes of 0.5.0');
+restart_with(undef, $_) for 2, 3;
 stays_unraised(1, 'the version stays while the cluster can be downgraded');
 restart_with($released, 3);
 $cluster->query(1, 'ALTER EXTENSION paxoskv UPDATE');
@@ -80,6 +83,18 @@ like($cluster->try(1, "SET statement_timeout = '3s'; SELECT paxos_add_node(4, '$
 	qr/too old for this cluster/, '... and paxos_add_node() says so');
 restart_with(undef, 4);
 is($cluster->get(4, 'apple'), 'green', 'it joins once it is upgraded');
+$cluster->discard;
+
+# In the first epoch, paxos_clear_all() used to clear the cluster's own partition too.  A leader that stops last cannot hand over, which would
+# begin the second epoch.
+$cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
+my $last = $cluster->wait_for_leader;
+$cluster->stop($_) for grep { $_ != $last } $cluster->ids;
+restart_with(undef, $cluster->ids);
+$cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
+$cluster->comes_to_show(1, $versions, 'version/6', 'the version rises after an upgrade with all nodes stopped');
+$cluster->query(1, q{SELECT paxos_clear_all(current_setting('paxoskv.cluster_name'))});
+is($cluster->query(1, "SELECT epoch FROM paxos_status(); $versions"), "1\nversion/6", '... and paxos_clear_all() keeps it');
 $cluster->discard;
 
 # A node of 0.5.0 can get the entry from a leader that has not applied it yet.  Here it gets it from another downgraded node.
