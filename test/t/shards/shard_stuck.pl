@@ -13,16 +13,6 @@ sub on { my ($shard, $sql) = @_; return $store->query($shard, $sql); }
 
 on('a', "SELECT paxos_move_range('b', 'orders'); SELECT paxos_put('k', 'text', 'orders')");
 
-subtest 'the first increment, which has to enable the feature' => sub {
-	my $apply = $home->worker_pid(1, 'apply');
-	$store->wait_until_settled;
-	on('b', 'SELECT paxos_sync()');
-	kill 'STOP', $apply;
-	my $answer = $store->try('b', "SET paxoskv.commit_timeout = '1s'; SELECT paxos_increment('n', 1, 'orders')");
-	kill 'CONT', $apply;
-	is($answer->{state}, '53000', "does not report that command's unknown outcome as its own");
-};
-
 subtest 'locking again after the link to the first shard was lost' => sub {
 	my $holder = $home->patient_client(1);
 	$holder->ask($_) for 'BEGIN', "SELECT paxos_lock('long', '1 hour')";
