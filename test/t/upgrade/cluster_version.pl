@@ -85,11 +85,10 @@ restart_with(undef, 4);
 is($cluster->get(4, 'apple'), 'green', 'it joins once it is upgraded');
 $cluster->discard;
 
-# In the first epoch, paxos_clear_all() used to clear the cluster's own partition too.  A leader that stops last cannot hand over, which would
-# begin the second epoch.
+# In the first epoch, paxos_clear_all() used to clear the cluster's own partition too.  The nodes crash, because a leader that shuts down hands
+# over, which begins the second epoch.
 $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
-my $last = $cluster->wait_for_leader;
-$cluster->stop($_) for grep { $_ != $last } $cluster->ids;
+$cluster->stop($_, 'immediate') for $cluster->ids;
 restart_with(undef, $cluster->ids);
 $cluster->query($_, 'ALTER EXTENSION paxoskv UPDATE') for $cluster->ids;
 $cluster->comes_to_show(1, $versions, 'version/6', 'the version rises after an upgrade with all nodes stopped');

@@ -52,7 +52,10 @@ CREATE TABLE seen (row paxoskv.key_value);
 CREATE FUNCTION take(name text) RETURNS boolean LANGUAGE sql BEGIN ATOMIC SELECT paxos_insert('locks/' || name, 'me'); END;
 SQL
 
-my $rows = q{SELECT md5(string_agg(k::text, '' ORDER BY partition COLLATE "C", key COLLATE "C")) FROM paxoskv.kv AS k};
+# Soon after the update, the cluster adds one key of its own.
+my $is_version = q{partition = 'paxoskv:cluster' AND key LIKE 'version/%'};
+my $n_versions = "SELECT count(*) FROM paxoskv.kv WHERE $is_version";
+my $rows = qq{SELECT md5(string_agg(k::text, '' ORDER BY partition COLLATE "C", key COLLATE "C")) FROM paxoskv.kv AS k WHERE NOT ($is_version)};
 my $remembered = q{SELECT (SELECT md5(string_agg(r::text, '' ORDER BY slot)) FROM paxoskv.requests AS r),
 	(SELECT string_agg(v::text, '' ORDER BY session, number) FROM paxoskv.void_numbers AS v)};
 my $asked = q{SELECT (SELECT outcome FROM paxos_outcome('put')), (SELECT outcome FROM paxos_outcome('never')),
@@ -79,7 +82,7 @@ my @calls = (
 	q{SELECT take('report'), take('report'), paxos_delete('locks/report'), paxos_delete('call')},
 	q{SELECT role, leader_id, quorum FROM paxos_status()},
 	q{SELECT count(*) FROM paxos_log(max_rows => 3)},
-	q{SELECT node_id, rows, agrees FROM paxos_verify()},
+	qq{SELECT node_id, rows - ($n_versions), agrees FROM paxos_verify()},
 	q{SELECT node_id, leader, trouble FROM paxoskv.nodes},
 	q{SELECT log_bytes > 0 FROM paxoskv.stat_log},
 	q{SELECT count(*) FROM paxoskv.snapshot_progress},
@@ -119,6 +122,7 @@ $alone->restart_with(undef, 1);
 is($alone->query(1, "SELECT extversion FROM pg_extension WHERE extname = 'paxoskv'"), '0.2.0', 'the new library finds the old objects');
 check_same('before UPDATE');
 is($alone->try(1, 'ALTER EXTENSION paxoskv UPDATE')->{err}, '', 'ALTER EXTENSION paxoskv UPDATE says nothing');
+$alone->comes_to_show(1, $n_versions, 1, '... and raises the cluster version');
 check_same('after UPDATE');
 is($alone->query(1, "SELECT paxos_insert('new', 1), paxos_cas('new', 1, true), paxos_get('new'), paxos_delete('new')"), 't|t|true|t',
 	'... and there is what is new');
