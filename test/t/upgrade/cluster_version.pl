@@ -20,11 +20,17 @@ my $old_backup = PostgreSQL::Test::Utils::tempdir() . '/old.pxb';
 sub restart_with { $cluster->restart_with(@_); return $cluster->wait_until_formed; }
 sub comes_to_log { my ($id, $pattern, $name) = @_; return ok($cluster->wait_for($name, sub { slurp_file($cluster->node($id)->logfile) =~ $pattern }), $name); }
 
+sub make_leader
+{
+	my ($id) = @_;
+	return $cluster->wait_for("node $id to lead", sub { $cluster->answer($id, "SELECT paxos_transfer_leader($id)")->{ok} });
+}
+
 # The leader's lease keeper would raise the version.  It ends a lease in the same turn, so two leases take at least one whole turn.
 sub stays_unraised
 {
 	my ($leader, $name) = @_;
-	$cluster->wait_for("node $leader to lead", sub { $cluster->answer($leader, "SELECT paxos_transfer_leader($leader)")->{ok} });
+	make_leader($leader);
 	for (1, 2)
 	{
 		$cluster->query($leader, q{SELECT paxos_lease(3 * current_setting('paxoskv.election_timeout')::interval)});
@@ -53,6 +59,7 @@ stays_unraised(1, '... even if that member is down, and the leader has not met i
 # Node 1 knows that node 2 runs the new version.  That node misses the change, and is downgraded in the meantime.
 $cluster->stop(2);
 $cluster->restart_with(undef, 3);
+make_leader(1);
 $cluster->comes_to_show($_, $versions, 'version/6', "it rises on node $_ once all members are known to be upgraded") for 1, 3;
 
 $cluster->restart_with($released, 2);
@@ -99,7 +106,7 @@ $cluster->discard;
 # A node of 0.5.0 can get the entry from a leader that has not applied it yet.  Here it gets it from another downgraded node.
 $cluster = PaxosKV::Cluster->new(nodes => 3, install_path => $released);
 restart_with(undef, $_) for $cluster->ids;
-$cluster->wait_for('node 1 to lead', sub { $cluster->answer(1, 'SELECT paxos_transfer_leader(1)')->{ok} });
+make_leader(1);
 $cluster->wait_until_equal;
 $cluster->wait_until_connected(1);
 $cluster->stop(3);
