@@ -149,18 +149,18 @@ typedef struct ExecutorCall
 
 static void start_executor(void *argument)
 {
-	ExecutorCall call = *(ExecutorCall *) argument;
-	const EngineHooks *engine = *call.engines++;
+	ExecutorCall *call = argument;
+	const EngineHooks *engine = *call->engines++;
 
 	if (engine != NULL)
 	{
-		engine->executor_start(call.query, call.flags, start_executor, &call);
+		engine->executor_start(call->query, call->flags, start_executor, call);
 		return;
 	}
 	/* This comes last, because an engine may turn track_counts on. */
-	if (call.query->plannedstmt->resultRelations != NIL && !(call.flags & EXEC_FLAG_EXPLAIN_ONLY))
+	if (call->query->plannedstmt->resultRelations != NIL && !(call->flags & EXEC_FLAG_EXPLAIN_ONLY))
 		local_effects_note_statement(true);
-	next_executor_start(call.query, call.flags);
+	next_executor_start(call->query, call->flags);
 }
 
 static void on_executor_start(QueryDesc *query, int flags)
@@ -180,14 +180,14 @@ static void on_executor_start(QueryDesc *query, int flags)
 
 static void run_executor(void *argument)
 {
-	ExecutorCall call = *(ExecutorCall *) argument;
-	const EngineHooks *engine = *call.engines++;
+	ExecutorCall *call = argument;
+	const EngineHooks *engine = *call->engines++;
 
 	if (engine != NULL)
-		engine->executor_run(call.query, run_executor, &call);
+		engine->executor_run(call->query, run_executor, call);
 	else
-		next_executor_run(call.query, call.direction,
-						  call.count COMPAT_EXECUTE_ONCE_ARGUMENT(call.execute_once));
+		next_executor_run(call->query, call->direction,
+						  call->count COMPAT_EXECUTE_ONCE_ARGUMENT(call->execute_once));
 }
 
 static void end_statement(bool may_have_written)
@@ -479,9 +479,9 @@ static void let_engines_refuse(const EngineHooks *const *engines, XactEvent even
 
 /*
  * Those that refuse the transaction outright come first, so that it fails with their error and not with a serialization failure, which the
- * client would retry.
+ * client would retry.  Returns whether an engine will submit the transaction.
  */
-static void refuse(XactEvent event)
+static bool refuse(XactEvent event)
 {
 	bool will_submit;
 
@@ -492,15 +492,14 @@ static void refuse(XactEvent event)
 		deferred_writes_xact_event(event);
 	two_phase_xact_event(event);
 	serializable_xact_event(event, will_submit);
+	return will_submit;
 }
 
+/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
 static void submit(XactEvent event)
 {
-	/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
 	foreach_hook (engine, submit)
 		engine->submit(event);
-	/* This can only refuse a transaction that was not submitted. */
-	session_xact_event(event);
 }
 
 static void finish(XactEvent event)
@@ -519,13 +518,15 @@ static void finish(XactEvent event)
 /* Only the first two phases may raise an error. */
 static void on_xact_event(XactEvent event, void *argument)
 {
-	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
+	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
 	{
-		refuse(event);
-		submit(event);
-	}
-	else
 		finish(event);
+		return;
+	}
+	if (refuse(event))
+		submit(event);
+	/* This can only refuse a transaction that was not submitted. */
+	session_xact_event(event);
 }
 
 static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)

@@ -32,7 +32,10 @@ typedef struct EngineHooks
 	/* In the postmaster, after the store has attached, and again after each crash. */
 	void (*shmem_attach)(void);
 
-	/* Each of these wraps the engines after it.  Only executor_start() runs before statement_nesting is incremented. */
+	/*
+	 * Each of these wraps the engines after it, and the first two may call next() only once.  Only executor_start() runs before
+	 * statement_nesting is incremented.
+	 */
 	void (*executor_start)(QueryDesc *query, int flags, RunStatement next, void *argument);
 	void (*executor_run)(QueryDesc *query, RunStatement next, void *argument);
 	void (*run_utility)(Utility *utility, RunStatement next, void *argument);
