@@ -479,9 +479,9 @@ static void let_engines_refuse(const EngineHooks *const *engines, XactEvent even
 
 /*
  * Those that refuse the transaction outright come first, so that it fails with their error and not with a serialization failure, which the
- * client would retry.  Returns whether an engine will submit the transaction.
+ * client would retry.
  */
-static bool refuse(XactEvent event)
+static void refuse(XactEvent event)
 {
 	bool will_submit;
 
@@ -492,14 +492,15 @@ static bool refuse(XactEvent event)
 		deferred_writes_xact_event(event);
 	two_phase_xact_event(event);
 	serializable_xact_event(event, will_submit);
-	return will_submit;
 }
 
-/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
 static void submit(XactEvent event)
 {
+	/* Once an engine has put the transaction into the log, nothing may refuse it (M4). */
 	foreach_hook (engine, submit)
 		engine->submit(event);
+	/* This can only refuse a transaction that was not submitted. */
+	session_xact_event(event);
 }
 
 static void finish(XactEvent event)
@@ -518,15 +519,13 @@ static void finish(XactEvent event)
 /* Only the first two phases may raise an error. */
 static void on_xact_event(XactEvent event, void *argument)
 {
-	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
+	if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE)
 	{
-		finish(event);
-		return;
-	}
-	if (refuse(event))
+		refuse(event);
 		submit(event);
-	/* This can only refuse a transaction that was not submitted. */
-	session_xact_event(event);
+	}
+	else
+		finish(event);
 }
 
 static void on_subxact_event(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *argument)
