@@ -10,6 +10,7 @@
 #include "catalog/pg_extension.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
+#include "utils/snapmgr.h"
 
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
@@ -55,9 +56,12 @@ void table_support_create_schema(void)
 
 	if (table_support_find() != TABLES_SCHEMA_TAKEN || OidIsValid(get_namespace_oid(REPLICATED_SCHEMA, true)))
 		return;
+	/* A catalog with a TOAST table may only be written under a snapshot. */
+	PushActiveSnapshot(GetTransactionSnapshot());
 	ObjectAddressSet(extension, ExtensionRelationId, get_extension_oid(PAXOSKV_EXTENSION, false));
 	ObjectAddressSet(schema, NamespaceRelationId,
 					 NamespaceCreate(REPLICATED_SCHEMA, BOOTSTRAP_SUPERUSERID, false));
 	recordDependencyOn(&schema, &extension, DEPENDENCY_EXTENSION);
+	PopActiveSnapshot();
 	CommandCounterIncrement();
 }
