@@ -44,8 +44,8 @@
  */
 
 /*
- * In place of a table: a sequence is wanted, and who has taken a number from it has changed some table.  Behind a definition none of
- * them could commit (W10).
+ * Published in place of a table if DDL is waiting for a sequence.  Any transaction that has changed a table may hold that lock, and none
+ * of them could commit after the DDL (W10).
  */
 #define PREEMPT_ALL 1
 

@@ -173,7 +173,7 @@ void locks_release_after(void (*work)(void *argument), void *argument)
 	ResourceOwnerDelete(owner);
 }
 
-/* ---------------------------------------------------------------- who waits for whom */
+/* ---------------------------------------------------------------- blocking processes */
 
 List *blockers_of(int pid)
 {
