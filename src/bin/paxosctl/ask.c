@@ -346,6 +346,7 @@ PGresult *ask(struct connection *connection, const struct statement *statement, 
 	int choices = connection_choices(connection);
 	int64_t each_ms = choices > 1 ? timeout_ms / choices : NEVER;
 	struct attempts attempts = {.connection = connection, .statement = statement};
+	enum exit_status outcome;
 	enum verdict verdict;
 
 	attempts.timeout_ms = timeout_ms;
@@ -356,8 +357,29 @@ PGresult *ask(struct connection *connection, const struct statement *statement, 
 	verdict = try_all(&attempts);
 	if ((verdict == REFUSED || verdict == NOT_HERE) && statement->handled_sqlstate != NULL &&
 		strcmp(connection->sqlstate, statement->handled_sqlstate) == 0)
-		*status = EXIT_NOT_DONE;
+		outcome = EXIT_NOT_DONE;
 	else
-		*status = verdict == ANSWERED ? EXIT_DONE : conclude(&attempts, verdict);
-	return *status == EXIT_DONE ? attempts.result : NULL;
+		outcome = verdict == ANSWERED ? EXIT_DONE : conclude(&attempts, verdict);
+	if (status != NULL)
+		*status = outcome;
+	return outcome == EXIT_DONE ? attempts.result : NULL;
+}
+
+enum exit_status ask_status(struct connection *connection, const struct statement *statement,
+							int64_t timeout_ms)
+{
+	enum exit_status status;
+
+	PQclear(ask(connection, statement, timeout_ms, &status));
+	return status;
+}
+
+PGresult *ask_silently(struct connection *connection, const struct statement *statement, int64_t timeout_ms)
+{
+	PGresult *result;
+
+	set_silent(true);
+	result = ask(connection, statement, timeout_ms, NULL);
+	set_silent(false);
+	return result;
 }

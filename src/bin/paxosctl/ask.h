@@ -34,9 +34,16 @@ struct statement
 };
 
 /*
- * The result is the caller's; NULL: there is none, it has said why, and *status is what the program exits with.
+ * The result is the caller's; NULL: there is none, it has said why, and *status is what the program exits with.  "status" may be NULL.
  */
 PGresult *ask(struct connection *connection, const struct statement *statement, int64_t timeout_ms,
 			  enum exit_status *status);
+
+/* As ask(), for a statement whose rows do not matter. */
+enum exit_status ask_status(struct connection *connection, const struct statement *statement,
+							int64_t timeout_ms);
+
+/* As ask(), but it reports nothing. */
+PGresult *ask_silently(struct connection *connection, const struct statement *statement, int64_t timeout_ms);
 
 #endif /* ASK_H */

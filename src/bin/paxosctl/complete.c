@@ -8,7 +8,7 @@
 #include "ask.h"
 #include "command.h"
 #include "complete.h"
-#include "say.h"
+#include "request.h"
 #include "words.h"
 
 #define ANSWER_MS 1000
@@ -54,12 +54,8 @@ static void offer_answers(struct texts *candidates, struct session *session, con
 						  const char *partial)
 {
 	const struct statement statement = {.query = *query};
-	enum exit_status status;
-	PGresult *rows;
+	PGresult *rows = ask_silently(&session->connection, &statement, ANSWER_MS);
 
-	set_silent(true);
-	rows = ask(&session->connection, &statement, ANSWER_MS, &status);
-	set_silent(false);
 	for (int row = 0; row < PQntuples(rows); row++)
 	{
 		const char *text = PQgetvalue(rows, row, 0);
@@ -74,10 +70,9 @@ static void offer_answers(struct texts *candidates, struct session *session, con
 static void offer_arguments(struct texts *candidates, struct session *session, const struct command *command,
 							const struct arguments *before, const char *partial)
 {
-	const char *partition = before->option[OPTION_PARTITION];
 	const struct query keys = {
 		.text = "SELECT key FROM @paxos_prefix($1, 1000::bigint, $2, 'local'::pg_catalog.text)",
-		.values = {partial, partition != NULL ? partition : "default"},
+		.values = {partial, partition_of(before)},
 		.count = 2};
 	const struct query nodes = {.text = "SELECT node_id FROM paxoskv.nodes WHERE "
 										"pg_catalog.starts_with(node_id::pg_catalog.text, $1) ORDER BY 1",
@@ -105,11 +100,9 @@ static void offer_values(struct texts *candidates, struct session *session, enum
 						 const char *partial)
 {
 	static const char *const levels[] = {"linearizable", "leader", "local"};
-	static const struct arguments nothing;
 	static const struct command range = {.completion = COMPLETE_KEYS};
-	struct arguments one = nothing;
+	static const struct arguments one = {.count = 1};
 
-	one.count = 1;
 	if (option == OPTION_PREFIX || option == OPTION_FROM || option == OPTION_TO)
 		offer_arguments(candidates, session, &range, &one, partial);
 	for (size_t i = 0; option == OPTION_CONSISTENCY && i < sizeof levels / sizeof levels[0]; i++)

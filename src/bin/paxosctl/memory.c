@@ -68,6 +68,22 @@ char *escape_quotes(const char *text, char quote)
 	return escaped;
 }
 
+char *array_of(char *const *words, int count)
+{
+	char *array = copy_text("{");
+
+	for (int i = 0; i < count; i++)
+	{
+		char *shorter = array;
+		char *element = escape_quotes(words[i], '"');
+
+		array = format_text("%s\"%s\"%c", shorter, element, i + 1 < count ? ',' : '}');
+		free(element);
+		free(shorter);
+	}
+	return array;
+}
+
 void texts_add(struct texts *texts, char *text)
 {
 	texts->item = resize(texts->item, (size_t) (texts->count + 2) * sizeof *texts->item);

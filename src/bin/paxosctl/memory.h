@@ -17,6 +17,8 @@ char *copy_bytes(const char *bytes, size_t length);
 char *format_text(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns a copy with a backslash before each backslash and each such quote. */
 char *escape_quotes(const char *text, char quote);
+/* Returns the words as the text of an SQL array, which the caller frees. */
+char *array_of(char *const *words, int count);
 
 /* Returns the contents of a regular file, or NULL with errno set. */
 char *read_whole_file(FILE *file);

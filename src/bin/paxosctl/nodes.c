@@ -107,13 +107,8 @@ static PGresult *request_quietly(struct session *session, const struct arguments
 	/* No other node would answer differently. */
 	const struct statement statement = {
 		.query = {.text = text}, .in_transaction = true, .keeps_interrupt = true};
-	enum exit_status status;
-	PGresult *rows;
 
-	set_silent(true);
-	rows = request(session, arguments, &statement, &status);
-	set_silent(false);
-	return rows;
+	return ask_silently(&session->connection, &statement, timeout_of(arguments));
 }
 
 /* Only a shard's node has the columns for that, so the output for other clusters stays as released. */
@@ -248,7 +243,7 @@ static enum exit_status show_node_log(struct session *session, const struct argu
 	static const char newest[] = "@paxos_log((SELECT greatest(first_slot,"
 								 " chosen_slot OPERATOR(pg_catalog.-) $1::bigint OPERATOR(pg_catalog.+) 1)"
 								 " FROM @paxos_status()), NULL::bigint)";
-	const char *limit = arguments->option[OPTION_LIMIT] ? arguments->option[OPTION_LIMIT] : "20";
+	const char *limit = option_or(arguments, OPTION_LIMIT, "20");
 	const char *slot = arguments->count > 0 ? arguments->words[0] : NULL;
 	char *text =
 		format_text("SELECT %s FROM %s",

@@ -34,9 +34,8 @@ static enum exit_status list(struct session *session, const struct arguments *ar
 {
 	static const struct statement sync = {.query = {.text = "SELECT @paxos_sync()"}};
 	const struct statement select = {.query = {.text = text}};
-	enum exit_status status;
+	enum exit_status status = ask_status(&session->connection, &sync, timeout_of(arguments));
 
-	PQclear(request(session, arguments, &sync, &status));
 	return status == EXIT_DONE ? request_table(session, arguments, &select) : status;
 }
 
@@ -44,11 +43,9 @@ static enum exit_status list(struct session *session, const struct arguments *ar
 
 static struct query grant_query(const struct arguments *arguments, const char *text)
 {
-	const char *prefix = arguments->option[OPTION_PREFIX];
-
 	return (struct query){.text = text,
 						  .values = {NULL, arguments->words[0], arguments->words[1], partition_of(arguments),
-									 prefix != NULL ? prefix : ""},
+									 option_or(arguments, OPTION_PREFIX, "")},
 						  .count = 5};
 }
 

@@ -31,11 +31,14 @@ int64_t timeout_of(const struct arguments *arguments)
 	return (int64_t) (seconds * 1000) + 1;
 }
 
+const char *option_or(const struct arguments *arguments, enum option_id option, const char *otherwise)
+{
+	return arguments->option[option] != NULL ? arguments->option[option] : otherwise;
+}
+
 const char *partition_of(const struct arguments *arguments)
 {
-	const char *partition = arguments->option[OPTION_PARTITION];
-
-	return partition != NULL ? partition : "default";
+	return option_or(arguments, OPTION_PARTITION, "default");
 }
 
 bool check_number(const char *text, const char *what)

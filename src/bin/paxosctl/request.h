@@ -22,6 +22,9 @@ enum exit_status request_value(struct session *session, const struct arguments *
 /* Names a write, by --request-id or by a name that nobody else uses.  Returns the name, which lives until the next one. */
 const char *request_name(struct statement *statement, const struct arguments *arguments);
 
+/* Returns the argument of an option, or "otherwise" if that is not given. */
+const char *option_or(const struct arguments *arguments, enum option_id option, const char *otherwise);
+
 /* Returns the argument of --partition, or the default partition. */
 const char *partition_of(const struct arguments *arguments);
 

@@ -27,22 +27,6 @@ typedef struct Adoption
 	enum exit_status status; /* of the last statement */
 } Adoption;
 
-char *array_of(char *const *words, int count)
-{
-	char *array = copy_text("{");
-
-	for (int i = 0; i < count; i++)
-	{
-		char *shorter = array;
-		char *element = escape_quotes(words[i], '"');
-
-		array = format_text("%s\"%s\"%c", shorter, element, i + 1 < count ? ',' : '}');
-		free(element);
-		free(shorter);
-	}
-	return array;
-}
-
 /* ---------------------------------------------------------------- the transaction on the primary */
 
 /* Without a primary, only the first host will do: another one would replicate its own, empty schema. */
@@ -52,7 +36,6 @@ bool schemas_pin_primary(struct session *session, const struct arguments *argume
 														 "node_id, primary_id"
 														 " FROM @paxos_status()"}};
 	struct connection *connection = &session->connection;
-	enum exit_status status;
 	long primary_id = -1;
 
 	for (int i = 0; i < connection->n_nodes; i++)
@@ -61,7 +44,7 @@ bool schemas_pin_primary(struct session *session, const struct arguments *argume
 		bool is_found;
 
 		connection_pin(connection, i);
-		row = request(session, arguments, &question, &status);
+		row = request(session, arguments, &question, NULL);
 		if (row == NULL && interrupt_came())
 			break;
 		if (row == NULL)
@@ -183,11 +166,10 @@ static bool poll_copy(const Adoption *adoption, int host, Copy *copy)
 		"@paxos_status()";
 	const struct statement question = {.query = {.text = text, .values = {adoption->names}, .count = 1}};
 	int64_t before = copy->seconds;
-	enum exit_status status;
 	PGresult *row;
 
 	connection_pin(&adoption->session->connection, host);
-	row = request(adoption->session, adoption->arguments, &question, &status);
+	row = request(adoption->session, adoption->arguments, &question, NULL);
 	copy->is_unreachable = row == NULL;
 	if (row == NULL)
 		return false;
@@ -247,8 +229,7 @@ static void wait_for_copies(const Adoption *adoption)
 		.query = {.text = "SELECT node_id FROM paxoskv.nodes WHERE NOT self ORDER BY 1"}};
 	int n_copies = adoption->session->connection.n_nodes;
 	Copy *copies = require_memory(calloc((size_t) n_copies, sizeof(Copy)));
-	enum exit_status status;
-	PGresult *others = request(adoption->session, adoption->arguments, &question, &status);
+	PGresult *others = request(adoption->session, adoption->arguments, &question, NULL);
 
 	if (others == NULL)
 		complain("WARNING:  could not check whether the existing rows are redundant yet");

@@ -7,8 +7,6 @@
 #include "exit_status.h"
 #include "session.h"
 
-/* Returns the words as the text of an SQL array, which the caller frees. */
-char *array_of(char *const *words, int count);
 /* Pins the connection to the node that is, or is to become, the primary.  Returns false after reporting an error. */
 bool schemas_pin_primary(struct session *session, const struct arguments *arguments);
 /* Replicates the schemas in the array, on that node. */

@@ -27,7 +27,7 @@ bool shard_list_read(struct connection *connection, int64_t timeout_ms, PGresult
 
 	*shards = NULL;
 	if (connection->server == NULL)
-		PQclear(ask(connection, &connect, timeout_ms, &status));
+		status = ask_status(connection, &connect, timeout_ms);
 	if (status == EXIT_DONE && server_supports_shards(connection))
 		*shards = ask(connection, &list, timeout_ms, &status);
 	if (PQntuples(*shards) == 0)
@@ -42,8 +42,7 @@ bool shard_list_check_member(struct connection *connection, int64_t timeout_ms, 
 							 const char *id_query)
 {
 	const struct statement identify = {.query = {id_query}, .keeps_interrupt = true};
-	enum exit_status status;
-	PGresult *row = ask(connection, &identify, timeout_ms, &status);
+	PGresult *row = ask(connection, &identify, timeout_ms, NULL);
 	bool is_member = false;
 
 	for (int i = 0; i < PQntuples(shards) && row != NULL; i++)
@@ -133,37 +132,19 @@ bool shard_list_override(PGresult *shards, char *const *words, int count)
 	return ok;
 }
 
-/* Returns the text of an SQL array.  The caller frees it. */
-static char *array_text(const struct texts *elements)
-{
-	char *text = copy_text("{");
-
-	for (int i = 0; i < elements->count; i++)
-	{
-		char *shorter = text;
-		char *escaped = escape_quotes(elements->item[i], '"');
-
-		text = format_text("%s\"%s\"%c", shorter, escaped, i + 1 < elements->count ? ',' : '}');
-		free(escaped);
-		free(shorter);
-	}
-	return text;
-}
-
 enum exit_status shards_reattach(struct connection *connection, const struct shard_arguments *shards,
 								 bool is_forced, int64_t timeout_ms)
 {
-	char *names = array_text(&shards->names);
-	char *addresses = array_text(&shards->addresses);
+	char *names = array_of(shards->names.item, shards->names.count);
+	char *addresses = array_of(shards->addresses.item, shards->addresses.count);
 	const struct statement reattach = {
 		.query = {"SELECT @paxos_reattach_shards($1::pg_catalog.text[], $2::pg_catalog.text[], $3::boolean)",
 				  {names, addresses, is_forced ? "true" : "false"},
 				  3},
 		.effect = EFFECT_SHARDS,
 		.no_limit = true};
-	enum exit_status status;
+	enum exit_status status = ask_status(connection, &reattach, timeout_ms);
 
-	PQclear(ask(connection, &reattach, timeout_ms, &status));
 	free(names);
 	free(addresses);
 	return status;

@@ -11,10 +11,8 @@
 static enum exit_status change(struct session *session, const struct arguments *arguments, struct query query)
 {
 	const struct statement statement = {.query = query, .effect = EFFECT_SHARDS, .no_limit = true};
-	enum exit_status status;
 
-	PQclear(request(session, arguments, &statement, &status));
-	return status;
+	return ask_status(&session->connection, &statement, timeout_of(arguments));
 }
 
 /* ---------------------------------------------------------------- shards */

@@ -146,7 +146,7 @@ static int overlay_open(void *context, const char *path, bool create, bool read_
 	return (int) overlay->n_handles++;
 }
 
-static int overlay_close(void *context, int handle)
+static int ignore_handle(void *context, int handle)
 {
 	return 0;
 }
@@ -208,16 +208,6 @@ static int64_t overlay_pwrite(void *context, int handle, const void *buffer, siz
 	return (int64_t) length;
 }
 
-static int overlay_sync(void *context, int handle)
-{
-	return 0;
-}
-
-static int overlay_sync_directory(void *context, const char *path)
-{
-	return 0;
-}
-
 static int64_t overlay_size(void *context, int handle)
 {
 	struct overlay *overlay = context;
@@ -267,7 +257,7 @@ static int overlay_rename(void *context, const char *from, const char *to)
 	return 0;
 }
 
-static int overlay_make_directory(void *context, const char *path)
+static int ignore_directory(void *context, const char *path)
 {
 	return 0;
 }
@@ -306,11 +296,6 @@ static int overlay_list(void *context, const char *path, void (*each)(void *argu
 	return result;
 }
 
-static int overlay_lock(void *context, int handle)
-{
-	return 0;
-}
-
 struct overlay *overlay_make(void)
 {
 	struct overlay *overlay = calloc(1, sizeof *overlay);
@@ -321,17 +306,17 @@ struct overlay *overlay_make(void)
 	overlay->ops = (struct file_ops){
 		.context = overlay,
 		.open = overlay_open,
-		.close = overlay_close,
+		.close = ignore_handle,
 		.pread = overlay_pread,
 		.pwrite = overlay_pwrite,
-		.sync = overlay_sync,
-		.sync_directory = overlay_sync_directory,
+		.sync = ignore_handle,
+		.sync_directory = ignore_directory,
 		.size = overlay_size,
 		.rename = overlay_rename,
 		.unlink = overlay_unlink,
-		.make_directory = overlay_make_directory,
+		.make_directory = ignore_directory,
 		.list = overlay_list,
-		.lock = overlay_lock,
+		.lock = ignore_handle,
 	};
 	return overlay;
 }

@@ -128,8 +128,7 @@ static bool read_batch(struct archiver *archiver, struct connection *connection,
 			 .count = 1,
 			 .binary_result = true},
 		.keeps_interrupt = true};
-	enum exit_status status;
-	PGresult *row = ask(connection, &statement, timeout_of(archiver->arguments), &status);
+	PGresult *row = ask(connection, &statement, timeout_of(archiver->arguments), NULL);
 
 	free(number);
 	if (row == NULL)
@@ -170,9 +169,8 @@ static bool report(struct archiver *archiver, uint64_t revision)
 				  {archiver->name, number, time},
 				  3},
 		.keeps_interrupt = true};
-	enum exit_status status;
+	enum exit_status status = ask_status(&archiver->connection, &statement, timeout_of(archiver->arguments));
 
-	PQclear(ask(&archiver->connection, &statement, timeout_of(archiver->arguments), &status));
 	archiver->report_ms = now_ms() + REPORT_MS;
 	free(number);
 	free(time);
@@ -572,11 +570,6 @@ static bool open_archive(struct archiver *archiver)
 			return false;
 	}
 	return archive_scan(&archiver->files, archiver->directory) && find_position(archiver);
-}
-
-static const char *option_or(const struct arguments *arguments, enum option_id option, const char *otherwise)
-{
-	return arguments->option[option] != NULL ? arguments->option[option] : otherwise;
 }
 
 /* This is only advice, so a failure is left for the archiver's own statements to report. */

@@ -467,12 +467,8 @@ static enum visit note_entry(void *context, uint64_t revision, const struct paxo
 static PGresult *read_roles(struct session *session, const struct arguments *arguments)
 {
 	const struct statement statement = {.query = {"SELECT rolname FROM pg_catalog.pg_roles"}};
-	enum exit_status status;
-	PGresult *roles;
+	PGresult *roles = ask_silently(&session->connection, &statement, timeout_of(arguments));
 
-	set_silent(true);
-	roles = request(session, arguments, &statement, &status);
-	set_silent(false);
 	if (roles == NULL)
 		remark(
 			"no server is reachable, so roles are shown as hashes, and --table does not include partitions");
@@ -493,17 +489,15 @@ static PGresult *read_partitions(struct session *session, const struct arguments
 			"'.', c.relname)])",
 			{arguments->option[OPTION_TABLE]},
 			1}};
-	enum exit_status status;
 
-	return request(session, arguments, &statement, &status);
+	return request(session, arguments, &statement, NULL);
 }
 
 enum exit_status search_archive(struct session *session, const struct arguments *arguments)
 {
 	static const char *const columns[] = {"revision",  "time",   "node_id", "role",
 										  "operation", "target", "key",     "value"};
-	const char *limit =
-		arguments->option[OPTION_LIMIT] != NULL ? arguments->option[OPTION_LIMIT] : DEFAULT_LIMIT;
+	const char *limit = option_or(arguments, OPTION_LIMIT, DEFAULT_LIMIT);
 	const char *from = arguments->count > 0 ? arguments->words[0] : "0";
 	struct archive archive = {0};
 	struct search search = {.arguments = arguments, .archive = &archive, .from = strtoull(from, NULL, 10)};

@@ -98,8 +98,7 @@ bool backup_download(struct connection *connection, const struct arguments *argu
 											.binary_result = true},
 								  .no_limit = true,
 								  .keeps_interrupt = true};
-	enum exit_status status;
-	PGresult *result = ask(connection, &statement, timeout_of(arguments), &status);
+	PGresult *result = ask(connection, &statement, timeout_of(arguments), NULL);
 	bool answered = result != NULL;
 
 	PQclear(result);
@@ -196,12 +195,9 @@ static void record_backup(struct connection *connection, const struct arguments 
 	const struct statement statement = {
 		.query = {"SELECT @paxos_backup_report($1::pg_catalog.timestamptz)", {time}, 1},
 		.in_transaction = true};
-	enum exit_status status;
 
 	connection_pin(connection, connection->at);
-	set_silent(true);
-	PQclear(ask(connection, &statement, timeout_of(arguments), &status));
-	set_silent(false);
+	PQclear(ask_silently(connection, &statement, timeout_of(arguments)));
 	free(time);
 }
 

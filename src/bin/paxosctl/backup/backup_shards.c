@@ -166,12 +166,11 @@ static enum attempt release_hold(struct store_backup *backup, const char *token,
 	const struct statement release = {.query = {"SELECT @paxos_release_shards($1)", {token}, 1},
 									  .keeps_interrupt = true};
 	bool was_interrupted = interrupt_came();
-	enum exit_status status;
 	PGresult *row;
 	bool has_lasted;
 
 	interrupt_forget();
-	row = ask(&backup->control, &release, backup->timeout_ms, &status);
+	row = ask(&backup->control, &release, backup->timeout_ms, NULL);
 	has_lasted = row != NULL && PQgetvalue(row, 0, 0)[0] == 't';
 	PQclear(row);
 	if (was_interrupted)
@@ -206,7 +205,6 @@ static enum attempt attempt_snapshots(struct store_backup *backup)
 {
 	static const struct statement hold = {
 		.query = {"SELECT @paxos_hold_shards()"}, .no_limit = true, .keeps_interrupt = true};
-	enum exit_status status;
 	enum attempt result;
 	PGresult *token;
 
@@ -216,7 +214,7 @@ static enum attempt attempt_snapshots(struct store_backup *backup)
 			return ATTEMPT_FAILED;
 	}
 	if (!connect_to_shard(backup, &backup->control, 0) ||
-		(token = ask(&backup->control, &hold, backup->timeout_ms, &status)) == NULL)
+		(token = ask(&backup->control, &hold, backup->timeout_ms, NULL)) == NULL)
 		return ATTEMPT_FAILED;
 	result = release_hold(backup, PQgetvalue(token, 0, 0), take_snapshots(backup));
 	PQclear(token);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "part.h"
-#include "request.h"
+#include "query.h"
 #include "say.h"
 
 const char *part_keep(struct part *part, char *text)
@@ -16,7 +16,7 @@ const char *part_keep(struct part *part, char *text)
 const char *part_literal(struct part *part, const char *text)
 {
 	char *escaped = escape_quotes(text, '\'');
-	const char *quoted = part_keep(part, format_text("E'%s'", escaped));
+	const char *quoted = part_format(part, "E'%s'", escaped);
 
 	free(escaped);
 	return quoted;

@@ -59,6 +59,7 @@ struct part
 /* ---- part.c; the returned texts belong to the part, and errors are reported before NULL or false is returned */
 
 const char *part_keep(struct part *part, char *text);
+#define part_format(part, ...) part_keep(part, format_text(__VA_ARGS__))
 const char *part_literal(struct part *part, const char *text);
 PGresult *part_execute(PGconn *server, const char *sql);
 /* Returns a column of the first row, or NULL if it is null. */

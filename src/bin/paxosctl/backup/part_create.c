@@ -22,8 +22,8 @@ const char *part_tree(struct part *part)
 {
 	const char *name = part_literal(part, part->table);
 
-	return part_keep(
-		part, format_text("(SELECT %s::regclass UNION SELECT relid FROM pg_partition_tree(%s))", name, name));
+	return part_format(part, "(SELECT %s::regclass UNION SELECT relid FROM pg_partition_tree(%s))", name,
+					   name);
 }
 
 /* Sets *script to the SQL that creates the table and partitions that the target lacks, or to NULL if it has them all. */
@@ -47,8 +47,8 @@ static bool dump_missing_tables(struct part *part, char **script)
 										part_literal(part, names), part_literal(part, part->table)));
 	if (part->missing == NULL)
 		return false;
-	missing = part_execute(part->target, part_keep(part, format_text("SELECT unnest(%s::text[])",
-																	 part_literal(part, part->missing))));
+	missing = part_execute(part->target,
+						   part_format(part, "SELECT unnest(%s::text[])", part_literal(part, part->missing)));
 	dumped =
 		missing != NULL && (PQntuples(missing) == 0 ||
 							(*script = scratch_dump_tables(&part->scratch, missing, !is_into(part))) != NULL);
@@ -82,19 +82,19 @@ static bool create_missing_types(struct part *part)
 {
 	PGresult *types = part_execute(
 		part->scratch.server,
-		part_keep(part,
-				  format_text(WITH_COLUMN_TYPES
-							  "SELECT id::regtype, schema, CASE WHEN extname IS NOT NULL "
-							  "THEN format('CREATE EXTENSION %%I SCHEMA %%s CASCADE', extname, schema) "
-							  "ELSE format('CREATE TYPE %%s AS ENUM (%%s)', id::regtype, "
-							  "(SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) "
-							  "FROM pg_enum WHERE enumtypid = id)) END "
-							  "FROM types JOIN pg_type AS t ON t.oid = id "
-							  "LEFT JOIN pg_depend ON classid = t.tableoid AND objid = id AND deptype = 'e' "
-							  "LEFT JOIN pg_extension AS e ON e.oid = refobjid, "
-							  "CAST(coalesce(extnamespace, typnamespace) AS regnamespace) AS schema "
-							  "WHERE extname <> 'paxoskv' OR (extname IS NULL AND typtype = 'e')",
-							  part_literal(part, part->table))));
+		part_format(part,
+					WITH_COLUMN_TYPES
+					"SELECT id::regtype, schema, CASE WHEN extname IS NOT NULL "
+					"THEN format('CREATE EXTENSION %%I SCHEMA %%s CASCADE', extname, schema) "
+					"ELSE format('CREATE TYPE %%s AS ENUM (%%s)', id::regtype, "
+					"(SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) "
+					"FROM pg_enum WHERE enumtypid = id)) END "
+					"FROM types JOIN pg_type AS t ON t.oid = id "
+					"LEFT JOIN pg_depend ON classid = t.tableoid AND objid = id AND deptype = 'e' "
+					"LEFT JOIN pg_extension AS e ON e.oid = refobjid, "
+					"CAST(coalesce(extnamespace, typnamespace) AS regnamespace) AS schema "
+					"WHERE extname <> 'paxoskv' OR (extname IS NULL AND typtype = 'e')",
+					part_literal(part, part->table)));
 	bool done = types != NULL;
 
 	for (int i = 0; done && i < PQntuples(types); i++)

@@ -17,9 +17,7 @@
 
 static const char *prefix_literal(struct part *part)
 {
-	const char *prefix = part->arguments->option[OPTION_PREFIX];
-
-	return part_literal(part, prefix != NULL ? prefix : "");
+	return part_literal(part, option_or(part->arguments, OPTION_PREFIX, ""));
 }
 
 /*
@@ -28,14 +26,13 @@ static const char *prefix_literal(struct part *part)
  */
 static const char *selection(struct part *part, const char *relation, const char *condition)
 {
-	return part_keep(
+	return part_format(
 		part,
-		format_text(
-			"(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s) AND NOT EXISTS ("
-			"SELECT FROM paxoskv.kv AS l WHERE l.partition = 'paxoskv:leases' AND starts_with(l.key, 'key/') "
-			"AND l.revision = k.revision AND l.value = octet_length(k.partition) || ':' || k.partition || "
-			"k.key))",
-			relation, part_literal(part, partition_of(part->arguments)), prefix_literal(part), condition));
+		"(SELECT * FROM %s AS k WHERE partition = %s AND starts_with(key, %s) AND (%s) AND NOT EXISTS ("
+		"SELECT FROM paxoskv.kv AS l WHERE l.partition = 'paxoskv:leases' AND starts_with(l.key, 'key/') "
+		"AND l.revision = k.revision AND l.value = octet_length(k.partition) || ':' || k.partition || "
+		"k.key))",
+		relation, part_literal(part, partition_of(part->arguments)), prefix_literal(part), condition);
 }
 
 /* ---------------------------------------------------------------- the backup */
@@ -68,11 +65,11 @@ static const char *ranges_condition(struct part *part, const struct shard_map *m
 		const struct shard_span *span = &range.span;
 
 		if (strcmp(range.owner, name) == 0)
-			condition = part_keep(part, format_text("%s OR key COLLATE \"C\" >= %s", condition,
-													bound_literal(part, span->start)));
+			condition = part_format(part, "%s OR key COLLATE \"C\" >= %s", condition,
+									bound_literal(part, span->start));
 		if (strcmp(range.owner, name) == 0 && span->end.data != NULL)
-			condition = part_keep(part, format_text("%s AND key COLLATE \"C\" < %s", condition,
-													bound_literal(part, span->end)));
+			condition =
+				part_format(part, "%s AND key COLLATE \"C\" < %s", condition, bound_literal(part, span->end));
 		next.start = span->end;
 	}
 	return condition;
@@ -173,9 +170,9 @@ bool part_select_keys(struct part *part, struct restore_plan *plan)
 	if (part->arguments->option[OPTION_INTO] == NULL)
 		return true;
 	part->current = part->table = KEYS_TABLE;
-	part->scope = part_keep(part, format_text("partition = %s AND starts_with(key, %s) AND (%s)",
-											  part_literal(part, partition_of(part->arguments)),
-											  prefix_literal(part), covered));
+	part->scope =
+		part_format(part, "partition = %s AND starts_with(key, %s) AND (%s)",
+					part_literal(part, partition_of(part->arguments)), prefix_literal(part), covered);
 	part->others = "value, revision, written_at";
 	part->columns = "partition, key, value, revision, written_at";
 	part->create = "CREATE TABLE " KEYS_TABLE " (partition text, key text, value text, revision bigint, "

@@ -31,24 +31,23 @@ static PGresult *list_changes(struct part *part)
 {
 	return part_execute(
 		part->target,
-		part_keep(
-			part,
-			format_text("CREATE TEMP TABLE paxosctl_changes AS SELECT *, sum(bytes + 200) OVER "
-						"(ORDER BY action <> 'delete', action <> 'update', key ROWS UNBOUNDED PRECEDING) "
-						"/ " BATCH_BYTES " AS batch FROM %s AS c; "
-						"CREATE INDEX ON pg_temp.paxosctl_changes (batch); ANALYZE pg_temp.paxosctl_changes; "
-						"SELECT DISTINCT batch FROM pg_temp.paxosctl_changes ORDER BY 1",
-						part->changes)));
+		part_format(part,
+					"CREATE TEMP TABLE paxosctl_changes AS SELECT *, sum(bytes + 200) OVER "
+					"(ORDER BY action <> 'delete', action <> 'update', key ROWS UNBOUNDED PRECEDING) "
+					"/ " BATCH_BYTES " AS batch FROM %s AS c; "
+					"CREATE INDEX ON pg_temp.paxosctl_changes (batch); ANALYZE pg_temp.paxosctl_changes; "
+					"SELECT DISTINCT batch FROM pg_temp.paxosctl_changes ORDER BY 1",
+					part->changes));
 }
 
 /* Returns the condition that the target has no writable columns besides those of the backup. */
 static const char *has_same_columns(struct part *part)
 {
-	return part_keep(part,
-					 format_text("(SELECT count(*) FROM pg_attribute WHERE attrelid = %s::regclass "
-								 "AND attnum > 0 AND NOT attisdropped AND attgenerated = '') = "
-								 "(SELECT relnatts FROM pg_class WHERE oid = 'pg_temp.wanted'::regclass)",
-								 part_literal(part, part->table)));
+	return part_format(part,
+					   "(SELECT count(*) FROM pg_attribute WHERE attrelid = %s::regclass "
+					   "AND attnum > 0 AND NOT attisdropped AND attgenerated = '') = "
+					   "(SELECT relnatts FROM pg_class WHERE oid = 'pg_temp.wanted'::regclass)",
+					   part_literal(part, part->table));
 }
 
 /* Rows with the same key would all be made copies of one row.  Comparing whole rows avoids that, but cannot keep added columns. */
@@ -100,9 +99,8 @@ static const char *old_row_condition(struct part *part)
 {
 	if (!part->is_multi_writer || part->key == NULL)
 		return "t.ctid = c.old_row AND t.tableoid = c.old_table";
-	return part_keep(
-		part, format_text("t.ctid = c.old_row AND (SELECT ROW(%s)::text FROM (SELECT t.*) AS r) = c.key",
-						  part->key));
+	return part_format(part, "t.ctid = c.old_row AND (SELECT ROW(%s)::text FROM (SELECT t.*) AS r) = c.key",
+					   part->key);
 }
 
 /*
@@ -113,14 +111,14 @@ static bool write_changes(struct part *part, const char *selection, bool replace
 {
 	const char *is_old_row = old_row_condition(part);
 	const char *replaced = replaces ? "c.action = 'update'" : "false";
-	const char *update =
-		replaces || part->others == NULL
-			? "TABLE deleted"
-			: part_keep(part, format_text("UPDATE %s AS t SET (%s) = (SELECT %s FROM pg_temp.wanted WHERE "
-										  "ctid = c.new_row) FROM listed AS c "
-										  "WHERE c.action = 'update' AND %s AND (SELECT pg_catalog.count(*) "
-										  "FROM deleted) >= 0 RETURNING 1",
-										  part->current, part->others, part->others, is_old_row));
+	const char *update = replaces || part->others == NULL
+							 ? "TABLE deleted"
+							 : part_format(part,
+										   "UPDATE %s AS t SET (%s) = (SELECT %s FROM pg_temp.wanted WHERE "
+										   "ctid = c.new_row) FROM listed AS c "
+										   "WHERE c.action = 'update' AND %s AND (SELECT pg_catalog.count(*) "
+										   "FROM deleted) >= 0 RETURNING 1",
+										   part->current, part->others, part->others, is_old_row);
 
 	return part_run(
 		part, part->target,
@@ -142,13 +140,13 @@ static bool write_changes(struct part *part, const char *selection, bool replace
 /* The rows in the backup already have the effects of triggers and rules.  Returns the SQL that enables them again, or NULL. */
 static const char *disable_triggers(struct part *part)
 {
-	const char *active =
-		part_keep(part, format_text("FROM (SELECT tgrelid::regclass, 'TRIGGER', tgname, tgenabled FROM "
-									"pg_trigger WHERE NOT tgisinternal UNION ALL "
-									"SELECT ev_class, 'RULE', rulename, ev_enabled FROM pg_rewrite) AS a "
-									"(owner, kind, name, enabled) "
-									"WHERE owner IN %s AND enabled IN ('O', 'A')",
-									part_tree(part)));
+	const char *active = part_format(part,
+									 "FROM (SELECT tgrelid::regclass, 'TRIGGER', tgname, tgenabled FROM "
+									 "pg_trigger WHERE NOT tgisinternal UNION ALL "
+									 "SELECT ev_class, 'RULE', rulename, ev_enabled FROM pg_rewrite) AS a "
+									 "(owner, kind, name, enabled) "
+									 "WHERE owner IN %s AND enabled IN ('O', 'A')",
+									 part_tree(part));
 	const char *enable = part_value_of(
 		part, format_text("SELECT 'SET CONSTRAINTS ALL IMMEDIATE;' || coalesce(string_agg(format('ALTER "
 						  "TABLE ONLY %%s ENABLE %%s %%s %%I;', "
@@ -224,21 +222,20 @@ static bool check_foreign_keys(struct part *part)
 {
 	PGresult *checks = part_execute(
 		part->target,
-		part_keep(part,
-				  format_text(
-					  "SELECT conname, conrelid::regclass, "
-					  "format('SELECT EXISTS (SELECT FROM %%s AS c WHERE ROW(%%s) IS NOT NULL AND '"
-					  " || 'NOT EXISTS (SELECT FROM %%s AS p WHERE ROW(%%s) = ROW(%%2$s)))', "
-					  "coalesce(nullif(conrelid, t)::regclass, 'pg_temp.wanted'), referencing, "
-					  "coalesce(nullif(confrelid, t)::regclass, 'pg_temp.wanted'), referenced) "
-					  "FROM pg_constraint, to_regclass(%s) AS t, LATERAL ("
-					  "SELECT string_agg('c.' || quote_ident(c.attname), ', ') AS referencing, "
-					  "string_agg('p.' || quote_ident(p.attname), ', ') AS referenced "
-					  "FROM unnest(conkey, confkey) AS k (c_number, p_number) "
-					  "JOIN pg_attribute AS c ON c.attrelid = conrelid AND c.attnum = c_number "
-					  "JOIN pg_attribute AS p ON p.attrelid = confrelid AND p.attnum = p_number) AS columns "
-					  "WHERE contype = 'f' AND convalidated AND t IN (conrelid, confrelid)",
-					  part_literal(part, part->table))));
+		part_format(part,
+					"SELECT conname, conrelid::regclass, "
+					"format('SELECT EXISTS (SELECT FROM %%s AS c WHERE ROW(%%s) IS NOT NULL AND '"
+					" || 'NOT EXISTS (SELECT FROM %%s AS p WHERE ROW(%%s) = ROW(%%2$s)))', "
+					"coalesce(nullif(conrelid, t)::regclass, 'pg_temp.wanted'), referencing, "
+					"coalesce(nullif(confrelid, t)::regclass, 'pg_temp.wanted'), referenced) "
+					"FROM pg_constraint, to_regclass(%s) AS t, LATERAL ("
+					"SELECT string_agg('c.' || quote_ident(c.attname), ', ') AS referencing, "
+					"string_agg('p.' || quote_ident(p.attname), ', ') AS referenced "
+					"FROM unnest(conkey, confkey) AS k (c_number, p_number) "
+					"JOIN pg_attribute AS c ON c.attrelid = conrelid AND c.attnum = c_number "
+					"JOIN pg_attribute AS p ON p.attrelid = confrelid AND p.attnum = p_number) AS columns "
+					"WHERE contype = 'f' AND convalidated AND t IN (conrelid, confrelid)",
+					part_literal(part, part->table)));
 	bool holds = checks != NULL;
 
 	for (int i = 0; holds && i < PQntuples(checks); i++)
@@ -264,8 +261,7 @@ static bool write_in_batches(struct part *part, const PGresult *batches)
 	for (int i = 0; written && i < PQntuples(batches); i++)
 	{
 		written = part_run(part, part->target, copy_text("BEGIN ISOLATION LEVEL READ COMMITTED")) &&
-				  write_changes(part, part_keep(part, format_text("batch = %s", PQgetvalue(batches, i, 0))),
-								false) &&
+				  write_changes(part, part_format(part, "batch = %s", PQgetvalue(batches, i, 0)), false) &&
 				  part_commit(part, copy_text("COMMIT"));
 		part->is_unknown |= !written && i > 0;
 	}
@@ -298,19 +294,18 @@ static bool advance_sequences(struct part *part)
 {
 	PGresult *statements = part_execute(
 		part->scratch.server,
-		part_keep(
+		part_format(
 			part,
-			format_text(
-				"SELECT format('SELECT CASE WHEN sign(seqincrement::numeric) * (%%1$s - '"
-				" || 'coalesce(pg_sequence_last_value(seqrelid), nextval(seqrelid))::numeric) > 0 '"
-				" || 'THEN setval(seqrelid, %%1$s) END FROM pg_sequence '"
-				" || 'WHERE seqrelid = pg_get_serial_sequence(%%2$L, %%3$L)::regclass', "
-				"last_value, attrelid::regclass, attname) "
-				"FROM pg_attribute, pg_sequence_last_value(pg_get_serial_sequence(attrelid::regclass::text, "
-				"attname)) AS last_value "
-				"WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped AND last_value IS NOT "
-				"NULL",
-				part_literal(part, part->table))));
+			"SELECT format('SELECT CASE WHEN sign(seqincrement::numeric) * (%%1$s - '"
+			" || 'coalesce(pg_sequence_last_value(seqrelid), nextval(seqrelid))::numeric) > 0 '"
+			" || 'THEN setval(seqrelid, %%1$s) END FROM pg_sequence '"
+			" || 'WHERE seqrelid = pg_get_serial_sequence(%%2$L, %%3$L)::regclass', "
+			"last_value, attrelid::regclass, attname) "
+			"FROM pg_attribute, pg_sequence_last_value(pg_get_serial_sequence(attrelid::regclass::text, "
+			"attname)) AS last_value "
+			"WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped AND last_value IS NOT "
+			"NULL",
+			part_literal(part, part->table)));
 	bool done = statements != NULL;
 
 	for (int i = 0; done && i < PQntuples(statements); i++)
@@ -355,11 +350,11 @@ static bool check_is_logged(struct part *part)
 /* The rows are read with the target's types, which could round them until they no longer differ from the target's. */
 static bool check_columns(struct part *part)
 {
-	const char *columns = part_keep(
-		part,
-		format_text("SELECT format('%%I %%s', attname, format_type(atttypid, atttypmod)) FROM pg_attribute "
+	const char *columns =
+		part_format(part,
+					"SELECT format('%%I %%s', attname, format_type(atttypid, atttypmod)) FROM pg_attribute "
 					"WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''",
-					part_literal(part, part->table)));
+					part_literal(part, part->table));
 	const char *needed = part_needed_columns(part);
 	const char *missing =
 		needed == NULL
@@ -385,12 +380,12 @@ static bool check_columns(struct part *part)
  */
 static bool check_partitioning(struct part *part)
 {
-	const char *query = part_keep(
-		part,
-		format_text("SELECT CASE WHEN relkind = 'p' THEN 'partitioned' "
+	const char *query =
+		part_format(part,
+					"SELECT CASE WHEN relkind = 'p' THEN 'partitioned' "
 					"WHEN EXISTS (SELECT FROM pg_inherits WHERE inhparent = oid) "
 					"THEN 'made an inheritance parent' ELSE '' END FROM pg_class WHERE oid = %s::regclass",
-					part_literal(part, part->table)));
+					part_literal(part, part->table));
 	const char *layout = part_value_of(part, copy_text(query));
 	const char *old_layout = layout != NULL ? part_value_in_backup(part, copy_text(query)) : NULL;
 

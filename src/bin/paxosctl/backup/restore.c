@@ -65,7 +65,7 @@ static bool begin(struct restore *restore, const void *manifest, size_t length, 
 	char *revision;
 	PGresult *row;
 
-	PQclear(ask(&restore->connection, &start, timeout_of(restore->arguments), &restore->status));
+	restore->status = ask_status(&restore->connection, &start, timeout_of(restore->arguments));
 	if (restore->status != EXIT_DONE)
 		return false;
 	revision = format_text("%" PRIu64, highest);
@@ -305,14 +305,11 @@ static void find_restored_shard(struct restore *restore)
 {
 	static const struct statement find = {.query = {"SELECT name FROM paxoskv.stat_shard"},
 										  .keeps_interrupt = true};
-	enum exit_status status;
 	PGresult *row;
 
 	if (!server_supports_shards(&restore->connection))
 		return;
-	set_silent(true);
-	row = ask(&restore->connection, &find, timeout_of(restore->arguments), &status);
-	set_silent(false);
+	row = ask_silently(&restore->connection, &find, timeout_of(restore->arguments));
 	if (PQntuples(row) > 0 || restore->shard != NULL)
 		restore->restored_shard = copy_text(restore->shard != NULL ? restore->shard : PQgetvalue(row, 0, 0));
 	PQclear(row);

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "backup.h"
 #include "output.h"
 #include "part.h"
 #include "request.h"
@@ -29,7 +28,6 @@ static bool connect_to_cluster(struct part *part)
 	const struct statement question = {
 		.query = {"SELECT term IS NULL OR primary_id OPERATOR(pg_catalog.=) node_id FROM @paxos_status()"}};
 	const struct statement anything = {.query = {"SELECT true"}};
-	enum exit_status status;
 	bool is_found = false;
 
 	for (int i = 0; i <= part->cluster.n_nodes && !is_found; i++)
@@ -39,7 +37,7 @@ static bool connect_to_cluster(struct part *part)
 
 		connection_pin(&part->cluster, takes_any ? -1 : i);
 		set_silent(!takes_any);
-		row = ask(&part->cluster, takes_any ? &anything : &question, timeout_of(part->arguments), &status);
+		row = ask(&part->cluster, takes_any ? &anything : &question, timeout_of(part->arguments), NULL);
 		is_found = row != NULL && PQgetvalue(row, 0, 0)[0] == 't';
 		PQclear(row);
 	}
@@ -59,7 +57,7 @@ static bool move_to_first_shard(struct part *part)
 								"SELECT cluster_id FROM @paxos_status()"))
 		return false;
 	if (part->first_shard.n_nodes > 0)
-		PQclear(ask(&part->first_shard, &anything, timeout_of(part->arguments), &status));
+		status = ask_status(&part->first_shard, &anything, timeout_of(part->arguments));
 	part->target = part_target_cluster(part)->server;
 	return status == EXIT_DONE && PQsetnonblocking(part->target, 0) == 0;
 }
@@ -85,33 +83,32 @@ static bool select_table(struct part *part)
 	const char *name = part->arguments->option[OPTION_TABLE];
 	PGresult *rows = part_execute(
 		part->scratch.server,
-		part_keep(part,
-				  format_text(
-					  "SELECT format('\"%%s\".\"%%s\"', replace(nspname, '\"', '\"\"'), replace(relname, "
-					  "'\"', '\"\"')), "
-					  "relkind = 'r', string_agg(quote_ident(attname), ', ' ORDER BY attnum), "
-					  "string_agg(quote_ident(attname), ', ' ORDER BY attnum) FILTER (WHERE attnum = ANY "
-					  "(conkey)), "
-					  "string_agg(quote_ident(attname), ', ' ORDER BY attnum) FILTER (WHERE attnum <> ALL "
-					  "(conkey) AND attidentity <> 'a'), pg_get_userbyid(min(relowner)), "
-					  "bool_or(nspname = 'replicated' AND nspname NOT IN (SELECT name FROM paxoskv.schemas)) "
-					  "FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace "
-					  "JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND "
-					  "attgenerated = '' "
-					  "LEFT JOIN pg_constraint ON conrelid = c.oid AND contype = 'p' AND NOT EXISTS "
-					  "(SELECT FROM pg_attribute AS g "
-					  "WHERE g.attrelid = c.oid AND g.attnum = ANY (conkey) AND g.attgenerated <> '') "
-					  "WHERE relkind IN ('r', 'p') AND nspname NOT IN ('pg_catalog', "
-					  "'information_schema', 'paxoskv') "
-					  "AND %s IN (relname::text, nspname || '.' || relname) GROUP BY 1, 2",
-					  part_literal(part, name))));
+		part_format(part,
+					"SELECT format('\"%%s\".\"%%s\"', replace(nspname, '\"', '\"\"'), replace(relname, "
+					"'\"', '\"\"')), "
+					"relkind = 'r', string_agg(quote_ident(attname), ', ' ORDER BY attnum), "
+					"string_agg(quote_ident(attname), ', ' ORDER BY attnum) FILTER (WHERE attnum = ANY "
+					"(conkey)), "
+					"string_agg(quote_ident(attname), ', ' ORDER BY attnum) FILTER (WHERE attnum <> ALL "
+					"(conkey) AND attidentity <> 'a'), pg_get_userbyid(min(relowner)), "
+					"bool_or(nspname = 'replicated' AND nspname NOT IN (SELECT name FROM paxoskv.schemas)) "
+					"FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace "
+					"JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND "
+					"attgenerated = '' "
+					"LEFT JOIN pg_constraint ON conrelid = c.oid AND contype = 'p' AND NOT EXISTS "
+					"(SELECT FROM pg_attribute AS g "
+					"WHERE g.attrelid = c.oid AND g.attnum = ANY (conkey) AND g.attgenerated <> '') "
+					"WHERE relkind IN ('r', 'p') AND nspname NOT IN ('pg_catalog', "
+					"'information_schema', 'paxoskv') "
+					"AND %s IN (relname::text, nspname || '.' || relname) GROUP BY 1, 2",
+					part_literal(part, name)));
 	bool is_found = PQntuples(rows) == 1;
 
 	if (is_found)
 	{
 		part->table = part_field(part, rows, 0);
-		part->source = part->current = part_keep(
-			part, format_text("%s%s", PQgetvalue(rows, 0, 1)[0] == 't' ? "ONLY " : "", part->table));
+		part->source = part->current =
+			part_format(part, "%s%s", PQgetvalue(rows, 0, 1)[0] == 't' ? "ONLY " : "", part->table);
 		part->columns = part_field(part, rows, 2);
 		part->key = part_field(part, rows, 3);
 		part->others = part_field(part, rows, 4);
@@ -135,23 +132,21 @@ static void describe_changes(struct part *part)
 				  ? format_text("ROW(%s)::text", part->key)
 				  : format_text("ROW(%s)::text || ' #' || row_number() OVER (PARTITION BY ROW(%s)::text)",
 								part->columns, part->columns));
-	const char *select =
-		part_keep(part, format_text("SELECT (%s) COLLATE \"C\" AS id, ROW(%s)::text COLLATE \"C\" AS content",
-									key, part->columns));
+	const char *select = part_format(
+		part, "SELECT (%s) COLLATE \"C\" AS id, ROW(%s)::text COLLATE \"C\" AS content", key, part->columns);
 
-	part->changes = part_keep(
+	part->changes = part_format(
 		part,
-		format_text(
-			"(SELECT CASE WHEN w.id IS NULL THEN 'delete' WHEN c.id IS NULL THEN 'insert' ELSE 'update' END "
-			"AS action, id AS key, old_table, old_row, new_row, "
-			"coalesce(octet_length(w.content), 0) + coalesce(octet_length(c.content), 0) AS bytes "
-			"FROM (%s, ctid AS new_row FROM pg_temp.wanted) AS w "
-			"FULL JOIN (%s, %s FROM %s AS t WHERE %s) AS c USING (id) "
-			"WHERE w.content IS DISTINCT FROM c.content)",
-			select, select,
-			part->table != NULL ? "tableoid AS old_table, ctid AS old_row"
-								: "partition AS old_table, key AS old_row",
-			part->current, part->scope != NULL ? part->scope : "true"));
+		"(SELECT CASE WHEN w.id IS NULL THEN 'delete' WHEN c.id IS NULL THEN 'insert' ELSE 'update' END "
+		"AS action, id AS key, old_table, old_row, new_row, "
+		"coalesce(octet_length(w.content), 0) + coalesce(octet_length(c.content), 0) AS bytes "
+		"FROM (%s, ctid AS new_row FROM pg_temp.wanted) AS w "
+		"FULL JOIN (%s, %s FROM %s AS t WHERE %s) AS c USING (id) "
+		"WHERE w.content IS DISTINCT FROM c.content)",
+		select, select,
+		part->table != NULL ? "tableoid AS old_table, ctid AS old_row"
+							: "partition AS old_table, key AS old_row",
+		part->current, part->scope != NULL ? part->scope : "true");
 }
 
 static bool copy_rows(struct part *part)
@@ -194,9 +189,8 @@ static bool write_keys(struct part *part)
 static bool show_changes(struct part *part, struct session *session)
 {
 	PGresult *rows = part_execute(
-		part->target,
-		part_keep(part, format_text("SELECT action, key FROM %s AS c ORDER BY key LIMIT " CHANGES_SHOWN,
-									part->changes)));
+		part->target, part_format(part, "SELECT action, key FROM %s AS c ORDER BY key LIMIT " CHANGES_SHOWN,
+								  part->changes));
 
 	if (rows != NULL)
 		print_table(part->arguments, &session->connection, rows);
@@ -209,8 +203,7 @@ static const char *describe_point(struct part *part, const struct restore_plan *
 {
 	if (plan->contents.n_shards > 0)
 		return part_keep(part, time_text(plan->time_us));
-	return part_keep(
-		part, format_text("%s %" PRIu64, plan->contents.is_shard ? "slot" : "revision", plan->revision));
+	return part_format(part, "%s %" PRIu64, plan->contents.is_shard ? "slot" : "revision", plan->revision);
 }
 
 static bool bring_back(struct part *part, struct session *session, const char *point)

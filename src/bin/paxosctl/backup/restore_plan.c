@@ -28,7 +28,7 @@ struct target
 
 enum visit plan_walk_log(const struct restore_plan *plan, entry_visitor visitor, void *context)
 {
-	return archive_walk(&plan->archive, plan->cluster_id, plan->base_revision + 1, visitor, context);
+	return archive_walk(&plan->archive, plan->contents.cluster_id, plan->base_revision + 1, visitor, context);
 }
 
 /* As in PostgreSQL's recovery, the first command that is later than the target time ends the replay. */
@@ -149,7 +149,6 @@ static bool verify_base(struct restore_plan *plan)
 {
 	bool is_correct = contents_verify(&plan->contents, plan->base_path);
 
-	memcpy(plan->cluster_id, plan->contents.cluster_id, sizeof plan->cluster_id);
 	describe_base(plan, &plan->contents);
 	if (is_correct && plan->contents.n_shards > 0 && plan->archive.bases.count > 0)
 	{

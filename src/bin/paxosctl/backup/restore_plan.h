@@ -17,7 +17,6 @@ struct restore_plan
 	const char *base_path;
 	struct contents contents; /* of the base backup; empty for a pipe */
 	const char *shard; /* in the backup of a sharded store, the one that the remaining fields describe */
-	char cluster_id[CLUSTER_ID_DIGITS + 1];
 	/* From the manifest; "" if it lacks them. */
 	char locale[NAME_BYTES];
 	char ctype[NAME_BYTES];

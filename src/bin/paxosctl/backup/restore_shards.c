@@ -43,13 +43,12 @@ static char *identify_node(struct store_restore *store, struct connection *conne
 			{"SELECT cluster_id, pg_catalog.current_setting('is_superuser')::boolean,"
 			 " pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()) FROM @paxos_status()"},
 		.keeps_interrupt = true};
-	enum exit_status synced, status;
+	enum exit_status synced = ask_status(connection, &sync, store->timeout_ms);
 	char *id = NULL;
 	PGresult *row;
 
-	PQclear(ask(connection, &sync, store->timeout_ms, &synced));
 	if ((synced != EXIT_DONE && strcmp(connection->sqlstate, sync.handled_sqlstate) != 0) ||
-		(row = ask(connection, &identify, store->timeout_ms, &status)) == NULL)
+		(row = ask(connection, &identify, store->timeout_ms, NULL)) == NULL)
 		return NULL;
 	if (PQgetvalue(row, 0, 1)[0] != 't')
 		complain("must be superuser to restore a backup");
@@ -117,8 +116,7 @@ static bool check_is_empty(struct store_restore *store, struct restore *restore)
 				  2},
 		.handled_sqlstate = "55000",
 		.keeps_interrupt = true};
-	enum exit_status status;
-	PGresult *row = ask(&restore->connection, &inspect, store->timeout_ms, &status);
+	PGresult *row = ask(&restore->connection, &inspect, store->timeout_ms, NULL);
 	bool is_usable = false;
 
 	texts_add(&store->holds, copy_text(row != NULL ? PQgetvalue(row, 0, FOUND_HOLD) : ""));

@@ -36,7 +36,7 @@ static const char *fresh_path(struct clone *clone, const char *path, const char 
 	const char *earlier = strstr(path, suffix);
 	int length = (int) (earlier != NULL ? (size_t) (earlier - path) : strlen(path));
 
-	return clone_keep(clone, format_text("%.*s%s%lld", length, path, suffix, (long long) time(NULL)));
+	return clone_format(clone, "%.*s%s%lld", length, path, suffix, (long long) time(NULL));
 }
 
 /* In a tablespace mapping, a backslash is special only before an equals sign. */
@@ -83,7 +83,7 @@ static const char *place_wal(struct clone *clone, struct texts *command)
 
 	if (path == NULL || strcmp(path, usual) == 0)
 		return clone->data_directory;
-	parent = clone_keep(clone, format_text("%s/..", path));
+	parent = clone_format(clone, "%s/..", path);
 	if (device_of(parent) == device_of(path) && access(parent, W_OK) == 0)
 		path = fresh_path(clone, path, ".paxoskv_clone_");
 	else

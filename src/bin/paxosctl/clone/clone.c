@@ -164,12 +164,11 @@ static bool serves_reads(struct connection *local)
 {
 	static const struct statement sync = {
 		.query = {.text = "SELECT @paxos_sync()"}, .no_limit = true, .keeps_interrupt = true};
-	enum exit_status status;
+	PGresult *row = ask_silently(local, &sync, 1);
+	bool serves = row != NULL;
 
-	set_silent(true);
-	PQclear(ask(local, &sync, 1, &status));
-	set_silent(false);
-	return status == EXIT_DONE;
+	PQclear(row);
+	return serves;
 }
 
 static enum exit_status await_member(struct clone *clone, struct connection *local)
@@ -179,8 +178,7 @@ static enum exit_status await_member(struct clone *clone, struct connection *loc
 
 	while (outcome == EXIT_UNKNOWN && clone_pause())
 	{
-		enum exit_status status;
-		PGresult *row = ask(local, &node_state, timeout_of(clone->arguments), &status);
+		PGresult *row = ask(local, &node_state, timeout_of(clone->arguments), NULL);
 
 		if (row == NULL)
 			break;
@@ -222,7 +220,7 @@ static enum exit_status compare_rows(struct clone *clone, struct connection *loc
 	PGresult *row;
 
 	remark("comparing all rows with the other nodes");
-	PQclear(ask(local, &patience, timeout_of(clone->arguments), &status));
+	(void) ask_status(local, &patience, timeout_of(clone->arguments));
 	row = ask(local, &verify, timeout_of(clone->arguments), &status);
 	if (PQntuples(row) != 1 || PQgetisnull(row, 0, 0))
 		status = EXIT_UNKNOWN;

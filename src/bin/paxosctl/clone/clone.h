@@ -53,6 +53,7 @@ struct clone
 
 /* files.c */
 const char *clone_keep(struct clone *clone, char *text);
+#define clone_format(clone, ...) clone_keep(clone, format_text(__VA_ARGS__))
 const char *clone_path(struct clone *clone, const char *name);
 /* Reports errno if "succeeded" is false, and returns "succeeded". */
 bool files_check(bool succeeded, const char *action, const char *path);

@@ -17,9 +17,8 @@ PGresult *donor_ask(struct clone *clone, const char *sql, const char *first, con
 {
 	const struct statement statement = {.query = {sql, {first, second}, (first != NULL) + (second != NULL)},
 										.keeps_interrupt = true};
-	enum exit_status status;
 
-	return ask(&clone->donor, &statement, timeout_of(clone->arguments), &status);
+	return ask(&clone->donor, &statement, timeout_of(clone->arguments), NULL);
 }
 
 static bool run(struct clone *clone, const char *sql, const char *first, const char *second)
@@ -180,28 +179,26 @@ bool donor_sees_follower(struct clone *clone)
 /* The leader belongs on the primary.  The donor comes last among equals, because it is about to be busy. */
 static void transfer_role(struct clone *clone, const char *role)
 {
-	const char *choice = clone_keep(
+	const char *choice = clone_format(
 		clone,
-		format_text(
-			"SELECT n.node_id FROM paxoskv.nodes AS n, @paxos_status() AS s"
-			" WHERE s.quorum AND s.%s_id OPERATOR(pg_catalog.=) $1::integer"
-			" AND n.node_id OPERATOR(pg_catalog.<>) $1::integer AND n.voter"
-			" AND (n.self OR (n.connected AND n.trouble IS NULL))"
-			" ORDER BY n.node_id OPERATOR(pg_catalog.=) s.primary_id DESC, n.preference DESC, n.self LIMIT 1",
-			role));
+		"SELECT n.node_id FROM paxoskv.nodes AS n, @paxos_status() AS s"
+		" WHERE s.quorum AND s.%s_id OPERATOR(pg_catalog.=) $1::integer"
+		" AND n.node_id OPERATOR(pg_catalog.<>) $1::integer AND n.voter"
+		" AND (n.self OR (n.connected AND n.trouble IS NULL))"
+		" ORDER BY n.node_id OPERATOR(pg_catalog.=) s.primary_id DESC, n.preference DESC, n.self LIMIT 1",
+		role);
 	PGresult *row = donor_ask(clone, choice, clone->node_id, NULL);
 
 	if (PQntuples(row) == 1)
 	{
 		const char *successor = PQgetvalue(row, 0, 0);
-		const char *call = clone_keep(clone, format_text("SELECT @paxos_transfer_%s($1::integer)", role));
+		const char *call = clone_format(clone, "SELECT @paxos_transfer_%s($1::integer)", role);
 		/* The server limits the wait, which includes the primary's open transactions. */
 		const struct statement transfer = {
 			.query = {call, {successor}, 1}, .no_limit = true, .keeps_interrupt = true};
-		enum exit_status status;
 
 		remark("making node %s the %s", successor, role);
-		PQclear(ask(&clone->donor, &transfer, timeout_of(clone->arguments), &status));
+		(void) ask_status(&clone->donor, &transfer, timeout_of(clone->arguments));
 	}
 	PQclear(row);
 }
@@ -351,7 +348,7 @@ bool donor_admit(struct clone *clone)
 
 const char *donor_hold_name(struct clone *clone)
 {
-	return clone_keep(clone, format_text(CLONE_ARCHIVE_PREFIX "%s", clone->node_id));
+	return clone_format(clone, CLONE_ARCHIVE_PREFIX "%s", clone->node_id);
 }
 
 bool donor_hold_log(struct clone *clone)

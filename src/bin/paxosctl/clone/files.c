@@ -43,7 +43,7 @@ const char *clone_keep(struct clone *clone, char *text)
 
 static const char *join(struct clone *clone, const char *directory, const char *name)
 {
-	return clone_keep(clone, format_text("%s/%s", directory, name));
+	return clone_format(clone, "%s/%s", directory, name);
 }
 
 const char *clone_path(struct clone *clone, const char *name)
@@ -100,7 +100,7 @@ bool files_rename(struct clone *clone, const char *from, const char *to)
 
 static const char *numbered(struct clone *clone, const char *prefix, int number)
 {
-	return clone_keep(clone, format_text("%s.%d", prefix, number));
+	return clone_format(clone, "%s.%d", prefix, number);
 }
 
 static const char *unused_name(struct clone *clone, const char *prefix)
@@ -229,7 +229,7 @@ static struct texts list_old(struct clone *clone)
 	list_entries(&paths, clone_path(clone, "pg_wal"), "0");
 	list_entries(&tablespaces, clone_path(clone, "pg_tblspc"), "");
 	for (int i = 0; i < tablespaces.count; i++)
-		list_entries(&paths, tablespaces.item[i], clone_keep(clone, format_text("PG_%d_", clone->major)));
+		list_entries(&paths, tablespaces.item[i], clone_format(clone, "PG_%d_", clone->major));
 	texts_free(&tablespaces);
 	for (int i = 1; i < N_DATABASE_FILES; i++)
 		if (strcmp(database_files[i], "pg_wal") != 0)

@@ -85,14 +85,14 @@ static const char *read_setting(struct clone *clone, const char *name, const cha
 /* postmaster.opts has the program's path, and then each argument in double quotes, with nothing escaped. */
 static void read_command_line(struct clone *clone, const char *directory)
 {
-	const char *line = files_read(clone, clone_keep(clone, format_text("%s/postmaster.opts", directory)));
+	const char *line = files_read(clone, clone_format(clone, "%s/postmaster.opts", directory));
 	const char *end = strstr(line, "/postgres \"");
 	bool is_directory = false;
 
 	/* Option -b means that pg_upgrade was the last to start the server. */
 	if (end == NULL || strstr(line, " \"-b\"") != NULL)
 		return;
-	if (access(clone_keep(clone, format_text("%.*s/postgres", (int) (end - line), line)), X_OK) == 0)
+	if (access(clone_format(clone, "%.*s/postgres", (int) (end - line), line), X_OK) == 0)
 		clone->programs = clone_keep(clone, copy_bytes(line, (size_t) (end - line)));
 	for (const char *word = strchr(end, '"') + 1;; word = end + 3)
 	{
@@ -112,8 +112,7 @@ static const char *default_programs(struct clone *clone)
 	char *self = realpath("/proc/self/exe", NULL);
 	const char *directory = clone_keep(clone, self) != NULL ? dirname(self) : SERVER_BINDIR;
 
-	return access(clone_keep(clone, format_text("%s/postgres", directory)), X_OK) == 0 ? directory
-																					   : SERVER_BINDIR;
+	return access(clone_format(clone, "%s/postgres", directory), X_OK) == 0 ? directory : SERVER_BINDIR;
 }
 
 static bool find_data_directory(struct clone *clone)
@@ -135,7 +134,7 @@ static bool find_data_directory(struct clone *clone)
 	if (strcmp(clone->data_directory, clone->config_directory) == 0)
 		return true;
 	/* A copy of a data directory must not lead to the replacement of its original. */
-	if (access(clone_keep(clone, format_text("%s/postmaster.opts", clone->config_directory)), F_OK) == 0)
+	if (access(clone_format(clone, "%s/postmaster.opts", clone->config_directory), F_OK) == 0)
 	{
 		complain("the configuration of data directory \"%s\" refers to another one, \"%s\"\n"
 				 "HINT:  Correct data_directory, or remove the outdated postmaster.opts.",
@@ -191,7 +190,7 @@ void server_check_address(struct clone *clone, const char *address)
 
 static int open_log_file(struct clone *clone, const char *name)
 {
-	return open(clone_keep(clone, format_text("%s/%s", clone->log_directory, name)), O_RDONLY | O_CLOEXEC);
+	return open(clone_format(clone, "%s/%s", clone->log_directory, name), O_RDONLY | O_CLOEXEC);
 }
 
 bool server_read_log(struct clone *clone, struct plog_metadata *metadata)
@@ -292,7 +291,7 @@ bool server_stop(struct clone *clone, int signal_number)
 
 	if (is_server_process(clone, pid))
 	{
-		const char *link = clone_keep(clone, format_text("/proc/%d/fd/2", pid));
+		const char *link = clone_format(clone, "/proc/%d/fd/2", pid);
 		const char *log = clone_keep(clone, realpath(link, NULL));
 		struct stat status;
 
@@ -343,8 +342,8 @@ static const char *list_addresses(struct clone *clone)
 
 	if (host[0] == '\0' || host[0] == '*')
 		host = "localhost";
-	tcp = clone_keep(clone, format_text(strchr(host, ':') != NULL ? "[%s]:%s" : "%s:%s", host, port));
-	return sockets[0] == '/' ? clone_keep(clone, format_text("%s:%s,%s", sockets, port, tcp)) : tcp;
+	tcp = clone_format(clone, strchr(host, ':') != NULL ? "[%s]:%s" : "%s:%s", host, port);
+	return sockets[0] == '/' ? clone_format(clone, "%s:%s,%s", sockets, port, tcp) : tcp;
 }
 
 const char *server_start(struct clone *clone, void (*on_wait)(struct clone *clone))

@@ -200,13 +200,12 @@ const char *read_required_file(const char *path)
 
 static const PGresult *run_statement(struct connection *connection, struct statement statement, bool may_fail)
 {
-	enum exit_status status;
 	PGresult *rows;
 
 	statement.no_limit = statement.keeps_interrupt = true;
 	statement.in_transaction = may_fail || PQtransactionStatus(connection->server) == PQTRANS_INTRANS;
 	set_silent(may_fail);
-	rows = ask(connection, &statement, timeout_of(run.setup.arguments), &status);
+	rows = ask(connection, &statement, timeout_of(run.setup.arguments), NULL);
 	set_silent(false);
 	if (rows == NULL && (!may_fail || interrupt_came()))
 		give_up();

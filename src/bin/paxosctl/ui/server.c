@@ -462,9 +462,9 @@ static bool accepts_console(struct ui *ui, const struct connection *given)
 enum exit_status run_ui(struct session *session, const struct arguments *arguments)
 {
 	const struct statement probe = {.query = {.text = "SELECT"}};
-	const char *address = arguments->option[OPTION_LISTEN];
+	const char *address = option_or(arguments, OPTION_LISTEN, "0");
 	struct server *server = require_memory(calloc(1, sizeof *server));
-	int listener = make_token(server) ? open_listener(server, address != NULL ? address : "0") : -1;
+	int listener = make_token(server) ? open_listener(server, address) : -1;
 	enum exit_status status = EXIT_NOT_DONE;
 
 	/* Wrong options are better reported here than on the page.  This also prompts for the password, if one is needed. */
