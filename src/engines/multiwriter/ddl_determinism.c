@@ -98,14 +98,10 @@ static bool node_uses_locale(Node *node)
 		   (IsA(node, MinMaxExpr) || check_functions_in_node(node, function_uses_locale, NULL));
 }
 
+/* Returns whether an expression depends on the database's locale, which may differ between nodes. */
 static bool locale_walker(Node *node, void *context)
 {
 	return node != NULL && (node_uses_locale(node) || expression_tree_walker(node, locale_walker, context));
-}
-
-bool depends_on_locale(Node *expression)
-{
-	return locale_walker(expression, NULL);
 }
 
 /* ---------------------------------------------------------------- collations */
@@ -171,11 +167,10 @@ typedef struct Reach
 
 static void add_expression(Reach *reach, Node *expression);
 
-/* Returns the node tree in a column of pg_proc, or NULL. */
-static Node *tree_of(HeapTuple function, AttrNumber column)
+Node *stored_expression(int cache, HeapTuple row, AttrNumber column)
 {
 	bool is_null;
-	Datum stored = SysCacheGetAttr(PROCOID, function, column, &is_null);
+	Datum stored = SysCacheGetAttr(cache, row, column, &is_null);
 
 	return is_null ? NULL : stringToNode(TextDatumGetCString(stored));
 }
@@ -191,11 +186,12 @@ static Node *body_of(Oid id)
 
 	if (!HeapTupleIsValid(function))
 		elog(ERROR, "cache lookup failed for function %u", id);
-	body = (const Query *) tree_of(function, Anum_pg_proc_prosqlbody);
+	body = (const Query *) stored_expression(PROCOID, function, Anum_pg_proc_prosqlbody);
 	if (body == NULL || !IsA(body, Query) || body->hasSubLinks ||
 		!heap_attisnull(function, Anum_pg_proc_proconfig, NULL))
 		return NULL;
-	return (Node *) list_make2(body->targetList, tree_of(function, Anum_pg_proc_proargdefaults));
+	return (Node *) list_make2(body->targetList,
+							   stored_expression(PROCOID, function, Anum_pg_proc_proargdefaults));
 }
 
 static bool add_function(Oid function, void *argument)
@@ -310,7 +306,7 @@ void expression_check_deterministic(Node *expression, const char *where)
 		ddl_refuse(psprintf("%s that depends on a system column or an OID", where),
 				   "These values differ between nodes.",
 				   "Use an ordinary column, or the object's name as text.");
-	if (depends_on_locale((Node *) reach.expressions))
+	if (locale_walker((Node *) reach.expressions, NULL))
 		ddl_refuse(psprintf("%s that depends on the database's locale", where),
 				   "Nodes with different locales could compute different values.",
 				   "Specify a collation, as in lower(name COLLATE \"C\"). For text search, which ignores "

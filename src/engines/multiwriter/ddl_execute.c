@@ -412,19 +412,15 @@ static void run_text(const char *sql)
 	run_statement(ddl_parse(sql), sql);
 }
 
-static char *qualified_name(Oid relation)
-{
-	return quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(relation));
-}
-
 static void add_capture_trigger(Oid table)
 {
 	if (OidIsValid(get_trigger_oid(table, CAPTURE_TRIGGER, true)))
 		return;
 	run_text(psprintf("CREATE TRIGGER " CAPTURE_TRIGGER " AFTER INSERT OR UPDATE OR DELETE ON %s "
 					  "FOR EACH ROW EXECUTE FUNCTION paxoskv.capture('" CAPTURE_NOTE "')",
-					  qualified_name(table)));
-	run_text(psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER " CAPTURE_TRIGGER, qualified_name(table)));
+					  replicated_qualified_name(table)));
+	run_text(
+		psprintf("ALTER TABLE %s ENABLE ALWAYS TRIGGER " CAPTURE_TRIGGER, replicated_qualified_name(table)));
 }
 
 /*
@@ -450,9 +446,9 @@ static void enforce_row_security_in_views(void)
 		elog(ERROR, "could not look for views of tables with row security");
 	views = SPI_tuptable;
 	for (uint64 i = 0; i < views->numvals; i++)
-		run_text(psprintf(
-			"ALTER VIEW %s SET (security_invoker = true)",
-			qualified_name(DatumGetObjectId(SPI_getbinval(views->vals[i], views->tupdesc, 1, &is_null)))));
+		run_text(psprintf("ALTER VIEW %s SET (security_invoker = true)",
+						  replicated_qualified_name(
+							  DatumGetObjectId(SPI_getbinval(views->vals[i], views->tupdesc, 1, &is_null)))));
 	SPI_finish();
 	replicated_unpin_settings(settings);
 }

@@ -519,13 +519,11 @@ static bool alters_table(const Node *statement, Relation table)
 }
 
 /* If a new or retyped column is of a domain type, its values are checked against the domain. */
-static void check_retyped_columns(const Node *statement, Relation table)
+static void check_retyped_columns(const List *commands, Relation table)
 {
 	ListCell *cell;
 
-	if (!alters_table(statement, table))
-		return;
-	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+	foreach (cell, commands)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 		AttrNumber number = InvalidAttrNumber;
@@ -553,13 +551,11 @@ static void check_altered_domain(const Node *statement)
 }
 
 /* No node evaluates a default whose value travels.  A generation expression is planned in any case. */
-static void check_added_columns(const Node *statement, Relation table, bool recomputes)
+static void check_added_columns(const List *commands, Relation table, bool recomputes)
 {
 	ListCell *cell;
 
-	if (!alters_table(statement, table))
-		return;
-	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+	foreach (cell, commands)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 		AttrNumber number;
@@ -578,13 +574,11 @@ static void check_added_columns(const Node *statement, Relation table, bool reco
 }
 
 /* SET EXPRESSION computes new values for existing rows, too. */
-static void check_new_expressions(const Node *statement, Relation table, bool recomputes)
+static void check_new_expressions(const List *commands, Relation table, bool recomputes)
 {
 	ListCell *cell;
 
-	if (!alters_table(statement, table))
-		return;
-	foreach (cell, ((const AlterTableStmt *) statement)->cmds)
+	foreach (cell, commands)
 	{
 		const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
 
@@ -597,18 +591,11 @@ static void check_new_expressions(const Node *statement, Relation table, bool re
 /* ---------------------------------------------------------------- tables */
 
 /* Reads the expressions from pg_index.  In the relcache, calls with constant arguments are folded away. */
-static Node *index_expressions(Relation index, AttrNumber column)
-{
-	bool is_null;
-	Datum stored = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &is_null);
-
-	return is_null ? NULL : stringToNode(TextDatumGetCString(stored));
-}
-
 static void check_index_expressions(Relation index)
 {
-	Node *expressions = (Node *) list_make2(index_expressions(index, Anum_pg_index_indexprs),
-											index_expressions(index, Anum_pg_index_indpred));
+	Node *expressions =
+		(Node *) list_make2(stored_expression(INDEXRELID, index->rd_indextuple, Anum_pg_index_indexprs),
+							stored_expression(INDEXRELID, index->rd_indextuple, Anum_pg_index_indpred));
 	ListCell *cell;
 
 	if (index->rd_index->indisunique || index->rd_index->indisexclusion)
@@ -682,14 +669,11 @@ static void check_statistics(Relation table)
 	foreach (cell, RelationGetStatExtList(table))
 	{
 		HeapTuple tuple = SearchSysCacheCopy1(STATEXTOID, ObjectIdGetDatum(lfirst_oid(cell)));
-		bool is_null = true;
-		Datum stored = HeapTupleIsValid(tuple)
-						   ? SysCacheGetAttr(STATEXTOID, tuple, Anum_pg_statistic_ext_stxexprs, &is_null)
-						   : 0;
 
-		if (!is_null && ((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxnamespace == replicated_schema())
-			(void) expression_check_portable(stringToNode(TextDatumGetCString(stored)),
-											 "a statistics object");
+		if (HeapTupleIsValid(tuple) &&
+			((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxnamespace == replicated_schema())
+			(void) expression_check_portable(
+				stored_expression(STATEXTOID, tuple, Anum_pg_statistic_ext_stxexprs), "a statistics object");
 	}
 }
 
@@ -697,6 +681,7 @@ static void check_table(const Node *statement, Oid id, bool recomputes)
 {
 	Relation table = table_open(id, AccessShareLock);
 	TupleDesc columns = RelationGetDescr(table);
+	const List *commands = alters_table(statement, table) ? ((const AlterTableStmt *) statement)->cmds : NIL;
 	ListCell *cell;
 
 	if (table->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT || table->rd_rel->relispartition ||
@@ -711,10 +696,10 @@ static void check_table(const Node *statement, Oid id, bool recomputes)
 	check_statistics(table);
 	foreach (cell, RelationGetIndexList(table))
 		check_index(lfirst_oid(cell));
-	check_added_columns(statement, table, recomputes);
+	check_added_columns(commands, table, recomputes);
 	if (recomputes)
-		check_retyped_columns(statement, table);
-	check_new_expressions(statement, table, recomputes);
+		check_retyped_columns(commands, table);
+	check_new_expressions(commands, table, recomputes);
 	table_close(table, NoLock);
 }
 

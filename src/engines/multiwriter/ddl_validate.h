@@ -6,6 +6,7 @@
 
 #include "postgres.h"
 
+#include "access/htup.h"
 #include "nodes/nodes.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
@@ -62,13 +63,10 @@ extern List *expression_check_portable(Node *expression, const char *where);
 /* Also checks that every node gets the same value. */
 extern void expression_check_deterministic(Node *expression, const char *where);
 
-/* ---------------------------------------------------------------- locales and collations */
+/* Returns the node tree in a column of a system cache's row, or NULL. */
+extern Node *stored_expression(int cache, HeapTuple row, AttrNumber column);
 
-/*
- * Returns whether an expression, or one in a list, depends on the database's locale, which may differ between
- * nodes.
- */
-extern bool depends_on_locale(Node *expression);
+/* ---------------------------------------------------------------- collations */
 
 /* Returns the first collation in the statement that is not built in, palloc'd, or NULL. */
 extern const char *find_local_collation(const char *sql);

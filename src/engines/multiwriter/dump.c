@@ -84,11 +84,6 @@ static void emit(const Dump *dump, const char *line)
 	pfree(DatumGetPointer(text));
 }
 
-static char *qualified_name(Oid relation)
-{
-	return quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(relation));
-}
-
 /* ---------------------------------------------------------------- DDL */
 
 /* A NULL clock means the time of the restore. \gset keeps psql from printing the result. */
@@ -138,8 +133,8 @@ static void emit_sequences(const Dump *dump, Oid schema)
 
 	foreach (cell, relations_of_schema(schema, RELKIND_SEQUENCE))
 		emit_ddl(dump,
-				 psprintf("ALTER SEQUENCE %s RESTART WITH " INT64_FORMAT, qualified_name(lfirst_oid(cell)),
-						  sequence_next(lfirst_oid(cell))),
+				 psprintf("ALTER SEQUENCE %s RESTART WITH " INT64_FORMAT,
+						  replicated_qualified_name(lfirst_oid(cell)), sequence_next(lfirst_oid(cell))),
 				 NULL);
 }
 
@@ -203,7 +198,7 @@ static void emit_rows(Dump *dump, Oid id)
 	StringInfoData insert;
 
 	initStringInfo(&insert);
-	appendStringInfo(&insert, "INSERT INTO %s (", qualified_name(id));
+	appendStringInfo(&insert, "INSERT INTO %s (", replicated_qualified_name(id));
 	for (int i = 0; i < table->n_columns; i++)
 		appendStringInfo(&insert, "%s%s", i > 0 ? ", " : "",
 						 quote_identifier(NameStr(attribute_of(table, i)->attname)));

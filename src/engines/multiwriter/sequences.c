@@ -18,7 +18,6 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_attrdef.h"
-#include "catalog/pg_depend.h"
 #include "catalog/pg_sequence.h"
 #include "catalog/pg_type.h"
 #include "commands/sequence.h"
@@ -26,7 +25,6 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -35,6 +33,7 @@
 #include "engines/multiwriter/sequences.h"
 #include "paxos/formation.h"
 #include "engines/rows/table.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 
@@ -88,27 +87,17 @@ static bool find_column(Oid sequence, SequenceColumn *column)
 /* CREATE TABLE ... (LIKE ... INCLUDING DEFAULTS), for one, makes a second column draw from the sequence. */
 static bool feeds_other_column(const SequenceColumn *owner)
 {
-	Relation catalog = table_open(DependRelationId, AccessShareLock);
 	Oid own_default = GetAttrDefaultOid(owner->table, owner->column);
-	bool found = false;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple tuple;
+	ListCell *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(RelationRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(owner->sequence));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, lengthof(keys), keys);
-	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach (cell, dependents_of(RelationRelationId, owner->sequence))
 	{
-		Form_pg_depend dependency = (Form_pg_depend) GETSTRUCT(tuple);
+		const ObjectAddress *user = &((Dependency *) lfirst(cell))->object;
 
-		found = dependency->classid == AttrDefaultRelationId && dependency->objid != own_default;
+		if (user->classId == AttrDefaultRelationId && user->objectId != own_default)
+			return true;
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return found;
+	return false;
 }
 
 bool sequence_shows_in_rows(Oid sequence)
@@ -212,8 +201,8 @@ void sequence_divide(Oid sequence)
 		return;
 	SPI_connect();
 	SPI_execute(psprintf("ALTER SEQUENCE %s INCREMENT BY %d START WITH " INT64_FORMAT " RESTART",
-						 quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)),
-						 SEQUENCE_SHARES, form.seqstart + (int64) offset),
+						 replicated_qualified_name(sequence), SEQUENCE_SHARES,
+						 form.seqstart + (int64) offset),
 				false, 0);
 	SPI_finish();
 }
@@ -456,7 +445,7 @@ static char *sequence_uniting_sql(Oid sequence)
 	if (form.seqincrement != SEQUENCE_SHARES)
 		return NULL;
 	return psprintf("ALTER SEQUENCE %s INCREMENT BY 1 START WITH " INT64_FORMAT,
-					quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)),
+					replicated_qualified_name(sequence),
 					(uint64) form.seqstart - (uint64) form.seqmin >= (uint64) offset ? form.seqstart - offset
 																					 : form.seqmin);
 }
@@ -495,8 +484,7 @@ void sequence_unite(Oid sequence)
 	SPI_connect();
 	if (sql != NULL)
 		SPI_execute(sql, false, 0);
-	SPI_execute(psprintf("ALTER SEQUENCE %s RESTART WITH " INT64_FORMAT,
-						 quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(sequence)),
+	SPI_execute(psprintf("ALTER SEQUENCE %s RESTART WITH " INT64_FORMAT, replicated_qualified_name(sequence),
 						 number_at(copy, Min(next, copy->limit))),
 				false, 0);
 	SPI_finish();

@@ -19,6 +19,7 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "pgtime.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -221,6 +222,11 @@ ReplicatedTable *replicated_open(const char *name, uint32 length, LOCKMODE lock)
 						errmsg("relation \"replicated.%s\" does not exist", copy)));
 	pfree(copy);
 	return replicated_open_id(relation, lock);
+}
+
+char *replicated_qualified_name(Oid relation)
+{
+	return quote_qualified_identifier(REPLICATED_SCHEMA, get_rel_name(relation));
 }
 
 /* The lock stays until the transaction's end. */

@@ -39,6 +39,9 @@ extern Oid catalog_of_alias_type(Oid type);
 
 #define REPLICATED_SCHEMA "replicated"
 
+/* Returns the quoted, qualified name of a relation in that schema. */
+extern char *replicated_qualified_name(Oid relation);
+
 typedef struct ReplicatedColumn
 {
 	AttrNumber number;

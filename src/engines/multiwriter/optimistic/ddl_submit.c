@@ -283,9 +283,7 @@ static Oid schema_of(Oid catalog, Oid object)
 
 static Oid schema_of_relation(const RangeVar *name)
 {
-	Oid relation = RangeVarGetRelid(name, NoLock, true);
-
-	return OidIsValid(relation) ? get_rel_namespace(relation) : InvalidOid;
+	return get_rel_namespace(RangeVarGetRelid(name, NoLock, true));
 }
 
 static Oid schema_of_names(List *names)
