@@ -238,13 +238,6 @@ static void check_database(Checker *checker)
 			   "transaction, or turn that setting off for the roles that write.");
 }
 
-static bool has_fact(uint32 node_id, NodeFact fact, const char *value)
-{
-	const char *published = term_node_fact(node_id, fact);
-
-	return published != NULL && strcmp(published, value) == 0;
-}
-
 const char *health_obstacle(uint32 node_id)
 {
 	const char *obstacle = succession_failover_obstacle(node_id);
@@ -295,7 +288,7 @@ static void check_replay(Checker *checker)
 	bool has_report = node_report_read(node->id, &progress);
 	unsigned int seconds = (unsigned int) (progress.lag_ms / 1000);
 
-	if (has_fact(node->id, NODE_REPLAY, "stopped"))
+	if (term_node_has_fact(node->id, NODE_REPLAY, "stopped"))
 		report(checker, DEGRADED,
 			   psprintf("Replay on node %u has stopped, or is waiting for a copy.", node->id), see_error);
 	else if ((node->vitals & VITAL_REPLAY_BLOCKED) != 0 && progress.lag_ms >= REPLAY_BLOCKED_MS)
@@ -303,7 +296,7 @@ static void check_replay(Checker *checker)
 			   psprintf("Replay on node %u is blocked by a lock, and is %u s behind.", node->id, seconds),
 			   "End the session that blocks its replay worker (see pg_blocking_pids()), or lower "
 			   "paxoskv.max_apply_delay.");
-	else if (has_fact(node->id, NODE_PROGRESS, "failing"))
+	else if (term_node_has_fact(node->id, NODE_PROGRESS, "failing"))
 		report(checker, DEGRADED, psprintf("Replay on node %u is retrying after an error.", node->id),
 			   see_error);
 	/* The lag starts at zero after a restart, however long the backlog is. */

@@ -20,7 +20,6 @@
 #include "store/client/request.h"
 #include "serving/health/evidence.h"
 #include "serving/health/health.h"
-#include "store/shared/clock.h"
 #include "store/shared/settings.h"
 
 #define PATIENCE_MIN_MS 500

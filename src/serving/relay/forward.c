@@ -19,7 +19,6 @@
 #include "serving/relay/saved_state.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
-#include "store/shared/settings.h"
 
 /* How long the backend may stay silent after its term has ended.  If its node is alive, it is about to say whether it has parked. */
 #define LAST_REPLIES_MS 100

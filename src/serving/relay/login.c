@@ -90,11 +90,10 @@ static const char *try_relay(const TermView *view, uint64 deadline)
 static bool is_other_member(uint32 node_id)
 {
 	MembersView *members = palloc(sizeof(MembersView));
-	bool is_member = false;
+	bool is_member;
 
 	client_copy_members(members);
-	for (uint32 i = 0; i < members->config.n_members; i++)
-		is_member |= members->config.members[i].node_id == node_id;
+	is_member = config_find(&members->config, node_id) >= 0;
 	pfree(members);
 	return is_member && node_id != (uint32) paxoskv_node_id;
 }

@@ -153,16 +153,6 @@ static bool send_hello(Exchange *exchange)
 	return send_message(exchange, hello.data, hello.len);
 }
 
-static const struct paxos_member *find_peer(const Exchange *exchange)
-{
-	const struct paxos_config *config = &exchange->members.config;
-
-	for (uint32 i = 0; i < config->n_members; i++)
-		if (config->members[i].node_id == exchange->peer_id && !config->members[i].leaving)
-			return &config->members[i];
-	return NULL;
-}
-
 static bool receive_hello(Exchange *exchange)
 {
 	uint32 expected = exchange->peer_id;
@@ -177,7 +167,8 @@ static bool receive_hello(Exchange *exchange)
 	appendBinaryStringInfo(&exchange->transcript, hello.data, hello.len);
 	if (!exchange->is_primary && exchange->peer_id != expected)
 		return refuse_peer(exchange, REFUSE_OTHER_NODE);
-	return find_peer(exchange) != NULL || refuse_peer(exchange, REFUSE_UNKNOWN_NODE);
+	return config_keeps(&exchange->members.config, exchange->peer_id) ||
+		   refuse_peer(exchange, REFUSE_UNKNOWN_NODE);
 }
 
 /* ---------------------------------------------------------------- certificates */
@@ -214,10 +205,12 @@ static bool run_handshake(Exchange *exchange, struct tls *tls)
 /* The certificate must name the node's host, as the cluster's configuration or paxoskv.peers has it. */
 static bool check_certificate(Exchange *exchange, struct tls *tls, const struct tls_context *context)
 {
+	const struct paxos_config *config = &exchange->members.config;
 	struct formation_peer peers[PAXOS_MAX_MEMBERS];
 	struct address_parts hosts[2];
 	int n_peers = paxoskv_settings_peers(peers);
-	uint32 n_hosts = address_split(find_peer(exchange)->address, &hosts[0]);
+	uint32 n_hosts =
+		address_split(config->members[config_find(config, exchange->peer_id)].address, &hosts[0]);
 	uint8 binding[HANDSHAKE_BINDING_BYTES];
 	enum handshake_refusal refusal;
 

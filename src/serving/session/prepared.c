@@ -47,7 +47,6 @@ typedef struct Statement
 	dlist_node node; /* in "unreported", unless is_reported */
 	MemoryContextCallback on_drop;
 	uint64 key;
-	const CachedPlanSource *source;
 	char name[NAMEDATALEN]; /* empty until it has been found */
 	bool is_reported;
 	const char *text;
@@ -303,7 +302,6 @@ static Statement *add_statement(const CachedPlanSource *source, const char *name
 
 	statement->on_drop = (MemoryContextCallback){.func = forget_statement, .arg = statement};
 	statement->key = key;
-	statement->source = source;
 	strlcpy(statement->name, name, NAMEDATALEN);
 	statement->text = source->query_string + (raw != NULL ? Max(raw->stmt_location, 0) : 0);
 	statement->text_length = raw != NULL && raw->stmt_len > 0 ? raw->stmt_len : (int) strlen(statement->text);

@@ -97,11 +97,12 @@ static bool keep_waiting(bool is_chosen, void *argument)
 		   (patience->needs_verdict ? !exit_is_requested : !is_chosen);
 }
 
-static CommandFate submit(const struct operation *operations, uint32 n, Patience patience, uint64 *slot)
+static CommandFate submit(const struct operation *operations, uint32 n, Patience patience)
 {
 	CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &patience};
+	uint64 slot;
 
-	return command_submit_watched(operations, n, "", &watch, slot);
+	return command_submit_watched(operations, n, "", &watch, &slot);
 }
 
 /* M34: returns how many of the slots of ordinary roles a successor would need. */
@@ -259,11 +260,11 @@ static void claim(Keeper *keeper)
 		put_alive(keeper, timeout),
 	};
 	uint64 now = boot_clock_ms();
+	Patience patience = {now + TERM_STALL_TIMEOUTS * (uint64) paxoskv_primary_timeout, true};
+	const CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &patience};
 	uint64 term;
 
-	if (submit(operations, lengthof(operations),
-			   (Patience){now + TERM_STALL_TIMEOUTS * (uint64) paxoskv_primary_timeout, true},
-			   &term) != FATE_APPLIED)
+	if (command_submit_watched(operations, lengthof(operations), "", &watch, &term) != FATE_APPLIED)
 		return;
 	/* After a transfer the sessions go first, because a change of the leader would hold up their commits once more. */
 	if (keeper->state.keys.successor == (uint32) paxoskv_node_id && keeper->is_described)
@@ -338,7 +339,6 @@ static void release(uint64 term, uint32 successor, const char *reason)
 	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
 									 term_put(PRIMARY_KEY_TERM, psprintf("0 %u", successor))};
 	uint64 until = boot_clock_ms() + SESSIONS_EXIT_MS;
-	uint64 slot;
 
 	injection_point("term_ending");
 	end_term(reason);
@@ -346,7 +346,7 @@ static void release(uint64 term, uint32 successor, const char *reason)
 		pg_usleep(1000);
 	/* At shutdown the apply worker may be gone already. */
 	(void) submit(operations, lengthof(operations),
-				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested}, &slot);
+				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested});
 }
 
 static bool is_activation_overdue(const Keeper *keeper)
@@ -398,9 +398,8 @@ static void drain_briefly(void)
 static void withdraw_transfer(uint32 successor, const char *reason)
 {
 	struct operation withdrawal = term_put(PRIMARY_KEY_SUCCESSOR, TRANSFER_WITHDRAWN);
-	uint64 slot;
 
-	if (submit(&withdrawal, 1, (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) == FATE_APPLIED)
+	if (submit(&withdrawal, 1, (Patience){boot_clock_ms() + lease_ms() / 4, true}) == FATE_APPLIED)
 		ereport(LOG, (errmsg("paxoskv has given up transferring the primary to node %u", successor),
 					  errdetail_internal("%s", reason)));
 }
@@ -457,10 +456,8 @@ static void confirm_withdrawal(const TermView *view)
 	char operand[PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, view->request, operand),
 									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
-	uint64 slot;
 
-	(void) submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 8, true},
-				  &slot);
+	(void) submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 8, true});
 }
 
 static void set_claiming(bool is_claiming)
@@ -520,7 +517,6 @@ static void describe_node(Keeper *keeper)
 	const char *published;
 	const char *description;
 	struct operation put;
-	uint64 slot;
 
 	if (keeper->is_described && keeper->described_as_stopped == is_stopped &&
 		keeper->described_as_failing == is_failing && keeper->described_stop_slot == stop_slot)
@@ -533,7 +529,7 @@ static void describe_node(Keeper *keeper)
 	keeper->described_stop_slot = stop_slot;
 	keeper->is_described =
 		(published != NULL && strcmp(published, description) == 0) ||
-		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}, &slot) == FATE_APPLIED;
+		submit(&put, 1, (Patience){boot_clock_ms() + lease_ms() / 8, true}) == FATE_APPLIED;
 }
 
 /*
@@ -547,13 +543,12 @@ static void publish_report(Keeper *keeper)
 	uint64 now = boot_clock_ms();
 	bool is_urgent = keeper->report.ready_slot >= Max(engines_progress().received_slot, 1);
 	CommandFate fate;
-	uint64 slot;
 
 	if (strcmp(text, keeper->published_report) == 0 ||
 		now < keeper->reported_ms + (is_urgent ? TRANSFER_TURN_MS : REPORT_MS))
 		return;
 	keeper->reported_ms = now;
-	fate = submit(&put, 1, (Patience){now + lease_ms() / 8, false}, &slot);
+	fate = submit(&put, 1, (Patience){now + lease_ms() / 8, false});
 	strlcpy(keeper->published_report, fate == FATE_APPLIED || fate == FATE_CHOSEN ? text : "",
 			sizeof(keeper->published_report));
 }
@@ -575,11 +570,10 @@ static void dissolve_if_unused(Keeper *keeper)
 	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
 									 term_put(PRIMARY_KEY_TERM, NULL), term_put(PRIMARY_KEY_ALIVE, NULL),
 									 term_put(PRIMARY_KEY_SUCCESSOR, NULL)};
-	uint64 slot;
 
 	if (term == 0 || !replicator->lock_if_unused())
 		return;
-	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}, &slot) !=
+	if (submit(operations, lengthof(operations), (Patience){boot_clock_ms() + lease_ms() / 4, true}) !=
 		FATE_APPLIED)
 		return;
 	pg_atomic_write_u64(&primary_board->claimed_term, 0);
@@ -646,7 +640,6 @@ static void ask_for_term(Keeper *keeper)
 	char operand[PRECONDITION_NUMBER_BYTES];
 	struct operation operations[] = {term_check(PRIMARY_KEY_SUCCESSOR, view.request, operand),
 									 term_put(PRIMARY_KEY_SUCCESSOR, psprintf("%d", paxoskv_node_id))};
-	uint64 slot;
 
 	/* M37: the caller of a failed transfer to this node needs time to move the leadership back. */
 	if (now < keeper->named_ms + PREFERRED_RETRY_MS)
@@ -668,7 +661,7 @@ static void ask_for_term(Keeper *keeper)
 	/* A caller could not withdraw a request that ours has replaced.  A key that is older than the term is no request. */
 	if (view.request == 0)
 		condition_set_number(&operations[0], PRECONDITION_REVISION, COMPARE_LESS, view.term, operand);
-	(void) submit(operations, lengthof(operations), (Patience){now + lease_ms() / 4, true}, &slot);
+	(void) submit(operations, lengthof(operations), (Patience){now + lease_ms() / 4, true});
 }
 
 static void maintain_logins(Keeper *keeper)
@@ -681,12 +674,9 @@ static void maintain_logins(Keeper *keeper)
 static bool is_less_reachable_than(uint32 successor)
 {
 	uint64 revision;
-	ListCell *cell;
 
-	foreach (cell, relay_problems_read((uint32) paxoskv_node_id, &revision))
-		if (((RelayProblem *) lfirst(cell))->target == successor)
-			return false;
-	return revision != 0 && succession_is_unreachable((uint32) paxoskv_node_id);
+	return relay_problem_find((uint32) paxoskv_node_id, successor, &revision) == NULL && revision != 0 &&
+		   succession_is_unreachable((uint32) paxoskv_node_id);
 }
 
 /* M34: returns why this node should hand over, or NULL. */

@@ -233,6 +233,16 @@ List *relay_problems_read(uint32 node_id, uint64 *revision)
 	return problems;
 }
 
+const RelayProblem *relay_problem_find(uint32 from, uint32 to, uint64 *revision)
+{
+	ListCell *cell;
+
+	foreach (cell, relay_problems_read(from, revision))
+		if (((RelayProblem *) lfirst(cell))->target == to)
+			return lfirst(cell);
+	return NULL;
+}
+
 /* Changes with the term, and when a member comes, goes or reloads its configuration. */
 static uint64 circumstances(void)
 {

@@ -69,6 +69,8 @@ typedef struct RelayProblem
 
 /* Needs a transaction.  Returns the result of the node's last probe, and its revision, which is 0 if there has been none. */
 extern List *relay_problems_read(uint32 node_id, uint64 *revision);
+/* The same for one target.  Returns NULL if there is no problem. */
+extern const RelayProblem *relay_problem_find(uint32 from, uint32 to, uint64 *revision);
 extern char *relay_problems_text(const List *problems);
 /* For the term keeper, in a transaction: starts the worker of relay/prober.c if a probe is due. */
 extern void relay_problems_refresh(void);

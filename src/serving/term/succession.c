@@ -59,13 +59,6 @@ static const char *own_obstacle(const MembersView *view, uint32 node_id)
 											: "Its database's disk is full or read-only.";
 }
 
-static bool is_replay_failing(uint32 node_id)
-{
-	const char *progress = term_node_fact(node_id, NODE_PROGRESS);
-
-	return progress != NULL && strcmp(progress, "failing") == 0;
-}
-
 /* A new node may not have published anything yet. */
 static bool is_ready(const MembersView *view, uint32 node_id)
 {
@@ -73,7 +66,7 @@ static bool is_ready(const MembersView *view, uint32 node_id)
 
 	(void) node_report_read(node_id, &report);
 	return term_node_fact(node_id, NODE_REPLAY) != NULL && own_obstacle(view, node_id) == NULL &&
-		   !is_replay_failing(node_id) &&
+		   !term_node_has_fact(node_id, NODE_PROGRESS, "failing") &&
 		   Max(report.lag_ms, report.catch_up_ms) < (uint64) paxoskv_primary_timeout;
 }
 
@@ -121,7 +114,9 @@ const char *succession_failover_obstacle(uint32 node_id)
 {
 	const char *obstacle = succession_obstacle(node_id);
 
-	return obstacle == NULL && is_replay_failing(node_id) ? "Its replay is failing." : obstacle;
+	if (obstacle == NULL && term_node_has_fact(node_id, NODE_PROGRESS, "failing"))
+		return "Its replay is failing.";
+	return obstacle;
 }
 
 const char *succession_slots_obstacle(uint32 node_id)
@@ -130,16 +125,6 @@ const char *succession_slots_obstacle(uint32 node_id)
 
 	if (node_report_read(node_id, &report) && report.is_full)
 		return "It has too few free connection slots for the primary's sessions.";
-	return NULL;
-}
-
-static const RelayProblem *relay_problem(uint32 from, uint32 to, uint64 *revision)
-{
-	ListCell *cell;
-
-	foreach (cell, relay_problems_read(from, revision))
-		if (((RelayProblem *) lfirst(cell))->target == to)
-			return lfirst(cell);
 	return NULL;
 }
 
@@ -156,7 +141,7 @@ bool succession_lacks_relay(uint32 node_id)
 
 		if (from == node_id || from == primary_id || !view->servers[i].live)
 			continue;
-		if (relay_problem(from, node_id, &revision) == NULL)
+		if (relay_problem_find(from, node_id, &revision) == NULL)
 			return false;
 		has_witness = true;
 	}
@@ -178,7 +163,7 @@ bool succession_is_unreachable(uint32 node_id)
 
 		if (view->config.members[i].node_id == node_id || !view->servers[i].live)
 			continue;
-		problem = relay_problem(view->config.members[i].node_id, node_id, &revision);
+		problem = relay_problem_find(view->config.members[i].node_id, node_id, &revision);
 		if (problem == NULL || !problem->is_unreachable || revision < oldest)
 			return false;
 		n_witnesses++;
@@ -260,7 +245,7 @@ static void warn_of_relay(uint32 node_id)
 
 	for (uint32 i = 0; i < view->config.n_members; i++)
 		if (view->servers[i].live &&
-			(problem = relay_problem(view->config.members[i].node_id, node_id, &revision)) != NULL)
+			(problem = relay_problem_find(view->config.members[i].node_id, node_id, &revision)) != NULL)
 			ereport(WARNING, (errmsg("node %u cannot relay sessions to node %u",
 									 view->config.members[i].node_id, node_id),
 							  errdetail_internal("%s", problem->reason), errhint("%s", problem->hint)));

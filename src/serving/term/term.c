@@ -11,6 +11,7 @@
 
 #include "base/host_port.h"
 #include "store/catalog/kv_lookup.h"
+#include "store/catalog/policy_rows.h"
 #include "store/catalog/system_catalogs.h"
 #include "store/client/members.h"
 #include "store/client/relation_locks.h"
@@ -385,30 +386,14 @@ char *term_read_key(const char *key)
 	return value;
 }
 
-static struct operation operation_on(enum operation_kind kind, const char *key)
-{
-	return (struct operation){.kind = kind,
-							  .partition = MEMBERS_PARTITION,
-							  .partition_length = strlen(MEMBERS_PARTITION),
-							  .key = key,
-							  .key_length = (uint32) strlen(key)};
-}
-
 struct operation term_put(const char *key, const char *value)
 {
-	struct operation put = operation_on(value != NULL ? OPERATION_PUT : OPERATION_DELETE, key);
-
-	if (value == NULL)
-		return put;
-	put.value_kind = VALUE_TEXT;
-	put.value = value;
-	put.value_length = (uint32) strlen(value);
-	return put;
+	return policy_operation(value != NULL ? OPERATION_PUT : OPERATION_DELETE, key, value);
 }
 
 struct operation term_check(const char *key, uint64 revision, char operand[PRECONDITION_NUMBER_BYTES])
 {
-	struct operation check = operation_on(OPERATION_CHECK, key);
+	struct operation check = policy_operation(OPERATION_CHECK, key, NULL);
 
 	condition_set_number(&check, PRECONDITION_REVISION, COMPARE_EQUAL, revision, operand);
 	return check;
@@ -424,6 +409,13 @@ char *term_node_fact(uint32 node_id, NodeFact fact)
 		if ((line = strchr(line, '\n')) != NULL)
 			line++;
 	return line == NULL ? NULL : pnstrdup(line, strcspn(line, "\n"));
+}
+
+bool term_node_has_fact(uint32 node_id, NodeFact fact, const char *value)
+{
+	const char *published = term_node_fact(node_id, fact);
+
+	return published != NULL && strcmp(published, value) == 0;
 }
 
 static char *own_sql_address(void)

@@ -82,6 +82,7 @@ typedef enum NodeFact
 
 /* Returns that line of the node's key, or NULL if the node has not published one. */
 extern char *term_node_fact(uint32 node_id, NodeFact fact);
+extern bool term_node_has_fact(uint32 node_id, NodeFact fact, const char *value);
 /* Returns the value that this node should publish. */
 extern char *term_describe_node(void);
 
