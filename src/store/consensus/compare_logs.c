@@ -101,7 +101,7 @@ static void report_same(ConsensusWorker *consensus)
 
 /* ---------------------------------------------------------------- node after node */
 
-static NodeState *find_node(uint32 node_id)
+NodeState *state_find_node(uint32 node_id)
 {
 	StateBoard *board = &paxos_shared->state;
 
@@ -145,7 +145,7 @@ static void finish(ConsensusWorker *consensus)
 		report_lost(consensus);
 	else
 	{
-		find_node(c->node_id)->logs_compared = true;
+		state_find_node(c->node_id)->logs_compared = true;
 		c->same_from = Max(c->same_from, c->from);
 	}
 	c->node_id = 0;
@@ -212,7 +212,7 @@ uint32 compare_logs_ask(ConsensusWorker *consensus)
 	if (!is_under_way(consensus) || consensus->now_ms < c->ask_ms)
 		return 0;
 	c->ask_ms = consensus->now_ms + ASK_AGAIN_MS;
-	if (c->node_id == 0 || !answers(find_node(c->node_id)))
+	if (c->node_id == 0 || !answers(state_find_node(c->node_id)))
 		begin_next(consensus);
 	return c->node_id;
 }

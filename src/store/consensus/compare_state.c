@@ -134,13 +134,9 @@ static void publish_members(ConsensusWorker *consensus)
 
 bool state_diverged(uint32 node_id)
 {
-	const StateBoard *board = &paxos_shared->state;
+	const NodeState *node = state_find_node(node_id);
 
-	/* Without the lock: nobody but this worker writes what is read here. */
-	for (int i = 0; i < board->n_nodes; i++)
-		if (board->nodes[i].node_id == node_id)
-			return board->nodes[i].diverged;
-	return false;
+	return node != NULL && node->diverged;
 }
 
 /* Without the lock: nobody but this worker writes the members' part. */
@@ -156,12 +152,9 @@ static uint32 most_recoveries(void)
 
 bool state_in_doubt(uint32 node_id)
 {
-	const StateBoard *board = &paxos_shared->state;
+	const NodeState *node = state_find_node(node_id);
 
-	for (int i = 0; i < board->n_nodes; i++)
-		if (board->nodes[i].node_id == node_id)
-			return board->nodes[i].diverged || board->nodes[i].recoveries < most_recoveries();
-	return false;
+	return node != NULL && (node->diverged || node->recoveries < most_recoveries());
 }
 
 /* A node whose log has writes that the others lost keeps its state: an administrator has to look at both first (T3). */

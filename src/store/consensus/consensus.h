@@ -446,6 +446,9 @@ extern void state_forget_recount(ConsensusWorker *consensus);
 /* ---- consensus/compare_logs.c */
 
 extern void compare_logs_start(ConsensusWorker *consensus);
+
+/* That member on the state board, or NULL.  Without the lock: nobody but this worker writes the members' part. */
+extern NodeState *state_find_node(uint32 node_id);
 /* Begins when this node's state differs from another's, and forgets all when it doesn't any more. */
 extern void compare_logs_if(ConsensusWorker *consensus, bool differs);
 /* The node that is to be asked now; 0: none is. */
@@ -467,10 +470,12 @@ extern void snapshot_start(ConsensusWorker *consensus);
 extern void snapshot_abandon(ConsensusWorker *consensus);
 extern void snapshot_step(ConsensusWorker *consensus);
 extern uint64 snapshot_next_deadline(ConsensusWorker *consensus);
-extern void snapshot_stream_open(ConsensusWorker *consensus, enum transport_stream which, uint32 node_id);
-extern bool snapshot_stream_bytes(ConsensusWorker *consensus, enum transport_stream which, const uint8 *bytes,
+
+/* Callbacks of the transport, whose context is the ConsensusWorker. */
+extern void snapshot_stream_open(void *consensus, enum transport_stream which, uint32 node_id);
+extern bool snapshot_stream_bytes(void *consensus, enum transport_stream which, const uint8 *bytes,
 								  uint32 length);
-extern void snapshot_stream_end(ConsensusWorker *consensus, enum transport_stream which, const char *reason);
+extern void snapshot_stream_end(void *consensus, enum transport_stream which, const char *reason);
 
 /* ---- consensus/trim.c */
 

@@ -6,7 +6,6 @@
 #include "lib/stringinfo.h"
 
 #include "store/consensus/consensus.h"
-#include "store/shared/settings.h"
 
 /* ---------------------------------------------------------------- words */
 

@@ -66,21 +66,6 @@ static void on_pulse(void *context, const struct term_pulse *pulse)
 	pulses_heard(context, pulse);
 }
 
-static void on_stream_open(void *context, enum transport_stream which, uint32_t node_id)
-{
-	snapshot_stream_open(context, which, node_id);
-}
-
-static bool on_stream_bytes(void *context, enum transport_stream which, const uint8_t *bytes, uint32_t length)
-{
-	return snapshot_stream_bytes(context, which, bytes, length);
-}
-
-static void on_stream_end(void *context, enum transport_stream which, const char *reason)
-{
-	snapshot_stream_end(context, which, reason);
-}
-
 void inbox_poll(ConsensusWorker *consensus)
 {
 	struct transport_callbacks callbacks = {
@@ -91,9 +76,9 @@ void inbox_poll(ConsensusWorker *consensus)
 		.on_disconnected = on_disconnected,
 		.on_state = on_state,
 		.on_pulse = on_pulse,
-		.on_stream_open = on_stream_open,
-		.on_stream_bytes = on_stream_bytes,
-		.on_stream_end = on_stream_end,
+		.on_stream_open = snapshot_stream_open,
+		.on_stream_bytes = snapshot_stream_bytes,
+		.on_stream_end = snapshot_stream_end,
 	};
 
 	consensus->is_in_inbox = true;

@@ -10,7 +10,7 @@
 
 /* ---------------------------------------------------------------- the transport */
 
-void snapshot_stream_open(ConsensusWorker *consensus, enum transport_stream which, uint32 node_id)
+void snapshot_stream_open(void *consensus, enum transport_stream which, uint32 node_id)
 {
 	if (which == STREAM_DIALED)
 		receive_stream_open(consensus);
@@ -18,8 +18,7 @@ void snapshot_stream_open(ConsensusWorker *consensus, enum transport_stream whic
 		send_stream_open(consensus, node_id);
 }
 
-bool snapshot_stream_bytes(ConsensusWorker *consensus, enum transport_stream which, const uint8 *bytes,
-						   uint32 length)
+bool snapshot_stream_bytes(void *consensus, enum transport_stream which, const uint8 *bytes, uint32 length)
 {
 	if (which == STREAM_DIALED)
 		return receive_stream_bytes(consensus, bytes, length);
@@ -27,7 +26,7 @@ bool snapshot_stream_bytes(ConsensusWorker *consensus, enum transport_stream whi
 	return true;
 }
 
-void snapshot_stream_end(ConsensusWorker *consensus, enum transport_stream which, const char *reason)
+void snapshot_stream_end(void *consensus, enum transport_stream which, const char *reason)
 {
 	if (which == STREAM_DIALED)
 		receive_stream_end(consensus, reason);

@@ -16,7 +16,6 @@
 #include "pg_compat.h"
 #include "store/consensus/consensus.h"
 #include "store/shared/clock.h"
-#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 /* ---------------------------------------------------------------- small things */

@@ -17,7 +17,6 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/errors.h"
-#include "store/client/members.h"
 #include "store/client/privileges.h"
 #include "store/client/request_history.h"
 #include "store/leases/commands.h"
@@ -25,7 +24,6 @@
 #include "store/shards/state/state.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
-#include "store/shared/shmem.h"
 
 /* With its longest keys a lease still ends in one command. */
 #define KEYS_MAX 1000

@@ -13,7 +13,6 @@
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "utils/snapmgr.h"
 
 #include "pg_compat.h"
@@ -465,10 +464,7 @@ static void wait_for_database(Datum argument)
 		LWLockRelease(paxos_shared->status_lock);
 		if (ready)
 			return;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, DATABASE_POLL_MS,
-						 compat_wait_event("PaxoskvLease"));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		lease_nap(DATABASE_POLL_MS);
 	}
 }
 

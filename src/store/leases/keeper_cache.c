@@ -6,7 +6,6 @@
 
 #include "utils/snapmgr.h"
 
-#include "store/catalog/store_tables.h"
 #include "store/leases/commands.h"
 #include "store/leases/keeper_cache.h"
 #include "store/shards/state/state.h"

@@ -26,7 +26,6 @@ void candidate_take_rows(Candidate *candidate, ShardRows found)
 	candidate->member.cluster_id = found.cluster_id;
 	candidate->is_shard = self.revision != 0;
 	candidate->self = shard_self_decode(self.value);
-	candidate->directory = shard_directory_decode(shard_rows_find(found.rows, SHARD_DIRECTORY).value);
 }
 
 /* Tries each address on its own, so that a mistake in any of them shows now, and not when the other nodes have failed. */

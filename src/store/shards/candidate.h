@@ -17,7 +17,6 @@ typedef struct Candidate
 	ShardRows found;
 	bool is_shard;
 	struct shard_self self;
-	const struct shard_directory *directory; /* its copy, or NULL */
 } Candidate;
 
 /* ---- candidate.c */

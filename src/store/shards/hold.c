@@ -3,7 +3,6 @@
  */
 #include "postgres.h"
 
-#include "store/client/request.h"
 #include "store/shards/admin.h"
 #include "store/shards/directory.h"
 #include "store/shards/worker.h"

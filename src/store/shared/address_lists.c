@@ -103,12 +103,12 @@ static bool insert_peer(struct formation_peer *peers, int n, const struct format
 }
 
 /* Parses the whole list; -1: *item and *why say what is wrong. */
-static int parse_peers(const char *list, struct formation_peer *peers, char *item, size_t item_size,
-					   const char **why)
+int paxoskv_settings_parse_peers(const char *list, struct formation_peer peers[PAXOS_MAX_MEMBERS],
+								 char item[PAXOS_ADDRESS_MAX + 32], const char **why)
 {
 	int n = 0;
 
-	while (next_item(&list, item, item_size))
+	while (next_item(&list, item, PAXOS_ADDRESS_MAX + 32))
 	{
 		struct formation_peer peer = {0};
 
@@ -124,17 +124,11 @@ static int parse_peers(const char *list, struct formation_peer *peers, char *ite
 	return n;
 }
 
-int paxoskv_settings_parse_peers(const char *list, struct formation_peer peers[PAXOS_MAX_MEMBERS],
-								 char item[PAXOS_ADDRESS_MAX + 32], const char **why)
-{
-	return parse_peers(list, peers, item, PAXOS_ADDRESS_MAX + 32, why);
-}
-
 int paxoskv_settings_peers(struct formation_peer peers[PAXOS_MAX_MEMBERS])
 {
 	char item[PAXOS_ADDRESS_MAX + 32];
 	const char *why = NULL;
-	int n = parse_peers(paxoskv_peers, peers, item, sizeof(item), &why);
+	int n = paxoskv_settings_parse_peers(paxoskv_peers, peers, item, &why);
 
 	if (n > 0)
 		return n;
@@ -179,7 +173,7 @@ bool address_list_check_peers(char **newval, void **extra, GucSource source)
 	char item[PAXOS_ADDRESS_MAX + 32];
 	const char *why = NULL;
 
-	if (parse_peers(*newval, peers, item, sizeof(item), &why) >= 0)
+	if (paxoskv_settings_parse_peers(*newval, peers, item, &why) >= 0)
 		return true;
 	GUC_check_errdetail("Item \"%s\": %s.", item, why);
 	GUC_check_errhint("Use the form '1=host:port,2=host:port,3=host:port', with at most %d nodes.",

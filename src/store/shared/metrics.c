@@ -57,65 +57,48 @@ static Metrics *counted = NULL;
 
 /* ---------------------------------------------------------------- beginning */
 
-static void clear_histogram(Histogram *histogram)
+/* pg_atomic_init_u64() or pg_atomic_write_u64() */
+typedef void (*SetCounter)(volatile pg_atomic_uint64 *counter, uint64 value);
+
+static void clear_histogram(Histogram *histogram, SetCounter set)
 {
 	for (int i = 0; i <= METRICS_BOUNDS; i++)
-		pg_atomic_write_u64(&histogram->buckets[i], 0);
-	pg_atomic_write_u64(&histogram->total_us, 0);
+		set(&histogram->buckets[i], 0);
+	set(&histogram->total_us, 0);
 }
 
-/* What is counted at the same moment may be counted before or after, or half of it. */
-void metrics_reset(void)
+static void clear_all(SetCounter set)
 {
 	for (int copy = 0; copy < METRICS_COPIES; copy++)
 	{
 		CallCounters *counters = &counted->copies[copy];
 
 		for (int i = 0; i < CALL_KINDS * CALL_OUTCOMES; i++)
-			clear_histogram(&counters->calls[i / CALL_OUTCOMES][i % CALL_OUTCOMES]);
+			clear_histogram(&counters->calls[i / CALL_OUTCOMES][i % CALL_OUTCOMES], set);
 		for (int i = 0; i < REFUSALS; i++)
-			pg_atomic_write_u64(&counters->refusals[i], 0);
+			set(&counters->refusals[i], 0);
 	}
-	clear_histogram(&counted->syncs);
+	clear_histogram(&counted->syncs, set);
 	for (int role = 0; role < SNAPSHOT_ROLES; role++)
 	{
-		pg_atomic_write_u64(&counted->transfers[role], 0);
-		pg_atomic_write_u64(&counted->failed_transfers[role], 0);
-		pg_atomic_write_u64(&counted->transferred_bytes[role], 0);
+		set(&counted->transfers[role], 0);
+		set(&counted->failed_transfers[role], 0);
+		set(&counted->transferred_bytes[role], 0);
 	}
-	pg_atomic_write_u64(&counted->reset_at, (uint64) GetCurrentTimestamp());
+	set(&counted->reset_at, (uint64) GetCurrentTimestamp());
 }
 
-static void init_histogram(Histogram *histogram)
+/* What is counted at the same moment may be counted before or after, or half of it. */
+void metrics_reset(void)
 {
-	for (int i = 0; i <= METRICS_BOUNDS; i++)
-		pg_atomic_init_u64(&histogram->buckets[i], 0);
-	pg_atomic_init_u64(&histogram->total_us, 0);
-}
-
-static void init_calls(CallCounters *counters)
-{
-	for (int i = 0; i < CALL_KINDS * CALL_OUTCOMES; i++)
-		init_histogram(&counters->calls[i / CALL_OUTCOMES][i % CALL_OUTCOMES]);
-	for (int i = 0; i < REFUSALS; i++)
-		pg_atomic_init_u64(&counters->refusals[i], 0);
+	clear_all(pg_atomic_write_u64);
 }
 
 void metrics_attach(Metrics *metrics, bool first)
 {
 	counted = metrics;
-	if (!first)
-		return;
-	for (int copy = 0; copy < METRICS_COPIES; copy++)
-		init_calls(&metrics->copies[copy]);
-	init_histogram(&metrics->syncs);
-	for (int role = 0; role < SNAPSHOT_ROLES; role++)
-	{
-		pg_atomic_init_u64(&metrics->transfers[role], 0);
-		pg_atomic_init_u64(&metrics->failed_transfers[role], 0);
-		pg_atomic_init_u64(&metrics->transferred_bytes[role], 0);
-	}
-	pg_atomic_init_u64(&metrics->reset_at, (uint64) GetCurrentTimestamp());
+	if (first)
+		clear_all(pg_atomic_init_u64);
 }
 
 TimestampTz metrics_reset_at(void)

@@ -3,7 +3,6 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include <limits.h>
 
 #include "access/parallel.h"

@@ -16,7 +16,6 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/snapshot.h"
 #include "store/shared/workers.h"
