@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "catalog/pg_proc.h"
 #include "executor/executor.h"
 #include "postmaster/bgworker.h"
 #include "utils/snapmgr.h"
@@ -94,8 +95,9 @@ static bool needs_fmgr(Oid function)
 
 static void fmgr(FmgrHookEventType event, FmgrInfo *function)
 {
+	/* This hook sees every call of a SECURITY DEFINER function, even by a trigger or the planner. */
 	if (event == FHET_START)
-		primary_check_function(function->fn_oid);
+		reads_check_is_loaded(ProcedureRelationId, function->fn_oid);
 	replay_confine_function(event, function);
 	script_note_call(event, function->fn_oid);
 }

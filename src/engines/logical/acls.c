@@ -19,7 +19,6 @@
 #include "utils/syscache.h"
 
 #include "engines/logical/acls.h"
-#include "engines/logical/objects.h"
 #include "engines/logical/spool.h"
 
 /* ---------------------------------------------------------------- changing */

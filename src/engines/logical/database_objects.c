@@ -113,11 +113,8 @@ void database_objects_send(StepSink sink, ListAction action)
 
 void database_objects_unlist(void)
 {
-	ListCell *cell;
-
 	for (const char *kind = kinds; *kind != '\0'; kind++)
-		foreach (cell, objects_names(*kind))
-			objects_change(LIST_REMOVE, *kind, lfirst(cell), NULL);
+		objects_unlist(*kind);
 }
 
 /* A server or wrapper is renamed, so that its foreign tables keep working.  A renamed event trigger would fire as well as the new one. */

@@ -31,17 +31,6 @@ bool local_publications_are_saved = false;
 
 /* ---------------------------------------------------------------- DROP ... CASCADE */
 
-/* Returns the object of which this one is an internal part, or NULL. */
-static const ObjectAddress *whole_of(const ObjectAddress *part)
-{
-	ListCell *cell;
-
-	foreach (cell, dependencies_of(part->classId, part->objectId))
-		if (((Dependency *) lfirst(cell))->type == DEPENDENCY_INTERNAL)
-			return &((Dependency *) lfirst(cell))->object;
-	return NULL;
-}
-
 static void log_drop(const ObjectAddress *object, const List *definition)
 {
 	ereport(WARNING, (errmsg("paxoskv is dropping local %s", getObjectDescription(object, false)),
@@ -69,7 +58,7 @@ void local_objects_check_drop(Oid catalog, Oid object, int column)
 							   getObjectDescription(&address, false)),
 						errdetail("It depends on a replicated object, and its rows exist only on this node."),
 						errhint("Remove the dependency, or drop the table.")));
-	whole = whole_of(&address);
+	whole = whole_of(catalog, object);
 	/* A view is logged when its rule is dropped, because its query is gone afterwards. */
 	if (whole != NULL && catalog == RewriteRelationId)
 		log_drop(whole, catalog_query("SELECT pg_get_viewdef($1::oid)", psprintf("%u", whole->objectId)));

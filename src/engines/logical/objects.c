@@ -233,6 +233,16 @@ List *objects_names(ListedKind kind)
 	return names;
 }
 
+ListCell *find_name(List *names, const char *name)
+{
+	ListCell *cell;
+
+	foreach (cell, names)
+		if (strcmp(lfirst(cell), name) == 0)
+			return cell;
+	return NULL;
+}
+
 bool objects_contain(ListedKind kind, const char *name)
 {
 	ListedObject wanted = {.kind = (char) kind};
@@ -283,6 +293,14 @@ void objects_change(ListAction action, ListedKind kind, const char *name, const 
 	CommandCounterIncrement();
 	if (kind == LISTED_SCHEMA || kind == LISTED_INCOMPLETE)
 		guard_setting_update(objects_are_replicated());
+}
+
+void objects_unlist(ListedKind kind)
+{
+	ListCell *cell;
+
+	foreach (cell, objects_names(kind))
+		objects_change(LIST_REMOVE, kind, lfirst(cell), NULL);
 }
 
 /* pg_class has no index by schema, and there may be thousands of those. */
@@ -379,6 +397,16 @@ Oid relation_owner(Oid relation)
 	owner = ((Form_pg_class) GETSTRUCT(tuple))->relowner;
 	ReleaseSysCache(tuple);
 	return owner;
+}
+
+const ObjectAddress *whole_of(Oid catalog, Oid object)
+{
+	ListCell *cell;
+
+	foreach (cell, dependencies_of(catalog, object))
+		if (((Dependency *) lfirst(cell))->type == DEPENDENCY_INTERNAL)
+			return &((Dependency *) lfirst(cell))->object;
+	return NULL;
 }
 
 List *objects_in_schema(Oid schema)

@@ -74,8 +74,11 @@ extern bool objects_are_incomplete(void);
 extern uint64 objects_invalidations(void);
 extern bool objects_contain(ListedKind kind, const char *name);
 extern List *objects_names(ListedKind kind);
+/* Searches a list of C strings.  Returns NULL if it lacks the name. */
+extern ListCell *find_name(List *names, const char *name);
 /* Changes the list on this node, and the login guard with it.  "new_name" is only for LIST_RENAME. */
 extern void objects_change(ListAction action, ListedKind kind, const char *name, const char *new_name);
+extern void objects_unlist(ListedKind kind);
 
 /* Returns the OIDs of the tables, materialized views and sequences in replicated schemas. */
 extern List *objects_relations(void);
@@ -96,6 +99,8 @@ extern void objects_place_column(Oid table, AttrNumber column, int position);
 extern ObjectAddress *object_address(Oid catalog, Oid object);
 
 extern Oid relation_owner(Oid relation);
+/* Returns the object of which this one is an internal part, or NULL. */
+extern const ObjectAddress *whole_of(Oid catalog, Oid object);
 
 /* The capture trigger's name, to which PostgreSQL appends its OID. */
 #define PRIMARY_TRIGGER "PaxosKV_capture"

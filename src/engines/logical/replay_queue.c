@@ -201,17 +201,24 @@ bool replay_queue_has(uint64 slot)
 	return is_queued;
 }
 
-bool replay_queue_has_transaction(void)
+uint64 replay_queue_first_transaction(Relation queue, uint64 first_slot, Snapshot snapshot)
 {
-	Relation queue = replay_queue_open(AccessShareLock);
-	QueueScan scan = replay_queue_scan(queue, 0, GetActiveSnapshot());
+	QueueScan scan = replay_queue_scan(queue, first_slot, snapshot);
 	QueuedPart part = {0};
 
 	while (!part.is_last && replay_queue_next(&scan, &part))
 		;
 	replay_queue_end(&scan);
+	return part.is_last ? part.slot : PG_UINT64_MAX;
+}
+
+bool replay_queue_has_transaction(void)
+{
+	Relation queue = replay_queue_open(AccessShareLock);
+	uint64 slot = replay_queue_first_transaction(queue, 0, GetActiveSnapshot());
+
 	table_close(queue, AccessShareLock);
-	return part.is_last;
+	return slot != PG_UINT64_MAX;
 }
 
 /* ---------------------------------------------------------------- receipts (M45) */

@@ -69,6 +69,8 @@ extern bool replay_queue_redeem(Relation queue, const Receipt *receipt);
 extern QueueScan replay_queue_scan(Relation queue, uint64 first_slot, Snapshot snapshot);
 extern bool replay_queue_next(QueueScan *scan, QueuedPart *part);
 extern void replay_queue_end(QueueScan *scan);
+/* Returns the first slot from that one on in which a transaction ends, or PG_UINT64_MAX. */
+extern uint64 replay_queue_first_transaction(Relation queue, uint64 first_slot, Snapshot snapshot);
 /* Whether the active snapshot sees a part in that slot, which may be 0. */
 extern bool replay_queue_has(uint64 slot);
 

@@ -28,11 +28,6 @@
 
 #define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
 
-static Oid parse_oid(const char *text)
-{
-	return (Oid) strtoul(text, NULL, 10);
-}
-
 /* ---------------------------------------------------------------- recording */
 
 List *ddl_fields_of_sql(const char *sql, const char *role)
@@ -44,11 +39,6 @@ List *ddl_fields_of_sql(const char *sql, const char *role)
 
 	fields = list_concat(fields, list_make4(now, now, NULL, NULL));
 	return list_concat(fields, list_make4("search_path", "", "standard_conforming_strings", "on"));
-}
-
-void history_record_sql(const char *sql, const char *role)
-{
-	history_record(STEP_DDL, ddl_fields_of_sql(sql, role));
 }
 
 List *take_grantor(char **sql)
@@ -74,7 +64,7 @@ static void record_builtin_privilege(char *sql)
 	history_record(STEP_DDL, step_attach(fields_with_grantor(sql), ATTACHED_IF_EXISTS, list_make1("t")));
 }
 
-void send_generated(StepSink sink, const char *query, const char *argument)
+static void send_generated(StepSink sink, const char *query, const char *argument)
 {
 	ListCell *cell;
 
@@ -170,7 +160,7 @@ static List *add_connected_roles(List *found, Oid role)
 		return found;
 	found = lappend_oid(found, role);
 	foreach (cell, catalog_query(CONNECTED_ROLES, psprintf("%u", role)))
-		found = add_connected_roles(found, parse_oid(lfirst(cell)));
+		found = add_connected_roles(found, atooid(lfirst(cell)));
 	return found;
 }
 
@@ -233,7 +223,7 @@ static void list_roles(const List *roles, ListAction action)
 		const AclEntry *entry = lfirst(cell);
 
 		/* The statement begins with its grantor's OID, unless that is the object's owner, who can stay local. */
-		list_roles(list_make1_oid(parse_oid(entry->statement)), action);
+		list_roles(list_make1_oid(atooid(entry->statement)), action);
 		record_builtin_privilege(entry->statement);
 	}
 }
@@ -284,10 +274,10 @@ List *roles_in_use(void)
 		Oid object = (Oid) strtoul(field, &field, 10);
 
 		if (object_placement(catalog, object) == PLACED_REPLICATED)
-			roles = list_append_unique_oid(roles, parse_oid(field));
+			roles = list_append_unique_oid(roles, atooid(field));
 	}
 	foreach (cell, catalog_query(CONNECTED_ROLES, CppAsString2(BOOTSTRAP_SUPERUSERID)))
-		roles = list_append_unique_oid(roles, parse_oid(lfirst(cell)));
+		roles = list_append_unique_oid(roles, atooid(lfirst(cell)));
 	return roles;
 }
 
@@ -298,7 +288,7 @@ static char *local_roles(void)
 	ListCell *cell;
 
 	foreach (cell, catalog_query("SELECT oid FROM pg_authid", NULL))
-		if (object_placement(AuthIdRelationId, parse_oid(lfirst(cell))) == PLACED_LOCAL)
+		if (object_placement(AuthIdRelationId, atooid(lfirst(cell))) == PLACED_LOCAL)
 			appendStringInfo(array, "%s%s", array->len > 0 ? "," : "", (char *) lfirst(cell));
 	return psprintf("{%s}", array->data);
 }
@@ -386,9 +376,8 @@ void roles_send_all(StepSink sink)
 	/* See list_roles() for the order. */
 	foreach (cell, catalog_query(LISTED_ROLES " ORDER BY 1", NULL))
 	{
-		step_send_object(sink, LIST_ADOPT, LISTED_ROLE, GetUserNameFromId(parse_oid(lfirst(cell)), false),
-						 NULL);
-		send_role(sink, parse_oid(lfirst(cell)));
+		step_send_object(sink, LIST_ADOPT, LISTED_ROLE, GetUserNameFromId(atooid(lfirst(cell)), false), NULL);
+		send_role(sink, atooid(lfirst(cell)));
 	}
 	send_generated(sink,
 				   MEMBERSHIPS(IS_REPLICATED_MEMBERSHIP,
@@ -560,9 +549,8 @@ void privileges_reset_defaults(void)
 		ObjectAddress entry = {.classId = DefaultAclRelationId, .objectId = (Oid) strtoul(field, &field, 10)};
 		Oid role = (Oid) strtoul(field, &field, 10);
 
-		if (OidIsValid(parse_oid(field))
-				? object_placement(entry.classId, entry.objectId) == PLACED_REPLICATED
-				: object_placement(AuthIdRelationId, role) != PLACED_LOCAL)
+		if (OidIsValid(atooid(field)) ? object_placement(entry.classId, entry.objectId) == PLACED_REPLICATED
+									  : object_placement(AuthIdRelationId, role) != PLACED_LOCAL)
 			performDeletion(&entry, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
 	}
 }

@@ -42,16 +42,13 @@ extern List *roles_in_use(void);
 extern void privileges_record_for_database(void);
 extern void privileges_record_for_schema(const char *schema);
 
-/* Records a statement that other nodes run as their bootstrap superuser, with an empty search_path. */
-extern void history_record_sql(const char *sql, const char *role);
 /* Records each statement that a catalog query returns. */
 extern void history_record_generated(const char *query, const char *argument);
 
 /* ---- for snapshots */
 
-/* These make the same steps as history_record_sql() and history_record_generated(). */
+/* Makes a STEP_DDL that other nodes run with an empty search_path.  A NULL role stands for their bootstrap superuser. */
 extern List *ddl_fields_of_sql(const char *sql, const char *role);
-extern void send_generated(StepSink sink, const char *query, const char *argument);
 /* A query may put the grantor's OID in front of a GRANT.  This removes it, and returns the value of ATTACHED_GRANTOR. */
 extern List *take_grantor(char **sql);
 /*

@@ -376,10 +376,8 @@ void spool_close(void)
 	spool.file = 0;
 }
 
-void spool_xact_event(XactEvent event)
+void spool_end_transaction(void)
 {
-	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
-		return;
 	memset(&spool, 0, sizeof(spool));
 	history_is_passive = false;
 }

@@ -66,7 +66,7 @@ extern uint64 spool_last_sent_slot(void);
 /* Closes the temporary file, which has to happen before the transaction commits. */
 extern void spool_close(void);
 
-extern void spool_xact_event(XactEvent event);
+extern void spool_end_transaction(void);
 extern void spool_subxact_event(SubXactEvent event, SubTransactionId id);
 
 /* ---- the DDL history */

@@ -591,8 +591,8 @@ void primary_xact_event(XactEvent event)
 		end_transaction(event == XACT_EVENT_COMMIT);
 	memset(&xact, 0, sizeof(xact));
 	login_changes_forget();
-	spool_xact_event(event);
-	send_rows_xact_event(event);
+	spool_end_transaction();
+	send_rows_end_transaction();
 	moved_sequences_xact_event(event);
 }
 

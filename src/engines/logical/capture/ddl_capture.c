@@ -39,7 +39,6 @@
 
 #include "engines/logical/keeper/members.h"
 #include "store/catalog/store_tables.h"
-#include "libs/command/row.h"
 #include "engines/multiwriter/ddl_execute.h"
 #include "engines/logical/capture/commit.h"
 #include "engines/logical/capture/ddl_capture.h"
@@ -762,20 +761,13 @@ static void note_login_changes(const Ddl *ddl)
 {
 	const Node *statement = ddl->statement;
 	const GrantStmt *grant = (const GrantStmt *) statement;
-	ListCell *cell;
 
 	if (IsA(statement, AlterRoleStmt) && !changes_members((const AlterRoleStmt *) statement))
 		login_changes_note(get_rolespec_name(((const AlterRoleStmt *) statement)->role));
 	else if (IsA(statement, GrantRoleStmt) && ((const GrantRoleStmt *) statement)->is_grant)
 		note_new_members(((const GrantRoleStmt *) statement)->grantee_roles);
 	else if (IsA(statement, CreateRoleStmt))
-		foreach (cell, ((const CreateRoleStmt *) statement)->options)
-		{
-			const DefElem *option = lfirst(cell);
-
-			if (strcmp(option->defname, "rolemembers") == 0 || strcmp(option->defname, "adminmembers") == 0)
-				note_new_members((const List *) option->arg);
-		}
+		note_new_members(members_in_options(((const CreateRoleStmt *) statement)->options));
 	else if ((statement_is_about_roles(statement) && !IsA(statement, AlterRoleSetStmt)) ||
 			 IsA(statement, DropOwnedStmt) || IsA(statement, ReassignOwnedStmt) ||
 			 IsA(statement, AlterDatabaseStmt) ||
@@ -1214,5 +1206,5 @@ void ddl_capture_cluster(const ClusterStmt *cluster, RunStatement run, void *arg
 	send_changes(statement_nesting <= 1); /* it moves rows */
 	run(argument);
 	if (marks_index && (sql = query_about(CLUSTER_ON, index)) != NULL)
-		history_record_sql(sql, NULL);
+		history_record(STEP_DDL, ddl_fields_of_sql(sql, NULL));
 }

@@ -359,18 +359,14 @@ void statement_check_sources(const Node *node)
 static void check_trigger(const RangeVar *table, const char *name)
 {
 	Oid relation = RangeVarGetRelid(table, NoLock, true);
-	ListCell *cell;
 
-	if (relation_is_replicated(relation))
-		foreach (cell, internal_triggers_of(relation))
-			if (strcmp(lfirst(cell), name) == 0)
-				ereport(ERROR,
-						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						 errmsg("cannot change internal trigger \"%s\" of a replicated table", name),
-						 errdetail("It belongs to a constraint or to paxoskv, and has a different name on "
-								   "each node."),
-						 errhint("Skip triggers for which pg_trigger.tgisinternal is true, or use DISABLE "
-								 "TRIGGER ALL.")));
+	if (relation_is_replicated(relation) && find_name(internal_triggers_of(relation), name) != NULL)
+		ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						errmsg("cannot change internal trigger \"%s\" of a replicated table", name),
+						errdetail("It belongs to a constraint or to paxoskv, and has a different name on "
+								  "each node."),
+						errhint("Skip triggers for which pg_trigger.tgisinternal is true, or use DISABLE "
+								"TRIGGER ALL.")));
 }
 
 /* The trigger's name follows those of its table. */

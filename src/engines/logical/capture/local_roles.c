@@ -56,7 +56,7 @@ static void check_grant(const GrantRoleStmt *grant)
 							 grant->grantee_roles, grant->is_grant);
 }
 
-static List *members_in_options(const List *options)
+List *members_in_options(const List *options)
 {
 	List *members = NIL;
 	ListCell *cell;

@@ -20,7 +20,6 @@
 #include "libs/command/ddl_inputs.h"
 #include "libs/command/row.h"
 #include "engines/multiwriter/release.h"
-#include "engines/multiwriter/table_state.h"
 #include "engines/multiwriter/write_set.h"
 #include "engines/logical/capture/commit.h"
 #include "engines/logical/capture/move.h"
@@ -70,8 +69,7 @@ List *move_roles(void)
 /* Not history_record_object(): apply lists the schema on this node too, and would wait for our row. */
 static void record_action(ListAction action)
 {
-	history_record(STEP_OBJECT, list_make4(psprintf("%c", action), psprintf("%c", LISTED_SCHEMA),
-										   REPLICATED_SCHEMA, NULL));
+	step_send_object(history_write, action, LISTED_SCHEMA, REPLICATED_SCHEMA, NULL);
 }
 
 /* Each node first revokes its own grants: see move_replay(). */

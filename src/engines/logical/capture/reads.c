@@ -43,7 +43,6 @@
 #include "engines/logical/objects.h"
 #include "engines/logical/keeper/blockers.h"
 #include "engines/logical/keeper/healing.h"
-#include "serving/term/term.h"
 #include "store/shared/workers.h"
 
 #define POLL_MS 20

@@ -519,11 +519,10 @@ void send_rows_subxact_event(SubXactEvent event, SubTransactionId id)
 		qsort(primary_notes.notes, primary_notes.n, sizeof(RowNote), compare_subtransactions);
 }
 
-void send_rows_xact_event(XactEvent event)
+void send_rows_end_transaction(void)
 {
-	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-		sent_notes = NIL;
-	counts_xact_event(event);
+	sent_notes = NIL;
+	counts_end_transaction();
 }
 
 /* ---------------------------------------------------------------- all changes */

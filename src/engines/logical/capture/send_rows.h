@@ -36,7 +36,7 @@ extern bool send_difference(Oid table, CommandId first_command);
 /* Guards against rows being read into other columns than they were written from. */
 extern uint32 columns_checksum(const ReplicatedTable *table);
 
-extern void send_rows_xact_event(XactEvent event);
+extern void send_rows_end_transaction(void);
 extern void send_rows_subxact_event(SubXactEvent event, SubTransactionId id);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_SEND_ROWS_H */

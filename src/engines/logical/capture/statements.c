@@ -18,7 +18,6 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
-#include "catalog/pg_proc.h"
 #include "catalog/pg_publication.h"
 #include "catalog/pg_statistic.h"
 #include "catalog/pg_subscription.h"
@@ -51,11 +50,6 @@
 #include "serving/session/effects.h"
 #include "serving/term/term.h"
 #include "store/shared/workers.h"
-
-void primary_check_function(Oid function)
-{
-	reads_check_is_loaded(ProcedureRelationId, function);
-}
 
 /* ---------------------------------------------------------------- queries */
 

@@ -25,7 +25,4 @@ extern PlannedStmt *primary_spare_capture_trigger(PlannedStmt *plan);
 /* A top-level statement has run, or has returned a batch of rows. */
 extern void primary_statement_end(bool is_finished);
 
-/* For fmgr_hook, which sees every call of a SECURITY DEFINER function, even by a trigger or the planner. */
-extern void primary_check_function(Oid function);
-
 #endif /* PAXOSKV_PRIMARY_CAPTURE_STATEMENTS_H */

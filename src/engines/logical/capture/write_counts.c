@@ -127,10 +127,8 @@ void counts_note_sent(Oid table)
 	change_account(table)->has_steps = true;
 }
 
-void counts_xact_event(XactEvent event)
+void counts_end_transaction(void)
 {
-	if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT && event != XACT_EVENT_PREPARE)
-		return;
 	memset(&xact, 0, sizeof(xact));
 	/* A background worker, such as a subscription's, may never run a statement. */
 	if (!pgstat_track_counts && MyBackendType == B_BG_WORKER && primary_is_in_use())

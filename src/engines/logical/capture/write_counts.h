@@ -34,7 +34,7 @@ extern bool counts_allow_difference(Oid table);
 /* Returns how many rows of system catalogs the transaction has changed. */
 extern int64 counts_of_catalogs(void);
 
-extern void counts_xact_event(XactEvent event);
+extern void counts_end_transaction(void);
 extern void counts_subxact_event(SubXactEvent event);
 
 #endif /* PAXOSKV_PRIMARY_CAPTURE_WRITE_COUNTS_H */

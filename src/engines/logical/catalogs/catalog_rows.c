@@ -205,11 +205,11 @@ CatalogRow *catalog_row(Oid catalog, Oid object)
 	return HeapTupleIsValid(tuple) ? row_of(catalog, tuple) : NULL;
 }
 
-void catalog_row_store(CatalogRow *row)
+void update_catalog_tuple(Oid catalog_id, HeapTuple tuple)
 {
-	Relation catalog = table_open(row->catalog, RowExclusiveLock);
+	Relation catalog = table_open(catalog_id, RowExclusiveLock);
 
-	CatalogTupleUpdate(catalog, &row->tuple->t_self, row->tuple);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
 	table_close(catalog, RowExclusiveLock);
 	CommandCounterIncrement();
 }

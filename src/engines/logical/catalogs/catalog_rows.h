@@ -37,8 +37,8 @@ extern const NamedCatalog *named_catalog(Oid catalog);
 extern CatalogRow *catalog_row(Oid catalog, Oid object);
 /* Returns the rows that have the OID in that column, in the order of the index, which may be InvalidOid. */
 extern List *catalog_rows(Oid catalog, Oid index, AttrNumber column, Oid value);
-/* Writes a changed row back. */
-extern void catalog_row_store(CatalogRow *row);
+/* Replaces the row at the tuple's t_self, and makes the change visible. */
+extern void update_catalog_tuple(Oid catalog_id, HeapTuple tuple);
 /* Returns the catalog to which the column's OIDs refer, or InvalidOid. */
 extern Oid catalog_referenced_by(const CatalogRow *row, AttrNumber column);
 

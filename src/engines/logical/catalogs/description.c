@@ -129,16 +129,6 @@ static bool belongs_to_extension(Oid catalog, Oid object)
 	return false;
 }
 
-static bool is_internal(Oid catalog, Oid object)
-{
-	ListCell *cell;
-
-	foreach (cell, dependencies_of(catalog, object))
-		if (((Dependency *) lfirst(cell))->type == DEPENDENCY_INTERNAL)
-			return true;
-	return false;
-}
-
 /* PostgreSQL creates and names the other objects by itself, such as array types and the copies of a parent's constraints. */
 static bool is_defined_by_user(const CatalogRow *row, Oid object)
 {
@@ -162,7 +152,7 @@ static bool is_defined_by_user(const CatalogRow *row, Oid object)
 		case RewriteRelationId:
 			return true;
 		default:
-			return !is_internal(row->catalog, object);
+			return whole_of(row->catalog, object) == NULL;
 	}
 }
 

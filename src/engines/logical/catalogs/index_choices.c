@@ -99,12 +99,12 @@ static void move_key(CatalogRow *row, Oid index)
 		return;
 	(void) changeDependencyFor(ConstraintRelationId, key->oid, RelationRelationId, key->conindid, index);
 	key->conindid = index;
-	catalog_row_store(row);
+	update_catalog_tuple(ConstraintRelationId, row->tuple);
 	foreach (cell, catalog_rows(TriggerRelationId, TriggerConstraintIndexId, Anum_pg_trigger_tgconstraint,
 								key->oid))
 	{
 		((Form_pg_trigger) GETSTRUCT(((CatalogRow *) lfirst(cell))->tuple))->tgconstrindid = index;
-		catalog_row_store(lfirst(cell));
+		update_catalog_tuple(TriggerRelationId, ((CatalogRow *) lfirst(cell))->tuple);
 	}
 	foreach (cell, catalog_rows(ConstraintRelationId, ConstraintParentIndexId, Anum_pg_constraint_conparentid,
 								key->oid))
@@ -349,7 +349,7 @@ static void set_live(Oid index, bool is_live)
 
 	form->indislive = is_live;
 	CacheInvalidateRelcacheByRelid(form->indrelid);
-	catalog_row_store(row);
+	update_catalog_tuple(IndexRelationId, row->tuple);
 }
 
 /* Returns the existing index of the partition that the primary has attached to this parent, or InvalidOid. */

@@ -154,7 +154,7 @@ static void replace_in_row(CatalogRow *row, Oid from, Oid to)
 			value = ObjectIdGetDatum(to);
 		row->tuple = heap_modify_tuple_by_cols(row->tuple, row->columns, 1, &column, &value, &is_null);
 	}
-	catalog_row_store(row);
+	update_catalog_tuple(row->catalog, row->tuple);
 }
 
 static void replace_in_owners(Oid from, Oid to)

@@ -133,16 +133,6 @@ static void drop_object(ObjectAddress object)
 	"WHERE (classid, objid, objsubid) = (whole_class, whole, 0) AND deptype IN ('i', 'e')) ORDER BY rank, "  \
 	"id DESC"
 
-static ListCell *find_name(List *names, const char *name)
-{
-	ListCell *cell;
-
-	foreach (cell, names)
-		if (strcmp(lfirst(cell), name) == 0)
-			return cell;
-	return NULL;
-}
-
 static void drop_contents(void (*pause)(void))
 {
 	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
@@ -218,21 +208,13 @@ static void remove_all(ListedKind kind, List **names, void (*drop)(const char *n
 	*names = NIL;
 }
 
-static void unlist_all(ListedKind kind)
-{
-	ListCell *cell;
-
-	foreach (cell, objects_names(kind))
-		objects_change(LIST_REMOVE, kind, lfirst(cell), NULL);
-}
-
 /* Roles stay, because sessions and local objects refer to them. */
 void old_copy_drop(bool is_for_current_schema, void (*pause)(void))
 {
 	ListCell *cell;
 
 	privileges_reset_defaults();
-	unlist_all(LISTED_COLUMN);
+	objects_unlist(LISTED_COLUMN);
 	drop_contents(pause);
 	drop_database_objects(pause);
 	if (!is_for_current_schema)
@@ -280,7 +262,7 @@ void old_copy_keep_as_local(void)
 	foreach (cell, schemas)
 		replay_stop_replicating(lfirst(cell));
 	database_objects_unlist();
-	unlist_all(LISTED_EXTENSION);
-	unlist_all(LISTED_SCHEMA);
-	unlist_all(LISTED_ROLE);
+	objects_unlist(LISTED_EXTENSION);
+	objects_unlist(LISTED_SCHEMA);
+	objects_unlist(LISTED_ROLE);
 }

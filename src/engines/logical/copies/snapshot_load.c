@@ -134,13 +134,6 @@ static void between_steps(void)
 
 /* ---------------------------------------------------------------- steps */
 
-static uint64 number_of(const char *field)
-{
-	if (field == NULL)
-		step_refuse_malformed();
-	return (uint64) pg_strtoint64(field);
-}
-
 static void report(SnapshotPhase phase)
 {
 	load.phase = phase;
@@ -197,7 +190,7 @@ static void run_step(enum step_kind kind, const char *payload, uint32 length)
 	{
 		step.note = step_fields(load.note.data, (uint32) load.note.len, NOTE_FIELDS);
 		load.work_done += load.work_left;
-		load.work_left = number_of(list_nth(step.note, NOTE_WORK));
+		load.work_left = (uint64) step_number(list_nth(step.note, NOTE_WORK));
 		resetStringInfo(&load.note);
 	}
 	report(load.phase == SNAPSHOT_INDEXING            ? SNAPSHOT_INDEXING
@@ -337,10 +330,10 @@ static void check_name(const char *field)
 /* Raises an error, before anything is lost, if the load is bound to fail. */
 static bool needs_stages(const List *totals, bool has_old_copy)
 {
-	uint64 needed = number_of(list_nth(totals, COPY_DISK_BYTES));
+	uint64 needed = (uint64) step_number(list_nth(totals, COPY_DISK_BYTES));
 	uint64 wal = Min(needed, (uint64) max_wal_size_mb << 20);
 	bool fits = old_copy_fits_locks() && needed + wal <= disk_free_bytes() &&
-				number_of(list_nth(totals, COPY_STATEMENTS)) <= UNSTAGED_STATEMENTS_MAX;
+				(uint64) step_number(list_nth(totals, COPY_STATEMENTS)) <= UNSTAGED_STATEMENTS_MAX;
 	bool is_staged =
 		has_old_copy ? !fits && load.host->may_discard() : !fits || load.work_total >= STAGED_WORK_MIN;
 
@@ -372,7 +365,7 @@ bool primary_load_begin(const CopyLoad *input)
 	load.is_leftover = objects_are_incomplete() || backup_board_is_restorer(&paxos_shared->backup);
 	has_objects = old_copy_survey();
 	load.is_dump = (totals = read_totals()) != NIL;
-	load.work_total = load.is_dump ? number_of(list_nth(totals, COPY_WORK)) : 0;
+	load.work_total = load.is_dump ? (uint64) step_number(list_nth(totals, COPY_WORK)) : 0;
 	load.is_staged = load.is_dump ? needs_stages(totals, has_objects && !load.is_leftover)
 								  : load.is_leftover && !old_copy_fits_locks();
 	if (load.is_staged)

@@ -9,14 +9,11 @@
 #include <signal.h>
 
 #include "access/table.h"
-#include "catalog/pg_type.h"
 #include "commands/vacuum.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
-#include "utils/array.h"
-#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -25,6 +22,7 @@
 #include "engines/logical/identity.h"
 #include "engines/logical/objects.h"
 #include "engines/logical/keeper/analyzer.h"
+#include "store/client/relation_locks.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
@@ -33,19 +31,6 @@
 #define YIELD_CHECK_MS 100
 
 /* ---------------------------------------------------------------- the term keeper's side */
-
-static bool is_blocked_by(int waiter, int blocker)
-{
-	ArrayType *pids = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(waiter)));
-	Datum *values;
-	int n;
-
-	deconstruct_array(pids, INT4OID, sizeof(int32), true, TYPALIGN_INT, &values, NULL, &n);
-	for (int i = 0; i < n; i++)
-		if (DatumGetInt32(values[i]) == blocker)
-			return true;
-	return false;
-}
 
 /* Waits for rows are skipped, because there can be many, and each look locks the whole lock table. */
 static bool is_in_the_way(int pid)
@@ -56,7 +41,7 @@ static bool is_in_the_way(int pid)
 		const LOCK *awaited = process->waitLock;
 
 		if (awaited != NULL && awaited->tag.locktag_type != LOCKTAG_TRANSACTION &&
-			awaited->tag.locktag_type != LOCKTAG_TUPLE && is_blocked_by(process->pid, pid))
+			awaited->tag.locktag_type != LOCKTAG_TUPLE && list_member_int(blockers_of(process->pid), pid))
 			return true;
 	}
 	return false;

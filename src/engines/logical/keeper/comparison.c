@@ -16,7 +16,6 @@
 #include "store/client/command.h"
 #include "store/client/members.h"
 #include "store/client/request.h"
-#include "libs/command/steps.h"
 #include "engines/logical/objects.h"
 #include "engines/logical/keeper/comparison.h"
 #include "serving/term/term.h"

@@ -15,7 +15,6 @@
 #include "engines/logical/board.h"
 #include "store/catalog/kv_lookup.h"
 #include "store/client/command.h"
-#include "store/client/members.h"
 #include "store/client/relation_locks.h"
 #include "store/client/request.h"
 #include "engines/logical/objects.h"
@@ -35,10 +34,7 @@ uint32 healing_saved_divergence(void)
 
 void healing_save_divergence(uint32 divergence)
 {
-	ListCell *cell;
-
-	foreach (cell, objects_names(LISTED_DIVERGED))
-		objects_change(LIST_REMOVE, LISTED_DIVERGED, lfirst(cell), NULL);
+	objects_unlist(LISTED_DIVERGED);
 	if (divergence != 0)
 		objects_change(LIST_ADD, LISTED_DIVERGED, psprintf("%u", divergence), NULL);
 	Assert(healing_saved_divergence() == divergence);

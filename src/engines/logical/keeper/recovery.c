@@ -24,7 +24,6 @@
 #include "engines/logical/keeper/comparison.h"
 #include "engines/logical/keeper/recovery.h"
 #include "serving/term/term.h"
-#include "store/shared/shmem.h"
 
 #define POLL_US 20000
 
@@ -40,14 +39,8 @@ static uint64 first_queued_transaction(void)
 {
 	Relation queue = replay_queue_open(AccessShareLock);
 	Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-	QueueScan scan = replay_queue_scan(queue, 1, snapshot);
-	uint64 slot = PG_UINT64_MAX;
-	QueuedPart part;
+	uint64 slot = replay_queue_first_transaction(queue, 1, snapshot);
 
-	while (slot == PG_UINT64_MAX && replay_queue_next(&scan, &part))
-		if (part.is_last)
-			slot = part.slot;
-	replay_queue_end(&scan);
 	UnregisterSnapshot(snapshot);
 	table_close(queue, AccessShareLock);
 	return slot;
@@ -108,16 +101,11 @@ static void check_state(const TermView *view)
 		refuse("This node has not finished loading a snapshot.", "Call paxos_recover() on another node.");
 }
 
-static bool keep_waiting(bool is_chosen, void *deadline)
-{
-	return request_time_left(*(uint64 *) deadline) > 0;
-}
-
 /* As after an adoption, an archive needs a new base backup. */
 static CommandFate submit(const TermView *view, uint64 deadline, uint64 *slot)
 {
 	StringInfo step = step_of_fields(STEP_COPY_NEEDED, list_make2("", psprintf("%d", paxoskv_node_id)));
-	const CommandWatch watch = {.keep_waiting = keep_waiting, .argument = &deadline};
+	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &deadline};
 	char operands[2][PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
 	struct operation operations[] = {

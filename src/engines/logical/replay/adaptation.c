@@ -24,7 +24,6 @@
 #include "engines/logical/capture/ddl_target.h"
 #include "engines/logical/replay/adaptation.h"
 #include "engines/logical/replay/replay.h"
-#include "engines/logical/replay/skipped.h"
 
 Oid replay_kept_login = InvalidOid;
 
@@ -195,16 +194,6 @@ static void resolve_column_types(CreateStmt *create)
 	replay_restore(identity);
 }
 
-static bool query_has(const char *query, const char *argument, const char *value)
-{
-	ListCell *cell;
-
-	foreach (cell, catalog_query(query, argument))
-		if (strcmp(lfirst(cell), value) == 0)
-			return true;
-	return false;
-}
-
 #define DEFAULT_VERSION "SELECT default_version FROM pg_available_extensions WHERE name = $1"
 #define INSTALLABLE_VERSIONS "SELECT version FROM pg_available_extension_versions WHERE name = $1"
 #define REACHABLE_VERSIONS                                                                                   \
@@ -235,8 +224,9 @@ bool adapt_extension_version(Node *statement)
 								  ? defGetString(lfirst(cell))
 								  : NULL;
 
-		if (version == NULL || query_has(DEFAULT_VERSION, name, version) ||
-			query_has(creates ? INSTALLABLE_VERSIONS : REACHABLE_VERSIONS, name, version))
+		if (version == NULL || find_name(catalog_query(DEFAULT_VERSION, name), version) != NULL ||
+			find_name(catalog_query(creates ? INSTALLABLE_VERSIONS : REACHABLE_VERSIONS, name), version) !=
+				NULL)
 			continue;
 		ereport(
 			WARNING,

@@ -41,7 +41,6 @@
 #include "engines/logical/replay/adaptation.h"
 #include "engines/logical/replay/replay.h"
 #include "engines/logical/replay/script.h"
-#include "engines/logical/replay/skipped.h"
 #include "engines/logical/replay/suspended_domains.h"
 #include "engines/logical/roles.h"
 #include "serving/term/term.h"

@@ -116,13 +116,9 @@ void steps_enqueue(uint64 slot, const struct operation *operation)
 /* Any transaction that is still in the queue may be an early commit in progress.  Returns 0 if there is none. */
 static uint64 first_unfinished_commit(void)
 {
-	QueueScan scan = replay_queue_scan(queue.table, receipts_from, queue.snapshot);
-	QueuedPart part = {0};
+	uint64 slot = replay_queue_first_transaction(queue.table, receipts_from, queue.snapshot);
 
-	while (!part.is_last && replay_queue_next(&scan, &part))
-		;
-	replay_queue_end(&scan);
-	return part.is_last ? part.slot : queue.first_inserted;
+	return slot != PG_UINT64_MAX ? slot : queue.first_inserted;
 }
 
 void steps_end_batch(uint64 applied)

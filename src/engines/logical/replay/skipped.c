@@ -194,11 +194,3 @@ void skip_pending_index(uint64 recovery, const char *reason)
 	save_ddl(&skipping, fields);
 	history_clear();
 }
-
-void skipped_check_recovery(bool is_own)
-{
-	if (!is_own)
-		ereport(ERROR,
-				(errcode(ERRCODE_COPY_NEEDED), errmsg("the replicated schemas have to be copied from the "
-													  "node on which paxos_recover() was called")));
-}

@@ -10,7 +10,4 @@
 extern void skip_transaction(uint64 slot, uint64 recovery, const char *reason);
 extern void skip_pending_index(uint64 recovery, const char *reason);
 
-/* Replays that command, which only the recovered node may get past. */
-extern void skipped_check_recovery(bool is_own);
-
 #endif /* PAXOSKV_PRIMARY_REPLAY_SKIPPED_H */

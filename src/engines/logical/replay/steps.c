@@ -28,7 +28,6 @@
 #include "engines/logical/pending_index.h"
 #include "engines/logical/replay/index_build.h"
 #include "engines/logical/replay/replay.h"
-#include "engines/logical/replay/skipped.h"
 #include "engines/logical/roles.h"
 #include "engines/logical/keeper/comparison.h"
 #include "store/shared/settings.h"
@@ -204,9 +203,13 @@ static void replay_adoption(const StepReplay *replay, const List *fields)
 	Oid schema = name != NULL ? get_namespace_oid(name, true) : InvalidOid;
 	ListCell *cell;
 
+	/* This is the command of paxos_recover(), which only the recovered node may get past (M32). */
 	if (name != NULL && name[0] == '\0')
 	{
-		skipped_check_recovery(!replay->is_snapshot && step_number(lsecond(fields)) == paxoskv_node_id);
+		if (replay->is_snapshot || step_number(lsecond(fields)) != paxoskv_node_id)
+			ereport(ERROR,
+					(errcode(ERRCODE_COPY_NEEDED), errmsg("the replicated schemas have to be copied from the "
+														  "node on which paxos_recover() was called")));
 		return;
 	}
 	if (replay->is_snapshot)

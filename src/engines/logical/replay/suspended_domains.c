@@ -13,6 +13,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "engines/logical/catalogs/catalog_rows.h"
 #include "engines/logical/objects.h"
 #include "engines/logical/replay/suspended_domains.h"
 

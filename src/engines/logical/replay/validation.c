@@ -23,6 +23,7 @@
 #include "utils/syscache.h"
 
 #include "pg_compat.h"
+#include "engines/logical/catalogs/catalog_rows.h"
 #include "engines/logical/objects.h"
 #include "engines/logical/replay/validation.h"
 
@@ -33,15 +34,6 @@ HeapTuple copy_constraint(Oid constraint)
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for constraint %u", constraint);
 	return tuple;
-}
-
-void update_catalog_tuple(Oid catalog_id, HeapTuple tuple)
-{
-	Relation catalog = table_open(catalog_id, RowExclusiveLock);
-
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-	table_close(catalog, RowExclusiveLock);
-	CommandCounterIncrement();
 }
 
 static void mark_constraint(Oid constraint, bool is_valid)

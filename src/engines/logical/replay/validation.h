@@ -14,8 +14,6 @@ typedef void (*RunRawStatement)(Node *statement, const char *sql);
 extern void run_without_validation(Node *statement, const char *sql, RunRawStatement run);
 
 extern HeapTuple copy_constraint(Oid constraint);
-/* Replaces the row at the tuple's t_self, and makes the change visible. */
-extern void update_catalog_tuple(Oid catalog_id, HeapTuple tuple);
 
 /* Whether the query is one with which PostgreSQL validates a foreign key. */
 extern bool is_foreign_key_query(const QueryDesc *query);

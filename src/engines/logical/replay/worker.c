@@ -224,7 +224,7 @@ static bool replay_queued(ReplayWorker *worker, StepReplay *replay, uint64 *posi
 }
 
 /* Parts of an earlier term that are left when the queue is drained will never get their last part. */
-static void sweep_earlier_terms(ReplayWorker *worker, uint64 term)
+static void sweep_earlier_terms(uint64 term)
 {
 	Relation queue = replay_queue_open(RowExclusiveLock);
 
@@ -283,7 +283,7 @@ static bool replay_batch(ReplayWorker *worker, bool speculates)
 	pg_read_barrier();
 	is_drained = replay_queued(worker, &replay, &position);
 	if (is_drained && term != worker->swept_term)
-		sweep_earlier_terms(worker, term);
+		sweep_earlier_terms(term);
 	replay_finish(&replay);
 	if (replay.has_ddl)
 		index_build_publish();
