@@ -49,6 +49,13 @@ Datum sql_text_datum(TextArgument text)
 	return PointerGetDatum(cstring_to_text_with_len(text.data, (int) text.length));
 }
 
+void sql_require_argument(FunctionCallInfo fcinfo, int position, const char *name)
+{
+	if (PG_ARGISNULL(position))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
+}
+
 TextArgument sql_text_argument(FunctionCallInfo fcinfo, int position, const char *name)
 {
 	if (PG_ARGISNULL(position))
@@ -65,9 +72,7 @@ TextArgument *sql_text_array_argument(FunctionCallInfo fcinfo, int position, con
 	bool *nulls;
 	TextArgument *texts;
 
-	if (PG_ARGISNULL(position))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
+	sql_require_argument(fcinfo, position, name);
 	array = PG_GETARG_ARRAYTYPE_P(position);
 	if (ARR_NDIM(array) > 1)
 		ereport(ERROR, (errcode(ERRCODE_ARRAY_SUBSCRIPT_ERROR),
@@ -173,6 +178,13 @@ void sql_operation_set_key(struct operation *operation, TextArgument key)
 {
 	operation->key = key.data;
 	operation->key_length = key.length;
+}
+
+void sql_operation_set_checked_key(struct operation *operation, TextArgument partition, TextArgument key)
+{
+	sql_check_key(partition, key);
+	sql_operation_set_partition(operation, partition);
+	sql_operation_set_key(operation, key);
 }
 
 void sql_operation_set_value(struct operation *operation, TextArgument value)
@@ -404,9 +416,7 @@ uint32 sql_node_argument(FunctionCallInfo fcinfo, int position, const char *name
 {
 	int32 id;
 
-	if (PG_ARGISNULL(position))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", name)));
+	sql_require_argument(fcinfo, position, name);
 	id = PG_GETARG_INT32(position);
 	if (id < 1)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid node ID: %d", id),

@@ -12,6 +12,9 @@
 
 #include "store/client/client.h"
 
+/* Raises 22004 if the argument at that position is NULL. */
+extern void sql_require_argument(FunctionCallInfo fcinfo, int position, const char *name);
+
 /* The text argument at that position; 22004 where it is NULL. */
 extern TextArgument sql_text_argument(FunctionCallInfo fcinfo, int position, const char *name);
 
@@ -48,6 +51,9 @@ extern void sql_check_key(TextArgument partition, TextArgument key);
 extern void sql_operation_set_partition(struct operation *operation, TextArgument partition);
 extern void sql_operation_set_key(struct operation *operation, TextArgument key);
 extern void sql_operation_set_value(struct operation *operation, TextArgument value);
+/* Sets the partition and the key, after sql_check_key(). */
+extern void sql_operation_set_checked_key(struct operation *operation, TextArgument partition,
+										  TextArgument key);
 /* For a range or prefix delete.  The end is NULL if there is none.  Raises 22023 if that would delete the whole partition. */
 extern void sql_operation_set_range(struct operation *operation, TextArgument partition, TextArgument start,
 									const TextArgument *end);

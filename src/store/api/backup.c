@@ -28,13 +28,6 @@ PG_FUNCTION_INFO_V1(paxos_restore_begin);
 PG_FUNCTION_INFO_V1(paxos_restore_write);
 PG_FUNCTION_INFO_V1(paxos_restore_finish);
 
-static void check_server(void)
-{
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
-}
-
 /* The REPLICATION attribute allows pg_basebackup, which can read everything too. */
 void sql_check_may_back_up(void)
 {
@@ -45,7 +38,7 @@ void sql_check_may_back_up(void)
 				 errdetail("Only members of %s and roles with the REPLICATION attribute may do this.",
 						   BACKUP_ROLE),
 				 errhint("Create a role for backups with CREATE ROLE ... LOGIN IN ROLE %s.", BACKUP_ROLE)));
-	check_server();
+	client_require_workers();
 }
 
 static uint64 revision_argument(FunctionCallInfo fcinfo, int number)
@@ -168,7 +161,7 @@ static void check_may_restore(void)
 	if (!superuser())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("must be superuser to restore a backup")));
-	check_server();
+	client_require_workers();
 	client_check_may_write("a restore");
 }
 

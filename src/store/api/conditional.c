@@ -29,9 +29,7 @@ static struct operation put_of(FunctionCallInfo fcinfo, ValueArgument value_argu
 	TextArgument partition = sql_text_argument(fcinfo, value_position + 1, "partition");
 
 	*request_id = sql_request_id_argument(fcinfo, value_position + 2);
-	sql_check_key(partition, key);
-	sql_operation_set_partition(&operation, partition);
-	sql_operation_set_key(&operation, key);
+	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation, value);
 	sql_notice_empty_partition(partition, value_position == 1
 											  ? "key, value, partition, request_id"

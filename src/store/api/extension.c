@@ -19,7 +19,6 @@
 #include "store/api/extension.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/client.h"
-#include "store/protect/protect.h"
 #include "store/shared/settings.h"
 
 PG_FUNCTION_INFO_V1(paxoskv_extension_created);

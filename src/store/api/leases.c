@@ -44,9 +44,7 @@ PG_FUNCTION_INFO_V1(paxoskv_read_lease_sessions);
 
 static uint64 lease_argument(FunctionCallInfo fcinfo, int position)
 {
-	if (PG_ARGISNULL(position))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "lease")));
+	sql_require_argument(fcinfo, position, "lease");
 	if (PG_GETARG_INT64(position) <= 0)
 		lease_raise_ended(PG_GETARG_INT64(position));
 	return (uint64) PG_GETARG_INT64(position);
@@ -135,9 +133,7 @@ Datum paxos_lease_put(PG_FUNCTION_ARGS)
 	key = sql_text_argument(fcinfo, 1, "key");
 	sql_operation_set_value(&put, sql_text_argument(fcinfo, 2, "value"));
 	partition = sql_text_argument(fcinfo, 3, "partition");
-	sql_check_key(partition, key);
-	sql_operation_set_partition(&put, partition);
-	sql_operation_set_key(&put, key);
+	sql_operation_set_checked_key(&put, partition, key);
 	client_check_partition(&put);
 	request = request_argument(fcinfo, 4, asked_of_put(number, &put));
 	found = lease_look_up(number, &lease);
@@ -341,7 +337,6 @@ Datum paxos_unlock(PG_FUNCTION_ARGS)
 
 Datum paxoskv_read_lease_sessions(PG_FUNCTION_ARGS)
 {
-	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	const LeaseSession *sessions;
 	int count;
 
@@ -355,7 +350,7 @@ Datum paxoskv_read_lease_sessions(PG_FUNCTION_ARGS)
 		row_add_int64(&row, sessions[i].lease);
 		row_add_int32(&row, (uint32) sessions[i].pid);
 		row_add_int64(&row, (uint64) sessions[i].since); /* a timestamptz is an int64 */
-		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }

@@ -447,20 +447,16 @@ static void add_change(RowBuilder *row, const MembersView *view, const MemberWai
 Datum paxoskv_read_changes(PG_FUNCTION_ARGS)
 {
 	MembersView *view = palloc0(sizeof(MembersView));
-	ReturnSetInfo *result;
 
 	InitMaterializedSRF(fcinfo, 0);
-	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	client_copy_members(view);
 	for (int i = 0; i < view->n_waits; i++)
 	{
-		Datum values[CHANGES_COLUMNS];
-		bool nulls[CHANGES_COLUMNS];
-		RowBuilder row = {values, nulls, 0};
+		RowBuilder row = row_begin(CHANGES_COLUMNS);
 
 		add_change(&row, view, &view->waits[i]);
 		Assert(row.n == CHANGES_COLUMNS);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }

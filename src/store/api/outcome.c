@@ -85,9 +85,7 @@ Datum paxos_outcome(PG_FUNCTION_ARGS)
 	uint64 revision;
 	RowBuilder row = row_begin(2);
 
-	if (PG_ARGISNULL(1))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "give_up")));
+	sql_require_argument(fcinfo, 1, "give_up");
 	if (id.length == 0 || id.length > COMMAND_REQUEST_ID_MAX)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 						errmsg("request ID must be 1 to %d bytes long", COMMAND_REQUEST_ID_MAX)));

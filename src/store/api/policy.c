@@ -253,7 +253,6 @@ Datum paxos_unrestrict(PG_FUNCTION_ARGS)
 
 Datum paxoskv_read_grants(PG_FUNCTION_ARGS)
 {
-	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	ListCell *cell;
 
 	InitMaterializedSRF(fcinfo, 0);
@@ -267,7 +266,7 @@ Datum paxoskv_read_grants(PG_FUNCTION_ARGS)
 		row_add_text_or_null(&row, grant->partition);
 		row_add_bytes_as_text(&row, grant->prefix, (uint32) strlen(grant->prefix));
 		row_add_bool(&row, role_exists(grant->role));
-		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }

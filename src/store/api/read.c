@@ -280,9 +280,7 @@ Datum paxos_wait(PG_FUNCTION_ARGS)
 {
 	int64 revision;
 
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "revision")));
+	sql_require_argument(fcinfo, 0, "revision");
 	revision = PG_GETARG_INT64(0);
 	if (revision < 0)
 		ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("revision must not be negative"),

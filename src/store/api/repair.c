@@ -12,11 +12,10 @@
 #include "utils/timestamp.h"
 
 #include "pg_compat.h"
-#include "store/api/arguments.h"
 #include "store/api/result.h"
+#include "store/client/request.h"
 #include "store/engine/engine.h"
 #include "store/shared/clock.h"
-#include "store/shared/primary_board.h"
 #include "store/shared/shmem.h"
 
 /* ---------------------------------------------------------------- paxos_verify() */
@@ -73,27 +72,23 @@ Datum paxos_verify(PG_FUNCTION_ARGS)
 {
 	uint64 slot = slot_argument(fcinfo);
 	ClientVerified nodes[PAXOS_MAX_MEMBERS];
-	ReturnSetInfo *result;
 	int n;
 
 	client_check_session_may_write("paxos_verify()");
 	client_require_database();
 	InitMaterializedSRF(fcinfo, 0);
-	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	n = client_verify(slot, nodes);
 	foreach_engine (engine, verify)
 		engine->verify(nodes, n);
 	for (int i = 0; i < n; i++)
 	{
-		Datum values[VERIFY_COLUMNS];
-		bool nulls[VERIFY_COLUMNS];
-		RowBuilder row = {values, nulls, 0};
+		RowBuilder row = row_begin(VERIFY_COLUMNS);
 
 		if (!nodes[i].answered)
 			warn_of_silence(&nodes[i]);
 		add_node(&row, &nodes[i]);
 		Assert(row.n == VERIFY_COLUMNS);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }
@@ -149,18 +144,14 @@ static const char *phase_name(SnapshotPhase phase)
 Datum paxoskv_read_snapshot_progress(PG_FUNCTION_ARGS)
 {
 	ClientSnapshot snapshots[SNAPSHOT_ROLES];
-	ReturnSetInfo *result;
 	int n;
 
 	InitMaterializedSRF(fcinfo, 0);
-	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	n = client_snapshots(snapshots);
 	for (int i = 0; i < n; i++)
 	{
 		const ClientSnapshot *snapshot = &snapshots[i];
-		Datum values[PROGRESS_COLUMNS];
-		bool nulls[PROGRESS_COLUMNS];
-		RowBuilder row = {values, nulls, 0};
+		RowBuilder row = row_begin(PROGRESS_COLUMNS);
 
 		row_add_int32_or_null(&row, snapshot->pid);
 		row_add_text_or_null(&row, snapshot->role == SNAPSHOT_SENDING ? "sending" : "receiving");
@@ -173,7 +164,7 @@ Datum paxoskv_read_snapshot_progress(PG_FUNCTION_ARGS)
 		row_add_int64(&row, snapshot->bytes_done);
 		row_add_int64(&row, (uint64) snapshot->started); /* a timestamptz is an int64 */
 		Assert(row.n == PROGRESS_COLUMNS);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }
@@ -240,15 +231,11 @@ static void look(Members *members)
 
 static void pause_briefly(void)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-					 compat_wait_event("PaxoskvRecover"));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	request_pause(POLL_MS, compat_wait_event("PaxoskvRecover"));
 }
 
 static void add_result(FunctionCallInfo fcinfo, uint32 node_id, uint64 slot, const char *text)
 {
-	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	Datum values[RESULT_COLUMNS];
 	bool nulls[RESULT_COLUMNS];
 	RowBuilder row = {values, nulls, 0};
@@ -256,7 +243,7 @@ static void add_result(FunctionCallInfo fcinfo, uint32 node_id, uint64 slot, con
 	row_add_int32_or_null(&row, node_id);
 	row_add_int64_or_null(&row, slot);
 	row_add_text_or_null(&row, text);
-	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+	row_put(fcinfo, &row);
 }
 
 /* ---------------------------------------------------------------- whether it may be done */

@@ -32,7 +32,7 @@ Datum row_as_result(const RowBuilder *row, FunctionCallInfo fcinfo)
 	return HeapTupleGetDatum(heap_form_tuple(descriptor, row->values, row->nulls));
 }
 
-static void row_add(RowBuilder *row, Datum value)
+void row_add(RowBuilder *row, Datum value)
 {
 	row->values[row->n] = value;
 	row->nulls[row->n++] = false;

@@ -32,6 +32,7 @@ extern Datum row_as_result(const RowBuilder *row, FunctionCallInfo fcinfo);
 /* A function that has called InitMaterializedSRF() adds each row with this. */
 extern void row_put(FunctionCallInfo fcinfo, const RowBuilder *row);
 
+extern void row_add(RowBuilder *row, Datum value);
 extern void row_add_null(RowBuilder *row);
 extern void row_add_bool(RowBuilder *row, bool value);
 extern void row_add_int32(RowBuilder *row, uint32 value);

@@ -164,7 +164,6 @@ static uint64 interval_argument(FunctionCallInfo fcinfo, int position)
 
 Datum paxos_rebalance(PG_FUNCTION_ARGS)
 {
-	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	ListCell *cell;
 
 	check_may_manage("paxos_rebalance()");
@@ -185,7 +184,7 @@ Datum paxos_rebalance(PG_FUNCTION_ARGS)
 		row_add_text_or_null(&row, move->owner);
 		row_add_text_or_null(&row, move->target);
 		row_add_int64(&row, move->since);
-		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }

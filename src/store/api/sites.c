@@ -112,10 +112,8 @@ Datum paxoskv_read_zones(PG_FUNCTION_ARGS)
 {
 	MembersView *view = palloc0(sizeof(MembersView));
 	struct placement placement;
-	ReturnSetInfo *result;
 
 	InitMaterializedSRF(fcinfo, 0);
-	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	client_copy_members(view);
 	placement_of(&placement, &view->config, &view->declared, NULL);
 	if (placement.n_zones == 1 && placement.zones[0].name[0] == '\0')
@@ -130,7 +128,7 @@ Datum paxoskv_read_zones(PG_FUNCTION_ARGS)
 		row_add_int32(&row, zone->replicas);
 		row_add_bool(&row, zone_commits_alone(&placement, zone));
 		row_add_bool(&row, zone_is_dispensable(&placement, zone));
-		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }

@@ -15,7 +15,6 @@
 #include "utils/array.h"
 
 #include "pg_compat.h"
-#include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/client/call_stats.h"
 #include "store/client/client.h"
@@ -57,12 +56,6 @@ static void end_row(Rows *rows)
 	rows->row.n = 0;
 }
 
-static void add_datum(RowBuilder *row, Datum value)
-{
-	row->nulls[row->n] = false;
-	row->values[row->n++] = value;
-}
-
 /* calls, seconds, bounds and buckets, which count as Prometheus does: each has what the ones before it have, too. */
 static void add_histogram(RowBuilder *row, const HistogramSum *sum)
 {
@@ -77,11 +70,11 @@ static void add_histogram(RowBuilder *row, const HistogramSum *sum)
 		buckets[i] = Int64GetDatum((int64) count);
 	}
 	row_add_int64(row, count + sum->buckets[METRICS_BOUNDS]);
-	add_datum(row, Float8GetDatum((double) sum->total_us / 1000000));
-	add_datum(row, PointerGetDatum(construct_array(bounds, METRICS_BOUNDS, FLOAT8OID, sizeof(float8),
-												   FLOAT8PASSBYVAL, TYPALIGN_DOUBLE)));
-	add_datum(row, PointerGetDatum(construct_array(buckets, METRICS_BOUNDS, INT8OID, sizeof(int64),
-												   FLOAT8PASSBYVAL, TYPALIGN_DOUBLE)));
+	row_add(row, Float8GetDatum((double) sum->total_us / 1000000));
+	row_add(row, PointerGetDatum(construct_array(bounds, METRICS_BOUNDS, FLOAT8OID, sizeof(float8),
+												 FLOAT8PASSBYVAL, TYPALIGN_DOUBLE)));
+	row_add(row, PointerGetDatum(construct_array(buckets, METRICS_BOUNDS, INT8OID, sizeof(int64),
+												 FLOAT8PASSBYVAL, TYPALIGN_DOUBLE)));
 }
 
 /* ---------------------------------------------------------------- calls */
@@ -200,7 +193,7 @@ Datum paxoskv_read_stat_node(PG_FUNCTION_ARGS)
 		paxoskv_settings_log_directory(log_directory);
 		add_disk(&rows.row, log_directory);
 		add_disk(&rows.row, DataDir);
-		add_datum(&rows.row, TimestampTzGetDatum(metrics_reset_at()));
+		row_add(&rows.row, TimestampTzGetDatum(metrics_reset_at()));
 		/* Column is_primary is missing until the extension is updated to 0.4.0. */
 		if (rows.row.n < rows.result->setDesc->natts)
 			row_add_bool(&rows.row, primary_active_term() != 0);
@@ -233,9 +226,6 @@ Datum paxoskv_read_stat_log(PG_FUNCTION_ARGS)
 	row_add_int64(&row, status->last_slot);
 	row_add_int64(&row, status->log_bytes);
 	row_add_int64_or_null(&row, status->scrub_slot);
-	if (status->scrubbed_at != 0)
-		row_add_int64(&row, (uint64) status->scrubbed_at); /* a timestamptz is an int64 */
-	else
-		row_add_null(&row);
+	row_add_int64_or_null(&row, (uint64) status->scrubbed_at); /* a timestamptz is an int64 */
 	return row_as_result(&row, fcinfo);
 }

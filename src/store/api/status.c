@@ -17,7 +17,6 @@
 
 #include "pg_compat.h"
 #include "store/api/admin_functions.h"
-#include "store/api/arguments.h"
 #include "store/api/result.h"
 #include "store/catalog/store_tables.h"
 #include "store/engine/engine.h"
@@ -215,10 +214,7 @@ static void add_node(RowBuilder *row, const MemberStatus *node, uint64 chosen_sl
 		row_add_int64(row, (uint64) node->bytes_behind);
 	else
 		row_add_null(row);
-	if (node->last_heard_at != 0)
-		row_add_int64(row, (uint64) node->last_heard_at); /* a timestamptz is an int64 */
-	else
-		row_add_null(row);
+	row_add_int64_or_null(row, (uint64) node->last_heard_at); /* a timestamptz is an int64 */
 	row_add_text_or_null(row, node->trouble);
 }
 
@@ -226,20 +222,16 @@ static void add_node(RowBuilder *row, const MemberStatus *node, uint64 chosen_sl
 Datum paxoskv_read_nodes(PG_FUNCTION_ARGS)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
-	ReturnSetInfo *result;
 
 	InitMaterializedSRF(fcinfo, 0);
-	result = (ReturnSetInfo *) fcinfo->resultinfo;
 	client_status(status);
 	for (int i = 0; i < status->n_nodes; i++)
 	{
-		Datum values[NODE_COLUMNS];
-		bool nulls[NODE_COLUMNS];
-		RowBuilder row = {values, nulls, 0};
+		RowBuilder row = row_begin(NODE_COLUMNS);
 
 		add_node(&row, &status->nodes[i], status->chosen_slot);
 		Assert(row.n == NODE_COLUMNS);
-		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+		row_put(fcinfo, &row);
 	}
 	PG_RETURN_NULL();
 }
@@ -257,8 +249,11 @@ static void add_connection(RowBuilder *row, const MemberStatus *node)
 		row_add_null(row);
 }
 
-/* The last columns of view paxoskv.nodes, which came later. */
-static Datum read_member(FunctionCallInfo fcinfo)
+/*
+ * The last columns of view paxoskv.nodes, which came later.  Until the extension is updated to 0.4.0, the result type
+ * leaves out the last two of them.
+ */
+Datum paxoskv_read_member(PG_FUNCTION_ARGS)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberStatus *node = NULL;
@@ -276,14 +271,8 @@ static Datum read_member(FunctionCallInfo fcinfo)
 	return row_as_result(&row, fcinfo);
 }
 
-/* Until the extension is updated to 0.4.0, the result type leaves out the last two columns. */
-Datum paxoskv_read_member(PG_FUNCTION_ARGS)
-{
-	return read_member(fcinfo);
-}
-
 /* As paxos_status_0_4(). */
 Datum paxoskv_read_member_0_4(PG_FUNCTION_ARGS)
 {
-	return read_member(fcinfo);
+	return paxoskv_read_member(fcinfo);
 }

@@ -211,9 +211,7 @@ static uint64 deadline_of(FunctionCallInfo fcinfo)
 	const Interval *wait;
 	double ms; /* an interval may be longer than a clock can show */
 
-	if (PG_ARGISNULL(2))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "max_wait")));
+	sql_require_argument(fcinfo, 2, "max_wait");
 	wait = PG_GETARG_INTERVAL_P(2);
 	ms = (double) wait->time / 1000 +
 		 (wait->day + (double) wait->month * DAYS_PER_MONTH) * (SECS_PER_DAY * 1000.0);

@@ -37,9 +37,7 @@ static uint64 put(TextArgument partition, TextArgument key, TextArgument value, 
 {
 	struct operation operation = {.kind = OPERATION_PUT};
 
-	sql_check_key(partition, key);
-	sql_operation_set_partition(&operation, partition);
-	sql_operation_set_key(&operation, key);
+	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation, value);
 	sql_notice_empty_partition(partition, "key, value, partition, request_id");
 	return sql_submit_operations(&operation, 1, request_id).revision;
@@ -88,12 +86,8 @@ Datum paxos_increment(PG_FUNCTION_ARGS)
 	uint32 at = 0;
 
 	client_check_may_write("paxos_increment()");
-	if (PG_ARGISNULL(1))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("parameter \"%s\" must not be null", "by")));
-	sql_check_key(partition, key);
-	sql_operation_set_partition(&operation, partition);
-	sql_operation_set_key(&operation, key);
+	sql_require_argument(fcinfo, 1, "by");
+	sql_operation_set_checked_key(&operation, partition, key);
 	sql_operation_set_value(&operation,
 							(TextArgument){amount, (uint32) pg_lltoa(PG_GETARG_INT64(1), amount)});
 	result = sql_submit_operations(&operation, 1, request_id);
@@ -113,9 +107,7 @@ Datum paxos_delete(PG_FUNCTION_ARGS)
 	key = sql_text_argument(fcinfo, 0, "key");
 	partition = sql_text_argument(fcinfo, 1, "partition");
 	request_id = sql_request_id_argument(fcinfo, 2);
-	sql_check_key(partition, key);
-	sql_operation_set_partition(&operation, partition);
-	sql_operation_set_key(&operation, key);
+	sql_operation_set_checked_key(&operation, partition, key);
 	PG_RETURN_BOOL(sql_submit_operations(&operation, 1, request_id).rows_removed > 0);
 }
 
@@ -415,9 +407,7 @@ static Datum batch_json(FunctionCallInfo fcinfo, PGFunction to_json, PGFunction 
 	Pairs pairs;
 
 	client_check_may_write("paxos_batch_json()");
-	if (PG_ARGISNULL(0))
-		ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-						errmsg("parameter \"%s\" must not be null", "pairs")));
+	sql_require_argument(fcinfo, 0, "pairs");
 	partition = sql_text_argument(fcinfo, 1, "partition");
 	request_id = sql_request_id_argument(fcinfo, 2);
 	sql_check_partition(partition);

@@ -7,11 +7,9 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "mb/pg_wchar.h"
 #include "utils/builtins.h"
-#include "utils/lsyscache.h"
 
 #include "store/apply/worker.h"
 #include "store/catalog/store_tables.h"
@@ -32,7 +30,7 @@ static StorePlan write_place = {
 /* The objects of 0.2.0 have no such table. */
 static bool has_table(void)
 {
-	return OidIsValid(get_relname_relid("log_place", get_namespace_oid(PAXOSKV_SCHEMA, true)));
+	return OidIsValid(store_find_relation("log_place"));
 }
 
 void log_place_read(const struct paxos_id *store_id, LogPlace *place)

@@ -10,6 +10,7 @@
 #include "utils/builtins.h"
 
 #include "store/apply/worker.h"
+#include "store/catalog/policy_rows.h"
 #include "store/catalog/store_tables.h"
 #include "paxos/control.h"
 
@@ -30,11 +31,7 @@ static void set_row(struct operation *operation, uint8 kind, uint64 epoch)
 	char *key = palloc(MEMBERS_KEY_MAX);
 
 	configuration_key(epoch, key);
-	*operation = (struct operation){.kind = kind,
-									.partition = MEMBERS_PARTITION,
-									.partition_length = strlen(MEMBERS_PARTITION),
-									.key = key,
-									.key_length = (uint32) strlen(key)};
+	*operation = policy_operation(kind, key, NULL);
 }
 
 uint32 members_operations(const struct paxos_entry *entry, struct paxos_config *next,

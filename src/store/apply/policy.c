@@ -8,7 +8,6 @@
 #include "utils/memutils.h"
 
 #include "store/apply/policy.h"
-#include "libs/command/condition.h"
 #include "store/shared/shmem.h"
 
 /* Clients can name any number of partitions, so a larger cache is emptied. */

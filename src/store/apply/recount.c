@@ -27,7 +27,6 @@
 #include "store/catalog/store_tables.h"
 #include "libs/command/outcome.h"
 #include "store/engine/engine.h"
-#include "store/shared/settings.h"
 #include "store/shared/shmem.h"
 #include "store/shared/workers.h"
 

@@ -31,7 +31,6 @@
 #include "store/catalog/kv_lookup.h"
 #include "store/catalog/kv_scan.h"
 #include "store/catalog/store_tables.h"
-#include "libs/command/condition.h"
 #include "paxos/formation.h"
 #include "store/shared/tid_cache.h"
 
@@ -183,11 +182,6 @@ static void update_tuple(OpenTable *table, ItemPointer place)
 
 /* ---------------------------------------------------------------- rows */
 
-static Datum text_datum(const char *bytes, uint32 length)
-{
-	return PointerGetDatum(cstring_to_text_with_len(bytes, (int) length));
-}
-
 static Datum column(TupleTableSlot *slot, int number)
 {
 	bool is_null;
@@ -312,11 +306,11 @@ static void fill_slot(OpenTable *table, TupleTableSlot *slot, const ApplyRow *ro
 
 	ExecClearTuple(slot);
 	memset(slot->tts_isnull, 0, KV_COLUMNS * sizeof(bool));
-	values[KV_PARTITION - 1] = text_datum(row->partition, row->partition_length);
-	values[KV_KEY - 1] = text_datum(row->key, row->key_length);
+	values[KV_PARTITION - 1] = store_bytes_datum(row->partition, row->partition_length);
+	values[KV_KEY - 1] = store_bytes_datum(row->key, row->key_length);
 	slot->tts_isnull[KV_VALUE - 1] = row->value_kind == VALUE_NONE;
 	values[KV_VALUE - 1] =
-		row->value_kind == VALUE_NONE ? (Datum) 0 : text_datum(row->value, row->value_length);
+		row->value_kind == VALUE_NONE ? (Datum) 0 : store_bytes_datum(row->value, row->value_length);
 	values[KV_VALUE_KIND - 1] = Int16GetDatum((int16) row->value_kind);
 	values[KV_REVISION - 1] = Int64GetDatum((int64) row->revision);
 	values[KV_CREATE_REVISION - 1] = Int64GetDatum((int64) row->create_revision);

@@ -19,8 +19,8 @@
 
 #include "pg_compat.h"
 #include "store/backup/job.h"
+#include "store/catalog/store_tables.h"
 #include "store/shared/clock.h"
-#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 #define QUEUE_BYTES (2u << 20)
@@ -141,7 +141,6 @@ JobResult job_finish(BackupJob *job)
 
 bytea *job_receive(BackupJob *job)
 {
-	bytea *message;
 	Size length;
 	void *bytes;
 	shm_mq_result result = shm_mq_receive(job->queue, &length, &bytes, true);
@@ -157,10 +156,7 @@ bytea *job_receive(BackupJob *job)
 		(void) job_finish(job);
 		return NULL;
 	}
-	message = palloc(VARHDRSZ + length);
-	SET_VARSIZE(message, VARHDRSZ + length);
-	memcpy(VARDATA(message), bytes, length);
-	return message;
+	return (bytea *) DatumGetPointer(store_bytes_datum(bytes, length));
 }
 
 void job_send(BackupJob *job, const void *bytes, Size length)

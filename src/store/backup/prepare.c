@@ -4,7 +4,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -136,10 +135,7 @@ static bool awaits_majority(void)
 
 static void pause_briefly(void)
 {
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-					 compat_wait_event("PaxoskvRestore"));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	request_pause(POLL_MS, compat_wait_event("PaxoskvRestore"));
 }
 
 static void jump(uint64 revision)

@@ -157,15 +157,13 @@ pg_noreturn static void refuse_row(const SnapshotTable *table)
 
 static Datum read_bytes(const SnapshotTable *table, const uint8 **at, const uint8 *end, uint32 length)
 {
-	struct varlena *value;
+	Datum value;
 
 	if ((uint64) (end - *at) < length)
 		refuse_row(table);
-	value = palloc(VARHDRSZ + length);
-	SET_VARSIZE(value, VARHDRSZ + length);
-	memcpy(VARDATA(value), *at, length);
+	value = store_bytes_datum(*at, length);
 	*at += length;
-	return PointerGetDatum(value);
+	return value;
 }
 
 void snapshot_row_read(SnapshotRow *row, const SnapshotTable *table, const uint8 **at, const uint8 *end)

@@ -12,7 +12,6 @@
 #include "utils/timestamp.h"
 
 #include "store/catalog/caller.h"
-#include "store/catalog/policy_rows.h"
 #include "store/client/call_stats.h"
 #include "store/client/client.h"
 #include "store/client/command.h"

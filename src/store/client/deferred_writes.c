@@ -19,7 +19,6 @@
 #include "store/catalog/store_tables.h"
 #include "store/client/errors.h"
 #include "store/client/deferred_writes.h"
-#include "libs/command/members.h"
 #include "store/shared/settings.h"
 
 /* A key that the transaction has looked at or written, as it sees it. */

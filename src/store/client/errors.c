@@ -83,6 +83,13 @@ void client_require_primary(void)
 						errhint("Connect to a node of the cluster, or read with consistency 'local'.")));
 }
 
+void client_require_workers(void)
+{
+	client_require_preloaded();
+	client_require_database();
+	client_require_primary();
+}
+
 /* 55000 with what the workers say of it; their own hint, if there is one, is the better one. */
 static void refuse_state(Refused refused, const char *message, const char *hint)
 {
@@ -208,7 +215,6 @@ void client_refuse_full(Refused refused, bool for_bytes)
 					errmsg("the request queue stayed full for paxoskv.commit_timeout"),
 					errdetail("%s", client_explain_refusal(refused)),
 					errhint("Retry later, or raise paxoskv.queue_size.")));
-	pg_unreachable();
 }
 
 void client_refuse_overloaded(Refused refused, bool for_bytes, uint64 waited_ms)
@@ -220,7 +226,6 @@ void client_refuse_overloaded(Refused refused, bool for_bytes, uint64 waited_ms)
 		 errdetail("Other calls have been queued for %llu ms, more than half of paxoskv.commit_timeout. %s",
 				   (unsigned long long) waited_ms, client_explain_refusal(refused)),
 		 errhint("Retry later, or raise paxoskv.commit_timeout to wait longer.")));
-	pg_unreachable();
 }
 
 void client_check_command_bytes(uint64 bytes)
@@ -299,7 +304,6 @@ void client_raise_unknown(Request *request, const char *why)
 					errhint("SELECT * FROM paxos_outcome(%s) reports the outcome. Add give_up => true to "
 							"ensure that the command is not applied later.",
 							question_of(request))));
-	pg_unreachable();
 }
 
 void client_raise_conflict(const char *request_id, uint32 length)
@@ -309,7 +313,6 @@ void client_raise_conflict(const char *request_id, uint32 length)
 					errmsg("request ID \"%.*s\" belongs to another command", (int) length, request_id),
 					errdetail("This command was not applied."),
 					errhint("Use a new request ID for each command, and reuse it only for retries.")));
-	pg_unreachable();
 }
 
 void client_raise_given_up(void)
@@ -321,7 +324,6 @@ void client_raise_given_up(void)
 			 errdetail("This attempt was not applied and will not be: paxos_outcome() was called for it "
 					   "with give_up => true."),
 			 errhint("To run the command anyway, use a new request ID.")));
-	pg_unreachable();
 }
 
 void client_raise_failed(const FailedOperation *failed, Refused refused)
@@ -354,7 +356,6 @@ void client_raise_over_quota(const QuotaExcess *excess, Refused refused)
 					   client_explain_refusal(refused)),
 			 errhint("Delete keys from the partition, or ask an administrator to raise the limit with "
 					 "paxos_set_quota().")));
-	pg_unreachable();
 }
 
 void client_raise_too_old(Request *request)
@@ -366,7 +367,6 @@ void client_raise_too_old(Request *request)
 					   "request IDs were recorded that its ID may have expired.",
 					   name_of(request)),
 			 errhint("Read the data to see whether it took effect. To run it again, use a new request ID.")));
-	pg_unreachable();
 }
 
 void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const char *why)
@@ -379,7 +379,6 @@ void client_raise_result_lost(uint64 session, uint64 number, uint64 slot, const 
 			 errmsg("the command was applied, but its result is not available"),
 			 errdetail("Command %s was applied in slot %llu; %s.", name, (unsigned long long) slot, why),
 			 errhint("Do not repeat it. Read the data to see its current state.")));
-	pg_unreachable();
 }
 
 void client_raise_result_forgotten(uint64 slot)
@@ -390,7 +389,6 @@ void client_raise_result_forgotten(uint64 slot)
 			 errdetail("It was applied in slot %llu; its results were too large to be stored for retries.",
 					   (unsigned long long) slot),
 			 errhint("Do not repeat it. Read the data to see its current state.")));
-	pg_unreachable();
 }
 
 void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const char *why)
@@ -408,7 +406,6 @@ void client_raise_cancelled(uint64 session, uint64 number, uint64 slot, const ch
 										  (unsigned long long) slot, why)
 							  : errdetail("It was applied in another shard. %s", why),
 					errhint("Do not repeat it.")));
-	pg_unreachable();
 }
 
 void client_refuse_not_applied(uint64 slot, uint64 applied)
@@ -427,7 +424,6 @@ void client_refuse_not_applied(uint64 slot, uint64 applied)
 								 "paxos_status() shows what apply is waiting for.")
 					   : errhint("Check the revision. Either no write has it yet, or this node has not "
 								 "received that write.")));
-	pg_unreachable();
 }
 
 void client_error_as_sentence(MemoryContext context, char *why, size_t size)

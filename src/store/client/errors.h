@@ -29,6 +29,8 @@ extern const char *client_explain_refusal(Refused refused);
 /* 55000 where the library was not preloaded; on a standby. */
 extern void client_require_preloaded(void);
 extern void client_require_primary(void);
+/* Both, and 55000 outside the store's database. */
+extern void client_require_workers(void);
 
 /* 53000, 53100 or 55000, as the state of affairs has it. */
 pg_noreturn extern void client_refuse(Refused refused, Admission admission);

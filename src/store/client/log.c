@@ -74,9 +74,7 @@ bool client_read_log(uint64 slot, ClientLogEntry *entry)
 {
 	uint64 total = 0;
 
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	memset(entry, 0, sizeof(*entry));
 	do
 	{
@@ -159,19 +157,12 @@ void client_adopt_log(void)
 {
 	uint32 origin = LOG_COPIED;
 
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	if (!pg_atomic_compare_exchange_u32(&paxos_shared->log_origin, &origin, LOG_ADOPTED) &&
 		origin != LOG_ADOPTED)
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("this server's log is not a copy"), errdetail("There is nothing to adopt.")));
 	shmem_wake_consensus();
 	while (pg_atomic_read_u32(&paxos_shared->log_origin) == LOG_ADOPTED)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ADOPTION_LOOK_MS,
-						 compat_wait_event("PaxoskvAdopt"));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		request_pause(ADOPTION_LOOK_MS, compat_wait_event("PaxoskvAdopt"));
 }

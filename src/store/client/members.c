@@ -10,6 +10,7 @@
 #include "utils/elog.h"
 
 #include "pg_compat.h"
+#include "store/catalog/policy_rows.h"
 #include "store/client/members.h"
 #include "store/client/probe.h"
 #include "store/client/request.h"
@@ -42,11 +43,7 @@ struct operation members_put_row(const char *key, const char *value, uint32 leng
 
 struct operation members_delete_row(const char *key)
 {
-	return (struct operation){.kind = OPERATION_DELETE,
-							  .partition = MEMBERS_PARTITION,
-							  .partition_length = strlen(MEMBERS_PARTITION),
-							  .key = key,
-							  .key_length = (uint32) strlen(key)};
+	return policy_operation(OPERATION_DELETE, key, NULL);
 }
 
 struct operation members_option_row(const MembersView *view, const struct node_options *options,
@@ -123,9 +120,7 @@ static void wait_for_view(MembersView *view)
 
 void client_look_at_members(MembersView *view)
 {
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	request_check_answered(REFUSED_COMMAND);
 	client_copy_members(view);
 	if (view->config.n_members == 0)
@@ -354,9 +349,8 @@ typedef struct PendingChange
 static void add_detail(void *arg)
 {
 	const PendingChange *pending = arg;
-	int category = ERRCODE_TO_CATEGORY(geterrcode());
 
-	if (category != ERRCODE_SUCCESSFUL_COMPLETION && category != ERRCODE_WARNING)
+	if (request_is_reporting_error())
 		errdetail("The membership change was recorded in slot %llu and continues. View %s shows "
 				  "its progress.",
 				  (unsigned long long) pending->slot, pending->view_name);
@@ -697,8 +691,7 @@ void client_mark_transfer_unknown(void *detail)
 {
 	int code = geterrcode();
 
-	if (ERRCODE_TO_CATEGORY(code) == ERRCODE_SUCCESSFUL_COMPLETION ||
-		ERRCODE_TO_CATEGORY(code) == ERRCODE_WARNING)
+	if (!request_is_reporting_error())
 		return;
 	/* Drivers recognize a terminated session by its SQLSTATE, and 55000 is documented for a transfer that times out. */
 	if (code != ERRCODE_ADMIN_SHUTDOWN && code != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
@@ -871,9 +864,7 @@ struct paxos_id client_force_new_cluster(const char *reason)
 	char refusal[MEMBER_TEXT_MAX];
 	struct paxos_id cluster_id;
 
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	request_check_answered(REFUSED_COMMAND);
 	ConditionVariablePrepareToSleep(&paxos_shared->members.changed_cv);
 	wait_for_answer(ask_for_new_cluster(reason), refusal, &cluster_id);

@@ -89,6 +89,13 @@ long request_time_left(uint64 deadline)
 	return now >= deadline ? 0 : (long) (deadline - now);
 }
 
+void request_pause(long ms, uint32 wait_event)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, wait_event);
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
 /* However this process ends its wait: those behind it go on, also if it was the one who had been woken. */
 static void leave_line(int code, Datum arg)
 {
@@ -103,12 +110,7 @@ static void sleep_in_line(Full full, long ms)
 	if (full == FULL_POOL)
 		(void) ConditionVariableTimedSleep(&paxos_shared->request_cv, ms, compat_wait_event("PaxoskvQueue"));
 	else
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
-						 compat_wait_event("PaxoskvQueue"));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		request_pause(ms, compat_wait_event("PaxoskvQueue"));
 }
 
 /*
@@ -224,8 +226,7 @@ pg_noreturn static void raise_too_late(Request *request, const char *why)
 	client_raise_unknown(request, why);
 }
 
-/* Context callbacks also run for notices and warnings.  This tells whether the message being reported is an error. */
-static bool is_reporting_error(void)
+bool request_is_reporting_error(void)
 {
 	int category = ERRCODE_TO_CATEGORY(geterrcode());
 
@@ -237,7 +238,7 @@ static void add_detail(void *arg)
 {
 	Request *request = arg;
 
-	if (is_reporting_error() && is_without_effect(request))
+	if (request_is_reporting_error() && is_without_effect(request))
 		errdetail("%s", client_explain_refusal(refused_as(request->kind, request->has_request_id)));
 }
 
@@ -264,7 +265,7 @@ static bool ends_only_lock_wait(int sqlstate)
  */
 static void mark_as_unknown(void *argument)
 {
-	if (!is_reporting_error() || ends_only_lock_wait(geterrcode()) || is_without_effect(argument))
+	if (!request_is_reporting_error() || ends_only_lock_wait(geterrcode()) || is_without_effect(argument))
 		return;
 	errcode(ERRCODE_T_R_STATEMENT_COMPLETION_UNKNOWN);
 	errdetail("The transaction's changes were submitted to the cluster, and may or may not be applied.");

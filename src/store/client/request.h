@@ -28,6 +28,8 @@ extern void request_check_answered_in(Refused refused, Admission admission);
 /* paxoskv.commit_timeout from now, by a clock that nobody sets; and the milliseconds left until then, 0: none. */
 extern uint64 request_deadline(void);
 extern long request_time_left(uint64 deadline);
+/* Sleeps for that long, or until the latch is set, and then checks for interrupts. */
+extern void request_pause(long ms, uint32 wait_event);
 /* A keep_waiting() whose argument points to a deadline. */
 extern bool request_is_in_time(bool is_chosen, void *deadline);
 
@@ -46,6 +48,9 @@ extern bool request_has_lost_conflict(const Request *request);
 extern bool request_table_change_is_pending(void);
 /* Lets go of it in any state; after an ERROR or FATAL too. */
 extern void request_release(int code, Datum arg);
+
+/* Context callbacks also run for notices and warnings.  This tells whether the message being reported is an error. */
+extern bool request_is_reporting_error(void);
 
 /* A read or a trim, whole; returns the slot that it is answered with. */
 extern uint64 request_slot(RequestKind kind, bool leader_only, uint64 deadline);

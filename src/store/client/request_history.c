@@ -10,7 +10,6 @@
 #include "access/stratnum.h"
 #include "access/table.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/rel.h"
@@ -19,6 +18,7 @@
 
 #include "pg_compat.h"
 #include "store/catalog/store_tables.h"
+#include "store/client/request.h"
 #include "store/client/request_history.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
@@ -363,10 +363,7 @@ static bool is_silent(uint32 node_id)
 			return true;
 		if (node->last_heard_at > begun)
 			return false;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-						 compat_wait_event("PaxoskvMembers"));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		request_pause(POLL_MS, compat_wait_event("PaxoskvMembers"));
 	}
 	return true;
 }

@@ -37,9 +37,7 @@ uint64 client_resync(void)
 	uint64 slot = 0;
 	bool ok = false;
 
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	request_check_answered(REFUSED_READ);
 	LWLockAcquire(paxos_shared->status_lock, LW_EXCLUSIVE);
 	number = ++shared->asked;

@@ -172,9 +172,7 @@ int client_verify(uint64 slot, ClientVerified nodes[PAXOS_MAX_MEMBERS])
 	TimestampTz until;
 	int n;
 
-	client_require_preloaded();
-	client_require_database();
-	client_require_primary();
+	client_require_workers();
 	request_check_answered(REFUSED_READ);
 	view->target = chosen_here(slot);
 	until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), (int64) paxoskv_commit_timeout);

@@ -15,6 +15,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "store/catalog/policy_rows.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/command.h"
 #include "store/client/deferred_writes.h"
@@ -120,10 +121,7 @@ static bool has_deferred_write(void)
 /* A deferred get makes the command check that the key is as in the snapshot. */
 static struct operation get_marker(const char *key)
 {
-	struct operation get = members_delete_row(key);
-
-	get.kind = OPERATION_GET;
-	return get;
+	return policy_operation(OPERATION_GET, key, NULL);
 }
 
 void key_queries_check_command(bool has_queried)

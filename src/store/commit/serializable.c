@@ -37,7 +37,6 @@
 #include "store/client/command.h"
 #include "store/client/deferred_writes.h"
 #include "store/client/relation_locks.h"
-#include "libs/command/command.h"
 #include "store/commit/key_queries.h"
 #include "store/commit/local_effects.h"
 #include "store/commit/serializable.h"
