@@ -12,11 +12,13 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "storage/bufmgr.h"
+#include "utils/fmgrprotos.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -26,6 +28,7 @@
 
 #include "base/bytes.h"
 #include "store/catalog/store_tables.h"
+#include "store/catalog/system_catalogs.h"
 #include "store/client/relation_locks.h"
 #include "libs/command/ddl_inputs.h"
 #include "engines/multiwriter/ddl_execute.h"
@@ -46,10 +49,12 @@
 typedef struct Run
 {
 	Trial *trial;
-	bool sends_rows; /* send the new rows if the statement rewrites its table */
-	Size reserved;   /* size of the command without the inputs */
-	bool too_large;  /* the rows do not fit after all */
-	bool has_values; /* values travel, so apply will not run it as written */
+	bool sends_rows;    /* send the new rows if the statement rewrites its table */
+	Size reserved;      /* size of the command without the inputs */
+	bool too_large;     /* the rows do not fit after all */
+	bool has_values;    /* values travel, so apply will not run it as written */
+	const List *hidden; /* catalog rows to delete first, as "<catalog's OID> <TID>" */
+	int n_dependencies; /* that the statement has recorded */
 } Run;
 
 typedef void (*RunStep)(Run *run);
@@ -219,6 +224,8 @@ static void run_as_written(Run *run)
 	trial->relies_on = NIL;
 	effects = run_with_inputs(trial);
 	check_nothing_written(n_notes);
+	run->n_dependencies = list_length(catalog_query("SELECT 1 FROM pg_depend WHERE xmin = $1::xid",
+													psprintf("%u", GetCurrentTransactionIdIfAny())));
 	/* Validate with a snapshot that sees the result, and without operators from the caller's search_path. */
 	PushActiveSnapshot(GetLatestSnapshot());
 	settings = replicated_pin_settings();
@@ -335,6 +342,65 @@ static void check_clock_words(const char *sql)
 	}
 }
 
+/* ---------------------------------------------------------------- local objects that leave no dependency */
+
+/* The rows of local objects that PostgreSQL finds by the types that they apply to, as far as replicated DDL can use those types. */
+static const char *const local_lookups =
+	"WITH schemas AS (SELECT oid FROM pg_namespace WHERE nspname IN ('pg_catalog', $1)), "
+	"types AS (SELECT oid FROM pg_type WHERE typnamespace IN (TABLE schemas)) "
+	"SELECT concat(catalog, ' ', place) FROM (SELECT tableoid, ctid, oid FROM pg_cast "
+	"WHERE castsource IN (TABLE types) AND casttarget IN (TABLE types) UNION ALL "
+	"SELECT tableoid, ctid, oid FROM pg_operator WHERE oprnamespace IN (TABLE schemas) UNION ALL "
+	"SELECT tableoid, ctid, oid FROM pg_opclass WHERE opcdefault AND opcintype IN (TABLE types) "
+	"AND opcmethod IN (SELECT oid FROM pg_am WHERE amname IN ('btree', 'hash'))"
+	") AS found (catalog, place, id) WHERE id >= " CppAsString2(FirstNormalObjectId);
+
+static void run_without_local_objects(Run *run)
+{
+	ListCell *cell;
+
+	foreach (cell, run->hidden)
+	{
+		char *place;
+		Relation catalog = table_open((Oid) strtoul(lfirst(cell), &place, 10), RowExclusiveLock);
+
+		CatalogTupleDelete(
+			catalog, (ItemPointer) DatumGetPointer(DirectFunctionCall1(tidin, CStringGetDatum(place + 1))));
+		table_close(catalog, NoLock);
+	}
+	CommandCounterIncrement();
+	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
+							 true, 0, false);
+	(void) set_config_option("check_function_bodies", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
+							 true, 0, false);
+	run_as_written(run);
+}
+
+/*
+ * Such objects can be used in too many ways to list, so the statement runs once more as on a node that lacks them.  If it succeeds there
+ * with a built-in cast instead of a function of the schema, it records fewer dependencies.
+ */
+static ErrorData *check_local_lookups(const Run *original)
+{
+	Trial trial = *original->trial;
+	Run run = {.trial = &trial,
+			   .sends_rows = original->sends_rows,
+			   .hidden = catalog_query(local_lookups, REPLICATED_SCHEMA)};
+	ErrorData *error = run.hidden != NIL ? try_step(run_without_local_objects, &run) : NULL;
+
+	if (error != NULL && table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES)
+		return error;
+	if (error != NULL || (run.hidden != NIL && run.n_dependencies != original->n_dependencies))
+		ddl_refuse(
+			"DDL that relies on a local cast, operator or operator class",
+			error != NULL
+				? psprintf("On a node without that object, the statement would fail: %s.", error->message)
+				: "On a node without that object, the statement would have a different result.",
+			"Call a function that was created with paxos_define() instead, or use built-in types and "
+			"operators.");
+	return NULL;
+}
+
 /* ---------------------------------------------------------------- entry point */
 
 ErrorData *trial_run(Trial *trial)
@@ -342,7 +408,7 @@ ErrorData *trial_run(Trial *trial)
 	Run run = {.trial = trial, .sends_rows = trial->is_format_2 && trial->may_send_rows};
 	ErrorData *error = try_step(run_as_written, &run);
 
-	if (error != NULL)
+	if (error != NULL || (error = check_local_lookups(&run)) != NULL)
 		return error;
 	if (!trial->is_format_2)
 		check_clock_words(trial->sql);
