@@ -363,6 +363,11 @@ static inline void compat_reindex_table(Oid table)
 
 #if PG_VERSION_NUM < 160000
 #define RelFileLocator RelFileNode
+#define rd_newRelfilelocatorSubid rd_newRelfilenodeSubid
+#endif
+
+#if PG_VERSION_NUM < 170000
+#define TransamVariables ShmemVariableCache
 #endif
 
 /* The owner that smgropen() takes for a permanent relation. */

@@ -37,7 +37,7 @@ int type_contents(Oid type)
 	{
 		for (int16 i = 1; SearchSysCacheExists2(ATTNUM, ObjectIdGetDatum(relation), Int16GetDatum(i)); i++)
 			contents |= type_contents(get_atttype(relation, i));
-		return contents;
+		return contents | CONTAINS_ROW;
 	}
 	if (type < FirstGenbkiObjectId)
 		return builtin_type_contents(type);

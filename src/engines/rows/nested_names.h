@@ -12,7 +12,8 @@ enum
 	CONTAINS_NAME = 1,          /* regclass or a similar type */
 	CONTAINS_UNSTABLE_NAME = 2, /* a name that DDL can make unreadable without its text showing that */
 	CONTAINS_DOMAIN = 4,
-	CONTAINS_CODE = 8 /* a user's base or range type, whose input can run arbitrary functions */
+	CONTAINS_CODE = 8, /* a user's base or range type, whose input can run arbitrary functions */
+	CONTAINS_ROW = 16
 };
 
 extern int type_contents(Oid type);

@@ -11,6 +11,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/heap.h"
 #include "catalog/index.h"
 #include "catalog/pg_am.h"
 #include "commands/cluster.h"
@@ -336,6 +337,11 @@ void rewrite_table(Oid table, bool with_rows)
 	char persistence = old->rd_rel->relpersistence;
 	Oid new;
 
+	/* As in TRUNCATE, files that a rollback would discard are emptied in place.  Each new heap would keep its locks until the commit. */
+	if (!with_rows && RelationGetNumberOfBlocks(old) > 0 &&
+		(old->rd_createSubid == GetCurrentSubTransactionId() ||
+		 old->rd_newRelfilelocatorSubid == GetCurrentSubTransactionId()))
+		heap_truncate_one_rel(old);
 	if (RelationGetNumberOfBlocks(old) == 0)
 	{
 		table_close(old, NoLock);

@@ -16,6 +16,7 @@
 #include "pg_compat.h"
 #include "engines/logical/capture/index_check.h"
 #include "engines/logical/capture/row_key.h"
+#include "engines/rows/nested_names.h"
 
 /* With more old rows than this, hashing all rows of the table is cheaper than sending keys. */
 #define OLD_ROWS_PER_PAGE 16
@@ -30,24 +31,31 @@ enum
 {
 	KEY_UNUSABLE,
 	KEY_AMBIGUOUS,
-	KEY_NULLABLE,
+	KEY_MOSTLY_UNIQUE,
 	KEY_UNIQUE,
 	KEY_PRIMARY
 };
 
+/* DROP ATTRIBUTE can make values of a row type equal, and PostgreSQL does not check their unique indexes again. */
+static bool contains_row_type(Form_pg_attribute column)
+{
+	return column->atttypid >= FirstNormalObjectId && (type_contents(column->atttypid) & CONTAINS_ROW) != 0;
+}
+
 static int rank_index(Relation table, Relation index)
 {
 	Form_pg_index form = index->rd_index;
-	bool is_nullable = false;
+	bool may_repeat = false;
 
 	if (!replicated_index_is_plain(index))
 		return KEY_UNUSABLE;
 	if (!form->indisunique || !form->indimmediate)
-		return form->indisunique ? KEY_NULLABLE : KEY_AMBIGUOUS;
+		return form->indisunique ? KEY_MOSTLY_UNIQUE : KEY_AMBIGUOUS;
 	for (int i = 0; i < form->indnkeyatts; i++)
-		is_nullable |= !compat_has_no_nulls(RelationGetDescr(table), form->indkey.values[i] - 1);
-	if (is_nullable)
-		return KEY_NULLABLE;
+		may_repeat |= !compat_has_no_nulls(RelationGetDescr(table), form->indkey.values[i] - 1) ||
+					  contains_row_type(TupleDescAttr(RelationGetDescr(table), form->indkey.values[i] - 1));
+	if (may_repeat)
+		return KEY_MOSTLY_UNIQUE;
 	return form->indisprimary ? KEY_PRIMARY : KEY_UNIQUE;
 }
 
@@ -56,7 +64,7 @@ bool row_key_choose(ReplicatedTable *table, int n_old_rows)
 {
 	Relation relation = table->relation;
 	bool prefers_scan = n_old_rows > FEW_OLD_ROWS && n_old_rows > relation->rd_rel->reltuples / 1000;
-	int best = prefers_scan ? KEY_NULLABLE : KEY_UNUSABLE;
+	int best = prefers_scan ? KEY_MOSTLY_UNIQUE : KEY_UNUSABLE;
 	List *indexes = n_old_rows > 0 ? RelationGetIndexList(relation) : NIL;
 	ListCell *cell;
 
