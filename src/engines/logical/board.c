@@ -9,6 +9,7 @@
 
 #include "engines/logical/board.h"
 #include "pg_compat.h"
+#include "serving/term/transaction_ids.h"
 #include "store/shared/shmem.h"
 
 LogicalBoard *logical_board = NULL;
@@ -118,6 +119,7 @@ char *logical_replay_error(void)
 {
 	SnapshotSide *loader = &paxos_shared->snapshot.sides[SNAPSHOT_RECEIVING];
 	char *error = palloc(sizeof(logical_board->replay_error));
+	const char *obstacle = xids_obstacle();
 
 	/* A load that is under way is no cause for an alert. */
 	if (primary_is_incomplete() &&
@@ -128,7 +130,7 @@ char *logical_replay_error(void)
 	LWLockRelease(&logical_board->lock);
 	/* A long message may have been truncated inside a character. */
 	error[pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error))] = '\0';
-	return error;
+	return error[0] == '\0' && obstacle != NULL ? pstrdup(obstacle) : error;
 }
 
 void primary_note_new_copy(void)

@@ -137,6 +137,8 @@ typedef struct LogicalBoard
 
 	TableLocation object_list; /* the keeper, under status_lock: see role_list.c */
 
+	uint64 next_xid_ceiling; /* see choose_xid_ceiling(), which also has its lock */
+
 	MovedSequences sequences;
 	SentRange sent_ranges[SENT_RANGES]; /* a cache, by the remainder of the OID */
 	IndexBuild index_build;

@@ -296,6 +296,9 @@ static void check_replay(Checker *checker)
 			   psprintf("Replay on node %u is blocked by a lock, and is %u s behind.", node->id, seconds),
 			   "End the session that blocks its replay worker (see pg_blocking_pids()), or lower "
 			   "paxoskv.max_apply_delay.");
+	else if (progress.fitness == UNFIT_XIDS)
+		report(checker, DEGRADED, psprintf("Node %u is still advancing its transaction IDs.", node->id),
+			   see_error);
 	else if (term_node_has_fact(node->id, NODE_PROGRESS, "failing"))
 		report(checker, DEGRADED, psprintf("Replay on node %u is retrying after an error.", node->id),
 			   see_error);

@@ -22,6 +22,7 @@
 #include "serving/term/majors.h"
 #include "serving/term/succession.h"
 #include "serving/term/term.h"
+#include "serving/term/transaction_ids.h"
 #include "store/shared/clock.h"
 #include "store/shared/injection.h"
 #include "store/shared/shmem.h"
@@ -237,7 +238,7 @@ static struct term_facts gather_facts(const Keeper *keeper, const TermView *view
 		.is_serving = primary_active_term() != 0,
 		.is_overtaken = keeper->alone_since_ms == 0 && is_overtaken(),
 		.successor_lags = keeper->relief == 0 && !is_successor_ready(keeper, view),
-		.has_backlog = primary_has_backlog(),
+		.has_backlog = primary_has_backlog() || xids_obstacle() != NULL,
 		.replay_runs = primary_replay_is_responsive(),
 		.wants_first_term = pg_atomic_read_u32(&primary_board->is_wanted) != 0};
 
@@ -792,6 +793,7 @@ static void take_turn(void *state)
 		publish_report(keeper);
 	if (view.term != 0 && boot_clock_ms() >= keeper->watch_ms)
 		watch_nodes(keeper);
+	xids_keep_pace();
 }
 
 static long try_turn(void *state, bool has_new_settings)

@@ -13,6 +13,7 @@
 #include "store/client/members.h"
 #include "serving/term/report.h"
 #include "serving/term/term.h"
+#include "serving/term/transaction_ids.h"
 #include "store/shared/clock.h"
 #include "store/shared/settings.h"
 #include "store/shared/shmem.h"
@@ -43,6 +44,8 @@ static Fitness own_fitness(uint64 now)
 	fitness = server_is_stopping() ? UNFIT_STOPPING : now >= usable_ms + DISK_FULL_MS ? UNFIT_DISK : FIT;
 	if (fitness == FIT && storage_is_failing())
 		fitness = UNFIT_STORAGE;
+	if (fitness == FIT && xids_obstacle() != NULL)
+		fitness = UNFIT_XIDS;
 	return fitness;
 }
 

@@ -31,7 +31,8 @@ typedef enum Fitness
 	FIT,
 	UNFIT_STOPPING, /* the server is shutting down, and accepts no logins */
 	UNFIT_DISK,     /* the database's disk is full or read-only */
-	UNFIT_STORAGE   /* see storage_is_failing(); version 0.5.0 takes this for UNFIT_DISK */
+	UNFIT_STORAGE,  /* see storage_is_failing(); version 0.5.0 takes this and the next for UNFIT_DISK */
+	UNFIT_XIDS      /* see xids_obstacle() */
 } Fitness;
 
 /* Replay that is behind by less than this counts as keeping up. */

@@ -55,6 +55,8 @@ static const char *own_obstacle(const MembersView *view, uint32 node_id)
 		return NULL;
 	if (report.fitness == UNFIT_STORAGE)
 		return "Its storage is failing.";
+	if (report.fitness == UNFIT_XIDS)
+		return "Its transaction IDs are still behind the primary's.";
 	return report.fitness == UNFIT_STOPPING ? "It is shutting down."
 											: "Its database's disk is full or read-only.";
 }

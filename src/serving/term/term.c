@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
@@ -306,6 +307,11 @@ void term_end_write(void)
 
 bool term_activate(uint64 term)
 {
+	uint64 ceiling = primary_read_view().xid_ceiling;
+
+	if (U64FromFullTransactionId(ReadNextFullTransactionId()) < ceiling)
+		return false;
+	pg_atomic_write_u64(&primary_board->xid_floor, ceiling);
 	primary_note_promotion();
 	(void) pg_atomic_exchange_u64(&primary_board->active_term, term);
 	/* The term may have ended meanwhile, and then whoever ended it may not have seen it active. */

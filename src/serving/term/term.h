@@ -41,7 +41,10 @@ extern void term_end_write(void);
 /* Whether this node is the primary, or has won the term and is still catching up. */
 extern bool term_is_ours(void);
 
-/* For the engine, once it has replayed all earlier terms: lets sessions write in the claimed one.  Returns false if that has ended. */
+/*
+ * For the engine, once it has replayed all earlier terms: lets sessions write in the claimed one.  Returns false if that has ended, or if
+ * the keeper has yet to advance the transaction IDs (M49).
+ */
 extern bool term_activate(uint64 term);
 /* Waits until this node is the primary of a cluster that had none; for the first paxos_replicate(). */
 extern void term_claim_first(void);

@@ -90,6 +90,8 @@ static TermView read_view(void)
 		if (strcmp(value, TRANSFER_WITHDRAWN) != 0)
 			view.successor = (uint32) strtoul(value, NULL, 10);
 	}
+	if ((value = read_key(PRIMARY_KEY_XIDS, &revision)) != NULL)
+		view.xid_ceiling = strtou64(value, NULL, 10);
 	read_address(view.primary_id, view.address);
 	read_address(view.successor, view.successor_address);
 	return view;

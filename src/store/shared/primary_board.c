@@ -55,6 +55,7 @@ static void initialize(PrimaryBoard *board, LWLock *lock)
 	pg_atomic_init_u64(&board->claimed_term, 0);
 	pg_atomic_init_u64(&board->active_term, 0);
 	pg_atomic_init_u64(&board->promoted_ms, 0);
+	pg_atomic_init_u64(&board->xid_floor, 0);
 	pg_atomic_init_u64(&board->listing_term, 0);
 	pg_atomic_init_u64(&board->valid_until_ms, 0);
 	pg_atomic_init_u32(&board->is_draining, 0);

@@ -39,6 +39,7 @@
  *	 relay/<ID>	the nodes to which that one could not relay a session (likewise).
  *	 mark		"<ticket> <number>": a relayed session is about to have an effect that has no ticket (M42).
  *	 adopted	empty.  Written when a schema is adopted whose rows are not in the log, so an archive needs a new base backup.
+ *	 xids		a 64-bit transaction ID above all that the primaries' transactions can have stored (M49).
  */
 #define PRIMARY_KEY_PREFIX "primary/"
 #define PRIMARY_KEY_TERM "primary/term"
@@ -50,6 +51,7 @@
 #define PRIMARY_KEY_RELAY "primary/relay/"
 #define PRIMARY_KEY_MARK "primary/mark"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
+#define PRIMARY_KEY_XIDS "primary/xids"
 
 /* Ends the value of PRIMARY_KEY_ALIVE until the primary serves. */
 #define TERM_STARTING " starting"
@@ -57,14 +59,15 @@
 /* The keys as this node has applied them. */
 typedef struct TermView
 {
-	uint64 term;       /* 0: primary mode is not in use, or the tables have not been read yet */
-	uint32 primary_id; /* 0: the term is vacant */
-	uint32 successor;  /* the node that is asked to take over, or 0 */
-	uint64 request;    /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
-	uint64 alive;      /* revision of the last renewal */
-	uint32 timeout_ms; /* the primary's paxoskv.primary_timeout */
-	uint32 n_sessions; /* how many sessions would follow the term to its next holder */
-	bool is_starting;  /* the primary has claimed the term, but does not serve yet */
+	uint64 term;        /* 0: primary mode is not in use, or the tables have not been read yet */
+	uint32 primary_id;  /* 0: the term is vacant */
+	uint32 successor;   /* the node that is asked to take over, or 0 */
+	uint64 request;     /* revision of this term's transfer request or unconfirmed withdrawal, or 0 */
+	uint64 alive;       /* revision of the last renewal */
+	uint64 xid_ceiling; /* the value of PRIMARY_KEY_XIDS, or 0 */
+	uint32 timeout_ms;  /* the primary's paxoskv.primary_timeout */
+	uint32 n_sessions;  /* how many sessions would follow the term to its next holder */
+	bool is_starting;   /* the primary has claimed the term, but does not serve yet */
 	char address[PAXOS_ADDRESS_MAX + 1]; /* the primary's paxoskv.sql_address as "host:port", or "" */
 	char successor_address[PAXOS_ADDRESS_MAX + 1];
 } TermView;
@@ -136,6 +139,7 @@ typedef struct PrimaryBoard
 	/* The same, once replay has caught up and sessions may write. */
 	pg_atomic_uint64 active_term;
 	pg_atomic_uint64 promoted_ms; /* replay: when it last set that, by boot_clock_ms() */
+	pg_atomic_uint64 xid_floor;   /* replay: view.xid_ceiling at that time */
 	pg_atomic_uint64
 		listing_term; /* the last term in which a session of a relayed role has listed the processes */
 	pg_atomic_uint64 valid_until_ms; /* a copy of lease.until_ms, for reading without the lock */

@@ -59,6 +59,8 @@
 #define ABANDONED_PARTS_MAX 256
 /* Every node writes a part three times, to its log, its WAL and its queue, so compression pays for all but small transactions. */
 #define COMPRESSED_BYTES_MIN (32 * 1024)
+/* M49: the ceiling is set this far above the next transaction ID, and raised again when half of that is left. */
+#define XID_MARGIN 32768
 
 static struct
 {
@@ -71,6 +73,7 @@ static struct
 	bool defers_parts; /* until COMMIT */
 	const CommitExtension *extension;
 	bool adopts;
+	uint64 xid_ceiling; /* the new one that the last part sets, or 0 */
 	bool awaits_fragile_rows;
 	bool compresses;
 	bool may_end_early;
@@ -296,7 +299,7 @@ static uint64 submit_part(const char *bytes, uint32 length, uint8 flags)
 	const struct operation *keys = is_last ? deferred_writes_operations(&n_keys) : NULL;
 	const List *logins = is_last ? login_changes_keys() : NIL;
 	struct operation *operations =
-		palloc((n_keys + n_added + list_length(logins) + 3) * sizeof(struct operation));
+		palloc((n_keys + n_added + list_length(logins) + 4) * sizeof(struct operation));
 	uint32 n = 0;
 	char operand[PRECONDITION_NUMBER_BYTES];
 	uint8 key[STEPS_KEY_BYTES];
@@ -313,6 +316,8 @@ static uint64 submit_part(const char *bytes, uint32 length, uint8 flags)
 		operations[n++] = xact.extension->operations[i];
 	if (is_last && xact.adopts)
 		operations[n++] = term_put(PRIMARY_KEY_ADOPTED, "");
+	if (is_last && xact.xid_ceiling != 0)
+		operations[n++] = term_put(PRIMARY_KEY_XIDS, psprintf(UINT64_FORMAT, xact.xid_ceiling));
 	for (int i = 0; i < list_length(logins); i++)
 		operations[n++] = term_put(list_nth(logins, i), "");
 	for (uint32 i = 0; i < n_keys; i++)
@@ -475,6 +480,52 @@ void primary_commit_enter(bool is_alone)
 	commit_lock_acquire(&gate, is_alone ? ExclusiveLock : ShareLock);
 }
 
+static bool is_well_below(uint64 ceiling)
+{
+	return U64FromFullTransactionId(ReadNextFullTransactionId()) + XID_MARGIN / 2 < ceiling;
+}
+
+/* Concurrent commits all set the same ceiling, or a lower one could overtake a higher one. */
+static uint64 choose_xid_ceiling(void)
+{
+	LOCKTAG tag;
+
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 2, LOCK_SCHEMA_COMMIT);
+	commit_lock_acquire(&tag, ShareLock);
+	while (!is_well_below(logical_board->next_xid_ceiling))
+	{
+		(void) LockRelease(&tag, ShareLock, false);
+		commit_lock_acquire(&tag, ExclusiveLock);
+		if (!is_well_below(logical_board->next_xid_ceiling))
+			logical_board->next_xid_ceiling =
+				U64FromFullTransactionId(ReadNextFullTransactionId()) + XID_MARGIN;
+		(void) LockRelease(&tag, ExclusiveLock, false);
+		commit_lock_acquire(&tag, ShareLock);
+	}
+	return logical_board->next_xid_ceiling;
+}
+
+/* M49: the transaction can have stored any ID up to the next one.  The checker stores none, and leaves an idle cluster's ceiling alone. */
+static void cover_transaction_ids(void)
+{
+	static uint64 ceiling = 0;
+	static uint64 term = 0;
+
+	if (U64FromFullTransactionId(GetTopFullTransactionId()) < pg_atomic_read_u64(&primary_board->xid_floor))
+		ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+						errmsg("could not serialize access because this node has just become the primary"),
+						errhint("Retry the transaction.")));
+	if (term == term_of_transaction() && is_well_below(ceiling))
+		return;
+	term = term_of_transaction();
+	ceiling = primary_read_view().xid_ceiling;
+	if (ceiling != 0 && MyBgworkerEntry != NULL &&
+		strcmp(MyBgworkerEntry->bgw_type, worker_name(SCHEMA_CHECKER)) == 0)
+		return;
+	if (!is_well_below(ceiling))
+		xact.xid_ceiling = choose_xid_ceiling();
+}
+
 static void commit_through_log(void)
 {
 	LOCKTAG gate = commit_gate();
@@ -494,6 +545,7 @@ static void commit_through_log(void)
 	commit_lock_acquire(&gate, ShareLock);
 	PreCommit_CheckForSerializationFailure();
 	injection_point("commit_ready");
+	cover_transaction_ids();
 	check_for_orphans();
 	last_slot = submit_part(last, length, STEPS_LAST);
 	Assert(xact.is_in_doubt);
