@@ -10,6 +10,7 @@
 #include "engines/logical/board.h"
 #include "engines/logical/capture/move.h"
 #include "engines/logical/capture/reads.h"
+#include "engines/logical/capture/sequences.h"
 #include "engines/logical/catalogs/type_oids.h"
 #include "engines/logical/copies/snapshot.h"
 #include "engines/logical/keeper/analyzer.h"
@@ -133,10 +134,14 @@ const Replicator logical_replicator = {
 	.find_local_roles = relay_roles_find_local,
 	.type_is_shared = type_oid_is_chosen,
 	.is_outvoted = checker_is_outvoted,
+	.save_draws = drawn_numbers_save,
+	.restore_draws = drawn_numbers_restore,
+	.has_draws = drawn_numbers_exist,
 	.take_turn = take_turn,
 	.do_chore = do_chore,
 	.lock_if_unused = lock_if_unused,
 	.stop_slot = recovery_stop_slot,
+	.finish_term = moved_sequences_finish_term,
 	.report_costs = pacing_report_costs,
 	.pace = pace,
 };

@@ -27,6 +27,7 @@ static void initialize(LogicalBoard *board)
 	pg_atomic_init_u64(&board->ddl_time, 0);
 	pg_atomic_init_u32(&board->needs_cleanup, 0);
 	pg_atomic_init_u64(&board->abandoned_parts, 0);
+	pg_atomic_init_u64(&board->ddl_orphan_term, 0);
 	pg_atomic_init_u64(&board->repaired_term, 0);
 	pg_atomic_init_u64(&board->queued_slot, 0);
 	pg_atomic_init_u64(&board->begun_slot, 0);

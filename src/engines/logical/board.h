@@ -101,6 +101,8 @@ typedef struct LogicalBoard
 
 	pg_atomic_uint32 needs_cleanup;   /* CLEANUP_ flags */
 	pg_atomic_uint64 abandoned_parts; /* at most this many, of ended transactions, are still in the queue */
+	pg_atomic_uint64
+		ddl_orphan_term;            /* the last term in which a transaction with DDL became an orphan (M7) */
 	pg_atomic_uint64 repaired_term; /* the checker: the last one in which it has looked for misplaced rows */
 
 	pg_atomic_uint64 queued_slot;    /* apply: no transaction in the queue ends after this slot */

@@ -17,6 +17,7 @@
 #define RECORD_UNNAMED                                                                                       \
 	3 /* a hash of the result types, and then the body of a Parse message for the relay to send */
 #define RECORD_ORIGINS 4
+#define RECORD_DRAWS 5 /* see Replicator.save_draws */
 #define RECORD_FIRST_STATEMENT 16
 /*
  * The process IDs and the defaults of the settings.  Version 0.5.0 would end the session for any other new key, but takes this record for a

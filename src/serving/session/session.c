@@ -23,6 +23,7 @@
 #include "serving/session/process_ids.h"
 #include "serving/session/session.h"
 #include "serving/session/tracking.h"
+#include "serving/term/replicator.h"
 #include "serving/term/term.h"
 #include "store/shared/clock.h"
 #include "store/shared/vitals.h"
@@ -55,7 +56,7 @@ void tracking_send_report(enum report_kind kind, const void *body, size_t length
 	replies_send(RELAY_MESSAGE, report, 1 + length);
 }
 
-static void send_record(uint64 key, const char *bytes, int length)
+void tracking_send_record(uint64 key, const char *bytes, int length)
 {
 	StringInfoData report;
 
@@ -117,7 +118,7 @@ void tracking_report_login(void)
 	MemoryContextSwitchTo(context);
 	hash = hash_bytes_extended((const unsigned char *) record->data, record->len, 0);
 	if (hash != tracking.login_hash)
-		send_record(RECORD_LOGIN, record->data, record->len);
+		tracking_send_record(RECORD_LOGIN, record->data, record->len);
 	tracking.login_hash = hash;
 }
 
@@ -146,7 +147,38 @@ void tracking_report_settings(void)
 	if (tracking.has_large_settings || tracking_relay_has_settings(settings))
 		return;
 	tracking_remember_settings(settings);
-	send_record(RECORD_SETTINGS, settings->data, settings->len);
+	tracking_send_record(RECORD_SETTINGS, settings->data, settings->len);
+}
+
+/* After an error, the server would send ReadyForQuery again, and could fail here forever. */
+void tracking_report_draws(RecordSink sink, bool is_leaving)
+{
+	MemoryContext context = CurrentMemoryContext;
+	bool exits_on_error = ExitOnAnyError;
+	StringInfoData record;
+	bool is_idle;
+
+	if (!replicator->has_draws(!is_leaving))
+		return;
+	/* An aborted transaction cannot read the catalogs. */
+	if (IsAbortedTransactionBlockState())
+	{
+		session_status.pin = Max(session_status.pin, PIN_UNREPORTED);
+		return;
+	}
+	ExitOnAnyError = true;
+	HOLD_CANCEL_INTERRUPTS();
+	MemoryContextSwitchTo(MessageContext);
+	initStringInfo(&record);
+	if ((is_idle = !IsTransactionState()))
+		StartTransactionCommand();
+	replicator->save_draws(&record);
+	if (is_idle)
+		CommitTransactionCommand();
+	MemoryContextSwitchTo(context);
+	sink(RECORD_DRAWS, record.data, record.len);
+	RESUME_CANCEL_INTERRUPTS();
+	ExitOnAnyError = exits_on_error;
 }
 
 /* A cancel request must not add an error to a complete reply. */
@@ -165,8 +197,8 @@ void tracking_settle(bool is_idle)
 		pin = tracking.has_large_settings ? PIN_SIZE : statement_pin;
 	if (reports && pin == PIN_NONE)
 	{
-		prepared_report(send_record);
-		origins_report(send_record);
+		prepared_report(tracking_send_record);
+		origins_report(tracking_send_record);
 	}
 	session_status.pin = (uint8) pin;
 	RESUME_CANCEL_INTERRUPTS();
@@ -187,6 +219,8 @@ static bool before_ready(char transaction_status)
 	tracking.is_idle = transaction_status == 'I';
 	tracking.progress = tracking.is_idle ? PROGRESS_NONE : PROGRESS_RUNS;
 	tracking_settle(tracking.is_idle);
+	if (tracking_is_relayed() && tracking.greetings == 0)
+		tracking_report_draws(tracking_send_record, false);
 	pg_atomic_write_u32(&own->pin, session_status.pin);
 	if (tracking.is_idle)
 		pg_atomic_write_u32(&own->is_awaited, 0);

@@ -333,6 +333,24 @@ static bool has_bound_sessions(void)
 	return false;
 }
 
+static void finish_term(void *argument)
+{
+	uint64 term = *(uint64 *) argument;
+	Patience patience = {boot_clock_ms() + lease_ms() / 2, false};
+	char operand[PRECONDITION_NUMBER_BYTES];
+	ListCell *cell;
+
+	worker_begin_transaction("finishing the primary's term");
+	foreach (cell, replicator->finish_term(term))
+	{
+		struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
+										 *(struct operation *) lfirst(cell)};
+
+		(void) submit(operations, lengthof(operations), patience);
+	}
+	worker_end_transaction();
+}
+
 /* Ends the term and marks it vacant, so that the others need not wait for the timeout. */
 static void release(uint64 term, uint32 successor, const char *reason)
 {
@@ -340,11 +358,16 @@ static void release(uint64 term, uint32 successor, const char *reason)
 	struct operation operations[] = {term_check(PRIMARY_KEY_TERM, term, operand),
 									 term_put(PRIMARY_KEY_TERM, psprintf("0 %u", successor))};
 	uint64 until = boot_clock_ms() + SESSIONS_EXIT_MS;
+	bool has_served = primary_active_term() == term && !is_being_replaced();
+	const ErrorData *error;
 
 	injection_point("term_ending");
 	end_term(reason);
 	while (has_bound_sessions() && boot_clock_ms() < until)
 		pg_usleep(1000);
+	if (has_served && (error = worker_try(finish_term, &term)) != NULL)
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv could not send the last positions of sequences: %s", error->message)));
 	/* At shutdown the apply worker may be gone already. */
 	(void) submit(operations, lengthof(operations),
 				  (Patience){boot_clock_ms() + lease_ms() / 4, !exit_is_requested});

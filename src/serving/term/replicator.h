@@ -12,6 +12,8 @@
 
 #include "postgres.h"
 
+#include "lib/stringinfo.h"
+
 #include "serving/term/report.h"
 #include "store/engine/engine.h"
 
@@ -39,6 +41,11 @@ typedef struct Replicator
 	bool (*type_is_shared)(Oid type);
 	/* Whether that node's data differed from a majority's when they were last compared. */
 	bool (*is_outvoted)(uint32 node_id);
+	/* M19: these carry the sequence numbers that the session has drawn, and that the log may lack, to the next primary. */
+	void (*save_draws)(StringInfo record);
+	void (*restore_draws)(StringInfo record);
+	/* Whether there are any to save, or else whether they have changed since the last time.  This needs no transaction. */
+	bool (*has_draws)(bool only_changes);
 
 	/* ---- The term keeper calls these. */
 
@@ -49,6 +56,8 @@ typedef struct Replicator
 	bool (*lock_if_unused)(void);
 	/* In a transaction.  Returns the slot at which replay has stopped, if a recovery could skip that; or else 0. */
 	uint64 (*stop_slot)(void);
+	/* In a transaction, after this node has ended its term.  Returns operations to submit, one by one, before it is released. */
+	List *(*finish_term)(uint64 term);
 	/* Adds what replay costs to the report of a node that lags. */
 	void (*report_costs)(NodeReport *report, EngineProgress progress, uint64 now_ms);
 	/* Holds the primary's writers to the pace of that successor (M36), or stops doing so if it is NULL. */

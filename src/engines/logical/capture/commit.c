@@ -290,6 +290,16 @@ static uint64 submit_command(struct operation *operations, uint32 n, const char 
 	}
 }
 
+struct operation steps_operation(const uint8 *key, const char *steps, uint32 length)
+{
+	return (struct operation){.kind = OPERATION_STEPS,
+							  .key = (const char *) key,
+							  .key_length = STEPS_KEY_BYTES,
+							  .value_kind = VALUE_STEPS,
+							  .value = steps,
+							  .value_length = length};
+}
+
 /* The spool compresses all parts but the last. */
 static uint64 submit_part(const char *bytes, uint32 length, uint8 flags)
 {
@@ -322,12 +332,7 @@ static uint64 submit_part(const char *bytes, uint32 length, uint8 flags)
 		operations[n++] = term_put(list_nth(logins, i), "");
 	for (uint32 i = 0; i < n_keys; i++)
 		operations[n++] = keys[i];
-	operations[n++] = (struct operation){.kind = OPERATION_STEPS,
-										 .key = (const char *) key,
-										 .key_length = sizeof(key),
-										 .value_kind = VALUE_STEPS,
-										 .value = compressed != NULL ? compressed : bytes,
-										 .value_length = length};
+	operations[n++] = steps_operation(key, compressed != NULL ? compressed : bytes, length);
 	slot = submit_command(operations, n, is_last ? paxoskv_transaction_id : "");
 	if (compressed != NULL)
 		pfree(compressed);
@@ -613,6 +618,8 @@ static void end_transaction(bool is_commit)
 	{
 		ereport(LOG, (errmsg("paxoskv is ending this node's term as primary: %s",
 							 "a transaction was aborted after it had been submitted")));
+		if (spool_has_ddl())
+			pg_atomic_write_u64(&logical_board->ddl_orphan_term, xact.key.term);
 		if (pg_atomic_read_u64(&primary_board->claimed_term) == xact.key.term)
 			primary_end_term();
 		ProcDiePending = InterruptPending = true;

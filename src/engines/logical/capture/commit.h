@@ -34,6 +34,9 @@ typedef struct CommitExtension
 /* The extension must last until the transaction ends.  A rollback to a savepoint does not take it back. */
 extern void primary_commit_extend(const CommitExtension *extension);
 
+/* Takes the result of steps_key_encode(), and copies nothing. */
+extern struct operation steps_operation(const uint8 *key, const char *steps, uint32 length);
+
 /* Returns the slot of the last transaction that this process has committed. */
 extern uint64 primary_commit_last_slot(void);
 

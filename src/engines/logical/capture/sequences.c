@@ -16,6 +16,7 @@
 #include "catalog/pg_sequence.h"
 #include "commands/sequence.h"
 #include "lib/ilist.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
@@ -38,10 +39,16 @@
 #include "engines/logical/capture/ddl_target.h"
 #include "engines/logical/capture/sent_ranges.h"
 #include "engines/logical/capture/sequences.h"
+#include "serving/session/records.h"
 #include "serving/term/term.h"
+#include "store/shared/settings.h"
 #include "store/shared/workers.h"
 
 #define SEQUENCES_PER_COMMIT Min(500, locks_capacity() / 8)
+/* How long the end of a term waits for terminated transactions with DDL. */
+#define DDL_EXIT_MS 500
+/* A session that has lost more numbers than this in a failover ends. */
+#define LOST_NUMBERS_MAX 1e7
 
 typedef enum PositionMode
 {
@@ -56,14 +63,23 @@ static struct
 	bool has_called_setval;
 	bool has_inspected;          /* it has called a function that locks a sequence only to read it */
 	bool may_have_stale_numbers; /* which were drawn while this node was not the primary */
-	uint64 sent_through;         /* the shared set's counter when the commit read it */
-	Oid contended; /* the sequence for whose sake this commit excludes all others, or InvalidOid */
+	bool has_read_set;
+	uint64 sent_through; /* the shared set's counter when the commit read it */
+	Oid contended;       /* the sequence for whose sake this commit excludes all others, or InvalidOid */
 	FormData_pg_sequence_data contended_position;
 	List *replayed; /* sequences that replay still has locked, in TopTransactionContext */
 } xact;
 
 /* The set had overflowed again after this session's last commit. */
 static bool overflow_has_lasted = false;
+
+/* The sequences that this session has moved since its last commit that carried the set. */
+static struct
+{
+	List *sequences; /* in TopMemoryContext */
+	bool has_changed;
+	bool is_saved; /* the session's relay may have a record of some */
+} drawn;
 
 /* ---------------------------------------------------------------- positions */
 
@@ -488,6 +504,22 @@ static void add_to_set(MovedSequences *set, Oid sequence)
 	set->n = Max(set->n, i + 1);
 }
 
+static void note_drawn(Oid sequence)
+{
+	MemoryContext context = MemoryContextSwitchTo(TopMemoryContext);
+
+	drawn.sequences = list_append_unique_oid(drawn.sequences, sequence);
+	drawn.has_changed = true;
+	MemoryContextSwitchTo(context);
+}
+
+static void publish_one(Oid sequence)
+{
+	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
+	add_to_set(&logical_board->sequences, sequence);
+	LWLockRelease(&logical_board->lock);
+}
+
 void moved_sequences_publish(void)
 {
 	List *used;
@@ -497,10 +529,11 @@ void moved_sequences_publish(void)
 	if ((used = used_sequences(false)) == NIL)
 		return;
 	begin_write(used);
-	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
 	foreach (cell, used)
-		add_to_set(&logical_board->sequences, lfirst_oid(cell));
-	LWLockRelease(&logical_board->lock);
+	{
+		publish_one(lfirst_oid(cell));
+		note_drawn(lfirst_oid(cell));
+	}
 	list_free(used);
 }
 
@@ -529,9 +562,9 @@ static void publish_after_error(void)
 			MemoryContextSwitchTo(context);
 			continue;
 		}
-		LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
-		add_to_set(&logical_board->sequences, id);
-		LWLockRelease(&logical_board->lock);
+		publish_one(id);
+		if (xact.may_have_moved)
+			note_drawn(id);
 	}
 }
 
@@ -549,6 +582,7 @@ static List *read_set(bool *has_overflowed)
 	for (int i = 0; i < set->n; i++)
 		sequences = lappend_oid(sequences, set->entries[i].sequence);
 	*has_overflowed = set->overflowed != 0;
+	xact.has_read_set = true;
 	xact.sent_through = sequences != NIL || *has_overflowed ? set->moves : 0;
 	LWLockRelease(&logical_board->lock);
 	return sequences;
@@ -761,6 +795,12 @@ void moved_sequences_confirm(void)
 
 	if (OidIsValid(xact.contended))
 		sent_range_reset(xact.contended, xact.contended_position);
+	if (xact.has_read_set)
+	{
+		list_free(drawn.sequences);
+		drawn.sequences = NIL;
+		drawn.has_changed = drawn.is_saved;
+	}
 	if (xact.sent_through == 0)
 		return;
 	LWLockAcquire(&logical_board->lock, LW_EXCLUSIVE);
@@ -786,4 +826,111 @@ void moved_sequences_xact_event(XactEvent event)
 		publish_after_error();
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
 		memset(&xact, 0, sizeof(xact));
+}
+
+/* ---------------------------------------------------------------- numbers that no commit has carried */
+
+static List *last_steps = NIL; /* a StringInfo for each command */
+
+static void add_last_step(const char *bytes, Size length)
+{
+	if (last_steps == NIL || ((StringInfo) llast(last_steps))->len > paxoskv_max_command_size / 4)
+		last_steps = lappend(last_steps, makeStringInfo());
+	appendBinaryStringInfo(llast(last_steps), bytes, (int) length);
+}
+
+/* This node replays these steps like any other.  They need the log's names, which the catalogs may lack after an orphan with DDL. */
+List *moved_sequences_finish_term(uint64 term)
+{
+	uint8 *key = palloc(STEPS_KEY_BYTES);
+	bool has_overflowed;
+	List *sequences = read_set(&has_overflowed);
+	ListCell *cell;
+
+	if (sequences == NIL && !has_overflowed)
+		return NIL;
+	for (int waited_ms = 0; !ddl_lock(ShareLock, waited_ms == DDL_EXIT_MS); waited_ms++)
+		pg_usleep(1000);
+	if (pg_atomic_read_u64(&logical_board->ddl_orphan_term) == term)
+		elog(ERROR, "the outcome of a transaction with DDL is unknown");
+	AcceptInvalidationMessages();
+	last_steps = NIL;
+	foreach (cell, has_overflowed ? replicated_sequences() : keep_replicated(sequences))
+		sequence_send_position(add_last_step, lfirst_oid(cell), false);
+	steps_key_encode(key, &(struct steps_key){.term = term, .flags = STEPS_LAST});
+	foreach (cell, last_steps)
+	{
+		StringInfo steps = lfirst(cell);
+
+		lfirst(cell) = palloc(sizeof(struct operation));
+		*(struct operation *) lfirst(cell) = steps_operation(key, steps->data, (uint32) steps->len);
+	}
+	return last_steps;
+}
+
+bool drawn_numbers_exist(bool only_changes)
+{
+	return drawn.has_changed || (!only_changes && drawn.sequences != NIL);
+}
+
+/* A sequence that DDL has locked may have a position that is not committed.  A cycling one repeats its numbers anyway. */
+void drawn_numbers_save(StringInfo record)
+{
+	ListCell *cell;
+
+	foreach (cell, drawn.sequences)
+	{
+		Oid id = lfirst_oid(cell);
+
+		if (!is_in_set(id))
+			drawn.sequences = foreach_delete_current(drawn.sequences, cell);
+		else if (!locks_held(id, ShareRowExclusiveLock) && ConditionalLockRelationOid(id, AccessShareLock))
+		{
+			if (get_rel_relkind(id) == RELKIND_SEQUENCE && !read_options(id).seqcycle)
+			{
+				record_add_text(record, get_namespace_name(get_rel_namespace(id)));
+				record_add_text(record, get_rel_name(id));
+				pq_sendint64(record, read_position(id, NULL).last_value);
+			}
+			UnlockRelationOid(id, AccessShareLock);
+		}
+	}
+	drawn.has_changed = false;
+	drawn.is_saved = record->len > 0;
+}
+
+/* Other sessions may be drawing numbers already, so setval() could move the sequence back. */
+static void draw_through(Oid sequence, Position position)
+{
+	FormData_pg_sequence options;
+
+	LockRelationOid(sequence, RowExclusiveLock);
+	options = read_options(sequence);
+	if (((double) position.value - (double) read_position(sequence, NULL).last_value) /
+			(double) options.seqincrement >
+		LOST_NUMBERS_MAX)
+		ereport(ERROR, (errmsg("sequence \"%s\" is too far behind the numbers that the session has drawn",
+							   get_rel_name(sequence))));
+	while (!options.seqcycle && is_ahead(sequence, &options, position))
+	{
+		CHECK_FOR_INTERRUPTS();
+		(void) nextval_internal(sequence, false);
+	}
+	publish_one(sequence);
+	note_drawn(sequence);
+}
+
+void drawn_numbers_restore(StringInfo record)
+{
+	while (record->cursor < record->len)
+	{
+		Oid schema = get_namespace_oid(pq_getmsgrawstring(record), true);
+		Oid id = get_relname_relid(pq_getmsgrawstring(record), schema);
+		Position position = {.value = pq_getmsgint64(record), .is_called = true};
+
+		if (is_replicated_sequence(id))
+			draw_through(id, position);
+	}
+	ResetSequenceCaches();
+	drawn.has_changed = drawn.is_saved = true;
 }

@@ -20,6 +20,12 @@ extern void moved_sequences_confirm(void);
 extern void moved_sequences_xact_event(XactEvent event);
 extern void moved_sequences_subxact_event(SubXactEvent event);
 
+/* These are callbacks of the Replicator. */
+extern List *moved_sequences_finish_term(uint64 term);
+extern bool drawn_numbers_exist(bool only_changes);
+extern void drawn_numbers_save(StringInfo record);
+extern void drawn_numbers_restore(StringInfo record);
+
 extern void sequence_send_position(StepSink sink, Oid sequence, bool may_move_back);
 /*
  * These send the positions of all idle sequences.  After the first, each secondary takes them over; after the second, it logs and

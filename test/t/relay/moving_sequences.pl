@@ -1,0 +1,48 @@
+# A switchover repeats no sequence number, and a session that survives a failover draws none twice (M19).
+
+use strict;
+use warnings;
+
+use PaxosKV::Moving qw(ask check);
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Moving->new;
+$cluster->change(join '', map { "CREATE SEQUENCE $_; GRANT USAGE ON $_ TO app;" } 'blocks', 'stopped', map { "s$_" } 100 .. 105);
+$cluster->change(q{ALTER SEQUENCE blocks INCREMENT 50; CREATE SEQUENCE "do'wn" INCREMENT -1 CACHE 5; GRANT USAGE ON "do'wn" TO app});
+
+# The first commit of a term carries all sequences, so it must be over before any number is drawn.
+sub transfer { $cluster->transfer($_[0]); return $cluster->agreeing($_[0]); }
+
+sub draw_and_leave
+{
+	my ($id, $sequence) = @_;
+	return $cluster->query($id, "BEGIN; SELECT nextval('$sequence'); ROLLBACK");
+}
+
+transfer(1);
+is(draw_and_leave(1, 'blocks'), 1, 'a transaction draws a number, and rolls back');
+transfer(2);
+is(draw_and_leave(2, 'blocks'), 51, 'the next primary continues after a transfer');
+
+draw_and_leave(2, 'stopped');
+$cluster->stop(2);
+is(ask($cluster->wire(3), "SELECT nextval('stopped')"), 2, '... and after a shutdown');
+$cluster->start(2);
+transfer(1);
+
+my $draw = "SELECT nextval('s<#>')";
+my $down = q{SELECT nextval('"do''wn"')};
+my @sessions = $cluster->sessions(
+	[3],
+	'a committed number' => { before => [ 'BEGIN', $draw, 'COMMIT' ], after => [ $draw => 2 ] },
+	'a rolled-back number' => { before => ["BEGIN; $draw; ROLLBACK"], after => [ 'SELECT lastval()' => '55000', $draw => 2 ] },
+	'an open transaction' => { before => [ 'BEGIN', $draw, $draw ], after => [ COMMIT => '40001', $draw => 3 ] },
+	'a descending sequence with a cache' => { before => [ 'BEGIN', $down, 'ROLLBACK' ], after => [ $down => -6 ] });
+my ($failed) = $cluster->sessions([3], 'a failed request' => { after => [ $draw => 2 ] });
+my ($aborted) = $cluster->sessions([3], 'a transaction that is still aborted' => { before => ['BEGIN'], answer => qr/^ended .*state may have changed/ });
+is(ask($_, "$draw; SELECT 1 / 0"), '22012', 'a request fails after it has returned a number') for $failed, $aborted;
+$cluster->kill(1);
+check('after a crash', @sessions, $failed, $aborted);
+
+done_testing();
