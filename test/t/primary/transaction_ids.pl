@@ -43,7 +43,7 @@ subtest 'a switchover' => sub {
 	# This transaction's own ID is far below its snapshot's.
 	my $writer = $cluster->patient_client($second);
 	$writer->ask('BEGIN; SELECT pg_current_xact_id()');
-	use_ids($second);
+	use_ids($second) for 1, 2;
 	$writer->ask("$store; COMMIT");
 	my $stored = $cluster->query($second, 'SELECT max(xact) FROM outbox');
 	$cluster->comes_to_show($third, "SELECT pg_snapshot_xmin(pg_current_snapshot()) > '$stored'", 't', 'a secondary keeps pace');
