@@ -40,6 +40,14 @@ struct attempts
 	PGresult *result;
 };
 
+static bool is_from_restore_worker(const PGresult *result)
+{
+	const char *context = PQresultErrorField(result, PG_DIAG_CONTEXT);
+	const char *newline = context != NULL ? strrchr(context, '\n') : NULL;
+
+	return context != NULL && strcmp(newline != NULL ? newline + 1 : context, "paxoskv restore worker") == 0;
+}
+
 static enum verdict judge(const PGresult *result, const PGconn *server)
 {
 	static const struct
@@ -170,7 +178,8 @@ static enum verdict exchange(struct attempts *attempts, int64_t until, bool *int
 		PQclear(result);
 		return leave_late(attempts, *interrupted);
 	}
-	verdict = judge(result, connection->server);
+	connection->has_restore_failed = is_from_restore_worker(result);
+	verdict = connection->has_restore_failed ? REFUSED : judge(result, connection->server);
 	if (PQresultErrorField(result, PG_DIAG_SQLSTATE) != NULL)
 		snprintf(connection->sqlstate, sizeof connection->sqlstate, "%s",
 				 PQresultErrorField(result, PG_DIAG_SQLSTATE));
@@ -354,6 +363,7 @@ PGresult *ask(struct connection *connection, const struct statement *statement, 
 	attempts.each_ms = each_ms < LEAST_ATTEMPT_MS ? LEAST_ATTEMPT_MS : each_ms;
 	connection_forgive(connection);
 	connection->sqlstate[0] = '\0';
+	connection->has_restore_failed = false;
 	verdict = try_all(&attempts);
 	if ((verdict == REFUSED || verdict == NOT_HERE) && statement->handled_sqlstate != NULL &&
 		strcmp(connection->sqlstate, statement->handled_sqlstate) == 0)

@@ -51,12 +51,13 @@ struct connection
 	bool avoids_relay;         /* sets paxoskv.relay=off, if the server accepts that option */
 	bool accepts_plain_server; /* without the extension; "version" is then empty */
 	bool lifts_transaction_timeout;
-	PGconn *server;   /* NULL: none */
-	int encoding;     /* of what came from there last */
-	char sqlstate[6]; /* of the last statement's error, or "" */
-	char *schema;     /* where the functions are, as SQL writes it */
-	char *functions;  /* their names, each between spaces */
-	char *version;    /* of the extension there */
+	PGconn *server;          /* NULL: none */
+	int encoding;            /* of what came from there last */
+	char sqlstate[6];        /* of the last statement's error, or "" */
+	bool has_restore_failed; /* that error is one of a restore's worker, which has ended without committing */
+	char *schema;            /* where the functions are, as SQL writes it */
+	char *functions;         /* their names, each between spaces */
+	char *version;           /* of the extension there */
 };
 
 /* False: the options are wrong, and it has said so. */

@@ -248,6 +248,47 @@ static void wait_for_copies(const Adoption *adoption)
 
 /* ---------------------------------------------------------------- commands */
 
+/* A text search object has been changed if its row is newer than initdb's last extension, or than its membership in another. */
+static const char known_issues[] =
+	"WITH s AS (SELECT oid FROM pg_namespace WHERE nspname = ANY ($1::name[])),"
+	" c AS (SELECT * FROM pg_class WHERE relnamespace IN (TABLE s) AND NOT relispartition)"
+	" SELECT problem, string_agg(DISTINCT name, ', ') FROM ("
+	"SELECT 'the values of these columns can mean something else on another node',"
+	" format('%s.%I', c.oid::regclass, attname) FROM c JOIN pg_attribute ON attrelid = c.oid"
+	" WHERE relkind IN ('r', 'p') AND attnum > 0 AND atttypid = ANY ('{oid,oid[],xid}'::regtype[])"
+	" UNION ALL SELECT 'these publications also carry the tables of paxoskv', quote_ident(pubname)"
+	" FROM pg_publication WHERE puballtables"
+	" UNION ALL SELECT 'no node can copy these views, which refer to themselves', c.oid::regclass::text"
+	" FROM c JOIN pg_rewrite AS r ON ev_class = c.oid AND ev_type = '1' JOIN pg_depend ON refobjsubid > 0"
+	" AND (classid, objid, refclassid, refobjid) = (r.tableoid, r.oid, 'pg_class'::regclass, c.oid)"
+	" UNION ALL SELECT 'no node can copy calls of these functions, which an overload has made ambiguous',"
+	" p.oid::regprocedure::text FROM pg_proc AS p JOIN pg_proc AS q USING (proname, pronamespace)"
+	" WHERE pronamespace IN (TABLE s) AND q.pronargs - p.pronargs BETWEEN 1 AND q.pronargdefaults"
+	" AND (q.proargtypes::oid[])[:p.pronargs - 1] = (p.proargtypes::oid[])[:]"
+	" AND EXISTS (SELECT FROM pg_depend WHERE (refclassid, refobjid) = (p.tableoid, p.oid))"
+	" UNION ALL SELECT 'no node can copy these event triggers, which no superuser owns', quote_ident(evtname)"
+	" FROM pg_event_trigger JOIN pg_roles AS r ON r.oid = evtowner WHERE NOT rolsuper"
+	" UNION ALL SELECT 'other nodes will lack the changes to these text search objects', name FROM ("
+	"SELECT xmin, 'pg_ts_config'::regclass, mapcfg, mapcfg::regconfig::text FROM pg_ts_config_map UNION ALL"
+	" SELECT xmin, tableoid, oid, oid::regdictionary::text FROM pg_ts_dict) AS t (version, catalog, id, name)"
+	" WHERE version::text::bigint > (SELECT xmin FROM pg_extension WHERE extname = 'plpgsql' AND id < 16384"
+	" UNION ALL SELECT xmin FROM pg_depend WHERE (classid, objid, deptype) = (catalog, id, 'e')"
+	")::text::bigint) AS issues (problem, name) GROUP BY 1 ORDER BY 1";
+
+void schemas_warn(struct session *session, const struct arguments *arguments, const char *names)
+{
+	const struct statement question = {.query = {known_issues, {names}, 1}, .keeps_interrupt = true};
+	struct connection connection =
+		connection_duplicate(&session->connection, "-c search_path=pg_catalog,pg_temp");
+	PGresult *rows = ask_silently(&connection, &question, timeout_of(arguments));
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		complain("WARNING:  %s: %s\nHINT:  See \"Known issues\" in the manual.", PQgetvalue(rows, i, 0),
+				 PQgetvalue(rows, i, 1));
+	PQclear(rows);
+	connection_leave(&connection, NULL);
+}
+
 enum exit_status schemas_replicate(struct session *session, const struct arguments *arguments,
 								   const char *names)
 {
@@ -264,8 +305,12 @@ enum exit_status schemas_replicate_named(struct session *session, const struct a
 
 	if (arguments->count == 0)
 		complain("usage: paxosctl replicate SCHEMA... | --role ROLE [SCHEMA...]");
-	else if (schemas_pin_primary(session, arguments) && replicate(&adoption, true))
-		wait_for_copies(&adoption);
+	else if (schemas_pin_primary(session, arguments))
+	{
+		schemas_warn(session, arguments, names);
+		if (replicate(&adoption, true))
+			wait_for_copies(&adoption);
+	}
 	connection_pin(&session->connection, -1);
 	free(names);
 	return adoption.status;

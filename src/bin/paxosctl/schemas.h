@@ -9,6 +9,8 @@
 
 /* Pins the connection to the node that is, or is to become, the primary.  Returns false after reporting an error. */
 bool schemas_pin_primary(struct session *session, const struct arguments *arguments);
+/* Warns about the known issues that the schemas in the array, or the database, would run into.  An error is ignored. */
+void schemas_warn(struct session *session, const struct arguments *arguments, const char *names);
 /* Replicates the schemas in the array, on that node. */
 enum exit_status schemas_replicate(struct session *session, const struct arguments *arguments,
 								   const char *names);

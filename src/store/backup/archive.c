@@ -59,6 +59,7 @@ ArchiveBatch archive_read(uint64 slot)
 {
 	const struct paxos_config *config = current_config();
 	ArchiveBatch batch = {.cluster_id = config->cluster_id, .base_slot = config->base.slot};
+	uint64 healed;
 
 	/* A node that is cut off would otherwise seem to have nothing new. */
 	request_check_admission(REQUEST_READ, false);
@@ -69,6 +70,9 @@ ArchiveBatch archive_read(uint64 slot)
 		batch.first_slot = client_read_entries(slot, &batch.entries);
 	drop_unapplied(&batch);
 	batch.backup_needed = Max(revision_of(PRIMARY_KEY_ADOPTED), revision_of(RECOVERIES_KEY));
+	/* The log is complete across a healing, but an archiver would leave a gap if it had yet to reach that slot. */
+	if ((healed = revision_of(PRIMARY_KEY_HEALED)) < slot)
+		batch.backup_needed = Max(batch.backup_needed, healed);
 	return batch;
 }
 

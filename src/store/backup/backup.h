@@ -39,6 +39,11 @@ pg_noreturn extern void manifest_refuse_role(const char *name);
 /* Makes the log jump, unless it is waiting for a restore already.  Returns the slot that the restored state will have. */
 extern uint64 restore_prepare(uint64 revision);
 
+/* ---- restore.c */
+
+/* Whether this process is running a restore that sets aside whatever fails (Z7). */
+extern bool restore_skips_errors;
+
 /* ---- takeover.c; both need a transaction and an active snapshot */
 
 /* Returns the keys in which this cluster has declared its members and archives, as a list of puts in TopMemoryContext. */
@@ -57,7 +62,7 @@ typedef struct ArchiveBatch
 {
 	struct paxos_id cluster_id;
 	uint64 base_slot;     /* the cluster's log has never had an earlier entry */
-	uint64 backup_needed; /* the state changed outside of the log at this slot, or 0 */
+	uint64 backup_needed; /* the state changed outside of the log, or a node healed, at this slot; or 0 */
 	uint64 first_slot;    /* of the entries; after the requested one if that has been trimmed */
 	StringInfoData entries;
 } ArchiveBatch;

@@ -18,10 +18,12 @@
 #include "utils/wait_event.h"
 
 #include "pg_compat.h"
+#include "store/backup/backup.h"
 #include "store/backup/job.h"
 #include "store/catalog/store_tables.h"
 #include "store/shared/clock.h"
 #include "store/shared/workers.h"
+#include "store/snapshot/load.h"
 
 #define QUEUE_BYTES (2u << 20)
 #define TEXT_BYTES 1024
@@ -133,10 +135,12 @@ JobResult job_finish(BackupJob *job)
 					 ? errdetail("One possible cause is that it blocked the replay of DDL.")
 					 : 0,
 				 errhint("See the server log for the cause, and retry.")));
+	/* The last line of the context tells paxosctl that the restore has not committed. */
 	ereport(ERROR, (errcode(shared->sqlstate), errmsg_internal("%s", shared->message),
 					shared->detail[0] != '\0' ? errdetail_internal("%s", shared->detail) : 0,
 					shared->hint[0] != '\0' ? errhint("%s", shared->hint) : 0,
-					shared->context[0] != '\0' ? errcontext("%s", shared->context) : 0));
+					shared->context[0] != '\0' ? errcontext("%s", shared->context) : 0,
+					shared->kind == JOB_RESTORE ? errcontext("paxoskv restore worker") : 0));
 }
 
 bytea *job_receive(BackupJob *job)
@@ -236,10 +240,20 @@ static void copy_text(char to[TEXT_BYTES], const char *text)
 		memcpy(to, text, pg_mbcliplen(text, (int) strlen(text), TEXT_BYTES - 1));
 }
 
+/* A restore has this kind of worker while an engine loads or replays the users' data. */
+static bool could_be_skipped(const ErrorData *error)
+{
+	return worker_kind == WORKER_SCHEMA_REPLAY && !restore_skips_errors && !load_is_reading_source() &&
+		   table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+}
+
 static void report_error(JobShared *shared)
 {
 	ErrorData *error = worker_abort_transaction(TopMemoryContext);
 
+	if (could_be_skipped(error))
+		error->hint = psprintf("%s%sTo set aside whatever fails and restore the rest, use --skip-failed-ddl.",
+							   error->hint != NULL ? error->hint : "", error->hint != NULL ? " " : "");
 	copy_text(shared->message, error->message);
 	copy_text(shared->detail, error->detail);
 	copy_text(shared->hint, error->hint);

@@ -43,6 +43,8 @@ typedef struct Restore
 	ApplyResult results[APPLY_BATCH_ENTRIES];
 } Restore;
 
+bool restore_skips_errors = false;
+
 pg_noreturn static void refuse_input(const char *detail)
 {
 	ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the backup cannot be restored"),
@@ -284,6 +286,7 @@ static const SnapshotChunk *replay_log(Restore *restore, const SnapshotChunk *ch
 	MemoryContext context =
 		AllocSetContextCreate(TopMemoryContext, "paxoskv restore", ALLOCSET_DEFAULT_SIZES);
 
+	restore_skips_errors |= chunk->table == SNAPSHOT_SKIP_ERRORS;
 	before_commit();
 	end_batch();
 	replay_queue();

@@ -52,6 +52,8 @@
 #define PRIMARY_KEY_MARK "primary/mark"
 #define PRIMARY_KEY_ADOPTED "primary/adopted"
 #define PRIMARY_KEY_XIDS "primary/xids"
+/* Written by each node whose stopped replay a snapshot has repaired (Z5). */
+#define PRIMARY_KEY_HEALED "primary/healed"
 
 /* Ends the value of PRIMARY_KEY_ALIVE until the primary serves. */
 #define TERM_STARTING " starting"

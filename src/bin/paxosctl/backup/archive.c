@@ -53,6 +53,7 @@ struct archiver
 	char cluster_id[CLUSTER_ID_DIGITS + 1]; /* "" while the archive is empty */
 	uint64_t next;                          /* the first revision that is not archived, or 0 */
 	uint64_t unbroken_from;                 /* the log has no gap from this revision to "next" */
+	uint64_t backup_needed; /* the newest base backup should not be older than this revision */
 
 	struct file_writer *log; /* NULL between files */
 	uint64_t log_first;
@@ -381,7 +382,8 @@ static bool tend_base_backups(struct archiver *archiver)
 	if (archiver->child != 0)
 		return waitpid(archiver->child, NULL, WNOHANG) == 0 || note_end_of_child(archiver);
 	if (now_ms() < archiver->backup_retry_ms ||
-		(!lacks_base(archiver) && time_now() < newest_base(archiver)->time_us + archiver->backup_every_us))
+		(!lacks_base(archiver) && newest_base(archiver)->first >= archiver->backup_needed &&
+		 time_now() < newest_base(archiver)->time_us + archiver->backup_every_us))
 		return true;
 	archiver->backup_retry_ms =
 		now_ms() + (archiver->backup_every_us / 1000 < BACKUP_RETRY_MS ? archiver->backup_every_us / 1000
@@ -471,6 +473,12 @@ static enum step take_batch(struct archiver *archiver, const struct batch *batch
 				 batch->backup_needed, archiver->next);
 	else
 	{
+		/* Z5: a node has healed, so the log may have a transaction that cannot be replayed. */
+		if (batch->backup_needed > archiver->backup_needed)
+		{
+			archiver->backup_needed = batch->backup_needed;
+			archiver->backup_retry_ms = 0;
+		}
 		if (batch->length > 0 && !append_entries(archiver, batch))
 			return STEP_FATAL;
 		return batch->length >= BUSY_BYTES ? STEP_BUSY : STEP_IDLE;

@@ -33,11 +33,12 @@ static void append(struct buffer *buffer, const void *bytes, size_t length)
 	buffer->length += length;
 }
 
-static void append_chunk(struct buffer *buffer, SnapshotChunkKind kind, const void *payload, size_t length)
+static void append_chunk(struct buffer *buffer, SnapshotChunkKind kind, uint8_t table, const void *payload,
+						 size_t length)
 {
 	uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
 
-	snapshot_put_chunk(header, kind, 0, payload, length);
+	snapshot_put_chunk(header, kind, table, payload, length);
 	append(buffer, header, sizeof header);
 	append(buffer, payload, length);
 }
@@ -46,7 +47,7 @@ static void append_end(struct buffer *buffer)
 {
 	static const uint8_t no_rows[8 * SNAPSHOT_TABLES];
 
-	append_chunk(buffer, CHUNK_END, no_rows, sizeof no_rows);
+	append_chunk(buffer, CHUNK_END, 0, no_rows, sizeof no_rows);
 }
 
 /* ---------------------------------------------------------------- statements */
@@ -146,15 +147,14 @@ static bool send_chunk(struct restore *restore, const struct contents *contents,
 					   const struct file_reader *reader)
 {
 	const SnapshotChunk *chunk = &reader->chunk;
-	size_t start = restore->unsent.length;
 	bool sent;
 
 	if (chunk->kind == CHUNK_MANIFEST || (chunk->kind == CHUNK_QUEUED && restore->plan->omits_queue))
 		return true;
-	append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
-	if (chunk->kind == CHUNK_STEPS && restore->plan->skips_failed_ddl)
-		snapshot_put_chunk(restore->unsent.bytes + start, CHUNK_STEPS, SNAPSHOT_SKIP_ERRORS, reader->payload,
-						   chunk->length);
+	if ((chunk->kind == CHUNK_STEPS || chunk->kind == CHUNK_QUEUED) && restore->plan->skips_failed_ddl)
+		append_chunk(&restore->unsent, chunk->kind, SNAPSHOT_SKIP_ERRORS, reader->payload, chunk->length);
+	else
+		append(&restore->unsent, reader->bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->length);
 	sent = chunk->kind == CHUNK_HEADER ? send_manifest(restore, contents) : send_if_full(restore);
 	if (!sent && restore->shard != NULL)
 		complain("could not restore shard \"%s\"", restore->shard);
@@ -207,7 +207,8 @@ static bool send_base(struct restore *restore)
 static bool send_entries(struct restore *restore)
 {
 	if (restore->entries.length > 0)
-		append_chunk(&restore->unsent, CHUNK_LOG, restore->entries.bytes, restore->entries.length);
+		append_chunk(&restore->unsent, CHUNK_LOG, restore->plan->skips_failed_ddl ? SNAPSHOT_SKIP_ERRORS : 0,
+					 restore->entries.bytes, restore->entries.length);
 	restore->entries.length = 0;
 	return send_if_full(restore);
 }
@@ -252,7 +253,7 @@ static bool send_empty_state(struct restore *restore)
 	SnapshotHeader header = {.version = SNAPSHOT_VERSION, .config = manifest, .sessions = manifest};
 	uint8_t bytes[SNAPSHOT_HEADER_MAX];
 
-	append_chunk(&restore->unsent, CHUNK_HEADER, bytes, snapshot_put_header(bytes, &header));
+	append_chunk(&restore->unsent, CHUNK_HEADER, 0, bytes, snapshot_put_header(bytes, &header));
 	append_end(&restore->unsent);
 	return begin(restore, manifest, sizeof manifest, 0);
 }
@@ -285,19 +286,39 @@ static void wait_until_open(struct restore *restore)
 }
 
 /*
- * The worker commits on its own, so an error of the session does not prove that it has not.  These classes can only be errors of
- * the worker, which the session passes on: the session's own are about resources, cancellation, the system or the connection.
+ * The worker commits on its own, so an error of the session does not prove that it has not.  A server before 0.6.0 does not mark the
+ * worker's errors, but these classes can only be those: the session's own are about resources, cancellation, the system or the connection.
  */
-static bool has_worker_failed(const char *sqlstate)
+static bool has_worker_failed(const struct connection *connection)
 {
 	static const char *const classes[] = {"0A", "22", "23", "2B", "3F", "42", "55", "P0"};
+	const char *sqlstate = connection->sqlstate;
 
 	for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++)
 	{
 		if (strncmp(sqlstate, classes[i], 2) == 0 && strcmp(sqlstate, "42501") != 0)
 			return true;
 	}
-	return false;
+	return connection->has_restore_failed;
+}
+
+/* The start of our transaction tells the worker's records from earlier attempts'.  A statement is cut off before any password. */
+static void list_skipped(struct restore *restore)
+{
+	static const char list[] =
+		"SELECT CASE WHEN relation IS NOT NULL THEN count(*) || ' of the rows of table ' || relation"
+		" WHEN slot > 0 THEN 'the transaction of revision ' || slot ELSE 'a statement' END || ': ' ||"
+		" min(concat_ws(chr(10) || 'DETAIL:  ', data ->> 'error', substring(data ->> 'sql', '^[^''$\n]*')))"
+		" FROM paxoskv.displaced_rows WHERE displaced_at >= now() AND data ->> 'error' IS NOT NULL"
+		" GROUP BY relation, slot, CASE WHEN relation IS NULL THEN ctid END ORDER BY min(ctid)";
+	PGresult *rows;
+
+	PQclear(run(restore, (struct query){.text = "SET LOCAL search_path = pg_catalog, pg_temp"}, EFFECT_NONE));
+	rows = restore->status == EXIT_DONE ? run(restore, (struct query){.text = list}, EFFECT_NONE) : NULL;
+	for (int i = 0; i < PQntuples(rows); i++)
+		complain("WARNING:  skipped %s", PQgetvalue(rows, i, 0));
+	remark("whatever was skipped is in table paxoskv.displaced_rows on this node");
+	PQclear(rows);
 }
 
 /* The base backup cannot tell, because a cluster can become a shard in the archived log that follows it. */
@@ -330,22 +351,23 @@ static void print_result(const struct restore *restore, const char *slot, const 
 
 bool restore_finish(struct restore *restore)
 {
+	static const struct query finish = {
+		.text = "SELECT revision, state_hash, pg_catalog.to_regclass('paxoskv.displaced_rows') FROM "
+				"@paxos_restore_finish()"};
 	PGresult *row;
 
 	if (!send_unsent(restore, EFFECT_NONE))
 		return false;
 	append_end(&restore->unsent);
-	row =
-		send_unsent(restore, EFFECT_ONCE)
-			? run(restore, (struct query){.text = "SELECT revision, state_hash FROM @paxos_restore_finish()"},
-				  EFFECT_NONE)
-			: NULL;
+	row = send_unsent(restore, EFFECT_ONCE) ? run(restore, finish, EFFECT_NONE) : NULL;
 	progress_end();
 	if (row == NULL)
 	{
-		restore->status = has_worker_failed(restore->connection.sqlstate) ? EXIT_NOT_DONE : EXIT_UNKNOWN;
+		restore->status = has_worker_failed(&restore->connection) ? EXIT_NOT_DONE : EXIT_UNKNOWN;
 		return false;
 	}
+	if (restore->plan->skips_failed_ddl && !restore->is_private && !PQgetisnull(row, 0, 2))
+		list_skipped(restore);
 	PQclear(run(restore, (struct query){.text = "COMMIT"}, EFFECT_NONE));
 	wait_until_open(restore);
 	if (!restore->is_private)

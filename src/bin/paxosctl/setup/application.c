@@ -340,6 +340,7 @@ static enum exit_status replicate_for_role(struct setup *setup)
 		setup_fail("must be superuser to replicate schemas");
 	choose_schemas(&application, arguments);
 	has_new_schemas = strcmp(application.new_schemas, "{}") != 0;
+	schemas_warn(setup->session, arguments, application.schemas);
 	if (has_new_schemas)
 		list_obstacles(&application);
 	if (application.role != NULL)

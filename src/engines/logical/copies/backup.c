@@ -127,7 +127,7 @@ void primary_replay_restored(void (*before_commit)(void))
 {
 	static uint64 replayed = 0; /* the queue has no transaction through this slot */
 
-	replay_whole_queue(&replayed, before_commit);
+	replay_whole_queue(&replayed, restore_skips_errors, before_commit);
 }
 
 /* What is left in the queue are the leading parts of transactions that had not committed. */

@@ -14,6 +14,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "store/backup/backup.h"
 #include "store/catalog/store_tables.h"
 #include "libs/command/row.h"
 #include "engines/logical/capture/ddl_target.h"
@@ -21,7 +22,12 @@
 #include "engines/logical/copies/copy_steps.h"
 #include "engines/logical/copies/extension_tables.h"
 #include "engines/logical/identity.h"
+#include "engines/logical/replay/skipped.h"
 #include "engines/logical/roles.h"
+
+/* For the rows of one subtransaction.  They are too few for replay_row() to leave the indexes to a rebuild. */
+#define HELD_ROWS_MAX 5000
+#define HELD_BYTES_MAX (4 << 20)
 
 /* How the rows of the current table differ from what this node's table takes.  In TopMemoryContext. */
 static struct
@@ -30,6 +36,12 @@ static struct
 	StringInfoData defaults;
 	StringInfoData row;
 	List *unmatched; /* the fields of a STEP_TABLE for which a table has yet to be made up */
+	/* A restore that skips errors holds the rows back, and selects their table anew in each subtransaction. */
+	char *schema;
+	char *name;
+	List *held; /* of bytea, in "memory" */
+	MemoryContext memory;
+	bool has_warned;
 } rows;
 
 void copy_steps_read(BufFile *file, StepVisitor visit, void *argument)
@@ -47,6 +59,18 @@ void copy_steps_read(BufFile *file, StepVisitor visit, void *argument)
 		steps_cut(&pending, piece, length, visit, argument);
 	BufFileClose(file);
 	pfree(pending.data);
+}
+
+/* Like replay_try(), for work that may fail while it has tables open.  A rollback must not undo the rebuild of earlier indexes. */
+static ErrorData *try_with_tables(void (*work)(void *argument), void *argument)
+{
+	ErrorData *error;
+
+	replay_close_tables();
+	replay_rebuild_indexes();
+	if ((error = replay_try(work, argument)) != NULL)
+		replay_forget_tables();
+	return error;
 }
 
 typedef struct StepCall
@@ -177,9 +201,21 @@ static char *own_checksum(const char *schema, const char *name)
 	return psprintf("%u", checksum);
 }
 
-static void select_own_table(char *schema, char *name)
+static void select_now(char *schema, char *name)
 {
 	replay_select_table(list_make4(schema, name, own_checksum(schema, name), "hashed"));
+}
+
+static void select_own_table(char *schema, char *name)
+{
+	if (restore_skips_errors)
+	{
+		rows.schema = MemoryContextStrdup(TopMemoryContext, schema);
+		rows.name = MemoryContextStrdup(TopMemoryContext, name);
+		rows.has_warned = false;
+	}
+	else
+		select_now(schema, name);
 }
 
 static void select_table(const CopyStep *step)
@@ -191,6 +227,8 @@ static void select_table(const CopyStep *step)
 	if (list_member_ptr(fields, NULL))
 		step_refuse_malformed();
 	replay_leave_table();
+	rows.name = NULL;
+	rows.unmatched = NIL;
 	checksum = own_checksum(linitial(fields), lsecond(fields));
 	if (rows.n_defaults > 0 || (checksum != NULL && strcmp(checksum, lthird(fields)) == 0))
 	{
@@ -223,6 +261,77 @@ static void make_up_table(char *schema, const char *original, int n_columns)
 	select_own_table(schema, name);
 }
 
+typedef struct HeldRange
+{
+	StepReplay *replay;
+	int first;
+	int count;
+} HeldRange;
+
+static void insert_range(void *argument)
+{
+	const HeldRange *range = argument;
+
+	select_now(rows.schema, rows.name);
+	for (int i = range->first; i < range->first + range->count; i++)
+	{
+		const bytea *row = list_nth(rows.held, i);
+
+		replay_step(range->replay, STEP_INSERT, VARDATA(row), VARSIZE(row) - VARHDRSZ);
+	}
+	replay_close_tables();
+}
+
+/* Z7: a subtransaction for every row would be slow, so those that fail are found by bisection. */
+static void insert_or_skip(HeldRange range)
+{
+	const ErrorData *error = try_with_tables(insert_range, &range);
+	const char *table = quote_qualified_identifier(rows.schema, rows.name);
+	const bytea *row = list_nth(rows.held, range.first);
+	int half = range.count / 2;
+
+	if (error != NULL && half > 0)
+	{
+		insert_or_skip((HeldRange){range.replay, range.first, half});
+		insert_or_skip((HeldRange){range.replay, range.first + half, range.count - half});
+	}
+	else if (error != NULL)
+	{
+		if (!rows.has_warned)
+			ereport(WARNING, (errcode(error->sqlerrcode),
+							  errmsg("paxoskv is skipping rows of table %s: %s", table, error->message)));
+		rows.has_warned = true;
+		skip_row(table, VARDATA(row), VARSIZE(row) - VARHDRSZ, error);
+	}
+}
+
+void copy_rows_flush(StepReplay *replay)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	if (rows.held == NIL)
+		return;
+	MemoryContextSwitchTo(rows.memory);
+	insert_or_skip((HeldRange){replay, 0, list_length(rows.held)});
+	MemoryContextSwitchTo(context);
+	MemoryContextReset(rows.memory);
+	rows.held = NIL;
+}
+
+static void hold_row(StepReplay *replay, const char *row, uint32 length)
+{
+	MemoryContext context;
+
+	if (rows.memory == NULL)
+		rows.memory = AllocSetContextCreate(TopMemoryContext, "paxoskv held rows", ALLOCSET_DEFAULT_SIZES);
+	context = MemoryContextSwitchTo(rows.memory);
+	rows.held = lappend(rows.held, DatumGetPointer(store_bytes_datum(row, length)));
+	MemoryContextSwitchTo(context);
+	if (list_length(rows.held) == HELD_ROWS_MAX ||
+		MemoryContextMemAllocated(rows.memory, false) > HELD_BYTES_MAX)
+		copy_rows_flush(replay);
+}
+
 void copy_row_insert(StepReplay *replay, const char *row, uint32 length)
 {
 	if (length < ROW_HEADER_BYTES)
@@ -230,16 +339,19 @@ void copy_row_insert(StepReplay *replay, const char *row, uint32 length)
 	if (rows.unmatched != NIL)
 		make_up_table(linitial(rows.unmatched), lsecond(rows.unmatched), row_open(row).n_columns);
 	rows.unmatched = NIL;
-	if (rows.n_defaults == 0)
+	if (rows.n_defaults > 0)
 	{
-		replay_step(replay, STEP_INSERT, row, length);
-		return;
+		resetStringInfo(&rows.row);
+		appendBinaryStringInfo(&rows.row, row, (int) length);
+		appendBinaryStringInfo(&rows.row, rows.defaults.data, rows.defaults.len);
+		put_u16((uint8 *) rows.row.data, (uint16) (row_open(row).n_columns + rows.n_defaults));
+		row = rows.row.data;
+		length = (uint32) rows.row.len;
 	}
-	resetStringInfo(&rows.row);
-	appendBinaryStringInfo(&rows.row, row, (int) length);
-	appendBinaryStringInfo(&rows.row, rows.defaults.data, rows.defaults.len);
-	put_u16((uint8 *) rows.row.data, (uint16) (row_open(row).n_columns + rows.n_defaults));
-	replay_step(replay, STEP_INSERT, rows.row.data, (uint32) rows.row.len);
+	if (rows.name != NULL)
+		hold_row(replay, row, length);
+	else
+		replay_step(replay, STEP_INSERT, row, length);
 }
 
 static void begin_table(const List *fields, const List *description)
@@ -254,9 +366,10 @@ static void begin_table(const List *fields, const List *description)
 	MemoryContextSwitchTo(context);
 	resetStringInfo(&rows.defaults);
 	replay_close_tables();
-	rows.n_defaults = description != NIL ? extension_table_adjust(linitial(fields), lsecond(fields),
-																  description, &rows.defaults)
-										 : 0;
+	rows.n_defaults = 0;
+	if (description != NIL)
+		rows.n_defaults =
+			extension_table_adjust(linitial(fields), lsecond(fields), description, &rows.defaults);
 }
 
 /* ---------------------------------------------------------------- deferred statements */
@@ -282,8 +395,11 @@ static bool exists_already(const ErrorData *error)
 		   error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE;
 }
 
-static void report_skipped(const ErrorData *error)
+/* "fields" is NIL for a step that is not DDL. */
+static void report_skipped(const List *fields, const ErrorData *error)
 {
+	if (restore_skips_errors)
+		skip_statement(fields != NIL ? list_nth(fields, DDL_SQL) : NULL, error);
 	ereport(WARNING, (errcode(error->sqlerrcode),
 					  errmsg("paxoskv is skipping a statement of a snapshot or backup: %s", error->message),
 					  error->context != NULL ? errcontext("%s", error->context) : 0));
@@ -380,12 +496,22 @@ void copy_steps_end_definitions(StepReplay *replay)
 	retry_deferred(replay);
 	foreach (cell, deferred)
 		if ((error = try_ddl(replay, ((Deferred *) lfirst(cell))->fields)) != NULL)
-			report_skipped(error);
+			report_skipped(((Deferred *) lfirst(cell))->fields, error);
 	deferred = NIL;
 	may_defer = false;
 }
 
 /* ---------------------------------------------------------------- steps */
+
+static bool is_optional_step(const CopyStep *step)
+{
+	return step->note != NIL && list_nth(step->note, NOTE_IS_OPTIONAL) != NULL;
+}
+
+static List *ddl_fields(const CopyStep *step)
+{
+	return step->kind == STEP_DDL ? step_fields(step->payload, step->length, DDL_FIELDS) : NIL;
+}
 
 static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optional, const List *more)
 {
@@ -401,30 +527,43 @@ static void run_fallible(StepReplay *replay, const CopyStep *step, bool is_optio
 	if (is_table_part && (error == NULL || exists_already(error)))
 		return;
 	if (step->kind == STEP_DDL && step->is_of_dump && !is_optional && error != NULL)
-		error = retry(replay, step_fields(step->payload, step->length, DDL_FIELDS), error);
+		error = retry(replay, ddl_fields(step), error);
 	if (error == NULL && step->kind == STEP_DDL && more != NIL)
 		extension_adjust(more);
-	if (error != NULL && !is_optional && !step->skips_errors)
+	if (error != NULL && !is_optional)
 		ReThrowError(error);
 	if (error != NULL && is_table_part && may_defer)
 		defer(step);
 	else if (error != NULL)
-		report_skipped(error);
+		report_skipped(ddl_fields(step), error);
 }
 
-void copy_step_run(StepReplay *replay, const CopyStep *step)
+static void run_step(void *argument)
 {
-	bool is_optional = step->note != NIL && list_nth(step->note, NOTE_IS_OPTIONAL) != NULL;
+	const CopyStep *step = argument;
+	StepReplay *replay = step->replay;
+	bool is_optional = is_optional_step(step);
 	List *more = list_copy_tail(step->note, NOTE_FIELDS);
 
-	if (deferred != NIL && !is_optional && begins_object(step))
-		retry_deferred(replay);
 	if (step->kind == STEP_EMPTY)
 		begin_table(step_fields(step->payload, step->length, 3), more);
-	if (step->kind == STEP_TABLE && (rows.n_defaults > 0 || step->skips_errors))
+	if (step->kind == STEP_TABLE && (rows.n_defaults > 0 || restore_skips_errors))
 		select_table(step);
-	else if (is_optional || step->skips_errors || (step->kind == STEP_DDL && step->is_of_dump))
+	else if (is_optional || restore_skips_errors || (step->kind == STEP_DDL && step->is_of_dump))
 		run_fallible(replay, step, is_optional, more);
 	else
 		replay_step(replay, step->kind, step->payload, step->length);
+}
+
+/* Z7: one subtransaction surrounds the step and all its retries, so whatever fails in them leaves nothing behind. */
+void copy_step_run(CopyStep *step)
+{
+	const ErrorData *error;
+
+	if (deferred != NIL && !is_optional_step(step) && begins_object(step))
+		retry_deferred(step->replay);
+	if (!restore_skips_errors)
+		run_step(step);
+	else if ((error = try_with_tables(run_step, step)) != NULL)
+		report_skipped(ddl_fields(step), error);
 }

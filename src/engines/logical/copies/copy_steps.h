@@ -10,16 +10,18 @@
 
 typedef struct CopyStep
 {
+	StepReplay *replay;
 	enum step_kind kind;
 	const char *payload; /* preceded by its header */
 	uint32 length;
-	const List *note;  /* the fields of the STEP_COPY_NOTE before it, or NIL */
-	bool is_of_dump;   /* as opposed to a DDL history */
-	bool skips_errors; /* the user has asked for that */
+	const List *note; /* the fields of the STEP_COPY_NOTE before it, or NIL */
+	bool is_of_dump;  /* as opposed to a DDL history */
 } CopyStep;
 
-extern void copy_step_run(StepReplay *replay, const CopyStep *step);
+extern void copy_step_run(CopyStep *step);
 extern void copy_row_insert(StepReplay *replay, const char *row, uint32 length);
+/* Inserts the rows that copy_row_insert() has held back.  This must precede the next step of another kind. */
+extern void copy_rows_flush(StepReplay *replay);
 /* Called at the end of the rows.  Gives the deferred statements their last attempt, and defers no others. */
 extern void copy_steps_end_definitions(StepReplay *replay);
 

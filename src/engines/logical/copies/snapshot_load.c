@@ -20,6 +20,7 @@
 
 #include "engines/logical/board.h"
 #include "engines/logical/replay_queue.h"
+#include "store/backup/backup.h"
 #include "store/catalog/store_tables.h"
 #include "store/client/relation_locks.h"
 #include "engines/logical/copies/copy_steps.h"
@@ -54,7 +55,6 @@ static struct
 	bool is_dump;     /* they carry the current schema, and not a history */
 	bool is_leftover; /* what is here was left by an interrupted load */
 	bool is_staged;
-	bool skips_errors;
 
 	StepReplay replay;
 	MemoryContext step_memory;
@@ -176,8 +176,9 @@ static void restore_publications(void)
 
 static void run_step(enum step_kind kind, const char *payload, uint32 length)
 {
-	CopyStep step = {kind, payload, length, NIL, load.is_dump, load.skips_errors};
+	CopyStep step = {&load.replay, kind, payload, length, NIL, load.is_dump};
 
+	copy_rows_flush(&load.replay);
 	if (kind == STEP_EMPTY && load.has_new_objects)
 		restore_publications();
 	load.has_new_objects |= kind == STEP_DDL;
@@ -198,7 +199,9 @@ static void run_step(enum step_kind kind, const char *payload, uint32 length)
 													  : SNAPSHOT_DEFINING);
 	if (kind == STEP_OBJECT && load.is_dump)
 		confirm_object(step_fields(payload, length, 4));
-	copy_step_run(&load.replay, &step);
+	copy_step_run(&step);
+	if (kind == STEP_SETTINGS)
+		replay_use_database_settings();
 	MemoryContextSwitchTo(CurTransactionContext);
 	MemoryContextReset(load.step_memory);
 }
@@ -250,12 +253,13 @@ static void load_steps(void)
 	MemoryContextSwitchTo(context);
 	for (; (chunk = load.reader.current(&payload))->kind == CHUNK_STEPS; load.reader.next())
 	{
-		load.skips_errors = chunk->table == SNAPSHOT_SKIP_ERRORS;
+		restore_skips_errors = chunk->table == SNAPSHOT_SKIP_ERRORS;
 		steps_cut(pending, (const char *) payload, chunk->length, take_or_postpone, NULL);
 		report(load.phase);
 	}
 	if (pending->len > 0)
 		step_refuse_malformed();
+	copy_rows_flush(&load.replay);
 	copy_steps_end_definitions(&load.replay);
 	replay_close_tables();
 }
@@ -272,6 +276,7 @@ static void load_queue(ChunkReader reader)
 
 		if (chunk->length < QUEUED_HEADER_BYTES)
 			step_refuse_malformed();
+		restore_skips_errors = chunk->table == SNAPSHOT_SKIP_ERRORS;
 		part = (QueuedPart){
 			.slot = get_u64(payload),
 			.term = get_u64(payload + 8),
@@ -413,6 +418,7 @@ void primary_load_finish(void)
 		report(SNAPSHOT_INDEXING);
 	if (load.postponed != NULL)
 		copy_steps_read(load.postponed, take_step, NULL);
+	copy_rows_flush(&load.replay);
 	restore_publications();
 	published_finish();
 	if (load.is_dump)

@@ -86,16 +86,39 @@ static bool may_have_turn(uint32 node_id)
 }
 
 /* The next call of healing_take_turn() sees the outcome. */
-static void set_turn(uint64 revision, const char *holder)
+static void replace_key(const char *key, uint64 revision, const char *value)
 {
 	char operand[PRECONDITION_NUMBER_BYTES];
-	struct operation operations[] = {term_check(PRIMARY_KEY_HEALING, revision, operand),
-									 term_put(PRIMARY_KEY_HEALING, holder)};
+	struct operation operations[] = {term_check(key, revision, operand), term_put(key, value)};
 	uint64 until_ms = clock_ms() + (uint64) paxoskv_primary_timeout / 10;
 	const CommandWatch watch = {.keep_waiting = request_is_in_time, .argument = &until_ms};
 	uint64 slot;
 
 	(void) command_submit_watched(operations, lengthof(operations), "", &watch, &slot);
+}
+
+/* Z5: the transaction that has stopped replay would stop a restore too, so archivers have to take a base backup after it. */
+static void announce_healing(void)
+{
+	static bool has_stopped = false;
+	static uint64 old_loads;
+	static uint64 old_revision;
+	uint64 loads = pg_atomic_read_u64(&paxos_shared->snapshot.loads);
+	bool is_stopped = primary_cannot_replay();
+	uint64 revision;
+
+	if (!has_stopped && !is_stopped)
+		return;
+	PushActiveSnapshot(GetLatestSnapshot());
+	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_HEALED, &revision);
+	PopActiveSnapshot();
+	if (!has_stopped)
+		old_loads = loads;
+	if (is_stopped)
+		old_revision = revision;
+	has_stopped = is_stopped || (loads != old_loads && revision == old_revision);
+	if (has_stopped && !is_stopped)
+		replace_key(PRIMARY_KEY_HEALED, revision, "");
 }
 
 void healing_take_turn(void)
@@ -109,6 +132,7 @@ void healing_take_turn(void)
 
 	if (is_copy_requested())
 		return;
+	announce_healing();
 	is_wanted = pg_atomic_read_u32(&logical_board->wants_copy) != 0 &&
 				pg_atomic_read_u64(&logical_board->recovery_slot) == 0;
 	PushActiveSnapshot(GetLatestSnapshot());
@@ -122,7 +146,7 @@ void healing_take_turn(void)
 		healing_request_copy();
 	}
 	else if (holder == self)
-		set_turn(revision, NULL);
+		replace_key(PRIMARY_KEY_HEALING, revision, NULL);
 	else if (is_wanted && may_have_turn(self) && !may_have_turn(holder))
-		set_turn(revision, psprintf("%u", self));
+		replace_key(PRIMARY_KEY_HEALING, revision, psprintf("%u", self));
 }

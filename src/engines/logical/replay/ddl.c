@@ -79,7 +79,8 @@ static bool is_silenced(Oid function)
 {
 	if (script_silences(function))
 		return true;
-	return (worker_kind == WORKER_SCHEMA_REPLAY || (primary_is_in_use() && !term_is_ours())) &&
+	return (worker_kind == WORKER_SCHEMA_REPLAY || worker_kind == WORKER_SNAPSHOT_LOADER ||
+			(primary_is_in_use() && !term_is_ours())) &&
 		   event_trigger_needs_primary(function);
 }
 

@@ -93,7 +93,10 @@ extern void replay_lock(void);
 extern void replay_lock_for_life(void);
 
 /* For a restore, outside a transaction: replays the transactions that end after that slot, and advances it. */
-extern void replay_whole_queue(uint64 *position, void (*before_commit)(void));
+extern void replay_whole_queue(uint64 *position, bool skips_errors, void (*before_commit)(void));
+
+/* Adopts the settings of ALTER DATABASE, as a new worker would, because users' functions may need them.  The overridden ones stay. */
+extern void replay_use_database_settings(void);
 
 /* ---- rows.c */
 
@@ -112,6 +115,8 @@ extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
 extern void replay_leave_table(void);
 /* Closes all tables, which DDL requires. */
 extern void replay_close_tables(void);
+/* Replaces that after the rollback of a subtransaction, before which no table was open. */
+extern void replay_forget_tables(void);
 /* Builds the indexes that were left out while a copy's tables, which are closed now, were filled. */
 extern void replay_rebuild_indexes(void);
 

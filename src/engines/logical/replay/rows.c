@@ -538,6 +538,13 @@ void replay_close_tables(void)
 		if (target->writer.skips_indexes)
 			note_unindexed(id);
 	}
+	replay_forget_tables();
+}
+
+void replay_forget_tables(void)
+{
+	rows.selected = NULL;
+	rows.doomed = NULL;
 	MemoryContextReset(rows.memory);
 	rows.targets = NIL;
 }

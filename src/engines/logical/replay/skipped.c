@@ -1,5 +1,5 @@
 /*
- * skipped.c - sets aside what replay cannot run during paxos_recover() (M32).
+ * skipped.c - sets aside what cannot be run during paxos_recover() (M32) or a restore (Z7).
  *
  * A transaction is skipped as a whole.  Its steps are saved as JSON in paxoskv.displaced_rows by the transaction that takes them from the
  * queue, so no crash can lose them.
@@ -59,6 +59,8 @@ static void save(Skipping *skipping, const char *relation, const char *members)
 {
 	char *data = psprintf("{\"step\": " UINT64_FORMAT ", %s}", skipping->n_steps++, members);
 
+	if (!OidIsValid(get_relname_relid("displaced_rows", get_namespace_oid(PAXOSKV_SCHEMA, false))))
+		run(CREATE_DISPLACED_ROWS);
 	run(psprintf("INSERT INTO paxoskv.displaced_rows VALUES (now(), " UINT64_FORMAT ", %s, %s)",
 				 skipping->slot, relation != NULL ? quote_literal_cstr(relation) : "NULL",
 				 quote_literal_cstr(data)));
@@ -91,13 +93,12 @@ static const char *json_of_row(const char *row, uint32 length)
 static void save_reason(Skipping *skipping, uint64 recovery, const char *reason)
 {
 	Assert(skipping->n_steps == 0);
-	if (!OidIsValid(get_relname_relid("displaced_rows", get_namespace_oid(PAXOSKV_SCHEMA, false))))
-		run(CREATE_DISPLACED_ROWS);
 	save(skipping, NULL,
 		 psprintf("\"recovery\": " UINT64_FORMAT ", \"error\": %s", recovery, json_of_text(reason)));
-	ereport(LOG, (errmsg("paxoskv is skipping a transaction of the primary: %s", reason),
-				  errhint("Its changes are in table paxoskv.displaced_rows, under slot " UINT64_FORMAT ".",
-						  skipping->slot)));
+	ereport(recovery != 0 ? LOG : WARNING,
+			(errmsg("paxoskv is skipping a transaction of the primary: %s", reason),
+			 errhint("Its changes are in table paxoskv.displaced_rows, under slot " UINT64_FORMAT ".",
+					 skipping->slot)));
 }
 
 /* ---------------------------------------------------------------- steps */
@@ -164,6 +165,18 @@ static void save_step(void *argument, enum step_kind kind, const char *payload, 
 	MemoryContextReset(skipping->step_memory);
 }
 
+void skip_statement(const char *sql, const ErrorData *error)
+{
+	save(&(Skipping){0}, NULL,
+		 psprintf("\"error\": %s, \"sql\": %s", json_of_text(error->message), json_of_text(sql)));
+}
+
+void skip_row(const char *relation, const char *row, uint32 length, const ErrorData *error)
+{
+	save(&(Skipping){0}, relation,
+		 psprintf("\"error\": %s, \"insert\": %s", json_of_text(error->message), json_of_row(row, length)));
+}
+
 /* ---------------------------------------------------------------- transactions */
 
 void skip_transaction(uint64 slot, uint64 recovery, const char *reason)
@@ -172,7 +185,7 @@ void skip_transaction(uint64 slot, uint64 recovery, const char *reason)
 	Skipping skipping = {.slot = slot};
 	StringInfo pending = makeStringInfo();
 
-	Assert(slot < recovery);
+	Assert(slot < recovery || recovery == 0);
 	skipping.step_memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv step", ALLOCSET_DEFAULT_SIZES);
 	initStringInfo(&skipping.table);

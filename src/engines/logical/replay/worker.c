@@ -55,6 +55,8 @@
 #define RETRY_FIRST_MS 100
 #define RETRY_MAX_MS 10000
 #define RESTORE_RETRY_MAX_MS 2000
+/* An error of a transient class stops replay if it lasts this long. */
+#define TRANSIENT_MS 20000
 /* A step that keeps failing gets a snapshot after this long, and then at doubling intervals. */
 #define COPY_FIRST_MS 10000
 /* If nothing else can help, the first request is made at once.  It fails if the only source is busy with another node. */
@@ -78,11 +80,12 @@ typedef struct ReplayWorker
 	int batch_limit;
 	uint64 retry_ms; /* clock_ms() of the next attempt after an error */
 	uint64 pause_ms;
-	uint64 copy_ms; /* when to ask for a snapshot; 0 while replay works */
+	uint64 transient_ms; /* until when the errors since the last success count as transient, or 0 */
+	uint64 copy_ms;      /* when to ask for a snapshot; 0 while replay works */
 	uint64 copy_pause_ms;
 	struct log_limit errors;
 	long sleep_ms;               /* after the current turn */
-	void (*before_commit)(void); /* set in a restore, which uses only this, "position" and "batch_limit" */
+	void (*before_commit)(void); /* set in a restore, which uses few other fields */
 } ReplayWorker;
 
 /* ---------------------------------------------------------------- excluding the snapshot loader */
@@ -130,6 +133,24 @@ static void renew_consent(void)
 }
 
 /* ---------------------------------------------------------------- one transaction */
+
+void replay_use_database_settings(void)
+{
+	static const char query[] =
+		"SELECT setting FROM pg_db_role_setting, unnest(setconfig) AS setting WHERE setdatabase = $1::oid "
+		"AND setrole = 0 AND setting ~ '=' AND setting !~* "
+		"'^(paxoskv[.]|session_authorization=|transaction_)'";
+	ListCell *cell;
+
+	foreach (cell, catalog_query(query, psprintf("%u", MyDatabaseId)))
+	{
+		const char *setting = lfirst(cell);
+		const char *equals = strchr(setting, '=');
+
+		(void) set_config_option(pnstrdup(setting, equals - setting), equals + 1, PGC_SUSET, PGC_S_DATABASE,
+								 GUC_ACTION_SET, true, DEBUG1, false);
+	}
+}
 
 static void replay_paced_step(void *replay, enum step_kind kind, const char *payload, uint32 length)
 {
@@ -183,7 +204,10 @@ static void begin_transaction(ReplayWorker *worker, const char *activity)
 	if (loads != worker->loads)
 		worker->position = 0;
 	if (loads != worker->loads || !worker->knows_index)
+	{
 		index_build_publish();
+		replay_use_database_settings();
+	}
 	worker->knows_index = true;
 	worker->loads = loads;
 }
@@ -286,7 +310,10 @@ static bool replay_batch(ReplayWorker *worker, bool speculates)
 		sweep_earlier_terms(term);
 	replay_finish(&replay);
 	if (replay.has_ddl)
+	{
 		index_build_publish();
+		replay_use_database_settings();
+	}
 	injection_point("replay_uncommitted");
 	worker_end_transaction();
 	(void) speculation_end(NULL);
@@ -323,18 +350,32 @@ static void restore_batches(void *state)
 		uint64 position = worker->position;
 		StepReplay replay;
 
+		worker->attempted_slot = 0;
 		worker_begin_transaction("replaying the archived log");
 		replay_begin(&replay, true);
 		is_drained = replay_queued(worker, &replay, &position);
 		replay_finish(&replay);
+		if (replay.has_ddl)
+			replay_use_database_settings();
 		worker->before_commit();
 		worker_end_transaction();
 		worker->position = position;
 	}
 }
 
+static void skip_archived(ReplayWorker *worker, const char *reason)
+{
+	Assert(worker->batch_limit == 1);
+	worker_begin_transaction("skipping an archived transaction");
+	PushActiveSnapshot(GetTransactionSnapshot());
+	skip_transaction(worker->attempted_slot, 0, reason);
+	PopActiveSnapshot();
+	worker_end_transaction();
+	worker->position = worker->attempted_slot;
+}
+
 /* A failed restore has to start over, so errors get a few retries. */
-void replay_whole_queue(uint64 *position, void (*before_commit)(void))
+void replay_whole_queue(uint64 *position, bool skips_errors, void (*before_commit)(void))
 {
 	ReplayWorker worker = {
 		.position = *position, .batch_limit = BATCH_TRANSACTIONS, .before_commit = before_commit};
@@ -350,7 +391,11 @@ void replay_whole_queue(uint64 *position, void (*before_commit)(void))
 			ReThrowError(error);
 		if (retries_singly(&worker) || replay_adapt_to(error) || dead_rows_begin_skipping())
 			continue;
-		pg_usleep(pause_ms * 1000);
+		if (skips_errors && worker.attempted_slot != 0 &&
+			table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES)
+			skip_archived(&worker, error->message);
+		else
+			pg_usleep(pause_ms * 1000);
 		pause_ms *= 2;
 	}
 	*position = worker.position;
@@ -491,9 +536,18 @@ static bool skips_for_recovery(ReplayWorker *worker, const ErrorData *error)
 	return false;
 }
 
+/* A snapshot needs more disk space and locks than replay does, so it is no remedy for a lack of those. */
+static bool is_transient(ReplayWorker *worker, const ErrorData *error)
+{
+	if (worker->transient_ms == 0 || is_own_error(error, ERRCODE_DISK_FULL) ||
+		is_own_error(error, ERRCODE_LOCK_NOT_AVAILABLE) || is_own_error(error, ERRCODE_T_R_DEADLOCK_DETECTED))
+		worker->transient_ms = clock_ms() + TRANSIENT_MS;
+	return table_error_judge(error->sqlerrcode) == TABLE_ERROR_PASSES && clock_ms() < worker->transient_ms;
+}
+
 static void handle_error(ReplayWorker *worker, const ErrorData *error)
 {
-	bool is_stopped = table_error_judge(error->sqlerrcode) != TABLE_ERROR_PASSES;
+	bool is_stopped;
 	bool needs_index = pending_index_was_needed();
 
 	if (speculation_end(error) || retries_singly(worker) || replay_adapt_to(error))
@@ -503,6 +557,7 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 		pg_atomic_write_u32(&logical_board->index_build.is_awaited, 1);
 		return;
 	}
+	is_stopped = !is_transient(worker, error);
 	if (is_stopped && (dead_rows_begin_skipping() || skips_for_recovery(worker, error)))
 		return;
 	if (is_own_error(error, ERRCODE_DATA_CORRUPTED))
@@ -533,6 +588,7 @@ static void note_success(ReplayWorker *worker)
 {
 	widen_batch(worker);
 	dead_rows_reset();
+	worker->transient_ms = 0;
 	if (worker->pause_ms == 0 && !primary_cannot_replay())
 		return;
 	worker->pause_ms = worker->retry_ms = worker->copy_ms = worker->copy_pause_ms = 0;
