@@ -98,27 +98,28 @@ static void replace_key(const char *key, uint64 revision, const char *value)
 }
 
 /* Z5: the transaction that has stopped replay would stop a restore too, so archivers have to take a base backup after it. */
-static void announce_healing(void)
+static void announce_healing(bool is_wanted)
 {
-	static bool has_stopped = false;
+	static bool is_due = false;
 	static uint64 old_loads;
 	static uint64 old_revision;
 	uint64 loads = pg_atomic_read_u64(&paxos_shared->snapshot.loads);
-	bool is_stopped = primary_cannot_replay();
 	uint64 revision;
 
-	if (!has_stopped && !is_stopped)
+	if (!is_due && !is_wanted)
 		return;
 	PushActiveSnapshot(GetLatestSnapshot());
 	(void) lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_HEALED, &revision);
 	PopActiveSnapshot();
-	if (!has_stopped)
+	if (!is_due)
 		old_loads = loads;
-	if (is_stopped)
+	is_due = true;
+	if (is_wanted || primary_cannot_replay())
 		old_revision = revision;
-	has_stopped = is_stopped || (loads != old_loads && revision == old_revision);
-	if (has_stopped && !is_stopped)
+	else if (loads != old_loads && revision == old_revision)
 		replace_key(PRIMARY_KEY_HEALED, revision, "");
+	else
+		is_due = false;
 }
 
 void healing_take_turn(void)
@@ -132,9 +133,9 @@ void healing_take_turn(void)
 
 	if (is_copy_requested())
 		return;
-	announce_healing();
 	is_wanted = pg_atomic_read_u32(&logical_board->wants_copy) != 0 &&
 				pg_atomic_read_u64(&logical_board->recovery_slot) == 0;
+	announce_healing(is_wanted);
 	PushActiveSnapshot(GetLatestSnapshot());
 	value = lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_HEALING, &revision);
 	PopActiveSnapshot();
