@@ -30,11 +30,13 @@ sub find_place
 
 sub place { my ($id, $slot) = @_; return @{ $places{$id}{$slot} // die "no place of slot $slot on node $id" }; }
 
-# Stops all, and finds the records of these slots.
+# Stops all, and finds the records of these slots.  The leader comes last.  Otherwise it would hand over in a slot that some logs lack, and
+# once the others have trimmed theirs, such a node would need a snapshot.
 sub stop_all
 {
 	my (@slots) = @_;
-	$cluster->stop($_) for @ids;
+	my $leader = $cluster->wait_for_leader;
+	$cluster->stop($_) for (grep { $_ != $leader } @ids), $leader;
 	for my $id (@ids) { find_place($id, $_) for @slots; }
 	return;
 }
