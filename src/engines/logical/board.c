@@ -138,6 +138,6 @@ void primary_note_new_copy(void)
 {
 	Assert(!primary_is_incomplete());
 	pg_atomic_write_u32(&logical_board->wants_copy, 0);
-	pg_atomic_write_u32(&logical_board->has_diverged, 0);
+	pg_atomic_write_u32(&logical_board->has_diverged, logical_board->loaded_divergence);
 	(void) pg_atomic_fetch_add_u32(&logical_board->analyze_requests, 1);
 }

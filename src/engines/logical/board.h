@@ -28,9 +28,13 @@
 #define PRIMARY_KEY_DIFFERENCE "primary/difference/"
 #define PRIMARY_KEY_ROUND "primary/round/"
 
-/* The bits of has_diverged, which say how this node knows that its copy differs.  Loading a snapshot clears both. */
+/* The bits of has_diverged, which say how this node knows that its copy differs.  Loading a snapshot replaces them. */
 #define DIVERGED_IN_COMPARISON 1u
 #define DIVERGED_IN_REPLAY 2u /* also cleared if the step succeeds after all */
+/* Each of these accompanies DIVERGED_IN_COMPARISON, and keeps the node from requesting a snapshot by itself. */
+#define DIVERGED_DISPUTED 4u /* no majority has confirmed the primary's copy, which may be the wrong one */
+#define DIVERGED_IN_COPY 8u  /* its snapshot differed from the source, and the next one would too */
+#define DIVERGED_ALL 15u
 
 typedef struct Pace
 {
@@ -124,6 +128,8 @@ typedef struct LogicalBoard
 	pg_atomic_uint64 check_slot;  /* replay is paused at this slot until the checker has taken its snapshot */
 	pg_atomic_uint64 hashed_slot; /* the checker's last result, until it has been compared with a majority */
 	pg_atomic_uint32 has_diverged; /* DIVERGED_ bits, which the keeper saves in the list of objects */
+
+	uint32 loaded_divergence; /* the loader: replaces has_diverged once it has committed */
 
 	pg_atomic_uint32 wants_copy;    /* set by replay, and reset by the keeper when it is this node's turn */
 	pg_atomic_uint64 recovery_slot; /* paxos_recover(): replay skips what fails before this slot; or 0 */

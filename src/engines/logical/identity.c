@@ -347,6 +347,20 @@ bool replay_adapt_to(const ErrorData *error)
 	return true;
 }
 
+/* The process may be older than the database's settings, which a copy brings with it. */
+#define DATABASE_SETTINGS                                                                                    \
+	"SELECT unnest(setconfig) FROM pg_db_role_setting WHERE setrole = 0 AND setdatabase = $1::oid"
+
+const char *replay_default_settings(void)
+{
+	const char *lines = unpinned_settings();
+	ListCell *cell;
+
+	foreach (cell, catalog_query(DATABASE_SETTINGS, psprintf("%u", MyDatabaseId)))
+		lines = psprintf("%s%s\n", lines, (char *) lfirst(cell));
+	return lines;
+}
+
 void replay_set_settings(const List *fields, GucAction action)
 {
 	for (int i = DDL_FIELDS; i + 1 < list_length(fields); i += 2)

@@ -52,6 +52,8 @@ extern ErrorData *replay_try(void (*work)(void *argument), void *argument);
 extern bool replay_adapt_to(const ErrorData *error);
 extern bool is_about_missing_name(const ErrorData *error);
 
+/* Returns the settings of a new session in this database, in the form of unpinned_settings().  For workers only. */
+extern const char *replay_default_settings(void);
 /* Applies the settings in the fields of a STEP_DDL. */
 extern void replay_set_settings(const List *fields, GucAction action);
 

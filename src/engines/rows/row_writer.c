@@ -19,6 +19,7 @@
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -54,6 +55,7 @@ void row_writer_open(RowWriter *writer, ReplicatedTable *table)
 	writer->checks_constraints = true;
 	writer->skips_indexes = false;
 	writer->is_bulk_update = false;
+	writer->settings = NULL;
 }
 
 void row_writer_close(RowWriter *writer)
@@ -136,8 +138,15 @@ static void make_entries_blindly(RowWriter *writer, TupleTableSlot *slot)
 
 static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIndexes which)
 {
+	int level = 0;
+
 	if (writer->skips_indexes || writer->result->ri_NumIndices == 0)
 		return;
+	if (writer->settings != NULL)
+	{
+		level = NewGUCNestLevel();
+		use_unpinned_settings(writer->settings, false);
+	}
 	row_writer_in_index = true;
 	if (writer->checks_constraints)
 		list_free(compat_update_index_tuples(writer->result, slot, writer->executor, which));
@@ -146,6 +155,8 @@ static void make_entries(RowWriter *writer, TupleTableSlot *slot, CompatUpdateIn
 	else
 		list_free(compat_index_tuples_unchecked(writer->result, slot, writer->executor, which));
 	row_writer_in_index = false;
+	if (level != 0)
+		AtEOXact_GUC(false, level);
 	ResetPerTupleExprContext(writer->executor);
 }
 

@@ -34,6 +34,8 @@ typedef struct RowWriter
 	bool skips_indexes;
 	/* Leaves dead index entries to VACUUM.  This has no effect if constraints are checked. */
 	bool is_bulk_update;
+	/* For the indexes' functions, in the form of unpinned_settings(); or NULL. */
+	const char *settings;
 } RowWriter;
 
 /*

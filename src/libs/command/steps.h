@@ -24,10 +24,7 @@
 
 enum step_kind
 {
-	/*
-	 * Selects the table of the row steps that follow: schema, name, checksum of the column names, "unique" or "hashed", and then
-	 * the zero-based position of each key column.  Deletions come first, then updates, then insertions.
-	 */
+	/* Selects the table of the row steps that follow: enum table_field.  Deletions come first, then updates, then insertions. */
 	STEP_TABLE = 'T',
 	STEP_DELETE = 'D', /* the old row's hash, if the table is "hashed"; then its key, as a row */
 	STEP_UPDATE = 'U', /* 4 length of the key, the key, the new row; only if the table is "unique" */
@@ -57,6 +54,19 @@ enum step_kind
 		'F' /* no fields: the remaining steps are run after the snapshot's end marker has been read */
 };
 
+/*
+ * If an index calls a user's function, the checksum is followed by a newline and a line "name=value" for each of the writer's settings.
+ * After the rows, the step is repeated with " <checksum of the name>:<hash of the keys>" for each such index in their place (M50).
+ */
+enum table_field
+{
+	TABLE_SCHEMA,
+	TABLE_NAME,
+	TABLE_CHECKSUM, /* of the column names */
+	TABLE_KEY_KIND, /* "unique" or "hashed" */
+	TABLE_FIRST_KEY /* the zero-based position of each key column */
+};
+
 enum sequence_field
 {
 	SEQUENCE_SCHEMA,
@@ -80,7 +90,8 @@ enum copy_field
 
 /*
  * More fields can follow.  For a CREATE EXTENSION, they are its name, version, owner and schema.  For the STEP_EMPTY of an extension's
- * table, they are the extension's name, and then the name and type of each column.  A type can have a COLLATE clause.
+ * table, they are the extension's name, and then the name and type of each column.  A type can have a COLLATE clause.  A note
+ * that no step follows has the sender's summary of its objects (logical/keeper/schema_summary.h), which version 0.5.0 ignores.
  */
 enum note_field
 {

@@ -158,6 +158,8 @@ static const struct
 	{VITAL_REFUSES_CALLS, "node", "refuses calls", SEE_STATUS},
 	{VITAL_STOPPING, "node", "is shutting down", "Complete the shutdown in fast mode, and start it again."},
 	{VITAL_PEER_TROUBLE, "node", "reports a problem with a peer", "See paxoskv.nodes on that node."},
+	{VITAL_SNAPSHOTS_FAIL, "node", "cannot load a snapshot",
+	 "Fix the cause that its server log names, or run paxosctl clone on that node."},
 	{VITAL_APPLY_LAGS, "apply", "is behind in applying the log",
 	 "See what its apply worker waits for in pg_stat_activity."},
 	{VITAL_LOG_FULL, "log_disk", "cannot write its log, because the disk is full", FREE_SPACE},
@@ -290,7 +292,8 @@ static void check_replay(Checker *checker)
 
 	if (term_node_has_fact(node->id, NODE_REPLAY, "stopped"))
 		report(checker, DEGRADED,
-			   psprintf("Replay on node %u has stopped, or is waiting for a copy.", node->id), see_error);
+			   psprintf("Replay on node %u has stopped, or is waiting for a copy.", node->id),
+			   psprintf("%s If no snapshot repairs it, run paxosctl clone there.", see_error));
 	else if ((node->vitals & VITAL_REPLAY_BLOCKED) != 0 && progress.lag_ms >= REPLAY_BLOCKED_MS)
 		report(checker, DEGRADED,
 			   psprintf("Replay on node %u is blocked by a lock, and is %u s behind.", node->id, seconds),
@@ -406,13 +409,14 @@ static void check_room_for_sessions(Checker *checker)
 			   "Increase max_connections, and restart that node.");
 }
 
-/* M24: nothing repairs this automatically, and a failover would change the data that clients see. */
+/* M24: nothing repairs this automatically, and the secondaries that differ are not promoted. */
 static void check_copies(Checker *checker)
 {
 	if (replicator->is_outvoted(checker->evidence->view.primary_id))
-		report(checker, DEGRADED, "The primary's replicated tables differ from those of the majority.",
-			   "Dump both copies, and compare them. Call paxos_resync() on each node whose copy is wrong, "
-			   "and then paxos_verify().");
+		report(
+			checker, DEGRADED, "The primary's replicated tables differ from those of the majority.",
+			"Dump both copies, and compare them. If the primary's is wrong, call paxos_resync() there first. "
+			"Then call it on each secondary whose replay has stopped, and run paxos_verify().");
 }
 
 /* ---------------------------------------------------------------- the table */

@@ -14,6 +14,14 @@ extern void replicated_unpin_settings(int level);
 extern void replicated_pin_settings_for_life(void);
 
 /*
+ * Users' functions must not see the pinned settings (M50).  This returns a line "name=value" for each that has another value now, or had
+ * one before it was pinned for life.
+ */
+extern const char *unpinned_settings(void);
+/* Applies such lines until the current GUC nesting level ends.  With "only_display", a dump's constants can still be read. */
+extern void use_unpinned_settings(const char *lines, bool only_display);
+
+/*
  * Parsing nested values, such as JSON, needs stack.  Workers permanently get more than the origin allows
  * itself while the settings are pinned, so they can parse whatever the origin could.
  */

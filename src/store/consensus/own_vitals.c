@@ -7,6 +7,7 @@
 #include "storage/proc.h"
 
 #include "store/consensus/consensus.h"
+#include "store/consensus/snapshot.h"
 #include "store/engine/engine.h"
 #include "store/shared/primary_board.h"
 #include "store/shared/settings.h"
@@ -79,6 +80,8 @@ uint32 own_vitals(const ConsensusWorker *consensus)
 		vitals |= VITAL_STORAGE_FAILS;
 	if (consensus->sync_overdue)
 		vitals |= VITAL_LOG_HANGS;
+	if (receive_keeps_failing(consensus))
+		vitals |= VITAL_SNAPSHOTS_FAIL;
 	if (apply_lags(consensus) || slow_disk_lags(consensus))
 		vitals |= VITAL_APPLY_LAGS;
 	if (optional_workers_are_missing() ||

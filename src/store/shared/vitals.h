@@ -31,7 +31,8 @@ typedef enum Vital
 	VITAL_CONNECTIONS_FULL = 1 << 15,
 	VITAL_READ_ONLY = 1 << 16,
 	VITAL_BUILDS_UNIQUE_INDEX = 1 << 17,
-	VITAL_STORAGE_FAILS = 1 << 18
+	VITAL_STORAGE_FAILS = 1 << 18,
+	VITAL_SNAPSHOTS_FAIL = 1 << 19
 } Vital;
 
 /* All times are by clock_ms(). */

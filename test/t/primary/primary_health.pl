@@ -124,7 +124,7 @@ has_obstacle('unique index');
 $reader->ask('COMMIT');
 recovers();
 
-$cluster->expect([ $cluster->ids ], 'difference');
+$cluster->expect([ $cluster->ids ], 'difference stall failed_snapshot');
 # This bypasses the capture, so that only the primary has the row.
 $cluster->query($primary, <<'SQL');
 BEGIN;
@@ -139,6 +139,8 @@ COMMIT;
 SELECT FROM paxos_verify();
 SQL
 reports('degraded copies', 'a primary that differs from the majority');
+reports('degraded successor', '... leaves no successor');
+$cluster->resync($_, 't') for $cluster->secondaries;
 
 $cluster->expect([ $cluster->ids ], 'stall', like => qr/division by zero/);
 $cluster->as_app(<<"SQL");

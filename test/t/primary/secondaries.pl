@@ -152,13 +152,17 @@ SQL
 	$cluster->wait_for('the repair', sub { $cluster->try($secondary, 'SELECT max(id) FROM u')->{out} eq '2' });
 	$cluster->is_same_everywhere('after the repair');
 
+	$cluster->expect([ $secondary, $other ], 'stall failed_snapshot');
 	$cluster->query($primary, $bypass);
 	set_on($primary, 'paxoskv.verify_interval = 1');
 	$cluster->wait_for('the scheduled check', sub { log_of($primary) =~ /differ from those of the majority/ });
 	set_on($primary, 'paxoskv.verify_interval = 0');
 	is($cluster->query($primary, 'SELECT max(id) FROM u'), 99, 'the primary is not outvoted');
+	$cluster->comes_to_show($_, "SELECT replay_error ~ 'no majority has confirmed' FROM paxos_status()", 't', "... and node $_ is not overwritten")
+	  for $secondary, $other;
 	$cluster->query($primary, 'SELECT paxos_resync()');
 	$cluster->wait_for('the repair', sub { $cluster->try($primary, 'SELECT max(id) FROM u')->{out} eq '2' });
+	$cluster->resync($_, 'u') for $secondary, $other;
 	$cluster->is_same_everywhere('after the primary has loaded a snapshot');
 };
 

@@ -2,6 +2,7 @@
  * inventory.c - hashes the tables, sequences and statements in a stream of steps, and compares two such streams.
  */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -94,6 +95,8 @@ static void add_step(struct inventory *inventory, char kind, const char *payload
 {
 	struct items *tables = &inventory->items[ITEM_TABLE];
 
+	free(inventory->summary);
+	inventory->summary = kind == STEP_COPY_NOTE ? step_field(payload, length, NOTE_FIELDS) : NULL;
 	if ((kind == STEP_INSERT || kind == STEP_TABLE) && tables->count > 0)
 	{
 		struct item *table = &tables->item[tables->count - 1];
@@ -140,6 +143,33 @@ void inventory_add(struct inventory *inventory, const SnapshotChunk *chunk, cons
 	inventory->unparsed_bytes = left;
 }
 
+/* The beginning of a summary (logical/keeper/schema_summary.h), as text. */
+struct meaning
+{
+	char format[16];
+	char has_settled_indexes;
+	char objects[24];
+	char indexes[24];
+};
+
+static bool parse_meaning(const char *summary, struct meaning *meaning)
+{
+	return summary != NULL && sscanf(summary, "0 %15s %c %23s %23s", meaning->format,
+									 &meaning->has_settled_indexes, meaning->objects, meaning->indexes) == 4;
+}
+
+bool inventory_has_same_meaning(const struct inventory *backup, const struct inventory *restored)
+{
+	struct meaning a;
+	struct meaning b;
+
+	if (!parse_meaning(backup->summary, &a) || !parse_meaning(restored->summary, &b) ||
+		strcmp(a.format, b.format) != 0)
+		return true;
+	return strcmp(a.objects, b.objects) == 0 &&
+		   (a.has_settled_indexes == '0' || strcmp(a.indexes, b.indexes) == 0);
+}
+
 void inventory_free(struct inventory *inventory)
 {
 	for (int kind = 0; kind < ITEM_KINDS; kind++)
@@ -149,6 +179,7 @@ void inventory_free(struct inventory *inventory)
 		free(inventory->items[kind].item);
 	}
 	free(inventory->superuser);
+	free(inventory->summary);
 	free(inventory->unparsed);
 }
 

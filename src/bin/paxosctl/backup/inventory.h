@@ -33,6 +33,7 @@ struct inventory
 	bool has_dump;   /* the statements describe the schemas, and are not a DDL history */
 	bool has_queue;  /* the backup has transactions that its node had not yet replayed */
 	char *superuser; /* the name of the bootstrap superuser, or NULL if no statement has told */
+	char *summary;   /* of the objects, from the note that ends the steps (M51); or NULL */
 
 	char *unparsed; /* the beginning of a step that continues in the next chunk */
 	size_t unparsed_bytes;
@@ -49,6 +50,9 @@ struct differences
 /* Compares the items of one kind, reports the first differences, and adds to the counts.  Call it once for each kind. */
 void inventory_compare(struct inventory *backup, struct inventory *restored, enum item_kind kind,
 					   struct differences *differences);
+
+/* Whether the servers have found the same meaning in the definitions, as far as their summaries can tell. */
+bool inventory_has_same_meaning(const struct inventory *backup, const struct inventory *restored);
 
 void inventory_free(struct inventory *inventory);
 

@@ -91,6 +91,12 @@ static enum exit_status compare(struct proof *proof, const struct scratch *scrat
 	inventory_compare(&proof->backup, &proof->restored, ITEM_SEQUENCE, &proof->differences);
 	if (proof->backup.has_dump && proof->has_same_major)
 		inventory_compare(&proof->backup, &proof->restored, ITEM_STATEMENT, &proof->differences);
+	/* The server has named the objects in a warning. */
+	if (!inventory_has_same_meaning(&proof->backup, &proof->restored))
+	{
+		complain("some restored definitions have another meaning than in the backup");
+		proof->differences.errors++;
+	}
 	if (proof->differences.errors == 0)
 		return EXIT_DONE;
 	complain("the restored database differs from the backup (differences: %zu)", proof->differences.errors);

@@ -109,7 +109,7 @@ static char *resolved_search_path(void)
 	return path.data;
 }
 
-static List *current_settings(void)
+List *ddl_current_settings(void)
 {
 	static const char *const names[] = {"array_nulls",
 										"backslash_quote",
@@ -957,7 +957,7 @@ static void prepare(Ddl *ddl)
 	}
 	statement_check_triggers(ddl->statement);
 	ddl->named_roles = ddl_named_roles(ddl->statement);
-	ddl->settings = current_settings();
+	ddl->settings = ddl_current_settings();
 	qualify_dropped_indexes(ddl);
 	ddl->key_indexes = key_indexes_describe(ddl->statement);
 	ddl->effects.chooses_type_oids = ddl->holds_lock;

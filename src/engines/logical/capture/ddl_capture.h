@@ -25,4 +25,7 @@ extern void ddl_check_replicable(Oid catalog, Oid object);
 /* Likewise, but only because of what it depends on. */
 extern void ddl_check_dependencies(Oid catalog, Oid object);
 
+/* Returns the names and values of the session's settings that a STEP_DDL carries. */
+extern List *ddl_current_settings(void);
+
 #endif /* PAXOSKV_PRIMARY_CAPTURE_DDL_CAPTURE_H */

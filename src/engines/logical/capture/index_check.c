@@ -1,11 +1,13 @@
 /*
- * index_check.c - on the primary, runs users' index functions as replay will run them.
+ * index_check.c - runs users' index functions on the primary as replay will run them, and compares their results.
  *
  * Replay runs them as the table's owner and without the writer's search_path (M16).  A function that works only for the writer would
- * stop replay on every secondary, and no snapshot with that row could be loaded either.
+ * stop replay on every secondary, and no snapshot with that row could be loaded either.  One that has another result there would silently
+ * corrupt the index, so both sides hash the keys.
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/tableam.h"
@@ -14,6 +16,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
+#include "common/hashfn.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -29,6 +32,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/crc32c.h"
 #include "engines/logical/capture/index_check.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/spool.h"
@@ -36,6 +40,8 @@
 
 typedef struct CheckedIndex
 {
+	Oid id;
+	uint64 hash; /* of its keys so far, in the order of the rows */
 	List *expressions;
 	Expr *predicate;
 	List *expression_states;
@@ -52,7 +58,8 @@ struct IndexCheck
 	Oid incomparable_index;
 	EState *executor; /* NULL until the first row */
 	MemoryContext memory;
-	int settings; /* pinned as in replay */
+	int settings;              /* pinned as in replay */
+	const char *user_settings; /* under which the functions run */
 };
 
 static bool is_rehearsing = false;
@@ -282,18 +289,29 @@ static void refuse_incomparable(const IndexCheck *check, TupleTableSlot *row)
 							errhint("Drop the index, or move that column to its INCLUDE clause.")));
 }
 
-IndexCheck *index_check_begin(Relation table)
+/* Keeps the index if it can run a user's code.  Returns its expressions and its predicate. */
+static List *add_index(IndexCheck *check, Oid id)
 {
-	IndexCheck check = {.table = table, .memory = CurrentMemoryContext};
+	CheckedIndex index = {.id = id,
+						  .expressions = stored_expression(id, Anum_pg_index_indexprs),
+						  .predicate = stored_expression(id, Anum_pg_index_indpred)};
+	List *both = list_make2(index.expressions, index.predicate);
+
+	if (calls_interpreted((Node *) both, NULL) || checks_domain((Node *) both, NULL))
+		check->indexes = lappend(check->indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
+	return both;
+}
+
+IndexCheck *index_check_begin(Relation table, const char *settings)
+{
+	IndexCheck check = {.table = table, .memory = CurrentMemoryContext, .user_settings = settings};
 	ListCell *cell;
 
 	if (!indexes_may_call_users(RelationGetRelid(table)))
 		return NULL;
 	foreach (cell, RelationGetIndexList(table))
 	{
-		CheckedIndex index = {.expressions = stored_expression(lfirst_oid(cell), Anum_pg_index_indexprs),
-							  .predicate = stored_expression(lfirst_oid(cell), Anum_pg_index_indpred)};
-		List *both = list_make2(index.expressions, index.predicate);
+		List *both = add_index(&check, lfirst_oid(cell));
 
 		/* Other nodes do not have an invalid index, unless it is pending here (M26). */
 		if (get_index_isvalid(lfirst_oid(cell)) || pending_index_table() == RelationGetRelid(table))
@@ -302,8 +320,6 @@ IndexCheck *index_check_begin(Relation table)
 			note_incomparable(&check, lfirst_oid(cell));
 			check.folded = lappend(check.folded, both);
 		}
-		if (calls_interpreted((Node *) both, NULL) || checks_domain((Node *) both, NULL))
-			check.indexes = lappend(check.indexes, memcpy(palloc(sizeof(index)), &index, sizeof(index)));
 	}
 	if (check.indexes == NIL && check.incomparable == NIL && !OidIsValid(check.forbidden))
 		return NULL;
@@ -328,14 +344,57 @@ static void prepare(IndexCheck *check)
 	MemoryContextSwitchTo(context);
 }
 
-static void evaluate(const CheckedIndex *index, ExprContext *context)
+/* Keys are hashed as text, because their bytes can contain OIDs.  Both sides have the same settings. */
+static void evaluate(CheckedIndex *index, ExprContext *context)
 {
+	bool is_indexed = ExecQual(index->predicate_state, context);
 	ListCell *cell;
-	bool is_null;
 
-	if (ExecQual(index->predicate_state, context))
-		foreach (cell, index->expression_states)
-			(void) ExecEvalExprSwitchContext(lfirst(cell), context, &is_null);
+	index->hash = hash_combine64(index->hash, is_indexed);
+	foreach (cell, is_indexed ? index->expression_states : NIL)
+	{
+		ExprState *expression = lfirst(cell);
+		bool is_null;
+		Datum key = ExecEvalExpr(expression, context, &is_null);
+		const char *text;
+		bool is_varlena;
+		Oid output;
+
+		getTypeOutputInfo(exprType((Node *) expression->expr), &output, &is_varlena);
+		text = is_null ? "" : OidOutputFunctionCall(output, key);
+		index->hash = hash_combine64(index->hash, state_hash_bytes(is_null, text, (uint32) strlen(text)).low);
+	}
+}
+
+void index_keys_add_row(IndexCheck *check, TupleTableSlot *row)
+{
+	int level = NewGUCNestLevel();
+	ExprContext *context;
+	MemoryContext caller;
+	ListCell *cell;
+
+	use_unpinned_settings(check->user_settings, false);
+	if (check->executor == NULL)
+		prepare(check);
+	context = GetPerTupleExprContext(check->executor);
+	context->ecxt_scantuple = row;
+	caller = MemoryContextSwitchTo(context->ecxt_per_tuple_memory);
+	foreach (cell, check->indexes)
+		evaluate(lfirst(cell), context);
+	MemoryContextSwitchTo(caller);
+	ResetExprContext(context);
+	AtEOXact_GUC(false, level);
+}
+
+/* Returns what precedes the index's hash in a step, or NULL if the index is invalid or gone. */
+static char *label_of(const CheckedIndex *index)
+{
+	HeapTuple tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index->id));
+	const char *name = get_rel_name(index->id);
+
+	if (!HeapTupleIsValid(tuple) || !((Form_pg_index) GETSTRUCT(tuple))->indisvalid || name == NULL)
+		return NULL;
+	return psprintf(" %u:", crc32c(0, name, strlen(name)));
 }
 
 /*
@@ -369,9 +428,7 @@ static void describe_check(void *table)
 void index_check_row(IndexCheck *check, TupleTableSlot *row)
 {
 	ErrorContextCallback callback = {.previous = error_context_stack, .callback = describe_check};
-	ExprContext *context;
 	Identity identity;
-	ListCell *cell;
 
 	if (check == NULL)
 		return;
@@ -381,13 +438,7 @@ void index_check_row(IndexCheck *check, TupleTableSlot *row)
 		return;
 	callback.arg = RelationGetRelationName(check->table);
 	error_context_stack = &callback;
-	if (check->executor == NULL)
-		prepare(check);
-	context = GetPerTupleExprContext(check->executor);
-	context->ecxt_scantuple = row;
-	foreach (cell, check->indexes)
-		evaluate(lfirst(cell), context);
-	ResetExprContext(context);
+	index_keys_add_row(check, row);
 	error_context_stack = callback.previous;
 	replay_restore(identity);
 }
@@ -402,6 +453,7 @@ static void check_opening(IndexCheck *check)
 		return;
 	callback.arg = RelationGetRelationName(check->table);
 	error_context_stack = &callback;
+	use_unpinned_settings(check->user_settings, false);
 	(void) eval_const_expressions(NULL, (Node *) check->folded);
 	error_context_stack = callback.previous;
 	replay_restore(identity);
@@ -414,19 +466,65 @@ static void release_check(IndexCheck *check)
 	replicated_unpin_settings(check->settings);
 }
 
-void index_check_end(IndexCheck *check)
+char *index_check_end(IndexCheck *check)
 {
+	char *hashes = NULL;
+	ListCell *cell;
+
 	if (check == NULL)
-		return;
+		return NULL;
 	if (check->executor == NULL)
 		check_opening(check);
+	foreach (cell, check->executor != NULL ? check->indexes : NIL)
+	{
+		const CheckedIndex *index = lfirst(cell);
+		const char *label = label_of(index);
+
+		if (label != NULL)
+			hashes = psprintf("%s%s" UINT64_FORMAT, hashes != NULL ? hashes : "", label, index->hash);
+	}
 	release_check(check);
+	return hashes;
+}
+
+IndexCheck *index_keys_begin(Relation table, const char *settings)
+{
+	IndexCheck check = {.table = table, .memory = CurrentMemoryContext, .user_settings = settings};
+	ListCell *cell;
+
+	foreach (cell, RelationGetIndexList(table))
+		if (get_index_isvalid(lfirst_oid(cell)))
+			(void) add_index(&check, lfirst_oid(cell));
+	return check.indexes != NIL ? memcpy(palloc(sizeof(check)), &check, sizeof(check)) : NULL;
+}
+
+/* Indexes are created, renamed and dropped beside open transactions, so one that only one side has is not compared. */
+void index_keys_end(IndexCheck *check, const char *primary_hashes, int level)
+{
+	ListCell *cell;
+
+	if (check == NULL || check->executor == NULL)
+		return;
+	FreeExecutorState(check->executor);
+	foreach (cell, primary_hashes != NULL ? check->indexes : NIL)
+	{
+		const CheckedIndex *index = lfirst(cell);
+		const char *label = label_of(index);
+		const char *found = label != NULL ? strstr(primary_hashes, label) : NULL;
+
+		if (found != NULL && strtou64(found + strlen(label), NULL, 10) != index->hash)
+			ereport(level,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("the keys of index \"%s\" differ from the primary's", get_rel_name(index->id)),
+					 errdetail(
+						 "One of its functions is marked IMMUTABLE, but has another result on this node.")));
+	}
 }
 
 static void check_first_row(void *argument)
 {
 	Relation table = argument;
-	IndexCheck *check = index_check_begin(table);
+	IndexCheck *check = index_check_begin(table, unpinned_settings());
 
 	if (check != NULL)
 	{

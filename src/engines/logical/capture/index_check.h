@@ -1,5 +1,5 @@
 /*
- * index_check.h - on the primary, runs users' index functions as replay will run them (M18).
+ * index_check.h - runs users' index functions on the primary as replay will run them (M18), and compares their results (M50).
  */
 #ifndef PAXOSKV_PRIMARY_CAPTURE_INDEX_CHECK_H
 #define PAXOSKV_PRIMARY_CAPTURE_INDEX_CHECK_H
@@ -17,11 +17,21 @@ typedef struct IndexCheck IndexCheck;
 extern void rehearse_replay(void (*run)(void *), void *argument);
 extern bool is_rehearsing_replay(void);
 
-/* Returns NULL if new rows need no check.  Raises 42501 if the table's owner could not even open its indexes. */
-extern IndexCheck *index_check_begin(Relation table);
+/*
+ * Returns NULL if new rows need no check.  Raises 42501 if the table's owner could not even open its indexes.  "settings" are the
+ * session's unpinned_settings().
+ */
+extern IndexCheck *index_check_begin(Relation table, const char *settings);
 /* Raises the error that would stop replay of the row.  This and the next function accept NULL. */
 extern void index_check_row(IndexCheck *check, TupleTableSlot *row);
-extern void index_check_end(IndexCheck *check);
+/* Returns the hashes of the keys that the rows have had in each index, or NULL if none were computed (M50). */
+extern char *index_check_end(IndexCheck *check);
+
+/* The same for replay, which must have become the table's owner.  The first returns NULL if no index has keys to compare. */
+extern IndexCheck *index_keys_begin(Relation table, const char *settings);
+extern void index_keys_add_row(IndexCheck *check, TupleTableSlot *row);
+/* Compares the keys with the result of index_check_end(), unless that is NULL, and reports a difference at that level. */
+extern void index_keys_end(IndexCheck *check, const char *primary_hashes, int level);
 
 /* Sets the role and search_path for the table's index functions, until replay_restore().  Returns false if no role is safe. */
 extern bool index_check_become(Oid table, Identity *identity);

@@ -54,11 +54,25 @@ typedef struct Source
 	StepSink sink;
 	ReplicatedTable *table;
 	bool has_unique_key;
+	List *fields; /* of its STEP_TABLE */
 	IndexCheck *index_check;
 	TupleTableSlot *old;
 	TupleTableSlot *new;
 	StringInfoData step;
 } Source;
+
+/* The session's unpinned_settings() while rows are spooled under the pinned ones, or NULL if they did not have to be pinned. */
+static const char *session_settings = NULL;
+
+static int pin_settings(void)
+{
+	int level;
+
+	session_settings = unpinned_settings();
+	level = replicated_pin_settings();
+	replicated_limit_stack();
+	return level;
+}
 
 uint32 columns_checksum(const ReplicatedTable *table)
 {
@@ -149,12 +163,20 @@ static void widen_key(Source *source, int n_old_rows, const RowNote *notes, int 
 		}
 }
 
+/* The suffix follows the checksum, where version 0.5.0 ignores it. */
+static void send_table_step(const Source *source, const char *suffix)
+{
+	list_nth_cell(source->fields, TABLE_CHECKSUM)->ptr_value =
+		psprintf("%u%s", columns_checksum(source->table), suffix);
+	step_send(source->sink, STEP_TABLE, source->fields);
+}
+
 /* If there are old rows, the last note must have one. */
 static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows, const RowNote *notes, int n)
 {
 	Source source = {.sink = sink, .table = table};
 	Relation relation = table->relation;
-	List *fields;
+	const char *settings = "";
 
 	if (sink == spool_write && table_has_fragile_rows(table))
 		fragile_rows_protect(primary_commit_has_begun());
@@ -163,12 +185,17 @@ static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows,
 	check_key(&source, notes, n);
 	if (!source.has_unique_key && n_old_rows > 0)
 		widen_key(&source, n_old_rows, notes, n);
-	fields = list_make4(get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
-						psprintf("%u", columns_checksum(table)), source.has_unique_key ? "unique" : "hashed");
+	source.fields = list_make4(get_namespace_name(RelationGetNamespace(relation)),
+							   pstrdup(RelationGetRelationName(relation)), NULL,
+							   source.has_unique_key ? "unique" : "hashed");
 	for (int i = 0; i < table->n_keys; i++)
-		fields = lappend(fields, psprintf("%d", table->keys[i]));
-	step_send(sink, STEP_TABLE, fields);
-	source.index_check = sink == spool_write ? index_check_begin(relation) : NULL;
+		source.fields = lappend(source.fields, psprintf("%d", table->keys[i]));
+	if (sink == spool_write && indexes_may_call_users(RelationGetRelid(relation)))
+	{
+		settings = session_settings != NULL ? session_settings : unpinned_settings();
+		source.index_check = index_check_begin(relation, settings);
+	}
+	send_table_step(&source, source.index_check != NULL ? psprintf("\n%s", settings) : "");
 	source.new = table_slot_create(relation, NULL);
 	initStringInfo(&source.step);
 	return source;
@@ -176,7 +203,10 @@ static Source open_source(StepSink sink, ReplicatedTable *table, int n_old_rows,
 
 static void close_source(Source *source)
 {
-	index_check_end(source->index_check);
+	const char *hashes = index_check_end(source->index_check);
+
+	if (hashes != NULL)
+		send_table_step(source, hashes);
 	ExecDropSingleTupleTableSlot(source->old);
 	ExecDropSingleTupleTableSlot(source->new);
 	pfree(source->step.data);
@@ -580,6 +610,7 @@ static void send_taken_notes(void *argument)
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv row", ALLOCSET_DEFAULT_SIZES);
 	int settings = 0;
 
+	session_settings = NULL;
 	sort_notes(notes, n);
 	for (int first = 0, end = 0; first < n; first = end)
 	{
@@ -594,10 +625,7 @@ static void send_taken_notes(void *argument)
 		(void) term_begin_write("change a replicated table");
 		table = objects_open_table(notes[first].table, AccessShareLock);
 		if (settings == 0 && replicated_needs_pinning(table))
-		{
-			settings = replicated_pin_settings();
-			replicated_limit_stack();
-		}
+			settings = pin_settings();
 		send_notes(table, notes + first, end - first, row_memory);
 		replicated_close(table);
 	}
@@ -711,7 +739,7 @@ static void spool_all_rows(void *table)
 
 void send_contents(Oid table)
 {
-	int settings = replicated_pin_settings();
+	int settings = pin_settings();
 	int kept = 0;
 
 	/* These were made by the current statement: earlier ones were sent before it began. */
@@ -720,7 +748,6 @@ void send_contents(Oid table)
 			primary_notes.notes[kept++] = primary_notes.notes[i];
 	primary_notes.n = kept;
 	counts_settle(table);
-	replicated_limit_stack();
 	PushActiveSnapshot(GetLatestSnapshot());
 	rehearse_replay(spool_all_rows, &table);
 	PopActiveSnapshot();
@@ -826,9 +853,8 @@ bool send_difference(Oid table, CommandId first_command)
 
 	if (is_possible)
 	{
-		int settings = replicated_pin_settings();
+		int settings = pin_settings();
 
-		replicated_limit_stack();
 		CommandCounterIncrement();
 		PushActiveSnapshot(GetLatestSnapshot());
 		rehearse_replay(spool_difference, &difference);

@@ -37,6 +37,7 @@
 #include "engines/logical/capture/index_check.h"
 #include "engines/logical/capture/local_roles.h"
 #include "engines/logical/capture/reads.h"
+#include "engines/logical/capture/rebuilds.h"
 #include "engines/logical/capture/row_notes.h"
 #include "engines/logical/capture/script_checks.h"
 #include "engines/logical/capture/send_rows.h"
@@ -302,8 +303,6 @@ static void check_vacuum(const VacuumStmt *vacuum)
 {
 	ListCell *cell;
 
-	if (!has_option(vacuum->options, "full"))
-		return;
 	if (vacuum->rels == NIL)
 		check_rebuild(InvalidOid);
 	foreach (cell, vacuum->rels)
@@ -318,10 +317,30 @@ static void check_other_statement(const Node *statement)
 		check_lock((const LockStmt *) statement);
 	else if (IsA(statement, ExplainStmt))
 		check_explain((const ExplainStmt *) statement);
-	else if (IsA(statement, ReindexStmt))
+}
+
+static bool rebuilds_indexes(const Node *statement)
+{
+	return IsA(statement, ReindexStmt) || IsA(statement, ClusterStmt) ||
+		   (IsA(statement, VacuumStmt) && has_option(((const VacuumStmt *) statement)->options, "full"));
+}
+
+static void run_rebuild(const Node *statement, RunStatement run, void *argument)
+{
+	char *before;
+
+	if (IsA(statement, ReindexStmt))
 		check_reindex((const ReindexStmt *) statement);
 	else if (IsA(statement, VacuumStmt))
 		check_vacuum((const VacuumStmt *) statement);
+	else
+		check_rebuild_of(((const ClusterStmt *) statement)->relation);
+	before = rebuilds_begin();
+	if (IsA(statement, ClusterStmt))
+		ddl_capture_cluster((const ClusterStmt *) statement, run, argument);
+	else
+		run(argument);
+	rebuilds_send(before);
 }
 
 PlannedStmt *primary_spare_capture_trigger(PlannedStmt *plan)
@@ -454,11 +473,8 @@ void primary_utility(const PlannedStmt *plan, const char *text, ProcessUtilityCo
 		ddl_capture(plan, text, run, argument);
 	else if (IsA(statement, TruncateStmt) || IsA(statement, RefreshMatViewStmt))
 		ddl_capture_refill(statement, run, argument);
-	else if (IsA(statement, ClusterStmt))
-	{
-		check_rebuild_of(((const ClusterStmt *) statement)->relation);
-		ddl_capture_cluster((const ClusterStmt *) statement, run, argument);
-	}
+	else if (rebuilds_indexes(statement))
+		run_rebuild(statement, run, argument);
 	else
 	{
 		bool is_copy = IsA(statement, CopyStmt);

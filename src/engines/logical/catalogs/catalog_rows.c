@@ -282,6 +282,8 @@ typedef struct Leaves
 {
 	Oid table; /* to which variables refer; invalid within a query */
 	List *texts;
+	List *wording;
+	int n_operators; /* that are not built in; one of them can be lost while another use keeps it in the set */
 } Leaves;
 
 /* Other types could have OIDs inside, need a lock on a row type, or change in a dump. */
@@ -301,7 +303,9 @@ static char *leaf_text(const Node *node, Oid table)
 
 	if (IsA(node, Const) && !constant->constisnull && has_stable_text(constant->consttype))
 		return output_of(constant->consttype, constant->constvalue);
-	if (IsA(node, FuncExpr) && ((const FuncExpr *) node)->funcformat == COERCE_EXPLICIT_CALL)
+	/* A dump writes some calls in SQL syntax as ordinary ones, such as substring(x FROM 'pattern'). */
+	if (IsA(node, FuncExpr) && (((const FuncExpr *) node)->funcformat == COERCE_EXPLICIT_CALL ||
+								((const FuncExpr *) node)->funcformat == COERCE_SQL_SYNTAX))
 		return catalog_object_name(ProcedureRelationId, ((const FuncExpr *) node)->funcid);
 	if (IsA(node, Aggref))
 		return catalog_object_name(ProcedureRelationId, ((const Aggref *) node)->aggfnoid);
@@ -321,9 +325,15 @@ static bool collect_leaves(Node *node, Leaves *leaves)
 {
 	const PartitionBoundSpec *bound = (const PartitionBoundSpec *) node;
 	char *text = node != NULL ? leaf_text(node, leaves->table) : "";
+	bool is_builtin = strncmp(text, "pg_catalog.", strlen("pg_catalog.")) == 0;
 
-	if (text[0] != '\0')
+	if (text[0] != '\0' && (IsA(node, Const) || is_builtin))
+		leaves->wording = lappend(leaves->wording, text);
+	else if (text[0] != '\0')
+	{
 		leaves->texts = lappend(leaves->texts, text);
+		leaves->n_operators += IsA(node, OpExpr) || IsA(node, DistinctExpr) || IsA(node, NullIfExpr);
+	}
 	if (node == NULL || IsA(node, RangeTblEntry))
 		return false;
 	if (IsA(node, PartitionBoundSpec))
@@ -343,7 +353,8 @@ static char *expression_text(const CatalogRow *row, Datum tree)
 	Leaves leaves = {.table = oid_in(row, layout_of(row->catalog)->own_table)};
 
 	(void) collect_leaves(stringToNode(TextDatumGetCString(tree)), &leaves);
-	return join_texts(leaves.texts, true);
+	return psprintf("%s %d " WORDING_BEGIN "%s" WORDING_END, join_texts(leaves.texts, true),
+					leaves.n_operators, join_texts(leaves.wording, true));
 }
 
 /* ---------------------------------------------------------------- privileges */

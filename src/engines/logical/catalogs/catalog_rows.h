@@ -13,6 +13,13 @@
 #include "access/tupdesc.h"
 #include "nodes/pg_list.h"
 
+/*
+ * These enclose an expression's constants, and its built-in functions and operators.  A dump could reword those without
+ * changing their meaning.  If it does change a meaning, a name resolves to another object, and that shows outside.
+ */
+#define WORDING_BEGIN "\001"
+#define WORDING_END "\002"
+
 typedef struct CatalogRow
 {
 	Oid catalog;

@@ -106,6 +106,20 @@ static uint64 hash_of(const char *text)
 	return state_hash_bytes(0, text, (uint32) strlen(text)).low;
 }
 
+static uint64 hash_without_wording(const char *text)
+{
+	uint64 hash = 0;
+
+	while (*text != '\0')
+	{
+		size_t length = strcspn(text, WORDING_BEGIN);
+
+		hash = state_hash_bytes(hash, text, (uint32) length).low;
+		text += length + strcspn(text + length, WORDING_END);
+	}
+	return hash;
+}
+
 /* ---------------------------------------------------------------- which objects */
 
 /* A package's script creates these, and another release of the package may do so differently. */
@@ -366,7 +380,10 @@ bool describe_object(Oid catalog, Oid object, Description *description)
 	description->name = psprintf("%s %s", named_catalog(catalog)->noun, catalog_object_name(catalog, object));
 	description->text = join_texts(texts, false);
 	description->hash = hash_of(description->text);
-	description->is_index = relation != NULL && relation->relkind == RELKIND_INDEX;
+	description->meaning = hash_without_wording(description->text);
+	description->kind = catalog == AuthIdRelationId ? DESCRIBED_ROLE : DESCRIBED_OBJECT;
+	if (relation != NULL && relation->relkind == RELKIND_INDEX)
+		description->kind = DESCRIBED_INDEX;
 	elog(DEBUG2, "paxoskv describes %s as: %s", description->name, description->text);
 	return true;
 }

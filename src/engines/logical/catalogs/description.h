@@ -9,14 +9,23 @@
 #include "access/attnum.h"
 
 /* Hashes can only be compared between nodes that have the same format.  Raise the number with any change to descriptions. */
-#define DESCRIPTION_FORMAT "1/" PG_MAJORVERSION
+#define DESCRIPTION_FORMAT "2/" PG_MAJORVERSION
+
+typedef enum DescribedKind
+{
+	DESCRIBED_OBJECT,
+	DESCRIBED_INDEX,
+	DESCRIBED_ROLE,
+	DESCRIBED_KINDS
+} DescribedKind;
 
 typedef struct Description
 {
 	char *name; /* such as "constraint public.orders.orders_pkey"; equal across major versions too */
 	char *text; /* for the server log */
 	uint64 hash;
-	bool is_index;
+	uint64 meaning; /* the hash of the text without the wording of its expressions (catalog_rows.h) */
+	DescribedKind kind;
 } Description;
 
 /* Returns false for an object that is gone or local, or that is not compared.  The settings must be pinned. */

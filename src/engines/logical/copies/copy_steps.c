@@ -203,7 +203,7 @@ static char *own_checksum(const char *schema, const char *name)
 
 static void select_now(char *schema, char *name)
 {
-	replay_select_table(list_make4(schema, name, own_checksum(schema, name), "hashed"));
+	replay_select_table(list_make4(schema, name, own_checksum(schema, name), "hashed"), true);
 }
 
 static void select_own_table(char *schema, char *name)

@@ -43,11 +43,11 @@ typedef struct Script
 	List *statements;
 	List *grants;
 	List *schema_privileges;
-	List *public_execute;  /* see is_public_execute() */
-	List *safe_schemas[2]; /* the result of SAFE_SCHEMAS as String nodes, by may_call_functions() */
-	ObjectAddress object;  /* that the current statement defines */
-	int n_extensions;      /* how many of them there were after the last CREATE EXTENSION */
-	const char *piece;     /* the text that is being parsed */
+	List *public_execute;     /* see is_public_execute() */
+	List *ambiguous_names[2]; /* the result of AMBIGUOUS_NAMES, by may_call_functions() */
+	ObjectAddress object;     /* that the current statement defines */
+	int n_extensions;         /* how many of them there were after the last CREATE EXTENSION */
+	const char *piece;        /* the text that is being parsed */
 	const char *role;
 	const char *table_method;
 	List *mutable_functions; /* the result of MUTABLE_FUNCTIONS */
@@ -73,21 +73,22 @@ static bool starts_with(const char *text, const char *prefix)
 	"JOIN pg_namespace AS n ON n.oid = oprnamespace WHERE oprname = '=' ORDER BY 1"
 
 /*
- * The schemas in which no ordinary role has an object that could be mistaken for somebody else's.  A function can be mistaken for a
- * cast to a scalar type.  Unless $1 says that the statement may call functions, only overloads of the names in pg_catalog count,
- * because it qualifies all others.
+ * Returns "<schema> <name>" for each object of an ordinary role that could be mistaken for somebody else's, and one empty row.  A function can be
+ * mistaken for a cast to a scalar type.  Unless $1 says that the statement may call functions, only overloads of the names in
+ * pg_catalog count, because it qualifies all others.  Of those, a function wins anyway unless it is variadic or polymorphic, because a
+ * dump casts each argument to the declared type.
  */
-#define SAFE_SCHEMAS                                                                                         \
-	"SELECT nspname FROM pg_namespace WHERE oid NOT IN ( "                                                   \
-	"SELECT schema FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w "                                  \
-	"AND ($1::bool OR bool_or(schema = 'pg_catalog'::regnamespace) OVER w) AS is_ambiguous FROM ( "          \
-	"SELECT proname, pronamespace, proowner FROM pg_proc UNION ALL "                                         \
-	"SELECT oprname, oprnamespace, oprowner FROM pg_operator UNION ALL "                                     \
-	"SELECT typname, typnamespace, typowner FROM pg_type WHERE CASE WHEN typnamespace IN "                   \
+#define AMBIGUOUS_NAMES                                                                                      \
+	"SELECT format('%s %s', schema, name) FROM (SELECT *, min(owner) OVER w <> max(owner) OVER w "           \
+	"AND ($1::bool OR bool_or(schema = 'pg_catalog'::regnamespace AND can_lose) OVER w) AS is_ambiguous "    \
+	"FROM (SELECT proname, pronamespace, proowner, provariadic <> 0 OR proargtypes::oid[] && "               \
+	"ARRAY(SELECT oid FROM pg_type WHERE typtype = 'p') FROM pg_proc UNION ALL "                             \
+	"SELECT oprname, oprnamespace, oprowner, true FROM pg_operator UNION ALL "                               \
+	"SELECT typname, typnamespace, typowner, true FROM pg_type WHERE CASE WHEN typnamespace IN "             \
 	"(SELECT oid FROM pg_namespace WHERE nspname ~ '^(pg_|information_schema$|paxoskv$)') "                  \
 	"THEN typtype IN ('b', 'r', 'm') ELSE $1::bool END "                                                     \
-	") AS o (name, schema, owner) WINDOW w AS (PARTITION BY name)) AS o "                                    \
-	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper)"
+	") AS o (name, schema, owner, can_lose) WINDOW w AS (PARTITION BY name)) AS o "                          \
+	"JOIN pg_authid AS r ON r.oid = owner WHERE is_ambiguous AND NOT rolsuper UNION SELECT ''"
 
 static bool may_call_functions(const char *sql)
 {
@@ -108,19 +109,25 @@ static bool may_imply_equality(const char *sql)
 		   strstr(sql, "CASE ") != NULL || strstr(sql, " USING (") != NULL || strstr(sql, ") IN (") != NULL;
 }
 
-static bool is_safe_schema(Script *script, char *schema, bool calls)
+/* A statement that calls no function can only use the names in its text. */
+static bool is_safe_schema(Script *script, const char *schema, const char *sql)
 {
 	MemoryContext context = MemoryContextSwitchTo(script->memory);
-	List **safe = &script->safe_schemas[calls];
+	bool calls = may_call_functions(sql);
+	Oid id = get_namespace_oid(schema, false);
 	ListCell *cell;
+	char *name;
 
-	if (*safe == NIL)
-		foreach (cell, catalog_query(SAFE_SCHEMAS, calls ? "t" : "f"))
-			*safe = lappend(*safe, makeString(lfirst(cell)));
+	if (script->ambiguous_names[calls] == NIL)
+		script->ambiguous_names[calls] = catalog_query(AMBIGUOUS_NAMES, calls ? "t" : "f");
 	MemoryContextSwitchTo(context);
-	return objects_contain(LISTED_SCHEMA, schema) && list_member(*safe, makeString(schema));
+	foreach (cell, script->ambiguous_names[calls])
+		if (strtoul(lfirst(cell), &name, 10) == id && (calls || strstr(sql, name + 1) != NULL))
+			return false;
+	return objects_contain(LISTED_SCHEMA, schema);
 }
 
+/* If a schema has to be left out, the definition fails or gets another operator.  The receiver's comparison detects the latter (M51). */
 static const char *equality_path(Script *script, const char *sql)
 {
 	const char *object = psprintf("{%u,%u}", script->object.classId, script->object.objectId);
@@ -128,7 +135,7 @@ static const char *equality_path(Script *script, const char *sql)
 	ListCell *cell;
 
 	foreach (cell, catalog_query(EQUALITY_SCHEMAS, object))
-		if (is_safe_schema(script, lfirst(cell), may_call_functions(sql)))
+		if (is_safe_schema(script, lfirst(cell), sql))
 			appendStringInfo(path, "%s%s", path->len > 0 ? ", " : "", quote_identifier(lfirst(cell)));
 	return path->data;
 }

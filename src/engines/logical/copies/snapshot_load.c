@@ -31,6 +31,7 @@
 #include "engines/logical/replay/index_build.h"
 #include "engines/logical/replay/suspended_domains.h"
 #include "engines/logical/roles.h"
+#include "engines/logical/keeper/comparison.h"
 #include "engines/logical/keeper/healing.h"
 #include "store/shared/clock.h"
 #include "store/shared/shmem.h"
@@ -410,6 +411,28 @@ void primary_load_stream(void)
 	load_queue(load.reader);
 }
 
+/*
+ * M51: returns the DIVERGED_ bits of the new copy.  The load goes on in any case, because the node needs the keys, and a restore has no other
+ * copy to turn to.  A copy by version 0.5.0 has no summary.
+ */
+static uint32 compare_with_source(void)
+{
+	bool is_restore = backup_board_is_restorer(&paxos_shared->backup);
+	SchemaDifference difference;
+
+	if (load.note.len == 0 || restore_skips_errors)
+		return 0;
+	difference = summary_compare_copy(
+		list_nth(step_fields(load.note.data, (uint32) load.note.len, NOTE_FIELDS + 1), NOTE_FIELDS),
+		!is_restore);
+	if (!difference.is_certain)
+		return 0;
+	ereport(WARNING, (errcode(ERRCODE_DATA_CORRUPTED), errmsg("the loaded schema differs from its source"),
+					  difference.detail != NULL ? errdetail_internal("%s", difference.detail) : 0,
+					  is_restore ? errhint("Create these objects again.") : errhint(INEXACT_COPY_HINT)));
+	return is_restore ? 0 : DIVERGED_IN_COMPARISON | DIVERGED_IN_COPY;
+}
+
 void primary_load_finish(void)
 {
 	if (!load.is_needed)
@@ -431,5 +454,6 @@ void primary_load_finish(void)
 	if (load.has_steps)
 		pg_atomic_write_u64(&logical_board->copy_xid, U64FromFullTransactionId(GetTopFullTransactionId()));
 	pg_atomic_write_u64(&logical_board->hashed_slot, 0);
-	healing_save_divergence(0);
+	logical_board->loaded_divergence = compare_with_source();
+	healing_save_divergence(logical_board->loaded_divergence);
 }

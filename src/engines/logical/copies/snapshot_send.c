@@ -33,6 +33,7 @@
 #include "engines/logical/copies/schema_dump.h"
 #include "engines/logical/copies/snapshot.h"
 #include "engines/logical/frozen_catalog.h"
+#include "engines/logical/keeper/schema_summary.h"
 #include "engines/logical/pending_index.h"
 #include "engines/logical/roles.h"
 #include "store/shared/shmem.h"
@@ -202,10 +203,20 @@ void primary_snapshot_lock(void)
 		CHECK_FOR_INTERRUPTS();
 }
 
+/* M24: a primary requests a snapshot only if an operator has decided against its copy. */
+static bool settles_dispute(void)
+{
+	SnapshotSide *side = &paxos_shared->snapshot.sides[SNAPSHOT_SENDING];
+
+	return pg_atomic_read_u32(&logical_board->has_diverged) == (DIVERGED_IN_COMPARISON | DIVERGED_DISPUTED) &&
+		   pg_atomic_read_u32(&side->pid) == (uint32) MyProcPid &&
+		   side->peer == primary_read_view().primary_id;
+}
+
 static void check_state(void)
 {
 	check_is_complete();
-	if (primary_cannot_replay())
+	if (primary_cannot_replay() && !settles_dispute())
 		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 						errmsg("replay has stopped on this node")));
 	if (move_is_incomplete())
@@ -586,6 +597,7 @@ static void send_current_schema(void *argument)
 	if (pending_index_find(&index))
 		step_send(write_steps, STEP_DDL, index.fields);
 	send_statements(dump.last_grants);
+	send_note(0, false, list_make1(summary_of_copy()));
 }
 
 void primary_snapshot_send(ChunkWriter writer)

@@ -1,9 +1,9 @@
 /*
  * comparison.c - schedules the comparisons of the nodes' replicated tables, and judges their results (M24).
  *
- * Each node's checker (copies/checker.c) publishes a hash of the same state.  A secondary that differs from both the primary and the
- * majority stops replay and loads a snapshot.  The primary is never outvoted: secondaries replay the same steps, so they are no
- * independent witnesses, and the primary may have the only copy of an acknowledged row.
+ * Each node's checker (copies/checker.c) publishes a hash of the same state.  A secondary that differs from the primary stops replay, and
+ * so cannot be promoted.  It loads a snapshot only if the majority confirms the primary.  Otherwise an operator has to decide: secondaries
+ * replay the same steps, so they are no independent witnesses, but a primary's error must not overwrite them either.
  */
 #include "postgres.h"
 
@@ -31,6 +31,9 @@
 #define RETRY_FIRST_MS 1000
 /* Marks a result that is the sum of several rounds. */
 #define ROUNDS_PREFIX "from "
+#define DISPUTE_HINT                                                                                         \
+	"Dump both copies, and compare them. If the primary's is wrong, call paxos_resync() there first. Then "  \
+	"call it on each secondary whose replay has stopped."
 
 /* ---------------------------------------------------------------- results */
 
@@ -116,14 +119,30 @@ static void warn_of_difference(uint32 node_id, SchemaDifference difference, cons
 					  hint != NULL ? errhint("%s", hint) : 0));
 }
 
-/*
- * M29: for a node that has the primary's rows, so that a copy can lose none.  A dump does not preserve everything, so a difference
- * that is the same after a copy is only reported.
- */
-static bool needs_copy_of_schema(uint64 slot)
+/* Returns by how many votes the primary's rows and definitions lead all others in that comparison. */
+static int lead_of_primary(uint32 primary_id, CheckResult primary)
 {
-	SchemaDifference difference =
-		summary_compare((uint32) paxoskv_node_id, primary_read_view().primary_id, slot);
+	MembersView *view = palloc(sizeof(MembersView));
+	int lead = 0;
+
+	client_copy_members(view);
+	for (uint32 i = 0; i < view->config.n_members; i++)
+	{
+		uint32 node_id = view->config.members[i].node_id;
+		CheckResult result = result_of(node_id);
+		bool agrees = is_same_check(result, primary) && strcmp(result.hash, primary.hash) == 0 &&
+					  summary_compare(node_id, primary_id, primary.slot).sum == 0;
+
+		if (!view->config.members[i].learner)
+			lead += agrees ? 1 : -1;
+	}
+	pfree(view);
+	return lead;
+}
+
+/* M29: a difference in wording alone may be the work of a dump.  If it is the same after a copy, it is only reported. */
+static bool is_new_difference(SchemaDifference difference)
+{
 	const char *last = term_read_key(psprintf(PRIMARY_KEY_DIFFERENCE "%d", paxoskv_node_id));
 	bool is_new = difference.sum != (last != NULL ? strtou64(last, NULL, 10) : 0);
 
@@ -138,30 +157,61 @@ static bool needs_copy_of_schema(uint64 slot)
 	return is_new && difference.sum != 0;
 }
 
-/* The board's slot is reset by a snapshot, after which this node's published result no longer describes its tables. */
-static void compare_own_result(void)
+/*
+ * A certain difference counts at once.  One in wording may be a false alarm, so it counts only if the primary has a majority, which includes
+ * another successor.  The board's slot is reset by a snapshot, after which this node's published result no longer describes its tables.
+ */
+static void judge_own_result(uint64 slot, uint32 primary_id, CheckResult own, CheckResult primary)
 {
-	uint64 slot = pg_atomic_read_u64(&logical_board->hashed_slot);
-	CheckResult own = slot != 0 ? result_of((uint32) paxoskv_node_id) : (CheckResult){0};
-	const char *majority = slot != 0 && own.slot == slot ? majority_hash(own) : NULL;
-	CheckResult primary = majority != NULL ? result_of(primary_read_view().primary_id) : (CheckResult){0};
+	SchemaDifference difference = summary_compare((uint32) paxoskv_node_id, primary_id, slot);
+	bool is_certain = difference.is_certain || strcmp(own.hash, primary.hash) != 0;
+	const char *majority = majority_hash(own);
 
-	if (majority == NULL || !is_same_check(primary, own) ||
-		!pg_atomic_compare_exchange_u64(&logical_board->hashed_slot, &slot, 0))
+	if (!is_certain &&
+		(majority == NULL || (difference.sum != 0 && lead_of_primary(primary_id, primary) <= 0)))
 		return;
-	if (strcmp(majority, primary.hash) != 0)
+	if (!pg_atomic_compare_exchange_u64(&logical_board->hashed_slot, &slot, 0))
+		return;
+	if (majority != NULL && strcmp(majority, primary.hash) != 0)
 		ereport(
 			WARNING,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg(
 				 "paxoskv has found that the primary's replicated tables differ from those of the majority"),
-			 errhint("Dump both copies, and compare them. Then call paxos_resync() on each node whose copy "
-					 "is wrong.")));
-	if (strcmp(majority, primary.hash) != 0 ||
-		(strcmp(majority, own.hash) == 0 && !needs_copy_of_schema(slot)))
+			 errhint(DISPUTE_HINT)));
+	if (is_certain)
+		warn_of_difference((uint32) paxoskv_node_id, difference, NULL);
+	else if (!is_new_difference(difference))
 		return;
-	(void) pg_atomic_fetch_or_u32(&logical_board->has_diverged, DIVERGED_IN_COMPARISON);
+	(void) pg_atomic_fetch_or_u32(&logical_board->has_diverged,
+								  DIVERGED_IN_COMPARISON | (is_certain ? DIVERGED_DISPUTED : 0));
 	primary_wake(REPLAY_WORKER);
+}
+
+static bool is_disputed(void)
+{
+	return (pg_atomic_read_u32(&logical_board->has_diverged) & DIVERGED_DISPUTED) != 0;
+}
+
+static void compare_own_result(void)
+{
+	uint64 slot = pg_atomic_read_u64(&logical_board->hashed_slot);
+	uint32 primary_id;
+	CheckResult own;
+	CheckResult primary;
+
+	if (slot == 0 && !is_disputed())
+		return;
+	primary_id = primary_read_view().primary_id;
+	own = result_of((uint32) paxoskv_node_id);
+	primary = result_of(primary_id);
+	if (!is_same_check(primary, own))
+		return;
+	if (slot != 0 && own.slot == slot)
+		judge_own_result(slot, primary_id, own, primary);
+	/* A tie, as between two voters, is enough if the copy would lose no row. */
+	if (is_disputed() && lead_of_primary(primary_id, primary) + (strcmp(own.hash, primary.hash) == 0) > 0)
+		(void) pg_atomic_fetch_and_u32(&logical_board->has_diverged, ~DIVERGED_DISPUTED);
 }
 
 bool checker_is_outvoted(uint32 node_id)
@@ -175,6 +225,21 @@ bool checker_is_outvoted(uint32 node_id)
 bool checker_has_found_divergence(void)
 {
 	return (pg_atomic_read_u32(&logical_board->has_diverged) & DIVERGED_IN_COMPARISON) != 0;
+}
+
+void checker_refuse_if_diverged(int sqlstate)
+{
+	if (is_disputed())
+		ereport(ERROR,
+				(errcode(sqlstate),
+				 errmsg("this node's copy differs from the primary's, which no majority has confirmed"),
+				 errhint(DISPUTE_HINT)));
+	if ((pg_atomic_read_u32(&logical_board->has_diverged) & DIVERGED_IN_COPY) != 0)
+		ereport(ERROR, (errcode(sqlstate), errmsg("this node's copy differs from the source of its snapshot"),
+						errhint(INEXACT_COPY_HINT)));
+	if (checker_has_found_divergence())
+		ereport(ERROR, (errcode(sqlstate),
+						errmsg("this node's replicated tables differ from those of the majority")));
 }
 
 /* ---------------------------------------------------------------- starting a check */

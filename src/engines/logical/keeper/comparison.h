@@ -20,6 +20,11 @@ extern void checker_note_step(const List *fields);
 extern void checker_start_at(uint64 slot);
 /* True from a failed comparison until a snapshot is loaded. */
 extern bool checker_has_found_divergence(void);
+/* Raises an error in that case, with a hint if the node will not repair itself. */
+extern void checker_refuse_if_diverged(int sqlstate);
+#define INEXACT_COPY_HINT                                                                                    \
+	"Run paxosctl clone on this node, or change the objects that differ on the primary and call "            \
+	"paxos_resync() here."
 /* Whether the node's last result differs from that of a majority.  Needs a transaction. */
 extern bool checker_is_outvoted(uint32 node_id);
 

@@ -29,7 +29,7 @@ uint32 healing_saved_divergence(void)
 {
 	List *names = objects_names(LISTED_DIVERGED);
 
-	return names == NIL ? 0 : (uint32) atoi(linitial(names)) & (DIVERGED_IN_COMPARISON | DIVERGED_IN_REPLAY);
+	return names == NIL ? 0 : (uint32) atoi(linitial(names)) & DIVERGED_ALL;
 }
 
 void healing_save_divergence(uint32 divergence)
@@ -133,8 +133,10 @@ void healing_take_turn(void)
 
 	if (is_copy_requested())
 		return;
-	is_wanted = pg_atomic_read_u32(&logical_board->wants_copy) != 0 &&
-				pg_atomic_read_u64(&logical_board->recovery_slot) == 0;
+	is_wanted =
+		pg_atomic_read_u32(&logical_board->wants_copy) != 0 &&
+		pg_atomic_read_u64(&logical_board->recovery_slot) == 0 &&
+		(pg_atomic_read_u32(&logical_board->has_diverged) & (DIVERGED_DISPUTED | DIVERGED_IN_COPY)) == 0;
 	announce_healing(is_wanted);
 	PushActiveSnapshot(GetLatestSnapshot());
 	value = lookup_text(MEMBERS_PARTITION, PRIMARY_KEY_HEALING, &revision);

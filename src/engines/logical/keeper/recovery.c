@@ -159,7 +159,7 @@ static void replay_through(uint64 slot)
 	Assert(slot != 0);
 	/* This node's copy is the right one from now on. */
 	pg_atomic_write_u64(&logical_board->hashed_slot, 0);
-	(void) pg_atomic_fetch_and_u32(&logical_board->has_diverged, ~DIVERGED_IN_COMPARISON);
+	(void) pg_atomic_fetch_and_u32(&logical_board->has_diverged, DIVERGED_IN_REPLAY);
 	pg_atomic_write_u64(&logical_board->recovery_slot, slot);
 	primary_wake(REPLAY_WORKER);
 	while (pg_atomic_read_u64(&logical_board->replayed_slot) < slot)

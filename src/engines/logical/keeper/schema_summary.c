@@ -17,7 +17,7 @@
 #include "serving/term/term.h"
 
 /* The catalogs of different major versions have different columns, so such nodes only compare which objects exist. */
-#define NAMES_FORMAT "1/names"
+#define NAMES_FORMAT "2/names"
 
 #define INVALID_INDEXES                                                                                      \
 	"SELECT oid FROM pg_index JOIN pg_class ON oid = indexrelid WHERE NOT indisvalid AND relkind = 'i'"
@@ -49,11 +49,13 @@ void summary_add_rows(SchemaSummary *summary, Oid table, uint64 hash)
 static void add_object(const Description *description, void *argument)
 {
 	SchemaSummary *summary = argument;
-	uint64 hash = strcmp(summary->format, NAMES_FORMAT) != 0
-					  ? description->hash
-					  : state_hash_bytes(0, description->name, (uint32) strlen(description->name)).low;
+	bool has_only_names = strcmp(summary->format, NAMES_FORMAT) == 0;
+	uint64 hash = has_only_names
+					  ? state_hash_bytes(0, description->name, (uint32) strlen(description->name)).low
+					  : description->hash;
 
-	*(description->is_index ? &summary->indexes : &summary->objects) += hash;
+	summary->meanings[description->kind] += has_only_names ? hash : description->meaning;
+	summary->hashes[description->kind] += hash;
 	sketch_add(&summary->sketch, description->name, hash);
 }
 
@@ -72,17 +74,22 @@ char *summary_text(const SchemaSummary *summary)
 {
 	Datum bytes =
 		PointerGetDatum(cstring_to_text_with_len((const char *) &summary->sketch, sizeof(summary->sketch)));
+	char *numbers =
+		psprintf(UINT64_FORMAT " %s %d", summary->slot, summary->format, summary->has_settled_indexes);
 
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+		numbers = psprintf("%s " UINT64_FORMAT, numbers, summary->meanings[i]);
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+		numbers = psprintf("%s " UINT64_FORMAT, numbers, summary->hashes[i]);
 	return psprintf(
-		UINT64_FORMAT " %s " UINT64_FORMAT " " UINT64_FORMAT " %d %s", summary->slot, summary->format,
-		summary->objects, summary->indexes, summary->has_settled_indexes,
+		"%s %s", numbers,
 		TextDatumGetCString(DirectFunctionCall2(binary_encode, bytes, CStringGetTextDatum("base64"))));
 }
 
-/* Returns NULL if the node has published none for that slot, or in a format that this version does not know. */
-static SchemaSummary *summary_of(uint32 node_id, uint64 slot)
+/* Returns NULL if there is no text, or if it is of another slot or in a format that this version does not know. */
+static SchemaSummary *summary_parse(const char *text, uint64 slot)
 {
-	char *rest = term_read_key(psprintf(PRIMARY_KEY_SCHEMA "%u", node_id));
+	char *rest = unconstify(char *, text);
 	SchemaSummary *summary = palloc0(sizeof(*summary));
 	bytea *bytes;
 
@@ -90,28 +97,33 @@ static SchemaSummary *summary_of(uint32 node_id, uint64 slot)
 		atoi(rest) != atoi(DESCRIPTION_FORMAT))
 		return NULL;
 	summary->format = pnstrdup(rest, strcspn(rest, " "));
-	summary->objects = strtou64(rest + strlen(summary->format), &rest, 10);
-	summary->indexes = strtou64(rest, &rest, 10);
-	summary->has_settled_indexes = strtou64(rest, &rest, 10) != 0;
+	summary->has_settled_indexes = strtou64(rest + strlen(summary->format), &rest, 10) != 0;
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+		summary->meanings[i] = strtou64(rest, &rest, 10);
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+		summary->hashes[i] = strtou64(rest, &rest, 10);
 	bytes = DatumGetByteaP(
 		DirectFunctionCall2(binary_decode, CStringGetTextDatum(rest), CStringGetTextDatum("base64")));
 	memcpy(&summary->sketch, VARDATA(bytes), Min(VARSIZE(bytes) - VARHDRSZ, sizeof(summary->sketch)));
 	return summary;
 }
 
-SchemaDifference summary_compare(uint32 node_id, uint32 other_id, uint64 slot)
+static SchemaDifference compare(const SchemaSummary *a, const SchemaSummary *b, bool with_roles)
 {
-	const SchemaSummary *a = summary_of(node_id, slot);
-	const SchemaSummary *b = summary_of(other_id, slot);
 	SchemaDifference difference = {0};
 	StringInfo names = makeStringInfo();
 	char name[SKETCH_NAME_BYTES + 1];
 
 	if (a == NULL || b == NULL || strcmp(a->format, b->format) != 0)
 		return difference;
-	difference.sum = a->objects - b->objects;
-	if (a->has_settled_indexes && b->has_settled_indexes)
-		difference.sum += a->indexes - b->indexes;
+	for (int i = 0; i < DESCRIBED_KINDS; i++)
+	{
+		if (i == DESCRIBED_INDEX ? !a->has_settled_indexes || !b->has_settled_indexes
+								 : i == DESCRIBED_ROLE && !with_roles)
+			continue;
+		difference.sum += a->hashes[i] - b->hashes[i];
+		difference.is_certain |= a->meanings[i] != b->meanings[i];
+	}
 	/* A long name may have been cut within a character. */
 	for (int i = 0; i < SKETCH_CELLS; i++)
 		if (sketch_find_difference(&a->sketch, &b->sketch, i, name))
@@ -120,4 +132,23 @@ SchemaDifference summary_compare(uint32 node_id, uint32 other_id, uint64 slot)
 	if (names->len > 0)
 		difference.detail = psprintf("The differences include %s.", names->data);
 	return difference;
+}
+
+SchemaDifference summary_compare(uint32 node_id, uint32 other_id, uint64 slot)
+{
+	return compare(summary_parse(term_read_key(psprintf(PRIMARY_KEY_SCHEMA "%u", node_id)), slot),
+				   summary_parse(term_read_key(psprintf(PRIMARY_KEY_SCHEMA "%u", other_id)), slot), true);
+}
+
+char *summary_of_copy(void)
+{
+	SchemaSummary summary = {.format = DESCRIPTION_FORMAT};
+
+	summary_add_objects(&summary);
+	return summary_text(&summary);
+}
+
+SchemaDifference summary_compare_copy(const char *text, bool with_roles)
+{
+	return compare(summary_parse(summary_of_copy(), 0), summary_parse(text, 0), with_roles);
 }

@@ -1,5 +1,5 @@
 /*
- * schema_summary.h - what a node publishes about its catalogs in the last round of a comparison (M29).
+ * schema_summary.h - what a node publishes about its catalogs in the last round of a comparison (M29), and sends with a copy (M51).
  */
 #ifndef PAXOSKV_PRIMARY_TERM_SCHEMA_SUMMARY_H
 #define PAXOSKV_PRIMARY_TERM_SCHEMA_SUMMARY_H
@@ -7,14 +7,15 @@
 #include "postgres.h"
 
 #include "base/set_sketch.h"
+#include "engines/logical/catalogs/description.h"
 
 typedef struct SchemaSummary
 {
 	uint64 slot;
-	const char *format; /* summaries of different formats are not compared */
-	uint64 objects;     /* the sum of all hashes except those of indexes */
-	uint64 indexes;
+	const char *format;       /* summaries of different formats are not compared */
 	bool has_settled_indexes; /* none is being built or dropped concurrently, or was left invalid by that */
+	uint64 meanings[DESCRIBED_KINDS]; /* sums over the descriptions, like the next */
+	uint64 hashes[DESCRIBED_KINDS];
 	struct set_sketch sketch; /* of all objects, and of the rows of this round's tables */
 } SchemaSummary;
 
@@ -28,10 +29,15 @@ extern char *summary_text(const SchemaSummary *summary);
 typedef struct SchemaDifference
 {
 	uint64 sum;         /* of the objects that differ; 0 if none does, or if that is not known */
+	bool is_certain;    /* the objects differ in more than the wording of their expressions */
 	const char *detail; /* a sentence that names objects and tables, or NULL */
 } SchemaDifference;
 
 /* Compares what two nodes have published for the round of that slot. */
 extern SchemaDifference summary_compare(uint32 node_id, uint32 other_id, uint64 slot);
+
+/* Returns the text that ends a copy.  The receiver compares its objects with that, except for the roles in a restore. */
+extern char *summary_of_copy(void);
+extern SchemaDifference summary_compare_copy(const char *text, bool with_roles);
 
 #endif /* PAXOSKV_PRIMARY_TERM_SCHEMA_SUMMARY_H */

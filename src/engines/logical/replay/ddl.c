@@ -303,6 +303,9 @@ static void choose_confinement(const DdlStep *step, Node *statement)
 	index_owner = OidIsValid(indexed) ? relation_owner(indexed) : InvalidOid;
 	defines_partition_key = IsA(statement, CreateStmt) && ((CreateStmt *) statement)->partspec != NULL;
 	confines_functions = is_of_dump && !superuser_arg(index_owner);
+	/* M50: as in pg_restore, the index is built under the database's settings. */
+	if (OidIsValid(indexed))
+		use_unpinned_settings(replay_default_settings(), true);
 }
 
 static void run_ddl(void *argument)

@@ -157,7 +157,7 @@ void steps_note_start(uint64 applied)
 	if (!OidIsValid(store_find_relation(REPLAY_QUEUE)))
 		return;
 	divergence = healing_saved_divergence();
-	Assert((divergence & ~(DIVERGED_IN_COMPARISON | DIVERGED_IN_REPLAY)) == 0);
+	Assert((divergence & ~DIVERGED_ALL) == 0);
 	if (primary_assume_copy_state(objects_are_incomplete()))
 		(void) pg_atomic_fetch_or_u32(&logical_board->has_diverged, divergence);
 	/* No page is read, so that damage to this table cannot keep apply from starting. */

@@ -109,7 +109,7 @@ extern void replay_rows_begin(void);
 extern void replay_rows_expect_copy(void);
 /* Raises an error from now on instead of running a user's code or searching for rows without a unique index. */
 extern void replay_rows_expect_simple(void);
-extern void replay_select_table(const List *fields);
+extern void replay_select_table(const List *fields, bool is_restore);
 extern void replay_row(enum step_kind kind, const char *payload, uint32 length);
 /* Ends the steps of the selected table, if any. */
 extern void replay_leave_table(void);

@@ -17,6 +17,7 @@
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -39,15 +40,6 @@
 #define BULK_UPDATE_ROWS 10000
 /* Beyond this many rows in a snapshot, sorting a table for its indexes is cheaper than inserting each entry. */
 #define REBUILD_INDEXES_ROWS 10000
-
-enum
-{
-	TABLE_SCHEMA,
-	TABLE_NAME,
-	TABLE_CHECKSUM,
-	TABLE_KEY_KIND,
-	TABLE_FIRST_KEY
-};
 
 typedef struct RowPlace
 {
@@ -84,6 +76,8 @@ static struct
 	bool expects_simple;
 	List *unindexed;    /* OIDs, in the parent of "memory" */
 	HashedRows *doomed; /* to be deleted from the selected table, or NULL */
+	MemoryContext key_memory;
+	IndexCheck *keys; /* of the rows since the last STEP_TABLE, if the primary has hashed them too */
 } rows;
 
 /* ---------------------------------------------------------------- tables */
@@ -119,6 +113,8 @@ void replay_rows_begin(void)
 	memset(&rows, 0, sizeof(rows));
 	rows.memory =
 		AllocSetContextCreate(CurrentMemoryContext, "paxoskv replay tables", ALLOCSET_DEFAULT_SIZES);
+	rows.key_memory =
+		AllocSetContextCreate(CurrentMemoryContext, "paxoskv index keys", ALLOCSET_DEFAULT_SIZES);
 }
 
 void replay_rows_expect_copy(void)
@@ -166,17 +162,21 @@ static Target *find_open_target(const char *schema, const char *name)
 	return NULL;
 }
 
-static Target *open_target(Oid id, const char *schema)
+/* Opening an index evaluates the constant calls in it, so that needs the settings too. */
+static Target *open_target(Oid id, const char *schema, const char *settings)
 {
 	MemoryContext context = MemoryContextSwitchTo(rows.memory);
 	Target *target = palloc0(sizeof(*target));
+	int level = NewGUCNestLevel();
 
 	target->schema = pstrdup(schema);
 	target->table = objects_open_table(id, NoLock);
 	target->table->keys = palloc(INDEX_MAX_KEYS * sizeof(int));
 	skip_nested_domains(target->table);
 	target->checksum = columns_checksum(target->table);
+	use_unpinned_settings(settings != NULL ? settings : "", false);
 	row_writer_open(&target->writer, target->table);
+	AtEOXact_GUC(false, level);
 	target->writer.checks_constraints = false;
 	rows.targets = lappend(rows.targets, target);
 	MemoryContextSwitchTo(context);
@@ -218,20 +218,55 @@ static void use_key(Target *target, const List *fields)
 		pending_index_check_replay(RelationGetRelid(table->relation));
 }
 
-void replay_select_table(const List *fields)
+static void end_keys(const char *primary_hashes, bool is_restore)
+{
+	/* A restore has no other copy to turn to. */
+	index_keys_end(rows.keys, primary_hashes, is_restore ? WARNING : ERROR);
+	rows.keys = NULL;
+	MemoryContextReset(rows.key_memory);
+}
+
+/*
+ * M50: returns the settings for the table's index functions, or NULL if it has none of a user's.  Copies, and the steps of version 0.5.0, name
+ * no settings and bring no hashes.
+ */
+static const char *begin_keys(Oid id, const char *suffix)
+{
+	MemoryContext context = MemoryContextSwitchTo(rows.key_memory);
+	Relation table = table_open(id, NoLock);
+	const char *settings = suffix[0] == '\n' ? pstrdup(suffix + 1) : NULL;
+	IndexCheck *keys = index_keys_begin(table, settings);
+
+	if (settings != NULL)
+		rows.keys = keys;
+	else if (keys != NULL)
+		settings = replay_default_settings();
+	table_close(table, NoLock);
+	MemoryContextSwitchTo(context);
+	return settings;
+}
+
+void replay_select_table(const List *fields, bool is_restore)
 {
 	const char *schema;
 	const char *name;
+	const char *settings;
+	char *suffix;
+	uint64 checksum;
 	Target *target;
 	TableOwner owner;
 	Oid id;
 
 	replay_leave_table();
 	decoding_flush();
-	if (list_length(rows.targets) == OPEN_TABLES_MAX)
-		replay_close_tables();
 	if (list_length(fields) < TABLE_FIRST_KEY || list_member_ptr(fields, NULL))
 		step_refuse_malformed();
+	checksum = strtou64(list_nth(fields, TABLE_CHECKSUM), &suffix, 10);
+	end_keys(suffix[0] == ' ' ? suffix : NULL, is_restore);
+	if (suffix[0] == ' ')
+		return;
+	if (list_length(rows.targets) == OPEN_TABLES_MAX)
+		replay_close_tables();
 	schema = list_nth(fields, TABLE_SCHEMA);
 	name = list_nth(fields, TABLE_NAME);
 	target = find_open_target(schema, name);
@@ -241,10 +276,12 @@ void replay_select_table(const List *fields)
 	if (rows.expects_simple && target == NULL)
 		check_has_no_code(id, owner);
 	rows.identity = replay_become_found(owner);
+	settings = owner.needs_search_path ? begin_keys(id, suffix) : NULL;
 	if (target == NULL)
-		target = open_target(id, schema);
+		target = open_target(id, schema, settings);
 	target->owner = owner;
-	if (target->checksum != strtoul(list_nth(fields, TABLE_CHECKSUM), NULL, 10))
+	target->writer.settings = settings;
+	if (target->checksum != checksum)
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED),
 						errmsg("table \"%s\" has different columns than on the primary", get_rel_name(id))));
 	use_key(target, fields);
@@ -482,6 +519,8 @@ void replay_row(enum step_kind kind, const char *payload, uint32 length)
 		replay_update(target, payload, length);
 	else
 		row_writer_append(&target->writer, payload);
+	if (rows.keys != NULL && kind != STEP_DELETE)
+		index_keys_add_row(rows.keys, target->writer.new);
 	/* The slots point into memory that is reset after each step. */
 	ExecClearTuple(target->writer.new);
 	ExecClearTuple(target->writer.old);
@@ -528,6 +567,7 @@ void replay_close_tables(void)
 	ListCell *cell;
 
 	replay_leave_table();
+	end_keys(NULL, false);
 	foreach (cell, rows.targets)
 	{
 		Target *target = lfirst(cell);
@@ -545,6 +585,7 @@ void replay_forget_tables(void)
 {
 	rows.selected = NULL;
 	rows.doomed = NULL;
+	rows.keys = NULL;
 	MemoryContextReset(rows.memory);
 	rows.targets = NIL;
 }

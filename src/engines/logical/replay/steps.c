@@ -310,7 +310,7 @@ static void dispatch_step(StepReplay *replay, enum step_kind kind, const char *p
 	if (replay->deferred.len > 0 && kind != STEP_SEQUENCE)
 		replay_deferred(replay);
 	if (kind == STEP_TABLE)
-		replay_select_table(step_fields(payload, length, 0));
+		replay_select_table(step_fields(payload, length, 0), replay->is_snapshot);
 	else if (kind == STEP_SEQUENCE)
 		replay_sequence(step_fields(payload, length, 5));
 	else if (kind == STEP_CHECK)

@@ -547,6 +547,9 @@ static bool is_transient(ReplayWorker *worker, const ErrorData *error)
 
 static void handle_error(ReplayWorker *worker, const ErrorData *error)
 {
+	const char *remedy = is_own_error(error, ERRCODE_COPY_NEEDED) && error->hint != NULL
+							 ? error->hint
+							 : "Unless the cause is fixed, it loads a snapshot from another node.";
 	bool is_stopped;
 	bool needs_index = pending_index_was_needed();
 
@@ -566,17 +569,14 @@ static void handle_error(ReplayWorker *worker, const ErrorData *error)
 									is_stopped ? "has stopped" : "is waiting",
 									pg_atomic_read_u64(&logical_board->replayed_slot), error->message));
 	if (log_limit_pass(&worker->errors, clock_ms(), NULL))
-		ereport(
-			LOG,
-			(errcode(error->sqlerrcode),
-			 errmsg("paxoskv could not replay a transaction of the primary and will retry: %s",
-					error->message),
-			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
-			 error->context != NULL ? errcontext("%s", error->context) : 0,
-			 is_stopped
-				 ? errhint("This node keeps serving keys, but cannot become the primary. Unless the cause "
-						   "is fixed, it loads a snapshot from another node.")
-				 : 0));
+		ereport(LOG, (errcode(error->sqlerrcode),
+					  errmsg("paxoskv could not replay a transaction of the primary and will retry: %s",
+							 error->message),
+					  error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
+					  error->context != NULL ? errcontext("%s", error->context) : 0,
+					  is_stopped
+						  ? errhint("This node keeps serving keys, but cannot become the primary. %s", remedy)
+						  : 0));
 	worker->pause_ms = Min(Max(2 * worker->pause_ms, RETRY_FIRST_MS), RETRY_MAX_MS);
 	worker->retry_ms = clock_ms() + worker->pause_ms;
 	if (is_stopped)
@@ -608,9 +608,7 @@ static long take_turn(ReplayWorker *worker)
 	bool is_building;
 	bool is_idle;
 
-	if (checker_has_found_divergence())
-		ereport(ERROR, (errcode(ERRCODE_COPY_NEEDED),
-						errmsg("this node's replicated tables differ from those of the majority")));
+	checker_refuse_if_diverged(ERRCODE_COPY_NEEDED);
 	is_building = tend_index(worker);
 	if (pg_atomic_read_u64(&primary_board->active_term) != 0)
 		return IDLE_MS;

@@ -1,0 +1,81 @@
+# Every node has the same keys in an index that calls a user's function (M50).  The judge is a query that has to use the index.
+use strict;
+use warnings;
+
+use PaxosKV::Primary;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = PaxosKV::Primary->new(nodes => 2, conf => "timezone = 'America/New_York'\nenable_seqscan = off\n");
+my $primary = $cluster->primary;
+my ($secondary) = $cluster->secondaries;
+
+sub orders_of { my ($day) = @_; return "SELECT count(*) FROM orders WHERE day_of(placed) = '$day'"; }
+
+subtest 'settings' => sub {
+	$cluster->as_app(<<'SQL');
+CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1::date; END';
+CREATE TABLE orders (id int PRIMARY KEY, placed timestamptz);
+CREATE INDEX ON orders (day_of(placed));
+INSERT INTO orders SELECT i, '2026-03-01 21:00' FROM generate_series(1, 100) AS i;
+UPDATE orders SET placed = '2026-04-01 21:00' WHERE id > 90;
+SQL
+	is($cluster->query($secondary, orders_of('2026-03-01')), 90, "replay computes the keys of new rows in the server's time zone");
+	is($cluster->query($secondary, orders_of('2026-04-01')), 10, '... and those of updated rows');
+	$cluster->resync($secondary, 'orders');
+	is($cluster->query($secondary, orders_of('2026-03-01')), 90, '... and so does a snapshot');
+
+	my $tokyo = "SET timezone = 'Asia/Tokyo'";
+	$cluster->as_app("$tokyo; TRUNCATE orders; INSERT INTO orders VALUES (1, '2026-05-01 01:00')");
+	is($cluster->query($secondary, "$tokyo; " . orders_of('2026-05-01')), 1, "replay follows a session's own time zone");
+
+	$cluster->query($primary, "ALTER DATABASE postgres $tokyo");
+	my $restored = PaxosKV::Primary->restored([ $cluster->back_up ], conf => "enable_seqscan = off\n");
+	is($restored->query(1, orders_of('2026-05-01')), 1, "a restore follows the database's time zone");
+	$restored->discard;
+};
+
+subtest 'rebuilds' => sub {
+	my $define = q{CREATE OR REPLACE FUNCTION shifted(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN plus($1, %d); END'};
+	my $files = q{SELECT pg_relation_filenode('"it''s_pkey"')};
+	$cluster->as_app(sprintf(<<'SQL', sprintf $define, 0));
+CREATE FUNCTION plus(int, int) RETURNS int IMMUTABLE RETURN $1 + $2;
+%s SET search_path = public;
+CREATE TABLE "it's" (n int PRIMARY KEY);
+CREATE UNIQUE INDEX "by ""key""" ON "it's" (shifted(n));
+INSERT INTO "it's" VALUES (1);
+SQL
+	my $file = $cluster->query($secondary, "SELECT FROM \"it's\" LIMIT 0; $files");
+	my $shift = 0;
+	for my $rebuild ('REINDEX INDEX "by ""key"""', q{REINDEX TABLE CONCURRENTLY "it's"}, 'REINDEX SCHEMA public', q{VACUUM FULL "it's"},
+		q{CLUSTER "it's" USING "it's_pkey"}, q{BEGIN READ ONLY; REINDEX TABLE "it's"; COMMIT})
+	{
+		$cluster->as_app(sprintf "$define SET search_path = public", ++$shift);
+		$cluster->query($primary, $rebuild);
+		is($cluster->query($secondary, qq{SELECT count(*) FROM "it's" WHERE shifted(n) = 1 + $shift}), 1, $rebuild);
+	}
+	is($cluster->query($secondary, $files), $file, 'an index on plain columns is not rebuilt on other nodes');
+	is($cluster->try($secondary, q{REINDEX TABLE "it's"})->{err}, '', 'a secondary can still rebuild its own indexes');
+
+	$cluster->as_app(qq{INSERT INTO "it's" VALUES (-1)});
+	$cluster->as_app($define =~ s/plus\(\$1, %d\)/abs(\$1)/r);
+	$cluster->as_app(qq{BEGIN; DELETE FROM "it's" WHERE n = -1; REINDEX TABLE "it's"; COMMIT});
+	is($cluster->query($secondary, qq{SELECT count(*) FROM "it's" WHERE shifted(n) = 1}), 1, 'a rebuild follows the rows of its transaction');
+};
+
+subtest 'a difference in computed keys' => sub {
+	$cluster->as_app(<<'SQL');
+CREATE TABLE items (id int PRIMARY KEY, project int);
+CREATE TABLE projects (id int PRIMARY KEY, tenant int);
+CREATE FUNCTION tenant_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT tenant FROM public.projects WHERE id = $1';
+CREATE INDEX items_tenant ON items USING hash (tenant_of(project));
+SQL
+	$cluster->expect($secondary, 'difference stall snapshot');
+	# Replay inserts the item first, because it takes the tables in the order of their OIDs.
+	$cluster->as_app('BEGIN; INSERT INTO projects VALUES (1, 7); INSERT INTO items VALUES (1, 1); COMMIT');
+	$cluster->wait_for('the row', sub { $cluster->try($secondary, 'SELECT count(*) FROM items')->{out} eq '1' });
+	like(slurp_file($cluster->node($secondary)->logfile), qr/keys of index "items_tenant" differ from the primary's/, 'is detected');
+	is($cluster->query($secondary, 'SELECT count(*) FROM items WHERE tenant_of(project) = 7'), 1, '... and repaired');
+};
+
+done_testing();
